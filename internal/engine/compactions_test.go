@@ -110,7 +110,7 @@ func TestDatabaseIsCompacted(t *testing.T) {
 			}
 		}
 		<-time.After(time.Minute)
-		if m := e.db.Metrics(); m.Compact.Count == 0 || m.Levels[0].Sublevels > 2 || m.Compact.NumInProgress > 0 {
+		if m := e.db.Metrics(); m.Compact.Count == 0 || m.Levels[0].Sublevels >= maxSublevels/2 || m.Compact.NumInProgress > 0 {
 			t.Errorf("%d compactions, %d run, %d levels wait", m.Compact.Count, m.Compact.NumInProgress, m.Levels[0].Sublevels)
 		}
 	})

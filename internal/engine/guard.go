@@ -34,8 +34,10 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 		if g.e.Err() != nil {
 			<-time.After(again) // Pebble repeats a failed write at once, and forever
 		}
-		err = g.e.whenThereIsSpace(create)
-		return patient{f, g.e}, err
+		if err := g.e.whenThereIsSpace(create); err != nil {
+			return nil, err
+		}
+		return newBufferedTable(patient{f, g.e}), nil
 	}
 	if _ = g.e.orEnd(func() error { return g.e.whenThereIsSpace(create) }); f == nil {
 		return nowhere()

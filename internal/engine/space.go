@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -49,7 +50,12 @@ func (s *Space) bound(k []byte) []byte {
 	if k != nil {
 		return s.key(k)
 	}
-	end := s.key(nil)
+	return prefixEnd(s.prefix)
+}
+
+// prefixEnd returns the first key after all keys with the prefix, or nil if there is none.
+func prefixEnd(prefix []byte) []byte {
+	end := bytes.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {
 		end[i]++
 		if end[i] != 0 {
@@ -91,7 +97,9 @@ func (b *Batch) Delete(key []byte) { must(b.b.Delete(b.s.key(key), nil)) }
 // DeleteRange removes the keys from lo up to, not including, hi; a nil hi is the
 // end of the space.
 func (b *Batch) DeleteRange(lo, hi []byte) {
-	must(b.b.DeleteRange(b.s.key(lo), b.s.bound(hi), nil))
+	end := b.s.bound(hi)
+	must(b.b.DeleteRange(b.s.key(lo), end, nil))
+	b.s.e.queues.cut(end)
 }
 
 // Len returns the size of the batch in bytes.
@@ -145,14 +153,16 @@ func (s *Space) Get(key []byte) ([]byte, bool, error) {
 // View is an immutable view of a space at one moment. It can have several holders, and ends when
 // all of them have closed it.
 type View struct {
-	s    *Space
-	snap *pebble.Snapshot
-	refs atomic.Int64
+	s      *Space
+	snap   *pebble.Snapshot
+	commit uint64 // snap includes the commits up to this one: see rowCache
+	refs   atomic.Int64
 }
 
 // View returns a view of the space as it is now.
 func (s *Space) View() *View {
-	v := &View{s: s, snap: s.e.db.NewSnapshot()}
+	v := &View{s: s, commit: s.e.rows.visible.Load()}
+	v.snap = s.e.db.NewSnapshot()
 	v.refs.Store(1)
 	return v
 }
@@ -175,6 +185,25 @@ func (v *View) Retain() bool {
 func (v *View) Get(key []byte) ([]byte, bool, error) {
 	b, closer, err := v.snap.Get(v.s.key(key))
 	return owned(b, closer, err)
+}
+
+// Decode calls decode with the value of key, if there is one, and returns its error. decode must not
+// keep or change the value. Rows that are read often in this way are cached.
+func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
+	full := append(append(make([]byte, 0, 128), v.s.prefix...), key...)
+	if value, ok := v.s.e.rows.get(full, v.commit); ok {
+		return true, decode(value)
+	}
+	value, closer, err := v.snap.Get(bytes.Clone(full)) // so that full stays on the stack
+	switch {
+	case errors.Is(err, pebble.ErrNotFound):
+		return false, nil
+	case err != nil:
+		return false, unread("get", err)
+	}
+	defer closer.Close()
+	v.s.e.rows.offer(full, value, v.commit)
+	return true, decode(value)
 }
 
 // Scan yields the keys and values from lo up to, not including, hi, in the order of the keys. If hi

@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"bytes"
+	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// maxCachedRow is the size of the largest key and value that are cached. For larger ones the search
+// is a small part of a read.
+const maxCachedRow = 2 << 10
+
+// maxUnread is the number of commits without a read after which a commit invalidates all rows. That is
+// cheaper than to look at its keys.
+const maxUnread = 256
+
+// rowCache keeps rows that views read often, because even a search in a memtable takes longer than the
+// rest of a get. It serves views of all ages without a lock.
+//
+// Commits are numbered. A view has the number of a commit that it includes, and a row has the number
+// of the view that read it. Before a commit becomes visible, it writes its number to the slots of its
+// keys. If the number in a slot is above neither that of a row nor that of a view, both include the
+// last write of the key, and so the row is valid for the view.
+type rowCache struct {
+	slots   []rowSlot     // by the hash of the key
+	room    atomic.Int64  // bytes that further rows may take
+	visible atomic.Uint64 // the last commit that new views include
+	cleared atomic.Uint64 // the last commit that counts for all slots
+	unread  atomic.Uint64 // commits since the last read
+}
+
+type rowSlot struct {
+	row     atomic.Pointer[cachedRow]
+	written atomic.Uint64 // the last commit that changed a key of this slot
+	missed  atomic.Uint64 // hash of the last key that was read from the database
+}
+
+// cachedRow is immutable.
+type cachedRow struct {
+	key, value []byte
+	commit     uint64
+}
+
+func (r *cachedRow) size() int64 {
+	const overhead = 64
+	if r == nil {
+		return 0
+	}
+	return int64(overhead + len(r.key) + len(r.value))
+}
+
+// newRowCache returns a cache for rows of so many bytes in total.
+func newRowCache(size int64) *rowCache {
+	c := &rowCache{slots: make([]rowSlot, max(1, size/128))}
+	c.room.Store(size)
+	return c
+}
+
+func (c *rowCache) slot(hash uint64) *rowSlot { return &c.slots[hash%uint64(len(c.slots))] }
+
+// beginCommit invalidates the rows that a batch changes. The caller must then apply the batch and call
+// endCommit, before the next commit begins.
+func (c *rowCache) beginCommit(b *pebble.Batch) {
+	commit := c.visible.Load() + 1
+	if c.unread.Add(1) > maxUnread {
+		c.cleared.Store(commit)
+		return
+	}
+	for rows := b.Reader(); ; {
+		kind, key, _, ok, err := rows.Next()
+		must(err)
+		switch {
+		case !ok:
+			return
+		case kind == pebble.InternalKeyKindRangeDelete:
+			c.cleared.Store(commit)
+		default:
+			c.slot(xxhash.Sum64(key)).written.Store(commit)
+		}
+	}
+}
+
+func (c *rowCache) endCommit() { c.visible.Add(1) }
+
+// get returns the value of a key for a view that includes the commit, if it is cached.
+func (c *rowCache) get(key []byte, commit uint64) ([]byte, bool) {
+	if c.unread.Load() > 0 {
+		c.unread.Store(0)
+	}
+	slot := c.slot(xxhash.Sum64(key))
+	row := slot.row.Load()
+	if row == nil || max(slot.written.Load(), c.cleared.Load()) > min(row.commit, commit) || !bytes.Equal(row.key, key) {
+		return nil, false
+	}
+	return row.value, true
+}
+
+// offer may cache a copy of a row that was read from a view that includes the commit. It does so only
+// at the second offer, so that keys that are read once displace nothing.
+func (c *rowCache) offer(key, value []byte, commit uint64) {
+	hash := xxhash.Sum64(key)
+	slot := c.slot(hash)
+	if len(key)+len(value) > maxCachedRow || slot.missed.Swap(hash) != hash {
+		return
+	}
+	both := append(append(make([]byte, 0, len(key)+len(value)), key...), value...)
+	row := &cachedRow{both[:len(key)], both[len(key):], commit}
+	room := c.room.Add(slot.row.Swap(row).size() - row.size())
+	for i := uint64(1); room < 0 && i <= uint64(len(c.slots)); i++ {
+		room = c.room.Add(c.slot(hash + i).row.Swap(nil).size())
+	}
+}

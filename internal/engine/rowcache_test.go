@@ -1,0 +1,115 @@
+package engine
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"pgregory.net/rapid"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// checkDecode compares Decode, which uses the cache, with Get, which does not. It reads often enough for
+// the row to be cached.
+func checkDecode(t interface{ Errorf(string, ...any) }, v *View, key []byte) {
+	want, exists, err := v.Get(key)
+	if err != nil {
+		t.Errorf("%s: %v", key, err)
+	}
+	for range 3 {
+		var got string
+		found, err := v.Decode(key, func(value []byte) error { got = string(value); return nil })
+		if err != nil || found != exists || got != string(want) {
+			t.Errorf("%s: %q, %v, %v; want %q, %v", key, got, found, err, want, exists)
+		}
+	}
+}
+
+func TestCachedRowsAreRightForViewsOfAllAges(t *testing.T) {
+	e := inMemory(t, vfs.NewMem())
+	spaces := rapid.SampledFrom([]*Space{e.Space(store.GroupID{}, 1), e.Space(store.GroupID{}, 2)})
+	keys := rapid.SampledFrom([][]byte{{'a'}, {'b'}, {'c'}})
+	writes := 0
+	rapid.Check(t, func(r *rapid.T) {
+		e.rows = newRowCache(rapid.SampledFrom([]int64{200, 1 << 16}).Draw(r, "size"))
+		var views []*View
+		for range 20 {
+			s := spaces.Draw(r, "space")
+			if rapid.IntRange(0, 9).Draw(r, "unread") == 9 {
+				e.rows.unread.Store(maxUnread)
+			}
+			b := s.Batch()
+			switch key := keys.Draw(r, "key"); rapid.IntRange(0, 5).Draw(r, "operation") {
+			case 4:
+				b.Delete(key)
+			case 5:
+				b.DeleteRange(key, nil)
+			default:
+				writes++
+				b.Set(key, fmt.Append(nil, writes))
+			}
+			commit(t, b)
+			v := s.View()
+			defer v.Close()
+			views = append(views, v)
+			key := keys.Draw(r, "read")
+			checkDecode(r, v, key)
+			checkDecode(r, views[rapid.IntRange(0, len(views)-1).Draw(r, "view")], key)
+		}
+	})
+}
+
+func TestCachedRowsAreRightDuringCommits(t *testing.T) {
+	s := inMemory(t, vfs.NewMem()).Space(store.GroupID{}, 1)
+	var readers sync.WaitGroup
+	for range 3 {
+		readers.Go(func() {
+			for range 5000 {
+				v := s.View()
+				checkDecode(t, v, []byte("k"))
+				v.Close()
+			}
+		})
+	}
+	for i := range 5000 {
+		set(t, s, "k", fmt.Sprint(i))
+	}
+	readers.Wait()
+}
+
+func TestRowStaysCachedWhileOthersAreWritten(t *testing.T) {
+	e := inMemory(t, vfs.NewMem())
+	s := e.Space(store.GroupID{}, 1)
+	set(t, s, "k", "v")
+	v := s.View()
+	defer v.Close()
+	checkDecode(t, v, []byte("k"))
+	set(t, s, "other", "w")
+	if value, ok := e.rows.get(s.key([]byte("k")), e.rows.visible.Load()); !ok || string(value) != "v" {
+		t.Errorf("the cache has %q, %v", value, ok)
+	}
+}
+
+func TestRowCacheIsBounded(t *testing.T) {
+	const limit = 64 << 10
+	c, value := newRowCache(limit), []byte(strings.Repeat("v", 1000))
+	for i := range 1000 {
+		key := fmt.Append(nil, i)
+		for offers, want := range []bool{false, true} {
+			c.offer(key, value, 0)
+			if _, cached := c.get(key, 0); cached != want {
+				t.Fatalf("key %s after %d offers: cached is %v", key, offers+1, cached)
+			}
+		}
+	}
+	var size int64
+	for i := range c.slots {
+		size += c.slots[i].row.Load().size()
+	}
+	if size > limit || size < limit/2 {
+		t.Errorf("%d bytes are cached, the limit is %d", size, limit)
+	}
+}
