@@ -163,7 +163,7 @@ func (c *LimitedConn) uncount() {
 
 // SetLinger is that of a TCP connection; others have none.
 func (c *LimitedConn) SetLinger(seconds int) error {
-	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+	if tcp, ok := c.Conn.(interface{ SetLinger(seconds int) error }); ok {
 		return tcp.SetLinger(seconds)
 	}
 	return nil

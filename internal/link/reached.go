@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/socket"
 )
 
 const (
@@ -53,7 +55,7 @@ func (r *reached) dial(ctx context.Context, address string) (net.Conn, error) {
 	if err == nil && isName != nil {
 		r.note(address, c.RemoteAddr().String())
 	}
-	return c, err
+	return socket.Direct(c), err
 }
 
 func resolves(ctx context.Context, host string) bool {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/oserr"
+	"github.com/dialkv/dialkv/internal/socket"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -214,7 +215,7 @@ func (s *sockets) accept(l net.Listener, limit *ConnLimit) {
 			continue
 		}
 		_ = raw.(*net.TCPConn).SetKeepAliveConfig(tcpKeepAlive) // without it the kernel's own holds
-		c, ok := limit.Admit(raw)
+		c, ok := limit.Admit(socket.Direct(raw))
 		if !ok {
 			continue
 		}
