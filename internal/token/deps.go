@@ -49,13 +49,13 @@ func DepsOf(group store.GroupID, entry store.Entry) (Deps, error) {
 // Others returns what the session has seen of all groups except one.
 func (t *Token) Others(group store.GroupID) Deps {
 	var d Deps
-	for other, components := range t.groups {
+	for other, marks := range t.groups() {
 		if other == group {
 			continue
 		}
-		seen := make(map[uint64]uint64, len(components))
-		for id, m := range components {
-			seen[id] = max(m.read, m.write)
+		seen := make(map[uint64]uint64, len(marks))
+		for _, m := range marks {
+			seen[m.id] = max(m.read, m.write)
 		}
 		d.set(other, newest(seen))
 	}
@@ -65,18 +65,16 @@ func (t *Token) Others(group store.GroupID) Deps {
 // Learn adds the dependencies of an answer of a group. If the token has no room for them, it
 // returns TooLarge and changes nothing.
 func (t *Token) Learn(group store.GroupID, d Deps) error {
+	if d.Empty() {
+		return nil
+	}
 	if d = d.Without(group).Beyond(t.Others(group)); d.Empty() {
 		return nil
 	}
-	more := Token{Cluster: t.Cluster, Epoch: t.Epoch, groups: make(map[store.GroupID]map[uint64]marks)}
-	for known, components := range t.groups {
-		more.groups[known] = maps.Clone(components)
-	}
+	more := Token{Cluster: t.Cluster, Epoch: t.Epoch, marks: slices.Clone(t.marks)}
 	for other, components := range d.groups {
 		for id, n := range components {
-			m := more.marks(other)[id]
-			m.read = max(m.read, n)
-			more.marks(other)[id] = m
+			more.raise(mark{group: other, id: id, read: n})
 		}
 	}
 	if err := more.Room(group); err != nil {
@@ -85,7 +83,7 @@ func (t *Token) Learn(group store.GroupID, d Deps) error {
 	if _, err := more.Encode(); err != nil {
 		return err
 	}
-	t.groups, t.encoded = more.groups, encoding{}
+	t.marks, t.encoded = more.marks, encoding{}
 	return nil
 }
 

@@ -15,6 +15,9 @@ import (
 // thousands mean that something is wrong.
 const maxComponents = 4096
 
+// fewComponents is how many components a function keeps on its stack. Most entries have fewer.
+const fewComponents = 8
+
 // Two IDs are of no actor. The N of ClosedID is a number: the entry covers all actors that were
 // closed up to it. The N of ClosedSum is the number of their writes.
 const (
@@ -36,7 +39,7 @@ type Component struct {
 // EncodeEntry encodes a version vector. The components may be in any order; of several with the
 // same ID the largest counts, and those with N = 0 are left out. No components are the nil entry.
 func EncodeEntry(components []Component) store.Entry {
-	sorted := slices.DeleteFunc(slices.Clone(components), func(c Component) bool { return c.N == 0 })
+	sorted := slices.DeleteFunc(append(make([]Component, 0, fewComponents), components...), func(c Component) bool { return c.N == 0 })
 	slices.SortFunc(sorted, func(a, b Component) int {
 		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(b.N, a.N))
 	})

@@ -107,7 +107,10 @@ func TestFoldedTokenAsksForAsMuch(t *testing.T) {
 		}
 		left, _ := DecodeEntry(tok.For(group, store.LevelDefault))
 		for _, c := range left {
-			m := tok.groups[group][c.ID]
+			var m mark
+			if i, known := tok.search(group, c.ID); known {
+				m = tok.marks[i]
+			}
 			had, _ := DecodeEntry(sent)
 			for _, s := range had {
 				if s.ID == c.ID && c.ID <= number && m.read <= s.N && m.write <= s.N {

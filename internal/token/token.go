@@ -19,8 +19,9 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash/crc32"
-	"maps"
+	"iter"
 	"slices"
+	"strings"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -42,12 +43,12 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Token is what a session has seen. The zero Token is empty, belongs to no cluster, and encodes to
-// no bytes. It is not safe for concurrent use.
+// no bytes. It is not safe for concurrent use, and a copy shares memory with it.
 type Token struct {
 	Cluster string // 32 hex digits
 	Epoch   uint64
-	groups  map[store.GroupID]map[uint64]marks
-	encoded encoding // of the groups as they are, if it has any bytes
+	marks   []mark   // ordered by group and ID
+	encoded encoding // of the marks as they are, if it has any bytes
 }
 
 // encoding caches the last result of Encode.
@@ -57,34 +58,76 @@ type encoding struct {
 	bytes   []byte
 }
 
-// marks are the numbers up to which one component was read and written.
-type marks struct{ read, write uint64 }
+// mark holds the numbers up to which one component of a group was read and written. At least one of them
+// is above zero.
+type mark struct {
+	group       store.GroupID
+	id          uint64
+	read, write uint64
+}
+
+// search returns the position that a component has or would have.
+func (t *Token) search(group store.GroupID, id uint64) (int, bool) {
+	return slices.BinarySearchFunc(t.marks, mark{group: group, id: id}, func(a, b mark) int {
+		if a.group != b.group {
+			return compareGroups(a.group, b.group)
+		}
+		return cmp.Compare(a.id, b.id)
+	})
+}
+
+// raise raises the numbers of a component to at least those of m.
+func (t *Token) raise(m mark) {
+	i, known := t.search(m.group, m.id)
+	switch {
+	case known && (m.read > t.marks[i].read || m.write > t.marks[i].write):
+		t.marks[i].read, t.marks[i].write = max(m.read, t.marks[i].read), max(m.write, t.marks[i].write)
+	case !known && (m.read > 0 || m.write > 0):
+		t.marks = slices.Insert(t.marks, i, m)
+	default:
+		return
+	}
+	t.encoded = encoding{}
+}
+
+// groups yields the marks of each group, in order.
+func (t *Token) groups() iter.Seq2[store.GroupID, []mark] {
+	return func(yield func(store.GroupID, []mark) bool) {
+		for first, end := 0, 0; first < len(t.marks); first = end {
+			group := t.marks[first].group
+			for end < len(t.marks) && t.marks[end].group == group {
+				end++
+			}
+			if !yield(group, t.marks[first:end]) {
+				return
+			}
+		}
+	}
+}
+
+func (t *Token) groupCount() (n int) {
+	for range t.groups() {
+		n++
+	}
+	return n
+}
 
 // Read adds an answer that the entry covers.
 func (t *Token) Read(group store.GroupID, entry store.Entry) error {
-	return t.fold(group, entry, func(m *marks, n uint64) { m.read = max(m.read, n) })
+	components, err := DecodeEntry(entry)
+	for _, c := range components {
+		t.raise(mark{group: group, id: c.ID, read: c.N})
+	}
+	return err
 }
 
 // Wrote adds an acknowledged write that the entry covers.
 func (t *Token) Wrote(group store.GroupID, entry store.Entry) error {
-	return t.fold(group, entry, func(m *marks, n uint64) { m.write = max(m.write, n) })
-}
-
-func (t *Token) fold(group store.GroupID, entry store.Entry, raise func(*marks, uint64)) error {
 	components, err := DecodeEntry(entry)
-	if err != nil {
-		return err
-	}
 	for _, c := range components {
-		seen := t.marks(group)
-		was, known := seen[c.ID]
-		now := was
-		raise(&now, c.N)
-		if !known || now != was {
-			seen[c.ID], t.encoded = now, encoding{}
-		}
+		t.raise(mark{group: group, id: c.ID, write: c.N})
 	}
-	return nil
+	return err
 }
 
 // Fold removes components that were sent and that the answer covers by a number of closed actors.
@@ -107,35 +150,22 @@ func (t *Token) Fold(group store.GroupID, sent, came store.Entry) error {
 	}
 	t.encoded = encoding{}
 	for _, c := range had {
-		m := t.marks(group)[c.ID]
-		if named[c.ID] > 0 || c.ID >= ClosedSum || m.read > c.N || m.write > c.N {
+		i, known := t.search(group, c.ID)
+		if !known || named[c.ID] > 0 || c.ID >= ClosedSum || max(t.marks[i].read, t.marks[i].write) > c.N {
 			continue
 		}
+		m := t.marks[i]
+		t.marks = slices.Delete(t.marks, i, i+1)
 		for _, id := range []uint64{ClosedID, ClosedSum} {
-			all := t.marks(group)[id]
 			if m.read > 0 {
-				all.read = max(all.read, named[id])
+				t.raise(mark{group: group, id: id, read: named[id]})
 			}
 			if m.write > 0 {
-				all.write = max(all.write, named[id])
-			}
-			if all != (marks{}) {
-				t.marks(group)[id] = all
+				t.raise(mark{group: group, id: id, write: named[id]})
 			}
 		}
-		delete(t.marks(group), c.ID)
 	}
 	return nil
-}
-
-func (t *Token) marks(group store.GroupID) map[uint64]marks {
-	if t.groups == nil {
-		t.groups = make(map[store.GroupID]map[uint64]marks)
-	}
-	if t.groups[group] == nil {
-		t.groups[group] = make(map[uint64]marks)
-	}
-	return t.groups[group]
 }
 
 // Merge adds what another token of the same cluster and epoch has seen.
@@ -146,25 +176,22 @@ func (t *Token) Merge(u Token) error {
 	if err := u.Check(t.Cluster, t.Epoch); err != nil {
 		return err
 	}
-	t.encoded = encoding{}
-	for group, components := range u.groups {
-		for id, n := range components {
-			m := t.marks(group)[id]
-			t.marks(group)[id] = marks{read: max(m.read, n.read), write: max(m.write, n.write)}
-		}
+	for _, m := range u.marks {
+		t.raise(m)
 	}
 	return nil
 }
 
 // Room returns an error if the token has no room for the groups.
 func (t *Token) Room(groups ...store.GroupID) error {
-	n := len(t.groups)
+	had := t.groupCount()
+	n := had
 	for _, group := range groups {
-		if _, known := t.groups[group]; !known {
+		if i, _ := t.search(group, 0); i == len(t.marks) || t.marks[i].group != group {
 			n++
 		}
 	}
-	if n > max(MaxGroups, len(t.groups)) {
+	if n > max(MaxGroups, had) {
 		return tooLarge("groups", n, MaxGroups)
 	}
 	return nil
@@ -173,18 +200,22 @@ func (t *Token) Room(groups ...store.GroupID) error {
 // For returns what a replica must cover to serve the session at a level: nothing for eventual, the
 // reads for monotonic, the writes for read-your-writes, and both for all others and for writes.
 func (t *Token) For(group store.GroupID, level store.Level) store.Entry {
-	var components []Component
-	for id, m := range t.groups[group] {
+	if level == store.Eventual {
+		return nil
+	}
+	components := make([]Component, 0, fewComponents)
+	for _, m := range t.marks {
+		if m.group != group {
+			continue
+		}
 		n := max(m.read, m.write)
 		switch level {
-		case store.Eventual:
-			n = 0
 		case store.Monotonic:
 			n = m.read
 		case store.ReadYourWrites:
 			n = m.write
 		}
-		components = append(components, Component{ID: id, N: n})
+		components = append(components, Component{ID: m.id, N: n})
 	}
 	return EncodeEntry(components)
 }
@@ -216,8 +247,8 @@ func (t *Token) Encode() ([]byte, error) {
 	if last := t.encoded; last.bytes != nil && last.cluster == t.Cluster && last.epoch == t.Epoch {
 		return last.bytes, nil
 	}
-	if len(t.groups) > MaxGroups {
-		return nil, tooLarge("groups", len(t.groups), MaxGroups)
+	if n := t.groupCount(); n > MaxGroups {
+		return nil, tooLarge("groups", n, MaxGroups)
 	}
 	b, err := t.append()
 	if len(b) > MaxBytes {
@@ -230,22 +261,21 @@ func (t *Token) Encode() ([]byte, error) {
 }
 
 func (t *Token) append() ([]byte, error) {
-	if t.Cluster == "" && len(t.groups) == 0 {
+	if t.Cluster == "" && len(t.marks) == 0 {
 		return nil, nil
 	}
 	b, err := header(tokenForm, t.Cluster, t.Epoch)
 	if err != nil {
 		return nil, err
 	}
-	b = binary.AppendUvarint(b, uint64(len(t.groups)))
-	for _, group := range slices.SortedFunc(maps.Keys(t.groups), compareGroups) {
+	b = binary.AppendUvarint(b, uint64(t.groupCount()))
+	for group, marks := range t.groups() {
 		b = appendGroup(b, group)
-		components := t.groups[group]
-		b = binary.AppendUvarint(b, uint64(len(components)))
-		for _, id := range slices.Sorted(maps.Keys(components)) {
-			b = binary.BigEndian.AppendUint64(b, id)
-			b = binary.AppendUvarint(b, components[id].read)
-			b = binary.AppendUvarint(b, components[id].write)
+		b = binary.AppendUvarint(b, uint64(len(marks)))
+		for _, m := range marks {
+			b = binary.BigEndian.AppendUint64(b, m.id)
+			b = binary.AppendUvarint(b, m.read)
+			b = binary.AppendUvarint(b, m.write)
 		}
 	}
 	return seal(b), nil
@@ -280,14 +310,13 @@ func (r *reader) components(t *Token, group store.GroupID) {
 	r.check(n > 0, "a group is empty")
 	var last uint64
 	for i := range n {
-		id, m := r.uint64(), marks{read: r.uvarint(), write: r.uvarint()}
-		r.check(i == 0 || last < id, "the components are not in order")
-		r.check(m != marks{}, "a component is zero")
+		m := mark{group: group, id: r.uint64(), read: r.uvarint(), write: r.uvarint()}
+		r.check(i == 0 || last < m.id, "the components are not in order")
+		r.check(m.read > 0 || m.write > 0, "a component is zero")
 		if r.err != nil {
 			return
 		}
-		t.marks(group)[id] = m
-		last = id
+		t.marks, last = append(t.marks, m), m.id
 	}
 }
 
@@ -314,11 +343,12 @@ func Parse(s string) (Token, error) {
 }
 
 func header(form byte, cluster string, epoch uint64) ([]byte, error) {
-	id, err := hex.DecodeString(cluster)
-	if err != nil || len(id) != 16 || hex.EncodeToString(id) != cluster {
+	const usualSize = 96 // of a token or a context
+	b, err := hex.AppendDecode(append(make([]byte, 0, usualSize), form), []byte(cluster))
+	if err != nil || len(cluster) != 32 || strings.ToLower(cluster) != cluster {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the cluster id %.40q is not 32 lower-case hex digits", cluster)}
 	}
-	return binary.AppendUvarint(append([]byte{form}, id...), epoch), nil
+	return binary.AppendUvarint(b, epoch), nil
 }
 
 func seal(b []byte) []byte {
