@@ -220,7 +220,7 @@ func (q Query) Check() error {
 }
 
 func (q Query) checkLevel() error {
-	if _, known := levelNames[q.Level]; !known {
+	if int(q.Level) >= len(levelNames) {
 		return &Error{Code: Invalid, Msg: fmt.Sprintf("%v is not known", q.Level), Try: "one of " + strings.Join(LevelNames, ", ")}
 	}
 	if (q.Level == Bounded) != (q.Bound != 0) || q.Bound < 0 {

@@ -35,7 +35,7 @@ const (
 	Strong
 )
 
-var levelNames = map[Level]string{
+var levelNames = [...]string{
 	LevelDefault:   "default",
 	Eventual:       "eventual",
 	Bounded:        "bounded",
@@ -50,8 +50,8 @@ var levelNames = map[Level]string{
 var LevelNames = []string{"eventual", "bounded", "monotonic", "read-your-writes", "causal", "quorum", "strong"}
 
 func (l Level) String() string {
-	if name, ok := levelNames[l]; ok {
-		return name
+	if int(l) < len(levelNames) {
+		return levelNames[l]
 	}
 	return fmt.Sprintf("level(%d)", uint8(l))
 }
@@ -62,9 +62,9 @@ func ParseLevel(name string) (Level, error) {
 	if name == "" {
 		return LevelDefault, nil
 	}
-	for level, known := range levelNames {
+	for level, known := range levelNames[:] {
 		if known == name {
-			return level, nil
+			return Level(level), nil
 		}
 	}
 	return 0, &Error{

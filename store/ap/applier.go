@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -217,6 +218,7 @@ func (r *Replica) next(ctx context.Context, refresh <-chan time.Time, due *time.
 		case <-due.C:
 			return &group{due: true}, nil
 		case w := <-r.local:
+			runtime.Gosched() // lets the other writes of the same message queue up
 			return &group{first: w}, nil
 		case b := <-r.fromPeers():
 			return &group{batches: []*remoteBatch{b}}, nil

@@ -1,17 +1,18 @@
 package ap
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/logpb"
 	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/wire"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
@@ -44,7 +45,7 @@ func numbered(row byte, numbers ...uint64) []byte {
 	return key
 }
 
-func keyRow(key string) []byte { return append([]byte{rowKey}, key...) }
+func keyRow(key string) []byte { return append(append(make([]byte, 0, 64), rowKey), key...) }
 
 func goneRow(key string) []byte { return append([]byte{rowGone}, key...) }
 
@@ -63,31 +64,28 @@ func (e *entry) encode() {
 	deps := e.deps.Encode()
 	size := 96 + len(e.key) + len(e.Field) + len(e.Value) + len(deps) + 24*len(e.Supersedes)
 	b := appendDot(make([]byte, 0, size), e.Dot)
-	b = appendFixed(b, 3, uint64(e.Stamp))
-	b = appendText(b, 4, e.key)
-	b = appendFlag(b, 5, e.Delete)
-	b = appendText(b, 6, e.Value)
+	b = wire.AppendFixed(b, 3, uint64(e.Stamp))
+	b = wire.AppendBytes(b, 4, e.key)
+	b = wire.AppendBool(b, 5, e.Delete)
+	b = wire.AppendBytes(b, 6, e.Value)
 	for _, d := range e.Supersedes {
-		start := len(b)
-		b = delimit(appendDot(b, d), start, 7)
+		b = appendDotField(b, 7, d)
 	}
-	b = appendNumber(b, 8, e.request.Session)
-	b = appendNumber(b, 9, e.request.Number)
-	b = appendText(b, 12, e.Field)
+	b = wire.AppendUint(b, 8, e.request.Session)
+	b = wire.AppendUint(b, 9, e.request.Number)
+	b = wire.AppendBytes(b, 12, e.Field)
 	if e.Count != nil {
-		b = appendFlag(b, 13, true)
-		b = appendNumber(b, 14, protowire.EncodeZigZag(e.Count.Delta))
-		start := len(b)
+		b = wire.AppendBool(b, 13, true)
+		b = wire.AppendSint(b, 14, e.Count.Delta)
+		var totals []byte
 		for _, total := range e.Count.Totals {
-			b = protowire.AppendVarint(b, protowire.EncodeZigZag(total))
+			totals = protowire.AppendVarint(totals, protowire.EncodeZigZag(total))
 		}
-		if len(e.Count.Totals) > 0 {
-			b = delimit(b, start, 15)
-		}
+		b = wire.AppendBytes(b, 15, totals)
 	}
-	b = appendNumber(b, 20, e.Deadline)
-	b = appendFlag(b, 21, e.expired)
-	e.raw = appendText(b, 22, deps)
+	b = wire.AppendUint(b, 20, e.Deadline)
+	b = wire.AppendBool(b, 21, e.expired)
+	e.raw = wire.AppendBytes(b, 22, deps)
 }
 
 // maxSuperseded limits how many siblings one write may supersede. A coordinator refuses to add more
@@ -98,6 +96,31 @@ const maxSuperseded = 16 * store.MaxFields
 // decodeEntry decodes the result of encode. It returns an error for anything that a replica could
 // not have written. The entry refers to raw, which must not change.
 func decodeEntry(raw []byte) (entry, error) {
+	if e, ok := decodePut(raw); ok {
+		return e, nil
+	}
+	return decodeAnyEntry(raw)
+}
+
+// decodePut decodes the most common entry without reflection: a put without a field, a TTL or
+// dependencies. It returns false for all other input.
+func decodePut(raw []byte) (e entry, ok bool) {
+	r := wire.NewReader(raw)
+	e.raw, e.Dot, e.Stamp, e.key, e.Value = raw, readDot(&r), causal.Stamp(r.Fixed(3)), r.Text(4), r.Bytes(6)
+	if len(e.Value) == 0 {
+		e.Value = nil
+	}
+	for b := r.Bytes(7); b != nil; b = r.Bytes(7) {
+		dot := wire.NewReader(b)
+		if e.Supersedes = append(e.Supersedes, readDot(&dot)); !dot.Done() || len(e.Supersedes) > maxSuperseded {
+			return e, false
+		}
+	}
+	e.request = store.Request{Session: r.Uint(8), Number: r.Uint(9)}
+	return e, r.Done() && e.Dot.Actor != 0 && e.Dot.N != 0 && store.CheckKey(e.key) == nil && store.CheckValue(e.Value) == nil
+}
+
+func decodeAnyEntry(raw []byte) (entry, error) {
 	var w logpb.Write
 	if err := proto.Unmarshal(raw, &w); err != nil {
 		return entry{}, err
@@ -213,22 +236,21 @@ func protoDot(d causal.Dot) *logpb.Dot {
 // appendSiblings appends the encoding of siblings, a logpb.Siblings, to b.
 func appendSiblings(b []byte, siblings []causal.Sibling) []byte {
 	for _, s := range siblings {
-		start := len(b)
+		var start, sum int
+		b, start = wire.Begin(b, 1)
 		b = appendDot(b, s.Dot)
-		b = appendFixed(b, 3, uint64(s.Stamp))
-		b = appendText(b, 4, s.Value)
-		b = appendText(b, 8, s.Field)
+		b = wire.AppendFixed(b, 3, uint64(s.Stamp))
+		b = wire.AppendBytes(b, 4, s.Value)
+		b = wire.AppendBytes(b, 8, s.Field)
 		if s.Sum != nil {
-			sum := len(b)
-			b = appendNumber(b, 1, protowire.EncodeZigZag(s.Sum.Total))
-			b = appendNumber(b, 2, s.Sum.Base)
-			b = appendNumber(b, 3, protowire.EncodeZigZag(s.Sum.Off))
-			by := len(b)
-			b = delimit(appendDot(b, s.Sum.By), by, 4)
-			b = delimit(b, sum, 9)
+			b, sum = wire.Begin(b, 9)
+			b = wire.AppendSint(b, 1, s.Sum.Total)
+			b = wire.AppendUint(b, 2, s.Sum.Base)
+			b = wire.AppendSint(b, 3, s.Sum.Off)
+			b = wire.End(appendDotField(b, 4, s.Sum.By), sum)
 		}
-		b = appendNumber(b, 20, s.Deadline)
-		b = delimit(b, start, 1)
+		b = wire.AppendUint(b, 20, s.Deadline)
+		b = wire.End(b, start)
 	}
 	return b
 }
@@ -244,7 +266,19 @@ func protoSiblings(siblings []causal.Sibling) []*logpb.Sibling {
 	return pb
 }
 
+// decodeSiblings decodes the result of appendSiblings. The siblings do not refer to b.
 func decodeSiblings(b []byte) ([]causal.Sibling, error) {
+	// Most keys have one value without a field or a TTL.
+	row := wire.NewReader(b)
+	r := wire.NewReader(row.Bytes(1))
+	dot, stamp, value := readDot(&r), causal.Stamp(r.Fixed(3)), r.Bytes(4)
+	if row.Done() && r.Done() && value != nil {
+		return []causal.Sibling{{Dot: dot, Stamp: stamp, Value: bytes.Clone(value)}}, nil
+	}
+	return decodeAnySiblings(b)
+}
+
+func decodeAnySiblings(b []byte) ([]causal.Sibling, error) {
 	var row logpb.Siblings
 	if err := proto.Unmarshal(b, &row); err != nil {
 		return nil, corrupt("the siblings of a key", err)
@@ -308,44 +342,17 @@ func vectorOf(pb *logpb.Vector) (causal.Vector, error) {
 	return v, nil
 }
 
-// The functions below append one field of a message, and nothing if it is zero, as proto.Marshal
-// does. They encode the messages that are made for every write.
-
-func appendNumber(b []byte, field protowire.Number, n uint64) []byte {
-	if n == 0 {
-		return b
-	}
-	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), n)
-}
-
-func appendFixed(b []byte, field protowire.Number, n uint64) []byte {
-	if n == 0 {
-		return b
-	}
-	return protowire.AppendFixed64(protowire.AppendTag(b, field, protowire.Fixed64Type), n)
-}
-
-func appendFlag(b []byte, field protowire.Number, is bool) []byte {
-	return appendNumber(b, field, protowire.EncodeBool(is))
-}
-
-func appendText[T ~string | ~[]byte](b []byte, field protowire.Number, text T) []byte {
-	if len(text) == 0 {
-		return b
-	}
-	b = protowire.AppendVarint(protowire.AppendTag(b, field, protowire.BytesType), uint64(len(text)))
-	return append(b, text...)
-}
-
 // appendDot appends the first fields of a dot, a write or a sibling.
 func appendDot(b []byte, d causal.Dot) []byte {
-	return appendNumber(appendFixed(b, 1, uint64(d.Actor)), 2, d.N)
+	return wire.AppendUint(wire.AppendFixed(b, 1, uint64(d.Actor)), 2, d.N)
 }
 
-// delimit turns the bytes of b from start on into a length-delimited field: a message or packed
-// numbers.
-func delimit(b []byte, start int, field protowire.Number) []byte {
-	var head [2 * binary.MaxVarintLen64]byte
-	tag := protowire.AppendTag(head[:0], field, protowire.BytesType)
-	return slices.Insert(b, start, protowire.AppendVarint(tag, uint64(len(b)-start))...)
+// readDot reads the fields that appendDot has written.
+func readDot(r *wire.Reader) causal.Dot {
+	return causal.Dot{Actor: causal.Actor(r.Fixed(1)), N: r.Uint(2)}
+}
+
+func appendDotField(b []byte, f wire.Field, d causal.Dot) []byte {
+	b, start := wire.Begin(b, f)
+	return wire.End(appendDot(b, d), start)
 }

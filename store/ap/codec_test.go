@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/wire/wiretest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
@@ -193,4 +194,24 @@ func FuzzRowsAndVectors(f *testing.F) {
 			causal.ContextOf(dots).Covers(causal.Dot{Actor: 1, N: 1})
 		}
 	})
+}
+
+func FuzzPutIsDecodedAsByProtobuf(f *testing.F) {
+	wiretest.Fuzz(f, func(t testing.TB, raw []byte) {
+		got, err := decodeEntry(raw)
+		want, wantErr := decodeAnyEntry(raw)
+		if (err == nil) != (wantErr == nil) || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%x is decoded as %+v, %v; want %+v, %v", raw, got, err, want, wantErr)
+		}
+	}, &logpb.Write{Actor: 1, Number: 2, Stamp: 3, Key: "k", Value: []byte("v"), Supersedes: []*logpb.Dot{{Actor: 4, Number: 5}}, Session: 6, Request: 7})
+}
+
+func FuzzSiblingsAreDecodedAsByProtobuf(f *testing.F) {
+	wiretest.Fuzz(f, func(t testing.TB, row []byte) {
+		got, err := decodeSiblings(row)
+		want, wantErr := decodeAnySiblings(row)
+		if (err == nil) != (wantErr == nil) || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%x is decoded as %+v, %v; want %+v, %v", row, got, err, want, wantErr)
+		}
+	}, &logpb.Siblings{Siblings: []*logpb.Sibling{{Actor: 1, Number: 2, Stamp: 3, Value: []byte("v")}}})
 }

@@ -45,6 +45,7 @@ const recentBytes = 256 << 10
 // writeLog adds the new entries to the batch in one sequence, because the engine inserts a key
 // faster right after the previous one.
 func (s *state) writeLog() {
+	before := s.batch.Len()
 	for _, l := range s.recent[len(s.recent)-s.added:] {
 		if l.position <= s.base.position {
 			continue // cut off by the same batch
@@ -54,6 +55,7 @@ func (s *state) writeLog() {
 			s.batch.Set(numbered(rowSiblings, l.position), l.siblingsRow)
 		}
 	}
+	s.space.Appended([]byte{rowLog}, s.batch.Len()-before)
 	s.added = 0
 	for s.held > recentBytes {
 		s.held -= len(s.recent[0].raw) + len(s.recent[0].siblingsRow)

@@ -85,7 +85,7 @@ func (n need) text() string {
 	return fmt.Sprintf("closed:%d,%s", n.closed, n.String())
 }
 
-// met reports whether a view covers n.
+// covers reports whether a view covers n.
 func (v *view) covers(n need) bool {
 	return n.closed <= v.covered && v.closures.Knows(n.closed) && v.vector.Covers(n.Vector)
 }
@@ -152,9 +152,9 @@ func (r *Replica) unreachable(ctx context.Context, op string, v *view, n need) *
 
 // encodeDots encodes dots of different actors as an entry of a session.
 func encodeDots(dots []causal.Dot) store.Entry {
-	components := make([]token.Component, len(dots))
-	for i, d := range dots {
-		components[i] = token.Component{ID: uint64(d.Actor), N: d.N}
+	components := make([]token.Component, 0, 8)
+	for _, d := range dots {
+		components = append(components, token.Component{ID: uint64(d.Actor), N: d.N})
 	}
 	return token.EncodeEntry(components)
 }

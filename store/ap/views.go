@@ -48,16 +48,14 @@ func newView(snap *engine.View, s *state) *view {
 }
 
 // siblings returns the siblings of the key, in dot order.
-func (v *view) siblings(key string) ([]causal.Sibling, error) {
-	row, found, err := v.snap.Get(keyRow(key))
-	if err != nil || !found {
-		return nil, err
-	}
-	siblings, err := decodeSiblings(row)
-	if err != nil {
-		return nil, fmt.Errorf("key %q: %w", key, err)
-	}
-	return siblings, nil
+func (v *view) siblings(key string) (siblings []causal.Sibling, err error) {
+	_, err = v.snap.Decode(keyRow(key), func(row []byte) (err error) {
+		if siblings, err = decodeSiblings(row); err != nil {
+			return fmt.Errorf("key %q: %w", key, err)
+		}
+		return nil
+	})
+	return siblings, err
 }
 
 // views holds the current view, and closes each view when its last holder releases it. The mutex

@@ -1,6 +1,7 @@
 package ap
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -223,6 +224,7 @@ func (w *changes) take(v *view, position uint64, raw []byte) error {
 	if !w.q.Matches(e.key) || e.Delete && len(e.Supersedes) == 0 {
 		return nil // a delete without siblings changes nothing at any replica
 	}
+	e.Value = bytes.Clone(e.Value) // the caller owns the event, and raw is shared
 	siblings, err := siblingsAfter(v, position, &e)
 	if err != nil {
 		return err

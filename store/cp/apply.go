@@ -8,9 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/logpb"
 	"github.com/dialkv/dialkv/internal/mutant"
 	"github.com/dialkv/dialkv/internal/token"
@@ -263,7 +260,7 @@ func conflictAnswer(c *logpb.Command, rec *logpb.Record, revision uint64) *logpb
 		answer.Msg = "the key is not there"
 		return answer
 	}
-	answer.Found, answer.Value, answer.Revision = true, rec.Value, rec.ModifyRevision
+	answer.Found, answer.Value, answer.Revision = true, bytes.Clone(rec.Value), rec.ModifyRevision
 	answer.Msg = fmt.Sprintf("the key is at revision %d", rec.ModifyRevision)
 	if c.Condition == logpb.Command_CONDITION_VALUE {
 		answer.Msg = fmt.Sprintf("the key holds another value, at revision %d", rec.ModifyRevision)
@@ -291,19 +288,15 @@ func (t *tx) recordMeta(key string) recordMeta {
 }
 
 // committed returns the record of the key before this transaction, or nil.
-func (t *tx) committed(key string) *logpb.Record {
+func (t *tx) committed(key string) (rec *logpb.Record) {
 	b, ok, err := t.s.space.Get(t.s.key(keyRecord, []byte(key)))
 	if err == nil && ok {
-		rec := new(logpb.Record)
-		if err = proto.Unmarshal(b, rec); err == nil {
-			return rec
-		}
-		err = fmt.Errorf("%w: cp record: %w", engine.ErrCorrupt, err)
+		rec, err = decodeRecord(b)
 	}
 	if err != nil {
 		t.err = err
 	}
-	return nil
+	return rec
 }
 
 // recordMeta describes the value that a write to a key replaces. The zero value means that the key

@@ -199,6 +199,7 @@ func (l *engineLog) batchOf(logs []*raft.Log) *engine.Batch {
 	for _, log := range logs {
 		b.Set(binary.BigEndian.AppendUint64(nil, log.Index), encodeLog(log))
 	}
+	l.log.Appended(nil, b.Len())
 	return b
 }
 

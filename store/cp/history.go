@@ -53,9 +53,11 @@ func (t *tx) trimHistory(below uint64) *logpb.Answer {
 }
 
 func (t *tx) commitChanges(b *engine.Batch) {
+	before := b.Len()
 	for _, c := range t.changes {
 		t.s.setRow(b, keyChange, string(numberKey(c.revision)), c.Change)
 	}
+	t.s.space.Appended(t.s.key(keyChange, nil), b.Len()-before)
 	if t.trim > 0 {
 		b.DeleteRange(t.s.key(keyChange, nil), t.s.key(keyChange, numberKey(t.trim)))
 	}

@@ -112,13 +112,14 @@ func (m *machine) commit(tx *tx) {
 // Apply applies one entry. Raft uses ApplyBatch.
 func (m *machine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Log{log})[0] }
 
-// decode returns the commands of an entry, or nil if there are none.
+// decode returns the commands of an entry, or nil if there are none. Their values refer to the entry,
+// so they must be copied before they are kept or leave the replica.
 func (m *machine) decode(log *raft.Log) *logpb.Batch {
 	if log.Type != raft.LogCommand {
 		return nil
 	}
 	batch := new(logpb.Batch)
-	if err := proto.Unmarshal(log.Data, batch); err != nil {
+	if err := batch.Parse(log.Data); err != nil {
 		m.fail(fmt.Errorf("cp: log entry %d cannot be decoded: %w", log.Index, err))
 		return nil
 	}

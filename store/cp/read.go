@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/logpb"
 	"github.com/dialkv/dialkv/internal/mutant"
 	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/internal/tracing"
@@ -69,7 +70,7 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	if err != nil {
 		return page, err
 	}
-	page.Revision, page.Entry = v.revision, entryOf(v.epoch, v.revision)
+	page.Revision, page.Entry = v.revision, v.entry
 	page.Deps = v.encoded
 	if mutant.M37 && len(page.Items) == 0 && !q.Scan() {
 		page.Deps = nil // as if dependencies were stored with each value
@@ -90,12 +91,12 @@ type readView struct {
 
 // get returns the item of one key, or none.
 func (v *view) get(q store.Query) ([]store.Item, error) {
-	b, ok, err := v.Get(v.key(keyRecord, q.Key))
-	if err != nil || !ok {
-		return nil, err
-	}
-	rec, err := decodeRecord(b)
-	if err != nil {
+	var rec *logpb.Record
+	found, err := v.Decode(appendKey(make([]byte, 0, 128), v.gen, keyRecord, q.Key), func(row []byte) (err error) {
+		rec, err = decodeRecord(row)
+		return err
+	})
+	if err != nil || !found {
 		return nil, err
 	}
 	return []store.Item{itemOf(q, q.Key, rec)}, nil

@@ -80,24 +80,26 @@ func (s *state) prefix(gen uint64) []byte {
 }
 
 func (s *state) key(kind byte, key []byte) []byte {
-	return append(append(s.prefix(s.gen), kind), key...)
+	return appendKey(make([]byte, 0, 10+len(key)), s.gen, kind, string(key))
 }
 
 // numberKey returns the key of a row that has a number instead of a name.
 func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// setRow stores a message in the current generation. It encodes the message directly into the
-// batch.
+// setRow stores a message in the current generation.
 func (s *state) setRow(b *engine.Batch, kind byte, key string, m proto.Message) {
-	size := proto.Size(m)
-	at, value := b.Row(1+8+1+len(key), size)
-	at[0], at[9] = generations, kind
-	binary.BigEndian.PutUint64(at[1:], s.gen)
-	copy(at[10:], key)
-	value, err := proto.MarshalOptions{Deterministic: true, UseCachedSize: true}.MarshalAppend(value[:0], m)
-	if err != nil || len(value) != size { // see encode
-		panic(fmt.Sprintf("cp: a row of %d bytes has %d: %v", size, len(value), err))
-	}
+	buffer := rowBuffers.Get().(*[]byte)
+	defer rowBuffers.Put(buffer)
+	row := appendKey((*buffer)[:0], s.gen, kind, key)
+	*buffer = logpb.Append(row, m)
+	b.Set(row, (*buffer)[len(row):])
+}
+
+var rowBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// appendKey appends the key of a row of a generation.
+func appendKey(b []byte, gen uint64, kind byte, key string) []byte {
+	return append(append(binary.BigEndian.AppendUint64(append(b, generations), gen), kind), key...)
 }
 
 // load reads the meta data, the sessions and the leases of the current generation.
@@ -137,20 +139,14 @@ func (s *state) advance(log *raft.Log) {
 // decodeRecord decodes the record of a key.
 func decodeRecord(b []byte) (*logpb.Record, error) {
 	rec := new(logpb.Record)
-	if err := proto.Unmarshal(b, rec); err != nil {
+	if err := rec.Parse(b); err != nil {
 		return nil, fmt.Errorf("%w: cp record: %w", engine.ErrCorrupt, err)
 	}
 	return rec, nil
 }
 
 // encode marshals a message of this package, which cannot fail.
-func encode(m proto.Message) []byte {
-	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
-	if err != nil {
-		panic(err)
-	}
-	return b
-}
+func encode(m proto.Message) []byte { return logpb.Append(nil, m) }
 
 // view is an immutable snapshot of the state after a log entry. next is closed when there is a
 // newer one.
@@ -161,7 +157,8 @@ type view struct {
 	epoch, lineage        uint64
 	leaderMS              int64
 	deps                  token.Deps
-	encoded               store.Deps // deps, encoded
+	encoded               store.Deps  // deps, encoded
+	entry                 store.Entry // of a session that has read the view
 	changeLog
 	next chan struct{}
 }
@@ -171,16 +168,13 @@ func (s *state) view() *view {
 		View: s.space.View(), gen: s.gen,
 		index: s.meta.AppliedIndex, term: s.meta.AppliedTerm, revision: s.meta.Revision,
 		epoch: s.meta.Epoch, lineage: s.meta.Lineage, leaderMS: s.meta.LeaderMs,
-		deps: s.deps, encoded: s.meta.Deps,
+		deps: s.deps, encoded: s.meta.Deps, entry: entryOf(s.meta.Epoch, s.meta.Revision),
 		changeLog: changeLog{history: s.meta.History, total: s.meta.Total, since: s.meta.Revision},
 		next:      make(chan struct{}),
 	}
 }
 
-func (v *view) key(kind byte, key string) []byte {
-	b := binary.BigEndian.AppendUint64([]byte{generations}, v.gen)
-	return append(append(b, kind), key...)
-}
+func (v *view) key(kind byte, key string) []byte { return appendKey(nil, v.gen, kind, key) }
 
 // changesFrom yields the changes at and above a revision, in order. An error is the last element.
 func (v *view) changesFrom(revision uint64) iter.Seq2[change, error] {

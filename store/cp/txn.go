@@ -124,7 +124,7 @@ func (t *tx) step(s *logpb.Step, revision uint64) *logpb.StepAnswer {
 	switch s.Op {
 	case logpb.Command_OP_GET:
 		rec := t.record(s.Key)
-		return &logpb.StepAnswer{Found: rec != nil, Value: rec.GetValue(), Revision: rec.GetModifyRevision()}
+		return &logpb.StepAnswer{Found: rec != nil, Value: bytes.Clone(rec.GetValue()), Revision: rec.GetModifyRevision()}
 	case logpb.Command_OP_PUT:
 		return t.set(s.Key, s.Value, s.Lease, revision)
 	case logpb.Command_OP_DELETE:

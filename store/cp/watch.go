@@ -1,6 +1,7 @@
 package cp
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -207,7 +208,7 @@ func (w *changes) take(v *view, c change) {
 
 func eventOf(e *logpb.ChangeEvent) store.Event {
 	return store.Event{
-		Key: e.Key, Deleted: e.Deleted, Expired: e.Expired, Value: e.Value,
+		Key: e.Key, Deleted: e.Deleted, Expired: e.Expired, Value: bytes.Clone(e.Value),
 		Replaced: e.Replaced, Version: e.Version, Lease: e.Lease,
 	}
 }
