@@ -49,7 +49,6 @@ type operation struct {
 
 // response is the answer to a request.
 type response interface {
-	proto.Message
 	GetError() *kvpb.Error
 	GetSpans() []*kvpb.Span
 }

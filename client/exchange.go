@@ -67,7 +67,7 @@ func (k *call) askLocal(ctx context.Context) error {
 		return nil
 	}
 	r := k.request.(*kvpb.ReadRequest)
-	came := make(chan *kvpb.ReadResponse, 1)
+	came := make(chan *kvpb.ReadAnswer, 1)
 	k.c.readers.run(func() { came <- k.c.local.Read(limited, r) }) // the disk may hang
 	select {
 	case response := <-came:
@@ -121,7 +121,7 @@ var errStreamEnds = errors.New("the stream ends as soon as it is opened")
 // exchange sends a read or a write, and decodes the answer into response. The requests of a connection
 // share one stream, which costs less than a unary call for each. Large requests, and requests with
 // large answers, are unary calls: on the stream all others would wait until they have passed.
-func (cc *conn) exchange(ctx context.Context, w *wait, request, response proto.Message) (reach, error) {
+func (cc *conn) exchange(ctx context.Context, w *wait, request proto.Message, response kvpb.Message) (reach, error) {
 	ask, want := kvpb.ReadAsked, kvpb.ReadAnswered
 	switch r := request.(type) {
 	case *kvpb.ReadRequest:
@@ -142,14 +142,14 @@ func (cc *conn) exchange(ctx context.Context, w *wait, request, response proto.M
 	if err != nil {
 		return unsent, err
 	}
-	r, got := multiplex.NewRequest(message, w.nodeDeadline(ctx), w), multiplex.Reply{Err: errStreamEnds}
+	got := multiplex.Reply{Err: errStreamEnds}
 	for range 2 { // the stream may have ended, and then there is a new one
 		s, err := cc.openStream(ctx, w)
 		if err != nil {
 			got = multiplex.Reply{Err: err, Ended: w.err}
 			break
 		}
-		if reply, sent := s.Do(ctx, r); sent {
+		if reply, sent := s.Do(ctx, message, w.nodeDeadline(ctx), w); sent {
 			got = reply
 			break
 		}
@@ -171,7 +171,7 @@ func (cc *conn) exchange(ctx context.Context, w *wait, request, response proto.M
 }
 
 // exchangeAlone does the same by a unary call.
-func (cc *conn) exchangeAlone(ctx context.Context, w *wait, method string, request, response proto.Message) (reach, error) {
+func (cc *conn) exchangeAlone(ctx context.Context, w *wait, method string, request proto.Message, response kvpb.Message) (reach, error) {
 	w.err = nil
 	ctx, end := w.watched(ctx)
 	came, err := cc.invoke(ctx, method, request, response)
@@ -190,11 +190,11 @@ func (cc *conn) exchangeAlone(ctx context.Context, w *wait, method string, reque
 
 // invoke makes one unary call. Unlike the generated stubs it reports whether the request was sent: if
 // no stream can be opened, because the connection has just broken, it was not.
-func (cc *conn) invoke(ctx context.Context, method string, request, response proto.Message) (reach, error) {
+func (cc *conn) invoke(ctx context.Context, method string, request proto.Message, response kvpb.Message) (reach, error) {
 	if err := kvpb.CheckSize(request); err != nil {
 		return unsent, err
 	}
-	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method)
+	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method, grpc.ForceCodecV2(kvpb.NewCodec()))
 	if err != nil {
 		return unsent, cc.unreachable(err)
 	}

@@ -66,44 +66,38 @@ func (s *Session) flightKey(group store.GroupID, q store.Query, tok []byte) flig
 }
 
 // join uses the answer to an identical read that is in progress, and otherwise runs the read.
-func (r *groupRead) join(ctx context.Context, s *Session, run func(context.Context) (store.Page, error)) (store.Page, error) {
+func (r *groupRead) join(ctx context.Context, s *Session) (err error) {
 	began, key := time.Now(), s.flightKey(r.group, r.query, r.token)
 	key.user = kvpb.UserOf(ctx)
-	for {
-		f, mine := r.c.flights.join(key, began, r.query)
-		if mine {
-			return r.runJoined(ctx, key, f, run)
-		}
+	f, mine := r.c.flights.join(key, began)
+	for ; !mine; f, mine = r.c.flights.join(key, began) {
 		select {
 		case <-f.done:
 		case <-ctx.Done():
-			return store.Page{}, store.Expired(ctx, "an identical read").WithCall("get", r.keyspace.Name, r.group, "")
+			return store.Expired(ctx, "an identical read").WithCall("get", r.keyspace.Name, r.group, "")
 		}
 		switch {
 		case f.err == nil && f.covers(began, r.query):
 			notify(r.c.cfg.Observe.Joined, r.keyspace.Name)
 			r.c.note(ctx, "joined", tracing.Kind.String("an identical read"))
-			return cloned(*f.page), nil
+			r.page = cloned(*f.page)
+			return nil
 		case f.err == nil || !store.AsError(f.err).Retryable():
-			return run(ctx)
+			return r.run(ctx)
 		}
 		// The failure may be due to the deadline of the other caller, so one of those who wait
 		// tries again.
 	}
-}
-
-// runJoined runs the read for its caller and for those who join it.
-func (r *groupRead) runJoined(ctx context.Context, key flightKey, f *flight, run func(context.Context) (store.Page, error)) (page store.Page, err error) {
 	err = store.Unavailable // for joined reads, if an Observer panics
-	defer func() { r.c.flights.finish(key, f, page, err) }()
-	return run(ctx)
+	defer func() { r.c.flights.finish(key, f, &r.page, err) }()
+	return r.run(ctx)
 }
 
 // join returns the read to wait for, or a new one, which the caller must run.
-func (f *flights) join(key flightKey, began time.Time, q store.Query) (_ *flight, mine bool) {
+func (f *flights) join(key flightKey, began time.Time) (_ *flight, mine bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if there := f.all[key]; there != nil && (q.Level != store.Bounded || store.Elapsed(there.began, began) <= q.Bound) {
+	if there := f.all[key]; there != nil && (key.level != store.Bounded || store.Elapsed(there.began, began) <= key.bound) {
 		if there.done == nil {
 			there.done = make(chan struct{})
 		}
@@ -118,7 +112,7 @@ func (f *flights) join(key flightKey, began time.Time, q store.Query) (_ *flight
 }
 
 // finish passes the answer to joined reads.
-func (f *flights) finish(key flightKey, x *flight, page store.Page, err error) {
+func (f *flights) finish(key flightKey, x *flight, page *store.Page, err error) {
 	f.mu.Lock()
 	if f.all[key] == x {
 		delete(f.all, key)
@@ -127,7 +121,7 @@ func (f *flights) finish(key flightKey, x *flight, page store.Page, err error) {
 	f.mu.Unlock()
 	if done != nil {
 		if x.err = err; err == nil {
-			own := cloned(page)
+			own := cloned(*page)
 			x.page = &own
 		}
 		close(done)

@@ -51,29 +51,30 @@ func newHedges(h Hedge) map[store.Level]failsafe.Executor[raced] {
 }
 
 // runHedged runs the read, and a second time at another node if the first answer is late.
-func (r *groupRead) runHedged(ctx context.Context) (store.Page, error) {
-	c := r.c
+func (r *groupRead) runHedged(ctx context.Context) error {
+	c, unhedged := r.c, *r
+	unhedged.mayHedge = false
 	var sent atomic.Bool
 	first, err := c.hedges[r.query.Level.Or(r.keyspace.Mode)].WithContext(ctx).GetWithExecution(func(e failsafe.Execution[raced]) (raced, error) {
-		if !e.IsHedge() {
-			page, err := r.run(e.Context())
-			return raced{page: page, err: err}, nil
+		own := unhedged // the slower read outlives this function
+		if own.hedge = e.IsHedge(); !own.hedge {
+			err := own.run(e.Context())
+			return raced{page: own.page, err: err}, nil
 		}
 		if !c.budget.takeRetry(true) {
 			return raced{err: store.Overloaded, second: true}, nil
 		}
 		sent.Store(true)
 		c.note(ctx, "hedge", tracing.Kind.String("a second read"))
-		second := *r
-		second.hedge = true
-		page, err := second.run(e.Context())
-		return raced{page, err, true}, nil
+		err := own.run(e.Context())
+		return raced{own.page, err, true}, nil
 	})
 	if sent.Load() {
 		notify(c.cfg.Observe.Hedge, HedgeEvent{Keyspace: r.keyspace.Name, Won: err == nil && first.second && first.err == nil})
 	}
 	if err != nil { // ctx has ended before either read
-		return store.Page{}, store.Expired(ctx, "an answer").WithCall("get", r.keyspace.Name, r.group, "")
+		return store.Expired(ctx, "an answer").WithCall("get", r.keyspace.Name, r.group, "")
 	}
-	return first.page, first.err
+	r.page = first.page
+	return first.err
 }

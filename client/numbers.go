@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
-
 	"time"
 
 	"github.com/dialkv/dialkv/internal/shard"
@@ -162,8 +161,9 @@ func (c *Client) closeWriteSession(ctx context.Context, ks shard.Keyspace, group
 }
 
 func (c *Client) sessionCommand(ctx context.Context, ks shard.Keyspace, group store.GroupID, cmd store.Command) (store.Result, error) {
-	k := &call{operation: operation{c: c, op: cmd.Name(), keyspace: ks, group: group, prefersLeader: true, needsLeader: true}}
-	k.setCommand(cmd, nil)
+	k := new(writeCall)
+	k.operation = operation{c: c, op: cmd.Name(), keyspace: ks, group: group, prefersLeader: true, needsLeader: true}
+	k.setCommand(&cmd, nil)
 	return k.result(k.run(ctx))
 }
 

@@ -64,13 +64,13 @@ func TestAnswerSeenBeforeTheMachineWasSuspendedIsOld(t *testing.T) {
 
 func TestReadDoesNotJoinOneOfBeforeTheMachineWasSuspended(t *testing.T) {
 	var f flights
-	q, key, began := store.Query{Level: store.Bounded, Bound: time.Minute}, flightKey{}, time.Now()
-	early, _ := f.join(key, linktest.Suspended(began, time.Hour), q)
+	q, key, began := store.Query{Level: store.Bounded, Bound: time.Minute}, flightKey{level: store.Bounded, bound: time.Minute}, time.Now()
+	early, _ := f.join(key, linktest.Suspended(began, time.Hour))
 	early.page = &store.Page{Proof: store.Proof{Fresh: true}}
 	if early.covers(began, q) {
 		t.Error("its answer is taken")
 	}
-	if _, mine := f.join(key, began, q); !mine {
+	if _, mine := f.join(key, began); !mine {
 		t.Error("it joins")
 	}
 }

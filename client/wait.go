@@ -114,9 +114,9 @@ func (k *call) setWait(ctx context.Context) {
 	if !k.servedLocally() || k.hedge || k.received > 0 || k.c.cfg.Attempts == 1 {
 		return
 	}
-	limit := k.permit.Node.ReadLimit()
-	if deadline, ok := ctx.Deadline(); limit > 0 && limit < mostShare && (!ok || time.Until(deadline) >= limit+leastShare) {
-		k.wait.lateAt = time.Now().Add(limit)
+	limit, now := k.permit.Node.ReadLimit(), time.Now()
+	if deadline, ok := ctx.Deadline(); limit > 0 && limit < mostShare && (!ok || deadline.Sub(now) >= limit+leastShare) {
+		k.wait.lateAt = now.Add(limit)
 	}
 }
 
@@ -129,12 +129,12 @@ func (k *call) late(ctx context.Context) error {
 		}
 		return nil
 	}
-	n, node := k.permit.Node, k.node
+	c, n, node := k.c, k.permit.Node, k.node // the check outlives the call
 	if n == nil || n.AnsweredSince(k.wait.since) || !n.BeginCheck() {
 		return nil
 	}
-	if !k.c.inBackground(func() {
-		n.EndCheck(k.c.probeOnce(ctx, node) == health.Answered)
+	if !c.inBackground(func() {
+		n.EndCheck(c.probeOnce(ctx, node) == health.Answered)
 	}) {
 		n.EndCheck(false)
 	}

@@ -64,8 +64,8 @@ func (m Batch) Frames() []byte {
 
 // Free frees the messages.
 func (m Batch) Free() {
-	for _, s := range m {
-		s.Free()
+	for i := range m {
+		m[i].Free()
 	}
 }
 

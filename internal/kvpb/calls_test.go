@@ -30,7 +30,7 @@ func TestFramesHoldTheCallsOfTheAPI(t *testing.T) {
 		}
 		s.ID, s.Timeout = uint64(i+300), time.Hour
 		r.Id, r.TimeoutNs = s.ID, int64(time.Hour)
-		batch = append(batch, &s)
+		batch = append(batch, s)
 	}
 	messages := split(t, batch.Frames())
 	if len(messages) != len(want) {
@@ -56,7 +56,7 @@ func TestFrameHoldsTheAnswerOfTheAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.ID, want.Id = 7, 7
-	b, got := split(t, Batch{&s}.Frames())[0], new(CallResponse)
+	b, got := split(t, Batch{s}.Frames())[0], new(CallResponse)
 	f, err := FrameOfCallAnswer(b)
 	if err = errors.Join(err, proto.Unmarshal(b, got)); err != nil || !proto.Equal(got, want) || f.ID != 7 {
 		t.Errorf("%v, %+v, %v", got, f, err)

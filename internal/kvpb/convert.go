@@ -48,7 +48,14 @@ func lookup[K, V comparable](table map[K]V, v V, what string) (K, error) {
 
 // ToQuery returns a request with the fields of a query.
 func ToQuery(q store.Query) *ReadRequest {
-	return &ReadRequest{
+	r := new(ReadRequest)
+	r.SetQuery(&q)
+	return r
+}
+
+// SetQuery replaces the request by one with the fields of a query.
+func (m *ReadRequest) SetQuery(q *store.Query) {
+	*m = ReadRequest{
 		Key:      q.Key,
 		Level:    levelName(q.Level),
 		Limit:    uint32(max(q.Limit, 0)),
@@ -88,7 +95,14 @@ func FromQuery(r *ReadRequest) (store.Query, error) {
 
 // ToCommand returns a request with the fields of a command.
 func ToCommand(c store.Command) *WriteRequest {
-	return &WriteRequest{
+	r := new(WriteRequest)
+	r.SetCommand(&c)
+	return r
+}
+
+// SetCommand replaces the request by one with the fields of a command.
+func (m *WriteRequest) SetCommand(c *store.Command) {
+	*m = WriteRequest{
 		Op:        ops[c.Op],
 		Key:       c.Key,
 		Field:     c.Field,
@@ -157,6 +171,9 @@ func toCondition(c store.Condition) *Condition {
 }
 
 func fromCondition(c *Condition) (store.Condition, error) {
+	if c == nil {
+		return store.Condition{}, nil
+	}
 	kind, err := lookup(conditions, c.GetKind(), "condition")
 	return store.Condition{Kind: kind, Value: c.GetValue(), Revision: c.GetRevision()}, err
 }

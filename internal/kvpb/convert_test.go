@@ -20,8 +20,8 @@ import (
 
 var levels = []store.Level{store.LevelDefault, store.Eventual, store.Monotonic, store.ReadYourWrites, store.Causal, store.Strong}
 
-// wire sends a message through its bytes.
-func wire[M proto.Message](t *testing.T, m M) M {
+// roundTrip sends a message through its bytes.
+func roundTrip[M proto.Message](t *testing.T, m M) M {
 	t.Helper()
 	b, err := proto.Marshal(m)
 	if err != nil {
@@ -44,7 +44,7 @@ func same(t *testing.T, got, want any, err error) {
 func TestQueriesCrossTheWire(t *testing.T) {
 	for _, level := range levels {
 		want := store.Query{Key: "k", Level: level, Limit: 7, Prefix: "p", Siblings: true}
-		got, err := FromQuery(wire(t, ToQuery(want)))
+		got, err := FromQuery(roundTrip(t, ToQuery(want)))
 		same(t, got, want, err)
 	}
 }
@@ -58,7 +58,7 @@ func TestCommandsCrossTheWire(t *testing.T) {
 				if want.If.Kind = kind; kind != store.Always {
 					want.If.Value, want.If.Revision = []byte("x"), 9
 				}
-				got, err := FromCommand(wire(t, ToCommand(want)))
+				got, err := FromCommand(roundTrip(t, ToCommand(want)))
 				same(t, got, want, err)
 			}
 		}
@@ -76,21 +76,21 @@ func TestAnswersCrossTheWire(t *testing.T) {
 		Key: "k", Values: [][]byte{[]byte("a"), []byte("b")}, Revision: 3,
 		Siblings: []store.Sibling{{Dot: "a:1", Stamp: 1 << 60, Value: []byte("a")}},
 	}}}
-	gotPage, err := FromPage(wire(t, ToPage(page)))
+	gotPage, err := FromPage(roundTrip(t, ToPage(page)))
 	same(t, gotPage, page, err)
-	gotPage, err = FromPage(wire(t, ToPage(store.Page{})))
+	gotPage, err = FromPage(roundTrip(t, ToPage(store.Page{})))
 	same(t, gotPage, store.Page{}, err)
 
 	result := store.Result{Revision: 1, Replaced: 2, Found: true, Value: []byte("v"), Context: store.Entry("c"),
 		Acked: 2, Wanted: 3, Entry: store.Entry("e"), Proof: proof()}
-	gotResult, err := FromResult(wire(t, ToResult(result)))
+	gotResult, err := FromResult(roundTrip(t, ToResult(result)))
 	same(t, gotResult, result, err)
 }
 
 func TestConflictBringsWhatItSaw(t *testing.T) {
 	response := ToResult(store.Result{Value: []byte("seen"), Found: true, Revision: 4})
 	response.Error = ToError(&store.Error{Code: store.Conflict})
-	result, err := FromResult(wire(t, response))
+	result, err := FromResult(roundTrip(t, response))
 	if !errors.Is(err, store.Conflict) || string(result.Value) != "seen" || !result.Found || result.Revision != 4 {
 		t.Errorf("got %+v, %v", result, err)
 	}
@@ -100,7 +100,7 @@ func TestErrorsCrossTheWireUnchanged(t *testing.T) {
 	for _, code := range store.Codes {
 		want := &store.Error{Code: code, Op: "put", Keyspace: "carts", Group: store.GroupID{Keyspace: 7, Shard: 2}, Node: "n1",
 			Leader: "n2", RetryAfter: time.Second, Msg: "no", Try: "again", Cause: errors.New("why")}
-		same(t, FromError(wire(t, ToError(want))), want, nil)
+		same(t, FromError(roundTrip(t, ToError(want))), want, nil)
 		same(t, FromStatus(Status(fmt.Errorf("wrapped: %w", want))), want, nil)
 	}
 	if FromError(ToError(nil)) != nil || Status(nil) != nil || FromStatus(nil) != nil {
@@ -153,7 +153,7 @@ func TestUnknownNamesAreRefused(t *testing.T) {
 	_, none := FromCommand(&WriteRequest{})
 	_, condition := FromCommand(&WriteRequest{Op: Op_OP_PUT, Condition: &Condition{Kind: 99}})
 	_, w := FromCommand(&WriteRequest{Op: Op_OP_PUT, W: "most"})
-	_, sent := FromCommand(wire(t, ToCommand(store.Command{Op: store.Put, If: store.Condition{Kind: 99}})))
+	_, sent := FromCommand(roundTrip(t, ToCommand(store.Command{Op: store.Put, If: store.Condition{Kind: 99}})))
 	_, served := FromPage(&ReadResponse{Proof: &Proof{Served: "nearly"}})
 	_, group := FromPage(&ReadResponse{Proof: &Proof{Group: "7"}})
 	_, node := FromNode(&Node{Name: "../n1"})
@@ -190,7 +190,7 @@ func TestTopologyCrossesTheWire(t *testing.T) {
 		},
 		Leaders: map[store.GroupID]string{{Keyspace: 7, Shard: 1}: "n2"},
 	}
-	got, err := FromTopology(wire(t, ToTopology(want)))
+	got, err := FromTopology(roundTrip(t, ToTopology(want)))
 	same(t, got, want, err)
 }
 

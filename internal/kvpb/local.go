@@ -8,9 +8,9 @@ type Local interface {
 	// Node returns the name of the node.
 	Node() string
 	// Read may last longer than ctx if the disk hangs.
-	Read(ctx context.Context, r *ReadRequest) *ReadResponse
+	Read(ctx context.Context, r *ReadRequest) *ReadAnswer
 	// Write returns soon after ctx has ended.
-	Write(ctx context.Context, r *WriteRequest) *WriteResponse
+	Write(ctx context.Context, r *WriteRequest) *WriteAnswer
 }
 
 type localKey struct{}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/wire"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -57,7 +58,14 @@ type Sealed struct {
 
 // Seal encodes a request or an answer. The error is TooLarge if the other end would not accept the
 // message, and Invalid if it cannot be encoded.
-func Seal(kind Kind, m proto.Message) (s Sealed, err error) {
+func Seal(kind Kind, message Message) (s Sealed, err error) {
+	if plain, size := asPlain(message); plain != nil {
+		s = sealed(size + trailer)
+		b, start := wire.Begin(s.wire, wire.Field(kind))
+		s.wire = wire.End(plain.appendPlain(b), start)
+		return s, nil
+	}
+	m := asProto(message)
 	size := proto.Size(m)
 	if err := checkSize(size + trailer); err != nil {
 		return s, err
@@ -87,10 +95,7 @@ func SealCancel(id uint64) Sealed {
 func SealNothing() Sealed { return sealed(trailer) }
 
 func sealed(size int) Sealed {
-	if mem.IsBelowBufferPoolingThreshold(size) {
-		return Sealed{wire: make([]byte, 0, size), fields: manyFields}
-	}
-	b := mem.DefaultBufferPool().Get(size)
+	b := buffers.Get(size)
 	return Sealed{wire: (*b)[:0], pool: b, fields: manyFields}
 }
 
@@ -100,7 +105,7 @@ func (s *Sealed) Len() int { return len(s.wire) }
 // Free frees a message that was not sent.
 func (s *Sealed) Free() {
 	if s.pool != nil {
-		mem.DefaultBufferPool().Put(s.pool)
+		buffers.Put(s.pool)
 	}
 	s.wire, s.pool = nil, nil
 }
@@ -141,12 +146,12 @@ func (s *Sealed) encode() mem.BufferSlice {
 		return mem.BufferSlice{mem.SliceBuffer(b)}
 	}
 	*pool = b
-	return mem.BufferSlice{mem.NewBuffer(pool, mem.DefaultBufferPool())}
+	return mem.BufferSlice{mem.NewBuffer(pool, buffers)}
 }
 
 // Batch contains requests, or answers, that are sent in one message. Only ends that have announced
 // Frames.Batches get several.
-type Batch []*Sealed
+type Batch []Sealed
 
 // encode returns the messages as one, and frees them.
 func (m Batch) encode() mem.BufferSlice {
@@ -157,14 +162,16 @@ func (m Batch) encode() mem.BufferSlice {
 	for _, s := range m {
 		size += protowire.SizeTag(fieldMore) + protowire.SizeBytes(s.size())
 	}
-	b := make([]byte, 0, size)
+	pooled := buffers.Get(size)
+	b := (*pooled)[:0]
 	for _, s := range m {
 		b = protowire.AppendTag(b, fieldMore, protowire.BytesType)
 		b = protowire.AppendVarint(b, uint64(s.size()))
 		b = s.appendTo(b)
-		s.Free()
 	}
-	return mem.BufferSlice{mem.SliceBuffer(b)}
+	m.Free()
+	*pooled = b
+	return mem.BufferSlice{mem.NewBuffer(pooled, buffers)}
 }
 
 // Frame is a request or an answer that has arrived and is still encoded.
@@ -178,9 +185,9 @@ type Frame struct {
 }
 
 // Open decodes the contents of the frame and frees it.
-func (f *Frame) Open(m proto.Message) error {
+func (f *Frame) Open(m Message) error {
 	defer f.Free()
-	if err := proto.Unmarshal(f.body, m); err != nil {
+	if err := unmarshal(f.body, m); err != nil {
 		return fmt.Errorf("kvpb: a message of many: %w", err)
 	}
 	return nil
@@ -202,15 +209,16 @@ type Frames struct {
 
 // decode keeps the buffer until each frame was opened or freed.
 func (fs *Frames) decode(data mem.BufferSlice) error {
-	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	buffer := data.MaterializeToBuffer(buffers)
 	defer buffer.Free()
-	*fs = Frames{}
+	clear(fs.List)
+	*fs = Frames{List: fs.List[:0]}
 	var one Frame
 	if err := fs.parse(&one, buffer.ReadOnlyData()); err != nil {
 		return err
 	}
 	if len(fs.List) == 0 {
-		fs.List = []Frame{one}
+		fs.List = append(fs.List, one)
 	}
 	for i := range fs.List {
 		buffer.Ref()
@@ -288,8 +296,8 @@ func (f *Frame) field(number protowire.Number, kind protowire.Type, b []byte) (i
 	return protowire.ConsumeFieldValue(number, kind, b), nil
 }
 
-// Codec is the codec of protobuf, which also encodes Batch and Frames as messages of Many. The
-// bytes on the wire are the same.
+// Codec is the codec of protobuf, which also encodes Batch and Frames as messages of Many, and
+// decodes ReadAnswer and WriteAnswer. The bytes on the wire are the same.
 type Codec struct{ encoding.CodecV2 }
 
 // NewCodec returns the codec for both ends.
@@ -305,14 +313,24 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 
 // Unmarshal decodes a message.
 func (c Codec) Unmarshal(data mem.BufferSlice, v any) error {
-	if fs, ok := v.(*Frames); ok {
-		return fs.decode(data)
+	switch v := v.(type) {
+	case *Frames:
+		return v.decode(data)
+	case plainCodec:
+		buffer := data.MaterializeToBuffer(buffers)
+		defer buffer.Free()
+		return unmarshal(buffer.ReadOnlyData(), v)
 	}
 	return c.CodecV2.Unmarshal(data, v)
 }
 
 // CheckSize returns an error for a message that the other end would not accept.
-func CheckSize(m proto.Message) error { return checkSize(proto.Size(m)) }
+func CheckSize(m Message) error {
+	if plain, _ := asPlain(m); plain != nil {
+		return nil
+	}
+	return checkSize(proto.Size(asProto(m)))
+}
 
 func checkSize(size int) error {
 	if size > MaxMessage {

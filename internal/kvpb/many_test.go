@@ -20,7 +20,11 @@ import (
 // them to the first.
 
 func sealedBytes(t interface{ Fatal(...any) }, s ...*Sealed) []byte {
-	slice, err := NewCodec().Marshal(Batch(s))
+	var batch Batch
+	for _, one := range s {
+		batch = append(batch, *one)
+	}
+	slice, err := NewCodec().Marshal(batch)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -260,11 +260,11 @@ func TestWordsThatAreNotKnownHereAreRefusedThere(t *testing.T) {
 		"condition": {Op: store.Put, If: store.Condition{Kind: 99}},
 		"w":         {Op: store.Put, W: 99},
 	} {
-		if _, err := FromCommand(wire(t, ToCommand(c))); !errors.Is(err, store.Invalid) {
+		if _, err := FromCommand(roundTrip(t, ToCommand(c))); !errors.Is(err, store.Invalid) {
 			t.Errorf("%s: error is %v, want Invalid", what, err)
 		}
 	}
-	if _, err := FromQuery(wire(t, ToQuery(store.Query{Level: 99}))); !errors.Is(err, store.Invalid) {
+	if _, err := FromQuery(roundTrip(t, ToQuery(store.Query{Level: 99}))); !errors.Is(err, store.Invalid) {
 		t.Errorf("level: error is %v, want Invalid", err)
 	}
 }
@@ -272,7 +272,7 @@ func TestWordsThatAreNotKnownHereAreRefusedThere(t *testing.T) {
 func TestChangesEndWithTheirError(t *testing.T) {
 	r := ToChange(store.Change{})
 	r.Error = ToError(&store.Error{Code: store.Compacted, Msg: "the oldest is 12"})
-	if _, err := FromChange(wire(t, r)); !errors.Is(err, store.Compacted) {
+	if _, err := FromChange(roundTrip(t, r)); !errors.Is(err, store.Compacted) {
 		t.Errorf("error is %v, want Compacted", err)
 	}
 }
@@ -305,7 +305,7 @@ func FuzzCommandFromTheWire(f *testing.F) {
 			return
 		}
 		_ = c.Check() // must not panic
-		got, err := FromCommand(wire(t, ToCommand(c)))
+		got, err := FromCommand(roundTrip(t, ToCommand(c)))
 		if err != nil || !proto.Equal(ToCommand(got), ToCommand(c)) {
 			t.Fatalf("%+v became %+v (%v)", c, got, err)
 		}
@@ -327,7 +327,7 @@ func FuzzWatchFromTheWire(f *testing.F) {
 		}
 		q := FromWatch(&r)
 		_ = q.Check() // must not panic
-		if got := FromWatch(wire(t, ToWatch(q))); !reflect.DeepEqual(got, q) {
+		if got := FromWatch(roundTrip(t, ToWatch(q))); !reflect.DeepEqual(got, q) {
 			t.Fatalf("%+v became %+v", q, got)
 		}
 	})

@@ -28,13 +28,16 @@ type outbox struct {
 	drained chan struct{} // closed when bytes fall to maxUnsent; nil if nobody waits
 	sending bool          // a goroutine sends; remains set once the stream is broken
 
-	batch kvpb.Batch // only used by the goroutine that sends
+	// Only used by the goroutine that sends. The messages are copies, because a request may be answered
+	// and reused before Send has returned.
+	batch kvpb.Batch
 }
 
 // message is a request, an answer, or the cancel of a request.
 type message struct {
 	kvpb.Sealed
 	deadline time.Time // of a request; zero: none
+	queued   bool      // it was pushed, and not taken to be sent
 }
 
 // push queues messages. It must be called with mu held. If it returns true, somebody must call
@@ -43,6 +46,7 @@ func (o *outbox) push(messages ...*message) bool {
 	o.queue = append(o.queue, messages...)
 	for _, m := range messages {
 		o.bytes += m.Len() + overhead
+		m.queued = true
 	}
 	idle := !o.sending
 	o.sending = true
@@ -84,7 +88,8 @@ func (o *outbox) take() (size int) {
 			}
 			m.Timeout = max(m.deadline.Sub(now), 1)
 		}
-		o.batch, size = append(o.batch, &m.Sealed), size+more
+		o.batch, size = append(o.batch, m.Sealed), size+more
+		m.queued = false
 	}
 	o.queue = slices.Delete(o.queue, 0, len(o.batch))
 	return size

@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/dialkv/dialkv/internal/deadline"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/requestgroup"
@@ -49,7 +47,7 @@ const (
 type Incoming struct {
 	Context *deadline.Context
 	Frame   kvpb.Frame
-	Message proto.Message // set by Open for Serve, or nil
+	Message any // set by Open for Serve, or nil
 	answer  message
 	slot    bool
 }
@@ -111,6 +109,7 @@ func (s *server) dispatch(w *worker, in kvpb.Frames) error {
 	if len(in.List) > 1 {
 		ctx = requestgroup.With(ctx)
 	}
+	now := time.Now()
 	var together []*Incoming
 	defer func() { s.serve(together) }()
 	for _, f := range in.List {
@@ -119,7 +118,7 @@ func (s *server) dispatch(w *worker, in kvpb.Frames) error {
 			f.Free()
 			continue
 		}
-		r := newIncoming(ctx, f)
+		r := newIncoming(ctx, f, now)
 		place := s.open(r)
 		switch {
 		case place == Done:
@@ -150,10 +149,10 @@ func (s *server) dispatch(w *worker, in kvpb.Frames) error {
 
 // newIncoming starts the clock of a request. Its deadline is a little before the caller's, so that
 // the answer arrives in time.
-func newIncoming(ctx context.Context, f kvpb.Frame) *Incoming {
+func newIncoming(ctx context.Context, f kvpb.Frame, now time.Time) *Incoming {
 	var at time.Time
 	if f.Timeout > 0 {
-		at = time.Now().Add(kvpb.AnswerWithin(f.Timeout))
+		at = now.Add(kvpb.AnswerWithin(f.Timeout))
 	}
 	return &Incoming{Context: deadline.With(ctx, at), Frame: f}
 }
@@ -333,7 +332,7 @@ func (w *worker) run() {
 				return
 			}
 		}
-		w.answers = w.server.send(true, w.answers)
+		w.answers = w.server.send(!w.receives, w.answers)
 		if !w.next(w) {
 			w.timer.Stop()
 			return

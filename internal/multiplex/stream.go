@@ -18,20 +18,21 @@ const MaxInFlight = 4096
 type Stream struct {
 	outbox
 	Options
-	wake  chan struct{} // tells send to go on
-	slots chan struct{} // one for each request in progress
-	ended chan struct{}
+	wake   chan struct{} // tells send to go on
+	slots  chan struct{} // one for each request in progress
+	ended  chan struct{}
+	unused sync.Pool // of *request; their channels must not pass between bubbles of package synctest
 
 	// Guarded by the mu of the outbox.
 	lastID   uint64
-	pending  map[uint64]*Request // sent or queued, not answered
+	pending  map[uint64]*request // sent or queued, not answered
 	closed   bool
 	timer    *time.Timer // calls checkDeadlines, for all pending requests
 	timerEnd time.Time   // zero: the timer is not set
 }
 
-// Request is one request of a Stream.
-type Request struct {
+// request is one request of a Stream.
+type request struct {
 	message
 	wait    Wait
 	reply   Reply
@@ -87,15 +88,6 @@ type Reply struct {
 	Ended error      // why the caller has stopped waiting; nil if it has not
 }
 
-// NewRequest returns a request. The deadline is sent to the other end; the zero time is none. If wait
-// is nil, the caller waits as long as its context allows.
-func NewRequest(m kvpb.Sealed, deadline time.Time, wait Wait) *Request {
-	if wait == nil {
-		wait = contextWait{}
-	}
-	return &Request{message: message{Sealed: m, deadline: deadline}, wait: wait, signals: make(chan signal, 2)}
-}
-
 // Options are what a Stream needs to know of its transport.
 type Options struct {
 	Direct  bool // a caller may send its request itself, because that does not wait for the other end
@@ -105,7 +97,7 @@ type Options struct {
 // NewStream returns a stream, which works while Run does.
 func NewStream(t Transport, o Options) *Stream {
 	return &Stream{
-		outbox: outbox{transport: t}, Options: o, pending: make(map[uint64]*Request), wake: make(chan struct{}, 1),
+		outbox: outbox{transport: t}, Options: o, pending: make(map[uint64]*request), wake: make(chan struct{}, 1),
 		slots: make(chan struct{}, MaxInFlight), ended: make(chan struct{}),
 	}
 }
@@ -121,10 +113,19 @@ func (s *Stream) Ended() bool {
 }
 
 // Do sends a request and returns its reply. It returns false, and has not sent it, if the stream
-// had ended before.
-func (s *Stream) Do(ctx context.Context, r *Request) (Reply, bool) {
+// had ended before. The other end must answer before until, unless that is zero. If wait is nil,
+// the caller waits as long as its context allows.
+func (s *Stream) Do(ctx context.Context, m kvpb.Sealed, until time.Time, wait Wait) (Reply, bool) {
 	if err := ctx.Err(); err != nil {
 		return Reply{Err: context.Cause(ctx), Ended: err}, true
+	}
+	r, ok := s.unused.Get().(*request)
+	if !ok {
+		r = &request{signals: make(chan signal, 2)}
+	}
+	r.Sealed, r.deadline, r.wait = m, until, wait
+	if wait == nil {
+		r.wait = contextWait{}
 	}
 	select {
 	case s.slots <- struct{}{}:
@@ -143,7 +144,10 @@ func (s *Stream) Do(ctx context.Context, r *Request) (Reply, bool) {
 		select {
 		case signal := <-r.signals:
 			if signal == ended {
-				return r.reply, true
+				reply := r.reply
+				*r = request{signals: r.signals}
+				s.unused.Put(r) // an abandoned one may still get a signal, and is not reused
+				return reply, true
 			}
 			if err := r.wait.Check(ctx); err != nil {
 				return s.abandon(err, err, r), true
@@ -157,7 +161,7 @@ func (s *Stream) Do(ctx context.Context, r *Request) (Reply, bool) {
 
 // awaitSlot waits until fewer than MaxInFlight requests are in progress. Without a slot it
 // returns false, and an error in the reply unless the stream has ended.
-func (s *Stream) awaitSlot(ctx context.Context, r *Request) (Reply, bool) {
+func (s *Stream) awaitSlot(ctx context.Context, r *request) (Reply, bool) {
 	if !r.deadline.IsZero() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, r.deadline)
@@ -175,7 +179,7 @@ func (s *Stream) awaitSlot(ctx context.Context, r *Request) (Reply, bool) {
 
 // enqueue gives the request the next ID and sends or queues it. It returns false if the stream has
 // ended.
-func (s *Stream) enqueue(ctx context.Context, r *Request) bool {
+func (s *Stream) enqueue(ctx context.Context, r *request) bool {
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
@@ -217,7 +221,7 @@ func (s *Stream) Notify(m kvpb.Sealed) {
 }
 
 // extend schedules the next check of a request that goes on waiting.
-func (s *Stream) extend(ctx context.Context, r *Request) {
+func (s *Stream) extend(ctx context.Context, r *request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pending[r.ID] == r {
@@ -226,7 +230,7 @@ func (s *Stream) extend(ctx context.Context, r *Request) {
 }
 
 // schedule must be called with mu held.
-func (s *Stream) schedule(ctx context.Context, r *Request) {
+func (s *Stream) schedule(ctx context.Context, r *request) {
 	r.due = r.wait.Due(ctx)
 	s.setTimer(r.due)
 }
@@ -266,7 +270,7 @@ func (s *Stream) checkDeadlines() {
 
 // abandon ends a request whose caller waits no longer, because of err. If it was sent, the other
 // end is told.
-func (s *Stream) abandon(err, cause error, r *Request) Reply {
+func (s *Stream) abandon(err, cause error, r *request) Reply {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	got := Reply{Reach: Unanswered, Err: cause, Ended: err}
@@ -293,7 +297,7 @@ func (s *Stream) Run(end func()) {
 	var sender sync.WaitGroup
 	sender.Go(s.send)
 	var in kvpb.Frames
-	var answered []*Request
+	var answered []*request
 	err := s.transport.Receive(&in)
 	for ; err == nil; err = s.transport.Receive(&in) {
 		if in.Batches && !s.batches.Load() {
@@ -336,7 +340,7 @@ func (s *Stream) close(err error) {
 }
 
 // answer appends the requests of these answers to list. Answers to abandoned requests it frees.
-func (s *Stream) answer(list []*Request, answers []kvpb.Frame) []*Request {
+func (s *Stream) answer(list []*request, answers []kvpb.Frame) []*request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range answers {
@@ -344,6 +348,9 @@ func (s *Stream) answer(list []*Request, answers []kvpb.Frame) []*Request {
 		if r == nil {
 			a.Free()
 			continue
+		}
+		if r.queued { // only a faulty peer answers it
+			s.withdraw(&r.message)
 		}
 		delete(s.pending, a.ID)
 		r.reply = Reply{Reach: Answered, Frame: a}

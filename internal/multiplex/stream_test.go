@@ -79,7 +79,7 @@ func onStream(t *testing.T, o Options, test func(t *testing.T, s *Stream, w *wir
 func start(ctx context.Context, s *Stream) <-chan Reply {
 	replies := make(chan Reply, 1)
 	go func() {
-		got, _ := s.Do(ctx, NewRequest(kvpb.SealNothing(), time.Time{}, nil))
+		got, _ := s.Do(ctx, kvpb.SealNothing(), time.Time{}, nil)
 		replies <- got
 	}()
 	synctest.Wait()
@@ -121,7 +121,7 @@ func TestOnlyRequestsStillQueuedAreUnsentWhenTheStreamEnds(t *testing.T) {
 				t.Errorf("%s: %+v", name, got)
 			}
 		}
-		if _, ok := s.Do(t.Context(), NewRequest(kvpb.SealNothing(), time.Time{}, nil)); ok || !s.Ended() {
+		if _, ok := s.Do(t.Context(), kvpb.SealNothing(), time.Time{}, nil); ok || !s.Ended() {
 			t.Error("the stream goes on")
 		}
 	})
@@ -163,8 +163,7 @@ func TestWaitEndsOrIsExtendedWhenItIsDue(t *testing.T) {
 		for n := range 5 {
 			waiting.Go(func() {
 				at := began.Add(time.Duration(5-n) * time.Second)
-				r := NewRequest(kvpb.SealNothing(), time.Time{}, &until{at: at, extended: at.Add(10 * time.Second)})
-				got, _ := s.Do(t.Context(), r)
+				got, _ := s.Do(t.Context(), kvpb.SealNothing(), time.Time{}, &until{at: at, extended: at.Add(10 * time.Second)})
 				if !errors.Is(got.Ended, context.DeadlineExceeded) || time.Since(at) != 10*time.Second {
 					t.Errorf("%+v, %v after it was due first", got, time.Since(at))
 				}
@@ -174,5 +173,22 @@ func TestWaitEndsOrIsExtendedWhenItIsDue(t *testing.T) {
 			<-w.sent
 		}
 		waiting.Wait()
+	})
+}
+
+// An answered request is reused, so the stream must not send it afterwards.
+func TestRequestAnsweredWhileQueuedIsNotSent(t *testing.T) {
+	onStream(t, Options{}, func(t *testing.T, s *Stream, w *wire) {
+		start(t.Context(), s)
+		queued := start(t.Context(), s)
+		w.answer(2)
+		<-queued
+		start(t.Context(), s)
+		<-w.sent
+		if ids := <-w.sent; len(ids) != 1 || ids[0] != 3 {
+			t.Errorf("sent the requests %v, want only 3", ids)
+		}
+		w.answer(1, 3)
+		synctest.Wait()
 	})
 }

@@ -33,7 +33,7 @@ func TestFramesOfABatchShareAWriteAndAReceipt(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.ID = id
-		batch = append(batch, &s)
+		batch = append(batch, s)
 	}
 	calls := Calls(conn)
 	if err := calls.Send(batch); err != nil || conn.writes != 1 {

@@ -6,13 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"errors"
-	"io"
-
-	"google.golang.org/grpc"
-
 	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/internal/multiplex"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/store"
@@ -37,19 +31,21 @@ func (s *kv) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse,
 	}
 	ctx, cancel := kvpb.ToAnswer(ctx)
 	defer cancel()
-	return fitRead(s.read(ctx, r)), nil
+	var a kvpb.ReadAnswer
+	s.read(ctx, r, &a)
+	return fitRead(&a).Response(), nil
 }
 
 // fitRead returns the answer, or an error in its place if it is too large.
-func fitRead(r *kvpb.ReadResponse) *kvpb.ReadResponse {
+func fitRead(r *kvpb.ReadAnswer) *kvpb.ReadAnswer {
 	if err := kvpb.CheckSize(r); err != nil {
 		return tooLargeRead(r, err)
 	}
 	return r
 }
 
-// read serves a read within ctx. The answer may be larger than a message.
-func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest) *kvpb.ReadResponse {
+// read serves a read within ctx and fills in the empty answer, which may be larger than a message.
+func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *kvpb.ReadAnswer) {
 	began, busy := s.begin()
 	defer s.traffic.Requests.Add(-1)
 	key, op := r.GetKey(), "get"
@@ -69,22 +65,15 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest) *kvpb.ReadResponse {
 	if err == nil {
 		err = s.authorizeRead(ctx, &at, r.GetUser(), q)
 	}
-	var page store.Page
 	if err == nil {
-		page, err = at.replica.Read(ctx, q)
+		a.Page, err = at.replica.Read(ctx, q)
 	}
-	response := &kvpb.ReadResponse{}
-	if err == nil {
-		response, err = at.answer(q, page)
+	if err == nil && a.Context != nil {
+		a.Context, err = at.seal(token.OfPage(q, a.Page), a.Context)
 	}
 	s.done(&at, op, err, began)
 	at.traced(traced, err)
-	if err != nil {
-		response = &kvpb.ReadResponse{Error: at.explain(op, r.GetKeyspace(), err)}
-	}
-	response.Mode, response.KeyspaceId, response.Shard = at.mode(), at.group.Keyspace, at.group.Shard
-	response.Spans = kvpb.ToSpans(ctx, r.GetTrace())
-	return response
+	a.Envelope = at.envelope(op, r.GetKeyspace(), err, kvpb.ToSpans(ctx, r.GetTrace()))
 }
 
 // query returns the query of a request, which the replica checks.
@@ -98,41 +87,37 @@ func (p *place) query(r *kvpb.ReadRequest) (store.Query, error) {
 	return q, nil
 }
 
-func (p *place) answer(q store.Query, page store.Page) (response *kvpb.ReadResponse, err error) {
-	if page.Context, err = p.seal(token.OfPage(q, page), page.Context); err != nil {
-		return nil, err
-	}
-	return kvpb.ToPage(page), nil
+// tooLargeRead returns the answer to a read whose own answer is too large.
+func tooLargeRead(r *kvpb.ReadAnswer, err error) *kvpb.ReadAnswer {
+	e := *store.AsError(err)
+	e.Op, e.Node, e.Group, e.Try = "read", r.Proof.Node, r.Group, "fewer items a page"
+	return &kvpb.ReadAnswer{Envelope: kvpb.Envelope{Error: kvpb.ToError(&e), Mode: r.Mode, Group: r.Group}}
 }
 
-// tooLargeRead returns the answer to a read whose own answer is too large.
-func tooLargeRead(r *kvpb.ReadResponse, err error) *kvpb.ReadResponse {
-	e := *store.AsError(err)
-	e.Op, e.Node, e.Try = "read", r.GetProof().GetNode(), "fewer items a page"
-	e.Group = store.GroupID{Keyspace: r.GetKeyspaceId(), Shard: r.GetShard()}
-	return &kvpb.ReadResponse{Error: kvpb.ToError(&e), Mode: r.GetMode(), KeyspaceId: r.GetKeyspaceId(), Shard: r.GetShard()}
-}
+// refusal returns the envelope of a request that has failed before its group was known.
+func refusal(err error) kvpb.Envelope { return kvpb.Envelope{Error: kvpb.ToError(store.AsError(err))} }
 
 func (s *kv) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
 	ctx, cancel := kvpb.ToAnswer(ctx)
 	defer cancel()
-	return fitWrite(s.write(ctx, r)), nil
+	var a kvpb.WriteAnswer
+	s.write(ctx, r, &a)
+	return fitWrite(&a).Response(), nil
 }
 
 // fitWrite returns the answer, without what was read if it is too large.
-func fitWrite(r *kvpb.WriteResponse) *kvpb.WriteResponse {
+func fitWrite(r *kvpb.WriteAnswer) *kvpb.WriteAnswer {
 	if err := kvpb.CheckSize(r); err != nil {
 		return tooLargeWrite(r, err)
 	}
 	return r
 }
 
-// write serves a write within ctx. The answer may be larger than a message.
-func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest) *kvpb.WriteResponse {
+// write serves a write within ctx and fills in the empty answer, which may be larger than a message.
+func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *kvpb.WriteAnswer) {
 	began, busy := s.begin()
 	defer s.traffic.Requests.Add(-1)
 	var at place
-	var result store.Result
 	c, err := kvpb.FromCommand(r)
 	op := c.Name()
 	ctx, traced := s.cfg.begin(ctx, r.GetTrace(), "kv.node.", op)
@@ -158,27 +143,22 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest) *kvpb.WriteRespons
 	}
 	defer func() { load.end(err) }()
 	if err == nil {
-		result, err = at.replica.Write(ctx, c)
-		err = at.sealResult(c.Key, &result, err)
+		a.Result, err = at.replica.Write(ctx, c)
+		err = at.sealResult(c.Key, &a.Result, err)
 	}
 	s.done(&at, op, err, began)
 	at.traced(traced, err)
-	response := kvpb.ToResult(result)
-	response.Error = at.explain(op, r.GetKeyspace(), err)
-	response.Mode, response.KeyspaceId, response.Shard = at.mode(), at.group.Keyspace, at.group.Shard
-	response.Spans = kvpb.ToSpans(ctx, r.GetTrace())
-	return response
+	a.Envelope = at.envelope(op, r.GetKeyspace(), err, kvpb.ToSpans(ctx, r.GetTrace()))
 }
 
 // tooLargeWrite returns the answer to a write whose own answer is too large, for example to a
 // transaction with many gets. It still says whether the write was applied.
-func tooLargeWrite(r *kvpb.WriteResponse, err error) *kvpb.WriteResponse {
+func tooLargeWrite(r *kvpb.WriteAnswer, err error) *kvpb.WriteAnswer {
 	if r.GetError() == nil {
 		r.Error = kvpb.ToError(&store.Error{
-			Code: store.Unknown, Op: "write", Node: r.GetProof().GetNode(),
-			Group: store.GroupID{Keyspace: r.GetKeyspaceId(), Shard: r.GetShard()},
-			Msg:   fmt.Sprintf("it was applied at revision %d, but what it read does not fit into an answer", r.GetRevision()),
-			Try:   "fewer gets in a transaction", Cause: err,
+			Code: store.Unknown, Op: "write", Node: r.Proof.Node, Group: r.Group,
+			Msg: fmt.Sprintf("it was applied at revision %d, but what it read does not fit into an answer", r.Revision),
+			Try: "fewer gets in a transaction", Cause: err,
 		})
 	}
 	r.Value, r.Steps, r.Context, r.Spans = nil, nil, nil, nil
@@ -234,100 +214,4 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 // without removes the keyspace that had the name before.
 func without(keyspaces []shard.Keyspace, name string) []shard.Keyspace {
 	return slices.DeleteFunc(slices.Clone(keyspaces), func(k shard.Keyspace) bool { return k.Name == name })
-}
-
-// maxInFlight is how many requests of one stream are served at a time. No more are received
-// until one of them is done.
-const maxInFlight = 4096
-
-// Many serves the reads and writes of a stream as Read and Write do, and sends the answers as
-// they are done. When the stream ends, so do the contexts of its requests. Many returns when all
-// of them have been served.
-func (s *kv) Many(stream grpc.BidiStreamingServer[kvpb.ManyRequest, kvpb.ManyResponse]) error {
-	s.traffic.Streams.Add(1)
-	defer s.traffic.Streams.Add(-1)
-	err := multiplex.Serve(stream.Context(), multiplex.GRPC{Stream: stream}, streamServer{s}, maxInFlight)
-	if errors.Is(err, io.EOF) {
-		return nil // the client has sent all its requests
-	}
-	return err
-}
-
-// streamServer serves the requests of a client's stream. Gets of one message share a worker, and so
-// a read index.
-type streamServer struct{ kv *kv }
-
-var eventual = store.Eventual.String()
-
-func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, kvpb.Sealed) {
-	if r.Frame.Kind != kvpb.ReadAsked {
-		return multiplex.Alone, kvpb.Sealed{}
-	}
-	read := new(kvpb.ReadRequest)
-	if err := r.Frame.Open(read); err != nil {
-		return multiplex.Done, s.Fail(r, undecoded(err))
-	}
-	r.Message = read
-	if read.GetLevel() == eventual && read.GetLimit() == 0 && !read.GetCount() {
-		return multiplex.Quick, kvpb.Sealed{}
-	}
-	return multiplex.Together, kvpb.Sealed{}
-}
-
-func (s streamServer) Serve(r *multiplex.Incoming) kvpb.Sealed {
-	if read, ok := r.Message.(*kvpb.ReadRequest); ok {
-		return sealRead(s.kv.read(kvpb.FromTrace(r.Context, read.GetTrace()), read))
-	}
-	if r.Frame.Kind != kvpb.WriteAsked {
-		return s.Fail(r, nil)
-	}
-	write := new(kvpb.WriteRequest)
-	if err := r.Frame.Open(write); err != nil {
-		return s.Fail(r, undecoded(err))
-	}
-	return sealWrite(s.kv.write(kvpb.FromTrace(r.Context, write.GetTrace()), write))
-}
-
-// Fail answers a request that this node does not know with an empty answer.
-func (s streamServer) Fail(r *multiplex.Incoming, err error) kvpb.Sealed {
-	switch r.Frame.Kind {
-	case kvpb.ReadAsked:
-		return sealRead(&kvpb.ReadResponse{Error: kvpb.ToError(store.AsError(err))})
-	case kvpb.WriteAsked:
-		return sealWrite(&kvpb.WriteResponse{Error: kvpb.ToError(store.AsError(err))})
-	}
-	return kvpb.SealNothing()
-}
-
-func (s streamServer) Panicked(ctx context.Context, value any) error {
-	return s.kv.cfg.recovered(ctx, value, nil)
-}
-
-func undecoded(err error) error {
-	return &store.Error{Code: store.Invalid, Msg: "the request cannot be read", Cause: err}
-}
-
-func sealRead(r *kvpb.ReadResponse) kvpb.Sealed {
-	s, err := kvpb.Seal(kvpb.ReadAnswered, r)
-	if err != nil {
-		s, err = kvpb.Seal(kvpb.ReadAnswered, tooLargeRead(r, err))
-	}
-	return orEmpty(s, err)
-}
-
-func sealWrite(r *kvpb.WriteResponse) kvpb.Sealed {
-	s, err := kvpb.Seal(kvpb.WriteAnswered, r)
-	if err != nil {
-		s, err = kvpb.Seal(kvpb.WriteAnswered, tooLargeWrite(r, err))
-	}
-	return orEmpty(s, err)
-}
-
-// orEmpty returns an empty answer in place of one that cannot be encoded: the outcome is unknown
-// to the caller.
-func orEmpty(s kvpb.Sealed, err error) kvpb.Sealed {
-	if err != nil {
-		return kvpb.SealNothing()
-	}
-	return s
 }

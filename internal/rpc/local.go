@@ -7,7 +7,6 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/store"
 )
 
 // local serves the node's own client. Each request has the rights and limits of one that arrives over a
@@ -26,24 +25,28 @@ func (s *Server) Local(ctx context.Context, node net.Addr) kvpb.Local {
 
 func (l local) Node() string { return l.name }
 
-func (l local) Read(ctx context.Context, r *kvpb.ReadRequest) (response *kvpb.ReadResponse) {
+func (l local) Read(ctx context.Context, r *kvpb.ReadRequest) (a *kvpb.ReadAnswer) {
 	ctx = kvpb.FromTrace(localContext{ctx, l.node}, r.GetTrace())
 	defer func() {
 		if err := l.kv.cfg.recovered(ctx, recover(), nil); err != nil {
-			response = &kvpb.ReadResponse{Error: kvpb.ToError(store.AsError(err))}
+			a = &kvpb.ReadAnswer{Envelope: refusal(err)}
 		}
 	}()
-	return fitRead(l.kv.read(ctx, r))
+	a = new(kvpb.ReadAnswer)
+	l.kv.read(ctx, r, a)
+	return fitRead(a)
 }
 
-func (l local) Write(ctx context.Context, r *kvpb.WriteRequest) (response *kvpb.WriteResponse) {
+func (l local) Write(ctx context.Context, r *kvpb.WriteRequest) (a *kvpb.WriteAnswer) {
 	ctx = kvpb.FromTrace(localContext{ctx, l.node}, r.GetTrace())
 	defer func() {
 		if err := l.kv.cfg.recovered(ctx, recover(), nil); err != nil {
-			response = &kvpb.WriteResponse{Error: kvpb.ToError(store.AsError(err))}
+			a = &kvpb.WriteAnswer{Envelope: refusal(err)}
 		}
 	}()
-	return fitWrite(l.kv.write(ctx, r))
+	a = new(kvpb.WriteAnswer)
+	l.kv.write(ctx, r, a)
+	return fitWrite(a)
 }
 
 // localContext is the context of a call, except that the caller is the node and not whoever has called

@@ -101,7 +101,7 @@ func TestAnswerToTheOwnClientIsLimited(t *testing.T) {
 		f.page.Items = append(f.page.Items, store.Item{Key: "k", Values: [][]byte{make([]byte, store.MaxValue)}})
 	}
 	r := localOf(t, Config{Node: f}).Read(t.Context(), readOf(keyOf(f, 1), ""))
-	if codeOf(r.GetError()) != store.TooLarge || len(r.GetItems()) > 0 {
-		t.Errorf("%v with %d items", r.GetError(), len(r.GetItems()))
+	if codeOf(r.GetError()) != store.TooLarge || len(r.Items) > 0 {
+		t.Errorf("%v with %d items", r.GetError(), len(r.Items))
 	}
 }

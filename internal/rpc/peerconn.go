@@ -54,7 +54,7 @@ func (g Peers) Call(ctx context.Context, to string, payload []byte) (answer []by
 	}
 	stream.noteCall()
 	deadline, _ := ctx.Deadline()
-	reply, ok := stream.Do(ctx, multiplex.NewRequest(message, deadline, nil))
+	reply, ok := stream.Do(ctx, message, deadline, nil)
 	if !ok {
 		return nil, c.unanswered(errors.New("the connection has ended"))
 	}

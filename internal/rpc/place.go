@@ -118,6 +118,11 @@ func (p *place) explain(op, keyspace string, err error) *kvpb.Error {
 	return kvpb.ToError(store.AsError(err).WithCall(op, keyspace, p.group, p.topology.Node))
 }
 
+// envelope returns the envelope of the answer to a request that has ended with err.
+func (p *place) envelope(op, keyspace string, err error, spans []*kvpb.Span) kvpb.Envelope {
+	return kvpb.Envelope{Error: p.explain(op, keyspace, err), Mode: p.mode(), Group: p.group, Spans: spans}
+}
+
 func (p *place) mode() string {
 	if p.keyspace.ID == 0 {
 		return ""

@@ -74,7 +74,7 @@ func TestWriteBringsWhatWasProvedOfOtherGroups(t *testing.T) {
 		key += "k"
 	}
 	request := &kvpb.WriteRequest{Keyspace: "ks", KeyspaceId: 7, Shard: 1, Op: kvpb.Op_OP_PUT, Key: key, Token: encoded}
-	if r := s.write(t.Context(), request); r.GetError() != nil {
+	if r, _ := s.Write(t.Context(), request); r.GetError() != nil {
 		t.Fatal(r.GetError())
 	}
 	if want := elsewhere(20).Join(elsewhere(21)); !bytes.Equal(f.proved.Encode(), want.Encode()) {
@@ -84,7 +84,7 @@ func TestWriteBringsWhatWasProvedOfOtherGroups(t *testing.T) {
 		t.Errorf("the replica was told %x", f.command.Deps)
 	}
 	f.command, f.unproved = store.Command{}, store.SessionUnreachable
-	if r := s.write(t.Context(), request); r.GetError().GetCode() != string(store.SessionUnreachable) || f.command.Key != "" {
+	if r, _ := s.Write(t.Context(), request); r.GetError().GetCode() != string(store.SessionUnreachable) || f.command.Key != "" {
 		t.Errorf("%v, and the replica was told %+v", r.GetError(), f.command)
 	}
 }
