@@ -102,3 +102,31 @@ func TestQueueIsAwaitedUntilItHasEnough(t *testing.T) {
 		}
 	})
 }
+
+func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
+	const took = 2 * time.Millisecond
+	for name, c := range map[string]struct {
+		last, come, size int
+		after, wait      time.Duration
+	}{
+		"all callers return":  {last: 64, come: 64},
+		"one is missing":      {last: 64, come: 63, wait: took},
+		"few callers":         {last: manyCommands - 1, come: 1},
+		"long after the last": {last: 64, come: 1, after: time.Second},
+		"the entry is full":   {last: 64, come: 2, size: batchBytes},
+	} {
+		linktest.Bubble(t, func(t *testing.T) {
+			r := &Replica{queue: newQueue(), lifecycle: lifecycle{down: make(chan struct{})}}
+			p := &proposer{r: r, lastSize: c.last, lastTook: took}
+			first := time.Now().Add(c.after + time.Millisecond)
+			time.AfterFunc(time.Until(first), func() {
+				for range c.come {
+					r.queue.put(&pending{size: c.size})
+				}
+			})
+			if p.nextBatch(); time.Since(first) != c.wait {
+				t.Errorf("%s: waited for %v, want %v", name, time.Since(first), c.wait)
+			}
+		})
+	}
+}
