@@ -93,16 +93,17 @@ func (r *Replica) syncs() bool { return r.cfg.Durability == store.Fsync }
 
 // group is the work of one commit, with the callers that wait for it.
 type group struct {
-	now     time.Time   // for the stamps of the group's writes
-	first   *localWrite // nil if another event began the group
-	due     bool        // a deadline may have passed
-	idle    bool
-	bytes   int64
-	applied int // entries
-	local   int // entries of this replica's own
-	swept   int // deleted rows of deadlines
-	writes  []*localWrite
-	batches []*remoteBatch
+	now      time.Time   // for the stamps of the group's writes
+	first    *localWrite // nil if another event began the group
+	expected expectation
+	due      bool // a deadline may have passed
+	idle     bool
+	bytes    int64
+	applied  int // entries
+	local    int // entries of this replica's own
+	swept    int // deleted rows of deadlines
+	writes   []*localWrite
+	batches  []*remoteBatch
 }
 
 // answer ends the waits of all callers. If err is nil, each has its own result already.
@@ -168,11 +169,13 @@ func (r *Replica) apply(ctx context.Context) error {
 	defer refresh.Stop()
 	due := time.NewTimer(0)
 	defer due.Stop()
+	var expected expectation
 	for {
 		g, err := r.next(ctx, refresh.C, due)
 		if g == nil {
 			return err
 		}
+		g.expected = expected
 		r.state.begin()
 		if changed, err := r.gather(g); err != nil || !changed {
 			r.state.drop()
@@ -191,6 +194,9 @@ func (r *Replica) apply(ctx context.Context) error {
 		r.state.remember()
 		r.publish()
 		r.cfg.Events.Committed(g.applied, g.local, time.Since(began))
+		if g.local > 0 {
+			expected = r.expect(g.local, time.Since(began))
+		}
 		g.answer(nil)
 	}
 }
@@ -233,70 +239,6 @@ func (r *Replica) fromPeers() <-chan *remoteBatch {
 		return nil
 	}
 	return r.remote
-}
-
-// gather puts all queued writes into one batch, and reports whether there is something to commit.
-// Local writes come first: a stream sends everything before a local write in the log along with it,
-// and the writes of peers are on their way to the other members already.
-func (r *Replica) gather(g *group) (changed bool, err error) {
-	g.now = r.clocks.now()
-	if g.due {
-		if err := r.expire(g); err != nil {
-			return false, err
-		}
-	}
-	if err := r.gatherLocal(g); err != nil {
-		return false, err
-	}
-	if err := r.gatherRemote(g); err != nil {
-		return false, err
-	}
-	trimmed, err := r.trim(g)
-	if err != nil {
-		return false, err
-	}
-	swept, err := r.sweep(g)
-	if err != nil || g.applied+g.swept == 0 && !trimmed && !swept {
-		return false, err
-	}
-	return true, r.state.seal()
-}
-
-// gatherLocal executes queued writes of clients.
-func (r *Replica) gatherLocal(g *group) error {
-	for w := g.first; ; w = nil {
-		if w == nil && g.bytes < batchBytes {
-			select {
-			case w = <-r.local:
-			default:
-			}
-		}
-		if w == nil {
-			return nil
-		}
-		if err := r.applyLocal(g, w); err != nil {
-			return err
-		}
-	}
-}
-
-// gatherRemote applies queued batches of peers.
-func (r *Replica) gatherRemote(g *group) error {
-	for i := 0; ; i++ {
-		if i == len(g.batches) && g.bytes < batchBytes {
-			select {
-			case b := <-r.fromPeers():
-				g.batches = append(g.batches, b)
-			default:
-			}
-		}
-		if i == len(g.batches) {
-			return nil
-		}
-		if err := r.applyRemote(g, g.batches[i]); err != nil {
-			return err
-		}
-	}
 }
 
 // trim cuts the log if this commit has passed a place for a cut, or if there may be new
