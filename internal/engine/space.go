@@ -72,7 +72,10 @@ type Batch struct {
 }
 
 // Batch returns an empty batch. It must be committed or closed.
-func (s *Space) Batch() *Batch { return &Batch{s: s, b: s.e.db.NewBatch()} }
+func (s *Space) Batch() *Batch { return &Batch{s: s, b: s.e.db.NewBatch(reuseLarge)} }
+
+// reuseLarge makes Pebble reuse the memory of the largest batches that replicas commit under load.
+var reuseLarge = pebble.WithMaxRetainedSizeBytes(8 << 20)
 
 // Set stores value under key. Both are copied.
 func (b *Batch) Set(key, value []byte) {
