@@ -40,7 +40,7 @@ type flightKey struct {
 
 // flight is one read in progress.
 type flight struct {
-	began time.Time
+	began time.Time     // of a bounded read
 	done  chan struct{} // closed when the read has ended; nil until another read joins
 	page  *store.Page   // the answer, which joined reads must copy; nil after an error
 	err   error
@@ -67,7 +67,11 @@ func (s *Session) flightKey(group store.GroupID, q store.Query, tok []byte) flig
 
 // join uses the answer to an identical read that is in progress, and otherwise runs the read.
 func (r *groupRead) join(ctx context.Context, s *Session) (err error) {
-	began, key := time.Now(), s.flightKey(r.group, r.query, r.token)
+	var began time.Time
+	if r.query.Level == store.Bounded {
+		began = time.Now()
+	}
+	key := s.flightKey(r.group, r.query, r.token)
 	key.user = kvpb.UserOf(ctx)
 	f, mine := r.c.flights.join(key, began)
 	for ; !mine; f, mine = r.c.flights.join(key, began) {

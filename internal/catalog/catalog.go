@@ -182,9 +182,9 @@ func (c *Catalog) Next() <-chan struct{} { return c.view.Load().next }
 // ID without a name the error is Unavailable.
 func (c *Catalog) Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error) {
 	t := c.Topology()
-	k, ok := t.Keyspace(name)
-	if id != 0 {
-		k, ok = t.KeyspaceByID(id)
+	k, ok := t.KeyspaceByID(id)
+	if id == 0 {
+		k, ok = t.Keyspace(name)
 	}
 	if ok {
 		return k, nil

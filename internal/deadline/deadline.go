@@ -87,7 +87,7 @@ func (c *Context) Err() error {
 	if err := c.Context.Err(); err != nil {
 		return err
 	}
-	if !c.at.IsZero() && !time.Now().Before(c.at) {
+	if !c.at.IsZero() && time.Until(c.at) <= 0 { // reads only the monotonic clock
 		return context.DeadlineExceeded
 	}
 	return nil

@@ -35,6 +35,17 @@ var conditions = map[store.ConditionKind]Condition_Kind{
 	store.IfAbsent:   Condition_ABSENT,
 }
 
+// storeOps is the inverse of ops, because every write needs it.
+var storeOps = inverse(ops)
+
+func inverse[K, V comparable](table map[K]V) map[V]K {
+	keys := make(map[V]K, len(table))
+	for k, v := range table {
+		keys[v] = k
+	}
+	return keys
+}
+
 // lookup returns the key of a value in a table.
 func lookup[K, V comparable](table map[K]V, v V, what string) (K, error) {
 	for k, known := range table {
@@ -43,7 +54,11 @@ func lookup[K, V comparable](table map[K]V, v V, what string) (K, error) {
 		}
 	}
 	var none K
-	return none, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%s %v is not known", what, v)}
+	return none, unknown(what, v)
+}
+
+func unknown(what string, v any) error {
+	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%s %v is not known", what, v)}
 }
 
 // ToQuery returns a request with the fields of a query.
@@ -125,9 +140,9 @@ func (m *WriteRequest) SetCommand(c *store.Command) {
 // FromCommand returns the command of a request. The caller sets After from the token, and opens
 // Context.
 func FromCommand(r *WriteRequest) (store.Command, error) {
-	op, err := lookup(ops, r.GetOp(), "operation")
-	if err != nil {
-		return store.Command{}, err
+	op, known := storeOps[r.GetOp()]
+	if !known {
+		return store.Command{}, unknown("operation", r.GetOp())
 	}
 	condition, err := fromCondition(r.GetCondition())
 	if err != nil {

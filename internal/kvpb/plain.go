@@ -191,8 +191,8 @@ func (a *ReadAnswer) parsePlain(b []byte) bool {
 	if item == nil {
 		return true
 	}
-	a.Items = make([]store.Item, 1)
-	return parseItem(item, &a.Items[0])
+	a.Items = parseItem(item)
+	return a.Items != nil
 }
 
 func (a *WriteAnswer) plainSize() (int, bool) {
@@ -244,11 +244,20 @@ func appendItem(b []byte, f wire.Field, item *store.Item) []byte {
 	return wire.End(b, start)
 }
 
-func parseItem(b []byte, item *store.Item) bool {
+// parseItem returns a list of one item that has one value, or nil if b is anything else.
+func parseItem(b []byte) []store.Item {
 	r := wire.NewReader(b)
-	key, value := r.Text(1), r.Copy(2)
-	*item = store.Item{Key: key, Values: [][]byte{value}, Revision: r.Uint(3), Created: r.Uint(5), Version: r.Uint(6), Lease: r.Uint(7)}
-	return r.Done() && value != nil
+	one := new(struct { // allocated together
+		item  [1]store.Item
+		value [1][]byte
+	})
+	item := &one.item[0]
+	item.Key, one.value[0], item.Values = r.Text(1), r.Copy(2), one.value[:]
+	item.Revision, item.Created, item.Version, item.Lease = r.Uint(3), r.Uint(5), r.Uint(6), r.Uint(7)
+	if !r.Done() || one.value[0] == nil {
+		return nil
+	}
+	return one.item[:]
 }
 
 func appendProof(b []byte, f wire.Field, p *store.Proof) []byte {

@@ -58,12 +58,16 @@ func EncodeEntry(components []Component) store.Entry {
 // DecodeEntry returns the components of an entry, ordered by ID. Input that EncodeEntry would not
 // have produced is Invalid, so equal vectors have equal bytes.
 func DecodeEntry(e store.Entry) ([]Component, error) {
+	return decodeEntry(e, make([]Component, 0, fewComponents)) // on the stack of most callers
+}
+
+// decodeEntry decodes into components, which is empty.
+func decodeEntry(e store.Entry, components []Component) ([]Component, error) {
 	if e == nil {
 		return nil, nil
 	}
 	r := reader{b: e}
 	n := r.count(maxComponents, "components")
-	components := make([]Component, 0, min(n, len(e)/9))
 	for i := range n {
 		c := Component{ID: r.uint64(), N: r.uvarint()}
 		r.check(c.N > 0, "a component is zero")

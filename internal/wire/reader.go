@@ -93,16 +93,14 @@ func (r *Reader) Copy(f Field) []byte {
 }
 
 // Text reads a string field.
-func (r *Reader) Text(f Field) string { return string(r.text(f)) }
-
-func (r *Reader) text(f Field) []byte {
+func (r *Reader) Text(f Field) string {
 	at := r.at
 	v := r.Bytes(f)
 	if !utf8.Valid(v) {
 		r.at = at
-		return nil
+		return ""
 	}
-	return v
+	return string(v)
 }
 
 // names caches the results of Name by their hashes.
@@ -114,15 +112,19 @@ const maxName = 128
 // Name reads a string field that has the same value in many messages, such as the name of a node. It
 // usually allocates nothing.
 func (r *Reader) Name(f Field) string {
-	v := r.text(f)
-	if len(v) == 0 || len(v) > maxName {
-		return string(v)
+	at := r.at
+	v := r.Bytes(f)
+	if len(v) == 0 {
+		return ""
 	}
 	slot := &names[xxhash.Sum64(v)%uint64(len(names))]
 	if known := slot.Load(); known != nil && *known == string(v) {
 		return *known
 	}
-	name := string(v)
-	slot.Store(&name)
+	r.at = at
+	name := r.Text(f)
+	if len(name) <= maxName {
+		slot.Store(&name)
+	}
 	return name
 }

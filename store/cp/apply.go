@@ -69,7 +69,11 @@ func (t *tx) apply(batch *logpb.Batch) []*logpb.Answer {
 	if ms := batch.GetLeaderMs(); ms > t.s.meta.LeaderMs && ms < maxLeaderMS {
 		t.s.meta.LeaderMs = ms
 	}
-	answers := make([]*logpb.Answer, len(batch.GetCommands()))
+	n := len(batch.GetCommands())
+	if len(t.records) == 0 {
+		t.records, t.changes = make(map[string]*logpb.Record, n), slices.Grow(t.changes, n)
+	}
+	answers := make([]*logpb.Answer, n)
 	for i, c := range batch.GetCommands() {
 		a := t.command(c)
 		if a.Epoch != t.s.meta.Epoch { // a kept answer has the epoch, and must not be written while others read it

@@ -47,7 +47,7 @@ func (k answerRow) compare(other answerRow) int {
 
 // in returns the answers of a session in the row, or nil if there are none.
 func (k answerRow) in(s *session) *logpb.Answers {
-	var row logpb.Answers
+	row := logpb.Answers{Answers: make([]*logpb.Answer, 0, answersInRow)}
 	for i := range uint64(answersInRow) {
 		if a := s.answers[k.row*answersInRow+i]; a != nil {
 			row.Answers = append(row.Answers, a)
