@@ -11,12 +11,12 @@ import (
 // queues gives busy queues tables of their own. A queue is a range of keys that grows at its end and
 // is cut at its beginning, such as a log. A table with the end of a queue and other rows overlaps
 // older tables, so compactions would write the queue again and again. Tables with nothing else overlap
-// no others, and can be deleted whole.
+// no others, so most of their rows are cut before a compaction reads them.
 //
 // Queues with few writes share tables. Otherwise a node with hundreds of groups would write hundreds
 // of files at each flush.
 type queues struct {
-	busy int // the weight from which on a queue is busy
+	busy int // the weight at or above which a queue is busy
 
 	mu     sync.Mutex
 	all    map[string]*queue // by prefix
@@ -30,6 +30,10 @@ type queue struct {
 
 // Appended tells the engine that the keys with the prefix are a queue, which has grown by size bytes.
 // It affects only how the rows are divided into files.
+//
+// The caller should cut a queue with a DeleteRange that begins at the prefix. Such deletions overlap each
+// other, which makes Pebble compact them and free the space. Others wait until level 0 has
+// maxLevel0Files.
 func (s *Space) Appended(prefix []byte, size int) {
 	qs, key := &s.e.queues, s.key(prefix)
 	qs.mu.Lock()

@@ -2,13 +2,16 @@ package engine
 
 import (
 	"cmp"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -67,5 +70,43 @@ func TestIdleQueueIsForgotten(t *testing.T) {
 	}
 	if len(qs.all) > 0 || len(qs.bounds) > 0 {
 		t.Errorf("left are the queues %v and the bounds %q", qs.all, qs.bounds)
+	}
+}
+
+func TestQueueThatIsCutTakesBoundedSpace(t *testing.T) {
+	const row, kept, rows = 8 << 10, 64, 12_000
+	for name, c := range map[string]struct {
+		fromPrefix bool
+		limit      int64
+	}{"from the prefix": {true, 4 << 20}, "piece by piece": {false, 32 << 20}} {
+		linktest.Bubble(t, func(t *testing.T) {
+			e, err := Open(Config{Dir: "data", FS: vfs.NewMem(), MemTable: 256 << 10})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer closed(t, e)
+			s, value := e.Space(store.GroupID{}, 1), make([]byte, row)
+			_, _ = rand.Read(value)
+			key := func(n int) []byte { return fmt.Appendf(nil, "q%08d", max(n, 0)) }
+			var peak int64
+			for n := range rows {
+				b := s.Batch()
+				b.Set(key(n), value)
+				s.Appended([]byte("q"), row)
+				if n > kept && n%16 == 0 {
+					from := key(n - kept - 16)
+					if c.fromPrefix {
+						from = []byte("q")
+					}
+					b.DeleteRange(from, key(n-kept))
+					synctest.Wait()
+					peak = max(peak, e.db.Metrics().Total().TablesSize)
+				}
+				commit(t, b)
+			}
+			if peak > c.limit {
+				t.Errorf("%s: tables of %d KiB hold a queue of %d KiB", name, peak>>10, kept*row>>10)
+			}
+		})
 	}
 }

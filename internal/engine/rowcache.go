@@ -51,7 +51,7 @@ func (r *cachedRow) size() int64 {
 	return int64(overhead + len(r.key) + len(r.value))
 }
 
-// newRowCache returns a cache for rows of so many bytes in total.
+// newRowCache returns a cache that holds at most size bytes of rows.
 func newRowCache(size int64) *rowCache {
 	c := &rowCache{slots: make([]rowSlot, max(1, size/128))}
 	c.room.Store(size)

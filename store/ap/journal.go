@@ -167,7 +167,11 @@ func (s *state) cutOff(at int) error {
 		return fmt.Errorf("encode where the log begins: %w", err)
 	}
 	s.batch.Set([]byte{rowBase}, row)
-	s.clear(s.base.position+1, to.position, 1, rowLog)
+	if to.bytes-s.base.bytes < fewBytes {
+		s.clear(s.base.position+1, to.position, 1, rowLog)
+	} else { // from the first key on: see engine.Space.Appended
+		s.batch.DeleteRange([]byte{rowLog}, numbered(rowLog, to.position+1))
+	}
 	s.clear(s.base.position+1, to.position, 1, rowSiblings)
 	for _, c := range s.cuts[:at+1] {
 		s.batch.Delete(numbered(rowCut, c.position))
@@ -183,6 +187,9 @@ func (s *state) cutOff(at int) error {
 // fewRows is the number of rows up to which clear deletes them one by one. For every new iterator,
 // the engine makes a list of all ranges that were deleted since it last wrote a table.
 const fewRows = 256
+
+// fewBytes is the size below which a part of the log is deleted by clear, for the same reason.
+const fewBytes = 256 << 10
 
 // clear deletes the rows with the numbers first, first+every, and so on up to last.
 func (s *state) clear(first, last, every uint64, row byte, under ...uint64) {

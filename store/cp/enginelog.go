@@ -221,6 +221,9 @@ func (l *engineLog) DeleteRange(lo, hi uint64) error {
 	if err := l.AwaitPersisted(hi); err != nil {
 		return err
 	}
+	if lo <= l.first.Load() {
+		lo = 0 // see engine.Space.Appended
+	}
 	l.shrink(lo, hi)
 	l.recent.drop(lo, hi)
 	b := l.log.Batch()
