@@ -181,6 +181,7 @@ func (p *puller) receive() error {
 				return errStopped
 			}
 		}
+		clear(batch.entries) // their values refer to the frame
 		if batch.err != nil {
 			return batch.err
 		}

@@ -3,6 +3,7 @@ package cp
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/logpb"
@@ -70,7 +71,7 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	if err != nil {
 		return page, err
 	}
-	page.Revision, page.Entry = v.revision, v.entry
+	page.Revision, page.Entry = v.revision, slices.Clone(v.entry)
 	page.Deps = v.encoded
 	if mutant.M37 && len(page.Items) == 0 && !q.Scan() {
 		page.Deps = nil // as if dependencies were stored with each value
