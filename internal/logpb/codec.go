@@ -1,3 +1,5 @@
+// Package logpb contains the messages that replicas store and send to each other. Those that every put
+// needs also have a codec without reflection, which leaves unusual messages to package proto.
 package logpb
 
 import (
@@ -5,9 +7,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/wire"
 )
-
-// The messages that every replica handles for every put have a codec without reflection. It agrees
-// with package proto, to which it leaves unusual messages.
 
 // Append appends the encoding of m to b. It drops unknown fields of records, changes and answers. The
 // strings of m must be UTF-8.

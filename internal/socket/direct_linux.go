@@ -15,7 +15,7 @@ import (
 // maxTransfer limits the bytes of one system call, which the garbage collector cannot interrupt.
 const maxTransfer = 256 << 10
 
-// Direct returns a connection that behaves as c does, with the same errors. If c is no *net.TCPConn, it
+// Direct returns a connection that behaves as c does, with the same errors. If c is not a *net.TCPConn, it
 // returns c.
 func Direct(c net.Conn) net.Conn {
 	tcp, ok := c.(*net.TCPConn)

@@ -1,6 +1,6 @@
 // Package socket reads and writes TCP connections without involving Go's scheduler.
 //
-// Package net announces each system call to the scheduler, in case that it blocks. In a process that
+// Package net announces each system call to the scheduler, in case it blocks. In a process that
 // was idle, that wakes the monitor thread, which then polls every 20 µs and hands the processor of a
 // longer call to another thread. The sockets of package net never block, and a node is idle between
 // many of its messages, so this costs about as much as the calls themselves.

@@ -26,7 +26,7 @@ func NewReader(b []byte) Reader { return Reader{b: b} }
 // Done reports whether the whole message was read.
 func (r *Reader) Done() bool { return r.at == len(r.b) }
 
-// value returns the offset behind the next tag, or 0 if that is not the given one.
+// value returns the offset after the next tag, or 0 if that is not the given one.
 func (r *Reader) value(f Field, t protowire.Type) int {
 	tag, b := uint(f)<<3|uint(t), r.b[r.at:]
 	switch {

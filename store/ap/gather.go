@@ -64,7 +64,7 @@ func (r *Replica) gatherRemote(g *group) error {
 }
 
 const (
-	// manyLocal is the number of local writes in a commit from which on the next commit waits for their
+	// manyLocal is the number of local writes in a commit at or above which the next commit waits for their
 	// callers to write again. A few callers are never delayed.
 	manyLocal = 8
 	// maxGather limits that wait.
@@ -78,8 +78,8 @@ type expectation struct {
 	until  time.Time
 }
 
-// expect returns the expectation after a commit of so many local writes, whose callers are about to be
-// answered. Callers who then wait for other members do not return soon.
+// expect returns the expectation after a commit whose local writes are about to be answered.
+// Callers who then wait for other members do not return soon.
 func (r *Replica) expect(answered int, took time.Duration) expectation {
 	if answered < manyLocal || r.awaited.Load() > 0 {
 		return expectation{}
