@@ -74,6 +74,9 @@ func TestIdleQueueIsForgotten(t *testing.T) {
 }
 
 func TestQueueThatIsCutTakesBoundedSpace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("writes 200 MB, which is slow under the race detector")
+	}
 	const row, kept, rows = 8 << 10, 64, 12_000
 	for name, c := range map[string]struct {
 		fromPrefix bool
