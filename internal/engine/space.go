@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -204,7 +205,7 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 	case err != nil:
 		return false, unread("get", err)
 	}
-	defer closer.Close()
+	defer func() { err = cmp.Or(err, closer.Close()) }()
 	v.s.e.rows.offer(full, value, v.commit)
 	return true, decode(value)
 }
