@@ -33,7 +33,11 @@ func (s *kv) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse,
 	defer cancel()
 	var a kvpb.ReadAnswer
 	s.read(ctx, r, &a)
-	return fitRead(&a).Response(), nil
+	response := a.Response()
+	if err := kvpb.CheckSize(response); err != nil {
+		return tooLargeRead(&a, err).Response(), nil
+	}
+	return response, nil
 }
 
 // fitRead returns the answer, or an error in its place if it is too large.

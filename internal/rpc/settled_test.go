@@ -74,8 +74,8 @@ func TestWriteBringsWhatWasProvedOfOtherGroups(t *testing.T) {
 		key += "k"
 	}
 	request := &kvpb.WriteRequest{Keyspace: "ks", KeyspaceId: 7, Shard: 1, Op: kvpb.Op_OP_PUT, Key: key, Token: encoded}
-	if r, _ := s.Write(t.Context(), request); r.GetError() != nil {
-		t.Fatal(r.GetError())
+	if r, err := s.Write(t.Context(), request); err != nil || r.GetError() != nil {
+		t.Fatal(err, r.GetError())
 	}
 	if want := elsewhere(20).Join(elsewhere(21)); !bytes.Equal(f.proved.Encode(), want.Encode()) {
 		t.Errorf("it was asked to prove %x, want %x", f.proved.Encode(), want.Encode())
