@@ -56,7 +56,7 @@ type groupRead struct {
 	query    store.Query
 	token    []byte     // what the answer must cover
 	hosts    *hosts     // see operation
-	mayHedge bool       // a late answer makes another call read the same
+	mayHedge bool       // send a second read if the answer is late
 	hedge    bool       // another call reads the same
 	page     store.Page // the answer, once the read has succeeded
 }

@@ -58,7 +58,7 @@ func (qs *queues) cut(end []byte) {
 	}
 }
 
-// updateBounds is called when a flush begins.
+// updateBounds ends tables at the queues that are busy now. It is called when a flush begins.
 func (qs *queues) updateBounds() {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()

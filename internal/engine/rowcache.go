@@ -21,13 +21,13 @@ const maxUnread = 256
 //
 // Commits are numbered. A view has the number of a commit that it includes, and a row has the number
 // of the view that read it. Before a commit becomes visible, it writes its number to the slots of its
-// keys. If the number in a slot is above neither that of a row nor that of a view, both include the
-// last write of the key, and so the row is valid for the view.
+// keys. A row is valid for a view if both have at least the number of the slot, because then both
+// include the last write of the key.
 type rowCache struct {
 	slots   []rowSlot     // by the hash of the key
 	room    atomic.Int64  // bytes that further rows may take
 	visible atomic.Uint64 // the last commit that new views include
-	cleared atomic.Uint64 // the last commit that counts for all slots
+	cleared atomic.Uint64 // the last commit that invalidated all rows
 	unread  atomic.Uint64 // commits since the last read
 }
 

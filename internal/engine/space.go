@@ -166,7 +166,7 @@ type View struct {
 // View returns a view of the space as it is now.
 func (s *Space) View() *View {
 	v := &View{s: s, commit: s.e.rows.visible.Load()}
-	v.snap = s.e.db.NewSnapshot()
+	v.snap = s.e.db.NewSnapshot() // after commit is read, so that it includes that commit
 	v.refs.Store(1)
 	return v
 }

@@ -98,8 +98,10 @@ func tooLargeRead(r *kvpb.ReadAnswer, err error) *kvpb.ReadAnswer {
 	return &kvpb.ReadAnswer{Envelope: kvpb.Envelope{Error: kvpb.ToError(&e), Mode: r.Mode, Group: r.Group}}
 }
 
-// refusal returns the envelope of a request that has failed before its group was known.
-func refusal(err error) kvpb.Envelope { return kvpb.Envelope{Error: kvpb.ToError(store.AsError(err))} }
+// errorEnvelope returns an envelope with only an error.
+func errorEnvelope(err error) kvpb.Envelope {
+	return kvpb.Envelope{Error: kvpb.ToError(store.AsError(err))}
+}
 
 func (s *kv) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
 	ctx, cancel := kvpb.ToAnswer(ctx)

@@ -29,7 +29,7 @@ func (l local) Read(ctx context.Context, r *kvpb.ReadRequest) (a *kvpb.ReadAnswe
 	ctx = kvpb.FromTrace(localContext{ctx, l.node}, r.GetTrace())
 	defer func() {
 		if err := l.kv.cfg.recovered(ctx, recover(), nil); err != nil {
-			a = &kvpb.ReadAnswer{Envelope: refusal(err)}
+			a = &kvpb.ReadAnswer{Envelope: errorEnvelope(err)}
 		}
 	}()
 	a = new(kvpb.ReadAnswer)
@@ -41,7 +41,7 @@ func (l local) Write(ctx context.Context, r *kvpb.WriteRequest) (a *kvpb.WriteAn
 	ctx = kvpb.FromTrace(localContext{ctx, l.node}, r.GetTrace())
 	defer func() {
 		if err := l.kv.cfg.recovered(ctx, recover(), nil); err != nil {
-			a = &kvpb.WriteAnswer{Envelope: refusal(err)}
+			a = &kvpb.WriteAnswer{Envelope: errorEnvelope(err)}
 		}
 	}()
 	a = new(kvpb.WriteAnswer)

@@ -91,9 +91,9 @@ func (s streamServer) Serve(r *multiplex.Incoming) kvpb.Sealed {
 func (s streamServer) Fail(r *multiplex.Incoming, err error) kvpb.Sealed {
 	switch r.Frame.Kind {
 	case kvpb.ReadAsked:
-		return sealRead(&kvpb.ReadAnswer{Envelope: refusal(err)})
+		return sealRead(&kvpb.ReadAnswer{Envelope: errorEnvelope(err)})
 	case kvpb.WriteAsked:
-		return sealWrite(&kvpb.WriteAnswer{Envelope: refusal(err)})
+		return sealWrite(&kvpb.WriteAnswer{Envelope: errorEnvelope(err)})
 	}
 	return kvpb.SealNothing()
 }

@@ -1,5 +1,5 @@
 // Package wire encodes and decodes fields of protobuf messages without reflection. It is for the few
-// messages that every get and put needs, where package proto would take a fifth of the time.
+// messages that every get and put needs.
 //
 // A codec that uses it handles the usual form of its message, and leaves all others to package proto.
 // It needs a fuzz test that compares the two.

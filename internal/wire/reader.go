@@ -11,8 +11,8 @@ import (
 
 // Reader reads the fields of a message in the order of their numbers, which is how encoders write
 // them. Each method consumes the next field if that is the requested one and is valid. Otherwise it
-// returns the zero value, as for an absent field. So a message with a field that is unexpected, out of
-// order or malformed is never Done, and the caller must discard what it has read.
+// returns the zero value, as for an absent field. If a field is unexpected, out of order or malformed,
+// Done returns false, and the caller must discard the results.
 //
 // The numbers of fields must be below 2048.
 type Reader struct {
