@@ -41,6 +41,11 @@ type Result struct {
 	Wrong string
 }
 
+// has reports whether a fault of this kind was injected and healed.
+func (r Result) has(fault string) bool {
+	return slices.ContainsFunc(r.Done, func(d Done) bool { return d.Fault == fault })
+}
+
 // Done is one fault that was injected and healed.
 type Done struct {
 	Fault  string
@@ -104,8 +109,8 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 	}
 	n.runSteps(ctx, steps)
 	for _, name := range cfg.expected(steps) {
-		if !slices.ContainsFunc(n.result.Done, func(d Done) bool { return d.Fault == name }) {
-			n.fail("%s did not happen: the run may be too short for it", name)
+		if !n.result.has(name) {
+			n.fail("%s did not happen: the run ended before it", name)
 		}
 	}
 	return n.result
@@ -124,13 +129,16 @@ func (c Config) expected(steps []Step) (faults []string) {
 	return faults
 }
 
-// runSteps carries out the steps. It stops before a step that would end after the plan's duration,
-// and after a step that was not healed.
+// runSteps carries out the steps, and stops after one that was not healed. If slow heals have delayed
+// a step beyond the plan's duration, it is left out, unless it is the first of its kind.
 func (n *nemesis) runSteps(ctx context.Context, steps []Step) {
 	began := time.Now()
 	for _, s := range steps {
-		if wait(ctx, s.Begin-time.Since(began)) != nil || time.Since(began)+s.Hold > n.cfg.Duration {
+		if wait(ctx, s.Begin-time.Since(began)) != nil {
 			return
+		}
+		if time.Since(began)+s.Hold > n.cfg.Duration && n.result.has(s.Fault) {
+			continue
 		}
 		if !n.injectAndHeal(ctx, s) {
 			return

@@ -42,7 +42,7 @@ type Config struct {
 	Faults    []string      // of Names; if empty, nothing happens
 	Links     string        // cut by Matrix: sides, "n1,n2|n3,n4,n5", or links, "n1->n2; n3<->n4"
 	Program   string        // path of another kvnode, with which Upgrade runs the nodes
-	Duration  time.Duration // of the whole schedule, including the heals
+	Duration  time.Duration // of the whole schedule; slow heals can prolong it
 	Seed      int64
 	Keyspaces []string // whose leaders may be cut off
 	// Leaderless is set if all keyspaces are ap. Faults that need a leader are then refused.

@@ -116,3 +116,33 @@ func TestARunThatMayNotPauseIsRefusedBeforeItBegins(t *testing.T) {
 type noPause struct{ noSignals }
 
 func (r noPause) Resume(ctx context.Context, name string) error { return r.Pause(ctx, name) }
+
+// slowHeals is a cluster that needs several seconds to restart a node or to remove link rules.
+type slowHeals struct{ *localcluster.Memory }
+
+const slowHeal = 3 * time.Second
+
+func (s slowHeals) Restart(ctx context.Context, name string) error {
+	time.Sleep(slowHeal)
+	return s.Memory.Restart(ctx, name)
+}
+
+func (s slowHeals) SetFaults(ctx context.Context, rules []link.Rule) error {
+	if rules == nil {
+		time.Sleep(slowHeal)
+	}
+	return s.Memory.SetFaults(ctx, rules)
+}
+
+func TestShortRunWithSlowHealsIsJudged(t *testing.T) {
+	for _, faults := range [][]string{{nemesis.Kill}, {nemesis.Partition, nemesis.Kill}} {
+		t.Run(strings.Join(faults, ","), func(t *testing.T) {
+			o := short("")
+			o.Faults, o.Load.Rate = faults, 300
+			out := recorded(t, o, func(c *localcluster.Memory) scenario.Cluster { return slowHeals{c} })
+			if out.Verdict != check.Pass || len(out.Faults) != len(faults) {
+				t.Errorf("verdict %s after the faults %v", out.Verdict, out.Faults)
+			}
+		})
+	}
+}

@@ -25,6 +25,7 @@ const (
 	equalLimit  = 60 * time.Second
 	runLimit    = 5 * time.Minute
 
+	afterHeal     = time.Second // for which the load goes on at least, in all but the shortest runs
 	pollInterval  = 100 * time.Millisecond
 	statusTimeout = time.Second
 )
@@ -125,10 +126,11 @@ func (r *run) create(ctx context.Context) error {
 	return nil
 }
 
-// load runs the workload and the nemesis at the same time.
+// load runs the workload and the nemesis at the same time. The load outlasts the last heal, however
+// long that takes, because the availability checker needs operations that begin after it.
 func (r *run) load(ctx context.Context, n *findings) error {
-	cfg := r.Load
-	cfg.Keyspaces = r.keyspaces
+	cfg, recovered := r.Load, make(chan struct{})
+	cfg.Keyspaces, cfg.Until = r.keyspaces, recovered
 	r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)
 	measured := measureDelays()
 	defer func() { n.delays = measured() }()
@@ -139,6 +141,7 @@ func (r *run) load(ctx context.Context, n *findings) error {
 			if v := recover(); v != nil {
 				result.Wrong = fmt.Sprintf("the nemesis crashed: %v\n%s", v, debug.Stack())
 			}
+			time.AfterFunc(min(cfg.Duration/6, afterHeal), func() { close(recovered) })
 			faults <- result
 		}()
 		result = nemesis.Run(ctx, r.cluster, r.nemesis(r.keyspaces), r.rec)

@@ -22,6 +22,8 @@ type Config struct {
 	Duration  time.Duration    // 30 s if zero
 	Timeout   time.Duration    // of one operation; 1 s if zero
 	Seed      int64            // of all random choices
+	// Until prolongs the load beyond Duration until it is closed. It may be nil.
+	Until <-chan struct{} `json:"-"`
 }
 
 // Limits of a Config. For each operation, a checker keeps a clock with an entry for every session.

@@ -65,7 +65,7 @@ func (c Config) sendTicks(ctx context.Context, ticks chan<- struct{}) (dropped i
 	distance := float64(time.Second) / c.Rate
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	for began, due := time.Now(), time.Duration(0); due < c.Duration; {
+	for began, due := time.Now(), time.Duration(0); due < c.Duration || c.prolonged(); {
 		timer.Reset(due - time.Since(began))
 		select {
 		case <-timer.C:
@@ -80,6 +80,16 @@ func (c Config) sendTicks(ctx context.Context, ticks chan<- struct{}) (dropped i
 		due += time.Duration(distance * (0.5 + rng.Float64()))
 	}
 	return dropped
+}
+
+// prolonged reports whether the load must go on after its duration.
+func (c Config) prolonged() bool {
+	select {
+	case <-c.Until:
+		return false
+	default:
+		return c.Until != nil
+	}
 }
 
 // random returns a random source that depends on the seed and the name.
