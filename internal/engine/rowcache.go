@@ -16,13 +16,17 @@ const maxCachedRow = 2 << 10
 // cheaper than to look at its keys.
 const maxUnread = 256
 
+// rowPlaces is the number of consecutive slots in which a row may be, beginning with the slot of its
+// key. With only one, keys of the same slot would displace each other long before the cache is full.
+const rowPlaces = 4
+
 // rowCache keeps rows that views read often, because even a search in a memtable takes longer than the
 // rest of a get. It serves views of all ages without a lock.
 //
 // Commits are numbered. A view has the number of a commit that it includes, and a row has the number
 // of the view that read it. Before a commit becomes visible, it writes its number to the slots of its
-// keys. A row is valid for a view if both have at least the number of the slot, because then both
-// include the last write of the key.
+// keys. A row is valid for a view if both have at least the number in the slot of the key, because
+// then both include the last write of the key.
 type rowCache struct {
 	slots   []rowSlot     // by the hash of the key
 	room    atomic.Int64  // bytes that further rows may take
@@ -32,9 +36,9 @@ type rowCache struct {
 }
 
 type rowSlot struct {
-	row     atomic.Pointer[cachedRow]
-	written atomic.Uint64 // the last commit that changed a key of this slot
-	missed  atomic.Uint64 // hash of the last key that was read from the database
+	row     atomic.Pointer[cachedRow] // of a key of this slot, or of one shortly before it
+	written atomic.Uint64             // the last commit that changed a key of this slot
+	missed  atomic.Uint64             // hash of the last key that was read from the database
 }
 
 // cachedRow is immutable.
@@ -89,26 +93,41 @@ func (c *rowCache) get(key []byte, commit uint64) ([]byte, bool) {
 	if c.unread.Load() > 0 {
 		c.unread.Store(0)
 	}
-	slot := c.slot(xxhash.Sum64(key))
-	row := slot.row.Load()
-	if row == nil || max(slot.written.Load(), c.cleared.Load()) > min(row.commit, commit) || !bytes.Equal(row.key, key) {
+	hash := xxhash.Sum64(key)
+	row, _ := c.find(key, hash)
+	if row == nil || max(c.slot(hash).written.Load(), c.cleared.Load()) > min(row.commit, commit) {
 		return nil, false
 	}
 	return row.value, true
+}
+
+// find returns the row of a key, valid or not, and its place. If there is none, it returns nil and the
+// place for it: an empty one if possible.
+func (c *rowCache) find(key []byte, hash uint64) (_ *cachedRow, place uint64) {
+	place, empty := hash, false
+	for i := range uint64(rowPlaces) {
+		switch row := c.slot(hash + i).row.Load(); {
+		case row != nil && bytes.Equal(row.key, key):
+			return row, hash + i
+		case row == nil && !empty:
+			place, empty = hash+i, true
+		}
+	}
+	return nil, place
 }
 
 // offer may cache a copy of a row that was read from a view that includes the commit. It does so only
 // at the second offer, so that keys that are read once displace nothing.
 func (c *rowCache) offer(key, value []byte, commit uint64) {
 	hash := xxhash.Sum64(key)
-	slot := c.slot(hash)
-	if len(key)+len(value) > maxCachedRow || slot.missed.Swap(hash) != hash {
+	if len(key)+len(value) > maxCachedRow || c.slot(hash).missed.Swap(hash) != hash {
 		return
 	}
 	both := append(append(make([]byte, 0, len(key)+len(value)), key...), value...)
 	row := &cachedRow{both[:len(key)], both[len(key):], commit}
-	room := c.room.Add(slot.row.Swap(row).size() - row.size())
+	_, place := c.find(key, hash)
+	room := c.room.Add(c.slot(place).row.Swap(row).size() - row.size())
 	for i := uint64(1); room < 0 && i <= uint64(len(c.slots)); i++ {
-		room = c.room.Add(c.slot(hash + i).row.Swap(nil).size())
+		room = c.room.Add(c.slot(place + i).row.Swap(nil).size())
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
@@ -112,4 +113,42 @@ func TestRowCacheIsBounded(t *testing.T) {
 	if size > limit || size < limit/2 {
 		t.Errorf("%d bytes are cached, the limit is %d", size, limit)
 	}
+}
+
+func TestRowsWithTheSameSlotAreBothCached(t *testing.T) {
+	c := newRowCache(64 << 10)
+	keys := sameSlot(c, 2)
+	for _, key := range keys {
+		c.offer(key, key, 0)
+		c.offer(key, key, 0)
+	}
+	for _, key := range keys {
+		if value, ok := c.get(key, 0); !ok || string(value) != string(key) {
+			t.Errorf("key %s: the cache has %q, %v", key, value, ok)
+		}
+	}
+}
+
+func TestWriteInvalidatesRowInAnotherSlot(t *testing.T) {
+	e := inMemory(t, vfs.NewMem())
+	s := &Space{e: e} // without a prefix
+	keys := sameSlot(e.rows, 2)
+	for _, value := range []string{"old", "new"} {
+		for _, key := range keys {
+			set(t, s, string(key), value)
+			v := s.View()
+			checkDecode(t, v, key)
+			v.Close()
+		}
+	}
+}
+
+// sameSlot returns n keys whose hashes select the same slot.
+func sameSlot(c *rowCache, n int) (keys [][]byte) {
+	for i := 0; len(keys) < n; i++ {
+		if key := fmt.Append(nil, i); c.slot(xxhash.Sum64(key)) == c.slot(0) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
