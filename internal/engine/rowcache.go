@@ -12,8 +12,8 @@ import (
 // is a small part of a read.
 const maxCachedRow = 2 << 10
 
-// maxUnread is the number of commits without a read after which a commit invalidates all rows. That is
-// cheaper than to look at its keys.
+// maxUnread is the number of commits to a space without a read after which a commit invalidates all
+// rows of the space. That is cheaper than to look at its keys.
 const maxUnread = 256
 
 // rowPlaces is the number of consecutive slots in which a row may be, beginning with the slot of its
@@ -27,13 +27,26 @@ const rowPlaces = 4
 // of the view that read it. Before a commit becomes visible, it writes its number to the slots of its
 // keys. A row is valid for a view if both have at least the number in the slot of the key, because
 // then both include the last write of the key.
+//
+// Spaces share the slots, so writes to a busy space raise all their numbers. A view of an idle space
+// therefore counts as including all commits: see newest.
 type rowCache struct {
 	slots   []rowSlot     // by the hash of the key
+	spaces  []spaceSlot   // by the hash of the prefix
 	room    atomic.Int64  // bytes that further rows may take
 	visible atomic.Uint64 // the last commit that new views include
+}
+
+// spaceSlot describes the commits to a space. Spaces that share a slot only have more misses.
+type spaceSlot struct {
+	written atomic.Uint64 // the last commit
 	cleared atomic.Uint64 // the last commit that invalidated all rows
 	unread  atomic.Uint64 // commits since the last read
 }
+
+// spaceHash holds the hashes of the prefixes of a space and of its group. Engine.Drop commits to
+// the prefix of the group.
+type spaceHash struct{ own, group uint64 }
 
 type rowSlot struct {
 	row     atomic.Pointer[cachedRow] // of a key of this slot, or of one shortly before it
@@ -57,19 +70,21 @@ func (r *cachedRow) size() int64 {
 
 // newRowCache returns a cache that holds at most size bytes of rows.
 func newRowCache(size int64) *rowCache {
-	c := &rowCache{slots: make([]rowSlot, max(1, size/128))}
+	c := &rowCache{slots: make([]rowSlot, max(1, size/128)), spaces: make([]spaceSlot, max(1, size/2048))}
 	c.room.Store(size)
 	return c
 }
 
-func (c *rowCache) slot(hash uint64) *rowSlot { return &c.slots[hash%uint64(len(c.slots))] }
+func (c *rowCache) slot(hash uint64) *rowSlot    { return &c.slots[hash%uint64(len(c.slots))] }
+func (c *rowCache) space(hash uint64) *spaceSlot { return &c.spaces[hash%uint64(len(c.spaces))] }
 
-// beginCommit invalidates the rows that a batch changes. The caller must then apply the batch and call
-// endCommit, before the next commit begins.
-func (c *rowCache) beginCommit(b *pebble.Batch) {
-	commit := c.visible.Load() + 1
-	if c.unread.Add(1) > maxUnread {
-		c.cleared.Store(commit)
+// beginCommit invalidates the rows that a batch changes in a space. The caller must then apply the batch
+// and call endCommit, before the next commit begins.
+func (c *rowCache) beginCommit(in spaceHash, b *pebble.Batch) {
+	space, commit := c.space(in.own), c.visible.Load()+1
+	space.written.Store(commit)
+	if space.unread.Add(1) > maxUnread {
+		space.cleared.Store(commit)
 		return
 	}
 	for rows := b.Reader(); ; {
@@ -79,7 +94,7 @@ func (c *rowCache) beginCommit(b *pebble.Batch) {
 		case !ok:
 			return
 		case kind == pebble.InternalKeyKindRangeDelete:
-			c.cleared.Store(commit)
+			space.cleared.Store(commit)
 		default:
 			c.slot(xxhash.Sum64(key)).written.Store(commit)
 		}
@@ -88,14 +103,25 @@ func (c *rowCache) beginCommit(b *pebble.Batch) {
 
 func (c *rowCache) endCommit() { c.visible.Add(1) }
 
-// get returns the value of a key for a view that includes the commit, if it is cached.
-func (c *rowCache) get(key []byte, commit uint64) ([]byte, bool) {
-	if c.unread.Load() > 0 {
-		c.unread.Store(0)
+// newest returns the last commit that a view counts as including. The view was taken after commit. If
+// its space has not changed since, it shows the same as a new view.
+func (c *rowCache) newest(in spaceHash, commit uint64) uint64 {
+	visible := c.visible.Load() // first, so that the slots include all commits up to it
+	if max(c.space(in.own).written.Load(), c.space(in.group).written.Load()) > commit {
+		return commit
 	}
-	hash := xxhash.Sum64(key)
+	return visible
+}
+
+// get returns the value of a key for a view that includes the commit, if it is cached.
+func (c *rowCache) get(in spaceHash, key []byte, commit uint64) ([]byte, bool) {
+	space, hash := c.space(in.own), xxhash.Sum64(key)
+	if space.unread.Load() > 0 {
+		space.unread.Store(0)
+	}
 	row, _ := c.find(key, hash)
-	if row == nil || max(c.slot(hash).written.Load(), c.cleared.Load()) > min(row.commit, commit) {
+	changed := max(c.slot(hash).written.Load(), space.cleared.Load(), c.space(in.group).cleared.Load())
+	if row == nil || changed > min(row.commit, commit) {
 		return nil, false
 	}
 	return row.value, true

@@ -31,7 +31,7 @@ func checkDecode(t interface{ Errorf(string, ...any) }, v *View, key []byte) {
 
 func TestCachedRowsAreRightForViewsOfAllAges(t *testing.T) {
 	e := inMemory(t, vfs.NewMem())
-	spaces := rapid.SampledFrom([]*Space{e.Space(store.GroupID{}, 1), e.Space(store.GroupID{}, 2)})
+	spaces := rapid.SampledFrom([]*Space{e.Space(store.GroupID{}, 1), e.Space(store.GroupID{}, 2), e.Space(store.GroupID{Shard: 1}, 1)})
 	keys := rapid.SampledFrom([][]byte{{'a'}, {'b'}, {'c'}})
 	writes := 0
 	rapid.Check(t, func(r *rapid.T) {
@@ -40,7 +40,7 @@ func TestCachedRowsAreRightForViewsOfAllAges(t *testing.T) {
 		for range 20 {
 			s := spaces.Draw(r, "space")
 			if rapid.IntRange(0, 9).Draw(r, "unread") == 9 {
-				e.rows.unread.Store(maxUnread)
+				e.rows.space(s.hash.own).unread.Store(maxUnread)
 			}
 			b := s.Batch()
 			switch key := keys.Draw(r, "key"); rapid.IntRange(0, 5).Draw(r, "operation") {
@@ -53,7 +53,12 @@ func TestCachedRowsAreRightForViewsOfAllAges(t *testing.T) {
 				b.Set(key, fmt.Append(nil, writes))
 			}
 			commit(t, b)
-			v := s.View()
+			if rapid.IntRange(0, 9).Draw(r, "drop") == 9 {
+				if err := e.Drop(store.GroupID{}); err != nil {
+					r.Fatal(err)
+				}
+			}
+			v := spaces.Draw(r, "viewed").View()
 			defer v.Close()
 			views = append(views, v)
 			key := keys.Draw(r, "read")
@@ -89,9 +94,51 @@ func TestRowStaysCachedWhileOthersAreWritten(t *testing.T) {
 	defer v.Close()
 	checkDecode(t, v, []byte("k"))
 	set(t, s, "other", "w")
-	if value, ok := e.rows.get(s.key([]byte("k")), e.rows.visible.Load()); !ok || string(value) != "v" {
+	if value, ok := e.rows.get(s.hash, s.key([]byte("k")), e.rows.visible.Load()); !ok || string(value) != "v" {
 		t.Errorf("the cache has %q, %v", value, ok)
 	}
+}
+
+func TestIdleSpaceIsCachedBesideBusyOnes(t *testing.T) {
+	e := inMemory(t, vfs.NewMem())
+	e.rows = newRowCache(1 << 18)
+	idle, key := e.Space(store.GroupID{}, 1), []byte("k")
+	set(t, idle, "k", "v")
+	v := idle.View()
+	defer v.Close()
+
+	for _, busy := range []*Space{e.Space(store.GroupID{}, 2), e.Space(store.GroupID{Shard: 1}, 1)} {
+		b := busy.Batch()
+		b.DeleteRange(nil, nil)
+		for i := range 20 * len(e.rows.slots) { // so that every slot is written
+			b.Set(fmt.Append(nil, i), nil)
+		}
+		commit(t, b)
+	}
+	if err := e.Drop(store.GroupID{Shard: 1}); err != nil {
+		t.Fatal(err)
+	}
+
+	checkDecode(t, v, key)
+	if value, ok := e.rows.get(idle.hash, idle.key(key), e.rows.newest(idle.hash, v.commit)); !ok || string(value) != "v" {
+		t.Errorf("the cache has %q, %v", value, ok)
+	}
+}
+
+func TestOldViewDoesNotCacheDroppedRow(t *testing.T) {
+	e := inMemory(t, vfs.NewMem())
+	e.rows = newRowCache(1 << 18) // so that the space and its group have different slots
+	s := e.Space(store.GroupID{}, 1)
+	set(t, s, "k", "v")
+	before := s.View()
+	defer before.Close()
+	if err := e.Drop(store.GroupID{}); err != nil {
+		t.Fatal(err)
+	}
+	after := s.View()
+	defer after.Close()
+	checkDecode(t, before, []byte("k"))
+	checkDecode(t, after, []byte("k"))
 }
 
 func TestRowCacheIsBounded(t *testing.T) {
@@ -101,7 +148,7 @@ func TestRowCacheIsBounded(t *testing.T) {
 		key := fmt.Append(nil, i)
 		for offers, want := range []bool{false, true} {
 			c.offer(key, value, 0)
-			if _, cached := c.get(key, 0); cached != want {
+			if _, cached := c.get(spaceHash{}, key, 0); cached != want {
 				t.Fatalf("key %s after %d offers: cached is %v", key, offers+1, cached)
 			}
 		}
@@ -123,7 +170,7 @@ func TestRowsWithTheSameSlotAreBothCached(t *testing.T) {
 		c.offer(key, key, 0)
 	}
 	for _, key := range keys {
-		if value, ok := c.get(key, 0); !ok || string(value) != string(key) {
+		if value, ok := c.get(spaceHash{}, key, 0); !ok || string(value) != string(key) {
 			t.Errorf("key %s: the cache has %q, %v", key, value, ok)
 		}
 	}

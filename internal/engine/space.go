@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/dialkv/dialkv/store"
@@ -20,6 +21,7 @@ import (
 type Space struct {
 	e      *Engine
 	prefix []byte
+	hash   spaceHash
 }
 
 // Space returns a space of a group. Its prefix has eight bytes of keyspace, four of shard, and a
@@ -27,13 +29,14 @@ type Space struct {
 func (e *Engine) Space(group store.GroupID, kind byte) *Space {
 	prefix := binary.BigEndian.AppendUint64(nil, group.Keyspace)
 	prefix = binary.BigEndian.AppendUint32(prefix, group.Shard)
-	return &Space{e: e, prefix: append(prefix, kind)}
+	own := append(prefix, kind)
+	return &Space{e: e, prefix: own, hash: spaceHash{own: xxhash.Sum64(own), group: xxhash.Sum64(prefix)}}
 }
 
 // Drop deletes everything that a group has in the engine, in all its spaces.
 func (e *Engine) Drop(group store.GroupID) error {
 	all := e.Space(group, 0)
-	all.prefix = all.prefix[:len(all.prefix)-1]
+	all.prefix, all.hash.own = all.prefix[:len(all.prefix)-1], all.hash.group
 	b := all.Batch()
 	b.DeleteRange(nil, nil)
 	return b.Commit(true)
@@ -113,7 +116,7 @@ func (b *Batch) Len() int { return b.b.Len() }
 // sync, a crash may lose the batch together with all later ones.
 func (b *Batch) Commit(sync bool) error {
 	defer b.Close()
-	if err := b.s.e.apply(b.b, sync); err != nil || !sync {
+	if err := b.s.e.apply(b.s.hash, b.b, sync); err != nil || !sync {
 		return err
 	}
 	return b.s.e.checked(b.b.SyncWait())
@@ -123,7 +126,7 @@ func (b *Batch) Commit(sync bool) error {
 // the disk. Readers already see the batch, but a crash may lose it. The caller must call await,
 // which waits for the disk and closes the batch. If await returns an error, the engine has failed.
 func (b *Batch) CommitAsync() (await func() error, err error) {
-	if err := b.s.e.apply(b.b, true); err != nil {
+	if err := b.s.e.apply(b.s.hash, b.b, true); err != nil {
 		b.Close()
 		return nil, err
 	}
@@ -195,7 +198,9 @@ func (v *View) Get(key []byte) ([]byte, bool, error) {
 // keep or change the value. Rows that are read often in this way are cached.
 func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
 	full := append(append(make([]byte, 0, 128), v.s.prefix...), key...)
-	if value, ok := v.s.e.rows.get(full, v.commit); ok {
+	rows := v.s.e.rows
+	commit := rows.newest(v.s.hash, v.commit)
+	if value, ok := rows.get(v.s.hash, full, commit); ok {
 		return true, decode(value)
 	}
 	value, closer, err := v.snap.Get(bytes.Clone(full)) // so that full stays on the stack
@@ -206,7 +211,7 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 		return false, unread("get", err)
 	}
 	defer func() { err = cmp.Or(err, closer.Close()) }()
-	v.s.e.rows.offer(full, value, v.commit)
+	rows.offer(full, value, commit)
 	return true, decode(value)
 }
 
