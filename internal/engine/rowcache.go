@@ -29,7 +29,7 @@ const rowPlaces = 4
 // then both include the last write of the key.
 //
 // Spaces share the slots, so writes to a busy space raise all their numbers. A view of an idle space
-// therefore counts as including all commits: see newest.
+// therefore counts as including all commits: see effectiveCommit.
 type rowCache struct {
 	slots   []rowSlot     // by the hash of the key
 	spaces  []spaceSlot   // by the hash of the prefix
@@ -42,6 +42,7 @@ type spaceSlot struct {
 	written atomic.Uint64 // the last commit
 	cleared atomic.Uint64 // the last commit that invalidated all rows
 	unread  atomic.Uint64 // commits since the last read
+	dropped atomic.Uint64 // the last commit that deleted a whole group; set in the slot of the group
 }
 
 // spaceHash holds the hashes of the prefixes of a space and of its group. Engine.Drop commits to
@@ -80,8 +81,15 @@ func (c *rowCache) space(hash uint64) *spaceSlot { return &c.spaces[hash%uint64(
 
 // beginCommit invalidates the rows that a batch changes in a space. The caller must then apply the batch
 // and call endCommit, before the next commit begins.
-func (c *rowCache) beginCommit(in spaceHash, b *pebble.Batch) {
-	space, commit := c.space(in.own), c.visible.Load()+1
+func (c *rowCache) beginCommit(id spaceHash, b *pebble.Batch) {
+	space, commit := c.space(id.own), c.visible.Load()+1
+	switch {
+	case b.Count() == 0: // of Engine.Sync
+		return
+	case id.own == id.group:
+		space.dropped.Store(commit)
+		return
+	}
 	space.written.Store(commit)
 	if space.unread.Add(1) > maxUnread {
 		space.cleared.Store(commit)
@@ -103,24 +111,24 @@ func (c *rowCache) beginCommit(in spaceHash, b *pebble.Batch) {
 
 func (c *rowCache) endCommit() { c.visible.Add(1) }
 
-// newest returns the last commit that a view counts as including. The view was taken after commit. If
-// its space has not changed since, it shows the same as a new view.
-func (c *rowCache) newest(in spaceHash, commit uint64) uint64 {
+// effectiveCommit returns the number of a view, given the number that it got when it was taken. If its
+// space has not changed since, the view shows the same as a new one, and has the same number.
+func (c *rowCache) effectiveCommit(id spaceHash, commit uint64) uint64 {
 	visible := c.visible.Load() // first, so that the slots include all commits up to it
-	if max(c.space(in.own).written.Load(), c.space(in.group).written.Load()) > commit {
+	if max(c.space(id.own).written.Load(), c.space(id.group).dropped.Load()) > commit {
 		return commit
 	}
 	return visible
 }
 
 // get returns the value of a key for a view that includes the commit, if it is cached.
-func (c *rowCache) get(in spaceHash, key []byte, commit uint64) ([]byte, bool) {
-	space, hash := c.space(in.own), xxhash.Sum64(key)
+func (c *rowCache) get(id spaceHash, key []byte, commit uint64) ([]byte, bool) {
+	space, hash := c.space(id.own), xxhash.Sum64(key)
 	if space.unread.Load() > 0 {
 		space.unread.Store(0)
 	}
 	row, _ := c.find(key, hash)
-	changed := max(c.slot(hash).written.Load(), space.cleared.Load(), c.space(in.group).cleared.Load())
+	changed := max(c.slot(hash).written.Load(), space.cleared.Load(), c.space(id.group).dropped.Load())
 	if row == nil || changed > min(row.commit, commit) {
 		return nil, false
 	}

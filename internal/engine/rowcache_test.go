@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -120,14 +121,13 @@ func TestIdleSpaceIsCachedBesideBusyOnes(t *testing.T) {
 	}
 
 	checkDecode(t, v, key)
-	if value, ok := e.rows.get(idle.hash, idle.key(key), e.rows.newest(idle.hash, v.commit)); !ok || string(value) != "v" {
+	if value, ok := e.rows.get(idle.hash, idle.key(key), e.rows.effectiveCommit(idle.hash, v.commit)); !ok || string(value) != "v" {
 		t.Errorf("the cache has %q, %v", value, ok)
 	}
 }
 
 func TestOldViewDoesNotCacheDroppedRow(t *testing.T) {
 	e := inMemory(t, vfs.NewMem())
-	e.rows = newRowCache(1 << 18) // so that the space and its group have different slots
 	s := e.Space(store.GroupID{}, 1)
 	set(t, s, "k", "v")
 	before := s.View()
@@ -164,7 +164,7 @@ func TestRowCacheIsBounded(t *testing.T) {
 
 func TestRowsWithTheSameSlotAreBothCached(t *testing.T) {
 	c := newRowCache(64 << 10)
-	keys := sameSlot(c, 2)
+	keys := sameSlot(c, nil, 2)
 	for _, key := range keys {
 		c.offer(key, key, 0)
 		c.offer(key, key, 0)
@@ -178,8 +178,8 @@ func TestRowsWithTheSameSlotAreBothCached(t *testing.T) {
 
 func TestWriteInvalidatesRowInAnotherSlot(t *testing.T) {
 	e := inMemory(t, vfs.NewMem())
-	s := &Space{e: e} // without a prefix
-	keys := sameSlot(e.rows, 2)
+	s := e.Space(store.GroupID{}, 1)
+	keys := sameSlot(e.rows, s.prefix, 2)
 	for _, value := range []string{"old", "new"} {
 		for _, key := range keys {
 			set(t, s, string(key), value)
@@ -190,10 +190,10 @@ func TestWriteInvalidatesRowInAnotherSlot(t *testing.T) {
 	}
 }
 
-// sameSlot returns n keys whose hashes select the same slot.
-func sameSlot(c *rowCache, n int) (keys [][]byte) {
+// sameSlot returns n keys that select the same slot if they follow the prefix.
+func sameSlot(c *rowCache, prefix []byte, n int) (keys [][]byte) {
 	for i := 0; len(keys) < n; i++ {
-		if key := fmt.Append(nil, i); c.slot(xxhash.Sum64(key)) == c.slot(0) {
+		if key := fmt.Append(nil, i); c.slot(xxhash.Sum64(slices.Concat(prefix, key))) == c.slot(0) {
 			keys = append(keys, key)
 		}
 	}

@@ -199,7 +199,7 @@ func (v *View) Get(key []byte) ([]byte, bool, error) {
 func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
 	full := append(append(make([]byte, 0, 128), v.s.prefix...), key...)
 	rows := v.s.e.rows
-	commit := rows.newest(v.s.hash, v.commit)
+	commit := rows.effectiveCommit(v.s.hash, v.commit)
 	if value, ok := rows.get(v.s.hash, full, commit); ok {
 		return true, decode(value)
 	}
