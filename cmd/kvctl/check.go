@@ -96,7 +96,7 @@ func (a *app) checkRunCommand() *cobra.Command {
 	f.StringVar(&o.Links, "cut", "", "links that the fault matrix cuts: 'n1,n2|n3,n4,n5', or 'n1->n2; n3<->n4'")
 	f.StringVar(&o.Program, "other-binary", "", "another kvnode program, to which the fault upgrade switches nodes; not with --world local")
 	f.StringVar(&durability, "durability", "fsync", "durability of the ap keyspaces: "+strings.Join(store.DurabilityNames, ", ")+"; lost writes are not checked with memory, nor with os if nodes are killed")
-	f.DurationVar(&o.Load.Duration, "time", 30*time.Second, "how long the load lasts")
+	f.DurationVar(&o.Load.Duration, "time", 30*time.Second, "how long the load lasts; slow heals prolong it")
 	f.StringVar(&w.name, "world", "local", "local (one process), procs (real processes, sockets and disks), netns (as procs, on a network that the kernel cuts; Linux, root)")
 	f.IntVar(&w.nodes, "nodes", 5, "number of nodes")
 	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")

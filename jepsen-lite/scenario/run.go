@@ -17,15 +17,15 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Time limits of the parts of a run, in addition to the load. patience is longer than all of them
-// together. A run that exceeds it hangs in a call that ignores its context.
+// Time limits of the parts of a run, in addition to the planned load. runLimit is longer than all
+// others together. A run that exceeds it has many slow heals, or hangs in a call that ignores its
+// context.
 const (
 	serveLimit  = 30 * time.Second
 	settleLimit = 30 * time.Second
 	equalLimit  = 60 * time.Second
 	runLimit    = 5 * time.Minute
 
-	afterHeal     = time.Second // for which the load goes on at least, in all but the shortest runs
 	pollInterval  = 100 * time.Millisecond
 	statusTimeout = time.Second
 )
@@ -41,6 +41,8 @@ type run struct {
 // performSafely performs the run. It returns even if the run crashes or hangs, and then leaves a
 // hanging goroutine behind.
 func (r *run) performSafely(ctx context.Context) findings {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel() // ends the load and the faults of a run that exceeds its limit
 	done := make(chan findings, 1)
 	go func() {
 		var n findings
@@ -126,10 +128,10 @@ func (r *run) create(ctx context.Context) error {
 	return nil
 }
 
-// load runs the workload and the nemesis at the same time. The load outlasts the last heal, however
-// long that takes, because the availability checker needs operations that begin after it.
+// load runs the workload and the nemesis at the same time. The availability checker needs operations
+// after the last heal. So if that is late, the load is prolonged by as much.
 func (r *run) load(ctx context.Context, n *findings) error {
-	cfg, recovered := r.Load, make(chan struct{})
+	cfg, plan, recovered := r.Load, r.nemesis(r.keyspaces), make(chan struct{})
 	cfg.Keyspaces, cfg.Until = r.keyspaces, recovered
 	r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)
 	measured := measureDelays()
@@ -141,10 +143,10 @@ func (r *run) load(ctx context.Context, n *findings) error {
 			if v := recover(); v != nil {
 				result.Wrong = fmt.Sprintf("the nemesis crashed: %v\n%s", v, debug.Stack())
 			}
-			time.AfterFunc(min(cfg.Duration/6, afterHeal), func() { close(recovered) })
+			time.AfterFunc(cfg.Duration-plan.Duration, func() { close(recovered) })
 			faults <- result
 		}()
-		result = nemesis.Run(ctx, r.cluster, r.nemesis(r.keyspaces), r.rec)
+		result = nemesis.Run(ctx, r.cluster, plan, r.rec)
 	}()
 	var err error
 	n.load, err = workload.Run(ctx, r.cluster, cfg, r.rec)

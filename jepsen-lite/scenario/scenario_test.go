@@ -183,8 +183,10 @@ func TestAStuckRunStillReports(t *testing.T) {
 	onCluster(t, 2, func(t *testing.T, c *localcluster.Memory) {
 		s := stuck{c, make(chan struct{})}
 		defer close(s.free)
+		o := short(dir)
+		o.Load.Rate = 2 // the load continues until the limit of the run
 		var err error
-		if out, err = scenario.Record(t.Context(), s, short(dir)); err != nil {
+		if out, err = scenario.Record(t.Context(), s, o); err != nil {
 			t.Error(err)
 		}
 	})

@@ -22,7 +22,7 @@ type Config struct {
 	Duration  time.Duration    // 30 s if zero
 	Timeout   time.Duration    // of one operation; 1 s if zero
 	Seed      int64            // of all random choices
-	// Until prolongs the load beyond Duration until it is closed. It may be nil.
+	// If Until is not nil, the load continues after Duration until the channel is closed.
 	Until <-chan struct{} `json:"-"`
 }
 
