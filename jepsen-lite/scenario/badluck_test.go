@@ -118,18 +118,19 @@ type noPause struct{ noSignals }
 func (r noPause) Resume(ctx context.Context, name string) error { return r.Pause(ctx, name) }
 
 // slowHeals is a cluster that needs several seconds to restart a node or to remove link rules.
-type slowHeals struct{ *localcluster.Memory }
-
-const slowHeal = 3 * time.Second
+type slowHeals struct {
+	*localcluster.Memory
+	wait func()
+}
 
 func (s slowHeals) Restart(ctx context.Context, name string) error {
-	time.Sleep(slowHeal)
+	s.wait()
 	return s.Memory.Restart(ctx, name)
 }
 
 func (s slowHeals) SetFaults(ctx context.Context, rules []link.Rule) error {
 	if rules == nil {
-		time.Sleep(slowHeal)
+		s.wait()
 	}
 	return s.Memory.SetFaults(ctx, rules)
 }
@@ -139,7 +140,9 @@ func TestShortRunWithSlowHealsIsJudged(t *testing.T) {
 		t.Run(strings.Join(faults, ","), func(t *testing.T) {
 			o := short("")
 			o.Faults, o.Load.Rate = faults, 300
-			out := recorded(t, o, func(c *localcluster.Memory) scenario.Cluster { return slowHeals{c} })
+			out := recorded(t, o, func(c *localcluster.Memory) scenario.Cluster {
+				return slowHeals{c, func() { time.Sleep(3 * time.Second) }}
+			})
 			if out.Verdict != check.Pass || len(out.Faults) != len(faults) {
 				t.Errorf("verdict %s after the faults %v", out.Verdict, out.Faults)
 			}
