@@ -37,7 +37,8 @@ type rowCache struct {
 	visible atomic.Uint64 // the last commit that new views include
 }
 
-// spaceSlot describes the commits to a space. Spaces that share a slot only have more misses.
+// spaceSlot records the commits to a space. If two spaces share a slot, reads miss the cache more
+// often, but are still correct.
 type spaceSlot struct {
 	written atomic.Uint64 // the last commit
 	cleared atomic.Uint64 // the last commit that invalidated all rows
@@ -50,7 +51,7 @@ type spaceSlot struct {
 type spaceHash struct{ own, group uint64 }
 
 type rowSlot struct {
-	row     atomic.Pointer[cachedRow] // of a key of this slot, or of one shortly before it
+	row     atomic.Pointer[cachedRow] // may belong to a key of a preceding slot: see rowPlaces
 	written atomic.Uint64             // the last commit that changed a key of this slot
 	missed  atomic.Uint64             // hash of the last key that was read from the database
 }
@@ -84,9 +85,9 @@ func (c *rowCache) space(hash uint64) *spaceSlot { return &c.spaces[hash%uint64(
 func (c *rowCache) beginCommit(id spaceHash, b *pebble.Batch) {
 	space, commit := c.space(id.own), c.visible.Load()+1
 	switch {
-	case b.Count() == 0: // of Engine.Sync
+	case b.Count() == 0: // the batch of Engine.Sync changes no row
 		return
-	case id.own == id.group:
+	case id.own == id.group: // Engine.Drop deletes all spaces of the group
 		space.dropped.Store(commit)
 		return
 	}
@@ -111,8 +112,8 @@ func (c *rowCache) beginCommit(id spaceHash, b *pebble.Batch) {
 
 func (c *rowCache) endCommit() { c.visible.Add(1) }
 
-// effectiveCommit returns the number of a view, given the number that it got when it was taken. If its
-// space has not changed since, the view shows the same as a new one, and has the same number.
+// effectiveCommit returns the commit number that a view uses for the cache. That is the view's own
+// number, commit, if its space has changed since. Otherwise it is the number of a new view.
 func (c *rowCache) effectiveCommit(id spaceHash, commit uint64) uint64 {
 	visible := c.visible.Load() // first, so that the slots include all commits up to it
 	if max(c.space(id.own).written.Load(), c.space(id.group).dropped.Load()) > commit {

@@ -129,8 +129,8 @@ func (c Config) expected(steps []Step) (faults []string) {
 	return faults
 }
 
-// runSteps carries out the steps, and stops after one that was not healed. If slow heals have delayed
-// a step beyond the plan's duration, it is left out, unless it is the first of its kind.
+// runSteps injects and heals the faults in order. It stops if a heal fails. It skips a fault that
+// would end after the plan's duration, unless no fault of that kind has happened yet.
 func (n *nemesis) runSteps(ctx context.Context, steps []Step) {
 	began := time.Now()
 	for _, s := range steps {

@@ -129,10 +129,10 @@ func (r *run) create(ctx context.Context) error {
 }
 
 // load runs the workload and the nemesis at the same time. The availability checker needs operations
-// after the last heal. So if that is late, the load is prolonged by as much.
+// after the last heal, so a late heal prolongs the load by its delay.
 func (r *run) load(ctx context.Context, n *findings) error {
-	cfg, plan, recovered := r.Load, r.nemesis(r.keyspaces), make(chan struct{})
-	cfg.Keyspaces, cfg.Until = r.keyspaces, recovered
+	cfg, plan, loadEnds := r.Load, r.nemesis(r.keyspaces), make(chan struct{})
+	cfg.Keyspaces, cfg.Until = r.keyspaces, loadEnds
 	r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)
 	measured := measureDelays()
 	defer func() { n.delays = measured() }()
@@ -143,7 +143,8 @@ func (r *run) load(ctx context.Context, n *findings) error {
 			if v := recover(); v != nil {
 				result.Wrong = fmt.Sprintf("the nemesis crashed: %v\n%s", v, debug.Stack())
 			}
-			time.AfterFunc(cfg.Duration-plan.Duration, func() { close(recovered) })
+			withoutFaults := cfg.Duration - plan.Duration
+			time.AfterFunc(withoutFaults, func() { close(loadEnds) })
 			faults <- result
 		}()
 		result = nemesis.Run(ctx, r.cluster, plan, r.rec)
