@@ -3,16 +3,31 @@ package redis_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/redis"
 )
 
-// serveWithin serves clients with that much memory for large commands and answers.
-func (c *cluster) serveWithin(t *testing.T, bytes int64) string {
+// serveWithin serves clients with that much memory for large commands and answers, and returns two of
+// them. Their connections have no buffers, so a write returns only when the other end has read it.
+func (c *cluster) serveWithin(t *testing.T, bytes int64) (first, second *client) {
 	t.Helper()
-	return c.serve(t, func(ctx context.Context) (context.Context, error) { return ctx, nil }, func(s *redis.Server) { s.LimitMemory(bytes) })
+	var server *redis.Server
+	c.serve(t, func(ctx context.Context) (context.Context, error) { return ctx, nil }, func(s *redis.Server) {
+		server = s
+		s.LimitMemory(bytes)
+	})
+	var served sync.WaitGroup
+	t.Cleanup(served.Wait)
+	connect := func() *client {
+		here, there := net.Pipe()
+		served.Go(func() { server.ServeConn(t.Context(), there) })
+		return newClient(t, here)
+	}
+	return connect(), connect()
 }
 
 // until repeats a command until the answer has the beginning.
@@ -31,12 +46,16 @@ func setOf(key string, length int) string {
 	return fmt.Sprintf("*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s", len(key), key, length, strings.Repeat("v", length)) + "\r\n"
 }
 
+const noMemory = "-TRYAGAIN Overloaded: the node has no memory"
+
 func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
-	addr := start(t, 1).serveWithin(t, 1<<20)
-	slow, other := dial(t, addr), dial(t, addr)
+	slow, other := start(t, 1).serveWithin(t, 1<<20)
 	whole := setOf("a", 900_000)
 	slow.send(whole[:len(whole)-10])
-	other.until(strings.TrimSuffix(setOf("b", 300_000), "\r\n"), "-TRYAGAIN Overloaded: the node has no memory")
+	other.send(setOf("b", 300_000))
+	if got := other.answer(); !strings.HasPrefix(got, noMemory) {
+		t.Errorf("got %s, want %s", got, noMemory)
+	}
 	other.check([2]string{"PING", "+PONG"})
 	slow.send(whole[len(whole)-10:])
 	if got := slow.answer(); got != "+OK" {
@@ -46,14 +65,18 @@ func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
 }
 
 func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
-	addr := start(t, 1).serveWithin(t, 300_000)
-	silent, other := dial(t, addr), dial(t, addr)
+	silent, other := start(t, 1).serveWithin(t, 300_000)
 	other.send(setOf("a", 200_000))
 	if got := other.answer(); got != "+OK" {
 		t.Fatal(got)
 	}
 	silent.send(strings.Repeat("GET a\r\n", 500))
-	other.until("GET a", "-TRYAGAIN Overloaded: the node has no memory")
+	if begin, err := silent.in.Peek(1); err != nil || begin[0] != '$' {
+		t.Fatalf("the first answer begins with %q: %v", begin, err)
+	}
+	if got := other.do("GET a"); !strings.HasPrefix(got, noMemory) {
+		t.Errorf("got %.100s, want %s", got, noMemory)
+	}
 	if err := silent.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -111,17 +111,23 @@ func dial(t *testing.T, addr string, commands ...string) *client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	r := &client{t, conn, bufio.NewReader(conn)}
+	r := newClient(t, conn)
 	for _, command := range commands {
 		if got := r.do(command); strings.HasPrefix(got, "-") {
 			t.Fatalf("%s: %s", command, got)
 		}
 	}
 	return r
+}
+
+// newClient returns a client on conn, which is closed when the test ends.
+func newClient(t *testing.T, conn net.Conn) *client {
+	t.Helper()
+	t.Cleanup(func() { _ = conn.Close() })
+	if err := conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	return &client{t, conn, bufio.NewReader(conn)}
 }
 
 // do sends an inline command and returns the answer in short.
