@@ -34,7 +34,8 @@ type fault struct {
 	// effect, since the full one depends on chance.
 	fallback func(ctx context.Context) string
 	// extension prolongs the fault if it has no effect by the end of its time. A slow disk has none
-	// before the next write, and a cut link none before the next message.
+	// before the next write, and a cut link none before the next message. On a busy machine a
+	// measurement can fail.
 	extension time.Duration
 	counts    bool // effect returns a count, so it is called again before the heal
 	// healAfter, if not zero, is the time from the effect to the heal.

@@ -22,13 +22,19 @@ const (
 	// A node with enough memory runs a few garbage collections per second at most.
 	constantCollections = 20
 	collectionInterval  = 500 * time.Millisecond
+	// On a busy machine all nodes collect less often. There it is enough that a node collects this
+	// many times more often than before.
+	collectionGrowth = 4
+	// minCollections is the lowest rate that can be measured: one collection in collectionInterval.
+	minCollections = uint64(time.Second / collectionInterval)
 )
 
 // limitMemory restarts some nodes with less memory than they need. They then collect garbage
 // constantly, which takes up to half of their processor time: Go's limit.
 func (n *nemesis) limitMemory(ctx context.Context, nodes []string) fault {
 	hosts := n.cluster.(Hosts)
-	usual, _ := n.collectionRate(ctx, nodes[0]) // only shown in the effect
+	usual, _ := n.collectionRate(ctx, nodes[0]) // 0 if it is unknown
+	starved := min(constantCollections, collectionGrowth*max(usual, minCollections))
 	freed := 0
 	return fault{
 		detail: strings.Join(nodes, ","),
@@ -39,9 +45,10 @@ func (n *nemesis) limitMemory(ctx context.Context, nodes []string) fault {
 				return hosts.RestartWithin(ctx, memoryLimit, node)
 			})
 		},
+		extension: maxQuiet,
 		effect: func(ctx context.Context) string {
 			for _, node := range nodes {
-				if often, err := n.collectionRate(ctx, node); err == nil && often >= constantCollections {
+				if often, err := n.collectionRate(ctx, node); err == nil && often >= starved {
 					return fmt.Sprintf("%s collected garbage %d times per second, compared with %d before", node, often, usual)
 				}
 			}

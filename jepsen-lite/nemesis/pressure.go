@@ -75,10 +75,17 @@ const (
 	cpuStopTime = 140 * time.Millisecond
 )
 
+// usualSamples is the number of measurements of the response time before a fault. The best one
+// counts, because a busy machine can delay a single answer as long as the fault does.
+const usualSamples = 5
+
 // limitCPU repeatedly lets some nodes run for a short time and pauses them for a longer one, as on
 // a host whose processors are overloaded.
 func (n *nemesis) limitCPU(ctx context.Context, nodes []string) fault {
 	usual := n.slowest(ctx, nodes)
+	for range usualSamples - 1 {
+		usual = min(usual, n.slowest(ctx, nodes))
+	}
 	stop, worst := func() {}, time.Duration(0)
 	turn := func(ctx context.Context, do func(context.Context, string) error) error {
 		return forEachNode(nodes, func(node string) error { return do(ctx, node) })
@@ -99,7 +106,8 @@ func (n *nemesis) limitCPU(ctx context.Context, nodes []string) fault {
 			}()
 			return nil
 		},
-		counts: true,
+		counts:    true,
+		extension: maxQuiet,
 		effect: func(ctx context.Context) string {
 			worst = max(worst, n.slowest(ctx, nodes))
 			if worst < usual+cpuStopTime/2 {
