@@ -74,16 +74,23 @@ func Open(t *testing.T, ctx context.Context, cfg Config) *Tab {
 	if err := chromedp.Listen(ctx, func(e any) { p.onEvent(e, cfg.Own) }); err != nil {
 		t.Fatal(err)
 	}
-	media := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
-		{Name: "prefers-color-scheme", Value: cfg.Scheme}, {Name: "prefers-reduced-motion", Value: "reduce"},
-	}}
-	if _, err := chromedp.Call(ctx, emulation.SetEmulatedMedia, media); err != nil {
-		t.Fatal(err)
-	}
+	p.SetScheme(cfg.Scheme)
 	if err := chromedp.Do(ctx, chromedp.EmulateViewport(cfg.Width, cfg.Height), chromedp.Navigate(cfg.URL)); err != nil {
 		t.Fatal(err)
 	}
 	return p
+}
+
+// SetScheme sets the color scheme that the user prefers: light or dark. The user also prefers
+// reduced motion.
+func (p *Tab) SetScheme(scheme string) {
+	p.T.Helper()
+	media := emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
+		{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"},
+	}}
+	if _, err := chromedp.Call(p.Ctx, emulation.SetEmulatedMedia, media); err != nil {
+		p.T.Fatal(err)
+	}
 }
 
 func (p *Tab) onEvent(e any, own func(url string) bool) {

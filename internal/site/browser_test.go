@@ -19,18 +19,15 @@ import (
 )
 
 // tab is a page of the site in a browser without a network.
-type tab struct {
-	*browsertest.Tab
-	browser context.Context
-}
+type tab struct{ *browsertest.Tab }
 
 // open opens a file of the site. Requests of anything but files are blocked, and count as unwanted.
-func open(t *testing.T, ctx context.Context, path string, width int64, scheme string) tab {
+func open(t *testing.T, ctx context.Context, path string, width int64) tab {
 	t.Helper()
 	own := func(asked string) bool {
 		return strings.HasPrefix(asked, "file://") || strings.HasPrefix(asked, "blob:") || asked == "about:blank"
 	}
-	p := tab{browsertest.Open(t, ctx, browsertest.Config{URL: "about:blank", Own: own, Width: width, Height: 900, Scheme: scheme}), ctx}
+	p := tab{browsertest.Open(t, ctx, browsertest.Config{URL: "about:blank", Own: own, Width: width, Height: 900, Scheme: "light"})}
 	var patterns []*network.BlockPattern
 	for _, scheme := range []string{"http", "https", "ws", "wss"} {
 		patterns = append(patterns, &network.BlockPattern{URLPattern: scheme + "://*:*/*", Block: true})
@@ -38,10 +35,16 @@ func open(t *testing.T, ctx context.Context, path string, width int64, scheme st
 	if _, err := chromedp.Call(p.Ctx, network.SetBlockedURLs, network.SetBlockedURLsParams{URLPatterns: patterns}); err != nil {
 		t.Fatal(err)
 	}
-	if err := chromedp.Do(p.Ctx, chromedp.Navigate((&url.URL{Scheme: "file", Path: filepath.ToSlash(path)}).String())); err != nil {
-		t.Fatal(err)
-	}
+	p.visit(path)
 	return p
+}
+
+// visit goes to another file.
+func (p tab) visit(path string) {
+	p.T.Helper()
+	if err := chromedp.Do(p.Ctx, chromedp.Navigate((&url.URL{Scheme: "file", Path: filepath.ToSlash(path)}).String())); err != nil {
+		p.T.Fatal(err)
+	}
 }
 
 func (p tab) holds(condition string) bool {
@@ -91,16 +94,28 @@ func axe(t *testing.T) string {
 	return string(script)
 }
 
-// check fails the test if axe-core finds serious problems, if the page is too wide, or if it did
-// something that it must not do.
-func (p tab) check(axe string) {
+// audit fails the test if axe-core finds serious problems in a color scheme. rules is the value of
+// its option runOnly.
+func (p tab) audit(scheme, rules string) {
 	p.T.Helper()
-	found := browsertest.Evaluate[string](p.Tab, axe+`;
-axe.run(document, {resultTypes: ["violations"]}).then((r) => r.violations.filter((v) => v.impact === "serious" || v.impact === "critical")
+	p.SetScheme(scheme)
+	found := browsertest.Evaluate[string](p.Tab, `axe.run(document, {resultTypes: ["violations"], runOnly: `+rules+`})
+	.then((r) => r.violations.filter((v) => v.impact === "serious" || v.impact === "critical")
 	.map((v) => v.id + ": " + v.help + "\n" + v.nodes.slice(0, 3).map((n) => "  " + n.html.slice(0, 200)).join("\n")).join("\n"))`)
 	if found != "" {
-		p.T.Errorf("axe-core finds:\n%s", found)
+		p.T.Errorf("axe-core finds in the %s scheme:\n%s", scheme, found)
 	}
+}
+
+// check fails the test if axe-core finds serious problems in either color scheme, if the page is too
+// wide, or if it did something that it must not do.
+func (p tab) check(axe string) {
+	p.T.Helper()
+	if !p.holds(`typeof axe === "object"`) {
+		p.holds(axe + "\n; true")
+	}
+	p.audit("dark", `["color-contrast", "link-in-text-block"]`) // the schemes differ only in their colors
+	p.audit("light", "undefined")
 	if over := p.TooWide(); over > 0 {
 		p.T.Errorf("the page is %v px wider than the window: %s", over, browsertest.Evaluate[string](p.Tab, `location.pathname + " " + [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > innerWidth + 1 && !e.closest(".scroll")).map((e) => e.outerHTML.slice(0, 80)).slice(0, 3).join(" ")`))
 	}
@@ -174,27 +189,26 @@ func TestLessonsPlayFromFiles(t *testing.T) {
 		t.Fatalf("the manual has the pages %q, %v", manual, err)
 	}
 	for _, width := range []int64{1024, 390, 1440} {
-		for _, scheme := range []string{"light", "dark"} {
-			t.Run(fmt.Sprintf("at %d, %s", width, scheme), func(t *testing.T) {
-				if width != 1024 || scheme != "light" {
-					linktest.Long(t)
+		t.Run(fmt.Sprintf("at %d", width), func(t *testing.T) {
+			if width != 1024 {
+				linktest.Long(t)
+			}
+			t.Parallel()
+			p := open(t, browsertest.Start(t), filepath.Join(dir, "index.html"), width)
+			p.check(script)
+			p.press(".first")
+			for i, l := range all {
+				p.until(fmt.Sprintf(`document.querySelector("#title")?.textContent === %q`, l.Experiment.Title))
+				p.play(script, questionsOf(l.Experiment))
+				if i < len(all)-1 {
+					p.press("#onward a:last-child")
 				}
-				t.Parallel()
-				p := open(t, browsertest.Start(t), filepath.Join(dir, "index.html"), width, scheme)
+			}
+			for _, name := range manual {
+				p.visit(name)
 				p.check(script)
-				p.press(".first")
-				for i, l := range all {
-					p.until(fmt.Sprintf(`document.querySelector("#title")?.textContent === %q`, l.Experiment.Title))
-					p.play(script, questionsOf(l.Experiment))
-					if i < len(all)-1 {
-						p.press("#onward a:last-child")
-					}
-				}
-				for _, name := range manual {
-					open(t, p.browser, name, width, scheme).check(script)
-				}
-			})
-		}
+			}
+		})
 	}
 }
 
@@ -232,7 +246,7 @@ method:
 	if err := os.WriteFile(path, page, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := open(t, browsertest.Start(t), path, 390, "light")
+	p := open(t, browsertest.Start(t), path, 390)
 	p.play("window.axe = {run: async () => ({violations: []})}", 1)
 	for _, selector := range []string{"#title", "#about", "#say", "#ask", "#choices button", "#deeds strong", "#reveals .asked"} {
 		if said := browsertest.Evaluate[string](p.Tab, fmt.Sprintf(`document.querySelector(%q).textContent`, selector)); said != strange {

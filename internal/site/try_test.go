@@ -65,7 +65,7 @@ func TestUsersTryACut(t *testing.T) {
 			if width != 1440 {
 				linktest.Long(t)
 			}
-			p := open(t, browser, filepath.Join(dir, "index.html"), width, "light")
+			p := open(t, browser, filepath.Join(dir, "index.html"), width)
 			p.press(`a[href="try.html"]`)
 			p.until(`document.querySelector("#start")`)
 			p.check(axe(t))
@@ -105,7 +105,7 @@ func TestPageSaysWhyTheProgramDoesNotStart(t *testing.T) {
 			if err := (&builder{dir: dir}).try(Program{Packed: []byte("no program"), Exec: []byte("class Go {}\n")}); err != nil {
 				t.Fatal(err)
 			}
-			p := open(t, browser, filepath.Join(dir, "try.html"), 390, "dark")
+			p := open(t, browser, filepath.Join(dir, "try.html"), 390)
 			p.holds(c.before + "; true")
 			p.press("#start")
 			p.until(fmt.Sprintf(`document.querySelector("#failure").textContent.includes(%q)`, c.want))
