@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -28,12 +29,25 @@ const quick = time.Minute
 
 // TestMutantsThatNoPlanCatches checks that the unit test named for a bug fails with it.
 func TestMutantsThatNoPlanCatches(t *testing.T) {
+	byPackage := map[string][]bugs.Unseen{}
 	for _, bug := range bugs.Missed {
-		t.Run(bug.Bug, func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), "go", "test", "-tags=mutants", "-count=1", "-timeout=5m", "-run=^"+bug.Test+"$", "github.com/dialkv/dialkv/"+bug.Package)
-			cmd.Env = append(os.Environ(), mutant.Switch(bug.Bug))
-			if log, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(log), "--- FAIL: "+bug.Test) {
-				t.Errorf("%s of %s does not catch it: %v\n%s", bug.Test, bug.Package, err, log)
+		byPackage[bug.Package] = append(byPackage[bug.Package], bug)
+	}
+	for path, missed := range byPackage {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			dir, tests := filepath.Join("..", "..", path), filepath.Join(t.TempDir(), "tests")
+			if log, err := exec.CommandContext(t.Context(), "go", "test", "-tags=mutants", "-vet=off", "-c", "-o", tests, dir).CombinedOutput(); err != nil {
+				t.Fatalf("%v\n%s", err, log)
+			}
+			for _, bug := range missed {
+				t.Run(bug.Bug, func(t *testing.T) {
+					cmd := exec.CommandContext(t.Context(), tests, "-test.timeout=5m", "-test.run=^"+bug.Test+"$")
+					cmd.Dir, cmd.Env = dir, append(os.Environ(), mutant.Switch(bug.Bug))
+					if log, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(log), "--- FAIL: "+bug.Test) {
+						t.Errorf("%s does not catch it: %v\n%s", bug.Test, err, log)
+					}
+				})
 			}
 		})
 	}
