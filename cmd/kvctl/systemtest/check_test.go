@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,13 +29,19 @@ func checkRun(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
+var passedChecker = regexp.MustCompile(`(?m)^✓ .*\n`)
+
+// withoutPasses returns the output of a check without the checkers that passed, so that the reason
+// for its verdict is in the last lines.
+func withoutPasses(out []byte) []byte { return passedChecker.ReplaceAll(out, nil) }
+
 // These faults need real processes. The simulation (jepsen-lite/sim) covers all others with nodes
 // in memory.
 func TestProcessesSufferAndAreOneCluster(t *testing.T) {
 	linktest.Long(t)
 	t.Parallel()
 	if out, err := checkRun(t, "--world", "procs", "--nemesis", "kill,pause,cpu,memory", "--time", "18s").CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("%v\n%s", err, withoutPasses(out))
 	}
 }
 
@@ -67,7 +74,7 @@ func TestClusterOnNamespacesPassesUnderCuts(t *testing.T) {
 		t.Skip(string(out))
 	}
 	if err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("%v\n%s", err, withoutPasses(out))
 	}
 }
 
