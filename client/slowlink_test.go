@@ -8,12 +8,14 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/localcluster"
 	"github.com/dialkv/dialkv/store"
 )
 
 // A megabyte takes 2.6 s on these links, and the node answers nothing else meanwhile.
 func TestLargeValuesPassASlowLink(t *testing.T) {
+	linktest.Bulk(t)
 	slow := []link.Rule{{From: "*", To: "*", Action: link.Pass, Bandwidth: 400 << 10}}
 	for name, slowDown := range map[string]func(context.Context, *localcluster.Memory) error{
 		"of the client":     func(_ context.Context, m *localcluster.Memory) error { return m.SetClientFaults(slow) },

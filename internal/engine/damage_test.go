@@ -86,7 +86,7 @@ func TestRotIsFoundAndNeverServed(t *testing.T) {
 // What was torn was never acknowledged, and takes nothing with it that was.
 func TestTornTailIsCutOff(t *testing.T) {
 	disk := crashed(t)
-	for seed := range uint64(30) {
+	for seed := range seeds() {
 		copied := disk.CrashClone(vfs.CrashCloneCfg{})
 		where, err := Tear(rand.New(rand.NewPCG(seed, 0)))(copied, "data")
 		if err != nil {
@@ -143,4 +143,12 @@ func TestDamageIsNotTakenForALock(t *testing.T) {
 	if !errors.Is(err, store.Corrupt) {
 		t.Error(err)
 	}
+}
+
+// seeds returns how many seeds a test of random faults tries.
+func seeds() uint64 {
+	if testing.Short() {
+		return 4
+	}
+	return 30
 }

@@ -103,7 +103,7 @@ func startMeets(t *testing.T, under *vfs.MemFS, rows int, at int64, lasts bool) 
 // Whether the process is killed then or ends in an orderly way, a suffix is gone at most, and
 // nothing that was synced.
 func TestAnyFaultLosesNothingSynced(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range seeds() {
 		linktest.Bubble(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			mem := vfs.NewCrashableMem()

@@ -19,6 +19,7 @@ import (
 // A node may be killed, or lose its power, at any point while the manifest's checksum is
 // written. Where no release has kept one before, its file is made then.
 func TestCrashAroundTheChecksumIsNoDamage(t *testing.T) {
+	linktest.Bulk(t)
 	all := vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))}
 	for _, upgrade := range []bool{false, true} {
 		disk, crashes := crashed(t), []*vfs.MemFS(nil)

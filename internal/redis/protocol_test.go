@@ -13,6 +13,7 @@ import (
 
 	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/redis"
 	"github.com/dialkv/dialkv/store"
 )
@@ -50,6 +51,7 @@ func TestBadInputIsAnsweredAsByRedis(t *testing.T) {
 }
 
 func TestTooLargeCommandIsRefusedAndTheNextOneServed(t *testing.T) {
+	linktest.Bulk(t)
 	c := start(t, 1)
 	r := c.connect(t, 0)
 	limit := strings.Repeat("v", store.MaxValue)

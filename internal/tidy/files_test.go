@@ -7,12 +7,15 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 // localPath matches an absolute path that exists on one machine only.
 var localPath = regexp.MustCompile("(^|[\\s\"'`=(:])/(home|Users|root|work)/[[:word:]]")
 
 func TestNoFileNamesAMachine(t *testing.T) {
+	linktest.Bulk(t)
 	cmd := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	cmd.Dir = root
 	out, err := cmd.Output()

@@ -62,6 +62,7 @@ func TestNodeWithAWrongClockStampsWithTheGroups(t *testing.T) {
 }
 
 func TestMedianIsCarriedOnThroughACutAndAJump(t *testing.T) {
+	linktest.Bulk(t)
 	run(t, 3, Config{}, func(w *world) {
 		w.skew("n1", time.Hour)
 		time.Sleep(2 * time.Second)

@@ -275,6 +275,7 @@ var manyKeys = flag.Int("ap.keys", 10_000, "the most keys among which a member c
 
 // What a member lacks is what it is sent, once, however many keys there are.
 func TestCatchUpSendsWhatIsMissingAndLittleElse(t *testing.T) {
+	linktest.Bulk(t)
 	for _, keys := range []int{100, *manyKeys} {
 		run(t, 3, Config{}, func(w *world) {
 			const round = 10_000 // so that the others can follow

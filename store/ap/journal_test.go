@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
 func TestEndOfTheLogInMemoryIsThatOnDisk(t *testing.T) {
+	linktest.Bulk(t)
 	e, err := engine.Open(engine.Config{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

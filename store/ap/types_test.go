@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
@@ -290,6 +291,7 @@ func TestFieldOfAMapIsARegister(t *testing.T) {
 }
 
 func TestSetsAndMapsHaveLimits(t *testing.T) {
+	linktest.Bulk(t)
 	run(t, 1, Config{Policy: store.Map}, func(w *world) {
 		for i := range store.MaxFields {
 			w.write("n1", putField("k", fmt.Sprint(i), "v"))

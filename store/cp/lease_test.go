@@ -163,6 +163,7 @@ func TestEveryKeyOfALeaseGoesAtOneRevision(t *testing.T) {
 }
 
 func TestLimitsOfLeases(t *testing.T) {
+	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		grant, err := c.write(store.Command{Op: store.Grant, TTL: time.Hour})
@@ -204,6 +205,7 @@ func TestARefusalForALeaseSaysWhatHelps(t *testing.T) {
 
 // A transaction attaches what the same puts, one after the other, would attach.
 func TestATransactionKeepsTheLimitOfALease(t *testing.T) {
+	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		grant := func() uint64 {

@@ -20,3 +20,13 @@ func Long(t testing.TB) {
 		t.Skip("it takes long: KV_TEST_LONG=1 go test")
 	}
 }
+
+// Bulk skips a test with -short, which is how the tests run under the race detector. It is for tests
+// that spend their time on many bytes, keys or virtual minutes: the detector slows them down
+// tenfold, and smaller tests run the same code.
+func Bulk(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("short: it is slow under the race detector")
+	}
+}
