@@ -15,7 +15,7 @@ func brokenProto(ctx context.Context, root string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, "go", "tool", "-modfile=tools/go.mod", "buf", "breaking", "--against", source)
+	cmd := buf(ctx, "breaking", "--against", source)
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	out, err := cmd.Output()
 	var failed *exec.ExitError
@@ -23,4 +23,13 @@ func brokenProto(ctx context.Context, root string) ([]string, error) {
 		return strings.Split(strings.TrimSpace(string(out)), "\n"), nil
 	}
 	return nil, err
+}
+
+// buf returns a command that runs the program named by the environment variable BUF. Without it, the
+// command builds the version in tools/go.mod, which takes minutes the first time.
+func buf(ctx context.Context, args ...string) *exec.Cmd {
+	if program := os.Getenv("BUF"); program != "" {
+		return exec.CommandContext(ctx, program, args...)
+	}
+	return exec.CommandContext(ctx, "go", append([]string{"tool", "-modfile=tools/go.mod", "buf"}, args...)...)
 }
