@@ -17,7 +17,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -164,7 +163,6 @@ func TestLogEntryHasItsOwnChecksum(t *testing.T) {
 // Every byte of the file in turn, as far as time allows: the replica must not open, or
 // remember all it promised.
 func TestFlippedByteInABoltLogIsFoundOrHarmless(t *testing.T) {
-	linktest.Bulk(t)
 	dir := t.TempDir()
 	e, err := engine.Open(engine.Config{Dir: dir})
 	if err != nil {
