@@ -22,7 +22,7 @@ quick: format ## format, vet, and the tests of what changed since HEAD
 	@changed=$$(.ci/changed); \
 	if [ -z "$$changed" ]; then echo "no package changed"; else echo "$$changed"; $(GO) vet $$changed && $(GO) test $$changed; fi
 
-check: generated ## all that must hold before a push; up to an hour
+check: generated ## all that must hold before a push; over an hour on a slow machine
 	.ci/run
 
 format: ## fail if a file is not formatted

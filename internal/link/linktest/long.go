@@ -22,8 +22,7 @@ func Long(t testing.TB) {
 }
 
 // Bulk skips a test with -short, which is how the tests run under the race detector. It is for tests
-// that spend their time on many bytes, keys or virtual minutes: the detector slows them down
-// tenfold, and smaller tests run the same code.
+// that spend their time on many bytes, keys or virtual minutes, which the detector makes slow.
 func Bulk(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
