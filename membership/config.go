@@ -81,8 +81,8 @@ func (p Profile) settings() *memberlist.Config {
 	c.BindPort, c.AdvertisePort = madeUpPort, madeUpPort
 	c.TCPTimeout = 2 * time.Second // a join into a hole must not hold up its round for 10
 	c.DeadNodeReclaimTime = 10 * time.Second
-	c.UDPBufferSize = 1300 // with link's preface still one Ethernet frame
-	c.EnableCompression = false
+	c.UDPBufferSize = 1300      // with link's preface still one Ethernet frame
+	c.EnableCompression = false // the filter refuses compressed messages
 	if p == Classroom {
 		c.ProbeInterval = 200 * time.Millisecond
 		c.ProbeTimeout = 100 * time.Millisecond
@@ -110,6 +110,7 @@ func (m *Members) settings(t *transport) *memberlist.Config {
 	c.RequireNodeNames = true
 	c.Keyring = m.keyring
 	c.GossipVerifyIncoming = m.cfg.Plain == nil
+	// With an Alive delegate, memberlist ignores alive messages that have a short version list.
 	hooks := &hooks{m}
 	c.Delegate, c.Events, c.Alive, c.Merge = hooks, hooks, hooks, hooks
 	c.Logger = log.New(lines(m.cfg.Events.Log), "", 0)

@@ -120,7 +120,8 @@ func (m *Members) Run(ctx context.Context) error {
 	defer close(m.over)
 	life, end := context.WithCancel(context.WithoutCancel(ctx)) // farewells come after ctx
 	defer end()
-	t := newTransport(life, end, m.cfg.Endpoint, m.decrypter())
+	f := &filter{keyring: m.keyring, label: m.cfg.Cluster, log: m.cfg.Events.Log}
+	t := newTransport(life, end, m.cfg.Endpoint, m.decrypter(), f)
 	list, err := memberlist.Create(m.settings(t))
 	if err != nil {
 		return fmt.Errorf("membership: %w", err)

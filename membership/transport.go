@@ -37,13 +37,14 @@ type transport struct {
 	packets  chan *memberlist.Packet
 	streams  chan net.Conn
 	plain    *decrypter
+	filter   *filter
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
 
-func newTransport(life context.Context, end context.CancelFunc, e *link.Endpoint, plain *decrypter) *transport {
+func newTransport(life context.Context, end context.CancelFunc, e *link.Endpoint, plain *decrypter, f *filter) *transport {
 	return &transport{
-		endpoint: e, life: life, end: end, plain: plain,
+		endpoint: e, life: life, end: end, plain: plain, filter: f,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
 	}
 }
@@ -97,6 +98,9 @@ func (t *transport) forwardPackets() {
 	for {
 		select {
 		case d := <-t.endpoint.Packets():
+			if !t.filter.allowPacket(d.From, d.Data) {
+				continue
+			}
 			from := &net.UDPAddr{IP: madeUpIP(d.From), Port: madeUpPort}
 			select {
 			case t.packets <- &memberlist.Packet{Buf: d.Data, From: from, Timestamp: d.At}:
@@ -133,7 +137,7 @@ type lent struct {
 }
 
 func (t *transport) lend(c net.Conn) *lent {
-	return &lent{Conn: t.plain.stream(c), keep: context.AfterFunc(t.life, func() { _ = c.Close() })}
+	return &lent{Conn: t.filter.stream(t.plain.stream(c)), keep: context.AfterFunc(t.life, func() { _ = c.Close() })}
 }
 
 func (l *lent) Close() error {

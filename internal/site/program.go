@@ -27,6 +27,9 @@ const (
 	// patch has the files that Pebble lacks for browsers, and unfit is one that does not compile there.
 	patch = "./internal/site/pebble"
 	unfit = "vfs/file_lock_generic.go"
+	// metricsTag makes raft and memberlist use hashicorp/go-metrics. Their default, armon/go-metrics,
+	// does not compile for browsers.
+	metricsTag = "-tags=hashicorpmetrics"
 )
 
 // Compile compiles the program from the source of this module, whose directory is root.
@@ -44,6 +47,7 @@ func Compile(ctx context.Context, root string) (p Program, err error) {
 		return p, err
 	}
 	out := filepath.Join(dir, "cluster.wasm")
+	flags = append(flags, metricsTag)
 	if _, err := command(ctx, root, append([]string{"build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", out}, append(flags, cluster)...)...); err != nil {
 		return p, err
 	}
