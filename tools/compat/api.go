@@ -8,10 +8,10 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-// brokenAPI lists the parts of the exported Go API of the released commit that were removed or
+// brokenAPI lists the parts of the exported Go API of the release that were removed or
 // changed incompatibly.
-func brokenAPI(ctx context.Context, root string) ([]string, error) {
-	source, err := releasedSource(ctx, root)
+func brokenAPI(ctx context.Context, root string, r release) ([]string, error) {
+	source, err := r.source(ctx, root)
 	if err != nil {
 		return nil, err
 	}

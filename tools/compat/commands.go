@@ -14,9 +14,10 @@ import (
 
 // command is a command as its help describes it.
 type command struct {
-	path  string // as it is typed, "kvctl cluster start"
-	flags map[string]flag
-	below []string // names of its subcommands
+	path    string   // as it is typed, "kvctl cluster start"
+	aliases []string // its other names
+	flags   map[string]flag
+	below   []string // names of its subcommands
 }
 
 type flag struct{ kind, value, short string }
@@ -25,6 +26,7 @@ var (
 	// A line of help on a flag: "  -o, --output string   table or json (default "table")".
 	flagLine    = regexp.MustCompile(`^ +(?:-(\w), )?--([\w-]+)(?: (\S+))?   *(.*)$`)
 	defaultText = regexp.MustCompile(`\(default (.*)\)$`)
+	aliasLine   = regexp.MustCompile(`\nAliases:\n  (.*)\n`)
 	commandLine = regexp.MustCompile(`^  ([\w-]+) +\S`)
 )
 
@@ -32,11 +34,11 @@ var (
 // differ: "Available Commands:", or the name of a group.
 var otherSections = []string{"Usage:", "Aliases:", "Examples:", "Flags:", "Global Flags:"}
 
-// brokenCommands lists commands and flags of kvctl and kvnode that the released commit had and that
+// brokenCommands lists commands, aliases and flags of kvctl and kvnode that the release had and that
 // were removed or changed. It compares the output of --help: commands and flags that this did not
 // show were never promised.
-func brokenCommands(ctx context.Context, root string) ([]string, error) {
-	before, err := releasedPrograms(ctx, root)
+func brokenCommands(ctx context.Context, root string, r release) ([]string, error) {
+	before, err := r.programs(ctx, root)
 	if err != nil {
 		return nil, err
 	}
@@ -78,6 +80,11 @@ func compareCommand(ctx context.Context, before, now, path string) ([]string, er
 		return []string{path + ": command removed"}, nil
 	}
 	broken := compareFlags(ctx, now, *old, *current)
+	for _, alias := range old.aliases {
+		if !slices.Contains(current.aliases, alias) {
+			broken = append(broken, path+": alias "+alias+" removed")
+		}
+	}
 	for _, name := range old.below {
 		found, err := compareCommand(ctx, before, now, path+" "+name)
 		if err != nil {
@@ -128,6 +135,9 @@ func describe(ctx context.Context, dir, path string) (*command, error) {
 		return nil, nil
 	}
 	c := &command{path: path, flags: map[string]flag{}}
+	if names := aliasLine.FindStringSubmatch(text); names != nil {
+		c.aliases = strings.Split(names[1], ", ")[1:] // the first is the name itself
+	}
 	commands := false
 	for line := range strings.Lines(text) {
 		line = strings.TrimRight(line, "\n")

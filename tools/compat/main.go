@@ -1,12 +1,13 @@
 // Command compat reports what a change breaks for users of dialkv: programs that import it, scripts
 // that call kvctl and kvnode, and clients of its protobuf API. It compares the working tree with
-// the released commit in the git history.
+// each release in the git history.
 //
 //	go -C tools run ./compat api        the exported Go API
 //	go -C tools run ./compat commands   commands and flags
 //	go -C tools run ./compat proto      the protobuf API
 //	go -C tools run ./compat routes     the HTTP routes
-//	go -C tools run ./compat programs   print the directory with kvctl and kvnode of the released commit
+//	go -C tools run ./compat programs bb42c55
+//	                                    print the directory with kvctl and kvnode of that release
 //	go -C tools run ./compat types windows darwin
 //	                                    whether the code compiles for these systems
 package main
@@ -21,7 +22,7 @@ import (
 	"slices"
 )
 
-var checks = map[string]func(ctx context.Context, root string) ([]string, error){
+var checks = map[string]func(ctx context.Context, root string, r release) ([]string, error){
 	"api":      brokenAPI,
 	"commands": brokenCommands,
 	"proto":    brokenProto,
@@ -33,7 +34,7 @@ func main() {
 	err := execute(ctx, os.Args[1:])
 	stop()
 	if errors.Is(err, errNoHistory) {
-		fmt.Fprintln(os.Stderr, "SKIPPED, nothing was compared with the released commit:", err)
+		fmt.Fprintln(os.Stderr, "SKIPPED:", err)
 		return
 	}
 	if err != nil {
@@ -52,26 +53,37 @@ func execute(ctx context.Context, args []string) error {
 			}
 		}
 		return nil
-	case len(args) == 1 && args[0] == "programs":
-		dir, err := releasedPrograms(ctx, root)
+	case len(args) == 2 && args[0] == "programs":
+		i := slices.IndexFunc(releases, func(r release) bool { return r.String() == args[1] })
+		if i < 0 {
+			return fmt.Errorf("%q is not one of the releases %s", args[1], releases)
+		}
+		dir, err := releases[i].programs(ctx, root)
 		if err == nil {
 			fmt.Println(dir)
 		}
 		return err
 	case len(args) == 1 && checks[args[0]] != nil:
-		broken, err := checks[args[0]](ctx, root)
-		if err != nil {
-			return err
+		var errs []error
+		for _, r := range slices.Backward(releases) { // a shallow clone may have only the newer ones
+			broken, err := checks[args[0]](ctx, root, r)
+			if errors.Is(err, errNoHistory) && errors.Join(errs...) != nil {
+				break // do not hide what was found
+			}
+			if err != nil {
+				return errors.Join(append(errs, fmt.Errorf("release %s: %w", r, err))...)
+			}
+			errs = append(errs, judge(r, broken))
 		}
-		return judge(broken)
+		return errors.Join(errs...)
 	}
-	return fmt.Errorf("%q: api, commands, proto, routes, programs, or types GOOS…", args)
+	return fmt.Errorf("%q: api, commands, proto, routes, programs RELEASE, or types GOOS…", args)
 }
 
 var position = regexp.MustCompile(`^(\S+\.proto):\d+:\d+:`)
 
 // judge returns an error that lists what is broken and not accepted, or nil.
-func judge(broken []string) error {
+func judge(r release, broken []string) error {
 	var errs []error
 	for _, line := range slices.Sorted(slices.Values(broken)) {
 		if _, ok := accepted[position.ReplaceAllString(line, "$1:")]; !ok {
@@ -81,5 +93,5 @@ func judge(broken []string) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	return fmt.Errorf("incompatible with the released commit %.8s; restore these, or add them to tools/compat/accepted.go with a reason:\n%w", released, errors.Join(errs...))
+	return fmt.Errorf("incompatible with the release %s; restore these, or add them to tools/compat/accepted.go with a reason:\n%w", r, errors.Join(errs...))
 }

@@ -10,8 +10,8 @@ import (
 
 // brokenProto lists what buf finds that breaks clients of the released protobuf API, or readers of
 // data that was stored with it. buf.yaml has its rules.
-func brokenProto(ctx context.Context, root string) ([]string, error) {
-	source, err := releasedSource(ctx, root)
+func brokenProto(ctx context.Context, root string, r release) ([]string, error) {
+	source, err := r.source(ctx, root)
 	if err != nil {
 		return nil, err
 	}

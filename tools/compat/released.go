@@ -11,36 +11,66 @@ import (
 	"strings"
 )
 
-// released is the commit with which later ones must be compatible.
-const released = "31c890a696306417995d7e54509c5c4f6a84a919"
+// release is the hash of a commit with which later ones must be compatible.
+type release string
 
-// errNoHistory means that the released commit is not available for a comparison.
+// releases lists the releases, oldest first.
+var releases = []release{
+	"31c890a696306417995d7e54509c5c4f6a84a919",
+	"bb42c55f4c077bb65251d8fee75e873181a31cf7",
+}
+
+// String returns the abbreviated hash.
+func (r release) String() string { return string(r[:7]) }
+
+// pinned lists the modules whose versions a release takes from the working tree. The releases name
+// a version of raft that must not be used (ADR 0002).
+var pinned = []string{"github.com/hashicorp/raft", "github.com/hashicorp/memberlist", "github.com/hashicorp/go-metrics"}
+
+// errNoHistory means that a release is not available for a comparison.
 var errNoHistory = errors.New("no git history here")
 
-// releasedSource returns a directory with the files of the released commit. It is in the user's
+// source returns a directory with the files of the release. It is in the user's
 // cache, so that the go command can use its earlier build results.
-func releasedSource(ctx context.Context, root string) (string, error) {
-	if err := hasReleased(ctx, root); err != nil {
+func (r release) source(ctx context.Context, root string) (string, error) {
+	if err := r.inHistory(ctx, root); err != nil {
 		return "", err
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
 	}
-	return once(filepath.Join(cache, "dialkv", "released-"+released), func(dir string) error {
+	return once(filepath.Join(cache, "dialkv", "release-"+string(r)), func(dir string) error {
 		index := []string{"GIT_INDEX_FILE=" + dir + ".index"}
 		defer func() { _ = os.Remove(dir + ".index") }()
-		if err := git(ctx, root, index, "read-tree", released); err != nil {
+		if err := git(ctx, root, index, "read-tree", string(r)); err != nil {
 			return err
 		}
-		return git(ctx, root, index, "checkout-index", "--all", "--prefix="+dir+"/")
+		if err := git(ctx, root, index, "checkout-index", "--all", "--prefix="+dir+"/"); err != nil {
+			return err
+		}
+		return pin(ctx, root, dir)
 	})
 }
 
-// hasReleased returns errNoHistory if the released commit is missing because the clone is shallow,
+// pin gives the module in dir the versions of the pinned modules that the module in root has.
+func pin(ctx context.Context, root, dir string) error {
+	list := exec.CommandContext(ctx, "go", append([]string{"list", "-m", "-f", "-require={{.Path}}@{{.Version}}"}, pinned...)...)
+	list.Dir, list.Stderr = root, os.Stderr
+	requirements, err := list.Output()
+	if err != nil {
+		return fmt.Errorf("%s: %w", list, err)
+	}
+	if err := run(ctx, dir, nil, "go", append([]string{"mod", "edit"}, strings.Fields(string(requirements))...)...); err != nil {
+		return err
+	}
+	return run(ctx, dir, nil, "go", "mod", "tidy")
+}
+
+// inHistory returns errNoHistory if the commit is missing because the clone is shallow,
 // or because this is not a git checkout.
-func hasReleased(ctx context.Context, root string) error {
-	missing := git(ctx, root, nil, "cat-file", "-e", released+"^{commit}")
+func (r release) inHistory(ctx context.Context, root string) error {
+	missing := git(ctx, root, nil, "cat-file", "-e", string(r)+"^{commit}")
 	if missing == nil {
 		return nil
 	}
@@ -50,14 +80,14 @@ func hasReleased(ctx context.Context, root string) error {
 	case err != nil:
 		return fmt.Errorf("%w: not a git checkout", errNoHistory)
 	case strings.TrimSpace(string(shallow)) == "true":
-		return fmt.Errorf("%w: the clone is shallow and lacks %.8s; git fetch --unshallow", errNoHistory, released)
+		return fmt.Errorf("%w: the clone is shallow and lacks %s; git fetch --unshallow", errNoHistory, r)
 	}
 	return missing
 }
 
-// releasedPrograms returns a directory with kvctl and kvnode of the released commit.
-func releasedPrograms(ctx context.Context, root string) (string, error) {
-	source, err := releasedSource(ctx, root)
+// programs returns a directory with kvctl and kvnode of the release.
+func (r release) programs(ctx context.Context, root string) (string, error) {
+	source, err := r.source(ctx, root)
 	if err != nil {
 		return "", err
 	}

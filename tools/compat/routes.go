@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"regexp"
 	"runtime"
 	"slices"
@@ -12,11 +14,11 @@ import (
 	"strings"
 )
 
-// brokenRoutes lists the HTTP routes that kvctl and kvnode served in the released commit and
-// do not serve now. It reads the patterns that their source registers with an
-// http.ServeMux. A route also counts as served if its pattern no longer names a method.
-func brokenRoutes(ctx context.Context, root string) ([]string, error) {
-	source, err := releasedSource(ctx, root)
+// brokenRoutes lists the HTTP routes that kvctl and kvnode served in the release and do not serve
+// now. It reads the patterns that their source registers with an http.ServeMux, and the route table
+// of the HTTP API. A route also counts as served if its pattern no longer names a method.
+func brokenRoutes(ctx context.Context, root string, r release) ([]string, error) {
+	source, err := r.source(ctx, root)
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +27,7 @@ func brokenRoutes(ctx context.Context, root string) ([]string, error) {
 		return nil, err
 	}
 	if len(before) == 0 {
-		return nil, errors.New("no route found in the released commit")
+		return nil, errors.New("no route found")
 	}
 	now, err := routes(ctx, root)
 	if err != nil {
@@ -44,7 +46,7 @@ func brokenRoutes(ctx context.Context, root string) ([]string, error) {
 var wildcard = regexp.MustCompile(`\{\w+`)
 
 // routes returns the patterns that the packages of kvctl and kvnode in dir register, without
-// the names of wildcards.
+// the names of wildcards. It returns an error for a pattern that it cannot evaluate.
 func routes(ctx context.Context, dir string) ([]string, error) {
 	l := &loader{dir: dir, goos: runtime.GOOS, fset: token.NewFileSet()}
 	packages, err := l.list(ctx, "./cmd/...")
@@ -54,23 +56,80 @@ func routes(ctx context.Context, dir string) ([]string, error) {
 	packages = slices.DeleteFunc(packages, func(p listed) bool { return p.Module == nil || !p.Module.Main })
 	var found []string
 	for _, files := range l.parse(packages) {
+		found = append(found, tableRoutes(files)...)
 		calls := callsIn(files)
 		for _, c := range calls {
-			if f, ok := c.Fun.(*ast.SelectorExpr); ok && (f.Sel.Name == "Handle" || f.Sel.Name == "HandleFunc") {
-				for _, pattern := range c.values(c.Args[0], calls) {
-					found = append(found, wildcard.ReplaceAllString(pattern, "{"))
+			if !c.registersRoute() {
+				continue
+			}
+			patterns := c.values(c.Args[0], calls)
+			if len(patterns) == 0 {
+				return nil, fmt.Errorf("%s: cannot evaluate the pattern of this route", l.fset.Position(c.Pos()))
+			}
+			found = append(found, patterns...)
+		}
+	}
+	for i, pattern := range found {
+		found[i] = wildcard.ReplaceAllString(pattern, "{")
+	}
+	slices.Sort(found)
+	return slices.Compact(found), nil
+}
+
+// tableRoutes returns the patterns of map entries of the form "/path": {http.MethodGet: handler}.
+func tableRoutes(files []*ast.File) (patterns []string) {
+	for _, file := range files {
+		for n := range ast.Preorder(file) {
+			entry, ok := n.(*ast.KeyValueExpr)
+			if !ok {
+				continue
+			}
+			path, _ := stringLiteral(entry.Key)
+			if methods, ok := entry.Value.(*ast.CompositeLit); ok && strings.HasPrefix(path, "/") {
+				for _, method := range methodKeys(methods) {
+					patterns = append(patterns, method+" "+path)
 				}
 			}
 		}
 	}
-	slices.Sort(found)
-	return slices.Compact(found), nil
+	return patterns
+}
+
+// methodKeys returns the HTTP methods that are keys of a map literal.
+func methodKeys(m *ast.CompositeLit) (methods []string) {
+	for _, element := range m.Elts {
+		if entry, ok := element.(*ast.KeyValueExpr); ok {
+			if name, ok := strings.CutPrefix(types.ExprString(entry.Key), "http.Method"); ok {
+				methods = append(methods, strings.ToUpper(name))
+			}
+		}
+	}
+	return methods
+}
+
+func stringLiteral(e ast.Expr) (string, bool) {
+	literal, ok := e.(*ast.BasicLit)
+	if !ok || literal.Kind != token.STRING {
+		return "", false
+	}
+	s, err := strconv.Unquote(literal.Value)
+	return s, err == nil
 }
 
 // call is a function call with at least one argument, and the function it stands in.
 type call struct {
 	*ast.CallExpr
 	in *ast.FuncDecl
+}
+
+// registersRoute reports whether c calls Handle or HandleFunc of a variable with two arguments.
+func (c call) registersRoute() bool {
+	f, ok := c.Fun.(*ast.SelectorExpr)
+	if !ok || len(c.Args) != 2 {
+		return false
+	}
+	_, onVariable := f.X.(*ast.Ident)
+	return onVariable && (f.Sel.Name == "Handle" || f.Sel.Name == "HandleFunc")
 }
 
 func callsIn(files []*ast.File) (calls []call) {
@@ -92,12 +151,12 @@ func callsIn(files []*ast.File) (calls []call) {
 }
 
 // values returns the strings that e, in an argument of c, can be: e is a literal, a parameter
-// of a function that is called with literals, or a sum of these. Of any other expression it
-// returns none, so that its route is reported as removed.
+// of a function that is called with literals, the variable of a loop over literals, or a sum of
+// these. Of any other expression it returns none.
 func (c call) values(e ast.Expr, calls []call) (values []string) {
 	switch e := e.(type) {
 	case *ast.BasicLit:
-		if s, err := strconv.Unquote(e.Value); err == nil && e.Kind == token.STRING {
+		if s, ok := stringLiteral(e); ok {
 			values = append(values, s)
 		}
 	case *ast.BinaryExpr:
@@ -107,6 +166,9 @@ func (c call) values(e ast.Expr, calls []call) (values []string) {
 			}
 		}
 	case *ast.Ident:
+		for _, element := range c.rangedOver(e.Name) {
+			values = append(values, c.values(element, calls)...)
+		}
 		i := parameter(c.in, e.Name)
 		for _, caller := range calls {
 			f, ok := caller.Fun.(*ast.Ident)
@@ -116,6 +178,21 @@ func (c call) values(e ast.Expr, calls []call) (values []string) {
 		}
 	}
 	return values
+}
+
+// rangedOver returns the elements of the slice literal from which a loop around c takes the named
+// variable, if there is one.
+func (c call) rangedOver(name string) []ast.Expr {
+	for n := range ast.Preorder(c.in) {
+		loop, ok := n.(*ast.RangeStmt)
+		if !ok || loop.Value == nil || types.ExprString(loop.Value) != name || c.Pos() < loop.Pos() || c.Pos() > loop.End() {
+			continue
+		}
+		if list, ok := loop.X.(*ast.CompositeLit); ok {
+			return list.Elts
+		}
+	}
+	return nil
 }
 
 // parameter returns the position of a parameter of f, or -1.

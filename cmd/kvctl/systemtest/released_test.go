@@ -11,16 +11,36 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
+// The commits that count as released. tools/compat has the same list.
+const (
+	firstRelease  = "31c890a"
+	secondRelease = "bb42c55"
+)
+
+// withEachRelease runs a long test once with the kvctl of each release.
+func withEachRelease(t *testing.T, test func(t *testing.T, released string)) {
+	linktest.Long(t)
+	t.Parallel()
+	for _, release := range []string{firstRelease, secondRelease} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			test(t, releasedKvctl(t, release))
+		})
+	}
+}
+
 // A cluster of the released programs is upgraded node by node, and one node goes back and forth,
 // while clients of both builds use it. No acknowledged write is lost, and the new kvctl reads the
 // files of the released one.
-func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) {
-	linktest.Long(t)
+func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) { withEachRelease(t, upgradeWhileInUse) }
+
+func upgradeWhileInUse(t *testing.T, released string) {
 	dir := t.TempDir()
 	home, session, snapshot := filepath.Join(dir, "home"), filepath.Join(dir, "session"), filepath.Join(dir, "orders.snap")
 	t.Cleanup(func() { stopClusters(t, home) })
@@ -30,7 +50,7 @@ func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) {
 			return strings.TrimSpace(string(output(t, home, program, args...)))
 		}
 	}
-	before, now := runs(filepath.Join(releasedPrograms(t), "kvctl")), runs(kvctl(t))
+	before, now := runs(released), runs(kvctl(t))
 
 	before("cluster", "start", "-n", "3", "--name", "u", "--dir", filepath.Join(dir, "data"), "--timeout", "3m")
 	before("keyspace", "create", "orders", "--mode", "cp", "--groups", "2")
@@ -74,10 +94,15 @@ func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) {
 	}
 }
 
-// releasedPrograms returns the directory with the released kvctl and kvnode.
-func releasedPrograms(t *testing.T) string {
+// buildingRelease keeps parallel tests from building a release twice.
+var buildingRelease sync.Mutex
+
+// releasedKvctl returns the path of the kvctl of a release.
+func releasedKvctl(t *testing.T, release string) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "-C", filepath.Join(root, "tools"), "run", "./compat", "programs")
+	buildingRelease.Lock()
+	defer buildingRelease.Unlock()
+	cmd := exec.CommandContext(t.Context(), "go", "-C", filepath.Join(root, "tools"), "run", "./compat", "programs", release)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -87,14 +112,14 @@ func releasedPrograms(t *testing.T) string {
 	if len(out) == 0 {
 		t.Skip(stderr.String())
 	}
-	return strings.TrimSpace(string(out))
+	return filepath.Join(strings.TrimSpace(string(out)), "kvctl")
 }
 
 // Both programs reach the same verdicts on histories that the released kvctl recorded, and on
 // copies of them that contradict themselves and have to fail.
-func TestReleasedHistoryKeepsItsVerdict(t *testing.T) {
-	linktest.Long(t)
-	released := filepath.Join(releasedPrograms(t), "kvctl")
+func TestReleasedHistoryKeepsItsVerdict(t *testing.T) { withEachRelease(t, replayHistories) }
+
+func replayHistories(t *testing.T, released string) {
 	for _, workload := range []string{"ttl", "register", "bank", "watch", "lock", "set", "map", "ap-watch", "ap-scan"} {
 		t.Run(workload, func(t *testing.T) {
 			t.Parallel()
@@ -123,9 +148,9 @@ func TestReleasedHistoryKeepsItsVerdict(t *testing.T) {
 
 // Lessons and experiments that the released kvctl wrote are valid, and both programs reach the
 // same result in each step. by-hand.yaml was saved from the page of the released kvctl demo.
-func TestReleasedExperimentKeepsItsVerdict(t *testing.T) {
-	linktest.Long(t)
-	released := filepath.Join(releasedPrograms(t), "kvctl")
+func TestReleasedExperimentKeepsItsVerdict(t *testing.T) { withEachRelease(t, runExperiments) }
+
+func runExperiments(t *testing.T, released string) {
 	dir := t.TempDir()
 	write := func(name string, text []byte) string {
 		file := filepath.Join(dir, name+".yaml")
