@@ -1,10 +1,10 @@
-# quick before every commit, check before every push.
+# quick before every commit, check before every push, soak before a release.
 
 GO   ?= go
 LINT := $(GO) tool -modfile=tools/go.mod golangci-lint
 BUF  := $(GO) tool -modfile=tools/go.mod buf
 
-.PHONY: help build dist site test quick check format generate generated lint tidy
+.PHONY: help build dist site test quick check soak format generate generated lint tidy
 
 help: ## the targets
 	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 12
@@ -15,15 +15,18 @@ build: ## both programs, in bin/
 dist: ## the archives and packages of a release for every system, in dist/
 	$(GO) -C tools run ./dist
 
-test: ## every test
+test: ## the tests, without the long ones
 	$(GO) test ./...
 
 quick: format ## format, vet, and the tests of what changed since HEAD
 	@changed=$$(.ci/changed); \
 	if [ -z "$$changed" ]; then echo "no package changed"; else echo "$$changed"; $(GO) vet $$changed && $(GO) test $$changed; fi
 
-check: generated ## all that must hold before a push; over an hour on a slow machine
+check: generated ## all that must hold before a push
 	.ci/run
+
+soak: ## the long checks: long tests, planted bugs, the site, the release, the benchmark
+	.ci/soak
 
 format: ## fail if a file is not formatted
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi
@@ -32,7 +35,7 @@ tidy: ## go.mod of every module
 	for module in . bench tools; do $(GO) -C $$module mod tidy || exit 1; done
 
 site: ## the lessons, the manual and a cluster in the browser as a static site, in site/
-	$(GO) test ./internal/site -run TestSite -count=1 -timeout 30m -out $(CURDIR)/site
+	$(GO) test ./internal/site -run '^TestSite$$' -count=1 -timeout 30m -out $(CURDIR)/site
 
 lint: ## golangci-lint
 	$(LINT) run ./...

@@ -54,6 +54,7 @@ func increment(ctx context.Context, k *client.Keyspace) (value int64, err error)
 }
 
 func TestCAIsReplacedWhileAClientCalls(t *testing.T) {
+	t.Parallel()
 	r := startSecured(t, "n1", "n2", "n3")
 	if err := r.call("n1", r.alice, func(ctx context.Context, admin kvpb.AdminClient) error {
 		_, err := admin.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: store.CP.String()})

@@ -23,6 +23,7 @@ import (
 // A gossip key is replaced in three steps, in the files of running nodes. A node that knows only the
 // new key then finds the others.
 func TestGossipKeysAreReplacedWhileNodesRun(t *testing.T) {
+	t.Parallel()
 	ca, other := t.TempDir(), t.TempDir()
 	if err := errors.Join(certs.CreateCA(ca), certs.CreateCA(other)); err != nil {
 		t.Fatal(err)

@@ -54,6 +54,7 @@ func TestGossipKeysAreGivenOnlyToNodes(t *testing.T) {
 }
 
 func TestRotationWaitsForANodeThatIsDown(t *testing.T) {
+	t.Parallel()
 	r := startSecured(t, "n1", "n2", "n3")
 	before := r.keys()
 	r.stop("n3")
@@ -76,6 +77,7 @@ func TestRotationWaitsForANodeThatIsDown(t *testing.T) {
 // All steps of the rotation are recorded without n4, as if the check had failed. Then half of the nodes
 // are down, so that n4 cannot learn the key from the catalog.
 func TestNodeThatMissedARotationFindsTheOthers(t *testing.T) {
+	t.Parallel()
 	r := startSecured(t, "n1", "n2", "n3", "n4")
 	before := r.keys()
 	r.stop("n4")

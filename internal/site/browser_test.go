@@ -174,9 +174,7 @@ func questionsOf(e *lab.Experiment) (n int) {
 
 // Students open the site as files, without a network, and need only a keyboard.
 func TestLessonsPlayFromFiles(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: no browser")
-	}
+	linktest.Long(t)
 	script := axe(t)
 	names := []string{"cap"}
 	if os.Getenv("KV_TEST_LONG") != "" {
@@ -190,9 +188,6 @@ func TestLessonsPlayFromFiles(t *testing.T) {
 	}
 	for _, width := range []int64{1024, 390, 1440} {
 		t.Run(fmt.Sprintf("at %d", width), func(t *testing.T) {
-			if width != 1024 {
-				linktest.Long(t)
-			}
 			t.Parallel()
 			p := open(t, browsertest.Start(t), filepath.Join(dir, "index.html"), width)
 			p.check(script)
@@ -216,9 +211,7 @@ func TestLessonsPlayFromFiles(t *testing.T) {
 const strange = "</script><script>alert(1)</script><!--<script> \u2028\u2029 & \"' `$x` \\ $& ü 😀"
 
 func TestARecordingShowsTextAsText(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: no browser")
-	}
+	linktest.Long(t)
 	quoted, err := json.Marshal(strange)
 	if err != nil {
 		t.Fatal(err)

@@ -21,9 +21,7 @@ var partText = regexp.MustCompile(`^part\("([^"]*)"\);\n$`)
 
 // The program compiles for browsers, and the files that try.html names contain it.
 func TestSiteHasTheProgram(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: the program is not compiled")
-	}
+	linktest.Long(t)
 	dir := t.TempDir()
 	build(t, dir, []string{"causality"}, compile(t))
 	site := os.DirFS(dir)
@@ -54,17 +52,12 @@ func TestSiteHasTheProgram(t *testing.T) {
 
 // Users cut a cluster in their browser, from files and without a network.
 func TestUsersTryACut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: no browser")
-	}
+	linktest.Long(t)
 	browser := browsertest.Start(t)
 	dir := t.TempDir()
 	build(t, dir, []string{"causality"}, compile(t))
 	for _, width := range []int64{1440, 390} {
 		t.Run(fmt.Sprintf("at %d", width), func(t *testing.T) {
-			if width != 1440 {
-				linktest.Long(t)
-			}
 			p := open(t, browser, filepath.Join(dir, "index.html"), width)
 			p.press(`a[href="try.html"]`)
 			p.until(`document.querySelector("#start")`)
@@ -91,9 +84,7 @@ func TestUsersTryACut(t *testing.T) {
 
 // A user whose browser cannot run the program reads why, and what to do.
 func TestPageSaysWhyTheProgramDoesNotStart(t *testing.T) {
-	if testing.Short() {
-		t.Skip("short: no browser")
-	}
+	linktest.Long(t)
 	browser := browsertest.Start(t)
 	for _, c := range []struct{ name, before, want string }{
 		{"old browser", "delete globalThis.DecompressionStream", "Use a current"},

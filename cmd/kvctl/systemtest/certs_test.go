@@ -45,6 +45,7 @@ func startNode(t *testing.T, args ...string) (stop func()) {
 // Nodes and clients with certificates of one CA work together, also while these are replaced, and
 // nobody else is let in.
 func TestOnlyThoseWithCertificatesAreLetIn(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	kv := func(want int, words ...string) string {

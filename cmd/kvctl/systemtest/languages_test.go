@@ -11,6 +11,7 @@ import (
 
 // The section about HTTP runs as it is written, with curl and Python.
 func TestHTTPSectionRuns(t *testing.T) {
+	t.Parallel()
 	for _, program := range []string{"bash", "curl", "python3"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestCommandsRotateTheGossipKeyAndTheCA(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
 	kv := func(want int, words ...string) (out, progress string) {

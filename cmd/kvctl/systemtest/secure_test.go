@@ -18,6 +18,7 @@ import (
 // A cluster without certificates gets them while clients write that know nothing of them. The change
 // is interrupted while a node stops, and continued. No acknowledged write is lost.
 func TestClusterIsSecuredWhileInUse(t *testing.T) {
+	t.Parallel()
 	p := startCluster(t, localcluster.StartConfig{Nodes: 3, Plain: true},
 		&kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"}, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"})
 	c := connect(t, p)

@@ -1,0 +1,130 @@
+# Functions that .ci/run and .ci/soak share. A script goes on after a failed step, so that one run
+# shows every failure, and ends with finish.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+out=$(mktemp -d)
+job="" # the process group of the steps that run in the background
+trap '[ -z "$job" ] || kill -- "-$job" 2>/dev/null; rm -rf "$out"' EXIT
+
+# Everything is built with -trimpath and without cgo, as a release is. So the tests, the linter and
+# the builds of releases share compiled packages. Only the race detector needs cgo.
+GOFLAGS="$(go env GOFLAGS) -trimpath"
+export GOFLAGS CGO_ENABLED=0
+
+# The race detector checks these packages on every push, and the others in .ci/soak.
+race_packages=(./store/... ./client/... ./membership ./internal/{node,rpc,multiplex,catalog,auth,gateway,httpapi,redis})
+
+# step NAME COMMAND… runs a command, and records its result and its time.
+step() {
+	local name=$1 began=$SECONDS result=ok
+	shift
+	echo "=== $name: $*"
+	"$@" || result=FAILED
+	printf '%-6s %5ds  %s\n' "$result" $((SECONDS - began)) "$name" | tee -a "$out/steps"
+}
+
+# buffered_step is step for the background. It prints the output at the end, so that it does not
+# mix with that of tests.
+buffered_step() {
+	step "$@" >"$out/step.log" 2>&1
+	cat "$out/step.log"
+}
+
+# start_background FUNCTION runs steps that have no time limits at the lowest priority. They use
+# the time in which tests wait.
+start_background() {
+	set -m # gives the job a process group of its own
+	{ renice -n 19 -p "$BASHPID" >/dev/null || true; "$1"; } </dev/null &
+	job=$!
+	set +m
+}
+
+# finish waits for the background, prints the summary, and exits with 1 if a step has failed.
+finish() {
+	step "wait for the background" wait "$job"
+	job=""
+	if [ -e "$out/failures" ]; then
+		echo "what failed:"
+		cat "$out/failures"
+		grep -E '^ *--- FAIL' "$out/failures" || true # once more: a long log is often cut in its middle
+	fi
+	echo "=== summary"
+	cat "$out/steps"
+	echo "total: $(count_results "$out/results")"
+	if grep -q '^FAILED' "$out/steps"; then
+		echo "FAILED in ${SECONDS}s"
+		exit 1
+	fi
+	echo "all passed in ${SECONDS}s"
+}
+
+# run_tests ARGS… runs go test. It prints a line for each package, and keeps the output of failed
+# tests for finish.
+run_tests() {
+	local log=$out/test.log status
+	go test -v -count=1 -vet=off -timeout 40m "$@" 2>&1 | tee "$log" | grep -a --line-buffered -E '^(ok|FAIL|panic:)[[:space:]]'
+	status=${PIPESTATUS[0]}
+	[ "$status" -eq 0 ] || failures "$log" >>"$out/failures"
+	grep -aE '^ *--- (PASS|FAIL|SKIP)' "$log" >>"$out/results"
+	echo "tests: $(count_results "$log")"
+	return "$status"
+}
+
+count_results() { # LOG
+	awk '$1 == "---" { n[$2]++ } END { printf "%d passed, %d failed, %d skipped", n["PASS:"], n["FAIL:"], n["SKIP:"] }' "$1"
+}
+
+# failures LOG shows the end of what each failing test printed, and what no test
+# printed: a package that does not build, a panic, a race.
+failures() {
+	awk '
+		function show(text,   lines, n, i) {
+			n = split(text, lines, "\n") - 1
+			if (n > 60) print "    … " n - 60 " lines before"
+			for (i = n > 60 ? n - 59 : 1; i <= n; i++) print lines[i]
+		}
+		/^=== (RUN|PAUSE|CONT|NAME)/ { test = $3; next }
+		/^ *--- (PASS|SKIP|FAIL)/ {
+			if ($2 == "FAIL:") { show(said[$3]); print }
+			delete said[$3]
+			test = ""
+			next
+		}
+		/^ +PASS$/ { next } # of a process that a test started
+		/^(ok|PASS|FAIL|\?|testing: warning:)/ { test = ""; next } # what is set in a test may have said
+		test != "" { said[test] = said[test] $0 "\n"; next }
+		{ print }
+		END { for (test in said) show(said[test]) } # never ended
+	' "$1" | head -n 400
+}
+
+# lint MODULE PACKAGES… runs the linters of .golangci.yml.
+lint() (
+	linter=$(go -C tools tool -n golangci-lint) && cd "$1" && "$linter" run --timeout 0 --allow-parallel-runners "${@:2}"
+)
+
+# missing_packages prints the Debian packages that the checks need and this machine lacks.
+missing_packages() {
+	command -v chromium chromium-browser google-chrome >/dev/null || echo chromium
+	command -v redis-cli >/dev/null || echo redis-tools
+	/usr/bin/python3 -c 'import redis' 2>/dev/null || echo python3-redis
+	command -v ip >/dev/null || echo iproute2
+	command -v npm >/dev/null || echo npm
+	command -v gcc >/dev/null || echo gcc libc6-dev
+}
+
+# install_packages installs the missing packages if it runs as root. Tests skip themselves without
+# a browser or clients of Redis, so in CI a package that is still missing is a failure.
+install_packages() {
+	local missing
+	missing=$(missing_packages | xargs)
+	if [ -n "$missing" ] && [ "$(id -u)" -eq 0 ] && command -v apt-get >/dev/null; then
+		# shellcheck disable=SC2086 # a list of words
+		{ timeout 120 apt-get update; timeout 300 apt-get install -y --no-install-recommends $missing; } >"$out/apt.log" 2>&1 || tail "$out/apt.log"
+		missing=$(missing_packages | xargs)
+	fi
+	[ -z "$missing" ] && return
+	echo "not installed: $missing; the tests that need them are skipped"
+	[ -z "${CI:-}" ]
+}
