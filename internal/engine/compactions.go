@@ -12,6 +12,9 @@ import (
 type compactions struct {
 	db      pebble.DBForCompaction
 	waiting chan struct{} // has room for one; filled when a compaction was refused
+	// failed is closed when the engine has failed. Pebble would repeat a compaction that cannot read its
+	// tables at once, and forever.
+	failed  <-chan struct{}
 	stop    chan struct{}
 	stopped chan struct{}
 
@@ -69,6 +72,11 @@ func (c *compactions) UpdateGetAllowedWithoutPermission() {
 
 // reserve counts one more running compaction, if the database allows it.
 func (c *compactions) reserve() bool {
+	select {
+	case <-c.failed:
+		return false
+	default:
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed || c.running >= c.db.GetAllowedWithoutPermission() {

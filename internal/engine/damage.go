@@ -100,6 +100,28 @@ func Tear(rng *rand.Rand) Damage {
 	}
 }
 
+// DeleteLogs deletes all logs, as a job that cleans up files named *.log does.
+func DeleteLogs(disk vfs.FS, dir string) (where string, err error) {
+	logs, err := writtenLogs(disk, disk.PathJoin(dir, database))
+	for _, log := range logs {
+		err = errors.Join(err, disk.Remove(log.path))
+	}
+	return "the files *.log", errors.Join(err, syncDir(disk, disk.PathJoin(dir, database)))
+}
+
+// EmptyLog truncates the newest log to no bytes, as a tool that rotates logs does.
+func EmptyLog(disk vfs.FS, dir string) (where string, err error) {
+	logs, err := writtenLogs(disk, disk.PathJoin(dir, database))
+	if err != nil {
+		return "", err
+	}
+	f, err := disk.Create(logs[len(logs)-1].path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return "", err
+	}
+	return "the content of the newest log", errors.Join(f.Sync(), f.Close(), syncDir(disk, disk.PathJoin(dir, database)))
+}
+
 // writtenLog describes the part of a log that can be read.
 type writtenLog struct {
 	path    string
@@ -141,6 +163,7 @@ func (l writtenLog) sure() []int64 {
 // largestTable returns the path and size of the largest table, or "" if the database has none.
 func largestTable(disk vfs.FS, dir string) (path string, size int64, err error) {
 	e := &Engine{cfg: Config{FS: disk}.withDefaults(), down: make(chan struct{})}
+	e.synced = newSyncedLogs(e)
 	opts := e.options()
 	opts.ReadOnly = true
 	db, err := pebble.Open(dir, opts)
@@ -178,10 +201,10 @@ func flip(disk vfs.FS, path string, places ...int64) error {
 func change(disk vfs.FS, path string, do func(vfs.File) error) error {
 	f, err := disk.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return fmt.Errorf("engine: damage %s: %w", path, err)
+		return fmt.Errorf("engine: change %s: %w", path, err)
 	}
 	if err := errors.Join(do(f), f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("engine: damage %s: %w", path, err)
+		return fmt.Errorf("engine: change %s: %w", path, err)
 	}
 	return nil
 }

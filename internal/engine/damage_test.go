@@ -19,17 +19,7 @@ const damagedRows = 2500
 func crashed(t *testing.T) *vfs.MemFS {
 	t.Helper()
 	disk := vfs.NewCrashableMem()
-	e, err := Open(Config{Dir: "data", FS: disk, MemTable: 256 << 10})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range damagedRows {
-		b := e.Space(store.GroupID{Keyspace: 7}, 1).Batch()
-		b.Set(fmt.Appendf(nil, "%05d", i), rowOf(i))
-		if err := b.Commit(true); err != nil {
-			t.Fatal(err)
-		}
-	}
+	e := withRows(t, disk)
 	after := disk.CrashClone(vfs.CrashCloneCfg{})
 	if err := e.Close(); err != nil {
 		t.Fatal(err)

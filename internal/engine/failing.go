@@ -16,14 +16,15 @@ type Failure string
 
 // These are the known failures.
 const (
-	Full   Failure = "full"  // nothing that takes space succeeds: ENOSPC
-	Broken Failure = "error" // no write and no sync succeeds: EIO
+	Full       Failure = "full"  // nothing that takes space succeeds: ENOSPC
+	Broken     Failure = "error" // no write and no sync succeeds: EIO
+	Unreadable Failure = "read"  // no read of a file succeeds: EIO
 )
 
 // Check returns an error if the failure is not known.
 func (f Failure) Check() error {
-	if f != "" && f != Full && f != Broken {
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the disk failure %.40q is not known", string(f)), Try: "full, error, or nothing"}
+	if f != "" && f != Full && f != Broken && f != Unreadable {
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the disk failure %.40q is not known", string(f)), Try: "full, error, read, or nothing"}
 	}
 	return nil
 }
@@ -36,6 +37,10 @@ func (f Failure) meets(op errorfs.OpKind) error {
 		case Full:
 			return syscall.ENOSPC
 		case Broken:
+			return syscall.EIO
+		}
+	case errorfs.OpFileRead, errorfs.OpFileReadAt:
+		if f == Unreadable {
 			return syscall.EIO
 		}
 	case errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo, errorfs.OpFileFlush:
@@ -59,8 +64,7 @@ func (t *Trouble) Set(f Failure) { t.now.Store(&f) }
 // Met returns how many operations have failed so far.
 func (t *Trouble) Met() uint64 { return t.met.Load() }
 
-// Failing returns the disk fs, whose operations fail as trouble requires. Reads never fail, because
-// unreadable data counts as damage and not as a failure.
+// Failing returns the disk fs, whose operations fail as trouble requires.
 func Failing(fs vfs.FS, trouble *Trouble) vfs.FS {
 	return errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		f := trouble.now.Load()

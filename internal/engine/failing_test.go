@@ -161,7 +161,7 @@ func TestDiskThatReservesNoSpaceIsNoFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := (guardedLog{unwilling{f}, e}).Preallocate(0, 1<<20); !errors.Is(err, syscall.EOPNOTSUPP) || e.Err() != nil {
+	if err := (&guardedLog{File: unwilling{f}, e: e}).Preallocate(0, 1<<20); !errors.Is(err, syscall.EOPNOTSUPP) || e.Err() != nil {
 		t.Errorf("Pebble hears %v, and the engine ends with %v", err, e.Err())
 	}
 }

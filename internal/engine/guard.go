@@ -3,6 +3,7 @@ package engine
 import (
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -29,7 +30,7 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 	}
 	switch {
 	case strings.HasSuffix(name, ".log"):
-		return g.openLog(func() (vfs.File, error) { err := create(); return f, err })
+		return g.openLog(name, func() (vfs.File, error) { err := create(); return f, err })
 	case strings.HasSuffix(name, ".sst"):
 		if g.e.Err() != nil {
 			<-time.After(again) // Pebble repeats a failed write at once, and forever
@@ -51,7 +52,8 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 
 // ReuseForWrite is called only for logs.
 func (g guarded) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	return g.openLog(func() (vfs.File, error) {
+	g.e.synced.forget(from)
+	return g.openLog(to, func() (vfs.File, error) {
 		f, err := g.FS.ReuseForWrite(from, to, category)
 		return g.e.count(f), err
 	})
@@ -71,18 +73,22 @@ func (g guarded) Rename(from, to string) error {
 }
 
 func (g guarded) Remove(name string) error {
+	if strings.HasSuffix(name, ".log") && g.e.Err() != nil {
+		return nil // its successor may not exist, and checkLogs refuses a directory without a log
+	}
+	g.e.synced.forget(name)
 	return g.e.unlessOver(func() error { return g.FS.Remove(name) })
 }
 
 // Unwrap returns the underlying disk, for functions that check its type.
 func (g guarded) Unwrap() vfs.FS { return g.FS }
 
-func (g guarded) openLog(do func() (vfs.File, error)) (vfs.File, error) {
+func (g guarded) openLog(path string, do func() (vfs.File, error)) (vfs.File, error) {
 	g.e.grown = true
 	if g.e.Err() == nil {
 		f, err := do()
 		if err == nil {
-			return guardedLog{f, g.e}, nil
+			return &guardedLog{File: f, e: g.e, path: path}, nil
 		}
 		g.e.failed(err)
 	}
@@ -98,21 +104,39 @@ func nowhere() (vfs.File, error) {
 // disks do not support, and Pebble ignores its error.
 type guardedLog struct {
 	vfs.File
-	e *Engine
+	e       *Engine
+	path    string
+	written atomic.Int64
 }
 
-func (f guardedLog) Write(b []byte) (int, error) {
-	return len(b), f.unless(func() error { _, err := f.File.Write(b); return err })
+func (f *guardedLog) Write(b []byte) (int, error) {
+	return len(b), f.unless(func() error {
+		n, err := f.File.Write(b)
+		f.written.Add(int64(n))
+		return err
+	})
 }
 
-func (f guardedLog) Sync() error     { return f.unless(f.File.Sync) }
-func (f guardedLog) SyncData() error { return f.unless(f.File.SyncData) }
+func (f *guardedLog) Sync() error     { return f.syncWith(f.File.Sync) }
+func (f *guardedLog) SyncData() error { return f.syncWith(f.File.SyncData) }
 
-func (f guardedLog) SyncTo(length int64) (full bool, err error) {
+// syncWith calls sync, and notes how much of the log is on disk.
+func (f *guardedLog) syncWith(sync func() error) error {
+	return f.unless(func() error {
+		written := f.written.Load()
+		err := sync()
+		if err == nil && written > 0 {
+			f.e.synced.note(f.path, written)
+		}
+		return err
+	})
+}
+
+func (f *guardedLog) SyncTo(length int64) (full bool, err error) {
 	return full, f.unless(func() (err error) { full, err = f.File.SyncTo(length); return err })
 }
 
-func (f guardedLog) Close() error {
+func (f *guardedLog) Close() error {
 	if err := f.File.Close(); err != nil {
 		f.e.failed(err)
 	}
@@ -133,7 +157,7 @@ func (f guardedFile) Sync() error { return f.e.orEnd(f.File.Sync) }
 
 // unless calls do if the engine has not failed. An error of do fails the engine. unless always
 // returns nil.
-func (f guardedLog) unless(do func() error) error {
+func (f *guardedLog) unless(do func() error) error {
 	if f.e.Err() == nil {
 		if err := do(); err != nil {
 			f.e.failed(err)

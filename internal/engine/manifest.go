@@ -41,14 +41,30 @@ func (m *manifest) Write(b []byte) (int, error) {
 
 func (m *manifest) Sync() error {
 	_ = m.guardedFile.Sync() // an error ends the engine, and the checksum is then not written
-	return m.e.orEnd(func() error {
-		return m.e.whenThereIsSpace(func() error {
-			return change(m.e.cfg.FS, m.e.Path(sumFile), func(f vfs.File) error {
-				_, err := f.WriteAt(sumLine(m.name, m.length, m.sum), 0)
-				return err
-			})
+	return m.e.orEnd(func() error { return m.e.overwrite(sumFile, sumLine(m.name, m.length, m.sum)) })
+}
+
+// overwrite writes data in place at the beginning of a file beside the database, and syncs it.
+func (e *Engine) overwrite(name string, data []byte) error {
+	return e.whenThereIsSpace(func() error {
+		return change(e.cfg.FS, e.Path(name), func(f vfs.File) error {
+			_, err := f.WriteAt(bytes.Clone(data), 0) // the disk may change what it writes
+			return err
 		})
 	})
+}
+
+// readSmall returns the content of a file beside the database, or nil if it does not exist.
+func (e *Engine) readSmall(name string) ([]byte, error) {
+	f, err := e.cfg.FS.Open(e.Path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(f)
+	return data, errors.Join(err, f.Close())
 }
 
 // checkManifest returns an error if the part of the manifest that the checksum covers is damaged. A
@@ -56,22 +72,16 @@ func (m *manifest) Sync() error {
 // release has created the manifest, or if a crash came just after its creation. sumFile is empty if
 // a crash came just after its own creation.
 func (e *Engine) checkManifest(path string) error {
-	f, err := e.cfg.FS.Open(e.Path(sumFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	line, err := io.ReadAll(f)
-	if err = errors.Join(err, f.Close()); err != nil || len(line) == 0 {
+	line, err := e.readSmall(sumFile)
+	if err != nil || len(line) == 0 {
 		return err
 	}
 	name, length, sum, err := readSum(line)
 	if err != nil || name != filepath.Base(path) {
 		return err
 	}
-	if f, err = e.cfg.FS.Open(path); err != nil {
+	f, err := e.cfg.FS.Open(path)
+	if err != nil {
 		return err
 	}
 	read := crc32.New(castagnoli)

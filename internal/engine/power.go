@@ -32,7 +32,7 @@ func Volatile(dir string) vfs.FS { return &volatile{FS: vfs.Default, dir: dir} }
 
 // CutPower removes from the files in dir what was not synced when the process that wrote them
 // ended, and returns the number of removed bytes. It does not change the names of files. It also
-// leaves what was written in place, which is only sumFile, and less than a sector.
+// leaves what was written in place, which is only sumFile and syncedFile, of at most a sector each.
 func CutPower(dir string) (lost int64, err error) {
 	path := filepath.Join(dir, notesFile)
 	notes, err := os.ReadFile(path)

@@ -69,6 +69,12 @@ var Bugs = []Bug{
 	{"M57", "rpc: a revoked token remains valid on open connections"},
 	{"M58", "rpc: a lease can be revoked without a right to its keys"},
 	{"M59", "rpc: a write can use the exactly-once session of another client"},
+	{"InstallLateSnapshot", "cp: a snapshot that arrives after its retry empties the log"},
+	{"IgnoreLostLog", "engine: a directory whose logs were deleted or shortened is opened"},
+	{"AdmitUnbornIDs", "cp: a user may name a lease or a session before another user gets its ID"},
+	{"RestartTTLs", "cp: each restart begins the TTLs again"},
+	{"ExpireByOwnClock", "ap: a node ends values by its own clock, however wrong that is"},
+	{"KeepOldLineage", "cp: members that a forced group has left behind go on as a group of their own"},
 }
 
 // Names returns the names of the planted bugs.

@@ -15,65 +15,71 @@ const Enabled = true
 var (
 	name = pick(os.Getenv(variable))
 
-	M1  = name == "M1"  // cp: a strong read returns the local state without any check
-	M2  = name == "M2"  // cp: a node that believes to be the leader serves strong reads without asking the others
-	M3  = name == "M3"  // cp: a read does not wait until its read index is applied
-	M4  = name == "M4"  // a write is acknowledged before it is committed
-	M5  = name == "M5"  // ap: a write with w=majority is acknowledged by one replica
-	M6  = name == "M6"  // cp: a retried request is applied again
-	M7  = name == "M7"  // cp: sessions are missing from snapshots
-	M8  = name == "M8"  // cp: a condition is checked against a stale copy
-	M9  = name == "M9"  // ap: a remote write is applied before the writes that it depends on
-	M10 = name == "M10" // the session's token is ignored
-	M11 = name == "M11" // ap: a merge restores values that the other side has deleted
-	M12 = name == "M12" // ap: a restarted replica continues with its old actor
-	M13 = name == "M13" // ap: of concurrent values only the newest is kept
-	M14 = name == "M14" // ap: of values with equal stamps, the one that arrived last wins
-	M15 = name == "M15" // ap: the hybrid clock does not continue from its last stamp after a restart
-	M16 = name == "M16" // ap: a merge leaves keys out, but takes over the whole vector
-	M17 = name == "M17" // ap: with lww, a write deletes the concurrent values that it wins against
-	M18 = name == "M18" // the later pages of a scan are read from the latest state, not from the view of the first
-	M19 = name == "M19" // harness: a call that timed out is recorded as failed
-	M20 = name == "M20" // harness: cutting links has no effect
-	M21 = name == "M21" // harness: a checker that has found a violation reports a pass
-	M22 = name == "M22" // cp: a node that was cut off for a second makes itself the only member of its group
-	M23 = name == "M23" // cp: answers of non-voters count for a read index
-	M24 = name == "M24" // cp: answers to earlier requests count for a read index
-	M25 = name == "M25" // cp: the log is not synced to disk
-	M26 = name == "M26" // client: a watch that reconnects skips the changes since it was interrupted
-	M27 = name == "M27" // membership: a node searches for its peers only once
-	M28 = name == "M28" // ap: a coordinator counts itself twice for w
-	M29 = name == "M29" // ap: a write that arrives from another replica is written again under a new dot
-	M30 = name == "M30" // client: a strong read shares the answer of a read that began before it
-	M31 = name == "M31" // cp: a new leader does not wait for an entry of its own term
-	M32 = name == "M32" // ap: reads wait for the session's token, but writes do not
-	M33 = name == "M33" // ap: a bounded read compares what its members' current actors wrote, not what they hold
-	M34 = name == "M34" // cp: a request of an evicted session is executed
-	M35 = name == "M35" // ap: the context of an lww read contains only the winner
-	M36 = name == "M36" // ap: a delete removes the sum of a counter as a whole or not at all
-	M37 = name == "M37" // an answer about a missing key leaves out what it depends on in other groups
-	M38 = name == "M38" // client: a write that may have been applied is reported as failed if the last attempt failed
-	M39 = name == "M39" // ap: a replica accepts writes until it leaves, and leaves before others have them
-	M40 = name == "M40" // ap: the end of a TTL deletes the current value, even if it is a later one
-	M41 = name == "M41" // ap: expired values are hidden by the reader's clock, but never deleted
-	M42 = name == "M42" // ap: a watch that continues at another replica skips new changes that precede those it has seen
-	M43 = name == "M43" // ap: a remove deletes the current value at each replica, not the value that its coordinator had
-	M44 = name == "M44" // cp: a leader counts its own copy of an entry before its disk has it
-	M45 = name == "M45" // ap: an actor is closed at the writes that one member has, even if others have more
-	M46 = name == "M46" // harness: only the first ten operations of a history are checked
-	M47 = name == "M47" // harness: one client makes all requests
-	M48 = name == "M48" // client: the budget allows every retry
-	M49 = name == "M49" // link: a node of another cluster is accepted as a member with the same name and address
-	M50 = name == "M50" // link: a process on an old copy of a node's directory is accepted as the node
-	M51 = name == "M51" // rpc: administrative calls need no right
-	M52 = name == "M52" // rpc: an open connection keeps the rights that it began with
-	M53 = name == "M53" // rpc: only the first key of a transaction is checked
-	M54 = name == "M54" // rpc: a scan needs only the right to its first key
-	M55 = name == "M55" // rpc: an open watch is not checked again
-	M56 = name == "M56" // rpc: calls that enter through another node have the rights of that node
-	M57 = name == "M57" // rpc: a revoked token remains valid on open connections
-	M58 = name == "M58" // rpc: a lease can be revoked without a right to its keys
-	M59 = name == "M59" // rpc: a write can use the exactly-once session of another client
+	M1                  = name == "M1"                  // cp: a strong read returns the local state without any check
+	M2                  = name == "M2"                  // cp: a node that believes to be the leader serves strong reads without asking the others
+	M3                  = name == "M3"                  // cp: a read does not wait until its read index is applied
+	M4                  = name == "M4"                  // a write is acknowledged before it is committed
+	M5                  = name == "M5"                  // ap: a write with w=majority is acknowledged by one replica
+	M6                  = name == "M6"                  // cp: a retried request is applied again
+	M7                  = name == "M7"                  // cp: sessions are missing from snapshots
+	M8                  = name == "M8"                  // cp: a condition is checked against a stale copy
+	M9                  = name == "M9"                  // ap: a remote write is applied before the writes that it depends on
+	M10                 = name == "M10"                 // the session's token is ignored
+	M11                 = name == "M11"                 // ap: a merge restores values that the other side has deleted
+	M12                 = name == "M12"                 // ap: a restarted replica continues with its old actor
+	M13                 = name == "M13"                 // ap: of concurrent values only the newest is kept
+	M14                 = name == "M14"                 // ap: of values with equal stamps, the one that arrived last wins
+	M15                 = name == "M15"                 // ap: the hybrid clock does not continue from its last stamp after a restart
+	M16                 = name == "M16"                 // ap: a merge leaves keys out, but takes over the whole vector
+	M17                 = name == "M17"                 // ap: with lww, a write deletes the concurrent values that it wins against
+	M18                 = name == "M18"                 // the later pages of a scan are read from the latest state, not from the view of the first
+	M19                 = name == "M19"                 // harness: a call that timed out is recorded as failed
+	M20                 = name == "M20"                 // harness: cutting links has no effect
+	M21                 = name == "M21"                 // harness: a checker that has found a violation reports a pass
+	M22                 = name == "M22"                 // cp: a node that was cut off for a second makes itself the only member of its group
+	M23                 = name == "M23"                 // cp: answers of non-voters count for a read index
+	M24                 = name == "M24"                 // cp: answers to earlier requests count for a read index
+	M25                 = name == "M25"                 // cp: the log is not synced to disk
+	M26                 = name == "M26"                 // client: a watch that reconnects skips the changes since it was interrupted
+	M27                 = name == "M27"                 // membership: a node searches for its peers only once
+	M28                 = name == "M28"                 // ap: a coordinator counts itself twice for w
+	M29                 = name == "M29"                 // ap: a write that arrives from another replica is written again under a new dot
+	M30                 = name == "M30"                 // client: a strong read shares the answer of a read that began before it
+	M31                 = name == "M31"                 // cp: a new leader does not wait for an entry of its own term
+	M32                 = name == "M32"                 // ap: reads wait for the session's token, but writes do not
+	M33                 = name == "M33"                 // ap: a bounded read compares what its members' current actors wrote, not what they hold
+	M34                 = name == "M34"                 // cp: a request of an evicted session is executed
+	M35                 = name == "M35"                 // ap: the context of an lww read contains only the winner
+	M36                 = name == "M36"                 // ap: a delete removes the sum of a counter as a whole or not at all
+	M37                 = name == "M37"                 // an answer about a missing key leaves out what it depends on in other groups
+	M38                 = name == "M38"                 // client: a write that may have been applied is reported as failed if the last attempt failed
+	M39                 = name == "M39"                 // ap: a replica accepts writes until it leaves, and leaves before others have them
+	M40                 = name == "M40"                 // ap: the end of a TTL deletes the current value, even if it is a later one
+	M41                 = name == "M41"                 // ap: expired values are hidden by the reader's clock, but never deleted
+	M42                 = name == "M42"                 // ap: a watch that continues at another replica skips new changes that precede those it has seen
+	M43                 = name == "M43"                 // ap: a remove deletes the current value at each replica, not the value that its coordinator had
+	M44                 = name == "M44"                 // cp: a leader counts its own copy of an entry before its disk has it
+	M45                 = name == "M45"                 // ap: an actor is closed at the writes that one member has, even if others have more
+	M46                 = name == "M46"                 // harness: only the first ten operations of a history are checked
+	M47                 = name == "M47"                 // harness: one client makes all requests
+	M48                 = name == "M48"                 // client: the budget allows every retry
+	M49                 = name == "M49"                 // link: a node of another cluster is accepted as a member with the same name and address
+	M50                 = name == "M50"                 // link: a process on an old copy of a node's directory is accepted as the node
+	M51                 = name == "M51"                 // rpc: administrative calls need no right
+	M52                 = name == "M52"                 // rpc: an open connection keeps the rights that it began with
+	M53                 = name == "M53"                 // rpc: only the first key of a transaction is checked
+	M54                 = name == "M54"                 // rpc: a scan needs only the right to its first key
+	M55                 = name == "M55"                 // rpc: an open watch is not checked again
+	M56                 = name == "M56"                 // rpc: calls that enter through another node have the rights of that node
+	M57                 = name == "M57"                 // rpc: a revoked token remains valid on open connections
+	M58                 = name == "M58"                 // rpc: a lease can be revoked without a right to its keys
+	M59                 = name == "M59"                 // rpc: a write can use the exactly-once session of another client
+	InstallLateSnapshot = name == "InstallLateSnapshot" // cp: a snapshot that arrives after its retry empties the log
+	IgnoreLostLog       = name == "IgnoreLostLog"       // engine: a directory whose logs were deleted or shortened is opened
+	AdmitUnbornIDs      = name == "AdmitUnbornIDs"      // cp: a user may name a lease or a session before another user gets its ID
+	RestartTTLs         = name == "RestartTTLs"         // cp: each restart begins the TTLs again
+	ExpireByOwnClock    = name == "ExpireByOwnClock"    // ap: a node ends values by its own clock, however wrong that is
+	KeepOldLineage      = name == "KeepOldLineage"      // cp: members that a forced group has left behind go on as a group of their own
 )
 
 // variable is the environment variable that selects the bug.

@@ -35,7 +35,7 @@ func TestBothBuildsHaveASwitchForEveryBug(t *testing.T) {
 
 type switched struct{ name, value, comment string }
 
-// switches are the declarations of a file whose names are those of bugs: M and a number.
+// switches are the declarations of a file with a comment on their line.
 func switches(t *testing.T, file string) (found []switched) {
 	t.Helper()
 	f, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
@@ -44,7 +44,7 @@ func switches(t *testing.T, file string) (found []switched) {
 	}
 	ast.Inspect(f, func(n ast.Node) bool {
 		spec, ok := n.(*ast.ValueSpec)
-		if ok && strings.TrimLeft(spec.Names[0].Name, "0123456789M") == "" && len(spec.Values) == 1 {
+		if ok && spec.Comment != nil && len(spec.Values) == 1 {
 			found = append(found, switched{spec.Names[0].Name, types.ExprString(spec.Values[0]), strings.TrimSpace(spec.Comment.Text())})
 		}
 		return true
