@@ -302,7 +302,7 @@ func (r *Replica) execute(g *group, w *localWrite) (executed, error) {
 	}
 	did.dot = r.nextDot()
 	write.Dot, write.Stamp = did.dot, r.state.clock.Next(g.now)
-	write.Deadline = deadlineOf(r.cfg.Clock(), w.cmd.TTL)
+	write.Deadline = deadlineOf(g.now, w.cmd.TTL)
 	e := &entry{key: w.cmd.Key, request: w.cmd.Request, deps: deps, Write: write}
 	e.encode()
 	g.local++

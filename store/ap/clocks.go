@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -16,19 +17,22 @@ const (
 	// clockMemory is how long the reading of a peer's clock is used. In this time, a quartz clock
 	// with an error of at most 100 ppm drifts by less than clockLimit.
 	clockMemory = time.Hour
+	// clockWait is how long a new replica waits for the clock of a peer before it ends values by its own.
+	clockWait = time.Minute
 	// maxClock limits the clock readings that are accepted from peers: stamps have 48 bits of
 	// milliseconds.
 	maxClock = 1<<48 - 1
 )
 
-// clocks compares this node's wall clock with those of its peers. The result is only used for
-// stamps. A wrong clock breaks no guarantee, but its node would win or lose every concurrent write.
+// clocks compares this node's wall clock with those of its peers. The result is used for stamps and
+// TTLs. A node with a wrong clock would win or lose every concurrent write, and end values early.
 //
 // The stamp clock is the median of all known clocks, including this node's own. Of two clocks in
 // the middle, the one nearer to the own clock is used. So one wrong clock of three has no effect. A
 // node that knows the clock of no peer, or of only one, uses its own.
 type clocks struct {
-	own func() time.Time
+	own   func() time.Time
+	began time.Time
 
 	mu    sync.Mutex
 	peers map[string]reading
@@ -42,7 +46,7 @@ type reading struct {
 }
 
 func newClocks(own func() time.Time) *clocks {
-	return &clocks{own: own, peers: map[string]reading{}}
+	return &clocks{own: own, began: time.Now(), peers: map[string]reading{}}
 }
 
 // noteReading records the answer of a peer that read its clock, in milliseconds since 1970, at some
@@ -64,7 +68,7 @@ func (c *clocks) place(p *placed) {
 	maps.DeleteFunc(c.peers, func(peer string, _ reading) bool { return !p.isPeer(peer) })
 }
 
-// now returns the time for stamps.
+// now returns the time for stamps and deadlines.
 func (c *clocks) now() time.Time {
 	t, _ := c.read()
 	return t
@@ -85,6 +89,22 @@ func (c *clocks) read() (t time.Time, ahead time.Duration) {
 		return own, 0
 	}
 	return own.Add(median), -median
+}
+
+// forExpiry returns the time by which values end. More than half of the known clocks have reached it, so
+// one clock that is ahead ends no value. ok is false while a new replica that has peers knows no other
+// clock.
+func (c *clocks) forExpiry(hasPeers bool) (t time.Time, ok bool) {
+	own, now := c.own(), time.Now()
+	if mutant.ExpireByOwnClock {
+		return own, true
+	}
+	offsets := c.offsets(own, now)
+	slices.Sort(offsets)
+	if offset := offsets[(len(offsets)-1)/2]; offset.Abs() > clockLimit {
+		return own.Add(offset), true
+	}
+	return own, len(offsets) > 1 || !hasPeers || now.Sub(c.began) >= clockWait
 }
 
 // offsets returns how far each known clock is ahead of the own clock.

@@ -55,11 +55,11 @@ func deadlineOf(now time.Time, ttl time.Duration) uint64 {
 
 // remaining returns the time until each deadline, or nil if there is none. It is positive even for
 // a deadline that has passed, because the value exists until it is deleted.
-func remaining(now time.Time, deadlines []uint64) []time.Duration {
+func remaining(clock func() time.Time, deadlines []uint64) []time.Duration {
 	if !slices.ContainsFunc(deadlines, func(d uint64) bool { return d > 0 }) {
 		return nil
 	}
-	left := make([]time.Duration, len(deadlines))
+	now, left := clock(), make([]time.Duration, len(deadlines))
 	for i, d := range deadlines {
 		if d > 0 {
 			left[i] = max(time.UnixMilli(int64(d)).Sub(now), time.Millisecond)
@@ -154,14 +154,25 @@ func (r *Replica) untilDue() time.Duration {
 	if r.state.next == 0 || !r.placed.Load().takes() {
 		return time.Hour // a new deadline, or a placement that allows writes, wakes the applier earlier
 	}
-	left := time.UnixMilli(int64(r.state.next)).Sub(r.cfg.Clock())
-	return min(max(left, 0), expiryLook)
+	now, ok := r.expiryTime()
+	if !ok {
+		return expiryLook / 10
+	}
+	return min(max(time.UnixMilli(int64(r.state.next)).Sub(now), 0), expiryLook)
 }
 
-// expire deletes the values that are due by this node's clock.
+func (r *Replica) expiryTime() (time.Time, bool) {
+	return r.clocks.forExpiry(len(r.placed.Load().Members) > 1)
+}
+
+// expire deletes the values that are due by the clocks of the group.
 func (r *Replica) expire(g *group) error {
-	now := uint64(max(0, r.cfg.Clock().UnixMilli()))
-	if r.state.next == 0 || r.state.next > now || !r.placed.Load().takes() {
+	if r.state.next == 0 || !r.placed.Load().takes() {
+		return nil
+	}
+	at, ok := r.expiryTime()
+	now := uint64(max(0, at.UnixMilli()))
+	if !ok || r.state.next > now {
 		return nil
 	}
 	list, err := r.state.overdue(now, expiryBatch)
@@ -193,7 +204,7 @@ func (r *Replica) expire(g *group) error {
 func (r *Replica) logExpiry(g *group, key string, value []causal.Dot) error {
 	e := &entry{key: key, expired: true, Write: causal.Write{
 		Dot:        r.nextDot(),
-		Stamp:      r.state.clock.Next(r.cfg.Clock()),
+		Stamp:      r.state.clock.Next(r.clocks.now()),
 		Supersedes: value,
 		Delete:     true,
 	}}

@@ -242,3 +242,37 @@ func TestAReadSaysWhatEachValueHasLeft(t *testing.T) {
 		}
 	})
 }
+
+func TestOneWrongClockEndsNoValueEarly(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes   int
+		wrong   string // n1 accepts the put
+		ahead   time.Duration
+		restart bool
+	}{
+		"another node is ahead":         {3, "n3", 2 * time.Hour, false},
+		"the accepting node is ahead":   {3, "n1", 2 * time.Hour, false},
+		"the accepting node is behind":  {3, "n1", -2 * time.Hour, false},
+		"a node starts with that clock": {3, "n3", 2 * time.Hour, true},
+		"one of two is ahead":           {2, "n2", 2 * time.Hour, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, c.nodes, Config{}, func(w *world) {
+				time.Sleep(2 * time.Second)
+				w.putFor("n1", "before", "v", 5*time.Minute)
+				time.Sleep(time.Second)
+				w.skew(c.wrong, c.ahead)
+				if c.restart {
+					w.stop(c.wrong)
+					w.start(c.wrong)
+				}
+				w.putFor("n1", "after", "v", 5*time.Minute)
+				time.Sleep(5*time.Minute - 2*time.Second)
+				w.expect("n2", "before", "v")
+				w.expect("n2", "after", "v")
+				time.Sleep(4 * time.Second)
+				w.none()
+			})
+		})
+	}
+}

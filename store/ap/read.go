@@ -194,7 +194,7 @@ func (r *Replica) shown(key string, siblings []causal.Sibling, dots bool) store.
 			deadlines = append(deadlines, winner.Deadline)
 		}
 	}
-	item.Remaining = remaining(r.cfg.Clock(), deadlines)
+	item.Remaining = remaining(r.clocks.now, deadlines)
 	if dots {
 		item.Siblings = dotted(siblings)
 	}
