@@ -575,6 +575,32 @@ func TestExpiredSessionEndsItsCallAndTheNextOpensAnother(t *testing.T) {
 	})
 }
 
+func TestWriteAfterAnIdleHourOpensAnotherSession(t *testing.T) {
+	world(t, store.CP, func(t *testing.T, w *cluster) {
+		var session uint64 = 100
+		w.each(func(n *node) {
+			n.write = func(_ context.Context, c store.Command) (store.Result, error) {
+				if c.Op == store.OpenSession {
+					session++
+				}
+				return store.Result{Revision: session}, nil
+			}
+		})
+		ks := w.keyspace()
+		for _, step := range []struct {
+			pause time.Duration
+			want  uint64
+		}{{0, 101}, {20 * time.Minute, 101}, {20 * time.Minute, 101}, {time.Hour, 102}} {
+			<-time.After(step.pause)
+			_, err := ks.Put(t.Context(), "k", value)
+			must(t, err)
+			if got := w.writes()[len(w.writes())-1].Request.Session; got != step.want {
+				t.Errorf("after %v the put is in session %d, want %d", step.pause, got, step.want)
+			}
+		}
+	})
+}
+
 func TestWriteWhoseSessionCannotBeOpenedHasFailed(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		w.each(func(n *node) {

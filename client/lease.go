@@ -11,8 +11,8 @@ import (
 )
 
 // Lease is a handle on a lease in one group. When it was not renewed for its TTL, the group deletes
-// all keys that are attached to it, at one revision. That is never earlier, and up to one TTL later
-// after a change of leader. A Lease is safe for concurrent use.
+// all keys that are attached to it, at one revision. That is never earlier, and may be later
+// after a restart or a time without a leader. A Lease is safe for concurrent use.
 type Lease struct {
 	k   *Keyspace
 	key string // of the group that has it; "" if the keyspace has one group

@@ -18,6 +18,9 @@ const (
 	// window is how far the numbers may run ahead of the lowest open one. The group keeps the answers
 	// to all of them, and refuses more.
 	window = 1024
+	// maxIdle is how long an unused session is kept. A cp group may close it after an hour, and the next
+	// write in it would fail.
+	maxIdle = 30 * time.Minute
 )
 
 // numbers numbers the writes to one group, so that it recognises a repetition. The numbers belong
@@ -36,6 +39,7 @@ type ledger struct {
 	next   uint64 // the last number that was used
 	lowest uint64 // no open number is lower
 	open   map[uint64]bool
+	used   time.Time     // when the last write ended, or the session was opened
 	freed  chan struct{} // closed when a write ends; nil if nobody waits for that
 }
 
@@ -72,7 +76,10 @@ func (n *numbers) begin(ctx context.Context, open func(context.Context) (uint64,
 
 func (n *numbers) ledger(ctx context.Context, open func(context.Context) (uint64, error)) (*ledger, error) {
 	if l := n.current.Load(); l != nil {
-		return l, nil
+		if !l.idle() {
+			return l, nil
+		}
+		n.current.CompareAndSwap(l, nil)
 	}
 	if !acquire(ctx, n.opening) {
 		return nil, store.Expired(ctx, "an exactly-once session")
@@ -85,9 +92,16 @@ func (n *numbers) ledger(ctx context.Context, open func(context.Context) (uint64
 	if err != nil {
 		return nil, err
 	}
-	l := &ledger{session: session, open: make(map[uint64]bool)}
+	l := &ledger{session: session, open: make(map[uint64]bool), used: time.Now()}
 	n.current.Store(l)
 	return l, nil
+}
+
+// idle reports whether the session had no write for maxIdle.
+func (l *ledger) idle() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.open) == 0 && store.Elapsed(l.used, time.Now()) > maxIdle
 }
 
 // add returns the next number once it is within the window.
@@ -126,7 +140,9 @@ func (l *ledger) tryAdd() (r store.Request, wait <-chan struct{}) {
 func (l *ledger) remove(number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.open, number)
+	if delete(l.open, number); len(l.open) == 0 {
+		l.used = time.Now()
+	}
 	if l.freed != nil {
 		close(l.freed)
 		l.freed = nil

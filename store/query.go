@@ -72,7 +72,7 @@ type Sibling struct {
 }
 
 // Lease deletes the attached keys together when it was not renewed for its TTL: never earlier, and
-// up to one TTL later after a change of leader.
+// later by the time in which the group had no leader, and some more after a restart.
 type Lease struct {
 	ID        uint64 // the revision that granted it
 	TTL       time.Duration

@@ -91,7 +91,8 @@ func (m *Batch) Parse(b []byte) error {
 		}
 		m.Commands = append(m.Commands, c)
 	}
-	if m.LeaderMs = int64(r.Uint(3)); r.Done() {
+	m.LeaderMs, m.ElapsedMs, m.Term = int64(r.Uint(3)), int64(r.Uint(4)), r.Uint(5)
+	if r.Done() {
 		return nil
 	}
 	return proto.Unmarshal(b, m)

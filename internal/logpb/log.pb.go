@@ -33,7 +33,7 @@ const (
 	Command_OP_PUT           Command_Op = 1
 	Command_OP_DELETE        Command_Op = 2
 	Command_OP_OPEN_SESSION  Command_Op = 3
-	Command_OP_OPEN_TERM     Command_Op = 4 // a new leader's first entry; changes nothing
+	Command_OP_OPEN_TERM     Command_Op = 4 // a new leader's first entry, or one that only carries the time
 	Command_OP_INCREMENT     Command_Op = 5
 	Command_OP_TRANSACT      Command_Op = 6
 	Command_OP_GRANT         Command_Op = 7
@@ -338,8 +338,12 @@ type Batch struct {
 	Version  uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // 1
 	Commands []*Command             `protobuf:"bytes,2,rep,name=commands,proto3" json:"commands,omitempty"`
 	// Milliseconds of leader-proposed time, never decreasing along the log. The
-	// state machine reads no clock; this is the only time it knows.
-	LeaderMs      int64 `protobuf:"varint,3,opt,name=leader_ms,json=leaderMs,proto3" json:"leader_ms,omitempty"`
+	// state machine reads no clock; this and elapsed_ms are the only times it knows.
+	LeaderMs int64 `protobuf:"varint,3,opt,name=leader_ms,json=leaderMs,proto3" json:"leader_ms,omitempty"`
+	// The time since the entry that the leader proposed before, for the lease clock. It
+	// counts only if the entry is in the log with this term.
+	ElapsedMs     int64  `protobuf:"varint,4,opt,name=elapsed_ms,json=elapsedMs,proto3" json:"elapsed_ms,omitempty"`
+	Term          uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -391,6 +395,20 @@ func (x *Batch) GetCommands() []*Command {
 func (x *Batch) GetLeaderMs() int64 {
 	if x != nil {
 		return x.LeaderMs
+	}
+	return 0
+}
+
+func (x *Batch) GetElapsedMs() int64 {
+	if x != nil {
+		return x.ElapsedMs
+	}
+	return 0
+}
+
+func (x *Batch) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
 	}
 	return 0
 }
@@ -1153,10 +1171,11 @@ type Lease struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // the revision that granted it
 	TtlMs         int64                  `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	Renewals      uint64                 `protobuf:"varint,3,opt,name=renewals,proto3" json:"renewals,omitempty"` // how often it was kept alive
-	Keys          uint64                 `protobuf:"varint,4,opt,name=keys,proto3" json:"keys,omitempty"`         // attached to it
-	Own           bool                   `protobuf:"varint,5,opt,name=own,proto3" json:"own,omitempty"`           // made for one put: it ends with its key
-	Owner         string                 `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`        // who may use it; empty: whoever knows it
+	Renewals      uint64                 `protobuf:"varint,3,opt,name=renewals,proto3" json:"renewals,omitempty"`                    // how often it was kept alive
+	Keys          uint64                 `protobuf:"varint,4,opt,name=keys,proto3" json:"keys,omitempty"`                            // attached to it
+	Own           bool                   `protobuf:"varint,5,opt,name=own,proto3" json:"own,omitempty"`                              // made for one put: it ends with its key
+	Owner         string                 `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`                           // who may use it; empty: whoever knows it
+	RenewedMs     int64                  `protobuf:"varint,7,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"` // the lease clock at its grant or its last renewal
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1233,25 +1252,37 @@ func (x *Lease) GetOwner() string {
 	return ""
 }
 
+func (x *Lease) GetRenewedMs() int64 {
+	if x != nil {
+		return x.RenewedMs
+	}
+	return 0
+}
+
 // What the state machine keeps of itself, in the same batch as the keys.
 type State struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Version        uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // 1
-	AppliedIndex   uint64                 `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	AppliedTerm    uint64                 `protobuf:"varint,3,opt,name=applied_term,json=appliedTerm,proto3" json:"applied_term,omitempty"`
-	Revision       uint64                 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
-	LeaderMs       int64                  `protobuf:"varint,5,opt,name=leader_ms,json=leaderMs,proto3" json:"leader_ms,omitempty"`
-	Sessions       uint64                 `protobuf:"varint,6,opt,name=sessions,proto3" json:"sessions,omitempty"`    // number of sessions in the table
-	Epoch          uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`          // restores since the group began
-	History        uint64                 `protobuf:"varint,8,opt,name=history,proto3" json:"history,omitempty"`      // the first revision whose change is kept; 0: none was cut yet
-	Total          uint64                 `protobuf:"varint,9,opt,name=total,proto3" json:"total,omitempty"`          // bytes of all changes ever kept
-	Leases         uint64                 `protobuf:"varint,10,opt,name=leases,proto3" json:"leases,omitempty"`       // number of leases
-	Restoring      uint64                 `protobuf:"varint,11,opt,name=restoring,proto3" json:"restoring,omitempty"` // id of the restore in progress, 0 if none
-	RestoredPieces uint32                 `protobuf:"varint,12,opt,name=restored_pieces,json=restoredPieces,proto3" json:"restored_pieces,omitempty"`
-	Lineage        uint64                 `protobuf:"varint,13,opt,name=lineage,proto3" json:"lineage,omitempty"` // drawn when the group is forced to go on without its majority; 0: it never was
-	Deps           []byte                 `protobuf:"bytes,14,opt,name=deps,proto3" json:"deps,omitempty"`        // what the group's writes depend on in other groups
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Version         uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // 1
+	AppliedIndex    uint64                 `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
+	AppliedTerm     uint64                 `protobuf:"varint,3,opt,name=applied_term,json=appliedTerm,proto3" json:"applied_term,omitempty"`
+	Revision        uint64                 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
+	LeaderMs        int64                  `protobuf:"varint,5,opt,name=leader_ms,json=leaderMs,proto3" json:"leader_ms,omitempty"`
+	Sessions        uint64                 `protobuf:"varint,6,opt,name=sessions,proto3" json:"sessions,omitempty"`    // number of sessions in the table
+	Epoch           uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`          // restores since the group began
+	History         uint64                 `protobuf:"varint,8,opt,name=history,proto3" json:"history,omitempty"`      // the first revision whose change is kept; 0: none was cut yet
+	Total           uint64                 `protobuf:"varint,9,opt,name=total,proto3" json:"total,omitempty"`          // bytes of all changes ever kept
+	Leases          uint64                 `protobuf:"varint,10,opt,name=leases,proto3" json:"leases,omitempty"`       // number of leases
+	Restoring       uint64                 `protobuf:"varint,11,opt,name=restoring,proto3" json:"restoring,omitempty"` // id of the restore in progress, 0 if none
+	RestoredPieces  uint32                 `protobuf:"varint,12,opt,name=restored_pieces,json=restoredPieces,proto3" json:"restored_pieces,omitempty"`
+	Lineage         uint64                 `protobuf:"varint,13,opt,name=lineage,proto3" json:"lineage,omitempty"`                                            // drawn when the group is forced to go on without its majority; 0: it never was
+	Deps            []byte                 `protobuf:"bytes,14,opt,name=deps,proto3" json:"deps,omitempty"`                                                   // what the group's writes depend on in other groups
+	LeaseClockMs    int64                  `protobuf:"varint,15,opt,name=lease_clock_ms,json=leaseClockMs,proto3" json:"lease_clock_ms,omitempty"`            // sum of the elapsed_ms of the applied entries
+	LeaseFloorMs    int64                  `protobuf:"varint,16,opt,name=lease_floor_ms,json=leaseFloorMs,proto3" json:"lease_floor_ms,omitempty"`            // no lease counts from before this time of the lease clock
+	LeaseClockIndex uint64                 `protobuf:"varint,17,opt,name=lease_clock_index,json=leaseClockIndex,proto3" json:"lease_clock_index,omitempty"`   // applied_index, when the lease clock was last kept
+	FormerLineages  []uint64               `protobuf:"varint,18,rep,packed,name=former_lineages,json=formerLineages,proto3" json:"former_lineages,omitempty"` // that forcings have superseded
+	FormerMembers   []string               `protobuf:"bytes,19,rep,name=former_members,json=formerMembers,proto3" json:"former_members,omitempty"`            // of the group in those lineages
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
@@ -1378,6 +1409,41 @@ func (x *State) GetLineage() uint64 {
 func (x *State) GetDeps() []byte {
 	if x != nil {
 		return x.Deps
+	}
+	return nil
+}
+
+func (x *State) GetLeaseClockMs() int64 {
+	if x != nil {
+		return x.LeaseClockMs
+	}
+	return 0
+}
+
+func (x *State) GetLeaseFloorMs() int64 {
+	if x != nil {
+		return x.LeaseFloorMs
+	}
+	return 0
+}
+
+func (x *State) GetLeaseClockIndex() uint64 {
+	if x != nil {
+		return x.LeaseClockIndex
+	}
+	return 0
+}
+
+func (x *State) GetFormerLineages() []uint64 {
+	if x != nil {
+		return x.FormerLineages
+	}
+	return nil
+}
+
+func (x *State) GetFormerMembers() []string {
+	if x != nil {
+		return x.FormerMembers
 	}
 	return nil
 }
@@ -1809,7 +1875,8 @@ type CPRequest struct {
 	//	*CPRequest_ReadIndex
 	//	*CPRequest_Applied
 	Kind          isCPRequest_Kind `protobuf_oneof:"kind"`
-	Lineage       uint64           `protobuf:"varint,3,opt,name=lineage,proto3" json:"lineage,omitempty"` // see State
+	Lineage       uint64           `protobuf:"varint,3,opt,name=lineage,proto3" json:"lineage,omitempty"`              // see State
+	Superseded    []uint64         `protobuf:"varint,5,rep,packed,name=superseded,proto3" json:"superseded,omitempty"` // in place of a kind: lineages whose replicas must stop
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1883,6 +1950,13 @@ func (x *CPRequest) GetLineage() uint64 {
 		return x.Lineage
 	}
 	return 0
+}
+
+func (x *CPRequest) GetSuperseded() []uint64 {
+	if x != nil {
+		return x.Superseded
+	}
+	return nil
 }
 
 type isCPRequest_Kind interface {
@@ -4586,11 +4660,14 @@ var File_log_v1_log_proto protoreflect.FileDescriptor
 
 const file_log_v1_log_proto_rawDesc = "" +
 	"\n" +
-	"\x10log/v1/log.proto\x12\rdialkv.log.v1\"r\n" +
+	"\x10log/v1/log.proto\x12\rdialkv.log.v1\"\xa5\x01\n" +
 	"\x05Batch\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x122\n" +
 	"\bcommands\x18\x02 \x03(\v2\x16.dialkv.log.v1.CommandR\bcommands\x12\x1b\n" +
-	"\tleader_ms\x18\x03 \x01(\x03R\bleaderMs\"\x9c\a\n" +
+	"\tleader_ms\x18\x03 \x01(\x03R\bleaderMs\x12\x1d\n" +
+	"\n" +
+	"elapsed_ms\x18\x04 \x01(\x03R\telapsedMs\x12\x12\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\"\x9c\a\n" +
 	"\aCommand\x12)\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x19.dialkv.log.v1.Command.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -4692,14 +4769,16 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05value\x18\x04 \x01(\fR\x05value\x12\x1a\n" +
 	"\breplaced\x18\x05 \x01(\x04R\breplaced\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05lease\x18\a \x01(\x04R\x05lease\"\x86\x01\n" +
+	"\x05lease\x18\a \x01(\x04R\x05lease\"\xa5\x01\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12\x1a\n" +
 	"\brenewals\x18\x03 \x01(\x04R\brenewals\x12\x12\n" +
 	"\x04keys\x18\x04 \x01(\x04R\x04keys\x12\x10\n" +
 	"\x03own\x18\x05 \x01(\bR\x03own\x12\x14\n" +
-	"\x05owner\x18\x06 \x01(\tR\x05owner\"\x91\x03\n" +
+	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x1d\n" +
+	"\n" +
+	"renewed_ms\x18\a \x01(\x03R\trenewedMs\"\xd9\x04\n" +
 	"\x05State\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12!\n" +
@@ -4715,7 +4794,12 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\trestoring\x18\v \x01(\x04R\trestoring\x12'\n" +
 	"\x0frestored_pieces\x18\f \x01(\rR\x0erestoredPieces\x12\x18\n" +
 	"\alineage\x18\r \x01(\x04R\alineage\x12\x12\n" +
-	"\x04deps\x18\x0e \x01(\fR\x04deps\"`\n" +
+	"\x04deps\x18\x0e \x01(\fR\x04deps\x12$\n" +
+	"\x0elease_clock_ms\x18\x0f \x01(\x03R\fleaseClockMs\x12$\n" +
+	"\x0elease_floor_ms\x18\x10 \x01(\x03R\fleaseFloorMs\x12*\n" +
+	"\x11lease_clock_index\x18\x11 \x01(\x04R\x0fleaseClockIndex\x12'\n" +
+	"\x0fformer_lineages\x18\x12 \x03(\x04R\x0eformerLineages\x12%\n" +
+	"\x0eformer_members\x18\x13 \x03(\tR\rformerMembers\"`\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\x04R\x06lowest\x12\x17\n" +
@@ -4751,13 +4835,16 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\acluster\x18\x05 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x06 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\a \x01(\tR\x04node\x12\x19\n" +
-	"\bsaved_ms\x18\b \x01(\x03R\asavedMs\"\xdc\x01\n" +
+	"\bsaved_ms\x18\b \x01(\x03R\asavedMs\"\xfc\x01\n" +
 	"\tCPRequest\x120\n" +
 	"\x04term\x18\x01 \x01(\v2\x1a.dialkv.log.v1.TermRequestH\x00R\x04term\x12@\n" +
 	"\n" +
 	"read_index\x18\x02 \x01(\v2\x1f.dialkv.log.v1.ReadIndexRequestH\x00R\treadIndex\x129\n" +
 	"\aapplied\x18\x04 \x01(\v2\x1d.dialkv.log.v1.AppliedRequestH\x00R\aapplied\x12\x18\n" +
-	"\alineage\x18\x03 \x01(\x04R\alineageB\x06\n" +
+	"\alineage\x18\x03 \x01(\x04R\alineage\x12\x1e\n" +
+	"\n" +
+	"superseded\x18\x05 \x03(\x04R\n" +
+	"supersededB\x06\n" +
 	"\x04kind\"\xc6\x01\n" +
 	"\n" +
 	"CPResponse\x121\n" +

@@ -14,7 +14,7 @@ import (
 
 // owners is a replica that knows to whom sessions and leases belong.
 type owners interface {
-	SessionOwner(id uint64) string
+	ConfirmedSessionOwner(ctx context.Context, id uint64) (string, error)
 	LeaseOwner(ctx context.Context, id uint64) (owner string, keys []string, err error)
 }
 
@@ -54,7 +54,11 @@ func checkSession(ctx context.Context, at *place, c store.Command) error {
 	if !ok || c.Request.Session == 0 || mutant.M59 {
 		return nil
 	}
-	if owner := replica.SessionOwner(c.Request.Session); owner != "" && owner != sessionOwner(ctx) {
+	owner, err := replica.ConfirmedSessionOwner(ctx, c.Request.Session)
+	if err != nil {
+		return err
+	}
+	if owner != "" && owner != sessionOwner(ctx) {
 		return &store.Error{Code: store.Denied, Msg: fmt.Sprintf("write session %d belongs to another client", c.Request.Session)}
 	}
 	return nil

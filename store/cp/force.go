@@ -1,8 +1,10 @@
 package cp
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -27,6 +29,11 @@ type Held struct {
 	Epoch    uint64   // number of restores and forcings since the group began
 	Members  []string // voters, as far as it knows
 	CaughtUp bool     // it has a complete state, from which the group can continue
+
+	Lineage    uint64 // drawn by the last forcing; 0 if there was none
+	Forcings   int    // how often the group was forced
+	Forcing    bool   // a forcing was begun and not completed
+	Superseded bool   // a forced group has told it that it was left behind
 }
 
 // Holds reports whether a node keeps, or has kept, a member of the cp group.
@@ -67,7 +74,12 @@ func Inspect(cfg Config) (Held, error) {
 func (r *Replica) inspect() (Held, error) {
 	m := r.machine.state.meta
 	h := Held{Group: r.cfg.Group, Index: m.AppliedIndex, Term: m.AppliedTerm, Applied: m.AppliedIndex, Revision: m.Revision, Epoch: m.Epoch, CaughtUp: r.caughtUp.happened()}
-	last, err := r.log.LastIndex()
+	h.Lineage, h.Forcings = m.Lineage, len(formerLineages(m))
+	_, superseded, err1 := r.machine.state.space.Get([]byte(keySuperseded))
+	_, forcing, err2 := r.machine.state.space.Get([]byte(keyForcing))
+	last, err3 := r.log.LastIndex()
+	h.Superseded, h.Forcing = superseded, forcing
+	err := errors.Join(err1, err2, err3)
 	if err == nil && last > h.Index {
 		var entry raft.Log
 		err = r.log.GetLog(last, &entry)
@@ -123,7 +135,7 @@ func (r *Replica) force() (Held, error) {
 	if err := r.recover(); err != nil {
 		return Held{}, err
 	}
-	if err := r.unmark(keyForcing); err != nil {
+	if err := cmp.Or(r.unmark(keySuperseded), r.unmark(keyForcing)); err != nil {
 		return Held{}, err
 	}
 	return r.inspect()
@@ -135,6 +147,11 @@ func (r *Replica) force() (Held, error) {
 func (r *Replica) writeForced(index, term uint64) error {
 	s := r.machine.state
 	meta := s.forced(index, term)
+	for _, member := range r.confs.latest().servers {
+		if !slices.Contains(meta.FormerMembers, string(member.ID)) {
+			meta.FormerMembers = append(meta.FormerMembers, string(member.ID))
+		}
+	}
 	conf := raft.Configuration{Servers: []raft.Server{
 		{Suffrage: raft.Voter, ID: raft.ServerID(r.cfg.Node), Address: raft.ServerAddress(r.cfg.Node)},
 	}}
@@ -163,13 +180,17 @@ func (r *Replica) unmark(key string) error {
 	return b.Commit(true)
 }
 
-// checkForced returns an error if a forcing of this replica was begun and not completed.
+// checkForced returns an error if a forcing of this replica was begun and not completed, or if the
+// group was forced to go on without it.
 func (r *Replica) checkForced() error {
+	if _, superseded, err := r.machine.state.space.Get([]byte(keySuperseded)); superseded || err != nil {
+		return cmp.Or(err, r.superseded())
+	}
 	_, forcing, err := r.machine.state.space.Get([]byte(keyForcing))
 	if forcing {
 		err = &store.Error{
 			Code: store.Invalid, Group: r.cfg.Group, Msg: "the group was being forced to go on with this member alone, and that was not completed",
-			Try: "kvctl node recover with --yes once more",
+			Try: "the same command of recovery once more",
 		}
 	}
 	return err
@@ -192,12 +213,22 @@ func (r *Replica) replay(last uint64) error {
 	return nil
 }
 
+// formerLineages returns a copy of the lineages that the state has superseded. A forcing by an earlier
+// release has left no list.
+func formerLineages(m *logpb.State) []uint64 {
+	if m.Lineage != 0 && len(m.FormerLineages) == 0 {
+		return []uint64{0}
+	}
+	return slices.Clone(m.FormerLineages)
+}
+
 // forced returns the state's metadata for a new epoch and lineage.
 func (s *state) forced(index, term uint64) *logpb.State {
 	m := s.meta
 	return &logpb.State{
 		Version: formatVersion, AppliedIndex: index, AppliedTerm: term, LeaderMs: m.LeaderMs,
 		Revision: m.Revision + 1, Epoch: m.Epoch + 1, Lineage: randomID(), History: m.Revision + 2,
-		Total: m.Total, Leases: m.Leases, Deps: m.Deps,
+		Total: m.Total, Leases: m.Leases, Deps: m.Deps, LeaseClockMs: m.LeaseClockMs,
+		FormerLineages: append(formerLineages(m), m.Lineage), FormerMembers: slices.Clone(m.FormerMembers),
 	}
 }

@@ -90,20 +90,30 @@ func TestForcedGroupGoesOnWithWhatOneMemberHas(t *testing.T) {
 			c.put(fmt.Sprint("k", i), "after")
 		}
 
-		// Members of before come back with their disks. They are a majority of what they
-		// know, and no part of what it leads.
-		n2 := c.start(others[0], disks[others[0]], nil)
-		n3 := c.start(others[1], disks[others[1]], nil)
-		<-time.After(5 * time.Second)
-		if got, err := n3.get(within(t, time.Second), "k0", store.Eventual); err != nil || got != "v" {
-			t.Errorf("%s, of the lineage before: %q, %v", n3.name, got, err)
-		}
-		if err := only.replica.AddNonvoter(within(t, time.Second), n2.name); err != nil {
-			t.Fatal(err)
-		}
-		<-time.After(5 * time.Second)
-		if got, err := n2.get(within(t, time.Second), "k0", store.Eventual); err != nil || got != "v" {
-			t.Errorf("%s took in what is of another lineage: %q, %v", n2.name, got, err)
+		// The former members come back with their disks, and would be a majority. They stop, and follow
+		// once their data is discarded.
+		former := []*member{c.start(others[0], disks[others[0]], nil), c.start(others[1], disks[others[1]], nil)}
+		<-time.After(10 * time.Second)
+		for _, m := range former {
+			if got, err := m.get(within(t, time.Second), "k0", store.Eventual); err == nil {
+				t.Fatalf("%s, of the lineage before, serves %q", m.name, got)
+			}
+			disk := c.crash(m)
+			if _, err := onDisk(t, m.name, disk, func(cfg cp.Config) (cp.Held, error) {
+				if h, err := cp.Inspect(cfg); err != nil || !h.Superseded {
+					t.Errorf("%s holds %+v, %v", m.name, h, err)
+				}
+				return cp.Held{}, cp.Discard(cfg.Engine, cfg.Group, held.Lineage)
+			}); err != nil {
+				t.Fatal(err)
+			}
+			m = c.start(m.name, disk, append([]string{best}, others...))
+			if err := only.replica.AddNonvoter(within(t, time.Second), m.name); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := m.get(within(t, 10*time.Second), "k0", store.Strong); err != nil || got != "after" {
+				t.Errorf("%s after its data was discarded: %q, %v", m.name, got, err)
+			}
 		}
 
 		// An empty member takes in the state.

@@ -210,7 +210,7 @@ func TestTermThatCannotBeWrittenEndsTheReplicaAndNotTheProcess(t *testing.T) {
 	}{{keyCurrentTerm, true, false}, {keyCurrentTerm, false, true}, {keyVoteTerm, true, true}} {
 		r := &Replica{lifecycle: lifecycle{broken: make(chan error, 1), watchdog: &watchdog{progress: idle}}}
 		if c.up {
-			r.raft.Store(new(raft.Raft))
+			r.starting.Store(true)
 		}
 		returned := make(chan bool, 1)
 		go func() {

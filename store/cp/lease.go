@@ -1,7 +1,6 @@
 package cp
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -105,7 +104,7 @@ func (t *tx) putWithTTL(c *logpb.Command) *logpb.Answer {
 }
 
 func (t *tx) newLease(id uint64, c *logpb.Command) *logpb.Lease {
-	l := &logpb.Lease{Id: id, TtlMs: c.TtlMs, Owner: c.Owner}
+	l := &logpb.Lease{Id: id, TtlMs: c.TtlMs, Owner: c.Owner, RenewedMs: t.s.meta.LeaseClockMs}
 	t.s.leases[id] = l
 	t.leases[id] = true
 	t.s.meta.Leases = uint64(len(t.s.leases))
@@ -120,6 +119,7 @@ func (t *tx) keepAlive(c *logpb.Command) *logpb.Answer {
 		return noLease(c.Lease)
 	}
 	l.Renewals++
+	l.RenewedMs = t.s.meta.LeaseClockMs
 	t.leases[l.Id] = true
 	return &logpb.Answer{Revision: t.s.meta.Revision, Lease: l.Id, TtlMs: l.TtlMs}
 }
@@ -190,33 +190,6 @@ func (t *tx) keysOf(id uint64) []string {
 	}
 	slices.Sort(keys)
 	return keys
-}
-
-// LeaseOwner returns to whom a lease belongs, and the keys attached to it, which a Revoke would delete.
-// The owner is "" if the lease does not exist, or was granted to nobody in particular.
-func (r *Replica) LeaseOwner(ctx context.Context, id uint64) (owner string, keys []string, err error) {
-	if !r.readers.enter() {
-		return "", nil, r.stopping()
-	}
-	defer r.readers.leave()
-	v, err := r.wait(ctx, func(*view) bool { return true })
-	if err != nil {
-		return "", nil, err
-	}
-	defer v.Close()
-	b, ok, err := v.Get(v.key(keyLease, string(numberKey(id))))
-	if err != nil || !ok {
-		return "", nil, err
-	}
-	l := new(logpb.Lease)
-	if err := proto.Unmarshal(b, l); err != nil {
-		return "", nil, fmt.Errorf("%w: cp lease: %w", engine.ErrCorrupt, err)
-	}
-	prefix := v.key(keyAttached, string(numberKey(id)))
-	for key := range v.Scan(prefix, v.key(keyAttached, string(numberKey(id+1))), &err) {
-		keys = append(keys, string(key[len(prefix):]))
-	}
-	return l.Owner, keys, err
 }
 
 func (t *tx) stillAttached(a attachment) bool {

@@ -14,10 +14,11 @@ import (
 // leaseExpiry determines when the group's leases are due. Every replica measures the TTL of a lease
 // with its own monotonic clock, from the moment at which it applied the grant or the last renewal.
 // That is later than the client's request, so no lease ends too early, whichever replica leads
-// then. The leader proposes the end of the leases that are due. Such a command names the number of
+// then. After a restart it continues with the time that the lease clock has counted. The leader proposes the end of the leases that are due. Such a command names the number of
 // renewals that the leader knew, and does nothing if the log has another renewal before it.
 type leaseExpiry struct {
-	wake chan struct{} // has room for one; filled when a lease is due earlier than all others
+	wake    chan struct{} // has room for one; filled when a lease is due earlier than all others
+	granted chan struct{} // has room for one; filled when the group gets its first lease
 
 	mu     sync.Mutex
 	latest map[uint64]deadline
@@ -31,7 +32,7 @@ type deadline struct {
 }
 
 func newLeaseExpiry(s *state) *leaseExpiry {
-	k := &leaseExpiry{wake: make(chan struct{}, 1)}
+	k := &leaseExpiry{wake: make(chan struct{}, 1), granted: make(chan struct{}, 1)}
 	k.reset(s)
 	return k
 }
@@ -42,7 +43,7 @@ func (k *leaseExpiry) reset(s *state) {
 	defer k.mu.Unlock()
 	k.latest, k.queue = make(map[uint64]deadline, len(s.leases)), nil
 	for _, l := range s.leases {
-		k.add(l)
+		k.add(l, s.timeLeft(l))
 	}
 }
 
@@ -55,13 +56,26 @@ func (k *leaseExpiry) update(s *state, changed map[uint64]bool) {
 		if l == nil {
 			delete(k.latest, id)
 		} else if d, ok := k.latest[id]; !ok || d.renewals != l.Renewals {
-			k.add(l)
+			k.add(l, s.timeLeft(l))
 		}
 	}
 }
 
-func (k *leaseExpiry) add(l *logpb.Lease) {
-	d := deadline{l.Id, l.Renewals, time.Now().Add(time.Duration(l.TtlMs) * time.Millisecond)}
+// shorten brings forward the deadlines of leases of which the lease clock has counted more than this
+// replica. That happens if the replica has applied them late, as after a restart.
+func (k *leaseExpiry) shorten(s *state) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := time.Now()
+	for id, l := range s.leases {
+		if left := s.timeLeft(l); k.latest[id].at.Sub(now) > left+minLeaseTick {
+			k.add(l, left)
+		}
+	}
+}
+
+func (k *leaseExpiry) add(l *logpb.Lease, left time.Duration) {
+	d := deadline{l.Id, l.Renewals, time.Now().Add(left)}
 	k.latest[l.Id] = d
 	k.push(d)
 }
@@ -69,11 +83,22 @@ func (k *leaseExpiry) add(l *logpb.Lease) {
 func (k *leaseExpiry) push(d deadline) {
 	heap.Push(&k.queue, d)
 	if k.queue[0] == d {
-		select {
-		case k.wake <- struct{}{}:
-		default:
-		}
+		notify(k.wake)
 	}
+}
+
+// notify fills a channel that has room for one, unless it is full.
+func notify(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+// untilNext returns the time until the next lease is due, or an hour if there is none.
+func (k *leaseExpiry) untilNext() time.Duration {
+	_, next := k.due(0)
+	return next
 }
 
 // due removes leases that are due, at most as many as most, and returns them with the time until

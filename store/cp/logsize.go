@@ -43,7 +43,7 @@ func (s *logSize) cover() { s.covered.Store(s.captured.Load()) }
 // limitLog takes a snapshot whenever the log has grown by too many bytes, until ctx ends. Raft then
 // removes all entries from the log that the snapshot before contained.
 func (r *Replica) limitLog(ctx context.Context, ra *raft.Raft) {
-	for {
+	for ctx.Err() == nil {
 		covered, limit, err := r.logLimit()
 		if err == nil {
 			r.size.limit.Store(limit)

@@ -30,6 +30,9 @@ type machine struct {
 	applying      broadcast                         // wakes the proposer when entries are being applied
 	proposedSpans atomic.Pointer[[]*tracing.Origin] // spans of the next entry of this leader; nil: none
 	down          <-chan struct{}                   // closed when the replica is ending
+
+	discarded *uint64       // the lineage whose data this replica has deleted; nil: none
+	stranger  chan struct{} // has room for one; filled when a member of another lineage sends something
 }
 
 var _ raft.BatchingFSM = (*machine)(nil)
@@ -51,6 +54,7 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	m.applying.all()
 	answers := make([]any, len(logs))
 	tx, since := m.state.begin(), m.state.meta.Revision
+	term := m.state.meta.AppliedTerm
 	var changes []change
 	for i, log := range logs {
 		if m.broken != nil {
@@ -74,6 +78,7 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 			continue
 		}
 		m.state.advance(log)
+		m.state.advanceLeaseClock(batch, log)
 		answers[i] = tx.apply(batch)
 		m.fail(tx.err)
 	}
@@ -84,6 +89,9 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 			answers[i] = errStopped
 		}
 		return answers
+	}
+	if m.state.meta.AppliedTerm != term {
+		m.leases.shorten(m.state)
 	}
 	v := m.state.view()
 	v.since, v.changes = since, changes
@@ -143,6 +151,9 @@ func (m *machine) publish(v *view) {
 	if old := m.views.Swap(v); old != nil {
 		close(old.next)
 		old.Close()
+		if old.leases == 0 && v.leases > 0 {
+			notify(m.leases.granted)
+		}
 	}
 }
 

@@ -236,10 +236,17 @@ func (m *message) send(to io.Writer, parts ...any) error {
 // serve processes the requests of an incoming connection, until it ends or process returns false.
 func serve(c net.Conn, process func(raft.RPC) (raft.RPCResponse, bool)) {
 	defer c.Close()
-	in := bufio.NewReaderSize(c, requestBuffer)
+	source := &requestReader{conn: c}
+	in := bufio.NewReaderSize(source, requestBuffer)
 	dec := codec.NewDecoder(in, decoding)
 	for {
-		rpc, err := receiveRequest(in, dec)
+		source.inRequest = false
+		kind, err := in.ReadByte()
+		if err != nil {
+			return
+		}
+		source.inRequest = true
+		rpc, err := receiveRequest(kind, in, dec)
 		if err != nil {
 			return
 		}
@@ -247,21 +254,51 @@ func serve(c net.Conn, process func(raft.RPC) (raft.RPCResponse, bool)) {
 		if !ok {
 			return
 		}
+		if rpc.Reader != nil { // the sender reads the response only after it has sent the whole snapshot
+			if _, err := io.Copy(io.Discard, rpc.Reader); err != nil {
+				return
+			}
+		}
 		text := ""
 		if resp.Error != nil {
 			text = resp.Error.Error()
 		}
+		_ = c.SetWriteDeadline(time.Now().Add(maxSilence))
 		if messages.Get().(*message).send(c, text, resp.Response) != nil {
 			return
 		}
 	}
 }
 
-func receiveRequest(in *bufio.Reader, dec *codec.Decoder) (rpc raft.RPC, err error) {
-	kind, err := in.ReadByte()
-	if err != nil {
-		return rpc, err
+// maxSilence is how long a sender may pause within a request. Raft reads a snapshot on its main
+// goroutine, so the member does not vote until the snapshot has arrived or has failed.
+const maxSilence = 2 * transportTimeout
+
+// requestReader reads an incoming connection. It waits without a limit between two requests, and for
+// maxSilence within one. After an error all reads fail.
+type requestReader struct {
+	conn      net.Conn
+	inRequest bool
+	limited   bool // conn has a read deadline
+	err       error
+}
+
+func (r *requestReader) Read(b []byte) (n int, err error) {
+	switch {
+	case r.err != nil:
+		return 0, r.err
+	case r.inRequest:
+		_ = r.conn.SetReadDeadline(time.Now().Add(maxSilence))
+	case r.limited:
+		_ = r.conn.SetReadDeadline(time.Time{})
 	}
+	r.limited = r.inRequest
+	n, r.err = r.conn.Read(b)
+	return n, r.err
+}
+
+// receiveRequest reads the fields of a request of the given kind.
+func receiveRequest(kind byte, in io.Reader, dec *codec.Decoder) (rpc raft.RPC, err error) {
 	switch kind {
 	case appendEntries:
 		rpc.Command = new(raft.AppendEntriesRequest)

@@ -82,6 +82,9 @@ func (r *Replica) ServeCall(ctx context.Context, from string, payload []byte) ([
 		return nil, r.opError(r.stopping(), "peer")
 	}
 	defer r.readers.leave()
+	if len(req.Superseded) > 0 {
+		return nil, r.supersede(req.Superseded)
+	}
 	if own := (lineage{r.machine}); !own.admits(req.Lineage) {
 		return nil, r.opError(&store.Error{Code: store.Denied, Msg: fmt.Sprintf("%s is of lineage %d of the group, this node of %d", from, req.Lineage, own.own())}, "peer")
 	}
@@ -154,23 +157,4 @@ func (r *Replica) serve(ctx context.Context, ra *raft.Raft, req *logpb.CPRequest
 		return &logpb.CPResponse{Kind: &logpb.CPResponse_Applied{Applied: &logpb.AppliedResponse{Index: v.index, Term: ra.CurrentTerm()}}}, nil
 	}
 	return nil, &store.Error{Code: store.Invalid, Msg: "the peer call asks nothing this release knows"}
-}
-
-// lineage provides the lineage of a replica's state. This is a random number that each forcing
-// draws, so that members which were forced separately do not communicate either. It is 0 before the
-// first forcing. Every Raft connection begins with it, and every call contains it.
-type lineage struct{ of *machine }
-
-func (l lineage) own() uint64 {
-	if v := l.of.views.Load(); v != nil {
-		return v.lineage
-	}
-	return 0
-}
-
-// admits reports whether this replica accepts messages from a member of another lineage. A replica
-// without data accepts any lineage.
-func (l lineage) admits(other uint64) bool {
-	v := l.of.views.Load()
-	return v != nil && (v.lineage == other || v.index == 0)
 }

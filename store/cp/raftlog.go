@@ -139,7 +139,7 @@ func (l raftLog) GetLog(index uint64, log *raft.Log) error {
 		return err
 	}
 	err = l.checked(err)
-	if l.r.raft.Load() != nil {
+	if l.r.starting.Load() {
 		runtime.Goexit()
 	}
 	return err
@@ -155,7 +155,13 @@ func (l raftLog) checked(err error) error {
 
 func (l raftLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
+// DeleteRange removes entries. It ends the replica instead if the state has applied one of them and
+// no snapshot contains it.
 func (l raftLog) DeleteRange(lo, hi uint64) error {
+	if err := l.r.checkRemoval(lo, hi); err != nil {
+		l.r.fail(err)
+		return err
+	}
 	defer l.r.watchdog.watch("a cut of the raft log")()
 	first, err1 := l.FirstIndex()
 	last, err2 := l.LastIndex()
@@ -183,7 +189,7 @@ func (l raftLog) Set(key, val []byte) error {
 func (l raftLog) SetUint64(key []byte, v uint64) error {
 	defer l.r.watchdog.watch("a write of the term")()
 	err := l.checked(l.Log.SetUint64(key, v))
-	if err != nil && l.r.raft.Load() != nil && bytes.Equal(key, keyCurrentTerm) {
+	if err != nil && l.r.starting.Load() && bytes.Equal(key, keyCurrentTerm) {
 		runtime.Goexit()
 	}
 	return err

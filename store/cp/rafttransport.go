@@ -29,6 +29,8 @@ type transport struct {
 	r     *Replica
 	layer *layer
 	loops *snapshotLoops
+
+	changing chan struct{} // held while a request that may change the log is processed; a mutex would block virtual time
 }
 
 var _ raft.WithPreVote = transport{}
@@ -44,7 +46,8 @@ const (
 func (r *Replica) newTransport(layer *layer) transport {
 	t := transport{
 		r: r, layer: layer, network: &network{node: r.cfg.Node, connect: layer.dial},
-		loops: &snapshotLoops{group: r.cfg.Group, report: r.cfg.Events.SnapshotLoop, members: make(map[raft.ServerID]*snapshotRun)},
+		changing: make(chan struct{}, 1),
+		loops:    &snapshotLoops{group: r.cfg.Group, report: r.cfg.Events.SnapshotLoop, members: make(map[raft.ServerID]*snapshotRun)},
 	}
 	go t.listen()
 	return t
@@ -65,11 +68,16 @@ func (t transport) listen() {
 // heartbeats.
 func (t transport) Consumer() <-chan raft.RPC { return t.r.rpcs }
 
-// process passes a request to Raft and returns the response. It returns false if the replica ends.
+// process answers a request of another member. It returns false if the replica ends.
 func (t transport) process(rpc raft.RPC) (raft.RPCResponse, bool) {
 	if err := t.awaitDisk(rpc); err != nil {
 		return raft.RPCResponse{Error: err}, true
 	}
+	return t.dispatch(rpc)
+}
+
+// deliver passes a request to Raft and returns the response. It returns false if the replica ends.
+func (t transport) deliver(rpc raft.RPC) (raft.RPCResponse, bool) {
 	responses := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = responses
 	t.r.noteMessage(rpc)
@@ -137,7 +145,7 @@ func (t transport) awaitDisk(rpc raft.RPC) error {
 // needed. If the answer is known already, it sends nothing.
 func (t transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	f := t.layer.followers.get(string(id))
-	if len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0 {
+	if isHeartbeat(args) {
 		return t.heartbeat(f, id, target, args, resp)
 	}
 	args.Entries = limitBytes(args.Entries)

@@ -61,6 +61,7 @@ func (r *Replica) openSnapshot(meta *raft.SnapshotMeta, needed bool) error {
 	if err := errors.Join(err, source.Close()); err != nil {
 		return err
 	}
+	r.snaps.noteCompleted(meta.Index)
 	r.confs.snapshot(meta)
 	return nil
 }

@@ -266,6 +266,9 @@ func (s *state) flip(next *state, saved *logpb.State, b *engine.Batch) (*logpb.A
 		Version: formatVersion, AppliedIndex: s.meta.AppliedIndex, AppliedTerm: s.meta.AppliedTerm,
 		LeaderMs: s.meta.LeaderMs, Revision: revision, Epoch: s.meta.Epoch + 1, History: revision + 1,
 		Total: s.meta.Total, Leases: saved.Leases, Lineage: s.meta.Lineage,
+		FormerLineages: s.meta.FormerLineages, FormerMembers: s.meta.FormerMembers,
+		// The renewals of the saved leases are by the clock of the snapshot. Their TTLs begin again.
+		LeaseClockMs: max(s.meta.LeaseClockMs, saved.LeaseClockMs),
 	}
 	b.Set(next.key(keyState, nil), encode(meta))
 	b.Set([]byte(keyGeneration), binary.BigEndian.AppendUint64(nil, next.gen))

@@ -93,16 +93,9 @@ func (t *tx) openSession(owner string) *logpb.Answer {
 	id := t.nextRevision()
 	t.s.sessions[id] = &session{Session: &logpb.Session{Id: id, LastMs: t.s.meta.LeaderMs, Owner: owner}, answers: make(map[uint64]*logpb.Answer)}
 	t.sessions[id] = true
-	t.s.owners.Store(id, owner)
+	t.s.owners.add(id, owner)
 	t.s.meta.Sessions = uint64(len(t.s.sessions))
 	return &logpb.Answer{Revision: id}
-}
-
-// SessionOwner returns to whom an exactly-once session belongs, or "" if it is not known.
-func (r *Replica) SessionOwner(id uint64) string {
-	owner, _ := r.machine.state.owners.Load(id)
-	name, _ := owner.(string)
-	return name
 }
 
 // closeSession removes a session. Later requests in it are refused, as after an eviction.
@@ -119,7 +112,7 @@ func (t *tx) evict(s *session) {
 		t.answers[rowOf(s.Id, number)] = true
 	}
 	delete(t.s.sessions, s.Id)
-	t.s.owners.Delete(s.Id)
+	t.s.owners.remove(s.Id, s.Owner)
 	t.sessions[s.Id] = true
 }
 
@@ -218,7 +211,7 @@ func (t *tx) forget(s *session, lowest uint64) {
 // loadSessions reads the sessions of the current generation.
 func (s *state) loadSessions(view *engine.View) error {
 	s.sessions = make(map[uint64]*session)
-	s.owners.Clear()
+	s.owners.clear()
 	var failed error
 	for _, b := range view.Scan(s.key(keySession, nil), s.key(keySession+1, nil), &failed) {
 		row := &session{Session: new(logpb.Session), answers: make(map[uint64]*logpb.Answer)}
@@ -226,7 +219,7 @@ func (s *state) loadSessions(view *engine.View) error {
 			return fmt.Errorf("%w: cp session: %w", engine.ErrCorrupt, err)
 		}
 		s.sessions[row.Id] = row
-		s.owners.Store(row.Id, row.Owner)
+		s.owners.add(row.Id, row.Owner)
 	}
 	prefix := len(s.key(keyAnswer, nil))
 	for key, b := range view.Scan(s.key(keyAnswer, nil), s.key(keyAnswer+1, nil), &failed) {

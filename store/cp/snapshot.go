@@ -44,6 +44,7 @@ func (c *capture) Persist(out raft.SnapshotSink) error {
 			return errors.Join(errReplaying, out.Cancel())
 		}
 		c.meta.AppliedIndex, c.meta.AppliedTerm = sink.meta.Index, sink.meta.Term
+		c.meta.LeaseClockIndex = sink.meta.Index
 	}
 	err := c.write(&paced{sink: out, down: c.down, began: time.Now()}, c.header(), func(kind byte) bool { return !mutant.M7 || kind != keySession && kind != keyAnswer })
 	if err == nil {

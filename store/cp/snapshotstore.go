@@ -10,6 +10,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
@@ -27,6 +28,8 @@ import (
 type snapshots struct {
 	fs  vfs.FS
 	dir string
+
+	newest atomic.Uint64 // index of the newest completed snapshot; 0 if there is none
 
 	installed func(*raft.SnapshotMeta) // called with each completed snapshot
 	failed    func(error)              // called if a snapshot is damaged
@@ -159,8 +162,19 @@ func (k *sink) Close() error {
 	if err := k.store.syncDir(); err != nil {
 		return err
 	}
+	k.store.noteCompleted(k.meta.Index)
 	k.store.installed(&k.meta)
 	return k.store.reap()
+}
+
+// noteCompleted raises newest to index. A snapshot of the replica's own state may be completed after
+// a newer one of its leader.
+func (s *snapshots) noteCompleted(index uint64) {
+	for {
+		if old := s.newest.Load(); index <= old || s.newest.CompareAndSwap(old, index) {
+			return
+		}
+	}
 }
 
 // Cancel drops the snapshot.

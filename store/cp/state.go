@@ -25,6 +25,7 @@ const (
 	keyGeneration = "g" // → eight bytes
 	keyCaughtUp   = "r" // → present once the replica may serve
 	keyForcing    = "f" // → present while a forced recovery is not complete
+	keySuperseded = "u" // → present once the group was forced to go on without this replica
 	keyState      = 's' // generation, 's' → logpb.State
 	keyRecord     = 'k' // generation, 'k', key → logpb.Record
 	keySession    = 'x' // generation, 'x', id → logpb.Session
@@ -46,7 +47,7 @@ type state struct {
 	gen      uint64
 	meta     *logpb.State
 	sessions map[uint64]*session
-	owners   sync.Map // of sessions, by ID; readers use it, too
+	owners   sessionOwners
 	leases   map[uint64]*logpb.Lease
 	deps     token.Deps             // meta.Deps, decoded
 	recent   recent.Map[recordMeta] // cache: to read it from the engine costs more than to write a value
@@ -122,6 +123,7 @@ func (s *state) load() error {
 	if s.deps, err = token.DecodeDeps(s.meta.Deps); err != nil {
 		return fmt.Errorf("%w: cp state: %w", engine.ErrCorrupt, err)
 	}
+	s.checkLeaseClock()
 	return errors.Join(s.loadSessions(view), s.loadLeases(view))
 }
 
@@ -134,6 +136,7 @@ func (s *state) advance(log *raft.Log) {
 		s.meta.Restoring, s.meta.RestoredPieces = 0, 0
 	}
 	s.meta.AppliedIndex, s.meta.AppliedTerm = log.Index, log.Term
+	s.meta.LeaseClockIndex = log.Index
 }
 
 // decodeRecord decodes the record of a key.
@@ -156,6 +159,7 @@ type view struct {
 	index, term, revision uint64
 	epoch, lineage        uint64
 	leaderMS              int64
+	sessions, leases      uint64 // how many there are
 	deps                  token.Deps
 	encoded               store.Deps  // deps, encoded
 	entry                 store.Entry // of a session that has read the view
@@ -168,6 +172,7 @@ func (s *state) view() *view {
 		View: s.space.View(), gen: s.gen,
 		index: s.meta.AppliedIndex, term: s.meta.AppliedTerm, revision: s.meta.Revision,
 		epoch: s.meta.Epoch, lineage: s.meta.Lineage, leaderMS: s.meta.LeaderMs,
+		sessions: s.meta.Sessions, leases: s.meta.Leases,
 		deps: s.deps, encoded: s.meta.Deps, entry: entryOf(s.meta.Epoch, s.meta.Revision),
 		changeLog: changeLog{history: s.meta.History, total: s.meta.Total, since: s.meta.Revision},
 		next:      make(chan struct{}),

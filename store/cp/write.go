@@ -64,6 +64,11 @@ func (r *Replica) admit(ctx context.Context, c store.Command) (*raft.Raft, error
 	if after.revision > 0 && after.epoch < r.machine.epoch() {
 		return nil, anotherEpoch(after.epoch, r.machine.epoch())
 	}
+	if c.Op == store.OpenSession {
+		if err := r.machine.state.owners.admit(c.Owner); err != nil {
+			return nil, err
+		}
+	}
 	if c.Op == store.KeepAlive { // a lease must not end because others write too much
 		return ra, nil
 	}
