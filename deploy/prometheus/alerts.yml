@@ -15,6 +15,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} answers, but is not ready"
           description: "Its /readyz says why."
+      - alert: CertificateEnds
+        expr: kv_node_certificate_remaining_seconds < 14 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "the certificate of {{ $labels.instance }} ends within two weeks"
+          description: "No client or node can connect then. kvctl cert node writes a new one."
       - alert: NoLeader
         expr: sum by (keyspace, group) (kv_node_raft_leader) == 0
         for: 30s

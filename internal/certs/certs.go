@@ -140,11 +140,11 @@ func (f *Files) Gossip() [][]byte {
 	return f.content.gossip
 }
 
-// Ends returns when the certificate ends, which Open has read.
+// Ends returns when the certificate in use ends, or its CA if that is earlier.
 func (f *Files) Ends() time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.content.own.Leaf.NotAfter
+	return f.content.ends
 }
 
 // Err returns why the files that are there now are not used, or nil.

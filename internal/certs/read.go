@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -109,6 +110,7 @@ func parseKey(der []byte) (crypto.Signer, error) {
 
 // content is what a directory had when it was read.
 type content struct {
+	ends   time.Time // of the own certificate, or of its CA if that is earlier
 	own    tls.Certificate
 	roots  *x509.CertPool
 	gossip [][]byte // nil: the directory has no gossip key
@@ -149,11 +151,24 @@ func read(dir string) (*content, error) {
 	case now.Before(chain[0].NotBefore):
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s begins at %s", path, chain[0].NotBefore.Format(time.RFC3339)), Try: "a look at the clock of this machine"}
 	}
-	if _, err := chain[0].Verify(x509.VerifyOptions{Roots: c.roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+	verified, err := chain[0].Verify(x509.VerifyOptions{Roots: c.roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the certificate in %s is not of a CA in %s", path, filepath.Join(dir, CAFile)), Cause: err, Try: "the files of one cluster"}
 	}
+	c.ends = validUntil(verified)
 	c.gossip, err = readGossip(filepath.Join(dir, GossipFile))
 	return c, err
+}
+
+// validUntil returns when the last of the chains ends. A chain ends with the first of its certificates.
+func validUntil(chains [][]*x509.Certificate) (last time.Time) {
+	for _, chain := range chains {
+		first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if first.NotAfter.After(last) {
+			last = first.NotAfter
+		}
+	}
+	return last
 }
 
 // readGossip returns the keys in a file, or nil if there is no file.

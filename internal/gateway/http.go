@@ -43,6 +43,8 @@ type HTTP struct {
 	// Conns and Header, if set before Serve, limit the open connections, and the bytes of a request's
 	// headers.
 	Conns, Header int
+	// Budget, if set before Serve, limits the connections together with those of other servers.
+	Budget *link.ConnBudget
 
 	l     net.Listener
 	limit string
@@ -156,7 +158,7 @@ func (h *HTTP) Listener(most int, spare time.Duration) net.Listener {
 	if reached == nil {
 		reached = func(string, string) {}
 	}
-	return h.encrypted(&limited{h.l, link.ConnLimit{Name: h.limit, Max: most, Spare: spare, Reached: reached}})
+	return h.encrypted(&limited{h.l, link.ConnLimit{Name: h.limit, Max: max(1, most), Budget: h.Budget, Spare: spare, Reached: reached}})
 }
 
 // Serve serves handler until ctx ends, and then returns nil. Requests in progress have httpEnd to
@@ -176,7 +178,7 @@ func (h *HTTP) Serve(ctx context.Context, handler http.Handler, failures *log.Lo
 			_ = server.Close() // what is still being sent is cut off
 		}
 	})
-	err := server.Serve(h.Listener(cmp.Or(h.Conns, httpConns), httpSpare))
+	err := server.Serve(h.Listener(cmp.Or(h.Conns, min(httpConns, link.MaxFiles()/32)), httpSpare))
 	if !stop() {
 		<-ended
 	}

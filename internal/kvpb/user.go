@@ -46,6 +46,9 @@ func WithUser(ctx context.Context, user string) context.Context {
 	return context.WithValue(ctx, userKey{}, user)
 }
 
+// WithoutUser returns a context in which a node's own client sends requests for the node itself.
+func WithoutUser(ctx context.Context) context.Context { return context.WithValue(ctx, userKey{}, "") }
+
 // UserOf returns the user for whom requests are sent, or "".
 func UserOf(ctx context.Context) string {
 	user, _ := ctx.Value(userKey{}).(string)

@@ -12,6 +12,8 @@ import (
 type ConnLimit struct {
 	Name string // for metrics and the log
 	Max  int
+	// Budget, if set, is shared with other limits. When it is used up, the limit counts as reached.
+	Budget *ConnBudget
 	// Spare protects connections on which anything was sent or received within that time. One
 	// that was never used is not protected. If all are, the new connection is refused.
 	Spare time.Duration
@@ -21,6 +23,26 @@ type ConnLimit struct {
 
 	mu   sync.Mutex
 	open map[*LimitedConn]struct{}
+}
+
+// ConnBudget is the number of connections that several limits may have together. A nil budget has no end.
+type ConnBudget struct {
+	max  int64
+	used atomic.Int64
+}
+
+func (b *ConnBudget) take() bool {
+	if b == nil || b.used.Add(1) <= b.max {
+		return true
+	}
+	b.release()
+	return false
+}
+
+func (b *ConnBudget) release() {
+	if b != nil {
+		b.used.Add(-1)
+	}
 }
 
 // LimitedConn is an accepted connection that counts toward a limit until it is closed.
@@ -71,7 +93,7 @@ func (l *ConnLimit) take(c *LimitedConn) (silent *LimitedConn, ok bool) {
 	if l.open == nil {
 		l.open = make(map[*LimitedConn]struct{})
 	}
-	if len(l.open) >= l.Max {
+	if len(l.open) >= l.Max || !l.Budget.take() {
 		if silent = l.longestSilent(); silent == nil {
 			return nil, false
 		}
@@ -98,7 +120,10 @@ func (l *ConnLimit) longestSilent() (found *LimitedConn) {
 func (l *ConnLimit) release(c *LimitedConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.open, c)
+	if _, counted := l.open[c]; counted {
+		delete(l.open, c)
+		l.Budget.release()
+	}
 }
 
 // count returns how many connections count toward the limit.

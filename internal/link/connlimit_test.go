@@ -181,3 +181,30 @@ func fill(t *testing.T, address string, conns int, head string) {
 		_, _ = io.WriteString(dialRaw(t, address), head) // it may be closed by now
 	}
 }
+
+func TestLimitsShareABudget(t *testing.T) {
+	budget := NewClientBudget(8) // three connections
+	limit := func() *ConnLimit {
+		return &ConnLimit{Max: 10, Budget: budget, Spare: time.Hour, Reached: func(string, string) {}}
+	}
+	admit := func(l *ConnLimit) (*LimitedConn, bool) {
+		raw, _ := net.Pipe()
+		c, ok := l.Admit(raw)
+		c.note(1) // in use, so not closed for another
+		return c, ok
+	}
+	first, second := limit(), limit()
+	oldest, _ := admit(first)
+	admit(first)
+	admit(second)
+	if _, ok := admit(second); ok {
+		t.Error("a fourth connection is admitted")
+	}
+	_, _ = oldest.Close(), oldest.Close()
+	if _, ok := admit(second); !ok {
+		t.Error("a closed connection makes no room at the other limit")
+	}
+	if _, ok := admit(first); ok {
+		t.Error("a connection that is closed twice makes room for two")
+	}
+}

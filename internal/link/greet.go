@@ -222,7 +222,7 @@ func (s *sockets) identify(ctx context.Context, raw net.Conn, public bool) (admi
 		if !public {
 			return admittedCaller{}, errPreface
 		}
-		return admittedCaller{conn: &wire{Conn: &reread{sock, head}, owner: s.endpoint, remote: s.guest(sock)}, kind: RPC}, nil
+		return admittedCaller{conn: &wire{Conn: &reread{sock, head}, owner: s.endpoint, remote: s.guest(sock), kind: RPC}, kind: RPC}, nil
 	}
 	p, err := readPreface(sock)
 	if err != nil {
@@ -292,6 +292,9 @@ func (s *sockets) judge(ctx context.Context, sock net.Conn, p preface) error {
 		if err := proveName(secure.ConnectionState(), p.from); err != nil {
 			return err
 		}
+		if err := s.checkExpelled(p.from, p.kind); err != nil {
+			return err
+		}
 	} else if s.cfg.TLS != nil && !s.cfg.AcceptPlain {
 		return fmt.Errorf("node %s does not use TLS", p.from)
 	}
@@ -302,7 +305,7 @@ func (s *sockets) judge(ctx context.Context, sock net.Conn, p preface) error {
 // between them and the socket.
 func (s *sockets) wrap(sock net.Conn, peer string, kind Kind) (ownedConn, error) {
 	if !s.cfg.Faults {
-		return &wire{Conn: sock, owner: s.endpoint, remote: addr(peer)}, nil
+		return &wire{Conn: sock, owner: s.endpoint, remote: addr(peer), kind: kind}, nil
 	}
 	return s.splice(sock, peer, kind)
 }
@@ -312,6 +315,7 @@ type wire struct {
 	net.Conn
 	owner  *Endpoint
 	remote net.Addr
+	kind   Kind
 }
 
 func (w *wire) LocalAddr() net.Addr  { return addr(w.owner.name) }

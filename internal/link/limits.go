@@ -23,7 +23,12 @@ type limits struct {
 	unidentified, nodes, gossip, clients ConnLimit
 }
 
-// newLimits leaves at least a third of the files that the process may open to storage and to nodes.
+// NewClientBudget returns the budget for the connections of clients at all listeners: three eighths of the
+// files that the process may open. Connections that are not admitted yet take at most a quarter, and
+// health checks and the page a sixteenth. So five sixteenths are left to storage and to other nodes.
+func NewClientBudget(files int) *ConnBudget { return &ConnBudget{max: max(1, int64(files)*3/8)} }
+
+// newLimits returns the limits for a process that may open so many files.
 func newLimits(files int, reached func(limit, remote string)) *limits {
 	limit := func(name string, most, share int, spare time.Duration) ConnLimit {
 		return ConnLimit{Name: name, Max: max(1, min(most, share)), Spare: spare, Reached: reached}

@@ -36,6 +36,11 @@ type Config struct {
 	// AcceptPlain, with TLS, also admits and dials nodes that do not use it. Nothing proves their names.
 	// Clients without TLS are always passed on, with the identity Plain.
 	AcceptPlain bool
+	// Expelled, if set, reports whether a node has left the cluster. With TLS it is then refused for Raft
+	// and Calls. It must not wait.
+	Expelled func(node string) bool
+	// Budget, if set, limits the connections of clients together with those of other listeners.
+	Budget *ConnBudget
 	// Hold admits nobody before Introduce. A node of a cluster says at once which process it is.
 	Hold   bool
 	Faults bool   // whether rules may be set; without them connections are the bare sockets
@@ -119,6 +124,7 @@ func Listen(cfg Config) (*Endpoint, error) {
 	}
 	s := &sockets{cfg: cfg.withDefaults()}
 	s.limits = newLimits(s.cfg.files, s.cfg.Events.Limited)
+	s.limits.clients.Budget = cfg.Budget
 	if err := s.bind(); err != nil {
 		s.close()
 		return nil, err

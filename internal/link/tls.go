@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -34,12 +35,23 @@ func (s *sockets) secure(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	return secure, secure.HandshakeContext(ctx)
 }
 
-// proveName checks that a caller's verified certificate has the name that it gave.
+// proveName checks that a caller's verified certificate is that of a node, and has the name that it gave.
 func proveName(state tls.ConnectionState, name string) error {
 	if len(state.VerifiedChains) == 0 {
 		return errors.New("a node must show a certificate")
 	}
-	return state.VerifiedChains[0][0].VerifyHostname(name)
+	cert := state.VerifiedChains[0][0]
+	if !forServers(cert) {
+		return errors.New("the certificate is that of a client")
+	}
+	return cert.VerifyHostname(name)
+}
+
+// forServers reports whether a certificate may be used by a server. One that names no usage may.
+func forServers(cert *x509.Certificate) bool {
+	return len(cert.ExtKeyUsage) == 0 || slices.ContainsFunc(cert.ExtKeyUsage, func(usage x509.ExtKeyUsage) bool {
+		return usage == x509.ExtKeyUsageServerAuth || usage == x509.ExtKeyUsageAny
+	})
 }
 
 // completeTLS returns a copy with the settings that nodes and gRPC need.

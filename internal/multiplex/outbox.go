@@ -9,10 +9,19 @@ import (
 	"github.com/dialkv/dialkv/internal/kvpb"
 )
 
-// maxUnsent is how many bytes of answers may wait to be sent before no more requests are begun: a
-// client that does not read must not fill the node's memory. Requests that are in progress by then
-// still add their answers.
-const maxUnsent = 32 << 20
+// A client that does not read its answers must not fill the node's memory.
+const (
+	// maxUnsent is how many bytes of answers may wait on a stream before no more requests are received
+	// or begun. Above twice as many, large answers of requests that were in progress are dropped.
+	maxUnsent = 32 << 20
+	// maxUnsentOfAll is how many bytes may wait on all streams of a Budget. Above it, minUnsent takes the
+	// place of maxUnsent.
+	maxUnsentOfAll = 256 << 20
+	minUnsent      = 64 << 10
+)
+
+// Budget counts the unsent answers of several streams. The zero value is ready to use.
+type Budget struct{ bytes atomic.Int64 }
 
 // overhead is about how many bytes a message takes in memory beside its contents.
 const overhead = 256
@@ -20,12 +29,14 @@ const overhead = 256
 // outbox sends the messages of a stream, several at once where the other end reads that.
 type outbox struct {
 	transport Transport
+	budget    *Budget     // nil: none
 	batches   atomic.Bool // the other end reads several messages in one
 
 	mu      sync.Mutex
 	queue   []*message
 	bytes   int           // of the messages that are queued or being sent
-	drained chan struct{} // closed when bytes fall to maxUnsent; nil if nobody waits
+	drained chan struct{} // closed when bytes fall to the limit; nil if nobody waits
+	broken  bool          // sending has failed
 	sending bool          // a goroutine sends; remains set once the stream is broken
 
 	// Only used by the goroutine that sends. The messages are copies, because a request may be answered
@@ -45,7 +56,7 @@ type message struct {
 func (o *outbox) push(messages ...*message) bool {
 	o.queue = append(o.queue, messages...)
 	for _, m := range messages {
-		o.bytes += m.Len() + overhead
+		o.count(m.Len() + overhead)
 		m.queued = true
 	}
 	idle := !o.sending
@@ -56,19 +67,48 @@ func (o *outbox) push(messages ...*message) bool {
 // sendBatch sends the next messages. It returns false if it has left none, or the stream is broken.
 func (o *outbox) sendBatch() bool {
 	size := o.take()
-	if len(o.batch) > 0 && o.transport.Send(o.batch) != nil {
-		return false
-	}
+	broken := len(o.batch) > 0 && o.transport.Send(o.batch) != nil
 	clear(o.batch)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.bytes -= size
-	if o.drained != nil && o.bytes <= maxUnsent {
+	o.count(-size)
+	o.broken = broken
+	if o.drained != nil && (broken || o.bytes <= o.limit()) {
 		close(o.drained)
 		o.drained = nil
 	}
-	o.sending = len(o.queue) > 0
-	return o.sending
+	o.sending = broken || len(o.queue) > 0
+	return o.sending && !broken
+}
+
+// count adds to the unsent bytes. It must be called with mu held.
+func (o *outbox) count(bytes int) {
+	o.bytes += bytes
+	if o.budget != nil {
+		o.budget.bytes.Add(int64(bytes))
+	}
+}
+
+// limit returns how many bytes may wait on this stream.
+func (o *outbox) limit() int {
+	if o.budget != nil && o.budget.bytes.Load() > maxUnsentOfAll {
+		return minUnsent
+	}
+	return maxUnsent
+}
+
+// overfull reports whether large answers have to be dropped.
+func (o *outbox) overfull() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.bytes > 2*o.limit()
+}
+
+// leaveBudget returns the bytes of a stream that has ended.
+func (o *outbox) leaveBudget() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.count(-o.bytes)
 }
 
 // take moves the next messages from the queue to the batch and returns their size.
@@ -102,16 +142,17 @@ func (o *outbox) withdraw(m *message) bool {
 		return false
 	}
 	o.queue = slices.Delete(o.queue, i, i+1)
-	o.bytes -= m.Len() + overhead
+	o.count(-m.Len() - overhead)
 	m.Free()
 	return true
 }
 
 // full returns nil if further requests may be served, else a channel that is closed once they may.
+// A broken stream is never full, so that its receiver notices the end.
 func (o *outbox) full() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.bytes <= maxUnsent {
+	if o.broken || o.bytes <= o.limit() {
 		return nil
 	}
 	if o.drained == nil {

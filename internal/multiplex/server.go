@@ -72,10 +72,15 @@ type server struct {
 // done. It ends when receiving fails, and returns why. After io.EOF all requests are still answered;
 // after other errors their contexts end. Serve returns when all of them have been served.
 func Serve(ctx context.Context, t Transport, h Handler, limit int) error {
+	return (*Budget)(nil).Serve(ctx, t, h, limit)
+}
+
+// Serve is the function Serve for a stream that shares the budget.
+func (b *Budget) Serve(ctx context.Context, t Transport, h Handler, limit int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := &server{
-		outbox: outbox{transport: t}, handler: h, ctx: ctx, inProgress: make(map[uint64]*deadline.Context),
+		outbox: outbox{transport: t, budget: b}, handler: h, ctx: ctx, inProgress: make(map[uint64]*deadline.Context),
 		slots: make(chan struct{}, limit), groups: make(chan []*Incoming), received: make(chan error, 1), done: make(chan struct{}),
 	}
 	s.start(&worker{next: s.receive, receives: true})
@@ -85,13 +90,17 @@ func Serve(ctx context.Context, t Transport, h Handler, limit int) error {
 	}
 	close(s.done)
 	s.workers.Wait()
+	s.leaveBudget()
 	return err
 }
 
 // receive receives the next message and hands its requests on. Quick ones it adds to the queue of
 // the worker.
 func (s *server) receive(w *worker) bool {
-	err := s.transport.Receive(&w.in)
+	err := s.awaitRoom(s.ctx)
+	if err == nil {
+		err = s.transport.Receive(&w.in)
+	}
 	if err == nil {
 		err = s.dispatch(w, w.in)
 	}
@@ -244,9 +253,22 @@ func (s *server) answer(r *Incoming) {
 		return
 	}
 	r.answer.Sealed = s.handler.Serve(r)
+	if r.answer.Len() > minUnsent && s.overfull() {
+		r.answer.Free()
+		r.answer.Sealed = s.handler.Fail(r, errDropped(r.Frame.Kind))
+	}
 }
 
-// awaitRoom waits until no more than maxUnsent bytes wait to be sent.
+// errDropped returns the error in place of an answer for which there is no memory.
+func errDropped(request kvpb.Kind) error {
+	const msg = "the answer was dropped, because the client has not read earlier ones"
+	if request == kvpb.ReadAsked {
+		return &store.Error{Code: store.Overloaded, Msg: msg, RetryAfter: 100 * time.Millisecond, Try: "fewer large reads at a time"}
+	}
+	return &store.Error{Code: store.Unknown, Msg: msg}
+}
+
+// awaitRoom waits until the unsent answers are within their limit.
 func (s *server) awaitRoom(ctx context.Context) error {
 	for {
 		wait := s.full()
@@ -324,6 +346,9 @@ func (w *worker) awaitGroup() bool {
 func (w *worker) run() {
 	for {
 		for len(w.queue) > 0 {
+			if n := len(w.answers); n > 0 && w.answers[n-1].Len() > minUnsent/16 {
+				w.answers = w.server.send(false, w.answers) // only answers in the outbox count toward its limit
+			}
 			r := w.queue[0]
 			w.queue = w.queue[1:]
 			n := w.begin()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/httpapi"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -21,7 +22,7 @@ func (n *Node) serveAPI(ctx context.Context) error {
 	if n.api == nil {
 		return nil
 	}
-	n.api.Conns, n.api.Header = apiConns, apiHeader
+	n.api.Conns, n.api.Header, n.api.Budget = min(apiConns, link.MaxFiles()/4), apiHeader, n.files
 	scheme := "http://"
 	if n.api.TLS != nil {
 		scheme = "https://"

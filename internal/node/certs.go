@@ -78,6 +78,14 @@ const (
 	certsNotice = 30 * 24 * time.Hour
 )
 
+// certLeft returns the time until the node's certificate ends, or false if it has none.
+func (n *Node) certLeft() (time.Duration, bool) {
+	if n.certs == nil {
+		return 0, false
+	}
+	return time.Until(n.certs.Ends()), true
+}
+
 // certWarnings returns what is wrong with the certificates of a node that still serves.
 func (n *Node) certWarnings() (out []string) {
 	if n.certs == nil {
@@ -95,7 +103,7 @@ func (n *Node) certWarnings() (out []string) {
 	return out
 }
 
-// watchCerts logs new warnings until ctx ends.
+// watchCerts logs new warnings, and closes connections that are no longer trusted, until ctx ends.
 func (n *Node) watchCerts(ctx context.Context) error {
 	if n.certs == nil {
 		return nil
@@ -111,6 +119,9 @@ func (n *Node) watchCerts(ctx context.Context) error {
 			}
 		}
 		logged = warnings
+		if closed := n.endpoint.CloseUntrusted(); closed > 0 {
+			n.cfg.Logger.Info("closed connections of a CA or a node that was removed", "node", n.cfg.Node, "connections", closed)
+		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/store"
@@ -180,7 +181,8 @@ func (n *Node) askFor(ctx context.Context, group store.GroupID, entry store.Entr
 		return err
 	}
 	nothing := store.Query{Key: noKey, To: noKey + noKey, Limit: 1, KeysOnly: true, Level: store.Causal}
-	page, err := n.own.Keyspace(k.Name).Read(ctx, nothing, client.In(session), client.InGroup(group.Shard))
+	// The node asks for itself: the writer may have no right to read that group.
+	page, err := n.own.Keyspace(k.Name).Read(kvpb.WithoutUser(ctx), nothing, client.In(session), client.InGroup(group.Shard))
 	switch {
 	case errors.Is(err, store.TokenMismatch), errors.Is(err, store.NoSuchKeyspace):
 		return errLost

@@ -103,6 +103,9 @@ func (n *Node) reasons() []string {
 	if !n.known.Load() {
 		why = append(why, "the catalog's majority has not confirmed this node yet")
 	}
+	if left, ok := n.certLeft(); ok && left <= 0 {
+		why = append(why, "the certificate has ended, so no client or node can connect")
+	}
 	if n.misplaced() {
 		why = append(why, "this node has started a new cluster on an empty directory, and another cluster misses it")
 	}

@@ -29,6 +29,8 @@ var nodeMetrics = []telemetry.Row[*scrape]{
 		func(s *scrape) int { return s.reasons }),
 	telemetry.Gauge("kv_node_draining", "1 if the node leads nothing any more, as it was told to.",
 		func(s *scrape) float64 { return truth(s.node.draining.Load()) }),
+	telemetry.Gauge("kv_node_certificate_remaining_seconds", "Time until the node's certificate or its CA ends; absent without certificates.",
+		func(s *scrape) float64 { left, ok := s.node.certLeft(); return ifKnown(left.Seconds(), ok) }),
 	telemetry.Gauge("kv_node_members", "Nodes that gossip counts as alive, with this one.",
 		func(s *scrape) int { return len(s.node.members.List()) }),
 	telemetry.Gauge("kv_node_fault_rules", "Rules in force that cut or slow this node's links on purpose.",

@@ -22,6 +22,7 @@ func (n *Node) serveRedis(ctx context.Context) error {
 			return n.own
 		},
 	})
+	n.redis.Budget = n.files
 	if err := server.Serve(ctx, n.redis.Listener(min(redis.MaxConns, link.MaxFiles()/8), redis.Spare)); err != nil {
 		n.cfg.Logger.Error("clients of Redis are not served any more", "node", n.cfg.Node, "error", err)
 	}

@@ -178,6 +178,12 @@ func (n *Node) rights() func() *auth.Table {
 	return func() *auth.Table { return n.catalog.Access() } // the catalog is opened later
 }
 
+// expelled reports whether a node was removed and has left the catalog's group. Until then it needs its
+// rights to learn of the removal.
+func (n *Node) expelled(name string) bool {
+	return n.joined.Load() && n.catalog.Removed(name) && !slices.Contains(n.system.Status().Members, name)
+}
+
 // rightsWarnings returns a sentence if the rights may have changed without this node.
 func (n *Node) rightsWarnings() []string {
 	if n.certs == nil || !n.hasUsers() || n.system.Status().Leader != "" {

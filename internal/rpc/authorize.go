@@ -24,6 +24,11 @@ func (c Config) authorize(ctx context.Context, user string, need auth.Rights, of
 	if who.err != nil {
 		return who.err
 	}
+	if need != 0 {
+		if err := c.checkExpelled(who); err != nil {
+			return err
+		}
+	}
 	if who.node != "" && (user == "" || mutant.M56) {
 		return nil
 	}
@@ -57,6 +62,17 @@ func (c Config) authorize(ctx context.Context, user string, need auth.Rights, of
 		}
 	}
 	return nil
+}
+
+// checkExpelled returns Denied if the call comes from a node that has left the cluster.
+func (c Config) checkExpelled(who caller) error {
+	if who.via == "" || c.Expelled == nil || !c.Expelled(who.via) {
+		return nil
+	}
+	return &store.Error{
+		Code: store.Denied, Msg: "the node " + who.via + " was removed from the cluster, and its certificate has no rights",
+		Try: "a certificate of kvctl cert client",
+	}
 }
 
 // grantable returns the target as kvctl role grant takes it.

@@ -17,6 +17,7 @@ import (
 // caller is who has made a call or opened a stream: another node, or a user.
 type caller struct {
 	node  string
+	via   string      // the node that has made the call, for itself or for the user
 	user  string      // "" if nothing identifies it
 	claim *auth.Claim // the token by which it claims to be the user; nil with a certificate
 	host  string
@@ -61,7 +62,7 @@ func (c Config) identify(ctx context.Context) context.Context {
 // newCaller returns who has shown a certificate or sent a token. Each connection is identified by one of
 // them, so that nobody gets the rights of both.
 func (c Config) newCaller(shown link.Identity, token string) caller {
-	who := caller{node: shown.Node, user: shown.User, tableAtStart: c.Access()}
+	who := caller{node: shown.Node, via: shown.Node, user: shown.User, tableAtStart: c.Access()}
 	switch {
 	case token != "" && (shown.Node != "" || shown.User != ""):
 		who.err = unauthenticated("a connection is identified by a certificate or by a token, and this one by both", "client.Config.Token without a certificate")

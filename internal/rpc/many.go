@@ -23,7 +23,7 @@ const maxInFlight = 4096
 func (s *kv) Many(stream grpc.BidiStreamingServer[kvpb.ManyRequest, kvpb.ManyResponse]) error {
 	s.traffic.Streams.Add(1)
 	defer s.traffic.Streams.Add(-1)
-	err := multiplex.Serve(stream.Context(), multiplex.GRPC{Stream: stream}, streamServer{s}, maxInFlight)
+	err := s.unsent.Serve(stream.Context(), multiplex.GRPC{Stream: stream}, streamServer{s}, maxInFlight)
 	if errors.Is(err, io.EOF) {
 		return nil // the client has sent all its requests
 	}

@@ -19,6 +19,7 @@ import (
 type requirement struct {
 	public           bool        // anybody may call it
 	nodesOnly        bool        // users may not call it
+	forwarded        bool        // the node sends the request on with its own certificate
 	checkedByHandler bool        // which checks each request, and answers it with the error
 	rights           auth.Rights // to the keyspace that the request names, or else to the cluster
 }
@@ -36,9 +37,9 @@ var requirements = map[string]requirement{
 	kvpb.KV_Topology_FullMethodName: {},
 
 	// The node's own client sends these requests on, with the name of the caller.
-	kvpb.Front_Read_FullMethodName:  {},
-	kvpb.Front_Write_FullMethodName: {},
-	kvpb.Front_Watch_FullMethodName: {},
+	kvpb.Front_Read_FullMethodName:  {forwarded: true},
+	kvpb.Front_Write_FullMethodName: {forwarded: true},
+	kvpb.Front_Watch_FullMethodName: {forwarded: true},
 
 	kvpb.Peer_Stream_FullMethodName:      {nodesOnly: true},
 	kvpb.Admin_Join_FullMethodName:       {nodesOnly: true},
@@ -88,6 +89,11 @@ func (c Config) authorizeCall(ctx context.Context, method string, request any) e
 		return &store.Error{Code: store.Denied, Msg: "only nodes may do that", Try: "a certificate of kvctl cert node"}
 	case r.rights&(auth.Admin|auth.Faults) != 0 && mutant.M51:
 		return nil
+	}
+	if r.forwarded || r.nodesOnly && method != kvpb.Admin_Join_FullMethodName { // Join tells a removed node what to do
+		if err := c.checkExpelled(who); err != nil {
+			return err
+		}
 	}
 	if named, ok := request.(interface{ GetKeyspaceId() uint64 }); ok && named.GetKeyspaceId() == store.CatalogKeyspace {
 		r.rights |= auth.Admin // it has the users and the keys of the nodes

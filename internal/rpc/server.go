@@ -131,6 +131,8 @@ type Config struct {
 	// Access returns the users and their rights, or nil if the node does not know them yet. If Access
 	// is not set, callers are not identified, and may do everything.
 	Access func() *auth.Table
+	// Expelled, if set, reports whether a node has left the cluster. Its certificate then has no rights.
+	Expelled func(node string) bool
 	// AcceptPlain accepts clients that do not use TLS, as long as there are no users.
 	AcceptPlain bool
 	// Audit, if set, is called after each administrative call.
