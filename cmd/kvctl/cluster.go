@@ -20,7 +20,7 @@ import (
 
 func (a *app) clusterCommand() *cobra.Command {
 	cmd := group("cluster", "clusters of real processes on this machine",
-		a.startCommand(), a.stopCommand(), a.statusCommand("status"), a.pageCommand(), a.seedsCommand(), a.certsCommand(), a.secureCommand(), a.addCommand(), a.removeCommand(), a.destroyCommand(), a.logsCommand(), a.listCommand())
+		a.startCommand(), a.stopCommand(), a.statusCommand("status"), a.pageCommand(), a.seedsCommand(), a.certsCommand(), a.secureCommand(), a.addCommand(), a.removeCommand(), a.clusterRecoverCommand(), a.destroyCommand(), a.logsCommand(), a.listCommand())
 	cmd.PersistentFlags().String("name", "", "name of the cluster (default: --cluster, KV_CLUSTER, or the current one)")
 	return cmd
 }

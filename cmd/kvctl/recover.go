@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -32,6 +33,23 @@ type groupHeld struct {
 	// CaughtUp is false if the node joined the group but never served it. Such a group has no
 	// complete state to recover, and recovery leaves it unchanged.
 	CaughtUp bool `json:"caught_up"`
+
+	Lineage     uint64 `json:"lineage,string"` // drawn by the last recovery; 0 if there was none
+	Recoveries  int    `json:"recoveries"`
+	Interrupted bool   `json:"interrupted"` // a recovery was begun and not completed
+	Superseded  bool   `json:"superseded"`  // the group was recovered from another node
+}
+
+// held is the reverse of heldOf.
+func (g groupHeld) held() (node.Held, error) {
+	id, err := store.ParseGroupID(g.Group)
+	for _, voter := range g.Voters {
+		err = cmp.Or(err, store.CheckName("node", voter))
+	}
+	return node.Held{
+		Group: id, Term: g.Term, Index: g.Index, Applied: g.Applied, Revision: g.Revision, Epoch: g.Epoch, Members: g.Voters,
+		CaughtUp: g.CaughtUp, Lineage: g.Lineage, Forcings: g.Recoveries, Forcing: g.Interrupted, Superseded: g.Superseded,
+	}, err
 }
 
 func (a *app) recoverCommand() *cobra.Command {
@@ -42,7 +60,7 @@ func (a *app) recoverCommand() *cobra.Command {
 		Long: "Make a stopped node the only voter of every cp group it has, including the catalog. This is for a\n" +
 			"cluster that has permanently lost its majority: acknowledged writes that this node does not have are\n" +
 			"lost. Without --yes nothing is changed, and the output shows what the node has. If several nodes are\n" +
-			"left, choose the one with the highest term and, among those, the highest last entry.\n\n" +
+			"left, use kvctl cluster recover: after this command the others refuse to serve these groups.\n\n" +
 			"Then start the node, add new ones (kvctl cluster add), and remove the lost ones\n" +
 			"(kvctl cluster remove NODE --dead). Earlier tokens, watches and exactly-once sessions of cp keyspaces\n" +
 			"are refused. The lost nodes must not return with their data: delete their data directories.",
@@ -56,7 +74,7 @@ func (a *app) recoverCommand() *cobra.Command {
 			at := dir
 			if len(args) > 0 {
 				var err error
-				if at, err = a.stopped(args[0]); err != nil {
+				if at, err = a.stopped("", args[0]); err != nil {
 					return err
 				}
 			}
@@ -82,17 +100,17 @@ func (a *app) recoverCommand() *cobra.Command {
 }
 
 func heldOf(h node.Held) groupHeld {
-	return groupHeld{h.Group.String(), h.Term, h.Index, h.Applied, h.Revision, h.Epoch, append([]string{}, h.Members...), h.CaughtUp}
+	return groupHeld{h.Group.String(), h.Term, h.Index, h.Applied, h.Revision, h.Epoch, append([]string{}, h.Members...), h.CaughtUp, h.Lineage, h.Forcings, h.Forcing, h.Superseded}
 }
 
 // stopped returns the data directory of a node of the local cluster. It returns an error if any
 // node of the cluster runs: recovery is only for clusters that lost a majority, and the nodes that
 // are left must not run meanwhile.
-func (a *app) stopped(name string) (string, error) {
+func (a *app) stopped(cluster, name string) (string, error) {
 	if a.shell != nil {
 		return "", &store.Error{Code: store.Unsupported, Msg: "the nodes of a demo have no data directories", Try: "kvctl cluster start"}
 	}
-	p, err := a.procs("")
+	p, err := a.procs(cluster)
 	if err != nil {
 		return "", err
 	}

@@ -223,7 +223,7 @@ func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate
 	switch {
 	case k.Mode == store.CP.String() && g.Leader == "" && answer < majority:
 		say(Fault, "", fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, len(g.Members), majority),
-			"restart the others; if they are gone for good: kvctl node recover")
+			"restart the others; if they are gone for good: kvctl cluster recover, or with one node left kvctl node recover")
 	case k.Mode == store.CP.String() && g.Leader == "":
 		say(Fault, "", fmt.Sprintf("no leader, though %d of %d members answer; no writes, no strong reads", answer, len(g.Members)),
 			"wait a moment, because an election may be in progress; then check with kvctl net show whether they can reach each other")
