@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -40,10 +41,27 @@ func openSession(path string) (*sessionFile, error) {
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the session cannot be read", Cause: err, Try: "--session with another file"}
 	}
-	if err := json.Unmarshal(b, s); err != nil {
+	if err := s.decode(b); err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: path + " is not a session file", Cause: err, Try: "--session with another file"}
 	}
 	return s, nil
+}
+
+// decode reads the content of a file. It refuses other JSON, which save would overwrite. An empty file,
+// as mktemp creates it, is a new session.
+func (s *sessionFile) decode(b []byte) error {
+	if len(bytes.TrimSpace(b)) == 0 {
+		return nil
+	}
+	dec := json.NewDecoder(bytes.NewReader(b))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(s); err != nil {
+		return err
+	}
+	if len(bytes.TrimSpace(b[dec.InputOffset():])) > 0 {
+		return errors.New("more text follows the first JSON value")
+	}
+	return nil
 }
 
 // context returns the encoded context of the key, or an empty string if the session has none.

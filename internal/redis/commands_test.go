@@ -106,6 +106,15 @@ func TestTransactionIsDoneWholeOrNotAtAll(t *testing.T) {
 	r.check([][2]string{{"WATCH {t}a", "+OK"}, {"MULTI", "+OK"}, {"SET {t}d 1", "+QUEUED"}, {"EXEC", "[+OK]"}, {"GET {t}d", "1"}}...)
 }
 
+func TestTransactionWithAValueAboveTheLimitIsAborted(t *testing.T) {
+	r := start(t, 1).connect(t, 0, "SET {t}draft kept", "MULTI")
+	r.send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$4\r\n{t}b\r\n$%d\r\n%s\r\n", store.MaxValue+1, strings.Repeat("x", store.MaxValue+1)))
+	if got := r.answer(); !strings.HasPrefix(got, "-ERR TooLarge") {
+		t.Errorf("the large value is answered with %.80s", got)
+	}
+	r.check([][2]string{{"DEL {t}draft", "+QUEUED"}, {"EXEC", "-EXECABORT…"}, {"GET {t}draft", "kept"}}...)
+}
+
 func TestScanGoesOnAtAnyConnection(t *testing.T) {
 	c := start(t, 1)
 	r := c.connect(t, 0)

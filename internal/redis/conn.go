@@ -115,6 +115,9 @@ func (c *conn) serve(ctx context.Context) {
 			return
 		case errors.As(err, new(*store.Error)):
 			c.await()
+			if c.txn != nil {
+				c.txn.refused = true
+			}
 			c.answer(&call{conn: c, command: &unknown, reserved: c.in.take()}, func(k *call) { k.out.fail(err) })
 		case err != nil:
 			return
