@@ -1,7 +1,11 @@
 # Three nodes on one machine, without certificates. In the directory of an unpacked release for Linux:
 #
-#   docker compose -f deploy/container/compose.yaml up --build --detach --wait
-#   docker compose -f deploy/container/compose.yaml exec n1 kvctl --seeds n1:7400 doctor
+#   cd deploy/container
+#   docker compose -f compose.yaml -f first-start.yaml up --build --detach --wait   # only the first time
+#   docker compose up --detach --wait
+#   docker compose exec n1 kvctl --seeds n1:7400 doctor
+#
+# The nodes of this file only ever join, so none starts a second cluster after it has lost its volume.
 
 x-node: &node
   image: dialkv
@@ -11,7 +15,7 @@ x-node: &node
   environment:
     KV_LISTEN: ":7400"
     KV_GOSSIP: ":7401"
-    KV_ADMIN: 127.0.0.1:7402
+    KV_ADMIN: ":7402"
     KV_EXPECT: "3"
     KV_INSECURE: "true" # other machines can't reach the network of these containers
   healthcheck:
@@ -23,11 +27,9 @@ x-node: &node
   stop_grace_period: 60s # a node hands over what it leads before it ends
 
 services:
-  # n1 starts the cluster. Without --new-cluster it is not ready if it does so again, after it has
-  # lost its volume.
   n1:
     <<: *node
-    command: [--id=n1, --advertise=n1]
+    command: [--id=n1, --advertise=n1, "--join=n2:7400,n3:7400"]
     volumes: ["n1:/var/lib/dialkv"]
   n2:
     <<: *node

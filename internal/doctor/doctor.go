@@ -32,7 +32,10 @@ func Examine(ctx context.Context, c clusterstate.Cluster, s clusterstate.State, 
 		}
 		e.Faults[i], _ = clusterstate.Faults(ctx, c, n.ID, limit) // nil if it no longer answers
 		if at := n.Status.GetSelf().GetAdmin(); at != "" {
-			e.Metrics[i], _ = readMetrics(ctx, clusterstate.TLS(c), at) // the diagnosis names nodes without metrics
+			// The diagnosis names nodes without metrics. A loopback address may lead to another node.
+			if m, err := readMetrics(ctx, clusterstate.TLS(c), at); err == nil && m.belongTo(n.ID) {
+				e.Metrics[i] = m
+			}
 		}
 	})
 	return e

@@ -40,6 +40,11 @@ func ParseMetrics(r io.Reader) (Metrics, error) {
 	return parser.TextToMetricFamilies(r)
 }
 
+// belongTo reports whether the metrics are those of the named node.
+func (m Metrics) belongTo(node string) bool {
+	return m.Where("kv_node_info", func(x *dto.Metric) bool { return Label(x, "node") == node }) > 0
+}
+
 // Sum returns the sum of all metrics of a name.
 func (m Metrics) Sum(name string) float64 {
 	return m.Where(name, func(*dto.Metric) bool { return true })

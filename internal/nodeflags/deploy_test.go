@@ -75,9 +75,24 @@ func TestServicesOfComposeHaveValidSettings(t *testing.T) {
 				t.Errorf("%s sets %s, which no flag reads", name, variable)
 			}
 		}
-		if cfg := checkCommand(t, service.Command, service.Environment); cfg.Node != name || cfg.Network.Advertise != name {
+		if cfg := checkCommand(t, service.Command, service.Environment); cfg.Node != name || cfg.Network.Advertise != name || len(cfg.Join) == 0 {
 			t.Errorf("%s: %+v", name, cfg)
 		}
+	}
+	env := file.Services["n1"].Environment
+	if err := yaml.Unmarshal([]byte(read(t, "container/first-start.yaml")), &file); err != nil {
+		t.Fatal(err)
+	}
+	if cfg := checkCommand(t, file.Services["n1"].Command, env); cfg.Node != "n1" || !cfg.NewCluster {
+		t.Errorf("the first start has %+v", cfg)
+	}
+}
+
+// Go ends with status 2 after a panic, and after the SIGABRT of systemd's watchdog.
+func TestServiceOfSystemdRestartsAfterAPanic(t *testing.T) {
+	_, rest, _ := strings.Cut(read(t, "systemd/dialkv.service"), "\nRestartPreventExitStatus=")
+	if statuses, _, _ := strings.Cut(rest, "\n"); statuses != "5" {
+		t.Errorf("the unit does not restart after the statuses %q, want only 5", statuses)
 	}
 }
 

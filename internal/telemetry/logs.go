@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"go.opentelemetry.io/otel/trace"
@@ -19,12 +21,42 @@ import (
 // the peer once.
 func Raft(log *slog.Logger, attrs ...any) hclog.Logger {
 	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
-	logger.RegisterSink(sink{log.With(attrs...)})
+	logger.RegisterSink(&sink{log: log.With(attrs...)})
 	return logger
 }
 
 // sink passes the records of an hclog.Logger on.
-type sink struct{ log *slog.Logger }
+type sink struct {
+	log *slog.Logger
+
+	mu     sync.Mutex
+	series map[string]series // by message; Raft has a fixed set of them
+}
+
+// series is a message that is repeated without a pause of seriesGap.
+type series struct{ first, logged, last time.Time }
+
+const seriesGap = time.Minute
+
+// due reports whether a message is logged at its level. A group without a majority repeats its messages
+// at each election. The second of a series is logged after seriesGap, and then the pauses double.
+func (s *sink) due(msg string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, m := time.Now(), s.series[msg]
+	if now.Sub(m.last) >= seriesGap {
+		m = series{first: now}
+	}
+	due := m.logged.IsZero() || now.Sub(m.logged) >= min(max(m.logged.Sub(m.first), seriesGap), time.Hour)
+	if m.last = now; due {
+		m.logged = now
+	}
+	if s.series == nil {
+		s.series = make(map[string]series)
+	}
+	s.series[msg] = m
+	return due
+}
 
 var levels = map[hclog.Level]slog.Level{
 	hclog.Trace: slog.LevelDebug,
@@ -44,9 +76,9 @@ var repeated = map[string]bool{
 }
 
 // Accept is called by the logger, on any goroutine.
-func (s sink) Accept(name string, level hclog.Level, msg string, args ...any) {
+func (s *sink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	to, ok := levels[level]
-	if !ok || repeated[msg] {
+	if !ok || repeated[msg] || to > slog.LevelDebug && !s.due(msg) {
 		to = slog.LevelDebug
 	}
 	for i, a := range args {

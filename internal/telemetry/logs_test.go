@@ -5,9 +5,11 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/telemetry"
 )
 
@@ -30,4 +32,24 @@ func TestRaftSpeaksThroughSlog(t *testing.T) {
 			t.Errorf("%s is in\n%s", unwanted, got)
 		}
 	}
+}
+
+func TestRepeatedMessageOfRaftBecomesRare(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		var out bytes.Buffer
+		raft := telemetry.Raft(slog.New(slog.NewTextHandler(&out, nil)))
+		for range 24 * 60 * 60 {
+			raft.Warn("Election timeout reached, restarting election")
+			time.Sleep(time.Second)
+		}
+		lines := strings.Count(out.String(), "\n")
+		if lines < 24 || lines > 32 {
+			t.Errorf("%d lines in a day, want about one an hour", lines)
+		}
+		time.Sleep(2 * time.Minute)
+		raft.Warn("Election timeout reached, restarting election")
+		if strings.Count(out.String(), "\n") != lines+1 {
+			t.Error("the first message after a pause is not logged")
+		}
+	})
 }
