@@ -51,6 +51,7 @@ type world struct {
 func (a *app) checkRunCommand() *cobra.Command {
 	var w world
 	var faults, durability string
+	var swarm bool
 	o := scenario.Options{Progress: func(line string) { a.progress("%s", line) }}
 	cmd := &cobra.Command{
 		Use: "run", Short: "start a cluster, apply load and faults, and check the results", Args: takes(0, 0),
@@ -58,11 +59,17 @@ func (a *app) checkRunCommand() *cobra.Command {
   kvctl check run -w bank --nemesis partition,kill --time 1m --seed 7
   kvctl check run -w causal --nemesis partition --world procs --nodes 3
   kvctl check run --world procs --latency 150ms --nemesis partition,kill
+  kvctl check run --swarm --seed 7
   kvctl check run --restored --nemesis kill
   kvctl check run --nemesis matrix --cut 'n1->n2; n3<->n4'
   kvctl check run --world procs --nemesis upgrade --other-binary ./next/kvnode
   sudo kvctl check run --world netns --nemesis partition,oneway`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if swarm {
+				if err := a.drawFlags(cmd.Flags(), o.Load.Seed); err != nil {
+					return err
+				}
+			}
 			if o.Load.Workload == "txn" {
 				o.Load.Workload = "bank"
 			}
@@ -102,9 +109,13 @@ func (a *app) checkRunCommand() *cobra.Command {
 	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
 	f.BoolVar(&w.short, "short-logs", true, "shorten logs all the time, so that nodes need snapshots and merges after an absence (--world local)")
 	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
+	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys; not with --world local")
+	f.Uint32Var(&o.Groups, "groups", 0, "number of groups of the workload register (default: two)")
+	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of plain puts to this many bytes")
 	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time")
 	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
 	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
+	f.BoolVar(&swarm, "swarm", false, "draw the workload, the faults and the cluster from the seed, unless flags name them")
 	f.StringVar(&o.Dir, "report", "report", "directory for the report")
 	a.complete(cmd, "workload", func(context.Context) []string { return workload.Names })
 	a.complete(cmd, "nemesis", func(context.Context) []string { return append([]string{"none"}, nemesis.Names...) })

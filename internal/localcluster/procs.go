@@ -92,6 +92,11 @@ func (p *Procs) Outside() (client.Config, error) {
 
 // Client returns a client over TCP.
 func (p *Procs) Client(ctx context.Context, at string) (*client.Client, error) {
+	return p.ClientAs(ctx, at, "")
+}
+
+// ClientAs is Client for the user with the token. Without one it shows the cluster's own certificate.
+func (p *Procs) ClientAs(ctx context.Context, at, token string) (*client.Client, error) {
 	e, err := p.Entry()
 	if err != nil {
 		return nil, err
@@ -108,7 +113,7 @@ func (p *Procs) Client(ctx context.Context, at string) (*client.Client, error) {
 		_, err := e.node(at)
 		return nil, err
 	}
-	return client.Open(ctx, client.Config{Seeds: seeds, Certs: p.certsOf(e), At: at, Dial: func(ctx context.Context, name, addr string) (net.Conn, error) {
+	return client.Open(ctx, client.Config{Seeds: seeds, Certs: p.certsOf(e), Token: token, At: at, Dial: func(ctx context.Context, name, addr string) (net.Conn, error) {
 		return p.outside.Dial(ctx, cmp.Or(name, names[addr]), addr)
 	}})
 }

@@ -96,6 +96,9 @@ var Table = []Row{
 	// The node must have acknowledged writes that its old disk lacks, together with some nodes, and
 	// the other nodes must need its vote.
 	{Bug: "M50", Plan: Plan{Workload: "register", Faults: faults{nemesis.Backup}}, Must: []Need{Faults}, Virtual: Pace{Length: time.Minute}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
+	{Bug: "IgnoreLostLog", Plan: Plan{Workload: "register", Faults: faults{nemesis.LogLost}}, Must: []Need{Faults}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
+	// The clock must be ahead, which it is in half of the faults.
+	{Bug: "ExpireByOwnClock", Plan: Plan{Workload: "ap-ttl", Faults: faults{nemesis.Hours}}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"ttl", "causal", "read-your-writes"}},
 }
 
 // Short names that make the table easier to read.
@@ -104,7 +107,7 @@ type (
 	faults = []string
 )
 
-const noUsers = "workloads run on clusters without users"
+const noUsers = "the users of a workload never ask for more than they may"
 
 // Missed lists the planted bugs that no plan catches.
 var Missed = []Unseen{
@@ -153,4 +156,11 @@ var Missed = []Unseen{
 	{"M57", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M58", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M59", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
+	{"AdmitUnbornIDs", noUsers, "internal/node", "TestLeaseThatIsBeingGrantedBelongsToItsUser"},
+	{
+		"InstallLateSnapshot", "a write is lost only if the leader then dies before it has sent the follower its entries again",
+		"store/cp", "TestLateSnapshotTakesNoAcknowledgedEntries",
+	},
+	{"RestartTTLs", "the checker ttl allows a key to live on for as long as there are faults", "store/cp", "TestTTLContinuesAfterEachRestart"},
+	{"KeepOldLineage", "no fault recovers a cluster", "store/cp", "TestForcedGroupGoesOnWithWhatOneMemberHas"},
 }

@@ -16,8 +16,10 @@ type Clocks interface {
 
 // Range of a clock's error.
 const (
-	minSkew = time.Second
-	maxSkew = 10 * time.Second
+	minSkew  = time.Second
+	maxSkew  = 10 * time.Second
+	minHours = time.Hour
+	maxHours = 24 * time.Hour
 )
 
 // jump cuts a node off, kills it, starts it again while it is cut off, and sets its clock back. The
@@ -50,13 +52,13 @@ func (n *nemesis) jump(ctx context.Context, node string, hold time.Duration) fau
 	return f
 }
 
-// skew sets the wall clocks of some nodes wrong, each by a different time.
-func (n *nemesis) skew(nodes []string) fault {
+// skew sets the wall clocks of some nodes wrong, each by a different time between least and most.
+func (n *nemesis) skew(nodes []string, least, most time.Duration) fault {
 	clocks := n.cluster.(Clocks)
 	ahead := make(map[string]time.Duration)
 	var details []string
 	for _, node := range nodes {
-		ahead[node] = n.randomTime(minSkew, maxSkew).Round(time.Millisecond)
+		ahead[node] = n.randomTime(least, most).Round(time.Millisecond)
 		if n.rng.IntN(2) == 0 {
 			ahead[node] = -ahead[node]
 		}

@@ -72,15 +72,63 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 			}
 			return found
 		},
-		heal: func(ctx context.Context) (err error) {
-			if slices.Contains(n.cluster.Nodes(), node) {
-				_ = n.cluster.Kill(ctx, node) // it has already ended if it found the damage
-				if _, err = n.replace(ctx, &added, node, true); err != nil {
-					return err
-				}
+		heal: func(ctx context.Context) error { return n.replaceDamaged(ctx, &added, node) },
+	}
+}
+
+// replaceDamaged replaces a node whose disk is damaged, as replace does, and verifies that all are ready.
+func (n *nemesis) replaceDamaged(ctx context.Context, added *string, node string) error {
+	if slices.Contains(n.cluster.Nodes(), node) {
+		_ = n.cluster.Kill(ctx, node) // it has already ended if it found the damage
+		if _, err := n.replace(ctx, added, node, true); err != nil {
+			return err
+		}
+	}
+	n.nodes = n.cluster.Nodes()
+	return n.allReady(ctx, n.nodes)
+}
+
+// stopper is a cluster that can shut a node down cleanly.
+type stopper interface {
+	Stop(ctx context.Context, name string) error
+}
+
+// logLost deletes or empties the log of a node, with what it has acknowledged together with half of the
+// others. The other half needs the node for a majority, so it must refuse to start.
+func (n *nemesis) logLost(node string, hold time.Duration) fault {
+	first, second := n.quorums(node)
+	end, damage := n.cluster.Kill, engine.Damage(engine.DeleteLogs)
+	// A shorter log is certain to be noticed only after a clean shutdown.
+	if s, ok := n.cluster.(stopper); ok && n.rng.IntN(2) == 0 {
+		end, damage = s.Stop, engine.EmptyLog
+	}
+	var refused, added string
+	return fault{
+		detail: fmt.Sprintf("%s without its log, beside %s", node, strings.Join(second, ",")),
+		begin: func(ctx context.Context) error {
+			if err := n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(first), node))); err != nil {
+				return err
 			}
-			n.nodes = n.cluster.Nodes()
-			return n.allReady(ctx, n.nodes)
+			if err := errors.Join(wait(ctx, hold/2), end(ctx, node)); err != nil {
+				return err
+			}
+			where, err := n.cluster.(Disks).Damage(node, damage)
+			if err = errors.Join(err, n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(second), node)))); err != nil {
+				return err
+			}
+			starting, cancel := context.WithTimeout(ctx, hold)
+			defer cancel()
+			if errors.Is(n.cluster.Restart(starting, node), store.Corrupt) {
+				refused = fmt.Sprintf("%s missed %s and did not start", node, where)
+			}
+			return nil
+		},
+		effect: func(context.Context) string { return refused },
+		heal: func(ctx context.Context) error {
+			if err := n.cluster.SetFaults(ctx, nil); err != nil {
+				return err
+			}
+			return n.replaceDamaged(ctx, &added, node)
 		},
 	}
 }

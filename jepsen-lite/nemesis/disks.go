@@ -67,10 +67,13 @@ func (n *nemesis) slowDisk(ctx context.Context, nodes []string) fault {
 	}
 }
 
-// failDisk makes the writes of some nodes fail. A node ends after a failed write, since it no
+// failDisk makes the writes or the reads of some nodes fail. A node ends after a failed write, since it no
 // longer knows what its disk holds. The heal repairs the disk and starts the node again.
 func (n *nemesis) failDisk(ctx context.Context, nodes []string, failure engine.Failure) fault {
-	disks := n.cluster.(Disks)
+	disks, failing := n.cluster.(Disks), "writes"
+	if failure == engine.Unreadable {
+		failing = "reads"
+	}
 	before := map[string]uint64{}
 	for _, node := range nodes {
 		before[node] = disks.FailedWrites(ctx, node)
@@ -90,7 +93,7 @@ func (n *nemesis) failDisk(ctx context.Context, nodes []string, failure engine.F
 				case disks.Ended(node) != nil:
 					seen = append(seen, node+" ended")
 				case disks.FailedWrites(ctx, node) > before[node]:
-					seen = append(seen, "writes of "+node+" failed")
+					seen = append(seen, failing+" of "+node+" failed")
 				}
 			}
 			return strings.Join(seen, ", ")

@@ -24,6 +24,7 @@ const (
 	Reorder   = "reorder"        // packets overtake each other
 	Bandwidth = "bandwidth"      // links have little bandwidth
 	Matrix    = "matrix"         // the named links are cut
+	Late      = "late"           // connections to a node deliver seconds late, after their senders have given them up
 	ClientCut = "client-cut"     // clients are cut off from a minority, which still hears the other nodes
 
 	Kill       = "kill"       // kill -9 of a minority, then a restart
@@ -37,13 +38,16 @@ const (
 	DiskSlow  = "disk-slow"  // every sync of a minority takes longer
 	DiskFull  = "disk-full"  // the disks of a minority are full, and the nodes end
 	DiskError = "disk-error" // writes and syncs of a minority fail, and the nodes end
+	DiskRead  = "disk-read"  // reads from the disks of a minority fail, and the nodes end
+	LogLost   = "log-lost"   // a node's log files are deleted or emptied while it is down; it refuses to start, and a new node takes its place
 	Torn      = "torn"       // a minority is killed in the middle of a write, so that only a part of it is on disk
 	Corrupt   = "corrupt"    // bits on a node's disk are flipped while it is down; it ends, and a new node takes its place
 	Stall     = "stall"      // a leader's disk hangs while it is cut off, so that it does not notice
 
-	Skew   = "skew"   // the wall clocks of a minority are wrong by up to ten seconds
-	Strobe = "strobe" // a wall clock jumps ahead and back by seconds, many times a second
-	Jump   = "jump"   // a node is cut off and restarted, with its clock set back
+	Skew   = "skew"       // the wall clocks of a minority are wrong by up to ten seconds
+	Hours  = "skew-hours" // the wall clock of one node is wrong by hours
+	Strobe = "strobe"     // a wall clock jumps ahead and back by seconds, many times a second
+	Jump   = "jump"       // a node is cut off and restarted, with its clock set back
 
 	Flood  = "flood"  // many open connections to a minority
 	Memory = "memory" // a minority restarts with too little memory, and collects garbage constantly
@@ -109,7 +113,7 @@ var kinds = []kind{
 	{name: Delay, nodes: 2, links: true, needs: shaped, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.delay(ctx, s.Nodes) }},
 	{name: Power, nodes: 1, slot: 4 * time.Second, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.outage() }},
 	{name: DiskSlow, nodes: 2, needs: disks, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.slowDisk(ctx, s.Nodes) }},
-	{name: Skew, nodes: 2, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.skew(s.Nodes) }},
+	{name: Skew, nodes: 2, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.skew(s.Nodes, minSkew, maxSkew) }},
 	{name: Stall, nodes: 3, on: theLeader, slot: 4 * time.Second, hold: 0.73, links: true, needs: stallable, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.stall(ctx, n.leading(ctx, s)[0]) }},
 	{name: Succession, nodes: 3, on: theLeader, slot: 6 * time.Second, hold: 0.73, links: true, needs: shaped, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.succession(ctx, n.leading(ctx, s)[0]) }},
 	{name: Transfer, nodes: 2, on: one, make: func(n *nemesis, ctx context.Context, _ Step) fault { return n.transfer(ctx) }},
@@ -140,6 +144,12 @@ var kinds = []kind{
 	{name: Unmounted, nodes: 3, on: one, slot: 10 * time.Second, hold: 0.4, links: true, needs: mounts, make: func(n *nemesis, _ context.Context, s Step) fault { return n.unmounted(s.Nodes[0]) }},
 	{name: Backup, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.4, links: true, needs: mounts, make: func(n *nemesis, _ context.Context, s Step) fault { return n.backup(s.Nodes[0], s.Hold) }},
 	{name: Strobe, nodes: 2, on: one, slot: 2 * time.Second, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.strobe(s.Nodes[0]) }},
+	{name: Late, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.5, links: true, needs: shaped, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.late(ctx, s.Nodes[0], s.Hold) }},
+	{name: DiskRead, nodes: 3, slot: 6 * time.Second, hold: 0.6, needs: mounts, make: func(n *nemesis, ctx context.Context, s Step) fault {
+		return n.failDisk(ctx, s.Nodes, engine.Unreadable)
+	}},
+	{name: LogLost, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.4, links: true, needs: replaceable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.logLost(s.Nodes[0], s.Hold) }},
+	{name: Hours, nodes: 3, on: one, slot: 6 * time.Second, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.skew(s.Nodes, minHours, maxHours) }},
 }
 
 // Names lists the faults. Parse also accepts "none", for a run without faults.
@@ -156,9 +166,9 @@ func kindOf(name string) kind {
 }
 
 // Wipes reports whether a fault destroys a disk, and with it the data that no other node has.
-func Wipes(fault string) bool { return fault == Wipe || fault == Corrupt }
+func Wipes(fault string) bool { return fault == Wipe || fault == Corrupt || fault == LogLost }
 
 // Crashes reports whether a fault ends nodes before they can write buffered data to disk.
 func Crashes(fault string) bool {
-	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Jump, Unmounted, Backup, Torn, DiskFull, DiskError}, fault)
+	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead}, fault)
 }

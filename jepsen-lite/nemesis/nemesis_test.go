@@ -686,7 +686,7 @@ func TestWhatTheKernelCannotDoToLinksIsRefusedBeforehand(t *testing.T) {
 	c.pauseable = true
 	cannot := []string{
 		nemesis.Reset, nemesis.Delay, nemesis.Jitter, nemesis.Loss, nemesis.Duplicate, nemesis.Reorder,
-		nemesis.Bandwidth, nemesis.Stall, nemesis.Succession,
+		nemesis.Bandwidth, nemesis.Stall, nemesis.Succession, nemesis.Late,
 	}
 	for _, fault := range nemesis.Names {
 		if fault == nemesis.Matrix || fault == nemesis.Upgrade {

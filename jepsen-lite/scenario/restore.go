@@ -75,7 +75,12 @@ func (r *run) restoreKeyspace(ctx context.Context, name string) error {
 		if err := forEachKey(verify); err != nil {
 			return err
 		}
-		return deleteKeys(ctx, k)
+		if err := deleteKeys(ctx, k); err != nil {
+			return err
+		}
+		absent, err := k.Get(ctx, "absent")
+		r.Load.Unwatched = absent.Revision
+		return err
 	})
 }
 

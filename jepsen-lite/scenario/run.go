@@ -86,6 +86,12 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 	if err := workload.Empty(ctx, r.cluster, r.keyspaces); err != nil {
 		return err
 	}
+	if r.Users {
+		var err error
+		if r.Load.Tokens, err = r.addUsers(ctx); err != nil {
+			return err
+		}
+	}
 	if err := r.load(ctx, n); err != nil {
 		return err
 	}

@@ -40,6 +40,8 @@ type Options struct {
 	// losses.
 	Durability store.Durability
 	Restored   bool         // the load runs on cp keyspaces that were saved and restored
+	Groups     uint32       // of the keyspace of the workload register; 0 keeps its two
+	Users      bool         // each team of clients is a user with rights only to its own keys
 	World      string       // kind of cluster, as kvctl names it; part of the command that repeats the run
 	Flags      []string     // further flags for the cluster in that command
 	Dir        string       // for the report; "" writes none
@@ -90,9 +92,10 @@ type findings struct {
 func Record(ctx context.Context, cluster Cluster, o Options) (*Recording, error) {
 	o = o.withDefaults()
 	keyspaces := workload.Keyspaces(o.Load.Workload, suffix())
-	if err := o.Load.Check(); err != nil {
+	if err := o.check(cluster); err != nil {
 		return nil, err
 	}
+	keyspaces[0].Groups = cmp.Or(o.Groups, keyspaces[0].Groups)
 	if err := nemesis.Check(ctx, cluster, o.nemesis(keyspaces)); err != nil {
 		return nil, err
 	}
@@ -167,6 +170,15 @@ func (o Options) about(nodes int) report.Run {
 	}
 	if o.Restored {
 		command = append(command, "--restored")
+	}
+	if o.Users {
+		command = append(command, "--users")
+	}
+	if o.Groups > 0 {
+		command = append(command, "--groups", fmt.Sprint(o.Groups))
+	}
+	if o.Load.ValueSize > 0 {
+		command = append(command, "--value-size", strconv.Itoa(o.Load.ValueSize))
 	}
 	command = append(command, o.Flags...)
 	return report.Run{

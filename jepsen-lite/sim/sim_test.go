@@ -93,7 +93,7 @@ func TestEveryFault(t *testing.T) {
 	linktest.Long(t)
 	processes := []string{nemesis.Pause, nemesis.CPU, nemesis.Memory, nemesis.Upgrade}
 	plan := bugs.Plan{Workload: "register", Short: true, Faults: slices.DeleteFunc(slices.Clone(nemesis.Names), func(fault string) bool { return slices.Contains(processes, fault) })}
-	o := plan.Options(bugs.Pace{Length: 3 * time.Minute, Rate: 50}, *seed)
+	o := plan.Options(bugs.Pace{Length: 4 * time.Minute, Rate: 50}, *seed)
 	o.Links = "*" // no node can be named, since nodes leave
 	if outcome := judge(t, record(t, o, plan.Cluster(*seed))); outcome.Verdict != check.Pass {
 		t.Errorf("verdict %s", outcome.Verdict)
@@ -139,6 +139,29 @@ func TestDisksFail(t *testing.T) {
 // and serve neither, and the cluster must go on.
 func TestDisksAreDamaged(t *testing.T) {
 	busyMinutes(t, []string{"register", "roaming"}, nemesis.Torn, nemesis.Corrupt)
+}
+
+// TestDisksLoseLogsAndReads deletes logs, and makes reads fail.
+func TestDisksLoseLogsAndReads(t *testing.T) {
+	busyMinutes(t, []string{"register", "roaming"}, nemesis.LogLost, nemesis.DiskRead)
+}
+
+// TestConnectionsDeliverLate delivers messages after their retries.
+func TestConnectionsDeliverLate(t *testing.T) {
+	busyMinutes(t, []string{"register", "roaming"}, nemesis.Late, nemesis.Kill)
+}
+
+// TestOneClockIsWrongByHours requires that no value ends early.
+func TestOneClockIsWrongByHours(t *testing.T) {
+	busyMinutes(t, []string{"roaming", "ap-ttl"}, nemesis.Hours)
+}
+
+func TestRestoredKeyspaceIsWatched(t *testing.T) {
+	linktest.Long(t)
+	o := scenario.Options{Load: workload.Config{Workload: "watch", Duration: 20 * time.Second, Rate: 100, Seed: *seed}, Faults: []string{nemesis.Partition}, Restored: true}
+	if outcome := judge(t, record(t, o, short)); outcome.Verdict != check.Pass {
+		t.Errorf("verdict %s", outcome.Verdict)
+	}
 }
 
 // TestClientsAreCutOff cuts the links between clients and nodes that still hear each other.

@@ -22,14 +22,22 @@ type Config struct {
 	Duration  time.Duration    // 30 s if zero
 	Timeout   time.Duration    // of one operation; 1 s if zero
 	Seed      int64            // of all random choices
+	ValueSize int              // least number of bytes of the value of a plain put
+	// Unwatched is the revision after which watches of the cp keyspace begin. A restored keyspace has no
+	// earlier changes.
+	Unwatched uint64
+	// Tokens, if not nil, has the token of a user for each team of clients: see Prefixes. The target must
+	// implement Users.
+	Tokens []string `json:"-"`
 	// If Until is not nil, the load continues after Duration until the channel is closed.
 	Until <-chan struct{} `json:"-"`
 }
 
 // Limits of a Config. For each operation, a checker keeps a clock with an entry for every session.
 const (
-	maxClients = 100
-	maxRate    = 20_000
+	maxClients   = 100
+	maxRate      = 20_000
+	maxValueSize = 64 << 10 // the history has every value that is written or read
 )
 
 // WithDefaults returns the config with defaults in place of zero values.
@@ -64,6 +72,8 @@ func (c Config) Check() error {
 		return invalid("%d clients are out of range: there must be 2 to %d, since a single one is never concurrent", c.Clients, maxClients)
 	case c.Rate <= 0 || c.Rate > maxRate:
 		return invalid("a rate of %v per second is out of range: it must be above 0 and at most %d", c.Rate, maxRate)
+	case c.ValueSize < 0 || c.ValueSize > maxValueSize:
+		return invalid("values of %d bytes are out of range: the limit is %d", c.ValueSize, maxValueSize)
 	case c.Duration <= 0 || c.Timeout <= 0:
 		return invalid("duration %v and timeout %v must be above 0", c.Duration, c.Timeout)
 	}

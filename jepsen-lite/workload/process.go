@@ -23,11 +23,12 @@ type process struct {
 	endpoints []string // nodes to connect to, drawn per operation; "" lets the client choose
 	timeout   time.Duration
 
-	target  Target
-	clients map[string]*client.Client // by node, as in places
-	token   string                    // of the session, after the last operation
-	rec     *history.Recorder
-	count   Stats
+	target    Target
+	clients   map[string]*client.Client // by node, as in places
+	token     string                    // of the session, after the last operation
+	userToken string                    // "" if the client is no user of its own
+	rec       *history.Recorder
+	count     Stats
 
 	onTick     func(context.Context) error // called per tick in place of operate, if not nil
 	standalone func(context.Context) error // called once in place of the loop over ticks, if not nil
@@ -127,12 +128,19 @@ func (p *process) open(ctx context.Context, at string) (*client.Client, error) {
 	if c := p.clients[at]; c != nil {
 		return c, nil
 	}
-	c, err := p.target.Client(ctx, at)
+	c, err := p.connect(ctx, at)
 	if err != nil {
 		return nil, err
 	}
 	p.clients[at] = c
 	return c, nil
+}
+
+func (p *process) connect(ctx context.Context, at string) (*client.Client, error) {
+	if p.userToken != "" {
+		return p.target.(Users).ClientAs(ctx, at, p.userToken)
+	}
+	return p.target.Client(ctx, at)
 }
 
 func (p *process) close() error {

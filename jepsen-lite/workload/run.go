@@ -22,6 +22,12 @@ type Target interface {
 	Client(ctx context.Context, at string) (*client.Client, error)
 }
 
+// Users is a target whose clients can be users.
+type Users interface {
+	// ClientAs is Client for the user with the token.
+	ClientAs(ctx context.Context, at, token string) (*client.Client, error)
+}
+
 // Run applies the load to the target. It returns when the load is over, or ctx has ended, and all
 // operations have ended. After an error, the history must not be judged.
 func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) (Stats, error) {
@@ -108,13 +114,26 @@ func (c Config) teams() int {
 	return teams
 }
 
+// Prefixes returns for each team of clients the prefixes of all its keys and locks. The config
+// must have its keyspaces.
+func (c Config) Prefixes() [][]string {
+	prefixes := make([][]string, c.WithDefaults().teams())
+	for i := range prefixes {
+		own := teamPrefix(i)
+		prefixes[i] = []string{own, "n" + own, "post-" + own, "task-" + own, "lock/{" + own}
+	}
+	return prefixes
+}
+
+func teamPrefix(team int) string { return fmt.Sprintf("t%dk", team+1) }
+
 // newProcesses creates the clients and divides them into teams. A team shares its keys and has one
 // keyspace, and its clients connect to several nodes.
 func (c Config) newProcesses(target Target, rec *history.Recorder) []*process {
 	teams := c.teams()
 	keys := make([]*keyRotation, teams)
 	for i := range keys {
-		prefix := fmt.Sprintf("t%dk", i+1)
+		prefix := teamPrefix(i)
 		keys[i] = newRotation(prefix, c.random(prefix))
 	}
 	processes := make([]*process, c.Clients)
@@ -122,11 +141,14 @@ func (c Config) newProcesses(target Target, rec *history.Recorder) []*process {
 		team, place := i%teams, i/teams
 		a := scriptBase{
 			process: i + 1, rng: c.random(fmt.Sprintf("script %d", i)),
-			space: &c.Keyspaces[team%len(c.Keyspaces)], keys: keys[team],
+			space: &c.Keyspaces[team%len(c.Keyspaces)], keys: keys[team], valueSize: c.ValueSize,
 		}
 		processes[i] = &process{
 			id: i + 1, rng: c.random(fmt.Sprintf("places %d", i)), timeout: c.Timeout,
 			target: target, clients: map[string]*client.Client{}, rec: rec,
+		}
+		if c.Tokens != nil {
+			processes[i].userToken = c.Tokens[team]
 		}
 		processes[i].script, processes[i].endpoints = c.scriptFor(a, team, place, target.Nodes())
 	}
@@ -147,7 +169,7 @@ func (c Config) assignTasks(processes []*process, over <-chan struct{}) {
 		direct, ok := p.target.(Direct)
 		switch {
 		case c.Workload == "watch" || c.Workload == "ap-watch":
-			w := &watcher{process: p, space: &c.Keyspaces[i%len(c.Keyspaces)], prefix: fmt.Sprintf("t%dk", i+1), over: over}
+			w := &watcher{process: p, space: &c.Keyspaces[i%len(c.Keyspaces)], prefix: teamPrefix(i), over: over, next: c.Unwatched + 1}
 			p.endpoints, p.standalone = append(slices.Clone(p.target.Nodes()), ""), w.watch
 		case c.Workload == "exactly-once" && ok:
 			p.onTick = (&repeater{process: p, direct: direct}).operate

@@ -14,12 +14,13 @@ import (
 // scriptBase is the common part of all scripts: a random source, unique values, and what the client
 // last saw of the keys in use.
 type scriptBase struct {
-	process int
-	rng     *rand.Rand
-	space   *shard.Keyspace
-	keys    *keyRotation
-	written int
-	seen    map[string]observation
+	valueSize int // least number of bytes of the value of a put
+	process   int
+	rng       *rand.Rand
+	space     *shard.Keyspace
+	keys      *keyRotation
+	written   int
+	seen      map[string]observation
 }
 
 // maxKnownKeys is the number of keys that a script remembers. It needs none of those that are no
@@ -51,6 +52,7 @@ func (a *scriptBase) get(key string, level store.Level) step {
 // has no context and is not blind.
 func (a *scriptBase) put(key string) step {
 	s := step{kind: history.Put, space: a.space, key: key, value: a.unique("v")}
+	s.value += strings.Repeat(".", max(0, a.valueSize-len(s.value)))
 	a.coverLastRead(&s)
 	s.blind = a.space.Policy == store.Siblings && s.covers == nil
 	return s

@@ -39,7 +39,6 @@ const watchPage = 256
 
 // watch runs one watch after another. The last one begins when the load has ended.
 func (w *watcher) watch(ctx context.Context) error {
-	w.next = 1
 	for ended := false; !ended && ctx.Err() == nil; {
 		select {
 		case <-w.over:

@@ -1,0 +1,81 @@
+package scenario
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
+	"github.com/dialkv/dialkv/jepsen-lite/workload"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Combination is one draw of swarm testing (Groce et al., 2012): a few features at a time, in many
+// combinations, reach states that all features together would crowd out.
+type Combination struct {
+	Workload   string
+	Faults     []string
+	Nodes      int
+	Processes  bool // real processes with TLS, in place of nodes in memory
+	ShortLogs  bool
+	Restored   bool
+	Users      bool
+	Groups     uint32
+	ValueSize  int
+	Durability store.Durability
+	Duration   time.Duration // long enough for each fault to happen
+}
+
+// Faults that only one kind of cluster has, and faults that need an argument.
+var (
+	onlyProcesses = []string{nemesis.Pause, nemesis.CPU, nemesis.Memory}
+	onlyInMemory  = []string{nemesis.Unmounted, nemesis.Backup, nemesis.DiskRead}
+	neverDrawn    = []string{nemesis.Matrix, nemesis.Upgrade}
+)
+
+const (
+	maxSwarmFaults = 4
+	minSwarmTime   = 20 * time.Second
+	maxSwarmTime   = time.Minute
+)
+
+// Draw returns the combination of a seed.
+func Draw(seed int64) Combination {
+	rng := rand.New(rand.NewPCG(uint64(seed), 0x737761726d))
+	c := Combination{
+		Workload: workload.Names[rng.IntN(len(workload.Names))], Nodes: 3 + rng.IntN(3),
+		Processes: rng.IntN(3) == 0, ShortLogs: rng.IntN(4) > 0, Durability: store.Fsync, Duration: minSwarmTime,
+	}
+	keyspaces := workload.Keyspaces(c.Workload, "")
+	c.Restored = rng.IntN(5) == 0 && checkRestorable(keyspaces) == nil
+	if rng.IntN(5) == 0 && keyspaces[0].Mode == store.AP {
+		c.Durability = store.OS
+	}
+	c.Users, c.ValueSize = c.Processes && rng.IntN(3) > 0, []int{0, 0, 0, 512, 4 << 10}[rng.IntN(5)]
+	if c.Workload == "register" {
+		c.Groups = 1 << rng.IntN(4)
+	}
+	excluded := slices.Concat(neverDrawn, onlyProcesses)
+	if c.Processes {
+		excluded = slices.Concat(neverDrawn, onlyInMemory)
+	}
+	wanted := 1 + rng.IntN(maxSwarmFaults)
+	for _, i := range rng.Perm(len(nemesis.Names)) {
+		if fault := nemesis.Names[i]; len(c.Faults) < wanted && !slices.Contains(excluded, fault) {
+			c.add(fault, seed)
+		}
+	}
+	return c
+}
+
+// add adds a fault and the time that it needs, unless the workload or the nodes do not allow it.
+func (c *Combination) add(fault string, seed int64) {
+	nodes := []string{"n1", "n2", "n3", "n4", "n5"}[:c.Nodes]
+	o := Options{Faults: append(slices.Clone(c.Faults), fault), Load: workload.Config{Seed: seed}}
+	for o.Load.Duration = c.Duration; o.Load.Duration <= maxSwarmTime; o.Load.Duration += 5 * time.Second {
+		if _, err := o.nemesis(workload.Keyspaces(c.Workload, "")).Plan(nodes); err == nil {
+			c.Faults, c.Duration = o.Faults, o.Load.Duration
+			return
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package scenario
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
+	"github.com/dialkv/dialkv/jepsen-lite/workload"
+)
+
+func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
+	drawn := map[string]bool{}
+	for seed := range int64(500) {
+		c := Draw(seed)
+		if again := Draw(seed); !reflect.DeepEqual(c, again) {
+			t.Fatalf("seed %d draws %+v, and then %+v", seed, c, again)
+		}
+		if len(c.Faults) == 0 || len(c.Faults) > maxSwarmFaults {
+			t.Errorf("seed %d draws the faults %q", seed, c.Faults)
+		}
+		for _, name := range append(c.Faults, c.Workload) {
+			drawn[name] = true
+		}
+	}
+	for _, name := range slices.Concat(workload.Names, nemesis.Names) {
+		if drawn[name] == slices.Contains(neverDrawn, name) {
+			t.Errorf("%s was drawn: %v", name, drawn[name])
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/jepsen-lite/workload"
+	"github.com/dialkv/dialkv/store"
+)
+
+// check returns an error if the options do not fit the workload or the cluster.
+func (o Options) check(cluster Cluster) error {
+	_, hasUsers := cluster.(workload.Users)
+	switch {
+	case o.Users && !hasUsers:
+		return &store.Error{Code: store.Unsupported, Msg: "this kind of cluster has no users", Try: "--world procs"}
+	case o.Groups > 0 && o.Load.Workload != "register":
+		return &store.Error{Code: store.Invalid, Msg: "the workload " + o.Load.Workload + " relates keys to each other, so it has one group", Try: "--groups with --workload register"}
+	}
+	return o.Load.Check()
+}
+
+// addUsers adds a user for each team of clients, with rights only to the keys of that team, and returns
+// their tokens.
+func (r *run) addUsers(ctx context.Context) (tokens []string, err error) {
+	admin, err := r.cluster.Admin(r.cluster.Nodes()[0])
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, serveLimit)
+	defer cancel()
+	load := r.Load
+	load.Keyspaces = r.keyspaces
+	for i, prefixes := range load.Prefixes() {
+		token, err := r.addUser(ctx, admin, fmt.Sprintf("team%d", i+1), prefixes)
+		if err != nil {
+			return nil, fmt.Errorf("add the users: %w", kvpb.FromStatus(err))
+		}
+		tokens = append(tokens, token)
+	}
+	select {
+	case <-time.After(rightsDelay):
+	case <-ctx.Done():
+	}
+	return tokens, nil
+}
+
+// rightsDelay is the time within which a change of rights applies at all nodes.
+const rightsDelay = time.Second
+
+func (r *run) addUser(ctx context.Context, admin kvpb.AdminClient, name string, prefixes []string) (token string, err error) {
+	r.progress("adding the user %s", name)
+	if _, err := admin.SetUser(ctx, &kvpb.SetUserRequest{Name: name}); err != nil {
+		return "", err
+	}
+	for _, k := range r.keyspaces {
+		for _, prefix := range prefixes {
+			keys := &kvpb.KeyRange{Keyspace: k.Name, Prefix: prefix, Rights: []string{"read", "write"}}
+			if _, err := admin.Grant(ctx, &kvpb.GrantRequest{Role: name, Range: keys}); err != nil {
+				return "", err
+			}
+		}
+	}
+	added, err := admin.AddToken(ctx, &kvpb.AddTokenRequest{User: name})
+	return added.GetSecret(), err
+}
