@@ -219,6 +219,9 @@ func TestRecoveredBackupIsNoOldCopy(t *testing.T) {
 		if err := c.Ended("n1"); err != nil {
 			t.Errorf("n1 ended: %v", err)
 		}
+		if err := c.Stop(t.Context(), "n2"); err == nil || !strings.Contains(err.Error(), "recovered from another node") {
+			t.Errorf("n2, which the recovery has left behind, ended with %v", err)
+		}
 		if err := put(t, c, "n1", "b", "1"); err != nil {
 			t.Error(err)
 		}
