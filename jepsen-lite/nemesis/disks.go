@@ -67,6 +67,22 @@ func (n *nemesis) slowDisk(ctx context.Context, nodes []string) fault {
 	}
 }
 
+// failReads makes the reads of some nodes fail. A node with little data serves it from memory and
+// may read nothing for a long time. Then one node is restarted, which reads its disk.
+func (n *nemesis) failReads(ctx context.Context, nodes []string) fault {
+	f := n.failDisk(ctx, nodes, engine.Unreadable)
+	f.extension = 0
+	f.fallback = func(ctx context.Context) string {
+		disks, node := n.cluster.(Disks), nodes[0]
+		before := disks.FailedWrites(ctx, node)
+		if n.cluster.Restart(ctx, node) == nil || disks.FailedWrites(ctx, node) == before {
+			return ""
+		}
+		return "reads of " + node + " failed, and it did not start"
+	}
+	return f
+}
+
 // failDisk makes the writes or the reads of some nodes fail. A node ends after a failed write, since it no
 // longer knows what its disk holds. The heal repairs the disk and starts the node again.
 func (n *nemesis) failDisk(ctx context.Context, nodes []string, failure engine.Failure) fault {

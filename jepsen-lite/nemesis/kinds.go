@@ -145,9 +145,7 @@ var kinds = []kind{
 	{name: Backup, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.4, links: true, needs: mounts, make: func(n *nemesis, _ context.Context, s Step) fault { return n.backup(s.Nodes[0], s.Hold) }},
 	{name: Strobe, nodes: 2, on: one, slot: 2 * time.Second, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.strobe(s.Nodes[0]) }},
 	{name: Late, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.5, links: true, needs: shaped, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.late(ctx, s.Nodes[0], s.Hold) }},
-	{name: DiskRead, nodes: 3, slot: 6 * time.Second, hold: 0.6, needs: mounts, make: func(n *nemesis, ctx context.Context, s Step) fault {
-		return n.failDisk(ctx, s.Nodes, engine.Unreadable)
-	}},
+	{name: DiskRead, nodes: 3, slot: 6 * time.Second, hold: 0.6, needs: mounts, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.failReads(ctx, s.Nodes) }},
 	{name: LogLost, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.4, links: true, needs: replaceable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.logLost(s.Nodes[0], s.Hold) }},
 	{name: Hours, nodes: 3, on: one, slot: 6 * time.Second, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.skew(s.Nodes, minHours, maxHours) }},
 }
