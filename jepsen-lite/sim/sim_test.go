@@ -149,7 +149,7 @@ func TestDisksLoseLogsAndReads(t *testing.T) {
 // TestReadsFailOnQuietNodes has so few writes that the nodes serve everything from memory.
 func TestReadsFailOnQuietNodes(t *testing.T) {
 	linktest.Long(t)
-	o := scenario.Options{Load: workload.Config{Workload: "register", Duration: 30 * time.Second, Rate: 50, Seed: *seed}, Faults: []string{nemesis.DiskRead}}
+	o := scenario.Options{Load: workload.Config{Workload: "register", Duration: 30 * time.Second, Rate: 150, Seed: *seed}, Faults: []string{nemesis.DiskRead}}
 	if outcome := judge(t, record(t, o, short)); outcome.Verdict != check.Pass {
 		t.Errorf("verdict %s", outcome.Verdict)
 	}
