@@ -32,6 +32,9 @@ const (
 	// maxRecordedLogs fit into syncedFile. Pebble needs no more than maxTables logs at a time.
 	maxRecordedLogs = 12
 	recordDelay     = time.Second
+	// startMark is an entry of syncedFile while the database is being opened. Pebble may then remove
+	// the last log, whose rows it has put into tables, before it has created the next.
+	startMark = "start-in-progress"
 )
 
 // syncedLogs tracks the synced length of each log, and writes syncedFile.
@@ -124,10 +127,9 @@ func decodeSynced(record []byte) (map[string]int64, error) {
 	return lengths, nil
 }
 
-// checkLogs returns ErrCorrupt if a log that the database needs is missing, or is shorter than it was
-// when it was last synced. It changes no file. There is nothing to check in a directory of a release
-// that did not write syncedFile.
-func (e *Engine) checkLogs(dir string) error {
+// admitLogs checks the logs before the database is opened, and sets startMark if they are whole. There
+// is nothing to check in a directory of a release that did not write syncedFile.
+func (e *Engine) admitLogs(dir string) error {
 	record, err := e.readSmall(syncedFile)
 	if err != nil || len(record) == 0 {
 		return err
@@ -136,8 +138,20 @@ func (e *Engine) checkLogs(dir string) error {
 	if err != nil {
 		return err
 	}
-	if logs, err := wal.Scan(wal.Dir{FS: e.cfg.FS, Dirname: dir}); err != nil || len(logs) == 0 {
-		// Pebble creates a log before it removes the last one. The record may not name that log yet.
+	_, interrupted := lengths[startMark]
+	delete(lengths, startMark)
+	if err := e.checkLogs(dir, lengths, interrupted); err != nil {
+		return err
+	}
+	lengths[startMark] = 0
+	return e.overwrite(syncedFile, encodeSynced(lengths))
+}
+
+// checkLogs returns ErrCorrupt if a log that the database needs is missing, or is shorter than its
+// synced length. It changes no file. interrupted says that the last start did not finish.
+func (e *Engine) checkLogs(dir string, lengths map[string]int64, interrupted bool) error {
+	if logs, err := wal.Scan(wal.Dir{FS: e.cfg.FS, Dirname: dir}); err != nil || len(logs) == 0 && !interrupted {
+		// An open database creates a log before it removes the last one. The record may not name that log yet.
 		return cmp.Or(err, fmt.Errorf("%w: %s has no file *.log, in which acknowledged writes are kept", ErrCorrupt, dir))
 	}
 	probe := &lostLogs{FS: e.cfg.FS, dir: dir, lost: make(map[string]error)}
