@@ -281,7 +281,9 @@ func (f *fake) SetFaults(_ context.Context, rules []link.Rule) error {
 	if f.ignoresFaults || f.keepsRules && rules == nil && len(f.rules) > 0 {
 		return nil
 	}
+	f.mu.Lock() // the fault late sets rules while its effect is measured
 	f.rules = rules
+	f.mu.Unlock()
 	if f.set != nil {
 		f.set(rules)
 	}
