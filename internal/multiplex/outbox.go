@@ -13,7 +13,7 @@ import (
 const (
 	// maxUnsent is how many bytes of answers may wait on a stream before no more requests are received
 	// or begun. Above twice as many, large answers of requests that were in progress are dropped.
-	maxUnsent = 32 << 20
+	maxUnsent = 24 << 20
 	// maxUnsentOfAll is how many bytes may wait on all streams of a Budget. Above it, minUnsent takes the
 	// place of maxUnsent.
 	maxUnsentOfAll = 256 << 20

@@ -12,7 +12,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// unreadLimit is four times multiplex.maxUnsent.
+// unreadLimit leaves room for twice multiplex.maxUnsent, in buffers that may be half empty.
 const unreadLimit = 128 << 20
 
 func liveHeap() int64 {
