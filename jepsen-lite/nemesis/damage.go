@@ -93,8 +93,8 @@ type stopper interface {
 	Stop(ctx context.Context, name string) error
 }
 
-// logLost deletes or empties the log of a node, with what it has acknowledged together with half of the
-// others. The other half needs the node for a majority, so it must refuse to start.
+// logLost cuts the cluster so that the node and half of the others acknowledge writes. Then it deletes or
+// empties the log of the node, and connects the node to the other half. The node must refuse to start.
 func (n *nemesis) logLost(node string, hold time.Duration) fault {
 	first, second := n.quorums(node)
 	end, damage := n.cluster.Kill, engine.Damage(engine.DeleteLogs)

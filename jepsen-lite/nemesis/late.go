@@ -17,8 +17,8 @@ const (
 	maxPulse    = 30 * time.Millisecond
 )
 
-// late delays what is sent to a node during short pulses. The senders give those connections up and go
-// on over new ones, and seconds later the old ones deliver. The node is cut off first, so that snapshots
+// late delays the traffic to a node during short pulses. The senders abandon the delayed connections and
+// open new ones, and the old ones deliver seconds later. The node is cut off first, so that snapshots
 // are among the messages.
 func (n *nemesis) late(ctx context.Context, node string, hold time.Duration) fault {
 	rule := link.Rule{From: link.Any, To: node, Delay: n.randomTime(minLateness, maxLateness).Round(time.Millisecond)}
