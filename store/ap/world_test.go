@@ -299,7 +299,8 @@ func (e end) Recv() ([]byte, error) { return e.in.pop(e.ctx) }
 type pipe struct {
 	w        *world
 	from, to string
-	wake     chan struct{} // of one
+	sender   context.Context // the life of from; packets that are still on their way end with it
+	wake     chan struct{}   // of one
 	mu       sync.Mutex
 	queue    []packet
 	last     time.Time // when a packet was delivered last
@@ -311,7 +312,13 @@ type packet struct {
 }
 
 func newPipe(w *world, from, to string) *pipe {
-	return &pipe{w: w, from: from, to: to, wake: make(chan struct{}, 1)}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p := &pipe{w: w, from: from, to: to, sender: context.Background(), wake: make(chan struct{}, 1)}
+	if m := w.member[from]; m != nil && m.ctx != nil {
+		p.sender = m.ctx
+	}
+	return p
 }
 
 func (p *pipe) push(b []byte) {
@@ -330,6 +337,9 @@ func (p *pipe) push(b []byte) {
 func (p *pipe) pop(ctx context.Context) ([]byte, error) {
 	for {
 		link, changed := p.w.link(p.from, p.to)
+		if err := p.sender.Err(); err != nil {
+			return nil, err
+		}
 		data, wait := p.head(link)
 		if data != nil {
 			return data, nil
