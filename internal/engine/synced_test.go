@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
@@ -131,6 +132,30 @@ func TestRecordOfLogsThatAreInTablesIsIgnored(t *testing.T) {
 	_ = disk.Remove(log.path) // unless Pebble has done so
 	replaceFile(t, disk, "data/"+syncedFile, old)
 	if err := readAll(t, disk); err != nil {
+		t.Error(err)
+	}
+}
+
+// A start writes the rows of the logs to tables, and may remove the logs before it creates a new one.
+func TestDirectoryOpensAfterAStartThatLeftNoLog(t *testing.T) {
+	disk := vfs.NewCrashableMem()
+	closed(t, withRows(t, disk))
+	var killed *vfs.MemFS
+	watched := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".log") && killed == nil {
+			killed = disk.CrashClone(vfs.CrashCloneCfg{})
+		}
+		return nil
+	}))
+	e, err := Open(Config{Dir: "data", FS: watched})
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed(t, e)
+	if _, err := DeleteLogs(killed, "data"); err != nil {
+		t.Fatal(err)
+	}
+	if err := readAll(t, killed); err != nil {
 		t.Error(err)
 	}
 }
