@@ -122,6 +122,20 @@ func EmptyLog(disk vfs.FS, dir string) (where string, err error) {
 	return "the content of the newest log", errors.Join(f.Sync(), f.Close(), syncDir(disk, disk.PathJoin(dir, database)))
 }
 
+// RotFile flips a bit of a file beside the database, at the offset.
+func RotFile(name string, at int64) Damage {
+	return func(disk vfs.FS, dir string) (string, error) {
+		return "a bit of " + name, flip(disk, disk.PathJoin(dir, name), at)
+	}
+}
+
+// DeleteFile deletes a file beside the database.
+func DeleteFile(name string) Damage {
+	return func(disk vfs.FS, dir string) (string, error) {
+		return "the file " + name, errors.Join(disk.Remove(disk.PathJoin(dir, name)), syncDir(disk, dir))
+	}
+}
+
 // writtenLog describes the part of a log that can be read.
 type writtenLog struct {
 	path    string

@@ -66,15 +66,38 @@ func (t *Trouble) Met() uint64 { return t.met.Load() }
 
 // Failing returns the disk fs, whose operations fail as trouble requires.
 func Failing(fs vfs.FS, trouble *Trouble) vfs.FS {
-	return errorfs.Wrap(fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		f := trouble.now.Load()
-		if f == nil {
-			return nil
+	inject := func(op errorfs.Op) error { return trouble.inject(op.Kind) }
+	return failingDisk{errorfs.Wrap(fs, errorfs.InjectorFunc(inject)), trouble}
+}
+
+// inject returns the error with which an operation fails now, or nil.
+func (t *Trouble) inject(op errorfs.OpKind) error {
+	f := t.now.Load()
+	if f == nil {
+		return nil
+	}
+	err := f.meets(op)
+	if err != nil {
+		t.met.Add(1)
+	}
+	return err
+}
+
+type failingDisk struct {
+	*errorfs.FS
+	trouble *Trouble
+}
+
+// InjectWriteFaults applies the faults of Slow and Failing to a synced write that does not go through
+// the engine's file system. It waits as a sync does, and returns the error with which the write must fail.
+func (e *Engine) InjectWriteFaults() error {
+	for fs := e.cfg.FS; fs != nil; fs = fs.Unwrap() {
+		switch disk := fs.(type) {
+		case slowDisk:
+			disk.pace.wait()
+		case failingDisk:
+			return disk.trouble.inject(errorfs.OpFileWrite)
 		}
-		err := f.meets(op.Kind)
-		if err != nil {
-			trouble.met.Add(1)
-		}
-		return err
-	}))
+	}
+	return nil
 }

@@ -20,8 +20,7 @@ func (m *Memory) Damage(name string, do engine.Damage) (where string, err error)
 	return do(disk, dataOf(name))
 }
 
-// Damage damages the storage engine of a node that is down, and returns where. It does not change
-// Raft logs in files of their own.
+// Damage damages the directory of a node that is down, and returns where.
 func (p *Procs) Damage(name string, do engine.Damage) (where string, err error) {
 	dir, state, err := p.Data(name)
 	if err != nil {
@@ -34,8 +33,8 @@ func (p *Procs) Damage(name string, do engine.Damage) (where string, err error) 
 }
 
 // CutPower ends a node as Kill does, and removes from its storage engine what was not synced. It
-// returns how many bytes that were. After Kill alone, the operating system still has them. CutPower
-// does not change Raft logs in files of their own.
+// returns how many bytes that were. After Kill alone, the operating system still has them. A Raft log
+// in a file of its own loses nothing, because each of its writes is synced.
 func (p *Procs) CutPower(ctx context.Context, name string) (lost int64, err error) {
 	if err := p.Kill(ctx, name); err != nil {
 		return 0, err

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -57,7 +59,7 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 			if err = killed.begin(ctx); err != nil {
 				return err
 			}
-			if where, err = disks.Damage(node, engine.Rot(n.rng)); err != nil {
+			if where, err = disks.Damage(node, n.orCatalogLog(engine.Rot(n.rng), engine.RotFile(catalogLog, n.boltMetaByte()))); err != nil {
 				return err
 			}
 			starting, cancel := context.WithTimeout(ctx, hold/2)
@@ -74,6 +76,26 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 		},
 		heal: func(ctx context.Context) error { return n.replaceDamaged(ctx, &added, node) },
 	}
+}
+
+// catalogLog is the file in which a node with a real disk keeps the Raft log of the catalog.
+const catalogLog = "raft-1-0.db"
+
+// orCatalogLog returns ofCatalog in one of three cases if the node has a catalogLog, and ofEngine otherwise.
+func (n *nemesis) orCatalogLog(ofEngine, ofCatalog engine.Damage) engine.Damage {
+	return func(disk vfs.FS, dir string) (string, error) {
+		if _, err := disk.Stat(disk.PathJoin(dir, catalogLog)); err == nil && n.rng.IntN(3) == 0 {
+			return ofCatalog(disk, dir)
+		}
+		return ofEngine(disk, dir)
+	}
+}
+
+// boltMetaByte returns the offset of a byte in the first meta page of a bbolt file. Damage to other
+// pages has no effect if they are free.
+func (n *nemesis) boltMetaByte() int64 {
+	const pageHeader, metaLength = 16, 64
+	return pageHeader + n.rng.Int64N(metaLength)
 }
 
 // replaceDamaged replaces a node whose disk is damaged, as replace does, and verifies that all are ready.
@@ -112,7 +134,7 @@ func (n *nemesis) logLost(node string, hold time.Duration) fault {
 			if err := errors.Join(wait(ctx, hold/2), end(ctx, node)); err != nil {
 				return err
 			}
-			where, err := n.cluster.(Disks).Damage(node, damage)
+			where, err := n.cluster.(Disks).Damage(node, n.orCatalogLog(damage, engine.DeleteFile(catalogLog)))
 			if err = errors.Join(err, n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(second), node)))); err != nil {
 				return err
 			}

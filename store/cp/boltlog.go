@@ -44,7 +44,7 @@ func BoltLog(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
 	if err := e.SyncFolder(); err != nil {
 		return nil, nil, errors.Join(err, s.Close())
 	}
-	return boltLog{s}, s, nil
+	return boltLog{s, e}, s, nil
 }
 
 func openBolt(path string) (s *raftboltdb.BoltStore, err error) {
@@ -70,11 +70,17 @@ func recovered(err *error) {
 // boltLog adds checksums to what bbolt stores, because bbolt's pages have none. An entry is stored
 // in the format of encodeLog, as the data of another raft.Log. The term and the vote are each
 // followed by a checksum of key and value.
-type boltLog struct{ *raftboltdb.BoltStore }
+type boltLog struct {
+	*raftboltdb.BoltStore
+	engine *engine.Engine // whose injected disk faults also apply to this log
+}
 
 func (l boltLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
 func (l boltLog) StoreLogs(logs []*raft.Log) error {
+	if err := l.engine.InjectWriteFaults(); err != nil {
+		return err
+	}
 	sealed := make([]*raft.Log, len(logs))
 	for i, log := range logs {
 		sealed[i] = &raft.Log{Index: log.Index, Term: log.Term, Type: log.Type, Data: encodeLog(log)}
@@ -91,6 +97,9 @@ func (l boltLog) GetLog(index uint64, log *raft.Log) error {
 }
 
 func (l boltLog) Set(key, val []byte) error {
+	if err := l.engine.InjectWriteFaults(); err != nil {
+		return err
+	}
 	return l.BoltStore.Set(key, binary.BigEndian.AppendUint32(bytes.Clone(val), sumOf(key, val)))
 }
 

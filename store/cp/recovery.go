@@ -68,8 +68,8 @@ func (r *Replica) openSnapshot(meta *raft.SnapshotMeta, needed bool) error {
 
 // readLog verifies that every entry can be read and that none is missing. This comes before Raft
 // reads the log, because Raft ends the process if it cannot read an entry. A leader stores its term
-// before any entry of that term, so if the term on disk is below that of the last entry, a term was
-// lost.
+// before any entry of that term, so if the term on disk is below that of the last entry, or of the
+// state, a term was lost.
 func (r *Replica) readLog() error {
 	first, err1 := r.log.FirstIndex()
 	last, err2 := r.log.LastIndex()
@@ -84,8 +84,8 @@ func (r *Replica) readLog() error {
 		}
 		r.confs.stored([]*raft.Log{&entry})
 	}
-	if entry.Term > term {
-		return r.corrupt(fmt.Sprintf("the log ends in term %d, and the term on disk is %d", entry.Term, term), nil)
+	if reached := max(entry.Term, r.machine.state.meta.AppliedTerm); reached > term {
+		return r.corrupt(fmt.Sprintf("the log ends in term %d, and the term on disk is %d", reached, term), nil)
 	}
 	return nil
 }

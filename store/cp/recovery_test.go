@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -132,6 +133,46 @@ func TestAnotherKindOfLogIsRefused(t *testing.T) {
 				t.Error(err)
 			}
 			l.close(r)
+		}
+	}
+}
+
+// The snapshot covers the whole state, so only the term shows that a log is missing.
+func TestBoltLogThatIsDeletedAfterASnapshotIsMissed(t *testing.T) {
+	e, err := engine.Open(engine.Config{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := newLone(t, e, BoltLog)
+	r := l.filled(0)
+	if err := errors.Join(r.writeForced(2, 3), r.logFile.Close(), os.Remove(boltPath(e, l.cfg.Group))); err != nil {
+		t.Fatal(err)
+	}
+	if r, err = l.open(); !errors.Is(err, store.Corrupt) {
+		t.Errorf("Open returns %v, want Corrupt", err)
+	}
+	l.close(r)
+}
+
+func TestBoltLogSuffersTheFaultsOfTheDisk(t *testing.T) {
+	var trouble engine.Trouble
+	var pace engine.Pace
+	e, err := engine.Open(engine.Config{Dir: t.TempDir(), FS: engine.Slow(engine.Failing(vfs.Default, &trouble), &pace)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := newLone(t, e, BoltLog)
+	r := l.filled(0)
+	defer l.close(r)
+	pace.Set(time.Nanosecond)
+	if err := r.log.Log.StoreLog(&raft.Log{Index: 2, Term: 3}); err != nil || pace.Waited() == 0 {
+		t.Errorf("on a slow disk %d syncs waited: %v", pace.Waited(), err)
+	}
+	trouble.Set(engine.Full)
+	defer trouble.Set("")
+	for _, err := range []error{r.log.Log.StoreLog(&raft.Log{Index: 3, Term: 3}), r.log.Log.SetUint64(keyCurrentTerm, 4)} {
+		if !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("a write to a full disk returns %v", err)
 		}
 	}
 }
