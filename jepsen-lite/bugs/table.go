@@ -96,6 +96,9 @@ var Table = []Row{
 	// The node must have acknowledged writes that its old disk lacks, together with some nodes, and
 	// the other nodes must need its vote.
 	{Bug: "M50", Plan: Plan{Workload: "register", Faults: faults{nemesis.Backup}}, Must: []Need{Faults}, Virtual: Pace{Length: time.Minute}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
+	// The late request must be a snapshot, and its sender must still lead when it arrives.
+	{Bug: "InstallLateSnapshot", Plan: Plan{Workload: "register", Faults: faults{nemesis.Late}, Short: true}, Must: []Need{Faults, Short}, Virtual: Pace{Length: 5 * time.Minute}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"linearizable", "versions", "durability"}},
+	{Bug: "KeepOldLineage", Plan: Plan{Workload: "register", Faults: faults{nemesis.Recover}}, Must: []Need{Faults}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
 	{Bug: "IgnoreLostLog", Plan: Plan{Workload: "register", Faults: faults{nemesis.LogLost}}, Must: []Need{Faults}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
 	// The clock must be ahead, which it is in half of the faults.
 	{Bug: "ExpireByOwnClock", Plan: Plan{Workload: "ap-ttl", Faults: faults{nemesis.Hours}}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"ttl", "causal", "read-your-writes"}},
@@ -157,10 +160,5 @@ var Missed = []Unseen{
 	{"M58", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M59", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"AdmitUnbornIDs", noUsers, "internal/node", "TestLeaseThatIsBeingGrantedBelongsToItsUser"},
-	{
-		"InstallLateSnapshot", "a write is lost only if the leader then dies before it has sent the follower its entries again",
-		"store/cp", "TestLateSnapshotTakesNoAcknowledgedEntries",
-	},
 	{"RestartTTLs", "the checker ttl allows a key to live on for as long as there are faults", "store/cp", "TestTTLContinuesAfterEachRestart"},
-	{"KeepOldLineage", "no fault recovers a cluster", "store/cp", "TestForcedGroupGoesOnWithWhatOneMemberHas"},
 }

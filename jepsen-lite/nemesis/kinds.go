@@ -58,6 +58,7 @@ const (
 	Transfer   = "transfer"   // leaders transfer their groups to other members
 	Membership = "membership" // a node leaves, and a new one takes its place
 	Wipe       = "wipe"       // a node and its disk are lost, and a new node takes its place
+	Recover    = "recover"    // a majority is lost and the rest is recovered; then the lost nodes come back
 
 	Unmounted = "unmounted" // a node starts without its disk and bootstraps a new cluster; later it gets its disk back
 	Backup    = "backup"    // a node starts on an old copy of its disk; later it gets its own disk back
@@ -99,6 +100,7 @@ func hosts(c Cluster) bool       { _, ok := c.(Hosts); return ok }
 func programs(c Cluster) bool    { _, ok := c.(Programs); return ok }
 func mounts(c Cluster) bool      { _, ok := c.(Mounts); return ok }
 func replaceable(c Cluster) bool { return disks(c) && members(c) }
+func recoverable(c Cluster) bool { _, ok := c.(Recoverer); return ok && disks(c) }
 func shaped(c Cluster) bool      { _, silent := c.(Kernel); return !silent }
 func stallable(c Cluster) bool   { return disks(c) && shaped(c) }
 
@@ -144,10 +146,11 @@ var kinds = []kind{
 	{name: Unmounted, nodes: 3, on: one, slot: 10 * time.Second, hold: 0.4, links: true, needs: mounts, make: func(n *nemesis, _ context.Context, s Step) fault { return n.unmounted(s.Nodes[0]) }},
 	{name: Backup, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.4, links: true, needs: mounts, make: func(n *nemesis, _ context.Context, s Step) fault { return n.backup(s.Nodes[0], s.Hold) }},
 	{name: Strobe, nodes: 2, on: one, slot: 2 * time.Second, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.strobe(s.Nodes[0]) }},
-	{name: Late, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.5, links: true, needs: shaped, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.late(ctx, s.Nodes[0], s.Hold) }},
+	{name: Late, nodes: 3, on: one, slot: 18 * time.Second, hold: 0.71, links: true, needs: shaped, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.late(ctx, s.Nodes[0]) }},
 	{name: DiskRead, nodes: 3, slot: 6 * time.Second, hold: 0.6, needs: mounts, make: func(n *nemesis, ctx context.Context, s Step) fault { return n.failReads(ctx, s.Nodes) }},
 	{name: LogLost, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.4, links: true, needs: replaceable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.logLost(s.Nodes[0], s.Hold) }},
 	{name: Hours, nodes: 3, on: one, slot: 6 * time.Second, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.skew(s.Nodes, minHours, maxHours) }},
+	{name: Recover, nodes: 3, on: one, slot: 14 * time.Second, hold: 0.5, links: true, needs: recoverable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.recoverFrom(s.Nodes[0]) }},
 }
 
 // Names lists the faults. Parse also accepts "none", for a run without faults.
@@ -168,5 +171,5 @@ func Wipes(fault string) bool { return fault == Wipe || fault == Corrupt || faul
 
 // Crashes reports whether a fault ends nodes before they can write buffered data to disk.
 func Crashes(fault string) bool {
-	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead}, fault)
+	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover}, fault)
 }

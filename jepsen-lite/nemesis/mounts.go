@@ -35,7 +35,11 @@ const exchangeTime = time.Second
 // overlap as little as possible. What the first set acknowledges together with node, the second can
 // only learn from node.
 func (n *nemesis) quorums(node string) (first, second []string) {
-	others := n.without(node)
+	return n.quorumsOf(n.without(node))
+}
+
+// quorumsOf is quorums for the other nodes in the given order. The first set begins with the first of them.
+func (n *nemesis) quorumsOf(others []string) (first, second []string) {
 	needed := len(n.nodes) / 2
 	return others[:needed], others[len(others)-needed:]
 }

@@ -83,6 +83,14 @@ func (f *fake) Mount(name string) error {
 	return nil
 }
 
+// Recover makes all other nodes end at their next start, unless f.ignoresFaults is set.
+func (f *fake) Recover(survivors ...string) error {
+	for _, node := range f.nodes {
+		f.old[node] = !f.ignoresFaults && !slices.Contains(survivors, node)
+	}
+	return nil
+}
+
 func (f *fake) StartAlone(_ context.Context, name string) error { return f.start(name) }
 
 func (f *fake) Nodes() []string { return slices.Clone(f.nodes) }
@@ -281,9 +289,7 @@ func (f *fake) SetFaults(_ context.Context, rules []link.Rule) error {
 	if f.ignoresFaults || f.keepsRules && rules == nil && len(f.rules) > 0 {
 		return nil
 	}
-	f.mu.Lock() // the fault late sets rules while its effect is measured
 	f.rules = rules
-	f.mu.Unlock()
 	if f.set != nil {
 		f.set(rules)
 	}
@@ -406,7 +412,7 @@ func run(t *testing.T, f nemesis.Cluster, ctx context.Context, faults ...string)
 	var lines bytes.Buffer
 	rec := history.NewRecorder(&lines)
 	rec.Complete(rec.Invoke(history.Call{Kind: history.Get, Mode: "cp", Key: "k"}), history.Answer{})
-	cfg := nemesis.Config{Faults: faults, Duration: 32*time.Second + 4*time.Second*time.Duration(len(faults)), Seed: 5, Keyspaces: []string{"orders"}}
+	cfg := nemesis.Config{Faults: faults, Duration: 32*time.Second + 5*time.Second*time.Duration(len(faults)), Seed: 5, Keyspaces: []string{"orders"}}
 	result := nemesis.Run(ctx, f, cfg, rec)
 	h, err := history.Read(&lines)
 	if err != nil {

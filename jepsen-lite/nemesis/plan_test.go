@@ -34,7 +34,7 @@ func TestPlanFollowsFromTheSeed(t *testing.T) {
 
 func TestPlanKeepsToItsLimits(t *testing.T) {
 	for seed := range int64(200) {
-		cfg := nemesis.Config{Faults: others, Duration: time.Duration(5*len(nemesis.Names)+int(seed%60)) * time.Second, Seed: seed}
+		cfg := nemesis.Config{Faults: others, Duration: time.Duration(6*len(nemesis.Names)+int(seed%60)) * time.Second, Seed: seed}
 		steps, err := cfg.Plan(five)
 		if err != nil {
 			t.Fatal(err)

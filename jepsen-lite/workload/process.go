@@ -26,6 +26,7 @@ type process struct {
 	target    Target
 	clients   map[string]*client.Client // by node, as in places
 	token     string                    // of the session, after the last operation
+	restarts  int                       // sessions that were given up
 	userToken string                    // "" if the client is no user of its own
 	rec       *history.Recorder
 	count     Stats
@@ -75,15 +76,29 @@ func (p *process) operate(ctx context.Context) error {
 		s.direct, s.at, s.timeout = direct, at, p.timeout
 	}
 	call := s.call()
-	call.Process, call.Session, call.Node = p.id, fmt.Sprintf("s%d", p.id), at
+	call.Process, call.Session, call.Node = p.id, p.sessionName(), at
 	id := p.rec.Invoke(call)
 	a, saw := s.send(ctx, c, client.In(session), client.WithTimeout(p.timeout))
 	p.token = session.Token()
+	if a.Code == store.TokenMismatch { // the cluster was recovered
+		defer p.beginSession()
+	}
 	a.Dot = s.dot(saw.name, p.token)
 	p.rec.Complete(id, a)
 	p.count.add(a)
 	p.script.observe(s, saw)
 	return nil
+}
+
+// beginSession gives up the session. The next operation is the first of a new one.
+func (p *process) beginSession() { p.token, p.restarts = "", p.restarts+1 }
+
+// sessionName returns the name of the present session in the history.
+func (p *process) sessionName() string {
+	if p.restarts == 0 {
+		return fmt.Sprintf("s%d", p.id)
+	}
+	return fmt.Sprintf("s%d.%d", p.id, p.restarts)
 }
 
 // chooseNode returns the node that the client connects to for the next operation, or "" if the

@@ -68,7 +68,7 @@ func (t transport) changeLog(process func() (raft.RPCResponse, bool)) (raft.RPCR
 func trimAppend(args *raft.AppendEntriesRequest, covered uint64) {
 	count := uint64(len(args.Entries))
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.PrevLogEntry+count)
-	if args.PrevLogEntry <= covered {
+	if args.PrevLogEntry <= covered && !mutant.InstallLateSnapshot {
 		args.Entries = args.Entries[min(covered-args.PrevLogEntry, count):]
 		args.PrevLogEntry, args.PrevLogTerm = 0, 0
 	}

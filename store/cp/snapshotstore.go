@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -197,7 +198,7 @@ func (s *snapshots) syncDir() error {
 // reap removes all but the newest keptSnapshots snapshots.
 func (s *snapshots) reap() error {
 	names, err := s.names()
-	if err != nil || len(names) <= keptSnapshots {
+	if err != nil || len(names) <= keptSnapshots || mutant.InstallLateSnapshot {
 		return err
 	}
 	for _, name := range names[keptSnapshots:] {

@@ -1,0 +1,123 @@
+package nemesis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/kvpb"
+)
+
+// Recoverer is a cluster that can be recovered after the loss of a majority.
+type Recoverer interface {
+	// Recover does what kvctl cluster recover does, with the named nodes. They must be down.
+	Recover(survivors ...string) error
+}
+
+// supersedeLimit is how long a recovered cluster may take to stop a node that it has left behind.
+const supersedeLimit = 5 * time.Second
+
+// recoverFrom ends all nodes and recovers the cluster from half of them, rounded down. Of these, only
+// best has every acknowledged write, so a correct recovery loses none. Then the nodes that were thought
+// lost come back one at a time. Each must end, before they are enough to elect a second leader. The heal
+// recovers the cluster again with all nodes, which makes them members again.
+func (n *nemesis) recoverFrom(best string) fault {
+	first, _ := n.quorums(best)
+	side := append(slices.Clone(first), best)
+	survivors := append(n.without(side...)[:len(n.nodes)/2-1], best)
+	lost := n.without(survivors...)
+	var ended []string
+	rejoined := false
+	return fault{
+		detail: fmt.Sprintf("from %s, without %s", strings.Join(survivors, ","), strings.Join(lost, ",")),
+		begin: func(ctx context.Context) error {
+			if err := n.runPhases(ctx, phase{n.isolateSide(side), exchangeTime}); err != nil {
+				return err
+			}
+			if err := n.awaitApplied(ctx, best); err != nil {
+				return err
+			}
+			if err := n.recoverWith(ctx, survivors); err != nil {
+				return err
+			}
+			ended = slices.DeleteFunc(slices.Clone(lost), func(node string) bool { return !n.endsAfterStart(ctx, node) })
+			return wait(ctx, exchangeTime)
+		},
+		effect: func(context.Context) string {
+			if len(ended) < len(lost) {
+				return ""
+			}
+			return strings.Join(ended, ", ") + " came back and ended"
+		},
+		heal: func(ctx context.Context) error {
+			if len(ended) < len(lost) && !rejoined { // there may be two clusters, and then no recovery is right
+				return errors.Join(n.cluster.SetFaults(ctx, nil), n.power(n.nodes).heal(ctx))
+			}
+			if !rejoined {
+				if err := n.recoverWith(ctx, n.nodes); err != nil {
+					return err
+				}
+				rejoined = true
+			}
+			return forEachNode(n.nodes, func(node string) error { return n.votesEverywhere(ctx, node) })
+		},
+	}
+}
+
+// awaitApplied waits until a node has applied every entry that any node had applied at the call.
+func (n *nemesis) awaitApplied(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, healLimit)
+	defer cancel()
+	applied := map[string]uint64{}
+	for _, other := range n.nodes {
+		for _, r := range n.status(ctx, other).GetReplicas() {
+			applied[r.GetGroup()] = max(applied[r.GetGroup()], r.GetApplied())
+		}
+	}
+	behind := func(r *kvpb.ReplicaStatus) bool { return r.GetMode() == "cp" && r.GetApplied() < applied[r.GetGroup()] }
+	for {
+		if s := n.status(ctx, node); s != nil && !slices.ContainsFunc(s.GetReplicas(), behind) {
+			return nil
+		}
+		if wait(ctx, pollInterval) != nil {
+			return unhealed(node + " does not catch up")
+		}
+	}
+}
+
+// recoverWith ends all nodes, heals the links, recovers the cluster from the survivors, and starts these.
+func (n *nemesis) recoverWith(ctx context.Context, survivors []string) error {
+	ctx, cancel := context.WithTimeout(ctx, healLimit)
+	defer cancel()
+	_ = concurrently(n.nodes, func(node string) error { return n.cluster.Kill(ctx, node) }) // Recover checks that they are down
+	if err := errors.Join(n.cluster.SetFaults(ctx, nil), n.cluster.(Recoverer).Recover(survivors...)); err != nil {
+		return err
+	}
+	return concurrently(survivors, func(node string) error { return n.cluster.Restart(ctx, node) })
+}
+
+// endsAfterStart starts a node, and reports whether it ends within supersedeLimit.
+func (n *nemesis) endsAfterStart(ctx context.Context, node string) bool {
+	ctx, cancel := context.WithTimeout(ctx, supersedeLimit)
+	defer cancel()
+	_ = n.cluster.Restart(ctx, node) // it fails if the node ends before it is ready
+	for n.cluster.(Disks).Ended(node) == nil {
+		if wait(ctx, pollInterval) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// votesEverywhere returns an error unless the node is ready, and all nodes are voters of its cp groups.
+func (n *nemesis) votesEverywhere(ctx context.Context, node string) error {
+	for _, r := range n.status(ctx, node).GetReplicas() {
+		if slices.Contains(n.cfg.Keyspaces, r.GetKeyspace()) && len(r.GetMembers())-len(r.GetNonVoters()) < len(n.nodes) {
+			return unhealed(fmt.Sprintf("group %s has only the members %s", r.GetGroup(), strings.Join(r.GetMembers(), ",")))
+		}
+	}
+	return n.ready(ctx, node)
+}
