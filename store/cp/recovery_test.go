@@ -148,7 +148,7 @@ func TestBoltLogThatIsDeletedAfterASnapshotIsMissed(t *testing.T) {
 	if err := errors.Join(r.writeForced(2, 3), r.logFile.Close(), os.Remove(boltPath(e, l.cfg.Group))); err != nil {
 		t.Fatal(err)
 	}
-	if r, err = l.open(); !errors.Is(err, store.Corrupt) {
+	if r, err = l.open(); !errors.Is(err, store.Corrupt) || !strings.HasPrefix(err.Error(), "Corrupt: group 7/0") {
 		t.Errorf("Open returns %v, want Corrupt", err)
 	}
 	l.close(r)
