@@ -13,9 +13,10 @@ import (
 
 // leaseExpiry determines when the group's leases are due. Every replica measures the TTL of a lease
 // with its own monotonic clock, from the moment at which it applied the grant or the last renewal.
-// That is later than the client's request, so no lease ends too early, whichever replica leads
-// then. After a restart it continues with the time that the lease clock has counted. The leader proposes the end of the leases that are due. Such a command names the number of
-// renewals that the leader knew, and does nothing if the log has another renewal before it.
+// That is later than the client's request, so no lease ends too early, whichever replica leads then.
+// After a restart it continues with the time that the lease clock has counted. The leader proposes
+// the end of the leases that are due. Such a command names the number of renewals that the leader
+// knew, and does nothing if the log has another renewal before it.
 type leaseExpiry struct {
 	wake    chan struct{} // has room for one; filled when a lease is due earlier than all others
 	granted chan struct{} // has room for one; filled when the group gets its first lease
