@@ -108,6 +108,7 @@ func (e Entry) spawn(command []string, p *Process) error {
 	}
 	args := append(command[1:len(command):len(command)],
 		"--id", p.ID, "--data", e.data(p.ID), "--listen", p.Listen, "--gossip", p.Gossip, "--admin", p.Admin, "--expect", strconv.Itoa(len(e.Nodes)))
+	args = append(args, p.protocolFlags()...)
 	if !e.Bare {
 		args = append(args, "--allow-faults")
 	}

@@ -43,6 +43,8 @@ type Process struct {
 	Listen  string `json:"listen"`
 	Gossip  string `json:"gossip"`
 	Admin   string `json:"admin"`
+	HTTP    string `json:"http,omitempty"`  // address of the HTTP API, if the node serves it
+	Redis   string `json:"redis,omitempty"` // the same for the Redis protocol
 	Netns   string `json:"netns,omitempty"` // its network namespace, if that is not ours
 	PID     int    `json:"pid"`
 	Started string `json:"started"` // distinguishes the process from a later one with the same pid

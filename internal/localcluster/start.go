@@ -249,7 +249,7 @@ func (r *Registry) markFounded(name string) error {
 func (e Entry) keepCopy() error {
 	nodes := make([]Process, len(e.Nodes))
 	for i, n := range e.Nodes {
-		nodes[i] = Process{ID: n.ID, Listen: n.Listen, Gossip: n.Gossip, Admin: n.Admin, AcceptPlain: n.AcceptPlain}
+		nodes[i] = Process{ID: n.ID, Listen: n.Listen, Gossip: n.Gossip, Admin: n.Admin, HTTP: n.HTTP, Redis: n.Redis, AcceptPlain: n.AcceptPlain}
 	}
 	e.Nodes, e.Faults = nodes, nil
 	return writeEntry(filepath.Join(e.Dir, entryFile), e)
