@@ -30,12 +30,12 @@ func (l *lists) next() step {
 // appending has the steps of a transaction on lists.
 type appending []history.Step
 
-// send executes the transaction. If other clients have changed its lists meanwhile, it begins again a
+// retryConflicts tries a transaction. If other clients have changed its lists meanwhile, it begins again a
 // few times.
-func (a appending) send(ctx context.Context, k *client.Keyspace, opts []client.Option) (out history.Answer) {
+func retryConflicts(try func() history.Answer) (out history.Answer) {
 	const attempts = 5
 	for range attempts {
-		if out = a.try(ctx, k, opts); out.Code != store.Conflict {
+		if out = try(); out.Code != store.Conflict {
 			break
 		}
 	}
@@ -44,23 +44,16 @@ func (a appending) send(ctx context.Context, k *client.Keyspace, opts []client.O
 
 // try reads the lists in one txn and writes those that have grown in another one, which does nothing
 // if a list has changed meanwhile.
-func (a appending) try(ctx context.Context, k *client.Keyspace, opts []client.Option) history.Answer {
-	var all store.Txn
-	at := map[string]int{} // by key: the step that reads it
-	for _, s := range a {
-		if _, ok := at[s.Key]; !ok {
-			at[s.Key] = len(all.Then)
-			all.Then = append(all.Then, client.GetStep(s.Key))
-		}
-	}
-	read, err := k.Txn(ctx, all, opts...)
+func (a appending) try(ctx context.Context, k keyspace, opts []client.Option) history.Answer {
+	gets, at := a.gets()
+	read, err := k.Write(ctx, store.Command{Op: store.Transact, Txn: &store.Txn{Then: gets}}, opts...)
 	if err != nil {
 		return answer(read.Proof, err)
 	}
 	change, seen := a.change(read.Steps, at)
 	did := read
 	if len(change.Then) > 0 {
-		did, err = k.Txn(ctx, change, opts...)
+		did, err = k.Write(ctx, store.Command{Op: store.Transact, Txn: &change}, opts...)
 	}
 	out := answer(did.Proof, err)
 	switch {
@@ -71,6 +64,18 @@ func (a appending) try(ctx context.Context, k *client.Keyspace, opts []client.Op
 		out.Steps, out.Held, out.Revision = seen, &did.Held, &did.Revision
 	}
 	return out
+}
+
+// gets returns one get for each list of the transaction, and the index of each key's get.
+func (a appending) gets() (gets []store.Step, at map[string]int) {
+	at = map[string]int{}
+	for _, s := range a {
+		if _, ok := at[s.Key]; !ok {
+			at[s.Key] = len(gets)
+			gets = append(gets, client.GetStep(s.Key))
+		}
+	}
+	return gets, at
 }
 
 // change returns the txn that writes the lists, and what each step has seen. at has the place of each

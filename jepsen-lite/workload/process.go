@@ -25,6 +25,8 @@ type process struct {
 
 	target    Target
 	clients   map[string]*client.Client // by node, as in places
+	conns     map[string]*conn          // by node, with the entries HTTP and Redis
+	lastReads map[string]step           // by key: reads that follow the load
 	token     string                    // of the session, after the last operation
 	restarts  int                       // sessions that were given up
 	userToken string                    // "" if the client is no user of its own
@@ -56,12 +58,16 @@ func (p *process) run(ctx context.Context, ticks <-chan struct{}) (err error) {
 			return fmt.Errorf("workload: client %d: %w", p.id, err)
 		}
 	}
-	return nil
+	return p.readLast(ctx)
 }
 
 // operate does the next step of the script and records its outcome. It returns an error only for
 // failures that no fault explains: a client that cannot be created, or an invalid token.
 func (p *process) operate(ctx context.Context) error {
+	if p.entry().NeedsProtocols() {
+		p.operateByProtocol(ctx, p.script.next())
+		return nil
+	}
 	at := p.chooseNode()
 	c, err := p.open(ctx, at)
 	if err != nil {
@@ -72,22 +78,42 @@ func (p *process) operate(ctx context.Context) error {
 		return err
 	}
 	s := p.script.next()
-	if direct, ok := p.target.(Direct); ok && s.localRead && at != "" {
+	if direct, ok := p.target.(Direct); ok && p.readsReplica(s, at) {
 		s.direct, s.at, s.timeout = direct, at, p.timeout
 	}
-	call := s.call()
-	call.Process, call.Session, call.Node = p.id, p.sessionName(), at
-	id := p.rec.Invoke(call)
+	id := p.invokeAt(at, s)
 	a, saw := s.send(ctx, c, client.In(session), client.WithTimeout(p.timeout))
 	p.token = session.Token()
-	if a.Code == store.TokenMismatch { // the cluster was recovered
-		defer p.beginSession()
+	p.completeStep(id, s, a, saw)
+	return nil
+}
+
+// readsReplica reports whether the step is a read of the node's own replica. A node that joined during the
+// run is assumed to have one.
+func (p *process) readsReplica(s step, node string) bool {
+	if !s.localRead || node == "" || p.entry() != Mixed {
+		return false
 	}
+	members := s.space.Members(s.space.Shard(s.key))
+	return members == nil || slices.Contains(members, node) || !slices.Contains(p.endpoints, node)
+}
+
+// invokeAt records that the step is sent to a node, and returns the ID of the operation.
+func (p *process) invokeAt(node string, s step) int64 {
+	call := s.call()
+	call.Process, call.Session, call.Node = p.id, p.sessionName(), node
+	return p.rec.Invoke(call)
+}
+
+// completeStep records the answer to a step, and passes on to the script what it showed.
+func (p *process) completeStep(id int64, s step, a history.Answer, saw observation) {
 	a.Dot = s.dot(saw.name, p.token)
 	p.rec.Complete(id, a)
 	p.count.add(a)
 	p.script.observe(s, saw)
-	return nil
+	if a.Code == store.TokenMismatch { // the cluster was recovered
+		p.beginSession()
+	}
 }
 
 // beginSession gives up the session. The next operation is the first of a new one.
@@ -106,7 +132,10 @@ func (p *process) sessionName() string {
 func (p *process) chooseNode() string {
 	at := p.endpoints[p.rng.IntN(len(p.endpoints))]
 	nodes := p.target.Nodes()
-	if at == "" || slices.Contains(nodes, at) {
+	switch {
+	case p.entry() == Client:
+		return ""
+	case at == "" && p.entry() == Mixed, slices.Contains(nodes, at):
 		return at
 	}
 	return nodes[p.id%len(nodes)]
@@ -120,23 +149,34 @@ func (s step) send(ctx context.Context, c *client.Client, opts ...client.Option)
 		if s.direct != nil {
 			return s.read(s.readAt(ctx))
 		}
-		page, err := k.Read(ctx, s.query(), opts...)
-		return s.read(page, err)
-	case history.Scan:
-		return s.scan(ctx, k, opts)
 	case history.Lock:
 		return s.lock(ctx, k, opts)
 	case history.Unlock:
 		return answer(store.Proof{}, s.heldLock.Unlock(ctx)), observation{}
 	}
-	if s.lists != nil {
-		return s.lists.send(ctx, k, opts), observation{}
-	}
 	if s.guard != nil {
 		opts = append(opts, client.Fenced(s.guard.fence))
 	}
-	r, err := k.Write(ctx, s.command(), opts...)
-	return s.wrote(r, err)
+	return s.sendTo(ctx, k, opts)
+}
+
+// keyspace is the part of client.Keyspace that the HTTP API also offers.
+type keyspace interface {
+	Read(context.Context, store.Query, ...client.Option) (store.Page, error)
+	Write(context.Context, store.Command, ...client.Option) (store.Result, error)
+}
+
+// sendTo is send for a step that needs only reads and writes.
+func (s step) sendTo(ctx context.Context, k keyspace, opts []client.Option) (history.Answer, observation) {
+	switch {
+	case s.kind == history.Get:
+		return s.read(k.Read(ctx, s.query(), opts...))
+	case s.kind == history.Scan:
+		return s.scan(ctx, k, opts)
+	case s.lists != nil:
+		return retryConflicts(func() history.Answer { return s.lists.try(ctx, k, opts) }), observation{}
+	}
+	return s.wrote(k.Write(ctx, s.command(), opts...))
 }
 
 func (p *process) open(ctx context.Context, at string) (*client.Client, error) {
@@ -159,6 +199,9 @@ func (p *process) connect(ctx context.Context, at string) (*client.Client, error
 }
 
 func (p *process) close() error {
+	for _, c := range p.conns {
+		c.close()
+	}
 	var errs error
 	for _, c := range p.clients {
 		errs = errors.Join(errs, c.Close())

@@ -69,7 +69,7 @@ func (s step) added(a history.Answer, r store.Result) (history.Answer, observati
 }
 
 // scan reads a range page by page, all pages of one view. If a page fails, the scan has failed.
-func (s step) scan(ctx context.Context, k *client.Keyspace, opts []client.Option) (history.Answer, observation) {
+func (s step) scan(ctx context.Context, k keyspace, opts []client.Option) (history.Answer, observation) {
 	var a history.Answer
 	saw := observation{known: true}
 	ap := s.space.Mode == store.AP
