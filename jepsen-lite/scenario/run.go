@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"runtime/debug"
@@ -105,7 +106,7 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 	return r.dump(ctx, n)
 }
 
-// create creates the keyspaces, with a replica on every node.
+// create creates the keyspaces, by default with a replica on every node.
 func (r *run) create(ctx context.Context) error {
 	nodes := r.cluster.Nodes()
 	admin, err := r.cluster.Admin(nodes[0])
@@ -116,7 +117,7 @@ func (r *run) create(ctx context.Context) error {
 	defer cancel()
 	for i, k := range r.keyspaces {
 		r.progress("creating the keyspace %s (%s)", k.Name, k.Mode)
-		request := &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode.String(), Replicas: uint32(len(nodes)), Groups: k.Groups}
+		request := &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode.String(), Replicas: uint32(cmp.Or(r.Replicas, len(nodes))), Groups: k.Groups}
 		if k.Mode == store.AP {
 			request.Conflict = k.Policy.String()
 			if r.Durability != 0 {
@@ -129,6 +130,12 @@ func (r *run) create(ctx context.Context) error {
 		}
 		if r.keyspaces[i], err = kvpb.FromKeyspace(made.GetKeyspace()); err != nil {
 			return fmt.Errorf("create %s: %w", k.Name, err)
+		}
+	}
+	if r.needsSpare(len(nodes)) {
+		spare := &kvpb.CreateKeyspaceRequest{Name: "spare-" + suffix(), Mode: store.AP.String(), Replicas: uint32(len(nodes))}
+		if _, err := admin.CreateKeyspace(ctx, spare); err != nil {
+			return fmt.Errorf("create %s: %w", spare.Name, kvpb.FromStatus(err))
 		}
 	}
 	return nil
@@ -156,7 +163,7 @@ func (r *run) load(ctx context.Context, n *findings) error {
 		result = nemesis.Run(ctx, r.cluster, plan, r.rec)
 	}()
 	var err error
-	n.load, err = workload.Run(ctx, r.cluster, cfg, r.rec)
+	n.load, err = workload.Run(ctx, workload.Through(r.cluster, r.Entry), cfg, r.rec)
 	n.faults = <-faults
 	r.progress("%d operations ok, %d failed, %d unknown; %d dropped because all clients were busy",
 		n.load.OK, n.load.Failed, n.load.Unknown, n.load.Dropped)
@@ -225,6 +232,11 @@ func (r *run) await(ctx context.Context, limit time.Duration, is func(*kvpb.Stat
 
 // firstProblem asks every node and returns the problem of the first one that has any, or "".
 func (r *run) firstProblem(ctx context.Context, is func(*kvpb.StatusResponse) string) string {
+	if r.Replicas > 0 { // serves needs the placement, which changes when nodes are replaced
+		if err := r.updatePlacement(ctx); err != nil {
+			return err.Error()
+		}
+	}
 	for _, node := range r.cluster.Nodes() {
 		s, err := r.status(ctx, node)
 		if err != nil {
@@ -250,11 +262,21 @@ func (r *run) serves(s *kvpb.StatusResponse) string {
 				ready++
 			}
 		}
-		if ready < int(k.Groups) {
-			return fmt.Sprintf("serves %d of the %d groups of %s", ready, k.Groups, k.Name)
+		if held := r.groupsOn(s.GetNode(), k); ready < held {
+			return fmt.Sprintf("serves %d of its %d groups of %s", ready, held, k.Name)
 		}
 	}
 	return ""
+}
+
+// groupsOn returns how many groups of the keyspace must have a replica on the node.
+func (r *run) groupsOn(node string, k shard.Keyspace) (groups int) {
+	for s := range k.Groups {
+		if r.Replicas == 0 || slices.Contains(k.Members(s), node) {
+			groups++
+		}
+	}
+	return groups
 }
 
 // settled returns what a node still lacks after the faults, or "".

@@ -39,13 +39,15 @@ type Options struct {
 	// faults that kill nodes, acknowledged writes may be lost, and the run does not check for such
 	// losses.
 	Durability store.Durability
-	Restored   bool         // the load runs on cp keyspaces that were saved and restored
-	Groups     uint32       // of the keyspace of the workload register; 0 keeps its two
-	Users      bool         // each team of clients is a user with rights only to its own keys
-	World      string       // kind of cluster, as kvctl names it; part of the command that repeats the run
-	Flags      []string     // further flags for the cluster in that command
-	Dir        string       // for the report; "" writes none
-	Progress   func(string) // called with each step of the run, from several goroutines; may be nil
+	Restored   bool           // the load runs on cp keyspaces that were saved and restored
+	Groups     uint32         // of the keyspace of the workload register; 0 keeps its two
+	Replicas   int            // of each group; 0 puts one on every node
+	Entry      workload.Entry // by which the load reaches the cluster
+	Users      bool           // each team of clients is a user with rights only to its own keys
+	World      string         // kind of cluster, as kvctl names it; part of the command that repeats the run
+	Flags      []string       // further flags for the cluster in that command
+	Dir        string         // for the report; "" writes none
+	Progress   func(string)   // called with each step of the run, from several goroutines; may be nil
 }
 
 // Outcome is the result of a run.
@@ -93,6 +95,12 @@ func Record(ctx context.Context, cluster Cluster, o Options) (*Recording, error)
 	o = o.withDefaults()
 	keyspaces := workload.Keyspaces(o.Load.Workload, suffix())
 	if err := o.check(cluster); err != nil {
+		return nil, err
+	}
+	if err := o.CheckPlan(len(cluster.Nodes())); err != nil {
+		return nil, err
+	}
+	if err := checkProtocols(ctx, cluster, o.Entry); err != nil {
 		return nil, err
 	}
 	keyspaces[0].Groups = cmp.Or(o.Groups, keyspaces[0].Groups)
@@ -176,6 +184,12 @@ func (o Options) about(nodes int) report.Run {
 	}
 	if o.Groups > 0 {
 		command = append(command, "--groups", fmt.Sprint(o.Groups))
+	}
+	if o.Replicas > 0 {
+		command = append(command, "--replicas", strconv.Itoa(o.Replicas))
+	}
+	if o.Entry != workload.Mixed {
+		command = append(command, "--entry", string(o.Entry))
 	}
 	if o.Load.ValueSize > 0 {
 		command = append(command, "--value-size", strconv.Itoa(o.Load.ValueSize))

@@ -20,6 +20,8 @@ type Combination struct {
 	ShortLogs  bool
 	Restored   bool
 	Users      bool
+	Replicas   int // 0: one on every node
+	Entry      workload.Entry
 	Groups     uint32
 	ValueSize  int
 	Durability store.Durability
@@ -35,6 +37,7 @@ var (
 
 const (
 	maxSwarmFaults = 4
+	swarmReplicas  = 3 // if not every node has one
 	minSwarmTime   = 20 * time.Second
 	maxSwarmTime   = time.Minute
 )
@@ -46,6 +49,7 @@ func Draw(seed int64) Combination {
 		Workload: workload.Names[rng.IntN(len(workload.Names))], Nodes: 3 + rng.IntN(3),
 		Processes: rng.IntN(3) == 0, ShortLogs: rng.IntN(4) > 0, Durability: store.Fsync, Duration: minSwarmTime,
 	}
+	c.drawReplicasAndEntry(seed)
 	keyspaces := workload.Keyspaces(c.Workload, "")
 	c.Restored = rng.IntN(5) == 0 && checkRestorable(keyspaces) == nil
 	if rng.IntN(5) == 0 && keyspaces[0].Mode == store.AP {
@@ -68,10 +72,31 @@ func Draw(seed int64) Combination {
 	return c
 }
 
-// add adds a fault and the time that it needs, unless the workload or the nodes do not allow it.
+// drawReplicasAndEntry draws the replicas and the entry, and another workload if the entry cannot express
+// the present one. It has its own random source, so that the other choices of a seed do not depend on it.
+func (c *Combination) drawReplicasAndEntry(seed int64) {
+	rng := rand.New(rand.NewPCG(uint64(seed), 0x656e747279))
+	if rng.IntN(2) == 0 && c.Nodes > swarmReplicas {
+		c.Replicas = swarmReplicas
+	}
+	entries := []workload.Entry{workload.Mixed, workload.Mixed, workload.Client, workload.At}
+	if c.Processes {
+		entries = append(entries, workload.HTTP, workload.HTTP, workload.Redis, workload.Redis)
+	}
+	c.Entry = entries[rng.IntN(len(entries))]
+	if possible := c.Entry.Workloads(); !slices.Contains(possible, c.Workload) {
+		c.Workload = possible[rng.IntN(len(possible))]
+	}
+}
+
+// add adds a fault and the time that it needs, unless the workload, the nodes or the replicas do not
+// allow it.
 func (c *Combination) add(fault string, seed int64) {
 	nodes := []string{"n1", "n2", "n3", "n4", "n5"}[:c.Nodes]
-	o := Options{Faults: append(slices.Clone(c.Faults), fault), Load: workload.Config{Seed: seed}}
+	o := Options{Faults: append(slices.Clone(c.Faults), fault), Replicas: c.Replicas, Load: workload.Config{Seed: seed}}
+	if o.checkReplicas(c.Nodes) != nil {
+		return
+	}
 	for o.Load.Duration = c.Duration; o.Load.Duration <= maxSwarmTime; o.Load.Duration += 5 * time.Second {
 		if _, err := o.nemesis(workload.Keyspaces(c.Workload, "")).Plan(nodes); err == nil {
 			c.Faults, c.Duration = o.Faults, o.Load.Duration

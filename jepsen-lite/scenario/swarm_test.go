@@ -19,11 +19,18 @@ func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
 		if len(c.Faults) == 0 || len(c.Faults) > maxSwarmFaults {
 			t.Errorf("seed %d draws the faults %q", seed, c.Faults)
 		}
-		for _, name := range append(c.Faults, c.Workload) {
+		o := Options{Load: workload.Config{Workload: c.Workload}, Faults: c.Faults, Replicas: c.Replicas, Entry: c.Entry}
+		if err := o.CheckPlan(c.Nodes); err != nil || c.Entry.NeedsProtocols() && !c.Processes {
+			t.Errorf("seed %d draws %+v: %v", seed, c, err)
+		}
+		if c.Replicas > 0 {
+			drawn["fewer replicas"] = true
+		}
+		for _, name := range append(c.Faults, c.Workload, string(c.Entry)) {
 			drawn[name] = true
 		}
 	}
-	for _, name := range slices.Concat(workload.Names, nemesis.Names) {
+	for _, name := range slices.Concat(workload.Names, nemesis.Names, workload.EntryNames, []string{"fewer replicas"}) {
 		if drawn[name] == slices.Contains(neverDrawn, name) {
 			t.Errorf("%s was drawn: %v", name, drawn[name])
 		}

@@ -1,0 +1,93 @@
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/dialkv/dialkv/internal/format"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
+	"github.com/dialkv/dialkv/jepsen-lite/workload"
+	"github.com/dialkv/dialkv/store"
+)
+
+// CheckPlan returns Invalid or Unsupported if the replicas or the entry do not fit the workload, the
+// faults or the number of nodes. Record calls it, too.
+func (o Options) CheckPlan(nodes int) error {
+	if err := o.checkReplicas(nodes); err != nil {
+		return err
+	}
+	return o.Entry.Check(o.Load.Workload)
+}
+
+func (o Options) checkReplicas(nodes int) error {
+	switch {
+	case o.Replicas == 0 || o.Replicas == nodes:
+		return nil
+	case o.Replicas < minReplicas || o.Replicas > nodes:
+		return &store.Error{
+			Code: store.Invalid, Try: "the same without --replicas",
+			Msg: fmt.Sprintf("--replicas %d is out of range: a check compares at least %d replicas, and the cluster has %s", o.Replicas, minReplicas, format.Count(nodes, "node")),
+		}
+	}
+	for _, fault := range o.Faults {
+		if need, why := replicasFor(fault, nodes); o.Replicas < need {
+			return &store.Error{
+				Code: store.Unsupported, Msg: fmt.Sprintf("the fault %s needs %d replicas on %d nodes: %s", fault, need, nodes, why),
+				Try: fmt.Sprintf("--replicas %d, or other faults", need),
+			}
+		}
+	}
+	return nil
+}
+
+// minReplicas is the least number of replicas that convergence can compare.
+const minReplicas = 2
+
+// replicasFor returns how many replicas each group needs under a fault, and why. Faults are drawn over
+// nodes, whether they have a replica or not. A fault that is not listed needs a replica on every node.
+func replicasFor(fault string, nodes int) (replicas int, why string) {
+	switch fault {
+	case nemesis.Partition, nemesis.Isolate, nemesis.Ring, nemesis.OneWay, nemesis.Away, nemesis.Bridge, nemesis.Reset,
+		nemesis.Delay, nemesis.Jitter, nemesis.Loss, nemesis.Duplicate, nemesis.Reorder, nemesis.Bandwidth, nemesis.Matrix,
+		nemesis.Late, nemesis.ClientCut, nemesis.Zone, nemesis.Power, nemesis.Restart, nemesis.Pause, nemesis.Revive,
+		nemesis.Skew, nemesis.Hours, nemesis.Strobe, nemesis.Jump, nemesis.Flood, nemesis.CPU, nemesis.Memory, nemesis.Upgrade,
+		nemesis.Transfer, nemesis.Membership:
+		return minReplicas, ""
+	case nemesis.Wipe, nemesis.Corrupt, nemesis.LogLost, nemesis.Stall, nemesis.Succession:
+		return 3, "a group must have a majority without one of its replicas"
+	case nemesis.Kill, nemesis.Torn, nemesis.DiskRead:
+		stillDown := (nodes-1)/2 - 1
+		return 2*stillDown + 1, "the nodes start again one by one, and the first is ready only if its groups have a majority"
+	case nemesis.DiskSlow, nemesis.DiskFull, nemesis.DiskError:
+		return nodes, "a node without a replica writes nothing, so the fault would have no effect"
+	}
+	return nodes, "it assumes that a majority of the nodes is a majority of each group"
+}
+
+// needsSpare reports whether the run needs an empty keyspace with a replica on every node. The faults
+// that replace a node show their effect by the groups that move, and a node may have none of the load.
+func (o Options) needsSpare(nodes int) bool {
+	replaces := slices.Contains(o.Faults, nemesis.Membership) || slices.Contains(o.Faults, nemesis.Wipe)
+	return replaces && 0 < o.Replicas && o.Replicas < nodes
+}
+
+// checkProtocols returns Unsupported if the entry needs a protocol that the cluster does not serve.
+func checkProtocols(ctx context.Context, cluster Cluster, entry workload.Entry) error {
+	if !entry.NeedsProtocols() {
+		return nil
+	}
+	protocols, ok := cluster.(workload.Protocols)
+	if !ok {
+		return &store.Error{Code: store.Unsupported, Msg: "this kind of cluster has no entry " + string(entry), Try: "--world procs"}
+	}
+	dial := protocols.DialHTTP
+	if entry == workload.Redis {
+		dial = protocols.DialRedis
+	}
+	conn, err := dial(ctx, cluster.Nodes()[0])
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
