@@ -54,7 +54,7 @@ func (r *Recording) Judge() (Outcome, error) {
 // one node acknowledged may be lost with the node's memory or disk or, without fsync, in a crash.
 // If the run allows such losses, claims leaves out the checkers that would report them.
 func (o Options) claims() []string {
-	claims := workload.Claims(o.Load.Workload)
+	claims := o.Entry.Claims(o.Load.Workload)
 	if len(o.Faults) > 0 {
 		claims = append(claims, "availability")
 	}

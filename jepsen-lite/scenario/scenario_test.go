@@ -250,7 +250,7 @@ func TestAnInterruptedRunIsInvalidAndHealed(t *testing.T) {
 		if r, err = scenario.Record(ctx, c, o); err != nil {
 			t.Error(err)
 		}
-		if h := faultsIn(t, dir); len(h) != 1 || h[0].End == history.Open {
+		if h := historyIn(t, dir).Faults; len(h) != 1 || h[0].End == history.Open {
 			t.Errorf("faults %+v", h)
 		}
 	})
@@ -291,7 +291,7 @@ func TestARunThatIsInterruptedAtItsBeginningSaysSo(t *testing.T) {
 	}
 }
 
-func faultsIn(t *testing.T, dir string) []history.Window {
+func historyIn(t *testing.T, dir string) *history.History {
 	t.Helper()
 	file, err := os.Open(filepath.Join(dir, "history.jsonl"))
 	if err != nil {
@@ -302,7 +302,7 @@ func faultsIn(t *testing.T, dir string) []history.Window {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return h.Faults
+	return h
 }
 
 func TestWhatCannotRunIsRefusedBeforeItBegins(t *testing.T) {

@@ -1,0 +1,209 @@
+package scenario_test
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/httpapi"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/redis"
+	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
+	"github.com/dialkv/dialkv/jepsen-lite/scenario"
+	"github.com/dialkv/dialkv/jepsen-lite/workload"
+	"github.com/dialkv/dialkv/store"
+)
+
+func TestPlansThatCannotBeJudgedAreRefused(t *testing.T) {
+	for _, c := range []struct {
+		nodes, replicas int
+		fault, workload string
+		entry           workload.Entry
+		want            error
+	}{
+		{5, 0, nemesis.DiskFull, "lock", workload.Mixed, nil},
+		{5, 5, nemesis.DiskFull, "lock", workload.At, nil},
+		{1, 1, nemesis.Power, "lock", workload.Client, nil},
+		{5, 3, nemesis.Wipe, "bank", workload.HTTP, nil},
+		{5, 3, nemesis.Kill, "register", workload.Redis, nil},
+		{5, 6, nemesis.Partition, "register", workload.Mixed, store.Invalid},
+		{5, 1, nemesis.Partition, "register", workload.Mixed, store.Invalid},
+		{5, 2, nemesis.Wipe, "register", workload.Mixed, store.Unsupported},
+		{7, 3, nemesis.Kill, "register", workload.Mixed, store.Unsupported},
+		{5, 3, nemesis.DiskFull, "register", workload.Mixed, store.Unsupported},
+		{5, 4, nemesis.Backup, "register", workload.Mixed, store.Unsupported},
+		{5, 0, nemesis.Partition, "register", "telnet", store.Invalid},
+		{5, 0, nemesis.Partition, "lock", workload.HTTP, store.Unsupported},
+		{5, 0, nemesis.Partition, "bank", workload.Redis, store.Unsupported},
+	} {
+		o := scenario.Options{Load: workload.Config{Workload: c.workload}, Faults: []string{c.fault}, Replicas: c.replicas, Entry: c.entry}
+		if err := o.CheckPlan(c.nodes); !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestNodesInMemoryHaveNoProtocols(t *testing.T) {
+	onCluster(t, 1, func(t *testing.T, c *localcluster.Memory) {
+		o := scenario.Options{Load: workload.Config{Workload: "register"}, Entry: workload.HTTP}
+		if _, err := scenario.Record(t.Context(), c, o); !errors.Is(err, store.Unsupported) {
+			t.Errorf("want Unsupported, got %v", err)
+		}
+	})
+}
+
+func TestThreeReplicasOnFiveNodesPass(t *testing.T) {
+	o := short("")
+	o.Replicas, o.Faults, o.Load.Duration = 3, []string{nemesis.Partition, nemesis.Membership}, 8*time.Second
+	if out := recorded(t, o, asItIs); out.Verdict != check.Pass || !out.Settled {
+		t.Errorf("verdict %s, settled %v", out.Verdict, out.Settled)
+	}
+}
+
+func TestEntryDecidesWhoChoosesTheNode(t *testing.T) {
+	for entry, pinned := range map[workload.Entry]bool{workload.Client: false, workload.At: true} {
+		o := short("")
+		o.Entry, o.Faults, o.Load.Duration = entry, nil, time.Second
+		rows := recorded(t, o, asItIs).Availability
+		if len(rows) == 0 || slices.ContainsFunc(rows, func(r check.Row) bool { return (r.Node != "") != pinned }) {
+			t.Errorf("%s: %+v", entry, rows)
+		}
+	}
+}
+
+// piped is a cluster in memory with the servers of the HTTP API and the Redis protocol, each behind a
+// pipe. change is applied to all requests.
+type piped struct {
+	*localcluster.Memory
+	change *strings.Replacer
+}
+
+func (p piped) DialHTTP(ctx context.Context, node string) (net.Conn, error) {
+	return p.dial(ctx, node, func(l net.Listener, own *client.Client) error {
+		enter := func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
+			return ctx, own, nil
+		}
+		return (&http.Server{Handler: httpapi.New(httpapi.Config{Enter: enter, Open: true}), ReadHeaderTimeout: time.Minute}).Serve(l)
+	})
+}
+
+func (p piped) DialRedis(ctx context.Context, node string) (net.Conn, error) {
+	return p.dial(ctx, node, func(l net.Listener, own *client.Client) error {
+		return redis.NewServer(redis.Config{
+			Node: node, Client: func() *client.Client { return own }, Logger: slog.Default(),
+			Act: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, error) { return ctx, nil },
+		}).Serve(context.WithoutCancel(ctx), l)
+	})
+}
+
+// dial starts a server for one connection. The server ends when the connection is closed.
+func (p piped) dial(ctx context.Context, node string, serve func(net.Listener, *client.Client) error) (net.Conn, error) {
+	own, err := p.Client(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	near, far := net.Pipe()
+	l, done := &pipeListener{far: make(chan net.Conn, 1), addr: far.LocalAddr()}, make(chan struct{})
+	l.far <- far
+	go func() {
+		defer close(done)
+		_ = serve(l, own) // returns net.ErrClosed
+	}()
+	return pipeEnd{near, p.change, func() { close(l.far); _ = own.Close(); <-done }}, nil
+}
+
+type pipeListener struct {
+	far  chan net.Conn
+	addr net.Addr
+}
+
+func (l *pipeListener) Addr() net.Addr { return l.addr }
+func (l *pipeListener) Close() error   { return nil }
+
+func (l *pipeListener) Accept() (net.Conn, error) {
+	if conn, ok := <-l.far; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+// pipeEnd is the client's end of a pipe.
+type pipeEnd struct {
+	net.Conn
+	change *strings.Replacer
+	stop   func()
+}
+
+func (e pipeEnd) Write(b []byte) (int, error) { return e.change.WriteString(e.Conn, string(b)) }
+
+func (e pipeEnd) Close() error {
+	defer e.stop()
+	return e.Conn.Close()
+}
+
+func pipedWith(changes ...string) func(*localcluster.Memory) scenario.Cluster {
+	return func(c *localcluster.Memory) scenario.Cluster { return piped{c, strings.NewReplacer(changes...)} }
+}
+
+func TestEachWorkloadOfAProtocolPasses(t *testing.T) {
+	for _, entry := range []workload.Entry{workload.HTTP, workload.Redis} {
+		for _, name := range entry.Workloads() {
+			t.Run(string(entry)+"/"+name, func(t *testing.T) {
+				if name != "register" {
+					linktest.Long(t)
+				}
+				o := short("")
+				o.Entry, o.Load.Workload, o.Load.Duration, o.Load.Rate = entry, name, 6*time.Second, 200
+				if out := recorded(t, o, pipedWith()); out.Verdict != check.Pass {
+					t.Errorf("verdict %s", out.Verdict)
+				}
+			})
+		}
+	}
+}
+
+// Without revisions, only a read can show that the last write of a key was lost.
+func TestRedisLoadEndsWithAReadOfEveryWrittenKey(t *testing.T) {
+	o := short(t.TempDir())
+	o.Entry, o.Faults, o.Load.Duration = workload.Redis, nil, time.Second
+	recorded(t, o, pipedWith())
+	written, read := map[string]int64{}, map[string]int64{}
+	for _, op := range historyIn(t, o.Dir).Ops {
+		switch {
+		case op.Write():
+			written[op.Key] = max(written[op.Key], op.End)
+		case op.OK():
+			read[op.Key] = max(read[op.Key], op.Begin)
+		}
+	}
+	if len(written) == 0 {
+		t.Error("nothing was written")
+	}
+	for key, end := range written {
+		if read[key] < end {
+			t.Errorf("%s was not read after its last write", key)
+		}
+	}
+}
+
+// Puts become deletes on their way to the HTTP API, and go to another key on their way to the Redis server.
+func TestLostWritesAreCaughtThroughEachProtocol(t *testing.T) {
+	for _, entry := range []workload.Entry{workload.HTTP, workload.Redis} {
+		o := short("")
+		o.Entry, o.Faults = entry, nil
+		out := recorded(t, o, pipedWith("PUT /", "DELETE /", "SET\r\n$4\r\nt1k1", "SET\r\n$4\r\nlost"))
+		if !slices.ContainsFunc(out.Checkers, func(r check.Result) bool { return r.Name == "linearizable" && r.Verdict == check.Fail }) {
+			t.Errorf("%s: verdict %s", entry, out.Verdict)
+		}
+	}
+}
