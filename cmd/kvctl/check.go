@@ -46,13 +46,20 @@ type world struct {
 	needs   *lab.Needs // the requirements of an experiment; nil for a check
 	short   bool       // nodes in memory shorten their logs all the time
 	plain   bool       // the nodes have no certificates: another program may not know --accept-plain
+	// protocols makes the nodes serve the HTTP API and the Redis protocol.
+	protocols bool
+}
+
+// runFlags holds the flags of check run.
+type runFlags struct {
+	world              world
+	options            scenario.Options
+	faults, durability string
+	swarm              bool
 }
 
 func (a *app) checkRunCommand() *cobra.Command {
-	var w world
-	var faults, durability string
-	var swarm bool
-	o := scenario.Options{Progress: func(line string) { a.progress("%s", line) }}
+	r := runFlags{options: scenario.Options{Progress: func(line string) { a.progress("%s", line) }}}
 	cmd := &cobra.Command{
 		Use: "run", Short: "start a cluster, apply load and faults, and check the results", Args: takes(0, 0),
 		Example: `  kvctl check run
@@ -60,52 +67,45 @@ func (a *app) checkRunCommand() *cobra.Command {
   kvctl check run -w causal --nemesis partition --world procs --nodes 3
   kvctl check run --world procs --latency 150ms --nemesis partition,kill
   kvctl check run --swarm --seed 7
+  kvctl check run --nodes 5 --replicas 3 --nemesis partition,kill
+  kvctl check run --world procs --entry redis --users
   kvctl check run --restored --nemesis kill
   kvctl check run --nemesis matrix --cut 'n1->n2; n3<->n4'
   kvctl check run --world procs --nemesis upgrade --other-binary ./next/kvnode
   sudo kvctl check run --world netns --nemesis partition,oneway`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if swarm {
-				if err := a.drawFlags(cmd.Flags(), o.Load.Seed); err != nil {
+			if r.swarm {
+				if err := a.drawFlags(cmd.Flags(), r.options.Load.Seed); err != nil {
 					return err
 				}
 			}
-			if o.Load.Workload == "txn" {
-				o.Load.Workload = "bank"
-			}
-			err := errors.Join(w.check(), aboveZero(cmd.Flags(), "time", "clients", "rate"))
-			if err == nil {
-				o.Faults, err = nemesis.Parse(faults)
-			}
-			if err == nil {
-				o.Durability, err = store.ParseDurability(durability)
-			}
-			if err == nil {
-				err = o.Load.WithDefaults().Check()
-			}
-			if err == nil && o.Program != "" {
-				o.Program, err = programPath(o.Program)
-			}
-			if err != nil {
+			if err := r.parse(cmd.Flags()); err != nil {
 				return err
 			}
-			for o.Load.Seed == 0 {
-				o.Load.Seed = rand.Int64()
-			}
-			w.seed, w.plain, o.World, o.Flags = o.Load.Seed, o.Program != "", w.name, w.flags()
-			o.Load.Timeout = operationTimeout(w.latency)
-			return a.checkRun(cmd.Context(), w, o)
+			r.derive()
+			return a.checkRun(cmd.Context(), r.world, r.options)
 		},
 	}
-	f := cmd.Flags()
+	r.define(cmd.Flags())
+	a.complete(cmd, "entry", func(context.Context) []string { return workload.EntryNames })
+	a.complete(cmd, "workload", func(context.Context) []string { return workload.Names })
+	a.complete(cmd, "nemesis", func(context.Context) []string { return append([]string{"none"}, nemesis.Names...) })
+	a.complete(cmd, "world", func(context.Context) []string { return worlds })
+	return cmd
+}
+
+func (r *runFlags) define(f *pflag.FlagSet) {
+	w, o := &r.world, &r.options
 	f.StringVarP(&o.Load.Workload, "workload", "w", "register", "one of "+strings.Join(workload.Names, ", ")+"; txn is another name for bank")
-	f.StringVar(&faults, "nemesis", "partition", "faults, separated by commas, or none: "+strings.Join(nemesis.Names, ", "))
+	f.StringVar(&r.faults, "nemesis", "partition", "faults, separated by commas, or none: "+strings.Join(nemesis.Names, ", "))
 	f.StringVar(&o.Links, "cut", "", "links that the fault matrix cuts: 'n1,n2|n3,n4,n5', or 'n1->n2; n3<->n4'")
 	f.StringVar(&o.Program, "other-binary", "", "another kvnode program, to which the fault upgrade switches nodes; not with --world local")
-	f.StringVar(&durability, "durability", "fsync", "durability of the ap keyspaces: "+strings.Join(store.DurabilityNames, ", ")+"; lost writes are not checked with memory, nor with os if nodes are killed")
+	f.StringVar(&r.durability, "durability", "fsync", "durability of the ap keyspaces: "+strings.Join(store.DurabilityNames, ", ")+"; lost writes are not checked with memory, nor with os if nodes are killed")
 	f.DurationVar(&o.Load.Duration, "time", 30*time.Second, "how long the load lasts; slow heals prolong it")
 	f.StringVar(&w.name, "world", "local", "local (one process), procs (real processes, sockets and disks), netns (as procs, on a network that the kernel cuts; Linux, root)")
 	f.IntVar(&w.nodes, "nodes", 5, "number of nodes")
+	f.IntVar(&o.Replicas, "replicas", 0, "replicas of each group; some faults need one on every node (default: one on every node)")
+	f.StringVar((*string)(&o.Entry), "entry", "", "how operations reach the cluster: client (the Go client chooses nodes), at (it calls one node), http or redis (--world procs) (default: client and at)")
 	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
 	f.BoolVar(&w.short, "short-logs", true, "shorten logs all the time, so that nodes need snapshots and merges after an absence (--world local)")
 	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
@@ -115,12 +115,44 @@ func (a *app) checkRunCommand() *cobra.Command {
 	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time")
 	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
 	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
-	f.BoolVar(&swarm, "swarm", false, "draw the workload, the faults and the cluster from the seed, unless flags name them")
+	f.BoolVar(&r.swarm, "swarm", false, "draw the workload, the faults and the cluster from the seed, unless flags name them")
 	f.StringVar(&o.Dir, "report", "report", "directory for the report")
-	a.complete(cmd, "workload", func(context.Context) []string { return workload.Names })
-	a.complete(cmd, "nemesis", func(context.Context) []string { return append([]string{"none"}, nemesis.Names...) })
-	a.complete(cmd, "world", func(context.Context) []string { return worlds })
-	return cmd
+}
+
+// parse checks the flags, and converts those that are text into options.
+func (r *runFlags) parse(flags *pflag.FlagSet) error {
+	w, o := &r.world, &r.options
+	if o.Load.Workload == "txn" {
+		o.Load.Workload = "bank"
+	}
+	w.protocols = o.Entry.NeedsProtocols()
+	err := errors.Join(w.check(), aboveZero(flags, "time", "clients", "rate"))
+	if err == nil {
+		o.Faults, err = nemesis.Parse(r.faults)
+	}
+	if err == nil {
+		o.Durability, err = store.ParseDurability(r.durability)
+	}
+	if err == nil {
+		err = o.Load.WithDefaults().Check()
+	}
+	if err == nil {
+		err = o.CheckPlan(w.nodes)
+	}
+	if err == nil && o.Program != "" {
+		o.Program, err = programPath(o.Program)
+	}
+	return err
+}
+
+// derive draws a seed if none was given, and sets the fields that follow from the flags.
+func (r *runFlags) derive() {
+	w, o := &r.world, &r.options
+	for o.Load.Seed == 0 {
+		o.Load.Seed = rand.Int64()
+	}
+	w.seed, w.plain, o.World, o.Flags = o.Load.Seed, o.Program != "", w.name, w.flags()
+	o.Load.Timeout = operationTimeout(w.latency)
 }
 
 // checkRun records a run, closes its cluster, and judges the recording. An interrupt ends the
@@ -181,6 +213,8 @@ func (w world) check() error {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("world %q is not known", w.name), Try: "--world " + strings.Join(worlds, ", or --world ")}
 	case w.nodes < 1 || w.nodes > 7:
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%d nodes, it must be between 1 and 7", w.nodes), Try: "--nodes 5"}
+	case w.protocols && w.name != "procs":
+		return &store.Error{Code: store.Unsupported, Msg: "the nodes of --world " + w.name + " serve neither the HTTP API nor the Redis protocol", Try: "--world procs"}
 	}
 	return checkLatency(w.name, w.latency)
 }
@@ -214,6 +248,9 @@ func (a *app) inWorld(ctx context.Context, w world, do func(localcluster.Cluster
 			return err
 		}
 		return on(c, do)
+	}
+	if w.protocols {
+		cfg = cfg.WithProtocols()
 	}
 	c, err := r.Start(starting, cfg)
 	if err != nil {

@@ -26,7 +26,7 @@ func (a *app) drawFlags(flags *pflag.FlagSet, seed int64) error {
 	drawn := map[string]any{
 		"workload": c.Workload, "nemesis": strings.Join(c.Faults, ","), "nodes": c.Nodes, "world": world, "time": c.Duration,
 		"durability": c.Durability, "short-logs": c.ShortLogs, "restored": c.Restored, "users": c.Users, "groups": c.Groups,
-		"value-size": c.ValueSize,
+		"value-size": c.ValueSize, "replicas": c.Replicas, "entry": c.Entry,
 	}
 	for name, value := range drawn {
 		if !flags.Changed(name) {

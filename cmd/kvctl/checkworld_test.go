@@ -1,9 +1,18 @@
 package main
 
 import (
+	"errors"
+	"reflect"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/dialkv/dialkv/jepsen-lite/scenario"
+	"github.com/dialkv/dialkv/store"
 )
 
 func TestChecksInMemoryHaveShortLogsAndSometimesSlowLinks(t *testing.T) {
@@ -32,5 +41,42 @@ func TestReportRepeatsTheFlagsOfTheCluster(t *testing.T) {
 	want := []string{"--latency", "150ms", "--short-logs=false"}
 	if got := (world{latency: 150 * time.Millisecond}).flags(); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// parsed returns what check run makes of the flags. With --swarm it also returns the printed command.
+func parsed(t *testing.T, args ...string) (r runFlags, printed string) {
+	t.Helper()
+	flags := pflag.NewFlagSet("run", pflag.ContinueOnError)
+	r.define(flags)
+	var out strings.Builder
+	err := flags.Parse(args)
+	if err == nil && r.swarm {
+		err = (&app{err: &out}).drawFlags(flags, r.options.Load.Seed)
+	}
+	if err = errors.Join(err, r.parse(flags)); err != nil {
+		t.Fatalf("%q: %v", args, err)
+	}
+	return r, out.String()
+}
+
+func TestSwarmPrintsTheCommandThatRepeatsIt(t *testing.T) {
+	for seed := int64(1); seed <= 100; seed++ {
+		drawn, printed := parsed(t, "--swarm", "--seed", strconv.FormatInt(seed, 10))
+		if c := scenario.Draw(seed); drawn.options.Replicas != c.Replicas || drawn.options.Entry != c.Entry {
+			t.Errorf("seed %d draws %+v, and runs %+v", seed, c, drawn.options)
+		}
+		again, _ := parsed(t, strings.Fields(strings.TrimPrefix(printed, "kvctl check run"))...)
+		if again.world != drawn.world || !reflect.DeepEqual(again.options, drawn.options) {
+			t.Errorf("%s runs %+v, want %+v", printed, again, drawn)
+		}
+	}
+}
+
+func TestProtocolsNeedProcesses(t *testing.T) {
+	for _, name := range []string{"local", "netns"} {
+		if err := (world{name: name, nodes: 3, protocols: true}).check(); !errors.Is(err, store.Unsupported) {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

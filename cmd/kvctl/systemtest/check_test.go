@@ -45,6 +45,17 @@ func TestProcessesSufferAndAreOneCluster(t *testing.T) {
 	}
 }
 
+// A node that replaces another one must serve the protocol, too.
+func TestLoadEntersThroughHTTPAndRedis(t *testing.T) {
+	linktest.Long(t)
+	for _, args := range [][]string{{"--entry", "http", "--nodes", "4", "--replicas", "3"}, {"--entry", "redis", "--users"}} {
+		args = append(args, "--world", "procs", "--nemesis", "partition,kill,membership", "--time", "15s")
+		if out, err := checkRun(t, args...).CombinedOutput(); err != nil {
+			t.Errorf("%q: %v\n%s", args, err, withoutPasses(out))
+		}
+	}
+}
+
 // While clients read and write, the nodes change one after another to a different build on the same
 // data, and back.
 func TestNodesOfTwoBuildsAreOneCluster(t *testing.T) {
