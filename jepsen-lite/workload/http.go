@@ -231,7 +231,7 @@ func (a httpAnswer) err(status int, write bool) error {
 	case status != http.StatusOK && slices.Contains(store.Codes, a.Code) && (refused || a.Code.MaybeApplied()):
 		return &store.Error{Code: a.Code, Msg: a.Detail}
 	}
-	return unanswered(write, fmt.Errorf("status %d, outcome %q, code %q", status, a.Outcome, a.Code))
+	return unanswered(write, fmt.Errorf("status %d, outcome %q, code %q", status, a.Outcome, string(a.Code)))
 }
 
 // proof returns who has served the request. A field that cannot be parsed is left out.
