@@ -11,12 +11,13 @@ import (
 type acks struct {
 	mu      sync.Mutex
 	peers   map[string]*confirmed
+	opened  uint64        // number of the newest stream of any peer
 	changed chan struct{} // closed at the next acknowledgement
 }
 
 // confirmed is the last acknowledgement of one peer, received on its newest stream.
 type confirmed struct {
-	life   uint64 // number of the stream, counted per peer
+	stream uint64 // its number; older streams are ignored
 	vector causal.Vector
 	epoch  uint64 // of the placement that the peer had confirmed by then
 }
@@ -25,9 +26,22 @@ func newAcks() *acks {
 	return &acks{peers: map[string]*confirmed{}, changed: make(chan struct{})}
 }
 
-// beginStream starts a new stream of the peer and returns its number. The vector of the hello replaces
-// all earlier acknowledgements: the peer may have crashed and lost writes that were not synced.
-func (a *acks) beginStream(peer string, vector causal.Vector, epoch uint64) (life uint64) {
+// openStream returns the number of a stream that a peer has just opened.
+//
+// A peer sends its hello only after this side has accepted the stream, and opens the next stream only after
+// it has given up the last one. So the numbers order the streams of a peer, also across its restarts. The
+// arrival of their hellos does not.
+func (a *acks) openStream() uint64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.opened++
+	return a.opened
+}
+
+// confirm records a hello or an acknowledgement. It returns false, and records nothing, if the peer has
+// spoken on a newer stream. The vector replaces the earlier one even if it is smaller: the peer may have
+// crashed and lost writes that were not synced.
+func (a *acks) confirm(peer string, stream uint64, vector causal.Vector, epoch uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p := a.peers[peer]
@@ -35,22 +49,10 @@ func (a *acks) beginStream(peer string, vector causal.Vector, epoch uint64) (lif
 		p = &confirmed{}
 		a.peers[peer] = p
 	}
-	p.life++
-	p.vector, p.epoch = vector, epoch
-	a.wake()
-	return p.life
-}
-
-// confirm records an acknowledgement. It returns false, and records nothing, if the peer has opened
-// a newer stream since.
-func (a *acks) confirm(peer string, life uint64, vector causal.Vector, epoch uint64) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	p := a.peers[peer]
-	if p.life != life {
+	if stream < p.stream {
 		return false
 	}
-	p.vector, p.epoch = vector, epoch
+	p.stream, p.vector, p.epoch = stream, vector, epoch
 	a.wake()
 	return true
 }
@@ -68,7 +70,7 @@ func (a *acks) place(members *placed) {
 	defer a.mu.Unlock()
 	for name, p := range a.peers {
 		if !members.isPeer(name) {
-			p.life++
+			p.stream = a.opened + 1
 			p.vector, p.epoch = nil, 0
 		}
 	}

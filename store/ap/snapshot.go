@@ -32,7 +32,7 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 	defer s.r.views.release(v)
 	first := &logpb.Snapshot{Vector: protoVector(v.vector), Deps: v.others()}
 	first.Vector.Stamp = uint64(v.stamp)
-	began, out := time.Now(), &pieces{s: s, sum: newChecksum(), piece: first}
+	began, out := time.Now(), &pieces{s: s, sum: newChecksum(), piece: first, sent: time.Now()}
 	have := s.confirmed()
 	var failed error
 	for key, row := range v.snap.Scan([]byte{rowKey}, []byte{rowKey + 1}, &failed) {
@@ -68,13 +68,15 @@ func snapshotRow(key string, row []byte, siblings []causal.Sibling, have causal.
 	return &logpb.SnapshotRow{Key: key, Held: held}
 }
 
-// pieces sends rows in frames of limited size.
+// pieces sends rows in frames of limited size, and at least one frame per heartbeat. Rows whose values the
+// peer has are small to send and slow to read, so the peer might give up before a frame is full.
 type pieces struct {
 	s     *source
 	sum   hash.Hash64
 	piece *logpb.Snapshot
 	size  int
 	count int
+	sent  time.Time // when the last frame was sent
 }
 
 func (p *pieces) add(row *logpb.SnapshotRow) error {
@@ -85,7 +87,7 @@ func (p *pieces) add(row *logpb.SnapshotRow) error {
 	_, _ = p.sum.Write(b)
 	p.piece.Rows = append(p.piece.Rows, row)
 	p.count++
-	if p.size += len(b); p.size < frameBytes {
+	if p.size += len(b); p.size < frameBytes && time.Since(p.sent) < heartbeat {
 		return nil
 	}
 	return p.send()
@@ -93,7 +95,7 @@ func (p *pieces) add(row *logpb.SnapshotRow) error {
 
 func (p *pieces) send() error {
 	err := send(p.s.stream, &logpb.Frame{Kind: &logpb.Frame_Snapshot{Snapshot: p.piece}})
-	p.piece, p.size = &logpb.Snapshot{}, 0
+	p.piece, p.size, p.sent = &logpb.Snapshot{}, 0, time.Now()
 	return err
 }
 

@@ -23,6 +23,7 @@ type source struct {
 	life   causal.Actor    // of this replica when the stream began
 	peer   string
 	stream Stream
+	number uint64        // of the stream: see acks.openStream
 	quiet  *time.Timer   // ends the stream when the peer is silent for too long
 	news   chan struct{} // has room for one; gets a value when the fields below have changed
 
@@ -45,6 +46,7 @@ func (r *Replica) ServeStream(ctx context.Context, from string, s Stream) error 
 	if !r.placed.Load().isPeer(from) {
 		return r.fault(store.Denied, "stream", fmt.Sprintf("%q is not another member of the group", from), "")
 	}
+	number := r.acks.openStream()
 	if _, err := r.await(ctx, "stream", need{}); err != nil {
 		return err
 	}
@@ -53,7 +55,7 @@ func (r *Replica) ServeStream(ctx context.Context, from string, s Stream) error 
 	quiet := time.AfterFunc(silence, func() { cancel(errSilent) })
 	defer quiet.Stop()
 	ends, ctx := errgroup.WithContext(ctx)
-	src := &source{r: r, ctx: ctx, life: r.currentActor(), peer: from, stream: s, quiet: quiet, news: make(chan struct{}, 1)}
+	src := &source{r: r, ctx: ctx, life: r.currentActor(), peer: from, stream: s, number: number, quiet: quiet, news: make(chan struct{}, 1)}
 	ends.Go(src.receive)
 	ends.Go(src.send)
 	err := src.watch()

@@ -59,7 +59,9 @@ func (s *source) receive() error {
 		return err
 	}
 	s.r.noteActors(hello)
-	life := s.r.acks.beginStream(s.peer, durable, hello.Epoch)
+	if !s.r.acks.confirm(s.peer, s.number, durable, hello.Epoch) {
+		return errSuperseded
+	}
 	s.mu.Lock()
 	s.author = causal.Actor(hello.Actor)
 	s.mu.Unlock()
@@ -77,7 +79,7 @@ func (s *source) receive() error {
 		if err != nil {
 			return err
 		}
-		if !s.r.acks.confirm(s.peer, life, durable, ack.Epoch) {
+		if !s.r.acks.confirm(s.peer, s.number, durable, ack.Epoch) {
 			return errSuperseded
 		}
 		if mutant.M33 {
