@@ -19,6 +19,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -162,11 +163,17 @@ func Secure(ctx context.Context, raw net.Conn, cfg *tls.Config, name string) (ne
 	cfg.MinVersion = max(cfg.MinVersion, tls.VersionTLS13)
 	cfg.NextProtos = []string{"h2"}
 	cfg.ServerName = cmp.Or(name, cfg.ServerName)
-	if cfg.ServerName == "" && !cfg.InsecureSkipVerify {
-		cfg.InsecureSkipVerify = true // only of the name; the rest follows here
-		also := cfg.VerifyConnection
-		cfg.VerifyConnection = func(s tls.ConnectionState) error {
-			_, err := s.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: cfg.RootCAs, Intermediates: between(&s)}) // of a server
+	if !cfg.InsecureSkipVerify {
+		anyName, also := cfg.ServerName == "", cfg.VerifyConnection
+		cfg.InsecureSkipVerify = anyName // only of the name; the rest follows here
+		cfg.VerifyConnection = func(s tls.ConnectionState) (err error) {
+			cert := s.PeerCertificates[0]
+			if anyName {
+				_, err = cert.Verify(x509.VerifyOptions{Roots: cfg.RootCAs, Intermediates: between(&s)}) // of a server
+			}
+			if err == nil && !OfNode(cert) {
+				err = x509.CertificateInvalidError{Cert: cert, Reason: x509.IncompatibleUsage}
+			}
 			if err == nil && also != nil {
 				err = also(s)
 			}
@@ -179,6 +186,12 @@ func Secure(ctx context.Context, raw net.Conn, cfg *tls.Config, name string) (ne
 		return nil, err
 	}
 	return conn, nil
+}
+
+// OfNode reports whether a certificate is that of a node: it names the usage for servers. One that names no
+// usage is that of a client.
+func OfNode(cert *x509.Certificate) bool {
+	return slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
 
 // VerifyClient returns an error unless the other end of a connection has shown a certificate that cfg

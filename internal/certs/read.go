@@ -219,10 +219,8 @@ func Show(dir string) (Info, error) {
 			return Info{}, err
 		}
 		cert, kind = chain[0], "client"
-		for _, usage := range cert.ExtKeyUsage {
-			if usage == x509.ExtKeyUsageServerAuth {
-				kind = "node"
-			}
+		if OfNode(cert) {
+			kind = "node"
 		}
 	}
 	info := Info{Name: cert.Subject.CommonName, Kind: kind, Names: cert.DNSNames, Cluster: clusterOf(cert), Issuer: cert.Issuer.CommonName, Begins: cert.NotBefore, Ends: cert.NotAfter, Trusted: len(cas)}

@@ -70,6 +70,9 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 		if err := conn.HandshakeContext(ctx); err != nil {
 			return nil, presence{}, handshakeError{err}
 		}
+		if err := proveName(conn.ConnectionState(), p.to); err != nil {
+			return nil, presence{}, handshakeError{err}
+		}
 		sock = conn
 	}
 	own := s.endpoint.presence()

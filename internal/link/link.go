@@ -18,12 +18,10 @@ import (
 	"context"
 	crand "crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -115,7 +113,7 @@ func identityOf(state tls.ConnectionState) Identity {
 		return Identity{}
 	}
 	cert := state.VerifiedChains[0][0]
-	if slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth) {
+	if ofNode(cert) {
 		return Identity{Node: cert.Subject.CommonName}
 	}
 	return Identity{User: cert.Subject.CommonName}

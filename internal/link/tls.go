@@ -35,23 +35,22 @@ func (s *sockets) secure(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	return secure, secure.HandshakeContext(ctx)
 }
 
-// proveName checks that a caller's verified certificate is that of a node, and has the name that it gave.
+// proveName checks that the verified certificate of the other end is that of a node with the name.
 func proveName(state tls.ConnectionState, name string) error {
 	if len(state.VerifiedChains) == 0 {
 		return errors.New("a node must show a certificate")
 	}
 	cert := state.VerifiedChains[0][0]
-	if !forServers(cert) {
+	if !ofNode(cert) {
 		return errors.New("the certificate is that of a client")
 	}
 	return cert.VerifyHostname(name)
 }
 
-// forServers reports whether a certificate may be used by a server. One that names no usage may.
-func forServers(cert *x509.Certificate) bool {
-	return len(cert.ExtKeyUsage) == 0 || slices.ContainsFunc(cert.ExtKeyUsage, func(usage x509.ExtKeyUsage) bool {
-		return usage == x509.ExtKeyUsageServerAuth || usage == x509.ExtKeyUsageAny
-	})
+// ofNode reports whether a certificate is that of a node: it names the usage for servers. Package tls also
+// accepts a server's certificate that names no usage, but a CA may issue those to users.
+func ofNode(cert *x509.Certificate) bool {
+	return slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 }
 
 // completeTLS returns a copy with the settings that nodes and gRPC need.

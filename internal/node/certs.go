@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -21,7 +22,11 @@ func (n *Node) openCerts() (err error) {
 	if n.certs, err = certs.Open(dir); err != nil {
 		return err
 	}
-	if err := n.certs.Config().Certificates[0].Leaf.VerifyHostname(n.cfg.Node); err != nil {
+	own := n.certs.Config().Certificates[0].Leaf
+	if err = own.VerifyHostname(n.cfg.Node); err == nil && !certs.OfNode(own) {
+		err = errors.New("it lacks the extended key usage serverAuth")
+	}
+	if err != nil {
 		return &store.Error{
 			Code: store.Invalid, Node: n.cfg.Node, Msg: "the certificate in " + dir + " is not that of this node", Cause: err,
 			Try: fmt.Sprintf("kvctl cert node %s --ca DIR --out %s", n.cfg.Node, dir),

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/certs"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/node"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -47,14 +49,15 @@ func TestOpenConnectionEndsWithItsCA(t *testing.T) {
 	}) == nil {
 		t.Fatal("a new connection of the old CA is accepted")
 	}
-	<-time.After(5 * time.Second)
 
-	if _, err := oldData.Put(ctx, "k", []byte("after")); err == nil {
-		t.Error("a certificate of the removed CA still writes")
-	}
-	if token, err := old.AddToken(ctx, &kvpb.AddTokenRequest{User: "root"}); err == nil {
-		t.Errorf("a certificate of the removed CA still administers: it has got the token %s of root", token.GetId())
-	}
+	await(t, "a certificate of the removed CA still writes", func() bool {
+		_, err := oldData.Put(ctx, "k", []byte("after"))
+		return err != nil
+	})
+	await(t, "a certificate of the removed CA still administers", func() bool {
+		_, err := old.AddToken(ctx, &kvpb.AddTokenRequest{User: "root"})
+		return err != nil
+	})
 }
 
 func TestRemovedNodeHasNoRights(t *testing.T) {
@@ -69,13 +72,12 @@ func TestRemovedNodeHasNoRights(t *testing.T) {
 	r.stop("n3")
 	_, err = root.RemoveNode(ctx, &kvpb.RemoveNodeRequest{Node: "n3", Dead: true})
 	must(t, err)
-	<-time.After(2 * time.Second)
-	if r.call("n1", r.certs["n3"], func(ctx context.Context, admin kvpb.AdminClient) error {
-		_, err := admin.AddToken(ctx, &kvpb.AddTokenRequest{User: "root"})
-		return err
-	}) == nil {
-		t.Error("the certificate of the removed node gets a token of root")
-	}
+	await(t, "the certificate of the removed node gets a token of root", func() bool {
+		return errors.Is(r.call("n1", r.certs["n3"], func(ctx context.Context, admin kvpb.AdminClient) error {
+			_, err := admin.AddToken(ctx, &kvpb.AddTokenRequest{User: "root"})
+			return err
+		}), store.Denied)
+	})
 	for _, at := range []string{"", "n1"} {
 		_, err := r.client(client.Config{Certs: r.certs["n3"], At: at}).Keyspace("orders").Get(ctx, "k")
 		refused(t, err, store.Denied, "was removed from the cluster")
@@ -89,14 +91,22 @@ func TestClientCertificateWithADNSNameIsNoNode(t *testing.T) {
 	ctx, root := t.Context(), r.admin("root")
 	_, err := root.SetUser(ctx, &kvpb.SetUserRequest{Name: "alice"}) // without rights
 	must(t, err)
+	r.checkIsNoNode(x509.ExtKeyUsageClientAuth)
+	r.checkIsNoNode(x509.ExtKeyUsageAny)
+	r.checkIsNoNode()
+}
 
+// checkIsNoNode checks that a certificate of the user alice with a DNS name and these usages is refused as
+// that of a node, at both ends of a connection.
+func (r *secured) checkIsNoNode(usages ...x509.ExtKeyUsage) {
+	t, ctx := r.t, r.t.Context()
 	ca, err := tls.LoadX509KeyPair(filepath.Join(r.ca, certs.CAFile), filepath.Join(r.ca, certs.CAKeyFile))
 	must(t, err)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
 		Subject: pkix.Name{CommonName: "alice"}, DNSNames: []string{"alice"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usages,
 	}, ca.Leaf, key.Public(), ca.PrivateKey)
 	must(t, err)
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
@@ -124,6 +134,27 @@ func TestClientCertificateWithADNSNameIsNoNode(t *testing.T) {
 	limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if listUsers(limited, kvpb.NewAdminClient(cc)) == nil {
-		t.Error("the certificate of a user without rights passes as a node, and administers the cluster")
+		t.Errorf("a user's certificate with the usages %v passes as a node, and administers the cluster", usages)
 	}
+
+	own, err := certs.Open(r.certs["n1"])
+	must(t, err)
+	caller, err := link.Listen(link.Config{
+		Node: "n1", Listen: "127.0.0.1:0", TLS: own.Config,
+		Resolve: func(string) (string, string, bool) { return asNode.Addr(), "", true },
+	})
+	must(t, err)
+	defer caller.Close()
+	if _, err := caller.Dial(ctx, "alice", link.RPC); err == nil {
+		t.Errorf("a node connects to a user's certificate with the usages %v", usages)
+	}
+	for _, name := range []string{"", "alice"} {
+		raw, err := net.Dial("tcp", asNode.Addr())
+		must(t, err)
+		if _, err := certs.Secure(ctx, raw, own.Config(), name); !certs.Refused(err) {
+			t.Errorf("a client connects to a user's certificate with the usages %v: %v", usages, err)
+		}
+	}
+	_, err = node.Open(node.Config{Node: "alice", Data: t.TempDir(), Network: node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Certs: dir}})
+	refused(t, err, store.Invalid, "is not that of this node")
 }
