@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/format"
 	"github.com/dialkv/dialkv/internal/replies"
 	"github.com/dialkv/dialkv/store"
@@ -177,12 +178,27 @@ func (c *call) describeKey(r *replies.Reply) {
 	}
 }
 
-// send sends an answer. It is cut off if the client does not read it.
+// writeUntil sets the deadline for the rest of the answer.
+func (c *call) writeUntil(t time.Time) {
+	_ = http.NewResponseController(c.w).SetWriteDeadline(t) // fails only in tests without a connection
+}
+
+// send sends an answer, or a problem if there is no memory for it. The answer is cut off if the client does
+// not read it.
 func (c *call) send(status int, kind string, body []byte) {
-	control := http.NewResponseController(c.w)
-	until := func(t time.Time) { _ = control.SetWriteDeadline(t) } // fails only in tests without a connection
-	until(time.Now().Add(answerTime))
-	defer c.api.buffers.add(int64(len(body)), func() { until(past) })()
+	c.writeUntil(time.Now().Add(answerTime))
+	account, ok := c.hold(int64(len(body)), (*call).writeUntil)
+	if !ok {
+		err := budget.Dropped()
+		if c.isRead() {
+			err = budget.Refused()
+		}
+		c.w.Header().Del("ETag")
+		c.w.Header().Del("Kv-Context")
+		c.problem(statusOf(err), nil, err)
+		return
+	}
+	defer account.Close()
 	c.w.Header().Set("Content-Type", kind)
 	c.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	c.w.WriteHeader(status)

@@ -5,7 +5,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	_ "embed"
@@ -14,8 +13,10 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/gateway"
 	"github.com/dialkv/dialkv/store"
 )
@@ -25,7 +26,6 @@ import (
 const (
 	maxRequests = 512
 	maxWatches  = 256
-	maxBuffers  = 128 << 20 // bytes of what arrives and of what is sent
 )
 
 // Document is the OpenAPI document of the API.
@@ -40,8 +40,8 @@ type Config struct {
 	Enter func(ctx context.Context, state *tls.ConnectionState, token string) (context.Context, *client.Client, error)
 	// Open is whether callers need neither a certificate nor a token.
 	Open bool
-	// Buffers limits the bytes of requests that arrive and of answers that are sent; 128 MiB if zero.
-	Buffers int64
+	// Memory, if set, limits large requests that arrive and large answers that are sent.
+	Memory *budget.Budget
 }
 
 // API is the HTTP handler.
@@ -50,7 +50,6 @@ type API struct {
 	crossing *http.CrossOriginProtection
 	requests slots
 	watches  slots
-	buffers  buffers
 }
 
 // New returns the API of a node.
@@ -59,7 +58,6 @@ func New(cfg Config) *API {
 		cfg: cfg, crossing: http.NewCrossOriginProtection(),
 		requests: slots{make(chan struct{}, maxRequests), "requests are in progress"},
 		watches:  slots{make(chan struct{}, maxWatches), "watches are open"},
-		buffers:  buffers{most: cmp.Or(cfg.Buffers, maxBuffers)},
 	}
 }
 
@@ -176,6 +174,19 @@ func (c *call) token() (string, error) {
 		return "", &store.Error{Code: store.Unauthenticated, Msg: "the Authorization header has no token", Try: "Authorization: Bearer, and a token of kvctl user token NAME"}
 	}
 	return strings.TrimSpace(token), nil
+}
+
+// hold takes memory for a transfer of size bytes, and reports whether there was room. The caller closes the
+// account, which is nil for a small transfer. A stalled transfer may be ended by a deadline in the past.
+func (c *call) hold(size int64, setDeadline func(*call, time.Time)) (*budget.Account, bool) {
+	if size <= budget.Small {
+		return nil, true
+	}
+	account := c.api.cfg.Memory.Open(func() bool {
+		setDeadline(c, time.Unix(1, 0))
+		return true
+	})
+	return account, account.Take(size)
 }
 
 // slots limits how many of something there are at a time.

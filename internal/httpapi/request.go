@@ -21,6 +21,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -29,7 +30,6 @@ const (
 	maxTimeout = time.Minute      // of Kv-Timeout
 	maxJSON    = 2 * store.MaxRequest
 
-	smallBody    = 64 << 10 // bytes up to which bodies do not count for the limit of buffers
 	maxDiscarded = 16 << 20 // bytes of a body that is not used
 )
 
@@ -202,15 +202,18 @@ func (c *call) readUntil(t time.Time) {
 func (c *call) body(limit int64) ([]byte, error) {
 	c.readUntil(time.Now().Add(bodyTime))
 	var body bytes.Buffer
-	_, err := io.CopyN(&body, c.Body, smallBody)
+	_, err := io.CopyN(&body, c.Body, budget.Small)
 	if err == nil {
 		size := limit
 		if c.ContentLength >= 0 {
 			size = min(limit, c.ContentLength)
 		}
-		release := c.api.buffers.add(size, func() { c.readUntil(past) })
-		_, err = io.Copy(&body, io.LimitReader(c.Body, limit+1-smallBody))
-		release()
+		account, ok := c.hold(size, (*call).readUntil)
+		if !ok {
+			return nil, budget.Refused()
+		}
+		_, err = io.Copy(&body, io.LimitReader(c.Body, limit+1-budget.Small))
+		account.Close()
 	}
 	switch {
 	case err != nil && !errors.Is(err, io.EOF): // io.EOF: the body is small

@@ -14,15 +14,16 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/httpapi"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 // serve makes all requests go to a server of the API at n1 that has limits for the test. Its connections
 // hold few bytes on their way.
-func (a *api) serve(buffers int64) {
+func (a *api) serve(memory *budget.Budget) {
 	own := a.At("n1")
-	server := httptest.NewUnstartedServer(httpapi.New(httpapi.Config{Open: true, Buffers: buffers, Enter: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
+	server := httptest.NewUnstartedServer(httpapi.New(httpapi.Config{Open: true, Memory: memory, Enter: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
 		return ctx, own, nil
 	}}))
 	server.Config.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
@@ -35,6 +36,9 @@ func (a *api) serve(buffers int64) {
 	a.t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
 	a.urls["n1"] = server.URL
 }
+
+// cutAbove returns a budget that cuts off the oldest transfers as soon as all of them exceed size.
+func cutAbove(size int64) *budget.Budget { return budget.New(size*4/3, 0) }
 
 // dial opens a connection that holds few bytes on its way, and sends a text.
 func (a *api) dial(text string) (net.Conn, *bufio.Reader) {
@@ -57,7 +61,7 @@ func (a *api) dial(text string) (net.Conn, *bufio.Reader) {
 // everybody else.
 func TestClientsThatDoNotReadAreCutOff(t *testing.T) {
 	a := start(t, 1)
-	a.serve(4 << 20)
+	a.serve(cutAbove(4 << 20))
 	value := strings.Repeat("v", 1<<20)
 	a.want(a.do(value, "PUT", "/keyspaces/orders/keys/k", "Kv-Timeout: 30s"), 200)
 	var answers []*http.Response
@@ -82,7 +86,7 @@ func TestClientsThatDoNotReadAreCutOff(t *testing.T) {
 
 func TestClientsThatStopSendingAreCutOff(t *testing.T) {
 	a := start(t, 1)
-	a.serve(4<<20 + 64<<10) // with room for small answers
+	a.serve(cutAbove(4<<20 + 64<<10))
 	const size, begun = 1 << 20, 200 << 10
 	type answered struct{ client, status int }
 	answers := make(chan answered)
@@ -116,7 +120,7 @@ func TestClientsThatStopSendingAreCutOff(t *testing.T) {
 
 func TestWatchersThatDoNotReadDelayNobody(t *testing.T) {
 	a := start(t, 1)
-	a.serve(0)
+	a.serve(nil)
 	for range 4 {
 		_, in := a.dial("GET /v1/keyspaces/orders/watch HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		if answer, err := http.ReadResponse(in, nil); err != nil || answer.StatusCode != http.StatusOK {
@@ -138,7 +142,7 @@ func TestWatchersThatDoNotReadDelayNobody(t *testing.T) {
 func TestWatcherThatStopsReadingIsCutOff(t *testing.T) {
 	linktest.Long(t)
 	a := start(t, 1)
-	a.serve(0)
+	a.serve(nil)
 	conn, in := a.dial("GET /v1/keyspaces/orders/watch HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	if answer, err := http.ReadResponse(in, nil); err != nil || answer.StatusCode != http.StatusOK {
 		t.Fatal(answer, err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/replies"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -224,7 +225,7 @@ func (s *eventStream) run(ctx context.Context) {
 			return
 		}
 		if err != nil {
-			fmt.Fprintf(&s.out, "event: problem\ndata: %s\n", encode(problemOf(statusOf(err), nil, err)))
+			s.writeProblem(err)
 		}
 	}
 }
@@ -251,16 +252,25 @@ func (s *eventStream) write(c client.Change) {
 	s.out.WriteByte('\n')
 }
 
-// flush sends the events, and reports whether the client has read them.
+// writeProblem adds the event that ends a watch.
+func (s *eventStream) writeProblem(err error) {
+	fmt.Fprintf(&s.out, "event: problem\ndata: %s\n", encode(problemOf(statusOf(err), nil, err)))
+}
+
+// flush sends the events, and reports whether the client has read them. If there is no memory for them, it
+// sends a problem in their place.
 func (s *eventStream) flush() bool {
-	control := http.NewResponseController(s.w)
-	until := func(t time.Time) { _ = control.SetWriteDeadline(t) } // fails only in tests without a connection
-	until(time.Now().Add(eventTime))
-	defer s.api.buffers.add(int64(s.out.Len()), func() { until(past) })()
+	s.writeUntil(time.Now().Add(eventTime))
+	account, ok := s.hold(int64(s.out.Len()), (*call).writeUntil)
+	defer account.Close()
+	if !ok {
+		s.out = bytes.Buffer{}
+		s.writeProblem(budget.Refused())
+	}
 	_, err := s.w.Write(s.out.Bytes())
 	s.out.Reset()
 	if s.out.Cap() > keptBuffer {
 		s.out = bytes.Buffer{}
 	}
-	return err == nil && control.Flush() == nil
+	return err == nil && http.NewResponseController(s.w).Flush() == nil && ok
 }

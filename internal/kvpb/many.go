@@ -102,6 +102,9 @@ func sealed(size int) Sealed {
 // Len returns the size in bytes.
 func (s *Sealed) Len() int { return len(s.wire) }
 
+// Cap returns the size of the buffer, which may be twice Len.
+func (s *Sealed) Cap() int { return cap(s.wire) }
+
 // Free frees a message that was not sent.
 func (s *Sealed) Free() {
 	if s.pool != nil {

@@ -6,22 +6,18 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/kvpb"
 )
 
 // A client that does not read its answers must not fill the node's memory.
 const (
-	// maxUnsent is how many bytes of answers may wait on a stream before no more requests are received
-	// or begun. Above twice as many, large answers of requests that were in progress are dropped.
-	maxUnsent = 24 << 20
-	// maxUnsentOfAll is how many bytes may wait on all streams of a Budget. Above it, minUnsent takes the
-	// place of maxUnsent.
-	maxUnsentOfAll = 256 << 20
-	minUnsent      = 64 << 10
+	// maxUnsent is how much memory the answers that wait on a stream may take before no more requests are
+	// received or begun. Above twice as much, large answers of requests that were in progress are dropped.
+	maxUnsent = 32 << 20
+	// minUnsent takes the place of maxUnsent while the memory of the node is scarce.
+	minUnsent = budget.Small
 )
-
-// Budget counts the unsent answers of several streams. The zero value is ready to use.
-type Budget struct{ bytes atomic.Int64 }
 
 // overhead is about how many bytes a message takes in memory beside its contents.
 const overhead = 256
@@ -29,12 +25,12 @@ const overhead = 256
 // outbox sends the messages of a stream, several at once where the other end reads that.
 type outbox struct {
 	transport Transport
-	budget    *Budget     // nil: none
-	batches   atomic.Bool // the other end reads several messages in one
+	account   *budget.Account // of the connection; nil: none
+	batches   atomic.Bool     // the other end reads several messages in one
 
 	mu      sync.Mutex
 	queue   []*message
-	bytes   int           // of the messages that are queued or being sent
+	bytes   int           // memory of the messages that are queued or being sent
 	drained chan struct{} // closed when bytes fall to the limit; nil if nobody waits
 	broken  bool          // sending has failed
 	sending bool          // a goroutine sends; remains set once the stream is broken
@@ -56,7 +52,7 @@ type message struct {
 func (o *outbox) push(messages ...*message) bool {
 	o.queue = append(o.queue, messages...)
 	for _, m := range messages {
-		o.count(m.Len() + overhead)
+		o.count(m.Cap() + overhead)
 		m.queued = true
 	}
 	idle := !o.sending
@@ -66,12 +62,12 @@ func (o *outbox) push(messages ...*message) bool {
 
 // sendBatch sends the next messages. It returns false if it has left none, or the stream is broken.
 func (o *outbox) sendBatch() bool {
-	size := o.take()
+	memory := o.take()
 	broken := len(o.batch) > 0 && o.transport.Send(o.batch) != nil
 	clear(o.batch)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.count(-size)
+	o.count(-memory)
 	o.broken = broken
 	if o.drained != nil && (broken || o.bytes <= o.limit()) {
 		close(o.drained)
@@ -81,27 +77,30 @@ func (o *outbox) sendBatch() bool {
 	return o.sending && !broken
 }
 
-// count adds to the unsent bytes. It must be called with mu held.
+// count adds to the unsent bytes. The account gets them in steps of budget.Small, so that few small answers
+// take its lock. It must be called with mu held.
 func (o *outbox) count(bytes int) {
+	before := o.bytes / budget.Small
 	o.bytes += bytes
-	if o.budget != nil {
-		o.budget.bytes.Add(int64(bytes))
-	}
+	o.account.Add(int64(o.bytes/budget.Small-before) * budget.Small)
 }
 
 // limit returns how many bytes may wait on this stream.
 func (o *outbox) limit() int {
-	if o.budget != nil && o.budget.bytes.Load() > maxUnsentOfAll {
+	if o.account.Scarce() {
 		return minUnsent
 	}
 	return maxUnsent
 }
 
-// overfull reports whether large answers have to be dropped.
-func (o *outbox) overfull() bool {
+// fits reports whether there is memory for a large answer.
+func (o *outbox) fits(m *message) bool {
+	if !o.account.Fits(int64(m.Cap())) {
+		return false
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.bytes > 2*o.limit()
+	return o.bytes <= 2*o.limit()
 }
 
 // leaveBudget returns the bytes of a stream that has ended.
@@ -111,12 +110,13 @@ func (o *outbox) leaveBudget() {
 	o.count(-o.bytes)
 }
 
-// take moves the next messages from the queue to the batch and returns their size.
-func (o *outbox) take() (size int) {
+// take moves the next messages from the queue to the batch and returns how much memory they take.
+func (o *outbox) take() (memory int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.batch = o.batch[:0]
 	var now time.Time
+	size := 0
 	for _, m := range o.queue {
 		more := m.Len() + overhead
 		if len(o.batch) > 0 && (!o.batches.Load() || size+more > kvpb.FullBatch) {
@@ -129,10 +129,11 @@ func (o *outbox) take() (size int) {
 			m.Timeout = max(m.deadline.Sub(now), 1)
 		}
 		o.batch, size = append(o.batch, m.Sealed), size+more
+		memory += m.Cap() + overhead
 		m.queued = false
 	}
 	o.queue = slices.Delete(o.queue, 0, len(o.batch))
-	return size
+	return memory
 }
 
 // withdraw returns false if the message has left the queue. It must be called with mu held.
@@ -142,7 +143,7 @@ func (o *outbox) withdraw(m *message) bool {
 		return false
 	}
 	o.queue = slices.Delete(o.queue, i, i+1)
-	o.count(-m.Len() - overhead)
+	o.count(-m.Cap() - overhead)
 	m.Free()
 	return true
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/deadline"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/requestgroup"
@@ -71,16 +72,13 @@ type server struct {
 // Serve serves the requests of a stream, at most limit at a time, and sends the answers as they are
 // done. It ends when receiving fails, and returns why. After io.EOF all requests are still answered;
 // after other errors their contexts end. Serve returns when all of them have been served.
-func Serve(ctx context.Context, t Transport, h Handler, limit int) error {
-	return (*Budget)(nil).Serve(ctx, t, h, limit)
-}
-
-// Serve is the function Serve for a stream that shares the budget.
-func (b *Budget) Serve(ctx context.Context, t Transport, h Handler, limit int) error {
+//
+// Answers that wait to be sent count in the account, which may be nil.
+func Serve(ctx context.Context, t Transport, h Handler, limit int, account *budget.Account) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := &server{
-		outbox: outbox{transport: t, budget: b}, handler: h, ctx: ctx, inProgress: make(map[uint64]*deadline.Context),
+		outbox: outbox{transport: t, account: account}, handler: h, ctx: ctx, inProgress: make(map[uint64]*deadline.Context),
 		slots: make(chan struct{}, limit), groups: make(chan []*Incoming), received: make(chan error, 1), done: make(chan struct{}),
 	}
 	s.start(&worker{next: s.receive, receives: true})
@@ -253,7 +251,7 @@ func (s *server) answer(r *Incoming) {
 		return
 	}
 	r.answer.Sealed = s.handler.Serve(r)
-	if r.answer.Len() > minUnsent && s.overfull() {
+	if r.answer.Len() > minUnsent && !s.fits(&r.answer) {
 		r.answer.Free()
 		r.answer.Sealed = s.handler.Fail(r, errDropped(r.Frame.Kind))
 	}
@@ -261,11 +259,10 @@ func (s *server) answer(r *Incoming) {
 
 // errDropped returns the error in place of an answer for which there is no memory.
 func errDropped(request kvpb.Kind) error {
-	const msg = "the answer was dropped, because the client has not read earlier ones"
 	if request == kvpb.ReadAsked {
-		return &store.Error{Code: store.Overloaded, Msg: msg, RetryAfter: 100 * time.Millisecond, Try: "fewer large reads at a time"}
+		return budget.Refused()
 	}
-	return &store.Error{Code: store.Unknown, Msg: msg}
+	return budget.Dropped()
 }
 
 // awaitRoom waits until the unsent answers are within their limit.

@@ -28,7 +28,7 @@ func (n *Node) serveAPI(ctx context.Context) error {
 		scheme = "https://"
 	}
 	n.cfg.Logger.Info("serving the HTTP API", "node", n.cfg.Node, "url", scheme+n.reachable(n.api)+"/v1")
-	handler := httpapi.New(httpapi.Config{Enter: n.enterAPI, Open: n.certs == nil})
+	handler := httpapi.New(httpapi.Config{Enter: n.enterAPI, Open: n.certs == nil, Memory: n.buffers})
 	if err := n.api.Serve(ctx, handler, slog.NewLogLogger(n.cfg.Logger.Handler(), slog.LevelError)); err != nil {
 		n.cfg.Logger.Error("the HTTP API is not served any more", "node", n.cfg.Node, "error", err)
 	}

@@ -63,6 +63,12 @@ type Config struct {
 	PageJudge webui.Judge
 }
 
+const (
+	defaultBuffers = 512 << 20
+	// stallTime is how long a connection may hold buffers without progress while others need them.
+	stallTime = time.Second
+)
+
 // Network is where the node listens and how it reaches others.
 type Network struct {
 	Listen string // host:port for API, peers and Raft; default 127.0.0.1:7400
@@ -71,6 +77,9 @@ type Network struct {
 	Web    string // host:port for the page; "" is none
 	API    string // host:port for the HTTP API; "" is none
 	Redis  string // host:port for clients of Redis; "" is none
+	// Buffers is how many bytes large requests that arrive and unread answers may take at all addresses
+	// together; default 512 MiB.
+	Buffers int64
 	// RedisKeyspace is the keyspace that clients of Redis use until they select another; "" is the only
 	// one that there is.
 	RedisKeyspace string
@@ -143,6 +152,9 @@ func (c Config) withDefaults() Config {
 			var d net.Dialer
 			return d.DialContext(ctx, "tcp", addr)
 		}
+	}
+	if c.Network.Buffers == 0 {
+		c.Network.Buffers = defaultBuffers
 	}
 	if c.Limits.Requests == 0 {
 		c.Limits.Requests = maxRequests

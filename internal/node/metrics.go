@@ -43,6 +43,8 @@ var nodeMetrics = []telemetry.Row[*scrape]{
 		func(s *scrape) int64 { return s.node.traffic.Requests.Load() }),
 	telemetry.Gauge("kv_node_streams", "Streams by which clients send many requests.",
 		func(s *scrape) int64 { return s.node.traffic.Streams.Load() }),
+	telemetry.Gauge("kv_node_buffer_bytes", "Memory for large requests that arrive and for answers that clients have not read.",
+		func(s *scrape) int64 { return s.node.buffers.Used() }),
 	telemetry.Gauge("kv_node_watches", "Watches that are open.",
 		func(s *scrape) int64 { return s.node.traffic.Watches.Load() }),
 	telemetry.Gauge("kv_node_peer_streams", "Streams that other nodes have opened to replicas here.",

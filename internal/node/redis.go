@@ -14,7 +14,7 @@ func (n *Node) serveRedis(ctx context.Context) error {
 		return nil
 	}
 	server := redis.NewServer(redis.Config{
-		Node: n.cfg.Node, Keyspace: n.cfg.Network.RedisKeyspace, Tokens: n.certs != nil, Act: n.actFor, Logger: n.cfg.Logger,
+		Node: n.cfg.Node, Keyspace: n.cfg.Network.RedisKeyspace, Tokens: n.certs != nil, Act: n.actFor, Memory: n.buffers, Logger: n.cfg.Logger,
 		Client: func() *client.Client {
 			if !n.joined.Load() {
 				return nil

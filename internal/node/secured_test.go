@@ -30,6 +30,8 @@ type secured struct {
 	disks map[string]vfs.FS
 	nodes map[string]*node.Node
 	stops map[string]func() error
+
+	buffers int64 // of the nodes that start from now on; 0: the default
 }
 
 func startSecured(t *testing.T, names ...string) *secured {
@@ -79,7 +81,7 @@ func (r *secured) launch(name string) {
 		r.disks[name] = vfs.NewMem()
 	}
 	cfg := node.Config{Node: name, Data: "/" + name, Timing: node.Classroom, Storage: node.Storage{FS: r.disks[name]}}
-	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0", Redis: "127.0.0.1:0", Certs: r.certs[name]}
+	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0", Redis: "127.0.0.1:0", API: "127.0.0.1:0", Certs: r.certs[name], Buffers: r.buffers}
 	if n1 := r.nodes["n1"]; n1 != nil {
 		cfg.Join = []string{n1.Addr()}
 	}

@@ -40,7 +40,7 @@ type call struct {
 	out answer
 
 	done     chan struct{} // of a pipeline: closed when out is complete
-	reserved int64         // of the server's memory
+	reserved int64         // bytes in the account of the connection
 }
 
 // isDone reports whether the answer of a pipelined command is complete.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -29,6 +30,9 @@ type conn struct {
 	in     *reader
 	out    *bufio.Writer // of the pipeline while that has commands, else of the reader
 	buffer []byte        // for the answers of commands outside of a pipeline
+
+	memory  *budget.Account
+	writing atomic.Bool // a write waits for the client
 
 	pipeline pipeline
 	state
@@ -66,11 +70,10 @@ type pipeline struct {
 }
 
 func newConn(s *Server, raw net.Conn) *conn {
-	c := &conn{
-		server: s, raw: raw, id: s.lastID.Add(1),
-		out: bufio.NewWriterSize(patient{raw}, 16<<10),
-	}
-	c.in = &reader{in: bufio.NewReaderSize(source{c}, 16<<10), memory: s.memory}
+	c := &conn{server: s, raw: raw, id: s.lastID.Add(1)}
+	c.memory = s.cfg.Memory.Open(c.cut)
+	c.out = bufio.NewWriterSize(patient{c}, 16<<10)
+	c.in = &reader{in: bufio.NewReaderSize(source{c}, 16<<10), memory: c.memory}
 	c.in.identified.Store(!s.cfg.Tokens)
 	return c
 }
@@ -87,14 +90,26 @@ func (s source) Read(b []byte) (int, error) {
 	return s.raw.Read(b)
 }
 
-// patient is a connection whose writes fail if the client does not read.
-type patient struct{ net.Conn }
+// patient writes to the connection, and fails if the client does not read.
+type patient struct{ *conn }
 
 func (p patient) Write(b []byte) (int, error) {
-	if err := p.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
+	if err := p.raw.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
 		return 0, err
 	}
-	return p.Conn.Write(b)
+	p.writing.Store(true)
+	defer p.writing.Store(false)
+	return p.raw.Write(b)
+}
+
+// cut closes the connection if it waits for the client to read an answer, or to send the rest of a large
+// command. It reports whether it has done so.
+func (c *conn) cut() bool {
+	if !c.writing.Load() && c.in.held.Load() == 0 {
+		return false
+	}
+	go func() { _ = c.raw.Close() }() // may block with TLS
+	return true
 }
 
 // serve answers commands until either end closes the connection.
@@ -102,7 +117,7 @@ func (c *conn) serve(ctx context.Context) {
 	defer func() {
 		c.endPipeline()
 		_ = c.out.Flush() // the connection ends in any case
-		c.server.memory.Release(c.in.take())
+		c.memory.Close()
 	}()
 	for !c.quit {
 		args, err := c.in.next()
@@ -153,17 +168,27 @@ func (c *conn) handle(ctx context.Context, args [][]byte) {
 func (c *conn) answer(k *call, run func(*call)) {
 	k.out = answer{b: c.buffer[:0], resp3: c.resp3}
 	run(k)
-	if size := int64(cap(k.out.b)); size > bulkStep && !k.write { // the client may not read it for long
-		if c.server.memory.TryAcquire(size) {
-			k.reserved += size
-		} else {
-			k.out.fail(errNoMemory)
-		}
+	if size := int64(cap(k.out.b)); size > bulkStep { // the client may not read it for long
+		c.hold(k, size)
 	}
 	_, _ = c.out.Write(k.out.b) // Flush returns its error
-	c.server.memory.Release(k.reserved)
+	c.memory.Release(k.reserved)
 	if cap(k.out.b) <= bulkStep {
 		c.buffer = k.out.b
+	}
+}
+
+// hold takes memory for a large answer, or replaces the answer by an error.
+func (c *conn) hold(k *call, size int64) {
+	if c.memory.Take(size) {
+		k.reserved += size
+		return
+	}
+	k.out.b = nil
+	if k.write {
+		k.out.fail(budget.Dropped())
+	} else {
+		k.out.fail(budget.Refused())
 	}
 }
 
@@ -179,7 +204,7 @@ func (c *conn) join(k *call) bool {
 			break
 		}
 	}
-	if !c.server.memory.TryAcquire(store.MaxValue) {
+	if !c.memory.Reserve(store.MaxValue) {
 		return false
 	}
 	k.reserved += store.MaxValue
@@ -200,7 +225,7 @@ func (c *conn) join(k *call) bool {
 		k.args = nil
 		unused := max(0, k.reserved-int64(cap(k.out.b)))
 		k.reserved -= unused
-		c.server.memory.Release(unused)
+		c.memory.Release(unused)
 	}()
 	return true
 }
@@ -229,7 +254,7 @@ func (c *conn) writeAnswers() {
 		if failed == nil {
 			_, failed = c.out.Write(k.out.b)
 		}
-		c.server.memory.Release(k.reserved)
+		c.memory.Release(k.reserved)
 		if failed == nil {
 			failed = c.flushUnless(func() bool { return len(c.pipeline.calls) > 0 })
 		}

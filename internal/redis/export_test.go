@@ -4,11 +4,11 @@ import (
 	"context"
 	"net"
 
-	"golang.org/x/sync/semaphore"
+	"github.com/dialkv/dialkv/internal/budget"
 )
 
-// LimitMemory changes how much memory large commands and answers may take. It must be called before Serve.
-func (s *Server) LimitMemory(bytes int64) { s.memory = semaphore.NewWeighted(bytes) }
+// LimitMemory sets the budget for large commands and answers. It must be called before Serve.
+func (s *Server) LimitMemory(b *budget.Budget) { s.cfg.Memory = b }
 
 // ServeConn serves one connection until it is closed.
 func (s *Server) ServeConn(ctx context.Context, conn net.Conn) { s.serveConn(ctx, conn) }

@@ -3,22 +3,25 @@ package redis_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/redis"
 )
 
-// serveWithin serves clients with that much memory for large commands and answers, and returns two of
+// serveWithin serves clients with a budget for large commands and answers, and returns two of
 // them. Their connections have no buffers, so a write returns only when the other end has read it.
-func (c *cluster) serveWithin(t *testing.T, bytes int64) (first, second *client) {
+func (c *cluster) serveWithin(t *testing.T, memory *budget.Budget) (first, second *client) {
 	t.Helper()
 	var server *redis.Server
 	c.serve(t, func(ctx context.Context) (context.Context, error) { return ctx, nil }, func(s *redis.Server) {
 		server = s
-		s.LimitMemory(bytes)
+		s.LimitMemory(memory)
 	})
 	var served sync.WaitGroup
 	t.Cleanup(served.Wait)
@@ -49,7 +52,7 @@ func setOf(key string, length int) string {
 const noMemory = "-TRYAGAIN Overloaded: the node has no memory"
 
 func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
-	slow, other := start(t, 1).serveWithin(t, 1<<20)
+	slow, other := start(t, 1).serveWithin(t, budget.New(1<<20, time.Hour))
 	whole := setOf("a", 900_000)
 	slow.send(whole[:len(whole)-10])
 	other.send(setOf("b", 300_000))
@@ -65,7 +68,7 @@ func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
 }
 
 func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
-	silent, other := start(t, 1).serveWithin(t, 300_000)
+	silent, other := start(t, 1).serveWithin(t, budget.New(300_000, time.Hour))
 	other.send(setOf("a", 200_000))
 	if got := other.answer(); got != "+OK" {
 		t.Fatal(got)
@@ -81,4 +84,29 @@ func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	other.until("GET a", "vvv")
+}
+
+func TestStalledClientIsClosedForAnother(t *testing.T) {
+	for name, stall := range map[string]func(*client){
+		"it does not read": func(c *client) {
+			c.send("GET a\r\n")
+			if _, err := c.in.Peek(1); err != nil {
+				c.t.Fatal(err)
+			}
+		},
+		"it stops sending": func(c *client) { c.send(setOf("b", 200_000)[:190_000]) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			stalled, other := start(t, 1).serveWithin(t, budget.New(300_000, 0))
+			other.send(setOf("a", 200_000))
+			if got := other.answer(); got != "+OK" {
+				t.Fatal(got)
+			}
+			stall(stalled)
+			other.until("GET a", "vvv")
+			if _, err := io.Copy(io.Discard, stalled.in); err != nil {
+				t.Errorf("the stalled connection is not closed: %v", err)
+			}
+		})
+	}
 }

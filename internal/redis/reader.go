@@ -9,9 +9,8 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -32,11 +31,7 @@ const (
 
 // bulkStep is how much memory an argument gets before its bytes arrive, and how much a command and an
 // answer may take without a reservation.
-const bulkStep = 64 << 10
-
-var errNoMemory = &store.Error{
-	Code: store.Overloaded, Msg: "the node has no memory for this command beside those in progress", Try: "again, or smaller commands",
-}
+const bulkStep = budget.Small
 
 // protocolError ends the connection.
 type protocolError string
@@ -49,28 +44,29 @@ type reader struct {
 	// identified lifts the limits for clients that nobody knows.
 	identified atomic.Bool
 
-	memory *semaphore.Weighted // of the server
-	held   int64               // of it, for the command that was read last
+	memory *budget.Account // of the connection
+	held   atomic.Int64    // bytes in it for the command that is being read
 }
 
 // reserve takes memory for a command whose arguments have this size together.
 func (r *reader) reserve(size int) error {
-	more := int64(size) - bulkStep - r.held
+	more := int64(size) - bulkStep - r.held.Load()
 	if more <= 0 {
 		return nil
 	}
-	if !r.memory.TryAcquire(more) {
-		return errNoMemory
+	if !r.memory.Take(more) {
+		return budget.Refused()
 	}
-	r.held += more
+	r.held.Add(more)
 	return nil
 }
 
 // take returns how much memory the last command holds, which the caller must release.
 func (r *reader) take() int64 {
-	held := r.held
-	r.held = 0
-	return held
+	if r.held.Load() == 0 {
+		return 0
+	}
+	return r.held.Swap(0)
 }
 
 // next returns the arguments of the next command, of which there is at least one. The error is a

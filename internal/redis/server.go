@@ -15,9 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/kvpb"
 )
 
@@ -32,10 +31,6 @@ const (
 	writeTime     = 30 * time.Second      // for a client to take an answer
 	drainTime     = 50 * time.Millisecond // for input behind an error that ends the connection
 	endTime       = time.Second           // for commands in progress when the server ends
-
-	// commandBytes is how much memory large commands, large answers and pipelines may take. Beyond it large
-	// ones are refused, and each connection has one command in progress.
-	commandBytes = 256 << 20
 )
 
 // Config configures a server.
@@ -50,7 +45,10 @@ type Config struct {
 	Tokens bool
 	// Keyspace is the name of the keyspace 0; "" is the only one that there is.
 	Keyspace string
-	Logger   *slog.Logger
+	// Memory, if set, limits large commands, large answers and pipelines. Without room in it, large ones are
+	// refused, and each connection has one command in progress.
+	Memory *budget.Budget
+	Logger *slog.Logger
 }
 
 // Server serves clients of Redis.
@@ -58,8 +56,7 @@ type Server struct {
 	cfg      Config
 	commands map[string]*command
 	cursors  cursors
-	memory   *semaphore.Weighted // of commandBytes
-	lastID   atomic.Int64        // of a connection
+	lastID   atomic.Int64 // of a connection
 
 	mu     sync.Mutex
 	open   map[*conn]struct{}
@@ -68,7 +65,7 @@ type Server struct {
 
 // NewServer returns a server.
 func NewServer(cfg Config) *Server {
-	return &Server{cfg: cfg, commands: commands, memory: semaphore.NewWeighted(commandBytes), open: make(map[*conn]struct{})}
+	return &Server{cfg: cfg, commands: commands, open: make(map[*conn]struct{})}
 }
 
 // Serve serves the connections of a listener until ctx ends, and then returns nil. Commands in progress

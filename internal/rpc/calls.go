@@ -48,7 +48,7 @@ func serveCaller(ctx context.Context, conn net.Conn, cfg Config) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	s := &callServer{cfg: cfg, peer: &peer{node: cfg.Node}, caller: conn.RemoteAddr()}
-	_ = multiplex.Serve(ctx, multiplex.Callers(conn), s, maxCalls) // the caller's end is told by its own
+	_ = multiplex.Serve(ctx, multiplex.Callers(conn), s, maxCalls, nil) // the caller's end is told by its own
 }
 
 // callServer serves the calls of one connection.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/internal/multiplex"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/store"
@@ -21,7 +20,6 @@ type kv struct {
 	admission admission
 	writes    writeLoads
 	tokens    token.Cache
-	unsent    multiplex.Budget
 	began     time.Time
 }
 

@@ -387,14 +387,17 @@ func TestUnreadAnswersHoldUpTheirStreamOnly(t *testing.T) {
 			served.Add(1)
 			return store.Page{Items: []store.Item{{Values: [][]byte{large}}}}, nil
 		}
-		s, n := many(t, kv), 60
-		for id := range uint64(n) {
+		// The first answers exceed the 32 MiB at which a stream pauses. All of them stay below the 64 MiB at
+		// which it drops answers.
+		const first, later = 40, 20
+		s := many(t, kv)
+		for id := range uint64(first) {
 			s.get(id, 0)
 		}
 		synctest.Wait()
 		taken := served.Load()
-		for id := range uint64(n) {
-			s.get(uint64(n)+id, 0)
+		for id := range uint64(later) {
+			s.get(first+id, 0)
 		}
 		synctest.Wait()
 		if got := served.Load(); got > taken {
@@ -403,7 +406,7 @@ func TestUnreadAnswersHoldUpTheirStreamOnly(t *testing.T) {
 		other := many(t, kv)
 		other.get(1, 0)
 		other.answer(1)
-		for range 2 * n {
+		for range first + later {
 			if r, err := s.Recv(); err != nil || !bytes.Equal(r.GetRead().GetItems()[0].GetValues()[0], large) {
 				t.Fatal(err)
 			}

@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/dialkv/dialkv/internal/auth"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/token"
@@ -128,6 +129,8 @@ type Config struct {
 	// Traffic, if set, is updated.
 	Traffic *Traffic
 	Limits  Limits
+	// Memory, if set, limits the large answers that clients have not read yet.
+	Memory *budget.Budget
 	// Access returns the users and their rights, or nil if the node does not know them yet. If Access
 	// is not set, callers are not identified, and may do everything.
 	Access func() *auth.Table
@@ -156,7 +159,8 @@ func NewServer(cfg Config) *Server {
 		grpc.MaxRecvMsgSize(kvpb.MaxMessage),
 		grpc.StaticStreamWindowSize(kvpb.StreamWindow),
 		grpc.StaticConnWindowSize(kvpb.ConnWindow),
-		grpc.ForceServerCodecV2(kvpb.NewCodec()),
+		grpc.ForceServerCodecV2(codec{kvpb.NewCodec()}),
+		withAccounts(cfg.Memory),
 		grpc.UnaryInterceptor(cfg.answerUnary),
 		grpc.StreamInterceptor(cfg.answerStream),
 	)
@@ -172,7 +176,7 @@ func NewServer(cfg Config) *Server {
 }
 
 // The interceptors identify the caller and check its rights, convert every error to a status, end only
-// the call when a handler panics, and read the trace context.
+// the call when a handler panics, read the trace context, and count large answers in the budget.
 
 func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
 	defer func() { err = kvpb.Status(c.recovered(ctx, recover(), err)) }()
@@ -181,11 +185,17 @@ func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServer
 		resp, err = handler(c.forUser(ctx, info.FullMethod), req)
 	}
 	c.audit(ctx, info.FullMethod, req, err)
-	return resp, err
+	if err != nil {
+		return nil, err
+	}
+	return chargeUnary(ctx, resp), nil
 }
 
 func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	defer func() { err = kvpb.Status(c.recovered(stream.Context(), recover(), err)) }()
+	if info.FullMethod == kvpb.KV_Watch_FullMethodName || info.FullMethod == kvpb.Front_Watch_FullMethodName {
+		stream = watchStream{stream}
+	}
 	if c.Access == nil {
 		return handler(srv, stream)
 	}

@@ -12,7 +12,7 @@ import (
 var layers = [][]string{
 	0: {"store", "internal/mutant", "internal/oserr", "internal/atomicfile", "internal/deadline", "internal/requestgroup", "internal/recent", "internal/wire", "internal/wire/wiretest", "internal/socket", "internal/format", "internal/browsertest"},
 	1: {
-		"internal/link", "internal/link/linktest", "internal/certs", "internal/engine", "internal/backup", "internal/token", "internal/logpb", "internal/scan", "internal/kvpb", "internal/shard", "internal/tracing",
+		"internal/link", "internal/link/linktest", "internal/budget", "internal/certs", "internal/engine", "internal/backup", "internal/token", "internal/logpb", "internal/scan", "internal/kvpb", "internal/shard", "internal/tracing",
 		"jepsen-lite/report", "jepsen-lite/check", "jepsen-lite/history", "jepsen-lite/isolation", "jepsen-lite/jepsen",
 	},
 	2: {"internal/auth", "internal/health", "internal/multiplex", "store/cp", "store/ap", "store/ap/internal/causal", "membership", "store/storetest"},
@@ -57,7 +57,7 @@ var only = map[string][]string{
 	"client/sessionhttp": {"store", "client"},
 	"client/clientprom":  {"store", "client"},
 	"client/sessiongrpc": {"store", "client", "internal/kvpb"},
-	"internal/httpapi":   {"store", "client", "internal/gateway", "internal/replies", "internal/shard", "internal/format"},
+	"internal/httpapi":   {"store", "client", "internal/gateway", "internal/replies", "internal/shard", "internal/format", "internal/budget"},
 }
 
 // importers lists packages that only the given ones may import.
