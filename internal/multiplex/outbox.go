@@ -45,6 +45,7 @@ type message struct {
 	kvpb.Sealed
 	deadline time.Time // of a request; zero: none
 	queued   bool      // it was pushed, and not taken to be sent
+	reserved bool      // it was counted before it was pushed
 }
 
 // push queues messages. It must be called with mu held. If it returns true, somebody must call
@@ -52,7 +53,9 @@ type message struct {
 func (o *outbox) push(messages ...*message) bool {
 	o.queue = append(o.queue, messages...)
 	for _, m := range messages {
-		o.count(m.Cap() + overhead)
+		if !m.reserved {
+			o.count(m.Cap() + overhead)
+		}
 		m.queued = true
 	}
 	idle := !o.sending
@@ -93,14 +96,15 @@ func (o *outbox) limit() int {
 	return maxUnsent
 }
 
-// fits reports whether there is memory for a large answer.
-func (o *outbox) fits(m *message) bool {
-	if !o.account.Fits(int64(m.Cap())) {
-		return false
-	}
+// reserve counts a large answer before it is pushed, and reports whether there was memory for it. Checking
+// and counting are one step, because many answers may be done at the same time.
+func (o *outbox) reserve(m *message) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.bytes <= 2*o.limit()
+	if m.reserved = o.account.Fits(int64(m.Cap())) && o.bytes <= 2*o.limit(); m.reserved {
+		o.count(m.Cap() + overhead)
+	}
+	return m.reserved
 }
 
 // leaveBudget returns the bytes of a stream that has ended.

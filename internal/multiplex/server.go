@@ -251,7 +251,7 @@ func (s *server) answer(r *Incoming) {
 		return
 	}
 	r.answer.Sealed = s.handler.Serve(r)
-	if r.answer.Len() > minUnsent && !s.fits(&r.answer) {
+	if r.answer.Len() > minUnsent && !s.reserve(&r.answer) {
 		r.answer.Free()
 		r.answer.Sealed = s.handler.Fail(r, errDropped(r.Frame.Kind))
 	}

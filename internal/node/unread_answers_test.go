@@ -49,13 +49,15 @@ func (r *secured) buffered() int64 {
 	return int64(scrape(r.t, r.nodes["n1"]).sum("kv_node_buffer_bytes"))
 }
 
-// awaitBacklog returns when n1 holds at least so many bytes for its clients, and the number has not changed
-// in five polls.
+// awaitBacklog returns when n1 holds at least so many bytes for its clients, and for five polls that number
+// has not changed and no request has been in progress.
 func (r *secured) awaitBacklog(least int64) {
 	r.t.Helper()
 	last, unchanged := int64(0), 0
+	defer func() { r.t.Logf("the node counts %d MiB", last>>20) }()
 	await(r.t, "the unread answers do not settle", func() bool {
-		if now := r.buffered(); now != last {
+		m := scrape(r.t, r.nodes["n1"])
+		if now := int64(m.sum("kv_node_buffer_bytes")); now != last || m.sum("kv_node_requests_in_flight") > 0 {
 			last, unchanged = now, 0
 		}
 		unchanged++
@@ -186,7 +188,7 @@ func TestClientsThatDoNotReadShareOneBudget(t *testing.T) {
 	c.awaitBacklog(store.MaxValue)
 	// The clients are in this process, too, and each of their 44 streams buffers up to 1 MiB.
 	held, grown := c.buffered(), liveHeap()-before
-	if t.Logf("the node counts %d MiB, and the heap has grown by %d MiB", held>>20, grown>>20); held > 2*smallBudget || grown > unreadLimit {
+	if t.Logf("the heap has grown by %d MiB", grown>>20); held > 2*smallBudget || grown > unreadLimit {
 		t.Errorf("the budget is %d MiB", smallBudget>>20)
 	}
 
