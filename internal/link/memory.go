@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"sync"
@@ -17,6 +18,9 @@ type NetworkConfig struct {
 	Latency time.Duration // one way, between different nodes and from clients
 	Jitter  time.Duration // Latency ± up to this much
 	Rules   *Rules        // the one table all nodes obey; nil: a new one
+	// ClientTLS, if set, returns the settings with which a node answers clients, which must then use TLS.
+	// Connections between nodes remain plain, because the network knows who has dialled them.
+	ClientTLS func(node string) *tls.Config
 }
 
 // Network connects endpoints in memory. It must be created in the bubble that uses it.
@@ -126,12 +130,42 @@ func (n *Network) connect(ctx context.Context, address string, here, there *conn
 	if !target.register(there, who) {
 		return presence{}, syscall.ECONNREFUSED
 	}
+	if here.owner == nil && n.cfg.ClientTLS != nil {
+		if !target.spawn(func() { n.acceptTLS(there) }) {
+			return presence{}, syscall.ECONNREFUSED
+		}
+		return with, nil
+	}
 	if err := target.listeners[here.out.kind].put(ctx, there); err != nil {
 		there.shutDown(true)
 		return presence{}, err
 	}
 	return with, nil
 }
+
+// acceptTLS completes the handshake at the node's end of a client's connection, and queues that end
+// for Accept.
+func (n *Network) acceptTLS(c *conn) {
+	ctx, cancel := context.WithTimeout(c.owner.life, greetTimeout)
+	defer cancel()
+	secure := tls.Server(c, completeTLS(n.cfg.ClientTLS(c.owner.name)))
+	err := secure.HandshakeContext(ctx)
+	if err == nil {
+		remote := identityOf(secure.ConnectionState()).Addr(Client)
+		err = c.owner.listeners[RPC].put(ctx, identifiedConn{secure, remote})
+	}
+	if err != nil {
+		c.shutDown(false)
+	}
+}
+
+// identifiedConn is a connection whose RemoteAddr has the identity of a client.
+type identifiedConn struct {
+	net.Conn
+	remote net.Addr
+}
+
+func (c identifiedConn) RemoteAddr() net.Addr { return c.remote }
 
 func (n *Network) alive(address string) *Endpoint {
 	n.mu.Lock()
