@@ -42,6 +42,9 @@ type MemoryConfig struct {
 	Logger *slog.Logger
 	// Spans receives the spans of all nodes; nil drops them.
 	Spans sdktrace.SpanProcessor
+	// Certs gives the cluster certificates, which it needs to have users. Clients then use TLS. The
+	// certificates are in a temporary directory, which Close removes.
+	Certs bool
 }
 
 // Memory is a cluster in this process, with an in-memory network and in-memory disks. When a node
@@ -49,7 +52,8 @@ type MemoryConfig struct {
 type Memory struct {
 	cfg     MemoryConfig
 	net     *link.Network
-	clients *link.Rules // for the links between clients and nodes
+	clients *link.Rules  // for the links between clients and nodes
+	certs   *memoryCerts // nil without MemoryConfig.Certs
 
 	mu       sync.Mutex
 	names    []string
@@ -100,10 +104,18 @@ func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
 	m := &Memory{
 		cfg:     cfg,
 		clients: new(link.Rules),
-		net:     link.NewNetwork(link.NetworkConfig{Seed: cfg.Seed, Latency: cfg.Latency, Jitter: cfg.Jitter}),
 		nodes:   make(map[string]*running), disks: make(map[string]*vfs.MemFS), paces: make(map[string]*engine.Pace), troubles: make(map[string]*engine.Trouble),
 		unmounted: make(map[string]*vfs.MemFS), backups: make(map[string]*vfs.MemFS),
 	}
+	network := link.NetworkConfig{Seed: cfg.Seed, Latency: cfg.Latency, Jitter: cfg.Jitter}
+	if cfg.Certs {
+		var err error
+		if m.certs, err = newMemoryCerts(); err != nil {
+			return nil, err
+		}
+		network.ClientTLS = m.certs.nodeConfig
+	}
+	m.net = link.NewNetwork(network)
 	for i := range cfg.Nodes {
 		m.names = append(m.names, fmt.Sprintf("n%d", i+1))
 	}
@@ -131,6 +143,11 @@ func (m *Memory) seeds(name string) []string {
 
 // start runs a node on a disk. The node runs until it is stopped, not until ctx ends.
 func (m *Memory) start(ctx context.Context, name string, disk *vfs.MemFS, seeds []string) error {
+	if m.certs != nil {
+		if err := m.certs.addNode(name); err != nil {
+			return err
+		}
+	}
 	endpoint, err := m.net.Endpoint(name)
 	if err != nil {
 		return err
@@ -161,6 +178,9 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 	if m.cfg.Clock != nil {
 		cfg.Clock = m.cfg.Clock(name)
 	}
+	if m.certs != nil {
+		cfg.Network.Certs = m.certs.nodeDir(name)
+	}
 	n, err := node.Open(cfg)
 	if err != nil {
 		return nil, errors.Join(err, endpoint.Close())
@@ -168,7 +188,7 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	r := &running{node: n, endpoint: endpoint, disk: disk, stop: stop, done: make(chan struct{})}
 	addr := endpoint.Addr()
-	r.admin, err = kvpb.Dial(name, func(ctx context.Context, _ string) (net.Conn, error) { return m.net.DialClient(ctx, addr) })
+	r.admin, err = kvpb.Dial(name, func(ctx context.Context, _ string) (net.Conn, error) { return m.dialAsAdmin(ctx, addr) })
 	if err != nil {
 		stop()
 		return nil, err
@@ -239,6 +259,11 @@ func (m *Memory) all() map[string]*running {
 
 // Client returns a client outside of the nodes' network.
 func (m *Memory) Client(ctx context.Context, at string) (*client.Client, error) {
+	return m.ClientAs(ctx, at, "")
+}
+
+// ClientAs is Client for the user with a token. A token needs MemoryConfig.Certs.
+func (m *Memory) ClientAs(ctx context.Context, at, token string) (*client.Client, error) {
 	if at != "" && !slices.Contains(m.Nodes(), at) {
 		_, err := m.get(at)
 		return nil, err
@@ -247,7 +272,7 @@ func (m *Memory) Client(ctx context.Context, at string) (*client.Client, error) 
 	if err != nil {
 		return nil, err
 	}
-	cfg.At = at
+	cfg.At, cfg.Token = at, token
 	return client.Open(ctx, cfg)
 }
 
@@ -257,17 +282,21 @@ func (m *Memory) Knock(ctx context.Context, name string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.net.DialClient(ctx, r.endpoint.Addr())
+	return m.dialAsAdmin(ctx, r.endpoint.Addr())
 }
 
 // Outside returns the configuration for a client outside of the nodes' network.
 func (m *Memory) Outside() (client.Config, error) {
-	return client.Config{
+	cfg := client.Config{
 		Seeds: m.Nodes(),
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			return m.net.DialClientUnder(ctx, m.clients, addr)
 		},
-	}, nil
+	}
+	if m.certs != nil {
+		cfg.Certs = m.certs.adminDir()
+	}
+	return cfg, nil
 }
 
 // Admin returns the admin API of a running node.
@@ -441,5 +470,5 @@ func (m *Memory) Close() error {
 		}
 		errs = errors.Join(errs, r.admin.Close())
 	}
-	return errs
+	return errors.Join(errs, m.RemoveCerts())
 }
