@@ -37,15 +37,17 @@ const (
 	Latency  Need = "late links"
 	Short    Need = "short logs"
 	Unsynced Need = "no fsync"
+	Users    Need = "users"
 )
 
 // Plan is a workload, the faults, and the configuration of the nodes.
 type Plan struct {
 	Workload string        `json:"workload"`
 	Faults   []string      `json:"faults"`
-	Latency  time.Duration `json:"latency_ns"` // of a link; 1 ms if zero
-	Short    bool          `json:"short_logs"` // logs are truncated so often that a node needs a snapshot after an absence
-	Unsynced bool          `json:"unsynced"`   // ap keyspaces acknowledge writes before they are synced
+	Latency  time.Duration `json:"latency_ns"`      // of a link; 1 ms if zero
+	Short    bool          `json:"short_logs"`      // logs are truncated so often that a node needs a snapshot after an absence
+	Unsynced bool          `json:"unsynced"`        // ap keyspaces acknowledge writes before they are synced
+	Users    bool          `json:"users,omitempty"` // the clients are users with rights only to their own keys
 }
 
 // Pace is the length of a run and its operations per second.
@@ -88,7 +90,7 @@ func (p Pace) or(q Pace) Pace {
 // Needs returns the needs of the plan.
 func (p Plan) Needs() []Need {
 	var needs []Need
-	for need, has := range map[Need]bool{Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced} {
+	for need, has := range map[Need]bool{Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users} {
 		if has {
 			needs = append(needs, need)
 		}
@@ -108,6 +110,8 @@ func (p Plan) Without(need Need) Plan {
 		p.Short = false
 	case Unsynced:
 		p.Unsynced = false
+	case Users:
+		p.Users = false
 	}
 	return p
 }
@@ -136,7 +140,7 @@ func (p Plan) String() string {
 func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	o := scenario.Options{
 		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed},
-		Faults: p.Faults, Durability: store.Fsync,
+		Faults: p.Faults, Durability: store.Fsync, Users: p.Users,
 	}
 	if p.Unsynced {
 		o.Durability = store.OS
@@ -156,7 +160,7 @@ const slowLatency = 50 * time.Millisecond
 // takes four election timeouts, so they have to be short.
 func (p Plan) Cluster(seed int64) localcluster.MemoryConfig {
 	latency := cmp.Or(p.Latency, time.Millisecond)
-	c := localcluster.MemoryConfig{Seed: uint64(seed), Latency: latency, Jitter: latency / 2}
+	c := localcluster.MemoryConfig{Seed: uint64(seed), Latency: latency, Jitter: latency / 2, Certs: p.Users}
 	if p.Short {
 		c.Storage = ShortLogs()
 	}

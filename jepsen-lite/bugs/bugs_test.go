@@ -54,6 +54,9 @@ func TestRowsCanBeRun(t *testing.T) {
 			}
 		}
 		judges := append(workload.Claims(row.Plan.Workload), "outcomes", "versions", "availability", "nemesis")
+		if row.Plan.Users && workload.TestsRights(row.Plan.Workload) {
+			judges = append(judges, "rights")
+		}
 		for _, c := range row.CaughtBy {
 			if !slices.Contains(judges, c) {
 				t.Errorf("%s: %s is not asked of the workload %s", row.Bug, c, row.Plan.Workload)

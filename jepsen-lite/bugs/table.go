@@ -10,6 +10,9 @@ import (
 // quick is for bugs that are caught within a second or two.
 var quick = Pace{Length: 10 * time.Second}
 
+// withOutsider is the plan for bugs of rights. One of its users asks for the keys and leases of others.
+var withOutsider = Plan{Workload: "ttl", Latency: 5 * time.Millisecond, Users: true}
+
 // Table has a row for each planted bug that a plan catches.
 //
 // A leader that does not know that it was replaced serves few reads, and often the key was not
@@ -96,6 +99,13 @@ var Table = []Row{
 	// The node must have acknowledged writes that its old disk lacks, together with some nodes, and
 	// the other nodes must need its vote.
 	{Bug: "M50", Plan: Plan{Workload: "register", Faults: faults{nemesis.Backup}}, Must: []Need{Faults}, Virtual: Pace{Length: time.Minute}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
+	{Bug: "M53", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
+	{Bug: "M54", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
+	{Bug: "M56", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
+	{Bug: "M58", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
+	// The outsider must name a lease while its grant is in the log and not yet applied. Slow links
+	// leave time for this.
+	{Bug: "AdmitUnbornIDs", Plan: withOutsider, Must: []Need{Users}, Virtual: Pace{Length: 12 * time.Second, Rate: 400}, Real: quick, CaughtBy: by{"rights"}},
 	// The late request must be a snapshot, and its sender must still lead when it arrives.
 	{Bug: "InstallLateSnapshot", Plan: Plan{Workload: "register", Faults: faults{nemesis.Late}, Short: true}, Must: []Need{Faults, Short}, Virtual: Pace{Length: 5 * time.Minute}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"linearizable", "versions", "durability"}},
 	{Bug: "KeepOldLineage", Plan: Plan{Workload: "register", Faults: faults{nemesis.Recover}}, Must: []Need{Faults}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
@@ -110,7 +120,7 @@ type (
 	faults = []string
 )
 
-const noUsers = "the users of a workload never ask for more than they may"
+const fixedRights = "no user loses a right or a token during a run"
 
 // Missed lists the planted bugs that no plan catches.
 var Missed = []Unseen{
@@ -150,15 +160,10 @@ var Missed = []Unseen{
 		"M48", "the bug breaks no promise about the data: clients only send more requests while the cluster is overloaded",
 		"client", "TestTotalOutageIsAmplifiedByAFifthAtMost",
 	},
-	{"M51", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"M52", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"M53", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"M54", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"M55", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"M56", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"M57", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"M58", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"M59", noUsers, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"AdmitUnbornIDs", noUsers, "internal/node", "TestLeaseThatIsBeingGrantedBelongsToItsUser"},
+	{"M51", "the users of a workload make no administrative calls", "internal/node", "TestUsersReachOnlyWhatTheyMay"},
+	{"M52", fixedRights, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
+	{"M55", fixedRights, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
+	{"M57", fixedRights, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
+	{"M59", "the users of a workload call through the Go client, which names only its own write sessions", "internal/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"RestartTTLs", "the checker ttl allows a key to live on for as long as there are faults", "store/cp", "TestTTLContinuesAfterEachRestart"},
 }

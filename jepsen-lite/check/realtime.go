@@ -11,7 +11,7 @@ import (
 // orderFree has the checkers that need no order of the operations of different sessions.
 var orderFree = []string{
 	"outcomes", "versions", "sequential", "causal", "causal-convergence", "read-your-writes", "monotonic-reads", "monotonic-writes",
-	"writes-follow-reads", "serializable", "snapshot-isolation", "read-committed", "levels", "raft",
+	"writes-follow-reads", "serializable", "snapshot-isolation", "read-committed", "levels", "raft", "rights",
 }
 
 // weakerClaims has what can be checked instead of a claim if only sessions are ordered.

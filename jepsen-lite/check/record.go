@@ -25,12 +25,14 @@ func (r ref) String() string {
 // record is a history with the indexes that the checkers need. They share it and change only the
 // caches keyVerdicts and ledgers.
 type record struct {
-	h        *history.History
-	wiped    bool          // see Options
-	handmade bool          // all floors are 0, so that missing parts are intended
-	timeless bool          // the history has no times, or the same one everywhere
-	ops      []*history.Op // with repeated requests merged
+	h        *history.History // without the forbidden operations
+	wiped    bool             // see Options
+	handmade bool             // all floors are 0, so that missing parts are intended
+	timeless bool             // the history has no times, or the same one everywhere
+	ops      []*history.Op    // with repeated requests merged
 	search   searcher
+
+	forbidden []*history.Op // only the checker rights judges them
 
 	keys        map[ref][]*history.Op          // get, put, delete, cas, by Begin
 	sortedKeys  []ref                          // the keys, sorted
@@ -65,8 +67,10 @@ func newRecord(h *history.History, o Options) *record {
 	if timeout == 0 {
 		timeout = 10 * time.Second
 	}
+	h, forbidden := splitForbidden(h)
 	r := &record{
-		h: h, wiped: o.Wiped, handmade: o.Floor != nil && *o.Floor == 0, timeless: timeless(h), search: searcher{timeout: timeout, check: porcupineCheck},
+		forbidden: forbidden,
+		h:         h, wiped: o.Wiped, handmade: o.Floor != nil && *o.Floor == 0, timeless: timeless(h), search: searcher{timeout: timeout, check: porcupineCheck},
 		keys: map[ref][]*history.Op{}, writers: map[ref]map[string]*history.Op{}, written: map[ref]bool{},
 		ambiguous: map[ref][2]*history.Op{}, unsupported: map[string][]*history.Op{},
 		lww: policies(h), types: map[ref]*typedOps{}, keyVerdicts: map[ref]keyVerdict{},

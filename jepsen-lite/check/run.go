@@ -40,6 +40,7 @@ var checkers = []checker{
 	{"watch", "a watch reports every change of its keys once and in order, on ap after its causes, and all changes of a revision together", floorFew, (*record).hasWatches, watch},
 	{"lock", "fences grow from holder to holder, and no write with an old fence succeeds", floorFew, (*record).hasLocks, lock},
 	{"ttl", "a key exists until its TTL has ended, and then stays absent", floorFew, (*record).hasTTLs, ttl},
+	{"rights", "a request that its user has no right to is refused and changes nothing", floorFew, (*record).hasForbidden, rights},
 	{"staleness", "a bounded read shows what was acknowledged before its bound, a quorum read what a majority held", floorFew, (*record).hasBounds, staleness},
 	{"levels", "no read is served below the level it asked for, and every answer says which it was", floorFew, (*record).hasLevels, levels},
 	{"counter", "a counter is the sum of its increments, each counted once, less those that a delete had seen", floorTypes, (*record).hasCounters, counters},
@@ -84,11 +85,11 @@ func guarded(judge func() Report) (rep Report) {
 }
 
 func run(h *history.History, o Options) Report {
-	table := Availability(h)
 	rec := newRecord(h, o)
+	table := Availability(rec.h)
 	rep := Report{
 		Availability: table.Rows, RecoveryMS: table.recoveryMS(),
-		Operations: outcomesOf(h), Latency: latencies(h), Staleness: []Ages{},
+		Operations: outcomesOf(h), Latency: latencies(rec.h), Staleness: []Ages{},
 	}
 	if rec.realTime() {
 		rep.Staleness = ages(rec)

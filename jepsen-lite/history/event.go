@@ -78,6 +78,8 @@ type Call struct {
 	// Covers has the values that the context of an ap write covered. It is nil if the write had no
 	// context, and empty if the context covered no value.
 	Covers []string `json:"covers,omitzero"`
+	// Forbidden means that the client has no right to the operation, so the store must refuse it.
+	Forbidden bool `json:"forbidden,omitempty"`
 }
 
 // Answer is the answer to an operation.

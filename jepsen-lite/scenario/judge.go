@@ -58,6 +58,9 @@ func (o Options) claims() []string {
 	if len(o.Faults) > 0 {
 		claims = append(claims, "availability")
 	}
+	if o.Users && workload.TestsRights(o.Load.Workload) {
+		claims = append(claims, "rights")
+	}
 	lossless := []string{"staleness", "counter", "set", "map"}
 	ap := slices.ContainsFunc(workload.Keyspaces(o.Load.Workload, ""), func(k shard.Keyspace) bool { return k.Mode == store.AP })
 	switch {

@@ -12,14 +12,22 @@ import (
 
 // check returns an error if the options do not fit the workload or the cluster.
 func (o Options) check(cluster Cluster) error {
-	_, hasUsers := cluster.(workload.Users)
 	switch {
-	case o.Users && !hasUsers:
+	case o.Users && !supportsUsers(cluster):
 		return &store.Error{Code: store.Unsupported, Msg: "this kind of cluster has no users", Try: "--world procs"}
 	case o.Groups > 0 && o.Load.Workload != "register":
 		return &store.Error{Code: store.Invalid, Msg: "the workload " + o.Load.Workload + " relates keys to each other, so it has one group", Try: "--groups with --workload register"}
 	}
 	return o.Load.Check()
+}
+
+// supportsUsers reports whether the cluster can have users. One in memory needs certificates for that.
+func supportsUsers(cluster Cluster) bool {
+	if c, ok := cluster.(interface{ HasCerts() bool }); ok && !c.HasCerts() {
+		return false
+	}
+	_, ok := cluster.(workload.Users)
+	return ok
 }
 
 // addUsers adds a user for each team of clients, with rights only to the keys of that team, and returns

@@ -114,10 +114,14 @@ func (c Config) teams() int {
 	return teams
 }
 
-// Prefixes returns for each team of clients the prefixes of all its keys and locks. The config
-// must have its keyspaces.
+// Prefixes returns for each team of clients the prefixes of all its keys and locks. If the workload
+// tests rights, the outsider follows as one more team. The config must have its keyspaces.
 func (c Config) Prefixes() [][]string {
-	prefixes := make([][]string, c.WithDefaults().teams())
+	users := c.WithDefaults().teams()
+	if TestsRights(c.Workload) {
+		users++
+	}
+	prefixes := make([][]string, users)
 	for i := range prefixes {
 		own := teamPrefix(i)
 		prefixes[i] = []string{own, "n" + own, "post-" + own, "task-" + own, "lock/{" + own}
@@ -151,6 +155,9 @@ func (c Config) newProcesses(target Target, rec *history.Recorder) []*process {
 			processes[i].userToken = c.Tokens[team]
 		}
 		processes[i].script, processes[i].endpoints = c.scriptFor(a, team, place, target.Nodes())
+	}
+	if TestsRights(c.Workload) && len(c.Tokens) > teams {
+		processes = append(processes, c.newOutsider(target, rec, keys[0]))
 	}
 	return processes
 }
