@@ -202,6 +202,7 @@ func (a *app) bugTrial(ctx context.Context, row bugs.Row, seed int64) error {
 	if err != nil {
 		return err
 	}
+	defer func() { _ = c.RemoveCerts() }()
 	o := row.Plan.Options(row.InRealTime(), seed)
 	o.Progress = func(line string) { a.progress("%s", line) }
 	r, err := scenario.Record(ctx, c, o)
