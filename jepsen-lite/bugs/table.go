@@ -110,6 +110,8 @@ var Table = []Row{
 	{Bug: "InstallLateSnapshot", Plan: Plan{Workload: "register", Faults: faults{nemesis.Late}, Short: true}, Must: []Need{Faults, Short}, Virtual: Pace{Length: 5 * time.Minute}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"linearizable", "versions", "durability"}},
 	{Bug: "KeepOldLineage", Plan: Plan{Workload: "register", Faults: faults{nemesis.Recover}}, Must: []Need{Faults}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
 	{Bug: "IgnoreLostLog", Plan: Plan{Workload: "register", Faults: faults{nemesis.LogLost}}, Must: []Need{Faults}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
+	// All nodes must restart again and again, each time before a TTL has ended.
+	{Bug: "RestartTTLs", Plan: Plan{Workload: "ttl", Faults: faults{nemesis.Power}}, Must: []Need{Faults}, Virtual: Pace{Length: 90 * time.Second}, Real: Pace{Length: 90 * time.Second}, CaughtBy: by{"ttl"}},
 	// The clock must be ahead, which it is in half of the faults.
 	{Bug: "ExpireByOwnClock", Plan: Plan{Workload: "ap-ttl", Faults: faults{nemesis.Hours}}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"ttl", "causal", "read-your-writes"}},
 }
@@ -165,5 +167,4 @@ var Missed = []Unseen{
 	{"M55", fixedRights, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M57", fixedRights, "internal/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M59", "the users of a workload call through the Go client, which names only its own write sessions", "internal/node", "TestUsersReachOnlyWhatTheyMay"},
-	{"RestartTTLs", "the checker ttl allows a key to live on for as long as there are faults", "store/cp", "TestTTLContinuesAfterEachRestart"},
 }

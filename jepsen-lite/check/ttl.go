@@ -48,10 +48,10 @@ func (l *lifetime) endFor(a *act) time.Duration {
 // ttl checks keys with a TTL. A TTL counts from just before the call was sent, by the clock of the
 // recorder. So a key that is found absent before its TTL has ended was removed too early, whatever
 // the clocks of the nodes show. A key must be gone after two TTLs and ttlSlack without a fault,
-// because a new leader may restart the TTL of a lease.
+// because a new leader may restart the TTL of a lease. outlivedLeaders sets a limit during faults.
 func ttl(r *record) Result {
 	var c Compared
-	gone := 0
+	gone, periods := 0, r.writingPeriods()
 	for _, k := range r.actKeys {
 		lives := r.lifetimes(k)
 		if len(lives) == 0 {
@@ -67,6 +67,8 @@ func ttl(r *record) Result {
 			v, ended := r.tooLate(a, lives), false
 			if a.absent {
 				v, ended = r.tooEarly(k, a, lives)
+			} else if v == nil {
+				v = r.outlivedLeaders(a, lives, periods)
 			}
 			if v != nil {
 				return withCompared(v.result("lives"), c)

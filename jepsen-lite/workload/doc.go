@@ -28,7 +28,8 @@
 //	              requests, at any node, soon or long after the first attempt
 //	lock          locks, writes with their fences, and writes with outdated fences
 //	ttl           keys with a lease, which are kept alive, written again, revoked and read.
-//	              With users, one more client asks for the keys and leases of the others.
+//	              A few outlast several faults. With users, one more client asks for the
+//	              keys and leases of the others.
 //	bounded       writes and reads of ap keyspaces, some of them at bounded and quorum
 //	counter       increments, decrements, deletes and reads of ap counters
 //	set           adds and removes of set members, which return after their removal

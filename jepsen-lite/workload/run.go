@@ -220,6 +220,9 @@ func (c Config) scriptFor(a scriptBase, team, place int, nodes []string) (script
 	case "lock":
 		return &lockers{scriptBase: a}, home
 	case "ttl":
+		if place == 0 {
+			return &lastingKeys{leasedKeys: leasedKeys{scriptBase: a}}, home
+		}
 		return &leasedKeys{scriptBase: a}, home
 	case "ap-scan":
 		return &folders{scriptBase: a}, home
