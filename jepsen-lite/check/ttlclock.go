@@ -68,7 +68,8 @@ func (r *record) countsSince(l lifetime, seq int64) (since time.Duration) {
 		since = max(since, op.Stop)
 	}
 	for _, w := range r.h.Faults {
-		if w.Fault == "upgrade" && w.Begin < seq { // an earlier release begins TTLs again
+		// An earlier release begins TTLs again, and a recovery may lose the time that was counted.
+		if (w.Fault == "upgrade" || w.Fault == "recover") && w.Begin < seq {
 			since = max(since, w.Stop)
 		}
 	}

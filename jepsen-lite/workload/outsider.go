@@ -62,7 +62,7 @@ func (o *outsider) request(ctx context.Context) error {
 func (o *outsider) useLease(ctx context.Context, c *client.Client, at string) {
 	rng := o.others.rng
 	s := step{kind: history.Revoke, space: o.others.space}
-	page, err := c.Keyspace(s.space.Name).Read(ctx, store.Query{Key: o.ownKey, Level: store.Strong}, client.WithTimeout(o.timeout))
+	page, err := c.Keyspace(s.space.Name).Read(ctx, store.Query{Key: o.ownKey, Level: store.Strong}, o.options(c)...)
 	if err != nil || page.Revision <= pastLeases {
 		return // the next tick tries again
 	}
@@ -100,16 +100,21 @@ func (o *outsider) scanBeyondPrefix(ctx context.Context, c *client.Client, at st
 	call.Key, call.Limit = o.ownKey, scanPage
 	o.record(call, at, func() history.Answer {
 		q := store.Query{Key: call.Key, Limit: call.Limit, Level: s.level}
-		page, err := c.Keyspace(s.space.Name).Read(ctx, q, client.WithTimeout(o.timeout))
+		page, err := c.Keyspace(s.space.Name).Read(ctx, q, o.options(c)...)
 		return answer(page.Proof, err)
 	})
 }
 
 func (o *outsider) send(ctx context.Context, c *client.Client, at string, s step) {
 	o.record(s.call(), at, func() history.Answer {
-		a, _ := s.send(ctx, c, client.WithTimeout(o.timeout))
+		a, _ := s.send(ctx, c, o.options(c)...)
 		return a
 	})
+}
+
+// options gives each request a new session, because a session does not outlast a recovery of the cluster.
+func (o *outsider) options(c *client.Client) []client.Option {
+	return []client.Option{client.In(c.NewSession()), client.WithTimeout(o.timeout)}
 }
 
 // record records a call as forbidden, sends it, and records its answer.
