@@ -72,12 +72,14 @@ func TestRemovedNodeHasNoRights(t *testing.T) {
 	r.stop("n3")
 	_, err = root.RemoveNode(ctx, &kvpb.RemoveNodeRequest{Node: "n3", Dead: true})
 	must(t, err)
-	await(t, "the certificate of the removed node gets a token of root", func() bool {
-		return errors.Is(r.call("n1", r.certs["n3"], func(ctx context.Context, admin kvpb.AdminClient) error {
-			_, err := admin.AddToken(ctx, &kvpb.AddTokenRequest{User: "root"})
-			return err
-		}), store.Denied)
-	})
+	for _, name := range []string{"n1", "n2"} { // each node learns of the removal by itself
+		await(t, "the certificate of the removed node gets a token of root at "+name, func() bool {
+			return errors.Is(r.call(name, r.certs["n3"], func(ctx context.Context, admin kvpb.AdminClient) error {
+				_, err := admin.AddToken(ctx, &kvpb.AddTokenRequest{User: "root"})
+				return err
+			}), store.Denied)
+		})
+	}
 	for _, at := range []string{"", "n1"} {
 		_, err := r.client(client.Config{Certs: r.certs["n3"], At: at}).Keyspace("orders").Get(ctx, "k")
 		refused(t, err, store.Denied, "was removed from the cluster")
