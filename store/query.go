@@ -44,6 +44,9 @@ type Page struct {
 	Entry    Entry   // what a session must remember of having read this
 	Deps     Deps    // and of other groups: what is shown may depend on it
 	Proof    Proof
+	// KeyEntry is the part of Entry that a replica must cover to show the key of a get in this state,
+	// or a later one. If it is nil, that takes all of Entry.
+	KeyEntry Entry
 }
 
 // Item is a key with its values: one on cp and lww keyspaces, every concurrent one on siblings

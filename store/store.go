@@ -138,4 +138,7 @@ type Proof struct {
 	Staleness time.Duration // upper bound as of the moment the node took the read: age of the last proof of freshness
 	Fresh     bool          // there is such a proof; without it Staleness means nothing
 	Degraded  bool          // a fallback that the caller wrote down was used
+	// Unordered reports that a call without a session gave up the order across keys, because something
+	// that its client had seen could not be reached. The level still holds for the keys of the call.
+	Unordered bool
 }

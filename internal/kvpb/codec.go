@@ -95,7 +95,8 @@ func (m *ReadRequest) appendPlain(b []byte) []byte {
 	b = wire.AppendBytes(b, 6, m.Token)
 	b = wire.AppendUint(b, 10, uint64(m.BoundNs))
 	b = wire.AppendBytes(b, 18, m.Cluster)
-	return wire.AppendBytes(b, 19, m.User)
+	b = wire.AppendBytes(b, 19, m.User)
+	return wire.AppendUint(b, 21, uint64(m.SessionWaitNs))
 }
 
 func (m *ReadRequest) parsePlain(b []byte) bool {
@@ -103,6 +104,7 @@ func (m *ReadRequest) parsePlain(b []byte) bool {
 	*m = ReadRequest{
 		Keyspace: r.Name(1), KeyspaceId: r.Uint(2), Shard: uint32(r.Uint(3)), Key: r.Text(4), Level: r.Name(5),
 		Token: r.Copy(6), BoundNs: int64(r.Uint(10)), Cluster: r.Name(18), User: r.Name(19),
+		SessionWaitNs: int64(r.Uint(21)),
 	}
 	return r.Done()
 }
@@ -132,7 +134,8 @@ func (m *WriteRequest) appendPlain(b []byte) []byte {
 	b = wire.AppendUint(b, 18, m.Lease)
 	b = wire.AppendBytes(b, 24, m.Field)
 	b = wire.AppendBytes(b, 26, m.Cluster)
-	return wire.AppendBytes(b, 27, m.User)
+	b = wire.AppendBytes(b, 27, m.User)
+	return wire.AppendUint(b, 28, uint64(m.SessionWaitNs))
 }
 
 func (m *WriteRequest) parsePlain(b []byte) bool {
@@ -142,6 +145,7 @@ func (m *WriteRequest) parsePlain(b []byte) bool {
 		Value: r.Copy(6), Token: r.Copy(8), Context: r.Copy(9), Blind: r.Bool(10), W: r.Name(11),
 		Session: r.Uint(12), Number: r.Uint(13), Lowest: r.Uint(14), Retry: r.Bool(15),
 		TtlNs: int64(r.Uint(17)), Lease: r.Uint(18), Field: r.Text(24), Cluster: r.Name(26), User: r.Name(27),
+		SessionWaitNs: int64(r.Uint(28)),
 	}
 	return r.Done()
 }
@@ -161,7 +165,7 @@ func (a *ReadAnswer) plainSize() (int, bool) {
 	}
 	p := &a.Proof
 	size, valid := textSize(key, a.Mode, p.Node, p.Role, p.Vector, p.WaitedFor)
-	return plainOverhead + size + len(value) + len(a.Context) + len(a.Entry) + len(a.Deps), valid
+	return plainOverhead + size + len(value) + len(a.Context) + len(a.Entry) + len(a.Deps) + len(a.KeyEntry), valid
 }
 
 func (a *ReadAnswer) appendPlain(b []byte) []byte {
@@ -175,7 +179,8 @@ func (a *ReadAnswer) appendPlain(b []byte) []byte {
 	b = wire.AppendBytes(b, 8, a.Mode)
 	b = wire.AppendUint(b, 9, a.Group.Keyspace)
 	b = wire.AppendUint(b, 10, uint64(a.Group.Shard))
-	return wire.AppendBytes(b, 14, a.Deps)
+	b = wire.AppendBytes(b, 14, a.Deps)
+	return wire.AppendBytes(b, 16, a.KeyEntry)
 }
 
 func (a *ReadAnswer) parsePlain(b []byte) bool {
@@ -184,7 +189,7 @@ func (a *ReadAnswer) parsePlain(b []byte) bool {
 	a.Page = store.Page{Revision: r.Uint(3), Context: r.Copy(4), Entry: r.Copy(5)}
 	proof := r.Bytes(6)
 	a.Envelope = Envelope{Mode: r.Name(8), Group: store.GroupID{Keyspace: r.Uint(9), Shard: uint32(r.Uint(10))}}
-	a.Deps = r.Copy(14)
+	a.Deps, a.KeyEntry = r.Copy(14), r.Copy(16)
 	if !r.Done() || !parseProof(proof, &a.Proof) {
 		return false
 	}

@@ -203,6 +203,7 @@ func ToPage(p store.Page) *ReadResponse {
 		Revision: p.Revision,
 		Context:  p.Context,
 		Entry:    p.Entry,
+		KeyEntry: p.KeyEntry,
 		Deps:     p.Deps,
 		Proof:    ToProof(p.Proof),
 	}
@@ -225,6 +226,7 @@ func FromPage(r *ReadResponse) (store.Page, error) {
 		Revision: r.GetRevision(),
 		Context:  r.GetContext(),
 		Entry:    r.GetEntry(),
+		KeyEntry: r.GetKeyEntry(),
 		Deps:     r.GetDeps(),
 		Proof:    proof,
 	}, nil

@@ -23,11 +23,13 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	KV_Read_FullMethodName     = "/dialkv.kv.v1.KV/Read"
-	KV_Write_FullMethodName    = "/dialkv.kv.v1.KV/Write"
-	KV_Topology_FullMethodName = "/dialkv.kv.v1.KV/Topology"
-	KV_Watch_FullMethodName    = "/dialkv.kv.v1.KV/Watch"
-	KV_Many_FullMethodName     = "/dialkv.kv.v1.KV/Many"
+	KV_Read_FullMethodName           = "/dialkv.kv.v1.KV/Read"
+	KV_Write_FullMethodName          = "/dialkv.kv.v1.KV/Write"
+	KV_Topology_FullMethodName       = "/dialkv.kv.v1.KV/Topology"
+	KV_Watch_FullMethodName          = "/dialkv.kv.v1.KV/Watch"
+	KV_Many_FullMethodName           = "/dialkv.kv.v1.KV/Many"
+	KV_CompactSession_FullMethodName = "/dialkv.kv.v1.KV/CompactSession"
+	KV_CheckSession_FullMethodName   = "/dialkv.kv.v1.KV/CheckSession"
 )
 
 // KVClient is the client API for KV service.
@@ -46,6 +48,11 @@ type KVClient interface {
 	// Reads and writes of one client, many at a time, answered as they are done. What
 	// it says is what the unary calls say; it costs a fraction of them.
 	Many(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ManyRequest, ManyResponse], error)
+	// CompactSession returns how a session can be shortened without weakening it.
+	CompactSession(ctx context.Context, in *SessionRequest, opts ...grpc.CallOption) (*CompactSessionResponse, error)
+	// CheckSession returns the groups of a session for which this node reaches no replica
+	// that holds what the session has seen.
+	CheckSession(ctx context.Context, in *SessionRequest, opts ...grpc.CallOption) (*CheckSessionResponse, error)
 }
 
 type kVClient struct {
@@ -118,6 +125,26 @@ func (c *kVClient) Many(ctx context.Context, opts ...grpc.CallOption) (grpc.Bidi
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type KV_ManyClient = grpc.BidiStreamingClient[ManyRequest, ManyResponse]
 
+func (c *kVClient) CompactSession(ctx context.Context, in *SessionRequest, opts ...grpc.CallOption) (*CompactSessionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CompactSessionResponse)
+	err := c.cc.Invoke(ctx, KV_CompactSession_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *kVClient) CheckSession(ctx context.Context, in *SessionRequest, opts ...grpc.CallOption) (*CheckSessionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckSessionResponse)
+	err := c.cc.Invoke(ctx, KV_CheckSession_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // KVServer is the server API for KV service.
 // All implementations must embed UnimplementedKVServer
 // for forward compatibility.
@@ -134,6 +161,11 @@ type KVServer interface {
 	// Reads and writes of one client, many at a time, answered as they are done. What
 	// it says is what the unary calls say; it costs a fraction of them.
 	Many(grpc.BidiStreamingServer[ManyRequest, ManyResponse]) error
+	// CompactSession returns how a session can be shortened without weakening it.
+	CompactSession(context.Context, *SessionRequest) (*CompactSessionResponse, error)
+	// CheckSession returns the groups of a session for which this node reaches no replica
+	// that holds what the session has seen.
+	CheckSession(context.Context, *SessionRequest) (*CheckSessionResponse, error)
 	mustEmbedUnimplementedKVServer()
 }
 
@@ -158,6 +190,12 @@ func (UnimplementedKVServer) Watch(*WatchRequest, grpc.ServerStreamingServer[Wat
 }
 func (UnimplementedKVServer) Many(grpc.BidiStreamingServer[ManyRequest, ManyResponse]) error {
 	return status.Error(codes.Unimplemented, "method Many not implemented")
+}
+func (UnimplementedKVServer) CompactSession(context.Context, *SessionRequest) (*CompactSessionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CompactSession not implemented")
+}
+func (UnimplementedKVServer) CheckSession(context.Context, *SessionRequest) (*CheckSessionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckSession not implemented")
 }
 func (UnimplementedKVServer) mustEmbedUnimplementedKVServer() {}
 func (UnimplementedKVServer) testEmbeddedByValue()            {}
@@ -252,6 +290,42 @@ func _KV_Many_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type KV_ManyServer = grpc.BidiStreamingServer[ManyRequest, ManyResponse]
 
+func _KV_CompactSession_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SessionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(KVServer).CompactSession(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: KV_CompactSession_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(KVServer).CompactSession(ctx, req.(*SessionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _KV_CheckSession_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SessionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(KVServer).CheckSession(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: KV_CheckSession_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(KVServer).CheckSession(ctx, req.(*SessionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // KV_ServiceDesc is the grpc.ServiceDesc for KV service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -270,6 +344,14 @@ var KV_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Topology",
 			Handler:    _KV_Topology_Handler,
+		},
+		{
+			MethodName: "CompactSession",
+			Handler:    _KV_CompactSession_Handler,
+		},
+		{
+			MethodName: "CheckSession",
+			Handler:    _KV_CheckSession_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -75,6 +75,7 @@ var Bugs = []Bug{
 	{"RestartTTLs", "cp: each restart begins the TTLs again"},
 	{"ExpireByOwnClock", "ap: a node ends values by its own clock, however wrong that is"},
 	{"KeepOldLineage", "cp: members that a forced group has left behind go on as a group of their own"},
+	{"WaitForOtherKeys", "client: calls without a session wait for all that the client has seen, of any key"},
 }
 
 // Names returns the names of the planted bugs.

@@ -72,6 +72,7 @@ const (
 	RestartTTLs         = false // cp: each restart begins the TTLs again
 	ExpireByOwnClock    = false // ap: a node ends values by its own clock, however wrong that is
 	KeepOldLineage      = false // cp: members that a forced group has left behind go on as a group of their own
+	WaitForOtherKeys    = false // client: calls without a session wait for all that the client has seen, of any key
 )
 
 // Name returns the selected bug; in this build "".
