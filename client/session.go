@@ -56,9 +56,6 @@ func (s *Session) noteError(err error) {
 func (s *Session) encode(groups ...store.GroupID) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.tok.Room(groups...); err != nil {
-		return nil, err
-	}
 	return s.tok.Encode()
 }
 
@@ -90,9 +87,7 @@ func (s *Session) fold(t shard.Topology, a answer, into func(*token.Token, store
 	if s.tok.Cluster == "" {
 		s.tok.Cluster, s.tok.Epoch = t.Cluster, t.Epoch
 	}
-	if err := s.tok.Learn(a.group, others); err != nil {
-		return err
-	}
+	s.tok.Learn(a.group, others)
 	if err := into(&s.tok, a.group, a.entry); err != nil {
 		return err
 	}

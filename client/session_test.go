@@ -166,13 +166,17 @@ func TestTokenOfAnotherClusterIsRefused(t *testing.T) {
 func TestSessionOfTooManyGroupsIsRefusedBeforeTheWrite(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
 		full := token.Token{Cluster: clusterID, Epoch: 1}
-		for i := range uint64(token.MaxGroups) {
+		for i := range uint64(token.MaxBytes / 10) {
 			must(t, full.Read(store.GroupID{Keyspace: 100 + i}, revision(1)))
 		}
 		c := w.open(nil)
-		s, err := c.ResumeSession(full.String())
-		must(t, err)
-		_, err = c.Keyspace("ks").Put(t.Context(), "k", value, client.In(s))
+		s := c.NewSession()
+		for group, entry := range full.All().All() {
+			part := token.Token{Cluster: clusterID, Epoch: 1}
+			must(t, part.Read(group, entry))
+			must(t, s.Join(part.String()))
+		}
+		_, err := c.Keyspace("ks").Put(t.Context(), "k", value, client.In(s))
 		wantCode(t, err, store.TooLarge)
 		if len(w.writes()) > 0 {
 			t.Error("it was written")

@@ -1,10 +1,10 @@
 package token
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 
 	"github.com/dialkv/dialkv/store"
@@ -13,6 +13,10 @@ import (
 // MaxEpoch is above every epoch of a cp group, which are the IDs of its components, and below the
 // IDs of ap groups, which are 64 random bits.
 const MaxEpoch = 1 << 32
+
+// MaxGroups is how many groups an answer may name: its own, and those that its group depends on.
+// Replicas of a cp group must agree on it, so it cannot change.
+const MaxGroups = 32
 
 // Limits of the encoded form. Coordinators of an ap group that are cut off from each other may
 // together exceed those of one.
@@ -26,113 +30,132 @@ const (
 // cause is visible with its effect (Bailis et al., "Bolt-on Causal Consistency", SIGMOD 2013, which
 // keeps dependencies with each value; here a group has one set, because a delete leaves no value).
 //
+// Of a cp group Deps has only the newest epoch. The state before a restore no longer exists, so
+// nobody can wait for it.
+//
 // Deps is immutable. The zero value is empty.
 type Deps struct {
-	groups map[store.GroupID]map[uint64]uint64
+	list []dependency // ordered by group and ID
+}
+
+// dependency is one component of the entry of a group.
+type dependency struct {
+	group store.GroupID
+	Component
+}
+
+func compareDependencies(a, b dependency) int {
+	if a.group != b.group {
+		return compareGroups(a.group, b.group)
+	}
+	return cmp.Compare(a.ID, b.ID)
+}
+
+// supersedes reports whether a belongs to a later epoch of the same cp group as b.
+func (a dependency) supersedes(b dependency) bool {
+	return a.group == b.group && b.ID < a.ID && a.ID < MaxEpoch
+}
+
+// add appends a dependency to Deps that are being built in order.
+func (d *Deps) add(next dependency) {
+	if last := len(d.list) - 1; last >= 0 && next.supersedes(d.list[last]) {
+		d.list = d.list[:last]
+	}
+	d.list = append(d.list, next)
 }
 
 // DepsOf returns the entry of one group as Deps.
 func DepsOf(group store.GroupID, entry store.Entry) (Deps, error) {
 	components, err := DecodeEntry(entry)
-	if err != nil {
-		return Deps{}, err
-	}
-	seen := make(map[uint64]uint64, len(components))
+	var d Deps
 	for _, c := range components {
-		seen[c.ID] = c.N
+		d.add(dependency{group, c})
 	}
-	var d Deps
-	d.set(group, newest(seen))
-	return d, nil
-}
-
-// Others returns what the session has seen of all groups except one.
-func (t *Token) Others(group store.GroupID) Deps {
-	var d Deps
-	for other, marks := range t.groups() {
-		if other == group {
-			continue
-		}
-		seen := make(map[uint64]uint64, len(marks))
-		for _, m := range marks {
-			seen[m.id] = max(m.read, m.write)
-		}
-		d.set(other, newest(seen))
-	}
-	return d
-}
-
-// Learn adds the dependencies of an answer of a group. If the token has no room for them, it
-// returns TooLarge and changes nothing.
-func (t *Token) Learn(group store.GroupID, d Deps) error {
-	if d.Empty() {
-		return nil
-	}
-	if d = d.Without(group).Beyond(t.Others(group)); d.Empty() {
-		return nil
-	}
-	more := Token{Cluster: t.Cluster, Epoch: t.Epoch, marks: slices.Clone(t.marks)}
-	for other, components := range d.groups {
-		for id, n := range components {
-			more.raise(mark{group: other, id: id, read: n})
-		}
-	}
-	if err := more.Room(group); err != nil {
-		return err
-	}
-	if _, err := more.Encode(); err != nil {
-		return err
-	}
-	t.marks, t.encoded = more.marks, encoding{}
-	return nil
-}
-
-// newest returns the component of a cp group's newest epoch. The state before a restore no longer
-// exists, so nobody can wait for it.
-func newest(components map[uint64]uint64) map[uint64]uint64 {
-	var last uint64
-	for id := range components {
-		if id < MaxEpoch {
-			last = max(last, id)
-		}
-	}
-	maps.DeleteFunc(components, func(id, _ uint64) bool { return id < last })
-	return components
-}
-
-// set adds a group to Deps that are being built.
-func (d *Deps) set(group store.GroupID, components map[uint64]uint64) {
-	if len(components) == 0 {
-		return
-	}
-	if d.groups == nil {
-		d.groups = make(map[store.GroupID]map[uint64]uint64)
-	}
-	d.groups[group] = components
+	return d, err
 }
 
 // Empty reports whether there are no dependencies.
-func (d Deps) Empty() bool { return len(d.groups) == 0 }
+func (d Deps) Empty() bool { return len(d.list) == 0 }
 
-// Of returns the entry of a group.
-func (d Deps) Of(group store.GroupID) store.Entry { return EncodeEntry(d.components(group)) }
-
-// All yields the groups in order, with their entries.
-func (d Deps) All() iter.Seq2[store.GroupID, store.Entry] {
-	return func(yield func(store.GroupID, store.Entry) bool) {
-		for _, group := range slices.SortedFunc(maps.Keys(d.groups), compareGroups) {
-			if !yield(group, d.Of(group)) {
+// groups yields the dependencies of each group, in order.
+func (d Deps) groups() iter.Seq[[]dependency] {
+	return func(yield func([]dependency) bool) {
+		for first, end := 0, 0; first < len(d.list); first = end {
+			for end < len(d.list) && d.list[end].group == d.list[first].group {
+				end++
+			}
+			if !yield(d.list[first:end]) {
 				return
 			}
 		}
 	}
 }
 
-func (d Deps) components(group store.GroupID) (list []Component) {
-	for id, n := range d.groups[group] {
-		list = append(list, Component{id, n})
+// Len returns the number of groups.
+func (d Deps) Len() (n int) {
+	for range d.groups() {
+		n++
 	}
-	return list
+	return n
+}
+
+// bounds returns where the dependencies of a group begin and end.
+func (d Deps) bounds(group store.GroupID) (first, end int) {
+	first, _ = slices.BinarySearchFunc(d.list, dependency{group: group}, compareDependencies)
+	for end = first; end < len(d.list) && d.list[end].group == group; {
+		end++
+	}
+	return first, end
+}
+
+// Of returns the entry of a group.
+func (d Deps) Of(group store.GroupID) store.Entry {
+	first, end := d.bounds(group)
+	if first == end {
+		return nil
+	}
+	return appendEntry(nil, d.list[first:end])
+}
+
+// appendEntry appends the dependencies of one group as EncodeEntry encodes them.
+func appendEntry(b []byte, list []dependency) []byte {
+	b = binary.AppendUvarint(slices.Grow(b, 4+12*len(list)), uint64(len(list)))
+	for _, c := range list {
+		b = binary.AppendUvarint(binary.BigEndian.AppendUint64(b, c.ID), c.N)
+	}
+	return b
+}
+
+// All yields the groups in order, with their entries.
+func (d Deps) All() iter.Seq2[store.GroupID, store.Entry] {
+	return func(yield func(store.GroupID, store.Entry) bool) {
+		for list := range d.groups() {
+			if !yield(list[0].group, appendEntry(nil, list)) {
+				return
+			}
+		}
+	}
+}
+
+// Split yields d in parts of whole groups, each within the limits of DecodeDeps.
+func (d Deps) Split() iter.Seq[Deps] {
+	return func(yield func(Deps) bool) {
+		const componentBytes, groupBytes = 8 + binary.MaxVarintLen64, 2 * binary.MaxVarintLen64
+		const maxComponents = (maxDepsBytes - maxDepsGroups*groupBytes) / componentBytes
+		first, end, groups := 0, 0, 0
+		for list := range d.groups() {
+			if groups == maxDepsGroups || groups > 0 && end-first+len(list) > maxComponents {
+				if !yield(Deps{d.list[first:end]}) {
+					return
+				}
+				first, groups = end, 0
+			}
+			end, groups = end+len(list), groups+1
+		}
+		if groups > 0 {
+			yield(Deps{d.list[first:end]})
+		}
+	}
 }
 
 // Join returns the union of both.
@@ -143,18 +166,28 @@ func (d Deps) Join(e Deps) Deps {
 	case e.Empty():
 		return d
 	}
-	joined := Deps{maps.Clone(d.groups)}
-	for group, components := range e.groups {
-		both := maps.Clone(joined.groups[group])
-		if both == nil {
-			both = make(map[uint64]uint64, len(components))
+	a, b := d.list, e.list
+	joined := Deps{make([]dependency, 0, max(len(a), len(b)))}
+	for len(a) > 0 || len(b) > 0 {
+		switch {
+		case len(b) == 0 || len(a) > 0 && compareDependencies(a[0], b[0]) < 0:
+			joined.add(a[0])
+			a = a[1:]
+		case len(a) == 0 || compareDependencies(a[0], b[0]) > 0:
+			joined.add(b[0])
+			b = b[1:]
+		default:
+			joined.add(dependency{a[0].group, Component{a[0].ID, max(a[0].N, b[0].N)}})
+			a, b = a[1:], b[1:]
 		}
-		for id, n := range components {
-			both[id] = max(both[id], n)
-		}
-		joined.groups[group] = newest(both)
 	}
 	return joined
+}
+
+// covers reports whether d includes the dependency, or a later epoch of its group.
+func (d Deps) covers(c dependency) bool {
+	i, known := slices.BinarySearchFunc(d.list, c, compareDependencies)
+	return known && c.N <= d.list[i].N || i < len(d.list) && d.list[i].supersedes(c)
 }
 
 // Beyond returns the part of d that e does not cover.
@@ -163,61 +196,43 @@ func (d Deps) Beyond(e Deps) Deps {
 		return d
 	}
 	var rest Deps
-	for group, components := range d.groups {
-		rest.set(group, beyond(components, e.groups[group]))
+	for i, c := range d.list {
+		if e.covers(c) {
+			continue
+		}
+		if rest.list == nil {
+			rest.list = make([]dependency, 0, len(d.list)-i)
+		}
+		rest.list = append(rest.list, c)
 	}
 	return rest
-}
-
-func beyond(components, known map[uint64]uint64) map[uint64]uint64 {
-	rest := make(map[uint64]uint64)
-	for id, n := range components {
-		if n > known[id] && !outlived(id, known) {
-			rest[id] = n
-		}
-	}
-	return rest
-}
-
-// outlived reports whether a component belongs to an epoch of a cp group before a known one.
-func outlived(id uint64, known map[uint64]uint64) bool {
-	for other := range known {
-		if id < other && other < MaxEpoch {
-			return true
-		}
-	}
-	return false
 }
 
 // Without returns d without a group.
 func (d Deps) Without(group store.GroupID) Deps {
-	if _, ok := d.groups[group]; !ok {
+	first, end := d.bounds(group)
+	if first == end {
 		return d
 	}
-	rest := Deps{maps.Clone(d.groups)}
-	delete(rest.groups, group)
-	return rest
+	return Deps{slices.Concat(d.list[:first], d.list[end:])}
 }
 
-// Check returns TooLarge if a token has no room for d besides an entry of the group itself.
+// Check returns TooLarge if d exceeds what a group may depend on.
 func (d Deps) Check() error {
-	if len(d.groups) >= MaxGroups {
-		return crowded("groups", len(d.groups), MaxGroups-1)
+	if n := d.Len(); n >= MaxGroups {
+		return crowded("groups", n, MaxGroups-1)
 	}
-	if n := len(d.Encode()); n > MaxBytes/2 {
-		return crowded("bytes", n, MaxBytes/2)
+	var space [MaxBytes / 2]byte
+	if n := len(d.append(space[:0])); n > len(space) {
+		return crowded("bytes", n, len(space))
 	}
 	return nil
 }
 
 // Crowded reports whether about half of that room is used.
 func (d Deps) Crowded() bool {
-	components := 0
-	for _, of := range d.groups {
-		components += len(of)
-	}
 	const bytes = 11 // of a component, about
-	return len(d.groups) > MaxGroups/2 || components*bytes > MaxBytes/4
+	return d.Len() > MaxGroups/2 || len(d.list)*bytes > MaxBytes/4
 }
 
 // Encode returns the encoded form; nil if it is empty. Equal Deps have equal bytes.
@@ -225,33 +240,39 @@ func (d Deps) Encode() store.Deps {
 	if d.Empty() {
 		return nil
 	}
-	b := binary.AppendUvarint(nil, uint64(len(d.groups)))
-	for group, entry := range d.All() {
-		b = appendGroup(b, group)
-		b = binary.AppendUvarint(b, uint64(len(entry)))
-		b = append(b, entry...)
+	return d.append(make([]byte, 0, 2+16*len(d.list)))
+}
+
+func (d Deps) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(d.Len()))
+	var space [4 + 12*fewComponents]byte
+	for list := range d.groups() {
+		entry := appendEntry(space[:0], list)
+		b = append(binary.AppendUvarint(appendGroup(b, list[0].group), uint64(len(entry))), entry...)
 	}
 	return b
 }
 
 // DecodeDeps decodes the result of Encode. Other input is Invalid.
 func DecodeDeps(b store.Deps) (Deps, error) {
-	var d Deps
 	if len(b) == 0 {
-		return d, nil
+		return Deps{}, nil
 	}
 	r := reader{b: b}
 	r.check(len(b) <= maxDepsBytes, "it is too long")
-	var last store.GroupID
 	n := r.count(maxDepsGroups, "groups")
 	r.check(n > 0, "it names no group")
+	const leastBytes = 9 // of a component
+	d := Deps{make([]dependency, 0, min(len(b), maxDepsBytes)/leastBytes)}
+	var last store.GroupID
 	for i := range n {
-		group := r.group()
+		group, before := r.group(), len(d.list)
 		r.check(i == 0 || compareGroups(last, group) < 0, "the groups are not in order")
-		entry := r.take(r.count(len(r.b), "bytes"))
-		one, err := DepsOf(group, entry)
-		r.check(err == nil && len(EncodeEntry(one.components(group))) == len(entry) && !one.Empty(), "the entry of a group is not what is written")
-		d.set(group, one.groups[group])
+		components, err := DecodeEntry(r.take(r.count(len(r.b), "bytes")))
+		for _, c := range components {
+			d.add(dependency{group, c})
+		}
+		r.check(err == nil && len(components) > 0 && len(d.list)-before == len(components), "the entry of a group is not what is written")
 		last = group
 	}
 	if r.check(len(r.b) == 0, "bytes are left over"); r.err != nil {

@@ -126,9 +126,7 @@ func TestSessionTellsWhatItHasSeenOfOthersAndLearns(t *testing.T) {
 	if got, want := tok.Others(carts), depsOf(t, orders, Component{0, 7}); !same(got, want) {
 		t.Errorf("beside carts it has seen %x, want %x", got.Encode(), want.Encode())
 	}
-	if err := tok.Learn(carts, depsOf(t, notes, Component{0, 4})); err != nil {
-		t.Fatal(err)
-	}
+	tok.Learn(carts, depsOf(t, notes, Component{0, 4}))
 	if got := tok.For(notes, store.Causal); !bytes.Equal(got, EncodeEntry([]Component{{0, 4}})) {
 		t.Errorf("it must cover %x of what it has learned of", got)
 	}
@@ -137,9 +135,8 @@ func TestSessionTellsWhatItHasSeenOfOthersAndLearns(t *testing.T) {
 	}
 }
 
-func TestMoreDependenciesThanFitAreRefusedAndChangeNothing(t *testing.T) {
+func TestGroupDependsOnFewGroupsAndActors(t *testing.T) {
 	var d Deps
-	tok := Token{Cluster: "00112233445566778899aabbccddeeff"}
 	for i := range uint64(MaxGroups) {
 		if err := d.Check(); err != nil {
 			t.Fatalf("%d groups: %v", i, err)
@@ -149,29 +146,6 @@ func TestMoreDependenciesThanFitAreRefusedAndChangeNothing(t *testing.T) {
 	if err := d.Check(); !errors.Is(err, store.TooLarge) {
 		t.Errorf("%d groups: %v", MaxGroups, err)
 	}
-	if err := tok.Read(store.GroupID{Keyspace: 1}, EncodeEntry([]Component{{0, 1}})); err != nil {
-		t.Fatal(err)
-	}
-	read := store.GroupID{Keyspace: 999}
-	fits := d.Without(store.GroupID{Keyspace: 2}).Without(store.GroupID{Keyspace: 3}) // with two more it is full
-	for what, of := range map[string]Deps{"too many": d, "one too many": fits.Join(depsOf(t, store.GroupID{Keyspace: 2}, Component{0, 1}))} {
-		if err := tok.Learn(read, of); !errors.Is(err, store.TooLarge) {
-			t.Errorf("a token learns of %s groups: %v", what, err)
-		}
-	}
-	if !tok.Others(store.GroupID{Keyspace: 1}).Empty() {
-		t.Error("what did not fit in is there in part")
-	}
-	full := tok
-	if err := full.Learn(read, fits); err != nil {
-		t.Fatal(err)
-	}
-	if err := full.Read(read, EncodeEntry([]Component{{0, 1}})); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := full.Encode(); err != nil {
-		t.Errorf("what fitted in does not: %v", err)
-	}
 	var long []Component
 	for i := range uint64(MaxBytes / 16) {
 		long = append(long, Component{MaxEpoch + i, 1})
@@ -179,11 +153,24 @@ func TestMoreDependenciesThanFitAreRefusedAndChangeNothing(t *testing.T) {
 	if err := depsOf(t, store.GroupID{Keyspace: 2}, long...).Check(); !errors.Is(err, store.TooLarge) {
 		t.Errorf("%d actors: %v", len(long), err)
 	}
-	for i := range uint64(MaxBytes / 16) {
-		long = append(long, Component{2*MaxEpoch + i, 1})
-	}
-	if err := (&Token{Cluster: tok.Cluster}).Learn(read, depsOf(t, store.GroupID{Keyspace: 2}, long...)); !errors.Is(err, store.TooLarge) {
-		t.Errorf("a token learns of %d actors: %v", len(long), err)
+}
+
+func TestEachPartOfManyDependenciesCanBeSent(t *testing.T) {
+	for _, actors := range []uint64{1, 20} {
+		var all, joined Deps
+		for keyspace := range uint64(2000) {
+			for id := range actors {
+				all.add(dependency{store.GroupID{Keyspace: keyspace}, Component{MaxEpoch + id, 1 << 63}})
+			}
+		}
+		for part := range all.Split() {
+			sent, err := DecodeDeps(part.Encode())
+			must(t, err)
+			joined = joined.Join(sent)
+		}
+		if !same(all, joined) || all.Len() != 2000 {
+			t.Errorf("with %d actors the parts have %d of %d groups", actors, joined.Len(), all.Len())
+		}
 	}
 }
 

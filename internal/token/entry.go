@@ -109,6 +109,19 @@ func Join(a, b store.Entry) (store.Entry, error) {
 	return EncodeEntry(append(ca, cb...)), nil
 }
 
+// Covers reports whether a has every component of b with at least its number. It returns false if an
+// entry cannot be read.
+func Covers(a, b store.Entry) bool {
+	have, errA := DecodeEntry(a)
+	need, errB := DecodeEntry(b)
+	for _, c := range have {
+		if len(need) > 0 && need[0].ID == c.ID && need[0].N <= c.N {
+			need = need[1:]
+		}
+	}
+	return len(need) == 0 && errA == nil && errB == nil
+}
+
 // reader reads values from b. After the first error all values are zero, so a decoder may check
 // once at the end.
 type reader struct {

@@ -26,10 +26,9 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Limits of a token. A session that would exceed them is refused. Forgetting a part of it would
-// silently break its guarantees.
+// Limits of an encoded token. A larger one is refused, because forgetting a part of it would silently
+// break its guarantees. Clients have a node shorten a token long before.
 const (
-	MaxGroups = 32
 	MaxBytes  = 4 << 10
 	MaxString = (MaxBytes*8 + 5) / 6 // of String
 )
@@ -176,23 +175,9 @@ func (t *Token) Merge(u Token) error {
 	if err := u.Check(t.Cluster, t.Epoch); err != nil {
 		return err
 	}
+	t.giveUpLike(u)
 	for _, m := range u.marks {
 		t.raise(m)
-	}
-	return nil
-}
-
-// Room returns an error if the token has no room for the groups.
-func (t *Token) Room(groups ...store.GroupID) error {
-	had := t.groupCount()
-	n := had
-	for _, group := range groups {
-		if i, _ := t.search(group, 0); i == len(t.marks) || t.marks[i].group != group {
-			n++
-		}
-	}
-	if n > max(MaxGroups, had) {
-		return tooLarge("groups", n, MaxGroups)
 	}
 	return nil
 }
@@ -247,9 +232,6 @@ func (t *Token) Encode() ([]byte, error) {
 	if last := t.encoded; last.bytes != nil && last.cluster == t.Cluster && last.epoch == t.Epoch {
 		return last.bytes, nil
 	}
-	if n := t.groupCount(); n > MaxGroups {
-		return nil, tooLarge("groups", n, MaxGroups)
-	}
 	b, err := t.append()
 	if len(b) > MaxBytes {
 		return nil, tooLarge("bytes", len(b), MaxBytes)
@@ -292,7 +274,7 @@ func Decode(b []byte) (Token, error) {
 	var t Token
 	r := unseal(b, tokenForm, &t.Cluster, &t.Epoch)
 	var last store.GroupID
-	for i := range r.count(MaxGroups, "groups") {
+	for i := range r.count(MaxBytes/10, "groups") {
 		group := r.group()
 		r.check(i == 0 || compareGroups(last, group) < 0, "the groups are not in order")
 		r.components(&t, group)
@@ -389,6 +371,6 @@ func tooLarge(of string, n, limit int) error {
 	return &store.Error{
 		Code: store.TooLarge,
 		Msg:  fmt.Sprintf("the session's token would have %d %s, the limit is %d", n, of, limit),
-		Try:  "a new session, or several sessions that touch fewer groups each",
+		Try:  "again when a majority of the nodes is reachable, or a new session",
 	}
 }

@@ -192,22 +192,23 @@ func TestTokenOfAnotherClusterOrEpochIsRefused(t *testing.T) {
 
 func TestTokenOverItsLimitsIsRefusedNotThinned(t *testing.T) {
 	tok := Token{Cluster: cluster}
-	for shard := range uint32(MaxGroups) {
-		g := store.GroupID{Keyspace: 7, Shard: shard}
-		must(t, tok.Room(g))
-		must(t, tok.Read(g, entry(0, 1)))
+	for shard := range uint32(250) {
+		must(t, tok.Read(store.GroupID{Keyspace: 7, Shard: shard}, entry(0, 1)))
 	}
-	must(t, tok.Room(store.GroupID{Keyspace: 7}))
-	over := store.GroupID{Keyspace: 8}
-	if err := tok.Room(over); !errors.Is(err, store.TooLarge) {
-		t.Errorf("room for group 33: %v", err)
+	if _, err := Parse(tok.String()); err != nil {
+		t.Errorf("250 groups: %v", err)
 	}
-	must(t, tok.Read(over, entry(0, 1)))
+	for shard := range uint32(250) {
+		must(t, tok.Read(store.GroupID{Keyspace: 8, Shard: shard}, entry(0, 1)))
+	}
 	if _, err := tok.Encode(); !errors.Is(err, store.TooLarge) {
-		t.Errorf("33 groups: %v", err)
+		t.Errorf("500 groups: %v", err)
 	}
-	if _, err := Parse(tok.String()); err == nil {
-		t.Error("33 groups were parsed")
+	if _, err := Parse(tok.String()); !errors.Is(err, store.TooLarge) {
+		t.Errorf("500 groups were parsed: %v", err)
+	}
+	if _, err := tok.Only(store.GroupID{Keyspace: 8}).Encode(); err != nil {
+		t.Errorf("one group of 500: %v", err)
 	}
 
 	wide := Token{Cluster: cluster}
@@ -230,7 +231,7 @@ func TestEncodedTokenHasEveryChange(t *testing.T) {
 		func() error { return tok.Read(group, entry(1, 5)) },
 		func() error { return tok.Wrote(group, entry(1, 7)) },
 		func() error { return tok.Merge(other) },
-		func() error { return tok.Learn(group, deps) },
+		func() error { tok.Learn(group, deps); return nil },
 		func() error { return tok.Fold(group, entry(1, 7), entry(ClosedSum, 7, ClosedID, 1)) },
 		func() error { tok.Epoch = 2; return nil },
 	} {

@@ -1,0 +1,168 @@
+package token
+
+import (
+	"slices"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// This file has what a token does across groups: it passes on and learns dependencies, is shortened,
+// and gives up writes that cannot be reached.
+
+// givenUpBit is set in the shard of a group that does not exist. Its marks record what the session has
+// given up of the group without the bit: read is the number that was given up, and write the number that
+// was kept. Nodes treat it as a deleted group.
+const givenUpBit = 1 << 31
+
+func (m mark) isGivenUp() bool { return m.group.Shard&givenUpBit != 0 }
+
+func (m mark) dependency() dependency {
+	return dependency{m.group, Component{m.id, max(m.read, m.write)}}
+}
+
+// Clone returns a copy that can be changed independently.
+func (t *Token) Clone() Token {
+	u := *t
+	u.marks = slices.Clone(t.marks)
+	return u
+}
+
+// Size returns the number of groups, and about how many bytes Encode returns.
+func (t *Token) Size() (groups, bytes int) {
+	const headerBytes, groupBytes, markBytes = 24, 3, 14
+	groups = t.groupCount()
+	return groups, headerBytes + groups*groupBytes + len(t.marks)*markBytes
+}
+
+// Only returns what a read of one group needs of the token: the entries of the group and of the catalog.
+// The result must not be changed.
+func (t *Token) Only(group store.GroupID) *Token {
+	other := func(m mark) bool { return m.group != group && m.group != store.CatalogGroup }
+	if !slices.ContainsFunc(t.marks, other) {
+		return t
+	}
+	part := &Token{Cluster: t.Cluster, Epoch: t.Epoch}
+	for _, m := range t.marks {
+		if !other(m) {
+			part.marks = append(part.marks, m)
+		}
+	}
+	return part
+}
+
+// All returns everything that the token names.
+func (t *Token) All() Deps {
+	d := Deps{make([]dependency, 0, len(t.marks))}
+	for _, m := range t.marks {
+		d.add(m.dependency())
+	}
+	return d
+}
+
+// Others returns what the session has seen of all groups except one.
+func (t *Token) Others(group store.GroupID) Deps {
+	var d Deps
+	for i, m := range t.marks {
+		if m.group == group || m.isGivenUp() {
+			continue
+		}
+		if d.list == nil {
+			d.list = make([]dependency, 0, len(t.marks)-i)
+		}
+		d.add(m.dependency())
+	}
+	return d
+}
+
+// Learn adds the dependencies of an answer of a group, except those that the session has given up.
+func (t *Token) Learn(group store.GroupID, d Deps) {
+	for _, c := range d.list {
+		if c.group != group && !t.hasPassed(c) {
+			t.raise(mark{group: c.group, id: c.ID, read: c.N})
+		}
+	}
+}
+
+// hasPassed reports whether the session has seen the dependency or a later epoch, or has given it up.
+func (t *Token) hasPassed(c dependency) bool {
+	i, known := t.search(c.group, c.ID)
+	if known {
+		if t.marks[i].dependency().N >= c.N {
+			return true
+		}
+		i++
+	}
+	if i < len(t.marks) && t.marks[i].dependency().supersedes(c) {
+		return true
+	}
+	c.group.Shard |= givenUpBit
+	i, known = t.search(c.group, c.ID)
+	return known && t.marks[i].read >= c.N
+}
+
+// Drop removes the components that d covers.
+func (t *Token) Drop(d Deps) {
+	t.marks = slices.DeleteFunc(t.marks, func(m mark) bool { return d.covers(m.dependency()) })
+	t.encoded = encoding{}
+}
+
+// GiveUp lowers the components of a group to held, which is what reachable replicas hold. It leaves
+// those that have grown beyond checked, because a replica has answered with them since.
+func (t *Token) GiveUp(group store.GroupID, checked Deps, held store.Entry) error {
+	kept, err := DepsOf(group, held)
+	if err != nil {
+		return err
+	}
+	for _, m := range slices.Clone(t.marks) {
+		c := m.dependency()
+		if m.group != group || !checked.covers(c) || kept.number(c) >= c.N {
+			continue
+		}
+		t.lower(c, kept.number(c))
+		t.raise(mark{group: store.GroupID{Keyspace: group.Keyspace, Shard: group.Shard | givenUpBit}, id: c.ID, read: c.N, write: kept.number(c)})
+		if kept.number(c) > 0 {
+			continue
+		}
+		for _, closed := range kept.list { // held may cover the actor, or a part of it, by its closure
+			if closed.ID >= ClosedSum {
+				t.raise(mark{group: group, id: closed.ID, read: closed.N * min(m.read, 1), write: closed.N * min(m.write, 1)})
+			}
+		}
+	}
+	return nil
+}
+
+// number returns up to which number d covers the component of c.
+func (d Deps) number(c dependency) uint64 {
+	if i, known := slices.BinarySearchFunc(d.list, c, compareDependencies); known {
+		return d.list[i].N
+	}
+	return 0
+}
+
+// lower lowers a component to n, unless it is beyond c.
+func (t *Token) lower(c dependency, n uint64) {
+	i, known := t.search(c.group, c.ID)
+	if !known || t.marks[i].dependency().N > c.N {
+		return
+	}
+	t.marks[i].read, t.marks[i].write = min(t.marks[i].read, n), min(t.marks[i].write, n)
+	if n == 0 {
+		t.marks = slices.Delete(t.marks, i, i+1)
+	}
+	t.encoded = encoding{}
+}
+
+// giveUpLike gives up what a copy of the session has given up since it was made.
+func (t *Token) giveUpLike(u Token) {
+	for _, m := range u.marks {
+		if !m.isGivenUp() {
+			continue
+		}
+		if i, known := t.search(m.group, m.id); known && t.marks[i].read >= m.read {
+			continue
+		}
+		m.group.Shard &^= givenUpBit
+		t.lower(dependency{m.group, Component{m.id, m.read}}, m.write)
+	}
+}
