@@ -1,7 +1,9 @@
 package ap
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/mutant"
@@ -18,11 +20,16 @@ import (
 // newDependencies returns the dependencies that a write adds to the recorded ones, or an error if
 // they would exceed the limits of a token. The limits do not apply to writes of peers: together
 // they may bring more dependencies than one coordinator would accept.
+//
+// A mark is always accepted, because it takes the place of other dependencies. It is also always
+// sent, because Replace may have recorded it at this replica only.
 func (r *Replica) newDependencies(w *localWrite) (token.Deps, error) {
-	news := w.deps.Without(r.cfg.Group).Beyond(r.state.deps)
+	mark := w.deps.Mark()
+	news := w.deps.Without(r.cfg.Group).Without(store.CatalogGroup).Beyond(r.state.deps)
 	if news.Empty() {
-		return news, nil
+		return mark, nil
 	}
+	news = news.Join(mark)
 	return news, r.state.deps.Join(news).Check()
 }
 
@@ -46,20 +53,71 @@ func (r *Replica) Deps() token.Deps {
 
 // Holds reports whether this replica serves and has applied all writes in the entry.
 func (r *Replica) Holds(e store.Entry) bool {
-	n, err := decodeNeed(e)
+	components, err := token.DecodeEntry(e)
 	if err != nil || !r.placed.Load().serves() {
 		return false
 	}
 	v, _, err := r.views.latest()
-	return err == nil && v != nil && v.covers(n)
+	if err != nil || v == nil {
+		return false
+	}
+	for _, c := range components {
+		if !v.includes(c) {
+			return false
+		}
+	}
+	return true
+}
+
+// includes reports whether the view covers one component of an entry.
+func (v *view) includes(c token.Component) bool {
+	switch c.ID {
+	case token.ClosedID:
+		return c.N <= v.covered && v.closures.Knows(c.N)
+	case token.ClosedSum:
+		return c.N <= v.closures.Sum(v.covered)
+	}
+	return c.N <= v.vector[causal.Actor(c.ID)]
+}
+
+// Await waits until this replica has applied all writes in the entry. It returns SessionUnreachable if
+// ctx ends first, and WritesLost if one of them is known to be lost.
+func (r *Replica) Await(ctx context.Context, e store.Entry) error {
+	n, err := decodeNeed(e)
+	if err == nil {
+		_, err = r.await(ctx, "", n)
+	}
+	return err
+}
+
+// Holding compares the state with an entry. It returns false if the replica does not serve.
+func (r *Replica) Holding(e store.Entry) (token.Holding, bool) {
+	v, _, err := r.views.latest()
+	components, invalid := token.DecodeEntry(e)
+	if err != nil || invalid != nil || v == nil || !r.placed.Load().serves() {
+		return token.Holding{}, false
+	}
+	h := token.Holding{Current: v.entry()}
+	lacks := slices.DeleteFunc(components, v.includes)
+	for _, c := range lacks {
+		end, closed := v.closures.End(causal.Actor(c.ID))
+		h.Lost = h.Lost || closed && c.N > end
+	}
+	h.Lacks = token.EncodeEntry(lacks)
+	return h, true
 }
 
 // Settle drops the dependencies on writes that are settled in their own groups: all members hold
 // them, or no member ever will.
-func (r *Replica) Settle(_ context.Context, settled token.Deps) error {
+func (r *Replica) Settle(ctx context.Context, settled token.Deps) error {
+	return r.Replace(ctx, settled, token.Deps{})
+}
+
+// Replace removes the dependencies in old and adds the mark that stands for them, at this replica only.
+func (r *Replica) Replace(_ context.Context, old, mark token.Deps) error {
 	return r.annotate("settle", r.run(func() error {
-		rest := r.state.deps.Beyond(settled)
-		if len(rest.Encode()) == len(r.state.deps.Encode()) {
+		rest := r.state.deps.Beyond(old).Join(mark)
+		if bytes.Equal(rest.Encode(), r.state.deps.Encode()) {
 			return nil
 		}
 		r.state.begin()

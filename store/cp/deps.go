@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -64,6 +65,110 @@ func (r *Replica) Holds(e store.Entry) bool {
 	s, err := seenIn(e)
 	v := r.machine.views.Load()
 	return err == nil && v != nil && s.epoch == v.epoch && s.revision <= v.revision
+}
+
+// Await waits until this replica holds what the entry names, or the group was restored since. It
+// returns SessionUnreachable if ctx ends first.
+func (r *Replica) Await(ctx context.Context, e store.Entry) error {
+	after, err := seenIn(e)
+	if err != nil {
+		return err
+	}
+	if _, err := r.awaitRaft(ctx); err != nil {
+		return err
+	}
+	v, err := r.wait(ctx, after.reachedBy)
+	if err != nil {
+		return r.applyError(ctx, store.Query{}, time.Time{}, 0, after, err)
+	}
+	v.Close()
+	return nil
+}
+
+// Holding compares the state with an entry. It returns false if the replica does not serve.
+func (r *Replica) Holding(e store.Entry) (token.Holding, bool) {
+	v := r.machine.views.Load()
+	if v == nil || !r.caughtUp.happened() {
+		return token.Holding{}, false
+	}
+	h := token.Holding{Current: v.entry}
+	s, err := seenIn(e)
+	if h.Lost = err != nil || s.check(v) != nil; h.Lost || !s.reachedBy(v) {
+		h.Lacks = e
+	}
+	return h, true
+}
+
+// Replace removes the dependencies in old and adds those in by, so that no reader sees a state that
+// has neither. It returns TooLarge if the result might exceed the limits, and NotLeader on a follower.
+func (r *Replica) Replace(ctx context.Context, old, by token.Deps) error {
+	ra, err := r.leading(ctx)
+	if err != nil {
+		return r.opError(err, "settle")
+	}
+	// Replicas of every release know these two commands, and apply an entry as a whole.
+	p := newPending(ctx, &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: &logpb.Txn{}, Deps: by.Encode()})
+	p.before, p.ownEntry = &logpb.Command{Op: logpb.Command_OP_SETTLE, Deps: old.Encode()}, true
+	if err = r.reserve(ctx, ra, p, old); err == nil {
+		_, err = r.await(ctx, p)
+	}
+	if err != nil {
+		return r.opError(err, "settle")
+	}
+	return nil
+}
+
+// reservations holds the dependencies of commands that are not applied yet. With them the leader
+// refuses a command that might exceed the limits before it is in the log. The state machine would keep
+// its refusal as the answer to the request's number.
+type reservations struct {
+	mu     sync.Mutex
+	list   []reservation
+	joined token.Deps // covers list, and may cover more
+}
+
+type reservation struct {
+	command *pending
+	deps    token.Deps
+}
+
+func (r reservation) ended() bool { return r.command.stage.Load() >= abandoned }
+
+// reserve reserves room for the dependencies of p, which removes those in freed. It returns TooLarge
+// if there is none.
+func (r *Replica) reserve(ctx context.Context, ra *raft.Raft, p *pending, freed token.Deps) error {
+	d, err := token.DecodeDeps(p.command.Deps)
+	if err != nil {
+		return err
+	}
+	d = d.Without(r.cfg.Group)
+	// Entries of earlier leaders have no reservations, so the state must include them.
+	term := ra.CurrentTerm()
+	v, err := r.wait(ctx, func(v *view) bool { return v.term >= term })
+	if err != nil {
+		return err
+	}
+	v.Close()
+	room := &r.room
+	room.mu.Lock()
+	defer room.mu.Unlock()
+	for len(room.list) > 0 && room.list[0].ended() {
+		room.list[0], room.list = reservation{}, room.list[1:]
+	}
+	// The state is read after the list, so that it includes the commands that have left the list.
+	joined := room.joined.Join(d)
+	if len(room.list) == 0 || r.Deps().Beyond(freed).Join(joined).Check() != nil {
+		room.list, room.joined = slices.DeleteFunc(room.list, reservation.ended), token.Deps{}
+		for _, other := range room.list {
+			room.joined = room.joined.Join(other.deps)
+		}
+		joined = room.joined.Join(d)
+		if err := r.Deps().Beyond(freed).Join(joined).Check(); err != nil {
+			return err
+		}
+	}
+	room.list, room.joined = append(room.list, reservation{p, d}), joined
+	return nil
 }
 
 // Settle removes dependencies of the group that need no waiting any more: all members of the other

@@ -80,6 +80,36 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*changes, erro
 	return w, nil
 }
 
+// ChangesAfter returns the changes after the state that the entry names, and the entry of the current
+// state. Unlike Watch it needs no contact with the group. It returns Compacted if the history does not
+// reach back that far, or if there are more than watchBatch changes.
+func (r *Replica) ChangesAfter(ctx context.Context, e store.Entry) (list []store.Change, current store.Entry, err error) {
+	after, err := seenIn(e)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !r.readers.enter() {
+		return nil, nil, r.stopping()
+	}
+	defer r.readers.leave()
+	v, err := r.wait(ctx, func(*view) bool { return true })
+	if err != nil {
+		return nil, nil, err
+	}
+	defer v.Close()
+	if after.epoch != v.epoch || after.revision+1 < v.history || v.revision-after.revision > watchBatch {
+		return nil, nil, compacted(after.revision+1, v.history)
+	}
+	w := changes{q: store.WatchQuery{All: true}, next: after.revision + 1}
+	for c, err := range v.changesFrom(w.next) {
+		if err != nil {
+			return nil, nil, err
+		}
+		w.take(v, c)
+	}
+	return w.queue, v.entry, nil
+}
+
 // watchLimit returns how old the proof of freshness of a replica with watches may be.
 func (r *Replica) watchLimit() time.Duration { return watchProofs * r.cfg.Timing.Proof }
 

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -17,7 +18,8 @@ import (
 // has it on disk and it is applied here.
 //
 // After NotLeader, Overloaded and Unavailable nothing was done. After Unknown the command may be
-// applied. If the request has a number, the same request returns the result.
+// applied. If the request has a number, the same request returns the result. If the group has no room
+// for c.Deps, the error is TooLarge, and the request may be repeated with fewer of them.
 func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Result, err error) {
 	defer func() {
 		if err != nil {
@@ -29,7 +31,13 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 		return result, err
 	}
 	began := time.Now()
-	answer, err := r.submit(ctx, commandOf(c))
+	p := newPending(ctx, commandOf(c))
+	if len(c.Deps) > 0 {
+		if err := r.reserve(ctx, ra, p, token.Deps{}); err != nil {
+			return result, err
+		}
+	}
+	answer, err := r.await(ctx, p)
 	if err != nil {
 		return result, err
 	}
@@ -94,13 +102,21 @@ func checkCommand(c store.Command) error {
 
 // submit queues a command for the proposer and waits for its result, or until ctx ends.
 func (r *Replica) submit(ctx context.Context, c *logpb.Command) (*logpb.Answer, error) {
-	p := &pending{command: c, size: proto.Size(c), done: make(chan outcome, 1), ownEntry: c.Restore != nil, origin: tracing.From(ctx)}
-	select {
-	case <-r.down:
+	return r.await(ctx, newPending(ctx, c))
+}
+
+func newPending(ctx context.Context, c *logpb.Command) *pending {
+	return &pending{command: c, size: proto.Size(c), done: make(chan outcome, 1), ownEntry: c.Restore != nil, origin: tracing.From(ctx)}
+}
+
+// await queues p and waits for its result, or until ctx ends.
+func (r *Replica) await(ctx context.Context, p *pending) (*logpb.Answer, error) {
+	if r.ending() {
+		p.stage.Store(abandoned)
 		return nil, r.stopping()
-	default:
 	}
 	if !r.queue.put(p) {
+		p.stage.Store(abandoned)
 		return nil, &store.Error{
 			Code: store.Overloaded, RetryAfter: 50 * time.Millisecond,
 			Msg: fmt.Sprintf("the log is behind: at most %d commands or %d bytes may wait for it", queueLimit, queueBytes),

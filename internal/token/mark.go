@@ -1,0 +1,129 @@
+package token
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// This file has what nodes need to move dependencies into the catalog's floor (ADR 0013).
+
+// Holding is the result of comparing a replica with an entry.
+type Holding struct {
+	Current store.Entry // everything that the replica holds
+	Lacks   store.Entry // the part of the entry that it does not hold; nil if it holds all
+	Lost    bool        // no replica will ever hold that part
+}
+
+// Mark returns the entry of the catalog's group, which stands for the floor as of that revision.
+func (d Deps) Mark() Deps {
+	first, end := d.bounds(store.CatalogGroup)
+	return Deps{d.list[first:end]}
+}
+
+// Mark returns the entry of the catalog's group, whether it was read or written.
+func (t *Token) Mark() (d Deps) {
+	for _, m := range t.marks {
+		if compareGroups(m.group, store.CatalogGroup) > 0 {
+			break
+		}
+		if m.group == store.CatalogGroup {
+			d.add(m.dependency())
+		}
+	}
+	return d
+}
+
+// MarkAt returns the mark of an epoch and a revision of the catalog.
+func MarkAt(c Component) Deps {
+	if c.N == 0 {
+		return Deps{}
+	}
+	return Deps{[]dependency{{store.CatalogGroup, c}}}
+}
+
+// Position returns the epoch and the revision of the mark in d, or zero if there is none. For a mark
+// with several components, which no node makes, the epoch is at least MaxEpoch.
+func (d Deps) Position() Component {
+	first, end := d.bounds(store.CatalogGroup)
+	if first == end {
+		return Component{}
+	}
+	return d.list[end-1].Component
+}
+
+// Select returns the groups of d for which keep returns true.
+func (d Deps) Select(keep func(store.GroupID) bool) (kept Deps) {
+	for list := range d.groups() {
+		if keep(list[0].group) {
+			kept.list = append(kept.list, list...)
+		}
+	}
+	return kept
+}
+
+// Within returns the part of d that e covers.
+func (d Deps) Within(e Deps) Deps { return d.Beyond(d.Beyond(e)) }
+
+// WithoutRestored returns d without the groups of which e has a later epoch.
+func (d Deps) WithoutRestored(e Deps) Deps {
+	restored := func(c dependency) bool {
+		i, _ := slices.BinarySearchFunc(e.list, c, compareDependencies)
+		return i < len(e.list) && e.list[i].supersedes(c)
+	}
+	if !slices.ContainsFunc(d.list, restored) {
+		return d
+	}
+	return Deps{slices.DeleteFunc(slices.Clone(d.list), restored)}
+}
+
+// Exceeds reports whether d has more groups than that besides its mark, or about more bytes.
+func (d Deps) Exceeds(groups, bytes int) bool {
+	const groupBytes, componentBytes = 4, 11
+	n := d.Len()
+	return n-d.Mark().Len() > groups || n*groupBytes+len(d.list)*componentBytes > bytes
+}
+
+// IsCrowded reports whether err is an error of Deps.Check.
+func IsCrowded(err error) bool {
+	return errors.Is(err, store.TooLarge) && strings.Contains(store.AsError(err).Msg, "would depend on")
+}
+
+// JoinAll returns the union of all.
+func JoinAll(all []Deps) Deps {
+	switch len(all) {
+	case 0:
+		return Deps{}
+	case 1:
+		return all[0]
+	}
+	return JoinAll(all[:len(all)/2]).Join(JoinAll(all[len(all)/2:]))
+}
+
+// EncodeParts encodes any number of groups, as the parts of Split, each after its length.
+func (d Deps) EncodeParts() (b []byte) {
+	for part := range d.Split() {
+		encoded := part.Encode()
+		b = slices.Concat(binary.AppendUvarint(b, uint64(len(encoded))), encoded)
+	}
+	return b
+}
+
+// DecodeParts decodes the result of EncodeParts. Other input is Invalid.
+func DecodeParts(b []byte) (d Deps, err error) {
+	for r := (reader{b: b}); len(r.b) > 0; {
+		encoded := r.take(r.count(len(r.b), "bytes"))
+		if r.err != nil {
+			return Deps{}, r.invalid("list of dependencies")
+		}
+		part, err := DecodeDeps(encoded)
+		if err != nil {
+			return Deps{}, err
+		}
+		d = d.Join(part)
+	}
+	return d, nil
+}
