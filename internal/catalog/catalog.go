@@ -7,6 +7,7 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/auth"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -26,6 +28,8 @@ const (
 	closedPrefix   = "closed/"
 	userPrefix     = "user/"
 	rolePrefix     = "role/"
+	floorPrefix    = "seen/"
+	readerPrefix   = "floor-reader/"
 	nextIDKey      = "next-keyspace-id"
 	gossipKey      = "gossip-keys"
 )
@@ -35,6 +39,9 @@ type Local interface {
 	Read(ctx context.Context, q store.Query) (store.Page, error)
 	// Changed returns the revision once it is above since.
 	Changed(ctx context.Context, since uint64) (uint64, error)
+	// ChangesAfter returns the changes after the state that the entry names, and the entry of the
+	// current state. It may return Compacted instead.
+	ChangesAfter(ctx context.Context, e store.Entry) ([]store.Change, store.Entry, error)
 	Status() store.Status
 }
 
@@ -44,6 +51,8 @@ type Store interface {
 	Get(ctx context.Context, key string) (value []byte, revision uint64, err error)
 	Put(ctx context.Context, key string, value []byte, cond store.Condition) error
 	Delete(ctx context.Context, key string, revision uint64) error
+	// Write writes in a session of its own, so that the command has no dependencies.
+	Write(ctx context.Context, c store.Command) (store.Result, error)
 }
 
 // Catalog is safe for concurrent use.
@@ -53,7 +62,7 @@ type Catalog struct {
 	view   atomic.Pointer[view]
 }
 
-// view is one state of the catalog. next is closed when there is a newer one.
+// view is one state of the catalog.
 type view struct {
 	shard.Topology
 	removed []string // names of the nodes that are out
@@ -62,13 +71,15 @@ type view struct {
 	roles   []auth.Role
 	access  *auth.Table // of users and roles
 	gossip  GossipKeys
-	next    chan struct{}
+	readers []string // nodes whose release knows the floor
+	floor   *Floor
+	next    chan struct{} // closed when there is a newer view that differs in more than the floor
 }
 
 // New returns a catalog over the node's own replica. Follow fills it.
 func New(local Local, remote Store) *Catalog {
 	c := &Catalog{local: local, remote: remote}
-	c.view.Store(&view{next: make(chan struct{}), access: auth.NewTable(nil, nil)})
+	c.view.Store(&view{next: make(chan struct{}), access: auth.NewTable(nil, nil), floor: newFloor(nil, nil, token.Deps{})})
 	return c
 }
 
@@ -81,7 +92,7 @@ func (c *Catalog) Follow(ctx context.Context) error {
 			}
 			return err
 		}
-		next, err := c.load(ctx)
+		next, err := c.advance(ctx)
 		if errors.Is(err, store.Compacted) {
 			continue // the view that the first page began is gone
 		}
@@ -91,12 +102,33 @@ func (c *Catalog) Follow(ctx context.Context) error {
 			}
 			return err
 		}
-		close(c.view.Swap(next).next)
+		old := c.view.Swap(next)
+		if close(old.floor.next); old.next != next.next {
+			close(old.next)
+		}
 	}
 }
 
+// advance returns the current view. It reads the whole catalog only if more than the floor has changed.
+func (c *Catalog) advance(ctx context.Context) (*view, error) {
+	v := *c.view.Load()
+	if v.Revision == 0 {
+		return c.load(ctx)
+	}
+	changes, current, err := c.local.ChangesAfter(ctx, v.floor.state())
+	if err != nil || slices.ContainsFunc(changes, changesMoreThanFloor) {
+		return c.load(ctx)
+	}
+	if v.floor, err = v.floor.apply(changes, current); err != nil {
+		return nil, err
+	}
+	v.Revision = v.floor.at.N
+	return &v, nil
+}
+
 func (c *Catalog) load(ctx context.Context) (*view, error) {
-	v := &view{next: make(chan struct{}), closed: make(map[store.GroupID][]Closure)}
+	v := &view{next: make(chan struct{}), closed: make(map[store.GroupID][]Closure), floor: new(Floor)}
+	var state store.Entry
 	for from, more, first := "", true, true; more; first = false {
 		page, err := c.local.Read(ctx, store.Query{Page: from, Level: store.Eventual, Limit: store.MaxPage})
 		if err != nil {
@@ -108,11 +140,13 @@ func (c *Catalog) load(ctx context.Context) (*view, error) {
 			}
 		}
 		if first {
-			v.Revision = page.Revision // what changed since is looked at again
+			v.Revision, state = page.Revision, page.Entry // what changed since is looked at again
 		}
 		from, more = page.Next, page.Next != ""
 	}
 	v.access = auth.NewTable(v.users, v.roles)
+	slices.SortFunc(v.floor.records, func(a, b floorRecord) int { return cmp.Compare(a.created, b.created) })
+	v.floor = newFloor(state, v.floor.records, joinRecords(v.floor.records))
 	return v, nil
 }
 
@@ -138,6 +172,12 @@ func (v *view) add(item store.Item) error {
 		c, err := decodeClosure(item)
 		v.closed[c.Group] = append(v.closed[c.Group], c)
 		return err
+	case strings.HasPrefix(item.Key, floorPrefix):
+		deps, err := token.DecodeParts(item.Values[0])
+		v.floor.records = append(v.floor.records, floorRecord{item.Key, item.Created, item.Revision, len(item.Values[0]), deps})
+		return err
+	case strings.HasPrefix(item.Key, readerPrefix):
+		v.readers = append(v.readers, strings.TrimPrefix(item.Key, readerPrefix))
 	case strings.HasPrefix(item.Key, userPrefix):
 		u, err := decodeUser(item.Values[0])
 		v.users = append(v.users, u)
@@ -174,7 +214,8 @@ func members(nodes []shard.Node) []string {
 	return list
 }
 
-// Next returns a channel that is closed at the next change of the catalog.
+// Next returns a channel that is closed at the next change of the catalog. Changes of the floor do not
+// close it, although they raise the revision: see Floor.Next.
 func (c *Catalog) Next() <-chan struct{} { return c.view.Load().next }
 
 // Keyspace returns a keyspace by its ID or, if that is 0, by its name. If the local copy does not

@@ -47,6 +47,14 @@ func (s *shelf) Delete(_ context.Context, key string, _ uint64) error {
 	return nil
 }
 
+func (s *shelf) ChangesAfter(context.Context, store.Entry) ([]store.Change, store.Entry, error) {
+	return nil, nil, store.Compacted
+}
+
+func (s *shelf) Write(context.Context, store.Command) (store.Result, error) {
+	return store.Result{}, store.Unsupported
+}
+
 // look brings the view up to date.
 func look(t *testing.T, c *Catalog) {
 	t.Helper()

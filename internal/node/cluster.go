@@ -129,6 +129,9 @@ func (n *Node) record(ctx context.Context) error {
 	for {
 		try, cancel := context.WithTimeout(ctx, joinTimeout)
 		err := n.catalog.AddNode(try, n.self())
+		if err == nil {
+			err = n.catalog.AddFloorReader(try, n.cfg.Node)
+		}
 		cancel()
 		if err == nil || errors.Is(err, store.AlreadyExists) || errors.Is(err, store.Denied) {
 			n.known.Store(n.known.Load() || err == nil)
@@ -144,7 +147,10 @@ func (n *Node) record(ctx context.Context) error {
 }
 
 // majority is a catalog.Store that uses the node's own client.
-type majority struct{ keyspace *client.Keyspace }
+type majority struct {
+	own      *client.Client
+	keyspace *client.Keyspace
+}
 
 func (m majority) Get(ctx context.Context, key string) ([]byte, uint64, error) {
 	item, err := m.keyspace.Get(ctx, key, client.At(store.Strong))
@@ -164,17 +170,38 @@ func (m majority) Delete(ctx context.Context, key string, revision uint64) error
 	return err
 }
 
+func (m majority) Write(ctx context.Context, c store.Command) (store.Result, error) {
+	session, err := m.own.ResumeSession("")
+	if err != nil {
+		return store.Result{}, err
+	}
+	return m.keyspace.Write(ctx, c, client.In(session))
+}
+
 // followCatalog updates the topology whenever the catalog changes, until ctx ends. groups.follow
 // may be closing a replica meanwhile, which takes time.
 func (n *Node) followCatalog(ctx context.Context) error {
 	for {
 		next := n.catalog.Next()
 		n.refresh()
-		select {
-		case <-next:
-		case <-ctx.Done():
-			return nil
+		for floor := n.catalog.Floor(); n.catalog.Next() == next; floor = n.catalog.Floor() {
+			n.raiseRevision(floor.Revision())
+			select {
+			case <-floor.Next():
+			case <-ctx.Done():
+				return nil
+			}
 		}
+	}
+}
+
+// raiseRevision notes that the topology is the same at a later revision of the catalog.
+func (n *Node) raiseRevision(revision uint64) {
+	n.refreshing.Lock()
+	defer n.refreshing.Unlock()
+	if t := n.Topology(); t.Revision < revision {
+		t.Revision = revision
+		n.topology.Store(&t)
 	}
 }
 

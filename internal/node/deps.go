@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,15 +20,6 @@ import (
 // So a dependency is noted only if a member of the other group holds it: a made-up token costs only
 // its holder a wait. Dependencies that all members of the other group hold are dropped.
 
-const (
-	// settlePeriod is the interval at which a node looks for dependencies to drop.
-	settlePeriod = 5 * time.Second
-	// settleSoon is that interval while a group has noted so many that it may have to refuse
-	// writes.
-	settleSoon = 250 * time.Millisecond
-	settleWait = 2 * time.Second // for the members of one group
-)
-
 // deps holds what this node knows of the progress of other groups.
 type deps struct {
 	mu      sync.Mutex
@@ -41,13 +33,11 @@ type deps struct {
 
 func newDeps() *deps { return &deps{crowded: make(chan struct{}, 1), known: make(map[uint64]bool)} }
 
-// unrecorded returns the part of seen that must be noted, and of that the part that was not proved
-// yet.
-func (d *deps) unrecorded(seen token.Deps) (open, unproved token.Deps) {
+// progress returns what some member of each group is known to hold, and what all of them are.
+func (d *deps) progress() (proved, settled token.Deps) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	open = seen.Beyond(d.settled)
-	return open, open.Beyond(d.proved)
+	return d.proved, d.settled
 }
 
 func (d *deps) hurry() {
@@ -57,13 +47,11 @@ func (d *deps) hurry() {
 	}
 }
 
-func (d *deps) prove(one token.Deps) {
+// prove notes that members hold these writes.
+func (d *deps) prove(held token.Deps) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.proved.Check() != nil {
-		d.proved = token.Deps{} // it is proved again when it is needed
-	}
-	d.proved = d.proved.Join(one)
+	d.proved = d.proved.Join(held)
 }
 
 // setKeyspaces notes which keyspaces exist.
@@ -88,16 +76,11 @@ func (d *deps) discardProofs() {
 	d.proved = token.Deps{}
 }
 
-// settle adds what all members of existing groups hold.
+// addSettled adds what all members of existing groups hold.
 func (d *deps) addSettled(more token.Deps, there func(store.GroupID) bool) token.Deps {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.settled = d.settled.Join(more)
-	for group := range d.settled.All() {
-		if !there(group) {
-			d.settled = d.settled.Without(group)
-		}
-	}
+	d.settled = d.settled.Join(more).Select(there)
 	return d.settled
 }
 
@@ -105,12 +88,22 @@ func (d *deps) addSettled(more token.Deps, there func(store.GroupID) bool) token
 var errLost = errors.New("node: what was seen of the group is gone with it, or with a restore")
 
 // Prove returns the part of seen that the group has to note: what not all members hold yet, and at
-// least one does. What the group has noted before was proved then.
+// least one does. What the group has noted before was proved then. A mark is proved by this node's
+// catalog.
 func (n *Node) Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error) {
-	if seen = seen.Without(store.CatalogGroup); seen.Empty() {
-		return seen, nil
+	mark := seen.Mark()
+	if !mark.Empty() {
+		floor, err := n.awaitMark(ctx, mark)
+		if err != nil {
+			return token.Deps{}, err
+		}
+		if seen = seen.Without(store.CatalogGroup); !floor.Needs(mark) {
+			mark = token.Deps{}
+		}
 	}
-	open, unproved := n.deps.unrecorded(seen)
+	proved, settled := n.deps.progress()
+	open := seen.Beyond(settled)
+	unproved := open.Beyond(proved)
 	if r, ok := n.find(group); ok {
 		noted := r.Deps()
 		if noted.Crowded() {
@@ -120,28 +113,83 @@ func (n *Node) Prove(ctx context.Context, group store.GroupID, seen token.Deps) 
 	}
 	for other, entry := range unproved.All() {
 		if r, ok := n.find(other); ok && r.Holds(entry) {
-			continue
+			unproved = unproved.Without(other)
 		}
-		one, err := token.DepsOf(other, entry)
-		if err == nil {
-			err = n.askFor(ctx, other, entry)
+	}
+	if !unproved.Empty() {
+		lost, err := n.proveElsewhere(ctx, unproved)
+		if err != nil {
+			return token.Deps{}, err
+		}
+		for _, other := range lost {
+			open = open.Without(other)
+		}
+		proved, _ = n.deps.progress()
+	}
+	return open.WithoutRestored(proved).Join(mark), nil
+}
+
+// answerPatience is how long a proof waits for the answers of other nodes before it reads from each
+// group.
+const answerPatience = 25 * time.Millisecond
+
+// proveElsewhere returns once members on other nodes hold everything in unproved, except for the groups
+// that it returns, which were deleted or restored.
+func (n *Node) proveElsewhere(ctx context.Context, unproved token.Deps) (lost []store.GroupID, err error) {
+	isProved := func(d token.Deps) bool {
+		proved, _ := n.deps.progress()
+		return d.Beyond(proved).Empty()
+	}
+	asked := n.sessions.askProgress(unproved)
+	patience := time.NewTimer(answerPatience)
+	defer patience.Stop()
+	for waiting := true; waiting && len(asked.pending) > 0; {
+		select {
+		case a := <-asked.answers:
+			if asked.note(a); isProved(unproved) {
+				return nil, nil
+			}
+		case <-patience.C:
+			waiting = false
+		case <-ctx.Done():
+			waiting = false
+		}
+	}
+	for group, entry := range unproved.All() {
+		one, err := token.DepsOf(group, entry)
+		if err == nil && !isProved(one) {
+			err = n.askFor(ctx, group, entry)
 		}
 		switch {
 		case errors.Is(err, errLost):
-			open = open.Without(other)
+			lost = append(lost, group)
 		case errors.Is(err, store.WritesLost):
-			return open, err
-		case err != nil:
-			return open, &store.Error{
-				Code: store.SessionUnreachable, Cause: err,
-				Msg: fmt.Sprintf("no member of group %v that can be reached holds what the session has seen of it", other),
-				Try: "a node on the side where the session was before, or a longer --timeout",
-			}
-		default:
+			return nil, err
+		case err == nil:
 			n.deps.prove(one)
+		case !isProved(one): // a late answer may have proved it
+			return nil, n.unreachable(group, asked.silent(), err)
 		}
 	}
-	return open, nil
+	return lost, nil
+}
+
+// unreachable returns the error for writes of a session that no reachable member of the group has. silent
+// are the nodes that have not answered.
+func (n *Node) unreachable(group store.GroupID, silent []string, cause error) error {
+	k, ok := n.catalog.Topology().KeyspaceByID(group.Keyspace)
+	where := "group " + group.String()
+	if ok {
+		where = fmt.Sprintf("keyspace %s, group %v", k.Name, group)
+	}
+	silent = slices.DeleteFunc(silent, func(node string) bool { return !slices.Contains(k.Members(group.Shard), node) })
+	e := &store.Error{Code: store.SessionUnreachable, Try: "a node on the side where the session was before, or a longer --timeout"}
+	if len(silent) == 0 {
+		e.Msg, e.Cause = fmt.Sprintf("no reachable node has the writes that this session has seen (%s)", where), cause
+	} else {
+		e.Msg = fmt.Sprintf("%s may have writes of this session that no reachable node has (%s)", strings.Join(silent, " or "), where)
+	}
+	return e
 }
 
 // keyspace returns the keyspace of a group, or errLost if it was deleted. IDs are never used again,
@@ -190,132 +238,4 @@ func (n *Node) askFor(ctx context.Context, group store.GroupID, entry store.Entr
 		return errLost // another keyspace has the name now
 	}
 	return err
-}
-
-// dropSettled drops dependencies that nobody needs to wait for, until ctx ends.
-func (n *Node) dropSettled(ctx context.Context) error {
-	tick := time.NewTicker(settlePeriod)
-	defer tick.Stop()
-	var was token.Deps // noted
-	var since time.Time
-	for {
-		select {
-		case <-tick.C:
-			n.deps.discardProofs()
-		case <-n.deps.crowded:
-			if !sleepFor(ctx, settleSoon) {
-				return nil
-			}
-		case <-ctx.Done():
-			return nil
-		}
-		var noted token.Deps
-		for id := range n.groups.list() {
-			if r, ok := n.find(id); ok {
-				noted = noted.Join(r.Deps())
-			}
-		}
-		if !noted.Empty() {
-			n.dropDependencies(ctx, n.findSettled(ctx, noted, was, time.Since(since)))
-		}
-		was, since = noted, time.Now()
-	}
-}
-
-// settleAtOnce is how many groups are asked at the same time.
-const settleAtOnce = 8
-
-// findSettled returns the dependencies that nobody needs to wait for, among those noted just now
-// and those that were noted as long ago as ago.
-func (n *Node) findSettled(ctx context.Context, noted, was token.Deps, ago time.Duration) token.Deps {
-	var mu sync.Mutex
-	var found, lost token.Deps
-	var asked sync.WaitGroup
-	slots := make(chan struct{}, settleAtOnce)
-	for group, entry := range noted.All() {
-		slots <- struct{}{}
-		asked.Go(func() {
-			defer func() { <-slots }()
-			settled, err := n.settledOf(ctx, group, was.Of(group), ago)
-			into := &found
-			if errors.Is(err, errLost) {
-				settled, into = entry, &lost
-			}
-			if one, err := token.DepsOf(group, settled); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				*into = into.Join(one)
-			}
-		})
-	}
-	asked.Wait()
-	t := n.catalog.Topology()
-	return n.deps.addSettled(found, func(group store.GroupID) bool {
-		_, ok := t.KeyspaceByID(group.Keyspace)
-		return ok
-	}).Join(lost)
-}
-
-// settledOf asks the members of a group one after the other, and all nodes that are no members: a
-// former member that does not know it has left would still serve what it has.
-func (n *Node) settledOf(ctx context.Context, group store.GroupID, was store.Entry, ago time.Duration) (store.Entry, error) {
-	ctx, cancel := context.WithTimeout(ctx, settleWait)
-	defer cancel()
-	began := time.Now()
-	if group == store.CatalogGroup {
-		return nil, errLost // nobody's session reads it
-	}
-	k, err := n.keyspace(ctx, group)
-	if err != nil {
-		return nil, err
-	}
-	t := n.catalog.Topology()
-	members := k.Members(group.Shard)
-	ask := func(node string) (store.Entry, error) {
-		ago := ago + time.Since(began)
-		if r, here := n.find(group); node == n.cfg.Node && here {
-			return r.Settled(ctx, was, ago)
-		}
-		if node == n.cfg.Node {
-			return nil, &store.Error{Code: store.NotFound}
-		}
-		return n.pool.Settled(ctx, node, group, was, ago, t.Revision)
-	}
-	for _, other := range t.Nodes {
-		gone := other.State == shard.Dead || other.State == shard.Removed
-		if gone || slices.Contains(members, other.Name) {
-			continue
-		}
-		if _, err := ask(other.Name); !errors.Is(err, store.NotFound) {
-			return nil, fmt.Errorf("%s may still have a replica: %w", other.Name, err)
-		}
-	}
-	err = &store.Error{Code: store.Unavailable, Msg: "no member knows"}
-	for _, member := range members {
-		var e store.Entry
-		if e, err = ask(member); err == nil && e != nil {
-			return e, nil
-		}
-	}
-	return nil, err
-}
-
-// dropDependencies tells the groups of this node which dependencies to drop.
-func (n *Node) dropDependencies(ctx context.Context, settled token.Deps) {
-	ctx, cancel := context.WithTimeout(ctx, settleWait)
-	defer cancel()
-	for id := range n.groups.list() {
-		r, ok := n.find(id)
-		if !ok {
-			continue
-		}
-		noted := r.Deps()
-		old := noted.Beyond(noted.Beyond(settled))
-		if old.Empty() {
-			continue
-		}
-		if err := r.Settle(ctx, old); err != nil {
-			n.cfg.Logger.Debug("what a group depends on elsewhere is not dropped yet", "node", n.cfg.Node, "group", id.String(), "error", err)
-		}
-	}
 }

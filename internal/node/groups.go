@@ -31,7 +31,9 @@ type replica interface {
 	rpc.PeerReplica
 	// Of other groups: see deps.go.
 	Holds(e store.Entry) bool
+	Holding(e store.Entry) (token.Holding, bool)
 	Deps() token.Deps
+	Replace(ctx context.Context, old, mark token.Deps) error
 	Settle(ctx context.Context, settled token.Deps) error
 }
 

@@ -115,7 +115,7 @@ func (n *Node) refreshCatalog(ctx context.Context) bool {
 		return false
 	}
 	for {
-		next := n.catalog.Next()
+		next := n.catalog.Floor().Next()
 		if n.catalog.Topology().Revision >= page.Revision {
 			return true
 		}

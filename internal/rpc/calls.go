@@ -77,7 +77,7 @@ func (c *callServer) Open(r *multiplex.Incoming) (multiplex.Place, kvpb.Sealed) 
 
 // serveAtOnce returns nil, and has done nothing, if the call may have to wait.
 func (c *callServer) serveAtOnce(ctx context.Context, r *kvpb.CallRequest) *kvpb.CallResponse {
-	if r.GetSettled() > 0 {
+	if r.GetSettled() > 0 || r.GetHoldings() {
 		return nil
 	}
 	replica, err := c.peer.find(c.caller, r)
@@ -133,6 +133,9 @@ func sealCall(r *kvpb.CallResponse) kvpb.Sealed {
 // serve answers one call. A panic becomes its error here, so that its span is ended and sent.
 func (c *callServer) serve(ctx context.Context, r *kvpb.CallRequest) (payload []byte, err error) {
 	defer func() { err = c.cfg.recovered(ctx, recover(), err) }()
+	if r.GetHoldings() {
+		return c.serveHoldings(r)
+	}
 	replica, err := c.peer.find(c.caller, r)
 	if r.GetSettled() > 0 && errors.Is(err, store.Unavailable) {
 		return nil, c.noReplica(r, err)

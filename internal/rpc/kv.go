@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/mutant"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/store"
@@ -69,8 +70,14 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *kvpb.ReadAnswer) 
 	if err == nil {
 		err = s.authorizeRead(ctx, &at, r.GetUser(), q)
 	}
+	if err == nil && at.readWaits(q) {
+		at.wait.limit = time.Duration(r.GetSessionWaitNs())
+		err = s.awaitSession(ctx, &at, q.After)
+	}
 	if err == nil {
 		a.Page, err = at.replica.Read(ctx, q)
+		a.Deps = s.shorten(&at, a.Deps)
+		at.wait.describe(&a.Proof)
 	}
 	if err == nil && a.Context != nil {
 		a.Context, err = at.seal(token.OfPage(q, a.Page), a.Context)
@@ -138,8 +145,10 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *kvpb.WriteAnswe
 		s.cfg.setOwner(ctx, r.GetUser(), &c)
 		err = s.authorizeWrite(ctx, &at, r.GetUser(), c)
 	}
+	var deps token.Deps
 	if err == nil {
-		err = s.prepare(ctx, &at, &c)
+		at.wait.limit = time.Duration(r.GetSessionWaitNs())
+		deps, err = s.prepare(ctx, &at, &c)
 	}
 	var load admittedWrite
 	if err == nil && c.Op != store.KeepAlive { // nobody may lose a lock because others write too much
@@ -149,7 +158,9 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *kvpb.WriteAnswe
 	}
 	defer func() { load.end(err) }()
 	if err == nil {
-		a.Result, err = at.replica.Write(ctx, c)
+		a.Result, err = s.writeWithDeps(ctx, &at, c, deps)
+		a.Deps = s.shorten(&at, a.Deps)
+		at.wait.describe(&a.Proof)
 		err = at.sealResult(c.Key, &a.Result, err)
 	}
 	s.done(&at, op, err, began)
@@ -171,21 +182,25 @@ func tooLargeWrite(r *kvpb.WriteAnswer, err error) *kvpb.WriteAnswer {
 	return r
 }
 
-// prepare adds to a command what the session has seen, and opens its context. The replica checks the
-// rest.
-func (s *kv) prepare(ctx context.Context, at *place, c *store.Command) error {
+// prepare adds the session's entry to a command, opens its context, and returns its dependencies in
+// other groups. The replica checks the rest.
+func (s *kv) prepare(ctx context.Context, at *place, c *store.Command) (deps token.Deps, err error) {
 	if c.Txn != nil {
 		if err := at.checkKeys(*c); err != nil {
-			return err
+			return deps, err
 		}
 	}
-	seen, err := s.node.Prove(ctx, at.group, at.session.Others(at.group))
-	if err != nil {
-		return err
+	c.After = at.session.For(at.group, store.LevelDefault)
+	if c.Context, err = token.OpenContext(at.topology.Cluster, at.topology.Epoch, at.group, c.Key, c.Context); err != nil {
+		return deps, err
 	}
-	c.Deps, c.After = seen.Encode(), at.session.For(at.group, store.LevelDefault)
-	c.Context, err = token.OpenContext(at.topology.Cluster, at.topology.Epoch, at.group, c.Key, c.Context)
-	return err
+	// The leader of a cp group has all writes of the group.
+	if at.keyspace.Mode == store.AP && !mutant.M32 {
+		if err := s.awaitSession(ctx, at, c.After); err != nil {
+			return deps, err
+		}
+	}
+	return s.prove(ctx, at)
 }
 
 // sealResult seals the context of a write's result, and returns the write's error, or its own.

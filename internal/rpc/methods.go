@@ -36,6 +36,9 @@ var requirements = map[string]requirement{
 	kvpb.KV_Many_FullMethodName:     {checkedByHandler: true},
 	kvpb.KV_Topology_FullMethodName: {},
 
+	kvpb.KV_CompactSession_FullMethodName: {checkedByHandler: true},
+	kvpb.KV_CheckSession_FullMethodName:   {checkedByHandler: true},
+
 	// The node's own client sends these requests on, with the name of the caller.
 	kvpb.Front_Read_FullMethodName:  {forwarded: true},
 	kvpb.Front_Write_FullMethodName: {forwarded: true},

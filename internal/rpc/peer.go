@@ -28,25 +28,33 @@ type address interface {
 	GetTo() string
 }
 
-// find returns the replica that the message is for. Network addresses are reused by other nodes and
-// clusters, so the sender names the receiver, and a message for another one is refused. A node may
+// checkAddress returns Denied unless the message is from the caller and for this node. Network
+// addresses are reused by other nodes and clusters, so the sender names the receiver. A node may
 // only send in its own name, because replicas trust the acknowledgements and terms that they
 // receive.
-func (s *peer) find(caller net.Addr, a address) (PeerReplica, error) {
+func (s *peer) checkAddress(caller net.Addr, a address) error {
 	t := s.node.Topology()
 	if caller == nil || caller.String() != a.GetFrom() {
-		return nil, &store.Error{Code: store.Denied, Op: "peer", Node: t.Node, Msg: fmt.Sprintf("a message in the name of node %q did not come from it", a.GetFrom())}
+		return &store.Error{Code: store.Denied, Op: "peer", Node: t.Node, Msg: fmt.Sprintf("a message in the name of node %q did not come from it", a.GetFrom())}
 	}
 	if t.Cluster == "" || a.GetCluster() != t.Cluster || a.GetTo() != t.Node {
-		return nil, &store.Error{
+		return &store.Error{
 			Code: store.Denied, Op: "peer", Node: t.Node,
 			Msg: fmt.Sprintf("a message for %q of cluster %.8q reached %q of cluster %.8q", a.GetTo(), a.GetCluster(), t.Node, t.Cluster),
 		}
 	}
+	return nil
+}
+
+// find returns the replica that the message is for.
+func (s *peer) find(caller net.Addr, a address) (PeerReplica, error) {
+	if err := s.checkAddress(caller, a); err != nil {
+		return nil, err
+	}
 	group := store.GroupID{Keyspace: a.GetKeyspaceId(), Shard: a.GetShard()}
 	replica, ok := s.node.Peer(group)
 	if !ok {
-		return nil, &store.Error{Code: store.Unavailable, Op: "peer", Group: group, Node: t.Node, Msg: "this node holds no replica of group " + group.String()}
+		return nil, &store.Error{Code: store.Unavailable, Op: "peer", Group: group, Node: a.GetTo(), Msg: "this node holds no replica of group " + group.String()}
 	}
 	return replica, nil
 }

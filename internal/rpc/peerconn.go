@@ -23,6 +23,8 @@ type Peers struct {
 	group   store.GroupID
 	settled uint64        // only for Pool.Settled: the revision of the catalog
 	ago     time.Duration // only for Pool.Settled
+
+	holdings bool // only for Pool.Holdings
 }
 
 // Peers returns the replicas of a group on other nodes.
@@ -47,7 +49,7 @@ func (g Peers) Call(ctx context.Context, to string, payload []byte) (answer []by
 	message, err := kvpb.SealCall(&kvpb.CallRequest{
 		Cluster: g.pool.cluster, From: g.pool.self, To: to, Trace: kvpb.ToTrace(ctx),
 		KeyspaceId: g.group.Keyspace, Shard: g.group.Shard, Payload: payload,
-		Settled: g.settled, NotedNs: int64(g.ago),
+		Settled: g.settled, NotedNs: int64(g.ago), Holdings: g.holdings,
 	})
 	if err != nil {
 		return nil, c.unanswered(err)

@@ -30,7 +30,10 @@ type place struct {
 	replica  store.Replica
 	level    store.Level // of a read
 	refused  Limit       // that has refused the request
+	wait     sessionWait
 }
+
+var errNoCluster = &store.Error{Code: store.Unavailable, Msg: "this node belongs to no cluster yet"}
 
 // find returns where the request is served. key is empty if the request concerns the whole group,
 // or several keys, which holds must check. After an error the place has what was found until then,
@@ -38,7 +41,7 @@ type place struct {
 func (s *kv) find(ctx context.Context, r request, key string) (p place, err error) {
 	p.topology = s.node.Topology()
 	if p.topology.Cluster == "" {
-		return p, &store.Error{Code: store.Unavailable, Msg: "this node belongs to no cluster yet"}
+		return p, errNoCluster
 	}
 	if asked := r.GetCluster(); asked != "" && asked != p.topology.Cluster {
 		// The address belonged to a node of that cluster before.

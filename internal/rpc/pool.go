@@ -87,7 +87,7 @@ func (p *Pool) peer(node string) (*peerConn, error) {
 // see PeerReplica. This node need not have a replica. NotFound means that the other node has none
 // at the revision of the catalog.
 func (p *Pool) Settled(ctx context.Context, to string, group store.GroupID, noted store.Entry, ago time.Duration, revision uint64) (store.Entry, error) {
-	return Peers{p, group, revision, ago}.Call(ctx, to, noted)
+	return Peers{pool: p, group: group, settled: revision, ago: ago}.Call(ctx, to, noted)
 }
 
 // KV returns the data service of a node, which serves its own replicas only. Its errors are gRPC

@@ -117,6 +117,8 @@ type admin struct {
 type Config struct {
 	Node  Node
 	Admin Admin
+	// Sessions, if set, serves sessions with many groups. Without it marks are ignored.
+	Sessions Sessions
 	// Panicked, if set, is called after a handler has panicked. Its caller gets Unknown, without
 	// the stack.
 	Panicked func(ctx context.Context, value any, stack []byte)

@@ -16,6 +16,9 @@ import (
 // maxWatches is how many watches a node serves at a time.
 const maxWatches = 10_000
 
+// watchSessionWait is how long the start of a watch waits for what the session's mark stands for.
+const watchSessionWait = 5 * time.Second
+
 // Watch sends the changes that match the request. The first response has no events. It means that
 // the watch is established, and has the earliest revision after which it begins. An error is in the
 // last response. A slow client delays only its own stream, and gets Compacted when it falls too far
@@ -27,6 +30,10 @@ func (s *kv) Watch(r *kvpb.WatchRequest, stream grpc.ServerStreamingServer[kvpb.
 	allowed := func() error { return s.authorizeWatch(ctx, &at, r) }
 	if err == nil {
 		err = allowed()
+	}
+	if err == nil {
+		at.wait.limit = watchSessionWait
+		err = s.awaitSession(ctx, &at, nil)
 	}
 	if err == nil {
 		err = s.watch(stream, &at, allowed, func() (store.Changes, store.Change, error) {
@@ -72,6 +79,7 @@ func (s *kv) watch(stream grpc.ServerStreamingServer[kvpb.WatchResponse], at *pl
 		if err := allowed(); err != nil && !mutant.M55 {
 			return err
 		}
+		c.Deps = s.shorten(at, c.Deps)
 		response := at.change(c)
 		if err := kvpb.CheckSize(response); err != nil {
 			return err
