@@ -40,7 +40,11 @@ const (
 	Corrupt            Code = "Corrupt"
 )
 
-// Codes lists every code.
+// Canceled means that the caller canceled the call, or closed the client or the watch; nothing was
+// done. Only the Go client returns it. Nodes never send it.
+const Canceled Code = "Canceled"
+
+// Codes lists every code that a node may send.
 var Codes = []Code{
 	NotLeader, Unavailable, Unknown, NotReplicated, LevelUnsupported, Unsupported,
 	SessionUnreachable, SessionExpired, TokenMismatch, WritesLost, TooStale, Conflict,
@@ -71,6 +75,9 @@ func (c Code) MaybeApplied() bool {
 
 // Error is the type of all errors of the contract. Clients receive it unchanged, except that Cause
 // becomes text.
+//
+// An error whose write may have been applied matches only its own code in errors.Is, whatever its
+// Cause is. So does Canceled, whose Cause may be the error of another call.
 type Error struct {
 	Code       Code
 	Op         string // what was tried: get, put, …
@@ -105,8 +112,22 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// Retryable reports whether the same call may succeed later or elsewhere.
-func (e *Error) Retryable() bool { return e.Code.Retryable() }
+// Retryable reports whether the same call may succeed later or elsewhere. It returns false for a write
+// whose outcome is unknown because it was canceled.
+func (e *Error) Retryable() bool {
+	if cause := e.cause(); e.MaybeApplied() && cause != nil && (cause.Code == Canceled || cause.Code == Unknown) {
+		return e.Code.Retryable() && cause.Retryable()
+	}
+	return e.Code.Retryable()
+}
+
+// cause returns the first Error or Code in Cause, or nil.
+func (e *Error) cause() *Error {
+	if e.Cause == nil || !errors.As(e.Cause, new(*Error)) && !errors.As(e.Cause, new(Code)) {
+		return nil
+	}
+	return AsError(e.Cause)
+}
 
 // MaybeApplied reports whether the write may have happened, or may still happen.
 func (e *Error) MaybeApplied() bool { return e.Code.MaybeApplied() }
@@ -117,7 +138,25 @@ func (e *Error) Is(target error) bool {
 	return ok && code == e.Code
 }
 
-func (e *Error) Unwrap() error { return e.Cause }
+// Unwrap returns Cause. It hides the codes in it if they would misreport the outcome: see Error.
+func (e *Error) Unwrap() error {
+	if (e.MaybeApplied() || e.Code == Canceled) && e.cause() != nil {
+		return withoutCodes{e.Cause}
+	}
+	return e.Cause
+}
+
+// withoutCodes matches everything that its error matches, except for codes.
+type withoutCodes struct{ error }
+
+func (w withoutCodes) Is(target error) bool {
+	return !errors.As(target, new(Code)) && errors.Is(w.error, target)
+}
+
+func (w withoutCodes) As(target any) bool {
+	_, code := target.(*Code)
+	return !code && errors.As(w.error, target)
+}
 
 // WithCall returns a copy of the error with those of the operation, keyspace, group and node that it
 // lacks.

@@ -143,3 +143,39 @@ func TestOutcomeOfACall(t *testing.T) {
 		t.Errorf("an error nobody classified is %s", got)
 	}
 }
+
+func TestUnclearErrorMatchesOnlyItsOwnCode(t *testing.T) {
+	for _, outer := range []store.Code{store.Unknown, store.NotReplicated, store.SessionExpired, store.Canceled} {
+		for _, inner := range append(slices.Clone(store.Codes), store.Canceled) {
+			for _, cause := range []error{
+				errors.Join(inner, io.EOF),
+				&store.Error{Code: inner, Cause: io.EOF},
+				fmt.Errorf("step: %w", &store.Error{Code: store.Unavailable, Cause: errors.Join(io.EOF, inner)}),
+			} {
+				err := fmt.Errorf("put: %w", &store.Error{Code: outer, Cause: cause})
+				var code store.Code
+				if errors.Is(err, inner) != (inner == outer) || errors.As(err, &code) {
+					t.Errorf("%v matches %s", err, inner)
+				}
+				if !errors.Is(err, outer) || !errors.Is(err, io.EOF) || !strings.Contains(err.Error(), string(inner)) {
+					t.Errorf("%v has lost its code or its cause", err)
+				}
+			}
+		}
+	}
+}
+
+func TestCanceledIsNotRetryable(t *testing.T) {
+	canceled := &store.Error{Code: store.Canceled, Cause: context.Canceled}
+	write := &store.Error{Code: store.Unknown, Cause: canceled}
+	for e, want := range map[*store.Error]store.Outcome{
+		canceled: store.Failed, write: store.Unclear, {Code: store.Unknown, Cause: write}: store.Unclear,
+	} {
+		if e.Retryable() || store.OutcomeOf(e) != want || !errors.Is(e, context.Canceled) {
+			t.Errorf("%v: retryable %v, outcome %s", e, e.Retryable(), store.OutcomeOf(e))
+		}
+	}
+	if e := (&store.Error{Code: store.Unknown, Cause: store.TooLarge}); !e.Retryable() {
+		t.Errorf("%v is not retryable", e)
+	}
+}

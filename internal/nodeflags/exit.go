@@ -25,7 +25,7 @@ func ExitCode(err error) int {
 		return 2
 	case store.NotFound, store.NoSuchKeyspace:
 		return 3
-	case store.Unavailable, store.NotLeader, store.SessionUnreachable, store.TooStale, store.Overloaded, store.CircuitOpen:
+	case store.Unavailable, store.NotLeader, store.SessionUnreachable, store.TooStale, store.Overloaded, store.CircuitOpen, store.Canceled:
 		return 4
 	case store.Conflict, store.AlreadyExists, store.TooManySiblings:
 		return 5
