@@ -295,7 +295,7 @@ func ParsePolicy(name string) (Policy, error) {
 			return p, nil
 		}
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("conflict policy %q is not known", name), Try: "--conflict with one of " + strings.Join(PolicyNames, ", ")}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("conflict policy %q is not known", name), Try: "one of the policies " + strings.Join(PolicyNames, ", ")}
 }
 
 // Durability is what an ap replica does with a write before it counts as held.
@@ -339,7 +339,7 @@ func ParseDurability(name string) (Durability, error) {
 	case "memory":
 		return Memory, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("durability %q is not known", name), Try: "--durability with one of " + strings.Join(DurabilityNames, ", ")}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("durability %q is not known", name), Try: "one of the durabilities " + strings.Join(DurabilityNames, ", ")}
 }
 
 // Result is the result of a command.

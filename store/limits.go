@@ -26,7 +26,7 @@ const (
 func CheckKey(key string) error {
 	switch {
 	case key == "":
-		return &Error{Code: Invalid, Msg: "the key is empty", Try: "KEYSPACE/KEY with at least one byte after the slash"}
+		return &Error{Code: Invalid, Msg: "the key is empty", Try: "a key of at least one byte"}
 	case len(key) > MaxKey:
 		return &Error{Code: TooLarge, Msg: fmt.Sprintf("the key has %d bytes, the limit is %d", len(key), MaxKey), Try: "a shorter key, or its hash"}
 	case !utf8.ValidString(key):

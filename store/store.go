@@ -34,7 +34,7 @@ func ParseMode(name string) (Mode, error) {
 	case "ap":
 		return AP, nil
 	}
-	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("mode %q is not known", name), Try: "--mode cp, where a minority refuses, or --mode ap, where every side takes writes"}
+	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("mode %q is not known", name), Try: "the mode cp, where a minority refuses, or the mode ap, where every side takes writes"}
 }
 
 // CatalogKeyspace is the ID of the system keyspace that holds nodes, keyspaces and placements. All

@@ -11,6 +11,7 @@ import (
 	"github.com/mattn/go-isatty"
 
 	"github.com/dialkv/dialkv/internal/format"
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -98,21 +99,26 @@ var defaultHints = map[store.Code]string{
 	store.Compacted:          "the same again from the beginning",
 	store.QuotaExceeded:      "to revoke leases, or delete keys, that are not needed",
 	store.CircuitOpen:        "again in a moment, or another node with --at",
+	store.Canceled:           "the same again",
 	store.Corrupt:            "kvctl cluster logs NODE",
 }
 
 // asFlags replaces options of the Go client in hints with the flags of kvctl.
-var asFlags = strings.NewReplacer("client.FromAnywhere", "--from-anywhere", "client.Config.Seeds", "--seeds", "client.Config.Certs", "--certs")
+var asFlags = strings.NewReplacer(
+	"client.FromAnywhere", "--from-anywhere", "client.Config.Seeds", "--seeds", "client.Config.Certs", "--certs",
+	"told to listen at; its gossip and admin addresses", "told to --listen at; its --gossip and --admin", "told to listen at", "told to --listen at",
+	"node with certificates needs", "node with --certs needs", "started with certificates", "started with --certs",
+)
 
 func advice(err error) string {
 	var own interface{ advice() string }
 	if errors.As(err, &own) {
-		return own.advice()
+		return hint.ForKvctl(own.advice())
 	}
 	var e *store.Error
 	if errors.As(err, &e) {
 		if e.Try != "" {
-			return asFlags.Replace(e.Try)
+			return asFlags.Replace(hint.ForKvctl(e.Try))
 		}
 		if known := defaultHints[e.Code]; known != "" {
 			return known

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/format"
+	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/replies"
 	"github.com/dialkv/dialkv/store"
 )
@@ -107,7 +108,7 @@ func hintOf(e *store.Error) string {
 }
 
 func problemOf(status int, seen *replies.Reply, err error) problem {
-	e := store.AsError(err)
+	e := kvpb.Served(err)
 	if seen == nil {
 		seen = &replies.Reply{Outcome: store.OutcomeOf(err)}
 	}

@@ -21,3 +21,10 @@ func TestEveryProblemSaysWhatToDo(t *testing.T) {
 		t.Errorf("a flag of kvctl becomes %q", got)
 	}
 }
+
+func TestHintOfTheGoClientBecomesAHeader(t *testing.T) {
+	got := problemOf(503, nil, &store.Error{Code: store.TooStale, Try: "a larger bound, or client.At(client.Causal)"}).Try
+	if got != "a larger bound, or Kv-Level: causal" {
+		t.Errorf("try %q", got)
+	}
+}

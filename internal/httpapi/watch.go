@@ -198,7 +198,7 @@ func (s *eventStream) read(ctx context.Context, w *client.Watch) {
 		case <-ctx.Done():
 			return
 		}
-		if err != nil {
+		if err != nil && !store.AsError(err).Retryable() {
 			return
 		}
 	}
@@ -214,8 +214,13 @@ func (s *eventStream) run(ctx context.Context) {
 	for err := error(nil); s.flush() && err == nil; {
 		select {
 		case c := <-s.changes:
-			if err = c.err; err == nil {
+			switch {
+			case c.err == nil:
 				s.write(c.Change)
+			case store.AsError(c.err).Retryable(): // the watch goes on
+				s.out.WriteString(": no replica can be reached\n\n")
+			default:
+				err = c.err
 			}
 		case <-beat.C:
 			s.out.WriteString(": no news\n\n")

@@ -1,6 +1,7 @@
 package kvpb
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,14 +10,31 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/dialkv/dialkv/internal/hint"
 	"github.com/dialkv/dialkv/store"
 )
 
-// ToError converts an error for the wire. Cause becomes text.
+// Served returns err as a node reports it to its callers. Canceled becomes Unavailable, because it is
+// the node's own client that has ended, and another node may serve the call. The hint is in the terms
+// of kvctl. nil stays nil.
+func Served(err error) *store.Error {
+	if err == nil {
+		return nil
+	}
+	e := *store.AsError(err)
+	if e.Code == store.Canceled {
+		e.Code = store.Unavailable
+	}
+	e.Try = hint.ForKvctl(e.Try)
+	return &e
+}
+
+// ToError converts an error for the wire, as Served returns it. Cause becomes text.
 func ToError(e *store.Error) *Error {
 	if e == nil {
 		return nil
 	}
+	e = Served(e)
 	out := &Error{
 		Code:         string(e.Code),
 		Op:           e.Op,
@@ -93,10 +111,10 @@ var statusCodes = map[store.Code]codes.Code{
 // Status returns err as a gRPC status with the whole error in its details, for services whose
 // answers have no field for it. It returns a status and nil unchanged.
 func Status(err error) error {
-	if _, ok := status.FromError(err); ok {
+	if _, ok := status.FromError(err); ok && unclear(err) == nil {
 		return err
 	}
-	e := store.AsError(err)
+	e := Served(err)
 	code, ok := statusCodes[e.Code]
 	if !ok {
 		code = codes.Unknown
@@ -108,13 +126,23 @@ func Status(err error) error {
 	return s.Err()
 }
 
+// unclear returns the store.Error in err if its write may have been applied, and otherwise nil. A
+// status in its Cause must not replace it, because that may say that nothing was applied.
+func unclear(err error) *store.Error {
+	var e *store.Error
+	if errors.As(err, &e) && e.MaybeApplied() {
+		return e
+	}
+	return nil
+}
+
 // FromStatus converts the error of a gRPC call. If it comes from the transport and not from a node,
 // the outcome is Unknown, except for a method that the node does not have. nil stays nil.
 func FromStatus(err error) error {
 	if err == nil {
 		return nil
 	}
-	if e := Carried(err); e != nil {
+	if e := cmp.Or(unclear(err), Carried(err)); e != nil {
 		return e
 	}
 	s, _ := status.FromError(err)

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -119,13 +120,19 @@ func errorText(err error) string {
 	if errors.As(err, &known) {
 		return string(known)
 	}
-	e := store.AsError(err)
+	e := kvpb.Served(err)
 	text := kindOf(e) + " " + e.Error()
-	if e.Try != "" {
-		text += "; try: " + e.Try
+	if try := withoutOptions.Replace(e.Try); try != "" && !strings.Contains(try, "client.") {
+		text += "; try: " + try
 	}
 	return text
 }
+
+// withoutOptions removes from hints the flags of kvctl for which a Redis command has no equivalent.
+var withoutOptions = strings.NewReplacer(
+	", or a longer --timeout", "", ", a longer --timeout", "", " (--at NODE)", "",
+	"--level ", "a read at the level ", "KEYSPACE/KEY with at least one byte after the slash", "a key of at least one byte",
+)
 
 // kindOf returns UNKNOWN if a write may have been applied. After any other kind it was not applied.
 func kindOf(e *store.Error) string {
