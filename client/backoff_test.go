@@ -108,7 +108,7 @@ func TestBackoffIsDecorrelatedJitter(t *testing.T) {
 
 func TestBackoffRefusesWhatMakesNoSense(t *testing.T) {
 	for _, b := range []Backoff{{Kind: "fast"}, {Least: -1}, {Least: time.Microsecond}, {Most: time.Millisecond}, {Most: 2 * time.Hour}, {Least: 2 * time.Second}} {
-		if _, err := Open(t.Context(), Config{Seeds: []string{"n1"}, Resilience: Resilience{Backoff: b}}); store.AsError(err) == nil || store.AsError(err).Code != store.Invalid {
+		if _, err := Open(t.Context(), Config{Seeds: []string{"127.0.0.1:7400"}, Resilience: Resilience{Backoff: b}}); store.AsError(err) == nil || store.AsError(err).Code != store.Invalid {
 			t.Errorf("%+v: %v", b, err)
 		}
 	}

@@ -536,7 +536,7 @@ func TestCircuitOfANodeThatHasLeftIsClosed(t *testing.T) {
 
 func TestBreakerRefusesWhatMakesNoSense(t *testing.T) {
 	for _, b := range []client.Breaker{{Rate: 1.5}, {Rate: -1}, {Window: -1}, {Window: time.Millisecond}, {Open: -1}, {SlowStart: -1}, {Probes: 1000}, {Calls: 1 << 30}} {
-		_, err := client.Open(t.Context(), client.Config{Seeds: []string{"n1"}, Resilience: client.Resilience{Breaker: b}})
+		_, err := client.Open(t.Context(), client.Config{Seeds: []string{"127.0.0.1:7400"}, Resilience: client.Resilience{Breaker: b}})
 		wantCode(t, err, store.Invalid)
 	}
 }

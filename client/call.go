@@ -113,7 +113,7 @@ func (k *call) run(ctx context.Context) (err error) {
 	case noAttempt:
 		k.last = store.Expired(ctx, "a first attempt")
 	}
-	return k.outcome()
+	return k.c.forCaller(ctx, k.outcome())
 }
 
 // try makes one attempt, and returns what follows it.

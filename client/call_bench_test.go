@@ -14,10 +14,11 @@ import (
 // What a call costs beside the request itself: the node answers at once.
 func BenchmarkCall(b *testing.B) {
 	cc := overTCP(b)
-	c, err := Open(b.Context(), Config{Seeds: []string{"n1"}})
+	c, err := Open(b.Context(), Config{Seeds: []string{"127.0.0.1:7400"}})
 	if err != nil {
 		b.Fatal(err)
 	}
+	c.refresher.Stop()
 	ks := shard.Keyspace{ID: 7, Name: "ks", Mode: store.CP, Groups: 1, Placement: [][]string{{"n1", "n2", "n3"}}}
 	for _, node := range ks.Placement[0] {
 		c.conns.open[endpoint{node: node}] = cc

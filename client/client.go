@@ -19,15 +19,23 @@
 // answered, and otherwise Unknown. A write to a cp keyspace has a number that the group remembers,
 // so it may be repeated at any node. On ap keyspaces only the node that accepted the write
 // recognizes a repetition, so the client repeats it only there.
+//
+// A call that ends because its context was canceled, or because the client was closed, returns an
+// error that is not retryable and that matches [context.Canceled] or [ErrClosed]. Its code is
+// [store.Canceled], unless it is a write that may have been applied.
 package client
 
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
 
 	"github.com/failsafe-go/failsafe-go"
 	"go.opentelemetry.io/otel/trace"
@@ -54,7 +62,8 @@ const (
 
 // Config configures a client. Only Seeds is required.
 type Config struct {
-	// Seeds are the addresses at which some nodes --listen. One that answers is enough.
+	// Seeds are the addresses at which some nodes listen, as HOST:PORT. One that answers is enough.
+	// An element may hold several, separated by commas. With Dial, seeds are passed to it unchanged.
 	Seeds []string
 	// Cluster is the ID of the expected cluster, as returned by Topology. Nodes of other clusters
 	// are not used. If it is empty, the first seed that answers decides.
@@ -102,7 +111,27 @@ func (c Config) withDefaults() Config {
 		c.Attempts = 4
 	}
 	c.Resilience = c.Resilience.withDefaults()
+	if c.Dial == nil {
+		c.Seeds = strings.FieldsFunc(strings.Join(c.Seeds, ","), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	} else {
+		c.Seeds = slices.Clone(c.Seeds)
+	}
 	return c
+}
+
+// checkSeeds returns an error for a seed that TCP cannot dial.
+func checkSeeds(ctx context.Context, seeds []string) error {
+	for _, seed := range seeds {
+		_, service, err := net.SplitHostPort(seed)
+		port := 0
+		if err == nil {
+			port, err = net.DefaultResolver.LookupPort(ctx, "tcp", service)
+		}
+		if err != nil || port == 0 {
+			return invalid(fmt.Sprintf("the seed %.80q is not HOST:PORT", seed), "client.Config.Seeds with addresses such as 10.0.0.1:7400")
+		}
+	}
+	return nil
 }
 
 func (c Config) validate() error {
@@ -136,7 +165,9 @@ type Client struct {
 	hedges     map[store.Level]failsafe.Executor[raced] // nil: there are none
 	refresh    chan struct{}                            // held by whoever fetches the topology
 	unanswered failedFetch                              // the last one; guarded by refresh
-	closed     chan struct{}
+	absent     absentReads
+	life       context.Context // ends when Close begins
+	end        context.CancelFunc
 	close      sync.Once
 
 	renewing atomic.Bool // somebody does so beside the calls
@@ -145,9 +176,12 @@ type Client struct {
 	groups     map[store.GroupID]*numbers
 	opened     map[store.GroupID]func() // closes the exactly-once session of a cp group
 	background errgroup.Group           // gets no more tasks once the client is closed
+	running    sync.WaitGroup           // the goroutines of watches and locks, which end with life
+	refresher  *time.Timer              // of the next refreshTopology
 }
 
-// Open returns a client. It does not wait: the first call contacts the seeds.
+// Open returns a client. It does not wait: the first call contacts the seeds. Until Close the client
+// fetches the topology every few seconds, so that it follows a cluster whose nodes are replaced.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	cfg = cfg.withDefaults()
 	err := cfg.validate()
@@ -155,7 +189,12 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, err
 	}
 	if ctx.Err() != nil {
-		return nil, store.Expired(ctx, "the client to open")
+		return nil, expired(ctx, "the client to open")
+	}
+	if cfg.Dial == nil {
+		if err := checkSeeds(ctx, cfg.Seeds); err != nil {
+			return nil, err
+		}
 	}
 	if cfg.TracerProvider == nil {
 		cfg.TracerProvider = tracing.ProviderOf(ctx)
@@ -170,17 +209,21 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		budget:  newBudget(cfg.Resilience.Budget),
 		hedges:  newHedges(cfg.Resilience.Hedge),
 		refresh: make(chan struct{}, 1),
-		closed:  make(chan struct{}),
+		absent:  newAbsentReads(),
 		groups:  make(map[store.GroupID]*numbers),
 		opened:  make(map[store.GroupID]func()),
 	}
 	c.background.SetLimit(maxBackground)
-	c.readers = readers{next: make(chan func()), closed: c.closed}
 	c.conns.token = cfg.Token
 	if c.conns.tls, err = cfg.secure(); err != nil {
 		return nil, err
 	}
 	c.session.Store(&Session{})
+	c.life, c.end = context.WithCancel(tracing.Apart(context.WithoutCancel(ctx)))
+	c.readers = readers{next: make(chan func()), closed: c.life.Done()}
+	if c.local == nil { // a node's own client can always ask that node
+		c.scheduleRefresh()
+	}
 	return c, nil
 }
 
@@ -199,17 +242,34 @@ func (c Config) secure() (func() *tls.Config, error) {
 	return nil, nil
 }
 
-// Close closes all connections. Calls in progress end with an error, and may have been applied.
-// Watches end, and locks and leaderships are lost when their leases end.
+// Close closes all connections and ends the client's goroutines. Calls in progress, later calls and
+// watches return an error that matches ErrClosed; a write in progress may have been applied. Locks and
+// leaderships are reported as lost at once. Others can take them when their leases end.
 func (c *Client) Close() error {
 	c.close.Do(func() {
 		c.mu.Lock()
-		close(c.closed)
+		c.end()
+		if c.refresher != nil {
+			c.refresher.Stop()
+		}
 		c.mu.Unlock()
-		c.awaitBackground() // the tasks may still write, and need their sessions for that
+		c.await(func() { _ = c.background.Wait() }) // the tasks may still write, and need their sessions for that
 		c.closeWriteSessions()
+		c.conns.close()
+		c.await(func() { _ = c.background.Wait(); c.running.Wait() })
 	})
-	return c.conns.close()
+	return nil
+}
+
+// spawn runs f in a goroutine that both group and Close wait for. f must return soon after life has
+// ended. If the client is closed, f is not run.
+func (c *Client) spawn(group *sync.WaitGroup, f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.isClosed() {
+		group.Add(1)
+		c.running.Go(func() { defer group.Done(); f() })
+	}
 }
 
 // maxBackground limits how many tasks run in the background after their callers have left, such as
@@ -224,20 +284,14 @@ func (c *Client) inBackground(task func()) bool {
 	return !c.isClosed() && c.background.TryGo(func() error { task(); return nil })
 }
 
-func (c *Client) isClosed() bool {
-	select {
-	case <-c.closed:
-		return true
-	default:
-		return false
-	}
-}
+func (c *Client) isClosed() bool { return c.life.Err() != nil }
 
-// awaitBackground waits for the background tasks, for the time of a call at most.
-func (c *Client) awaitBackground() {
+// await waits until wait returns, for the time of a call at most: an Observer may be calling Close
+// from one of the goroutines that wait waits for.
+func (c *Client) await(wait func()) {
 	ended := make(chan struct{})
 	go func() {
-		_ = c.background.Wait()
+		wait()
 		close(ended)
 	}()
 	select {
@@ -260,7 +314,7 @@ func (c *Client) Topology(ctx context.Context) (shard.Topology, error) {
 		return shard.Topology{}, err
 	}
 	t, _ := c.router.currentTopology()
-	return t, nil
+	return cloneTopology(t), nil
 }
 
 // limited returns a context with the deadline of a call: its own timeout, or the usual one if the

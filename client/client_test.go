@@ -814,7 +814,7 @@ func TestClosedClientSaysSo(t *testing.T) {
 		c := w.open(nil)
 		must(t, c.Close())
 		_, err := c.Keyspace("ks").Get(t.Context(), "k")
-		wantCode(t, err, store.Unavailable)
+		wantEnded(t, "get", err, store.Canceled, client.ErrClosed)
 	})
 }
 
@@ -822,11 +822,19 @@ func TestClosedClientSaysSo(t *testing.T) {
 // who ever were there.
 func TestNodeThatHasLeftIsNotDialledAnyMore(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
-		ks, _ := w.near(nil)
+		dialled := new(atomic.Int64)
+		ks, _ := w.near(func(cfg *client.Config) {
+			cfg.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
+				conn, err := w.connect(ctx, addr)
+				if err != nil {
+					dialled.Add(1)
+				}
+				return conn, err
+			}
+		})
 		_, err := ks.Get(t.Context(), "k")
 		must(t, err)
-		dialled := new(atomic.Int64)
-		w.nodes["n1"].unreachable(func(context.Context) error { dialled.Add(1); return errors.New("connection refused") })
+		w.nodes["n1"].unreachable(refused)
 		_, err = ks.Get(t.Context(), "k")
 		must(t, err)
 		w.change(func(top *shard.Topology) {
@@ -873,7 +881,7 @@ func TestCallsOfAClosedClientEndAtOnce(t *testing.T) {
 		must(t, c.Close())
 		wantCode(t, <-under, store.Unknown)
 		_, err = ks.Get(within(t, time.Hour), "k")
-		wantCode(t, err, store.Unavailable)
+		wantCode(t, err, store.Canceled)
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("they ended after %v", took)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/store"
@@ -36,7 +37,7 @@ func (k *Keyspace) Campaign(ctx context.Context, name string, value []byte, ttl 
 func (l *Leadership) Fence() Fence { return l.seat.fence }
 
 // Lost returns a channel that is closed as soon as the leadership may be lost: see Lock.Lost. Resign
-// closes it, too.
+// and Client.Close close it, too.
 func (l *Leadership) Lost() <-chan struct{} { return l.seat.life.Done() }
 
 // Resign lets the next candidate lead. It returns NotFound if the leadership was lost before.
@@ -67,7 +68,7 @@ func (k *Keyspace) Observe(ctx context.Context, name string, opts ...Option) ite
 				return true
 			}
 			last = &l
-			return yield(l, nil)
+			return yield(Leader{Found: l.Found, Value: bytes.Clone(l.Value), Fence: l.Fence}, nil)
 		}
 		ctx, cancel, q, err := k.queue(ctx, "election", name, opts)
 		if err != nil {
@@ -96,10 +97,11 @@ func (q queue) observe(ctx context.Context, show func(Leader) bool) error {
 	}
 	defer w.Close()
 	for show(candidates.leader()) {
-		change, err := w.Next(ctx)
+		change, err := q.next(ctx, w)
 		if err != nil {
 			return err
 		}
+		change.Events = slices.DeleteFunc(change.Events, func(e store.Event) bool { return !q.has(e.Key) })
 		candidates.apply(change)
 	}
 	return nil

@@ -26,7 +26,7 @@ func overTCP(b *testing.B) *conn {
 	go func() { _ = s.Serve(listener) }()
 	cs := newConns(Config{}.withDefaults().Dial, func(string) string { return listener.Addr().String() })
 	b.Cleanup(func() {
-		_ = cs.close()
+		cs.close()
 		s.Stop()
 	})
 	cc, err := cs.ready(b.Context(), endpoint{node: "n1"})

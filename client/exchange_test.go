@@ -96,7 +96,7 @@ func onLine(t *testing.T, test func(t *testing.T, l *line)) {
 		}, func(string) string { return "n1" })
 		l.up()
 		test(t, l)
-		_ = l.conns.close()
+		l.conns.close()
 		l.server.Stop()
 	})
 }
@@ -434,9 +434,7 @@ func TestNothingRunsAfterClose(t *testing.T) {
 			ended <- came
 		}()
 		synctest.Wait()
-		if err := l.conns.close(); err != nil {
-			t.Error(err)
-		}
+		l.conns.close()
 		if !l.stream.Load().Ended() || <-ended != unanswered {
 			t.Error("the stream goes on")
 		}

@@ -64,8 +64,8 @@ func TryBounded(d, timeout time.Duration) Step {
 // answers and 16 MiB.
 func LastSeen(age time.Duration) Step { return Step{kind: FallbackLast, age: age} }
 
-// Static returns a fixed value.
-func Static(value []byte) Step { return Step{kind: FallbackStatic, value: value} }
+// Static returns a fixed value. Each Get gets its own copy.
+func Static(value []byte) Step { return Step{kind: FallbackStatic, value: bytes.Clone(value)} }
 
 // Ask returns the result of f, which gets the error of the steps before. If f fails, the next step
 // is tried.
@@ -138,7 +138,7 @@ func (k *Keyspace) prefer(ctx context.Context, key string, o options) (item Item
 	}
 	e := *failure
 	e.Cause = errors.Join(append([]error{e.Cause}, beside...)...)
-	return Item{Key: key}, &e
+	return Item{Key: key}, k.c.forCaller(ctx, &e)
 }
 
 // try reads at the level of a step.
@@ -177,7 +177,9 @@ func (s Step) weaker(first Step, served store.Level) bool {
 	return level < first.level
 }
 
+// known returns an item with a copy of the value.
 func known(key string, value []byte) Item {
+	value = bytes.Clone(value)
 	return Item{Key: key, Found: true, Value: value, Values: [][]byte{value}}
 }
 

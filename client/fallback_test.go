@@ -213,7 +213,7 @@ func TestWhoHasCancelledGetsNoFallback(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Millisecond, cancel)
 		item, err := w.keyspace().Get(ctx, "k", client.Prefer(client.Try(client.Strong, time.Second), client.Static(value)))
-		wantCode(t, err, store.Unavailable)
+		wantCode(t, err, store.Canceled)
 		if item.Found {
 			t.Errorf("it is %+v", item)
 		}

@@ -23,6 +23,10 @@ import (
 // node without changes sends a progress notice every second.
 const watchSilence = 5 * time.Second
 
+// watchOutage is how long a follower may be without a working stream before Next says so. Elections
+// and restarts take less time.
+const watchOutage = 10 * time.Second
+
 var watchDesc = grpc.StreamDesc{StreamName: "Watch", ServerStreams: true}
 
 // follower receives the changes of one group, from one node after the other, and passes on each
@@ -40,6 +44,9 @@ type follower struct {
 	node   string   // of the current stream, or of the last
 	stream *changeStream
 	wait   time.Duration // before the next attempt to connect; 0 after a stream has worked
+
+	outages   chan error // of the Watch
+	downSince time.Time  // when the last working stream ended, or the outage was last reported; zero while one works
 }
 
 // follow establishes a watch of one group. ctx limits that, and life how long the watch goes on.
@@ -112,7 +119,7 @@ func (f *follower) run(life context.Context, out chan<- update) {
 			continue // the first stream is open already
 		}
 		if err = f.reconnect(life, err); err != nil {
-			_ = f.hand(life, out, update{err: f.k.explain(err)})
+			_ = f.hand(life, out, update{err: f.k.explain(f.k.c.forCaller(life, err))})
 			return
 		}
 	}
@@ -122,6 +129,7 @@ func (f *follower) run(life context.Context, out chan<- update) {
 // that ends the watch.
 func (f *follower) reconnect(life context.Context, why error) error {
 	for store.AsError(why).Retryable() {
+		f.noteOutage(why)
 		if err := f.k.c.pause(life, max(f.wait, store.AsError(why).RetryAfter)); err != nil {
 			return err
 		}
@@ -136,18 +144,47 @@ func (f *follower) reconnect(life context.Context, why error) error {
 	return why
 }
 
+// noteOutage reports an outage to the Watch once every watchOutage. It does not wait for a call of Next.
+func (f *follower) noteOutage(why error) {
+	if f.downSince.IsZero() {
+		f.downSince = time.Now()
+	}
+	if time.Since(f.downSince) < watchOutage {
+		return
+	}
+	f.downSince = time.Now()
+	select {
+	case f.outages <- &store.Error{
+		Code: store.Unavailable, Op: "watch", Keyspace: f.ks.Name, Group: f.group, Cause: why,
+		Msg: fmt.Sprintf("no node has served the watch for %v; it keeps trying", watchOutage), Try: "to go on waiting: no change is lost",
+	}:
+	default:
+	}
+}
+
+// endOutage notes that the stream works, and withdraws a report that Next has not returned.
+func (f *follower) endOutage() {
+	if !f.downSince.IsZero() {
+		select {
+		case <-f.outages: //nolint:errcheck // the report is out of date
+		default:
+		}
+	}
+	f.wait, f.downSince = 0, time.Time{}
+}
+
 // pause waits. It returns an error if ctx ends or the client is closed before.
 func (c *Client) pause(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-c.closed:
+	case <-c.life.Done():
 	case <-ctx.Done():
 		return store.Expired(ctx, "another attempt")
 	}
 	if c.isClosed() {
-		return &store.Error{Code: store.Unavailable, Msg: "the client is closed"}
+		return &store.Error{Code: store.Canceled, Cause: errClientClosed}
 	}
 	return nil
 }
@@ -164,7 +201,7 @@ func (f *follower) relay(life context.Context, out chan<- update) error {
 		if err != nil {
 			return err
 		}
-		if f.wait = 0; c.Revision < f.next && (len(c.Events) > 0 || c.Revision+1 < f.next) {
+		if f.endOutage(); c.Revision < f.next && (len(c.Events) > 0 || c.Revision+1 < f.next) {
 			continue // it was passed on before
 		}
 		u := update{
@@ -206,7 +243,7 @@ func (f *follower) connect(life, ctx context.Context) error {
 		return err
 	}
 	r := f.request(tok)
-	k := &call{operation: operation{c: f.k.c, op: "watch", keyspace: f.ks, group: f.group, pick: f.others}}
+	k := &call{operation: operation{c: f.k.c, op: "watch", keyspace: f.k.c.current(f.ks), group: f.group, pick: f.others}}
 	k.send = func(ctx context.Context, cc *conn) (came reach, err error) {
 		limit := deadline.With(ctx, k.wait.until)
 		defer limit.Free()

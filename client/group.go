@@ -40,10 +40,18 @@ func groupOf(ks shard.Keyspace, c store.Command, o options) (store.GroupID, erro
 		return store.GroupID{Keyspace: ks.ID, Shard: list[0]}, nil
 	case o.shard != nil:
 		return store.GroupID{}, invalid("a write goes to the group of its key", "client.InGroup with a range")
+	case lease != nil && lease.k.name != ks.Name:
+		return store.GroupID{}, invalid(fmt.Sprintf("the lease is of keyspace %q, not of %q", lease.k.name, ks.Name), "a lease of the key's keyspace")
+	case lease != nil && lease.k.replacedBy(ks):
+		return store.GroupID{}, leaseOfDeleted()
 	case lease != nil && ks.Groups > 1 && (lease.key == "" || ks.Shard(lease.key) != ks.Shard(first)):
 		return store.GroupID{}, apart(lease.key, first) // there its ID would mean another lease, or none
 	}
 	return ks.Group(first), nil
+}
+
+func leaseOfDeleted() error {
+	return &store.Error{Code: store.NotFound, Msg: "the lease has ended with its keyspace, and another keyspace has the name now", Try: "a new lease"}
 }
 
 func hasKey(c store.Command) (has bool) {

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,7 +24,8 @@ type Lock struct{ seat *queuePlace }
 // one renews it three times as often.
 //
 // The lock NAME is in the group of the keys with the tag {NAME}, or of the {tag} in its name.
-// Writes that are Fenced by it must be in the same group. Its keys begin with "lock/". cp only.
+// Writes that are Fenced by it must be in the same group. Its keys begin with "lock/". NAME and
+// {NAME} are the same lock; {NAME}/more is another one. cp only.
 func (k *Keyspace) Lock(ctx context.Context, name string, ttl time.Duration, opts ...Option) (*Lock, error) {
 	s, err := k.acquire(ctx, "lock", name, nil, ttl, opts)
 	if err != nil {
@@ -39,8 +41,7 @@ func (k *Keyspace) TryLock(ctx context.Context, name string, ttl time.Duration, 
 		return nil, asCall(err, "lock")
 	}
 	defer cancel()
-	n, err := k.Count(ctx, store.Query{Prefix: q.prefix}, In(q.session))
-	if err != nil || n > 0 {
+	if held, err := q.occupied(ctx); err != nil || held {
 		return nil, asCall(taken(name, err), "lock")
 	}
 	s, err := q.enqueue(ctx, nil, ttl)
@@ -50,7 +51,7 @@ func (k *Keyspace) TryLock(ctx context.Context, name string, ttl time.Duration, 
 	before, err := s.predecessor(ctx)
 	if err != nil || before.Revision > 0 {
 		s.abandon(ctx)
-		return nil, asCall(taken(name, err), "lock")
+		return nil, asCall(taken(name, k.c.forCaller(ctx, err)), "lock")
 	}
 	return &Lock{seat: s}, nil
 }
@@ -75,7 +76,7 @@ func (l *Lock) Fence() Fence { return l.seat.fence }
 // Lost returns a channel that is closed as soon as the lock may be lost: its lease was not renewed
 // in time, counted by the local clocks from before a renewal was sent, or its key was deleted. If
 // the machine was suspended for longer than the TTL, the channel is closed within a second. Unlock
-// closes it, too.
+// and Client.Close close it, too.
 func (l *Lock) Lost() <-chan struct{} { return l.seat.life.Done() }
 
 // Unlock releases the lock. It returns NotFound if the lock was lost before. After any other error
@@ -125,6 +126,32 @@ func queuePrefix(kind, name string) (string, error) {
 	return prefix, store.CheckKey(prefix)
 }
 
+// has reports whether a key with the prefix is a candidate of this queue. The keys of a queue with a
+// nested name have the prefix, too, and another slash after it.
+func (q queue) has(key string) bool { return !strings.Contains(key[len(q.prefix):], "/") }
+
+// occupied reports whether the queue has a candidate.
+func (q queue) occupied(ctx context.Context) (found bool, err error) {
+	if n, err := q.k.Count(ctx, store.Query{Prefix: q.prefix}, In(q.session)); err != nil || n == 0 {
+		return false, err
+	}
+	_, err = q.each(ctx, true, func(store.Item) { found = true })
+	return found, err
+}
+
+// next returns the next change of a watch that lives as long as ctx. It waits through outages.
+func (q queue) next(ctx context.Context, w *Watch) (Change, error) {
+	for {
+		change, err := w.Next(ctx)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return change, expired(ctx, "a change of the queue")
+		case err == nil || !store.AsError(err).Retryable():
+			return change, err
+		}
+	}
+}
+
 // queuePlace is the place of one candidate in a queue.
 type queuePlace struct {
 	queue
@@ -148,7 +175,7 @@ func (k *Keyspace) acquire(ctx context.Context, kind, name string, value []byte,
 	}
 	if err := s.await(ctx); err != nil {
 		s.abandon(ctx)
-		return nil, err
+		return nil, k.c.forCaller(ctx, err)
 	}
 	return s, nil
 }
@@ -162,14 +189,14 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 	key := fmt.Sprintf("%s%016x", q.prefix, lease.ID())
 	r, err := q.k.Put(ctx, key, value, Create(), WithLease(lease), In(q.session))
 	s := &queuePlace{queue: q, lease: lease, fence: Fence{Key: key, Revision: r.Revision}}
-	s.life, s.leave = context.WithCancel(tracing.Apart(context.WithoutCancel(ctx)))
+	s.life, s.leave = q.k.c.whileOpen(tracing.Apart(context.WithoutCancel(ctx)))
 	if err != nil {
 		s.abandon(ctx)
 		return nil, err
 	}
-	s.running.Go(s.keepAlive)
-	s.running.Go(s.endInTime)
-	s.running.Go(s.keepWatch)
+	for _, f := range []func(){s.keepAlive, s.endInTime, s.keepWatch} {
+		q.k.c.spawn(&s.running, f)
+	}
 	return s, nil
 }
 
@@ -286,7 +313,9 @@ func (q queue) each(ctx context.Context, keysOnly bool, f func(store.Item)) (uin
 			return 0, err
 		}
 		for _, item := range page.Items {
-			f(item)
+			if q.has(item.Key) {
+				f(item)
+			}
 		}
 		if query.Page = page.Next; query.Page == "" {
 			return page.Revision, nil
@@ -309,7 +338,7 @@ func (q queue) awaitDeletion(ctx context.Context, f Fence) error {
 	}
 	defer w.Close()
 	for {
-		change, err := w.Next(ctx)
+		change, err := q.next(ctx, w)
 		if err != nil {
 			return err
 		}

@@ -31,6 +31,7 @@ type writeOptions struct {
 	If      store.Condition
 	ttl     *time.Duration // nil: the key stays
 	lease   *Lease
+	leased  bool // WithLease was given, perhaps with nil
 	fence   *Fence
 	place   string // a key of the group, for a command that has none
 }
@@ -68,7 +69,13 @@ func Create() Option {
 
 // IfRevision makes a write fail with Conflict unless the key was last written at this revision. cp
 // only.
+//
+// The revision 0 means that the key must be absent. So does the Item.Revision of a recent Get of this
+// client that did not find the key, so a loop of Get and IfRevision also creates a key.
 func IfRevision(revision uint64) Option {
+	if revision == 0 {
+		return Create()
+	}
 	return func(o *options) { o.write.If = store.Condition{Kind: store.IfRevision, Revision: revision} }
 }
 
@@ -78,8 +85,8 @@ func IfRevision(revision uint64) Option {
 func WithTTL(d time.Duration) Option { return func(o *options) { o.write.ttl = &d } }
 
 // WithLease attaches the key of a Put to a lease, so that it is deleted when the lease ends. Both
-// must be in the same group, or the put is Invalid. cp only.
-func WithLease(l *Lease) Option { return func(o *options) { o.write.lease = l } }
+// must be in the same group of the same keyspace, and l must not be nil, or the put is Invalid. cp only.
+func WithLease(l *Lease) Option { return func(o *options) { o.write.lease, o.write.leased = l, true } }
 
 // Fenced makes a Put, Delete, CompareAndSwap, Increment or Txn fail with Conflict if the lock or
 // the leadership of the fence was lost. So a holder that was paused cannot overwrite what its
@@ -151,8 +158,21 @@ func (c *Client) writeOptions(ctx context.Context, opts []Option) (options, erro
 		err = invalid("a write has no level, it was given "+o.level.String(), "a read at that level in the same session")
 	case o.prefer != nil || o.forWatch() || o.anywhere:
 		err = invalid("a write takes no option of a read, a watch or a restore", "")
+	case o.write.leased:
+		err = c.checkLease(o.write.lease)
 	}
 	return o, err
+}
+
+// checkLease returns an error for a lease that no key of this cluster can be attached to.
+func (c *Client) checkLease(l *Lease) error {
+	if l == nil || l.id == 0 {
+		return invalid("the lease is nil or has no ID", "a lease that Keyspace.Grant has returned without an error")
+	}
+	if own, its := c.router.cluster(), l.k.c.router.cluster(); own != "" && its != "" && own != its {
+		return invalid(fmt.Sprintf("the lease is of cluster %.8s, not of %.8s", its, own), "a lease of the key's keyspace")
+	}
+	return nil
 }
 
 func (c *Client) watchOptions(ctx context.Context, opts []Option) (options, error) {
@@ -177,7 +197,7 @@ func (o *options) forRead() bool { return o.level != store.LevelDefault || o.pre
 func (o *options) forWatch() bool { return o.progress || o.since != nil }
 
 func (o *writeOptions) set() bool {
-	return o.w != 0 || o.context != nil || o.blind || o.If.Kind != store.Always || o.ttl != nil || o.lease != nil || o.fence != nil
+	return o.w != 0 || o.context != nil || o.blind || o.If.Kind != store.Always || o.ttl != nil || o.leased || o.fence != nil
 }
 
 // addTo adds the options to a command, except for the fence.

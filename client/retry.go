@@ -205,9 +205,7 @@ func (k *call) outcome() error {
 	if k.maybeApplied && !e.MaybeApplied() && !decided {
 		return &store.Error{
 			Code: store.Unknown, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Node: e.Node,
-			Msg: "an earlier attempt may have arrived, and its answer did not",
-			// Only the text, so that errors.Is finds no definite failure.
-			Cause: errors.New(e.Error()),
+			Msg: "an earlier attempt may have arrived, and its answer did not", Cause: e,
 		}
 	}
 	return asUnavailable(e)
@@ -221,17 +219,21 @@ func asUnavailable(e *store.Error) *store.Error {
 	return &store.Error{
 		Code: store.Unavailable, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Node: e.Node,
 		Msg: "no leader was found in time", Cause: errors.New(e.Error()),
-		Try: "the majority side of a cut (--at NODE), or a longer --timeout",
+		Try: "the majority side of a cut (client.Config.At), or a later deadline or a longer client.WithTimeout",
 	}
 }
 
-// asRead replaces Unknown by Unavailable, because a read without an answer has changed nothing.
+// asRead replaces Unknown by Unavailable, or by the Canceled that caused it, because a read without an
+// answer has changed nothing.
 func asRead(e *store.Error) error {
 	if e == nil {
 		return nil
 	}
 	if e.Code != store.Unknown {
 		return e
+	}
+	if cause := store.AsError(e.Cause); cause != nil && cause.Code == store.Canceled {
+		return cause.WithCall(e.Op, e.Keyspace, e.Group, "")
 	}
 	out := *e
 	out.Code = store.Unavailable

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -171,7 +172,7 @@ func (c *Client) saveGroup(ctx context.Context, ks shard.Keyspace, n uint32, out
 	}
 	err := k.run(ctx)
 	if s.err != nil {
-		return s.err
+		return c.forCaller(ctx, s.err)
 	}
 	return err
 }
@@ -298,7 +299,7 @@ func checkSnapshot(file Snapshot, ks shard.Keyspace, cluster string, anywhere bo
 	case groups != int(ks.Groups):
 		return invalid(
 			fmt.Sprintf("the number of groups is %d in the snapshot and %d in keyspace %s: in which group a key is depends on it", groups, ks.Groups, ks.Name),
-			fmt.Sprintf("kvctl keyspace create NAME --mode cp --groups %d, and that keyspace", groups))
+			fmt.Sprintf("Client.CreateKeyspace with the Name NAME, the Mode store.CP and Groups %d, and that keyspace", groups))
 	case anywhere:
 		return nil
 	case file.Cluster != cluster:
@@ -315,7 +316,7 @@ func withoutKeyspace(file Snapshot, err error) error {
 		return err
 	}
 	e := *store.AsError(err)
-	e.Try = fmt.Sprintf("kvctl keyspace create %s --mode cp --groups %d, and then the same", e.Keyspace, len(file.Groups))
+	e.Try = fmt.Sprintf("Client.CreateKeyspace with the Name %s, the Mode store.CP and Groups %d, and then the same", e.Keyspace, len(file.Groups))
 	return &e
 }
 
@@ -329,7 +330,7 @@ func incomplete(done, groups int, err error) error {
 			Msg: fmt.Sprintf("%d of %d groups were replaced, the others were not, or it is not known", done, groups),
 		}
 	case !e.MaybeApplied():
-		e.Msg += "; nothing was changed"
+		e.Msg = strings.TrimPrefix(e.Msg+"; nothing was changed", "; ")
 		return &e
 	}
 	e.Try = "the same once more: a restore can be repeated"

@@ -214,7 +214,7 @@ func TestARestoreRefusesWhatDoesNotBelongThere(t *testing.T) {
 		wantCode(t, ks.Save(t.Context(), io.Discard, client.FromAnywhere()), store.Invalid)
 		_, err = join(t, m, "").Keyspace("none").Restore(t.Context(), bytes.NewReader(snapshot(t, "other", "none", 1)))
 		wantCode(t, err, store.NoSuchKeyspace)
-		if try := store.AsError(err).Try; !strings.HasPrefix(try, "kvctl keyspace create none") {
+		if try := store.AsError(err).Try; !strings.HasPrefix(try, "Client.CreateKeyspace with the Name none") {
 			t.Errorf("try: %s", try)
 		}
 	})

@@ -3,6 +3,9 @@ package client
 import (
 	"context"
 	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/health"
@@ -58,11 +61,11 @@ func (c *Client) contact(ctx context.Context, keyspace string) error {
 	for wait := time.Duration(0); ; {
 		err := c.fetch(ctx, keyspace)
 		if err == nil || store.AsError(err).Code != store.Unavailable || errors.As(err, new(otherCluster)) {
-			return err
+			return c.forCaller(ctx, err)
 		}
 		wait = backoff(wait)
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= wait || c.pause(ctx, wait) != nil {
-			return err
+			return c.forCaller(ctx, err)
 		}
 	}
 }
@@ -144,6 +147,55 @@ func (c *Client) renewSoon(ctx context.Context) {
 	}) {
 		c.renewing.Store(false)
 	}
+}
+
+const (
+	// refreshEvery is the mean time between two refreshes of the topology. A client loses the cluster
+	// only if all nodes that it knows, and its seeds, leave between two of them.
+	refreshEvery   = 5 * time.Second
+	refreshTimeout = 2 * time.Second
+)
+
+// scheduleRefresh sets the timer of the next refreshTopology, unless the client is closed. The time
+// varies, so that clients that started together do not ask together.
+func (c *Client) scheduleRefresh() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isClosed() {
+		return
+	}
+	c.refresher = time.AfterFunc(refreshEvery*9/10+rand.N(refreshEvery/5), func() {
+		if !c.inBackground(c.refreshTopology) {
+			c.scheduleRefresh()
+		}
+	})
+}
+
+// refreshTopology fetches the topology, so that a client that makes no calls learns of new nodes. It
+// also starts the survey, because the node that it asks may be cut off from the changes.
+func (c *Client) refreshTopology() {
+	defer c.scheduleRefresh()
+	ctx, cancel := context.WithTimeout(c.life, refreshTimeout)
+	defer cancel()
+	if _, fetched := c.router.currentTopology(); time.Since(fetched) > fresh && c.fetch(ctx, "") != nil {
+		return // the old topology remains in use
+	}
+	if c.router.surveyDue() {
+		c.survey(ctx)
+	}
+}
+
+// cloneTopology returns a copy that shares no memory with t.
+func cloneTopology(t shard.Topology) shard.Topology {
+	t.Nodes, t.Keyspaces, t.Leaders = slices.Clone(t.Nodes), slices.Clone(t.Keyspaces), maps.Clone(t.Leaders)
+	for i := range t.Keyspaces {
+		k := &t.Keyspaces[i]
+		k.Placement = slices.Clone(k.Placement)
+		for n, members := range k.Placement {
+			k.Placement[n] = slices.Clone(members)
+		}
+	}
+	return t
 }
 
 // renew returns the current state of the keyspace. If the topology is not fresh, it is fetched first,

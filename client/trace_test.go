@@ -10,7 +10,7 @@ import (
 
 // What a call does for traces, where nobody traces.
 func TestUntracedCallAllocatesNothingMore(t *testing.T) {
-	c, err := Open(t.Context(), Config{Seeds: []string{"n1"}})
+	c, err := Open(t.Context(), Config{Seeds: []string{"127.0.0.1:7400"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,7 +67,7 @@ func ValueIs(key string, value []byte) store.Compare {
 	return store.Compare{Key: key, Target: store.TargetValue, Relation: store.Equal, Value: value}
 }
 
-// ChangedAt holds if the key was last written at this revision.
+// ChangedAt holds if the key was last written at this revision. For an absent key see IfRevision.
 func ChangedAt(key string, revision uint64) store.Compare {
 	return store.Compare{Key: key, Target: store.TargetChanged, Relation: store.Equal, Number: revision}
 }

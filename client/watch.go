@@ -28,9 +28,11 @@ type Watch struct {
 	since    *Session // ap: covers all changes that were returned or skipped, and those before the watch
 	progress bool
 	updates  chan update
-	err      error // that has ended it
+	outages  chan error // holds the latest report of a follower that reaches no node
+	err      error      // that has ended it
 
-	ended   <-chan struct{}
+	parent  context.Context // given to Keyspace.Watch
+	life    context.Context // ends with parent, with the client, and by end
 	end     context.CancelFunc
 	running sync.WaitGroup
 }
@@ -74,7 +76,7 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 	if q.Since != nil || o.since != nil && q.From > 0 {
 		return nil, invalid("a watch goes on behind a token, and then from no revision", "client.Since")
 	}
-	life, end := context.WithCancel(ctx)
+	life, end := k.c.whileOpen(ctx)
 	followers, err := k.establish(life, q, o)
 	if err != nil {
 		end()
@@ -83,13 +85,15 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 		}
 		return nil, err
 	}
-	w := &Watch{c: k.c, session: o.session, progress: o.progress, updates: make(chan update), ended: life.Done(), end: end}
+	w := &Watch{c: k.c, session: o.session, progress: o.progress, updates: make(chan update), outages: make(chan error, 1)}
+	w.parent, w.life, w.end = ctx, life, end
 	if err := w.begin(followers); err != nil {
 		end()
 		return nil, k.explain(err)
 	}
 	for _, f := range followers {
-		w.running.Go(func() { f.run(life, w.updates) })
+		f.outages = w.outages
+		k.c.spawn(&w.running, func() { f.run(life, w.updates) })
 	}
 	return w, nil
 }
@@ -152,12 +156,16 @@ func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, err
 	return list, err
 }
 
-// Next returns the next change, which the session of the watch covers from then on. If ctx ends, it
-// returns Unavailable, and the watch goes on. Any other error ends the watch, and all later calls
-// return it: Compacted, if the group no longer has the next changes; NoSuchKeyspace; TokenMismatch;
-// Denied; Invalid.
+// Next returns the next change, which the session of the watch covers from then on.
+//
+// It returns Unavailable at the deadline of ctx, and about every ten seconds while no node serves one
+// of the groups. It returns Canceled if ctx is canceled. In these cases the watch goes on without a gap.
+//
+// Any other error ends the watch, is not retryable, and is returned by all later calls: Canceled, if
+// the watch or the client was closed (ErrClosed) or the context of the watch has ended; Compacted, if
+// the group no longer has the next changes; NoSuchKeyspace; TokenMismatch; Denied; Invalid.
 func (w *Watch) Next(ctx context.Context) (Change, error) {
-	for w.err == nil {
+	for w.checkEnded(); w.err == nil; w.checkEnded() {
 		select {
 		case u := <-w.updates:
 			if w.take(u); w.err == nil && (len(u.Events) > 0 || w.progress) {
@@ -166,16 +174,40 @@ func (w *Watch) Next(ctx context.Context) (Change, error) {
 				}
 				return u.Change, nil
 			}
-		case <-w.ended:
-			w.err = &store.Error{Code: store.Unavailable, Op: "watch", Msg: "the watch was closed, or its context has ended"}
+		case err := <-w.outages:
+			return Change{}, err
+		case <-w.life.Done():
 		case <-ctx.Done():
-			return Change{}, store.Expired(ctx, "the next change")
+			if w.checkEnded(); w.err == nil { // ctx may be that of the watch
+				return Change{}, expired(ctx, "the next change")
+			}
 		}
 	}
 	return Change{}, w.err
 }
 
+// checkEnded sets err if the watch was ended from outside.
+func (w *Watch) checkEnded() {
+	var cause error
+	switch {
+	case w.err != nil:
+		return
+	case w.parent.Err() != nil:
+		cause = causeOf(w.parent)
+	case w.c.isClosed():
+		cause = errClientClosed
+	case w.life.Err() != nil:
+		cause = errWatchClosed
+	default:
+		return
+	}
+	w.err = &store.Error{Code: store.Canceled, Op: "watch", Cause: cause}
+}
+
 func (w *Watch) take(u update) {
+	if w.checkEnded(); w.err != nil {
+		return // u.err may be a consequence of that
+	}
 	if w.err = u.err; w.err == nil {
 		w.err = w.session.saw(w.c, u)
 	}

@@ -387,8 +387,14 @@ func TestWatchEndsWithItsContextItsCloseAndItsClient(t *testing.T) {
 			stop()
 			wantCode(t, err, store.Unavailable)
 			ends[name](cancel, watch)
-			_, err = watch.Next(t.Context())
-			wantCode(t, err, store.Unavailable)
+			cause := client.ErrClosed
+			if name == "context" {
+				cause = context.Canceled
+			}
+			for range 2 {
+				_, err = watch.Next(t.Context())
+				wantEnded(t, name, err, store.Canceled, cause)
+			}
 			watch.Close()
 			cancel()
 		}

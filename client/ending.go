@@ -1,0 +1,74 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/dialkv/dialkv/internal/hint"
+	"github.com/dialkv/dialkv/store"
+)
+
+// ErrClosed is found by errors.Is in the errors of a Client or a Watch that was closed.
+var ErrClosed = errors.New("closed")
+
+var (
+	errClientClosed = fmt.Errorf("the client is %w", ErrClosed)
+	errWatchClosed  = fmt.Errorf("the watch is %w", ErrClosed)
+)
+
+// forCaller returns the error of a call as the application gets it. nil stays nil.
+//
+// If ctx was canceled or the client was closed, an error that invites another attempt is replaced by
+// Canceled. A write that may have been applied keeps saying so, and has Canceled as its cause. Other
+// errors get their hint in the terms of Go.
+func (c *Client) forCaller(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	e := *store.AsError(err)
+	e.Try = hint.ForGo(e.Try)
+	var cause error
+	switch {
+	case c.isClosed() && (e.Retryable() || e.Code == store.SessionExpired): // Close ends the sessions of writes
+		cause = errClientClosed
+	case errors.Is(ctx.Err(), context.Canceled) && e.Retryable():
+		cause = causeOf(ctx)
+	default:
+		return &e
+	}
+	out := &store.Error{Code: store.Canceled, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Cause: cause}
+	if !e.MaybeApplied() {
+		return out
+	}
+	if e.Code != store.NotReplicated {
+		e.Code, e.Msg, e.Try = store.Unknown, "the write may have been applied", ""
+	}
+	e.Cause = &store.Error{Code: store.Canceled, Cause: cause}
+	return &e
+}
+
+// causeOf returns why ctx has ended. The result matches both ctx.Err and context.Cause.
+func causeOf(ctx context.Context) error {
+	err, cause := ctx.Err(), context.Cause(ctx)
+	if cause == nil || errors.Is(cause, err) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, cause)
+}
+
+// expired is store.Expired for a context of the application, which may also have been canceled.
+func expired(ctx context.Context, waitedFor string) *store.Error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return &store.Error{Code: store.Canceled, Cause: causeOf(ctx)}
+	}
+	return store.Expired(ctx, waitedFor)
+}
+
+// whileOpen returns a context that also ends when the client is closed. The caller must call cancel.
+func (c *Client) whileOpen(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
+	ctx, end := context.WithCancel(ctx)
+	stop := context.AfterFunc(c.life, end)
+	context.AfterFunc(ctx, func() { stop() })
+	return ctx, end
+}
