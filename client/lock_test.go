@@ -64,11 +64,11 @@ func TestLockExcludesReleasedClients(t *testing.T) {
 func TestObserveWaitsThroughAnOutage(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		w.feed()
-		ctx := within(t, time.Minute)
+		ctx, began := within(t, time.Minute), time.Now()
 		for _, err := range w.keyspace().Observe(ctx, "e") {
 			if err == nil {
 				w.each(func(n *node) { n.unreachable(refused) })
-			} else if wantCode(t, err, store.Unavailable); ctx.Err() == nil {
+			} else if wantCode(t, err, store.Unavailable); time.Since(began) < time.Minute {
 				t.Errorf("it ended before its deadline: %v", err)
 			}
 		}
