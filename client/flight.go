@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -86,10 +87,10 @@ func (r *groupRead) join(ctx context.Context, s *Session) (err error) {
 			r.c.note(ctx, "joined", tracing.Kind.String("an identical read"))
 			r.page = cloned(*f.page)
 			return nil
-		case f.err == nil || !store.AsError(f.err).Retryable():
+		case f.err == nil || !store.AsError(f.err).Retryable() && !errors.Is(f.err, store.Canceled):
 			return r.run(ctx)
 		}
-		// The failure may be due to the deadline of the other caller, so one of those who wait
+		// The failure may be due to the context of the other caller, so one of those who wait
 		// tries again.
 	}
 	err = store.Unavailable // for joined reads, if an Observer panics

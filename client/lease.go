@@ -36,6 +36,7 @@ func (k *Keyspace) Grant(ctx context.Context, key string, ttl time.Duration, opt
 		return nil, err
 	}
 	l := k.Lease(key, r.Lease)
+	l.k = k.withID(r.Proof.Group.Keyspace)
 	l.renewed(sent, cmp.Or(r.TTL, ttl))
 	return l, nil
 }

@@ -13,7 +13,7 @@ import (
 // there is one attempt here, which has all of the call's time.
 
 func (k *Keyspace) readAt(ctx context.Context, q store.Query, group store.GroupID, s *Session) (page store.Page, err error) {
-	defer func() { err = k.explainAt("get", err) }()
+	defer func() { err = k.explainAt("get", k.c.forCaller(ctx, err)) }()
 	tok, err := s.encode()
 	if err != nil {
 		return page, err
@@ -32,7 +32,7 @@ func (k *Keyspace) readAt(ctx context.Context, q store.Query, group store.GroupI
 }
 
 func (k *Keyspace) writeAt(ctx context.Context, c store.Command, group store.GroupID, s *Session) (result store.Result, err error) {
-	defer func() { err = k.explainAt(c.Name(), err) }()
+	defer func() { err = k.explainAt(c.Name(), k.c.forCaller(ctx, err)) }()
 	tok, err := s.encode()
 	if err != nil {
 		return result, err

@@ -90,7 +90,7 @@ func TestTokenIsAdmittedWhereNobodyKnowsTheCluster(t *testing.T) {
 }
 
 func TestSessionJoinsWhatComesBack(t *testing.T) {
-	c, err := client.Open(t.Context(), client.Config{Seeds: []string{"nowhere"}})
+	c, err := client.Open(t.Context(), client.Config{Seeds: []string{"127.0.0.1:7400"}})
 	must(t, err)
 	defer c.Close()
 	other := store.GroupID{Keyspace: 8}

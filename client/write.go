@@ -25,6 +25,7 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 	if err := c.Check(); err != nil {
 		return store.Result{}, err
 	}
+	k.expectAbsent(&c)
 	sent, fence := c, o.write.fence
 	if fence != nil {
 		if sent, err = fenced(*fence, c); err != nil {

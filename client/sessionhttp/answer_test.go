@@ -66,7 +66,7 @@ func TestBrokenTokenIs400AndDoesNotComeToTheHandler(t *testing.T) {
 }
 
 func TestCookieOfAnyTokenIsSmallEnoughForABrowser(t *testing.T) {
-	c, err := client.Open(t.Context(), client.Config{Seeds: []string{"nowhere"}, Dial: nil})
+	c, err := client.Open(t.Context(), client.Config{Seeds: []string{"127.0.0.1:7400"}, Dial: nil})
 	must(t, err)
 	defer c.Close()
 	long := tok(t, strings.Repeat("ab", 16), 240)

@@ -139,6 +139,9 @@ func (w *watching) follow(ctx context.Context, stream *client.Watch) error {
 			return &store.Error{Code: store.Unavailable, Op: "watch", Msg: fmt.Sprintf("%d of %d changes came in time", w.count, w.most), Try: "a longer --timeout"}
 		case err != nil && ctx.Err() != nil:
 			return nil
+		case err != nil && store.AsError(err).Retryable(): // the watch goes on
+			w.app.progress("%s", sentence(err))
+			continue
 		case err != nil:
 			return err
 		}

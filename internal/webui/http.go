@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/gateway"
+	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/web"
 )
@@ -149,7 +150,7 @@ type failure struct {
 }
 
 func failureOf(err error) *failure {
-	e := store.AsError(err)
+	e := kvpb.Served(err)
 	return &failure{Code: e.Code, Message: err.Error(), Try: e.Try, MaybeApplied: e.MaybeApplied()}
 }
 
