@@ -55,6 +55,9 @@ func EncodeEntry(components []Component) store.Entry {
 	return b
 }
 
+// None returns an entry without components that is not nil, for a place where nil has another meaning.
+func None() store.Entry { return store.Entry{0} }
+
 // DecodeEntry returns the components of an entry, ordered by ID. Input that EncodeEntry would not
 // have produced is Invalid, so equal vectors have equal bytes.
 func DecodeEntry(e store.Entry) ([]Component, error) {

@@ -222,3 +222,23 @@ func (f *freshness) request(began time.Time, bound time.Duration) <-chan struct{
 	}
 	return f.heard
 }
+
+// silentAfter is how long after its last covered answer a peer counts as silent. Peers answer twice a second.
+const silentAfter = time.Second
+
+// holders returns the peers whose last known actor has made one of the writes, and the silent peers, which
+// may have made the others.
+func (f *freshness) holders(writes []causal.Dot, now time.Time) (authors, silent []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, name := range f.members.others {
+		p := f.of(name)
+		if slices.ContainsFunc(writes, func(d causal.Dot) bool { return d.Actor == p.life }) {
+			authors = append(authors, name)
+		}
+		if now.Sub(p.proved) > silentAfter {
+			silent = append(silent, name)
+		}
+	}
+	return authors, silent
+}

@@ -239,6 +239,7 @@ func (s *state) installed(of peerSummary, sync bool) error {
 	s.batch.Delete([]byte{rowInstall})
 	s.batch.DeleteRange([]byte{rowStaged}, []byte{rowStaged + 1})
 	s.vector.Join(of.theirs)
+	s.removed = s.vector.Clone()
 	s.deps = s.deps.Join(of.deps)
 	s.clock.Observe(of.stamp)
 	s.remote++ // makes the replica announce its new vector to the peers

@@ -3,6 +3,7 @@ package ap
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/token"
@@ -124,12 +125,12 @@ const mostNamed = 4 // dots in a message
 
 func (r *Replica) lost(op string, lost []causal.Dot) *store.Error {
 	return r.fault(store.WritesLost, op,
-		fmt.Sprintf("writes that the session has seen are lost, every member was heard: of %d actors, up to %s", len(lost), fmt.Sprint(lost[:min(mostNamed, len(lost))])),
-		"a new session: drop the token, or the --session file, and read again what it was about")
+		fmt.Sprintf("writes that the session has seen are lost: no member has them (up to %s)", lost[:min(mostNamed, len(lost))]),
+		"to give up the lost writes of the session, or a new session")
 }
 
 func (r *Replica) unreachable(ctx context.Context, op string, v *view, n need) *store.Error {
-	const elsewhere = "the node the session used before, a longer timeout, or --level eventual if older is acceptable"
+	const elsewhere = "again when that node is reachable, the level eventual, or to give up those writes of the session"
 	var e *store.Error
 	switch {
 	case v == nil:
@@ -143,11 +144,24 @@ func (r *Replica) unreachable(ctx context.Context, op string, v *view, n need) *
 		n.Vector = all
 		missing := v.vector.Missing(n.Vector)
 		e = r.fault(store.SessionUnreachable, op,
-			fmt.Sprintf("this replica has not seen what the session has: of %d actors, up to %s", len(missing), fmt.Sprint(missing[:min(mostNamed, len(missing))])),
+			fmt.Sprintf("%s writes of this session that this replica lacks (up to %s)", r.holdersOf(missing), missing[:min(mostNamed, len(missing))]),
 			elsewhere)
 	}
 	e.Cause = context.Cause(ctx)
 	return e
+}
+
+// holdersOf returns the beginning of a sentence that names the members with these writes, such as "n1 has".
+func (r *Replica) holdersOf(writes []causal.Dot) string {
+	switch authors, silent := r.fresh.holders(writes, time.Now()); {
+	case len(authors) == 1:
+		return authors[0] + " has"
+	case len(authors) > 1:
+		return strings.Join(authors, " and ") + " have"
+	case len(silent) > 0:
+		return strings.Join(silent, " or ") + " may have"
+	}
+	return "another replica may have"
 }
 
 // encodeDots encodes dots of different actors as an entry of a session.

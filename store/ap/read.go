@@ -150,11 +150,14 @@ func (r *Replica) page(ctx context.Context, v *view, q store.Query) (page store.
 		return r.scan(ctx, v, q, scan.RangeOf(q))
 	}
 	siblings, err := v.siblings(q.Key)
-	siblings = r.alive(siblings)
-	if err != nil || len(siblings) == 0 {
+	if err != nil {
 		return store.Page{}, "", err
 	}
-	return store.Page{Items: []store.Item{r.shown(q.Key, siblings, q.Siblings)}}, "", nil
+	page.KeyEntry = v.keyEntry(siblings)
+	if siblings = r.alive(siblings); len(siblings) > 0 {
+		page.Items = []store.Item{r.shown(q.Key, siblings, q.Siblings)}
+	}
+	return page, "", nil
 }
 
 // item decodes a row of the view. A deleted counter counts as not found.

@@ -29,6 +29,10 @@ const milestone = 64
 type state struct {
 	space  *engine.Space
 	vector causal.Vector
+	// removed covers every write that has left no sibling of its own, such as a delete. If removedShared
+	// is set, a view refers to it, and it must be copied before a change.
+	removed       causal.Vector
+	removedShared bool
 	journal
 	deadlines
 	cutEvery uint64 // bytes of log between the places where it can be cut
@@ -78,6 +82,7 @@ func load(space *engine.Space, cutEvery, grace uint64) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.removed = s.vector.Clone()
 	s.next = 1 // unknown until the rows are read
 	view := space.View()
 	defer view.Close()
@@ -195,6 +200,12 @@ func (s *state) apply(e *entry) error {
 	after := s.pruned(causal.Apply(before, e.Write), e.Dot)
 	s.store(e.key, before, after)
 	s.vector[e.Dot.Actor] = e.Dot.N
+	if !slices.ContainsFunc(after, func(is causal.Sibling) bool { return is.Dot == e.Dot }) {
+		if s.removedShared {
+			s.removed, s.removedShared = s.removed.Clone(), false
+		}
+		s.removed[e.Dot.Actor] = e.Dot.N
+	}
 	s.deps = s.deps.Join(e.deps)
 	s.clock.Observe(e.Stamp)
 	if err := s.append(e.raw, siblingsRow(e, after)); err != nil {

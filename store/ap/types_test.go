@@ -379,3 +379,35 @@ func TestSiblingsOfAnotherPolicyAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyEntryCoversItsKeyAndNoPutOfAnother(t *testing.T) {
+	run(t, 3, Config{Policy: store.Set}, func(w *world) {
+		for _, key := range []string{"untouched", "grown", "shrunk", "deleted"} {
+			w.write("n1", putField(key, "a", ""))
+			w.write("n1", putField(key, "b", ""))
+		}
+		time.Sleep(time.Second)
+		w.cut([]string{"n1"}, []string{"n2", "n3"})
+		expectHeld := func(key string, want bool) {
+			t.Helper()
+			entry := w.read("n1", store.Query{Key: key}).KeyEntry
+			if held := w.at("n2").Holds(entry); entry == nil || held != want {
+				t.Errorf("n2 holds the entry %x of %s: %v, want %v", entry, key, held, want)
+			}
+		}
+
+		w.write("n1", putField("grown", "c", ""))
+		expectHeld("grown", false)
+		expectHeld("untouched", true)
+		expectHeld("absent", true)
+		w.write("n1", removeField("shrunk", "a"))
+		expectHeld("shrunk", false)
+		w.write("n1", erase("deleted"))
+		expectHeld("deleted", false)
+		w.stop("n1")
+		w.start("n1")
+		time.Sleep(time.Second)
+		expectHeld("shrunk", false)
+		expectHeld("deleted", false)
+	})
+}

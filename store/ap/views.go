@@ -30,6 +30,8 @@ type view struct {
 	context func() store.Entry // context of a reader of this view
 	text    func() string      // in readable form
 
+	removals func() []causal.Dot // state.removed, as the dots of an entry
+
 	holders int // guarded by views.mu
 }
 
@@ -43,6 +45,9 @@ func newView(snap *engine.View, s *state) *view {
 	v.entry = sync.OnceValue(func() store.Entry { return encodeDots(seen().dots(v.closures)) })
 	v.context = sync.OnceValue(func() store.Entry { return encodeContext(seen(), v.closures) })
 	v.others = sync.OnceValue(v.deps.Encode)
+	removed := s.removed
+	s.removedShared = true
+	v.removals = sync.OnceValue(func() []causal.Dot { return shortened(removed, v.closures, v.covered).dots(v.closures) })
 	v.text = sync.OnceValue(func() string { return seen().text() })
 	return v
 }
@@ -56,6 +61,23 @@ func (v *view) siblings(key string) (siblings []causal.Sibling, err error) {
 		return nil
 	})
 	return siblings, err
+}
+
+// keyEntry returns the entry that covers the state of a key with these siblings. A replica that has
+// applied them has applied all that they superseded. A delete leaves no trace at its key, so the entry
+// covers the deletes of all keys.
+func (v *view) keyEntry(siblings []causal.Sibling) store.Entry {
+	components := make([]token.Component, 0, 8)
+	for _, d := range v.removals() {
+		components = append(components, token.Component{ID: uint64(d.Actor), N: d.N})
+	}
+	for _, s := range siblings {
+		components = append(components, token.Component{ID: uint64(s.Dot.Actor), N: s.Dot.N})
+	}
+	if len(components) == 0 {
+		return token.None()
+	}
+	return token.EncodeEntry(components)
 }
 
 // views holds the current view, and closes each view when its last holder releases it. The mutex
