@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -60,7 +59,7 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 	}
 	ctx, cancel := k.c.bounded(ctx, o.timeout)
 	defer cancel()
-	seen := o.session.Token()
+	seen := o.session.branch()
 	got := make([]Got, len(keys))
 	var bytes atomic.Int64
 	err = k.spread(ctx, len(keys), o.session, func(i int) string { return keys[i] }, func(i int) {
@@ -105,7 +104,7 @@ func (k *Keyspace) Batch(ctx context.Context, commands []store.Command, opts ...
 	}
 	ctx, cancel := k.c.bounded(ctx, o.timeout)
 	defer cancel()
-	seen := o.session.Token()
+	seen := o.session.branch()
 	done := make([]Done, len(commands))
 	err = k.spread(ctx, len(commands), o.session, func(i int) string { return commands[i].Key }, func(i int) {
 		done[i].Err = k.branch(o.session, seen, func(in Option) error {
@@ -128,9 +127,6 @@ func (k *Keyspace) spread(ctx context.Context, n int, s *Session, key func(i int
 		return k.explain(asRead(store.AsError(err)))
 	}
 	groups := byGroup(ks, n, key)
-	if _, err := s.encode(slices.Collect(maps.Keys(groups))...); err != nil { // or it could not remember the answers
-		return k.explain(err)
-	}
 	share := max(1, batchInFlight/len(groups))
 	var all sync.WaitGroup
 	for _, list := range groups {
@@ -144,6 +140,7 @@ func (k *Keyspace) spread(ctx context.Context, n int, s *Session, key func(i int
 		}
 	}
 	all.Wait()
+	k.c.compactIfDue(ctx, s, 0)
 	return nil
 }
 
@@ -158,19 +155,9 @@ func byGroup(ks shard.Keyspace, n int, key func(i int) string) map[store.GroupID
 
 // branch makes one call of a batch, in the session as it was when the batch began, so that the
 // calls do not depend on each other. Afterwards the session has also seen what the call has seen.
-func (k *Keyspace) branch(s *Session, seen string, do func(in Option) error) error {
-	own, err := k.c.ResumeSession(seen)
-	if err != nil {
-		return k.explain(err)
-	}
-	err = do(In(own))
-	if own.Outdated() {
-		s.outdated.Store(true)
-	}
-	if failed := s.absorb(own); failed != nil && err == nil {
-		err = k.explain(&store.Error{Code: store.Unknown, Msg: "the session cannot remember the answer", Cause: failed})
-	}
-	return err
+func (k *Keyspace) branch(s, seen *Session, do func(in Option) error) error {
+	branch := seen.branch()
+	return k.explain(s.absorb(branch, do(In(branch))))
 }
 
 func checkCount(of string, n int, o options) error {

@@ -372,20 +372,13 @@ func TestBatchGoesOnAfterARestore(t *testing.T) {
 	})
 }
 
-// More groups than a session has room for are refused before anything is done in them.
-func TestBatchThatItsSessionHasNoRoomForIsNotSent(t *testing.T) {
+func TestBatchMayUseManyGroups(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
 		w.sharded(64)
-		c := w.open(nil)
-		ks := c.Keyspace("ks")
-		_, err := ks.Batch(t.Context(), putsOf(keys(400), "v"))
-		wantCode(t, err, store.TooLarge)
-		_, err = ks.GetMulti(t.Context(), keys(400))
-		wantCode(t, err, store.TooLarge)
-		if len(w.writes()) > 0 {
-			t.Errorf("%d writes were sent", len(w.writes()))
-		}
-		_, err = ks.Batch(t.Context(), putsOf(keys(10), "v"))
+		done, err := w.keyspace().Batch(t.Context(), putsOf(keys(400), "v"))
 		must(t, err)
+		for _, d := range done {
+			must(t, d.Err)
+		}
 	})
 }

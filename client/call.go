@@ -38,6 +38,7 @@ type operation struct {
 	repeatable    repeatable
 	pick          func(route []string) []string // changes the order of the members, or leaves some out; nil: no change
 	hosts         *hosts                        // nodes that have served such calls where others could not; nil: every node can
+	sessionWait   time.Duration                 // limits the wait for what the session has seen, at all nodes together; 0: no limit
 	hedge         bool                          // another call does the same: this one makes one attempt
 	// A call has either a request, whose answer is decoded into response, or send, for operations
 	// with a stream of their own. send returns the node's error only if it also returns answered.

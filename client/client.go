@@ -218,7 +218,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if c.conns.tls, err = cfg.secure(); err != nil {
 		return nil, err
 	}
-	c.session.Store(&Session{})
+	c.session.Store(c.newOwnSession())
 	c.life, c.end = context.WithCancel(tracing.Apart(context.WithoutCancel(ctx)))
 	c.readers = readers{next: make(chan func()), closed: c.life.Done()}
 	if c.local == nil { // a node's own client can always ask that node

@@ -51,30 +51,35 @@ type follower struct {
 
 // follow establishes a watch of one group. ctx limits that, and life how long the watch goes on.
 func (k *Keyspace) follow(life, ctx context.Context, ks shard.Keyspace, n uint32, q store.WatchQuery, o options) (*follower, error) {
-	seen, err := k.c.ResumeSession(o.session.Token())
-	if err != nil {
-		return nil, err
-	}
-	f := &follower{k: k, ks: ks, group: store.GroupID{Keyspace: ks.ID, Shard: n}, q: q, seen: seen, next: q.From}
-	if ks.Mode == store.AP {
-		if err := f.place(ctx, o.since); err != nil {
-			return nil, err
-		}
-		return f, f.connect(life, ctx)
-	}
-	if o.since != nil {
+	if ks.Mode == store.CP && o.since != nil {
 		return nil, invalid("a watch of a cp keyspace goes on at a revision", "the one behind the last that was seen, as From")
 	}
-	if f.next == 0 {
-		// The first revision must be known, or a stream that breaks before its first message could
-		// not be resumed without a gap.
-		page, err := k.readPage(ctx, ks, position(q), options{shard: &n, session: seen})
-		if err != nil {
+	f := &follower{k: k, ks: ks, group: store.GroupID{Keyspace: ks.ID, Shard: n}, q: q, next: q.From}
+	a := access{group: f.group, keys: []span{spanOf(position(q))}, level: store.Causal}
+	if q.Key != "" {
+		a.keys[0] = span{from: q.Key}
+	}
+	var page store.Page
+	_, err := k.withSession(ctx, o.session, a, func(s *Session, wait time.Duration) (err error) {
+		f.seen = s.branchFor(f.group)
+		// The beginning must be known, or a stream that breaks before its first message could not be resumed
+		// without a gap. The read also finds out whether the client's own session can be reached.
+		if q.From == 0 && o.since == nil || wait > 0 {
+			page, err = k.readPage(kvpb.WithSessionWait(ctx, wait), ks, position(q), options{shard: &n, session: f.seen})
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case ks.Mode == store.AP:
+		if err := f.place(o.since); err != nil {
 			return nil, err
 		}
-		f.next = page.Revision + 1
+	default:
+		f.next = cmp.Or(q.From, page.Revision+1)
+		f.begin = f.next - 1
 	}
-	f.begin = f.next - 1
 	return f, f.connect(life, ctx)
 }
 
@@ -84,9 +89,8 @@ func position(q store.WatchQuery) store.Query {
 	return store.Query{Prefix: cmp.Or(q.Key, q.Prefix), Limit: 1, KeysOnly: true, Level: store.Causal}
 }
 
-// place sets what a watch of an ap keyspace begins after. It must be known before the first stream,
-// so that a broken one can be resumed without a gap.
-func (f *follower) place(ctx context.Context, since *string) (err error) {
+// place sets what a watch of an ap keyspace begins after.
+func (f *follower) place(since *string) (err error) {
 	from := f.seen
 	switch {
 	case since != nil:
@@ -95,8 +99,6 @@ func (f *follower) place(ctx context.Context, since *string) (err error) {
 		from = &Session{}
 	case f.q.From > 1:
 		err = invalid(fmt.Sprintf("the watch begins at revision %d, and an ap keyspace has no revisions", f.q.From), "client.Since, or 1")
-	default:
-		_, err = f.k.readPage(ctx, f.ks, position(f.q), options{shard: &f.group.Shard, session: f.seen})
 	}
 	if err == nil {
 		f.since, err = from.forGroup(f.group)
@@ -238,7 +240,7 @@ func (f *follower) connect(life, ctx context.Context) error {
 	if f.k.c.cfg.At != "" {
 		return f.enter(life, ctx)
 	}
-	tok, err := f.seen.encode(f.group)
+	tok, err := f.seen.encodeFor(f.group)
 	if err != nil {
 		return err
 	}
@@ -257,7 +259,7 @@ func (f *follower) connect(life, ctx context.Context) error {
 
 // enter opens a stream at the node of Config.At.
 func (f *follower) enter(life, ctx context.Context) error {
-	tok, err := f.seen.encode()
+	tok, err := f.seen.encodeFor(f.group)
 	if err != nil {
 		return err
 	}
@@ -367,6 +369,11 @@ func (s *Session) passed(c *Client, u update) error {
 
 // saw adds a change to the session.
 func (s *Session) saw(c *Client, u update) error {
+	if s.own != nil {
+		for _, e := range u.Events {
+			s.own.note(u.Group, []span{{from: e.Key}}, need{read: u.entry})
+		}
+	}
 	if len(u.token) > 0 {
 		return s.merge(u.token, nil)
 	}

@@ -10,7 +10,7 @@ import (
 // called from the goroutines of calls, several at once, and must return soon, because the calls
 // wait for them. They must not use the client.
 //
-// A client with Config.At makes no attempts itself and reports only its fallbacks.
+// A client with Config.At makes no attempts itself and reports only Fallback, Unordered and Lost.
 type Observer struct {
 	// Call is called at the end of each call on one group, after all its attempts.
 	Call func(CallEvent)
@@ -30,6 +30,12 @@ type Observer struct {
 	Hedge func(HedgeEvent)
 	// Joined is called when a read has used the answer to an identical one.
 	Joined func(keyspace string)
+	// Unordered is called for each call that names no session and gives up the order across keys: see
+	// store.Proof.Unordered.
+	Unordered func(keyspace string)
+	// Lost is called, from a goroutine of the client, when writes that calls without a session have seen
+	// are lost for good, and the client goes on without them.
+	Lost func(Missing)
 }
 
 // CallEvent describes a call that has ended.

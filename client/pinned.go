@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -12,14 +13,15 @@ import (
 // A client with Config.At sends every call to that node, whose own client makes the attempts. So
 // there is one attempt here, which has all of the call's time.
 
-func (k *Keyspace) readAt(ctx context.Context, q store.Query, group store.GroupID, s *Session) (page store.Page, err error) {
+func (k *Keyspace) readAt(ctx context.Context, q store.Query, group store.GroupID, s *Session, wait time.Duration) (page store.Page, err error) {
 	defer func() { err = k.explainAt("get", k.c.forCaller(ctx, err)) }()
-	tok, err := s.encode()
+	tok, err := k.c.wholeToken(ctx, s)
 	if err != nil {
 		return page, err
 	}
 	r, response := kvpb.ToQuery(q), new(kvpb.ReadResponse)
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = k.name, group.Shard, tok, k.c.traceContext(ctx), kvpb.UserOf(ctx)
+	r.SessionWaitNs = int64(wait)
 	if err := k.c.invokeAt(ctx, kvpb.Front_Read_FullMethodName, r, response); err != nil {
 		return page, asRead(store.AsError(err))
 	}
@@ -31,21 +33,19 @@ func (k *Keyspace) readAt(ctx context.Context, q store.Query, group store.GroupI
 	return page, err
 }
 
-func (k *Keyspace) writeAt(ctx context.Context, c store.Command, group store.GroupID, s *Session) (result store.Result, err error) {
+func (k *Keyspace) writeAt(ctx context.Context, c store.Command, group store.GroupID, s *Session, wait time.Duration) (result store.Result, err error) {
 	defer func() { err = k.explainAt(c.Name(), k.c.forCaller(ctx, err)) }()
-	tok, err := s.encode()
+	tok, err := k.c.wholeToken(ctx, s)
 	if err != nil {
 		return result, err
 	}
 	r, response := kvpb.ToCommand(c), new(kvpb.WriteResponse)
 	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = k.name, group.Shard, tok, k.c.traceContext(ctx), kvpb.UserOf(ctx)
+	r.SessionWaitNs = int64(wait)
 	if err := k.c.invokeAt(ctx, kvpb.Front_Write_FullMethodName, r, response); err != nil {
 		return result, err
 	}
 	result, err = kvpb.FromResult(response)
-	if c.Context == nil {
-		s.noteError(err)
-	}
 	switch merged := s.merge(response.GetToken(), tok); {
 	case merged == nil:
 	case err == nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -39,7 +40,7 @@ func (k *Keyspace) read(ctx context.Context, q store.Query, o options) (page sto
 	timed := withTimeout(ctx, o.timeout, k.c.cfg.Timeout)
 	defer timed.Free()
 	if k.c.cfg.At != "" && !q.Scan() {
-		return k.readAt(timed, q, store.GroupID{}, o.session) // that node's client finds the group
+		return k.readGroup(timed, shard.Keyspace{}, store.GroupID{}, q, o.session) // that node's client finds the group
 	}
 	err = k.routed(timed, func(ks shard.Keyspace) error {
 		page, err = k.readPage(timed, ks, q, o)
@@ -54,11 +55,12 @@ type groupRead struct {
 	keyspace shard.Keyspace
 	group    store.GroupID
 	query    store.Query
-	token    []byte     // what the answer must cover
-	hosts    *hosts     // see operation
-	mayHedge bool       // send a second read if the answer is late
-	hedge    bool       // another call reads the same
-	page     store.Page // the answer, once the read has succeeded
+	token    []byte        // what the answer must cover
+	hosts    *hosts        // see operation
+	wait     time.Duration // see operation.sessionWait
+	mayHedge bool          // send a second read if the answer is late
+	hedge    bool          // another call reads the same
+	page     store.Page    // the answer, once the read has succeeded
 }
 
 // readPage reads from the group of the key, or from that of o.shard.
@@ -67,12 +69,42 @@ func (k *Keyspace) readPage(ctx context.Context, ks shard.Keyspace, q store.Quer
 	if err != nil {
 		return page, err
 	}
-	c, s, group := k.c, o.session, store.GroupID{Keyspace: ks.ID, Shard: shard}
-	if c.cfg.At != "" {
-		return k.readAt(ctx, q, group, s)
+	return k.readGroup(ctx, ks, store.GroupID{Keyspace: ks.ID, Shard: shard}, q, o.session)
+}
+
+// readGroup reads from a group, and records the answer in the session.
+func (k *Keyspace) readGroup(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session) (page store.Page, err error) {
+	a := access{group: group, keys: []span{spanOf(q)}, level: q.Level}
+	if q.Page != "" {
+		a.level = store.Eventual // the first page has covered the session
 	}
-	r := &groupRead{c: c, keyspace: ks, group: group, query: q, hosts: c.hostsOf(q, s), mayHedge: c.hedges != nil && !q.Scan()}
-	if r.token, err = s.encode(group); err != nil {
+	unordered, err := k.withSession(ctx, s, a, func(s *Session, wait time.Duration) (err error) {
+		if k.c.cfg.At != "" {
+			page, err = k.readAt(ctx, q, group, s, wait)
+		} else {
+			page, err = k.c.readIn(ctx, ks, group, q, s, wait)
+		}
+		return err
+	})
+	if err != nil {
+		return store.Page{}, asRead(store.AsError(err))
+	}
+	page.Proof.Unordered = unordered
+	if s.own != nil && !q.Leases {
+		s.own.note(cmp.Or(group, page.Proof.Group), a.keys, readNeed(q, &page))
+	}
+	keep := uint64(0)
+	if q.Scan() && ks.Mode == store.AP {
+		keep = ks.ID // a watch may begin after these entries: see Since
+	}
+	k.c.compactIfDue(ctx, s, keep)
+	return page, nil
+}
+
+// readIn makes the call of a read in a session.
+func (c *Client) readIn(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
+	r := &groupRead{c: c, keyspace: ks, group: group, query: q, hosts: c.hostsOf(q, s), wait: wait, mayHedge: c.hedges != nil && !q.Scan()}
+	if r.token, err = s.encodeFor(group); err != nil {
 		return page, err
 	}
 	if q.Page != "" {
@@ -133,7 +165,7 @@ func (r *groupRead) run(ctx context.Context) (err error) {
 	defer k.free()
 	k.operation = operation{
 		c: c, op: opOf(r.query), keyspace: r.keyspace, group: r.group, level: level,
-		hosts: r.hosts, prefersLeader: ledBest(level, r.keyspace.Mode), hedge: r.hedge,
+		hosts: r.hosts, prefersLeader: ledBest(level, r.keyspace.Mode), hedge: r.hedge, sessionWait: r.wait,
 	}
 	if r.hedge {
 		k.pick = func(route []string) []string { return route[min(1, len(route)):] } // the other read is at the first
@@ -146,7 +178,7 @@ func (r *groupRead) run(ctx context.Context) (err error) {
 	request := &k.read
 	request.SetQuery(&r.query)
 	request.Cluster, request.Keyspace, request.KeyspaceId, request.Shard = c.router.cluster(), r.keyspace.Name, r.group.Keyspace, r.group.Shard
-	request.Token = r.token
+	request.Token, request.SessionWaitNs = r.token, int64(k.waitAtNode())
 	k.request, k.response = request, &k.answer
 	if err = k.run(ctx); err == nil {
 		r.page = k.response.(*kvpb.ReadAnswer).Page

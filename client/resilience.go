@@ -25,6 +25,10 @@ type Resilience struct {
 	// NoSingleFlight disables the sharing of reads. Otherwise an eventual or bounded read uses the
 	// answer to an identical read in progress, if its level allows that.
 	NoSingleFlight bool
+	// StrictOrder makes the calls that name no session as strict as those of a named one: while a write
+	// that the client has seen cannot be reached, they fail, whatever their keys. Otherwise only calls on
+	// the keys of that write fail, and the others have Proof.Unordered.
+	StrictOrder bool
 }
 
 // Breaker configures the circuit breakers. Each node has one.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/health"
@@ -33,6 +34,9 @@ func (k *call) next(ctx context.Context, err *store.Error) retry {
 	if received {
 		k.received++
 	}
+	if k.sessionWait > 0 && !k.maybeApplied && (err.Code == store.SessionUnreachable || k.refusal != nil && k.refusal.Code == store.SessionUnreachable) {
+		return k.afterSessionRefusal(err)
+	}
 	atOnce := false
 	switch {
 	case k.slowLeader(), k.reach == answered && err.Code == store.Overloaded && k.needsLeader:
@@ -61,6 +65,25 @@ func (k *call) next(ctx context.Context, err *store.Error) retry {
 		k.c.note(ctx, "wait before another attempt", waitOf(r.delay))
 	}
 	return r
+}
+
+// afterSessionRefusal returns what follows when a replica lacks what the session has seen, and the call
+// must not wait long for it: one attempt at each other replica that answers.
+func (k *call) afterSessionRefusal(err *store.Error) retry {
+	if err.Code == store.SessionUnreachable {
+		k.refusal = err
+	}
+	rest := slices.DeleteFunc(k.route[k.tried:], func(node string) bool { return k.c.router.node(node).Silent() })
+	k.route = k.route[:k.tried+len(rest)]
+	return retry{again: k.othersLeft() && err.Retryable() && !k.needsLeader && !k.hedge}
+}
+
+// waitAtNode returns how long one node may wait for what the session has seen; 0 is no limit.
+func (k *call) waitAtNode() time.Duration {
+	if k.needsLeader || k.sessionWait == 0 {
+		return k.sessionWait
+	}
+	return max(k.sessionWait/time.Duration(max(len(k.keyspace.Members(k.group.Shard)), 1)), 1)
 }
 
 // refusesLevel reports whether a replica could not serve the level or the session, which says nothing

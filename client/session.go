@@ -13,13 +13,18 @@ import (
 
 // Session is what a sequence of calls has read and written, in all groups and keyspaces of a
 // cluster. Later calls of the session are shown at least that, as far as their level promises it.
-// It is safe for concurrent use, but concurrent calls are not ordered.
+// If no reachable replica has it, they fail with SessionUnreachable or WritesLost: see
+// [Client.GiveUp]. It is safe for concurrent use, but concurrent calls are not ordered.
 type Session struct {
 	hosts    hosts
 	outdated atomic.Bool
+	refusal  atomic.Pointer[store.Error] // of the last call that blocksSession reports, until GiveUp
+	own      *ownSession                 // nil, unless it is the client's own session or a branch of it
+	isBranch bool                        // it is a copy for some calls, and is not shortened
 
-	mu  sync.Mutex
-	tok token.Token
+	mu         sync.Mutex
+	tok        token.Token
+	compaction compaction
 }
 
 // ResumeSession returns the session with this Token, which may be from another process. The empty
@@ -44,19 +49,92 @@ func (s *Session) Token() string {
 // cluster was restored since the session read it. Continue in a new session.
 func (s *Session) Outdated() bool { return s.outdated.Load() }
 
+// Err returns why calls of the session were refused: TokenMismatch if it is Outdated, or else the last
+// SessionUnreachable or WritesLost since [Client.GiveUp]. It returns nil if there was none.
+func (s *Session) Err() error {
+	if s.Outdated() {
+		return &store.Error{Code: store.TokenMismatch, Msg: "the session is from before a restore", Try: "client.NewSession"}
+	}
+	if refusal := s.refusal.Load(); refusal != nil {
+		return refusal
+	}
+	return nil
+}
+
+// JoinErr adds the Err that the session had in another process, to which it was sent. It ignores other
+// errors.
+func (s *Session) JoinErr(err error) { s.noteError(err) }
+
+// blocksSession reports whether a call was refused because writes that its session has seen are missing.
+func blocksSession(err error) bool {
+	if err == nil {
+		return false
+	}
+	code := store.AsError(err).Code
+	return code == store.SessionUnreachable || code == store.WritesLost
+}
+
 // noteError notes the error of a call that has sent this session's token only.
 func (s *Session) noteError(err error) {
-	if err != nil && store.AsError(err).Code == store.TokenMismatch {
+	if s.noteRefusal(err); err != nil && store.AsError(err).Code == store.TokenMismatch {
 		s.outdated.Store(true)
 	}
 }
 
-// encode returns the token for a request. It fails if the token has no room for what answers of these
-// groups will add.
-func (s *Session) encode(groups ...store.GroupID) ([]byte, error) {
+// noteRefusal notes the error of any call of the session.
+func (s *Session) noteRefusal(err error) {
+	if blocksSession(err) {
+		s.refusal.Store(store.AsError(err))
+	}
+}
+
+// encode returns the whole token.
+func (s *Session) encode() ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.tok.Encode()
+}
+
+// encodeFor returns the part of the token that a read of the group needs.
+func (s *Session) encodeFor(group store.GroupID) ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tok.Only(group).Encode()
+}
+
+// entryOr returns an entry that covers all that the session has seen of the group, or def if the token
+// does not have one.
+func (s *Session) entryOr(group store.GroupID, def store.Entry) store.Entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.tok.For(store.CatalogGroup, store.Causal) != nil {
+		return def // the catalog has a part of it
+	}
+	return s.tok.For(group, store.Causal)
+}
+
+// snapshot returns a copy of the token.
+func (s *Session) snapshot() token.Token {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tok.Clone()
+}
+
+// branch returns a copy of the session for calls whose answers it gets later, by absorb.
+func (s *Session) branch() *Session { return &Session{own: s.own, isBranch: true, tok: s.snapshot()} }
+
+// branchFor returns a strict copy of what a read of the group needs of the session.
+func (s *Session) branchFor(group store.GroupID) *Session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &Session{isBranch: true, tok: s.tok.Only(group).Clone()}
+}
+
+// emptyBranch returns a branch of the same cluster that has seen nothing.
+func (s *Session) emptyBranch() *Session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &Session{isBranch: true, tok: token.Token{Cluster: s.tok.Cluster, Epoch: s.tok.Epoch}}
 }
 
 // answer is what a session must remember of an answer: its entry, and its dependencies in other
@@ -139,19 +217,18 @@ func (s *Session) progress(group store.GroupID) (uint64, error) {
 	return token.Sum(s.tok.For(group, store.Monotonic))
 }
 
-// absorb adds what another session has seen, if there is room for it. The other must not be used
-// afterwards.
-func (s *Session) absorb(other *Session) error {
+// absorb adds what a branch has seen in a call, and returns the outcome of that call.
+func (s *Session) absorb(branch *Session, outcome error) error {
+	if s.noteRefusal(outcome); branch.Outdated() {
+		s.outdated.Store(true)
+	}
+	seen := branch.snapshot()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := other.tok.Merge(s.tok); err != nil {
-		return err
+	if err := s.tok.Merge(seen); err != nil && outcome == nil {
+		return &store.Error{Code: store.Unknown, Msg: "the session cannot remember the answer: " + err.Error()}
 	}
-	if _, err := other.tok.Encode(); err != nil {
-		return err
-	}
-	s.tok = other.tok
-	return nil
+	return outcome
 }
 
 // sessionKey is the key under which a context holds the session for one client. Other clients do not
@@ -177,7 +254,7 @@ func (c *Client) sessionIn(ctx context.Context) *Session {
 		return s
 	}
 	if own := c.session.Load(); own.Outdated() {
-		c.session.CompareAndSwap(own, &Session{})
+		c.session.CompareAndSwap(own, c.newOwnSession())
 	}
 	return c.session.Load()
 }
@@ -216,8 +293,8 @@ func (s *Session) Join(tok string) error {
 	return s.tok.Merge(t)
 }
 
-// MaxToken is the maximum length of a token. A session that would need a longer one returns
-// TooLarge.
+// MaxToken is the maximum length of a token. Nodes shorten a session long before, however many groups it
+// uses. While they cannot, the writes of a session with a longer token fail with TooLarge.
 const MaxToken = token.MaxString
 
 // remember adds the answer to a write to the session: what was written, or what a failed condition

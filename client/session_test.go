@@ -82,7 +82,7 @@ func TestCallsWithoutASessionShareTheClients(t *testing.T) {
 
 func TestTokenIsKeptWhenACallIsRepeated(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
-		ks := w.keyspace()
+		ks := w.open(func(cfg *client.Config) { cfg.Resilience.StrictOrder = true }).Keyspace("ks")
 		_, err := ks.Put(t.Context(), "k", value)
 		must(t, err)
 		var entries []store.Entry

@@ -168,7 +168,13 @@ func (w *Watch) Next(ctx context.Context) (Change, error) {
 	for w.checkEnded(); w.err == nil; w.checkEnded() {
 		select {
 		case u := <-w.updates:
-			if w.take(u); w.err == nil && (len(u.Events) > 0 || w.progress) {
+			w.take(u)
+			if w.since == nil { // on ap the token of the session may be the Since of another watch
+				w.c.compactIfDue(ctx, w.session, 0)
+			} else {
+				w.c.compactIfDue(ctx, w.session, u.Group.Keyspace)
+			}
+			if w.err == nil && (len(u.Events) > 0 || w.progress) {
 				if w.since != nil {
 					u.Resume = w.since.Token()
 				}

@@ -1,8 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -35,7 +37,7 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 	timed := withTimeout(ctx, o.timeout, k.c.cfg.Timeout)
 	defer timed.Free()
 	if k.c.cfg.At != "" && hasKey(sent) && o.write.lease == nil {
-		result, err = k.writeAt(timed, sent, store.GroupID{}, o.session)
+		result, err = k.writeGroup(timed, shard.Keyspace{}, store.GroupID{}, sent, o.session)
 	} else {
 		err = k.routed(timed, func(ks shard.Keyspace) error {
 			result, err = k.write(timed, ks, sent, o)
@@ -54,17 +56,45 @@ func (k *Keyspace) write(ctx context.Context, ks shard.Keyspace, cmd store.Comma
 	if err != nil {
 		return result, err
 	}
-	c, s := k.c, o.session
-	if c.cfg.At != "" {
-		return k.writeAt(ctx, cmd, group, s)
+	return k.writeGroup(ctx, ks, group, cmd, o.session)
+}
+
+// writeGroup writes to a group, and records the answer in the session.
+func (k *Keyspace) writeGroup(ctx context.Context, ks shard.Keyspace, group store.GroupID, cmd store.Command, s *Session) (result store.Result, err error) {
+	a := access{group: group, keys: appendSpans(make([]span, 0, 1), &cmd), write: true}
+	unordered, err := k.withSession(ctx, s, a, func(s *Session, wait time.Duration) (err error) {
+		if k.c.cfg.At != "" {
+			result, err = k.writeAt(ctx, cmd, group, s, wait)
+		} else {
+			result, err = k.c.writeIn(ctx, ks, group, cmd, s, wait)
+		}
+		if s.noteRefusal(err); cmd.Context == nil { // otherwise a mismatch may be that of the context
+			s.noteError(err)
+		}
+		return err
+	})
+	result.Proof.Unordered = unordered
+	switch group = cmp.Or(group, result.Proof.Group); {
+	case err == nil:
+		s.own.note(group, a.keys, need{wrote: result.Entry})
+	case isDefinite(err):
+		s.own.note(group, a.keys, need{read: result.Entry})
+	default:
+		return result, err
 	}
-	tok, err := s.encode(group)
+	k.c.compactIfDue(ctx, s, 0)
+	return result, err
+}
+
+// writeIn makes the call of a write in a session.
+func (c *Client) writeIn(ctx context.Context, ks shard.Keyspace, group store.GroupID, cmd store.Command, s *Session, wait time.Duration) (result store.Result, err error) {
+	tok, err := c.wholeToken(ctx, s)
 	if err != nil {
 		return result, err
 	}
 	w := writeCalls.Get().(*writeCall)
 	defer func() { *w = writeCall{}; writeCalls.Put(w) }()
-	w.operation = operation{c: c, op: cmd.Name(), keyspace: ks, group: group, repeatable: atSameNode, hosts: &s.hosts}
+	w.operation = operation{c: c, op: cmd.Name(), keyspace: ks, group: group, repeatable: atSameNode, hosts: &s.hosts, sessionWait: wait}
 	open := randomSession
 	if ks.Mode == store.CP {
 		w.repeatable, w.prefersLeader, w.needsLeader = inGroup, true, true
@@ -75,9 +105,6 @@ func (k *Keyspace) write(ctx context.Context, ks shard.Keyspace, cmd store.Comma
 	}
 	w.setCommand(&cmd, tok)
 	result, err = w.result(w.run(ctx))
-	if cmd.Context == nil {
-		s.noteError(err)
-	}
 	return result, c.remember(s, group, tok, result, err)
 }
 
@@ -96,6 +123,7 @@ func (k *writeCall) setCommand(cmd *store.Command, tok []byte) {
 	r := &k.write
 	r.SetCommand(cmd)
 	r.Cluster, r.Keyspace, r.KeyspaceId, r.Shard, r.Token = k.c.router.cluster(), k.keyspace.Name, k.group.Keyspace, k.group.Shard, tok
+	r.SessionWaitNs = int64(k.waitAtNode())
 	k.request, k.response = r, &k.answer
 }
 

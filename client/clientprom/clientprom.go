@@ -40,6 +40,7 @@ type metrics struct {
 	route, failures, rejected, fallbacks *prometheus.CounterVec
 	hedges, changes                      *prometheus.CounterVec
 	retries, refused, joined             prometheus.Counter
+	unordered, lost                      prometheus.Counter
 	breaker                              *prometheus.GaugeVec
 }
 
@@ -65,11 +66,13 @@ func newMetrics() *metrics {
 		fallbacks: counter("kv_client_fallbacks_total", "Gets that a later step of their list answered, by its kind", "kind"),
 		hedges:    counter("kv_client_hedges_total", "Reads that were sent a second time, by whether the second answer was the first to come", "won"),
 		joined:    single("kv_client_joined_total", "Reads that got the answer of an identical one that was under way"),
+		unordered: single("kv_client_unordered_total", "Calls without a session that gave up the order across keys"),
+		lost:      single("kv_client_lost_total", "Times that a group had lost writes which calls without a session had seen"),
 	}
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.calls, m.route, m.failures, m.retries, m.refused, m.rejected, m.breaker, m.changes, m.fallbacks, m.hedges, m.joined}
+	return []prometheus.Collector{m.calls, m.route, m.failures, m.retries, m.refused, m.rejected, m.breaker, m.changes, m.fallbacks, m.hedges, m.joined, m.unordered, m.lost}
 }
 
 // states has the values of kv_client_breaker_state.
@@ -102,8 +105,10 @@ func (m *metrics) observer() client.Observer {
 			m.breaker.WithLabelValues(e.Node).Set(states[e.To])
 			m.changes.WithLabelValues(e.Node, string(e.To)).Inc()
 		},
-		Fallback: func(e client.FallbackEvent) { m.fallbacks.WithLabelValues(string(e.Kind)).Inc() },
-		Hedge:    func(e client.HedgeEvent) { m.hedges.WithLabelValues(strconv.FormatBool(e.Won)).Inc() },
-		Joined:   func(string) { m.joined.Inc() },
+		Fallback:  func(e client.FallbackEvent) { m.fallbacks.WithLabelValues(string(e.Kind)).Inc() },
+		Hedge:     func(e client.HedgeEvent) { m.hedges.WithLabelValues(strconv.FormatBool(e.Won)).Inc() },
+		Joined:    func(string) { m.joined.Inc() },
+		Unordered: func(string) { m.unordered.Inc() },
+		Lost:      func(client.Missing) { m.lost.Inc() },
 	}
 }

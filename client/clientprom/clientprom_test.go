@@ -148,6 +148,8 @@ func everything(t *testing.T) map[string]float64 {
 	observe.Fallback(client.FallbackEvent{Kind: client.FallbackLast})
 	observe.Hedge(client.HedgeEvent{Won: true})
 	observe.Joined("orders")
+	observe.Unordered("carts")
+	observe.Lost(client.Missing{Keyspace: "carts", Lost: true})
 	return sums(t, reg)
 }
 
@@ -157,7 +159,7 @@ func TestEveryMetricIsInTheReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	told := everything(t)
-	if len(told) != 11 || told["kv_client_breaker_state"] != 2 {
+	if len(told) != 13 || told["kv_client_breaker_state"] != 2 {
 		t.Errorf("%v", told)
 	}
 	for name, n := range told {

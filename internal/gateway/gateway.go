@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/base64"
 	"sync/atomic"
+	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -52,7 +53,7 @@ func forUser(ctx context.Context, r interface{ GetUser() string }) context.Conte
 
 // Read serves a read. Its error is in the response.
 func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse, error) {
-	ctx, cancel := kvpb.ToAnswer(forUser(ctx, r))
+	ctx, cancel := kvpb.ToAnswer(kvpb.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())))
 	defer cancel()
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.read")
 	keyspace := s.client.Keyspace(r.GetKeyspace())
@@ -75,7 +76,7 @@ func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResp
 
 // Write serves a write. Its error is in the response.
 func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
-	ctx, cancel := kvpb.ToAnswer(forUser(ctx, r))
+	ctx, cancel := kvpb.ToAnswer(kvpb.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())))
 	defer cancel()
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.write")
 	keyspace := s.client.Keyspace(r.GetKeyspace())

@@ -276,6 +276,13 @@ const (
 // Healthy reports whether nothing is wrong with the node.
 func (n *Node) Healthy() bool { return n.healthy.Load() }
 
+// Silent reports whether the node has not answered since a call to it failed, or its circuit is not closed.
+func (n *Node) Silent() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !n.silentSince.IsZero() || n.circuit.state() != circuitbreaker.ClosedState
+}
+
 // Condition returns how well the node serves calls of a mode: on the minority side of a partition it
 // has no quorum for cp groups, and serves its ap groups. If it also returns true, the caller must call
 // Probe or SkipProbe.

@@ -1,0 +1,136 @@
+package client
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/deadline"
+	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Missing describes a group whose reachable replicas lack writes that a session has seen.
+type Missing struct {
+	Keyspace string
+	Group    store.GroupID
+	Lost     bool     // no replica will ever have them
+	Nodes    []string // unreachable members, which may have them
+}
+
+// missingWrites adds to Missing the entry of what the reachable replicas hold.
+type missingWrites struct {
+	Missing
+	held store.Entry
+}
+
+// GiveUp removes from the session the writes that are lost, or that no reachable replica holds, and returns
+// their groups. The session keeps everything else that it has seen. Use it after SessionUnreachable or
+// WritesLost, when going on matters more than seeing those writes. They may still appear later.
+//
+// Reachable means reachable from the node that last refused the session or, if that does not answer, from
+// another one.
+func (c *Client) GiveUp(ctx context.Context, s *Session) ([]Missing, error) {
+	if s == nil {
+		return nil, invalid("the session is nil", "client.NewSession")
+	}
+	ctx, cancel := c.bounded(ctx, 0)
+	defer cancel()
+	refusal := s.refusal.Load()
+	refuser := ""
+	if refusal != nil {
+		refuser = refusal.Node
+	}
+	checked, missing, err := c.checkSession(ctx, s, refuser)
+	if s.noteError(err); err != nil {
+		return nil, err
+	}
+	var list []Missing
+	for _, m := range missing {
+		if err := s.giveUp(checked, m); err != nil {
+			return list, err
+		}
+		list = append(list, m.Missing)
+	}
+	s.refusal.CompareAndSwap(refusal, nil)
+	return list, nil
+}
+
+func (s *Session) giveUp(checked token.Deps, m missingWrites) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tok.GiveUp(m.Group, checked, m.held)
+}
+
+// checkSession returns what the session has seen, and the groups for which a node cannot reach that. It
+// asks the preferred node first.
+func (c *Client) checkSession(ctx context.Context, s *Session, preferred string) (token.Deps, []missingWrites, error) {
+	tok := s.snapshot()
+	var missing []missingWrites
+	checked := tok.All()
+	for part := range checked.Split() {
+		response := new(kvpb.CheckSessionResponse)
+		if err := c.askAboutSession(ctx, "check session", kvpb.KV_CheckSession_FullMethodName, &tok, part, preferred, response); err != nil {
+			return checked, nil, err
+		}
+		t, _ := c.router.currentTopology()
+		for _, m := range response.GetMissing() {
+			ks, _ := t.KeyspaceByID(m.GetKeyspaceId())
+			group := store.GroupID{Keyspace: m.GetKeyspaceId(), Shard: m.GetShard()}
+			missing = append(missing, missingWrites{Missing{ks.Name, group, m.GetLost(), m.GetNodes()}, m.GetHeld()})
+		}
+	}
+	return checked, missing, nil
+}
+
+type sessionResponse interface {
+	proto.Message
+	GetError() *kvpb.Error
+}
+
+// askAboutSession sends entries of a token to the node of Config.At, to the preferred node, or to any other.
+func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *token.Token, entries token.Deps, preferred string, response sessionResponse) error {
+	if c.router.cluster() == "" {
+		if err := c.contact(ctx, ""); err != nil {
+			return err
+		}
+	}
+	t, _ := c.router.currentTopology()
+	catalog, ok := t.KeyspaceByID(store.CatalogKeyspace) // every node is a member
+	if !ok {
+		return &store.Error{Code: store.Unsupported, Op: op, Msg: "the cluster has no catalog"}
+	}
+	request := &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: entries.Encode(), User: kvpb.UserOf(ctx)}
+	k := &call{operation: operation{c: c, op: op, keyspace: catalog, group: store.CatalogGroup}}
+	k.keyspace.Mode = store.AP // a node without a majority serves it, too
+	k.pick = func(route []string) []string {
+		if c.cfg.At != "" {
+			return []string{c.cfg.At}
+		}
+		if i := slices.Index(route, preferred); i > 0 && !c.router.node(preferred).Silent() {
+			return slices.Insert(slices.Delete(route, i, i+1), 0, preferred)
+		}
+		return route
+	}
+	k.send = func(ctx context.Context, cc *conn) (reach, error) {
+		limit := deadline.With(ctx, k.wait.until)
+		defer limit.Free()
+		came, err := cc.invoke(limit, method, request, response)
+		if err != nil && store.AsError(err).Code == store.Unsupported {
+			return answered, err
+		}
+		if refused := kvpb.FromError(response.GetError()); err == nil && refused != nil {
+			return answered, refused
+		}
+		return came, err
+	}
+	err := k.run(ctx)
+	if err == nil {
+		return nil
+	}
+	e := *store.AsError(err)
+	e.Keyspace, e.Group = "", store.GroupID{} // not the catalog's
+	return &e
+}

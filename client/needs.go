@@ -1,0 +1,235 @@
+package client
+
+import (
+	"bytes"
+	"iter"
+	"strings"
+
+	keyrange "github.com/dialkv/dialkv/internal/scan"
+	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/store"
+)
+
+// span is one key, or the keys from from up to and not including to. An empty to means no upper limit.
+type span struct {
+	from, to string
+	isRange  bool
+}
+
+func spanOf(q store.Query) span {
+	if !q.Scan() {
+		return span{from: q.Key}
+	}
+	r := keyrange.RangeOf(q)
+	return span{r.From, r.To, true}
+}
+
+// appendSpans appends the keys of a command.
+func appendSpans(spans []span, c *store.Command) []span {
+	if c.Txn == nil {
+		if c.Key == "" {
+			return spans
+		}
+		return append(spans, span{from: c.Key})
+	}
+	var keys []span
+	c.Keys(func(key string) bool { keys = append(keys, span{from: key}); return true })
+	return append(spans, keys...)
+}
+
+func (s span) contains(key string) bool {
+	if !s.isRange {
+		return key == s.from
+	}
+	return s.from <= key && (s.to == "" || key < s.to)
+}
+
+func (s span) overlaps(other span) bool { return s.contains(other.from) || other.contains(s.from) }
+
+// scope is a span in one group.
+type scope struct {
+	group store.GroupID
+	span
+}
+
+// need is what a replica must cover to show what was read and written of a scope.
+type need struct{ read, wrote store.Entry }
+
+func (n need) coveredBy(e store.Entry) bool {
+	return token.Covers(e, n.read) && token.Covers(e, n.wrote)
+}
+
+// joinEntries returns an entry that covers both. They must have been decoded before.
+func joinEntries(a, b store.Entry) store.Entry {
+	switch {
+	case a == nil:
+		return b
+	case b == nil || bytes.Equal(a, b):
+		return a
+	}
+	joined, _ := token.Join(a, b)
+	return joined
+}
+
+// needTable holds the needs of keys and ranges. The zero value is empty.
+type needTable struct {
+	keys, ranges map[scope]need
+	bytes        int // about
+}
+
+// needOverhead is about how many bytes a need takes in a table, beside its keys and entries.
+const needOverhead = 160
+
+func (s scope) size(n need) int {
+	return needOverhead + len(s.from) + len(s.to) + len(n.read) + len(n.wrote)
+}
+
+func (t *needTable) mapOf(s scope) *map[scope]need {
+	if s.isRange {
+		return &t.ranges
+	}
+	return &t.keys
+}
+
+// add joins a need with the one that the scope has.
+func (t *needTable) add(s scope, n need) {
+	m := t.mapOf(s)
+	old, known := (*m)[s]
+	if known {
+		if n = (need{joinEntries(old.read, n.read), joinEntries(old.wrote, n.wrote)}); bytes.Equal(n.read, old.read) && bytes.Equal(n.wrote, old.wrote) {
+			return
+		}
+		t.bytes -= s.size(old)
+	}
+	if *m == nil {
+		*m = make(map[scope]need)
+	}
+	s.from, s.to = strings.Clone(s.from), strings.Clone(s.to) // they may be part of a larger string
+	(*m)[s] = n
+	t.bytes += s.size(n)
+}
+
+func (t *needTable) remove(s scope) {
+	if n, known := (*t.mapOf(s))[s]; known {
+		delete(*t.mapOf(s), s)
+		t.bytes -= s.size(n)
+	}
+}
+
+// all yields every need. The caller may remove the current one.
+func (t *needTable) all() iter.Seq2[scope, need] {
+	return func(yield func(scope, need) bool) {
+		for _, m := range []map[scope]need{t.keys, t.ranges} {
+			for s, n := range m {
+				if !yield(s, n) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// overlapping yields the needs that concern a key of the scope. The caller may remove the current one.
+func (t *needTable) overlapping(of scope) iter.Seq2[scope, need] {
+	return func(yield func(scope, need) bool) {
+		candidates := t.all()
+		if !of.isRange {
+			if n, known := t.keys[of]; known && !yield(of, n) {
+				return
+			}
+			candidates = (&needTable{ranges: t.ranges}).all()
+		}
+		for s, n := range candidates {
+			if s.group == of.group && s.overlaps(of.span) && !yield(s, n) {
+				return
+			}
+		}
+	}
+}
+
+// tableBytes limits each of the four tables of keyNeeds. A table holds about 10,000 short keys.
+const tableBytes = 2 << 20
+
+// keyNeeds records, for each key, what a client has read and written of it. Its memory is bounded: the need
+// of a key that was not used for long becomes a need of every key of its group. By then all replicas
+// usually cover it.
+type keyNeeds struct {
+	current, previous needTable
+	base              map[store.GroupID]store.Entry // the need of every key of the group
+	// stranded holds older needs that must not become part of base, because they cannot be reached.
+	stranded needTable
+	// suspect holds needs that may include lost writes, until a call on their keys has found out.
+	suspect needTable
+}
+
+// note records an answer. If that ends the current table, evicted is the previous one, for evict.
+func (k *keyNeeds) note(s scope, n need) (evicted needTable) {
+	if n.wrote == nil && token.Covers(k.base[s.group], n.read) {
+		return needTable{} // the usual case for keys that are read more often than written
+	}
+	if k.current.add(s, n); k.current.bytes > tableBytes {
+		evicted, k.previous, k.current = k.previous, k.current, needTable{}
+	}
+	return evicted
+}
+
+// evict moves the needs of a table to base. Those that are not reachable go to stranded while there is room.
+func (k *keyNeeds) evict(t needTable, reachable func(store.GroupID, need) bool) {
+	if k.base == nil {
+		k.base = make(map[store.GroupID]store.Entry)
+	}
+	for s, n := range t.all() {
+		switch base := k.base[s.group]; {
+		case n.coveredBy(base):
+		case !reachable(s.group, n) && k.stranded.bytes < tableBytes:
+			k.stranded.add(s, n)
+		default:
+			k.base[s.group] = joinEntries(base, joinEntries(n.read, n.wrote))
+		}
+	}
+}
+
+// lose records that a group has lost writes, and that held is what its replicas have.
+func (k *keyNeeds) lose(group store.GroupID, held store.Entry) {
+	for _, t := range []*needTable{&k.current, &k.previous, &k.stranded} {
+		for s, n := range t.all() {
+			if s.group != group || n.coveredBy(held) {
+				continue
+			}
+			if t.remove(s); k.suspect.bytes < tableBytes {
+				k.suspect.add(s, n)
+			}
+		}
+	}
+	if k.base == nil {
+		k.base = make(map[store.GroupID]store.Entry)
+	}
+	k.base[group] = held // it covers what is left of the needs that were removed
+}
+
+func (k *keyNeeds) tables() []*needTable {
+	return []*needTable{&k.current, &k.previous, &k.stranded, &k.suspect}
+}
+
+// needOf returns the join of the needs in the tables that concern the keys.
+func needOf(group store.GroupID, keys []span, tables ...*needTable) (sum need) {
+	for _, t := range tables {
+		for _, key := range keys {
+			for _, n := range t.overlapping(scope{group, key}) {
+				sum = need{joinEntries(sum.read, n.read), joinEntries(sum.wrote, n.wrote)}
+			}
+		}
+	}
+	return sum
+}
+
+// forgetNeeds removes the needs that concern the keys from the tables.
+func forgetNeeds(group store.GroupID, keys []span, tables ...*needTable) {
+	for _, t := range tables {
+		for _, key := range keys {
+			for s := range t.overlapping(scope{group, key}) {
+				t.remove(s)
+			}
+		}
+	}
+}

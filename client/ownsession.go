@@ -1,0 +1,298 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/mutant"
+	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Calls that name no session share the client's own. It has two modes.
+//
+// Ordered: it is a session like any other, but a call waits only briefly for what it has seen.
+//
+// Unordered: a node has refused a call, because it could not get what the session has seen. Each call is
+// then sent with only what the client has read and written of the call's keys. So a write that only a dead
+// node holds stops calls on its key, and no others. The session still records all answers, and becomes
+// ordered again when a node reaches everything that it has seen. Lost writes are removed from it.
+
+const (
+	// orderWait is how long an ordered call waits for what the session has seen, at all replicas together.
+	orderWait = 600 * time.Millisecond
+	// recheckEvery is the interval at which an unordered session asks whether it can be ordered again.
+	recheckEvery = time.Second
+	// longEntry is the length at which the need of a group is replaced by the entry of the session, which has
+	// no closed actors.
+	longEntry = 512
+)
+
+// ownSession is what the client's own session has beside its token.
+type ownSession struct {
+	c         *Client
+	session   *Session
+	unordered atomic.Bool // changed under mu
+	suspects  atomic.Bool // needs.suspect is not empty; changed under mu
+
+	mu      sync.Mutex
+	needs   keyNeeds
+	refuser string                        // the node whose refusal ended the order
+	held    map[store.GroupID]store.Entry // by reachable replicas, of groups with missing writes; nil before the first check
+}
+
+// newOwnSession returns a session for the calls that name none.
+func (c *Client) newOwnSession() *Session {
+	s := &Session{}
+	if !c.cfg.Resilience.StrictOrder && c.local == nil && !mutant.WaitForOtherKeys {
+		s.own = &ownSession{c: c, session: s}
+	}
+	return s
+}
+
+// access describes which keys a call uses.
+type access struct {
+	group store.GroupID // zero if the node of Config.At finds it
+	keys  []span
+	write bool
+	level store.Level // of a read
+}
+
+// sendFunc makes a call in a session. If wait is not zero, it limits how long nodes wait for what the
+// session has seen.
+type sendFunc func(s *Session, wait time.Duration) error
+
+// withSession makes a call in the session s. If that is the client's own, it may do so in a part of it, and
+// then returns true.
+func (k *Keyspace) withSession(ctx context.Context, s *Session, a access, send sendFunc) (unordered bool, err error) {
+	own := s.own
+	switch {
+	case own == nil:
+		return false, send(s, kvpb.SessionWaitOf(ctx))
+	case own.unordered.Load() || own.suspects.Load():
+		depends, err := k.locate(ctx, &a)
+		if err != nil {
+			return false, err
+		}
+		if !depends {
+			return false, send(s, 0)
+		}
+	}
+	if !own.unordered.Load() {
+		final, err := own.sendOrdered(ctx, s, a, send)
+		if final {
+			return false, err
+		}
+		own.giveUpOrder(store.AsError(err).Node)
+		if _, failed := k.locate(ctx, &a); failed != nil || ctx.Err() != nil {
+			return false, err
+		}
+	}
+	notify(k.c.cfg.Observe.Unordered, k.name)
+	k.c.note(ctx, "unordered", tracing.Kind.String("the order across keys was given up"))
+	return true, own.sendUnordered(s, a, send)
+}
+
+// locate sets the group of an access, and reports whether a replica would wait for the session.
+func (k *Keyspace) locate(ctx context.Context, a *access) (depends bool, err error) {
+	ks, err := k.c.resolve(ctx, k.name)
+	if err != nil {
+		return false, k.explain(err)
+	}
+	if a.group == (store.GroupID{}) {
+		a.group = ks.Group(a.keys[0].from)
+	}
+	level := a.level.Or(ks.Mode)
+	return a.write || level != store.Eventual && !ledBest(level, ks.Mode), nil
+}
+
+// sendOrdered makes the call in the whole session. It returns false if the call was refused because of the
+// session, and was not applied.
+func (o *ownSession) sendOrdered(ctx context.Context, s *Session, a access, send sendFunc) (final bool, err error) {
+	wait := orderWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = max(min(wait, time.Until(deadline)/2), 1)
+	}
+	var suspect need
+	if o.suspects.Load() {
+		o.mu.Lock()
+		suspect = needOf(a.group, a.keys, &o.needs.suspect)
+		o.mu.Unlock()
+	}
+	if suspect.read == nil && suspect.wrote == nil {
+		err = send(s, wait)
+		return !blocksSession(err), err
+	}
+	err = o.sendWith(s, s.branch(), suspect, a, wait, send)
+	return !blocksSession(err) || store.AsError(err).Code == store.WritesLost, err
+}
+
+// sendUnordered makes the call in a session that has seen only what its keys need.
+func (o *ownSession) sendUnordered(s *Session, a access, send sendFunc) error {
+	o.mu.Lock()
+	n, base := needOf(a.group, a.keys, o.needs.tables()...), o.needs.base[a.group]
+	o.mu.Unlock()
+	return o.sendWith(s, s.emptyBranch(), need{joinEntries(n.read, base), joinEntries(n.wrote, base)}, a, 0, send)
+}
+
+// sendWith makes the call in a branch of s to which it adds a need. A loss of writes is reported once for
+// each key.
+func (o *ownSession) sendWith(s, branch *Session, n need, a access, wait time.Duration, send sendFunc) error {
+	switch a.level { // a replica does not check the other part, so the session must not learn it
+	case store.Monotonic:
+		n.wrote = nil
+	case store.ReadYourWrites:
+		n.read = nil
+	}
+	if err := cmp.Or(branch.tok.Read(a.group, n.read), branch.tok.Wrote(a.group, n.wrote)); err != nil {
+		return err
+	}
+	sent := branch.tok.All()
+	err := send(branch, wait)
+	covered := err == nil && a.level != store.Monotonic && a.level != store.ReadYourWrites
+	lost := err != nil && store.AsError(err).Code == store.WritesLost
+	o.mu.Lock()
+	if lost {
+		forgetNeeds(a.group, a.keys, o.needs.tables()...)
+	} else if covered {
+		o.clearSuspects(a)
+	}
+	o.suspects.Store(o.needs.suspect.bytes > 0)
+	o.mu.Unlock()
+	if err != nil && !isDefinite(err) {
+		branch.tok.Drop(sent) // s must not get lost writes back
+	}
+	return s.absorb(branch, err)
+}
+
+// clearSuspects records that a replica covers the suspect needs of the keys. The caller holds mu.
+func (o *ownSession) clearSuspects(a access) {
+	for _, key := range a.keys {
+		for s, n := range o.needs.suspect.overlapping(scope{a.group, key}) {
+			o.needs.suspect.remove(s)
+			o.record(s, n)
+		}
+	}
+}
+
+// note records what an answer has shown or changed of the keys. It does nothing if o is nil.
+func (o *ownSession) note(group store.GroupID, keys []span, n need) {
+	if o == nil || n.read == nil && n.wrote == nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, key := range keys {
+		o.record(scope{group, key}, n)
+	}
+}
+
+// record adds a need, and evicts old ones. The caller holds mu.
+func (o *ownSession) record(s scope, n need) {
+	evicted := o.needs.note(s, n)
+	if evicted.bytes == 0 {
+		return
+	}
+	o.needs.evict(evicted, o.reachable)
+	t, _ := o.c.router.currentTopology()
+	maps.DeleteFunc(o.needs.base, func(group store.GroupID, _ store.Entry) bool { return !listed(t, group.Keyspace) })
+	for group, entry := range o.needs.base {
+		if len(entry) > longEntry && !o.unordered.Load() {
+			o.needs.base[group] = o.session.entryOr(group, entry)
+		}
+	}
+}
+
+// reachable reports whether a need is known to be reachable. The caller holds mu.
+func (o *ownSession) reachable(group store.GroupID, n need) bool {
+	held, missing := o.held[group]
+	return !o.unordered.Load() || o.held != nil && (!missing || n.coveredBy(held))
+}
+
+// giveUpOrder makes the session unordered, after a node has refused it.
+func (o *ownSession) giveUpOrder(node string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.refuser = node; !o.unordered.Swap(true) {
+		o.held = nil
+		o.checkAfter(0)
+	}
+}
+
+// checkAfter checks the session after d, and then again until it is ordered or no longer in use.
+func (o *ownSession) checkAfter(d time.Duration) {
+	time.AfterFunc(d, func() {
+		if o.c.isClosed() || o.c.session.Load() != o.session {
+			return
+		}
+		started := o.c.inBackground(func() {
+			if !o.check() {
+				o.checkAfter(recheckEvery)
+			}
+		})
+		if !started {
+			o.checkAfter(recheckEvery)
+		}
+	})
+}
+
+// check asks a node what is missing, gives up what is lost, and reports whether the session is ordered
+// again.
+func (o *ownSession) check() (ordered bool) {
+	ctx, cancel := o.c.backgroundContext()
+	defer cancel()
+	o.mu.Lock()
+	refuser := o.refuser
+	o.mu.Unlock()
+	checked, missing, err := o.c.checkSession(ctx, o.session, refuser)
+	if o.session.noteError(err); err != nil && store.AsError(err).Code != store.Unsupported {
+		return false // a node that cannot check it may still serve it
+	}
+	held := make(map[store.GroupID]store.Entry)
+	for _, m := range missing {
+		if !m.Lost {
+			held[m.Group] = m.held
+		} else if o.lose(checked, m) {
+			notify(o.c.cfg.Observe.Lost, m.Missing)
+		}
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.held = held
+	o.unordered.Store(len(held) > 0)
+	stranded := o.needs.stranded
+	o.needs.stranded = needTable{}
+	o.needs.evict(stranded, o.reachable)
+	return len(held) == 0
+}
+
+// lose removes lost writes from the session, and reports whether it did.
+func (o *ownSession) lose(checked token.Deps, m missingWrites) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.session.giveUp(checked, m) != nil {
+		return false
+	}
+	o.needs.lose(m.Group, m.held)
+	o.suspects.Store(o.needs.suspect.bytes > 0)
+	return true
+}
+
+// readNeed returns what a replica must cover to show the keys of a page in the same state or a later one.
+func readNeed(q store.Query, p *store.Page) need {
+	switch {
+	case p.KeyEntry != nil:
+		return need{read: p.KeyEntry}
+	case !q.Scan() && len(p.Items) == 1 && p.Items[0].Revision > 0:
+		if components, err := token.DecodeEntry(p.Entry); err == nil && len(components) == 1 {
+			return need{read: token.EncodeEntry([]token.Component{{ID: components[0].ID, N: p.Items[0].Revision}})}
+		}
+	}
+	return need{read: p.Entry}
+}
