@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -78,6 +79,10 @@ func (s *called) RecvMsg(m any) error {
 }
 
 func join(session *client.Session, came metadata.MD) error {
+	for _, code := range came.Get(errorKey) {
+		node := strings.Join(came.Get(errorNodeKey), ",")
+		session.JoinErr(&store.Error{Code: store.Code(code), Node: node, Msg: "the session was refused in another service"})
+	}
 	var err error
 	for _, tok := range came.Get(Key) {
 		if err = session.Join(tok); err != nil {

@@ -8,6 +8,8 @@
 // In a handler, calls of the client with the handler's context are part of the call's session. If
 // the handler calls other services with that context and the client interceptors, their changes of
 // the session are joined. The trailer of the answer returns the session, also after an error.
+// It also returns why the session was refused ([client.Session.Err]), so that its owner can give up the
+// missing writes, as package sessionhttp does for a browser.
 //
 // A session travels as its token in the metadata dialkv-session. It is not secret and not trusted.
 // A call with a broken token, or one of another cluster, fails with InvalidArgument or
@@ -28,6 +30,12 @@ import (
 
 // Key is the name of the metadata with the token.
 const Key = "dialkv-session"
+
+// Names of the metadata with the code of the session's Err, and the node that refused it.
+const (
+	errorKey     = "dialkv-error"
+	errorNodeKey = "dialkv-error-node"
+)
 
 // Carrier has the interceptors for the sessions of one client.
 type Carrier struct{ client *client.Client }
@@ -87,5 +95,10 @@ func trailer(session *client.Session) metadata.MD {
 	if tok == "" {
 		return nil
 	}
-	return metadata.Pairs(Key, tok)
+	md := metadata.Pairs(Key, tok)
+	if e := store.AsError(session.Err()); e != nil {
+		md.Set(errorKey, string(e.Code))
+		md.Set(errorNodeKey, e.Node)
+	}
+	return md
 }

@@ -193,6 +193,24 @@ func TestSessionOfAStreamIsShownToAUnaryCall(t *testing.T) {
 	})
 }
 
+func TestCallerLearnsOfARefusalAndGivesUp(t *testing.T) {
+	world(t, func(t *testing.T, c *clienttest.Cluster, first, second *grpc.ClientConn) {
+		session := c.Client().NewSession()
+		ctx := c.Client().Within(t.Context(), session)
+		_, err := call(ctx, first, "u")
+		must(t, err)
+		if _, err := call(ctx, second, ""); err == nil || !errors.Is(session.Err(), store.SessionUnreachable) {
+			t.Fatalf("the second service says %v, and the session %v", err, session.Err())
+		}
+
+		_, err = c.Client().GiveUp(t.Context(), session)
+		must(t, err)
+
+		_, err = call(ctx, second, "")
+		must(t, err)
+	})
+}
+
 // A call that fails has done what it did before that, and tells of it.
 func TestFailedCallBringsItsSessionBack(t *testing.T) {
 	world(t, func(t *testing.T, c *clienttest.Cluster, first, second *grpc.ClientConn) {

@@ -1,6 +1,7 @@
 package sessionhttp
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/dialkv/dialkv/client"
@@ -16,6 +17,7 @@ type answer struct {
 	head    bool          // to a request that wants no body
 
 	begun bool
+	told  string // the token in the header or the cookie
 }
 
 func (a *answer) WriteHeader(status int) {
@@ -48,30 +50,54 @@ func (a *answer) begin(status int) {
 	a.tell()
 	body := status >= 200 && status != http.StatusNoContent && status != http.StatusNotModified && !a.head
 	if h := a.Header(); a.carrier == nil && body && h.Get("Content-Length") == "" {
-		h.Add("Trailer", Header)
+		h["Trailer"] = append(h["Trailer"], Header, Error, ErrorNode)
 	}
 }
 
 // tell sets the current token in the header or a cookie.
 func (a *answer) tell() {
-	tok := a.session.Token()
-	if a.session.Outdated() { // whoever keeps its token would be refused for ever
-		tok = ""
-		a.Header().Set(Error, string(store.TokenMismatch))
-	}
+	a.tellError()
+	a.told = a.token()
 	if a.carrier != nil {
-		a.carrier.set(a.ResponseWriter, a.request, tok)
-	} else if tok != "" {
-		a.Header().Set(Header, tok)
+		a.carrier.set(a.ResponseWriter, a.request, a.told)
+	} else if a.told != "" {
+		a.Header().Set(Header, a.told)
 	}
 }
 
-// end adds the token to the trailer after the handler has returned, for what it did after the first
-// byte.
+// tellError sets why the session was refused, if it was.
+func (a *answer) tellError() {
+	if e := store.AsError(a.session.Err()); e != nil {
+		a.Header().Set(Error, string(e.Code))
+		if e.Node != "" {
+			a.Header().Set(ErrorNode, e.Node)
+		}
+	}
+}
+
+// token returns the token with which the sender of the request goes on.
+func (a *answer) token() string {
+	if a.carrier != nil && a.session.Err() != nil && !a.session.Outdated() {
+		// The request may have used up its time. After an error the next request tries again.
+		_, _ = a.carrier.client.GiveUp(context.WithoutCancel(a.request.Context()), a.session)
+	}
+	if a.session.Outdated() { // whoever keeps its token would be refused for ever
+		return ""
+	}
+	return a.session.Token()
+}
+
+// end passes on what the handler did after the first byte, when it has returned.
 func (a *answer) end() {
-	if !a.begun {
+	switch {
+	case !a.begun:
 		a.tell() // the server writes the header
-	} else if tok := a.session.Token(); a.carrier == nil && tok != "" && !a.session.Outdated() {
-		a.Header().Set(Header, tok)
+	case a.carrier == nil:
+		a.tellError()
+		if tok := a.token(); tok != "" {
+			a.Header().Set(Header, tok)
+		}
+	case a.session.Err() != nil:
+		a.carrier.replace(a.told, a.token())
 	}
 }

@@ -13,6 +13,11 @@
 // not secret and not trusted. A request with a broken token, or one of another cluster, gets status
 // 400 before the handler.
 //
+// A browser is never stuck on its cookie. If a call is refused because the session has seen writes that
+// are unreachable or lost, the cookie of that response has given them up ([client.Client.GiveUp]), so the
+// next request goes on. After a restore the cookie is removed. A session in a header belongs to a program,
+// and stays strict: the response names the error in Dialkv-Error, and Transport joins that to the session.
+//
 // A header is sent before the body. Changes after the first byte travel in a trailer of the same
 // name, which Transport reads at the end of the body. Cookies and responses with a Content-Length
 // have no trailer: there, write the response last.
@@ -22,17 +27,19 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"sync"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/recent"
 	"github.com/dialkv/dialkv/store"
 )
 
-// Names of headers. Error has a store.Code if the token was the reason for status 400. After a
-// TokenMismatch in a handler it is also in that response, so that the holder of the token begins a
-// new session.
+// Names of headers. Error has a store.Code if the token was the reason for status 400, or if a call in the
+// handler was refused because of the session: see [client.Session.Err]. ErrorNode is the node that refused.
 const (
-	Header = "Dialkv-Session"
-	Error  = "Dialkv-Error"
+	Header    = "Dialkv-Session"
+	Error     = "Dialkv-Error"
+	ErrorNode = "Dialkv-Error-Node"
 )
 
 // Config configures how sessions travel.
@@ -48,6 +55,10 @@ type Config struct {
 type Carrier struct {
 	client *client.Client
 	cookie *http.Cookie
+
+	mu sync.Mutex
+	// replaced has the tokens that replace those of cookies whose session was refused after the cookie was sent.
+	replaced recent.Map[string]
 }
 
 // New returns a Carrier for the client.
@@ -101,7 +112,22 @@ func (c *Carrier) sent(r *http.Request) (tok string, byCookie bool, err error) {
 			tok += part.Value
 		}
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if replacement, ok := c.replaced.Get(tok); ok {
+		tok = replacement
+	}
 	return tok, true, nil
+}
+
+// replace makes the next request with a cookie continue with another token.
+func (c *Carrier) replace(tok, replacement string) {
+	if tok == "" || tok == replacement {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.replaced.Put(tok, replacement, len(replacement))
 }
 
 // refuse answers a request whose token cannot be used, and removes its cookie.

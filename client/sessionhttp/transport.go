@@ -53,8 +53,11 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
-// join adds the token of a header or a trailer to the session.
+// join adds the token and the error of a header or a trailer to the session.
 func join(session *client.Session, h http.Header) error {
+	if code := h.Get(Error); code != "" {
+		session.JoinErr(&store.Error{Code: store.Code(code), Node: h.Get(ErrorNode), Msg: "the session was refused in another service"})
+	}
 	err := session.Join(h.Get(Header))
 	if err == nil {
 		return nil
