@@ -265,3 +265,20 @@ func BenchmarkStart(b *testing.B) {
 		t.end()
 	}
 }
+
+func TestRestartAllKeepsTheData(t *testing.T) {
+	for _, killed := range [][]string{nil, {"n2"}, {"n1", "n2", "n3"}} {
+		clienttest.Bubble(t, func(t *testing.T) {
+			c := clienttest.Start(t, clienttest.Config{})
+			orders := c.Create(clienttest.Keyspace{Name: "orders", Mode: store.CP, Groups: 4})
+			put(t, c.Client(), "orders", "k", "kept")
+			for _, node := range killed {
+				c.Kill(node)
+			}
+			c.RestartAll()
+			if item, err := orders.Get(t.Context(), "k"); err != nil || string(item.Value) != "kept" {
+				t.Errorf("with %v killed: %q, %v", killed, item.Value, err)
+			}
+		})
+	}
+}

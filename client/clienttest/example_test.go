@@ -151,3 +151,23 @@ func ExampleCluster_Isolate() {
 	c.Heal()
 	// Output: unavailable there: true
 }
+
+// Acknowledged writes survive a power cut of the whole cluster.
+func ExampleCluster_RestartAll() {
+	t := new(standIn) // in a test, use its *testing.T
+	defer t.end()
+	ctx := t.Context()
+	c := clienttest.Start(t, clienttest.Config{Nodes: 3})
+	orders := c.Create(clienttest.Keyspace{Name: "orders", Mode: store.CP})
+	_, err := orders.Put(ctx, "o17", []byte("paid"), client.WithTimeout(10*time.Second))
+	check(err)
+
+	for _, node := range c.Nodes() {
+		c.Kill(node)
+	}
+	c.RestartAll()
+	item, err := orders.Get(ctx, "o17", client.WithTimeout(10*time.Second))
+	check(err)
+	fmt.Printf("%s\n", item.Value)
+	// Output: paid
+}

@@ -68,12 +68,22 @@ func (c *Cluster) Kill(node string) {
 }
 
 // Restart starts a node again with the data on its disk, and returns when it serves, for which it
-// must reach the others. A running node is stopped first.
+// must reach the others. A running node is stopped first. If most nodes are down, use RestartAll.
 func (c *Cluster) Restart(node string) {
 	c.t.Helper()
 	ctx, cancel := c.patient()
 	defer cancel()
 	c.must(c.nodes.Restart(ctx, node))
+}
+
+// RestartAll stops all running nodes, starts every node again with the data on its disk, and returns
+// when all serve, for which they must reach each other. For a power cut of the whole cluster, Kill
+// each node first.
+func (c *Cluster) RestartAll() {
+	c.t.Helper()
+	ctx, cancel := c.patient()
+	defer cancel()
+	c.must(c.nodes.RestartAll(ctx))
 }
 
 // Add adds a node to the cluster and returns its name when it serves. Earlier cuts do not apply to

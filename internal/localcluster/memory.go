@@ -355,12 +355,50 @@ func (m *Memory) Stop(_ context.Context, name string) error {
 // Restart starts a node again with the data on its disk, and returns when it is ready. A running
 // node is stopped first, in an orderly way.
 func (m *Memory) Restart(ctx context.Context, name string) error {
+	if err := m.stopIfRunning(ctx, name); err != nil {
+		return err
+	}
+	if err := m.startAgain(ctx, name); err != nil {
+		return err
+	}
+	return m.awaitReady(ctx, name)
+}
+
+// RestartAll stops the running nodes in an orderly way, starts all nodes with the data on their
+// disks, and returns when all are ready. Restart cannot do that, because it waits for a node that
+// needs the others.
+func (m *Memory) RestartAll(ctx context.Context) error {
+	names := m.Nodes()
+	for _, name := range names {
+		if err := m.stopIfRunning(ctx, name); err != nil {
+			return err
+		}
+	}
+	for _, name := range names {
+		if err := m.startAgain(ctx, name); err != nil {
+			return err
+		}
+	}
+	for _, name := range names {
+		if err := m.awaitReady(ctx, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *Memory) stopIfRunning(ctx context.Context, name string) error {
 	if r, err := m.get(name); err == nil {
 		ended := r.ended() // by itself: then its error does not prevent a restart
 		if err := m.Stop(ctx, name); err != nil && !ended {
 			return err
 		}
 	}
+	return nil
+}
+
+// startAgain starts a stopped node on its disk, and does not wait until it is ready.
+func (m *Memory) startAgain(ctx context.Context, name string) error {
 	m.mu.Lock()
 	disk := m.disks[name]
 	m.mu.Unlock()
@@ -368,10 +406,7 @@ func (m *Memory) Restart(ctx context.Context, name string) error {
 		_, err := m.get(name)
 		return err
 	}
-	if err := m.start(ctx, name, disk, m.seeds(name)); err != nil {
-		return err
-	}
-	return m.awaitReady(ctx, name)
+	return m.start(ctx, name, disk, m.seeds(name))
 }
 
 // Add starts one more node, which joins the cluster.
