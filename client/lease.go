@@ -3,10 +3,12 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -17,6 +19,9 @@ type Lease struct {
 	k   *Keyspace
 	key string // of the group that has it; "" if the keyspace has one group
 	id  uint64
+
+	revoked chan struct{} // closed by Revoke
+	revoke  sync.Once
 
 	mu      sync.Mutex
 	ttl     time.Duration
@@ -43,7 +48,9 @@ func (k *Keyspace) Grant(ctx context.Context, key string, ttl time.Duration, opt
 
 // Lease returns a handle on a lease that was granted elsewhere, by its ID and a key of its group.
 // It sends nothing.
-func (k *Keyspace) Lease(key string, id uint64) *Lease { return &Lease{k: k, key: key, id: id} }
+func (k *Keyspace) Lease(key string, id uint64) *Lease {
+	return &Lease{k: k, key: key, id: id, revoked: make(chan struct{})}
+}
 
 func checkPlace(key string) error {
 	if key == "" {
@@ -101,9 +108,63 @@ func (l *Lease) KeepAlive(ctx context.Context, opts ...Option) error {
 	return err
 }
 
+// AutoRenew renews the lease in the background, three times in each TTL, and returns a channel that
+// is closed as soon as the lease may be lost. That is when no renewal was answered in time, which
+// the client knows before the group deletes the keys. If somebody else revokes the lease, the next
+// renewal finds that out.
+//
+// The renewals also stop, and the channel is closed, when ctx ends, when Revoke is called, or when
+// the client is closed. They never resume: grant a new lease and put its keys again.
+//
+// If the lease is not known to be alive, AutoRenew first calls KeepAlive and returns its error.
+func (l *Lease) AutoRenew(ctx context.Context) (lost <-chan struct{}, err error) {
+	if l.Remaining() == 0 {
+		if err := l.KeepAlive(ctx, In(l.k.c.NewSession())); err != nil {
+			return nil, err
+		}
+	}
+	life, end := context.WithCancel(tracing.Apart(ctx))
+	go func() { defer end(); l.renewUntilLost(life) }()
+	go func() { defer end(); l.awaitExpiry(life) }()
+	return life.Done(), nil
+}
+
+// renewUntilLost renews the lease until it or ctx has ended, or the client is closed.
+func (l *Lease) renewUntilLost(ctx context.Context) {
+	every := l.TTL() / 3
+	for wait := l.Remaining() - 2*every; l.k.c.pause(ctx, wait) == nil; {
+		timed, cancel := context.WithTimeout(ctx, l.Remaining())
+		err := l.KeepAlive(timed, In(l.k.c.NewSession())) // the caller's session is only for its own calls
+		cancel()
+		switch {
+		case err == nil:
+			wait = l.Remaining() - 2*every
+		case errors.Is(err, store.NotFound) || errors.Is(err, store.NoSuchKeyspace):
+			return
+		default:
+			wait = every / 4
+		}
+	}
+}
+
+// awaitExpiry returns when the lease may have ended, or ctx has. It reads the clocks every second,
+// because timers stop while the machine is suspended.
+func (l *Lease) awaitExpiry(ctx context.Context) {
+	for left := l.Remaining(); left > 0; left = l.Remaining() {
+		select {
+		case <-time.After(min(left, time.Second)):
+		case <-l.revoked:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // Revoke ends the lease and deletes its keys, at one revision. It returns NotFound if the lease has
-// ended before.
+// ended before. It stops AutoRenew, even if it fails.
 func (l *Lease) Revoke(ctx context.Context, opts ...Option) error {
+	l.revoke.Do(func() { close(l.revoked) })
 	_, err := l.write(ctx, store.Revoke, opts)
 	return err
 }

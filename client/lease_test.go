@@ -1,12 +1,14 @@
 package client_test
 
 import (
+	"context"
 	"bytes"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -184,4 +186,87 @@ func TestConflictThatCannotBeRememberedSaysSo(t *testing.T) {
 			t.Errorf("outcome %v, result %+v, error %v", store.OutcomeOf(err), r, err)
 		}
 	})
+}
+
+// renewedKey attaches the key k to a lease of three seconds that renews itself until ctx ends.
+func renewedKey(ctx context.Context, t *testing.T, ks *client.Keyspace) (*client.Lease, <-chan struct{}) {
+	t.Helper()
+	lease, err := ks.Grant(ctx, "k", 3*time.Second)
+	must(t, err)
+	putText(t, ks, "k", "up", client.WithLease(lease))
+	lost, err := lease.AutoRenew(ctx)
+	must(t, err)
+	return lease, lost
+}
+
+func closesWithin(lost <-chan struct{}, d time.Duration) bool {
+	select {
+	case <-lost:
+		return true
+	case <-time.After(d):
+		return false
+	}
+}
+
+func TestAutoRenewOutlivesTheLeader(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
+		_, lost := renewedKey(t.Context(), t, ks)
+		c.Kill(c.Leader("ks", "k"))
+		if closesWithin(lost, 15*time.Second) {
+			t.Error("the lease was lost")
+		}
+		wantText(t, ks, "k", "up")
+	}, plainCP, shardedCP)
+}
+
+func TestAutoRenewReportsTheLossBeforeTheKeyEnds(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
+		_, lost := renewedKey(t.Context(), t, c.At("n1").Keyspace("ks"))
+		c.Isolate("n1")
+		if !closesWithin(lost, 3*time.Second) {
+			t.Error("no loss within the TTL")
+		}
+		time.Sleep(15 * time.Second)
+		wantText(t, ks, "k", "")
+	}, plainCP)
+}
+
+func TestAutoRenewEnds(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
+		for _, how := range []string{"cancel", "revoke", "revoke elsewhere", "close"} {
+			ctx, cancel := context.WithCancel(t.Context())
+			own := c.At("")
+			lease, lost := renewedKey(ctx, t, own.Keyspace("ks"))
+			limit := time.Millisecond
+			switch how {
+			case "cancel":
+				cancel()
+			case "revoke":
+				must(t, lease.Revoke(ctx))
+			case "revoke elsewhere":
+				must(t, ks.Lease("k", lease.ID()).Revoke(ctx))
+				limit = 1100 * time.Millisecond
+			case "close":
+				must(t, own.Close())
+			}
+			if !closesWithin(lost, limit) {
+				t.Errorf("%s: the channel is open after %v", how, limit)
+			}
+			time.Sleep(5 * time.Second)
+			wantText(t, ks, "k", "")
+			cancel()
+		}
+	}, plainCP)
+}
+
+func TestAutoRenewTakesALeaseByItsID(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		r := putText(t, ks, "k", "up", client.WithTTL(time.Second))
+		_, err := ks.Lease("k", r.Lease).AutoRenew(t.Context())
+		must(t, err)
+		time.Sleep(5 * time.Second)
+		wantText(t, ks, "k", "up")
+		_, err = ks.Lease("k", r.Lease+1000).AutoRenew(t.Context())
+		wantCode(t, err, store.NotFound)
+	}, plainCP)
 }

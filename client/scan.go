@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"maps"
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/internal/shard"
@@ -31,18 +32,61 @@ const scanPage = 256
 // state, and after Unavailable, start again.
 func (k *Keyspace) Scan(ctx context.Context, q store.Query, opts ...Option) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
-		s := &scan{k: k, q: q}
-		if err := s.begin(ctx, opts); err != nil {
+		s, err := k.BeginScan(ctx, q, opts...)
+		if err != nil {
 			yield(Item{}, err)
 			return
 		}
-		for n := 0; q.Limit == 0 || n < q.Limit; n++ {
-			item, ok, err := s.next(ctx)
+		s.Items(ctx)(yield)
+	}
+}
+
+// Scanner is a scan whose state is fixed. It belongs to one goroutine, and need not be closed.
+type Scanner struct {
+	scan      scan
+	limit     int // 0 is none
+	yielded   int
+	revisions map[uint32]uint64
+}
+
+// BeginScan is Scan for callers that need its revision, for example to watch the range from the next
+// one. It reads the first page of each group.
+func (k *Keyspace) BeginScan(ctx context.Context, q store.Query, opts ...Option) (*Scanner, error) {
+	s := &Scanner{scan: scan{k: k, q: q}, limit: q.Limit}
+	if err := s.scan.begin(ctx, opts); err != nil {
+		return nil, err
+	}
+	if s.scan.ks.Mode == store.CP {
+		s.revisions = make(map[uint32]uint64)
+		for _, p := range s.scan.parts {
+			s.revisions[p.shard] = p.page.Revision
+		}
+	}
+	return s, nil
+}
+
+// Revision returns the revision that a scan of one cp group shows, also if the range is empty. It
+// returns 0 for several groups, which have Revisions, and on ap, where a watch continues with Since.
+func (s *Scanner) Revision() uint64 {
+	if len(s.scan.parts) != 1 {
+		return 0
+	}
+	return s.revisions[s.scan.parts[0].shard]
+}
+
+// Revisions returns the revision of each scanned cp group by its shard, as InGroup takes it.
+func (s *Scanner) Revisions() map[uint32]uint64 { return maps.Clone(s.revisions) }
+
+// Items yields the items that it has not yielded before, as Scan does.
+func (s *Scanner) Items(ctx context.Context) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		for s.limit == 0 || s.yielded < s.limit {
+			item, ok, err := s.scan.next(ctx)
 			if err != nil {
 				yield(Item{}, err)
 				return
 			}
-			if !ok || !yield(item, nil) {
+			if s.yielded++; !ok || !yield(item, nil) {
 				return
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/store"
@@ -315,4 +316,23 @@ func TestBoundReachesTheReplica(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestScannerHasTheRevisionOfItsItems(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		before := putText(t, ks, "other", "1")
+		s, err := ks.BeginScan(t.Context(), store.Query{Prefix: "k"})
+		must(t, err)
+		after := putText(t, ks, "k", "1")
+		for item, err := range s.Items(t.Context()) {
+			t.Errorf("the empty range has %+v, %v", item, err)
+		}
+		revisions := s.Revisions()
+		if revisions[before.Proof.Group.Shard] < before.Revision || revisions[after.Proof.Group.Shard] >= after.Revision {
+			t.Errorf("the scan between revisions %d and %d has %v", before.Revision, after.Revision, revisions)
+		}
+		if one := len(revisions) == 1; one && s.Revision() != revisions[0] || !one && s.Revision() != 0 {
+			t.Errorf("Revision is %d, and Revisions %v", s.Revision(), revisions)
+		}
+	}, plainCP, shardedCP)
 }

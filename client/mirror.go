@@ -1,0 +1,342 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	defaultMirrorBytes = 64 << 20
+	mirrorKeyOverhead  = 256              // bytes that a key costs beside its name and values
+	mirrorSilence      = 3 * watchSilence // without a progress notice, until a group is scanned again
+)
+
+// MirrorConfig configures a Mirror. The zero value copies a whole keyspace of up to 64 MiB.
+type MirrorConfig struct {
+	Prefix string
+	// MaxBytes limits the keys and values, with 256 bytes more for each key; 64 MiB if zero. While
+	// groups are scanned again, the mirror may hold twice as much.
+	MaxBytes int
+}
+
+// Mirror is a local copy of the keys with a prefix, which watches keep current. Its reads send
+// nothing and cannot fail; Age tells how old they may be. It is safe for concurrent use.
+type Mirror struct {
+	k       *Keyspace
+	ks      shard.Keyspace
+	cfg     MirrorConfig
+	groups  map[uint32]*mirrorGroup // by shard
+	life    context.Context
+	end     context.CancelCauseFunc
+	running sync.WaitGroup
+
+	mu       sync.RWMutex // guards the following fields and the groups
+	bytes    int          // of the items of all groups
+	scanning int          // bytes of the scans in progress
+}
+
+// mirrorGroup is the copy of one group.
+type mirrorGroup struct {
+	items   map[string]Item // the slices of an item are never changed
+	bytes   int
+	scanned string    // token of the session that scanned the items
+	at      mark      // the state that the items show; its time is zero without a proof
+	pending *mark     // a later state that the watch has not reached yet
+	loaded  time.Time // when the scan ended
+}
+
+// Mirror scans the keys with a prefix and returns a copy that follows their changes, until ctx ends
+// or the mirror is closed. The first copy includes what the session of ctx has seen.
+//
+// Each group is followed on its own, so the writes of a transaction appear together, and writes of
+// different groups in any order. If a watch cannot go on, for example after Compacted, the mirror
+// scans its group again and shows the old items meanwhile. On ap the new items may be older, if the
+// only replica with some writes is unreachable.
+//
+// If the keys exceed cfg.MaxBytes, Mirror returns TooLarge; if they do later, the mirror ends.
+func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error) {
+	if cfg.MaxBytes < 0 {
+		return nil, invalid("MaxBytes is negative", "0 for the default")
+	}
+	cfg.MaxBytes = cmp.Or(cfg.MaxBytes, defaultMirrorBytes)
+	m := &Mirror{k: k, cfg: cfg}
+	timed, cancel := k.c.bounded(ctx, 0)
+	defer cancel()
+	var list []uint32
+	seen := k.c.sessionIn(ctx).Token()
+	err := k.routed(timed, func(ks shard.Keyspace) (err error) {
+		if list, err = shards(ks, cfg.Prefix, nil); err != nil {
+			return err
+		}
+		m.ks, m.bytes, m.groups = ks, 0, make(map[uint32]*mirrorGroup)
+		for _, n := range list {
+			m.groups[n] = &mirrorGroup{}
+		}
+		return parallel(len(list), func(i int) error {
+			session, err := k.c.ResumeSession(seen)
+			if err != nil {
+				return err
+			}
+			return m.load(ctx, list[i], session)
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	m.life, m.end = context.WithCancelCause(tracing.Apart(ctx))
+	for _, n := range list {
+		m.running.Go(func() { m.end(m.keepCurrent(n)) })
+	}
+	m.running.Go(func() { m.end(m.proveAge(list)) })
+	return m, nil
+}
+
+func (m *Mirror) groupID(n uint32) store.GroupID { return store.GroupID{Keyspace: m.ks.ID, Shard: n} }
+
+// Get returns the item of a key; Found is false if the key is absent or lacks the prefix. The caller
+// owns the item. It has no Context, Remaining or Proof.
+func (m *Mirror) Get(key string) Item {
+	var item Item
+	if g := m.groups[m.ks.Shard(key)]; g != nil {
+		m.mu.RLock()
+		item = g.items[key]
+		m.mu.RUnlock()
+	}
+	item.Key = key
+	return mirrored(item)
+}
+
+// Items returns all items in the order of their keys, as Get does.
+func (m *Mirror) Items() []Item {
+	var all []Item
+	m.mu.RLock()
+	for _, g := range m.groups {
+		all = slices.AppendSeq(all, maps.Values(g.items))
+	}
+	m.mu.RUnlock()
+	for i, item := range all {
+		all[i] = mirrored(item)
+	}
+	slices.SortFunc(all, func(a, b Item) int { return strings.Compare(a.Key, b.Key) })
+	return all
+}
+
+// Err returns nil while the mirror follows changes, or tries to. Afterwards it returns why it ended:
+// TooLarge, NoSuchKeyspace, Denied, the error of a closed client, that of its context, or
+// context.Canceled after Close. The last items remain readable.
+func (m *Mirror) Err() error { return context.Cause(m.life) }
+
+// Close ends the mirror and returns when its goroutines have ended.
+func (m *Mirror) Close() {
+	m.end(nil)
+	m.running.Wait()
+}
+
+// keepCurrent follows a group, and scans it again whenever that fails. It returns the error that ends
+// the mirror.
+func (m *Mirror) keepCurrent(n uint32) error {
+	err := m.follow(n)
+	for wait := time.Duration(0); scanMayHelp(err); {
+		wait = backoff(wait)
+		if err := m.k.c.pause(m.life, wait); err != nil {
+			return err
+		}
+		if err = m.load(m.life, n, m.k.c.NewSession()); err == nil {
+			err = m.follow(n)
+		}
+	}
+	return err
+}
+
+// scanMayHelp reports whether a scan in a new session may succeed after the error.
+func scanMayHelp(err error) bool {
+	e := store.AsError(err)
+	return e.Retryable() || e.Code == store.Compacted || e.Code == store.TokenMismatch || e.Code == store.WritesLost
+}
+
+// load replaces the items of a group with those of a scan.
+func (m *Mirror) load(ctx context.Context, n uint32, session *Session) error {
+	began := time.Now()
+	s, err := m.k.BeginScan(ctx, store.Query{Prefix: m.cfg.Prefix}, InGroup(n), In(session))
+	if err != nil {
+		return err
+	}
+	if s.scan.ks.ID != m.ks.ID {
+		return m.replaced()
+	}
+	if session, err = session.forGroup(m.groupID(n)); err != nil {
+		return err
+	}
+	fresh := mirrorGroup{items: make(map[string]Item), scanned: session.Token()}
+	fresh.at = mark{revision: s.Revision(), token: fresh.scanned}
+	if proof := s.scan.parts[0].page.Proof; proof.Fresh {
+		fresh.at.time = began.Add(-proof.Staleness)
+	}
+	defer func() { m.countScanned(-fresh.bytes) }()
+	for item, err := range s.Items(ctx) {
+		if err != nil {
+			return err
+		}
+		fresh.items[item.Key] = mirrored(item)
+		fresh.bytes += mirroredSize(item)
+		if m.countScanned(mirroredSize(item)) > m.cfg.MaxBytes {
+			return m.tooLarge()
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.grow(fresh.bytes - m.groups[n].bytes); err != nil {
+		return err
+	}
+	fresh.loaded = time.Now()
+	*m.groups[n] = fresh
+	return nil
+}
+
+// countScanned adds to the bytes of the scans in progress and returns the sum.
+func (m *Mirror) countScanned(delta int) int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.scanning += delta
+	return m.scanning
+}
+
+// grow adds to the size of the copy, or returns TooLarge. The caller holds mu.
+func (m *Mirror) grow(delta int) error {
+	if m.bytes+delta > m.cfg.MaxBytes {
+		return m.tooLarge()
+	}
+	m.bytes += delta
+	return nil
+}
+
+// follow applies the changes after the last scan of a group until that fails.
+func (m *Mirror) follow(n uint32) error {
+	m.mu.RLock()
+	from, scanned := m.groups[n].at.revision+1, m.groups[n].scanned
+	m.mu.RUnlock()
+	session, err := m.k.c.ResumeSession(scanned)
+	if err != nil {
+		return err
+	}
+	q := store.WatchQuery{Prefix: m.cfg.Prefix, All: m.cfg.Prefix == ""}
+	opts := []Option{InGroup(n), In(session), Progress()}
+	if m.ks.Mode == store.AP {
+		opts = append(opts, Since(scanned))
+	} else {
+		q.From = from
+	}
+	w, err := m.k.Watch(m.life, q, opts...)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	for err == nil {
+		// A watch waits without end for a replica that has what it has seen.
+		ctx, cancel := context.WithTimeout(m.life, mirrorSilence)
+		var change Change
+		if change, err = w.Next(ctx); err == nil {
+			err = m.apply(n, change)
+		}
+		if err != nil && ctx.Err() != nil && m.life.Err() == nil {
+			err = store.Unavailable
+		}
+		cancel()
+	}
+	return err
+}
+
+// apply applies all events of a change, or none.
+func (m *Mirror) apply(n uint32, change Change) error {
+	if change.Group != m.groupID(n) {
+		return m.replaced()
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	g, delta := m.groups[n], 0
+	after := make(map[string]Item, len(change.Events))
+	for _, e := range change.Events {
+		after[e.Key] = m.itemAfter(g.items[e.Key], e, change.Revision)
+	}
+	for key, item := range after {
+		delta += mirroredSize(item) - mirroredSize(g.items[key])
+	}
+	if err := m.grow(delta); err != nil {
+		return err
+	}
+	for key, item := range after {
+		if g.items[key] = item; !item.Found {
+			delete(g.items, key)
+		}
+	}
+	g.bytes, g.at.revision, g.at.token = g.bytes+delta, change.Revision, change.Resume
+	m.advance(n)
+	return nil
+}
+
+// itemAfter returns the item that an event leaves.
+func (m *Mirror) itemAfter(old Item, e store.Event, revision uint64) Item {
+	if e.Deleted {
+		return Item{}
+	}
+	item := Item{Key: e.Key, Found: true, Values: e.Values, Fields: e.Fields}
+	if m.ks.Mode == store.CP {
+		item.Values, item.Revision, item.Created, item.Version, item.Lease = [][]byte{e.Value}, revision, old.Created, e.Version, e.Lease
+		if e.Version == 1 || !old.Found {
+			item.Created = revision
+		}
+	}
+	return mirrored(item)
+}
+
+func (m *Mirror) tooLarge() error {
+	return &store.Error{
+		Code: store.TooLarge, Op: "mirror", Keyspace: m.k.name, Try: "a longer prefix, or a larger MirrorConfig.MaxBytes",
+		Msg: fmt.Sprintf("the keys with the prefix %.60q need more than %d bytes", m.cfg.Prefix, m.cfg.MaxBytes),
+	}
+}
+
+func (m *Mirror) replaced() error {
+	return &store.Error{Code: store.NoSuchKeyspace, Op: "mirror", Keyspace: m.k.name, Msg: "the keyspace was deleted, and another has its name now"}
+}
+
+// mirrored returns a deep copy of the fields of an item that a watch keeps current.
+func mirrored(item Item) Item {
+	out := Item{
+		Key: item.Key, Found: item.Found, Fields: slices.Clone(item.Fields),
+		Revision: item.Revision, Created: item.Created, Version: item.Version, Lease: item.Lease,
+	}
+	for _, v := range item.Values {
+		out.Values = append(out.Values, bytes.Clone(v))
+	}
+	if len(out.Values) == 1 {
+		out.Value = out.Values[0]
+	}
+	return out
+}
+
+// mirroredSize returns what an item counts toward MirrorConfig.MaxBytes.
+func mirroredSize(item Item) int {
+	if !item.Found {
+		return 0
+	}
+	size := mirrorKeyOverhead + len(item.Key)
+	for _, v := range item.Values {
+		size += len(v)
+	}
+	for _, f := range item.Fields {
+		size += len(f)
+	}
+	return size
+}

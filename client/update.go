@@ -1,0 +1,156 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// ErrDeleteKey is returned by the function of an Update to delete the key. Update never returns it.
+var ErrDeleteKey = errors.New("delete the key")
+
+// Update reads a key, calls change with the item, and writes the value that change returns. The
+// item of an absent key has Found false. change may be called several times, so it should have no
+// side effects. If it returns ErrDeleteKey, the key is deleted. If it returns another error, nothing
+// is written, and Update returns Invalid with that error as the cause, for errors.Is.
+//
+//   - On cp the write succeeds only if the key has not changed since the read. Otherwise Update
+//     waits for a random time and begins again, so no update is lost.
+//   - On a siblings keyspace change gets all concurrent values in Item.Values, and its result
+//     replaces exactly these. Concurrent updates become siblings for the next one to merge.
+//   - On an lww keyspace conflicts are not detected: one of several concurrent updates wins.
+//   - Counters, sets and maps return Unsupported. Their own methods merge concurrent writes.
+//
+// The key keeps its lease or the rest of its TTL, unless WithLease or WithTTL is given. Update also
+// takes In, WithW and Fenced. It goes on as long as ctx and WithTimeout allow, and then returns
+// Unavailable. Without a deadline each read and write has the timeout of a call.
+//
+// Update never begins again after a write that may have been applied, because that could apply
+// change twice. It returns the error of that write: see store.OutcomeOf.
+func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]byte, error), opts ...Option) (Result, error) {
+	o, err := k.c.unconditionalOptions(ctx, opts)
+	if err != nil {
+		return Result{}, asCall(err, "update")
+	}
+	ctx, cancel := limited(ctx, o.timeout, 0)
+	defer cancel()
+	mode, err := k.updateMode(ctx)
+	if err != nil {
+		return Result{}, asCall(err, "update")
+	}
+	for wait := time.Duration(0); ; {
+		began := time.Now()
+		item, err := k.Get(ctx, key, forReading(opts)...)
+		if err != nil {
+			return Result{}, err
+		}
+		cmd, err := replacement(mode, item, change)
+		if err != nil {
+			return Result{}, k.explain(err)
+		}
+		if cmd.Op == store.Delete && !item.Found {
+			return Result{Proof: item.Proof}, nil
+		}
+		if cmd.Op == store.Put && o.write.ttl == nil && o.write.lease == nil {
+			cmd.Lease, cmd.TTL = item.Lease, remainingTTL(item)
+		}
+		r, err := k.Write(ctx, cmd, forCommand(cmd, opts)...)
+		leaseEnded := cmd.Lease != 0 && errors.Is(err, store.NotFound) // and the key was deleted with it
+		if !keyChanged(err) && !leaseEnded {
+			return resultOf(r), err
+		}
+		wait = backoff(wait)
+		// A write that the deadline interrupts has an unknown outcome, so a round needs enough time.
+		if end, ok := ctx.Deadline(); ok && time.Until(end) < wait+2*time.Since(began) {
+			return Result{}, k.contended(key)
+		}
+		if err := k.c.pause(ctx, wait); err != nil {
+			return Result{}, asCall(k.explain(err), "update")
+		}
+	}
+}
+
+// updateMode returns the mode of the keyspace, or Unsupported if its keys are not plain values.
+func (k *Keyspace) updateMode(ctx context.Context) (store.Mode, error) {
+	ctx, cancel := k.c.bounded(ctx, 0)
+	defer cancel()
+	ks, err := k.c.resolve(ctx, k.name)
+	if err == nil && ks.Mode == store.AP && ks.Policy != store.LWW && ks.Policy != store.Siblings {
+		err = &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("a key of a %v keyspace cannot be replaced", ks.Policy), Try: "Increment, Add or PutField"}
+	}
+	return ks.Mode, k.explain(asRead(store.AsError(err)))
+}
+
+func (k *Keyspace) contended(key string) error {
+	return &store.Error{
+		Code: store.Unavailable, Op: "update", Keyspace: k.name, Cause: context.DeadlineExceeded,
+		Msg: fmt.Sprintf("other writers changed %.60q during every attempt", key), Try: "a later deadline, or Increment for a number",
+	}
+}
+
+// replacement calls change and returns the write that replaces the item with its result.
+func replacement(mode store.Mode, item Item, change func(Item) ([]byte, error)) (store.Command, error) {
+	cmd := superseding(mode, item)
+	value, err := change(item)
+	switch {
+	case errors.Is(err, ErrDeleteKey):
+		cmd.Op = store.Delete
+	case err != nil:
+		return cmd, &store.Error{Code: store.Invalid, Op: "update", Msg: fmt.Sprintf("%.60q was not changed", item.Key), Cause: err}
+	default:
+		cmd.Op, cmd.Value = store.Put, value
+	}
+	return cmd, nil
+}
+
+// superseding returns a command without an Op that affects only what the item shows of its key.
+func superseding(mode store.Mode, item Item) store.Command {
+	switch {
+	case mode == store.AP:
+		return store.Command{Key: item.Key, Context: item.Context}
+	case item.Found:
+		return store.Command{Key: item.Key, If: store.Condition{Kind: store.IfRevision, Revision: item.Revision}}
+	}
+	return store.Command{Key: item.Key, If: store.Condition{Kind: store.IfAbsent}}
+}
+
+// remainingTTL returns how long the longest-lived value of an ap item lives; 0 if one has no TTL.
+func remainingTTL(item Item) time.Duration {
+	if len(item.Remaining) == 0 || slices.Contains(item.Remaining, 0) {
+		return 0
+	}
+	return min(max(slices.Max(item.Remaining), store.MinTTL), store.MaxTTL)
+}
+
+// keyChanged reports whether a write failed because of its condition on the key, and not because
+// its fence was lost.
+func keyChanged(err error) bool {
+	e := store.AsError(err)
+	return e != nil && e.Code == store.Conflict && e.Op != "fenced write"
+}
+
+// unconditionalOptions evaluates the options of a call that sets the conditions of its writes itself.
+func (c *Client) unconditionalOptions(ctx context.Context, opts []Option) (options, error) {
+	o, err := c.writeOptions(ctx, opts)
+	if w := o.write; err == nil && (w.If.Kind != store.Always || w.context != nil || w.blind || o.shard != nil) {
+		err = invalid("the call sets the conditions, contexts and groups of its writes itself", "Put or Delete")
+	}
+	return o, err
+}
+
+// forReading returns the options without those that only a write takes.
+func forReading(opts []Option) []Option {
+	return append(slices.Clip(opts), func(o *options) { o.write = writeOptions{} })
+}
+
+// forCommand returns the options without a TTL or a lease if the command is a delete.
+func forCommand(cmd store.Command, opts []Option) []Option {
+	if cmd.Op != store.Delete {
+		return opts
+	}
+	return append(slices.Clip(opts), func(o *options) { o.write.ttl, o.write.lease = nil, nil })
+}
