@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -28,7 +29,7 @@ func onKeyspaces(t *testing.T, f func(t *testing.T, c *clienttest.Cluster, ks *c
 	t.Helper()
 	for _, kind := range kinds {
 		t.Run(fmt.Sprintf("%v,%v,groups=%d", kind.Mode, kind.Policy, max(1, kind.Groups)), func(t *testing.T) {
-			clienttest.Bubble(t, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
 				c := clienttest.Start(t, clienttest.Config{})
 				f(t, c, c.Create(kind))
 			})

@@ -119,14 +119,16 @@ func TestTeapotIsSoldOnce(t *testing.T) {
 
 // The pages show code that is here, and runs.
 func TestTutorialsShowTestedCode(t *testing.T) {
-	for name, file := range map[string]string{"go-client.md": "tutorial_test.go", "testing.md": "../../jepsen-lite/check/tutorial_test.go"} {
+	for name, files := range map[string][]string{"go-client.md": {"guide_test.go", "tutorial_test.go"}, "testing.md": {"../../jepsen-lite/check/tutorial_test.go"}} {
 		page, err := os.ReadFile("../../docs/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		code, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
+		var code []byte
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			must(t, err)
+			code = append(code, text...)
 		}
 		blocks := strings.Split(string(page), "```go\n")[1:]
 		if len(blocks) < 5 {

@@ -1,0 +1,197 @@
+package clienttest_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/store"
+)
+
+// The functions before the tests are code of docs/go-client.md.
+
+type Product struct{ Stock int }
+
+var ErrSoldOut = errors.New("sold out")
+
+// Take removes one piece from the stock.
+func Take(ctx context.Context, stock *client.Keyspace, name string) error {
+	products := client.Typed[Product]{Keyspace: stock}
+	_, err := products.Update(ctx, name, func(old client.TypedItem[Product]) (Product, error) {
+		if old.Value.Stock == 0 {
+			return Product{}, ErrSoldOut
+		}
+		return Product{Stock: old.Value.Stock - 1}, nil
+	})
+	return err
+}
+
+// AddLine adds a line to a list, and merges the lists of concurrent writers.
+func AddLine(ctx context.Context, lists *client.Keyspace, key, line string) error {
+	_, err := lists.Update(ctx, key, func(old client.Item) ([]byte, error) {
+		lines := []string{line}
+		for _, sibling := range old.Values {
+			lines = append(lines, strings.Split(string(sibling), "\n")...)
+		}
+		slices.Sort(lines)
+		return []byte(strings.Join(slices.Compact(lines), "\n")), nil
+	})
+	return err
+}
+
+// Follow calls handle with each change of the keys with a prefix, until ctx ends.
+func Follow(ctx context.Context, ks *client.Keyspace, prefix string, handle func(store.Event)) error {
+	w, err := ks.Watch(ctx, store.WatchQuery{Prefix: prefix})
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	for {
+		change, err := w.Next(ctx)
+		if err != nil {
+			return err
+		}
+		for _, event := range change.Events {
+			handle(event)
+		}
+	}
+}
+
+// Flags returns a function that tells whether a feature is on, without a request.
+func Flags(ctx context.Context, config *client.Keyspace) (func(name string) bool, error) {
+	flags, err := config.Mirror(ctx, client.MirrorConfig{Prefix: "flags/"})
+	if err != nil {
+		return nil, err
+	}
+	return func(name string) bool {
+		return flags.Age() < time.Minute && string(flags.Get("flags/"+name).Value) == "on"
+	}, nil
+}
+
+// Register keeps a key until ctx ends or the process dies. The channel is closed if it may be gone.
+func Register(ctx context.Context, ks *client.Keyspace, key, addr string) (lost <-chan struct{}, err error) {
+	lease, err := ks.Grant(ctx, key, 10*time.Second)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := ks.Put(ctx, key, []byte(addr), client.WithLease(lease)); err != nil {
+		return nil, err
+	}
+	return lease.AutoRenew(ctx)
+}
+
+// Schedule waits until this process leads, and then works until it no longer does.
+func Schedule(ctx context.Context, ks *client.Keyspace, addr string) error {
+	lead, err := ks.Campaign(ctx, "scheduler", []byte(addr), 10*time.Second)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lead.Resign(context.WithoutCancel(ctx)) }() // if that fails, the lease ends
+	for {
+		if _, err := ks.Put(ctx, "{scheduler}/last-run", []byte(addr), client.Fenced(lead.Fence())); err != nil {
+			return err
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-lead.Lost():
+			return errors.New("no longer the leader")
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// onCP runs a test in virtual time with a cp keyspace of four groups.
+func onCP(t *testing.T, f func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace)) {
+	t.Helper()
+	linktest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{})
+		f(t, c, c.Create(clienttest.Keyspace{Name: "ks", Mode: store.CP, Groups: 4}))
+	})
+}
+
+func wantValue(t *testing.T, ks *client.Keyspace, key, want string) {
+	t.Helper()
+	item, err := ks.Get(t.Context(), key)
+	if got := string(bytes.Join(item.Values, []byte("|"))); err != nil || got != want {
+		t.Errorf("%s has %q, %v; want %q", key, got, err, want)
+	}
+}
+
+func TestGuideTakesTheLastPieceOnce(t *testing.T) {
+	onCP(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
+		put(t, c.Client(), "ks", "teapot", `{"Stock":1}`)
+		must(t, Take(t.Context(), ks, "teapot"))
+		if err := Take(t.Context(), ks, "teapot"); !errors.Is(err, ErrSoldOut) {
+			t.Errorf("the second piece: %v", err)
+		}
+	})
+}
+
+func TestGuideMergesSiblings(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{})
+		lists := c.Create(clienttest.Keyspace{Name: "lists", Mode: store.AP, Policy: store.Siblings})
+		here, there := c.At("n1").Keyspace("lists"), c.At("n2").Keyspace("lists")
+		c.Cut("n1|n2,n3")
+		must(t, errors.Join(AddLine(t.Context(), here, "ann", "tea"), AddLine(t.Context(), there, "ann", "milk")))
+		c.Heal()
+		c.Settle()
+		must(t, AddLine(t.Context(), lists, "ann", "jam"))
+		wantValue(t, lists, "ann", "jam\nmilk\ntea")
+	})
+}
+
+func TestGuideWatchesARegistration(t *testing.T) {
+	onCP(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		events := make(chan string, 2)
+		go func() {
+			_ = Follow(t.Context(), ks, "mail/", func(e store.Event) { events <- fmt.Sprintf("%s %v", e.Value, e.Expired) })
+		}()
+		time.Sleep(time.Second)
+		ctx, cancel := context.WithCancel(t.Context())
+		lost, err := Register(ctx, ks, "mail/1", "addr")
+		must(t, err)
+		time.Sleep(15 * time.Second)
+		wantValue(t, ks, "mail/1", "addr")
+		cancel()
+		<-lost
+		if got := <-events + "," + <-events; got != "addr false, true" {
+			t.Errorf("the watch has %q", got)
+		}
+	})
+}
+
+func TestGuideFlagsFollowTheKeyspace(t *testing.T) {
+	onCP(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
+		on, err := Flags(t.Context(), ks)
+		must(t, err)
+		put(t, c.Client(), "ks", "flags/dark", "on")
+		time.Sleep(time.Second)
+		if !on("dark") || on("other") {
+			t.Errorf("dark is %v, other %v", on("dark"), on("other"))
+		}
+	})
+}
+
+func TestGuideSchedulerHasASuccessor(t *testing.T) {
+	onCP(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		first, cancel := context.WithCancel(t.Context())
+		go func() { _ = Schedule(first, ks, "first") }()
+		time.Sleep(1500 * time.Millisecond)
+		go func() { _ = Schedule(t.Context(), ks, "second") }()
+		time.Sleep(2 * time.Second)
+		wantValue(t, ks, "{scheduler}/last-run", "first")
+		cancel()
+		time.Sleep(1500 * time.Millisecond)
+		wantValue(t, ks, "{scheduler}/last-run", "second")
+	})
+}
