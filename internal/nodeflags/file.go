@@ -145,7 +145,13 @@ func parseYAML(name, text string) (*yaml.Node, error) {
 	case errors.Is(err, io.EOF):
 		return nil, nil
 	case err != nil:
+		if at := typographic.FindStringSubmatchIndex(text); at != nil {
+			return nil, badQuote(name, lineAt(text, at[2]), text[at[2]:at[3]])
+		}
 		return nil, badYAML(name, err)
+	}
+	if err := checkQuotes(name, &doc); err != nil {
+		return nil, err
 	}
 	if err := decoder.Decode(&more); !errors.Is(err, io.EOF) {
 		if err != nil {
@@ -163,6 +169,38 @@ var (
 	tabbed   = regexp.MustCompile(`(?m)^[^#\n]*?\t`) // a tab that is not in a comment
 	yamlLine = regexp.MustCompile(`^yaml: line (\d+): (.*)$`)
 )
+
+// typographicQuotes are what word processors and chat programs put in place of ' and ".
+const typographicQuotes = "“”„‟‘’‚‛«»"
+
+// typographic matches a typographic quote outside a comment that stands where YAML could have a quote.
+// It does not match an apostrophe within a word.
+var typographic = regexp.MustCompile(`(?m)^[^#\n]*?([“”„‟‘‚‛«»]|’\B)`)
+
+func beginsWithTypographicQuote(text string) bool {
+	return strings.IndexAny(text, typographicQuotes) == 0
+}
+
+// checkQuotes returns an error if an unquoted key or value begins with a typographic quote, which
+// YAML would keep as a part of the text.
+func checkQuotes(name string, n *yaml.Node) error {
+	if n.Kind == yaml.ScalarNode && n.Style == 0 && beginsWithTypographicQuote(n.Value) {
+		return badQuote(name, n.Line, string([]rune(n.Value)[0]))
+	}
+	for _, below := range n.Content {
+		if err := checkQuotes(name, below); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func badQuote(name string, line int, quote string) error {
+	return &store.Error{
+		Code: store.Invalid, Msg: fmt.Sprintf("%s:%d: %s is a typographic quote, which does not quote in YAML", name, line, quote),
+		Try: `straight quotes, ' or ", in its place or around the text that has it`,
+	}
+}
 
 func badYAML(name string, err error) error {
 	if at := yamlLine.FindStringSubmatch(err.Error()); at != nil {

@@ -128,6 +128,12 @@ func TestMistakeInAFileIsReportedWithItsLine(t *testing.T) {
 		"id: a\nzone: [":               "2: ",
 		"id: a\nzone: M\xfcnchen":      "2: there is a character that is not in UTF-8",
 		"id: &a b\nzone: *a":           "2: zone must be a text",
+		"id: a\ndata: “/var/lib”":      "2: “ is a typographic quote",
+		"id: a\n‘zone’: b":             "2: ‘ is a typographic quote",
+		"join: [a:1, „b:1“]":           "1: „ is a typographic quote",
+		"# “a”\nzone: \"b”\nid: a":     "2: ” is a typographic quote",
+		"zone: 'b’\nid: a":             "1: ’ is a typographic quote",
+		"zone: “a: b”":                 "1: “ is a typographic quote",
 		"? {a: b}\n: c":                "1: there is no setting",
 		strings.Repeat("#", maxFile+1): "bytes",
 	} {
@@ -204,7 +210,7 @@ func TestEveryFlagCanBeSetByAFileAndPrintedAsOne(t *testing.T) {
 }
 
 func TestPrintedTextsAreReadAgain(t *testing.T) {
-	for _, zone := range []string{"", "1", "true", "yes", "null", "~", "a: b", "a #b", " a ", "[a]", "a\tb", "a\nb", "\"'", "2026-01-01", "0x1", "Zürich", "*a", strings.Repeat("a b ", 100)} {
+	for _, zone := range []string{"", "1", "true", "yes", "null", "~", "a: b", "a #b", " a ", "[a]", "a\tb", "a\nb", "\"'", "2026-01-01", "0x1", "Zürich", "“a”", "Bob’s", "*a", strings.Repeat("a b ", 100)} {
 		var out strings.Builder
 		if err := Run(t.Context(), []string{"--print-config", "--zone", zone}, none, &out, io.Discard, nil); err != nil {
 			t.Fatal(err)

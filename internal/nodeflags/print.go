@@ -49,7 +49,7 @@ func valueNode(flag *pflag.Flag) *yaml.Node {
 func textNode(text string) *yaml.Node {
 	n := &yaml.Node{}
 	n.SetString(text)
-	if n.Style == yaml.LiteralStyle {
+	if n.Style == yaml.LiteralStyle || beginsWithTypographicQuote(text) {
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	return n
