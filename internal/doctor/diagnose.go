@@ -38,6 +38,11 @@ type Finding struct {
 	Group    string `json:"group,omitempty"`
 	What     string `json:"what"`
 	Try      string `json:"try"`
+	// CausedBy names the failed nodes that explain the finding. Each has its own finding.
+	CausedBy []string `json:"caused_by,omitempty"`
+
+	failure bool   // it says that Node has failed, which may cause other findings
+	general string // What without its subject, if several groups or nodes can have the same finding
 }
 
 // Count returns the number of findings of a severity.
@@ -93,19 +98,20 @@ func (d *Diagnosis) node(e Examination, i int) {
 	if !e.OwnProcesses && !e.InProcess {
 		again = "kvnode on its machine, with the --id and --data it had"
 	}
+	first := len(d.Findings)
 	switch n.State {
 	case "ready":
 		for _, detail := range n.Reasons {
 			say(Warning, n.ID+" reports: "+detail, "kvctl cluster status")
 		}
 	case clusterstate.NoQuorum:
-		say(Fault, n.ID+" has lost its quorum: "+strings.Join(n.Reasons, "; "), "bring the other nodes back, or heal the cut between them; it serves again by itself")
+		say(Fault, n.ID+" has lost its quorum: "+firstReasons(n.Reasons), "bring the other nodes back, or heal the cut between them; it serves again by itself")
 	case "starting":
 		try := "wait a moment; the log has more: kvctl cluster logs " + n.ID
 		if slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }) {
 			try = "free space there; nothing that it acknowledged is lost"
 		}
-		say(Fault, fmt.Sprintf("%s answers but does not serve: %s", n.ID, strings.Join(n.Reasons, "; ")), try)
+		say(Fault, fmt.Sprintf("%s answers but does not serve: %s", n.ID, firstReasons(n.Reasons)), try)
 	case "paused":
 		say(Fault, n.ID+" is paused: its process was stopped, and has not ended", "kvctl node resume "+n.ID)
 	case "unreachable":
@@ -117,8 +123,23 @@ func (d *Diagnosis) node(e Examination, i int) {
 		}
 		say(Fault, n.ID+" is down", again+"; if it is gone for good, kvctl cluster remove "+n.ID+" --dead")
 	}
+	if n.State != "ready" {
+		f := &d.Findings[first]
+		f.failure = true
+		if silent := e.silent(); n.State == clusterstate.NoQuorum && 2*len(silent) >= len(e.Nodes) {
+			f.CausedBy, f.general = silent, "the quorum is lost"
+		}
+	}
 	if open := n.Status.GetOpenCircuits(); len(open) > 0 {
-		say(Warning, fmt.Sprintf("%s sends no calls to %s for now: the circuit is open, because too many failed", n.ID, format.List(open)), "kvctl net show, and the other findings about "+format.List(open)+"; it tries again by itself")
+		f := Finding{
+			Severity: Warning, Node: n.ID, general: "the circuit to " + format.List(open) + " is open",
+			What: fmt.Sprintf("%s sends no calls to %s for now: the circuit is open, because too many failed", n.ID, format.List(open)),
+			Try:  "kvctl net show, and the other findings about " + format.List(open) + "; it tries again by itself",
+		}
+		if causes := e.failed(open); len(causes) == len(open) {
+			f.CausedBy = causes
+		}
+		d.add(f)
 	}
 	if n.Drained {
 		say(Warning, n.ID+" is drained: it leads no group until it is restarted", again)
@@ -134,12 +155,23 @@ func (d *Diagnosis) node(e Examination, i int) {
 	case e.Metrics[i] == nil:
 		d.Unseen = append(d.Unseen, n.ID)
 	default:
-		d.figures(n.ID, e.Metrics[i], say)
+		figures(n.ID, e.Metrics[i], say)
+		d.leaderLosses(e, n.ID, e.Metrics[i])
+		d.staleness(e, n.ID, e.Metrics[i])
 	}
 }
 
-// figures adds the findings that the metrics of a node show.
-func (d *Diagnosis) figures(node string, m Metrics, say func(severity, what, try string)) {
+// firstReasons joins the first few reasons of a node, which may have one for each of its groups.
+func firstReasons(reasons []string) string {
+	const most = 3
+	if len(reasons) <= most {
+		return strings.Join(reasons, "; ")
+	}
+	return fmt.Sprintf("%s; and %d more", strings.Join(reasons[:most-1], "; "), len(reasons)-most+1)
+}
+
+// figures calls say with the findings that the metrics of a node show.
+func figures(node string, m Metrics, say func(severity, what, try string)) {
 	if size := m.Sum("kv_node_disk_size_bytes"); size > 0 {
 		switch left := m.Sum("kv_node_disk_free_bytes") / size; {
 		case left < noDisk:
@@ -167,16 +199,32 @@ func (d *Diagnosis) figures(node string, m Metrics, say func(severity, what, try
 	if n := m.Sum("kv_node_write_stalls_total"); n > 0 {
 		say(Warning, fmt.Sprintf("the storage of %s stopped writes %s until it had caught up", node, format.Times(int(n))), "a faster disk, or fewer writes")
 	}
+}
+
+// leaderLosses adds a finding if a node has often lost a leader. A dead node causes one loss for each
+// group that it led.
+func (d *Diagnosis) leaderLosses(e Examination, node string, m Metrics) {
 	up := time.Since(time.Unix(int64(m.Sum("process_start_time_seconds")), 0))
 	if n := m.Sum("kv_node_raft_leader_losses_total"); n > manyLosses*max(1, up.Hours()) && m["process_start_time_seconds"] != nil {
-		say(Warning, fmt.Sprintf("%s lost contact with a leader %s in %v", node, format.Times(int(n)), up.Round(time.Minute)), "check its disk, its processor and its links: heartbeats arrive too late")
+		d.add(Finding{
+			Severity: Warning, Node: node, CausedBy: e.silent(), general: "contact with a leader was lost many times",
+			What: fmt.Sprintf("%s lost contact with a leader %s in %v", node, format.Times(int(n)), up.Round(time.Minute)),
+			Try:  "check its disk, its processor and its links: heartbeats arrive too late",
+		})
 	}
+}
+
+// staleness adds a finding for each ap group of a node that has not heard from a member for long.
+func (d *Diagnosis) staleness(e Examination, node string, m Metrics) {
 	for _, x := range m["kv_node_ap_staleness_seconds"].GetMetric() {
 		if age := time.Duration(value(x) * float64(time.Second)); age > longUnheard {
 			d.add(Finding{
 				Severity: Warning, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group"),
 				What: fmt.Sprintf("%s has not heard from all members of %s group %s for %s, so its data may be that old", node, Label(x, "keyspace"), Label(x, "group"), format.Duration(age)),
 				Try:  "restart the member that does not answer, or heal the link: kvctl net show",
+
+				CausedBy: e.failed(e.members(Label(x, "group"))),
+				general:  fmt.Sprintf("a member was not heard for more than %v, so reads may lack its writes", longUnheard),
 			})
 		}
 	}
@@ -204,8 +252,12 @@ func (d *Diagnosis) versions(e Examination) {
 
 // group adds the findings of one group.
 func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate.Group) {
+	var causes []string // of what is said next
 	say := func(severity, node, what, try string) {
-		d.add(Finding{Severity: severity, Node: node, Keyspace: k.Name, Group: g.ID, What: fmt.Sprintf("%s group %s: %s", k.Name, g.ID, what), Try: try})
+		d.add(Finding{
+			Severity: severity, Node: node, Keyspace: k.Name, Group: g.ID, What: fmt.Sprintf("%s group %s: %s", k.Name, g.ID, what), Try: try,
+			CausedBy: causes, general: what,
+		})
 	}
 	answer := 0
 	for _, r := range g.Replicas {
@@ -220,6 +272,7 @@ func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate
 		}
 	}
 	majority := len(g.Members)/2 + 1
+	causes = e.failed(g.Members)
 	switch {
 	case k.Mode == store.CP.String() && g.Leader == "" && answer < majority:
 		say(Fault, "", fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, len(g.Members), majority),
@@ -230,6 +283,7 @@ func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate
 	case k.Mode == store.CP.String() && answer == majority && answer < len(g.Members):
 		say(Warning, "", fmt.Sprintf("%d of %d members answer; with one less there is no majority", answer, len(g.Members)), "restart the others")
 	case len(g.Members) == 2 && len(e.Nodes) > 2 && k.Mode == store.CP.String():
+		causes = nil
 		say(Warning, "", "it has 2 members and needs both", "kvctl keyspace alter "+k.Name+" --replicas 3")
 	}
 }

@@ -3,6 +3,7 @@ package doctor
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterstate"
@@ -39,4 +40,44 @@ func Examine(ctx context.Context, c clusterstate.Cluster, s clusterstate.State, 
 		}
 	})
 	return e
+}
+
+// silent returns the nodes that did not answer.
+func (e Examination) silent() (names []string) {
+	for _, n := range e.Nodes {
+		if n.Status == nil {
+			names = append(names, n.ID)
+		}
+	}
+	return names
+}
+
+// failed returns those of the named nodes that did not answer or, if all did, those that do not serve.
+func (e Examination) failed(names []string) []string {
+	var silent, unready []string
+	for _, n := range e.Nodes {
+		switch {
+		case n.State == "ready" || !slices.Contains(names, n.ID):
+		case n.Status == nil:
+			silent = append(silent, n.ID)
+		default:
+			unready = append(unready, n.ID)
+		}
+	}
+	if len(silent) > 0 {
+		return silent
+	}
+	return unready
+}
+
+// members returns the members of the group with the ID.
+func (e Examination) members(id string) []string {
+	for _, k := range e.Keyspaces {
+		for _, g := range k.Groups {
+			if g.ID == id {
+				return g.Members
+			}
+		}
+	}
+	return nil
 }
