@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -47,13 +48,13 @@ func addStatement(out *store.Txn, where, keyword, text string) (err error) {
 	case "if":
 		x, err := s.comparison()
 		if err != nil {
-			return within(where, err)
+			return within(where, blameQuotes(text, err))
 		}
 		alone.If, out.If = []store.Compare{x}, append(out.If, x)
 	case "then", "else":
 		x, err := s.step()
 		if err != nil {
-			return within(where, err)
+			return within(where, blameQuotes(text, err))
 		}
 		alone.Then = []store.Step{x}
 		if keyword == "then" {
@@ -62,7 +63,7 @@ func addStatement(out *store.Txn, where, keyword, text string) (err error) {
 			out.Else = append(out.Else, x)
 		}
 	default:
-		return within(where, unclear("a statement begins with if, then or else, and not with %.40q", "if value(a) = 1, then put a 2, else get a", keyword))
+		return within(where, blameQuotes(keyword, unclear("a statement begins with if, then or else, and not with %.40q", "if value(a) = 1, then put a 2, else get a", keyword)))
 	}
 	return within(where, store.Command{Op: store.Transact, Txn: &alone}.Check())
 }
@@ -79,6 +80,22 @@ func within(where string, err error) error {
 
 func unclear(format, try string, args ...any) error {
 	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf(format, args...), Try: try}
+}
+
+// typographicQuotes are what word processors and chat programs put in place of ' and ".
+const typographicQuotes = "“”„‟‘’‚‛«»"
+
+// blameQuotes adds to an error that the text has a typographic quote, if it does.
+func blameQuotes(text string, err error) error {
+	i := strings.IndexAny(text, typographicQuotes)
+	if i < 0 {
+		return err
+	}
+	quote, _ := utf8.DecodeRuneInString(text[i:])
+	e := *store.AsError(err)
+	e.Msg += fmt.Sprintf("; %c is a typographic quote, which does not quote", quote)
+	e.Try = strings.TrimSuffix(`straight quotes, ' or ", in its place or around the word that has it; `+e.Try, "; ")
+	return &e
 }
 
 // statement is a statement during parsing. rest is the text that is not parsed yet.
@@ -215,6 +232,8 @@ func (s *statement) word(until string) (string, error) {
 	switch {
 	case s.rest == "":
 		return "", unclear("a word is missing at the end", stepForm+"; "+comparisonForm)
+	case strings.IndexAny(s.rest, typographicQuotes) == 0:
+		return "", unclear("%.40q is not a word", "", s.rest)
 	case s.rest[0] == '\'':
 		word, rest, closed := strings.Cut(s.rest[1:], "'")
 		if !closed {

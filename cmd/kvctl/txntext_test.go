@@ -70,6 +70,11 @@ func TestTxnErrorsNameTheLine(t *testing.T) {
 		"then":                            "the step is missing",
 		"then drop a":                     `no step "drop"`,
 		"then put":                        "a word is missing",
+		"if value(a) = “yes”":             "“ is a typographic quote",
+		"if value(‘a’) = 1":               "‘ is a typographic quote",
+		"then put a „two words“":          "„ is a typographic quote",
+		`then put a "yes”`:                "” is a typographic quote",
+		"then “get a”":                    "“ is a typographic quote",
 		"then put a":                      "a word is missing",
 		"then put a 1 2":                  `unexpected "2" after the value`,
 		"then put a 1 lease":              "a word is missing",
@@ -117,5 +122,12 @@ func TestTxnReadsNoMoreThanItsLimit(t *testing.T) {
 	a.in = strings.NewReader(strings.Repeat("# nothing\n", maxTxnText/10+1))
 	if status := a.execute(t.Context(), []string{"txn", "orders"}); status != 2 || !strings.Contains(stderr.String(), "TooLarge") {
 		t.Errorf("status %d\n%s", status, stderr)
+	}
+}
+
+func TestTypographicQuotesWithinWordsAreKept(t *testing.T) {
+	txn, err := parseTxn("then put Bob’s '“yes”'")
+	if err != nil || txn.Then[0].Key != "Bob’s" || string(txn.Then[0].Value) != "“yes”" {
+		t.Errorf("%+v, %v", txn, err)
 	}
 }
