@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -50,6 +51,7 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	a.output = guessOutput(args)
 	a.remote = func() (*remote, error) { return openRemote(ctx, a.credentials()) }
 	root := a.root()
+	a.allowBarePrefix(root, args)
 	root.SetArgs(args)
 	root.SetIn(a.in)
 	root.SetOut(a.out)
@@ -171,7 +173,7 @@ func (a *app) root() *cobra.Command {
 			if len(a.seeds) > 0 && a.cluster != "" {
 				return &store.Error{Code: store.Invalid, Msg: "--seeds and --cluster both select a cluster", Try: "only one of them"}
 			}
-			if err := checkSeeds(a.seeds); err != nil {
+			if err := checkSeeds("--seeds", a.seeds); err != nil {
 				return err
 			}
 			a.began = true
@@ -182,13 +184,16 @@ func (a *app) root() *cobra.Command {
 	root.PersistentFlags().StringVarP(&a.output, "output", "o", a.output, "table or json")
 	root.PersistentFlags().StringVar(&a.cluster, "cluster", "", "name of the cluster (default: KV_CLUSTER, or else the current one)")
 	if a.shell == nil {
-		root.PersistentFlags().StringSliceVar(&a.seeds, "seeds", nil, "select a cluster by the addresses of some of its nodes: HOST:PORT,…")
+		root.PersistentFlags().StringSliceVar(&a.seeds, "seeds", nil, "select a cluster by the addresses of some of its nodes: HOST:PORT,… (default: KV_SEEDS, unless a cluster is named)")
 	}
 	if a.shell == nil {
-		root.PersistentFlags().StringVar(&a.certs, "certs", "", "directory with the certificate of a client, for a cluster that uses TLS (default: with --seeds KV_CERTS, or none; otherwise that of the cluster's own user)")
+		root.PersistentFlags().StringVar(&a.certs, "certs", "", "directory with the certificate of a client, for a cluster that uses TLS (default: with seeds KV_CERTS, or none; otherwise that of the cluster's own user)")
 	}
 	root.SetFlagErrorFunc(flagError)
+	a.complete(root, "output", oneOf("table", "json"))
+	a.complete(root, "cluster", a.clusterNames)
 	a.addCommands(root)
+	a.completeArguments(root)
 	return root
 }
 
@@ -228,17 +233,26 @@ func takes(least, most int) cobra.PositionalArgs {
 		if len(args) >= least && (most < 0 || len(args) <= most) {
 			return nil
 		}
-		return &store.Error{
+		return blameQuotes(strings.Join(args, " "), &store.Error{
 			Code: store.Invalid,
 			Msg:  "wrong number of arguments for " + cmd.CommandPath() + ": " + strconv.Itoa(len(args)),
 			Try:  cmd.UseLine(),
-		}
+		})
 	}
 }
 
-// credentials returns the cluster of --seeds without its nodes, and what identifies kvctl there.
+// selectedSeeds returns the addresses of --seeds or else of KV_SEEDS, which yields to --cluster and
+// KV_CLUSTER. Commands that only work on clusters of this machine do not use KV_SEEDS.
+func (a *app) selectedSeeds() []string {
+	if len(a.seeds) > 0 || a.shell != nil || a.cluster != "" || a.getenv("KV_CLUSTER") != "" {
+		return a.seeds
+	}
+	return strings.FieldsFunc(a.getenv("KV_SEEDS"), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
+// credentials returns the cluster of the seeds without its nodes, and what identifies kvctl there.
 func (a *app) credentials() *remote {
-	return &remote{seeds: a.seeds, certs: cmp.Or(a.certs, a.getenv("KV_CERTS")), token: a.getenv("KV_TOKEN")}
+	return &remote{seeds: a.selectedSeeds(), certs: cmp.Or(a.certs, a.getenv("KV_CERTS")), token: a.getenv("KV_TOKEN")}
 }
 
 // registry opens the list of the clusters that run as processes on this machine. It returns an
@@ -316,7 +330,7 @@ func (a *app) open() (c localcluster.Cluster, release func() error, err error) {
 	if a.shell != nil {
 		return a.shell, func() error { return nil }, nil // the demo closes it
 	}
-	if len(a.seeds) > 0 {
+	if len(a.selectedSeeds()) > 0 {
 		r, err := a.remote()
 		if err != nil {
 			return nil, nil, err
@@ -343,7 +357,7 @@ func (a *app) client(ctx context.Context, at string, do func(*client.Client) err
 		}
 		return errors.Join(do(cl), cl.Close())
 	}
-	if len(a.seeds) > 0 {
+	if len(a.selectedSeeds()) > 0 {
 		return open(a.credentials()) // the client discovers the other nodes itself
 	}
 	return a.with(open)

@@ -74,7 +74,7 @@ func TestAlmostACommand(t *testing.T) {
 		"get nodes":                   "kvctl node list",
 		"set orders/k v":              "kvctl put orders/k VALUE",
 		"set orders/k v --ttl 5s":     "kvctl put orders/k VALUE",
-		"del --prefix orders/eu/":     "kvctl delete orders --prefix eu/",
+		"del --prefix=orders/eu/":     "kvctl delete orders --prefix eu/",
 		"get --prefix orders/e --raw": "kvctl scan orders --prefix e",
 
 		"keyspace creat x --mode cp": "kvctl keyspace create, list, show, alter, scrub, delete",
@@ -187,7 +187,9 @@ func parses(line string) error {
 		return err // the line needs a shell to be expanded
 	}
 	a, _, _ := quiet(nil)
-	cmd, rest, err := a.root().Find(words[1:])
+	root := a.root()
+	a.allowBarePrefix(root, words[1:])
+	cmd, rest, err := root.Find(words[1:])
 	if err == nil {
 		err = cmd.ParseFlags(rest)
 	}
@@ -206,4 +208,37 @@ func TestEveryFlagIsDescribed(t *testing.T) {
 			}
 		})
 	})
+}
+
+func TestKVSeedsYieldsToFlagsAndNamedClusters(t *testing.T) {
+	seeds := "127.0.0.1:1, 127.0.0.1:2\n"
+	for want, a := range map[string]*app{
+		"127.0.0.1:1 127.0.0.1:2": {},
+		"127.0.0.1:3":             {seeds: []string{"127.0.0.1:3"}},
+		"":                        {cluster: "dev"},
+	} {
+		a.getenv = func(name string) string { return map[string]string{"KV_SEEDS": seeds}[name] }
+		if got := strings.Join(a.selectedSeeds(), " "); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	for _, c := range []struct{ cluster, line, want string }{
+		{"", "get orders/k", `KV_SEEDS: "nonsense" is not HOST:PORT`},
+		{"", "doctor", `KV_SEEDS: "nonsense" is not HOST:PORT`},
+		{"dev", "get orders/k", "dev"},
+		{"", "cluster list -o json", "["},
+	} {
+		a, stdout, stderr := quiet(map[string]string{"KV_HOME": t.TempDir(), "KV_SEEDS": "nonsense", "KV_CLUSTER": c.cluster})
+		a.execute(t.Context(), strings.Fields(c.line))
+		if said := stdout.String() + stderr.String(); !strings.Contains(said, c.want) {
+			t.Errorf("%s: %s", c.line, said)
+		}
+	}
+}
+
+func TestTypographicQuotesOfAShellAreNamed(t *testing.T) {
+	a, _, stderr := quiet(nil)
+	if a.execute(t.Context(), strings.Fields("txn orders --then “put a 1”")) != 2 || !strings.Contains(stderr.String(), "” is a typographic quote") {
+		t.Error(stderr)
+	}
 }

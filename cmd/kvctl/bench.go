@@ -90,7 +90,6 @@ that went to the node and to other nodes since the previous change.`,
 	a.complete(cmd, "op", func(context.Context) []string { return kvbench.Ops })
 	a.complete(cmd, "level", levelWords)
 	a.complete(cmd, "near", a.nodeNames)
-	cmd.ValidArgsFunction = a.keyspaceFirst("")
 	return cmd
 }
 

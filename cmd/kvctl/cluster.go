@@ -22,6 +22,7 @@ func (a *app) clusterCommand() *cobra.Command {
 	cmd := group("cluster", "clusters of real processes on this machine",
 		a.startCommand(), a.stopCommand(), a.statusCommand("status"), a.pageCommand(), a.seedsCommand(), a.certsCommand(), a.secureCommand(), a.addCommand(), a.removeCommand(), a.clusterRecoverCommand(), a.destroyCommand(), a.logsCommand(), a.listCommand())
 	cmd.PersistentFlags().String("name", "", "name of the cluster (default: --cluster, KV_CLUSTER, or the current one)")
+	a.complete(cmd, "name", a.clusterNames)
 	return cmd
 }
 
@@ -348,7 +349,6 @@ func (a *app) logsCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&lines, "lines", 100, "number of lines, from the end")
-	cmd.ValidArgsFunction = a.nodesAt(0)
 	return cmd
 }
 

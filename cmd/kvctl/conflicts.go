@@ -50,7 +50,6 @@ field. A counter and a set have no conflicts: they keep the effects of all concu
 	cmd.Flags().StringVar(&c.prefix, "prefix", "", "only keys with this prefix")
 	cmd.Flags().IntVar(&c.limit, "limit", 0, "stop after this many conflicts (default: no limit)")
 	a.levelFlag(cmd, &c.level)
-	cmd.ValidArgsFunction = a.keyspaceFirst("")
 	cmd.AddCommand(a.resolveCommand())
 	return cmd
 }

@@ -56,7 +56,6 @@ func (o *operation) command(cmd *cobra.Command) *cobra.Command {
 	o.flags(cmd, patience, "how long to try")
 	o.explainFlag(cmd)
 	o.traceFlag(cmd)
-	cmd.ValidArgsFunction = o.app.keyspaceFirst("/")
 	return cmd
 }
 
@@ -76,8 +75,10 @@ func (o *operation) apFlags(cmd *cobra.Command) {
 
 func (o *operation) wFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.w, "w", "", "ap: replicas that must have the write before it is acknowledged: local, majority, all (default: the keyspace's)")
-	o.app.complete(cmd, "w", func(context.Context) []string { return []string{"local", "majority", "all"} })
+	o.app.complete(cmd, "w", wWords)
 }
+
+var wWords = oneOf("local", "majority", "all")
 
 // place parses KEYSPACE/KEY, which it splits at the first slash.
 func (o *operation) place(arg string) error {

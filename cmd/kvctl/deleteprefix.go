@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,10 +15,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-const (
-	deleteBatch   = 256             // keys that are deleted in one call
-	progressEvery = 2 * time.Second // interval of the progress reports
-)
+// progressEvery is the interval of the progress reports.
+const progressEvery = 2 * time.Second
 
 // prefixDelete deletes all keys with a prefix.
 type prefixDelete struct {
@@ -24,9 +24,8 @@ type prefixDelete struct {
 	consent *consent
 	prefix  string
 
-	total    uint64 // number of keys before the delete
-	reply    prefixDeleted
-	reported time.Time // when progress was last reported
+	total uint64 // number of keys before the delete
+	reply prefixDeleted
 }
 
 // prefixDeleted is the reply to a delete by prefix.
@@ -47,11 +46,14 @@ func (d *prefixDelete) run(ctx context.Context, cmd *cobra.Command, place string
 		}
 	}
 	keyspace, key, err := split(place)
+	if d.prefix == barePrefix {
+		key, d.prefix = "", key
+	}
 	switch {
 	case err != nil:
 		return err
 	case key != "":
-		return unclear("%.60q is a key, but --prefix needs a keyspace", "kvctl delete "+keyspace+" --prefix P", place)
+		return unclear("%.60q is a key, but --prefix with a value needs a keyspace", "kvctl delete "+keyspace+" --prefix P", place)
 	case d.prefix == "":
 		return unclear("an empty --prefix would delete all keys", "a longer --prefix, or kvctl keyspace delete")
 	}
@@ -61,6 +63,7 @@ func (d *prefixDelete) run(ctx context.Context, cmd *cobra.Command, place string
 	if err := d.consent.possible(cmd); err != nil {
 		return err
 	}
+	d.app.noteStar("delete", keyspace, "prefix", d.prefix)
 	return d.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
 		err := d.ask(ctx, k, opts)
 		if err == nil {
@@ -79,57 +82,34 @@ func (d *prefixDelete) ask(ctx context.Context, k *client.Keyspace, opts []clien
 	return d.consent.to(ctx, fmt.Sprintf("delete %s of %s with the prefix %s?", format.Count(int(d.total), "key"), k.Name(), shown([]byte(d.prefix))))
 }
 
-// deleteAll deletes the keys that a scan returns, except those written since the scan. It stops at
-// the first error.
+// deleteAll deletes the keys, and reports its progress meanwhile.
 func (d *prefixDelete) deleteAll(ctx context.Context, k *client.Keyspace, opts []client.Option) error {
-	mode, err := k.Mode(ctx)
-	if err != nil {
-		return err
-	}
 	more, err := d.writeOptions(k)
 	if err != nil {
 		return err
 	}
-	d.reported = time.Now()
-	writes := append(opts[:len(opts):len(opts)], more...)
-	var batch []store.Command
-	for item, err := range k.Scan(ctx, store.Query{Prefix: d.prefix, KeysOnly: true}, opts...) {
-		if err != nil {
-			return err
-		}
-		c := store.Command{Op: store.Delete, Key: item.Key, Context: item.Context}
-		if mode == store.CP {
-			c.If, c.Context = store.Condition{Kind: store.IfRevision, Revision: item.Revision}, nil
-		}
-		if batch = append(batch, c); len(batch) == deleteBatch {
-			if err := d.deleteBatch(ctx, k, batch, writes); err != nil {
-				return err
-			}
-			batch = batch[:0]
-		}
-	}
-	return d.deleteBatch(ctx, k, batch, writes)
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	deleting, end := context.WithCancel(ctx)
+	defer end()
+	reporting.Go(func() { d.report(deleting, k) })
+	r, err := k.DeletePrefix(ctx, d.prefix, slices.Concat(opts, more)...)
+	d.reply.Count, d.reply.Changed = r.Deleted, r.Changed
+	return err
 }
 
-func (d *prefixDelete) deleteBatch(ctx context.Context, k *client.Keyspace, batch []store.Command, opts []client.Option) error {
-	done, err := k.Batch(ctx, batch, opts...)
-	for _, one := range done {
-		switch {
-		case one.Err == nil:
-			d.reply.Count++
-		case errors.Is(one.Err, store.Conflict) && one.Revision > 0: // without a revision, the --fence is no longer held
-			if one.Found {
-				d.reply.Changed++
-			}
-		case err == nil:
-			err = one.Err
+// report prints from time to time how many keys are left, until ctx ends.
+func (d *prefixDelete) report(ctx context.Context, k *client.Keyspace) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(progressEvery):
+		}
+		if left, err := k.Count(ctx, store.Query{Prefix: d.prefix}, client.At(client.Eventual)); err == nil {
+			d.app.progress("(%d of %d keys deleted)", d.total-min(left, d.total), d.total)
 		}
 	}
-	if time.Since(d.reported) >= progressEvery {
-		d.reported = time.Now()
-		d.app.progress("(%d of %d keys deleted)", d.reply.Count, d.total)
-	}
-	return err
 }
 
 // withProgress adds to the error of a delete how many keys were deleted before it.

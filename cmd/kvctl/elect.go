@@ -18,6 +18,7 @@ type leaderLine struct {
 	replies.Content
 	Fence    string `json:"fence,omitempty"`
 	Revision uint64 `json:"revision,omitempty"` // of the fence
+	Name     string `json:"name"`
 }
 
 func (a *app) electCommand() *cobra.Command {
@@ -92,7 +93,7 @@ func (h *holder) observe(ctx context.Context, most int) error {
 
 func (h *holder) leads(l client.Leader) {
 	a := h.app
-	line := leaderLine{Outcome: store.OK, Found: l.Found}
+	line := leaderLine{Outcome: store.OK, Found: l.Found, Name: h.name}
 	if l.Found {
 		line.SetValue(l.Value)
 		line.Fence, line.Revision = fenceText(l.Fence), l.Fence.Revision

@@ -10,12 +10,6 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// gotJSON is the line for one key of a read of several keys.
-type gotJSON struct {
-	Key string `json:"key"`
-	*reply
-}
-
 // gotEnd is the last line of a read of several keys.
 type gotEnd struct {
 	Outcome store.Outcome `json:"outcome"` // ok if every key was answered
@@ -79,7 +73,7 @@ func (o *operation) showMany(got []client.Got) error {
 			}
 		}
 		if a.output == "json" {
-			a.json(gotJSON{g.Key, readReply(g.Item, g.Err)})
+			a.json(readReply(g.Item, g.Err))
 		} else {
 			o.showOne(g)
 		}

@@ -76,7 +76,6 @@ func (errLost) advice() string {
 func (h *holder) holderFlags(cmd *cobra.Command) {
 	h.flags(cmd, 0, "how long to wait for it (default: no limit)")
 	cmd.Flags().DurationVar(&h.ttl, "ttl", 10*time.Second, "how long it stays held after its holder has failed")
-	cmd.ValidArgsFunction = h.app.keyspaceFirst("")
 }
 
 // words returns the n arguments before --, and stores the command after it. It returns Invalid for

@@ -97,9 +97,11 @@ func (a *app) createCommand() *cobra.Command {
 	f.IntVar(&replicas, "replicas", 0, "nodes that hold each group (default: all, at most 5)")
 	f.IntVar(&groups, "groups", 1, "shards; cannot be changed later")
 	f.StringVar(&r.Conflict, "conflict", "", "ap: "+strings.Join(store.PolicyNames, ", ")+" (default lww)")
+	a.complete(cmd, "mode", oneOf("cp", "ap"))
 	a.complete(cmd, "conflict", func(context.Context) []string { return store.PolicyNames })
 	f.StringVar(&r.W, "w", "", "ap: replicas that must hold a write: local, majority or all (default local)")
 	f.StringVar(&r.Durability, "durability", "", "ap: "+strings.Join(store.DurabilityNames, ", ")+" (default fsync); with memory, each start of a node makes tokens 12 bytes longer, and after about 400 starts they are too large")
+	a.complete(cmd, "w", wWords)
 	a.complete(cmd, "durability", func(context.Context) []string { return store.DurabilityNames })
 	f.DurationVar(&patience, "timeout", 20*time.Second, "how long to wait until every group is ready")
 	return cmd

@@ -39,7 +39,6 @@ func (a *app) leaseCommand() *cobra.Command {
 
 func (l *leases) leaseFlags(cmd *cobra.Command) *cobra.Command {
 	l.flags(cmd, patience, "how long to try")
-	cmd.ValidArgsFunction = l.app.keyspaceFirst("")
 	return cmd
 }
 

@@ -74,7 +74,6 @@ func (a *app) breakCommand(use, short, done string, do func(localcluster.Cluster
 		},
 	}
 	cmd.Flags().DurationVar(&patience, "timeout", 30*time.Second, "how long it may take")
-	cmd.ValidArgsFunction = a.nodesAt(-1)
 	return cmd
 }
 

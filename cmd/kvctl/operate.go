@@ -75,7 +75,6 @@ func (a *app) removeCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&dead, "dead", false, "the node is lost and will not come back")
 	cmd.Flags().DurationVar(&patience, "timeout", 2*time.Minute, "how long to wait; the removal continues after that")
-	cmd.ValidArgsFunction = a.nodesAt(0)
 	return cmd
 }
 
@@ -111,7 +110,6 @@ func (a *app) drainCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().DurationVar(&patience, "timeout", 15*time.Second, "how long to wait until others lead")
-	cmd.ValidArgsFunction = a.nodesAt(0)
 	return cmd
 }
 
@@ -141,7 +139,6 @@ func (a *app) transferCommand() *cobra.Command {
 	}
 	cmd.Flags().Uint32Var(&group, "group", 0, "which group, from 0")
 	cmd.Flags().DurationVar(&patience, "timeout", 10*time.Second, "how long it may take")
-	cmd.ValidArgsFunction = a.keyspaceThenNode()
 	return cmd
 }
 
@@ -208,27 +205,5 @@ func (a *app) alterCommand() *cobra.Command {
 	}
 	cmd.Flags().IntVar(&replicas, "replicas", 0, "number of replicas of each group")
 	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "how long to wait; the change continues after that")
-	cmd.ValidArgsFunction = a.keyspaceFirst("")
 	return cmd
-}
-
-// nodesAt returns a completion function that offers the nodes for the argument at position, or for
-// every argument if position is negative.
-func (a *app) nodesAt(position int) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if position >= 0 && len(args) != position {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		return a.nodeNames(cmd.Context()), cobra.ShellCompDirectiveNoFileComp
-	}
-}
-
-func (a *app) keyspaceThenNode() cobra.CompletionFunc {
-	keyspaces, nodes := a.keyspaceFirst(""), a.nodesAt(1)
-	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-		if len(args) == 0 {
-			return keyspaces(cmd, args, word)
-		}
-		return nodes(cmd, args, word)
-	}
 }

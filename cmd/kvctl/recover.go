@@ -95,7 +95,6 @@ func (a *app) recoverCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&dir, "data", "", "data directory of a node that is not in a local cluster")
 	cmd.Flags().BoolVar(&yes, "yes", false, "change the node; without it, only show what the node has")
-	cmd.ValidArgsFunction = a.nodesAt(0)
 	return cmd
 }
 

@@ -32,11 +32,12 @@ type remote struct {
 
 var _ localcluster.Cluster = (*remote)(nil)
 
-// checkSeeds returns an error if a seed is not of the form HOST:PORT.
-func checkSeeds(seeds []string) error {
+// checkSeeds returns an error if a seed is not of the form HOST:PORT. origin is the flag or the
+// variable that has them.
+func checkSeeds(origin string, seeds []string) error {
 	for _, seed := range seeds {
 		if host, port, err := net.SplitHostPort(seed); err != nil || host == "" || port == "" {
-			return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--seeds: %.80q is not HOST:PORT", seed), Try: "--seeds 10.0.0.1:7400,10.0.0.2:7400, the --listen addresses of nodes"}
+			return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%s: %.80q is not HOST:PORT", origin, seed), Try: "--seeds 10.0.0.1:7400,10.0.0.2:7400, the --listen addresses of nodes"}
 		}
 	}
 	return nil
@@ -95,6 +96,9 @@ func (r *remote) Outside() (client.Config, error) {
 }
 
 func (r *remote) Client(ctx context.Context, at string) (*client.Client, error) {
+	if err := checkSeeds("KV_SEEDS", r.seeds); err != nil { // --seeds was checked with the other flags
+		return nil, err
+	}
 	return client.Open(ctx, client.Config{Seeds: r.seeds, Certs: r.certs, Token: r.token, At: at})
 }
 
@@ -116,7 +120,7 @@ func (r *remote) Release() (err error) {
 
 // elsewhere returns the error of operations that must control the processes of the nodes.
 func elsewhere() error {
-	return &store.Error{Code: store.Unsupported, Msg: "the nodes of --seeds are not processes of kvctl", Try: "the machines where they run; kvctl cluster start starts nodes that kvctl can control"}
+	return &store.Error{Code: store.Unsupported, Msg: "the nodes of --seeds are not processes of kvctl, nor are those of KV_SEEDS", Try: "the machines where they run; kvctl cluster start starts nodes that kvctl can control, and --cluster selects them"}
 }
 
 func (r *remote) SetFaults(context.Context, []link.Rule) error { return elsewhere() }

@@ -11,6 +11,7 @@ import (
 
 // reply is the output of an operation with -o json.
 type reply struct {
+	Key string `json:"key,omitempty"` // of a read
 	replies.Reply
 	Error *errorJSON `json:"error,omitempty"`
 	Trace *traceJSON `json:"trace,omitempty"`
@@ -28,11 +29,11 @@ func (r *reply) fail(err error) *reply {
 
 func readReply(item client.Item, err error) *reply {
 	if err != nil {
-		r := &reply{}
+		r := &reply{Key: item.Key}
 		r.Proof = replies.ProofOf(item.Proof)
 		return r.fail(err)
 	}
-	return &reply{Reply: replies.Read(item)}
+	return &reply{Key: item.Key, Reply: replies.Read(item)}
 }
 
 func writeReply(result client.Result, err error) *reply {

@@ -29,6 +29,12 @@ type scan struct {
 	group    int // shard, -1 for all
 }
 
+// scanLine is the line of a key in -o json.
+type scanLine struct {
+	replies.Item
+	Found bool `json:"found"` // always true; the line can be read like that of a get
+}
+
 // scanEnd is the last line of a scan in -o json.
 type scanEnd struct {
 	Outcome    store.Outcome `json:"outcome"`
@@ -72,7 +78,6 @@ next key; use --group to read one group in pages.`,
 	f.StringVar(&s.q.Page, "page", "", "continue an earlier scan with the same flags: the token that it printed")
 	f.IntVar(&s.group, "group", -1, "only this group, by its number (default: all)")
 	a.levelFlag(cmd, &s.level)
-	cmd.ValidArgsFunction = a.keyspaceFirst("")
 	return cmd
 }
 
@@ -204,7 +209,7 @@ func (s *scan) show(item store.Item, role string) {
 		fmt.Fprintln(a.out, line)
 		return
 	}
-	a.json(replies.ItemOf(item, role, s.q.KeysOnly))
+	a.json(scanLine{replies.ItemOf(item, role, s.q.KeysOnly), true})
 }
 
 // end prints the last line: the totals or the error.

@@ -71,7 +71,6 @@ appears only when it is complete, verified and synced.`,
 	}
 	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace an existing file")
 	cmd.Flags().DurationVar(&timeout, "timeout", snapshotPatience, "how long it may take")
-	cmd.ValidArgsFunction = a.keyspaceFirst("")
 	return cmd
 }
 

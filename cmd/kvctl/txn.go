@@ -70,7 +70,6 @@ branch ran.`,
 	f.StringArrayVar(&t.then, "then", nil, "a step to run if all comparisons hold: 'put a 2'")
 	f.StringArrayVar(&t.orElse, "else", nil, "a step to run if a comparison does not hold: 'get a'")
 	f.StringVar(&t.fence, "fence", "", "only while this lock or leadership is held: KEY:REVISION, as in KV_FENCE")
-	cmd.ValidArgsFunction = a.keyspaceFirst("")
 	return cmd
 }
 

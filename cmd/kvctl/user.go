@@ -58,6 +58,7 @@ func (a *app) userAddCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&roles, "role", nil, "roles besides the one that has the user's own name")
+	a.complete(cmd, "role", a.roleNames)
 	return cmd
 }
 

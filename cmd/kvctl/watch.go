@@ -45,6 +45,7 @@ func (a *app) watchCommand() *cobra.Command {
 	w := &watching{access: access{app: a}}
 	cmd := &cobra.Command{
 		Use: "watch KEYSPACE/KEY | KEYSPACE --prefix P | KEYSPACE --all", Short: "follow changes, each once and in order", Args: takes(1, 1),
+		Annotations: map[string]string{hasBarePrefix: "yes"},
 		Long: `watch prints every change of a key, a prefix or a keyspace, once and in order, until it is
 interrupted, has printed --count changes, or --timeout has passed. It continues if a node fails.
 
@@ -54,9 +55,11 @@ state (kvctl scan prints its revision) and watch from the revision after it.
 
 An ap keyspace has no revisions. There watch prints each write once, in the order in which the replica
 applied it, with the content of the key after the write. --since continues after a token from another
-watch, or from the last line of a scan (-o json). --from 1 begins with the first write that is still in`,
+watch, or from the last line of a scan (-o json). --from 1 begins with the first write that is still in
+the log.`,
 		Example: `  kvctl watch config/flags
   kvctl watch config --prefix service/ --from 1 --count 10 -o json
+  kvctl watch config/service/ --prefix
   kvctl watch carts --all --since "$TOKEN"
   kvctl watch config --all --progress`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -66,24 +69,28 @@ watch, or from the last line of a scan (-o json). --from 1 begins with the first
 	}
 	w.flags(cmd, 0, "end after this time (default: never)")
 	f := cmd.Flags()
-	f.StringVar(&w.q.Prefix, "prefix", "", "keys with this prefix")
+	f.StringVar(&w.q.Prefix, "prefix", "", "keys with this prefix; without a value, keys that begin with KEYSPACE/KEY")
 	f.BoolVar(&w.q.All, "all", false, "every key")
 	f.Uint64Var(&w.q.From, "from", 0, "begin at this revision (default: the next change)")
 	f.StringVar(&w.since, "since", "", "ap: continue after this token")
 	f.BoolVar(&w.progress, "progress", false, "also report progress while nothing changes")
 	f.IntVar(&w.most, "count", 0, "end after this number of changes")
 	f.IntVar(&w.group, "group", -1, "only this group, by its number (default: all)")
-	cmd.ValidArgsFunction = a.keyspaceFirst("")
 	return cmd
 }
 
 func (w *watching) run(ctx context.Context, place string) (err error) {
-	if w.keyspace, w.q.Key, err = split(place); err == nil {
-		err = w.check()
-	}
-	if err != nil {
+	if w.keyspace, w.q.Key, err = split(place); err != nil {
 		return err
 	}
+	if w.q.Prefix == barePrefix {
+		w.q.Key, w.q.Prefix, w.q.All = "", w.q.Key, w.q.All || w.q.Key == ""
+	}
+	if err := w.check(); err != nil {
+		return err
+	}
+	w.app.noteStar("watch", w.keyspace, "key", w.q.Key)
+	w.app.noteStar("watch", w.keyspace, "prefix", w.q.Prefix)
 	if w.timeout > 0 {
 		bounded, cancel := context.WithTimeout(ctx, w.timeout)
 		defer cancel()

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/replies"
+)
+
+// interrupting records output, and ends a command that waits after its first line.
+type interrupting struct {
+	text      strings.Builder
+	interrupt context.CancelFunc
+}
+
+func (w *interrupting) Write(b []byte) (int, error) {
+	defer w.interrupt()
+	return w.text.Write(b)
+}
+
+// firstLineOfHolder runs lock or elect, which the demo's shell lacks, and returns its JSON output.
+func firstLineOfHolder(t *testing.T, c localcluster.Cluster, line string) string {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	out := &interrupting{interrupt: cancel}
+	a, _, _ := quiet(nil)
+	a.shell, a.out, a.output = c, out, "json"
+	root := a.root()
+	root.AddCommand(a.lockCommand(), a.electCommand())
+	root.SetArgs(strings.Fields(line))
+	if err := root.ExecuteContext(ctx); err != nil {
+		t.Fatalf("%s: %v", line, err)
+	}
+	return out.text.String()
+}
+
+func TestJSONHasTheDocumentedFields(t *testing.T) {
+	c := inMemory(t, 1)
+	run := func(lines ...string) (said string) {
+		for _, line := range lines {
+			said += kvctl(t, c, 0, strings.Fields(line+" -o json")...)
+		}
+		return said
+	}
+	file := filepath.Join(t.TempDir(), "orders.snap")
+	run("keyspace create carts --mode ap --conflict siblings", "keyspace create maps --mode ap --conflict map", "keyspace create one --mode cp",
+		"put one/brief v --ttl 100ms", "put one/k v --ttl 1h", "put one/binary \xff", "put orders/a v", "put orders/b v",
+		"put carts/k a --blind --ttl 1h", "put carts/k b --blind", "map put maps/k f v")
+	// Concurrent values of a field need a partition, so that line is made here.
+	field, _ := json.Marshal(conflictLine{Field: "f", Content: replies.Content{Value: new("v")}})
+	outputs := map[string][]string{
+		"`get`":           {run("get one/k", "get one/binary", "get carts/k", "get maps/k")},
+		"`scan`":          {run("scan one", "scan one --limit 1", "scan orders --limit 1", "scan carts", "scan maps")},
+		"`delete`":        {run("delete orders/a", "delete carts/none", "delete orders --prefix x --yes")},
+		"`watch`":         {run("watch one --all --from 1 --count 4", "watch carts --all --from 1 --count 1")},
+		"`txn`":           {kvctl(t, c, 0, "txn", "one", "--then", "put t 1", "--then", "get t", "-o", "json")},
+		"`conflicts`":     {run("conflicts carts") + string(field)},
+		"`lease list`":    {run("lease list one")},
+		"`lock`, `elect`": {firstLineOfHolder(t, c, "lock one l"), firstLineOfHolder(t, c, "elect one e v")},
+		"`snapshot`":      {run("snapshot save orders " + file), run("snapshot verify " + file), run("snapshot restore --yes " + file)},
+	}
+	cl, err := c.Client(t.Context(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if _, err := cl.Keyspace("one").Campaign(t.Context(), "boss", []byte("v"), time.Hour); err != nil {
+		t.Fatal(err)
+	}
+	outputs["`elect --observe`"] = []string{firstLineOfHolder(t, c, "elect --observe one boss --count 1")}
+
+	page, err := os.ReadFile("../../docs/kvctl.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "## JSON output")
+	section, _, _ = strings.Cut(section, "\n## ")
+	rows := regexp.MustCompile("(?m)^\\| (`.*?) \\| (.*) \\|$").FindAllStringSubmatch(section, -1)
+	if len(rows) != len(outputs) {
+		t.Errorf("the page has %d commands, the test %d", len(rows), len(outputs))
+	}
+	for _, row := range rows {
+		for _, output := range outputs[row[1]] {
+			for _, field := range regexp.MustCompile("`([a-z_0-9]+)`").FindAllStringSubmatch(row[2], -1) {
+				if !strings.Contains(output, `"`+field[1]+`":`) {
+					t.Errorf("%s has no field %s:\n%s", row[1], field[1], output)
+				}
+			}
+		}
+	}
+}
