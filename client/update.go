@@ -40,7 +40,7 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 	defer cancel()
 	mode, err := k.updateMode(ctx)
 	if err != nil {
-		return Result{}, asCall(err, "update")
+		return Result{}, asCall(k.explain(err), "update")
 	}
 	for wait := time.Duration(0); ; {
 		began := time.Now()
@@ -68,21 +68,21 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 		if end, ok := ctx.Deadline(); ok && time.Until(end) < wait+2*time.Since(began) {
 			return Result{}, k.contended(key)
 		}
-		if err := k.c.pause(ctx, wait); err != nil {
-			return Result{}, asCall(k.explain(err), "update")
-		}
+		_ = k.c.pause(ctx, wait) // if ctx or the client has ended, the next read says so
 	}
 }
 
 // updateMode returns the mode of the keyspace, or Unsupported if its keys are not plain values.
 func (k *Keyspace) updateMode(ctx context.Context) (store.Mode, error) {
-	ctx, cancel := k.c.bounded(ctx, 0)
-	defer cancel()
-	ks, err := k.c.resolve(ctx, k.name)
-	if err == nil && ks.Mode == store.AP && ks.Policy != store.LWW && ks.Policy != store.Siblings {
-		err = &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("a key of a %v keyspace cannot be replaced", ks.Policy), Try: "Increment, Add or PutField"}
+	mode, err := k.Mode(ctx)
+	if err != nil || mode == store.CP {
+		return mode, err
 	}
-	return ks.Mode, k.explain(asRead(store.AsError(err)))
+	policy, err := k.Policy(ctx)
+	if err == nil && policy != store.LWW && policy != store.Siblings {
+		err = &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("a key of a %v keyspace cannot be replaced", policy), Try: "Increment, Add or PutField"}
+	}
+	return mode, err
 }
 
 func (k *Keyspace) contended(key string) error {
@@ -152,5 +152,5 @@ func forCommand(cmd store.Command, opts []Option) []Option {
 	if cmd.Op != store.Delete {
 		return opts
 	}
-	return append(slices.Clip(opts), func(o *options) { o.write.ttl, o.write.lease = nil, nil })
+	return append(slices.Clip(opts), func(o *options) { o.write = writeOptions{w: o.write.w, fence: o.write.fence} })
 }

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -207,4 +208,35 @@ func TestUpdateRefusesWhatItCannotReplace(t *testing.T) {
 			wantCode(t, err, store.Invalid)
 		}
 	}, clienttest.Keyspace{Name: "ks", Mode: store.AP, Policy: store.Counter})
+}
+
+func TestUpdateWithALeaseAttachesAndDeletes(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		lease, err := ks.Grant(t.Context(), "n", time.Hour)
+		must(t, err)
+		_, err = ks.Update(t.Context(), "n", addOne, client.WithLease(lease))
+		must(t, err)
+		_, err = ks.Update(t.Context(), "n", func(item client.Item) ([]byte, error) {
+			if item.Lease != lease.ID() {
+				t.Errorf("the key has the lease %d, want %d", item.Lease, lease.ID())
+			}
+			return nil, client.ErrDeleteKey
+		}, client.WithLease(lease))
+		must(t, err)
+		wantText(t, ks, "n", "")
+	}, plainCP)
+}
+
+func TestCanceledUpdateEnds(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer time.AfterFunc(3*time.Second, cancel).Stop()
+		_, err := ks.Update(ctx, "n", func(item client.Item) ([]byte, error) {
+			putText(t, ks, "n", "0")
+			return addOne(item)
+		})
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+	}, plainCP)
 }
