@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -30,12 +28,7 @@ func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Opti
 	var r PrefixResult
 	err := k.deleteScanned(ctx, prefix, opts, &r)
 	if e := store.AsError(err); e != nil && r.Deleted > 0 && !e.MaybeApplied() {
-		partial := *e
-		partial.Code, partial.Msg = store.Unknown, fmt.Sprintf("only some keys were deleted (%s: %s)", e.Code, e.Msg)
-		if errors.As(e.Cause, new(*store.Error)) {
-			partial.Cause = nil // errors.Is would find a code that means "not applied"
-		}
-		err = &partial
+		err = &store.Error{Code: store.Unknown, Op: "delete", Keyspace: k.name, Msg: "only some keys were deleted", Cause: err}
 	}
 	return r, err
 }

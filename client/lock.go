@@ -200,42 +200,11 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 	return s, nil
 }
 
-// keepAlive renews the lease until life or the lease ends.
-func (s *queuePlace) keepAlive() {
-	session := s.k.c.NewSession() // the caller's session is only for its own calls
-	every := s.lease.TTL() / 3
-	for wait := every; s.k.c.pause(s.life, wait) == nil; {
-		ctx, cancel := context.WithTimeout(s.life, s.lease.Remaining())
-		err := s.lease.KeepAlive(ctx, In(session))
-		cancel()
-		switch {
-		case err == nil:
-			wait = every
-		case store.AsError(err).Code == store.NotFound:
-			s.leave()
-			return
-		default:
-			wait = every / 4
-		}
-	}
-}
+// keepAlive renews the lease, and ends life when that is no longer possible.
+func (s *queuePlace) keepAlive() { defer s.leave(); s.lease.renewUntilLost(s.life) }
 
-// wakeLook is how often endInTime reads the clocks. Timers stop while the machine is suspended, but
-// leases end.
-const wakeLook = time.Second
-
-// endInTime ends life when the lease may have ended. It counts by the local clocks from before a
-// request was sent, so it never ends later than the lease in the group.
-func (s *queuePlace) endInTime() {
-	defer s.leave()
-	for left := s.lease.Remaining(); left > 0; left = s.lease.Remaining() {
-		select {
-		case <-time.After(min(left, wakeLook)):
-		case <-s.life.Done():
-			return
-		}
-	}
-}
+// endInTime ends life when the lease may have ended.
+func (s *queuePlace) endInTime() { defer s.leave(); s.lease.awaitExpiry(s.life) }
 
 // keepWatch ends life when the key is deleted.
 func (s *queuePlace) keepWatch() {

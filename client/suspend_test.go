@@ -25,7 +25,7 @@ func TestHolderWhoseMachineWasSuspendedLosesItsLock(t *testing.T) {
 		s.lease.mu.Unlock()
 		woke := time.Now()
 		<-s.life.Done()
-		if took := time.Since(woke); took > wakeLook {
+		if took := time.Since(woke); took > time.Second {
 			t.Errorf("it was noticed after %v", took)
 		}
 		s.running.Wait()

@@ -39,7 +39,7 @@ func (f Frame) Lines() []Line {
 	if len(f.Findings) > 0 || len(f.Unseen) > 0 {
 		out = append(out, Line{})
 	}
-	for _, x := range f.Findings {
+	for _, x := range (doctor.Diagnosis{Findings: f.Findings}).Problems() {
 		if x.Severity == doctor.Fault {
 			out = append(out, Line{"✗ " + x.What, red})
 		} else {
