@@ -94,12 +94,15 @@ func (k *Keyspace) readGroup(ctx context.Context, ks shard.Keyspace, group store
 		s.own.note(cmp.Or(group, page.Proof.Group), a.keys, readNeed(q, &page))
 	}
 	keep := uint64(0)
-	if q.Scan() && ks.Mode == store.AP {
-		keep = ks.ID // a watch may begin after these entries: see Since
+	if isResumable(ks, q) {
+		keep = ks.ID
 	}
 	k.c.compactIfDue(ctx, s, keep)
 	return page, nil
 }
+
+// isResumable reports whether a watch may continue after the session's entries of the read: see Since.
+func isResumable(ks shard.Keyspace, q store.Query) bool { return q.Scan() && ks.Mode == store.AP }
 
 // readIn makes the call of a read in a session.
 func (c *Client) readIn(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
@@ -122,7 +125,7 @@ func (c *Client) readIn(ctx context.Context, ks shard.Keyspace, group store.Grou
 		return store.Page{}, err
 	}
 	t, _ := c.router.currentTopology()
-	return r.page, s.read(t, answer{r.group, r.page.Entry, r.page.Deps, r.token, q.Level})
+	return r.page, s.read(t, answer{r.group, r.page.Entry, r.page.Deps, r.token, q.Level, isResumable(ks, q)})
 }
 
 // hostsOf returns the nodes that are known to serve such reads. For bounded reads all sessions

@@ -145,6 +145,8 @@ type answer struct {
 	deps  store.Deps
 	token []byte      // that was sent, if the answer covers it
 	level store.Level // at which the answer covers it
+	// resumable reports that a watch may continue after the answer: see Since.
+	resumable bool
 }
 
 func (s *Session) read(t shard.Topology, a answer) error {
@@ -165,7 +167,11 @@ func (s *Session) fold(t shard.Topology, a answer, into func(*token.Token, store
 	if s.tok.Cluster == "" {
 		s.tok.Cluster, s.tok.Epoch = t.Cluster, t.Epoch
 	}
-	s.tok.Learn(a.group, others)
+	if a.resumable {
+		s.tok.LearnUnread(a.group, others)
+	} else {
+		s.tok.Learn(a.group, others)
+	}
 	if err := into(&s.tok, a.group, a.entry); err != nil {
 		return err
 	}
@@ -302,7 +308,7 @@ const MaxToken = token.MaxString
 // the Conflict.
 func (c *Client) remember(s *Session, group store.GroupID, tok []byte, r store.Result, outcome error) error {
 	t, _ := c.router.currentTopology()
-	came := answer{group, r.Entry, r.Deps, tok, store.LevelDefault}
+	came := answer{group: group, entry: r.Entry, deps: r.Deps, token: tok}
 	switch {
 	case outcome == nil:
 		if err := s.wrote(t, came); err != nil {

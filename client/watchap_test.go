@@ -198,3 +198,37 @@ func TestTTLOfWholeAPNodes(t *testing.T) {
 		}
 	})
 }
+
+// One group of a scan may depend on a write that the scan of another group does not show.
+func TestWatchSinceAScanMissesNoDependency(t *testing.T) {
+	whole(t, 2, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+		c := join(t, m, "n1")
+		topology, err := c.Topology(t.Context())
+		must(t, err)
+		placed, _ := topology.Keyspace("ap")
+		var inGroup [2]string
+		for _, key := range keys(20) {
+			inGroup[placed.Shard(key)] = key
+		}
+		ks, reader, writer := c.Keyspace("ap"), c.NewSession(), c.NewSession()
+		scan := func(shard uint32) {
+			for _, err := range ks.Scan(t.Context(), store.Query{}, client.InGroup(shard), client.In(reader)) {
+				must(t, err)
+			}
+		}
+		scan(0)
+		for _, key := range inGroup {
+			_, err = ks.Put(t.Context(), key, value, client.In(writer))
+			must(t, err)
+		}
+		scan(1)
+
+		watch, err := ks.Watch(t.Context(), everything, client.Since(reader.Token()))
+		must(t, err)
+		defer watch.Close()
+
+		if change, err := watch.Next(within(t, 3*time.Second)); err != nil || change.Events[0].Key != inGroup[0] {
+			t.Errorf("the first change is %+v, %v, want one of %s", change, err, inGroup[0])
+		}
+	})
+}

@@ -83,6 +83,17 @@ func (t *Token) Learn(group store.GroupID, d Deps) {
 	}
 }
 
+// LearnUnread is Learn for a scan of an ap keyspace. A watch may continue after what the session has read of
+// that keyspace, so dependencies in its other groups must not count as read. They count as written.
+func (t *Token) LearnUnread(group store.GroupID, d Deps) {
+	for _, c := range d.list {
+		if c.group != group && c.group.Keyspace == group.Keyspace && !t.hasPassed(c) {
+			t.raise(mark{group: c.group, id: c.ID, write: c.N})
+		}
+	}
+	t.Learn(group, d)
+}
+
 // hasPassed reports whether the session has seen the dependency or a later epoch, or has given it up.
 func (t *Token) hasPassed(c dependency) bool {
 	i, known := t.search(c.group, c.ID)
