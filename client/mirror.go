@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
@@ -74,7 +75,6 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 	timed, cancel := k.c.bounded(ctx, 0)
 	defer cancel()
 	var list []uint32
-	seen := k.c.sessionIn(ctx).Token()
 	err := k.routed(timed, func(ks shard.Keyspace) (err error) {
 		if list, err = shards(ks, cfg.Prefix, nil); err != nil {
 			return err
@@ -84,11 +84,11 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 			m.groups[n] = &mirrorGroup{}
 		}
 		return parallel(len(list), func(i int) error {
-			session, err := k.c.ResumeSession(seen)
-			if err != nil {
-				return err
-			}
-			return m.load(ctx, list[i], session)
+			a := access{group: m.groupID(list[i]), keys: []span{spanOf(store.Query{Prefix: cfg.Prefix, Limit: 1})}}
+			_, err := k.withSession(timed, k.c.sessionIn(ctx), a, func(s *Session, wait time.Duration) error {
+				return m.load(kvpb.WithSessionWait(ctx, wait), list[i], s.branchFor(a.group))
+			})
+			return err
 		})
 	})
 	if err != nil {
@@ -152,7 +152,7 @@ func (m *Mirror) keepCurrent(n uint32) error {
 		if err := m.k.c.pause(m.life, wait); err != nil {
 			return err
 		}
-		if err = m.load(m.life, n, m.k.c.NewSession()); err == nil {
+		if err = m.load(m.life, n, &Session{isBranch: true}); err == nil {
 			err = m.follow(n)
 		}
 	}

@@ -117,6 +117,13 @@ func (s *stranding) otherKeys(t *testing.T) map[string]func() (store.Proof, erro
 			}
 			return store.Proof{}, errors.New("the range is empty")
 		},
+		"mirror": func() (store.Proof, error) {
+			m, err := s.carts.Mirror(t.Context(), client.MirrorConfig{Prefix: "o"})
+			if err == nil {
+				m.Close()
+			}
+			return store.Proof{Unordered: true}, err
+		},
 		"watch": func() (store.Proof, error) {
 			w, err := s.carts.Watch(t.Context(), store.WatchQuery{Prefix: "o"})
 			if err == nil {
@@ -274,7 +281,7 @@ func TestLostWritesAreReportedOnceForTheirKey(t *testing.T) {
 		s.remove(t)
 
 		for name, call := range s.otherKeys(t) {
-			if proof, err := call(); err != nil || proof.Unordered && name != "watch" {
+			if proof, err := call(); err != nil || proof.Unordered && name != "watch" && name != "mirror" {
 				t.Errorf("%s has the proof %+v, %v", name, proof, err)
 			}
 		}
