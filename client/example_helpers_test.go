@@ -123,3 +123,23 @@ func ExampleKeyspace_BeginScan() {
 	check(err)
 	// Output: between the scan and the watch
 }
+
+// Each group of a keyspace has its own revisions, and so needs its own watch.
+func ExampleScanner_Revisions() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := open(ctx)
+	defer c.Close()
+	accounts := c.Keyspace("accounts")
+	scan, err := accounts.BeginScan(ctx, store.Query{Prefix: "open/"})
+	check(err)
+
+	var watches []*client.Watch
+	for shard, revision := range scan.Revisions() {
+		w, err := accounts.Watch(ctx, store.WatchQuery{Prefix: "open/", From: revision + 1}, client.InGroup(shard))
+		check(err)
+		watches = append(watches, w) // they end with the client
+	}
+	fmt.Println(len(watches), "watches")
+	// Output: 4 watches
+}
