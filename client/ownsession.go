@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -96,7 +97,7 @@ func (k *Keyspace) withSession(ctx context.Context, s *Session, a access, send s
 	}
 	notify(k.c.cfg.Observe.Unordered, k.name)
 	k.c.note(ctx, "unordered", tracing.Kind.String("the order across keys was given up"))
-	return true, own.sendUnordered(s, a, send)
+	return true, own.sendUnordered(ctx, s, a, send)
 }
 
 // locate sets the group of an access, and reports whether a replica would wait for the session.
@@ -112,13 +113,18 @@ func (k *Keyspace) locate(ctx context.Context, a *access) (depends bool, err err
 	return a.write || level != store.Eventual && !ledBest(level, ks.Mode), nil
 }
 
+// briefWait returns orderWait, or less if that would leave no time for another try.
+func briefWait(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return max(min(orderWait, time.Until(deadline)/2), 1)
+	}
+	return orderWait
+}
+
 // sendOrdered makes the call in the whole session. It returns false if the call was refused because of the
 // session, and was not applied.
 func (o *ownSession) sendOrdered(ctx context.Context, s *Session, a access, send sendFunc) (final bool, err error) {
-	wait := orderWait
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = max(min(wait, time.Until(deadline)/2), 1)
-	}
+	wait := briefWait(ctx)
 	var suspect need
 	if o.suspects.Load() {
 		o.mu.Lock()
@@ -134,11 +140,17 @@ func (o *ownSession) sendOrdered(ctx context.Context, s *Session, a access, send
 }
 
 // sendUnordered makes the call in a session that has seen only what its keys need.
-func (o *ownSession) sendUnordered(s *Session, a access, send sendFunc) error {
+func (o *ownSession) sendUnordered(ctx context.Context, s *Session, a access, send sendFunc) error {
 	o.mu.Lock()
 	n, base := needOf(a.group, a.keys, o.needs.tables()...), o.needs.base[a.group]
 	o.mu.Unlock()
-	return o.sendWith(s, s.emptyBranch(), need{joinEntries(n.read, base), joinEntries(n.wrote, base)}, a, 0, send)
+	n = need{joinEntries(n.read, base), joinEntries(n.wrote, base)}
+	// An ap write would use all its time at the first replica, although another may have what it needs.
+	err := o.sendWith(s, s.emptyBranch(), n, a, briefWait(ctx), send)
+	if errors.Is(err, store.SessionUnreachable) && ctx.Err() == nil {
+		err = o.sendWith(s, s.emptyBranch(), n, a, 0, send)
+	}
+	return err
 }
 
 // sendWith makes the call in a branch of s to which it adds a need. A loss of writes is reported once for

@@ -220,6 +220,39 @@ func TestPartitionStopsNoWriteToACPKeyspace(t *testing.T) {
 	})
 }
 
+func TestUnorderedWriteFindsTheReplicaWithItsKey(t *testing.T) {
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+		s := strand(t, m, nil, nil)
+		time.Sleep(5 * time.Second)
+		_, err := s.orders.Put(t.Context(), "new", value)
+		must(t, err)
+		must(t, m.SetClientFaults(link.Isolate("n1", []string{"n1", link.Client})))
+		_, err = s.carts.Get(t.Context(), "old")
+		must(t, err)
+		r, err := s.carts.Put(t.Context(), "elsewhere", value)
+		if must(t, err); r.Proof.Node == "n1" {
+			t.Fatal("n1 is reachable")
+		}
+		must(t, m.SetClientFaults(nil))
+		var item client.Item
+		for range 30 {
+			time.Sleep(time.Second)
+			item, err = s.carts.Get(t.Context(), "old")
+			must(t, err)
+		}
+		if item.Proof.Node != "n1" {
+			t.Fatalf("the client prefers %s", item.Proof.Node)
+		}
+
+		began := time.Now()
+		r, err = s.carts.Put(t.Context(), "elsewhere", value)
+
+		if must(t, err); r.Proof.Node == "n1" || !r.Proof.Unordered || time.Since(began) > time.Second {
+			t.Errorf("after %v of virtual time the proof is %+v", time.Since(began), r.Proof)
+		}
+	})
+}
+
 func TestOrderIsKeptWhileAnyReplicaHasTheWrite(t *testing.T) {
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
 		isolate(t, m, "n3")
