@@ -26,6 +26,7 @@ type deps struct {
 	proved  token.Deps // some member holds it, or held it up to a period ago
 	settled token.Deps // every member does
 
+	proof   chan struct{} // closed when more is proved; nil if nobody waits for that
 	crowded chan struct{} // there is a group that has noted much
 
 	known map[uint64]bool // ids of keyspaces that this node has heard of since it started
@@ -52,6 +53,23 @@ func (d *deps) prove(held token.Deps) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.proved = d.proved.Join(held)
+	if d.proof != nil {
+		close(d.proof)
+		d.proof = nil
+	}
+}
+
+// nextProof returns nil if all of seen is proved, and otherwise a channel that is closed when more is.
+func (d *deps) nextProof(seen token.Deps) <-chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if seen.Beyond(d.proved).Empty() {
+		return nil
+	}
+	if d.proof == nil {
+		d.proof = make(chan struct{})
+	}
+	return d.proof
 }
 
 // setKeyspaces notes which keyspaces exist.
@@ -131,30 +149,39 @@ func (n *Node) Prove(ctx context.Context, group store.GroupID, seen token.Deps) 
 
 // answerPatience is how long a proof waits for the answers of other nodes before it reads from each
 // group.
-const answerPatience = 25 * time.Millisecond
+const answerPatience = 100 * time.Millisecond
+
+// awaitProof reports whether all of seen was proved before the nodes have answered, except for those that
+// were silent last time. The answer to the question of an earlier request often suffices.
+func (n *Node) awaitProof(ctx context.Context, seen token.Deps, asked *questions) bool {
+	patience := time.NewTimer(answerPatience)
+	defer patience.Stop()
+	responsive := func(node string) bool { return !n.sessions.peer(node).silent.Load() }
+	for {
+		next := n.deps.nextProof(seen)
+		if next == nil || !slices.ContainsFunc(asked.pending, responsive) {
+			return next == nil
+		}
+		select {
+		case <-next:
+		case a := <-asked.answers:
+			asked.note(a)
+		case <-patience.C:
+			return false
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
 
 // proveElsewhere returns once members on other nodes hold everything in unproved, except for the groups
 // that it returns, which were deleted or restored.
 func (n *Node) proveElsewhere(ctx context.Context, unproved token.Deps) (lost []store.GroupID, err error) {
-	isProved := func(d token.Deps) bool {
-		proved, _ := n.deps.progress()
-		return d.Beyond(proved).Empty()
-	}
 	asked := n.sessions.askProgress(unproved)
-	patience := time.NewTimer(answerPatience)
-	defer patience.Stop()
-	for waiting := true; waiting && len(asked.pending) > 0; {
-		select {
-		case a := <-asked.answers:
-			if asked.note(a); isProved(unproved) {
-				return nil, nil
-			}
-		case <-patience.C:
-			waiting = false
-		case <-ctx.Done():
-			waiting = false
-		}
+	if n.awaitProof(ctx, unproved, asked) {
+		return nil, nil
 	}
+	isProved := func(d token.Deps) bool { return n.deps.nextProof(d) == nil }
 	for group, entry := range unproved.All() {
 		one, err := token.DepsOf(group, entry)
 		if err == nil && !isProved(one) {
