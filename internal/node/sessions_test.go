@@ -113,12 +113,14 @@ func manyGroupsWhileANodeIsDown(t *testing.T, ap, cp int) {
 	t.Helper()
 	inWorld(t, func(t *testing.T, w *world) {
 		groups := slices.Concat(w.create("ap", ap, 3), w.create("cp", cp, 3))
+		t.Logf("%d groups serve", len(groups))
 		w.kill(w.far)
 		time.Sleep(2 * time.Second)
 		s := w.sessionAt(w.near)
 		for _, value := range []string{"a", "b"} {
-			if n := s.putAll(value, groups); n > len(groups)/10 {
-				t.Errorf("%d compactions for %d writes", n, len(groups))
+			n := s.putAll(value, groups)
+			if t.Logf("%d compactions for %d writes", n, len(groups)); n > len(groups)/10 {
+				t.Error("that is more than one for ten writes")
 			}
 		}
 		// The node returns, and serves the session only when it has caught up.
@@ -139,6 +141,22 @@ func manyGroupsWhileANodeIsDown(t *testing.T, ap, cp int) {
 			if deps := w.sessionAt(w.near).mustGet(group, store.Causal, "b"); !deps.Empty() {
 				t.Fatalf("after all has settled group %v depends on %d groups", group, deps.Len())
 			}
+		}
+	})
+}
+
+// A replica gets the dependencies of its peers' writes without a limit.
+func TestPeerOfABusyCoordinatorAnswersWithFewDependencies(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		causes, hot := w.create("ap", 64, 3), w.createNear("ap")
+		w.kill(w.far)
+		s := w.sessionAt(w.leader)
+		for _, group := range causes {
+			s.putAll("v", []store.GroupID{group, hot})
+		}
+		time.Sleep(time.Second)
+		if deps := w.sessionAt(w.near).mustGet(hot, store.Causal, "v"); deps.Len() > 25 || deps.Mark().Empty() {
+			t.Errorf("the answer names %d groups, and has a mark: %v", deps.Len(), !deps.Mark().Empty())
 		}
 	})
 }

@@ -205,3 +205,17 @@ func TestWhatIsSettledElsewhereIsForgotten(t *testing.T) {
 		w.tells("n1", seenOf(t, 101, 7))
 	})
 }
+
+func TestMarkReachesPeersAlthoughTheCoordinatorHasIt(t *testing.T) {
+	run(t, 2, Config{}, func(w *world) {
+		cause, later, mark := seenOf(t, 100, 4), seenOf(t, 100, 5), seenOf(t, store.CatalogKeyspace, 7)
+		w.depend("n1", "k", cause)
+		if err := w.at("n1").Replace(t.Context(), later, mark); err != nil {
+			t.Fatal(err)
+		}
+		w.depend("n1", "k", mark)
+		time.Sleep(time.Second)
+		w.tells("n1", mark)
+		w.tells("n2", cause.Join(mark))
+	})
+}

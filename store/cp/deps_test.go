@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -186,6 +187,61 @@ func TestRestoreBeginsWithoutDependencies(t *testing.T) {
 		}
 		for _, m := range c.nodes {
 			m.tells(t, token.Deps{})
+		}
+	})
+}
+
+func seenOfMany(t *testing.T, first, n uint64) (d token.Deps) {
+	t.Helper()
+	for i := range n {
+		d = d.Join(seenOf(t, first+i, 1))
+	}
+	return d
+}
+
+func TestFullGroupReplacesItsDependenciesByAMark(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		full, mark := seenOfMany(t, 100, token.MaxGroups-1), seenOf(t, store.CatalogKeyspace, 7)
+		c.depend("k", full)
+		leader := c.leader().replica
+		if err := leader.Replace(within(t, time.Second), seenOf(t, 99, 1), mark); !token.IsCrowded(err) {
+			t.Errorf("a replacement that frees no room: %v", err)
+		}
+		if err := leader.Replace(within(t, time.Second), seenOfMany(t, 101, 30), mark); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range c.nodes {
+			m.tells(t, mark.Join(seenOf(t, 100, 1)))
+		}
+	})
+}
+
+// Each write fits, and both together do not.
+func TestWriteWithoutRoomCanBeRepeatedUnderItsNumber(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		opened, err := c.write(store.Command{Op: store.OpenSession})
+		if err != nil {
+			t.Fatal(err)
+		}
+		leader, refused := c.leader().replica, make(chan store.Command, 2)
+		var running sync.WaitGroup
+		for number := uint64(1); number <= 2; number++ {
+			put := store.Command{Op: store.Put, Key: "k", Deps: seenOfMany(t, 100*number, 20).Encode(), Request: store.Request{Session: opened.Revision, Number: number}}
+			running.Go(func() {
+				if _, err := leader.Write(within(t, time.Second), put); token.IsCrowded(err) {
+					refused <- put
+				}
+			})
+		}
+		if running.Wait(); len(refused) != 1 {
+			t.Fatalf("%d of 2 writes were refused", len(refused))
+		}
+		put := <-refused
+		put.Deps = seenOf(t, store.CatalogKeyspace, 7).Encode()
+		if _, err := leader.Write(within(t, time.Second), put); err != nil {
+			t.Error(err)
 		}
 	})
 }
