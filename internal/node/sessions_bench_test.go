@@ -76,7 +76,11 @@ func clientOfThree(b *testing.B) *client.Client {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(b.Context()))
 		done := make(chan error, 1)
 		go func() { done <- n.Run(ctx) }()
-		b.Cleanup(func() { cancel(); <-done })
+		b.Cleanup(func() {
+			if cancel(); <-done != nil {
+				b.Errorf("%s has ended with an error", name)
+			}
+		})
 		select {
 		case <-n.Ready():
 		case <-time.After(time.Minute):

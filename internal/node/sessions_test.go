@@ -145,6 +145,31 @@ func manyGroupsWhileANodeIsDown(t *testing.T, ap, cp int) {
 	})
 }
 
+func TestDefaultClientWritesToManyGroupsWhileANodeIsDown(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		groups := slices.Concat(w.create("ap", 64, 3), w.create("cp", 32, 3))
+		w.kill(w.far)
+		time.Sleep(2 * time.Second)
+		c, err := w.Client(t.Context(), "")
+		must(t, err)
+		defer c.Close()
+		var running sync.WaitGroup
+		for first := range 8 {
+			running.Go(func() {
+				for i := range groups {
+					group := groups[(12*first+i)%len(groups)]
+					k, _ := w.topology.KeyspaceByID(group.Keyspace)
+					if r, err := c.Keyspace(k.Name).Put(t.Context(), w.key(group), nil); err != nil || r.Proof.Unordered {
+						t.Errorf("put into group %v: %v; unordered: %v", group, err, r.Proof.Unordered)
+						return
+					}
+				}
+			})
+		}
+		running.Wait()
+	})
+}
+
 // A replica gets the dependencies of its peers' writes without a limit.
 func TestPeerOfABusyCoordinatorAnswersWithFewDependencies(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
