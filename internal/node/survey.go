@@ -84,6 +84,9 @@ func (s *sessions) readHoldings(ctx context.Context, node string, d token.Deps) 
 // learnProgress notes as proved everything that a node holds of the groups in d. That usually includes
 // what the next writes depend on.
 func (s *sessions) learnProgress(ctx context.Context, node string, d token.Deps) error {
+	if s.node.deps.nextProof(d) == nil {
+		return nil // an earlier answer has proved it
+	}
 	held, err := s.holdings(ctx, node, d)
 	all := make([]token.Deps, 0, len(held))
 	for group, h := range held {
