@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -59,6 +60,12 @@ func (s *kv) serveSession(ctx context.Context, op string, r *kvpb.SessionRequest
 		return at.explain(op, "", err)
 	}
 	seen, err := token.DecodeDeps(r.GetEntries())
+	if err == nil && (seen.Len() > token.MaxPartGroups || len(r.GetEntries()) > token.MaxPartBytes) {
+		err = &store.Error{
+			Code: store.TooLarge,
+			Msg:  fmt.Sprintf("the request names %d groups in %d bytes; the limits are %d and %d", seen.Len(), len(r.GetEntries()), token.MaxPartGroups, token.MaxPartBytes),
+		}
+	}
 	if err == nil {
 		serve(ctx, seen)
 	}

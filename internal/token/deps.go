@@ -18,11 +18,17 @@ const MaxEpoch = 1 << 32
 // Replicas of a cp group must agree on it, so it cannot change.
 const MaxGroups = 32
 
-// Limits of the encoded form. Coordinators of an ap group that are cut off from each other may
-// together exceed those of one.
+// Limits of a part of Split, and so of a request.
 const (
-	maxDepsGroups = 16 * MaxGroups
-	maxDepsBytes  = 16 * MaxBytes
+	MaxPartGroups = 16 * MaxGroups
+	MaxPartBytes  = 16 * MaxBytes
+)
+
+// Limits of the encoded form. An ap replica that catches up joins the dependencies of all writes that it
+// has missed, before its node can shorten them.
+const (
+	maxDepsGroups = 1 << 14
+	maxDepsBytes  = 1 << 20
 )
 
 // Deps is what the writes of a group depend on in other groups: for each of those, the join of the
@@ -137,14 +143,14 @@ func (d Deps) All() iter.Seq2[store.GroupID, store.Entry] {
 	}
 }
 
-// Split yields d in parts of whole groups, each within the limits of DecodeDeps.
+// Split yields d in parts of whole groups, each within MaxPartGroups and MaxPartBytes.
 func (d Deps) Split() iter.Seq[Deps] {
 	return func(yield func(Deps) bool) {
 		const componentBytes, groupBytes = 8 + binary.MaxVarintLen64, 2 * binary.MaxVarintLen64
-		const maxComponents = (maxDepsBytes - maxDepsGroups*groupBytes) / componentBytes
+		const maxComponents = (MaxPartBytes - MaxPartGroups*groupBytes) / componentBytes
 		first, end, groups := 0, 0, 0
 		for list := range d.groups() {
-			if groups == maxDepsGroups || groups > 0 && end-first+len(list) > maxComponents {
+			if groups == MaxPartGroups || groups > 0 && end-first+len(list) > maxComponents {
 				if !yield(Deps{d.list[first:end]}) {
 					return
 				}

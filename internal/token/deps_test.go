@@ -165,8 +165,13 @@ func TestEachPartOfManyDependenciesCanBeSent(t *testing.T) {
 		}
 		for part := range all.Split() {
 			sent, err := DecodeDeps(part.Encode())
-			must(t, err)
+			if must(t, err); sent.Len() > MaxPartGroups || len(part.Encode()) > MaxPartBytes {
+				t.Errorf("a part has %d groups in %d bytes", sent.Len(), len(part.Encode()))
+			}
 			joined = joined.Join(sent)
+		}
+		if _, err := DecodeDeps(all.Encode()); err != nil { // as an ap replica stores them while it catches up
+			t.Errorf("with %d actors the whole cannot be read: %v", actors, err)
 		}
 		if !same(all, joined) || all.Len() != 2000 {
 			t.Errorf("with %d actors the parts have %d of %d groups", actors, joined.Len(), all.Len())
