@@ -33,6 +33,8 @@ type fake struct {
 	pauseable       bool
 	endsLate        bool // nodes end only shortly after their failing disk was repaired
 	survivesBadDisk bool // nodes survive a failing disk, and do not answer for a while after its repair
+	crashesOnReturn bool // a node that a recovery has left behind ends for another reason
+	catalogLearner  bool // one node never becomes a voter of the catalog
 
 	rules     []link.Rule
 	held      uint64
@@ -198,6 +200,8 @@ func (f *fake) Ended(name string) error {
 		return nil
 	case f.corrupt[name]:
 		return &store.Error{Code: store.Corrupt}
+	case f.old[name] && !f.crashesOnReturn:
+		return &store.Error{Code: store.Unavailable, Msg: "the group was recovered from another node"}
 	}
 	return &store.Error{Code: store.Unavailable}
 }
@@ -368,7 +372,11 @@ func (a fakeAdmin) Status(ctx context.Context, _ *kvpb.StatusRequest, _ ...grpc.
 	if a.f.unmounted[a.node] {
 		cluster = "another"
 	}
-	return &kvpb.StatusResponse{Node: a.node, Cluster: cluster, Ready: true, Start: start, Version: a.f.ran[a.node], Replicas: []*kvpb.ReplicaStatus{replica}}, nil
+	replicas := []*kvpb.ReplicaStatus{replica}
+	if a.f.catalogLearner {
+		replicas = append(replicas, &kvpb.ReplicaStatus{Keyspace: store.CatalogName, Group: "1/0", Members: a.f.nodes, NonVoters: a.f.nodes[:1]})
+	}
+	return &kvpb.StatusResponse{Node: a.node, Cluster: cluster, Ready: true, Start: start, Version: a.f.ran[a.node], Replicas: replicas}, nil
 }
 
 // awake waits until the node can answer, and returns how often it was started.
@@ -737,6 +745,26 @@ func TestAPowerCutTellsWhatItTook(t *testing.T) {
 		}
 		if seen := result.Done[0].Effect; !strings.HasSuffix(seen, ", and 500 unsynced bytes were lost") {
 			t.Errorf("the effect is %q", seen)
+		}
+	})
+}
+
+func TestRecoverNeedsNodesToEndAsSuperseded(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		f := newFake()
+		f.crashesOnReturn = true
+		if result, _ := run(t, f, t.Context(), nemesis.Recover); !strings.Contains(result.Wrong, "had no effect") {
+			t.Errorf("nodes ended for another reason, and the result is %q", result.Wrong)
+		}
+	})
+}
+
+func TestRecoverIsHealedOnlyWithTheVotersOfTheCatalog(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		f := newFake()
+		f.catalogLearner = true
+		if result, _ := run(t, f, t.Context(), nemesis.Recover); !strings.Contains(result.Wrong, "group 1/0") {
+			t.Errorf("a node has no vote in the catalog, and the result is %q", result.Wrong)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/store"
 )
 
 // Recoverer is a cluster that can be recovered after the loss of a majority.
@@ -43,7 +44,7 @@ func (n *nemesis) recoverFrom(best string) fault {
 			if err := n.recoverWith(ctx, survivors); err != nil {
 				return err
 			}
-			ended = slices.DeleteFunc(slices.Clone(lost), func(node string) bool { return !n.endsAfterStart(ctx, node) })
+			ended = slices.DeleteFunc(slices.Clone(lost), func(node string) bool { return !n.endsSuperseded(ctx, node) })
 			return wait(ctx, exchangeTime)
 		},
 		effect: func(context.Context) string {
@@ -99,23 +100,32 @@ func (n *nemesis) recoverWith(ctx context.Context, survivors []string) error {
 	return concurrently(survivors, func(node string) error { return n.cluster.Restart(ctx, node) })
 }
 
-// endsAfterStart starts a node, and reports whether it ends within supersedeLimit.
-func (n *nemesis) endsAfterStart(ctx context.Context, node string) bool {
+// supersededText is part of the error with which a node ends that a recovery has left behind. The error of
+// a process is known only as the text in its log.
+const supersededText = "recovered from another node"
+
+// endsSuperseded starts a node, and reports whether it ends within supersedeLimit because the cluster
+// was recovered without it.
+func (n *nemesis) endsSuperseded(ctx context.Context, node string) bool {
 	ctx, cancel := context.WithTimeout(ctx, supersedeLimit)
 	defer cancel()
 	_ = n.cluster.Restart(ctx, node) // it fails if the node ends before it is ready
-	for n.cluster.(Disks).Ended(node) == nil {
+	for {
+		if why := n.cluster.(Disks).Ended(node); why != nil {
+			return strings.Contains(why.Error(), supersededText)
+		}
 		if wait(ctx, pollInterval) != nil {
 			return false
 		}
 	}
-	return true
 }
 
-// votesEverywhere returns an error unless the node is ready, and all nodes are voters of its cp groups.
+// votesEverywhere returns an error unless the node is ready, and all nodes are voters of the catalog
+// and of the cp groups of the run.
 func (n *nemesis) votesEverywhere(ctx context.Context, node string) error {
 	for _, r := range n.status(ctx, node).GetReplicas() {
-		if slices.Contains(n.cfg.Keyspaces, r.GetKeyspace()) && len(r.GetMembers())-len(r.GetNonVoters()) < len(n.nodes) {
+		needed := r.GetKeyspace() == store.CatalogName || slices.Contains(n.cfg.Keyspaces, r.GetKeyspace())
+		if needed && len(r.GetMembers())-len(r.GetNonVoters()) < len(n.nodes) {
 			return unhealed(fmt.Sprintf("group %s has only the members %s", r.GetGroup(), strings.Join(r.GetMembers(), ",")))
 		}
 	}
