@@ -2,6 +2,7 @@ package nemesis
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -59,7 +60,7 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 			if err = killed.begin(ctx); err != nil {
 				return err
 			}
-			if where, err = disks.Damage(node, n.orCatalogLog(engine.Rot(n.rng), engine.RotFile(catalogLog, n.boltMetaByte()))); err != nil {
+			if where, err = disks.Damage(node, n.orCatalogLog(engine.Rot(n.rng), n.rotBoltMeta)); err != nil {
 				return err
 			}
 			starting, cancel := context.WithTimeout(ctx, hold/2)
@@ -78,24 +79,49 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 	}
 }
 
-// catalogLog is the file in which a node with a real disk keeps the Raft log of the catalog.
-const catalogLog = "raft-1-0.db"
-
-// orCatalogLog returns ofCatalog in one of three cases if the node has a catalogLog, and ofEngine otherwise.
-func (n *nemesis) orCatalogLog(ofEngine, ofCatalog engine.Damage) engine.Damage {
+// orCatalogLog returns a damage that hits the Raft log of the catalog in one of three cases, if that log
+// has a file of its own. Otherwise it is ofEngine.
+func (n *nemesis) orCatalogLog(ofEngine engine.Damage, ofFile func(name string) engine.Damage) engine.Damage {
 	return func(disk vfs.FS, dir string) (string, error) {
-		if _, err := disk.Stat(disk.PathJoin(dir, catalogLog)); err == nil && n.rng.IntN(3) == 0 {
-			return ofCatalog(disk, dir)
+		names, err := disk.List(dir)
+		if err != nil {
+			return "", err
+		}
+		slices.Sort(names)
+		i := slices.IndexFunc(names, func(name string) bool { return isBoltFile(disk, disk.PathJoin(dir, name)) })
+		if i >= 0 && n.rng.IntN(3) == 0 {
+			return ofFile(names[i])(disk, dir)
 		}
 		return ofEngine(disk, dir)
 	}
 }
 
-// boltMetaByte returns the offset of a byte in the first meta page of a bbolt file. Damage to other
-// pages has no effect if they are free.
-func (n *nemesis) boltMetaByte() int64 {
-	const pageHeader, metaLength = 16, 64
-	return pageHeader + n.rng.Int64N(metaLength)
+// The first meta page of a bbolt file follows a page header and begins with a magic number.
+const (
+	boltPageHeader = 16
+	boltMetaLength = 64
+	boltMagic      = 0xED0CDAED
+)
+
+// isBoltFile reports whether a file is a bbolt database. By default only the catalog's log is one.
+func isBoltFile(disk vfs.FS, path string) bool {
+	if info, err := disk.Stat(path); err != nil || info.Size() < boltPageHeader+boltMetaLength {
+		return false // also skips the engine's lock file, whose lock a Close could release
+	}
+	f, err := disk.Open(path)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	var magic [4]byte
+	_, err = f.ReadAt(magic[:], boltPageHeader)
+	return err == nil && binary.NativeEndian.Uint32(magic[:]) == boltMagic
+}
+
+// rotBoltMeta flips a bit in the first meta page of a bbolt file. Damage to other pages has no effect if
+// they are free.
+func (n *nemesis) rotBoltMeta(name string) engine.Damage {
+	return engine.RotFile(name, boltPageHeader+n.rng.Int64N(boltMetaLength))
 }
 
 // replaceDamaged replaces a node whose disk is damaged, as replace does, and verifies that all are ready.
@@ -134,7 +160,7 @@ func (n *nemesis) logLost(node string, hold time.Duration) fault {
 			if err := errors.Join(wait(ctx, hold/2), end(ctx, node)); err != nil {
 				return err
 			}
-			where, err := n.cluster.(Disks).Damage(node, n.orCatalogLog(damage, engine.DeleteFile(catalogLog)))
+			where, err := n.cluster.(Disks).Damage(node, n.orCatalogLog(damage, engine.DeleteFile))
 			if err = errors.Join(err, n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(second), node)))); err != nil {
 				return err
 			}
