@@ -42,7 +42,7 @@ func (n *nemesis) late(ctx context.Context, node string) fault {
 		first, second := n.quorumsOf(n.leaderFirst(ctx, n.without(node)))
 		withFirst, withSecond := n.isolateSide(append(slices.Clone(first), node)), n.isolateSide(append(slices.Clone(second), node))
 		return n.runPhases(ctx,
-			phase{delayed(n.without(node), node, slowTrip), slowTrip/2 + slowTrip*n.timelyTrips()},
+			phase{delayed(n.without(node), node, slowTrip), slowTrip/2 + slowTrip*time.Duration(n.timelyTrips())},
 			phase{delayed(n.without(node), node, lateness), sendTime},
 			phase{nil, retryTime},
 			phase{withFirst, relyTime},
@@ -67,7 +67,7 @@ func (n *nemesis) late(ctx context.Context, node string) fault {
 // timelyTrips draws how many round trips are complete before requests are late. After a cut a leader
 // dials, appends, dials again and sends its snapshot. Rules delay a dial only in memory, so the snapshot
 // is late after two round trips there, and after none on sockets.
-func (n *nemesis) timelyTrips() time.Duration { return time.Duration(2 * min(n.rng.IntN(3), 1)) }
+func (n *nemesis) timelyTrips() int { return 2 * min(n.rng.IntN(3), 1) }
 
 // runPhases sets the rules of each phase in turn. The last rules stay in force.
 func (n *nemesis) runPhases(ctx context.Context, phases ...phase) error {

@@ -114,7 +114,7 @@ func Keyspaces(workload, suffix string) []shard.Keyspace {
 }
 
 // TestsRights reports whether a run of the workload with users has an outsider: one more client, which
-// asks for what it has no right to. The checker rights judges such a run, in addition to Claims.
+// sends forbidden requests. The checker rights judges such a run, in addition to Claims.
 func TestsRights(workload string) bool { return workload == "ttl" }
 
 // Claims returns the names of the checkers that judge a workload's history. outcomes and versions

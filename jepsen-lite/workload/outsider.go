@@ -10,7 +10,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// outsider is a client that asks for what it has no right to: the keys of a team, and the leases of all
+// outsider is a client that sends forbidden requests: for the keys of a team, and for the leases of all
 // teams. It is a user with a prefix of its own, and it never creates a lease. So every lease belongs to
 // another user, and none of its recorded requests may succeed.
 type outsider struct {
