@@ -33,6 +33,7 @@ const (
 	Restart    = "restart"    // the nodes are shut down cleanly and started again, one after the other
 	Pause      = "pause"      // SIGSTOP of a minority, then SIGCONT
 	Succession = "succession" // a leader is killed, and every link is delayed from then on
+	Down       = "down"       // a node is killed with writes that only it holds, and stays down for seconds
 	Revive     = "revive"     // a node is cut off, killed, and started again when the links are healed
 
 	DiskSlow  = "disk-slow"  // every sync of a minority takes longer
@@ -151,6 +152,7 @@ var kinds = []kind{
 	{name: LogLost, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.4, links: true, needs: replaceable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.logLost(s.Nodes[0], s.Hold) }},
 	{name: Hours, nodes: 3, on: one, slot: 6 * time.Second, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.skew(s.Nodes, minHours, maxHours) }},
 	{name: Recover, nodes: 3, on: one, slot: 14 * time.Second, hold: 0.5, links: true, needs: recoverable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.recoverFrom(s.Nodes[0]) }},
+	{name: Down, nodes: 3, on: one, slot: 10 * time.Second, hold: 0.7, links: true, make: func(n *nemesis, _ context.Context, s Step) fault { return n.down(s.Nodes[0]) }},
 }
 
 // Names lists the faults. Parse also accepts "none", for a run without faults.
@@ -171,5 +173,5 @@ func Wipes(fault string) bool { return fault == Wipe || fault == Corrupt || faul
 
 // Crashes reports whether a fault ends nodes before they can write buffered data to disk.
 func Crashes(fault string) bool {
-	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover}, fault)
+	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover}, fault)
 }

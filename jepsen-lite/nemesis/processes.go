@@ -1,9 +1,11 @@
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -89,6 +91,63 @@ func (n *nemesis) revive(ctx context.Context, node string) fault {
 		return errors.Join(n.cluster.SetFaults(ctx, nil), end.heal(ctx), n.verifyLinks(ctx))
 	}
 	return f
+}
+
+// strandTime is how long the fault down lets each node take writes alone.
+const strandTime = 300 * time.Millisecond
+
+// down kills a node that has ap writes which no other node has. Clients prefer some nodes, so it cuts all
+// links for a moment, and then kills the node that has taken the most writes. If none has, it kills drawn.
+func (n *nemesis) down(drawn string) fault {
+	killed := n.kill(nil)
+	return fault{
+		detail: "the node that takes the most writes",
+		begin: func(ctx context.Context) error {
+			var cuts []link.Rule
+			for _, node := range n.nodes {
+				cuts = append(cuts, between([]string{node}, n.without(node))...)
+			}
+			if err := n.runPhases(ctx, phase{cuts, strandTime}); err != nil {
+				return err
+			}
+			killed = n.kill([]string{cmp.Or(n.furthestAhead(ctx), drawn)})
+			return errors.Join(killed.begin(ctx), n.cluster.SetFaults(ctx, nil))
+		},
+		effect: func(ctx context.Context) string { return killed.effect(ctx) },
+		heal: func(ctx context.Context) error {
+			return errors.Join(n.cluster.SetFaults(ctx, nil), killed.heal(ctx), n.verifyLinks(ctx))
+		},
+	}
+}
+
+// furthestAhead returns the node whose ap replicas have the most writes that another replica lacks, or ""
+// if all are equal.
+func (n *nemesis) furthestAhead(ctx context.Context) (best string) {
+	held := map[string]map[string]uint64{} // writes by group and node
+	for _, node := range n.nodes {
+		for _, r := range n.status(ctx, node).GetReplicas() {
+			if r.GetMode() != "ap" {
+				continue
+			}
+			if held[r.GetGroup()] == nil {
+				held[r.GetGroup()] = map[string]uint64{}
+			}
+			held[r.GetGroup()][node] = r.GetRevision()
+		}
+	}
+	ahead := map[string]uint64{}
+	for _, byNode := range held {
+		least := slices.Min(slices.Collect(maps.Values(byNode)))
+		for node, writes := range byNode {
+			ahead[node] += writes - least
+		}
+	}
+	for _, node := range n.nodes {
+		if ahead[node] > ahead[best] {
+			best = node
+		}
+	}
+	return best
 }
 
 // PowerSupply is a cluster on which unsynced data survives a kill, but not a power cut. On other

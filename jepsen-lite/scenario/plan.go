@@ -50,7 +50,7 @@ func replicasFor(fault string, nodes int) (replicas int, why string) {
 	switch fault {
 	case nemesis.Partition, nemesis.Isolate, nemesis.Ring, nemesis.OneWay, nemesis.Away, nemesis.Bridge, nemesis.Reset,
 		nemesis.Delay, nemesis.Jitter, nemesis.Loss, nemesis.Duplicate, nemesis.Reorder, nemesis.Bandwidth, nemesis.Matrix,
-		nemesis.Late, nemesis.ClientCut, nemesis.Zone, nemesis.Power, nemesis.Restart, nemesis.Pause, nemesis.Revive,
+		nemesis.Late, nemesis.ClientCut, nemesis.Zone, nemesis.Power, nemesis.Restart, nemesis.Pause, nemesis.Revive, nemesis.Down,
 		nemesis.Skew, nemesis.Hours, nemesis.Strobe, nemesis.Jump, nemesis.Flood, nemesis.CPU, nemesis.Memory, nemesis.Upgrade,
 		nemesis.Transfer, nemesis.Membership:
 		return minReplicas, ""
