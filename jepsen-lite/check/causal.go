@@ -41,6 +41,14 @@ func (o *order) orderResult(err error, judged func(*history.Op) bool, judge func
 	if v := judge(o); v != nil {
 		return withCompared(v.result("causal order"), c)
 	}
+	for _, ofKey := range o.r.keyOrders() {
+		if len(ofKey.cyclic) > 0 {
+			return withCompared(ofKey.thinAirOrCycle().result("order of a key"), c)
+		}
+		if v := judge(ofKey); v != nil {
+			return withCompared(v.result("order of a key"), c)
+		}
+	}
 	if op := o.r.unordered(judged); op != nil {
 		return Result{
 			Verdict: Unknown, Compared: c, Witness: []int64{op.ID},

@@ -104,8 +104,8 @@ func pairs(ops []*history.Op) int {
 func (r *record) sessions(judged func(*history.Op) bool) int {
 	names := map[string]bool{}
 	for i := range r.h.Ops {
-		if op := &r.h.Ops[i]; op.Session != "" && !names[op.Session] && op.OK() && judged(op) {
-			names[op.Session] = true
+		if op := &r.h.Ops[i]; caller(op) != "" && !names[caller(op)] && op.OK() && judged(op) {
+			names[caller(op)] = true
 		}
 	}
 	return len(names)

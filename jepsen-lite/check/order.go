@@ -20,6 +20,9 @@ const maxClocks = 1 << 26
 // overlap. A write without outcome that was read has its own chain: it follows the earlier
 // operations of its session, but later ones do not follow it, because the session does not know
 // that it happened.
+//
+// A write that is ordered only within its key is detached: it has no predecessors and no column in the
+// clocks, so it is in the causal past of no operation. ordersOfKeys has the orders that contain it.
 type order struct {
 	r            *record
 	nodes        []node // by Begin
@@ -221,7 +224,7 @@ func (o *order) assignChains() {
 				n.preds = append(n.preds, at[last])
 			}
 		}
-		if first := sessions[""]; len(n.preds) == 0 && len(first) > 0 && !initial(n.op) {
+		if first := sessions[""]; len(n.preds) == 0 && len(first) > 0 && !initial(n.op) && !orderedByKey(n.op) {
 			n.preds = append(n.preds, o.chains[first[0]].nodes[len(o.chains[first[0]].nodes)-1])
 		}
 		if n.chain < 0 {
@@ -234,7 +237,7 @@ func (o *order) assignChains() {
 		l := &o.chains[n.chain]
 		l.nodes = append(l.nodes, i)
 		n.index = int32(len(l.nodes))
-		if n.write {
+		if n.write && !orderedByKey(n.op) {
 			o.indexWrite(i)
 		}
 	}
@@ -279,7 +282,7 @@ func (o *order) addEdges() {
 		if n.read && len(n.seen) == 0 && n.op.Session != "" && atLeastCausal(n.op) {
 			n.keyOps.absentReads[n.op.Session] = append(n.keyOps.absentReads[n.op.Session], i)
 		}
-		if n.write {
+		if n.write && !orderedByKey(n.op) {
 			for _, v := range n.op.Covers {
 				o.addWriterEdge(n, v)
 			}
@@ -373,7 +376,8 @@ func (o *order) clockOf(i int) []int32 { return o.clock[i*o.width : (i+1)*o.widt
 
 // before reports whether write a is in the causal past of b.
 func (o *order) before(a, b int) bool {
-	return a != b && o.clockOf(b)[o.chains[o.nodes[a].chain].column] >= o.nodes[a].index
+	column := o.column(a)
+	return a != b && column >= 0 && o.clockOf(b)[column] >= o.nodes[a].index
 }
 
 // path returns operations that show why a comes before b. It includes the steps between sessions,

@@ -25,7 +25,7 @@ func (r ref) String() string {
 // record is a history with the indexes that the checkers need. They share it and change only the
 // caches keyVerdicts and ledgers.
 type record struct {
-	h        *history.History // without the forbidden operations
+	h        *history.History // without the forbidden operations; see also withClientSessions
 	wiped    bool             // see Options
 	handmade bool             // all floors are 0, so that missing parts are intended
 	timeless bool             // the history has no times, or the same one everywhere
@@ -58,6 +58,7 @@ type record struct {
 
 	// Computed once, at the first use.
 	causalOrder func() (*order, error)       // orderOf
+	keyOrders   func() []*order              // ordersOfKeys
 	groups      func() ([]group, *violation) // sortDumps
 	dumps       func() *record               // upToDumps
 }
@@ -68,6 +69,7 @@ func newRecord(h *history.History, o Options) *record {
 		timeout = 10 * time.Second
 	}
 	h, forbidden := splitForbidden(h)
+	h = withClientSessions(h)
 	r := &record{
 		forbidden: forbidden,
 		h:         h, wiped: o.Wiped, handmade: o.Floor != nil && *o.Floor == 0, timeless: timeless(h), search: searcher{timeout: timeout, check: porcupineCheck},
@@ -78,6 +80,7 @@ func newRecord(h *history.History, o Options) *record {
 		acts: map[ref][]act{}, repeated: repeats(h), ledgers: map[string][]*ledger{}, skews: skews(h),
 	}
 	r.causalOrder = sync.OnceValues(func() (*order, error) { return orderOf(r) })
+	r.keyOrders = sync.OnceValue(r.ordersOfKeys)
 	r.groups = sync.OnceValues(r.sortDumps)
 	r.dumps = sync.OnceValue(func() *record { return r.upToDumps(o) })
 	r.ops = r.calls()
@@ -249,7 +252,7 @@ func (r *record) inCausalOrder(op *history.Op) bool {
 // of rich keyspaces, which are not in the causal order. For them linearizable checks a stronger
 // property.
 func (r *record) inSession(op *history.Op) bool {
-	return op.Session != "" && op.Kind == history.Get && !isTyped(op) && !(r.rich[op.Keyspace] && strong(op)) && !r.opaque(key(op))
+	return caller(op) != "" && op.Kind == history.Get && !isTyped(op) && !(r.rich[op.Keyspace] && strong(op)) && !r.opaque(key(op))
 }
 
 // asksCausal reports whether the checker causal must run. That is also so if reads have a level

@@ -51,7 +51,7 @@ var checkers = []checker{
 	{"durability", "no acknowledged value is gone after the heal", floorFew, (*record).hasDurableData, onDumps(durability)},
 	{"resurrection", "no deleted value is present after the heal", floorFew, (*record).hasDeletes, onDumps(resurrection)},
 	{"siblings", "of concurrent writes on a siblings keyspace none is dropped for another", floorFew, (*record).hasSiblings, onDumps(siblings)},
-	{"availability", "each side of a cut serves what it can and no more, and after the heal everything is served again", floor{}, (*record).hasFaults, available},
+	{"availability", "each side of a cut serves what it can and no more, and after the heal everything is served again", floor{}, (*record).owesAvailability, available},
 }
 
 // Names returns the names of the checkers in the order of the report.

@@ -31,10 +31,11 @@ type callStats struct {
 // available checks the availability during partitions and after heals. Calls that need no majority
 // must be served on every side of a partition. Calls that need a majority must be served on the
 // side that has one, and on no other. After the last heal, every kind of call that was ever served
-// must be served again.
+// must be served again. A client without a session must serve unrelated keys, and must keep the order
+// across keys while there is no fault.
 func available(r *record) Result {
 	var c Compared
-	splits, healed := r.splits(), r.healed()
+	splits, healed, owed := r.splits(), r.healed(), 0
 	all, duties := map[callKind]*callStats{}, []callKind{}
 	for _, op := range r.ops {
 		if !common[op.Kind] || !served(op) && !unserved(op) {
@@ -50,6 +51,9 @@ func available(r *record) Result {
 			where = "after the last heal"
 		}
 		if where != "" {
+			owed++
+		}
+		if where != "" || op.Client != "" {
 			c.Ops++
 		}
 		for _, place := range slices.Compact([]string{"", where}) {
@@ -67,7 +71,11 @@ func available(r *record) Result {
 			return withCompared(v.result("calls"), c)
 		}
 	}
-	return Result{Verdict: Pass, Compared: c, Stage: "calls", Sentence: fmt.Sprintf("%d calls on sides of cuts and after the last heal, and no kind of them was refused for long", c.Ops)}
+	if v := cmp.Or(r.blockedClient(), r.needlesslyUnordered()); v != nil {
+		return withCompared(v.result("clients"), c)
+	}
+	sentence := fmt.Sprintf("%d calls on sides of cuts and after the last heal, and no kind of them was refused for long", owed)
+	return Result{Verdict: Pass, Compared: c, Stage: "calls", Sentence: sentence + r.clientSummary()}
 }
 
 // common has the kinds of calls that wait only for nodes, and not for other clients.
@@ -119,8 +127,6 @@ func byMajority(op *history.Op) bool {
 	}
 	return op.W == "majority" || op.W == "all" || !op.Write() && level(op) == "quorum"
 }
-
-func (r *record) hasFaults() bool { return len(r.h.Faults) > 0 }
 
 // healed returns the end of the last fault, or history.Open if there was none.
 func (r *record) healed() int64 {

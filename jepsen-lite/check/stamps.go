@@ -34,7 +34,7 @@ func (r *record) checkStamps() *violation {
 				stamp, err := strconv.ParseUint(s.Stamp, 10, 64)
 				at := ref{d.Keyspace, d.Key}
 				w, ok := o.writer(o.opsOn(at), s.Value)
-				if err != nil || !ok || r.types[at] != nil {
+				if err != nil || !ok || r.types[at] != nil || o.column(w) < 0 {
 					continue
 				}
 				group := rep.Keyspace + "\x00" + rep.Group
@@ -89,5 +89,5 @@ func (o *order) checkStampOrder(group map[int]uint64) *violation {
 	return nil
 }
 
-// column returns the column of a write's chain in the vector clocks.
+// column returns the column of a write's chain in the vector clocks, or -1 if the write is detached.
 func (o *order) column(node int) int { return o.chains[o.nodes[node].chain].column }

@@ -80,6 +80,12 @@ type Call struct {
 	Covers []string `json:"covers,omitzero"`
 	// Forbidden means that the client has no right to the operation, so the store must refuse it.
 	Forbidden bool `json:"forbidden,omitempty"`
+	// Client names the client of a call that has no Session. The calls of one client are a session,
+	// except that those with Volatile or Unordered are ordered only with calls on the same key.
+	Client string `json:"client,omitempty"`
+	// Volatile means that the faults of the run may lose acknowledged writes of the keyspace. A client
+	// drops such writes from its session at a time that the history does not show.
+	Volatile bool `json:"volatile,omitempty"`
 }
 
 // Answer is the answer to an operation.
@@ -97,6 +103,8 @@ type Answer struct {
 	Served   string        `json:"level_served,omitempty"`
 	ServedBy string        `json:"served_by,omitempty"`
 	Server
+	// Unordered means that the client gave up the order across keys for this call: see Call.Client.
+	Unordered bool `json:"unordered,omitempty"`
 
 	Held  *bool      `json:"held,omitempty"` // of a txn: Then was done
 	Steps []StepSeen `json:"steps,omitempty"`

@@ -95,7 +95,7 @@ func ReadWith(r io.Reader, d Defaults) (*History, error) {
 			return nil, lineError(line, "more than %d lines", MaxEvents)
 		}
 		if c := e.Call; c != nil {
-			known.share(&c.Session, &c.Node, &c.Keyspace, &c.Mode, &c.Key, &c.Level)
+			known.share(&c.Session, &c.Client, &c.Node, &c.Keyspace, &c.Mode, &c.Key, &c.Level)
 		}
 		if len(events) == cap(events) {
 			events = slices.Grow(events, len(events)+1) // append would copy a long slice more often

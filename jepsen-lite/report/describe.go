@@ -18,6 +18,12 @@ func title(op *history.Op) string {
 	if op.Session != "" {
 		parts = append(parts, "session "+shorten(op.Session, 40))
 	}
+	if op.Client != "" {
+		parts = append(parts, "client "+shorten(op.Client, 40))
+	}
+	if op.Unordered {
+		parts = append(parts, "unordered")
+	}
 	if op.Level != "" {
 		parts = append(parts, "level "+shorten(op.Level, 40))
 	}
