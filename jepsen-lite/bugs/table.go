@@ -10,7 +10,7 @@ import (
 // quick is for bugs that are caught within a second or two.
 var quick = Pace{Length: 10 * time.Second}
 
-// withOutsider is the plan for bugs of rights. One of its users asks for the keys and leases of others.
+// withOutsider is the plan for bugs of rights. One of its users sends forbidden requests.
 var withOutsider = Plan{Workload: "ttl", Latency: 5 * time.Millisecond, Users: true}
 
 // Table has a row for each planted bug that a plan catches.
@@ -114,6 +114,7 @@ var Table = []Row{
 	{Bug: "RestartTTLs", Plan: Plan{Workload: "ttl", Faults: faults{nemesis.Power}}, Must: []Need{Faults}, Virtual: Pace{Length: 90 * time.Second}, Real: Pace{Length: 90 * time.Second}, CaughtBy: by{"ttl"}},
 	// The clock must be ahead, which it is in half of the faults.
 	{Bug: "ExpireByOwnClock", Plan: Plan{Workload: "ap-ttl", Faults: faults{nemesis.Hours}}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"ttl", "causal", "read-your-writes"}},
+	{Bug: "WaitForOtherKeys", Plan: Plan{Workload: "default-client", Faults: faults{nemesis.Down}}, Must: []Need{Faults}, Virtual: Pace{Length: 40 * time.Second}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"availability"}},
 }
 
 // Short names that make the table easier to read.

@@ -55,7 +55,7 @@ func (r *Recording) Judge() (Outcome, error) {
 // If the run allows such losses, claims leaves out the checkers that would report them.
 func (o Options) claims() []string {
 	claims := o.Entry.Claims(o.Load.Workload)
-	if len(o.Faults) > 0 {
+	if len(o.Faults) > 0 && !slices.Contains(claims, "availability") {
 		claims = append(claims, "availability")
 	}
 	if o.Users && workload.TestsRights(o.Load.Workload) {
@@ -66,7 +66,7 @@ func (o Options) claims() []string {
 	switch {
 	case !ap:
 		return claims
-	case o.Durability == store.Memory, o.Durability == store.OS && slices.ContainsFunc(o.Faults, nemesis.Crashes):
+	case o.losesUnsynced():
 		lossless = append(lossless, check.OfDisks()...)
 	case o.wipes():
 		lossless = append(lossless, "siblings") // durability and resurrection take wiped disks into account
@@ -84,6 +84,11 @@ func without(claims, some []string) []string {
 // one disk must not lose it.
 func needsSeveralDisks(op history.Op) bool {
 	return op.Write() && (op.Mode == "cp" || op.W == "majority" || op.W == "all")
+}
+
+// losesUnsynced reports whether the run may lose acknowledged ap writes that were not synced to a disk.
+func (o Options) losesUnsynced() bool {
+	return o.Durability == store.Memory || o.Durability == store.OS && slices.ContainsFunc(o.Faults, nemesis.Crashes)
 }
 
 // wipes reports whether a fault of the run destroys disks.

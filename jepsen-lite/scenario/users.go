@@ -16,7 +16,7 @@ func (o Options) check(cluster Cluster) error {
 	case o.Users && !supportsUsers(cluster):
 		return &store.Error{Code: store.Unsupported, Msg: "this kind of cluster has no users", Try: "--world procs"}
 	case o.Groups > 0 && o.Load.Workload != "register":
-		return &store.Error{Code: store.Invalid, Msg: "the workload " + o.Load.Workload + " relates keys to each other, so it has one group", Try: "--groups with --workload register"}
+		return &store.Error{Code: store.Invalid, Msg: "the workload " + o.Load.Workload + " has a fixed number of groups", Try: "--groups with --workload register"}
 	}
 	return o.Load.Check()
 }

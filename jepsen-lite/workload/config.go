@@ -11,7 +11,7 @@ import (
 )
 
 // Names lists the workloads.
-var Names = []string{"register", "roaming", "causal", "bank", "scan", "watch", "exactly-once", "lock", "ttl", "bounded", "counter", "set", "delete", "across", "ap-watch", "ap-scan", "ap-ttl", "map", "list-append"}
+var Names = []string{"register", "roaming", "causal", "bank", "scan", "watch", "exactly-once", "lock", "ttl", "bounded", "counter", "set", "delete", "across", "ap-watch", "ap-scan", "ap-ttl", "map", "list-append", "default-client", "many-groups"}
 
 // Config describes the load of one run.
 type Config struct {
@@ -26,6 +26,12 @@ type Config struct {
 	// Unwatched is the revision after which watches of the cp keyspace begin. A restored keyspace has no
 	// earlier changes.
 	Unwatched uint64
+	// Lossy means that the faults may lose acknowledged writes of ap keyspaces. Only then does a session
+	// give up writes that are reported as lost.
+	Lossy bool
+	// Recovers means that the cluster is recovered during the load, and then refuses earlier sessions. Only
+	// then does a client begin a new session after a TokenMismatch.
+	Recovers bool
 	// Tokens, if not nil, has the token of a user for each team of clients: see Prefixes. The target must
 	// implement Users.
 	Tokens []string `json:"-"`
@@ -83,8 +89,9 @@ func (c Config) Check() error {
 // Keyspaces returns the keyspaces that a workload needs, without ids and placement. suffix is part
 // of their names and keeps them apart from those of other runs.
 //
-// The register workload has two groups, so that different nodes may lead them. The others have one
-// group, since they relate operations on several keys to each other.
+// The register workload has two groups, so that different nodes may lead them. The workloads of default
+// clients have several in each keyspace. The others have one group, since they relate operations on
+// several keys to each other.
 func Keyspaces(workload, suffix string) []shard.Keyspace {
 	name := func(s string) string { return s + "-" + suffix }
 	lww := shard.Keyspace{Name: name("lww"), Mode: store.AP, Policy: store.LWW, Groups: 1}
@@ -97,6 +104,12 @@ func Keyspaces(workload, suffix string) []shard.Keyspace {
 			lww, siblings,
 			{Name: name("cp"), Mode: store.CP, Groups: 1},
 		}
+	case "default-client":
+		lww.Groups, siblings.Groups = 4, 2
+		return []shard.Keyspace{lww, siblings, {Name: name("cp"), Mode: store.CP, Groups: 2}}
+	case "many-groups": // more groups than a token or a write can name
+		lww.Groups, siblings.Groups = 16, 16
+		return []shard.Keyspace{lww, siblings, {Name: name("cp"), Mode: store.CP, Groups: 8}}
 	case "bounded", "delete", "ap-watch", "ap-scan", "ap-ttl":
 		return []shard.Keyspace{lww, siblings}
 	case "causal":
@@ -149,6 +162,8 @@ func Claims(workload string) []string {
 		sessions = append(sessions, "staleness", "levels")
 	case "causal":
 		sessions = append(sessions, "levels")
+	case "default-client", "many-groups":
+		sessions = append(sessions, "levels", "availability")
 	case "ap-watch", "ap-scan", "ap-ttl":
 		sessions = append(sessions, strings.TrimPrefix(workload, "ap-"))
 	}

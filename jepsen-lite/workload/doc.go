@@ -41,6 +41,10 @@
 //	ap-scan       the same writes, and paged scans, each of one view
 //	ap-ttl        ap values with a TTL, which are refreshed, deleted and read
 //	list-append   transactions that read several lists of a cp keyspace and append to them
+//	default-client
+//	              posts and replies in lww, siblings and cp keyspaces of several groups. The
+//	              processes share two Go clients with default settings, and name no session.
+//	many-groups   the same on forty groups. A third of the processes have sessions and move.
 //
 // Every operation is recorded: the call before its first byte can be sent, the answer after its
 // last byte was read. An outcome that cannot be classified is recorded as unknown.

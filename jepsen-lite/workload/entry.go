@@ -38,9 +38,11 @@ func (e Entry) NeedsProtocols() bool { return e == HTTP || e == Redis }
 
 // Workloads returns the workloads that the entry can express. The HTTP API has no locks, request
 // numbers or blind writes, and does not show the hidden siblings of lww. The Redis protocol also
-// lacks revisions, session tokens and w.
+// lacks revisions, session tokens and w. A default client always chooses the nodes.
 func (e Entry) Workloads() []string {
 	switch e {
+	case At:
+		return slices.DeleteFunc(slices.Clone(Names), usesDefaultClients)
 	case HTTP:
 		return []string{"register", "bank", "scan", "list-append", "counter", "set", "map"}
 	case Redis:

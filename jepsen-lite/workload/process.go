@@ -22,6 +22,9 @@ type process struct {
 	rng       *rand.Rand
 	endpoints []string // nodes to connect to, drawn per operation; "" lets the client choose
 	timeout   time.Duration
+	lossy     bool          // see Config
+	recovers  bool          // see Config
+	shared    *sharedClient // makes all calls in place of clients and token, if not nil
 
 	target    Target
 	clients   map[string]*client.Client // by node, as in places
@@ -64,6 +67,10 @@ func (p *process) run(ctx context.Context, ticks <-chan struct{}) (err error) {
 // operate does the next step of the script and records its outcome. It returns an error only for
 // failures that no fault explains: a client that cannot be created, or an invalid token.
 func (p *process) operate(ctx context.Context) error {
+	if p.shared != nil {
+		p.operateShared(ctx)
+		return nil
+	}
 	if p.entry().NeedsProtocols() {
 		p.operateByProtocol(ctx, p.script.next())
 		return nil
@@ -111,7 +118,7 @@ func (p *process) completeStep(id int64, s step, a history.Answer, saw observati
 	p.rec.Complete(id, a)
 	p.count.add(a)
 	p.script.observe(s, saw)
-	if a.Code == store.TokenMismatch { // the cluster was recovered
+	if a.Code == store.TokenMismatch && p.recovers {
 		p.beginSession()
 	}
 }

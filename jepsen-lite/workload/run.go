@@ -42,6 +42,9 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 		return Stats{}, errors.New("workload: the config has no keyspaces")
 	}
 	processes := cfg.newProcesses(target, rec)
+	if err := openShared(ctx, processes); err != nil {
+		return Stats{}, errors.Join(err, closeShared(processes))
+	}
 	over := make(chan struct{})
 	cfg.assignTasks(processes, over)
 	ticks := make(chan struct{})
@@ -56,6 +59,7 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 	for range processes {
 		errs = errors.Join(errs, <-done)
 	}
+	errs = errors.Join(errs, closeShared(processes))
 	sleep(ctx, expiryTime[cfg.Workload])
 	total := Stats{Dropped: dropped}
 	for _, p := range processes {
@@ -140,7 +144,7 @@ func (c Config) newProcesses(target Target, rec *history.Recorder) []*process {
 		prefix := teamPrefix(i)
 		keys[i] = newRotation(prefix, c.random(prefix))
 	}
-	processes := make([]*process, c.Clients)
+	processes, shared := make([]*process, c.Clients), sharedClients{}
 	for i := range processes {
 		team, place := i%teams, i/teams
 		a := scriptBase{
@@ -150,6 +154,7 @@ func (c Config) newProcesses(target Target, rec *history.Recorder) []*process {
 		processes[i] = &process{
 			id: i + 1, rng: c.random(fmt.Sprintf("places %d", i)), timeout: c.Timeout,
 			target: target, clients: map[string]*client.Client{}, rec: rec,
+			shared: shared.clientFor(c, team, place), lossy: c.Lossy, recovers: c.Recovers,
 		}
 		if c.Tokens != nil {
 			processes[i].userToken = c.Tokens[team]
@@ -234,6 +239,8 @@ func (c Config) scriptFor(a scriptBase, team, place int, nodes []string) (script
 		return &fields{a}, home
 	case "list-append":
 		return &lists{a}, home
+	case "default-client", "many-groups":
+		return newThreads(a, c.Keyspaces), nodes
 	}
 	return &register{a}, home
 }

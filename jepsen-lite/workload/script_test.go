@@ -161,24 +161,26 @@ func (op played) writes() (values []string) {
 
 func TestEveryKindOfOperationIsAsked(t *testing.T) {
 	want := map[string][]string{
-		"register":     {"get strong", "put", "cas", "delete", "incr"},
-		"bank":         {"txn", "scan strong"},
-		"scan":         {"put", "delete", "txn", "get strong", "scan strong", "scan causal"},
-		"watch":        {"put", "delete", "txn", "get strong"},
-		"exactly-once": {"incr", "get strong"},
-		"lock":         {"lock"},
-		"ttl":          {"put", "put ttl", "delete", "get strong"},
-		"ap-scan":      {"put", "put covers", "put blind", "delete", "delete covers", "get causal", "scan causal", "scan eventual", "scan bounded"},
-		"ap-watch":     {"put", "put covers", "put blind", "delete", "delete covers", "get causal"},
-		"ap-ttl":       {"put ttl", "put", "put covers", "delete", "delete covers", "get causal"},
-		"map":          {"put", "put majority", "remove", "remove majority", "delete", "get causal", "get quorum"},
-		"list-append":  {"txn"},
-		"counter":      {"incr", "incr majority", "delete", "get causal", "get read-your-writes", "get quorum"},
-		"set":          {"add", "add majority", "remove", "remove majority", "delete", "delete majority", "get causal", "get quorum"},
-		"delete":       {"put", "put covers", "put blind", "delete", "delete covers", "get causal", "get read-your-writes", "get monotonic", "get quorum"},
-		"across":       {"get causal", "get strong", "put", "delete"},
-		"causal":       {"get causal", "put", "put covers", "delete", "delete covers"},
-		"bounded":      {"get causal", "get bounded", "get quorum", "put", "put majority", "put covers", "put blind", "delete", "delete covers"},
+		"register":       {"get strong", "put", "cas", "delete", "incr"},
+		"bank":           {"txn", "scan strong"},
+		"scan":           {"put", "delete", "txn", "get strong", "scan strong", "scan causal"},
+		"watch":          {"put", "delete", "txn", "get strong"},
+		"exactly-once":   {"incr", "get strong"},
+		"lock":           {"lock"},
+		"ttl":            {"put", "put ttl", "delete", "get strong"},
+		"ap-scan":        {"put", "put covers", "put blind", "delete", "delete covers", "get causal", "scan causal", "scan eventual", "scan bounded"},
+		"ap-watch":       {"put", "put covers", "put blind", "delete", "delete covers", "get causal"},
+		"ap-ttl":         {"put ttl", "put", "put covers", "delete", "delete covers", "get causal"},
+		"map":            {"put", "put majority", "remove", "remove majority", "delete", "get causal", "get quorum"},
+		"list-append":    {"txn"},
+		"counter":        {"incr", "incr majority", "delete", "get causal", "get read-your-writes", "get quorum"},
+		"set":            {"add", "add majority", "remove", "remove majority", "delete", "delete majority", "get causal", "get quorum"},
+		"delete":         {"put", "put covers", "put blind", "delete", "delete covers", "get causal", "get read-your-writes", "get monotonic", "get quorum"},
+		"across":         {"get causal", "get strong", "put", "delete"},
+		"causal":         {"get causal", "put", "put covers", "delete", "delete covers"},
+		"bounded":        {"get causal", "get bounded", "get quorum", "put", "put majority", "put covers", "put blind", "delete", "delete covers"},
+		"default-client": {"get default", "get causal", "put", "put covers", "put blind", "delete", "delete covers"},
+		"many-groups":    {"get default", "get causal", "put", "put covers", "put blind", "delete", "delete covers"},
 		"roaming": {
 			"get read-your-writes", "get monotonic", "get causal", "get bounded", "get quorum", "put", "put majority", "put covers", "put blind", "delete", "delete covers",
 		},
@@ -263,7 +265,7 @@ func TestClientsStandAtSeveralNodes(t *testing.T) {
 				free++
 			}
 		}
-		want, ok := map[string][3]int{"roaming": {0, 10, 0}, "causal": {5, 0, 0}, "across": {5, 0, 0}}[name]
+		want, ok := map[string][3]int{"roaming": {0, 10, 0}, "causal": {5, 0, 0}, "across": {5, 0, 0}, "default-client": {0, 10, 0}, "many-groups": {0, 10, 0}}[name]
 		if !ok {
 			want = [3]int{5, 4, 4}
 		}
