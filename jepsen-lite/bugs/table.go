@@ -144,7 +144,7 @@ var Missed = []Unseen{
 		"membership", "TestCutHealsByItself",
 	},
 	{
-		"M30", "each process of a workload has its own client and makes one call at a time, so a client never has two reads in progress",
+		"M30", "two strong reads of one key must be in progress in one client, and a write of another client must end between their beginnings: only default clients are shared, and their calls are spread over many keys",
 		"client", "TestStrongReadJoinsNothing",
 	},
 	{

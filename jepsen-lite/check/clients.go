@@ -197,6 +197,26 @@ func (r *record) needlesslyUnordered() *violation {
 	return nil
 }
 
+// smallValue is the size up to which no keyspace is expected to refuse a value.
+const smallValue = 64 << 10
+
+// outgrownSession looks for a small call on one key that failed with TooLarge, which leaves only its
+// session or its dependencies as the cause. Histories without calls of clients are not judged, because
+// older releases limit a session to 32 groups.
+func (r *record) outgrownSession() *violation {
+	if !r.hasClients() {
+		return nil
+	}
+	for _, k := range r.sortedKeys {
+		for _, op := range r.keys[k] {
+			if op.Code == store.TooLarge && len(op.Call.Value) <= smallValue {
+				return violationf([]*history.Op{op}, "%s of %s at %s failed with TooLarge, although the request is small", op.Kind, k, at(op.Start))
+			}
+		}
+	}
+	return nil
+}
+
 // clientSummary returns the part of the sentence of availability about calls of clients, or "" if there
 // are none.
 func (r *record) clientSummary() string {
@@ -216,6 +236,8 @@ func (r *record) clientSummary() string {
 }
 
 // owesAvailability reports whether the history has faults, or calls that must keep their order without them.
-func (r *record) owesAvailability() bool {
-	return len(r.h.Faults) > 0 || r.any(func(op *history.Op) bool { return op.Client != "" })
+func (r *record) owesAvailability() bool { return len(r.h.Faults) > 0 || r.hasClients() }
+
+func (r *record) hasClients() bool {
+	return r.any(func(op *history.Op) bool { return op.Client != "" })
 }

@@ -106,6 +106,8 @@ func TestOneDeadNodeStopsNoUnrelatedKey(t *testing.T) {
 		"unordered before the fault":  {"lww", "c1 1-2 put x 1 unordered", nodeDown, unordered},
 		"unordered soon after a heal": {"lww", eachSecond(20, 24, "put k# # unordered"), nodeDown, ""},
 		"unordered long after a heal": {"lww", eachSecond(20, 28, "put k# # unordered"), nodeDown, unordered},
+		"the session has no room":     {"lww", "c1 1-2 put! x 1 code=TooLarge", "", "failed with TooLarge"},
+		"the value has no room":       {"lww", "c1 1-2 put! x " + strings.Repeat("v", smallValue+1) + " code=TooLarge", "", ""},
 		"ordered and without a fault": {"lww", "c1 1-2 put x 1", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

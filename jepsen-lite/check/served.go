@@ -71,7 +71,7 @@ func available(r *record) Result {
 			return withCompared(v.result("calls"), c)
 		}
 	}
-	if v := cmp.Or(r.blockedClient(), r.needlesslyUnordered()); v != nil {
+	if v := cmp.Or(r.blockedClient(), r.needlesslyUnordered(), r.outgrownSession()); v != nil {
 		return withCompared(v.result("clients"), c)
 	}
 	sentence := fmt.Sprintf("%d calls on sides of cuts and after the last heal, and no kind of them was refused for long", owed)
