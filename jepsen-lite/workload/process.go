@@ -92,8 +92,25 @@ func (p *process) operate(ctx context.Context) error {
 	a, saw := s.send(ctx, c, client.In(session), client.WithTimeout(p.timeout))
 	p.token = session.Token()
 	p.completeStep(id, s, a, saw)
+	if a.Code == store.WritesLost && p.lossy {
+		p.giveUpLostWrites(ctx, c, session)
+	}
 	return nil
 }
+
+// giveUpLostWrites removes from the session what is lost or unreachable. The rest gets a new name in the
+// history, so that no checker expects what was removed. After an error the session is unchanged, and the
+// next WritesLost leads here again.
+func (p *process) giveUpLostWrites(ctx context.Context, c *client.Client, session *client.Session) {
+	ctx, cancel := context.WithTimeout(ctx, giveUpTimeouts*p.timeout)
+	defer cancel()
+	if missing, err := c.GiveUp(ctx, session); err == nil && len(missing) > 0 {
+		p.token, p.restarts = session.Token(), p.restarts+1
+	}
+}
+
+// giveUpTimeouts is how many times the timeout of an operation GiveUp may take.
+const giveUpTimeouts = 3
 
 // readsReplica reports whether the step is a read of the node's own replica. A node that joined during the
 // run is assumed to have one.
