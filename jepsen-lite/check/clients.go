@@ -181,17 +181,25 @@ func (r *record) failedForOtherKeys(op *history.Op, fault int) bool {
 	})
 }
 
-// reorderTime is how long after a heal a client may still give up the order across keys. Replicas must
-// catch up, and the client must notice that.
-const reorderTime = refusedSeconds * time.Second
+// How long after a heal a client may still give up the order across keys.
+const (
+	// Replicas must catch up, and the client must notice that.
+	reorderTime = 5 * time.Second
+	// A write is known to be lost only when its actor is closed. That takes up to two rounds of ten seconds.
+	reorderTimeAfterLoss = 30 * time.Second
+)
 
 // needlesslyUnordered looks for a call that gave up the order across keys without a recent fault.
 func (r *record) needlesslyUnordered() *violation {
+	limit := reorderTime
+	if r.any(func(op *history.Op) bool { return op.Volatile }) {
+		limit = reorderTimeAfterLoss
+	}
 	for _, op := range r.ops {
-		recent := func(w history.Window) bool { return w.Begin < op.End && op.Start <= w.Stop+reorderTime }
+		recent := func(w history.Window) bool { return w.Begin < op.End && op.Start <= w.Stop+limit }
 		if op.Unordered && !slices.ContainsFunc(r.h.Faults, recent) {
 			return violationf([]*history.Op{op}, "%s of %s at %s gave up the order across keys, although there was no fault in the %v before",
-				op.Kind, key(op), at(op.Start), reorderTime)
+				op.Kind, key(op), at(op.Start), limit)
 		}
 	}
 	return nil

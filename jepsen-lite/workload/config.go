@@ -27,7 +27,7 @@ type Config struct {
 	// earlier changes.
 	Unwatched uint64
 	// Lossy means that the faults may lose acknowledged writes of ap keyspaces. Only then does a session
-	// give up writes that are reported as lost.
+	// give up writes that are lost or unreachable.
 	Lossy bool
 	// Recovers means that the cluster is recovered during the load, and then refuses earlier sessions. Only
 	// then does a client begin a new session after a TokenMismatch.

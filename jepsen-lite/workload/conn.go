@@ -86,7 +86,7 @@ func (p *process) operateByProtocol(ctx context.Context, s step) store.Outcome {
 		p.noteWrite(s)
 	}
 	p.completeStep(id, s, a, saw)
-	if a.Code == store.WritesLost && p.lossy { // only a Go client can keep the rest of the session
+	if p.isStuck(a) { // only a Go client can keep the rest of the session
 		p.beginSession()
 	}
 	return a.Outcome

@@ -32,6 +32,7 @@ type process struct {
 	lastReads map[string]step           // by key: reads that follow the load
 	token     string                    // of the session, after the last operation
 	restarts  int                       // sessions that were given up
+	refusals  int                       // SessionUnreachable errors since the last success
 	userToken string                    // "" if the client is no user of its own
 	rec       *history.Recorder
 	count     Stats
@@ -92,20 +93,36 @@ func (p *process) operate(ctx context.Context) error {
 	a, saw := s.send(ctx, c, client.In(session), client.WithTimeout(p.timeout))
 	p.token = session.Token()
 	p.completeStep(id, s, a, saw)
-	if a.Code == store.WritesLost && p.lossy {
+	if p.isStuck(a) {
 		p.giveUpLostWrites(ctx, c, session)
 	}
 	return nil
 }
 
+// maxRefusals is the number of SessionUnreachable errors without a success after which a session is stuck.
+const maxRefusals = 3
+
+// isStuck notes an answer, and reports whether the session must give up writes to go on. Replicas report a
+// loss only after many seconds without a fault, and until then return SessionUnreachable.
+func (p *process) isStuck(a history.Answer) bool {
+	switch {
+	case a.Outcome == store.OK:
+		p.refusals = 0
+	case a.Code == store.SessionUnreachable:
+		p.refusals++
+		return p.lossy && p.refusals >= maxRefusals
+	}
+	return p.lossy && a.Code == store.WritesLost
+}
+
 // giveUpLostWrites removes from the session what is lost or unreachable. The rest gets a new name in the
 // history, so that no checker expects what was removed. After an error the session is unchanged, and the
-// next WritesLost leads here again.
+// next refusal leads here again.
 func (p *process) giveUpLostWrites(ctx context.Context, c *client.Client, session *client.Session) {
 	ctx, cancel := context.WithTimeout(ctx, giveUpTimeouts*p.timeout)
 	defer cancel()
 	if missing, err := c.GiveUp(ctx, session); err == nil && len(missing) > 0 {
-		p.token, p.restarts = session.Token(), p.restarts+1
+		p.token, p.restarts, p.refusals = session.Token(), p.restarts+1, 0
 	}
 }
 
@@ -141,7 +158,7 @@ func (p *process) completeStep(id int64, s step, a history.Answer, saw observati
 }
 
 // beginSession gives up the session. The next operation is the first of a new one.
-func (p *process) beginSession() { p.token, p.restarts = "", p.restarts+1 }
+func (p *process) beginSession() { p.token, p.restarts, p.refusals = "", p.restarts+1, 0 }
 
 // sessionName returns the name of the present session in the history.
 func (p *process) sessionName() string {

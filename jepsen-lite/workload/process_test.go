@@ -43,3 +43,29 @@ func TestProcessesShareDefaultClients(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionIsStuckOnlyInARunThatMayLoseWrites(t *testing.T) {
+	var (
+		ok      = history.Answer{Outcome: store.OK}
+		refused = history.Answer{Outcome: store.Failed, Code: store.SessionUnreachable}
+		lost    = history.Answer{Outcome: store.Failed, Code: store.WritesLost}
+	)
+	for name, c := range map[string]struct {
+		answers []history.Answer
+		stuck   bool
+	}{
+		"a loss":               {[]history.Answer{lost}, true},
+		"three refusals":       {[]history.Answer{refused, refused, refused}, true},
+		"a success in between": {[]history.Answer{refused, refused, ok, refused}, false},
+	} {
+		for _, lossy := range []bool{false, true} {
+			p, stuck := &process{lossy: lossy}, false
+			for _, a := range c.answers {
+				stuck = p.isStuck(a)
+			}
+			if stuck != (c.stuck && lossy) {
+				t.Errorf("%s, lossy %t: stuck is %t", name, lossy, stuck)
+			}
+		}
+	}
+}
