@@ -37,6 +37,7 @@ func (n *nemesis) stall(ctx context.Context, leader string) fault {
 	before, synced := n.groups(ctx), disks.SlowSyncs(ctx, leader)
 	answers := between(others, []string{leader})
 	questions := between([]string{leader}, others)
+	released := false
 	return fault{
 		detail:    link.FormatPartition([]string{leader}, others),
 		healAfter: stallTime,
@@ -63,6 +64,10 @@ func (n *nemesis) stall(ctx context.Context, leader string) fault {
 			return n.superseded(ctx, leader, before)
 		},
 		heal: func(ctx context.Context) error {
+			if released { // another attempt must not cut the links again, or they may never recover
+				return errors.Join(disks.SlowDisk(ctx, leader, 0), n.cluster.SetFaults(ctx, nil), n.verifyLinks(ctx))
+			}
+			released = true
 			half := len(answers) / 2
 			release := func(answers []link.Rule) []link.Rule {
 				for i := range answers {
