@@ -59,6 +59,10 @@ func (n need) coveredBy(e store.Entry) bool {
 	return token.Covers(e, n.read) && token.Covers(e, n.wrote)
 }
 
+func (n need) join(other need) need {
+	return need{joinEntries(n.read, other.read), joinEntries(n.wrote, other.wrote)}
+}
+
 // joinEntries returns an entry that covers both. They must have been decoded before.
 func joinEntries(a, b store.Entry) store.Entry {
 	switch {
@@ -66,6 +70,8 @@ func joinEntries(a, b store.Entry) store.Entry {
 		return b
 	case b == nil || bytes.Equal(a, b):
 		return a
+	case token.Covers(b, a): // the usual case, which needs no new entry
+		return b
 	}
 	joined, _ := token.Join(a, b)
 	return joined
@@ -73,78 +79,106 @@ func joinEntries(a, b store.Entry) store.Entry {
 
 // needTable holds the needs of keys and ranges. The zero value is empty.
 type needTable struct {
-	keys, ranges map[scope]need
-	bytes        int // about
+	groups map[store.GroupID]*groupNeeds
+	bytes  int // about
+}
+
+// groupNeeds is the part of a needTable about one group.
+type groupNeeds struct {
+	keys   map[string]*need
+	ranges map[span]*need
 }
 
 // needOverhead is about how many bytes a need takes in a table, beside its keys and entries.
 const needOverhead = 160
 
-func (s scope) size(n need) int {
-	return needOverhead + len(s.from) + len(s.to) + len(n.read) + len(n.wrote)
-}
+func (n need) size() int { return len(n.read) + len(n.wrote) }
 
-func (t *needTable) mapOf(s scope) *map[scope]need {
-	if s.isRange {
-		return &t.ranges
+func (s span) size() int { return needOverhead + len(s.from) + len(s.to) }
+
+// find returns the need of exactly this scope, or nil.
+func (t *needTable) find(s scope) *need {
+	switch g := t.groups[s.group]; {
+	case g == nil:
+		return nil
+	case s.isRange:
+		return g.ranges[s.span]
+	default:
+		return g.keys[s.from]
 	}
-	return &t.keys
 }
 
 // add joins a need with the one that the scope has.
 func (t *needTable) add(s scope, n need) {
-	m := t.mapOf(s)
-	old, known := (*m)[s]
-	if known {
-		if n = (need{joinEntries(old.read, n.read), joinEntries(old.wrote, n.wrote)}); bytes.Equal(n.read, old.read) && bytes.Equal(n.wrote, old.wrote) {
-			return
+	stored := t.find(s)
+	if stored == nil {
+		stored = t.insert(s)
+	}
+	t.bytes -= stored.size()
+	*stored = stored.join(n)
+	t.bytes += stored.size()
+}
+
+// insert adds an empty need for a new scope.
+func (t *needTable) insert(s scope) *need {
+	g := t.groups[s.group]
+	if g == nil {
+		if t.groups == nil {
+			t.groups = make(map[store.GroupID]*groupNeeds)
 		}
-		t.bytes -= s.size(old)
+		g = &groupNeeds{make(map[string]*need), make(map[span]*need)}
+		t.groups[s.group] = g
 	}
-	if *m == nil {
-		*m = make(map[scope]need)
+	n, own := new(need), span{strings.Clone(s.from), strings.Clone(s.to), s.isRange} // they may be part of a larger string
+	if t.bytes += own.size(); own.isRange {
+		g.ranges[own] = n
+	} else {
+		g.keys[own.from] = n
 	}
-	s.from, s.to = strings.Clone(s.from), strings.Clone(s.to) // they may be part of a larger string
-	(*m)[s] = n
-	t.bytes += s.size(n)
+	return n
 }
 
 func (t *needTable) remove(s scope) {
-	if n, known := (*t.mapOf(s))[s]; known {
-		delete(*t.mapOf(s), s)
-		t.bytes -= s.size(n)
+	n := t.find(s)
+	if n == nil {
+		return
 	}
-}
-
-// all yields every need. The caller may remove the current one.
-func (t *needTable) all() iter.Seq2[scope, need] {
-	return func(yield func(scope, need) bool) {
-		for _, m := range []map[scope]need{t.keys, t.ranges} {
-			for s, n := range m {
-				if !yield(s, n) {
-					return
-				}
-			}
-		}
+	if t.bytes -= s.size() + n.size(); s.isRange {
+		delete(t.groups[s.group].ranges, s.span)
+	} else {
+		delete(t.groups[s.group].keys, s.from)
 	}
 }
 
 // overlapping yields the needs that concern a key of the scope. The caller may remove the current one.
 func (t *needTable) overlapping(of scope) iter.Seq2[scope, need] {
 	return func(yield func(scope, need) bool) {
-		candidates := t.all()
-		if !of.isRange {
-			if n, known := t.keys[of]; known && !yield(of, n) {
+		g := t.groups[of.group]
+		if g == nil {
+			return
+		}
+		for s, n := range g.ranges {
+			if s.overlaps(of.span) && !yield(scope{of.group, s}, *n) {
 				return
 			}
-			candidates = (&needTable{ranges: t.ranges}).all()
 		}
-		for s, n := range candidates {
-			if s.group == of.group && s.overlaps(of.span) && !yield(s, n) {
+		if !of.isRange {
+			if n := g.keys[of.from]; n != nil {
+				yield(of, *n)
+			}
+			return
+		}
+		for key, n := range g.keys {
+			if of.contains(key) && !yield(scope{of.group, span{from: key}}, *n) {
 				return
 			}
 		}
 	}
+}
+
+// inGroup yields all needs of a group. The caller may remove the current one.
+func (t *needTable) inGroup(group store.GroupID) iter.Seq2[scope, need] {
+	return t.overlapping(scope{group, span{isRange: true}})
 }
 
 // tableBytes limits each of the four tables of keyNeeds. A table holds about 10,000 short keys.
@@ -164,7 +198,7 @@ type keyNeeds struct {
 
 // note records an answer. If that ends the current table, evicted is the previous one, for evict.
 func (k *keyNeeds) note(s scope, n need) (evicted needTable) {
-	if n.wrote == nil && token.Covers(k.base[s.group], n.read) {
+	if n.wrote == nil && len(k.base) > 0 && token.Covers(k.base[s.group], n.read) {
 		return needTable{} // the usual case for keys that are read more often than written
 	}
 	if k.current.add(s, n); k.current.bytes > tableBytes {
@@ -178,13 +212,15 @@ func (k *keyNeeds) evict(t needTable, reachable func(store.GroupID, need) bool) 
 	if k.base == nil {
 		k.base = make(map[store.GroupID]store.Entry)
 	}
-	for s, n := range t.all() {
-		switch base := k.base[s.group]; {
-		case n.coveredBy(base):
-		case !reachable(s.group, n) && k.stranded.bytes < tableBytes:
-			k.stranded.add(s, n)
-		default:
-			k.base[s.group] = joinEntries(base, joinEntries(n.read, n.wrote))
+	for group := range t.groups {
+		for s, n := range t.inGroup(group) {
+			switch base := k.base[group]; {
+			case n.coveredBy(base):
+			case !reachable(group, n) && k.stranded.bytes < tableBytes:
+				k.stranded.add(s, n)
+			default:
+				k.base[group] = joinEntries(base, joinEntries(n.read, n.wrote))
+			}
 		}
 	}
 }
@@ -192,8 +228,8 @@ func (k *keyNeeds) evict(t needTable, reachable func(store.GroupID, need) bool) 
 // lose records that a group has lost writes, and that held is what its replicas have.
 func (k *keyNeeds) lose(group store.GroupID, held store.Entry) {
 	for _, t := range []*needTable{&k.current, &k.previous, &k.stranded} {
-		for s, n := range t.all() {
-			if s.group != group || n.coveredBy(held) {
+		for s, n := range t.inGroup(group) {
+			if n.coveredBy(held) {
 				continue
 			}
 			if t.remove(s); k.suspect.bytes < tableBytes {
@@ -216,7 +252,7 @@ func needOf(group store.GroupID, keys []span, tables ...*needTable) (sum need) {
 	for _, t := range tables {
 		for _, key := range keys {
 			for _, n := range t.overlapping(scope{group, key}) {
-				sum = need{joinEntries(sum.read, n.read), joinEntries(sum.wrote, n.wrote)}
+				sum = sum.join(n)
 			}
 		}
 	}

@@ -144,7 +144,7 @@ func (o *ownSession) sendUnordered(ctx context.Context, s *Session, a access, se
 	o.mu.Lock()
 	n, base := needOf(a.group, a.keys, o.needs.tables()...), o.needs.base[a.group]
 	o.mu.Unlock()
-	n = need{joinEntries(n.read, base), joinEntries(n.wrote, base)}
+	n = n.join(need{base, base})
 	// An ap write would use all its time at the first replica, although another may have what it needs.
 	err := o.sendWith(s, s.emptyBranch(), n, a, briefWait(ctx), send)
 	if errors.Is(err, store.SessionUnreachable) && ctx.Err() == nil {
