@@ -103,7 +103,7 @@ func (d draw) item() store.Item {
 func (d draw) page() store.Page {
 	return store.Page{
 		Items: some(d, "items", d.item), Count: d.number("count"), Next: d.text("next"), Revision: d.number("revision"),
-		Context: d.bytes("context"), Entry: d.bytes("entry"), Deps: d.bytes("deps"), Proof: proof(),
+		Context: d.bytes("context"), Entry: d.bytes("entry"), KeyEntry: d.bytes("key entry"), Deps: d.bytes("deps"), Proof: proof(),
 		Leases: some(d, "leases", func() store.Lease {
 			return store.Lease{ID: d.number("id"), TTL: d.span("ttl"), Remaining: d.span("remaining"), Keys: d.number("keys")}
 		}),
@@ -194,8 +194,9 @@ func TestTheDrawnValuesFillEveryField(t *testing.T) {
 		})
 	}
 	for name, filled := range seen {
-		// What a session has seen is in the token, and is sealed and opened by the ends. Nodes set the owner.
-		if !filled && name != "Command.Owner" && name != "Command.After" && name != "Command.Deps" && name != "Query.After" {
+		// What a session has seen is in the token, and is sealed and opened by the ends. Nodes set the owner,
+		// and clients know whether they gave up the order.
+		if !filled && !slices.Contains([]string{"Command.Owner", "Command.After", "Command.Deps", "Query.After", "Proof.Unordered"}, name) {
 			t.Errorf("%s is never filled", name)
 		}
 	}

@@ -185,7 +185,8 @@ func (s source) opens(call *ast.CallExpr, openers []string) bool {
 		return slices.Contains(openers, id.Name)
 	}
 	pkg, name, ok := s.uses(call.Fun)
-	return ok && (pkg == "testing/synctest" && name == "Test" || pkg == module+"internal/link/linktest" && name == "Bubble")
+	bubbles := []string{module + "internal/link/linktest", module + "client/clienttest"}
+	return ok && (pkg == "testing/synctest" && name == "Test" || slices.Contains(bubbles, pkg) && name == "Bubble")
 }
 
 func functions(files []source) []*ast.FuncDecl {

@@ -10,7 +10,7 @@ import (
 // layers has the layers of packages, from the bottom up. A package may import packages of lower
 // layers, and those that sameLayer lists for it. An element may be a pattern of package path.
 var layers = [][]string{
-	0: {"store", "internal/mutant", "internal/oserr", "internal/atomicfile", "internal/deadline", "internal/requestgroup", "internal/recent", "internal/wire", "internal/wire/wiretest", "internal/socket", "internal/format", "internal/browsertest"},
+	0: {"store", "internal/mutant", "internal/oserr", "internal/atomicfile", "internal/deadline", "internal/requestgroup", "internal/recent", "internal/wire", "internal/wire/wiretest", "internal/socket", "internal/format", "internal/hint", "internal/browsertest"},
 	1: {
 		"internal/link", "internal/link/linktest", "internal/budget", "internal/certs", "internal/engine", "internal/backup", "internal/token", "internal/logpb", "internal/scan", "internal/kvpb", "internal/shard", "internal/tracing",
 		"jepsen-lite/report", "jepsen-lite/check", "jepsen-lite/history", "jepsen-lite/isolation", "jepsen-lite/jepsen",
@@ -52,12 +52,12 @@ func helpsTests(path string) bool { return slices.Contains(testHelpers, path) }
 // layer allows.
 var only = map[string][]string{
 	"store":  {},
-	"client": {"store", "internal/shard", "internal/token", "internal/kvpb", "internal/mutant", "internal/backup", "internal/tracing", "internal/deadline", "internal/health", "internal/multiplex", "internal/certs", "internal/wire", "internal/atomicfile", "internal/oserr"},
+	"client": {"store", "internal/shard", "internal/token", "internal/kvpb", "internal/mutant", "internal/backup", "internal/tracing", "internal/deadline", "internal/health", "internal/multiplex", "internal/certs", "internal/wire", "internal/atomicfile", "internal/oserr", "internal/hint", "internal/scan"},
 	// These packages use only the client's API that applications have.
-	"client/sessionhttp": {"store", "client"},
+	"client/sessionhttp": {"store", "client", "internal/recent"},
 	"client/clientprom":  {"store", "client"},
 	"client/sessiongrpc": {"store", "client", "internal/kvpb"},
-	"internal/httpapi":   {"store", "client", "internal/gateway", "internal/replies", "internal/shard", "internal/format", "internal/budget"},
+	"internal/httpapi":   {"store", "client", "internal/gateway", "internal/replies", "internal/shard", "internal/format", "internal/budget", "internal/kvpb"},
 }
 
 // importers lists packages that only the given ones may import.
