@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -38,6 +39,7 @@ type Mirror struct {
 	ks      shard.Keyspace
 	cfg     MirrorConfig
 	groups  map[uint32]*mirrorGroup // by shard
+	parent  context.Context         // given to Keyspace.Mirror
 	life    context.Context
 	end     context.CancelCauseFunc
 	running sync.WaitGroup
@@ -71,7 +73,7 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 		return nil, invalid("MaxBytes is negative", "0 for the default")
 	}
 	cfg.MaxBytes = cmp.Or(cfg.MaxBytes, defaultMirrorBytes)
-	m := &Mirror{k: k, cfg: cfg}
+	m := &Mirror{k: k, cfg: cfg, parent: ctx}
 	timed, cancel := k.c.bounded(ctx, 0)
 	defer cancel()
 	var list []uint32
@@ -133,13 +135,20 @@ func (m *Mirror) Items() []Item {
 }
 
 // Err returns nil while the mirror follows changes, or tries to. Afterwards it returns why it ended:
-// TooLarge, NoSuchKeyspace, Denied, the error of a closed client, that of its context, or
-// context.Canceled after Close. The last items remain readable.
-func (m *Mirror) Err() error { return context.Cause(m.life) }
+// TooLarge, NoSuchKeyspace, Denied, or Canceled. Canceled also matches the error of the mirror's
+// context, ErrClosed if the client was closed, or context.Canceled after Close. The last items remain
+// readable.
+func (m *Mirror) Err() error {
+	err := context.Cause(m.life)
+	if m.parent.Err() != nil && errors.Is(err, context.Cause(m.parent)) {
+		return &store.Error{Code: store.Canceled, Op: "mirror", Cause: causeOf(m.parent)}
+	}
+	return err
+}
 
 // Close ends the mirror and returns when its goroutines have ended.
 func (m *Mirror) Close() {
-	m.end(nil)
+	m.end(&store.Error{Code: store.Canceled, Op: "mirror", Cause: context.Canceled})
 	m.running.Wait()
 }
 

@@ -175,3 +175,23 @@ func TestMirrorSaysWhyItEnded(t *testing.T) {
 		wantCode(t, deleted.Err(), store.NoSuchKeyspace)
 	}, plainCP, plainAP)
 }
+
+func TestCanceledMirrorIsNotRetryable(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		closed := openMirror(t, ks, client.MirrorConfig{})
+		closed.Close()
+		wantEnded(t, "closed", closed.Err(), store.Canceled, context.Canceled)
+
+		ctx, cancel := context.WithCancelCause(t.Context())
+		canceled, err := ks.Mirror(ctx, client.MirrorConfig{})
+		must(t, err)
+		cancel(&store.Error{Code: store.Unavailable}) // as errgroup does after another call has failed
+		canceled.Close()
+		wantEnded(t, "canceled", canceled.Err(), store.Canceled, context.Canceled)
+
+		late, err := ks.Mirror(within(t, time.Minute), client.MirrorConfig{})
+		must(t, err)
+		time.Sleep(2 * time.Minute)
+		wantEnded(t, "deadline", late.Err(), store.Canceled, context.DeadlineExceeded)
+	}, plainCP)
+}
