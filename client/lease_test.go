@@ -270,3 +270,16 @@ func TestAutoRenewTakesALeaseByItsID(t *testing.T) {
 		wantCode(t, err, store.NotFound)
 	}, plainCP)
 }
+
+func TestAutoRenewFailsAfterCancelOrClose(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, _ *client.Keyspace) {
+		own := c.At("")
+		lease, err := own.Keyspace("ks").Grant(t.Context(), "k", time.Minute)
+		must(t, err)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		wantEnded(t, "canceled", errOf(lease.AutoRenew(ctx)), store.Canceled, context.Canceled)
+		must(t, own.Close())
+		wantEnded(t, "closed", errOf(lease.AutoRenew(t.Context())), store.Canceled, client.ErrClosed)
+	}, plainCP)
+}
