@@ -145,7 +145,7 @@ func parseYAML(name, text string) (*yaml.Node, error) {
 	case errors.Is(err, io.EOF):
 		return nil, nil
 	case err != nil:
-		if at := typographic.FindStringSubmatchIndex(text); at != nil {
+		if at := typographic.FindStringSubmatchIndex(text); at != nil && parsesWithStraightQuotes(text) {
 			return nil, badQuote(name, lineAt(text, at[2]), text[at[2]:at[3]])
 		}
 		return nil, badYAML(name, err)
@@ -176,6 +176,12 @@ const typographicQuotes = "“”„‟‘’‚‛«»"
 // typographic matches a typographic quote outside a comment that stands where YAML could have a quote.
 // It does not match an apostrophe within a word.
 var typographic = regexp.MustCompile(`(?m)^[^#\n]*?([“”„‟‘‚‛«»]|’\B)`)
+
+// parsesWithStraightQuotes reports whether the text is YAML once its typographic quotes are replaced.
+func parsesWithStraightQuotes(text string) bool {
+	straight := strings.NewReplacer("“", `"`, "”", `"`, "„", `"`, "‟", `"`, "«", `"`, "»", `"`, "‘", "'", "’", "'", "‚", "'", "‛", "'")
+	return yaml.Unmarshal([]byte(straight.Replace(text)), new(yaml.Node)) == nil
+}
 
 func beginsWithTypographicQuote(text string) bool {
 	return strings.IndexAny(text, typographicQuotes) == 0

@@ -134,6 +134,8 @@ func TestMistakeInAFileIsReportedWithItsLine(t *testing.T) {
 		"# “a”\nzone: \"b”\nid: a":     "2: ” is a typographic quote",
 		"zone: 'b’\nid: a":             "1: ’ is a typographic quote",
 		"zone: “a: b”":                 "1: “ is a typographic quote",
+		"data: /«a»\nzone: [":          "2: did not find",
+		"data: \"“a”\"\nzone: b: c":    "2: mapping values",
 		"? {a: b}\n: c":                "1: there is no setting",
 		strings.Repeat("#", maxFile+1): "bytes",
 	} {
