@@ -56,6 +56,9 @@ func Follow(ctx context.Context, ks *client.Keyspace, prefix string, handle func
 	defer w.Close()
 	for {
 		change, err := w.Next(ctx)
+		if errors.Is(err, store.Unavailable) {
+			continue // no node serves the watch now; it keeps trying
+		}
 		if err != nil {
 			return err
 		}
@@ -193,5 +196,24 @@ func TestGuideSchedulerHasASuccessor(t *testing.T) {
 		cancel()
 		time.Sleep(1500 * time.Millisecond)
 		wantValue(t, ks, "{scheduler}/last-run", "second")
+	})
+}
+
+func TestGuideFollowOutlastsAnOutage(t *testing.T) {
+	onCP(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		ended := make(chan error, 1)
+		go func() { ended <- Follow(ctx, ks, "mail/", func(store.Event) { cancel() }) }()
+		time.Sleep(time.Second)
+		for _, node := range c.Nodes() {
+			c.Kill(node)
+		}
+		time.Sleep(30 * time.Second)
+		c.RestartAll()
+		put(t, c.At(""), "ks", "mail/1", "addr")
+		if err := <-ended; !errors.Is(err, context.Canceled) {
+			t.Errorf("Follow ended before the change: %v", err)
+		}
 	})
 }
