@@ -3,6 +3,7 @@ package redis
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -62,7 +63,28 @@ func (c *conn) newCall(ctx context.Context, args [][]byte) *call {
 	if c.session != nil && c.session.Outdated() { // the keyspace was restored, and an earlier command failed
 		c.target = c.renewed(c.server.cfg.Client())
 	}
+	if c.session != nil && errors.Is(c.session.Err(), store.WritesLost) { // an earlier command has reported that
+		c.giveUpLost(ctx)
+	}
 	return &call{conn: c, command: found, ctx: ctx, args: args, target: c.target, reserved: c.in.take()}
+}
+
+// giveUpLost removes lost writes from the connection's session. It changes nothing while other writes of
+// the session are only unreachable, because no command has reported those as lost. If it fails, the next
+// command that is refused leads to another try.
+func (c *conn) giveUpLost(ctx context.Context) {
+	c.await() // the copies must include what the pipeline writes
+	own, tok := c.server.cfg.Client(), c.session.Token()
+	kept, errKept := own.ResumeSession(tok)
+	trial, errTrial := own.ResumeSession(tok)
+	if errKept != nil || errTrial != nil {
+		return
+	}
+	missing, err := own.GiveUp(ctx, trial)
+	if err == nil && !slices.ContainsFunc(missing, func(m client.Missing) bool { return !m.Lost }) {
+		kept = trial
+	}
+	c.target = c.withSession(kept)
 }
 
 // keysOf returns the keys among the arguments.

@@ -45,8 +45,11 @@ func (k *call) useKeyspace(text string) error {
 }
 
 // renewed returns the target with a new session.
-func (t target) renewed(c *client.Client) target {
-	t.session = c.NewSession()
+func (t target) renewed(c *client.Client) target { return t.withSession(c.NewSession()) }
+
+// withSession returns the target with another session.
+func (t target) withSession(s *client.Session) target {
+	t.session = s
 	t.writes = []client.Option{client.In(t.session)}
 	t.reads = []client.Option{client.In(t.session), t.at}
 	return t

@@ -1,0 +1,75 @@
+package redis_test
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	kv "github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/redis"
+)
+
+func TestConnectionReportsLostWritesOnceAndGoesOn(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		must := func(err error) {
+			if t.Helper(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		m, err := localcluster.NewMemory(t.Context(), localcluster.MemoryConfig{Nodes: 3, Seed: 1, Latency: 500 * time.Microsecond})
+		must(err)
+		defer func() { must(m.Close()) }()
+		admin, err := m.Admin("n1")
+		must(err)
+		_, err = admin.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"})
+		must(err)
+		cfg, err := m.Outside()
+		must(err)
+		cfg.Near = "n1"
+		own, err := kv.Open(t.Context(), cfg)
+		must(err)
+		defer own.Close()
+		server := redis.NewServer(redis.Config{
+			Node: "n2", Keyspace: "carts", Logger: slog.New(slog.DiscardHandler), Client: func() *kv.Client { return own },
+			Act: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, error) { return ctx, nil },
+		})
+		var served sync.WaitGroup
+		defer served.Wait()
+		here, there := net.Pipe()
+		defer here.Close()
+		served.Go(func() { server.ServeConn(t.Context(), there) })
+		c := newClient(t, here)
+		must(c.SetDeadline(time.Time{}))
+		wantError := func(code string) {
+			t.Helper()
+			if got := c.do("GET kept"); !strings.Contains(got, code) {
+				t.Fatalf("got %s, want %s", got, code)
+			}
+		}
+		c.check([2]string{"SET kept v", "+OK"})
+		time.Sleep(time.Second)
+		must(m.SetFaults(t.Context(), link.Isolate("n1", m.Nodes())))
+		c.check([2]string{"SET stranded v", "+OK"})
+		must(m.Kill(t.Context(), "n1"))
+		must(m.SetFaults(t.Context(), nil))
+		time.Sleep(5 * time.Second)
+		wantError("SessionUnreachable")
+		wantError("SessionUnreachable") // the write may still come back
+
+		_, err = m.Remove(t.Context(), "n1", true, func(string) {})
+		must(err)
+		time.Sleep(30 * time.Second)
+
+		wantError("WritesLost")
+		c.check([2]string{"GET kept", "v"}, [2]string{"GET stranded", "nil"}, [2]string{"SET other v", "+OK"})
+	})
+}
