@@ -20,10 +20,11 @@ import (
 //
 // Ordered: it is a session like any other, but a call waits only briefly for what it has seen.
 //
-// Unordered: a node has refused a call, because it could not get what the session has seen. Each call is
-// then sent with only what the client has read and written of the call's keys. So a write that only a dead
-// node holds stops calls on its key, and no others. The session still records all answers, and becomes
-// ordered again when a node reaches everything that it has seen. Lost writes are removed from it.
+// Unordered: a node has refused a call, because it could not get what the session has seen, or the token
+// is too large and cannot be shortened. Each call is then sent with only what the client has read and
+// written of the call's keys. So a write that only a dead node holds stops calls on its key, and no others.
+// The session still records all answers, and becomes ordered again when a node reaches everything that it
+// has seen, and its token fits. Lost writes are removed from it.
 
 const (
 	// orderWait is how long an ordered call waits for what the session has seen, at all replicas together.
@@ -81,6 +82,10 @@ func (k *Keyspace) withSession(ctx context.Context, s *Session, a access, send s
 		if err != nil {
 			return false, err
 		}
+		if !depends && k.c.cfg.At != "" { // readAt sends the whole token, which may be too large
+			branch := s.branchFor(a.group)
+			return false, s.absorb(branch, send(branch, 0))
+		}
 		if !depends {
 			return false, send(s, 0)
 		}
@@ -133,10 +138,20 @@ func (o *ownSession) sendOrdered(ctx context.Context, s *Session, a access, send
 	}
 	if suspect.read == nil && suspect.wrote == nil {
 		err = send(s, wait)
-		return !blocksSession(err), err
+		return !stopsOrder(s, err), err
 	}
 	err = o.sendWith(s, s.branch(), suspect, a, wait, send)
-	return !blocksSession(err) || store.AsError(err).Code == store.WritesLost, err
+	return !stopsOrder(s, err) || store.AsError(err).Code == store.WritesLost, err
+}
+
+// stopsOrder reports whether a call has failed because writes of the session are missing, or because its
+// token is too large to be sent.
+func stopsOrder(s *Session, err error) bool {
+	if err == nil || store.AsError(err).Code != store.TooLarge {
+		return blocksSession(err)
+	}
+	_, tooLarge := s.encode()
+	return tooLarge != nil
 }
 
 // sendUnordered makes the call in a session that has seen only what its keys need.
@@ -274,14 +289,18 @@ func (o *ownSession) check() (ordered bool) {
 			notify(o.c.cfg.Observe.Lost, m.Missing)
 		}
 	}
+	if len(held) == 0 {
+		_, tooLarge := o.c.wholeToken(ctx, o.session)
+		ordered = tooLarge == nil
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.held = held
-	o.unordered.Store(len(held) > 0)
+	o.unordered.Store(!ordered)
 	stranded := o.needs.stranded
 	o.needs.stranded = needTable{}
 	o.needs.evict(stranded, o.reachable)
-	return len(held) == 0
+	return ordered
 }
 
 // lose removes lost writes from the session, and reports whether it did.

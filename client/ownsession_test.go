@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -347,6 +348,53 @@ func TestIdleClientGoesOnAfterWritesWereLost(t *testing.T) {
 		_, err = s.carts.Put(t.Context(), "stranded", value)
 		must(t, err)
 	})
+}
+
+// overfill adds more writes that no replica has to the client's own session than fit into a token. Real
+// ones would need hundreds of groups.
+func overfill(t *testing.T, c *client.Client) {
+	t.Helper()
+	topology, err := c.Topology(t.Context())
+	must(t, err)
+	ks, _ := topology.Keyspace("ap")
+	for shard := range ks.Groups {
+		var actors []token.Component
+		for i := range uint64(480 / ks.Groups) {
+			actors = append(actors, token.Component{ID: 1<<60 + i, N: 1})
+		}
+		seen := token.Token{Cluster: topology.Cluster, Epoch: topology.Epoch}
+		must(t, seen.Wrote(store.GroupID{Keyspace: ks.ID, Shard: shard}, token.EncodeEntry(actors)))
+		must(t, c.OwnSession().Join(seen.String()))
+	}
+}
+
+func TestSessionThatCannotBeShortenedStopsNoCall(t *testing.T) {
+	for _, at := range []string{"", "n2"} {
+		t.Run("at "+at, func(t *testing.T) {
+			whole(t, 8, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+				c := join(t, m, at)
+				orders := c.Keyspace("ks")
+				must(t, m.Kill(t.Context(), "n1"))
+				time.Sleep(5 * time.Second)
+				overfill(t, c)
+
+				for range 3 {
+					if r, err := orders.Put(t.Context(), "new", value); err != nil || !r.Proof.Unordered {
+						t.Fatalf("the proof is %+v, %v", r.Proof, err)
+					}
+					if item, err := orders.Get(t.Context(), "new"); err != nil || !item.Found {
+						t.Fatalf("the item is %+v, %v", item, err)
+					}
+					time.Sleep(time.Second)
+				}
+
+				(&stranding{Memory: m}).remove(t)
+				if r, err := orders.Put(t.Context(), "new", value); err != nil || r.Proof.Unordered {
+					t.Errorf("after the loss the proof is %+v, %v", r.Proof, err)
+				}
+			})
+		})
+	}
 }
 
 func TestStrictOrderWaitsForEveryKey(t *testing.T) {
