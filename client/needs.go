@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"iter"
+	"maps"
 	"strings"
 
 	keyrange "github.com/dialkv/dialkv/internal/scan"
@@ -241,6 +242,24 @@ func (k *keyNeeds) lose(group store.GroupID, held store.Entry) {
 		k.base = make(map[store.GroupID]store.Entry)
 	}
 	k.base[group] = held // it covers what is left of the needs that were removed
+}
+
+// all returns the join of all needs, except for the suspect ones.
+func (k *keyNeeds) all() token.Deps {
+	entries := make(map[store.GroupID]store.Entry)
+	maps.Copy(entries, k.base)
+	for _, t := range []*needTable{&k.current, &k.previous, &k.stranded} {
+		for group := range t.groups {
+			n := needOf(group, []span{{isRange: true}}, t)
+			entries[group] = joinEntries(entries[group], joinEntries(n.read, n.wrote))
+		}
+	}
+	var all []token.Deps
+	for group, entry := range entries {
+		one, _ := token.DepsOf(group, entry) // it was decoded before
+		all = append(all, one)
+	}
+	return token.JoinAll(all)
 }
 
 func (k *keyNeeds) tables() []*needTable {

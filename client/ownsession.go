@@ -140,7 +140,7 @@ func (o *ownSession) sendOrdered(ctx context.Context, s *Session, a access, send
 		err = send(s, wait)
 		return !stopsOrder(s, err), err
 	}
-	err = o.sendWith(s, s.branch(), suspect, a, wait, send)
+	err = o.sendWith(ctx, s, s.branch(), suspect, a, wait, send)
 	return !stopsOrder(s, err) || store.AsError(err).Code == store.WritesLost, err
 }
 
@@ -161,16 +161,16 @@ func (o *ownSession) sendUnordered(ctx context.Context, s *Session, a access, se
 	o.mu.Unlock()
 	n = n.join(need{base, base})
 	// An ap write would use all its time at the first replica, although another may have what it needs.
-	err := o.sendWith(s, s.emptyBranch(), n, a, briefWait(ctx), send)
+	err := o.sendWith(ctx, s, s.emptyBranch(), n, a, briefWait(ctx), send)
 	if errors.Is(err, store.SessionUnreachable) && ctx.Err() == nil {
-		err = o.sendWith(s, s.emptyBranch(), n, a, 0, send)
+		err = o.sendWith(ctx, s, s.emptyBranch(), n, a, 0, send)
 	}
 	return err
 }
 
 // sendWith makes the call in a branch of s to which it adds a need. A loss of writes is reported once for
 // each key.
-func (o *ownSession) sendWith(s, branch *Session, n need, a access, wait time.Duration, send sendFunc) error {
+func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n need, a access, wait time.Duration, send sendFunc) error {
 	switch a.level { // a replica does not check the other part, so the session must not learn it
 	case store.Monotonic:
 		n.wrote = nil
@@ -182,6 +182,11 @@ func (o *ownSession) sendWith(s, branch *Session, n need, a access, wait time.Du
 	}
 	sent := branch.tok.All()
 	err := send(branch, wait)
+	if errors.Is(err, store.SessionUnreachable) && o.suspectIsLost(ctx, s, a) {
+		e := *store.AsError(err)
+		e.Code, e.Msg, e.Try, e.Cause = store.WritesLost, "writes that the client has seen of the key are lost: no member has them", "again", nil
+		err = &e
+	}
 	covered := err == nil && a.level != store.Monotonic && a.level != store.ReadYourWrites
 	lost := err != nil && store.AsError(err).Code == store.WritesLost
 	o.mu.Lock()
@@ -196,6 +201,20 @@ func (o *ownSession) sendWith(s, branch *Session, n need, a access, wait time.Du
 		branch.tok.Drop(sent) // s must not get lost writes back
 	}
 	return s.absorb(branch, err)
+}
+
+// suspectIsLost asks a node whether the suspect needs of the keys include a lost write. A replica cannot tell
+// that if it has never had a write of the same actor.
+func (o *ownSession) suspectIsLost(ctx context.Context, s *Session, a access) bool {
+	o.mu.Lock()
+	n := needOf(a.group, a.keys, &o.needs.suspect)
+	o.mu.Unlock()
+	entry, probe := joinEntries(n.read, n.wrote), s.emptyBranch()
+	if entry == nil || probe.tok.Read(a.group, entry) != nil {
+		return false
+	}
+	_, missing, err := o.c.checkSession(ctx, probe, "")
+	return err == nil && len(missing) > 0 && missing[0].Lost
 }
 
 // clearSuspects records that a replica covers the suspect needs of the keys. The caller holds mu.
@@ -283,9 +302,14 @@ func (o *ownSession) check() (ordered bool) {
 	}
 	held := make(map[store.GroupID]store.Entry)
 	for _, m := range missing {
-		if !m.Lost {
+		switch {
+		case !m.Lost:
 			held[m.Group] = m.held
-		} else if o.lose(checked, m) {
+		case m.Group == store.CatalogGroup:
+			// The mark also stands for writes that are not lost, so it stays until the floor has dropped the others.
+			held[m.Group] = m.held
+			o.recallNeeds()
+		case o.lose(checked, m):
 			notify(o.c.cfg.Observe.Lost, m.Missing)
 		}
 	}
@@ -301,6 +325,17 @@ func (o *ownSession) check() (ordered bool) {
 	o.needs.stranded = needTable{}
 	o.needs.evict(stranded, o.reachable)
 	return ordered
+}
+
+// recallNeeds puts the needs of all keys back into the session, from which they may have been spilled. The
+// next check then finds out which of them are lost.
+func (o *ownSession) recallNeeds() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	all := o.needs.all()
+	o.session.mu.Lock()
+	defer o.session.mu.Unlock()
+	o.session.tok.Learn(store.GroupID{}, all)
 }
 
 // lose removes lost writes from the session, and reports whether it did.

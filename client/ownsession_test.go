@@ -3,6 +3,7 @@ package client_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -332,6 +333,35 @@ func TestLostWritesAreReportedOnceForTheirKey(t *testing.T) {
 	})
 }
 
+// In memory no other replica has heard of the actor of n1, so none answers WritesLost.
+func TestLostFirstWriteOfANodeIsReportedOnce(t *testing.T) {
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+		admin, err := m.Admin("n1")
+		must(t, err)
+		_, err = admin.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Durability: "memory"})
+		must(t, kvpb.FromStatus(err))
+		cfg, err := m.Outside()
+		must(t, err)
+		cfg.Near = "n1"
+		c, err := client.Open(t.Context(), cfg)
+		must(t, err)
+		defer c.Close()
+		time.Sleep(time.Second)
+		isolate(t, m, "n1")
+		carts := c.Keyspace("carts")
+		_, err = carts.Put(t.Context(), "stranded", value)
+		must(t, err)
+		s := &stranding{Memory: m}
+		s.kill(t)
+		s.remove(t)
+
+		_, err = carts.Get(t.Context(), "stranded")
+		wantCode(t, err, store.WritesLost)
+		_, err = carts.Put(t.Context(), "stranded", value)
+		must(t, err)
+	})
+}
+
 func TestIdleClientGoesOnAfterWritesWereLost(t *testing.T) {
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
 		s := strand(t, m, nil, nil)
@@ -395,6 +425,57 @@ func TestSessionThatCannotBeShortenedStopsNoCall(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLossInTheFloorKeepsOtherSpilledWrites(t *testing.T) {
+	whole(t, 16, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+		admin, err := m.Admin("n1")
+		must(t, err)
+		_, err = admin.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "single", Mode: "ap", Groups: 3, Replicas: 1, Durability: "memory"})
+		must(t, kvpb.FromStatus(err))
+		time.Sleep(time.Second)
+		c := join(t, m, "")
+		topology, err := c.Topology(t.Context())
+		must(t, err)
+		single, _ := topology.Keyspace("single")
+		many := keys(100)
+		atN1 := many[slices.IndexFunc(many, func(key string) bool { return single.Members(single.Shard(key))[0] == "n1" })]
+		isolate(t, m, "n3")
+		must(t, m.SetClientFaults(link.Isolate("n3", []string{"n3", link.Client})))
+		time.Sleep(10 * time.Second)
+		_, err = c.Keyspace("single").Put(t.Context(), atN1, value)
+		must(t, err)
+		for _, name := range []string{"ap", "ks"} {
+			for _, key := range many {
+				_, err = c.Keyspace(name).Put(t.Context(), key, value)
+				must(t, err)
+			}
+		}
+		must(t, m.Kill(t.Context(), "n1"))
+		must(t, m.Restart(t.Context(), "n1"))
+		for range 100 {
+			if _, err = c.Keyspace("single").Get(within(t, 200*time.Millisecond), atN1); err == nil || errors.Is(err, store.WritesLost) {
+				break
+			}
+		}
+		if !errors.Is(err, store.WritesLost) {
+			t.Errorf("the read of the lost write returns %v, want WritesLost", err)
+		}
+		time.Sleep(2 * time.Second)
+
+		must(t, m.SetClientFaults(link.Isolate(link.Client, []string{"n1", "n2", link.Client})))
+		item, err := c.Keyspace("ap").Get(within(t, 20*time.Second), many[0])
+
+		if err == nil && !item.Found {
+			t.Errorf("the client misses its own write, with the proof %+v", item.Proof)
+		}
+		must(t, m.SetClientFaults(nil))
+		must(t, m.SetFaults(t.Context(), nil))
+		time.Sleep(30 * time.Second)
+		if item, err = c.Keyspace("single").Get(t.Context(), atN1); err != nil || item.Proof.Unordered {
+			t.Errorf("when the floor has dropped the write, the proof is %+v, %v", item.Proof, err)
+		}
+	})
 }
 
 func TestStrictOrderWaitsForEveryKey(t *testing.T) {
