@@ -73,18 +73,38 @@ func (c *conn) newCall(ctx context.Context, args [][]byte) *call {
 // the session are only unreachable, because no command has reported those as lost. If it fails, the next
 // command that is refused leads to another try.
 func (c *conn) giveUpLost(ctx context.Context) {
-	c.await() // the copies must include what the pipeline writes
-	own, tok := c.server.cfg.Client(), c.session.Token()
-	kept, errKept := own.ResumeSession(tok)
-	trial, errTrial := own.ResumeSession(tok)
-	if errKept != nil || errTrial != nil {
-		return
+	c.await() // the copy must include what the pipeline writes
+	if rest, ok := c.server.withoutLost(ctx, c.session); ok {
+		c.target = c.withSession(rest)
+	} else if same, err := c.server.cfg.Client().ResumeSession(c.session.Token()); err == nil {
+		c.target = c.withSession(same) // it has no Err
 	}
-	missing, err := own.GiveUp(ctx, trial)
-	if err == nil && !slices.ContainsFunc(missing, func(m client.Missing) bool { return !m.Lost }) {
-		kept = trial
+}
+
+// withoutLost returns a copy of the session without its missing writes, and reports whether there are some
+// and all of them are lost.
+func (s *Server) withoutLost(ctx context.Context, session *client.Session) (rest *client.Session, ok bool) {
+	rest, err := s.cfg.Client().ResumeSession(session.Token())
+	if err != nil {
+		return nil, false
 	}
-	c.target = c.withSession(kept)
+	missing, err := s.cfg.Client().GiveUp(ctx, rest)
+	return rest, err == nil && len(missing) > 0 && !slices.ContainsFunc(missing, func(m client.Missing) bool { return !m.Lost })
+}
+
+// asLost replaces SessionUnreachable by WritesLost if the missing writes are lost. A replica cannot tell
+// that if it has never had a write of the same actor.
+func (k *call) asLost(err error) error {
+	if k.session == nil || !errors.Is(err, store.SessionUnreachable) {
+		return err
+	}
+	if _, ok := k.conn.server.withoutLost(k.ctx, k.session); !ok {
+		return err
+	}
+	lost := *store.AsError(err)
+	lost.Code, lost.Msg, lost.Try, lost.Cause = store.WritesLost, "writes that the connection has seen are lost: no member has them", "again", nil
+	k.session.JoinErr(&lost)
+	return &lost
 }
 
 // keysOf returns the keys among the arguments.
@@ -113,7 +133,7 @@ func (k *call) run() {
 		err = k.command.run(k)
 	}
 	if err != nil {
-		k.out.fail(k.explain(err))
+		k.out.fail(k.explain(k.asLost(err)))
 	}
 }
 

@@ -19,6 +19,13 @@ import (
 )
 
 func TestConnectionReportsLostWritesOnceAndGoesOn(t *testing.T) {
+	t.Run("a later write", func(t *testing.T) { loseWrite(t, false) })
+	// In memory no other replica has heard of the node's actor, so none answers WritesLost.
+	t.Run("the first write of a node", func(t *testing.T) { loseWrite(t, true) })
+}
+
+func loseWrite(t *testing.T, first bool) {
+	t.Helper()
 	linktest.Bubble(t, func(t *testing.T) {
 		must := func(err error) {
 			if t.Helper(); err != nil {
@@ -30,7 +37,11 @@ func TestConnectionReportsLostWritesOnceAndGoesOn(t *testing.T) {
 		defer func() { must(m.Close()) }()
 		admin, err := m.Admin("n1")
 		must(err)
-		_, err = admin.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"})
+		carts := &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"}
+		if first {
+			carts.Durability = "memory"
+		}
+		_, err = admin.CreateKeyspace(t.Context(), carts)
 		must(err)
 		cfg, err := m.Outside()
 		must(err)
@@ -55,7 +66,11 @@ func TestConnectionReportsLostWritesOnceAndGoesOn(t *testing.T) {
 				t.Fatalf("got %s, want %s", got, code)
 			}
 		}
-		c.check([2]string{"SET kept v", "+OK"})
+		kept := "nil"
+		if !first {
+			kept = "v"
+			c.check([2]string{"SET kept v", "+OK"})
+		}
 		time.Sleep(time.Second)
 		must(m.SetFaults(t.Context(), link.Isolate("n1", m.Nodes())))
 		c.check([2]string{"SET stranded v", "+OK"})
@@ -70,6 +85,6 @@ func TestConnectionReportsLostWritesOnceAndGoesOn(t *testing.T) {
 		time.Sleep(30 * time.Second)
 
 		wantError("WritesLost")
-		c.check([2]string{"GET kept", "v"}, [2]string{"GET stranded", "nil"}, [2]string{"SET other v", "+OK"})
+		c.check([2]string{"GET kept", kept}, [2]string{"GET stranded", "nil"}, [2]string{"SET other v", "+OK"})
 	})
 }
