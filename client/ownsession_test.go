@@ -546,3 +546,22 @@ func TestGiveUpKeepsWhatCanBeReached(t *testing.T) {
 		wantCode(t, err, store.SessionUnreachable)
 	})
 }
+
+func TestEveryPageOfAnUnorderedScanSaysSo(t *testing.T) {
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+		s := strand(t, m, nil, nil)
+		s.kill(t)
+		many := keys(300)
+		for i := range many {
+			many[i] = fmt.Sprint("many/", i)
+		}
+		_, err := s.carts.Batch(t.Context(), putsOf(many, "v"))
+		must(t, err)
+
+		for item, err := range s.carts.Scan(t.Context(), store.Query{Prefix: "many/"}) {
+			if err != nil || !item.Proof.Unordered {
+				t.Fatalf("%s has the proof %+v, %v", item.Key, item.Proof, err)
+			}
+		}
+	})
+}

@@ -212,6 +212,7 @@ func (s *scan) fill(ctx context.Context, p *part) error {
 		if err != nil {
 			return s.k.explain(err)
 		}
+		page.Proof.Unordered = p.page.Proof.Unordered // it shows the view of the first page
 		p.page = page
 	}
 	return nil
