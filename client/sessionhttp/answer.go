@@ -98,6 +98,6 @@ func (a *answer) end() {
 			a.Header().Set(Header, tok)
 		}
 	case a.session.Err() != nil:
-		a.carrier.replace(a.told, a.token())
+		a.carrier.late.add(a.told, a.token())
 	}
 }

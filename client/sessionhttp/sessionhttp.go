@@ -55,15 +55,38 @@ type Config struct {
 type Carrier struct {
 	client *client.Client
 	cookie *http.Cookie
+	late   *replacements
+}
 
-	mu sync.Mutex
-	// replaced has the tokens that replace those of cookies whose session was refused after the cookie was sent.
-	replaced recent.Map[string]
+// replacements has the tokens that replace those of cookies whose session was refused after the cookie
+// was sent.
+type replacements struct {
+	mu     sync.Mutex
+	tokens recent.Map[string]
+}
+
+// of returns the token with which a request with this cookie continues.
+func (r *replacements) of(tok string) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if replacement, ok := r.tokens.Get(tok); ok {
+		return replacement
+	}
+	return tok
+}
+
+func (r *replacements) add(tok, replacement string) {
+	if tok == "" || tok == replacement {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.tokens.Put(tok, replacement, len(replacement))
 }
 
 // New returns a Carrier for the client.
 func New(c *client.Client, cfg Config) (*Carrier, error) {
-	carrier := &Carrier{client: c}
+	carrier := &Carrier{client: c, late: new(replacements)}
 	if cfg.Cookie == nil {
 		return carrier, nil
 	}
@@ -112,22 +135,7 @@ func (c *Carrier) sent(r *http.Request) (tok string, byCookie bool, err error) {
 			tok += part.Value
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if replacement, ok := c.replaced.Get(tok); ok {
-		tok = replacement
-	}
-	return tok, true, nil
-}
-
-// replace makes the next request with a cookie continue with another token.
-func (c *Carrier) replace(tok, replacement string) {
-	if tok == "" || tok == replacement {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.replaced.Put(tok, replacement, len(replacement))
+	return c.late.of(tok), true, nil
 }
 
 // refuse answers a request whose token cannot be used, and removes its cookie.
