@@ -294,11 +294,11 @@ func (s *sessions) askOwnReplicas(v *survey, enough func(*finding) bool) map[str
 
 // slowNodes returns the nodes that are down, or have not answered the last question in time.
 func (s *sessions) slowNodes() []string {
-	slow := s.node.downNodes()
+	slow, t := s.node.downNodes(), s.node.catalog.Topology()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for node, p := range s.peers {
-		if p.silent.Load() {
+		if _, member := t.ByName(node); member && p.silent.Load() {
 			slow = append(slow, node)
 		}
 	}
