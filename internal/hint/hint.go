@@ -19,7 +19,7 @@ var phrases = []struct{ kvctl, golang string }{
 	{"a longer --timeout", "a later deadline or a longer client.WithTimeout"},
 	{"(--at NODE)", "(client.Config.At)"},
 	{"--context with that of a read, or --blind", "client.WithContext with the Item.Context of a read, or client.Blind"},
-	{"drop the token, or the --session file,", "call Client.NewSession,"},
+	{"drop the token, or the --session file,", "call Client.GiveUp or Client.NewSession,"},
 	{"KEYSPACE/KEY with at least one byte after the slash", "a key of at least one byte"},
 	{"kvctl set add: put a member", "Keyspace.Add"},
 	{"kvctl map put: put a field", "Keyspace.PutField"},

@@ -126,11 +126,11 @@ const mostNamed = 4 // dots in a message
 func (r *Replica) lost(op string, lost []causal.Dot) *store.Error {
 	return r.fault(store.WritesLost, op,
 		fmt.Sprintf("writes that the session has seen are lost: no member has them (up to %s)", lost[:min(mostNamed, len(lost))]),
-		"to give up the lost writes of the session, or a new session")
+		"to drop the token, or the --session file, and to read again what it was about")
 }
 
 func (r *Replica) unreachable(ctx context.Context, op string, v *view, n need) *store.Error {
-	const elsewhere = "again when that node is reachable, the level eventual, or to give up those writes of the session"
+	const elsewhere = "again when that node is reachable, a new session, or --level eventual if older is acceptable"
 	var e *store.Error
 	switch {
 	case v == nil:
