@@ -166,8 +166,9 @@ func TestBrowserKeepsItsSessionInACookie(t *testing.T) {
 	if status, said := ask(t, web, t.Context(), http.MethodGet, site+"/second/u?level=causal&wait=300ms", ""); status != http.StatusServiceUnavailable {
 		t.Errorf("a session that cannot be shown is told %d %q", status, said)
 	}
+	ask(t, web, t.Context(), http.MethodPut, site+"/first/u", "milk") // the cookie has given up the first write
 	c.Heal()
-	if _, said := ask(t, web, t.Context(), http.MethodGet, site+"/second/u?level=causal&wait=20s", ""); said != "tea" {
+	if _, said := ask(t, web, t.Context(), http.MethodGet, site+"/second/u?level=causal&wait=20s", ""); said != "milk" {
 		t.Errorf("the browser is shown %q", said)
 	}
 }
