@@ -241,7 +241,10 @@ func (r *maelstromRun) added(call history.Call) func(*maelstromClient, int, stri
 			if call.Conflict == "set" {
 				call.Value, body["element"] = strconv.FormatInt(v, 10), v
 			} else {
-				call.Delta = v%10 - 5
+				// The sides of the cut count in opposite directions, so equal sums mean that they have converged.
+				if call.Delta = v%5 + 1; node != "n0" {
+					call.Delta = -call.Delta
+				}
 				body["delta"] = call.Delta
 			}
 		} else {
