@@ -140,8 +140,8 @@ func (o *ownSession) sendOrdered(ctx context.Context, s *Session, a access, send
 		err = send(s, wait)
 		return !stopsOrder(s, err), err
 	}
-	err = o.sendWith(ctx, s, s.branch(), suspect, a, wait, send)
-	return !stopsOrder(s, err) || store.AsError(err).Code == store.WritesLost, err
+	lost, err := o.sendWith(ctx, s, s.branch(), suspect, a, wait, send)
+	return lost || !stopsOrder(s, err), err
 }
 
 // stopsOrder reports whether a call has failed because writes of the session are missing, or because its
@@ -161,16 +161,16 @@ func (o *ownSession) sendUnordered(ctx context.Context, s *Session, a access, se
 	o.mu.Unlock()
 	n = n.join(need{base, base})
 	// An ap write would use all its time at the first replica, although another may have what it needs.
-	err := o.sendWith(ctx, s, s.emptyBranch(), n, a, briefWait(ctx), send)
+	_, err := o.sendWith(ctx, s, s.emptyBranch(), n, a, briefWait(ctx), send)
 	if errors.Is(err, store.SessionUnreachable) && ctx.Err() == nil {
-		err = o.sendWith(ctx, s, s.emptyBranch(), n, a, 0, send)
+		_, err = o.sendWith(ctx, s, s.emptyBranch(), n, a, 0, send)
 	}
 	return err
 }
 
-// sendWith makes the call in a branch of s to which it adds a need. A loss of writes is reported once for
-// each key.
-func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n need, a access, wait time.Duration, send sendFunc) error {
+// sendWith makes the call in a branch of s to which it adds a need. If writes of the call's keys are lost,
+// it returns true and WritesLost, once for each key.
+func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n need, a access, wait time.Duration, send sendFunc) (lost bool, err error) {
 	switch a.level { // a replica does not check the other part, so the session must not learn it
 	case store.Monotonic:
 		n.wrote = nil
@@ -178,17 +178,17 @@ func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n need, a
 		n.read = nil
 	}
 	if err := cmp.Or(branch.tok.Read(a.group, n.read), branch.tok.Wrote(a.group, n.wrote)); err != nil {
-		return err
+		return false, err
 	}
 	sent := branch.tok.All()
-	err := send(branch, wait)
-	if errors.Is(err, store.SessionUnreachable) && o.suspectIsLost(ctx, s, a) {
+	err = send(branch, wait)
+	// A branch of the whole session may also be refused because of other keys.
+	if lost = errors.Is(err, store.WritesLost) && branch.own == nil; !lost && blocksSession(err) && o.suspectIsLost(ctx, s, a) {
 		e := *store.AsError(err)
 		e.Code, e.Msg, e.Try, e.Cause = store.WritesLost, "writes that the client has seen of the key are lost: no member has them", "again", nil
-		err = &e
+		lost, err = true, &e
 	}
 	covered := err == nil && a.level != store.Monotonic && a.level != store.ReadYourWrites
-	lost := err != nil && store.AsError(err).Code == store.WritesLost
 	o.mu.Lock()
 	if lost {
 		forgetNeeds(a.group, a.keys, o.needs.tables()...)
@@ -200,7 +200,7 @@ func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n need, a
 	if err != nil && !isDefinite(err) {
 		branch.tok.Drop(sent) // s must not get lost writes back
 	}
-	return s.absorb(branch, err)
+	return lost, s.absorb(branch, err)
 }
 
 // suspectIsLost asks a node whether the suspect needs of the keys include a lost write. A replica cannot tell

@@ -478,6 +478,22 @@ func TestLossInTheFloorKeepsOtherSpilledWrites(t *testing.T) {
 	})
 }
 
+// A batch that began before the loss was known puts the lost write back into the session.
+func TestLossIsNotReportedForOtherKeysAfterABatch(t *testing.T) {
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+		s := strand(t, m, nil, nil)
+		s.kill(t)
+		s.remove(t)
+
+		for _, name := range []string{"batch", "scan", "get of a read key"} {
+			if _, err := s.otherKeys(t)[name](); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
 func TestStrictOrderWaitsForEveryKey(t *testing.T) {
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
 		s := strand(t, m, func(cfg *client.Config) { cfg.Resilience.StrictOrder = true }, nil)
