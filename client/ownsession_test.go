@@ -485,11 +485,10 @@ func TestLossIsNotReportedForOtherKeysAfterABatch(t *testing.T) {
 		s.kill(t)
 		s.remove(t)
 
-		for _, name := range []string{"batch", "scan", "get of a read key"} {
+		for _, name := range []string{"get of a read key", "batch", "scan"} {
 			if _, err := s.otherKeys(t)[name](); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
-			time.Sleep(time.Second)
 		}
 	})
 }
