@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
 // Verdict is the result of a checker. Only Pass is a success.
@@ -57,6 +59,9 @@ type Report struct {
 	Seed         int64    `json:"seed"`
 	Checkers     []Result `json:"checkers"`
 	Availability []Row    `json:"availability"`
+
+	// Skipped counts the lines of the file that no checker has used.
+	Skipped []history.Skipped `json:"skipped,omitempty"`
 
 	Operations Outcomes  `json:"operations"`
 	Latency    []Latency `json:"latency"`

@@ -74,6 +74,9 @@ type Transaction struct {
 	Begin, End int64 // positions of its request and its answer in the history
 	Outcome    store.Outcome
 	Ops        []Operation // the results of reads count only if the outcome is OK
+	// Session names the client. The transactions of a session are ordered by Begin. It is empty if
+	// the transaction belongs to no session.
+	Session string
 }
 
 // Anomaly is a proof that a history does not have an isolation level.

@@ -13,7 +13,7 @@ import (
 type element struct {
 	kind  kind
 	text  string    // of a scalar, as it was written; of a string, its content
-	items []element // of a collection; of a map, keys and values in turn
+	parts []element // of a collection; of a map, keys and values in turn
 }
 
 type kind byte
@@ -28,11 +28,14 @@ const (
 // isNil reports whether the element is nil, or absent.
 func (e element) isNil() bool { return e.kind == scalar && (e.text == "nil" || e.text == "") }
 
+// items returns the elements of a collection. For a map, keys and values alternate.
+func (e element) items() []element { return e.parts }
+
 // get returns the value of a keyword in a map, or an absent element.
 func (e element) get(keyword string) element {
-	for i := 0; i+1 < len(e.items) && e.kind == mapping; i += 2 {
-		if e.items[i].kind == scalar && e.items[i].text == keyword {
-			return e.items[i+1]
+	for i := 0; i+1 < len(e.parts) && e.kind == mapping; i += 2 {
+		if e.parts[i].kind == scalar && e.parts[i].text == keyword {
+			return e.parts[i+1]
 		}
 	}
 	return element{}
@@ -46,14 +49,14 @@ func (e element) value() string {
 	case quoted:
 		return strconv.Quote(e.text)
 	}
-	parts := make([]string, 0, len(e.items))
-	for _, item := range e.items {
-		parts = append(parts, item.value())
+	texts := make([]string, 0, len(e.parts))
+	for _, item := range e.parts {
+		texts = append(texts, item.value())
 	}
 	if e.kind == mapping {
-		return "{" + strings.Join(parts, " ") + "}"
+		return "{" + strings.Join(texts, " ") + "}"
 	}
-	return "[" + strings.Join(parts, " ") + "]"
+	return "[" + strings.Join(texts, " ") + "]"
 }
 
 // deepest limits how deep collections are nested.
@@ -166,7 +169,7 @@ func (d *decoder) collection(k kind, opening int, closing byte, depth int) (elem
 			return e, errEnd
 		case d.text[d.at] == closing:
 			d.at++
-			if k == mapping && len(e.items)%2 != 0 {
+			if k == mapping && len(e.parts)%2 != 0 {
 				return e, errors.New("a map has a key without a value")
 			}
 			return e, nil
@@ -175,7 +178,7 @@ func (d *decoder) collection(k kind, opening int, closing byte, depth int) (elem
 		if err != nil {
 			return e, err
 		}
-		e.items = append(e.items, item)
+		e.parts = append(e.parts, item)
 	}
 }
 

@@ -38,7 +38,7 @@ func (h *History) checkRegisters(o Options) check.Result {
 func (h *History) mismatches(o Options) (n int) {
 	for i := range h.ops {
 		op := &h.ops[i]
-		if !h.log && op.f == ":cas" && op.outcome == store.Failed && len(op.value.items) == 2 && op.value.items[0].value() != (register{}).initial(o) {
+		if !h.log && op.f == ":cas" && op.outcome == store.Failed && len(op.value.items()) == 2 && op.value.items()[0].value() != (register{}).initial(o) {
 			n++
 		}
 	}
@@ -57,10 +57,10 @@ func (op *operation) convert(log bool, init string) (one history.Op, ok bool) {
 		one.Kind, one.Found, one.Answer.Value = history.Get, &found, op.result.value()
 		return one, op.outcome == store.OK && (found || init == "")
 	case ":cas":
-		if len(op.value.items) != 2 || op.outcome == store.Failed && !log {
+		if len(op.value.items()) != 2 || op.outcome == store.Failed && !log {
 			return one, false
 		}
-		one.Kind, one.Expect, one.Call.Value = history.CAS, op.value.items[0].value(), op.value.items[1].value()
+		one.Kind, one.Expect, one.Call.Value = history.CAS, op.value.items()[0].value(), op.value.items()[1].value()
 		if op.outcome == store.Failed {
 			one.Code = store.Conflict
 		}
@@ -71,4 +71,51 @@ func (op *operation) convert(log bool, init string) (one history.Op, ok bool) {
 		}
 	}
 	return one, true
+}
+
+// register is a value that is read, written, compared and set. A string can also be appended to.
+type register struct{}
+
+func (register) initial(o Options) string {
+	if o.Init != "" {
+		return o.Init
+	}
+	return "nil"
+}
+
+func (register) steps(op *operation, h *History, o Options) []step {
+	s := step{operation: op, object: op.key, f: op.f, open: op.outcome == store.Unclear}
+	switch op.f {
+	case ":read", ":get":
+		if op.outcome != store.OK || op.result.isNil() && o.Init != "" {
+			return nil
+		}
+		s.f, s.seen = ":read", op.result.value()
+		return []step{s}
+	case ":cas":
+		if len(op.value.items()) != 2 || op.outcome == store.Failed && !h.log {
+			return nil
+		}
+		s.args = []string{op.value.items()[0].value(), op.value.items()[1].value()}
+		return []step{s}
+	case ":put":
+		s.f = ":write"
+	}
+	if op.outcome == store.Failed {
+		return nil
+	}
+	s.args = []string{op.value.value()}
+	return []step{s}
+}
+
+func (register) next(state string, s *step) (string, bool) {
+	switch {
+	case s.f == ":read":
+		return state, s.seen == state
+	case s.f == ":cas" && s.outcome == store.Failed:
+		return state, s.args[0] != state
+	case s.f == ":cas" && s.args[0] != state:
+		return state, s.open // if it is the last one, it may as well not have happened
+	}
+	return s.args[len(s.args)-1], true
 }

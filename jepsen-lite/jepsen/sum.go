@@ -30,7 +30,7 @@ func (h *History) checkSet(o Options) check.Result {
 	for _, r := range h.lastReads() {
 		out.Compared.Ops++
 		has := map[string]bool{}
-		for _, member := range r.result.items {
+		for _, member := range r.result.items() {
 			id := r.key + " " + member.value()
 			has[id] = true
 			out.Compared.ReadsOfOthers++
@@ -57,7 +57,7 @@ func (h *History) checkSetOrder() check.Result {
 		one := isolation.Operation{Kind: isolation.Add, Key: op.key, Value: op.value.value()}
 		if op.f == ":read" {
 			one = isolation.Operation{Key: op.key}
-			for _, item := range op.result.items {
+			for _, item := range op.result.items() {
 				one.Seen = append(one.Seen, item.value())
 			}
 		}
