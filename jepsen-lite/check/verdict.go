@@ -18,6 +18,15 @@ const (
 	Invalid Verdict = "invalid" // there was too little to judge, or our own stages disagree
 )
 
+// Label returns the verdict as text for people. Invalid reads "not checked", because the word
+// "invalid" suggests that the history is wrong.
+func (v Verdict) Label() string {
+	if v == Invalid {
+		return "not checked"
+	}
+	return string(v)
+}
+
 // Worst returns the verdict of a whole run. It is Invalid if there are no results.
 func Worst(results []Result) Verdict {
 	for _, v := range []Verdict{Fail, Invalid, Unknown, Pass} {
