@@ -166,14 +166,8 @@ func (a *app) root() *cobra.Command {
 		Version:       built().String(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		PersistentPreRunE: func(*cobra.Command, []string) error {
-			if a.output != "table" && a.output != "json" {
-				return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("output %q is not known", a.output), Try: "-o table or -o json"}
-			}
-			if len(a.seeds) > 0 && a.cluster != "" {
-				return &store.Error{Code: store.Invalid, Msg: "--seeds and --cluster both select a cluster", Try: "only one of them"}
-			}
-			if err := checkSeeds("--seeds", a.seeds); err != nil {
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.checkGlobalFlags(cmd); err != nil {
 				return err
 			}
 			a.began = true
