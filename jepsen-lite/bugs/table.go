@@ -81,8 +81,9 @@ var Table = []Row{
 	{Bug: "M37", Plan: Plan{Workload: "across", Faults: faults{nemesis.Bridge}}, Virtual: Pace{Length: 4 * time.Minute, Rate: 200}, Real: Pace{Length: 40 * time.Second, Rate: 1000}, CaughtBy: by{"causal"}},
 	// A leader must die during a write that other nodes hold, and no new leader may be elected in
 	// time. Slow links leave time for this. If the write was a delete, the deleted value is
-	// reported as lost. Sometimes the transfer of a leadership at the start of a run is enough.
-	{Bug: "M38", Plan: Plan{Workload: "register", Faults: faults{nemesis.Kill, nemesis.Power}, Latency: 50 * time.Millisecond}, Virtual: Pace{Length: 3 * time.Minute, Rate: 300}, Real: Pace{Length: time.Minute, Rate: 1000}, CaughtBy: by{"outcomes", "linearizable", "durability"}},
+	// reported as lost, or the next revision follows one that no write explains. Sometimes the
+	// transfer of a leadership at the start of a run is enough.
+	{Bug: "M38", Plan: Plan{Workload: "register", Faults: faults{nemesis.Kill}, Latency: 50 * time.Millisecond}, Virtual: Pace{Length: 4 * time.Minute, Rate: 300}, Real: Pace{Length: time.Minute, Rate: 1000}, CaughtBy: by{"outcomes", "versions", "linearizable", "durability"}},
 	{Bug: "M40", Plan: Plan{Workload: "ap-ttl"}, Real: quick, CaughtBy: by{"ttl"}},
 	// A clock must be set back to before the expiry of a value that a client has already seen
 	// expired.
