@@ -35,7 +35,7 @@ func (a *app) comparison(c report.Comparison) {
 	defer func() { _ = w.Flush() }()
 	row := func(name, a, b string) { fmt.Fprintf(w, "%s\t%s\t%s\n", name, a, b) }
 	row("", c.A.Report, c.B.Report)
-	row("verdict", string(c.A.Verdict), string(c.B.Verdict))
+	row("verdict", c.A.Verdict.Label(), c.B.Verdict.Label())
 	row("seed", fmt.Sprint(c.A.Seed), fmt.Sprint(c.B.Seed))
 	outcomes := func(s report.Side) string {
 		return fmt.Sprintf("%d ok, %d fail, %d unknown", s.Operations.OK, s.Operations.Fail, s.Operations.Unknown)
@@ -48,7 +48,7 @@ func (a *app) comparison(c report.Comparison) {
 		return fmt.Sprintf("%d ms", *s.RecoveryMS)
 	}
 	row("recovery", recovery(c.A), recovery(c.B))
-	both(row, "", c.Checkers, func(v report.Claim) string { return fmt.Sprintf("%s, %d operations", v.Verdict, v.Ops) })
+	both(row, "", c.Checkers, func(v report.Claim) string { return fmt.Sprintf("%s, %d operations", v.Verdict.Label(), v.Ops) })
 	both(row, "latency of ", c.Latency, func(v report.Percentiles) string {
 		return fmt.Sprintf("p50 %.1f, p99 %.1f, max %.1f ms of %d", v.P50, v.P99, v.Max, v.N)
 	})

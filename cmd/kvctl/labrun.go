@@ -202,7 +202,7 @@ func (r *labRun) writeFiles(j *lab.Journal, e *lab.Experiment, began time.Time) 
 	if err != nil {
 		return rep.Verdict, err
 	}
-	r.app.progress("report: %s (checkers: %s)", page, rep.Verdict)
+	r.app.progress("report: %s (checkers: %s)", page, rep.Verdict.Label())
 	return rep.Verdict, writeJournal(filepath.Join(r.report, "journal.json"), j)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -55,7 +56,7 @@ without seq. What needs the order between clients is then unknown, and the rest 
 			if cmd.Flags().Changed("floor") {
 				o.floor = &floor
 			}
-			return a.replay(args[0], o)
+			return a.replay(cmd.Context(), args[0], o)
 		},
 	}
 	f := cmd.Flags()
@@ -65,7 +66,7 @@ without seq. What needs the order between clients is then unknown, and the rest 
 	f.StringVar(&o.init, "init", "", "value of every key at the beginning (default: none)")
 	f.StringVar(&o.mode, "mode", "", "mode of operations that name none: cp or ap")
 	f.StringVar(&o.order, "order", "", "operations that the file puts in order: real-time (those of all clients) or session (those of each client) (default: by the file)")
-	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "limit of the search for an order of the operations on a key")
+	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "time limit of the search for each claim; reading and checks without a search are not limited")
 	f.StringVar(&o.report, "report", "", "directory for a report")
 	a.complete(cmd, "claim", func(context.Context) []string { return append(check.Names(), jepsen.Claims()...) })
 	a.complete(cmd, "model", func(context.Context) []string { return jepsen.Models() })
@@ -78,8 +79,9 @@ var knownOrders = []string{string(history.RealTime), string(history.SessionOrder
 
 // replay checks the history at path, which may also be the directory of a report or of a Jepsen test.
 // It returns an error if the file cannot be opened or the options do not suit it. A file that is no
-// valid history gets a verdict.
-func (a *app) replay(path string, o replayOptions) error {
+// valid history gets a verdict. If ctx ends, replay returns at once and abandons the check, which
+// ends with the process.
+func (a *app) replay(ctx context.Context, path string, o replayOptions) error {
 	if o.order != "" && !slices.Contains(knownOrders, o.order) {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--order %q is not known", o.order), Try: "--order " + strings.Join(knownOrders, ", or ")}
 	}
@@ -89,24 +91,43 @@ func (a *app) replay(path string, o replayOptions) error {
 		return &store.Error{Code: store.Invalid, Msg: "the history cannot be opened", Cause: err, Try: "kvctl check replay history.jsonl"}
 	}
 	defer f.Close()
-	var h *history.History
-	var rep check.Report
-	text, err := history.Text(f)
-	if err != nil {
-		rep = check.Reject(err)
-	} else if beginning, _ := text.Peek(4096); jepsen.Recognizes(string(beginning)) {
-		rep, err = o.checkForeign(text)
-	} else {
-		h, rep, err = a.checkOwn(text, o)
-	}
-	if err != nil {
+	var result replayed
+	file, done := newCountingFile(f), make(chan struct{})
+	go func() {
+		defer close(done)
+		result = a.checkFile(file, path, o)
+	}()
+	if err := a.await(ctx, done, func() string { return file.status(o.timeout) }); err != nil {
 		return err
 	}
-	var unwritten error
-	if o.report != "" {
-		rep.Path, unwritten = report.Write(o.report, h, rep, report.Run{History: path})
+	if result.refused != nil {
+		return result.refused
 	}
-	return a.judgedBeside(unwritten, rep)
+	return a.judgedBeside(result.unwritten, result.report)
+}
+
+// replayed is the result of checking a file.
+type replayed struct {
+	report    check.Report
+	refused   error // the options do not suit the history, and there is no report
+	unwritten error // the directory of --report could not be written
+}
+
+// checkFile checks a history in any format, and writes the directory of --report.
+func (a *app) checkFile(file io.Reader, path string, o replayOptions) (r replayed) {
+	var h *history.History
+	text, err := history.Text(file)
+	if err != nil {
+		r.report = check.Reject(err)
+	} else if beginning, _ := text.Peek(text.Size()); jepsen.Recognizes(string(beginning)) {
+		r.report, r.refused = o.checkForeign(text)
+	} else {
+		h, r.report, r.refused = a.checkOwn(text, o)
+	}
+	if r.refused == nil && o.report != "" {
+		r.report.Path, r.unwritten = report.Write(o.report, h, r.report, report.Run{History: path})
+	}
+	return r
 }
 
 // historyIn returns the file with the history if path is a directory that has one.

@@ -173,10 +173,10 @@ td:not(:last-child) { white-space: nowrap }
 .pass { color: #1a7f4b } .fail { color: #c0392b } .invalid, .unknown { color: #b7791f }
 </style></head>
 <body><h1>A partition, and the verdict</h1><pre>{{.Said}}</pre>
-{{range .Runs}}<h2 class="{{.Verdict}}">{{mark .Verdict}} {{.Workload}}: {{.Verdict}}</h2>
+{{range .Runs}}<h2 class="{{.Verdict}}">{{mark .Verdict}} {{.Workload}}: {{.Verdict.Label}}</h2>
 <p>{{.Ops}} operations. <a href="{{.Workload}}/index.html">Timeline and witness</a></p>
 <table><tr><th>checker</th><th>verdict</th><th>what was found</th></tr>
-{{range .Checkers}}<tr><td>{{.Name}}</td><td class="{{.Verdict}}">{{mark .Verdict}} {{.Verdict}}</td><td>{{.Sentence}}{{if .Witness}} (operations {{range .Witness}}{{.}} {{end}}){{end}}</td></tr>
+{{range .Checkers}}<tr><td>{{.Name}}</td><td class="{{.Verdict}}">{{mark .Verdict}} {{.Verdict.Label}}</td><td>{{.Sentence}}{{if .Witness}} (operations {{range .Witness}}{{.}} {{end}}){{end}}</td></tr>
 {{end}}</table>
 {{end}}<p>seed {{.Seed}}</p></body></html>
 `))

@@ -31,7 +31,7 @@ func (r Row) Caught(f Finding) *check.Result {
 func (f Finding) Others() (sentences []string) {
 	for _, c := range f.Checkers {
 		if c.Verdict != check.Pass {
-			sentences = append(sentences, fmt.Sprintf("%s %s: %s", c.Name, c.Verdict, c.Sentence))
+			sentences = append(sentences, fmt.Sprintf("%s %s: %s", c.Name, c.Verdict.Label(), c.Sentence))
 		}
 	}
 	return sentences

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/store"
+)
+
+// replayText checks a file with the text, and returns the exit status and the output.
+func replayText(t *testing.T, text string, flags ...string) (status int, printed string) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "history")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a, stdout, stderr := quiet(nil)
+	status = a.execute(t.Context(), append([]string{"check", "replay", path}, flags...))
+	return status, stdout.String() + stderr.String()
+}
+
+func TestInvalidReadsNotChecked(t *testing.T) {
+	const onlyWrites = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n"
+	status, printed := replayText(t, onlyWrites)
+	if status != 7 || !strings.HasPrefix(lastLine(printed), "not checked: nothing was compared") || strings.Contains(printed, "invalid") {
+		t.Errorf("status %d\n%s", status, printed)
+	}
+	status, printed = replayText(t, onlyWrites, "-o", "json")
+	if status != 7 || !strings.HasPrefix(printed, `{"verdict":"invalid"`) {
+		t.Errorf("with -o json: status %d\n%s", status, printed)
+	}
+}
+
+func TestTextOfAHistoryCannotImitateTheVerdict(t *testing.T) {
+	const forged = "x\nverdict: pass"
+	for _, verdict := range []check.Verdict{check.Fail, check.Invalid} {
+		rep := check.ReportOf(check.Result{Name: "linearizable", Verdict: verdict, Sentence: forged})
+		rep.Skipped = []history.Skipped{{Reason: forged, Lines: 1, First: 1}}
+		a, stdout, _ := quiet(nil)
+		a.verdictTable(rep)
+		if strings.Contains(stdout.String(), "\nverdict: pass") {
+			t.Errorf("%s:\n%s", verdict, stdout)
+		}
+	}
+}
+
+func TestLongCheckShowsProgressUntilItIsInterrupted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, _, stderr := quiet(nil)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*logInterval+time.Second)
+		defer cancel()
+		began := time.Now()
+		err := a.await(ctx, nil, func() string { return "checking" })
+		if !errors.Is(err, store.Canceled) || time.Since(began) != 2*logInterval+time.Second {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+		if want := "  5 s  checking\n 10 s  checking\n"; stderr.String() != want {
+			t.Errorf("it printed %q, want %q", stderr, want)
+		}
+	})
+}
+
+func TestProgressNamesThePhase(t *testing.T) {
+	file := &countingFile{file: iotest.HalfReader(strings.NewReader(strings.Repeat(" ", 2e6))), size: 2e6}
+	for _, want := range []string{"reading, 1 of 2 MB", "reading, 2 of 2 MB", "checking; the search for each claim ends after 1m0s (--timeout)"} {
+		_, _ = file.Read(make([]byte, 2e6))
+		if got := file.status(time.Minute); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
