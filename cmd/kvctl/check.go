@@ -161,6 +161,10 @@ func (a *app) checkRun(ctx context.Context, w world, o scenario.Options) error {
 	var r *scenario.Recording
 	err := a.inWorld(ctx, w, func(c localcluster.Cluster) (err error) {
 		r, err = scenario.Record(ctx, c, o)
+		if ctx.Err() != nil {
+			a.progress("interrupted; what was recorded is judged, unless you interrupt again")
+			killAll(context.WithoutCancel(ctx), c)
+		}
 		return err
 	})
 	if r == nil {
@@ -169,6 +173,13 @@ func (a *app) checkRun(ctx context.Context, w world, o scenario.Options) error {
 	signal.Reset(os.Interrupt, syscall.SIGTERM)
 	outcome, unwritten := r.Judge()
 	return a.judgedBeside(errors.Join(err, unwritten), outcome.Report)
+}
+
+// killAll kills all nodes, which is a second faster than letting them leave the cluster.
+func killAll(ctx context.Context, c localcluster.Cluster) {
+	for _, node := range c.Nodes() {
+		_ = c.Kill(ctx, node) // it may be down already; closing the cluster stops any that is left
+	}
 }
 
 // judgedBeside judges a run that may also have failed with err. If the verdict is pass, it returns
