@@ -6,7 +6,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// PrefixResult is the result of DeletePrefix. After an error it holds what is known to be done.
+// PrefixResult is the result of DeletePrefix. After an error it counts the keys whose outcome is known.
 type PrefixResult struct {
 	Deleted int // keys that were deleted
 	Changed int // cp: keys that stay, because they were written during the call

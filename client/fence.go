@@ -115,9 +115,12 @@ func (k *Keyspace) fencedWrite(f Fence, c store.Command, r store.Result) (store.
 	}
 }
 
+// fencedWrite is the Op of the Conflict that a lost fence causes.
+const fencedWrite = "fenced write"
+
 func (k *Keyspace) superseded(f Fence, r store.Result) error {
 	return &store.Error{
-		Code: store.Conflict, Op: "fenced write", Keyspace: k.name, Group: r.Proof.Group, Node: r.Proof.Node,
+		Code: store.Conflict, Op: fencedWrite, Keyspace: k.name, Group: r.Proof.Group, Node: r.Proof.Node,
 		Msg: fmt.Sprintf("fence %d is not current any more: %s is gone, and another may hold the name", f.Revision, f.Key),
 		Try: "stop, and acquire it again",
 	}

@@ -64,7 +64,7 @@ func (s *Session) giveUp(checked token.Deps, m missingWrites) error {
 	return s.tok.GiveUp(m.Group, checked, m.held)
 }
 
-// checkSession returns what the session has seen, and the groups for which a node cannot reach that. It
+// checkSession returns the session's dependencies, and those of them that a node cannot reach. It
 // asks the preferred node first.
 func (c *Client) checkSession(ctx context.Context, s *Session, preferred string) (token.Deps, []missingWrites, error) {
 	tok := s.snapshot()

@@ -335,7 +335,7 @@ func mirrored(item Item) Item {
 	return out
 }
 
-// mirroredSize returns what an item counts toward MirrorConfig.MaxBytes.
+// mirroredSize returns the bytes that an item counts toward MirrorConfig.MaxBytes.
 func mirroredSize(item Item) int {
 	if !item.Found {
 		return 0

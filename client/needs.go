@@ -53,7 +53,7 @@ type scope struct {
 	span
 }
 
-// need is what a replica must cover to show what was read and written of a scope.
+// need holds the entries that a replica must cover to show the client's reads and writes of a scope.
 type need struct{ read, wrote store.Entry }
 
 func (n need) coveredBy(e store.Entry) bool {
@@ -185,7 +185,7 @@ func (t *needTable) inGroup(group store.GroupID) iter.Seq2[scope, need] {
 // tableBytes limits each of the four tables of keyNeeds. A table holds about 10,000 short keys.
 const tableBytes = 2 << 20
 
-// keyNeeds records, for each key, what a client has read and written of it. Its memory is bounded: the need
+// keyNeeds records the need of each key that a client has read or written. Its memory is bounded: the need
 // of a key that was not used for long becomes a need of every key of its group. By then all replicas
 // usually cover it.
 type keyNeeds struct {
@@ -226,7 +226,7 @@ func (k *keyNeeds) evict(t needTable, reachable func(store.GroupID, need) bool) 
 	}
 }
 
-// lose records that a group has lost writes, and that held is what its replicas have.
+// lose records that a group has lost writes, and that its replicas have only the entry held.
 func (k *keyNeeds) lose(group store.GroupID, held store.Entry) {
 	for _, t := range []*needTable{&k.current, &k.previous, &k.stranded} {
 		for s, n := range t.inGroup(group) {

@@ -36,7 +36,7 @@ const (
 	longEntry = 512
 )
 
-// ownSession is what the client's own session has beside its token.
+// ownSession is the state of the client's own session, apart from its token.
 type ownSession struct {
 	c         *Client
 	session   *Session
@@ -227,7 +227,7 @@ func (o *ownSession) clearSuspects(a access) {
 	}
 }
 
-// note records what an answer has shown or changed of the keys. It does nothing if o is nil.
+// note records the need of an answer for its keys. It does nothing if o is nil.
 func (o *ownSession) note(group store.GroupID, keys []span, n need) {
 	if o == nil || n.read == nil && n.wrote == nil {
 		return
@@ -350,7 +350,7 @@ func (o *ownSession) lose(checked token.Deps, m missingWrites) bool {
 	return true
 }
 
-// readNeed returns what a replica must cover to show the keys of a page in the same state or a later one.
+// readNeed returns the need that a replica must cover to show the keys of a page in the same state or a later one.
 func readNeed(q store.Query, p *store.Page) need {
 	switch {
 	case p.KeyEntry != nil:

@@ -67,8 +67,8 @@ func (k *call) next(ctx context.Context, err *store.Error) retry {
 	return r
 }
 
-// afterSessionRefusal returns what follows when a replica lacks what the session has seen, and the call
-// must not wait long for it: one attempt at each other replica that answers.
+// afterSessionRefusal decides on a retry after a replica has refused the session, if the call must not
+// wait long. It allows one attempt at each other replica that answers.
 func (k *call) afterSessionRefusal(err *store.Error) retry {
 	if err.Code == store.SessionUnreachable {
 		k.refusal = err

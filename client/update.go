@@ -130,7 +130,7 @@ func remainingTTL(item Item) time.Duration {
 // its fence was lost.
 func keyChanged(err error) bool {
 	e := store.AsError(err)
-	return e != nil && e.Code == store.Conflict && e.Op != "fenced write"
+	return e != nil && e.Code == store.Conflict && e.Op != fencedWrite
 }
 
 // unconditionalOptions evaluates the options of a call that sets the conditions of its writes itself.

@@ -55,7 +55,7 @@ func (a *app) completeArguments(cmd *cobra.Command) {
 	}
 }
 
-// placeholder returns what the usage line of a command calls its argument number n, from 0; "" if
+// placeholder returns the name of argument n (from 0) in the usage line of a command, or "" if
 // there is none. The NAME of something that exists is returned as its kind, such as USER.
 func placeholder(cmd *cobra.Command, n int) string {
 	form, _, _ := strings.Cut(cmd.Use, " | ")
@@ -74,7 +74,7 @@ func placeholder(cmd *cobra.Command, n int) string {
 	return word
 }
 
-// argumentWords returns what a shell offers for a placeholder, of which the user has typed a part.
+// argumentWords returns the completions for a placeholder, of which the user has typed a part.
 func (a *app) argumentWords(ctx context.Context, placeholder, typed string) ([]string, cobra.ShellCompDirective) {
 	const whole, part = cobra.ShellCompDirectiveNoFileComp, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 	switch placeholder {

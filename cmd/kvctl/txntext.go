@@ -82,7 +82,7 @@ func unclear(format, try string, args ...any) error {
 	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf(format, args...), Try: try}
 }
 
-// typographicQuotes are what word processors and chat programs put in place of ' and ".
+// typographicQuotes are the characters that word processors and chat programs put in place of ' and ".
 const typographicQuotes = "“”„‟‘’‚‛«»"
 
 // blameQuotes adds to an error that the text has a typographic quote, if it does.

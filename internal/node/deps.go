@@ -34,7 +34,7 @@ type deps struct {
 
 func newDeps() *deps { return &deps{crowded: make(chan struct{}, 1), known: make(map[uint64]bool)} }
 
-// progress returns what some member of each group is known to hold, and what all of them are.
+// progress returns, for each group, the entry that some member is known to hold and the entry that all hold.
 func (d *deps) progress() (proved, settled token.Deps) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

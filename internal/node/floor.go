@@ -56,7 +56,7 @@ func (n *Node) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floor, 
 	}
 }
 
-// Floor returns what a mark stands for in a group.
+// Floor returns the entry of a group that a mark stands for.
 func (s *sessions) Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error) {
 	floor, err := s.node.awaitMark(ctx, mark)
 	if err != nil || !floor.Needs(mark) {

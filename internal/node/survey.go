@@ -23,7 +23,7 @@ const (
 	locateWait = 250 * time.Millisecond
 )
 
-// peerState is what this node keeps for its questions to another.
+// peerState is the state of this node's questions to another node.
 type peerState struct {
 	progress batcher     // of the questions for proofs
 	silent   atomic.Bool // it has not answered the last question in time
@@ -147,7 +147,7 @@ func (s *sessions) askProgress(d token.Deps) *questions {
 	return q
 }
 
-// survey is what the members of groups hold of some entries.
+// survey records how much of some entries the members of their groups hold.
 type survey struct {
 	groups  map[store.GroupID]*finding
 	deleted token.Deps // the entries of groups that do not exist
@@ -274,7 +274,7 @@ func (s *sessions) ask(ctx context.Context, v *survey, skip []string, enough fun
 	}
 }
 
-// askOwnReplicas adds this node's replicas to a survey, and returns what each other node must be asked.
+// askOwnReplicas adds this node's replicas to a survey, and returns the questions for each other node.
 func (s *sessions) askOwnReplicas(v *survey, enough func(*finding) bool) map[string][]token.Deps {
 	self, wanted := s.node.cfg.Node, make(map[string][]token.Deps)
 	for group, f := range v.groups {

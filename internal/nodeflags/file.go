@@ -170,7 +170,7 @@ var (
 	yamlLine = regexp.MustCompile(`^yaml: line (\d+): (.*)$`)
 )
 
-// typographicQuotes are what word processors and chat programs put in place of ' and ".
+// typographicQuotes are the characters that word processors and chat programs put in place of ' and ".
 const typographicQuotes = "“”„‟‘’‚‛«»"
 
 // typographic matches a typographic quote outside a comment that stands where YAML could have a quote.

@@ -21,7 +21,7 @@ type holder interface {
 	Holding(e store.Entry) (token.Holding, bool)
 }
 
-// Holdings is what the replicas of one node hold. It has only the groups that the node serves.
+// Holdings describes the replicas of one node. It has only the groups that the node serves.
 type Holdings map[store.GroupID]token.Holding
 
 // Holdings compares the replicas of a node with the entries in d, in one call. The error is Unsupported

@@ -16,7 +16,7 @@ import (
 
 // Sessions keeps sessions and the dependencies of groups small, with the catalog's floor (ADR 0013).
 type Sessions interface {
-	// Floor returns what a mark stands for in a group. It waits until the node's catalog has reached
+	// Floor returns the entry of a group that a mark stands for. It waits until the node's catalog has reached
 	// the mark, and returns SessionUnreachable if ctx ends first.
 	Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error)
 	// Fit returns the dependencies that a write carries in place of the proved ones, so that its group

@@ -6,8 +6,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// This file has what a token does across groups: it passes on and learns dependencies, is shortened,
-// and gives up writes that cannot be reached.
+// This file has the operations of a token that span groups: passing on and learning dependencies,
+// shortening, and giving up writes that cannot be reached.
 
 // givenUpBit is set in the shard of a group that does not exist. Its marks record what the session has
 // given up of the group without the bit: read is the number that was given up, and write the number that
@@ -34,7 +34,7 @@ func (t *Token) Size() (groups, bytes int) {
 	return groups, headerBytes + groups*groupBytes + len(t.marks)*markBytes
 }
 
-// Only returns what a read of one group needs of the token: the entries of the group and of the catalog.
+// Only returns the part of the token that a read of one group needs: the entries of the group and of the catalog.
 // The result must not be changed.
 func (t *Token) Only(group store.GroupID) *Token {
 	other := func(m mark) bool { return m.group != group && m.group != store.CatalogGroup }
@@ -59,7 +59,7 @@ func (t *Token) All() Deps {
 	return d
 }
 
-// Others returns what the session has seen of all groups except one.
+// Others returns the session's entries of all groups except one.
 func (t *Token) Others(group store.GroupID) Deps {
 	var d Deps
 	for i, m := range t.marks {
@@ -117,7 +117,7 @@ func (t *Token) Drop(d Deps) {
 	t.encoded = encoding{}
 }
 
-// GiveUp lowers the components of a group to held, which is what reachable replicas hold. It leaves
+// GiveUp lowers the components of a group to held, the entry of the reachable replicas. It leaves
 // those that have grown beyond checked, because a replica has answered with them since.
 func (t *Token) GiveUp(group store.GroupID, checked Deps, held store.Entry) error {
 	kept, err := DepsOf(group, held)

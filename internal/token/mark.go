@@ -9,7 +9,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// This file has what nodes need to move dependencies into the catalog's floor (ADR 0013).
+// This file has the functions with which nodes move dependencies into the catalog's floor (ADR 0013).
 
 // Holding is the result of comparing a replica with an entry.
 type Holding struct {
@@ -89,7 +89,7 @@ func (d Deps) Exceeds(groups, bytes int) bool {
 
 // IsCrowded reports whether err is an error of Deps.Check.
 func IsCrowded(err error) bool {
-	return errors.Is(err, store.TooLarge) && strings.Contains(store.AsError(err).Msg, "would depend on")
+	return errors.Is(err, store.TooLarge) && strings.Contains(store.AsError(err).Msg, crowdedPrefix)
 }
 
 // JoinAll returns the union of all.
