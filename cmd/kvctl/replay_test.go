@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-	"testing/synctest"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -54,7 +54,7 @@ func TestTextOfAHistoryCannotImitateTheVerdict(t *testing.T) {
 }
 
 func TestLongCheckShowsProgressUntilItIsInterrupted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		a, _, stderr := quiet(nil)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*logInterval+time.Second)
 		defer cancel()
