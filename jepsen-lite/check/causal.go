@@ -124,6 +124,9 @@ func (o *order) thinAirOrCycle() *violation {
 	}
 	if len(o.cyclic) > 0 {
 		ops := o.causalCycle()
+		if len(ops) == 1 {
+			return violationf(ops, "a cas found the value %s, which only that cas wrote", show(ops[0].Expect))
+		}
 		return violationf(ops, "%d operations wait for each other: each follows the one before it, and the first follows the last", len(ops))
 	}
 	return nil

@@ -120,24 +120,16 @@ func orderOf(r *record) (*order, error) {
 // everything except plain registers. With fewer operations the order proves less, but nothing
 // wrong.
 func (o *order) collect() {
-	read := map[*history.Op]bool{}
-	for i := range o.r.h.Ops {
-		op := &o.r.h.Ops[i]
-		seen, _ := readBy(op)
-		for _, values := range [][]string{seen, op.Covers} {
-			for _, v := range values {
-				if w := o.opsOn(key(op)).writers[v]; w != nil && w.Unclear() {
-					read[w] = true
-				}
-			}
-		}
-	}
+	read := o.observedUnclear()
 	for i := range o.r.h.Ops {
 		op := &o.r.h.Ops[i]
 		if !o.r.inCausalOrder(op) {
 			continue
 		}
 		seen, answered := readBy(op)
+		if op.Kind == history.CAS && read[op] {
+			seen, answered = []string{op.Expect}, true
+		}
 		write := op.Write() && (op.OK() || op.Unclear() && read[op])
 		if !answered && !write {
 			continue
@@ -156,6 +148,28 @@ func (o *order) collect() {
 		}
 		o.nodes = append(o.nodes, n)
 	}
+}
+
+// observedUnclear returns the writes without outcome whose value was read or is in a context. If such a
+// write is a cas, it has succeeded, so it has read the value that it expected.
+func (o *order) observedUnclear() map[*history.Op]bool {
+	observed := map[*history.Op]bool{}
+	for i := range o.r.h.Ops {
+		op := &o.r.h.Ops[i]
+		seen, _ := readBy(op)
+		for _, values := range [][]string{seen, op.Covers} {
+			for _, v := range values {
+				writers := o.opsOn(key(op)).writers
+				for w := writers[v]; w != nil && w.Unclear() && !observed[w]; w = writers[w.Expect] {
+					observed[w] = true
+					if w.Kind != history.CAS {
+						break
+					}
+				}
+			}
+		}
+	}
+	return observed
 }
 
 func (o *order) opsOn(k ref) *keyOps {
@@ -270,6 +284,9 @@ func (o *order) addEdges() {
 			if !ok {
 				o.thinAirReads = append(o.thinAirReads, i)
 				continue
+			}
+			if w == i { // a cas cannot have found the value that only it wrote
+				n.preds = append(n.preds, i)
 			}
 			if j == 0 {
 				n.readFrom = w

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"math"
 	"slices"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -46,8 +47,8 @@ func (r *record) checkGuarantee(judged func(*history.Op) bool, judge func(*order
 	return o.orderResult(err, judged, judge)
 }
 
-// Limits for how far back a guarantee is checked. On a register, the last writes decide, and later
-// reads of a session cover its early ones. The checker causal has no such limits.
+// Limits for how far back a guarantee is checked for a read that is causally consistent. A read that
+// is not has no limits, so they hide no violation.
 const (
 	lastWrites  = 4
 	lastSibling = 64
@@ -142,7 +143,7 @@ func (o *order) mayLack(r int) bool {
 // findMissing looks for a read that lacks a write to its key which it must see. moments returns the
 // sessions and times on which the read depends, and of returns what these sessions had written or
 // read by then.
-func (o *order) findMissing(judged func(*history.Op) bool, moments func(*past, *cursor) []moment, of func(*past, moment, *node) []seen, why string) *violation {
+func (o *order) findMissing(judged func(*history.Op) bool, moments func(*past, *cursor) []moment, of func(*past, moment, *node, bool) []seen, why string) *violation {
 	cursors := map[string]*cursor{}
 	for _, r := range o.suspects() {
 		n := &o.nodes[r]
@@ -154,9 +155,9 @@ func (o *order) findMissing(judged func(*history.Op) bool, moments func(*past, *
 			cursors[s] = &cursor{}
 		}
 		cursors[s].op = n.op
-		p := o.past()
+		p, all := o.past(), o.checkRead(r) != nil
 		for _, m := range moments(p, cursors[s]) {
-			for _, past := range of(p, m, n) {
+			for _, past := range of(p, m, n, all) {
 				if o.lacks(past.w, r) {
 					ops := append(slices.Clone(m.by), o.nodes[past.w].op, o.nodes[past.by].op, n.op)
 					return violationf(ops, "%s (session %s), but "+why, describeRead(n.op), show(s), describeWrite(o.nodes[past.w].op))
@@ -203,26 +204,33 @@ func (p *past) sessionsRead(c *cursor) []moment {
 	return c.latest
 }
 
-func (p *past) writesBefore(m moment, read *node) []seen {
+func (p *past) writesBefore(m moment, read *node, all bool) []seen {
 	most := lastWrites
-	if read.siblings {
+	switch {
+	case all:
+		most = math.MaxInt
+	case read.siblings:
 		most = lastSibling
 	}
 	return lastBefore(p.writes[sessionKey{read.keyOps, m.session}], m.seq, most)
 }
 
-func (p *past) readsBefore(m moment, read *node) []seen {
-	return lastBefore(p.reads[sessionKey{read.keyOps, m.session}], m.seq, lastReads)
+func (p *past) readsBefore(m moment, read *node, all bool) []seen {
+	most := lastReads
+	if all {
+		most = math.MaxInt
+	}
+	return lastBefore(p.reads[sessionKey{read.keyOps, m.session}], m.seq, most)
 }
 
-// lastBefore returns the last operations of the list that had ended before seq, the newest first,
-// and of those that saw the same write only one.
+// lastBefore returns the last operations of the list that had ended before seq, the newest first. It
+// omits an operation if one of the last lastSibling in the result saw the same write.
 func lastBefore(list []seen, seq int64, most int) []seen {
 	var out []seen
 	i, _ := slices.BinarySearchFunc(list, seq, func(s seen, seq int64) int { return int(s.begin - seq) })
 	for i--; i >= 0 && len(out) < most; i-- {
 		s := list[i]
-		if s.end < seq && !slices.ContainsFunc(out, func(t seen) bool { return t.w == s.w }) {
+		if s.end < seq && !slices.ContainsFunc(out[max(0, len(out)-lastSibling):], func(t seen) bool { return t.w == s.w }) {
 			out = append(out, s)
 		}
 	}
