@@ -3,9 +3,7 @@ package jepsen
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
@@ -17,7 +15,8 @@ import (
 // Options say what a history does not. The zero Options are for histories that begin with nothing.
 type Options struct {
 	Model string // one of Models; "" chooses it by the operations
-	// Init is the value of each register at the beginning. With it, a read of nil tells nothing.
+	// Init is the value of each register or counter at the beginning. With it, a read of nil from a
+	// register tells nothing.
 	Init string
 	// Claim is what is checked, "" for the model's default.
 	Claim string
@@ -27,60 +26,15 @@ type Options struct {
 	Floor   int           // minimum number of compared operations for a pass
 }
 
-// model is a kind of object that a history can be about.
-type model struct {
-	name   string
-	of     []string // the operations that it has
-	claims []string // the default comes first, then the strongest one that needs no real time
-	check  func(h *History, o Options) check.Result
-}
-
-const linearizable = "linearizable"
-
-// registerClaims has what can be checked for registers.
-var registerClaims = []string{linearizable, "sequential", "causal", "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"}
-
-// models has a model before those that have all of its operations, and more.
-var models = []model{
-	{"register", []string{":read", ":write", ":get", ":put"}, registerClaims, (*History).checkRegisters},
-	{"cas-register", []string{":read", ":write", ":cas"}, registerClaims, (*History).checkRegisters},
-	{"list-append", []string{":txn", ":append"}, levels, (*History).checkTransactions},
-	{"rw-register", []string{":txn"}, levels, (*History).checkTransactions},
-	{"set", []string{":add", ":broadcast", ":read"}, []string{"set", linearizable}, (*History).checkSet},
-	{"counter", []string{":add", ":read"}, []string{"counter", linearizable}, (*History).checkCounter},
-	{"queue", []string{":enqueue", ":dequeue", ":drain"}, []string{linearizable}, searched(queue{})},
-	{"mutex", []string{":acquire", ":release"}, []string{linearizable}, searched(mutex{})},
-}
-
-// Models returns the names of the models.
-func Models() (names []string) {
-	for _, m := range models {
-		names = append(names, m.name)
-	}
-	return names
-}
-
-// Claims returns what can be checked.
-func Claims() []string {
-	all := map[string]bool{}
-	for _, m := range models {
-		for _, c := range m.claims {
-			all[c] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(all))
-}
-
-// Check checks the history. It returns an error if the options do not suit it.
+// Check checks the history. It returns an error with the code store.Invalid if the options do not suit
+// the history, and store.Unsupported if the model does not cover one of its operations.
 func (h *History) Check(o Options) (check.Report, error) {
 	m, err := h.model(o.Model)
 	if err != nil {
 		return check.Report{}, err
 	}
-	if o.Claim != "" && !slices.Contains(m.claims, o.Claim) {
-		return check.Report{}, &store.Error{
-			Code: store.Invalid, Msg: fmt.Sprintf("%s cannot be checked for a %s", o.Claim, m.name), Try: "--claim " + strings.Join(m.claims, ", or "),
-		}
+	if err := m.validateOptions(o); err != nil {
+		return check.Report{}, err
 	}
 	if o.Order == history.RealTime && h.incomplete {
 		return check.Report{}, &store.Error{
@@ -125,40 +79,50 @@ func (h *History) checkClaim(m model, o Options, claim string) check.Result {
 	case res.Compared.Ops < o.Floor:
 		res.Verdict, res.Sentence = check.Invalid, fmt.Sprintf("too little to judge by: %d operations, and a pass needs %d", res.Compared.Ops, o.Floor)
 	}
+	if res.Verdict != check.Fail && m.unused != nil {
+		if n := m.unused(h, o); n > 0 {
+			res.Sentence += fmt.Sprintf("; left out: %d of %d operations, which failed or read nothing", n, len(h.ops))
+		}
+	}
 	return res
 }
 
-// model returns the model with this name or, if it is empty, the first one that has the operations of
-// the history.
-func (h *History) model(name string) (model, error) {
-	found := map[string]bool{}
-	for _, op := range h.ops {
-		found[op.f] = true
-		if op.f == ":txn" && op.appends() {
-			found[":append"] = true
+// failure returns a failed result whose witness consists of the given operations.
+func failure(witness []*operation, format string, args ...any) check.Result {
+	res := check.Result{Verdict: check.Fail, Sentence: fmt.Sprintf(format, args...)}
+	for _, op := range witness {
+		if !slices.Contains(res.Witness, op.id) {
+			res.Witness = append(res.Witness, op.id)
 		}
 	}
-	for _, m := range models {
-		switch {
-		case name == m.name:
-			return m, nil
-		case name != "", m.name == "set" && h.readsNumbers():
-		case !slices.ContainsFunc(slices.Collect(maps.Keys(found)), func(f string) bool { return !slices.Contains(m.of, f) }):
-			return m, nil
-		}
-	}
-	if name != "" {
-		return model{}, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("there is no model %q", name), Try: strings.Join(Models(), ", ")}
-	}
-	return model{}, &store.Error{
-		Code: store.Unsupported, Msg: "no model has the operations " + strings.Join(slices.Sorted(maps.Keys(found)), ", "),
-		Try: "--model with the one that is meant: " + strings.Join(Models(), ", "),
-	}
+	return res
 }
 
-// readsNumbers reports whether reads return a number, as those of a counter, and not a collection.
-func (h *History) readsNumbers() bool {
-	return slices.ContainsFunc(h.ops, func(op operation) bool {
-		return op.f == ":read" && op.outcome == store.OK && op.result.kind == scalar && !op.result.isNil()
-	})
+// checkEachKey checks the operations of each key separately, in the order of their calls. It returns the
+// first result with the worst verdict, and adds up the numbers of compared operations. The caller
+// supplies the sentence of a pass.
+func (h *History) checkEachKey(checkKey func(ops []*operation) check.Result) check.Result {
+	var keys []string
+	byKey := map[string][]*operation{}
+	for i := range h.ops {
+		op := &h.ops[i]
+		if byKey[op.key] == nil {
+			keys = append(keys, op.key)
+		}
+		byKey[op.key] = append(byKey[op.key], op)
+	}
+	worst := check.Result{Verdict: check.Pass}
+	var compared check.Compared
+	for _, key := range keys {
+		res := checkKey(byKey[key])
+		compared.Ops += res.Compared.Ops
+		compared.ReadsOfOthers += res.Compared.ReadsOfOthers
+		if check.Worst([]check.Result{worst, res}) != worst.Verdict {
+			if worst = res; key != "" {
+				worst.Sentence = "key " + key + ": " + res.Sentence
+			}
+		}
+	}
+	worst.Compared = compared
+	return worst
 }

@@ -102,7 +102,7 @@ func TestModelsAreRecognizedAndChecked(t *testing.T) {
 			0 invoke read nil
 			0 ok read #{}
 			0 invoke read nil
-			0 ok read #{1}`, Options{Claim: "linearizable"}, check.Fail, "T0 had ended when T2 began"},
+			0 ok read #{1}`, Options{Claim: "linearizable"}, check.Fail, "1 was added by operation 0 before operation 2 began"},
 		{"Maelstrom's broadcast", `
 			0 invoke broadcast 1
 			0 ok broadcast 1
@@ -126,7 +126,7 @@ func TestModelsAreRecognizedAndChecked(t *testing.T) {
 			1 invoke dequeue nil
 			1 ok dequeue 1
 			2 invoke drain nil
-			2 ok drain [1]`, Options{}, check.Fail, "dequeue 1"},
+			2 ok drain [1]`, Options{}, check.Fail, "1 was dequeued more often than it was enqueued"},
 		{"mutex", `
 			0 invoke acquire nil
 			0 ok acquire nil

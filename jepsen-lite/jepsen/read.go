@@ -161,7 +161,7 @@ func (h *History) findOrder(events []event) {
 func (h *History) join(events []event) error {
 	// jepsen.independent writes the key and the value as a pair. Without requests, all values must be pairs,
 	// because a read of a collection may return two elements.
-	pair := func(e event) bool { return e.value.kind == sequence && len(e.value.items()) == 2 }
+	pair := func(e event) bool { return isKeyedValue(e.value) }
 	keyed := slices.ContainsFunc(events, func(e event) bool { return (e.kind == ":invoke" || h.incomplete) && e.f == ":read" && pair(e) })
 	keyed = keyed && !(h.incomplete && slices.ContainsFunc(events, func(e event) bool { return !pair(e) }))
 	open := map[string]int{}

@@ -2,7 +2,6 @@ package jepsen
 
 import (
 	"cmp"
-	"fmt"
 	"strconv"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
@@ -15,21 +14,16 @@ func (h *History) checkRegisters(o Options) check.Result {
 	if o.Claim == linearizable {
 		res := searched(register{})(h, o)
 		res.Compared.ReadsOfOthers += h.mismatches(o)
+		// The search counts every cas as a read, but one without an outcome has told nothing.
+		res.Compared.ReadsOfOthers -= h.count(func(op *operation) bool { return op.f == ":cas" && op.outcome == store.Unclear })
 		return res
 	}
-	own, none := &history.History{Order: o.Order}, 0
-	for _, op := range h.ops {
-		if one, ok := op.convert(h.log, o.Init); ok {
-			own.Ops = append(own.Ops, one)
-		}
-	}
-	own.AddInit(o.Init)
-	for _, res := range check.Run(own, check.Options{Claims: []string{o.Claim}, Floor: &none, PorcupineTimeout: o.Timeout}).Checkers {
-		if res.Name == o.Claim {
-			return res
-		}
-	}
-	return check.Result{Verdict: check.Unknown, Sentence: fmt.Sprintf("%s is not known", o.Claim)}
+	return h.checkSessions(o)
+}
+
+// unusedByRegisters returns the number of operations that tell nothing about a register.
+func (h *History) unusedByRegisters(o Options) int {
+	return h.count(func(op *operation) bool { return len(register{}.steps(op, h, o)) == 0 })
 }
 
 // mismatches returns how many cas of a history in EDN have failed and expected another value than the
@@ -54,7 +48,7 @@ func (op *operation) convert(log bool, init string) (one history.Op, ok bool) {
 	switch op.f {
 	case ":read", ":get":
 		found := !op.result.isNil()
-		one.Kind, one.Found, one.Answer.Value = history.Get, &found, op.result.value()
+		one.Kind, one.Found, one.Answer.Value = history.Get, &found, valueOf(op.result)
 		return one, op.outcome == store.OK && (found || init == "")
 	case ":cas":
 		if len(op.value.items()) != 2 || op.outcome == store.Failed && !log {
@@ -65,15 +59,12 @@ func (op *operation) convert(log bool, init string) (one history.Op, ok bool) {
 			one.Code = store.Conflict
 		}
 	default:
-		one.Kind, one.Call.Value = history.Put, op.value.value()
-		if op.value.isNil() {
-			one.Kind, one.Call.Value = history.Delete, fmt.Sprintf("delete#%d", op.id)
-		}
+		one.Kind, one.Call.Value = history.Put, valueOf(op.value)
 	}
 	return one, true
 }
 
-// register is a value that is read, written, compared and set. A string can also be appended to.
+// register is a value that is read, written, compared and set.
 type register struct{}
 
 func (register) initial(o Options) string {
@@ -90,7 +81,7 @@ func (register) steps(op *operation, h *History, o Options) []step {
 		if op.outcome != store.OK || op.result.isNil() && o.Init != "" {
 			return nil
 		}
-		s.f, s.seen = ":read", op.result.value()
+		s.f, s.seen = ":read", valueOf(op.result)
 		return []step{s}
 	case ":cas":
 		if len(op.value.items()) != 2 || op.outcome == store.Failed && !h.log {
@@ -104,7 +95,7 @@ func (register) steps(op *operation, h *History, o Options) []step {
 	if op.outcome == store.Failed {
 		return nil
 	}
-	s.args = []string{op.value.value()}
+	s.args = []string{valueOf(op.value)}
 	return []step{s}
 }
 
