@@ -70,7 +70,7 @@ func (h *History) checkClaim(m model, o Options, claim string) check.Result {
 		return check.WithoutRealTime(claim)
 	}
 	o.Claim = claim
-	res := m.check(h, o)
+	res := h.allowForMissingKeys(m.check(h, o))
 	res.Name = claim
 	switch {
 	case res.Verdict != check.Pass:

@@ -1,5 +1,4 @@
-// Package jepsen checks histories of other tools: of Jepsen, Knossos, Elle and Maelstrom in EDN, and
-// the logs that porcupine's tests have.
+// Package jepsen checks histories of other tools: of Jepsen, Knossos, Elle, Maelstrom and porcupine.
 //
 //	{:process 0, :type :invoke, :f :read,  :value nil}
 //	{:process 1, :type :invoke, :f :write, :value 3}
@@ -8,4 +7,9 @@
 //
 // The type :fail means that an operation certainly did not happen, and :info that its outcome is
 // unknown. Only the order of the operations counts, not their times.
+//
+// [Read] accepts such events as maps of EDN, as objects of JSON, and as the columns of history.txt or
+// of a log. It streams the input and joins each request with its answer. Every line is used, counted
+// with the reason why it is not, or refused with its number. [History.Check] chooses a model for the
+// operations and checks one of its claims.
 package jepsen

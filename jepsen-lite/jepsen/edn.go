@@ -1,201 +1,337 @@
 package jepsen
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
-	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
-// element is an element of EDN (https://github.com/edn-format/edn).
-type element struct {
-	kind  kind
-	text  string    // of a scalar, as it was written; of a string, its content
-	parts []element // of a collection; of a map, keys and values in turn
-}
-
-type kind byte
+// byteClass is a set of roles that a byte has in the syntax.
+type byteClass byte
 
 const (
-	scalar   kind = iota // nil, a boolean, a number, a keyword, a symbol or a character
-	quoted               // a string
-	sequence             // a list, a vector or a set
-	mapping
+	blank     byteClass = 1 << iota // white space
+	comma                           // white space in EDN
+	colon                           // separates a key from its value in JSON
+	delimiter                       // begins or ends an element or a comment
 )
 
-// isNil reports whether the element is nil, or absent.
-func (e element) isNil() bool { return e.kind == scalar && (e.text == "nil" || e.text == "") }
-
-// items returns the elements of a collection. For a map, keys and values alternate.
-func (e element) items() []element { return e.parts }
-
-// get returns the value of a keyword in a map, or an absent element.
-func (e element) get(keyword string) element {
-	for i := 0; i+1 < len(e.parts) && e.kind == mapping; i += 2 {
-		if e.parts[i].kind == scalar && e.parts[i].text == keyword {
-			return e.parts[i+1]
-		}
-	}
-	return element{}
+var byteClasses = [256]byteClass{
+	' ': blank, '\t': blank, '\n': blank, '\r': blank, '\f': blank, '\v': blank, ',': comma, ':': colon,
+	'(': delimiter, ')': delimiter, '[': delimiter, ']': delimiter, '{': delimiter, '}': delimiter,
+	'"': delimiter, ';': delimiter, '\\': delimiter,
 }
 
-// value returns a text that differs for different elements.
-func (e element) value() string {
-	switch e.kind {
-	case scalar:
-		return e.text
-	case quoted:
-		return strconv.Quote(e.text)
-	}
-	texts := make([]string, 0, len(e.parts))
-	for _, item := range e.parts {
-		texts = append(texts, item.value())
-	}
-	if e.kind == mapping {
-		return "{" + strings.Join(texts, " ") + "}"
-	}
-	return "[" + strings.Join(texts, " ") + "]"
-}
+func classOf(c byte) byteClass { return byteClasses[c] }
 
-// deepest limits how deep collections are nested.
-const deepest = 100
+var (
+	errEnd     = errors.New("the text ends within an element")
+	errTooDeep = fmt.Errorf("more than %d collections are nested", maxDepth)
+)
 
-// decoder reads elements from a text.
+// decoder translates elements of EDN or JSON into the canonical text that element describes. In JSON
+// it treats commas and colons as white space.
 type decoder struct {
-	text string
-	at   int
+	*source
+	json     bool
+	out      []byte // the canonical text; the caller resets it
+	elements int    // number of elements decoded; the caller resets it
+	dropping bool   // the element is being discarded, so its text need not be canonical
+	scratch  []byte
 }
 
-var errEnd = errors.New("the text ends within an element")
+// separators returns the class of the bytes between elements.
+func (d *decoder) separators() byteClass {
+	if d.json {
+		return blank | comma | colon
+	}
+	return blank | comma
+}
 
-// line returns the line of the current position, from 1.
-func (d *decoder) line() int { return 1 + strings.Count(d.text[:d.at], "\n") }
-
-// skip moves to the next element, behind white space, comments and discarded elements. It reports
-// whether there is any text left.
-func (d *decoder) skip() (bool, error) {
-	for d.at < len(d.text) {
-		switch c := d.text[d.at]; {
-		case c == ',' || c == ' ' || c == '\n' || c == '\t' || c == '\r' || c == '\f':
-			d.at++
-		case c == ';':
-			if n := strings.IndexByte(d.text[d.at:], '\n'); n >= 0 {
-				d.at += n
-			} else {
-				d.at = len(d.text)
-			}
-		case strings.HasPrefix(d.text[d.at:], "#_"):
-			d.at += 2
-			if _, err := d.next(0); err != nil {
-				return false, err
+// skip consumes white space, comments and discarded forms, and returns the next byte.
+func (d *decoder) skip(depth int) (byte, error) {
+	for {
+		c, ok := d.skipAll(d.separators())
+		switch {
+		case !ok:
+			return 0, errEnd
+		case c == ';' && !d.json:
+			d.skipLine()
+		case c == '#' && !d.json && d.at("#_"):
+			d.pos += len("#_")
+			if err := d.discard(depth + 1); err != nil {
+				return 0, err
 			}
 		default:
-			return true, nil
+			return c, nil
 		}
 	}
-	return false, nil
 }
 
-// next returns the next element. It drops tags: a tagged element is like one without the tag.
-func (d *decoder) next(depth int) (element, error) {
-	more, err := d.skip()
+// discard consumes the next element and leaves out unchanged.
+func (d *decoder) discard(depth int) error {
+	n, elements, dropping := len(d.out), d.elements, d.dropping
+	d.dropping = true
+	err := d.element(depth)
+	d.out, d.elements, d.dropping = d.out[:n], elements, dropping
+	return err
+}
+
+// element appends the next element to out. It drops tags: a tagged element equals one without the tag.
+func (d *decoder) element(depth int) error {
+	if depth > maxDepth {
+		return errTooDeep
+	}
+	c, err := d.skip(depth)
+	if err != nil {
+		return err
+	}
+	d.elements++
 	switch {
-	case err != nil:
-		return element{}, err
-	case !more:
-		return element{}, errEnd
-	case depth > deepest:
-		return element{}, fmt.Errorf("more than %d collections are nested", deepest)
-	}
-	switch rest := d.text[d.at:]; {
-	case rest[0] == '[':
-		return d.collection(sequence, 1, ']', depth)
-	case rest[0] == '(':
-		return d.collection(sequence, 1, ')', depth)
-	case strings.HasPrefix(rest, "#{"):
-		return d.collection(sequence, 2, '}', depth)
-	case rest[0] == '{':
-		return d.collection(mapping, 1, '}', depth)
-	case rest[0] == '"':
+	case c == '[':
+		return d.collection("[", ']', depth)
+	case c == '{':
+		return d.collection("{", '}', depth)
+	case c == '"':
 		return d.string()
-	case rest[0] == '#':
-		d.at++
-		d.token()
-		return d.next(depth + 1)
-	case rest[0] == '\\': // a character, which may be a delimiter
-		_, size := utf8.DecodeRuneInString(rest[1:])
-		start := d.at
-		d.at += 1 + size
-		d.token()
-		return element{text: d.text[start:d.at]}, nil
+	case c == ']' || c == '}' || c == ')':
+		return fmt.Errorf("%q closes nothing", c)
+	case d.json:
+		return d.jsonLiteral()
+	case c == '(':
+		return d.collection("[", ')', depth)
+	case c == '\\':
+		return d.character()
+	case c == '#' && d.at("#{"):
+		return d.collection("#{", '}', depth)
+	case c == '#' && d.tag():
+		return d.element(depth + 1)
 	}
-	text := d.token()
-	if text == "" {
-		return element{}, fmt.Errorf("%q closes nothing", d.text[d.at])
-	}
-	return element{text: plainNumber(text)}, nil
+	d.plainToken()
+	return nil
 }
 
-// token returns the text up to the next delimiter.
-func (d *decoder) token() string {
-	rest := d.text[d.at:]
-	n := strings.IndexFunc(rest, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"()[]{}`, r) })
-	if n < 0 {
-		n = len(rest)
+// tag consumes a tag such as #inst, and reports whether there was one.
+func (d *decoder) tag() bool {
+	if !d.at("#") || d.at("##") || d.at("#'") || d.at("#{") { // ##Inf is a number, and #'x is a variable
+		return false
 	}
-	d.at += n
-	return rest[:n]
+	n := len(d.out)
+	d.token()
+	d.out = d.out[:n]
+	return true
 }
 
-// plainNumber removes the suffix of an arbitrary-precision number, so that 3N equals 3.
-func plainNumber(text string) string {
-	if short := strings.TrimRight(text, "NM"); len(short) == len(text)-1 && strings.Trim(short, "+-.0123456789eE") == "" {
-		return short
-	}
-	return text
-}
-
-func (d *decoder) collection(k kind, opening int, closing byte, depth int) (element, error) {
-	d.at += opening
-	e := element{kind: k}
+// token appends the text up to the next separator or delimiter.
+func (d *decoder) token() {
+	ends := d.separators() | delimiter
 	for {
-		more, err := d.skip()
-		switch {
-		case err != nil:
-			return e, err
-		case !more:
-			return e, errEnd
-		case d.text[d.at] == closing:
-			d.at++
-			if k == mapping && len(e.parts)%2 != 0 {
-				return e, errors.New("a map has a key without a value")
-			}
-			return e, nil
+		rest, n := d.buf[d.pos:], 0
+		for n < len(rest) && classOf(rest[n])&ends == 0 {
+			n++
 		}
-		item, err := d.next(depth + 1)
-		if err != nil {
-			return e, err
+		d.out, d.pos = append(d.out, rest[:n]...), d.pos+n
+		if n < len(rest) || !d.fill() {
+			return
 		}
-		e.parts = append(e.parts, item)
 	}
 }
 
-func (d *decoder) string() (element, error) {
-	start := d.at
-	for d.at++; d.at < len(d.text); d.at++ {
-		switch d.text[d.at] {
-		case '\\':
-			d.at++
-		case '"':
-			d.at++
-			text := d.text[start+1 : d.at-1]
-			if strings.Contains(text, `\`) {
-				text = strings.NewReplacer(`\t`, "\t", `\r`, "\r", `\n`, "\n", `\\`, `\`, `\"`, `"`).Replace(text)
-			}
-			return element{kind: quoted, text: text}, nil
+// plainToken appends the next token, and normalizes it if it is a number.
+func (d *decoder) plainToken() {
+	start := len(d.out)
+	d.token()
+	if plain := plainNumber(d.out[start:]); len(plain) < len(d.out)-start {
+		d.out = append(d.out[:start], plain...)
+	}
+}
+
+// plainNumber returns the canonical part of a decimal number, so that 3N equals 3 and 0.50 equals
+// 0.5. It returns any other token unchanged.
+func plainNumber(token []byte) []byte {
+	if len(token) < 2 || token[0] > '9' || token[0] != '+' && bytes.IndexByte([]byte("0NM"), token[len(token)-1]) < 0 {
+		return token
+	}
+	number := token
+	if last := number[len(number)-1]; last == 'N' || last == 'M' {
+		number = number[:len(number)-1]
+	}
+	whole, fraction, hasPoint := bytes.Cut(number, []byte("."))
+	if !isInteger(whole) || hasPoint && !isDigits(fraction) {
+		return token
+	}
+	for ; len(fraction) > 1 && fraction[len(fraction)-1] == '0'; fraction = fraction[:len(fraction)-1] {
+		number = number[:len(number)-1]
+	}
+	if number[0] == '+' || string(number) == "-0" {
+		return number[1:]
+	}
+	return number
+}
+
+func isInteger[T string | []byte](text T) bool {
+	if len(text) > 0 && (text[0] == '-' || text[0] == '+') {
+		text = text[1:]
+	}
+	return isDigits(text)
+}
+
+func isDigits[T string | []byte](text T) bool {
+	for i := range len(text) {
+		if text[i] < '0' || text[i] > '9' {
+			return false
 		}
 	}
-	return element{}, errEnd
+	return len(text) > 0
+}
+
+// character appends a character such as \a or \newline. The first byte may be a delimiter.
+func (d *decoder) character() error {
+	next := d.peek(2)
+	if len(next) < 2 {
+		return errEnd
+	}
+	if next[1] == '\n' {
+		return errors.New("a line ends with a backslash")
+	}
+	d.out, d.pos = append(d.out, next...), d.pos+2
+	d.token()
+	return nil
+}
+
+// collection appends a collection. The input has an opening bracket as long as the canonical one.
+func (d *decoder) collection(opening string, closing byte, depth int) error {
+	d.out, d.pos = append(d.out, opening...), d.pos+len(opening)
+	start, isMap := len(d.out), opening == "{"
+	var entries []span // of a set or a map
+	n := 0
+	for ; ; n++ {
+		c, err := d.skip(depth)
+		if err != nil {
+			return err
+		}
+		if c == closing {
+			break
+		}
+		if n > 0 {
+			d.out = append(d.out, ' ')
+		}
+		from := len(d.out)
+		if err := d.element(depth + 1); err != nil {
+			return err
+		}
+		switch {
+		case closing != '}' || d.dropping:
+		case isMap && n%2 == 1:
+			entries[len(entries)-1].to = int32(len(d.out))
+		default:
+			entries = append(entries, span{int32(from), int32(len(d.out))})
+		}
+	}
+	d.pos++
+	switch {
+	case isMap && n%2 == 1:
+		return errNoValue
+	case closing == '}':
+		d.sort(start, entries)
+		d.out = append(d.out, '}')
+	default:
+		d.out = append(d.out, ']')
+	}
+	return nil
+}
+
+var errNoValue = errors.New("a map has a key without a value")
+
+// span is a part of decoder.out.
+type span struct{ from, to int32 }
+
+func (d *decoder) textOf(s span) []byte { return d.out[s.from:s.to] }
+
+// sort orders the entries that fill out from start on. Shorter ones come first, which puts natural
+// numbers in ascending order.
+func (d *decoder) sort(start int, entries []span) {
+	compare := func(a, b span) int {
+		return cmp.Or(cmp.Compare(a.to-a.from, b.to-b.from), bytes.Compare(d.textOf(a), d.textOf(b)))
+	}
+	if slices.IsSortedFunc(entries, compare) {
+		return
+	}
+	slices.SortFunc(entries, compare)
+	d.scratch = d.scratch[:0]
+	for _, e := range entries {
+		d.scratch = append(append(d.scratch, d.textOf(e)...), ' ')
+	}
+	copy(d.out[start:], d.scratch)
+}
+
+// string appends a string.
+func (d *decoder) string() error {
+	d.pos++
+	start := len(d.out)
+	d.out = append(d.out, '"')
+	escaped, canonical := false, true
+	for d.pos < len(d.buf) || d.fill() {
+		c := d.buf[d.pos]
+		d.out, d.pos = append(d.out, c), d.pos+1
+		if c == '"' && !escaped {
+			if !canonical && !d.dropping {
+				content := unescape(string(d.out[start+1 : len(d.out)-1]))
+				d.out = strconv.AppendQuote(d.out[:start], content)
+			}
+			return nil
+		}
+		if c == '\n' {
+			d.line++
+		}
+		escaped = c == '\\' && !escaped
+		canonical = canonical && ' ' <= c && c <= '~' && c != '\\'
+	}
+	return errEnd
+}
+
+// unescape replaces the escape sequences of EDN, JSON and Go. It keeps unknown ones, such as those
+// in a regular expression.
+func unescape(text string) string {
+	out := make([]byte, 0, len(text))
+	for {
+		n := strings.IndexByte(text, '\\')
+		if n < 0 {
+			return string(append(out, text...))
+		}
+		out, text = append(out, text[:n]...), text[n:]
+		r, isRune, rest, err := strconv.UnquoteChar(text, '"')
+		switch unit := codeUnit(text); {
+		case err == nil && isRune:
+			out, text = utf8.AppendRune(out, r), rest
+		case err == nil:
+			out, text = append(out, byte(r)), rest
+		case utf16.IsSurrogate(unit):
+			text = text[len(`\u0000`):]
+			if r = utf16.DecodeRune(unit, codeUnit(text)); r != utf8.RuneError {
+				out, text = utf8.AppendRune(out, r), text[len(`\u0000`):]
+			} else { // WTF-8 keeps unpaired surrogates distinct
+				out = append(out, 0xe0|byte(unit>>12), 0x80|byte(unit>>6)&0x3f, 0x80|byte(unit)&0x3f)
+			}
+		case strings.HasPrefix(text, `\/`):
+			text = text[1:]
+		default:
+			out, text = append(out, '\\'), text[1:]
+		}
+	}
+}
+
+// codeUnit returns the value of the escape sequence \uXXXX at the beginning of text, or 0.
+func codeUnit(text string) rune {
+	if len(text) < len(`\u0000`) || !strings.HasPrefix(text, `\u`) {
+		return 0
+	}
+	unit, _ := strconv.ParseUint(text[2:6], 16, 16)
+	return rune(unit)
 }

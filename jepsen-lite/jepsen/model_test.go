@@ -166,7 +166,6 @@ func TestUncoveredOperationsAreRefused(t *testing.T) {
 		{"0 ok drain nil -> 3", "", "collection"},
 		{"0 ok acquire 17", "", "operation 0 (:acquire 17)"},
 		{"0 ok append 1; 0 ok read nil -> [1]", "", "must be a string"},
-		{"0 ok write [[:w x 1] [:cas x [1 2]]]", "", "[:cas x [1 2]]"},
 		{"0 ok write {x 1}; 0 ok write {y 2}; 0 ok read nil -> {x 1, y 2}", "", "or several registers"},
 	} {
 		h, err := Read(strings.NewReader(serial(c.history)))

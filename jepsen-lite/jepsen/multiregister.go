@@ -25,17 +25,6 @@ func parseAccess(e element) (a access, ok bool) {
 	return a, a.write || parts[0].text == ":r" || parts[0].text == ":read"
 }
 
-// isKeyedValue reports whether a value can be the pair [KEY VALUE] of jepsen.independent. Two accesses
-// are not such a pair.
-func isKeyedValue(e element) bool {
-	items := e.items()
-	if e.kind != sequence || len(items) != 2 {
-		return false
-	}
-	_, isAccess := parseAccess(items[0])
-	return !isAccess
-}
-
 // parseAccesses parses the value of a request or an answer of the function f: a list of accesses, or a
 // map from keys to values if f is :read or :write.
 func parseAccesses(f string, value element) (accesses []access, err error) {
@@ -52,7 +41,7 @@ func parseAccesses(f string, value element) (accesses []access, err error) {
 	for _, item := range items {
 		a, ok := parseAccess(item)
 		if !ok || f == ":read" && a.write {
-			return nil, errors.New("it has no step " + abbreviate(item.value()))
+			return nil, errors.New("it has no step " + excerpt(item.value()))
 		}
 		accesses = append(accesses, a)
 	}

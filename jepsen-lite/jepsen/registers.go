@@ -32,7 +32,7 @@ func (h *History) unusedByRegisters(o Options) int {
 func (h *History) mismatches(o Options) (n int) {
 	for i := range h.ops {
 		op := &h.ops[i]
-		if !h.log && op.f == ":cas" && op.outcome == store.Failed && len(op.value.items()) == 2 && op.value.items()[0].value() != (register{}).initial(o) {
+		if !h.casMismatch && op.f == ":cas" && op.outcome == store.Failed && len(op.value.items()) == 2 && op.value.items()[0].value() != (register{}).initial(o) {
 			n++
 		}
 	}
@@ -41,7 +41,7 @@ func (h *History) mismatches(o Options) (n int) {
 
 // convert returns the operation on a register in our own format, with its process as session. ok is
 // false if it tells nothing: it has failed, or it is a read of nil from a register with an initial value.
-func (op *operation) convert(log bool, init string) (one history.Op, ok bool) {
+func (op *operation) convert(casMismatch bool, init string) (one history.Op, ok bool) {
 	one = history.Op{ID: op.id, Begin: op.call, End: op.ret}
 	one.Mode, one.Key, one.Session, one.Outcome = "cp", cmp.Or(op.key, "register"), op.process, op.outcome
 	one.Process, _ = strconv.Atoi(op.process)
@@ -51,7 +51,7 @@ func (op *operation) convert(log bool, init string) (one history.Op, ok bool) {
 		one.Kind, one.Found, one.Answer.Value = history.Get, &found, valueOf(op.result)
 		return one, op.outcome == store.OK && (found || init == "")
 	case ":cas":
-		if len(op.value.items()) != 2 || op.outcome == store.Failed && !log {
+		if len(op.value.items()) != 2 || op.outcome == store.Failed && !casMismatch {
 			return one, false
 		}
 		one.Kind, one.Expect, one.Call.Value = history.CAS, op.value.items()[0].value(), op.value.items()[1].value()
@@ -84,7 +84,7 @@ func (register) steps(op *operation, h *History, o Options) []step {
 		s.f, s.seen = ":read", valueOf(op.result)
 		return []step{s}
 	case ":cas":
-		if len(op.value.items()) != 2 || op.outcome == store.Failed && !h.log {
+		if len(op.value.items()) != 2 || op.outcome == store.Failed && !h.casMismatch {
 			return nil
 		}
 		s.args = []string{op.value.items()[0].value(), op.value.items()[1].value()}

@@ -50,7 +50,7 @@ func (h *History) runSessionChecker(o Options) check.Result {
 func (h *History) registerHistory(o Options) *history.History {
 	own := &history.History{Order: o.Order}
 	for _, op := range h.ops {
-		if one, ok := op.convert(h.log, o.Init); ok {
+		if one, ok := op.convert(h.casMismatch, o.Init); ok {
 			own.Ops = append(own.Ops, one)
 		}
 	}

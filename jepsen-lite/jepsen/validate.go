@@ -22,20 +22,11 @@ func valueOf(e element) string {
 
 // describe names the operation in an error message.
 func (op *operation) describe() string {
-	text := op.f + " " + abbreviate(valueOf(op.value))
+	text := op.f + " " + excerpt(valueOf(op.value))
 	if op.outcome == store.OK && !op.result.isNil() && op.result.value() != op.value.value() {
-		text += " → " + abbreviate(op.result.value())
+		text += " → " + excerpt(op.result.value())
 	}
 	return fmt.Sprintf("operation %d (%s)", op.id, strings.TrimSpace(text))
-}
-
-// abbreviate shortens a long value for a message.
-func abbreviate(text string) string {
-	const limit = 80
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "") + "…"
 }
 
 // acknowledgements are the answers that mean no more than success.
