@@ -257,8 +257,10 @@ func TestFailedCASProvesAMismatchOnlyInEtcdLogs(t *testing.T) {
 		{"", "[4 9]\t[:unavailable no leader]", check.Pass},
 	} {
 		text := columns(c.prefix, freshRead+"\n1 invoke cas [4 9]\n1 fail cas "+c.answer)
-		if got := checked(t, text, Options{}); got.Verdict != c.want {
-			t.Errorf("%s: got %+v", text, got)
+		for _, claim := range []string{"linearizable", "sequential"} {
+			if got := checked(t, text, Options{Claim: claim}); got.Verdict != c.want {
+				t.Errorf("%s: got %+v", text, got)
+			}
 		}
 	}
 }

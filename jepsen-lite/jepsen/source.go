@@ -16,8 +16,8 @@ const MaxSize = 1 << 30
 // These limits bound the time that Read takes and the memory that a History needs.
 const (
 	maxLines         = 32_000_000
-	maxOperations    = 2_000_000  // a request and its answer are one operation
-	maxSteps         = 4_000_000  // of all transactions
+	maxOperations    = 1_500_000  // a request and its answer are one operation
+	maxSteps         = 3_000_000  // of all transactions
 	maxElements      = 64_000_000 // in the values of all operations
 	maxValueBytes    = 256 << 20  // in the values of all operations
 	maxOperationSize = 16 << 20   // bytes in a request, an answer or a line of a log

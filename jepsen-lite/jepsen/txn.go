@@ -43,9 +43,11 @@ func (h *History) transactions(init string) ([]isolation.Transaction, error) {
 	return txns, nil
 }
 
-// maxListElements limits the elements that are stored for the reads of lists. Reads that are prefixes
-// of each other are stored once.
-const maxListElements = 16_000_000
+// These limits bound the memory that a check of transactions needs.
+const (
+	maxKeys         = 500_000
+	maxListElements = 16_000_000 // in the reads of lists; reads that are prefixes of each other count once
+)
 
 // txnConverter converts the steps of transactions for package isolation.
 type txnConverter struct {
@@ -135,6 +137,8 @@ func (c *txnConverter) step(m microOp, k *txnKey, outcome store.Outcome) (isolat
 		return s, fmt.Errorf("the key %s is both written and appended to", excerpt(k.name))
 	case k.appended && k.readAsOne:
 		return s, fmt.Errorf("the key %s is appended to, but a read of it does not return a list", excerpt(k.name))
+	case len(c.keys) > maxKeys:
+		return s, tooLarge("the history", maxKeys, "keys in its transactions")
 	case c.stored > maxListElements:
 		return s, tooLarge("the history", maxListElements, "elements in reads that are not prefixes of each other")
 	}
