@@ -269,12 +269,12 @@ func bareValue(column []byte, tabs bool) (value element, after []byte) {
 
 // restoreStrings turns words and numbers into strings, for a log that prints a string without quotes
 // unless it is inside a collection. Otherwise the write of a would not match cas ["a" "b"]. It does
-// so only if the log has strings or words, and its collections have no numbers or words.
+// so only if the log has strings or appends, and its collections have no numbers or words.
 func (h *History) restoreStrings() {
 	isPlain := func(e element) bool { return e.kind == scalar && !e.isNil() && !e.isKeyword() }
-	hasText := false
+	hasText := slices.ContainsFunc(h.ops, func(op operation) bool { return op.f == ":append" })
 	for e := range h.values() {
-		hasText = hasText || e.kind == quoted || isPlain(*e) && e.text[0] > '9' && e.text != "true" && e.text != "false"
+		hasText = hasText || e.kind == quoted
 		for text := range e.texts() {
 			item := elementOf(text)
 			if isPlain(item) || item.isCollection() {

@@ -234,6 +234,8 @@ func TestLogValues(t *testing.T) {
 		"0  :invoke  :write  3\n0  :info  :write  3  timed out\n":                  "0 :write |3|",
 		columns("", "0 invoke write x 0 y\n1 invoke write \n2 invoke write 4"):     `0 :write |"x 0 y"|; 1 :write |""|; 2 :write |"4"|`,
 		columns("", "0 invoke write a\n1 invoke cas [\"a\" \"4\"]"):                `0 :write |"a"|; 1 :cas |["a" "4"]|`,
+		columns("", "0 invoke write a"):                                            `0 :write |a|`,
+		columns("", "0 invoke append a"):                                           `0 :append |"a"|`,
 		columns("", "0 invoke write a\n1 invoke cas [a 4]"):                        `0 :write |a|; 1 :cas |[a 4]|`,
 		columns("", "0 invoke write \"4\"\n1 invoke write 4"):                      `0 :write |"4"|; 1 :write |4|`,
 		columns("", `0 invoke write "1 :ok :read 2"`):                              `0 :write |"1 :ok :read 2"|`,
