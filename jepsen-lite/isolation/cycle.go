@@ -1,6 +1,9 @@
 package isolation
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // pattern describes cycles: the dependencies that they may have, and whether two rw may follow each
 // other.
@@ -9,18 +12,16 @@ type pattern struct {
 	apart bool
 }
 
-// forbidden returns the cycles that a level forbids. Snapshot isolation allows only those in which
-// two rw follow each other.
+// forbidden returns the cycles that a level forbids in its graph. Snapshot isolation allows only those
+// in which two rw follow each other.
 func forbidden(l Level) pattern {
 	switch l {
 	case ReadCommitted:
 		return pattern{of: ww | wr}
-	case SnapshotIsolation:
-		return pattern{of: ww | wr | rw, apart: true}
-	case Serializable:
-		return pattern{of: ww | wr | rw}
+	case SnapshotIsolation, StrongSessionSnapshotIsolation:
+		return pattern{of: ww | wr | rw | so, apart: true}
 	}
-	return pattern{of: ww | wr | rw | rt}
+	return pattern{of: ww | wr | rw | so | rt}
 }
 
 // state is a node on a path, and whether the path has reached it by rw: 2 × node + 1 if it has. Only
@@ -28,7 +29,7 @@ func forbidden(l Level) pattern {
 type state = int32
 
 // step returns the state after an edge, and whether the pattern allows the edge there.
-func (p pattern) step(s state, e edge) (state, bool) {
+func (p pattern) step(s state, e arc) (state, bool) {
 	byRW := s & 1
 	switch {
 	case e.why == via:
@@ -42,67 +43,83 @@ func (p pattern) step(s state, e edge) (state, bool) {
 	return 2*e.to + byRW, true
 }
 
-// components returns the strongly connected components with at least two states, with Tarjan's
-// algorithm. All cycles are within them.
+// components returns the strongly connected components with at least two states. All cycles are within
+// them.
 func (g *graph) components(p pattern) [][]state {
-	type frame struct {
-		s    state
-		next int // edge
-	}
-	var (
-		out           [][]state
-		stack         []state
-		frames        []frame
-		count         int32
-		order, lowest = make([]int32, 2*g.nodes), make([]int32, 2*g.nodes)
-		onStack       = make([]bool, 2*g.nodes)
-		visit         = func(s state) {
-			count++
-			order[s], lowest[s], onStack[s] = count, count, true
-			stack, frames = append(stack, s), append(frames, frame{s, g.first[s/2]})
+	t := &tarjan{g: g, pattern: p, order: make([]int32, 2*g.nodes)}
+	for root := range g.txns {
+		if t.order[2*root] == 0 {
+			t.visit(2 * root)
 		}
-	)
-	for root := range state(g.txns) {
-		if order[2*root] == 0 {
-			visit(2 * root)
-		}
-		for len(frames) > 0 {
-			f := &frames[len(frames)-1]
-			if f.next < g.first[f.s/2+1] {
-				e := g.edges[f.next]
-				f.next++
-				to, ok := p.step(f.s, e)
-				switch {
-				case !ok:
-				case order[to] == 0:
-					visit(to)
-				case onStack[to]:
-					lowest[f.s] = min(lowest[f.s], order[to])
-				}
-				continue
-			}
-			s := f.s
-			if frames = frames[:len(frames)-1]; len(frames) > 0 {
-				above := frames[len(frames)-1].s
-				lowest[above] = min(lowest[above], lowest[s])
-			}
-			if lowest[s] != order[s] {
-				continue
-			}
-			at := len(stack) - 1
-			for stack[at] != s {
-				at--
-			}
-			for _, member := range stack[at:] {
-				onStack[member] = false
-			}
-			if len(stack)-at > 1 {
-				out = append(out, slices.Clone(stack[at:]))
-			}
-			stack = stack[:at]
+		for len(t.path) > 0 {
+			t.advance()
 		}
 	}
-	return out
+	return t.components
+}
+
+// tarjan is the state of Tarjan's algorithm, without recursion.
+type tarjan struct {
+	g          *graph
+	pattern    pattern
+	count      int32
+	order      []int32 // by state: 0 before its visit, math.MaxInt32 once its component is known
+	stack      []state
+	path       []visit
+	components [][]state
+}
+
+type visit struct {
+	s      state
+	next   int32 // arc
+	lowest int32 // the lowest order on the stack that s is known to reach
+}
+
+func (t *tarjan) visit(s state) {
+	t.count++
+	t.order[s] = t.count
+	t.stack, t.path = push(t.stack, s), push(t.path, visit{s, t.g.first[s/2], t.count})
+}
+
+// push is append with doubling, which leaves less garbage behind a long stack.
+func push[T any](stack []T, item T) []T {
+	if len(stack) == cap(stack) {
+		stack = slices.Grow(stack, len(stack)+1)
+	}
+	return append(stack, item)
+}
+
+// advance follows the next arc of the last state on the path, or leaves that state.
+func (t *tarjan) advance() {
+	v := &t.path[len(t.path)-1]
+	if v.next < t.g.first[v.s/2+1] {
+		to, ok := t.pattern.step(v.s, t.g.arcs[v.next])
+		v.next++
+		if ok && t.order[to] == 0 {
+			t.visit(to)
+		} else if ok {
+			v.lowest = min(v.lowest, t.order[to])
+		}
+		return
+	}
+	if t.path = t.path[:len(t.path)-1]; len(t.path) > 0 {
+		above := &t.path[len(t.path)-1]
+		above.lowest = min(above.lowest, v.lowest)
+	}
+	if v.lowest != t.order[v.s] {
+		return
+	}
+	at := len(t.stack) - 1
+	for t.stack[at] != v.s {
+		at--
+	}
+	for _, member := range t.stack[at:] {
+		t.order[member] = math.MaxInt32
+	}
+	if len(t.stack)-at > 1 {
+		t.components = append(t.components, slices.Clone(t.stack[at:]))
+	}
+	t.stack = t.stack[:at]
 }
 
 const (
@@ -115,9 +132,6 @@ const (
 // shortestCycle returns the dependencies of a cycle of the pattern, or nil if there is none. It is
 // the shortest one, unless the history has so many that not all are tried.
 func (g *graph) shortestCycle(p pattern) (best []edge) {
-	if g.first == nil {
-		g.sortEdges()
-	}
 	all := g.components(p)
 	slices.SortStableFunc(all, func(a, b []state) int { return len(a) - len(b) })
 	steps, starts := 0, 0
@@ -127,7 +141,7 @@ func (g *graph) shortestCycle(p pattern) (best []edge) {
 			within[s] = true
 		}
 		for _, s := range component {
-			if int(s/2) >= g.txns {
+			if s/2 >= g.txns {
 				continue
 			}
 			if best != nil && (len(best) == 2 || starts >= mostStarts || steps > mostSteps) {
@@ -154,13 +168,13 @@ func (g *graph) cycleFrom(start state, p pattern, within map[state]bool, steps *
 	for len(now) > 0 {
 		s := now[len(now)-1]
 		now = now[:len(now)-1]
-		for _, e := range g.edges[g.first[s/2]:g.first[s/2+1]] {
+		for _, e := range g.leaving(s / 2) {
 			*steps++
 			to, ok := p.step(s, e)
 			if _, known := came[to]; !ok || known || !within[to] {
 				continue
 			}
-			came[to] = arrival{s, e}
+			came[to] = arrival{s, edge{s / 2, e}}
 			switch {
 			case to == start:
 				var path []edge
@@ -169,10 +183,10 @@ func (g *graph) cycleFrom(start state, p pattern, within map[state]bool, steps *
 					path = append(path, a.by)
 					if at = a.from; at == start {
 						slices.Reverse(path)
-						return g.join(path)
+						return join(path)
 					}
 				}
-			case int(e.to) < g.txns:
+			case e.to < g.txns:
 				later = append(later, to)
 			default:
 				now = append(now, to)
@@ -187,7 +201,7 @@ func (g *graph) cycleFrom(start state, p pattern, within map[state]bool, steps *
 
 // join replaces each edge to a node that stands for several transactions, and the via edges behind
 // it, by one edge to the transaction that they lead to.
-func (g *graph) join(path []edge) (joined []edge) {
+func join(path []edge) (joined []edge) {
 	for _, e := range path {
 		if e.why == via {
 			joined[len(joined)-1].to = e.to

@@ -8,36 +8,33 @@ import (
 )
 
 // found notes an anomaly, unless there is one already that the same level forbids.
-func (h *history) found(l Level, name string, txns []int, format string, args ...any) {
-	if h.anomalies[l] != nil {
-		return
+func (h *history) found(l Level, name string, txns []int32, format string, args ...any) {
+	if h.anomalies[l] == nil {
+		h.anomalies[l] = &Anomaly{Name: name, Level: l, Sentence: fmt.Sprintf(format, args...), Transactions: h.ids(txns)}
 	}
-	a := &Anomaly{Name: name, Level: l, Sentence: fmt.Sprintf(format, args...)}
-	for _, t := range txns {
-		a.Transactions = append(a.Transactions, h.txns[t].ID)
-	}
-	h.anomalies[l] = a
 }
 
-// describeCycle names a cycle, and says why each of its transactions comes before the next. It
-// returns nil if there is no cycle.
-func (h *history) describeCycle(c []edge) *Anomaly {
+func (h *history) ids(txns []int32) (ids []int64) {
+	for _, txn := range txns {
+		ids = append(ids, h.txns[txn].ID)
+	}
+	return ids
+}
+
+// describeCycle returns the anomaly for a cycle that a level forbids, or nil if the cycle is empty.
+func (h *history) describeCycle(c []edge, l Level) *Anomaly {
 	if len(c) == 0 {
 		return nil
 	}
-	a := &Anomaly{}
-	var reasons []string
+	a := &Anomaly{Name: classify(c), Level: l, Sentence: "no order explains the reads: " + h.reasons(c)}
 	for _, e := range c {
 		a.Transactions = append(a.Transactions, h.txns[e.from].ID)
-		reasons = append(reasons, h.reason(e))
 	}
-	a.Name, a.Level = classify(c)
-	a.Sentence = "no order explains the reads: " + strings.Join(reasons, ", and ")
 	return a
 }
 
-// classify returns the name of a cycle, and the weakest level that forbids it.
-func classify(c []edge) (name string, l Level) {
+// classify returns the name of a cycle.
+func classify(c []edge) (name string) {
 	var all dependency
 	replaced, apart := 0, true
 	for i, e := range c {
@@ -49,62 +46,83 @@ func classify(c []edge) (name string, l Level) {
 	}
 	switch {
 	case all&(wr|rw) == 0:
-		name, l = "G0 (dirty write)", ReadCommitted
+		name = "G0 (dirty write)"
 	case replaced == 0:
-		name, l = "G1c (circular information flow)", ReadCommitted
+		name = "G1c (circular information flow)"
 	case replaced == 1:
-		name, l = "G-single (read skew)", SnapshotIsolation
+		name = "G-single (read skew)"
 	case apart:
-		name, l = "G-nonadjacent (long fork)", SnapshotIsolation
+		name = "G-nonadjacent (long fork)"
 	case len(c) == 2:
-		name, l = "G2 (write skew)", Serializable
+		name = "G2 (write skew)"
 	default:
-		name, l = "G2 (anti-dependency cycle)", Serializable
+		name = "G2 (anti-dependency cycle)"
 	}
-	if all&rt != 0 {
-		return name + " in real time", StrictSerializable
+	switch {
+	case all&rt != 0:
+		return name + " in real time"
+	case all&so != 0:
+		return name + " in session order"
 	}
-	return name, l
+	return name
+}
+
+// reasons says why each transaction of a cycle comes before the next.
+func (h *history) reasons(c []edge) string {
+	var reasons []string
+	for _, e := range c {
+		reasons = append(reasons, h.reason(e))
+	}
+	return strings.Join(reasons, ", and ")
 }
 
 // reason says why the first transaction of a dependency comes before the second.
 func (h *history) reason(e edge) string {
-	from, to := h.txns[e.from], h.txns[e.to]
-	if e.why == rt {
-		return fmt.Sprintf("T%d had ended when T%d began", from.ID, to.ID)
+	from, to := h.txns[e.from].ID, h.txns[e.to].ID
+	switch e.why {
+	case rt:
+		return fmt.Sprintf("T%d had ended when T%d began", from, to)
+	case so:
+		return fmt.Sprintf("T%d came before T%d in session %s", from, to, Show(h.txns[e.from].Session))
 	}
 	k := h.keys[e.key]
 	name := Show(k.name)
-	any := func(string) bool { return true }
 	switch e.why {
 	case ww:
-		return fmt.Sprintf("T%d wrote %s to %s before T%d wrote %s", from.ID, Show(writes(from, k, any)), name, to.ID, Show(writes(to, k, any)))
+		return fmt.Sprintf("T%d wrote %s to %s before T%d wrote %s", from, Show(h.written(e.from, k)[0]), name, to, Show(h.written(e.to, k)[0]))
 	case wr:
-		seen := reads(to, k)
-		return fmt.Sprintf("T%d wrote %s to %s before T%d read %s", from.ID, Show(writes(from, k, func(v string) bool { return slices.Contains(seen, v) })), name, to.ID, k.show(seen))
+		seen, value := h.readAndWrite(k, e.to, e.from, true)
+		return fmt.Sprintf("T%d wrote %s to %s before T%d read %s", from, Show(value), name, to, k.show(seen))
 	}
-	seen := reads(from, k)
-	return fmt.Sprintf("T%d read %s of %s before T%d wrote %s", from.ID, k.show(seen), name, to.ID, Show(writes(to, k, func(v string) bool { return !slices.Contains(seen, v) })))
+	seen, value := h.readAndWrite(k, e.from, e.to, false)
+	return fmt.Sprintf("T%d read %s of %s before T%d wrote %s", from, k.show(seen), name, to, Show(value))
 }
 
-// writes returns the first value that a transaction wrote to a key and that ok accepts.
-func writes(t Transaction, k *key, ok func(string) bool) string {
-	for _, op := range t.Ops {
-		if op.Kind != Read && op.Key == k.name && ok(op.Value) {
-			return op.Value
+// written returns the values that a transaction wrote to a key.
+func (h *history) written(txn int32, k *key) (values []string) {
+	for _, op := range h.txns[txn].Ops {
+		if op.Kind != Read && op.Key == k.name {
+			values = append(values, op.Value)
 		}
 	}
-	return ""
+	return values
 }
 
-// reads returns what a transaction read first under a key.
-func reads(t Transaction, k *key) []string {
-	for _, op := range t.Ops {
-		if op.Kind == Read && op.Key == k.name {
-			return op.Seen
+// readAndWrite returns the first result of the reader for a key, and a value of the writer, such that the
+// result has the value if visible is true, and lacks it otherwise.
+func (h *history) readAndWrite(k *key, reader, writer int32, visible bool) (seen []string, value string) {
+	values := h.written(writer, k)
+	for _, op := range h.txns[reader].Ops {
+		if op.Kind != Read || op.Key != k.name {
+			continue
+		}
+		for _, value := range values {
+			if slices.Contains(op.Seen, value) == visible {
+				return op.Seen, value
+			}
 		}
 	}
-	return nil
+	return nil, values[0]
 }
 
 // show formats what was read under the key. Of a long list it shows the end.
@@ -113,7 +131,7 @@ func (k *key) show(seen []string) string {
 	switch {
 	case len(seen) == 0:
 		return "nothing"
-	case !k.list:
+	case k.kind == Write && len(seen) == 1:
 		return Show(seen[0])
 	}
 	var out []string

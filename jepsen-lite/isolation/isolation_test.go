@@ -77,7 +77,7 @@ func TestAnomaliesAreFoundAndExplained(t *testing.T) {
 			2 ok 1-9: append x 2
 			3 ok 1-9: read x 1 2
 			4 ok 1-9: read x 2`},
-		{"internal", SnapshotIsolation, "T1 wrote 1 to x, and then read nothing", `
+		{"internal", ReadCommitted, "T1 wrote 1 to x, and then read nothing", `
 			1 ok 1-5: append x 1, read x`},
 		{"internal", SnapshotIsolation, "T2 read x twice, and saw first nothing and then 1", `
 			1 ok 1-5: write x 1
