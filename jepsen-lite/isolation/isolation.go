@@ -160,14 +160,14 @@ func (h *history) decide(level Level, timeout time.Duration) (*Anomaly, error) {
 		}
 		return a, nil
 	}
-	s := newProblem(h, g, level).solve(level, timeout)
+	witness, a, ok := newProblem(h, g, level).solve(level, timeout)
 	switch {
-	case s == nil:
+	case !ok:
 		return nil, &UndecidedError{fmt.Sprintf("no anomaly was found, but the search for an order of the writes did not end within %v", timeout)}
-	case s.refuted != nil:
-		return s.describeRefutation(s.refuted, level), nil
+	case a != nil:
+		return a, nil
 	}
-	if err := replay(h.txns, level, s.witness()); err != nil {
+	if err := replay(h.txns, level, witness); err != nil {
 		return nil, &UndecidedError{fmt.Sprintf("the checker has a bug: in the order that it found, %v", err)}
 	}
 	return nil, nil

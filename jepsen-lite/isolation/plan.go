@@ -11,65 +11,72 @@ import (
 // which the database has committed the transactions.
 type plan struct {
 	roots []int32 // the committed transactions, in the order in which their commits are tried
-	// guess has, for each transaction, one that is assumed to commit before it, or none. A search with
-	// guesses can find a witness, but cannot prove that there is none.
-	guess []int32
+	// guess has, for each transaction, some that are assumed to commit before it. If a search with
+	// guesses finds no order, the guesses may be the reason.
+	guess [][]int32
 }
 
 const (
 	// freeWork is the work for each event and edge that a search may do before the timeout applies.
 	// A search that never backtracks needs less.
-	freeWork = 8
+	freeWork = 16
 	// turnWork is the work of a search between two looks at the clock.
 	turnWork = 1 << 16
 )
 
-// solve runs searches with different plans in turns. It returns the first that finds an order or proves
-// that there is none, or nil after the timeout.
-func (p *problem) solve(l Level, timeout time.Duration) *search {
-	size := p.events() + len(p.before.items)
+// solve runs searches with different plans in turns, until one finds a witness or an anomaly. It returns
+// false after the timeout.
+func (p *problem) solve(l Level, timeout time.Duration) ([]action, *Anomaly, bool) {
+	size := 1 + p.events() + len(p.before.items)
 	for _, v := range p.writes.items {
 		size += 2 + len(v.readers)
 	}
-	var searches []*search
-	for _, pl := range p.h.plans(l) {
-		s := newSearch(p, pl())
-		if !s.run(freeWork*size + 1) {
+	var searches []*search // never empty after the last plan, because a search without guesses decides
+	var began time.Time
+	for plans := p.plans(l); len(plans) > 0 || time.Since(began) < timeout; {
+		var s *search
+		var ended bool
+		if len(plans) > 0 {
+			s, plans = newSearch(p, plans[0]()), plans[1:]
+			ended, began = s.run(freeWork*size), time.Now()
+		} else {
+			s, searches = searches[0], searches[1:]
+			ended = s.run(turnWork)
+		}
+		if !ended {
 			searches = append(searches, s)
-		} else if s.conclusive() {
-			return s
+		} else if s.refuted == nil {
+			return s.witness(), nil, true
+		} else if a := s.anomaly(l); a != nil {
+			return nil, a, true
 		}
 	}
-	for began := time.Now(); time.Since(began) < timeout; {
-		s := searches[0]
-		searches = searches[1:]
-		if !s.run(turnWork) {
-			searches = append(searches, s)
-		} else if s.conclusive() {
-			return s
-		}
-	}
-	return nil
+	return nil, nil, false
 }
 
-// conclusive reports whether a search that has ended decides the level.
-func (s *search) conclusive() bool { return s.refuted == nil || s.guess == nil }
+// anomaly returns the anomaly of a search that has found no order, or nil if it may depend on guesses.
+func (s *search) anomaly(l Level) *Anomaly {
+	r := s.refutation()
+	if a := s.h.shrink(r.txns, l); a != nil || s.guess != nil {
+		return a
+	}
+	return r.describe(l)
+}
 
-// plans returns functions that make the plans for a level. At least one plan has no guesses.
-func (h *history) plans(l Level) []func() plan {
-	byEnd := func() plan { return plan{roots: h.byEnd()} }
-	byProgress := func() plan { return plan{roots: h.byProgress()} }
+// plans returns functions that make the plans for a level. The last plan has no guesses. The others assume
+// that writers commit in the order of time or of their sessions. That is true of most databases, also of
+// those that serve stale snapshots, and it keeps a search from straying far from the real order.
+func (p *problem) plans(l Level) []func() plan {
+	h := p.h
+	unguided := func() plan { return plan{roots: h.byEnd()} }
+	inTime := func() plan { return plan{h.byEnd(), h.earlierWriters([][]int32{h.allCommitted()}, 16)} }
 	switch {
-	case l == ReadCommitted || l == StrictSerializable:
-		return []func() plan{byEnd}
+	case len(p.writes.items) == 0 || l == StrictSerializable:
+		return []func() plan{unguided}
 	case l.ordersSessions():
-		return []func() plan{byEnd, byProgress}
+		return []func() plan{inTime, func() plan { return plan{roots: h.byProgress()} }, unguided}
 	}
-	return []func() plan{
-		byEnd,
-		func() plan { return plan{h.byEnd(), h.previousWriters()} },
-		func() plan { return plan{h.byProgress(), h.previousWriters()} },
-	}
+	return []func() plan{inTime, func() plan { return plan{h.byProgress(), h.earlierWriters(h.sessions(), 1)} }, unguided}
 }
 
 // byEnd returns the committed transactions in the order of their answers.
@@ -103,21 +110,21 @@ func (h *history) sortRoots(at func(int32) int64) []int32 {
 	return roots
 }
 
-// previousWriters returns, for each transaction that writes, the last successful writer before it in its
-// session. Even databases that serve stale snapshots usually commit writers in that order.
-func (h *history) previousWriters() []int32 {
-	previous := slices.Repeat([]int32{none}, len(h.txns))
-	for _, session := range h.sessions() {
-		last := int32(none)
-		for _, txn := range session {
-			if !slices.ContainsFunc(h.txns[txn].Ops, func(op Operation) bool { return op.Kind != Read }) {
-				continue
+// earlierWriters returns, for each transaction that writes, the last n successful writers of its group that
+// had ended when it began. Each group must be sorted by byBegin.
+func (h *history) earlierWriters(groups [][]int32, n int) [][]int32 {
+	earlier := make([][]int32, len(h.txns))
+	for _, group := range groups {
+		writers := slices.DeleteFunc(group, func(txn int32) bool {
+			return !slices.ContainsFunc(h.txns[txn].Ops, func(op Operation) bool { return op.Kind != Read })
+		})
+		ends, ended := h.timeline(writers, rt).ends, 0
+		for _, txn := range writers {
+			for ended < len(ends) && h.end(ends[ended]) < h.txns[txn].Begin {
+				ended++
 			}
-			previous[txn] = last
-			if h.succeeded(txn) {
-				last = txn
-			}
+			earlier[txn] = ends[max(0, ended-n):ended]
 		}
 	}
-	return previous
+	return earlier
 }

@@ -11,24 +11,35 @@ const (
 	maxLemmas = 4
 	// maxNamed limits the transactions that a longer refutation names.
 	maxNamed = 8
+	// maxSuspects limits the transactions that are collected from a refutation.
+	maxSuspects = 500
 )
 
 // refutation explains why a search found no order.
 type refutation struct {
 	*problem
+	cycle    []link   // needs no choice
 	lemmas   []*lemma // each after those that it needs
 	txns     []int32
 	complete bool // all lemmas have their cycle
 }
 
-// describeRefutation returns the anomaly for a cycle that needs no choice. Its sentence derives the order
-// of some writes, each from the cycle that the opposite order would close, and ends with the cycle.
-func (p *problem) describeRefutation(cycle []link, l Level) *Anomaly {
-	r := &refutation{problem: p, complete: true}
-	r.collect(cycle)
+// refutation returns the refutation of a search that has found no order.
+func (s *search) refutation() *refutation {
+	r := &refutation{problem: s.problem, cycle: s.refuted, complete: true}
+	r.collect(r.cycle)
+	return r
+}
+
+// describe returns the anomaly. Its sentence derives the order of some writes, each from the cycle that the
+// opposite order would close, and ends with the cycle that remains.
+func (r *refutation) describe(l Level) *Anomaly {
+	if len(r.lemmas) == 0 {
+		return r.h.describeCycle(r.edges(r.cycle), l)
+	}
 	a := &Anomaly{Name: "no order of writes", Level: l}
 	if !r.complete || len(r.lemmas) > maxLemmas {
-		a.Transactions = p.h.ids(r.txns[:min(len(r.txns), maxNamed)])
+		a.Transactions = r.h.ids(r.txns[:min(len(r.txns), maxNamed)])
 		a.Sentence = fmt.Sprintf("every order of the writes contradicts a read; the contradiction involves T%d", a.Transactions[0])
 		for _, id := range a.Transactions[1:] {
 			a.Sentence += fmt.Sprintf(", T%d", id)
@@ -42,21 +53,21 @@ func (p *problem) describeRefutation(cycle []link, l Level) *Anomaly {
 	for _, step := range r.lemmas {
 		parts = append(parts, r.describeLemma(step))
 	}
-	a.Transactions = p.h.ids(r.txns)
-	a.Sentence = strings.Join(append(parts, "but "+r.describeLinks(cycle)), "; ")
+	a.Transactions = r.h.ids(r.txns)
+	a.Sentence = strings.Join(append(parts, "but "+r.h.reasons(r.edges(r.cycle))), "; ")
 	return a
 }
 
 // collect adds the transactions and lemmas on which a cycle rests.
 func (r *refutation) collect(cycle []link) {
 	add := func(txn int32) {
-		if txn < r.g.txns && len(r.txns) <= maxProof && !slices.Contains(r.txns, txn) {
+		if txn < r.g.txns && len(r.txns) < maxSuspects && !slices.Contains(r.txns, txn) {
 			r.txns = append(r.txns, txn)
 		}
 	}
 	for _, l := range cycle {
 		add(r.node(l.from))
-		if l.choice.depth > 0 {
+		if l.choice != (choice{}) {
 			add(l.choice.first)
 		}
 	}
@@ -74,7 +85,7 @@ func (r *refutation) describeLemma(l *lemma) string {
 	for _, c := range l.given {
 		conditions = append(conditions, r.describeChoice(c, "wrote"))
 	}
-	s := r.describeChoice(l.choice, "must have written") + ", because otherwise " + r.describeLinks(l.cycle)
+	s := r.describeChoice(l.choice, "must have written") + ", because otherwise " + r.h.reasons(r.edges(l.cycle))
 	if len(conditions) > 0 {
 		return "if " + strings.Join(conditions, " and ") + ", then " + s
 	}
@@ -85,8 +96,8 @@ func (r *refutation) describeChoice(c choice, verb string) string {
 	return fmt.Sprintf("T%d %s %s before T%d", r.h.txns[c.first].ID, verb, Show(r.h.keys[c.key].name), r.h.txns[c.second].ID)
 }
 
-// describeLinks says why each transaction of a cycle comes before the next.
-func (r *refutation) describeLinks(cycle []link) string {
+// edges returns the dependencies between the transactions of a cycle.
+func (r *refutation) edges(cycle []link) []edge {
 	first := slices.IndexFunc(cycle, func(l link) bool { return r.node(l.from) < r.g.txns })
 	var path []edge
 	for _, l := range slices.Concat(cycle[first:], cycle[:first]) {
@@ -94,7 +105,7 @@ func (r *refutation) describeLinks(cycle []link) string {
 			path = append(path, r.edgeOf(l))
 		}
 	}
-	return r.h.reasons(join(path))
+	return join(path)
 }
 
 // edgeOf returns the dependency behind a link between two nodes.
@@ -103,9 +114,9 @@ func (r *refutation) edgeOf(l link) edge {
 	switch {
 	case l.lemma != nil:
 		return edge{from, arc{to, l.lemma.key, ww}}
-	case l.choice.depth > 0 && l.from == r.start(from) && from != l.choice.first:
+	case l.choice != (choice{}) && l.from == r.start(from) && from != l.choice.first:
 		return edge{from, arc{to, l.choice.key, rw}}
-	case l.choice.depth > 0:
+	case l.choice != (choice{}):
 		return edge{from, arc{to, l.choice.key, ww}}
 	}
 	arcs := r.g.leaving(from)

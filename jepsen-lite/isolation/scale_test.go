@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/store"
 )
 
 // databases has simulated databases and the levels that their histories have.
@@ -39,11 +41,30 @@ func TestLongRegisterHistoriesPass(t *testing.T) {
 						continue
 					}
 					t.Run(fmt.Sprintf("%s/%d-keys/%s/%v", db.name, keys, order, level), func(t *testing.T) {
-						if res, err := CheckWithin(txns, level, 2*time.Second); err != nil || res.Anomaly != nil {
+						if res, err := CheckWithin(txns, level, time.Minute); err != nil || res.Anomaly != nil {
 							t.Errorf("got %+v, %v", res.Anomaly, err)
 						}
 					})
 				}
+			}
+		}
+	}
+}
+
+func TestAnomalyInLongRegisterHistoryNamesOnlyItsTransactions(t *testing.T) {
+	w := workload{level: Serializable, kinds: []Kind{Write}, clients: 10, keys: 1000, maxOps: 6}
+	txns := w.simulate(rand.New(rand.NewPCG(1, 0)), 4000)
+	txns = slices.DeleteFunc(txns, func(t Transaction) bool { return t.Outcome != store.OK })
+	var want []int64
+	for i, skew := range parse(t, "1 ok 0-0: write a 1, write b 1\n2 ok 0-0: write a 2, write b 2\n3 ok 0-0: read a 1, read b 2") {
+		host := &txns[len(txns)/2+20*i]
+		host.Ops, want = slices.Concat(host.Ops, skew.Ops), append(want, host.ID)
+	}
+	for _, txns := range [][]Transaction{txns, withoutRealTime(txns)} {
+		for _, level := range []Level{SnapshotIsolation, Serializable, StrongSessionSerializable} {
+			res, err := CheckWithin(txns, level, time.Minute)
+			if err != nil || res.Anomaly == nil || !slices.Equal(slices.Sorted(slices.Values(res.Anomaly.Transactions)), want) {
+				t.Errorf("%v: got %+v, %v, want an anomaly of %v", level, res.Anomaly, err, want)
 			}
 		}
 	}

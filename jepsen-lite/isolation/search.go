@@ -52,11 +52,11 @@ type frame struct {
 }
 
 // choice says that one transaction writes a key before another one does. It holds until the trail is
-// shorter than depth.
+// shorter than depth, so with depth 0 it is certain.
 type choice struct{ first, second, key, depth int32 }
 
-// link says that an event must precede another one. The reason is a choice if its depth is not 0, or else
-// a lemma, or else the graph.
+// link says that an event must precede another one. The reason is its choice or its lemma. If both
+// are zero, it is the graph.
 type link struct {
 	from, to event
 	choice   choice
@@ -80,7 +80,7 @@ type lemma struct {
 }
 
 // maxProof limits the links that a lemma keeps for an explanation.
-const maxProof = 1000
+const maxProof = 10_000
 
 func newSearch(p *problem, pl plan) *search {
 	return &search{
@@ -156,8 +156,10 @@ func (s *search) blockers(links []link, e event) []link {
 			add(s.commit(l.first), choice{}, l)
 		}
 	}
-	if commits && s.guess != nil && s.guess[txn] != none {
-		add(s.commit(s.guess[txn]), choice{}, nil)
+	if commits && s.guess != nil {
+		for _, earlier := range s.guess[txn] {
+			add(s.commit(earlier), choice{}, nil)
+		}
 	}
 	s.waitForVersions(txn, starts, commits, add)
 	if !starts {
@@ -177,6 +179,9 @@ func (s *search) waitForVersions(txn int32, starts, commits bool, add func(event
 			continue
 		}
 		c := choice{old.txn, txn, old.key, s.depth[s.start(old.txn)]}
+		if slices.Contains(s.before.of(s.start(txn)), s.commit(old.txn)) {
+			c.depth = 0
+		}
 		if starts {
 			add(s.commit(old.txn), c, nil)
 		}
@@ -247,12 +252,16 @@ func (s *search) cycleTo(e event) (cycle []link) {
 }
 
 // simplify looks for a cycle that has one learned or chosen link of the given cycle, and otherwise only
-// links that need no choice. It prefers the link with the lowest depth. If there is no such cycle, it
-// returns the given one.
+// links that need no choice. It prefers the link with the lowest depth. If it finds no such cycle within
+// about one turn, it returns the given one.
 func (s *search) simplify(cycle []link) []link {
 	candidates := slices.DeleteFunc(slices.Clone(cycle), func(l link) bool { return l.lemma == nil && l.depth() == 0 })
 	slices.SortStableFunc(candidates, func(a, b link) int { return cmp.Compare(a.depth(), b.depth()) })
+	limit := s.work + turnWork
 	for _, l := range candidates {
+		if s.work > limit {
+			break
+		}
 		if path := s.certainPath(l.to, l.from); path != nil {
 			return append(path, l)
 		}
