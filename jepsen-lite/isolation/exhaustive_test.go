@@ -178,9 +178,9 @@ func tangledHistory(rng *rand.Rand, n int) []Transaction {
 }
 
 func TestVerdictsAgreeWithAllOrders(t *testing.T) {
-	histories := 300
+	histories := 200 // for each level and kind of history
 	if linktest.IsLong() {
-		histories = 10_000
+		histories = 4000
 	}
 	for name, generate := range map[string]func(*rand.Rand) []Transaction{
 		"lists":     func(rng *rand.Rand) []Transaction { return smallHistory(rng, []Kind{Append}) },

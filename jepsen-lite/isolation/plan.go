@@ -22,6 +22,9 @@ const (
 	freeWork = 16
 	// turnWork is the work of a search between two looks at the clock.
 	turnWork = 1 << 16
+	// recentWriters limits the writers that are guessed to precede a transaction in time. Most older ones
+	// precede these in turn.
+	recentWriters = 16
 )
 
 // solve runs searches with different plans in turns, until one finds a witness or an anomaly. It returns
@@ -66,17 +69,38 @@ func (s *search) anomaly(l Level) *Anomaly {
 // plans returns functions that make the plans for a level. The last plan has no guesses. The others assume
 // that writers commit in the order of time or of their sessions. That is true of most databases, also of
 // those that serve stale snapshots, and it keeps a search from straying far from the real order.
-func (p *problem) plans(l Level) []func() plan {
+func (p *problem) plans(l Level) (plans []func() plan) {
 	h := p.h
-	unguided := func() plan { return plan{roots: h.byEnd()} }
-	inTime := func() plan { return plan{h.byEnd(), h.earlierWriters([][]int32{h.allCommitted()}, 16)} }
-	switch {
-	case len(p.writes.items) == 0 || l == StrictSerializable:
-		return []func() plan{unguided}
-	case l.ordersSessions():
-		return []func() plan{inTime, func() plan { return plan{roots: h.byProgress()} }, unguided}
+	if len(p.writes.items) == 0 || l == StrictSerializable {
+		return []func() plan{func() plan { return plan{roots: h.byEnd()} }}
 	}
-	return []func() plan{inTime, func() plan { return plan{h.byProgress(), h.earlierWriters(h.sessions(), 1)} }, unguided}
+	roots := h.byProgress
+	if !h.readsFromFuture() {
+		roots = h.byEnd
+		plans = append(plans, func() plan { return plan{h.byEnd(), h.earlierWriters([][]int32{h.allCommitted()}, recentWriters)} })
+	}
+	return append(plans,
+		func() plan { return plan{h.byProgress(), h.earlierWriters(h.sessions(), 1)} },
+		func() plan { return plan{roots: roots()} })
+}
+
+// readsFromFuture reports whether a transaction had ended before the writer of its result began. Then the
+// positions of the history do not show real time.
+func (h *history) readsFromFuture() bool {
+	for _, k := range h.keys {
+		for _, r := range k.reads {
+			writer := r.txn
+			if k.kind == Write && r.version != none {
+				writer = k.writes[r.version].txn
+			} else if r.version > 0 {
+				writer = k.writerAt(r.version - 1)
+			}
+			if h.end(r.txn) < h.txns[writer].Begin {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // byEnd returns the committed transactions in the order of their answers.

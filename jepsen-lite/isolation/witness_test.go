@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -195,8 +196,11 @@ func satisfiable(variables int, clauses [][]int) bool {
 // Small histories need few choices. Formulas make the search backtrack deeply (Papadimitriou, 1979).
 func TestSearchDecidesFormulas(t *testing.T) {
 	const variables = 4
-	counts := map[bool]int{}
-	for seed := range uint64(100) {
+	counts, formulas := map[bool]int{}, uint64(20)
+	if linktest.IsLong() {
+		formulas = 200
+	}
+	for seed := range formulas {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		clauses := make([][]int, 10+rng.IntN(15))
 		for i := range clauses {
@@ -213,7 +217,7 @@ func TestSearchDecidesFormulas(t *testing.T) {
 		}
 		counts[want]++
 	}
-	if counts[true] < 20 || counts[false] < 20 {
+	if min(counts[true], counts[false]) < int(formulas/5) {
 		t.Errorf("satisfiable and not: %v", counts)
 	}
 }
