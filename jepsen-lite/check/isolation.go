@@ -1,10 +1,14 @@
 package check
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
+	"unicode"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/isolation"
@@ -20,13 +24,36 @@ func (r *record) hasLists() bool { return r.any(appends) }
 // hasUnorderedLists reports whether there are lists and only the order of sessions is known.
 func (r *record) hasUnorderedLists() bool { return !r.realTime() && r.hasLists() }
 
-// serializable returns a check of all transactions of the keyspaces that hold lists.
+// serializable returns a check of all operations of the keyspaces that hold lists. An operation that it
+// cannot interpret prevents a pass. If that operation may have written, it also prevents a failure,
+// because it may explain the anomaly.
 func serializable(level isolation.Level) func(*record) Result {
-	return func(r *record) Result { return Isolation(r.transactions(), level) }
+	return func(r *record) Result {
+		var txns []isolation.Transaction
+		var unjudged *Result
+		for _, op := range r.listOps() {
+			t, err := transaction(op)
+			if err == nil {
+				txns = append(txns, t)
+				continue
+			}
+			res := Result{Verdict: Invalid, Witness: []int64{op.ID}, Sentence: fmt.Sprintf("operation %d on the lists of %s %v", op.ID, show(op.Keyspace), err)}
+			if op.Write() {
+				return res
+			}
+			unjudged = cmp.Or(unjudged, &res)
+		}
+		res := IsolationWithin(txns, level, r.search.timeout)
+		if res.Verdict == Pass && unjudged != nil {
+			res.Verdict, res.Witness, res.Sentence = Invalid, unjudged.Witness, unjudged.Sentence
+		}
+		return res
+	}
 }
 
-// transactions returns the transactions of the keyspaces that hold lists.
-func (r *record) transactions() (txns []isolation.Transaction) {
+// listOps returns the operations of the keyspaces that hold lists. It leaves out those that have neither
+// an effect nor a result, except for transactions, whose aborted appends may have been read.
+func (r *record) listOps() (ops []*history.Op) {
 	lists := map[string]bool{}
 	for i := range r.h.Ops {
 		if op := &r.h.Ops[i]; appends(op) {
@@ -34,36 +61,84 @@ func (r *record) transactions() (txns []isolation.Transaction) {
 		}
 	}
 	for i := range r.h.Ops {
-		if op := &r.h.Ops[i]; op.Kind == history.Txn && lists[op.Keyspace] {
-			txns = append(txns, transaction(op))
+		if op := &r.h.Ops[i]; lists[op.Keyspace] && (op.Kind == history.Txn || op.OK() || op.Write() && !op.Failed()) {
+			ops = append(ops, op)
 		}
 	}
-	return txns
+	return ops
 }
 
-// transaction converts a txn on lists.
-func transaction(op *history.Op) isolation.Transaction {
-	t := isolation.Transaction{ID: op.ID, Begin: op.Begin, End: op.End, Outcome: op.Outcome}
-	for i, s := range op.Then {
+// transaction converts a txn of gets and appends, or a strong get. The error for any other operation
+// continues a sentence whose subject is the operation.
+func transaction(op *history.Op) (isolation.Transaction, error) {
+	t := isolation.Transaction{ID: op.ID, Begin: op.Begin, End: op.End, Outcome: op.Outcome, Session: transactionSession(op)}
+	steps, answers := op.Then, op.Steps
+	matters := op.OK() || op.Write() && !op.Failed()
+	switch {
+	case op.Kind == history.Get && !strong(op):
+		return t, fmt.Errorf("is a get at the level %s, which promises no isolation", show(level(op)))
+	case op.Kind == history.Get:
+		steps, answers = []history.Step{{Kind: history.Get, Key: op.Key}}, nil
+		if op.Found != nil && len(op.Values) == 0 {
+			answers = []history.StepSeen{{Found: *op.Found, Value: op.Answer.Value}}
+		}
+	case op.Kind != history.Txn:
+		return t, fmt.Errorf("is a %s, and only transactions of gets and appends can be checked", show(string(op.Kind)))
+	case matters && (len(op.If) > 0 || len(op.Else) > 0 || op.OK() && op.Held != nil && !*op.Held):
+		return t, errors.New("is conditional, and only transactions without conditions can be checked")
+	}
+	for i, s := range steps {
 		step := isolation.Operation{Key: op.Keyspace + "/" + s.Key}
 		switch {
-		case s.Kind == history.Append:
+		case s.Kind == history.Append && (!matters || isElement(s.Value)):
 			step.Kind, step.Value = isolation.Append, s.Value
-		case i < len(op.Steps):
-			step.Seen = strings.Fields(op.Steps[i].Value)
+		case s.Kind == history.Append:
+			return t, fmt.Errorf("appends %s, but an element must be one word", show(s.Value))
+		case s.Kind != history.Get && matters:
+			return t, fmt.Errorf("has the step %s, and only gets and appends can be checked", show(string(s.Kind)))
+		case !op.OK():
+			continue
+		case len(answers) != len(steps):
+			return t, fmt.Errorf("has results for %d of %d steps", len(answers), len(steps))
+		default:
+			step.Seen = strings.Fields(answers[i].Value)
 		}
 		t.Ops = append(t.Ops, step)
 	}
-	return t
+	return t, nil
 }
 
-// Isolation returns the result of checking transactions for an isolation level.
+// isElement reports whether a value stays one element when a list is split at its spaces.
+func isElement(value string) bool {
+	return value != "" && !strings.ContainsFunc(value, unicode.IsSpace)
+}
+
+// transactionSession returns the session of an operation, or else a name for its process. A call that its
+// client has ordered only by key has no session.
+func transactionSession(op *history.Op) string {
+	if op.Session != "" || op.Unordered || op.Volatile {
+		return op.Session
+	}
+	return "process " + strconv.Itoa(op.Process)
+}
+
+// Isolation is IsolationWithin with a timeout of 10 seconds.
 func Isolation(txns []isolation.Transaction, level isolation.Level) Result {
+	return IsolationWithin(txns, level, 0)
+}
+
+// IsolationWithin returns the result of checking transactions for an isolation level. The verdict is Pass
+// only if an order of them was found and replayed, and Unknown if the search for it has not ended within the
+// timeout. A timeout of 0 means 10 seconds.
+func IsolationWithin(txns []isolation.Transaction, level isolation.Level, timeout time.Duration) Result {
 	out := Result{Name: level.String(), Claim: "an order of all transactions explains what they read, as " + level.String() + " demands"}
-	found, err := isolation.Check(txns, level)
+	found, err := isolation.CheckWithin(txns, level, timeout)
 	out.Compared = Compared{Ops: len(txns), ReadsOfOthers: found.Reads}
 	var repeated *isolation.RepeatedError
+	var undecided *isolation.UndecidedError
 	switch {
+	case errors.As(err, &undecided):
+		out.Verdict, out.Sentence = Unknown, err.Error()
 	case errors.As(err, &repeated):
 		out.Verdict, out.Sentence, out.Witness = Invalid, err.Error(), repeated.IDs[:]
 	case err != nil:

@@ -12,6 +12,7 @@ import (
 var orderFree = []string{
 	"outcomes", "versions", "sequential", "causal", "causal-convergence", "read-your-writes", "monotonic-reads", "monotonic-writes",
 	"writes-follow-reads", "serializable", "snapshot-isolation", "read-committed", "levels", "raft", "rights",
+	"strong-session-serializable", "strong-session-snapshot-isolation",
 }
 
 // weakerClaims has what can be checked instead of a claim if only sessions are ordered.

@@ -33,6 +33,8 @@ var checkers = []checker{
 	{"strict-serializable", "one order of all transactions on lists explains what they read, and each comes before those that began after it", floorFew, (*record).hasLists, serializable(isolation.StrictSerializable)},
 	{"serializable", "one order of all transactions on lists explains what they read", floorFew, (*record).hasUnorderedLists, serializable(isolation.Serializable)},
 	{"snapshot-isolation", "each transaction on lists reads one snapshot, and of two that overlap only one changes a list", floorFew, onlyIfNamed, serializable(isolation.SnapshotIsolation)},
+	{"strong-session-serializable", "one order of all transactions on lists explains what they read, and keeps the order of each session", floorFew, onlyIfNamed, serializable(isolation.StrongSessionSerializable)},
+	{"strong-session-snapshot-isolation", "snapshot isolation holds, and each snapshot includes the earlier transactions of its session", floorFew, onlyIfNamed, serializable(isolation.StrongSessionSnapshotIsolation)},
 	{"read-committed", "no transaction on lists reads what was aborted or not complete", floorFew, onlyIfNamed, serializable(isolation.ReadCommitted)},
 	{"exactly-once", "a write happens once, however often it is sent, and a counter is the sum of its incrs", floorFew, (*record).hasRepeatsOrCounters, exactlyOnce},
 	{"bank", "every view of the accounts has the same total, and none is overdrawn", floorFew, (*record).hasBanks, bank},
