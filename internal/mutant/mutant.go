@@ -76,6 +76,7 @@ var Bugs = []Bug{
 	{"ExpireByOwnClock", "ap: a node ends values by its own clock, however wrong that is"},
 	{"KeepOldLineage", "cp: members that a forced group has left behind go on as a group of their own"},
 	{"WaitForOtherKeys", "client: calls without a session wait for all that the client has seen, of any key"},
+	{"AppendTwice", "cp: a transaction that extends a value appends the new part twice"},
 }
 
 // Names returns the names of the planted bugs.

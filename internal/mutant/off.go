@@ -73,6 +73,7 @@ const (
 	ExpireByOwnClock    = false // ap: a node ends values by its own clock, however wrong that is
 	KeepOldLineage      = false // cp: members that a forced group has left behind go on as a group of their own
 	WaitForOtherKeys    = false // client: calls without a session wait for all that the client has seen, of any key
+	AppendTwice         = false // cp: a transaction that extends a value appends the new part twice
 )
 
 // Name returns the selected bug; in this build "".

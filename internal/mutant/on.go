@@ -81,6 +81,7 @@ var (
 	ExpireByOwnClock    = name == "ExpireByOwnClock"    // ap: a node ends values by its own clock, however wrong that is
 	KeepOldLineage      = name == "KeepOldLineage"      // cp: members that a forced group has left behind go on as a group of their own
 	WaitForOtherKeys    = name == "WaitForOtherKeys"    // client: calls without a session wait for all that the client has seen, of any key
+	AppendTwice         = name == "AppendTwice"         // cp: a transaction that extends a value appends the new part twice
 )
 
 // variable is the environment variable that selects the bug.

@@ -116,6 +116,7 @@ var Table = []Row{
 	// The clock must be ahead, which it is in half of the faults.
 	{Bug: "ExpireByOwnClock", Plan: Plan{Workload: "ap-ttl", Faults: faults{nemesis.Hours}}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"ttl", "causal", "read-your-writes"}},
 	{Bug: "WaitForOtherKeys", Plan: Plan{Workload: "default-client", Faults: faults{nemesis.Down}}, Must: []Need{Faults}, Virtual: Pace{Length: 40 * time.Second}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"availability"}},
+	{Bug: "AppendTwice", Plan: Plan{Workload: "list-append"}, Virtual: quick, Real: quick, CaughtBy: by{"strict-serializable"}},
 }
 
 // Short names that make the table easier to read.

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/mutant"
 )
 
 // transact checks the comparisons of a transaction and then executes one of its two lists of steps,
@@ -126,6 +128,11 @@ func (t *tx) step(s *logpb.Step, revision uint64) *logpb.StepAnswer {
 		rec := t.record(s.Key)
 		return &logpb.StepAnswer{Found: rec != nil, Value: bytes.Clone(rec.GetValue()), Revision: rec.GetModifyRevision()}
 	case logpb.Command_OP_PUT:
+		if mutant.AppendTwice {
+			if old := t.record(s.Key).GetValue(); len(old) > 0 && bytes.HasPrefix(s.Value, old) {
+				return t.set(s.Key, slices.Concat(s.Value, s.Value[len(old):]), s.Lease, revision)
+			}
+		}
 		return t.set(s.Key, s.Value, s.Lease, revision)
 	case logpb.Command_OP_DELETE:
 		return t.remove(s.Key, revision, false)
