@@ -61,7 +61,11 @@ func (r *record) listOps() (ops []*history.Op) {
 		}
 	}
 	for i := range r.h.Ops {
-		if op := &r.h.Ops[i]; lists[op.Keyspace] && (op.Kind == history.Txn || op.OK() || op.Write() && !op.Failed()) {
+		op := &r.h.Ops[i]
+		if !lists[op.Keyspace] {
+			continue
+		}
+		if _, answered := op.Seen(); answered || op.Kind == history.Txn || op.OK() || op.Write() && !op.Failed() {
 			ops = append(ops, op)
 		}
 	}

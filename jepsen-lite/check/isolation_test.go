@@ -44,6 +44,7 @@ func TestNoOperationOnListsIsIgnored(t *testing.T) {
 		{"put", `"op":"put","key":"cart","value":"8"`, `"outcome":"ok"`, Invalid},
 		{"put without answer", `"op":"put","key":"cart","value":"8"`, `"outcome":"unknown"`, Invalid},
 		{"failed put", `"op":"put","key":"cart","value":"8"`, `"outcome":"fail"`, Pass},
+		{"refused cas", `"op":"cas","key":"cart","expect":"1","value":"8"`, `"outcome":"fail","code":"Conflict","found":true,"value":"9"`, Invalid},
 		{"delete step", `"op":"txn","then":[{"op":"delete","key":"cart"}]`, ok + `,"steps":[{"found":true,"value":"7"}]`, Invalid},
 		{"condition", `"op":"txn","if":[{"key":"cart","target":"value","rel":"=","value":"1"}],"then":[{"op":"append","key":"cart","value":"8"}]`, ok + `,"steps":[{"found":true}]`, Invalid},
 		{"element with a space", `"op":"txn","then":[{"op":"append","key":"cart","value":"8 9"}]`, ok + `,"steps":[{"found":true}]`, Invalid},
