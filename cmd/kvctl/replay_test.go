@@ -78,3 +78,27 @@ func TestProgressNamesThePhase(t *testing.T) {
 		}
 	}
 }
+
+func TestUnusedLinesAreCounted(t *testing.T) {
+	status, printed := replayText(t, `{:process 0 :type :invoke :f :write :value 1}
+{:process :nemesis :type :info :f :start}
+{:process 0 :type :ok :f :write :value 1}
+{:process 1 :type :invoke :f :read}
+{:process 1 :type :ok :f :read :value 1}`)
+	if status != 0 || !strings.Contains(printed, "1 line not used, the first is line 2: operations of the nemesis") {
+		t.Errorf("status %d\n%s", status, printed)
+	}
+}
+
+// A process that misses its own write is serializable only if the order of its session is ignored.
+func TestOnlySessionClaimsUseTheOrderOfASession(t *testing.T) {
+	const missesItsWrite = `{:process 0 :type :ok :f :txn :value [[:append x 1]]}
+{:process 0 :type :ok :f :txn :value [[:r x []]]}`
+	for claim, want := range map[string]string{
+		"serializable": "pass", "strong-session-serializable": "fail", "snapshot-isolation": "pass", "strong-session-snapshot-isolation": "fail",
+	} {
+		if _, printed := replayText(t, missesItsWrite, "--claim", claim); lastLine(printed) != "verdict: "+want {
+			t.Errorf("%s: want %s, got\n%s", claim, want, printed)
+		}
+	}
+}

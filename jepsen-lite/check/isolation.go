@@ -152,7 +152,7 @@ func IsolationWithin(txns []isolation.Transaction, level isolation.Level, timeou
 	case found.Reads == 0 || found.Writes == 0:
 		out.Verdict, out.Sentence = Invalid, "nothing was compared: no transaction has read what another one wrote"
 	default:
-		out.Verdict, out.Sentence = Pass, fmt.Sprintf("%d reads and %d writes show no anomaly", found.Reads, found.Writes)
+		out.Verdict, out.Sentence = Pass, fmt.Sprintf("an order of the transactions was found and replayed, with %d reads and %d writes", found.Reads, found.Writes)
 	}
 	return out
 }

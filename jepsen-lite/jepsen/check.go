@@ -14,7 +14,9 @@ import (
 
 // Options say what a history does not. The zero Options are for histories that begin with nothing.
 type Options struct {
-	Model string // one of Models; "" chooses it by the operations
+	// Model is one of Models, or "" to choose it by the operations. Naming it also says that a log without
+	// keys has only one key.
+	Model string
 	// Init is the value of each register or counter at the beginning. With it, a read of nil from a
 	// register tells nothing.
 	Init string
@@ -22,7 +24,7 @@ type Options struct {
 	Claim string
 	// Order is what the order of the operations means. If it is empty, it follows from the history.
 	Order   history.Order
-	Timeout time.Duration // of a search; 10 s if it is 0
+	Timeout time.Duration // of the searches for one claim; 10 s if it is 0
 	Floor   int           // minimum number of compared operations for a pass
 }
 
@@ -41,7 +43,7 @@ func (h *History) Check(o Options) (check.Report, error) {
 			Code: store.Invalid, Msg: "the history does not say when operations began, so it has no real-time order", Try: "--order session, or a history with :invoke",
 		}
 	}
-	o.Model, o.Order, o.Timeout = m.name, cmp.Or(o.Order, h.order), cmp.Or(o.Timeout, 10*time.Second)
+	o.Order, o.Timeout = cmp.Or(o.Order, h.order), cmp.Or(o.Timeout, 10*time.Second)
 	claims := m.claims[:1]
 	switch {
 	case o.Claim != "":
@@ -55,7 +57,7 @@ func (h *History) Check(o Options) (check.Report, error) {
 		one.Checkers = append(rep.Checkers, one.Checkers...)
 		rep = one
 	}
-	rep.Verdict = check.Worst(rep.Checkers)
+	rep.Verdict, rep.Skipped = check.Worst(rep.Checkers), slices.Clone(h.skipped)
 	return rep, nil
 }
 
@@ -70,7 +72,7 @@ func (h *History) checkClaim(m model, o Options, claim string) check.Result {
 		return check.WithoutRealTime(claim)
 	}
 	o.Claim = claim
-	res := h.allowForMissingKeys(m.check(h, o))
+	res := m.check(h, o)
 	res.Name = claim
 	switch {
 	case res.Verdict != check.Pass:
@@ -78,6 +80,9 @@ func (h *History) checkClaim(m model, o Options, claim string) check.Result {
 		res.Verdict, res.Sentence = check.Invalid, "nothing was compared: no operation has read what another one wrote"
 	case res.Compared.Ops < o.Floor:
 		res.Verdict, res.Sentence = check.Invalid, fmt.Sprintf("too little to judge by: %d operations, and a pass needs %d", res.Compared.Ops, o.Floor)
+	}
+	if o.Model == "" {
+		res = h.allowForMissingKeys(res)
 	}
 	if res.Verdict != check.Fail && m.unused != nil {
 		if n := m.unused(h, o); n > 0 {

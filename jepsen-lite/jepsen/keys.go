@@ -69,15 +69,15 @@ func (op *operation) takesNoValue() bool {
 	return false
 }
 
-// allowForMissingKeys weakens a failure to unknown if it may be due to the format. The functions :get,
+// allowForMissingKeys weakens a verdict to unknown if it may be due to the format. The functions :get,
 // :put and :append usually come with a :key, which a log omits, so all keys look like one.
 func (h *History) allowForMissingKeys(res check.Result) check.Result {
 	lacksKey := func(op operation) bool {
 		return op.key == "" && (op.f == ":get" || op.f == ":put" || op.f == ":append")
 	}
-	if res.Verdict == check.Fail && h.log && slices.ContainsFunc(h.ops, lacksKey) {
+	if (res.Verdict == check.Fail || res.Verdict == check.Pass) && h.log && slices.ContainsFunc(h.ops, lacksKey) {
 		res.Verdict = check.Unknown
-		res.Sentence = "a log omits the :key of each operation, so check history.edn; if there is only one key, " + res.Sentence
+		res.Sentence = "a log omits the :key of each operation, so check history.edn, or name the --model if there is only one key; in that case, " + res.Sentence
 	}
 	return res
 }

@@ -268,10 +268,15 @@ func TestFailedCASProvesAMismatchOnlyInEtcdLogs(t *testing.T) {
 }
 
 // The get may be of another key, which only history.edn would show.
-func TestLogWithoutKeysIsNotAccused(t *testing.T) {
-	text := columns("", "0 invoke put \"a\"\n0 ok put \"a\"\n1 invoke get nil\n1 ok get nil")
-	if got := checked(t, text, Options{}); got.Verdict != check.Unknown || !strings.Contains(got.Sentence, ":key") {
-		t.Errorf("got %+v", got)
+func TestLogWithoutKeysIsUndecided(t *testing.T) {
+	for read, ofOneKey := range map[string]check.Verdict{"nil": check.Fail, `"a"`: check.Pass} {
+		text := columns("", "0 invoke put \"a\"\n0 ok put \"a\"\n1 invoke get nil\n1 ok get "+read)
+		if got := checked(t, text, Options{}); got.Verdict != check.Unknown || !strings.Contains(got.Sentence, ":key") {
+			t.Errorf("a read of %s: got %+v", read, got)
+		}
+		if got := checked(t, text, Options{Model: "register"}); got.Verdict != ofOneKey {
+			t.Errorf("a read of %s, with a model: got %+v", read, got)
+		}
 	}
 }
 

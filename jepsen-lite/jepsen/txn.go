@@ -13,6 +13,7 @@ import (
 // levels has the isolation levels, with the default first.
 var levels = []string{
 	isolation.StrictSerializable.String(), isolation.Serializable.String(), isolation.SnapshotIsolation.String(), isolation.ReadCommitted.String(),
+	isolation.StrongSessionSerializable.String(), isolation.StrongSessionSnapshotIsolation.String(),
 }
 
 func (h *History) checkTransactions(o Options) check.Result {
@@ -21,7 +22,7 @@ func (h *History) checkTransactions(o Options) check.Result {
 		return check.Result{Verdict: check.Invalid, Sentence: err.Error()}
 	}
 	level, _ := isolation.ParseLevel(o.Claim)
-	return check.Isolation(txns, level)
+	return check.IsolationWithin(txns, level, o.Timeout)
 }
 
 // transactions converts the operations. The results share memory with the history and with each
