@@ -10,7 +10,7 @@ import (
 // layers has the layers of packages, from the bottom up. A package may import packages of lower
 // layers, and those that sameLayer lists for it. An element may be a pattern of package path.
 var layers = [][]string{
-	0: {"store", "internal/mutant", "internal/oserr", "internal/atomicfile", "internal/deadline", "internal/requestgroup", "internal/recent", "internal/wire", "internal/wire/wiretest", "internal/socket", "internal/format", "internal/hint", "internal/browsertest"},
+	0: {"store", "internal/mutant", "internal/oserr", "internal/atomicfile", "internal/deadline", "internal/requestgroup", "internal/recent", "internal/wire", "internal/wire/wiretest", "internal/socket", "internal/format", "internal/hint", "internal/browsertest", "jepsen-lite/internal/linearize"},
 	1: {
 		"internal/link", "internal/link/linktest", "internal/budget", "internal/certs", "internal/engine", "internal/backup", "internal/token", "internal/logpb", "internal/scan", "internal/kvpb", "internal/shard", "internal/tracing",
 		"jepsen-lite/report", "jepsen-lite/check", "jepsen-lite/history", "jepsen-lite/isolation", "jepsen-lite/jepsen",

@@ -1,7 +1,10 @@
 package check
 
 import (
+	"cmp"
 	"encoding/binary"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -9,9 +12,8 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// maxStates limits the states that a search for one order visits. The limit is a number of states,
-// not a time, so that a history gets the same verdict on every machine.
-const maxStates = 100_000
+// maxTriedBytes limits the memory for visited states. A search that reaches it forgets them.
+const maxTriedBytes = 128 << 20
 
 // interleaving is a search for one order of acts on several keys. The order must keep the order of
 // each session, and each read must return the last write before it. Real time between sessions does
@@ -28,17 +30,22 @@ type interleaving struct {
 	now     []int            // by key: the act that wrote the current value, or -1
 	writers []map[string]int // by key and value; -1 if there are several
 	unread  []int            // by writer: reads of its value that are not placed yet
-	tried   map[string]bool
+
+	tried      map[string]bool
+	triedBytes int
+	deadline   time.Time
+	expired    bool
 }
 
 // interleaved reports whether there is such an order. It is used as the check function of a
 // searcher.
-func interleaved(acts []act, _ time.Duration) porcupine.CheckResult {
+func interleaved(acts []act, timeout time.Duration) porcupine.CheckResult {
 	s := newInterleaving(acts)
+	s.deadline = time.Now().Add(timeout)
 	switch {
 	case s.search():
 		return porcupine.Ok
-	case len(s.tried) >= maxStates:
+	case s.expired:
 		return porcupine.Unknown
 	}
 	return porcupine.Illegal
@@ -74,21 +81,47 @@ func newInterleaving(acts []act) *interleaving {
 		if w, known := s.read(i); known {
 			s.unread[w]++
 		}
-		for j := range acts {
-			if follows(acts[j].op, acts[i].op) {
-				s.next[i] = append(s.next[i], j)
-				s.waits[j]++
-			}
-		}
 	}
+	s.linkSessions()
 	return s
 }
 
-// follows reports whether b must come before a: it had ended when their session called a, or it wrote
-// an initial value. A write without outcome is not ordered, because its session does not know when it
-// happened.
-func follows(a, b *history.Op) bool {
-	return initial(b) && !initial(a) || a.Session != "" && a.Session == b.Session && !b.Unclear() && b.End < a.Begin
+// linkSessions makes each act wait for the initial values, and for the acts that had ended when its
+// session called it. A write without outcome is not waited for, because its session does not know
+// when it happened. Edges that follow from others are omitted.
+func (s *interleaving) linkSessions() {
+	link := func(before, after int) {
+		s.next[before] = append(s.next[before], after)
+		s.waits[after]++
+	}
+	var initials, others []int
+	for i := range s.acts {
+		if initial(s.acts[i].op) {
+			initials = append(initials, i)
+		} else {
+			others = append(others, i)
+		}
+	}
+	for at := 1; at < len(initials); at++ {
+		link(initials[at-1], initials[at]) // they write different keys, so any order will do
+	}
+	slices.SortStableFunc(others, func(a, b int) int { return cmp.Compare(s.acts[a].op.Begin, s.acts[b].op.Begin) })
+	recent := map[string][]int{} // by session: the acts that a later act may have to wait for directly
+	for _, i := range others {
+		op, latest := s.acts[i].op, int64(math.MinInt64)
+		for _, j := range recent[op.Session] {
+			if before := s.acts[j].op; before.End < op.Begin {
+				link(j, i)
+				latest = max(latest, before.Begin)
+			}
+		}
+		if s.waits[i] == 0 && len(initials) > 0 {
+			link(initials[len(initials)-1], i)
+		}
+		if op.Session != "" && !op.Unclear() {
+			recent[op.Session] = append(slices.DeleteFunc(recent[op.Session], func(j int) bool { return s.acts[j].op.End < latest }), i)
+		}
+	}
 }
 
 // read returns the act that wrote the value which act i read, if only one did.
@@ -103,7 +136,7 @@ func (s *interleaving) read(i int) (writer int, known bool) {
 // wherever they fit, which cannot make a solution impossible.
 func (s *interleaving) search() bool {
 	var placed []int
-	for again := true; again; {
+	for again := true; again && !s.outOfTime(); {
 		again = false
 		for i := range s.acts {
 			if !s.acts[i].writes && s.fits(i) {
@@ -115,9 +148,8 @@ func (s *interleaving) search() bool {
 	if s.left == 0 {
 		return true
 	}
-	if state := s.state(); !s.tried[state] && len(s.tried) < maxStates {
-		s.tried[state] = true
-		for i := range s.acts {
+	if !s.expired && s.visit() {
+		for i := 0; i < len(s.acts) && !s.expired; i++ {
 			if !s.acts[i].writes || !s.fits(i) {
 				continue
 			}
@@ -133,6 +165,24 @@ func (s *interleaving) search() bool {
 		s.remove(i, s.now[s.keys[i]])
 	}
 	return false
+}
+
+func (s *interleaving) outOfTime() bool {
+	s.expired = s.expired || time.Now().After(s.deadline)
+	return s.expired
+}
+
+// visit records the current state, and reports whether it is new.
+func (s *interleaving) visit() bool {
+	state := s.state()
+	if s.tried[state] {
+		return false
+	}
+	if s.triedBytes += len(state) + 48; s.triedBytes > maxTriedBytes {
+		s.tried, s.triedBytes = map[string]bool{}, 0
+	}
+	s.tried[state] = true
+	return true
 }
 
 func (s *interleaving) fits(i int) bool {

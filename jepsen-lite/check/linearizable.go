@@ -5,10 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/anishathalye/porcupine"
-
-	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/linearize"
 )
 
 // keyVerdict is the combined result of all stages for one cp key.
@@ -26,44 +25,111 @@ type decision struct {
 	found *violation
 }
 
-// judgeKey returns the verdict on a key, from all stages that are cheap enough. If two stages
-// contradict each other, one of them has a bug, and the result is Invalid.
+// judgeKey returns the verdict on a key. The first call judges all keys, because they share the
+// timeout.
 func (r *record) judgeKey(k ref) keyVerdict {
-	if known, ok := r.keyVerdicts[k]; ok {
-		return known
+	if _, known := r.keyVerdicts[k]; !known {
+		keys := slices.DeleteFunc(r.strongKeys(), func(other ref) bool {
+			_, known := r.keyVerdicts[other]
+			return known || r.opaque(other) || len(r.unsupported[other.keyspace]) > 0
+		})
+		if !slices.Contains(keys, k) {
+			keys = append(keys, k)
+		}
+		r.judgeKeys(keys)
 	}
-	out := r.runStages(k)
-	r.keyVerdicts[k] = out
-	return out
+	return r.keyVerdicts[k]
 }
 
-func (r *record) runStages(k ref) keyVerdict {
-	acts := r.actsOf(k)
+// strongKeys returns the keys with an operation that must be linearizable.
+func (r *record) strongKeys() []ref {
+	return slices.DeleteFunc(slices.Concat(r.sortedKeys, r.actKeys), func(k ref) bool {
+		return !r.rich[k.keyspace] && !slices.ContainsFunc(r.keys[k], strong)
+	})
+}
+
+// keyStages has the results of the stages for one key so far.
+type keyStages struct {
+	decisions     []decision
+	revisionError *violation
+	audited       bool // the outcome audit has decided, which porcupine cannot confirm
+}
+
+// judgeKeys stores the verdicts on the keys in keyVerdicts. It decides all keys first. Confirmations
+// and the shrinking of evidence come last, and get at most a tenth of the timeout.
+func (r *record) judgeKeys(keys []ref) {
+	end := time.Now().Add(r.search.timeout)
+	stages := make([]keyStages, len(keys))
+	groupProved := map[string]bool{}
+	linearize.Schedule(len(keys), r.search.timeout, func(i int, deadline time.Time) linearize.Verdict {
+		space, acts, s := keys[i].keyspace, r.actsOf(keys[i]), &stages[i]
+		if deadline.IsZero() {
+			*s = r.linearStages(keys[i], acts)
+		}
+		if len(s.decisions) == 0 {
+			s.decisions = decideByEngine(acts, deadline)
+		}
+		if len(s.decisions) > 0 {
+			return s.verdict()
+		}
+		if _, known := groupProved[space]; !known {
+			groupProved[space] = r.rich[space] && r.proveOrder(space).proved
+		}
+		if groupProved[space] {
+			return linearize.Linearizable // see withGroupOrder
+		}
+		return linearize.Undecided
+	})
+	spare := searcher{timeout: min(r.search.timeout/10, time.Until(end)), check: r.search.check}
+	end = time.Now().Add(spare.timeout)
+	if i := slices.IndexFunc(stages, func(s keyStages) bool { return s.verdict() == linearize.NotLinearizable }); i >= 0 {
+		stages[i].shrinkEvidence(r.actsOf(keys[i]), spare.timeout/2)
+	}
+	for i, s := range stages {
+		if spare.timeout = time.Until(end) / 2; spare.timeout > 0 && len(s.decisions) > 0 && !s.audited {
+			s.decisions = append(s.decisions, spare.confirm(r.actsOf(keys[i]))...)
+		}
+		out := combine(s.decisions, s.revisionError)
+		if out.verdict != Fail {
+			out.revisionError = s.revisionError
+		}
+		r.keyVerdicts[keys[i]] = out
+	}
+}
+
+// verdict returns the verdict of the first stage that has decided.
+func (s keyStages) verdict() linearize.Verdict {
+	switch {
+	case len(s.decisions) == 0:
+		return linearize.Undecided
+	case s.decisions[0].legal:
+		return linearize.Linearizable
+	}
+	return linearize.NotLinearizable
+}
+
+// linearStages runs the stages that need no search. They need values that identify their writes.
+func (r *record) linearStages(k ref, acts []act) (s keyStages) {
+	if hasIncr(acts) {
+		return s
+	}
 	for i := range acts {
 		if v := r.readFailedWrite(&acts[i]); v != nil {
-			return keyVerdict{verdict: Fail, stage: "outcome audit", found: v}
+			return keyStages{decisions: []decision{{"outcome audit", false, v}}, audited: true}
 		}
 	}
-	if slices.ContainsFunc(acts, func(a act) bool { return a.adds }) {
-		return r.judgeCounter(acts)
-	}
-	if two, ambiguous := r.ambiguous[k]; ambiguous {
-		return r.judgeAmbiguous(acts, two)
+	if _, ambiguous := r.ambiguous[k]; ambiguous || !oneWriterEach(acts) {
+		return s
 	}
 	pruned := prune(acts)
 	proof := witness(pruned)
-	ds := r.search.porcupine(acts, pruned, proof.proved)
+	if s.revisionError = proof.wrong; proof.proved {
+		s.decisions = append(s.decisions, decision{"witness", true, nil})
+	}
 	if v := precheck(pruned); v != nil {
-		ds = append([]decision{{"pre-check", false, v}}, ds...)
+		s.decisions = append(s.decisions, decision{"pre-check", false, v})
 	}
-	if proof.proved {
-		ds = append([]decision{{"witness", true, nil}}, ds...)
-	}
-	out := combine(ds, proof.wrong)
-	if out.verdict != Fail {
-		out.revisionError = proof.wrong
-	}
-	return out
+	return s
 }
 
 // actsOf returns the acts on a key that must be linearizable.
@@ -72,141 +138,6 @@ func (r *record) actsOf(k ref) []act {
 		return r.acts[k]
 	}
 	return registerOf(r.keys[k])
-}
-
-// judgeCounter checks a key that is incremented. Only the search can do that, because a sum does
-// not identify its write.
-func (r *record) judgeCounter(acts []act) keyVerdict {
-	if len(acts) > searchOps {
-		return keyVerdict{verdict: Unknown, stage: "none"}
-	}
-	return combine(r.search.decide("porcupine", acts, r.search.quick(acts)), nil)
-}
-
-// judgeAmbiguous checks a key to which a value was written twice. Only the search can do that,
-// because the other stages need values that identify their writes.
-func (r *record) judgeAmbiguous(acts []act, two [2]*history.Op) keyVerdict {
-	if len(acts) > searchOps {
-		v := violationf(two[:], "%s is written twice to %s, so it does not identify a write, and %d operations are too many to search", show(two[0].Call.Value), key(two[0]), len(acts))
-		return keyVerdict{verdict: Unknown, stage: "porcupine", found: v}
-	}
-	return combine(r.search.searchUnpruned(acts), nil)
-}
-
-// porcupine searches the pruned history and, if it is small, also the original one. proved means
-// that the result is known already and only has to be confirmed.
-func (s searcher) porcupine(acts, pruned []act, proved bool) []decision {
-	var ds []decision
-	switch {
-	case proved && len(pruned) <= searchOps && openOps(pruned) <= confirmOpen:
-		ds = s.decide("porcupine", pruned, s.quick(pruned))
-	case !proved:
-		ds = s.searchLong(pruned)
-	}
-	if len(acts) <= unprunedOps && (!proved || openOps(acts) <= confirmOpen) {
-		ds = append(ds, s.searchUnpruned(acts)...)
-	}
-	return ds
-}
-
-// confirmOpen is the largest number of operations without outcome with which a known result is
-// confirmed by a search. Each of them can double the states to visit.
-const confirmOpen = 12
-
-func openOps(acts []act) int {
-	n := 0
-	for _, a := range acts {
-		if !a.sure {
-			n++
-		}
-	}
-	return n
-}
-
-// searchLong searches a key of any length: as a whole if possible, and otherwise in windows.
-func (s searcher) searchLong(pruned []act) []decision {
-	var ds []decision
-	switch {
-	case len(pruned) <= searchOps:
-		return s.decide("porcupine", pruned, s.run(pruned))
-	case len(pruned) <= patientOps:
-		ds = s.decide("porcupine", pruned, s.quick(pruned))
-	}
-	if ds != nil {
-		return ds
-	}
-	if part := s.windows(pruned); part != nil {
-		ds = s.decide("porcupine on a window", part, porcupine.Illegal)
-	}
-	return ds
-}
-
-func (s searcher) searchUnpruned(acts []act) []decision {
-	return s.decide("unpruned porcupine", acts, s.quick(acts))
-}
-
-func (s searcher) decide(stage string, acts []act, res porcupine.CheckResult) []decision {
-	switch res {
-	case porcupine.Ok:
-		return []decision{{stage, true, nil}}
-	case porcupine.Illegal:
-		return []decision{{stage, false, s.explain(acts)}}
-	}
-	return nil
-}
-
-// explain returns a small set of operations that no order explains.
-func (s searcher) explain(acts []act) *violation {
-	acts = s.shrink(acts)
-	if oneWriterEach(acts) {
-		if v := precheck(prune(acts)); v != nil {
-			return v
-		}
-	}
-	slices.SortFunc(acts, func(a, b act) int { return int(a.call - b.call) })
-	var ops []*history.Op
-	var descriptions []string
-	for i := range acts {
-		ops = append(ops, acts[i].op)
-		if len(descriptions) < maxWitness {
-			descriptions = append(descriptions, acts[i].describe())
-		}
-	}
-	return violationf(ops, "no single order explains %d operations on %s: %s", len(acts), acts[0].name(), strings.Join(descriptions, "; "))
-}
-
-// oneWriterEach reports whether each value identifies its write.
-func oneWriterEach(acts []act) bool {
-	written := map[string]bool{}
-	for _, a := range acts {
-		if a.adds || a.writes && written[a.value] {
-			return false
-		}
-		written[a.value] = written[a.value] || a.writes
-	}
-	return true
-}
-
-func (a *act) describe() string {
-	switch {
-	case a.notSeen != "" && !a.reads:
-		return "cas that did not find " + show(a.notSeen)
-	case a.adds && a.sure:
-		return fmt.Sprintf("incr by %d to %s", a.delta, show(a.value))
-	case a.adds:
-		return fmt.Sprintf("incr by %d", a.delta)
-	case a.writes && a.reads && a.absent:
-		return "create " + show(a.value)
-	case a.writes && a.reads:
-		return fmt.Sprintf("cas from %s to %s", show(a.seen), show(a.value))
-	case a.deletes:
-		return "delete"
-	case a.writes:
-		return "put " + show(a.value)
-	case a.absent:
-		return fmt.Sprintf("%s → nothing", a.op.Kind)
-	}
-	return fmt.Sprintf("%s → %s", a.op.Kind, show(a.seen))
 }
 
 // combine combines the results of the stages. It returns Invalid if they differ.
@@ -246,13 +177,13 @@ func linearizable(r *record) Result {
 	rulings := map[Verdict][]ref{}
 	stages := map[string]int{}
 	proofs := map[string]orderProof{}
-	for _, k := range append(slices.Clone(r.sortedKeys), r.actKeys...) {
-		if !r.rich[k.keyspace] && !slices.ContainsFunc(r.keys[k], strong) {
-			continue
-		}
+	var unsupported *violation
+	for _, k := range r.strongKeys() {
 		if foreign := r.unsupported[k.keyspace]; len(foreign) > 0 {
-			v := violationf(foreign[:1], "%s holds a %s, which this checker does not understand", show(k.keyspace), foreign[0].Kind)
-			return Result{Verdict: Unknown, Sentence: v.sentence, Witness: v.ids()}
+			if unsupported == nil {
+				unsupported = violationf(foreign[:1], "%s holds a %s, which this checker does not understand", show(k.keyspace), foreign[0].Kind)
+			}
+			continue
 		}
 		if r.opaque(k) {
 			continue
@@ -270,6 +201,9 @@ func linearizable(r *record) Result {
 		}
 		rulings[out.verdict] = append(rulings[out.verdict], k)
 		stages[out.stage]++
+	}
+	if unsupported != nil && len(rulings[Fail]) == 0 {
+		return Result{Verdict: Unknown, Sentence: unsupported.sentence, Witness: unsupported.ids()}
 	}
 	c.sessions = r.sessions(strong)
 	return withCompared(r.summary(rulings, stages), c)
@@ -298,7 +232,7 @@ func (r *record) summary(rulings map[Verdict][]ref, stages map[string]int) Resul
 			continue
 		}
 		out := r.judgeKey(rulings[v][0])
-		res := Result{Verdict: v, Stage: out.stage, Sentence: fmt.Sprintf("%s: the search ran out of time or room", rulings[v][0])}
+		res := Result{Verdict: v, Stage: out.stage, Sentence: fmt.Sprintf("%s: no order was found within %v, and it is not certain that there is none", rulings[v][0], r.search.timeout)}
 		if out.found != nil {
 			res.Sentence, res.Witness = out.found.text(), out.found.ids()
 		}

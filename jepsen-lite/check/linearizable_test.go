@@ -209,25 +209,25 @@ func TestStagesThatDisagreeAreInvalid(t *testing.T) {
 	}
 }
 
-func TestSearchWithoutTimeIsUnknown(t *testing.T) {
+func TestVerdictNeedsNoConfirmation(t *testing.T) {
 	r := newRecord(script(t, "cp", "a 1-2 put x 1\nb 3-4 get x 1"), zero())
 	r.search.check = func([]act, time.Duration) porcupine.CheckResult { return porcupine.Unknown }
-	if res := linearizable(r); res.Verdict != Unknown {
+	if res := linearizable(r); res.Verdict != Pass || res.Stage != "zones" {
 		t.Errorf("got %+v", res)
 	}
 }
 
-func TestLongKeyIsSearchedInWindows(t *testing.T) {
+func TestLongKeyWithoutRevisionsIsDecided(t *testing.T) {
 	s := sim{r: rand.New(rand.NewPCG(7, 7)), clients: 4, lose: 0.01}
-	text := bare(s.run(patientOps + 500))
-	if got, _ := rulingOf(script(t, "cp", text)); got.verdict != Unknown {
-		t.Errorf("nobody can prove it without revisions: %+v", got)
+	text := bare(s.run(2500))
+	if got, _ := rulingOf(script(t, "cp", text)); got.verdict != Pass {
+		t.Errorf("got %+v", got)
 	}
 	end := s.seq
 	text += fmt.Sprintf("\nx %d-%d put k0 p rev=0\nx %d-%d cas k0 p q\ny %d-%d cas k0 p r", end+1, end+2, end+3, end+6, end+4, end+7)
 	got, _ := rulingOf(script(t, "cp", text))
 	if got.verdict != Fail || len(got.found.ids()) != 3 {
-		t.Errorf("two cas of one value, in a window: %+v", got)
+		t.Errorf("two cas of one value: %+v", got)
 	}
 }
 

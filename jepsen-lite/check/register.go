@@ -88,7 +88,8 @@ func actsIf(judged func(*history.Op) bool, ops []*history.Op) []act {
 // value was never read: if it happened, it can have happened after everything else. A write whose
 // value was read did happen, before the first answer with that value. If the write is a cas, it
 // must have read the value that it expected, so the same holds for the writer of that value, and so
-// on. Deletes have no value that could be read, so they stay open.
+// on. Deletes have no value that could be read, so they stay open. Pruning can turn a
+// linearizable history with a blind refusal into one that is not; see hasBlindRefusal.
 func prune(acts []act) []act {
 	if !slices.ContainsFunc(acts, func(a act) bool { return !a.sure && !a.deletes }) {
 		return acts
@@ -156,7 +157,7 @@ func (a *act) step(s register) (next register, ok bool) {
 		return s, false
 	case !a.writes:
 		return s, true
-	case !a.sure && a.op.Kind == history.CAS && !match:
+	case a.openCAS() && !match:
 		return s, true
 	case a.deletes:
 		return register{}, true

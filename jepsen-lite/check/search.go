@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"hash/maphash"
 	"runtime"
 	"slices"
@@ -10,14 +9,15 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
+// Porcupine gives a second opinion on small keys. These limits never make a verdict unknown.
 const (
-	searchOps   = 300  // porcupine always searches keys with up to this many operations
-	patientOps  = 2000 // and, for a short time, up to this many if nothing else has decided: its memory grows with time × length
-	unprunedOps = 60   // up to this many, it also searches the history before pruning
+	smallKey    = 300 // operations of a key that porcupine checks; its memory is quadratic in them
+	unprunedOps = 60  // up to this many, it also checks the history before pruning
+	confirmOpen = 12  // operations without outcome; each of them can double its work
 )
 
-// searcher runs searches with porcupine. check is a field so that a test can replace it with a
-// wrong one.
+// searcher runs searches with a time limit. The check function of a record is porcupine, unless a
+// test has replaced it with a wrong one.
 type searcher struct {
 	timeout time.Duration
 	check   func([]act, time.Duration) porcupine.CheckResult
@@ -27,6 +27,40 @@ func (s searcher) run(acts []act) porcupine.CheckResult { return s.check(acts, s
 
 // quick searches with a tenth of the time limit.
 func (s searcher) quick(acts []act) porcupine.CheckResult { return s.check(acts, s.timeout/10+1) }
+
+// confirm returns the opinions of porcupine on a key that is decided already, if it is small.
+func (s searcher) confirm(acts []act) (ds []decision) {
+	if len(acts) > smallKey {
+		return nil
+	}
+	ask := func(stage string, acts []act) {
+		if openOps(acts) > confirmOpen {
+			return
+		}
+		if res := s.run(acts); res != porcupine.Unknown {
+			ds = append(ds, decision{stage, res == porcupine.Ok, nil})
+		}
+	}
+	if !oneWriterEach(acts) || hasBlindRefusal(acts) {
+		ask("porcupine", acts)
+		return ds
+	}
+	ask("porcupine", prune(acts))
+	if len(acts) <= unprunedOps {
+		ask("unpruned porcupine", acts)
+	}
+	return ds
+}
+
+func openOps(acts []act) int {
+	n := 0
+	for i := range acts {
+		if !acts[i].sure {
+			n++
+		}
+	}
+	return n
+}
 
 func porcupineCheck(acts []act, timeout time.Duration) porcupine.CheckResult {
 	return porcupine.CheckOperationsTimeout(model, operations(acts), timeout)
@@ -56,22 +90,6 @@ func operations(acts []act) []porcupine.Operation {
 		out = append(out, porcupine.Operation{ClientId: a.op.Process, Input: a, Call: a.call, Return: a.ret})
 	}
 	return out
-}
-
-// windows searches a key that is too long for one search, in windows of searchOps operations. It
-// returns a window that is not linearizable, or nil. Only a failure is conclusive: any part of a
-// linearizable history is linearizable if it includes the writes that it reads.
-func (s searcher) windows(acts []act) []act {
-	byCall := slices.Clone(acts)
-	slices.SortFunc(byCall, func(a, b act) int { return cmp.Compare(a.call, b.call) })
-	deadline := time.Now().Add(s.timeout)
-	for i := 0; i < len(byCall) && time.Now().Before(deadline); i += searchOps / 2 {
-		part := window(byCall, i, min(i+searchOps, len(byCall)))
-		if s.quick(part) == porcupine.Illegal {
-			return part
-		}
-	}
-	return nil
 }
 
 // window returns byCall[from:to] with the writers of all values that it reads, as plain puts. It
@@ -143,9 +161,9 @@ func selfContained(part, whole []act) bool {
 		case a.writes:
 			missing[value{a.name(), a.value}]--
 		}
-		absences = absences || a.absent && !a.writes
+		absences = absences || a.reads && a.absent
 	}
 	return !(absences && deletes > 0) && !slices.ContainsFunc(part, func(a act) bool {
-		return a.reads && !a.absent && missing[value{a.name(), a.seen}] != 0
+		return (a.reads || a.openCAS()) && !a.absent && missing[value{a.name(), a.seen}] != 0
 	})
 }

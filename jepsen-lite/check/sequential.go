@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/anishathalye/porcupine"
 
@@ -24,8 +25,9 @@ func sequential(r *record) Result {
 	var c Compared
 	var results []Result
 	spaces := r.sequentialSpaces()
-	for _, space := range slices.Sorted(maps.Keys(spaces)) {
-		results = append(results, r.checkSequential(space))
+	end := time.Now().Add(r.search.timeout)
+	for i, space := range slices.Sorted(maps.Keys(spaces)) {
+		results = append(results, r.checkSequential(space, time.Until(end)/time.Duration(len(spaces)-i)))
 	}
 	if len(results) == 0 {
 		return Result{Verdict: Invalid, Sentence: "no session has read a cp keyspace of one group at causal or above"}
@@ -80,7 +82,7 @@ func (r *record) byKey(judged func(*history.Op) bool) map[ref][]*history.Op {
 	return keys
 }
 
-func (r *record) checkSequential(space string) Result {
+func (r *record) checkSequential(space string, timeout time.Duration) Result {
 	proof := r.ledgersOf(space)[0].proveSessionOrder()
 	switch {
 	case proof.wrong != nil:
@@ -90,7 +92,7 @@ func (r *record) checkSequential(space string) Result {
 	case r.rich[space]:
 		return Result{Verdict: Unknown, Sentence: fmt.Sprintf("%s holds more than registers, and its revisions show no order", show(space))}
 	}
-	return r.interleave(space)
+	return r.interleave(space, timeout)
 }
 
 // proveSessionOrder compares the order of the revisions with that of each session. If even the
@@ -136,28 +138,28 @@ func (l *ledger) olderState(over, late *placement) *violation {
 }
 
 // interleave searches for an order that explains the values, without revisions.
-func (r *record) interleave(space string) Result {
+func (r *record) interleave(space string, timeout time.Duration) Result {
 	var acts []act
 	for _, k := range r.sortedKeys {
 		if k.keyspace != space {
 			continue
 		}
 		onKey := actsIf(sequenced, r.keys[k])
-		if _, ambiguous := r.ambiguous[k]; !ambiguous {
+		if _, ambiguous := r.ambiguous[k]; !ambiguous && !hasBlindRefusal(onKey) {
 			onKey = prune(onKey) // which needs values that identify their writes
 		}
 		acts = append(acts, onKey...)
 	}
-	s := searcher{timeout: r.search.timeout, check: interleaved}
-	if len(acts) <= patientOps {
-		switch s.run(acts) {
-		case porcupine.Ok:
-			return Result{Verdict: Pass, Stage: "search", Sentence: fmt.Sprintf("one order explains all %d operations", len(acts)) + in(space)}
-		case porcupine.Illegal:
-			return s.unordered(acts).result("search")
-		}
+	s := searcher{timeout: timeout, check: interleaved}
+	start := time.Now()
+	switch s.run(acts) {
+	case porcupine.Ok:
+		return Result{Verdict: Pass, Stage: "search", Sentence: fmt.Sprintf("one order explains all %d operations", len(acts)) + in(space)}
+	case porcupine.Illegal:
+		s.timeout -= time.Since(start)
+		return s.unordered(acts).result("search")
 	}
-	return Result{Verdict: Unknown, Stage: "search", Sentence: fmt.Sprintf("the revisions show no order, and %d operations are too many to search", len(acts)) + in(space)}
+	return Result{Verdict: Unknown, Stage: "search", Sentence: fmt.Sprintf("the revisions show no order, and the search found none for %d operations%s within %v", len(acts), in(space), r.search.timeout)}
 }
 
 // in names a keyspace at the end of a sentence, if it has a name.

@@ -2,13 +2,12 @@ package jepsen
 
 import (
 	"fmt"
-	"hash/maphash"
+	"slices"
 	"strings"
 	"time"
 
-	"github.com/anishathalye/porcupine"
-
 	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/linearize"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -18,7 +17,9 @@ type object interface {
 	steps(op *operation, h *History, o Options) []step
 	// initial returns the state at the beginning.
 	initial(o Options) string
-	// next returns the state after a step, and whether the step is possible in the state.
+	// next returns the state after a step, and whether the step is possible in the state. A
+	// step with the function :read must not change the state. The result for an open step may depend
+	// only on its f, args and seen.
 	next(state string, s *step) (string, bool)
 }
 
@@ -32,27 +33,35 @@ type step struct {
 	open   bool   // whether it happened is unknown
 }
 
-// searched returns a check that searches an order of the operations on each object, which is what
-// linearizability demands.
+// searched returns a check that looks for an order of the operations on each object, which is what
+// linearizability demands. The objects share the timeout.
 func searched(of object) func(*History, Options) check.Result {
 	return func(h *History, o Options) check.Result {
 		objects, reads := h.split(of, o)
-		m := modelOf(of, o)
 		out := check.Result{Verdict: check.Pass, Claim: "every operation takes effect at one instant between call and answer"}
 		out.Compared.Ops, out.Compared.ReadsOfOthers = len(h.ops), reads
-		deadline := time.Now().Add(o.Timeout)
-		for _, ops := range objects {
-			res, info := porcupine.CheckOperationsVerbose(m, ops, max(time.Until(deadline), time.Millisecond))
-			switch res {
-			case porcupine.Illegal:
-				out.Verdict = check.Fail
-				out.Sentence, out.Witness = explain(of, o, ops, info)
-				return out
-			case porcupine.Unknown:
-				out.Verdict, out.Sentence = check.Unknown, fmt.Sprintf("no order was found within %v, and it is not certain that there is none", o.Timeout)
+		undecided := len(objects)
+		linearize.Schedule(len(objects), o.Timeout, func(i int, deadline time.Time) linearize.Verdict {
+			if out.Verdict == check.Fail {
+				return linearize.NotLinearizable // one failure is enough
 			}
-		}
-		if out.Verdict == check.Pass {
+			res := historyOf(of, o, objects[i]).Check(deadline)
+			switch res.Verdict {
+			case linearize.Linearizable:
+				undecided--
+			case linearize.NotLinearizable:
+				out.Verdict = check.Fail
+				out.Sentence, out.Witness = explain(of, o, objects[i], res)
+			case linearize.Rejected:
+				out.Verdict, out.Sentence = check.Invalid, fmt.Sprintf("our own stages disagree: an order was found, but %v", res.Err)
+			}
+			return res.Verdict
+		})
+		switch {
+		case out.Verdict != check.Pass:
+		case undecided > 0:
+			out.Verdict, out.Sentence = check.Unknown, fmt.Sprintf("no order was found within %v, and it is not certain that there is none", o.Timeout)
+		default:
 			out.Sentence = fmt.Sprintf("%d operations have an order that explains all answers", len(h.ops))
 		}
 		return out
@@ -60,17 +69,18 @@ func searched(of object) func(*History, Options) check.Result {
 }
 
 // split returns the steps on each object, and how many of them have read something.
-func (h *History) split(of object, o Options) (objects [][]porcupine.Operation, reads int) {
+func (h *History) split(of object, o Options) (objects [][]*step, reads int) {
 	at := map[string]int{}
 	for i := range h.ops {
-		op := &h.ops[i]
-		for _, s := range of.steps(op, h, o) {
+		steps := of.steps(&h.ops[i], h, o)
+		for j := range steps {
+			s := &steps[j]
 			n, ok := at[s.object]
 			if !ok {
 				n = len(objects)
 				at[s.object], objects = n, append(objects, nil)
 			}
-			objects[n] = append(objects[n], porcupine.Operation{Input: &s, Call: op.call, Return: op.ret})
+			objects[n] = append(objects[n], s)
 			if s.seen != "" && s.seen != of.initial(o) || len(s.args) > 1 || s.f == ":dequeue" || s.f == ":acquire" {
 				reads++
 			}
@@ -79,52 +89,82 @@ func (h *History) split(of object, o Options) (objects [][]porcupine.Operation, 
 	return objects, reads
 }
 
-var seed = maphash.MakeSeed()
-
-func modelOf(of object, o Options) porcupine.Model {
-	return porcupine.Model{
-		Init:  func() any { return of.initial(o) },
-		Equal: func(a, b any) bool { return a == b },
-		Hash:  func(state any) uint64 { return maphash.String(seed, state.(string)) },
-		Step: func(state, input, _ any) (bool, any) {
-			next, ok := of.next(state.(string), input.(*step))
-			return ok, next
-		},
+// historyOf converts the steps on one object for package linearize.
+func historyOf(of object, o Options, steps []*step) *linearize.History[string] {
+	h := &linearize.History[string]{
+		Ops:  make([]linearize.Op, len(steps)),
+		Init: of.initial(o),
+		Step: func(state string, i int) (string, bool) { return of.next(state, steps[i]) },
+		Size: func(state string) int { return len(state) },
 	}
+	classes := map[string]int32{}
+	for i, s := range steps {
+		h.Ops[i] = linearize.Op{Call: s.call, Return: s.ret, Open: s.open, ReadOnly: s.f == ":read"}
+		if s.open {
+			effect := fmt.Sprintf("%q %q %q", s.f, s.args, s.seen)
+			if classes[effect] == 0 {
+				classes[effect] = int32(len(classes) + 1)
+			}
+			h.Ops[i].Class = classes[effect]
+		}
+	}
+	if _, ok := of.(register); ok {
+		h.Register = accesses(steps)
+	}
+	return h
 }
 
-// explain names the operation that fits nowhere in the longest order of the others.
-func explain(of object, o Options, ops []porcupine.Operation, info porcupine.LinearizationInfo) (string, []int64) {
-	var longest []porcupine.Operation
-	for _, part := range info.PartialLinearizationsOperations() {
-		for _, order := range part {
-			if len(order) > len(longest) {
-				longest = order
-			}
+// accesses describes the steps of a register. It returns nil if one of them is not a read, a write
+// or a cas.
+func accesses(steps []*step) []linearize.Access[string] {
+	out := make([]linearize.Access[string], len(steps))
+	for i, s := range steps {
+		switch {
+		case s.f == ":read":
+			out[i] = linearize.Access[string]{Test: linearize.Equal, Operand: s.seen}
+		case s.f == ":write":
+			out[i] = linearize.Access[string]{Writes: true, Value: s.args[0]}
+		case s.f == ":cas" && s.outcome == store.Failed:
+			out[i] = linearize.Access[string]{Test: linearize.NotEqual, Operand: s.args[0]}
+		case s.f == ":cas":
+			out[i] = linearize.Access[string]{Test: linearize.Equal, Operand: s.args[0], Writes: true, Value: s.args[1]}
+		default:
+			return nil
 		}
 	}
-	state, placed := of.initial(o), map[any]bool{}
-	for _, op := range longest {
-		state, _ = of.next(state, op.Input.(*step))
-		placed[op.Input] = true
+	return out
+}
+
+// explain names the operation that fits nowhere in the longest order of the others. If that order
+// is not known, it names the operations that contradict each other.
+func explain(of object, o Options, steps []*step, res linearize.Result) (sentence string, witness []int64) {
+	if res.Stuck < 0 {
+		return explainConflict(steps, res.Conflict)
 	}
-	var odd *step
-	for _, op := range ops {
-		if s := op.Input.(*step); !placed[s] && !s.open && (odd == nil || s.ret < odd.ret) {
-			odd = s
-		}
+	state, stuck := of.initial(o), steps[res.Stuck]
+	if len(res.Order) == 0 {
+		return fmt.Sprintf("no order explains all answers: at the beginning the state is %s, and %s does not fit", state, stuck), []int64{stuck.id}
 	}
-	if odd == nil {
+	for _, i := range res.Order {
+		state, _ = of.next(state, steps[i])
+	}
+	last := steps[res.Order[len(res.Order)-1]]
+	return fmt.Sprintf("no order explains all answers: after %d operations, the last of them %s, the state is %s, and %s does not fit", len(res.Order), last, state, stuck), []int64{last.id, stuck.id}
+}
+
+// explainConflict names the first operation of a conflict and the last ones.
+func explainConflict(steps []*step, conflict []int) (sentence string, witness []int64) {
+	const most = 8
+	if len(conflict) == 0 {
 		return "no order of the operations explains all answers", nil
 	}
-	sentence := fmt.Sprintf("no order explains all answers: at the beginning the state is %s, and %s does not fit", state, odd)
-	witness := []int64{odd.id}
-	if n := len(longest); n > 0 {
-		last := longest[n-1].Input.(*step)
-		sentence = fmt.Sprintf("no order explains all answers: after %d operations, the last of them %s, the state is %s, and %s does not fit", n, last, state, odd)
-		witness = []int64{last.id, odd.id}
+	slices.Sort(conflict)
+	sentence = fmt.Sprintf("no single order explains %d operations: ", len(conflict))
+	var names []string
+	for _, i := range slices.Delete(conflict, 1, 1+max(0, len(conflict)-most)) {
+		names, witness = append(names, steps[i].String()), append(witness, steps[i].id)
 	}
-	return sentence, witness
+	return sentence + strings.Join(names, "; "), witness
 }
 
 // String describes the step.
