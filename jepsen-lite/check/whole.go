@@ -98,6 +98,8 @@ func (l *ledger) placementOf(op *history.Op) (p placement, ok bool) {
 	switch {
 	case answered && len(seen) == 0:
 		return exactly()
+	case answered && p.lo == 0:
+		return placement{op: op}, true // without a revision, nothing ties the value to a version
 	case answered:
 		p.hi = math.MaxUint64
 		if next, ok := l.next(op.Key, p.lo); ok {
