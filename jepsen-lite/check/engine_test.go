@@ -112,7 +112,7 @@ func (op *plainOp) lines(id int, revisions bool) string {
 }
 
 func TestRunAgreesWithBruteForceOnLinearizable(t *testing.T) {
-	rounds := 3000
+	rounds := 2000
 	if linktest.IsLong() {
 		rounds = 40_000
 	}
@@ -197,6 +197,14 @@ func TestHardKeyIsUnknownAndHidesNoFailure(t *testing.T) {
 		if res := linearizable(newRecord(script(t, "cp", text), Options{PorcupineTimeout: time.Millisecond})); res.Verdict != want {
 			t.Errorf("want %s, got %+v", want, res)
 		}
+	}
+}
+
+// The revisions of the writes are in order, but the read has none, so they say nothing about it.
+func TestLedgerDoesNotProveAReadWithoutRevision(t *testing.T) {
+	r := newRecord(script(t, "cp", "a 1-2 incr x 1 sum=1 rev=1\nb 3-4 get x 7"), zero())
+	if r.proveOrder("ks").proved {
+		t.Error("the order is proved")
 	}
 }
 

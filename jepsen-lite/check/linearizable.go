@@ -193,7 +193,7 @@ func linearizable(r *record) Result {
 			if _, known := proofs[k.keyspace]; !known {
 				proofs[k.keyspace] = r.proveOrder(k.keyspace)
 			}
-			out = out.withGroupOrder(proofs[k.keyspace], r.multiKey[k.keyspace])
+			out = out.withGroupOrder(proofs[k.keyspace], r.acts[k], r.multiKey[k.keyspace])
 			r.keyVerdicts[k] = out
 			r.compareActs(&c, r.acts[k])
 		} else {
@@ -212,8 +212,10 @@ func linearizable(r *record) Result {
 // withGroupOrder combines the verdict on a key with the proof of the order of its whole group.
 // several means that there are operations with several keys, so that a pass of the key alone is no
 // proof.
-func (out keyVerdict) withGroupOrder(proof orderProof, several bool) keyVerdict {
+func (out keyVerdict) withGroupOrder(proof orderProof, acts []act, several bool) keyVerdict {
 	switch {
+	case out.verdict == Fail && (openOps(acts) > 0 || hasBlindRefusal(acts)):
+		// The ledger does not replay these acts, so its order does not contradict the failure.
 	case proof.proved && out.verdict == Fail:
 		out.verdict = Invalid
 		out.found = violationf(out.found.ops, "our own stages disagree: the ledger shows an order, and %s says there is none: %s", out.stage, out.found.sentence)

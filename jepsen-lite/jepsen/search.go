@@ -109,14 +109,14 @@ func historyOf(of object, o Options, steps []*step) *linearize.History[string] {
 		}
 	}
 	if _, ok := of.(register); ok {
-		h.Register = accesses(steps)
+		h.Register = registerAccesses(steps)
 	}
 	return h
 }
 
-// accesses describes the steps of a register. It returns nil if one of them is not a read, a write
+// registerAccesses describes the steps of a register. It returns nil if one of them is not a read, a write
 // or a cas.
-func accesses(steps []*step) []linearize.Access[string] {
+func registerAccesses(steps []*step) []linearize.Access[string] {
 	out := make([]linearize.Access[string], len(steps))
 	for i, s := range steps {
 		switch {

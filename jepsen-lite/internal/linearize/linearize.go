@@ -2,8 +2,8 @@
 // 1990). The checkers of all file formats use it.
 //
 // A register whose values identify their writes is decided in O(n log n) (zones.go). Every other
-// history is searched (search.go). Both ways only propose an order. The verdict is Linearizable
-// after the function replay has checked that order against the caller's model.
+// history is searched (search.go, strategy.go). Both ways only propose an order. The verdict is
+// Linearizable after the function replay has checked that order against the caller's model.
 package linearize
 
 import (
@@ -21,7 +21,7 @@ type Op struct {
 	// ReadOnly promises that the operation changes no state. It is optional and speeds up the search.
 	ReadOnly bool
 	// Class promises that Step treats all open operations of this class alike, unless it is 0. It is
-	// optional and speeds up the search.
+	// optional and speeds up the search, which tries lower classes first.
 	Class int32
 }
 
@@ -66,15 +66,15 @@ type Result struct {
 	Err error
 }
 
-// Check decides whether the history is linearizable. It stops at the deadline, but not before it
-// has done an amount of work that is linear in the number of operations. So the zero deadline
-// decides easy histories of any length.
+// Check decides whether the history is linearizable. A search stops at the deadline. If the
+// deadline is zero, it stops after an amount of work that is linear in the number of operations,
+// which decides easy histories of any length.
 func (h *History[S]) Check(deadline time.Time) Result {
 	var res Result
 	if h.Register != nil {
 		res = newRegister(h).check(deadline)
 	} else {
-		res = newSearch(h).run(deadline)
+		res = searchAny(h, deadline)
 	}
 	switch {
 	case res.Verdict == Linearizable:

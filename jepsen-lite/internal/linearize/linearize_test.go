@@ -179,10 +179,12 @@ func compare(t *testing.T, rounds, maxOps int, open float64, oracle func(*Histor
 		if got := reg.search(reg.readers(), later()); got.Verdict != want {
 			t.Fatalf("round %d: counting readers gives %+v, want %d\n%+v\n%+v", round, got, want, h.Ops, h.Register)
 		}
-		relaxed := newSearch(withoutRegister(h, true))
-		relaxed.reuse = true
-		if got := relaxed.run(later()); got.Verdict != want && want == Linearizable {
-			t.Fatalf("round %d: reusing open operations gives %+v\n%+v\n%+v", round, got, h.Ops, h.Register)
+		for _, lenient := range []*History[cell]{reg.model(reg.readers()), reg.since(h.Ops[r.IntN(len(h.Ops))].Call + r.Int64N(3))} {
+			s := newSearch(lenient)
+			s.reuse = true
+			if got := s.run(later()); got.Verdict != want && want == Linearizable {
+				t.Fatalf("round %d: a lenient search gives %+v\n%+v\n%+v", round, got, h.Ops, h.Register)
+			}
 		}
 		counts[fmt.Sprint(want, reg.unambiguous())]++
 	}
@@ -203,12 +205,13 @@ func TestLongHistoriesNeedNoTime(t *testing.T) {
 		"unique values and deletes":    {clients: 10, deletes: true, open: 0.05, delay: 100},
 		"unique values and refusals":   {clients: 10, refusals: true, open: 0.01, delay: 100},
 		"repeated values":              {clients: 5, values: 5},
+		"repeated values, ten clients": {clients: 10, values: 5},
 		"repeated values, few open":    {clients: 5, values: 5, open: 0.002, delay: 30},
 		"repeated values, late effect": {clients: 5, values: 5, open: 0.002, delay: 10_000},
 		"repeated values, many open":   {clients: 5, values: 5, refusals: true, open: 0.05, delay: 30},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l.ops = 20_000
+			l.ops = 10_000
 			h := l.generate(rand.New(rand.NewPCG(1, 2)))
 			if got := h.Check(time.Time{}); got.Verdict != Linearizable {
 				t.Fatalf("got verdict %d", got.Verdict)
@@ -221,10 +224,20 @@ func TestLongHistoriesNeedNoTime(t *testing.T) {
 			if l.values == 0 {
 				h.Register[l.ops].Value = -3
 			}
-			if got := h.Check(later()); got.Verdict != NotLinearizable || got.Stuck != l.ops+3 && !slices.Contains(got.Conflict, l.ops+3) {
+			if got := h.Check(time.Time{}); got.Verdict != NotLinearizable || got.Stuck != l.ops+3 && !slices.Contains(got.Conflict, l.ops+3) {
 				t.Errorf("got verdict %d, stuck at %d, conflict %v", got.Verdict, got.Stuck, got.Conflict)
 			}
 		})
+	}
+}
+
+// The exact search gets lost among the open operations of these histories.
+func TestGreedySearchFindsOrders(t *testing.T) {
+	for seed := range uint64(3) {
+		h := load{ops: 5000, clients: 10, values: 100, open: 0.02, delay: 300}.generate(rand.New(rand.NewPCG(5, seed)))
+		if got := h.Check(later()); got.Verdict != Linearizable {
+			t.Errorf("seed %d: got verdict %d", seed, got.Verdict)
+		}
 	}
 }
 

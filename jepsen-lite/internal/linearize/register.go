@@ -156,6 +156,9 @@ func (r *register) classify() {
 		if r.ops[i].Open {
 			if classes[*a] == 0 {
 				classes[*a] = int32(len(classes) + 1)
+				if a.Test == Equal {
+					classes[*a] *= -1 // tried first, which saves the writes that fit anywhere
+				}
 			}
 			r.ops[i].Class = classes[*a]
 		}
@@ -205,49 +208,3 @@ func (r *register) readers() []int32 {
 	}
 	return readers
 }
-
-// cell is the state of a register in a search.
-type cell struct {
-	value  int32
-	unread int32 // operations that must still find the value before it is replaced
-}
-
-// search searches for an order in which each value stays until the given number of readers have
-// found it. Counting the readers reveals a wrong choice at once. The price is that the search stops
-// at the write that a stale read missed, and not at the read.
-func (r *register) search(readers []int32, deadline time.Time) Result {
-	h := &History[cell]{Ops: r.ops, Init: cell{0, readers[0]}, Step: func(c cell, op int) (cell, bool) {
-		a := r.access[op]
-		if a.Test != Any && (c.value == a.Operand) != (a.Test == Equal) {
-			return c, false
-		}
-		if a.Test == Equal && c.unread > 0 && !r.ops[op].Open {
-			c.unread--
-		}
-		if !a.Writes {
-			return c, true
-		}
-		return cell{a.Value, readers[a.Value]}, c.unread == 0
-	}}
-	exact := newSearch(h)
-	res := exact.run(time.Time{})
-	if res.Verdict != Undecided {
-		return res
-	}
-	if len(exact.classes) > 0 {
-		// Most failures do not depend on which open operations are used up, and the exact search
-		// would try all combinations of them.
-		relaxed := newSearch(h)
-		relaxed.reuse = true
-		if res = relaxed.run(halfwayTo(deadline)); res.Verdict == NotLinearizable {
-			if exact.longestDepth == relaxed.longestDepth {
-				res.Order = exact.longest
-			}
-			return res
-		}
-	}
-	return exact.run(deadline)
-}
-
-// halfwayTo returns the time in the middle between now and the deadline.
-func halfwayTo(deadline time.Time) time.Time { return time.Now().Add(time.Until(deadline) / 2) }

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// freeWork is the work per placed operation that a search may do regardless of its deadline. One
+	// freeWork is the work per placed operation that a search may do if its deadline is zero. One
 	// unit is about one call of Step.
 	freeWork = 200
 	// clockWork is the work between two looks at the clock.
@@ -41,13 +41,18 @@ type search[S comparable] struct {
 	// reuse lets each open operation take effect any number of times. Such a search is fast, but it
 	// can only refute, and it needs a model with finitely many states.
 	reuse bool
+	// greedy treats a dead end as one for any set of used open operations. Such a search is fast,
+	// but it can only find an order, and cannot refute.
+	greedy bool
+	// maxSetbacks stops the search after so many dead ends without progress, unless it is 0.
+	maxSetbacks int
 
 	required []int32 // by Return; an index in it is a rank
 	rank     []int32 // by operation; for an open one, the index of its class
 	// next and prev link the ranks of the unplaced required operations in the order of their calls.
 	// len(required) is the head of the list.
 	next, prev []int32
-	classes    []class // by their first call
+	classes    []class // by Op.Class
 
 	stack  []frame[S]
 	placed []bool // by operation
@@ -114,18 +119,14 @@ func newSearch[S comparable](h *History[S]) *search[S] {
 
 // groupOpen sorts the open operations into classes.
 func (s *search[S]) groupOpen(byCall []int32) {
-	index := map[int32]int{}
-	for _, i := range byCall {
-		op := s.Ops[i]
-		if !op.Open || op.ReadOnly {
-			continue
+	open := slices.DeleteFunc(slices.Clone(byCall), func(i int32) bool { return !s.Ops[i].Open || s.Ops[i].ReadOnly })
+	slices.SortStableFunc(open, func(a, b int32) int { return cmp.Compare(s.Ops[a].Class, s.Ops[b].Class) })
+	for at, i := range open {
+		if c := s.Ops[i].Class; at == 0 || c == 0 || c != s.Ops[open[at-1]].Class {
+			s.classes = append(s.classes, class{})
 		}
-		c, known := index[op.Class]
-		if !known || op.Class == 0 {
-			c = len(s.classes)
-			index[op.Class], s.classes = c, append(s.classes, class{})
-		}
-		s.classes[c].ops, s.rank[i] = append(s.classes[c].ops, i), int32(c)
+		last := len(s.classes) - 1
+		s.classes[last].ops, s.rank[i] = append(s.classes[last].ops, i), int32(last)
 	}
 }
 
@@ -135,12 +136,12 @@ func (s *search[S]) top() *frame[S] { return &s.stack[len(s.stack)-1] }
 // horizon returns the latest time at which the next operation of the order can have been called.
 func (s *search[S]) horizon() int64 { return s.Ops[s.required[s.top().due]].Return }
 
-// run searches until it has a verdict, or until the deadline has passed and the free work is done.
-// After the verdict Undecided, another call continues the search.
+// run searches until it has a verdict or must stop. After the verdict Undecided, another call
+// continues the search.
 func (s *search[S]) run(deadline time.Time) Result {
-	for nextLook := s.work; s.depth < len(s.required); {
+	for nextLook := s.work + clockWork; s.depth < len(s.required); {
 		if s.work >= nextLook {
-			if s.work > freeWork*int64(s.longestDepth+50) && !time.Now().Before(deadline) {
+			if s.mustStop(deadline) {
 				return Result{Stuck: -1}
 			}
 			nextLook = s.work + clockWork
@@ -150,6 +151,16 @@ func (s *search[S]) run(deadline time.Time) Result {
 		}
 	}
 	return Result{Verdict: Linearizable, Searched: true, Order: s.longest, Stuck: -1}
+}
+
+func (s *search[S]) mustStop(deadline time.Time) bool {
+	switch {
+	case s.maxSetbacks > 0 && s.setbacks > s.maxSetbacks:
+		return true
+	case deadline.IsZero():
+		return s.work > freeWork*int64(s.longestDepth+50)
+	}
+	return time.Now().After(deadline)
 }
 
 // extend makes the next possible move of the top frame. It returns false if there is none.
@@ -203,10 +214,6 @@ func (s *search[S]) extendWithOpen(horizon int64) bool {
 		c, firstPass := &s.classes[move%n], move < n
 		f.move++
 		s.work++
-		if s.Ops[c.ops[0]].Call > horizon {
-			f.move += int32(n - 1 - move%n) // the remaining classes begin even later
-			continue
-		}
 		if c.used == len(c.ops) || s.Ops[c.ops[c.used]].Call > horizon {
 			continue
 		}
@@ -264,6 +271,9 @@ func (s *search[S]) enter(op int32, state S) bool {
 // operations that are used now.
 func (s *search[S]) atDeadEnd() bool {
 	for d := s.cache().get(position[S]{s.set, s.top().state}); d != nil; d = d.next {
+		if s.greedy {
+			return true
+		}
 		l := d.used
 		for s.work++; l != nil && !l.current && s.placed[l.op]; l = l.rest {
 			s.work++
