@@ -192,7 +192,7 @@ func TestHardKeyIsUnknownAndHidesNoFailure(t *testing.T) {
 	for i := range 40 {
 		fmt.Fprintf(&hard, "s%d %d-? incr hard %d\n", i, i+1, 2<<i)
 	}
-	hard.WriteString("b 50-51 get hard 1\n")
+	hard.WriteString("b 50-51 get hard 1 rev=9\n")
 	for want, text := range map[Verdict]string{Unknown: hard.String(), Fail: hard.String() + "b 52-53 put x 1\nb 54-55 get x nil"} {
 		if res := linearizable(newRecord(script(t, "cp", text), Options{PorcupineTimeout: time.Millisecond})); res.Verdict != want {
 			t.Errorf("want %s, got %+v", want, res)

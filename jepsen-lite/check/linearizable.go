@@ -60,25 +60,15 @@ type keyStages struct {
 func (r *record) judgeKeys(keys []ref) {
 	end := time.Now().Add(r.search.timeout)
 	stages := make([]keyStages, len(keys))
-	groupProved := map[string]bool{}
 	linearize.Schedule(len(keys), r.search.timeout, func(i int, deadline time.Time) linearize.Verdict {
-		space, acts, s := keys[i].keyspace, r.actsOf(keys[i]), &stages[i]
+		acts, s := r.actsOf(keys[i]), &stages[i]
 		if deadline.IsZero() {
 			*s = r.linearStages(keys[i], acts)
 		}
 		if len(s.decisions) == 0 {
 			s.decisions = decideByEngine(acts, deadline)
 		}
-		if len(s.decisions) > 0 {
-			return s.verdict()
-		}
-		if _, known := groupProved[space]; !known {
-			groupProved[space] = r.rich[space] && r.proveOrder(space).proved
-		}
-		if groupProved[space] {
-			return linearize.Linearizable // see withGroupOrder
-		}
-		return linearize.Undecided
+		return s.verdict()
 	})
 	spare := searcher{timeout: min(r.search.timeout/10, time.Until(end)), check: r.search.check}
 	end = time.Now().Add(spare.timeout)
@@ -214,8 +204,8 @@ func linearizable(r *record) Result {
 // proof.
 func (out keyVerdict) withGroupOrder(proof orderProof, acts []act, several bool) keyVerdict {
 	switch {
-	case out.verdict == Fail && (openOps(acts) > 0 || hasBlindRefusal(acts)):
-		// The ledger does not replay these acts, so its order does not contradict the failure.
+	case out.verdict != Pass && (openOps(acts) > 0 || hasBlindRefusal(acts)):
+		// The ledger does not replay these acts, so it neither contradicts a search nor replaces one.
 	case proof.proved && out.verdict == Fail:
 		out.verdict = Invalid
 		out.found = violationf(out.found.ops, "our own stages disagree: the ledger shows an order, and %s says there is none: %s", out.stage, out.found.sentence)
