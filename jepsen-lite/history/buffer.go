@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
 	"sync"
@@ -37,7 +38,7 @@ func (b *Buffer) History() (*History, error) {
 	if full {
 		return nil, b.tooLong()
 	}
-	return Read(bytes.NewReader(text))
+	return readText(bufio.NewReader(bytes.NewReader(text)), Defaults{}, false) // Limit replaces MaxSize
 }
 
 func (b *Buffer) tooLong() error {

@@ -17,4 +17,6 @@
 // Only seq orders events. If no line has one, only the lines of each session are in order. t_ns is for
 // durations and diagrams. The operations of a session are ordered if they do not overlap. An operation
 // without a session is not ordered with any other. Unknown fields are kept and ignored.
+//
+// The last line may say how the history was judged: see Judgement.
 package history

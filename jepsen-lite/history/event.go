@@ -171,8 +171,6 @@ type Event struct {
 	Dump   *Dump
 
 	Line []byte
-
-	line int // its number in the file, from 1; 0 once the history has been read
 }
 
 // head has the common fields of all lines. Pointers distinguish missing fields from zero.

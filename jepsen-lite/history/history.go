@@ -3,11 +3,10 @@ package history
 import (
 	"bufio"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
+	"sort"
 	"time"
 
 	"github.com/dialkv/dialkv/store"
@@ -16,19 +15,61 @@ import (
 // History is a whole record, with its events in order of seq and the lines of each operation
 // joined.
 type History struct {
-	Events   []Event
-	Ops      []Op // by Begin
+	Events   []Event // empty after Load; see Position
+	Ops      []Op    // by Begin
 	Faults   []Window
 	Replicas []Replica
 	Torn     bool // the last line was incomplete and is not in Events
 	Order    Order
+
+	Skipped   []Skipped  // lines that are not part of any operation, fault or replica
+	Judgement *Judgement // how the history was judged, if the file says so
+
+	entries  []entry  // one for each event, in the same order
+	text     *spool   // the lines, if Events is empty
+	defaults Defaults // with which the history was read
+	lastSeq  int64    // the largest seq in the file, or noSeq
+}
+
+// Position locates an event in time and in its file.
+type Position struct {
+	Seq  int64
+	T    time.Duration
+	Line int // from 1; 0 if the history was not read from a file
+}
+
+// NumEvents returns the number of events, also if Events is empty after Load.
+func (h *History) NumEvents() int {
+	if h.text != nil {
+		return len(h.entries)
+	}
+	return len(h.Events)
+}
+
+// Position returns the position of the event with index i, in the order of seq.
+func (h *History) Position(i int) Position {
+	if len(h.entries) != h.NumEvents() {
+		return Position{Seq: h.Events[i].Seq, T: h.Events[i].T}
+	}
+	e := h.entries[i]
+	return Position{Seq: e.seq, T: e.t, Line: int(e.line)}
+}
+
+// PositionOf returns the position of the first event at or after seq, or the zero Position if there is
+// none.
+func (h *History) PositionOf(seq int64) Position {
+	i := sort.Search(h.NumEvents(), func(i int) bool { return h.Position(i).Seq >= seq })
+	if i == h.NumEvents() {
+		return Position{}
+	}
+	return h.Position(i)
 }
 
 // Length returns the time of the last event.
 func (h *History) Length() time.Duration {
 	var last time.Duration
-	for i := range h.Events {
-		last = max(last, h.Events[i].T)
+	for i := range h.NumEvents() {
+		last = max(last, h.Position(i).T)
 	}
 	return last
 }
@@ -43,113 +84,35 @@ func (h *History) InFault(seq int64) bool {
 	return false
 }
 
-// WriteTo writes the original lines, including unknown fields.
+// WriteTo writes the original lines, including unknown fields, and then the Judgement, if there is one.
 func (h *History) WriteTo(w io.Writer) (int64, error) {
 	buf := bufio.NewWriter(w)
 	var n int64
+	write := func(line []byte) error {
+		k, _ := buf.Write(line)
+		n += int64(k) + 1
+		return buf.WriteByte('\n') // also returns the error of Write
+	}
+	err := h.eachLine(write)
+	if err == nil && h.Judgement != nil && h.NumEvents() > 0 {
+		err = write(h.judgementLine())
+	}
+	if err = cmp.Or(err, buf.Flush()); err != nil {
+		return n, fmt.Errorf("history: write: %w", err)
+	}
+	return n, nil
+}
+
+// eachLine calls f with the line of each event, until f returns an error.
+func (h *History) eachLine(f func(line []byte) error) error {
+	if h.text != nil {
+		return h.text.each(func(_ int, line []byte) error { return f(line) })
+	}
 	for i := range h.Events {
-		k, err := buf.Write(append(slices.Clip(h.Events[i].Line), '\n'))
-		n += int64(k)
-		if err != nil {
-			return n, fmt.Errorf("history: write: %w", err)
+		if err := f(h.Events[i].Line); err != nil {
+			return err
 		}
 	}
-	return n, buf.Flush()
-}
-
-// join pairs the lines of operations, faults and dumps. The events must be sorted and valid.
-func join(events []Event) (*History, error) {
-	calls := 0
-	for i := range events {
-		if events[i].Type == Invoke {
-			calls++
-		}
-	}
-	h := &History{Events: events, Ops: make([]Op, 0, calls)}
-	ops := make(map[int64]int, calls)
-	for i := range events {
-		e := &events[i]
-		switch e.Type {
-		case Invoke:
-			if _, twice := ops[e.OpID]; twice {
-				return nil, lineError(e.line, "op_id %d is invoked twice", e.OpID)
-			}
-			ops[e.OpID] = len(h.Ops)
-			h.Ops = append(h.Ops, begin(e))
-		case Complete:
-			k, known := ops[e.OpID]
-			if !known {
-				return nil, lineError(e.line, "op_id %d completes before it is invoked", e.OpID)
-			}
-			if err := h.Ops[k].complete(e); err != nil {
-				return nil, lineError(e.line, "%w", err)
-			}
-		case WatchAt:
-			k, known := ops[e.OpID]
-			if !known || h.Ops[k].Kind != Watch || h.Ops[k].End != Open {
-				return nil, lineError(e.line, "op_id %d is no watch in progress", e.OpID)
-			}
-			h.Ops[k].Changes = append(h.Ops[k].Changes, *e.Change)
-		case FaultAt:
-			h.fault(e)
-		}
-	}
-	h.Replicas = replicas(events)
-	end := h.Length()
-	for i := range h.Ops {
-		if h.Ops[i].End == Open {
-			h.Ops[i].Stop = end
-		}
-	}
-	for i := range h.Faults {
-		if h.Faults[i].End == Open {
-			h.Faults[i].Stop = end
-		}
-	}
-	for i := range events {
-		events[i].line = 0
-	}
-	return h, nil
-}
-
-func begin(e *Event) Op {
-	op := Op{ID: e.OpID, Call: *e.Call, Begin: e.Seq, End: Open, Start: e.T}
-	op.Outcome = store.Unclear
-	if op.Kind == Delete && op.Call.Value == "" {
-		op.Call.Value = "delete#" + strconv.FormatInt(op.ID, 10)
-	}
-	return op
-}
-
-func (o *Op) complete(e *Event) error {
-	if o.End != Open {
-		return fmt.Errorf("op_id %d completes twice", o.ID)
-	}
-	o.Answer, o.End, o.Stop = *e.Answer, e.Seq, e.T
-	if o.Found != nil || o.Kind != Get && o.Kind != CAS {
-		return nil
-	}
-	if err := o.findValue(e.Line); err != nil {
-		return err
-	}
-	if o.Kind == Get && o.OK() && o.Found == nil {
-		return fmt.Errorf("op_id %d is a get that is ok and has neither found nor value", o.ID)
-	}
-	return nil
-}
-
-// findValue sets Found from the value in the line of the answer, if there is one. The value null means
-// that the key was absent.
-func (o *Op) findValue(line []byte) error {
-	var has struct {
-		Value  json.RawMessage `json:"value"`
-		Values json.RawMessage `json:"values"`
-	}
-	if err := json.Unmarshal(line, &has); err != nil || has.Value == nil && has.Values == nil {
-		return err
-	}
-	found := string(has.Value) != "null"
-	o.Found = &found
 	return nil
 }
 
@@ -175,59 +138,4 @@ func (h *History) AddInit(value string) {
 	}
 	slices.Reverse(writes) // the last one has the first place
 	h.Ops = append(writes, h.Ops...)
-}
-
-// fault opens a window, or closes the oldest open one with the same name. It prefers a window with
-// the same detail. An end without an open window is ignored.
-func (h *History) fault(e *Event) {
-	f := e.Fault
-	if f.Phase == Begin {
-		h.Faults = append(h.Faults, Window{Fault: f.Name, Detail: f.Detail, Begin: e.Seq, End: Open, Start: e.T})
-		return
-	}
-	open := func(w Window) bool { return w.Fault == f.Name && w.End == Open }
-	i := slices.IndexFunc(h.Faults, func(w Window) bool { return open(w) && w.Detail == f.Detail })
-	if i < 0 {
-		i = slices.IndexFunc(h.Faults, open)
-	}
-	if i >= 0 {
-		h.Faults[i].End, h.Faults[i].Stop = e.Seq, e.T
-		h.Faults[i].Since, h.Faults[i].Until = f.Since, f.Until
-	}
-}
-
-// replicas returns the last complete dump of each replica, or an incomplete one if there is no
-// other.
-func replicas(events []Event) []Replica {
-	type id struct{ node, keyspace, group string }
-	open, last := map[id]*Replica{}, map[id]*Replica{}
-	var order []id
-	for i := range events {
-		d := events[i].Dump
-		if d == nil {
-			continue
-		}
-		k := id{d.Node, d.Keyspace, d.Group}
-		r := open[k]
-		if r == nil {
-			r = &Replica{Node: d.Node, Keyspace: d.Keyspace, Group: d.Group, Seq: events[i].Seq}
-			open[k] = r
-		}
-		if last[k] == nil {
-			last[k] = r
-			order = append(order, k)
-		}
-		if events[i].Type == DumpKey {
-			r.Keys = append(r.Keys, *d)
-			continue
-		}
-		r.Whole, r.Vector, r.Revision, r.Since = true, d.Vector, d.Revision, cmp.Or(d.Since, r.Seq-1)
-		last[k] = r
-		delete(open, k)
-	}
-	out := make([]Replica, 0, len(order))
-	for _, k := range order {
-		out = append(out, *last[k])
-	}
-	return out
 }

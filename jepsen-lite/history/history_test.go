@@ -372,7 +372,7 @@ func TestEncodeIsRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e, err := parse(line, "")
+		e, err := new(parser).parse(line)
 		if err != nil || !reflect.DeepEqual(*e.Call, call) {
 			t.Fatalf("%v: got %+v of %s", err, e.Call, line)
 		}
@@ -396,7 +396,9 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			t.Fatalf("written and not read: %v", err)
 		}
-		h.Torn = false
+		for _, x := range []*History{h, g} { // these depend on the layout of the file
+			x.Torn, x.Skipped, x.entries = false, nil, nil
+		}
 		if !reflect.DeepEqual(h, g) {
 			t.Fatalf("read\n%+v\nthen\n%+v", h, g)
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 )
@@ -22,59 +21,60 @@ const (
 // noSeq is the Seq of an event whose line has none.
 const noSeq = -1
 
-// numbering checks and completes the seq of the lines.
-type numbering struct {
-	order Order
-	lines map[int64]int // by seq
-}
-
-// add checks the seq of the next line. Without an order, the first line decides: a seq means RealTime,
-// and none means SessionOrder.
-func (n *numbering) add(e *Event, line int) error {
-	e.line = line
-	first, twice := n.lines[e.Seq]
-	_, absent := n.lines[noSeq]
-	switch {
-	case len(n.lines) > 0 && absent != (e.Seq == noSeq):
+// checkSeq checks that a line has a seq if and only if the first one has. If no order was given, the
+// first line decides: a seq means RealTime, and none means SessionOrder.
+func (b *builder) checkSeq(seq int64) error {
+	switch h := b.h; {
+	case len(h.entries) > 0 && (h.entries[0].seq == noSeq) != (seq == noSeq):
 		return errors.New("seq must be on all lines or on none")
-	case n.order == "" && e.Seq == noSeq:
-		n.order = SessionOrder
-	case n.order == "":
-		n.order = RealTime
-	case twice && e.Seq != noSeq && n.order != SessionOrder:
-		return fmt.Errorf("seq %d is on line %d already; if only the order within each session is known, use --order session", e.Seq, first)
+	case h.Order == "" && seq == noSeq:
+		h.Order = SessionOrder
+	case h.Order == "":
+		h.Order = RealTime
 	}
-	n.lines[e.Seq] = line
 	return nil
 }
 
-// sort sorts the events by seq, and those without a seq of their own by line. Then it numbers them
-// again if several had the same seq or none.
-func (n *numbering) sort(events []Event) {
-	slices.SortFunc(events, func(a, b Event) int { return cmp.Or(cmp.Compare(a.Seq, b.Seq), a.line-b.line) })
-	if _, absent := n.lines[noSeq]; !absent && len(n.lines) == len(events) {
-		return
+// sortEntries sorts the entries by seq, and those without a seq of their own by line. Then it numbers
+// them again if several had the same seq or none.
+func (h *History) sortEntries() error {
+	slices.SortFunc(h.entries, func(a, b entry) int { return cmp.Or(cmp.Compare(a.seq, b.seq), cmp.Compare(a.line, b.line)) })
+	renumber := false
+	for i, e := range h.entries {
+		twice := i > 0 && h.entries[i-1].seq == e.seq
+		if twice && e.seq != noSeq && h.Order != SessionOrder {
+			return lineError(int(e.line), "seq %d is on line %d already; if only the order within each session is known, use --order session", e.seq, h.entries[i-1].line)
+		}
+		renumber = renumber || twice || e.seq == noSeq
+		h.lastSeq = e.seq
 	}
-	for i := range events {
-		events[i].Seq = int64(i + 1)
+	if renumber {
+		for i := range h.entries {
+			h.entries[i].seq = int64(i + 1)
+		}
 	}
+	return nil
+}
+
+// namesProcess reports whether the line of a call has the field process.
+func namesProcess(c *Call, line []byte) bool {
+	var has struct {
+		Process *int `json:"process"`
+	}
+	return c.Process != 0 || json.Unmarshal(line, &has) == nil && has.Process != nil
 }
 
 // nameSessions names the session of each operation after its process, if no operation has a session.
-func (h *History) nameSessions() {
-	if slices.ContainsFunc(h.Ops, func(o Op) bool { return o.Session != "" }) {
-		return
-	}
-	processes := map[int64]string{} // by op_id
-	for i := range h.Events {
-		var has struct {
-			Process *int `json:"process"`
-		}
-		if e := &h.Events[i]; e.Type == Invoke && json.Unmarshal(e.Line, &has) == nil && has.Process != nil {
-			processes[e.OpID] = strconv.Itoa(*has.Process)
+func (b *builder) nameSessions() {
+	ops := b.h.Ops
+	for i := range ops {
+		if ops[i].Session != "" {
+			return
 		}
 	}
-	for i := range h.Ops {
-		h.Ops[i].Session = processes[h.Ops[i].ID]
+	for i := range ops {
+		if b.hasProcess[i] {
+			ops[i].Session = strconv.Itoa(ops[i].Process)
+		}
 	}
 }
