@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/jepsen"
 	"github.com/dialkv/dialkv/jepsen-lite/report"
+	"github.com/dialkv/dialkv/jepsen-lite/scenario"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -122,7 +123,7 @@ func (a *app) checkFile(file io.Reader, path string, o replayOptions) (r replaye
 	} else if beginning, _ := text.Peek(text.Size()); jepsen.Recognizes(string(beginning)) {
 		r.report, r.refused = o.checkForeign(text)
 	} else {
-		h, r.report, r.refused = a.checkOwn(text, o)
+		h, r.report, r.refused = a.checkOwn(path, text, o)
 	}
 	if r.refused == nil && o.report != "" {
 		r.report.Path, r.unwritten = report.Write(o.report, h, r.report, report.Run{History: path})
@@ -149,7 +150,7 @@ func fileExists(path string) bool {
 }
 
 // checkOwn checks a history in the format of kvctl.
-func (a *app) checkOwn(text *bufio.Reader, o replayOptions) (*history.History, check.Report, error) {
+func (a *app) checkOwn(path string, text *bufio.Reader, o replayOptions) (*history.History, check.Report, error) {
 	for _, name := range o.claims {
 		if !slices.Contains(check.Names(), name) {
 			return nil, check.Report{}, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("there is no checker %q", name), Try: "one of " + strings.Join(check.Names(), ", ")}
@@ -161,14 +162,15 @@ func (a *app) checkOwn(text *bufio.Reader, o replayOptions) (*history.History, c
 	case o.model != "":
 		return nil, check.Report{}, &store.Error{Code: store.Invalid, Msg: "--model is for histories of other tools; each line of this one names its operation", Try: "the same without --model"}
 	}
-	h, err := history.ReadWith(text, history.Defaults{Mode: o.mode, Init: o.init, Order: history.Order(o.order)})
+	h, err := history.Load(text, history.Defaults{Mode: o.mode, Init: o.init, Order: history.Order(o.order)})
 	if err != nil {
 		return nil, check.Reject(err), nil
 	}
 	if h.Torn {
 		a.progress("the last line is cut off; its operation is unknown")
 	}
-	return h, check.Run(h, check.Options{Claims: o.claims, Floor: o.floor, PorcupineTimeout: o.timeout}), nil
+	h.Judgement = scenario.Recall(h, path)
+	return h, check.Replay(h, check.Options{Claims: o.claims, Floor: o.floor, PorcupineTimeout: o.timeout}), nil
 }
 
 // checkForeign checks a history of another tool.

@@ -263,13 +263,7 @@ func (r *record) expiredOnReplicaAP(k ref, puts []*history.Op) *violation {
 }
 
 // timeOf returns the time of the line with this seq.
-func (r *record) timeOf(seq int64) time.Duration {
-	i, _ := slices.BinarySearchFunc(r.h.Events, seq, func(e history.Event, seq int64) int { return cmp.Compare(e.Seq, seq) })
-	if i == len(r.h.Events) {
-		return 0
-	}
-	return r.h.Events[i].T
-}
+func (r *record) timeOf(seq int64) time.Duration { return r.h.PositionOf(seq).T }
 
 // ttlResult returns the result for keys and values with a TTL. It is Invalid if no read found one
 // gone.

@@ -46,10 +46,10 @@ func (t Table) recoveryMS() *int64 {
 // Availability counts the served calls per node, kind, level and phase. A call belongs to the phase
 // in which it began.
 func Availability(h *history.History) Table {
-	rows := map[Row]*Row{}
+	rows, rowOf := map[Row]*Row{}, rowsOf(h)
 	for i := range h.Ops {
 		op := &h.Ops[i]
-		id := rowOf(h, op)
+		id := rowOf(op)
 		row := rows[id]
 		if row == nil {
 			row = &Row{}
@@ -74,12 +74,19 @@ func Availability(h *history.History) Table {
 	return t
 }
 
-func rowOf(h *history.History, op *history.Op) Row {
-	row := Row{Node: op.Node, Side: side(h, op.Node), Keyspace: op.Keyspace, Op: string(op.Kind), Phase: phase(h, op.Begin)}
-	if !op.Write() {
-		row.Level = asked(op)
+// rowsOf returns a function that returns the row of an operation, without its numbers.
+func rowsOf(h *history.History) func(*history.Op) Row {
+	sides := map[string]string{} // by node
+	return func(op *history.Op) Row {
+		if _, known := sides[op.Node]; !known {
+			sides[op.Node] = side(h, op.Node)
+		}
+		row := Row{Node: op.Node, Side: sides[op.Node], Keyspace: op.Keyspace, Op: string(op.Kind), Phase: phase(h, op.Begin)}
+		if !op.Write() {
+			row.Level = asked(op)
+		}
+		return row
 	}
-	return row
 }
 
 // served reports whether a call was answered at the level that was asked for. A conflict is an
@@ -144,10 +151,10 @@ func recovery(h *history.History) (time.Duration, bool) {
 			healed = w
 		}
 	}
-	stopped, again := map[Row]bool{}, map[Row]time.Duration{}
+	stopped, again, rowOf := map[Row]bool{}, map[Row]time.Duration{}, rowsOf(h)
 	for i := range h.Ops {
 		op := &h.Ops[i]
-		id := rowOf(h, op)
+		id := rowOf(op)
 		id.Phase = ""
 		switch {
 		case h.InFault(op.Begin) && !served(op):

@@ -72,7 +72,7 @@ func OrderOf(h *history.History, keyspace, key string, witness []int64) Order {
 		acts = window(acts, from, from+pictureOps)
 	}
 	ops := operations(acts)
-	end := h.Events[len(h.Events)-1].Seq + 1
+	end := h.Position(h.NumEvents()-1).Seq + 1
 	for i := range ops {
 		op := acts[i].op
 		ops[i].Return = min(ops[i].Return, end)

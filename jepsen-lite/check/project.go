@@ -28,12 +28,21 @@ func richSpaces(h *history.History) map[string]bool {
 			rich[op.Keyspace] = true
 		}
 	}
-	for i := range h.Ops {
-		if appends(&h.Ops[i]) {
-			delete(rich, h.Ops[i].Keyspace) // its txns are checked together, by strictSerializable
-		}
+	for space := range listSpaces(h) {
+		delete(rich, space) // its txns are checked together, for an isolation level
 	}
 	return rich
+}
+
+// listSpaces returns the keyspaces that hold lists.
+func listSpaces(h *history.History) map[string]bool {
+	lists := map[string]bool{}
+	for i := range h.Ops {
+		if appends(&h.Ops[i]) {
+			lists[h.Ops[i].Keyspace] = true
+		}
+	}
+	return lists
 }
 
 // callName identifies a request to the store, which may be sent several times.
@@ -60,7 +69,7 @@ func repeats(h *history.History) map[*history.Op]bool {
 // The merged operation begins with the first attempt and has the first successful answer.
 func (r *record) calls() []*history.Op {
 	named := map[callName]*history.Op{}
-	var ops []*history.Op
+	ops := make([]*history.Op, 0, len(r.h.Ops))
 	for i := range r.h.Ops {
 		op := &r.h.Ops[i]
 		name := callName{op.Keyspace, op.Request}

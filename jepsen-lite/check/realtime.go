@@ -2,7 +2,6 @@ package check
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -33,7 +32,12 @@ var withoutClock = Result{Verdict: Unknown, Sentence: "the history has no times 
 
 // timeless reports whether all events have the same time.
 func timeless(h *history.History) bool {
-	return !slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.T != h.Events[0].T })
+	for i := range h.NumEvents() {
+		if h.Position(i).T != h.Position(0).T {
+			return false
+		}
+	}
+	return true
 }
 
 // realTime reports whether the history orders the operations of different sessions.

@@ -41,6 +41,7 @@ type record struct {
 	ambiguous   map[ref][2]*history.Op         // two writes of the same value to a key, which then identifies neither
 	unsupported map[string][]*history.Op       // by keyspace: writes that no checker supports
 	lww         map[string]bool                // ap keyspaces of registers: true for lww, false for siblings
+	lists       map[string]bool                // keyspaces that hold lists
 	types       map[ref]*typedOps              // keys of counters, sets and maps
 
 	// For rich keyspaces, see richSpaces: the acts of all operations by key, and the ledgers of
@@ -75,7 +76,7 @@ func newRecord(h *history.History, o Options) *record {
 		h:         h, wiped: o.Wiped, handmade: o.Floor != nil && *o.Floor == 0, timeless: timeless(h), search: searcher{timeout: timeout, check: porcupineCheck},
 		keys: map[ref][]*history.Op{}, writers: map[ref]map[string]*history.Op{}, written: map[ref]bool{},
 		ambiguous: map[ref][2]*history.Op{}, unsupported: map[string][]*history.Op{},
-		lww: policies(h), types: map[ref]*typedOps{}, keyVerdicts: map[ref]keyVerdict{},
+		lww: policies(h), lists: listSpaces(h), types: map[ref]*typedOps{}, keyVerdicts: map[ref]keyVerdict{},
 		rich: richSpaces(h), multiKey: map[string]bool{}, leases: map[string][]*history.Op{},
 		acts: map[ref][]act{}, repeated: repeats(h), ledgers: map[string][]*ledger{}, skews: skews(h),
 	}
@@ -240,7 +241,11 @@ func (r *record) any(f func(*history.Op) bool) bool {
 	return false
 }
 
-func (r *record) promisesStrong() bool { return r.any(strong) }
+// promisesStrong reports whether an operation must be linearizable. Transactions on lists do not count,
+// because the checkers of isolation levels judge them.
+func (r *record) promisesStrong() bool {
+	return r.any(func(op *history.Op) bool { return strong(op) && (op.Kind != history.Txn || !r.lists[op.Keyspace]) })
+}
 
 // inCausalOrder reports whether an operation is part of the causal order. It must be on a single
 // register that is not opaque, in a keyspace that has no other kinds of operations.

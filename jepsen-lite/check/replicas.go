@@ -55,26 +55,25 @@ func (r *record) upToDumps(o Options) *record {
 		}
 		read[rep.Keyspace] = reading{min(when.since, rep.Since), max(when.until, rep.Seq)}
 	}
-	var ops []history.Op
-	later := false
-	for _, op := range r.h.Ops {
+	over := func(op *history.Op) bool {
 		when, dumped := read[op.Keyspace]
-		switch {
-		case !dumped || op.End <= when.since || op.End == history.Open && op.Begin < when.until:
-		case op.Begin < when.until && op.Write() && !op.Failed():
-			later = true
-			op.Answer, op.End = history.Answer{Outcome: store.Unclear}, history.Open
-		default:
-			later = true
-			continue
-		}
-		ops = append(ops, op)
+		return !dumped || op.End <= when.since || op.End == history.Open && op.Begin < when.until
 	}
-	if !later {
+	if !r.any(func(op *history.Op) bool { return !over(op) }) {
 		return r
 	}
 	h := *r.h
-	h.Ops = ops
+	h.Ops = make([]history.Op, 0, len(r.h.Ops))
+	for i := range r.h.Ops {
+		switch op := &r.h.Ops[i]; {
+		case over(op):
+			h.Ops = append(h.Ops, *op)
+		case op.Begin < read[op.Keyspace].until && op.Write() && !op.Failed():
+			open := *op
+			open.Answer, open.End = history.Answer{Outcome: store.Unclear}, history.Open
+			h.Ops = append(h.Ops, open)
+		}
+	}
 	return newRecord(&h, o)
 }
 

@@ -116,7 +116,8 @@ func run(h *history.History, o Options) Report {
 			rep.Checkers = append(rep.Checkers, unknownChecker(name))
 		}
 	}
-	rep.Verdict = Worst(rep.Checkers)
+	rep.Verdict, rep.options = Worst(rep.Checkers), &o
+	rep.addCoverage(rec)
 	return rep
 }
 

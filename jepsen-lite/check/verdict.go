@@ -69,7 +69,8 @@ type Report struct {
 	Checkers     []Result `json:"checkers"`
 	Availability []Row    `json:"availability"`
 
-	// Skipped counts the lines of the file that no checker has used.
+	// Skipped counts the lines of the file that were not used, and those of operations that only the
+	// checkers outcomes and versions have seen.
 	Skipped []history.Skipped `json:"skipped,omitempty"`
 
 	Operations Outcomes  `json:"operations"`
@@ -78,6 +79,8 @@ type Report struct {
 
 	RecoveryMS *int64 `json:"recovery_ms"` // from the last heal until every kind of operation that a fault stopped was ok again; null if there is none or it never was
 	Path       string `json:"report"`
+
+	options *Options // of Run; see Judgement
 }
 
 // maxWitness limits the operations in a witness, so that a person can follow them.

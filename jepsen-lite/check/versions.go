@@ -22,7 +22,7 @@ func versions(r *record) Result {
 			continue
 		}
 		v := r.checkRevisions(k)
-		if v == nil && r.realTime() && len(r.unsupported[k.keyspace]) == 0 && !r.opaque(k) {
+		if v == nil && slices.ContainsFunc(ops, hasRevision) && r.realTime() && len(r.unsupported[k.keyspace]) == 0 && !r.opaque(k) {
 			v = r.misordered(k)
 		}
 		if v != nil {
@@ -43,6 +43,8 @@ func versions(r *record) Result {
 	}
 	return Result{Verdict: Pass, Compared: c, Sentence: fmt.Sprintf("every revision and dot seen by %d operations names one write", c.Ops)}
 }
+
+func hasRevision(op *history.Op) bool { return op.Revision != nil || op.Replaced != nil }
 
 func (r *record) size(space string) int {
 	n := 0

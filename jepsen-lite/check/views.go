@@ -50,9 +50,12 @@ func scan(r *record) Result {
 }
 
 func (r *record) hasWatches() bool {
-	return r.any(func(op *history.Op) bool {
-		return op.Kind == history.Watch && (op.Mode == "cp" || op.Since != "" || slices.ContainsFunc(op.Changes, func(ch history.Change) bool { return ch.Vector != "" }))
-	})
+	return r.any(func(op *history.Op) bool { return op.Kind == history.Watch && watchHasOrder(op) })
+}
+
+// watchHasOrder reports whether the changes of a watch have revisions or vectors to be judged by.
+func watchHasOrder(op *history.Op) bool {
+	return op.Mode == "cp" || op.Since != "" || slices.ContainsFunc(op.Changes, func(ch history.Change) bool { return ch.Vector != "" })
 }
 
 // watch checks each watch against the revisions. Its changes must be in order, without duplicates,

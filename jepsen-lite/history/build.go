@@ -43,10 +43,17 @@ type builder struct {
 	faults     int
 }
 
+// roomForInit is the number of keys whose initial writes can be added without a copy of all operations.
+const roomForInit = 1 << 14
+
 // build decodes and joins the lines.
 func build(src *source, d Defaults) (*History, error) {
 	h := &History{Torn: src.torn > 0, Order: d.Order, Judgement: src.judgement, defaults: d}
-	h.Ops, h.entries = make([]Op, 0, src.calls), make([]entry, 0, src.events)
+	room := src.calls
+	if d.Init != "" {
+		room += min(src.calls, roomForInit)
+	}
+	h.Ops, h.entries = make([]Op, 0, room), make([]entry, 0, src.events)
 	if src.text.compress {
 		h.text = &src.text
 	} else {

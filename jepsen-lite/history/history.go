@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"sort"
 	"time"
 
@@ -119,23 +118,33 @@ func (h *History) eachLine(f func(line []byte) error) error {
 // AddInit adds a write of the value to each key, before all other operations. It adds none if the
 // value is empty.
 func (h *History) AddInit(value string) {
-	if value == "" {
-		return
+	if value != "" {
+		h.Ops = append(initialWrites(value, h.firstOfKeys()), h.Ops...)
 	}
+}
+
+// firstOfKeys returns the first operation on each key.
+func (h *History) firstOfKeys() (first []*Op) {
 	type name struct{ keyspace, key string }
 	keys := map[name]bool{}
-	var writes []Op
 	for i := range h.Ops {
 		o := &h.Ops[i]
 		if n := (name{o.Keyspace, o.Key}); o.Key != "" && !keys[n] {
-			keys[n] = true
-			at := -2 * int64(len(keys))
-			writes = append(writes, Op{
-				ID: at, Call: Call{Process: -1, Kind: Put, Keyspace: o.Keyspace, Mode: o.Mode, Conflict: o.Conflict, Key: o.Key, Value: value},
-				Answer: Answer{Outcome: store.OK}, Begin: at - 1, End: at,
-			})
+			keys[n], first = true, append(first, o)
 		}
 	}
-	slices.Reverse(writes) // the last one has the first place
-	h.Ops = append(writes, h.Ops...)
+	return first
+}
+
+// initialWrites returns a write of the value to the key of each operation, sorted by Begin.
+func initialWrites(value string, ops []*Op) []Op {
+	writes := make([]Op, len(ops))
+	for i, o := range ops {
+		at := -2 * int64(i+1)
+		writes[len(ops)-1-i] = Op{
+			ID: at, Call: Call{Process: -1, Kind: Put, Keyspace: o.Keyspace, Mode: o.Mode, Conflict: o.Conflict, Key: o.Key, Value: value},
+			Answer: Answer{Outcome: store.OK}, Begin: at - 1, End: at,
+		}
+	}
+	return writes
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // ErrEmpty is returned for a history without operations and dumps.
@@ -72,7 +73,13 @@ func readText(in *bufio.Reader, d Defaults, lean bool) (*History, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.AddInit(d.Init)
+	if d.Init != "" {
+		first := h.firstOfKeys()
+		if copied := len(h.Ops)+len(first) > cap(h.Ops); copied && lean && src.cost+int64(len(h.Ops)+2*len(first))*costOfCall > maxMemory {
+			return nil, tooLarge("with the initial values of %d keys, the history needs more than %d MiB of memory", len(first), maxMemory>>20)
+		}
+		h.Ops = slices.Insert(h.Ops, 0, initialWrites(d.Init, first)...)
+	}
 	if len(h.Ops) == 0 && len(h.Replicas) == 0 {
 		return nil, ErrEmpty
 	}

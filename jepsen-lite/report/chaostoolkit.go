@@ -80,7 +80,7 @@ func newToolkitJournal(h *history.History, rep check.Report, run Run) toolkitJou
 	j := toolkitJournal{
 		Experiment: experiment{
 			Version: "1.0.0", Title: cmp.Or(run.Title, "a judged history"), Tags: []string{"jepsen-lite"},
-			Description: fmt.Sprintf("%d operations, seed %d, verdict %s", len(h.Ops), rep.Seed, rep.Verdict),
+			Description: fmt.Sprintf("%d operations, seed %d, verdict %s", len(h.Ops), rep.Seed, rep.Verdict.Label()),
 			Hypothesis:  hypothesis{Title: "every claim holds", Probes: []step{}},
 			Method:      []step{}, Rollbacks: []step{},
 			Runtime: map[string]any{"hypothesis": map[string]string{"strategy": "after-method-only"}},

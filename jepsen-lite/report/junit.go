@@ -68,7 +68,7 @@ func junit(h *history.History, rep check.Report, run Run) ([]byte, error) {
 			t.Failure = &problem{string(c.Verdict), c.Sentence, evidence(h, c)}
 		default:
 			s.Errors++
-			t.Error = &problem{string(c.Verdict), c.Sentence, evidence(h, c)}
+			t.Error = &problem{string(c.Verdict), c.Verdict.Label() + ": " + c.Sentence, evidence(h, c)}
 		}
 		s.Cases = append(s.Cases, t)
 	}

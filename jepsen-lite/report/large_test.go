@@ -105,7 +105,7 @@ func TestWhatIsNoHistoryIsInvalidAndSaysWhy(t *testing.T) {
 		if rep.Verdict != check.Invalid || !strings.Contains(said, c.why) || len(said) > 2100 {
 			t.Errorf("%s: %s, %.200q", name, rep.Verdict, said)
 		}
-		if !strings.Contains(page, "∅ invalid") || len(page) > bounded {
+		if !strings.Contains(page, "∅ not checked") || len(page) > bounded {
 			t.Errorf("%s: the page does not say that it is invalid", name)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -46,7 +47,7 @@ func Begin(dir string, run Run, seed int64) error {
 
 // Write writes index.html, results.json, junit.xml, journal.json and history.jsonl into dir, and
 // returns the path of the page. It does not write history.jsonl if the history was read from that
-// file. h may be nil.
+// file. Otherwise its last line records how the history was judged, for check.Replay. h may be nil.
 //
 // Each file is replaced as a whole or not at all, results.json first. If a file cannot be written,
 // the others are written nevertheless, and the error names the file.
@@ -71,7 +72,7 @@ func Write(dir string, h *history.History, rep check.Report, run Run) (path stri
 	} {
 		all = errors.Join(all, writePart(dir, f.name, f.make))
 	}
-	return path, errors.Join(all, writeHistory(dir, h, run))
+	return path, errors.Join(all, writeHistory(dir, h, rep, run))
 }
 
 // writePart writes one file of the report. It returns a panic of content as an error.
@@ -94,15 +95,21 @@ func indented(v any) ([]byte, error) {
 }
 
 // writeHistory writes the history, unless it was read from the same file.
-func writeHistory(dir string, h *history.History, run Run) error {
+func writeHistory(dir string, h *history.History, rep check.Report, run Run) error {
 	path := filepath.Join(dir, "history.jsonl")
 	if there, err := os.Stat(path); err == nil && run.History != "" {
 		if source, err := os.Stat(run.History); err == nil && os.SameFile(there, source) {
 			return nil
 		}
 	}
-	var out bytes.Buffer
-	if _, err := h.WriteTo(&out); err != nil {
+	judged := *h
+	judged.Judgement = rep.Judgement()
+	size, err := judged.WriteTo(io.Discard) // a buffer that grows would take three times the memory
+	if err != nil {
+		return err
+	}
+	out := bytes.NewBuffer(make([]byte, 0, size))
+	if _, err := judged.WriteTo(out); err != nil {
 		return err
 	}
 	return replaceFile(dir, "history.jsonl", out.Bytes())

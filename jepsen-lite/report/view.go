@@ -40,7 +40,6 @@ type view struct {
 	Began        string
 	Report       check.Report
 	Ops          int
-	Events       int
 	Length       string
 	Torn         bool
 	Faults       int
@@ -76,7 +75,7 @@ type witnessOp struct {
 func newView(h *history.History, rep check.Report, run Run) view {
 	v := view{
 		Style: template.CSS(pageStyle), Title: cmp.Or(run.Title, "a judged history"),
-		Report: rep, Ops: len(h.Ops), Events: len(h.Events), Torn: h.Torn, Faults: len(h.Faults),
+		Report: rep, Ops: len(h.Ops), Torn: h.Torn, Faults: len(h.Faults),
 		Length: fmt.Sprintf("%.1f s", h.Length().Seconds()), Wrong: failures(h, rep),
 		Plots: plots(h), Staleness: staleness(rep.Staleness),
 		Recovery: "not measured: no fault ended, or some operation never succeeded again",
@@ -211,7 +210,7 @@ func verdictText(v check.Verdict) string {
 	case check.Unknown:
 		return "? unknown"
 	default:
-		return "∅ invalid"
+		return "∅ " + check.Invalid.Label()
 	}
 }
 

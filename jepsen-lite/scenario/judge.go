@@ -40,7 +40,11 @@ func (r *Recording) Judge() (Outcome, error) {
 	}
 	rep.Verdict = check.Worst(rep.Checkers)
 	if r.o.Dir != "" {
-		rep.Path, err = report.Write(r.o.Dir, h, rep, r.about)
+		about := r.about
+		if h != nil {
+			about.History = "" // the file is written again, with the record of how it was judged
+		}
+		rep.Path, err = report.Write(r.o.Dir, h, rep, about)
 	} else {
 		err = nil
 	}

@@ -139,7 +139,9 @@ func Record(ctx context.Context, cluster Cluster, o Options) (*Recording, error)
 	return &Recording{o: o, about: about, findings: done, history: recorded}, nil
 }
 
-func historyIn(dir string) string { return filepath.Join(dir, "history.jsonl") }
+const historyFile = "history.jsonl"
+
+func historyIn(dir string) string { return filepath.Join(dir, historyFile) }
 
 // createHistory creates the file of the history in the report's directory. Each line is written at
 // once, so that the history survives a crash of the process.

@@ -39,11 +39,14 @@ func onCluster(t *testing.T, nodes int, f func(t *testing.T, c *localcluster.Mem
 	})
 }
 
-// recorded carries out a plan, and judges it outside of the bubble.
+// recorded carries out a plan, and judges it outside of the bubble. It also replays the report.
 func recorded(t *testing.T, o scenario.Options, on func(*localcluster.Memory) scenario.Cluster) scenario.Outcome {
 	t.Helper()
 	var r *scenario.Recording
 	o.Progress = func(line string) { t.Log(line) }
+	if o.Dir == "" {
+		o.Dir = t.TempDir()
+	}
 	onCluster(t, 5, func(t *testing.T, c *localcluster.Memory) {
 		var err error
 		if r, err = scenario.Record(t.Context(), on(c), o); err != nil {
@@ -60,6 +63,7 @@ func recorded(t *testing.T, o scenario.Options, on func(*localcluster.Memory) sc
 	for _, c := range out.Checkers {
 		t.Logf("%-20s %-8s %s", c.Name, c.Verdict, c.Sentence)
 	}
+	wantSameOnReplay(t, out)
 	return out
 }
 

@@ -1,0 +1,250 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/jepsen-lite/isolation"
+	"github.com/dialkv/dialkv/store"
+)
+
+// This file finds the operations that the checkers of a report have not judged.
+
+// coverage knows which operations the checkers of a report have judged. It leaves out the checkers that
+// do not compare an answer with the order of the writes, such as outcomes, versions, levels and raft.
+type coverage struct {
+	r   *record
+	ran map[string]bool // by name
+
+	isolation  bool            // the checker of an isolation level ran
+	sequential map[string]bool // the keyspaces that sequential has judged
+	expiring   map[ref]bool    // the keys that ttl has judged
+	observed   map[string]bool // the keyspaces with an answer or a dump that was judged
+}
+
+func newCoverage(r *record, results []Result) *coverage {
+	c := &coverage{r: r, ran: map[string]bool{}, expiring: map[ref]bool{}, observed: map[string]bool{}}
+	for _, res := range results {
+		if !r.realTime() && !slices.Contains(orderFree, res.Name) {
+			continue
+		}
+		_, isLevel := isolation.ParseLevel(res.Name)
+		c.ran[res.Name], c.isolation = true, c.isolation || isLevel
+	}
+	if c.ran["sequential"] {
+		c.sequential = r.sequentialSpaces()
+	}
+	for _, op := range r.ops {
+		if op.TTL > 0 && c.ran["ttl"] {
+			c.expiring[key(op)] = true
+		}
+	}
+	for _, op := range r.ops {
+		if !c.observed[op.Keyspace] && !op.Write() && informs(op) && c.judgedRead(op) {
+			c.observed[op.Keyspace] = true
+		}
+	}
+	if c.ran["durability"] || c.ran["resurrection"] || c.ran["siblings"] {
+		for _, rep := range r.h.Replicas {
+			c.observed[rep.Keyspace] = true
+		}
+	}
+	return c
+}
+
+// informs reports whether an operation can tell anything about the data. A read without an answer cannot,
+// and neither can a write that was refused without a look at its key.
+func informs(op *history.Op) bool {
+	return op.OK() || op.Code == store.Conflict || op.Write() && op.Unclear() || len(op.Changes) > 0
+}
+
+// judged reports whether a checker has judged an operation for which there is a model.
+func (c *coverage) judged(op *history.Op) bool {
+	switch {
+	case op.Kind == history.Txn && c.r.lists[op.Keyspace]:
+		return c.isolation
+	case op.Kind == history.Lock || op.Kind == history.Unlock:
+		return c.ran["lock"]
+	case c.r.repeated[op]:
+		return c.ran["exactly-once"]
+	case !op.Write():
+		return c.judgedRead(op)
+	case isTyped(op):
+		return c.ran[op.Conflict]
+	}
+	return c.observed[op.Keyspace] || c.linearized(op) || op.Lock != "" && c.ran["lock"] ||
+		op.Kind == history.Incr && c.ran["exactly-once"] || op.Kind == history.Txn && c.ran["bank"]
+}
+
+func (c *coverage) linearized(op *history.Op) bool {
+	return c.ran["linearizable"] && strong(op) && !c.r.opaque(key(op))
+}
+
+func (c *coverage) judgedRead(op *history.Op) bool {
+	switch {
+	case op.Kind == history.Watch:
+		return c.ran["watch"] && watchHasOrder(op)
+	case op.Kind == history.Scan:
+		return c.ran["scan"] && (op.Mode == "cp" || len(op.Vectors) > 0) || c.linearized(op)
+	case isTyped(op):
+		return c.ran[op.Conflict]
+	}
+	return c.linearized(op) || c.sequential[op.Keyspace] && sequenced(op) || c.expiring[key(op)] ||
+		c.ran["staleness"] && mustShow(op) != nil || c.judgedInSession(op)
+}
+
+func (c *coverage) judgedInSession(op *history.Op) bool {
+	if !c.r.inSession(op) || !c.r.inCausalOrder(op) {
+		return false
+	}
+	causal := c.ran["causal"] || c.ran["monotonic-writes"] || c.ran["writes-follow-reads"] || c.ran["causal-convergence"] && c.r.lww[op.Keyspace]
+	return causal && atLeastCausal(op) || c.ran["read-your-writes"] && ownWrites(op) || c.ran["monotonic-reads"] && ownReads(op)
+}
+
+// kindsOfPolicy has the kinds of operations, besides get, delete, scan and watch, that the checkers know
+// for each conflict policy of ap.
+var kindsOfPolicy = map[string][]history.Kind{
+	"lww":      {history.Put, history.CAS},
+	"siblings": {history.Put, history.CAS},
+	"counter":  {history.Incr},
+	"set":      {history.Add, history.Remove},
+	"map":      {history.Put, history.Remove},
+}
+
+// withoutModel names the operation if no checker can judge it, and returns "" otherwise.
+func (r *record) withoutModel(op *history.Op) string {
+	if op.Mode == "ap" {
+		return withoutModelOnAP(op)
+	}
+	switch {
+	case op.Kind == history.Add || op.Kind == history.Remove:
+		return fmt.Sprintf("%s on cp", op.Kind)
+	case op.Kind == history.Get && len(op.Values) > 1:
+		return "get on cp that returns several values"
+	case op.Kind != history.Txn:
+		return ""
+	case r.lists[op.Keyspace]:
+		return withoutModelOnLists(op)
+	case slices.ContainsFunc(op.Else, func(s history.Step) bool { return s.Kind == history.Append }):
+		return "txn that appends in its else"
+	}
+	if _, _, answered := op.Branch(); op.OK() && !answered {
+		return "txn whose answer lacks held or does not match its steps"
+	}
+	return ""
+}
+
+func withoutModelOnAP(op *history.Op) string {
+	policy := cmp.Or(op.Conflict, "lww")
+	kinds, known := kindsOfPolicy[policy]
+	if !known {
+		return "conflict policy " + show(policy)
+	}
+	if _, err := store.ParseW(op.W); err != nil && op.W != store.WDefault.String() {
+		return "w " + show(op.W)
+	}
+	switch op.Kind {
+	case history.Get, history.Delete, history.Scan, history.Watch:
+		return ""
+	}
+	if slices.Contains(kinds, op.Kind) {
+		return ""
+	}
+	return fmt.Sprintf("%s on ap with the policy %s", op.Kind, policy)
+}
+
+func withoutModelOnLists(op *history.Op) string {
+	if len(op.If)+len(op.Else) > 0 {
+		return "txn with if or else in a keyspace of lists"
+	}
+	for i, s := range op.Then {
+		switch {
+		case s.Kind != history.Get && s.Kind != history.Append:
+			return fmt.Sprintf("txn with the step %s in a keyspace of lists", s.Kind)
+		case s.Kind == history.Get && op.OK() && i >= len(op.Steps):
+			return "txn whose answer does not match its steps"
+		}
+	}
+	return ""
+}
+
+// whyUnjudged returns the reason for an operation that has a model and was not judged, or "" if it was
+// judged.
+func (c *coverage) whyUnjudged(op *history.Op) string {
+	judged := c.judged(op)
+	switch {
+	case judged && op.Kind == history.Get && !isTyped(op) && level(op) == "bounded" && mustShow(op) == nil:
+		return "get at level bounded without a valid bound: its staleness was not judged"
+	case judged:
+		return ""
+	case op.Kind != history.Get:
+		return fmt.Sprintf("%s on %s: none of the claims covers it", op.Kind, op.Mode)
+	case level(op) == "eventual":
+		return fmt.Sprintf("get at level eventual on %s: it promises no order", op.Mode)
+	case caller(op) == "" && !strong(op):
+		return fmt.Sprintf("get at level %s on %s without a session: none of the claims covers it", show(level(op)), op.Mode)
+	}
+	return fmt.Sprintf("get at level %s on %s: none of the claims covers it", show(level(op)), op.Mode)
+}
+
+// addCoverage counts the lines that the checkers of the report have not judged. If an operation without a
+// model has succeeded, it replaces a pass by a refusal that names the operation.
+func (rep *Report) addCoverage(r *record) {
+	c := newCoverage(r, rep.Checkers)
+	skipped := skipCounter{h: r.h, list: slices.Clone(r.h.Skipped), index: map[string]int{}}
+	for _, op := range r.forbidden {
+		if !c.ran["rights"] {
+			skipped.add(op, "forbidden operations: only the claim rights covers them")
+		}
+	}
+	for i := range r.h.Ops {
+		op := &r.h.Ops[i]
+		if initial(op) || !informs(op) {
+			continue
+		}
+		name := r.withoutModel(op)
+		if name == "" {
+			skipped.add(op, c.whyUnjudged(op))
+			continue
+		}
+		skipped.add(op, name+": no checker knows it")
+		if op.OK() && rep.Verdict == Pass {
+			rep.Verdict, rep.Checkers = Invalid, append(rep.Checkers, Result{
+				Name: "history", Claim: "the checkers know all operations", Verdict: Invalid,
+				Sentence: clip("no checker knows this operation: " + name), Witness: []int64{op.ID},
+			})
+		}
+	}
+	rep.Skipped = skipped.list
+}
+
+// maxReasons limits the list of skipped lines, because a reason may quote the history.
+const maxReasons = 100
+
+// skipCounter counts the lines of operations by reason.
+type skipCounter struct {
+	h     *history.History
+	list  []history.Skipped
+	index map[string]int // by reason
+}
+
+// add counts the lines of an operation, unless the reason is empty.
+func (s *skipCounter) add(op *history.Op, reason string) {
+	if reason == "" {
+		return
+	}
+	if _, known := s.index[reason]; !known && len(s.list) >= maxReasons {
+		reason = "other operations that were not judged"
+	}
+	if _, known := s.index[reason]; !known {
+		s.index[reason] = len(s.list)
+		s.list = append(s.list, history.Skipped{Reason: reason, First: s.h.PositionOf(op.Begin).Line})
+	}
+	lines := &s.list[s.index[reason]].Lines
+	*lines += 1 + len(op.Changes)
+	if op.End != history.Open {
+		*lines++
+	}
+}

@@ -1,0 +1,59 @@
+package scenario_test
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/jepsen-lite/scenario"
+)
+
+// wantSameOnReplay replays the report of a run as kvctl check replay does, and then as if an earlier
+// version had written it. Both must have the verdicts of the run.
+func wantSameOnReplay(t *testing.T, out scenario.Outcome) {
+	t.Helper()
+	path := filepath.Join(filepath.Dir(out.Path), "history.jsonl")
+	file, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	h, err := history.Load(file, history.Defaults{})
+	if err != nil {
+		if out.Verdict != check.Invalid {
+			t.Errorf("the run has the verdict %s, and its history cannot be read: %v", out.Verdict, err)
+		}
+		return
+	}
+	recorded := h.Judgement
+	h.Judgement = nil
+	t.Logf("DEFAULT %s %v %v", check.Run(h, check.Options{}).Verdict, out.Skipped, wrong(check.Run(h, check.Options{})))
+	for source, judgement := range map[string]*history.Judgement{"history.jsonl": recorded, "results.json": scenario.Recall(h, path)} {
+		h.Judgement = judgement
+		if got := check.Replay(h, check.Options{}); got.Verdict != out.Verdict || !maps.Equal(verdicts(got), verdicts(out.Report)) {
+			t.Errorf("by %s the replay has the verdicts %v, and the run %v", source, verdicts(got), verdicts(out.Report))
+		}
+	}
+}
+
+func wrong(rep check.Report) (s []string) {
+	for _, res := range rep.Checkers {
+		if res.Verdict != check.Pass {
+			s = append(s, res.Name+" "+res.Sentence)
+		}
+	}
+	return s
+}
+
+// verdicts returns the verdicts by checker, without the result that only a replay has.
+func verdicts(rep check.Report) map[string]check.Verdict {
+	byName := map[string]check.Verdict{}
+	for _, res := range rep.Checkers {
+		byName[res.Name] = res.Verdict
+	}
+	delete(byName, "record")
+	return byName
+}
