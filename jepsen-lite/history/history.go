@@ -93,8 +93,8 @@ func (h *History) WriteTo(w io.Writer) (int64, error) {
 		return buf.WriteByte('\n') // also returns the error of Write
 	}
 	err := h.eachLine(write)
-	if err == nil && h.Judgement != nil && h.NumEvents() > 0 {
-		err = write(h.judgementLine())
+	if last := h.judgementLine(); err == nil && last != nil {
+		err = write(last)
 	}
 	if err = cmp.Or(err, buf.Flush()); err != nil {
 		return n, fmt.Errorf("history: write: %w", err)

@@ -47,10 +47,16 @@ type trailer struct {
 	Judged *Judgement `json:"judged"`
 }
 
-// judgementLine returns the line of the history's Judgement.
+// judgementLine returns the line of the history's Judgement, or nil if there is nothing to record.
 func (h *History) judgementLine() []byte {
+	if h.Judgement == nil || h.NumEvents() == 0 {
+		return nil
+	}
 	j := *h.Judgement
 	j.Mode, j.Init, j.Order = h.defaults.Mode, h.defaults.Init, h.defaults.Order
+	if fields, _ := json.Marshal(j); string(fields) == "{}" {
+		return nil
+	}
 	t := trailer{T: h.Length().Nanoseconds(), Type: FaultAt, Fault: Fault{Name: judgementFault, Phase: End}, Events: h.NumEvents(), Judged: &j}
 	if h.lastSeq != noSeq {
 		seq := max(h.lastSeq, h.Position(h.NumEvents()-1).Seq) + 1

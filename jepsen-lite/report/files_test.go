@@ -155,3 +155,10 @@ func TestHistoryIsThatOfTheReport(t *testing.T) {
 		}
 	}
 }
+
+func TestPageShowsSkippedLines(t *testing.T) {
+	page, _, _ := write(t, fixture(t, "torn-line"))
+	if !strings.Contains(page, "Lines that were not checked") || !strings.Contains(page, "the last line is cut off") {
+		t.Error("the page does not show the torn line")
+	}
+}
