@@ -30,22 +30,12 @@ func wantSameOnReplay(t *testing.T, out scenario.Outcome) {
 	}
 	recorded := h.Judgement
 	h.Judgement = nil
-	t.Logf("DEFAULT %s %v %v", check.Run(h, check.Options{}).Verdict, out.Skipped, wrong(check.Run(h, check.Options{})))
 	for source, judgement := range map[string]*history.Judgement{"history.jsonl": recorded, "results.json": scenario.Recall(h, path)} {
 		h.Judgement = judgement
 		if got := check.Replay(h, check.Options{}); got.Verdict != out.Verdict || !maps.Equal(verdicts(got), verdicts(out.Report)) {
 			t.Errorf("by %s the replay has the verdicts %v, and the run %v", source, verdicts(got), verdicts(out.Report))
 		}
 	}
-}
-
-func wrong(rep check.Report) (s []string) {
-	for _, res := range rep.Checkers {
-		if res.Verdict != check.Pass {
-			s = append(s, res.Name+" "+res.Sentence)
-		}
-	}
-	return s
 }
 
 // verdicts returns the verdicts by checker, without the result that only a replay has.
