@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -168,6 +169,11 @@ func (a *app) checkOwn(path string, text *bufio.Reader, o replayOptions) (*histo
 	}
 	if h.Torn {
 		a.progress("the last line is cut off; its operation is unknown")
+	}
+	// A large history is most of the heap and lives until the end, so the default of the collector would
+	// double the memory.
+	if len(h.Ops) > 200_000 && a.getenv("GOGC") == "" {
+		debug.SetGCPercent(25)
 	}
 	h.Judgement = scenario.Recall(h, path)
 	return h, check.Replay(h, check.Options{Claims: o.claims, Floor: o.floor, PorcupineTimeout: o.timeout}), nil

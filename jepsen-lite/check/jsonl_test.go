@@ -73,7 +73,7 @@ func peakRSS(b *testing.B) (done func()) {
 	}
 }
 
-// BenchmarkJSONL reads and checks a file as kvctl check replay does.
+// BenchmarkJSONL reads and checks a file as kvctl check replay does, with its setting of the collector.
 //
 //	go test ./jepsen-lite/check -run - -bench JSONL -benchtime 1x
 func BenchmarkJSONL(b *testing.B) {
@@ -87,12 +87,16 @@ func BenchmarkJSONL(b *testing.B) {
 			if err := writeRegisters(file, ops); err != nil {
 				b.Fatal(err)
 			}
+			defer debug.SetGCPercent(debug.SetGCPercent(100))
 			defer peakRSS(b)()
 			defer processorTime(b)()
 			for b.Loop() {
 				h, err := history.Load(io.NewSectionReader(file, 0, history.MaxSize), history.Defaults{})
 				if err != nil {
 					b.Fatal(err)
+				}
+				if len(h.Ops) > 200_000 {
+					debug.SetGCPercent(25)
 				}
 				if rep := Replay(h, Options{}); rep.Verdict != Pass || len(rep.Skipped) > 0 {
 					b.Errorf("%s: %+v, skipped %v", rep.Verdict, rep.Checkers, rep.Skipped)

@@ -61,6 +61,7 @@ type past struct {
 	writes map[sessionKey][]seen // acknowledged writes, each as seen by itself
 	reads  map[sessionKey][]seen
 	all    map[string][]seen // by session: reads of all keys, sorted by end
+	last   []seen            // the memory for the result of lastBefore
 }
 
 type sessionKey struct {
@@ -212,7 +213,7 @@ func (p *past) writesBefore(m moment, read *node, all bool) []seen {
 	case read.siblings:
 		most = lastSibling
 	}
-	return lastBefore(p.writes[sessionKey{read.keyOps, m.session}], m.seq, most)
+	return p.lastBefore(p.writes[sessionKey{read.keyOps, m.session}], m.seq, most)
 }
 
 func (p *past) readsBefore(m moment, read *node, all bool) []seen {
@@ -220,13 +221,14 @@ func (p *past) readsBefore(m moment, read *node, all bool) []seen {
 	if all {
 		most = math.MaxInt
 	}
-	return lastBefore(p.reads[sessionKey{read.keyOps, m.session}], m.seq, most)
+	return p.lastBefore(p.reads[sessionKey{read.keyOps, m.session}], m.seq, most)
 }
 
 // lastBefore returns the last operations of the list that had ended before seq, the newest first. It
-// omits an operation if one of the last lastSibling in the result saw the same write.
-func lastBefore(list []seen, seq int64, most int) []seen {
-	var out []seen
+// omits an operation if one of the last lastSibling in the result saw the same write. The result is valid
+// until the next call.
+func (p *past) lastBefore(list []seen, seq int64, most int) []seen {
+	out := p.last[:0]
 	i, _ := slices.BinarySearchFunc(list, seq, func(s seen, seq int64) int { return int(s.begin - seq) })
 	for i--; i >= 0 && len(out) < most; i-- {
 		s := list[i]
@@ -234,5 +236,6 @@ func lastBefore(list []seen, seq int64, most int) []seen {
 			out = append(out, s)
 		}
 	}
+	p.last = out
 	return out
 }
