@@ -35,6 +35,7 @@ type builder struct {
 	h      *History
 	parser parser
 	names  names
+	keys   *keyBudget
 
 	ops        map[int64]int32 // by op_id, the index in Ops
 	hasProcess []bool          // for each of Ops; only with SessionOrder
@@ -60,6 +61,9 @@ func build(src *source, d Defaults) (*History, error) {
 		h.Events = make([]Event, 0, src.events)
 	}
 	b := &builder{h: h, parser: parser{mode: d.Mode}, names: names{}, ops: make(map[int64]int32, src.calls), early: map[int]int{}}
+	if src.text.compress {
+		b.keys = &keyBudget{most: int((maxMemory - src.cost - src.text.size) / costOfKey), seen: map[[2]string]bool{}}
+	}
 	err := src.text.each(withLineError(b.add))
 	if err == nil && len(b.early) > 0 {
 		err = src.text.each(withLineError(b.addEarlyAnswer))
@@ -98,7 +102,8 @@ func (b *builder) add(number int, line []byte) error {
 	at := entry{seq: e.Seq, t: e.T, line: int32(number)}
 	switch e.Type {
 	case Invoke:
-		err = b.addCall(&at, &e)
+		b.addCall(&at, &e)
+		err = b.keys.add(&b.h.Ops[at.index])
 	case Complete:
 		at.role = asAnswer
 		if _, called := b.ops[e.OpID]; called {
@@ -124,9 +129,11 @@ func clone[T any](p *T) *T {
 	return new(*p)
 }
 
-func (b *builder) addCall(at *entry, e *Event) error {
-	if _, twice := b.ops[e.OpID]; twice {
-		return fmt.Errorf("op_id %d is invoked twice", e.OpID)
+func (b *builder) addCall(at *entry, e *Event) {
+	at.role = asCall
+	if index, twice := b.ops[e.OpID]; twice {
+		at.index = index // join reports it, unless there is an error in the order of the lines
+		return
 	}
 	c := e.Call
 	b.names.share((*string)(&c.Kind), &c.Session, &c.Client, &c.Node, &c.Keyspace, &c.Mode, &c.Conflict, &c.Key, &c.Level, &c.W)
@@ -134,12 +141,11 @@ func (b *builder) addCall(at *entry, e *Event) error {
 	if op.Kind == Delete && op.Call.Value == "" {
 		op.Call.Value = "delete#" + strconv.FormatInt(op.ID, 10)
 	}
-	at.role, at.index = asCall, int32(len(b.h.Ops))
+	at.index = int32(len(b.h.Ops))
 	b.ops[e.OpID], b.h.Ops = at.index, append(b.h.Ops, op)
 	if b.h.Order == SessionOrder {
 		b.hasProcess = append(b.hasProcess, namesProcess(c, e.Line))
 	}
-	return nil
 }
 
 // addAnswer stores an answer in the operation of its call. join detects a second answer.
@@ -151,6 +157,11 @@ func (b *builder) addAnswer(at *entry, e *Event) error {
 	a, op := e.Answer, &b.h.Ops[index]
 	b.names.share((*string)(&a.Outcome), &a.Served, &a.ServedBy, &a.Group, &a.Role)
 	at.index, op.Answer = index, *a
+	if len(a.Items) > 0 {
+		if err := b.keys.add(op); err != nil {
+			return err
+		}
+	}
 	if op.Found != nil || op.Kind != Get && op.Kind != CAS {
 		return nil
 	}

@@ -52,7 +52,9 @@ func (b *builder) joinEvent(at entry, dumps *dumps) error {
 	case FaultAt:
 		b.h.joinFault(at, e.Fault)
 	default:
-		dumps.add(at, e.Type, e.Dump)
+		if dumps.add(at, e.Type, e.Dump); len(dumps.order) > maxReplicas {
+			return tooLarge("more than %d replicas", maxReplicas)
+		}
 	}
 	return nil
 }
@@ -60,6 +62,8 @@ func (b *builder) joinEvent(at entry, dumps *dumps) error {
 // join sets the beginning or the end of the operation. Both are Open until they are set.
 func (o *Op) join(at entry) error {
 	switch {
+	case at.role == asCall && o.Begin != Open:
+		return fmt.Errorf("op_id %d is invoked twice", o.ID)
 	case at.role == asCall:
 		o.Begin, o.Start = at.seq, at.t
 	case o.Begin == Open:

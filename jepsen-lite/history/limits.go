@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 
 	"github.com/dialkv/dialkv/store"
@@ -19,17 +20,19 @@ const (
 	maxDepth    = 100     // arrays and objects inside each other
 	maxElements = 1 << 20 // elements of all arrays of a line
 	maxFaults   = 1 << 16 // lines of faults; checkers compare each operation with each fault
+	maxReplicas = 1 << 16 // that have a dump
 )
 
 // The limits above still allow a history that needs many times its size in memory. So Load estimates
-// the memory before it decodes a line, and refuses a history that needs more than maxMemory. The costs
-// are in bytes.
+// the memory, and refuses a history that needs more than maxMemory. All costs but that of the keys are
+// known before a line is decoded. They are in bytes.
 const (
 	maxMemory = 1536 << 20
 
 	costOfCall    = 1000 // an Op, and its entries in the indexes
 	costOfAnswer  = 48   // is stored in the Op of its call
-	costOfOther   = 640  // a fault, a dump or a change
+	costOfOther   = 1000 // a fault, a dump or a change
+	costOfKey     = 1500 // the indexes of the checkers for each different key
 	costOfElement = 192  // of an array, unless it is a string
 	costOfString  = 32   // in an array
 	shortString   = 16   // bytes of each string that the other costs include
@@ -38,6 +41,38 @@ const (
 // tooLarge returns the error for input beyond a limit.
 func tooLarge(format string, args ...any) error {
 	return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf(format, args...)}
+}
+
+func needsTooMuchMemory() error {
+	return tooLarge("the history needs more than %d MiB of memory", maxMemory>>20)
+}
+
+// keyBudget limits the number of different keys. A nil keyBudget has no limit.
+type keyBudget struct {
+	most int
+	seen map[[2]string]bool // by keyspace and key
+}
+
+// add counts the keys of an operation.
+func (b *keyBudget) add(op *Op) error {
+	if b == nil {
+		return nil
+	}
+	count := func(key string) { b.seen[[2]string{op.Keyspace, key}] = true }
+	count(op.Key)
+	for _, c := range op.If {
+		count(c.Key)
+	}
+	for _, s := range slices.Concat(op.Then, op.Else) {
+		count(s.Key)
+	}
+	for _, item := range op.Items {
+		count(item.Key)
+	}
+	if len(b.seen) > b.most {
+		return needsTooMuchMemory()
+	}
+	return nil
 }
 
 // sizeLimiter returns an error instead of more than MaxSize bytes.

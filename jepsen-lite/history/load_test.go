@@ -128,6 +128,18 @@ func TestInputBeyondALimitIsRefused(t *testing.T) {
 	}
 }
 
+func TestKeysOfStepsAndItemsCount(t *testing.T) {
+	b := &keyBudget{most: 3, seen: map[[2]string]bool{}}
+	op := &Op{Call: Call{Key: "a", Atomic: Atomic{Then: []Step{{Key: "a"}, {Key: "b"}}, Else: []Step{{Key: "c"}}}}}
+	if err := b.add(op); err != nil {
+		t.Fatal(err)
+	}
+	op.Items = []Item{{Key: "d"}}
+	if err := b.add(op); !errors.Is(err, store.TooLarge) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestTextEndsAtMaxSize(t *testing.T) {
 	for size, tooLong := range map[int]bool{10: false, 11: true} {
 		_, err := io.ReadAll(&sizeLimiter{r: bytes.NewReader(make([]byte, size)), size: MaxSize - 10})

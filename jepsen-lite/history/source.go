@@ -61,7 +61,7 @@ func (s *source) add(line []byte) error {
 	s.events++
 	s.cost += shape.cost
 	if s.text.compress && s.cost+s.text.size > maxMemory {
-		return tooLarge("the history needs more than %d MiB of memory", maxMemory>>20)
+		return needsTooMuchMemory()
 	}
 	return s.text.add(line)
 }
