@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -29,6 +30,7 @@ type replayOptions struct {
 	model, init, mode string
 	order             string // history.Order, or "" for that of the file
 	timeout           time.Duration
+	maxMemory         uint32 // MiB
 	report            string // directory
 }
 
@@ -39,9 +41,10 @@ func (a *app) replayCommand() *cobra.Command {
 		Use: "replay FILE | REPORT", Short: "check a recorded history, of kvctl or another tool", Args: takes(1, 1),
 		Long: `replay checks a history that kvctl, a program of yours or another tool has recorded.
 
-It recognizes histories of Jepsen, Knossos, Elle and Maelstrom (history.edn, history.txt, or the
-directory of a test), logs of Jepsen as porcupine's tests have them, and the JSON lines of kvctl.
-A file may be compressed with gzip.
+It recognizes histories of Jepsen, Knossos, Elle and Maelstrom (history.edn, history.txt,
+jepsen.log, the same operations as JSON, or the directory of a test), the files of porcupine's tests,
+and the JSON lines of kvctl. A file may be compressed with gzip. Lines that are not used are counted.
+The report of a run is checked as the run was, unless flags say otherwise.
 
 Some files have only the order of each client's own operations: EDN without :invoke, and JSON lines
 without seq. What needs the order between clients is then unknown, and the rest is checked. With
@@ -69,6 +72,7 @@ without seq. What needs the order between clients is then unknown, and the rest 
 	f.StringVar(&o.mode, "mode", "", "mode of operations that name none: cp or ap")
 	f.StringVar(&o.order, "order", "", "operations that the file puts in order: real-time (those of all clients) or session (those of each client) (default: by the file)")
 	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "time limit of the search for each claim; reading and checks without a search are not limited")
+	f.Uint32Var(&o.maxMemory, "max-memory", history.DefaultMemory>>20, "refuse JSON lines that need more than this many MiB of memory")
 	f.StringVar(&o.report, "report", "", "directory for a report")
 	a.complete(cmd, "claim", func(context.Context) []string { return append(check.Names(), jepsen.Claims()...) })
 	a.complete(cmd, "model", func(context.Context) []string { return jepsen.Models() })
@@ -163,12 +167,12 @@ func (a *app) checkOwn(path string, text *bufio.Reader, o replayOptions) (*histo
 	case o.model != "":
 		return nil, check.Report{}, &store.Error{Code: store.Invalid, Msg: "--model is for histories of other tools; each line of this one names its operation", Try: "the same without --model"}
 	}
-	h, err := history.Load(text, history.Defaults{Mode: o.mode, Init: o.init, Order: history.Order(o.order)})
+	h, err := history.Load(text, history.Defaults{Mode: o.mode, Init: o.init, Order: history.Order(o.order)}, int64(o.maxMemory)<<20)
+	if errors.Is(err, history.ErrMemoryLimit) {
+		err = fmt.Errorf("%w; --max-memory raises it", err)
+	}
 	if err != nil {
 		return nil, check.Reject(err), nil
-	}
-	if h.Torn {
-		a.progress("the last line is cut off; its operation is unknown")
 	}
 	// A large history is most of the heap and lives until the end, so the default of the collector would
 	// double the memory.

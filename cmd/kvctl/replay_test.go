@@ -102,3 +102,14 @@ func TestOnlySessionClaimsUseTheOrderOfASession(t *testing.T) {
 		}
 	}
 }
+
+func TestMaxMemoryCanBeRaised(t *testing.T) {
+	var text strings.Builder
+	writeRegisters(&text, registerLoad{ops: 2000, clients: 5, keys: 1})
+	if status, printed := replayText(t, text.String(), "--max-memory", "1"); status != 7 || !strings.Contains(printed, "--max-memory raises it") {
+		t.Errorf("with 1 MiB: status %d\n%s", status, printed)
+	}
+	if status, printed := replayText(t, text.String(), "--max-memory", "10"); status != 0 {
+		t.Errorf("with 10 MiB: status %d\n%s", status, printed)
+	}
+}

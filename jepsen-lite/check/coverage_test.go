@@ -22,7 +22,7 @@ func oneByOne(t *testing.T, ops ...string) *history.History {
 		fmt.Fprintf(&text, `{"seq":%d,"type":"invoke","op_id":%d,%s}`+"\n", 2*i+1, i+1, call)
 		fmt.Fprintf(&text, `{"seq":%d,"type":"complete","op_id":%d,"outcome":"ok"%s}`+"\n", 2*i+2, i+1, answer)
 	}
-	h, err := history.Load(strings.NewReader(text.String()), history.Defaults{Mode: "cp"})
+	h, err := history.Load(strings.NewReader(text.String()), history.Defaults{Mode: "cp"}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

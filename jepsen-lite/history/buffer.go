@@ -38,7 +38,7 @@ func (b *Buffer) History() (*History, error) {
 	if full {
 		return nil, b.tooLong()
 	}
-	return readText(bufio.NewReader(bytes.NewReader(text)), Defaults{}, false) // Limit replaces MaxSize
+	return readText(bufio.NewReader(bytes.NewReader(text)), Defaults{}, 0)
 }
 
 func (b *Buffer) tooLong() error {

@@ -61,8 +61,8 @@ func build(src *source, d Defaults) (*History, error) {
 		h.Events = make([]Event, 0, src.events)
 	}
 	b := &builder{h: h, parser: parser{mode: d.Mode}, names: names{}, ops: make(map[int64]int32, src.calls), early: map[int]int{}}
-	if src.text.compress {
-		b.keys = &keyBudget{most: int((maxMemory - src.cost - src.text.size) / costOfKey), seen: map[[2]string]bool{}}
+	if src.memory != 0 {
+		b.keys = &keyBudget{memory: src.memory, most: int((src.memory - src.cost - src.text.size) / costOfKey), seen: map[[2]string]bool{}}
 	}
 	err := src.text.each(withLineError(b.add))
 	if err == nil && len(b.early) > 0 {

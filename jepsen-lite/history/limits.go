@@ -2,8 +2,8 @@ package history
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 
@@ -13,7 +13,6 @@ import (
 // Limits for the histories that the readers accept. An error for input beyond a limit is a
 // store.TooLarge.
 const (
-	MaxSize   = 1 << 30  // bytes in a file, before and after decompression
 	MaxLine   = 32 << 20 // bytes in a line; enough for a page of large siblings, escaped
 	MaxEvents = 4 << 20  // lines, including blank ones
 
@@ -23,12 +22,16 @@ const (
 	maxReplicas = 1 << 16 // that have a dump
 )
 
-// The limits above still allow a history that needs many times its size in memory. So Load estimates
-// the memory, and refuses a history that needs more than maxMemory. All costs but that of the keys are
-// known before a line is decoded. They are in bytes.
-const (
-	maxMemory = 1536 << 20
+// DefaultMemory is a limit for Load that is enough for 1.4 million reads and writes. The check of such a
+// history fits in 4 GB of address space.
+const DefaultMemory = 1536 << 20
 
+// ErrMemoryLimit is the cause of the error with which Load refuses a history that exceeds its memory.
+var ErrMemoryLimit = errors.New("the memory limit is reached")
+
+// The fixed limits allow a history that needs many times its size in memory, so Load estimates the memory
+// from these costs in bytes. All costs but that of the keys are known before a line is decoded.
+const (
 	costOfCall    = 1000 // an Op, and its entries in the indexes
 	costOfAnswer  = 48   // is stored in the Op of its call
 	costOfOther   = 1000 // a fault, a dump or a change
@@ -43,14 +46,16 @@ func tooLarge(format string, args ...any) error {
 	return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf(format, args...)}
 }
 
-func needsTooMuchMemory() error {
-	return tooLarge("the history needs more than %d MiB of memory", maxMemory>>20)
+// exceedsMemory returns the error for a history that needs more than limit bytes.
+func exceedsMemory(limit int64) error {
+	return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the history needs more than %d MiB", limit>>20), Cause: ErrMemoryLimit}
 }
 
 // keyBudget limits the number of different keys. A nil keyBudget has no limit.
 type keyBudget struct {
-	most int
-	seen map[[2]string]bool // by keyspace and key
+	memory int64 // the limit that most follows from
+	most   int
+	seen   map[[2]string]bool // by keyspace and key
 }
 
 // add counts the keys of an operation.
@@ -70,26 +75,9 @@ func (b *keyBudget) add(op *Op) error {
 		count(item.Key)
 	}
 	if len(b.seen) > b.most {
-		return needsTooMuchMemory()
+		return exceedsMemory(b.memory)
 	}
 	return nil
-}
-
-// sizeLimiter returns an error instead of more than MaxSize bytes.
-type sizeLimiter struct {
-	r    io.Reader
-	size int64
-}
-
-func (l *sizeLimiter) Read(p []byte) (n int, err error) {
-	if l.size <= MaxSize {
-		n, err = l.r.Read(p)
-		l.size += int64(n)
-	}
-	if l.size > MaxSize {
-		return 0, tooLarge("the text is longer than %d MiB", MaxSize>>20)
-	}
-	return n, err
 }
 
 // shape describes a line that has not been decoded. It is an upper bound: a line counts as a call, or as

@@ -39,7 +39,7 @@ func TestLoadAgreesWithReadOnShuffledLines(t *testing.T) {
 	lines := puts(8000) // enough for a compressed block
 	want := read(t, fileOf(lines...))
 	rand.New(rand.NewPCG(1, 1)).Shuffle(len(lines), func(i, j int) { lines[i], lines[j] = lines[j], lines[i] })
-	got, err := Load(strings.NewReader(fileOf(lines...)), Defaults{})
+	got, err := Load(strings.NewReader(fileOf(lines...)), Defaults{}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,10 +119,10 @@ func TestInputBeyondALimitIsRefused(t *testing.T) {
 		"more than 4194304 lines":    repeated(strings.Repeat("\n", 1<<20), 5),
 		"100 levels":                 strings.NewReader(`{"x":` + strings.Repeat("[", maxDepth) + "\n"),
 		"1048576 elements":           strings.NewReader(steps(maxElements + 1)),
-		"MiB of memory":              repeated(steps(maxElements), 9),
+		"memory limit":               repeated(steps(maxElements), 9),
 		"longer than 33554432 bytes": io.MultiReader(strings.NewReader("["), endless{}),
 	} {
-		if _, err := Load(in, Defaults{}); !errors.Is(err, store.TooLarge) || !strings.Contains(err.Error(), want) {
+		if _, err := Load(in, Defaults{}, 0); !errors.Is(err, store.TooLarge) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -140,15 +140,6 @@ func TestKeysOfStepsAndItemsCount(t *testing.T) {
 	}
 }
 
-func TestTextEndsAtMaxSize(t *testing.T) {
-	for size, tooLong := range map[int]bool{10: false, 11: true} {
-		_, err := io.ReadAll(&sizeLimiter{r: bytes.NewReader(make([]byte, size)), size: MaxSize - 10})
-		if errors.Is(err, store.TooLarge) != tooLong {
-			t.Errorf("%d bytes: got %v", size, err)
-		}
-	}
-}
-
 func TestCallIsCountedHoweverItIsSpelled(t *testing.T) {
 	for _, line := range []string{`{"type":"invoke"}`, `{ "TYPE" : "\u0069nvoke" }`, `{"x":"\\","type":"invoke"}`} {
 		if s, err := measure([]byte(line)); err != nil || !s.call {
@@ -159,7 +150,7 @@ func TestCallIsCountedHoweverItIsSpelled(t *testing.T) {
 
 func TestJudgementIsReadBack(t *testing.T) {
 	lines := fileOf(`{"type":"invoke","op_id":1,"op":"put","key":"k","value":"1"}`, `{"type":"complete","op_id":1,"outcome":"ok"}`)
-	h, err := Load(strings.NewReader(lines), Defaults{Mode: "cp", Init: "0"})
+	h, err := Load(strings.NewReader(lines), Defaults{Mode: "cp", Init: "0"}, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,5 +176,17 @@ func TestJudgementOfOtherLinesIsSkipped(t *testing.T) {
 	shorter := read(t, strings.Replace(written(t, h), lines[3]+"\n", "", 1))
 	if shorter.Judgement != nil || len(shorter.Faults) > 0 || len(shorter.Skipped) != 1 || shorter.Skipped[0].First != 4 {
 		t.Errorf("got %+v, skipped %v", shorter.Judgement, shorter.Skipped)
+	}
+}
+
+func TestLimitedTextIsNeverCutShort(t *testing.T) {
+	for size, want := range map[int]error{10: nil, 11: ErrMemoryLimit} {
+		in, err := LimitedText(bytes.NewReader(make([]byte, size)), 10, ErrMemoryLimit)
+		if err == nil {
+			_, err = io.ReadAll(in)
+		}
+		if !errors.Is(err, want) {
+			t.Errorf("%d bytes: got %v, want %v", size, err, want)
+		}
 	}
 }

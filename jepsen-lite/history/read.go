@@ -2,6 +2,7 @@ package history
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -47,24 +48,25 @@ func ReadWith(r io.Reader, d Defaults) (*History, error) {
 	if err != nil {
 		return nil, err
 	}
-	return readText(in, d, false)
+	return readText(in, d, 0)
 }
 
 // Load reads a history as ReadWith does, in about a third of the memory. It leaves Events empty and keeps
-// the lines compressed. WriteTo then writes them in the order of the file. Load refuses a history that
-// would need more than about 1.5 GiB, which is enough for 1.4 million reads and writes.
-func Load(r io.Reader, d Defaults) (*History, error) {
-	in, err := Text(r)
+// the lines compressed. WriteTo then writes them in the order of the file. Load refuses a history whose
+// text, or whose estimated size in memory, is above memory bytes. A memory of 0 means DefaultMemory.
+func Load(r io.Reader, d Defaults, memory int64) (*History, error) {
+	memory = cmp.Or(memory, DefaultMemory)
+	in, err := LimitedText(r, memory, exceedsMemory(memory))
 	if err != nil {
 		return nil, err
 	}
-	return readText(in, d, true)
+	return readText(in, d, memory)
 }
 
 // readText reads in two passes. The first one stores the lines and checks the limits. It also counts the
 // calls, so that the second one can decode each operation into its final place.
-func readText(in *bufio.Reader, d Defaults, lean bool) (*History, error) {
-	src, err := scan(in, lean)
+func readText(in *bufio.Reader, d Defaults, memory int64) (*History, error) {
+	src, err := scan(in, memory)
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +77,8 @@ func readText(in *bufio.Reader, d Defaults, lean bool) (*History, error) {
 	}
 	if d.Init != "" {
 		first := h.firstOfKeys()
-		if copied := len(h.Ops)+len(first) > cap(h.Ops); copied && lean && src.cost+int64(len(h.Ops)+2*len(first))*costOfCall > maxMemory {
-			return nil, tooLarge("with the initial values of %d keys, the history needs more than %d MiB of memory", len(first), maxMemory>>20)
+		if copied := len(h.Ops)+len(first) > cap(h.Ops); copied && memory != 0 && src.cost+int64(len(h.Ops)+2*len(first))*costOfCall > memory {
+			return nil, fmt.Errorf("with the initial values of %d keys: %w", len(first), exceedsMemory(memory))
 		}
 		h.Ops = slices.Insert(h.Ops, 0, initialWrites(d.Init, first)...)
 	}

@@ -16,18 +16,19 @@ type source struct {
 	events int   // lines that are not blank
 	calls  int   // upper bound of the number of operations
 	cost   int64 // estimate of the memory for the decoded lines
+	memory int64 // limit of the cost and the text together; 0 for none
 	torn   int   // number of the last line if it is incomplete
 
 	judgement *Judgement
 }
 
-// scan reads all lines. If lean is set, it compresses them and applies maxMemory.
-func scan(in *bufio.Reader, lean bool) (*source, error) {
+// scan reads all lines. If memory is not 0, it compresses them and applies that limit.
+func scan(in *bufio.Reader, memory int64) (*source, error) {
 	lines, err := newSplitter(in)
 	if err != nil {
 		return nil, lineError(1, "%w", err)
 	}
-	s := &source{text: spool{compress: lean}}
+	s := &source{text: spool{compress: memory != 0}, memory: memory}
 	for line := 1; ; line++ {
 		text, whole, err := lines.next()
 		switch {
@@ -60,8 +61,8 @@ func (s *source) add(line []byte) error {
 	}
 	s.events++
 	s.cost += shape.cost
-	if s.text.compress && s.cost+s.text.size > maxMemory {
-		return needsTooMuchMemory()
+	if s.memory != 0 && s.cost+s.text.size > s.memory {
+		return exceedsMemory(s.memory)
 	}
 	return s.text.add(line)
 }

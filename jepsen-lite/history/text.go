@@ -6,28 +6,50 @@ import (
 	"compress/gzip"
 	"fmt"
 	"io"
+	"math"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
 // Text returns the text of a file in UTF-8. The file may be compressed with gzip, and its text may
-// begin with a byte-order mark of UTF-8 or UTF-16. The reader returns store.TooLarge if the file or
-// its text is longer than MaxSize.
-func Text(r io.Reader) (*bufio.Reader, error) {
-	in := bufio.NewReaderSize(&sizeLimiter{r: r}, 1<<16)
+// begin with a byte-order mark of UTF-8 or UTF-16.
+func Text(r io.Reader) (*bufio.Reader, error) { return LimitedText(r, math.MaxInt64, nil) }
+
+// LimitedText is Text with a limit on the size of the file, before and after decompression and decoding.
+// The reader returns tooLong instead of more bytes.
+func LimitedText(r io.Reader, limit int64, tooLong error) (*bufio.Reader, error) {
+	limited := func(r io.Reader) *bufio.Reader { return bufio.NewReaderSize(&sizeLimiter{r, limit, tooLong}, 1<<16) }
+	in := limited(r)
 	if head, _ := in.Peek(2); bytes.Equal(head, []byte{0x1f, 0x8b}) {
 		plain, err := gzip.NewReader(in)
 		if err != nil {
 			return nil, fmt.Errorf("history: it cannot be decompressed: %w", err)
 		}
-		in = bufio.NewReaderSize(&sizeLimiter{r: plain}, 1<<16)
+		in = limited(plain)
 	}
 	for _, mark := range []string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"} {
 		if head, _ := in.Peek(len(mark)); string(head) == mark {
-			decoded := transform.NewReader(in, unicode.BOMOverride(transform.Nop))
-			return bufio.NewReaderSize(&sizeLimiter{r: decoded}, 1<<16), nil
+			return limited(transform.NewReader(in, unicode.BOMOverride(transform.Nop))), nil
 		}
 	}
 	return in, nil
+}
+
+// sizeLimiter returns an error, and not io.EOF, at its limit, so that a long file is never cut short.
+type sizeLimiter struct {
+	r       io.Reader
+	left    int64
+	tooLong error
+}
+
+func (l *sizeLimiter) Read(p []byte) (n int, err error) {
+	if l.left >= 0 {
+		n, err = l.r.Read(p)
+		l.left -= int64(n)
+	}
+	if l.left < 0 {
+		return 0, l.tooLong
+	}
+	return n, err
 }

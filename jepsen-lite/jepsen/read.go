@@ -80,7 +80,7 @@ func hasOwnLine(text []byte) bool {
 // lead to a wrong verdict. If the input exceeds a limit, that error has the code store.TooLarge. Read
 // returns history.ErrEmpty if there is no operation of a client.
 func Read(r io.Reader) (*History, error) {
-	text, err := history.Text(r)
+	text, err := history.LimitedText(r, MaxSize, tooLarge("the history", MaxSize, "bytes"))
 	if err != nil {
 		return nil, err
 	}

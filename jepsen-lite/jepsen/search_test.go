@@ -3,11 +3,9 @@ package jepsen
 import (
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -132,49 +130,6 @@ func TestBothFormatsGetTheSameVerdict(t *testing.T) {
 	for _, l := range registerLoads {
 		for format, text := range l.generate(3000) {
 			l.verify(t, format, text)
-		}
-	}
-}
-
-// watchHeap samples the size of the heap until the returned function is called, which returns the peak.
-func watchHeap() (stop func() uint64) {
-	runtime.GC()
-	done, result := make(chan struct{}), make(chan uint64)
-	go func() {
-		var stats runtime.MemStats
-		for peak, tick := uint64(0), time.Tick(5*time.Millisecond); ; {
-			runtime.ReadMemStats(&stats)
-			peak = max(peak, stats.HeapAlloc)
-			select {
-			case <-tick:
-			case <-done:
-				result <- peak
-				return
-			}
-		}
-	}()
-	return func() uint64 {
-		close(done)
-		return <-result
-	}
-}
-
-// BenchmarkRegister reads and checks the history of one register without revisions:
-//
-//	go test ./jepsen-lite/jepsen -run - -bench Register -benchtime 1x
-func BenchmarkRegister(b *testing.B) {
-	for _, l := range registerLoads {
-		for _, format := range []string{"edn", "jsonl"} {
-			for _, n := range []int{1e4, 1e5} {
-				b.Run(fmt.Sprintf("%s/%s/%d", l.name, format, n), func(b *testing.B) {
-					text := l.generate(n)[format]
-					stop := watchHeap()
-					defer func() { b.ReportMetric(float64(stop())/1e6, "peak-heap-MB") }()
-					for b.Loop() {
-						l.verify(b, format, text)
-					}
-				})
-			}
 		}
 	}
 }

@@ -21,7 +21,7 @@ func wantSameOnReplay(t *testing.T, out scenario.Outcome) {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	h, err := history.Load(file, history.Defaults{})
+	h, err := history.Load(file, history.Defaults{}, 0)
 	if err != nil {
 		if out.Verdict != check.Invalid {
 			t.Errorf("the run has the verdict %s, and its history cannot be read: %v", out.Verdict, err)
