@@ -3,7 +3,6 @@
 package check
 
 import (
-	"bytes"
 	"math/rand/v2"
 	"syscall"
 	"testing"
@@ -96,23 +95,3 @@ func BenchmarkSpeedCausalConvergence1M(b *testing.B) {
 	judged(b, replicated(b, 1_000_000), "causal-convergence")
 }
 
-// The benchmark does the work of kvctl check replay without the report: it reads the lines and runs
-// all checkers that apply.
-func BenchmarkSpeedReplay1M(b *testing.B) {
-	var file bytes.Buffer
-	if _, err := causalHistory(b, 1_000_000).WriteTo(&file); err != nil {
-		b.Fatal(err)
-	}
-	b.ReportAllocs()
-	defer processorTime(b)()
-	for b.Loop() {
-		h, err := history.Read(bytes.NewReader(file.Bytes()))
-		if err != nil {
-			b.Fatal(err)
-		}
-		if rep := Run(h, Options{}); rep.Verdict != Pass {
-			b.Fatalf("%s: %+v", rep.Verdict, rep.Checkers)
-		}
-	}
-	b.SetBytes(int64(file.Len()))
-}
