@@ -69,12 +69,14 @@ func realTime(claim string) bool {
 // checkClaim checks one claim of the model.
 func (h *History) checkClaim(m model, o Options, claim string) check.Result {
 	if o.Order == history.SessionOrder && realTime(claim) {
-		return check.WithoutRealTime(claim)
+		return h.explainDisorder(check.WithoutRealTime(claim))
 	}
 	o.Claim = claim
 	res := m.check(h, o)
 	res.Name = claim
 	switch {
+	case res.Verdict == check.Unknown && o.Order == history.SessionOrder && m.claims[0] == claim:
+		res = h.explainDisorder(res)
 	case res.Verdict != check.Pass:
 	case res.Compared.ReadsOfOthers == 0 && !slices.Contains(registerClaims[1:], claim): // those may be about the reads of one process
 		res.Verdict, res.Sentence = check.Invalid, "nothing was compared: no operation has read what another one wrote"
@@ -88,6 +90,14 @@ func (h *History) checkClaim(m model, o Options, claim string) check.Result {
 		if n := m.unused(h, o); n > 0 {
 			res.Sentence += fmt.Sprintf("; left out: %d of %d operations, which failed or read nothing", n, len(h.ops))
 		}
+	}
+	return res
+}
+
+// explainDisorder adds the reason why a file with requests and answers has no real-time order.
+func (h *History) explainDisorder(res check.Result) check.Result {
+	if h.disorder != "" {
+		res.Sentence = h.disorder + ", so sort the events, or use --order real-time if their order is right; as it is, " + res.Sentence
 	}
 	return res
 }

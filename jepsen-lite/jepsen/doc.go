@@ -6,7 +6,8 @@
 //	{:process 1, :type :ok,     :f :write, :value 3}
 //
 // The type :fail means that an operation certainly did not happen, and :info that its outcome is
-// unknown. Only the order of the operations counts, not their times.
+// unknown. The order of the events counts as their order in real time, unless :index or :time
+// contradicts it.
 //
 // [Read] accepts such events as maps of EDN, as objects of JSON, and as the columns of history.txt or
 // of a log. It streams the input and joins each request with its answer. Every line is used, counted

@@ -14,8 +14,8 @@ import (
 type event struct {
 	line, lastLine int
 
-	id      int64
-	indexed bool // id is the :index
+	id      int64 // the :index, or else the position of a map or the line of a log
+	stamp   stamp
 	process string
 	kind    string // :invoke, :ok, :fail or :info
 	f       string
@@ -42,8 +42,9 @@ func isNemesis(process string) bool {
 
 // client is the state of a process while its events are joined.
 type client struct {
-	open  *operation // the request without an answer, or nil
-	index int64      // the :index of its last event, or 0
+	open   *operation // the request without an answer, or nil
+	before stamp      // the latest one in the file before that request
+	last   stamp      // of its last event
 }
 
 // joiner joins the requests and answers of each process into operations, as the events arrive. An
@@ -59,9 +60,7 @@ type joiner struct {
 
 	firstTime  []byte
 	timeVaries bool
-	firstIndex int64
-	lastIndex  int64
-	renumbered bool // :index began again, as in the merged logs of several clients
+	order      fileOrder
 
 	operations, elements, valueBytes int
 }
@@ -107,25 +106,25 @@ func (j *joiner) join(e *event) (err error) {
 	switch {
 	case !isEventType(e.kind):
 		return fmt.Errorf("the type %s is not :invoke, :ok, :fail or :info", excerpt(e.kind))
-	case e.indexed && e.id >= 0 && e.id < c.index && c.open == nil && e.process != "":
-		return fmt.Errorf("the :index of %s goes back from %d to %d; a file must hold one history", e.sender(), c.index, e.id)
+	case c.open == nil && e.process != "" && e.stamp.behind(c.last) != "":
+		return fmt.Errorf("the %s of %s goes back; a file must hold one history, with the events of each process in order", e.stamp.behind(c.last), e.sender())
 	case e.kind == ":invoke" && c.open != nil:
 		return fmt.Errorf("%s invokes %s before its %s of operation %d has ended", e.sender(), excerpt(e.f), excerpt(c.open.f), c.open.id)
 	case e.kind != ":invoke" && c.open == nil && j.hasRequests:
 		return withoutRequest(e)
 	}
-	j.noteOrder(e)
+	j.noteTime(e)
 	if c.open == nil {
+		c.before = j.order.request(e)
 		if c.open, err = j.start(e); err != nil {
 			return err
 		}
 	}
 	if e.kind != ":invoke" {
+		j.order.answer(e, c.before)
 		err, c.open = c.open.complete(e, j.position), nil
 	}
-	if e.indexed {
-		c.index = e.id
-	}
+	c.last = e.stamp
 	j.clients[e.process] = c
 	return err
 }
@@ -142,17 +141,12 @@ func (e *event) sender() string {
 	return "process " + excerpt(e.process)
 }
 
-// noteOrder records the signs that the order of the events is not their order in real time.
-func (j *joiner) noteOrder(e *event) {
+// noteTime records whether all events have the same time.
+func (j *joiner) noteTime(e *event) {
 	if j.operations == 0 {
-		j.firstTime, j.firstIndex, j.lastIndex = bytes.Clone(e.time), e.id, e.id
+		j.firstTime = bytes.Clone(e.time)
 	}
 	j.timeVaries = j.timeVaries || len(e.time) == 0 || !bytes.Equal(e.time, j.firstTime)
-	if e.indexed {
-		_, known := j.clients[e.process]
-		j.renumbered = j.renumbered || !known && e.id == j.firstIndex && e.id < j.lastIndex
-		j.lastIndex = e.id
-	}
 }
 
 // start adds the operation that begins with e. In a history without requests, e is an answer.
@@ -209,11 +203,14 @@ func (op *operation) otherKey(key string) error {
 }
 
 // history returns the operations. Those of different processes are not ordered if the history has
-// only answers, as the examples of Elle have, if all events have the same time, or if each process
-// numbers its own events.
+// only answers, as the examples of Elle have, if all events have the same time, or if their
+// stamps contradict the order of the file.
 func (j *joiner) history() *History {
 	h := &History{ops: slices.Concat(j.chunks...), incomplete: !j.hasRequests, order: history.RealTime}
-	if h.incomplete || !j.timeVaries || j.renumbered {
+	if !h.incomplete {
+		h.disorder = j.order.disorder()
+	}
+	if h.incomplete || !j.timeVaries || h.disorder != "" {
 		h.order = history.SessionOrder
 	}
 	j.chunks, j.clients = nil, nil

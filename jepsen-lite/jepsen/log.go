@@ -115,7 +115,7 @@ func newLogReader(s *source, counter *lineCounter) *logReader {
 // read passes each event to add.
 func (r *logReader) read(add func(*event) error) error {
 	for e := new(event); len(r.peek(1)) > 0; {
-		*e = event{line: r.line, id: int64(r.line)}
+		*e = event{line: r.line, id: int64(r.line), stamp: noStamp}
 		r.hold()
 		found, err := r.readLine(e)
 		if r.release() != nil || err != nil {

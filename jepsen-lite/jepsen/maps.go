@@ -149,8 +149,9 @@ func (r *mapReader) event(e *event) error {
 	e.key, e.value = r.names.intern(text(keyField)), elementOf(string(text(valueField)))
 	e.time, e.final = text(timeField), string(text(finalField)) == "true"
 	if index, err := strconv.ParseInt(string(text(indexField)), 10, 64); err == nil {
-		e.id, e.indexed = index, true
+		e.id = index
 	}
+	e.stamp = stamp{parseClock(text(indexField)), parseClock(e.time)}
 	if r.json {
 		e.value = withKeywordSteps(e.value, e.f == ":txn" || e.f == "")
 	}

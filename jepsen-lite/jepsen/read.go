@@ -23,7 +23,8 @@ type History struct {
 	casMismatch bool
 
 	order      history.Order
-	incomplete bool // it has no requests, so operations have no beginning
+	incomplete bool   // it has no requests, so operations have no beginning
+	disorder   string // the sign that the file is not in the order of real time, or ""
 }
 
 // operation is a request with its answer, if there is one.
