@@ -127,7 +127,13 @@ func convergenceProperty(s objectSpec, model string, plausible func(ops []*rando
 func TestSetAgainstBruteForce(t *testing.T) {
 	spec := setSpec()
 	t.Run("linearizable", property{spec: spec, options: Options{Model: "set", Claim: linearizable}, size: 8, correct: spec.linearizable}.run)
-	t.Run("set", convergenceProperty(spec, "set", func(ops []*randomOp, read *randomOp) bool { return spec.explainsRead(ops, read, false) }).run)
+	t.Run("set", convergenceProperty(spec, "set", func(ops []*randomOp, read *randomOp) bool {
+		forgets := slices.ContainsFunc(ops, func(op *randomOp) bool {
+			return op.reads() && op.key == read.key && precedesInRealTime(op, read) &&
+				slices.ContainsFunc(op.result, func(member string) bool { return !slices.Contains(read.result, member) })
+		})
+		return spec.explainsRead(ops, read, false) && (!forgets || !isFinal(ops, read))
+	}).run)
 }
 
 func TestCounterAgainstBruteForce(t *testing.T) {

@@ -49,6 +49,7 @@ func TestSets(t *testing.T) {
 		{"a crashed process has no final read", serial("0 ok add 4; 1 ok read nil -> []; 1 info read nil; 0 ok read nil -> [4]"), Options{}, check.Pass, "left out: 1 of 4"},
 		{"added again without an outcome", serial("0 ok add 9; 0 info add 9; 1 ok read nil -> #{}"), Options{}, check.Fail, "9 was added"},
 		{"added again after a failure", serial("0 fail add 9; 0 ok add 9; 0 fail add 9; 1 ok read nil -> #{9}"), Options{}, check.Pass, ""},
+		{"read once and then lost", serial("0 info add 9; 1 ok read nil -> #{9}; 1 ok read nil -> #{}"), Options{}, check.Fail, "9 was read by operation 2"},
 		{"a failed add", serial("0 fail add 9; 1 ok read nil -> #{9}"), Options{}, check.Fail, "whose add by operation 0 failed"},
 		{"an early read invents a member", serial("0 ok read nil -> [7]; 0 ok add 4; 0 ok read nil -> [4]"), Options{}, check.Fail, "nobody added"},
 		{"a key has no final read", serial("0 ok add [x 1]; 0 ok add [y 2]; 0 ok read [x nil] -> [x [1]]"), Options{}, check.Invalid, "key y: no final read"},

@@ -24,7 +24,8 @@ func validateSet(op *operation) error {
 }
 
 // checkSet checks grow-only sets. No read may return a member that was not added. The claim set demands
-// that the final reads have every acknowledged member, and linearizable that all reads have an order.
+// that the final reads have every member that was acknowledged or read before them. The claim
+// linearizable demands that all reads have an order.
 func (h *History) checkSet(o Options) check.Result {
 	c := h.convergence(o)
 	res := h.checkEachKey(func(ops []*operation) check.Result {
@@ -37,7 +38,7 @@ func (h *History) checkSet(o Options) check.Result {
 		}
 		return c.checkFinalReads(ops, func(read *operation) check.Result { return s.checkComplete(read, c) })
 	})
-	res.Claim = "the final reads have every acknowledged member, and no read has a member that was not added"
+	res.Claim = "the final reads have every member that was acknowledged or read before, and no read has a member that was not added"
 	sentence := fmt.Sprintf("%d final reads have every acknowledged member", res.Compared.Ops)
 	if o.Claim == linearizable {
 		res.Claim, res.Compared.Ops = linearizableClaim, len(h.ops)
@@ -54,6 +55,7 @@ type set struct {
 	members []*member // in the order of their first adds
 	byValue map[string]*member
 	reads   []setRead
+	known   []*member // those with a proof, in the order of the answers of their proofs
 }
 
 // member summarizes all adds of one value. The value enters the set after the call of first and before
@@ -62,6 +64,7 @@ type member struct {
 	value        string
 	first        *operation // the first add that did not fail, or else a failed one
 	acknowledged *operation // the add that was acknowledged first, or nil
+	proof        *operation // the operation that showed first that the set has the value, or nil
 	lastReader   *operation // detects a member that one read lists twice
 }
 
@@ -87,23 +90,23 @@ func newSet(ops []*operation) *set {
 			m.first = op
 		}
 		if op.outcome == store.OK && (m.acknowledged == nil || op.ret < m.acknowledged.ret) {
-			m.acknowledged = op
+			m.acknowledged, m.proof = op, op
 		}
 	}
 	return s
 }
 
-// collectReads fills s.reads. It fails if a read returned a member that no add explains.
+// collectReads fills s.reads and s.known. It fails if a read returned a member that no add explains.
 func (s *set) collectReads(ops []*operation, c convergence) check.Result {
 	for _, op := range ops {
 		if !op.isRead() || op.outcome != store.OK {
 			continue
 		}
 		read := setRead{operation: op}
-		for _, item := range op.result.items() {
-			switch m := s.byValue[item.value()]; {
+		for value := range op.result.texts() {
+			switch m := s.byValue[value]; {
 			case m == nil:
-				return failure([]*operation{op}, "operation %d read %s, which nobody added", op.id, item.value())
+				return failure([]*operation{op}, "operation %d read %s, which nobody added", op.id, excerpt(value))
 			case m.first.outcome == store.Failed:
 				return failure([]*operation{m.first, op}, "operation %d read %s, whose add by operation %d failed", op.id, m.value, m.first.id)
 			case !c.mayShow(op, m.first):
@@ -111,30 +114,37 @@ func (s *set) collectReads(ops []*operation, c convergence) check.Result {
 			case m.lastReader != op:
 				m.lastReader = op
 				read.size++
+				if c.realTime && (m.proof == nil || op.ret < m.proof.ret) {
+					m.proof = op
+				}
 			}
 		}
 		s.reads = append(s.reads, read)
 	}
+	s.known = slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return m.proof == nil })
+	slices.SortStableFunc(s.known, func(a, b *member) int { return cmp.Compare(a.proof.ret, b.proof.ret) })
 	return check.Result{Verdict: check.Pass}
 }
 
-// membersOf returns the members that a read returned.
-func (s *set) membersOf(read *operation) map[*member]bool {
-	items := read.result.items()
-	members := make(map[*member]bool, len(items))
-	for _, item := range items {
-		members[s.byValue[item.value()]] = true
-	}
-	return members
-}
-
-// checkComplete fails if a final read lacks an acknowledged member.
+// checkComplete fails if a final read lacks a member that was acknowledged or read before. It takes time
+// in proportion to the size of the read.
 func (s *set) checkComplete(read *operation, c convergence) check.Result {
-	has := s.membersOf(read)
-	for _, m := range s.members {
-		if add := m.acknowledged; add != nil && !has[m] && c.mustShow(read, add) {
-			return failure([]*operation{add, read}, "%s was added by operation %d, and is missing in the read of operation %d", m.value, add.id, read.id)
+	has := map[string]bool{}
+	for value := range read.result.texts() {
+		has[value] = true
+	}
+	for _, m := range s.known {
+		if !c.mustShow(read, m.proof) {
+			break
 		}
+		if has[m.value] {
+			continue
+		}
+		proof, verb := m.proof, "read"
+		if add := m.acknowledged; add != nil && c.mustShow(read, add) {
+			proof, verb = add, "added"
+		}
+		return failure([]*operation{proof, read}, "%s was %s by operation %d, and is missing in the read of operation %d", m.value, verb, proof.id, read.id)
 	}
 	return check.Result{Verdict: check.Pass}
 }
@@ -151,8 +161,8 @@ func (s *set) checkOrder() check.Result {
 	present := map[*member]bool{}
 	for _, read := range s.reads {
 		var entering []*member
-		for _, item := range read.result.items() {
-			if m := s.byValue[item.value()]; !present[m] {
+		for value := range read.result.texts() {
+			if m := s.byValue[value]; !present[m] {
 				present[m], entering = true, append(entering, m)
 			}
 		}
