@@ -144,27 +144,39 @@ func (s *counterSums) checkBounds(ops []*operation) check.Result {
 
 // checkFinal fails if no subset of the optional adds explains a final read.
 func (s *counterSums) checkFinal(read *operation) check.Result {
-	sums, value := s.sumsFor(read), integerOf(read.result)
+	value := integerOf(read.result)
+	sums, err := s.sumsFor(read)
+	if err != nil {
+		return sumTimedOut(read, value)
+	}
 	if value.Cmp(sums.least) < 0 || value.Cmp(sums.most) > 0 {
 		return failure([]*operation{read}, "operation %d read %v, and the sum of all adds is between %v and %v", read.id, value, sums.least, sums.most)
 	}
 	switch found, err := sums.contains(value, s.deadline); {
 	case err != nil:
-		return check.Result{
-			Verdict: check.Unknown, Witness: []int64{read.id},
-			Sentence: fmt.Sprintf("operation %d read %v, and the search for adds with this sum reached the timeout", read.id, value),
-		}
+		return sumTimedOut(read, value)
 	case !found:
 		return failure([]*operation{read}, "operation %d read %v, which is not the sum of the acknowledged adds and any subset of the others", read.id, value)
 	}
 	return check.Result{Verdict: check.Pass}
 }
 
-// sumsFor returns the values that a final read may return.
-func (s *counterSums) sumsFor(read *operation) *subsetSums {
+func sumTimedOut(read *operation, value *big.Int) check.Result {
+	return check.Result{
+		Verdict: check.Unknown, Witness: []int64{read.id},
+		Sentence: fmt.Sprintf("operation %d read %v, and the search for adds with this sum reached the timeout", read.id, value),
+	}
+}
+
+// sumsFor returns the values that a final read may return. Each computation takes linear time, so after
+// the first one it returns errTimeout if the deadline has passed.
+func (s *counterSums) sumsFor(read *operation) (*subsetSums, error) {
 	may, must := s.begun(read), sort.Search(len(s.answered), func(i int) bool { return !s.mustShow(read, s.answered[i]) })
 	if s.sums != nil && s.must == must && s.may == may {
-		return s.sums
+		return s.sums, nil
+	}
+	if s.sums != nil && time.Now().After(s.deadline) {
+		return nil, errTimeout
 	}
 	base := new(big.Int).Set(s.initial)
 	var optional []*big.Int
@@ -176,7 +188,7 @@ func (s *counterSums) sumsFor(read *operation) *subsetSums {
 		}
 	}
 	s.sums, s.must, s.may = newSubsetSums(base, optional), must, may
-	return s.sums
+	return s.sums, nil
 }
 
 // counter is the sequential specification of a counter. Its state is a decimal integer.

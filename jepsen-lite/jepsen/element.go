@@ -67,10 +67,7 @@ func (e element) isKeyword() bool { return e.kind == scalar && strings.HasPrefix
 // items returns the elements of a collection. For a map, keys and values alternate. Each call parses
 // the collection and allocates the result.
 func (e element) items() []element {
-	n := 0
-	for range e.texts() {
-		n++
-	}
+	n := e.size()
 	if n == 0 {
 		return nil
 	}
@@ -79,6 +76,14 @@ func (e element) items() []element {
 		items = append(items, elementOf(text))
 	}
 	return items
+}
+
+// size returns the number of items of a collection.
+func (e element) size() (n int) {
+	for range e.texts() {
+		n++
+	}
+	return n
 }
 
 // texts yields the canonical text of each item of a collection. It does not allocate.

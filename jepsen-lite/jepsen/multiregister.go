@@ -2,6 +2,7 @@ package jepsen
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -78,7 +79,15 @@ func (op *operation) accesses() ([]access, error) {
 	return answer, nil
 }
 
+// maxAccesses limits the registers in one operation, because a step takes quadratic time in their number.
+const maxAccesses = 10_000
+
 func validateMultiRegister(op *operation) error {
+	for _, value := range []element{op.value, op.result} {
+		if n := value.size(); n > 2*maxAccesses || n > maxAccesses && value.kind != mapping {
+			return fmt.Errorf("it has more than %d reads and writes", maxAccesses)
+		}
+	}
 	_, err := op.accesses()
 	return err
 }
@@ -146,10 +155,13 @@ func keysOf(m element) (keys string, hasNil bool) {
 // Registers that no operation connects are independent objects, and are searched separately.
 func (h *History) checkMultiRegisters(o Options) check.Result {
 	r := multiRegister{unwritten: escapeEntry(register{}.initial(o)), accesses: map[*operation][]access{}, parent: map[string]string{}}
-	reads := 0
+	reads, total := 0, 0
 	for i := range h.ops {
 		op := &h.ops[i]
 		accesses := op.informativeAccesses(o)
+		if total += len(accesses); total > maxSteps {
+			return check.Result{Verdict: check.Invalid, Sentence: tooLarge("the history", maxSteps, "reads and writes").Error()}
+		}
 		for j := range accesses {
 			a := &accesses[j]
 			a.key, a.value = escapeEntry(a.key), escapeEntry(a.value)

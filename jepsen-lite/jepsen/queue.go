@@ -44,7 +44,7 @@ func (h *History) checkQueue(Options) check.Result {
 	})
 	res.Claim = linearizableClaim
 	if res.Verdict == check.Pass {
-		res.Sentence = fmt.Sprintf("%d operations have an order that explains all answers", len(h.ops))
+		res.Sentence = fmt.Sprintf("%d operations have an order that explains all answers, if elements may leave in any order", len(h.ops))
 		if !h.any(func(op *operation) bool { return op.f == ":drain" && op.outcome == store.OK }) {
 			res.Sentence += "; without a completed drain, a lost element may go unnoticed"
 		}
@@ -108,8 +108,11 @@ func newQueue(ops []*operation) *queue {
 			add(op, dequeueCall, dequeueAnswer, number(op.result))
 			q.dequeued++
 		default:
-			for _, e := range op.result.items() {
-				add(op, dequeueCall, dequeueAnswer, number(e))
+			for value := range op.result.texts() {
+				if q.dequeued > len(ops) {
+					break // more elements have left than can have entered, so checkDequeues fails
+				}
+				add(op, dequeueCall, dequeueAnswer, number(elementOf(value)))
 				q.dequeued++
 			}
 			add(op, emptyCall, emptyAnswer, 0)
