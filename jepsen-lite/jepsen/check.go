@@ -35,6 +35,7 @@ func (h *History) Check(o Options) (check.Report, error) {
 	if err != nil {
 		return check.Report{}, err
 	}
+	o.Init = h.canonicalInit(o.Init)
 	if err := m.validateOptions(o); err != nil {
 		return check.Report{}, err
 	}
@@ -82,6 +83,9 @@ func (h *History) checkClaim(m model, o Options, claim string) check.Result {
 		res.Verdict, res.Sentence = check.Invalid, "nothing was compared: no operation has read what another one wrote"
 	case res.Compared.Ops < o.Floor:
 		res.Verdict, res.Sentence = check.Invalid, fmt.Sprintf("too little to judge by: %d operations, and a pass needs %d", res.Compared.Ops, o.Floor)
+	}
+	if res.Verdict == check.Fail {
+		res = h.allowForCutValue(h.explainNilRead(m, o, res))
 	}
 	if o.Model == "" {
 		res = h.allowForMissingKeys(res)

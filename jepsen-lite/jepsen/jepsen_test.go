@@ -213,7 +213,7 @@ func TestBadHistoriesNameTheLine(t *testing.T) {
 		good + strings.Repeat("[", 200):                        "line 2: more than 100 collections are nested",
 		good + good:                                            "process 0 invokes :write before its :write of operation 0 has ended",
 		"":                                                     "it is empty",
-		"no operation":                                         "it is empty",
+		"no operation":                                         "no line is an operation",
 		"x\n0 :invoke :read [\n":                               "line 2: the text ends within an element",
 	} {
 		if _, err := Read(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {

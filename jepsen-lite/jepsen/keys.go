@@ -1,9 +1,8 @@
 package jepsen
 
 import (
-	"slices"
+	"strings"
 
-	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -18,7 +17,7 @@ func (h *History) splitKeys() error {
 	for i := range h.ops {
 		op := &h.ops[i]
 		key, value, _ := op.value.asPair()
-		op.key, op.value = key.value(), value
+		op.key, op.value = strings.TrimSpace(op.key+" "+key.value()), value // the operation may also have a :key
 		answered, result, ok := op.result.asPair()
 		switch {
 		case ok && answered == key:
@@ -67,17 +66,4 @@ func (op *operation) takesNoValue() bool {
 		return true
 	}
 	return false
-}
-
-// allowForMissingKeys weakens a verdict to unknown if it may be due to the format. The functions :get,
-// :put and :append usually come with a :key, which a log omits, so all keys look like one.
-func (h *History) allowForMissingKeys(res check.Result) check.Result {
-	lacksKey := func(op operation) bool {
-		return op.key == "" && (op.f == ":get" || op.f == ":put" || op.f == ":append")
-	}
-	if (res.Verdict == check.Fail || res.Verdict == check.Pass) && h.log && slices.ContainsFunc(h.ops, lacksKey) {
-		res.Verdict = check.Unknown
-		res.Sentence = "a log omits the :key of each operation, so check history.edn, or name the --model if there is only one key; in that case, " + res.Sentence
-	}
-	return res
 }

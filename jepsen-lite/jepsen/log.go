@@ -106,6 +106,8 @@ type logReader struct {
 	etcdStyle bool
 	// hasQuotes is true if a value is a string in quotes.
 	hasQuotes bool
+	// openEnd is the last line if the input ends right after its value, which has no delimiters, or 0.
+	openEnd int
 }
 
 func newLogReader(s *source, counter *lineCounter) *logReader {
@@ -224,6 +226,9 @@ func (r *logReader) valueColumn(e *event, at int, tabs bool) error {
 		}
 	default:
 		e.value, after = bareValue(column, tabs)
+		if len(after) == 0 && r.pos == len(r.buf) {
+			r.openEnd = e.line
+		}
 	}
 	hasError := len(bytes.TrimSpace(after)) > 0
 	if e.kind == ":fail" && e.f == ":cas" && (hasError || !e.value.isVector()) {

@@ -3,7 +3,6 @@ package jepsen
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 
@@ -21,6 +20,8 @@ type History struct {
 	// casMismatch is true if a failed cas proves that the register had another value. That holds only
 	// for logs like those of etcd in the tests of porcupine.
 	casMismatch bool
+	// openEnd is the last line of a log if its value may be cut off, or 0.
+	openEnd int
 
 	order      history.Order
 	incomplete bool   // it has no requests, so operations have no beginning
@@ -100,10 +101,10 @@ func Read(r io.Reader) (*History, error) {
 	case j.counter.covered == 0:
 		return nil, history.ErrEmpty
 	default:
-		return nil, fmt.Errorf("%w: no line is an operation of a client in EDN, in JSON or as Jepsen logs it", history.ErrEmpty)
+		return nil, noOperationsError{}
 	}
 	if log != nil {
-		h.log, h.casMismatch = true, log.etcdStyle
+		h.log, h.casMismatch, h.openEnd = true, log.etcdStyle, log.openEnd
 		if !log.hasQuotes {
 			h.restoreStrings()
 		}
@@ -116,6 +117,15 @@ func Read(r io.Reader) (*History, error) {
 	}
 	return h, nil
 }
+
+// noOperationsError is history.ErrEmpty for a file that has text.
+type noOperationsError struct{}
+
+func (noOperationsError) Error() string {
+	return "history: no line is an operation of a client in EDN, in JSON or as Jepsen logs it"
+}
+
+func (noOperationsError) Unwrap() error { return history.ErrEmpty }
 
 // readEvents detects the format and passes all events to j. It returns the reader if the input is a log.
 func readEvents(s *source, j *joiner) (*logReader, error) {

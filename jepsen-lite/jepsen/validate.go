@@ -26,7 +26,7 @@ func (op *operation) describe() string {
 	if op.outcome == store.OK && !op.result.isNil() && op.result.value() != op.value.value() {
 		text += " → " + excerpt(op.result.value())
 	}
-	return fmt.Sprintf("operation %d (%s)", op.id, strings.TrimSpace(text))
+	return fmt.Sprintf("operation %d (%s) at line %d", op.id, strings.TrimSpace(text), op.line)
 }
 
 // acknowledgements are the answers that mean no more than success.
@@ -58,7 +58,7 @@ func validateRegister(op *operation) error {
 	if op.isRead() {
 		return validateNoArgument(op)
 	}
-	if op.f == ":cas" && (op.value.kind != sequence || len(op.value.items()) != 2) {
+	if _, _, isPair := op.value.asPair(); op.f == ":cas" && !isPair {
 		return errors.New("the value of a cas must be [OLD NEW]")
 	}
 	return validateAcknowledgement(op)
