@@ -136,22 +136,22 @@ func (a *app) checkFile(file io.Reader, path string, o replayOptions) (r replaye
 	return r
 }
 
-// historyIn returns the file with the history if path is a directory that has one.
+// historyIn returns the file with the history if path is a directory that has one. It passes over empty
+// files, such as the history.jsonl in the report on another tool's history.
 func historyIn(path string) string {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return path
 	}
-	for _, name := range []string{"history.jsonl", "history.edn", "history.txt", "latest/history.edn", "latest/history.txt"} {
-		if found := filepath.Join(path, filepath.FromSlash(name)); fileExists(found) {
-			return found
+	for _, dir := range []string{path, filepath.Join(path, "latest")} {
+		for _, name := range []string{"history.jsonl", "history.edn", "history.txt", "jepsen.log"} {
+			for _, file := range []string{filepath.Join(dir, name), filepath.Join(dir, name+".gz")} {
+				if info, err := os.Stat(file); err == nil && info.Size() > 0 {
+					return file
+				}
+			}
 		}
 	}
 	return filepath.Join(path, "history.jsonl")
-}
-
-func fileExists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }
 
 // checkOwn checks a history in the format of kvctl.
@@ -179,8 +179,7 @@ func (a *app) checkOwn(path string, text *bufio.Reader, o replayOptions) (*histo
 	if len(h.Ops) > 200_000 && a.getenv("GOGC") == "" {
 		debug.SetGCPercent(25)
 	}
-	h.Judgement = scenario.Recall(h, path)
-	return h, check.Replay(h, check.Options{Claims: o.claims, Floor: o.floor, PorcupineTimeout: o.timeout}), nil
+	return h, scenario.Replay(h, path, check.Options{Claims: o.claims, Floor: o.floor, PorcupineTimeout: o.timeout}), nil
 }
 
 // checkForeign checks a history of another tool.

@@ -113,3 +113,14 @@ func TestMaxMemoryCanBeRaised(t *testing.T) {
 		t.Errorf("with 10 MiB: status %d\n%s", status, printed)
 	}
 }
+
+func TestHistoryIsFoundInADirectory(t *testing.T) {
+	for _, name := range []string{"history.edn", "history.edn.gz", "jepsen.log", "latest/history.txt"} {
+		dir := t.TempDir()
+		want := filepath.Join(dir, filepath.FromSlash(name))
+		err := errors.Join(os.MkdirAll(filepath.Dir(want), 0o700), os.WriteFile(want, []byte("text"), 0o600), os.WriteFile(filepath.Join(dir, "history.jsonl"), nil, 0o600))
+		if got := historyIn(dir); err != nil || got != want {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
+	}
+}

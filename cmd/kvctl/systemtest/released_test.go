@@ -124,8 +124,12 @@ func replayHistories(t *testing.T, released string) {
 		t.Run(workload, func(t *testing.T) {
 			t.Parallel()
 			report := t.TempDir()
-			output(t, t.TempDir(), released, "check", "run", "-w", workload, "--nodes", "3", "--time", "2s", "--seed", "1", "--report", report)
-			sameVerdicts(t, verdicts(t, released, "check", "replay", report), verdicts(t, kvctl(t), "check", "replay", report))
+			run := verdicts(t, released, "check", "run", "-w", workload, "--nodes", "3", "--time", "2s", "--seed", "1", "--report", report)
+			want := verdicts(t, released, "check", "replay", report)
+			if want[overall] != run[overall] { // the released replay has chosen claims that the workload does not make
+				want = run
+			}
+			sameVerdicts(t, want, verdicts(t, kvctl(t), "check", "replay", report))
 
 			history, err := os.ReadFile(filepath.Join(report, "history.jsonl"))
 			if err != nil {
