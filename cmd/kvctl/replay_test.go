@@ -35,7 +35,7 @@ func TestInvalidReadsNotChecked(t *testing.T) {
 		t.Errorf("status %d\n%s", status, printed)
 	}
 	status, printed = replayText(t, onlyWrites, "-o", "json")
-	if status != 7 || !strings.HasPrefix(printed, `{"verdict":"invalid"`) {
+	if status != 7 || !strings.HasPrefix(printed, `{"verdict":"invalid"`) || !strings.Contains(printed, `"operations":{"ok":1,`) {
 		t.Errorf("with -o json: status %d\n%s", status, printed)
 	}
 }

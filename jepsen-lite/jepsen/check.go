@@ -59,7 +59,13 @@ func (h *History) Check(o Options) (check.Report, error) {
 		rep = one
 	}
 	rep.Verdict, rep.Skipped = check.Worst(rep.Checkers), slices.Clone(h.skipped)
+	rep.Operations = check.Outcomes{OK: h.withOutcome(store.OK), Fail: h.withOutcome(store.Failed), Unknown: h.withOutcome(store.Unclear)}
 	return rep, nil
+}
+
+// withOutcome returns the number of operations with an outcome.
+func (h *History) withOutcome(outcome store.Outcome) int {
+	return h.count(func(op *operation) bool { return op.outcome == outcome })
 }
 
 // realTime reports whether a claim is about the order of operations of different processes.

@@ -75,7 +75,7 @@ type witnessOp struct {
 func newView(h *history.History, rep check.Report, run Run) view {
 	v := view{
 		Style: template.CSS(pageStyle), Title: cmp.Or(run.Title, "a judged history"),
-		Report: rep, Ops: len(h.Ops), Torn: h.Torn, Faults: len(h.Faults),
+		Report: rep, Ops: max(len(h.Ops), rep.Operations.OK+rep.Operations.Fail+rep.Operations.Unknown), Torn: h.Torn, Faults: len(h.Faults),
 		Length: fmt.Sprintf("%.1f s", h.Length().Seconds()), Wrong: failures(h, rep),
 		Plots: plots(h), Staleness: staleness(rep.Staleness),
 		Recovery: "not measured: no fault ended, or some operation never succeeded again",
