@@ -153,8 +153,8 @@ type Options struct {
 	// keyspace had acknowledged. Then durability checks an ap key only if a majority held each of
 	// its writes.
 	Wiped bool
-	// PorcupineTimeout limits the search on one key. The default is 10 s. A search that reaches the
-	// limit decides nothing.
+	// PorcupineTimeout limits the time that the searches of one claim take together. Work that takes
+	// linear time does not count. The default is 10 s. A search that reaches the limit decides nothing.
 	PorcupineTimeout time.Duration
 
 	vacuous bool // a checker that compared nothing may pass, as tests of small histories need it
