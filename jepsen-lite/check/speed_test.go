@@ -94,4 +94,3 @@ func replicated(b *testing.B, ops int) *history.History {
 func BenchmarkSpeedCausalConvergence1M(b *testing.B) {
 	judged(b, replicated(b, 1_000_000), "causal-convergence")
 }
-
