@@ -10,7 +10,8 @@
 //   - With [Serializable], transactions do not overlap, and each reads the latest state.
 //   - With [SnapshotIsolation], each reads the state at its start, and two writers of a key do not overlap.
 //   - With [ReadCommitted], each read sees any state that was committed before its transaction. This is
-//     Adya's PL-2, which allows stale reads.
+//     Adya's PL-2, which allows stale reads. A read of a list after an own append sees the latest state,
+//     because it returns the version that its transaction commits.
 //   - With [StrictSerializable], a successful transaction also commits before the start of each one that
 //     began after its end. The strong session levels demand this only within each session.
 //

@@ -101,6 +101,9 @@ func (e *engine) commit(t *running) {
 		if (e.level >= Serializable || e.level == SnapshotIsolation && op.Kind != Read) && e.at(op.Key, e.commits).commit > t.snapshot {
 			return
 		}
+		if list := slices.Concat(e.at(op.Key, e.commits).list, t.own[op.Key]); e.kind == Append && !slices.Equal(op.Seen, list[:len(op.Seen)]) {
+			return // another append has overtaken one that the transaction has read back
+		}
 	}
 	t.Outcome = store.OK
 	e.commits++

@@ -84,6 +84,9 @@ func (e exhaustive) mayCommit(t Transaction, order []int, states []contents) boo
 		}
 		if e.level == ReadCommitted {
 			common = slices.Clone(states)
+			if slices.ContainsFunc(t.Ops[:n], func(o Operation) bool { return o.Kind == Append && o.Key == op.Key }) {
+				common = common[len(order):] // the read shows the version that t commits
+			}
 		}
 		common = slices.DeleteFunc(common, func(c contents) bool {
 			got := apply(c, t.Ops[:n])[op.Key]

@@ -128,12 +128,15 @@ func (h *history) foundDuplicate(k *key, r read, w write) {
 }
 
 // orderAppends takes the order of a list from its longest read. All other reads must be prefixes of it.
+// This includes the reader's own appends, because such a read shows the version that the reader commits.
 func (h *history) orderAppends(k *key, byValue map[string]int32) {
 	if len(k.reads) == 0 {
 		return
 	}
-	longest := slices.MaxFunc(k.reads, func(a, b read) int { return cmp.Compare(a.version, b.version) })
-	values := h.op(longest.position).Seen[:longest.version]
+	longest := slices.MaxFunc(k.reads, func(a, b read) int {
+		return cmp.Compare(len(h.op(a.position).Seen), len(h.op(b.position).Seen))
+	})
+	values := h.op(longest.position).Seen
 	k.order = make([]int32, 0, len(values))
 	for rank, value := range values {
 		i := h.origin(k, longest, value, byValue)
@@ -148,7 +151,7 @@ func (h *history) orderAppends(k *key, byValue map[string]int32) {
 		k.writes[i].rank, k.order = int32(rank), append(k.order, i)
 	}
 	for _, r := range k.reads {
-		if seen := h.op(r.position).Seen[:r.version]; !slices.Equal(seen, values[:r.version]) {
+		if seen := h.op(r.position).Seen; !slices.Equal(seen, values[:len(seen)]) {
 			h.found(ReadCommitted, "incompatible order", slices.Compact([]int32{r.txn, longest.txn}), "of %s, T%d read %s and T%d read %s, and neither continues the other",
 				Show(k.name), h.txns[r.txn].ID, k.show(seen), h.txns[longest.txn].ID, k.show(values))
 			return

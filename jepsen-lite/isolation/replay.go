@@ -96,7 +96,7 @@ func (db *database) start(t *Transaction) error {
 			continue
 		}
 		n := len(k.values)
-		if db.level == ReadCommitted {
+		if db.level == ReadCommitted && (k.kind != Append || len(own[op.Key]) == 0) {
 			n = k.olderState(op.Seen, own[op.Key])
 		}
 		if !k.returns(n, own[op.Key], op.Seen) {

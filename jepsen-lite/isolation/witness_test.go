@@ -31,6 +31,10 @@ func TestAnomaliesWithoutKnownCycleAreExplained(t *testing.T) {
 			3 ok 5-6: read x 1 3`,
 			"G0 (dirty write): T1 appended 1 and then 2 to x, and T3 read 3 of T2 directly after 1"},
 		{ReadCommitted, `
+			1 ok 1-3: append x 1, read x 1
+			2 ok 2-4: append x 2, read x 2`,
+			"incompatible order: of x, T2 read [2] and T1 read [1], and neither continues the other"},
+		{ReadCommitted, `
 			1 ok 1-2: read x 1, write x 1`,
 			"internal: T1 read 1 of x before it wrote that value"},
 		{StrictSerializable, `
