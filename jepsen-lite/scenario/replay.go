@@ -42,4 +42,3 @@ func judgementOf(rep check.Report, h *history.History) *history.Judgement {
 	}
 	return j
 }
-
