@@ -30,7 +30,30 @@ func (h *history) describeCycle(c []edge, l Level) *Anomaly {
 	for _, e := range c {
 		a.Transactions = append(a.Transactions, h.txns[e.from].ID)
 	}
+	for _, e := range c {
+		if w := h.replacedInRealTime(e); w != none && l == StrictSerializable {
+			a.Name = strings.TrimSuffix(a.Name, " in real time") + " in real time"
+			a.Sentence += fmt.Sprintf("; T%d read the write of T%d, which had ended when T%d began", h.txns[e.from].ID, h.txns[w].ID, h.txns[e.to].ID)
+		}
+	}
 	return a
+}
+
+// replacedInRealTime returns the writer of the version that a rw dependency has read from a register, if
+// only real time shows that the version was replaced. Otherwise it returns none.
+func (h *history) replacedInRealTime(e edge) int32 {
+	if e.why != rw || h.keys[e.key].kind != Write {
+		return none
+	}
+	k := h.keys[e.key]
+	i := slices.IndexFunc(k.reads, func(r read) bool { return r.txn == e.from && r.version != none })
+	if i < 0 || slices.ContainsFunc(k.reads, func(r read) bool { return r.txn == e.to && r.version == k.reads[i].version }) {
+		return none
+	}
+	if w := k.writes[k.reads[i].version].txn; h.succeeded(w) && h.end(w) < h.txns[e.to].Begin {
+		return w
+	}
+	return none
 }
 
 // classify returns the name of a cycle.
@@ -86,7 +109,7 @@ func (h *history) reason(e edge) string {
 		return fmt.Sprintf("T%d came before T%d in session %s", from, to, Show(h.txns[e.from].Session))
 	}
 	k := h.keys[e.key]
-	name := Show(k.name)
+	name := showKey(k.name)
 	switch e.why {
 	case ww:
 		return fmt.Sprintf("T%d wrote %s to %s before T%d wrote %s", from, Show(h.written(e.from, k)[0]), name, to, Show(h.written(e.to, k)[0]))
@@ -142,6 +165,14 @@ func (k *key) show(seen []string) string {
 		out = append(out, Show(v))
 	}
 	return "[" + strings.Join(out, " ") + "]"
+}
+
+// showKey formats a key. It marks a number as a key, because values are usually numbers too.
+func showKey(name string) string {
+	if _, err := strconv.Atoi(name); err == nil {
+		return "key " + name
+	}
+	return Show(name)
 }
 
 // Show formats a key or a value on one line, and shortens long ones.

@@ -1,7 +1,8 @@
 // Package isolation decides whether a history of transactions has an isolation level.
 //
 // Keys hold lists, to which transactions append, sets, to which they add, or registers, which they
-// overwrite. No value may be written twice to a key, so each read names the writes that it saw.
+// overwrite. No value may be written twice to a key, except by failed transactions, so each read names the
+// writes that it saw.
 //
 // A history has a level if it has a witness: an order of the starts and commits of all successful
 // transactions, and of any with an unknown outcome, in which each read gets its answer. A read sees the

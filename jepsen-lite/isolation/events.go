@@ -1,6 +1,9 @@
 package isolation
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // event is something that a search puts in order. With snapshots it is a state of the graph: 2 × node is
 // the start of a transaction, and 2 × node + 1 its commit. Otherwise it is a node, and a transaction
@@ -29,7 +32,7 @@ type groups[T any] struct {
 	first []int32
 }
 
-// newGroups returns n lists with the items that fill adds. It calls fill twice.
+// newGroups returns n lists with the items that fill adds, the last one first. It calls fill twice.
 func newGroups[T any](n int, fill func(add func(int32, T))) groups[T] {
 	g := groups[T]{first: make([]int32, n+1)}
 	fill(func(i int32, _ T) { g.first[i]++ })
@@ -67,6 +70,12 @@ func newProblem(h *history, g *graph, l Level) *problem {
 		}
 	})
 	return p
+}
+
+// precedes reports whether the graph has an edge between two events.
+func (p *problem) precedes(from, to event) bool {
+	_, found := slices.BinarySearchFunc(p.before.of(to), from, func(a, b event) int { return cmp.Compare(b, a) }) // descending
+	return found
 }
 
 // openVersions adds the versions of a key whose order no read shows.

@@ -148,17 +148,20 @@ func (h *history) indexWrites(k *key, ops []position) (map[string]int32, error) 
 		case op.Kind < Read || op.Kind > Add:
 			return nil, fmt.Errorf("T%d has an operation of the unknown kind %d", id, op.Kind)
 		case k.kind != Read && k.kind != op.Kind:
-			return nil, fmt.Errorf("T%d uses %s as a %s, and T%d as a %s", h.txns[k.writes[0].txn].ID, Show(k.name), typeNames[k.kind], id, typeNames[op.Kind])
-		}
-		if other, ok := byValue[op.Value]; ok {
-			return nil, &RepeatedError{Key: op.Key, Value: op.Value, IDs: [2]int64{h.txns[k.writes[other].txn].ID, id}}
+			return nil, fmt.Errorf("T%d uses %s as a %s, and T%d as a %s", h.txns[k.writes[0].txn].ID, showKey(k.name), typeNames[k.kind], id, typeNames[op.Kind])
 		}
 		n := len(k.writes)
+		switch other, repeated := byValue[op.Value]; {
+		case !repeated || h.txns[k.writes[other].txn].Outcome == store.Failed: // a client may retry a failed write
+			byValue[op.Value] = int32(n)
+		case h.txns[p.txn].Outcome != store.Failed:
+			return nil, &RepeatedError{Key: op.Key, Value: op.Value, IDs: [2]int64{h.txns[k.writes[other].txn].ID, id}}
+		}
 		first := n == 0 || k.writes[n-1].txn != p.txn
 		if !first {
 			k.writes[n-1].last = false
 		}
-		k.kind, byValue[op.Value] = op.Kind, int32(n)
+		k.kind = op.Kind
 		k.writes = append(k.writes, write{position: p, first: first, last: true, rank: none})
 	}
 	return byValue, nil

@@ -108,7 +108,7 @@ type RepeatedError struct {
 }
 
 func (e *RepeatedError) Error() string {
-	return fmt.Sprintf("T%d and T%d both write %s to %s, so a read of it does not tell whose write it saw", e.IDs[0], e.IDs[1], Show(e.Value), Show(e.Key))
+	return fmt.Sprintf("T%d and T%d both write %s to %s, so a read of it does not tell whose write it saw", e.IDs[0], e.IDs[1], Show(e.Value), showKey(e.Key))
 }
 
 // UndecidedError is the error for a history in which neither an anomaly nor a witness was found.

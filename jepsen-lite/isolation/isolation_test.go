@@ -157,6 +157,23 @@ func TestValueWrittenTwiceIsRefused(t *testing.T) {
 	}
 }
 
+func TestFailedWriteMayBeRepeated(t *testing.T) {
+	for _, write := range []string{"write", "append", "add"} {
+		txns := parse(t, strings.ReplaceAll(`
+			1 fail 1-2: W x 1
+			2 ok 3-4: W x 1
+			3 fail 5-6: W x 1
+			4 ok 7-8: read x 1`, "W", write))
+		if res, err := Check(txns, StrictSerializable); err != nil || res.Anomaly != nil {
+			t.Errorf("%s: got %+v, %v", write, res.Anomaly, err)
+		}
+		txns[1].Outcome = store.Failed
+		if res, err := Check(txns, StrictSerializable); err != nil || res.Anomaly == nil {
+			t.Errorf("%s, if all attempts fail: got %+v, %v", write, res.Anomaly, err)
+		}
+	}
+}
+
 func TestReadsAndWritesOfCommittedTransactionsAreCounted(t *testing.T) {
 	res, err := Check(parse(t, "1 ok 1-2: append x 1, read x 1\n2 fail 1-2: append x 2\n3 info 1-2: append x 3"), Serializable)
 	if err != nil || res.Reads != 1 || res.Writes != 1 {

@@ -46,7 +46,7 @@ func (h *history) addRead(k *key, r read, own []write, byValue map[string]int32)
 	seen, id := h.op(r.position).Seen, h.txns[r.txn].ID
 	switch {
 	case !h.showsOwn(k, seen, own):
-		h.found(ReadCommitted, "internal", []int32{r.txn}, "T%d wrote %s to %s, and then read %s", id, Show(h.op(own[len(own)-1].position).Value), Show(k.name), k.show(seen))
+		h.found(ReadCommitted, "internal", []int32{r.txn}, "T%d wrote %s to %s, and then read %s", id, Show(h.op(own[len(own)-1].position).Value), showKey(k.name), k.show(seen))
 		return
 	case k.kind == Append || k.kind == Add:
 		r.version = int32(len(seen) - len(own))
@@ -57,7 +57,7 @@ func (h *history) addRead(k *key, r read, own []write, byValue map[string]int32)
 	default:
 		r.version = h.origin(k, r, seen[0], byValue)
 		if len(seen) > 1 {
-			h.found(ReadCommitted, "several values", []int32{r.txn}, "T%d read %d values of the register %s", id, len(seen), Show(k.name))
+			h.found(ReadCommitted, "several values", []int32{r.txn}, "T%d read %d values of %s, which is a register", id, len(seen), showKey(k.name))
 		}
 		if r.version != none {
 			h.checkVisible(k, r, k.writes[r.version])
@@ -86,12 +86,12 @@ func (h *history) origin(k *key, r read, value string, byValue map[string]int32)
 	reader := h.txns[r.txn].ID
 	i, ok := byValue[value]
 	if !ok {
-		h.found(ReadCommitted, "unwritten value", []int32{r.txn}, "T%d read %s of %s, which no transaction wrote", reader, Show(value), Show(k.name))
+		h.found(ReadCommitted, "unwritten value", []int32{r.txn}, "T%d read %s of %s, which no transaction wrote", reader, Show(value), showKey(k.name))
 		return none
 	}
 	writer := k.writes[i].txn
 	if h.txns[writer].Outcome == store.Failed {
-		h.found(ReadCommitted, "G1a (aborted read)", []int32{writer, r.txn}, "T%d read %s of %s, which T%d wrote before it was aborted", reader, Show(value), Show(k.name), h.txns[writer].ID)
+		h.found(ReadCommitted, "G1a (aborted read)", []int32{writer, r.txn}, "T%d read %s of %s, which T%d wrote before it was aborted", reader, Show(value), showKey(k.name), h.txns[writer].ID)
 		return none
 	}
 	h.committed[writer] = true
@@ -102,10 +102,10 @@ func (h *history) origin(k *key, r read, value string, byValue map[string]int32)
 func (h *history) checkVisible(k *key, r read, w write) {
 	switch {
 	case w.txn == r.txn:
-		h.found(ReadCommitted, "internal", []int32{r.txn}, "T%d read %s of %s before it wrote that value", h.txns[r.txn].ID, Show(h.op(w.position).Value), Show(k.name))
+		h.found(ReadCommitted, "internal", []int32{r.txn}, "T%d read %s of %s before it wrote that value", h.txns[r.txn].ID, Show(h.op(w.position).Value), showKey(k.name))
 	case !w.last:
 		h.found(ReadCommitted, "G1b (intermediate read)", []int32{w.txn, r.txn}, "T%d read %s of %s, which T%d then wrote again",
-			h.txns[r.txn].ID, Show(h.op(w.position).Value), Show(k.name), h.txns[w.txn].ID)
+			h.txns[r.txn].ID, Show(h.op(w.position).Value), showKey(k.name), h.txns[w.txn].ID)
 	}
 }
 
@@ -124,7 +124,7 @@ func (h *history) checkPrefix(k *key, r read) {
 
 func (h *history) foundDuplicate(k *key, r read, w write) {
 	h.found(ReadCommitted, "duplicate element", slices.Compact([]int32{w.txn, r.txn}), "T%d read %s twice in %s, and T%d wrote it once",
-		h.txns[r.txn].ID, Show(h.op(w.position).Value), Show(k.name), h.txns[w.txn].ID)
+		h.txns[r.txn].ID, Show(h.op(w.position).Value), showKey(k.name), h.txns[w.txn].ID)
 }
 
 // orderAppends takes the order of a list from its longest read. All other reads must be prefixes of it.
@@ -153,7 +153,7 @@ func (h *history) orderAppends(k *key, byValue map[string]int32) {
 	for _, r := range k.reads {
 		if seen := h.op(r.position).Seen; !slices.Equal(seen, values[:len(seen)]) {
 			h.found(ReadCommitted, "incompatible order", slices.Compact([]int32{r.txn, longest.txn}), "of %s, T%d read %s and T%d read %s, and neither continues the other",
-				Show(k.name), h.txns[r.txn].ID, k.show(seen), h.txns[longest.txn].ID, k.show(values))
+				showKey(k.name), h.txns[r.txn].ID, k.show(seen), h.txns[longest.txn].ID, k.show(values))
 			return
 		}
 		h.checkPrefix(k, r)
@@ -167,7 +167,7 @@ func (h *history) checkNextAppend(k *key, r read, i int32) {
 	w, reader := k.writes[i], h.txns[r.txn].ID
 	if !w.first && k.writes[i-1].rank == none {
 		h.found(ReadCommitted, "appends out of order", slices.Compact([]int32{w.txn, r.txn}), "T%d appended %s and then %s to %s, and T%d read %s without %s before it",
-			h.txns[w.txn].ID, value(i-1), value(i), Show(k.name), reader, value(i), value(i-1))
+			h.txns[w.txn].ID, value(i-1), value(i), showKey(k.name), reader, value(i), value(i-1))
 	}
 	if len(k.order) == 0 {
 		return
@@ -175,7 +175,7 @@ func (h *history) checkNextAppend(k *key, r read, i int32) {
 	if last := k.order[len(k.order)-1]; !k.writes[last].last && k.writes[last].txn != w.txn {
 		other := k.writes[last].txn
 		h.found(ReadCommitted, "G0 (dirty write)", slices.Compact([]int32{other, w.txn, r.txn}), "T%d appended %s and then %s to %s, and T%d read %s of T%d directly after %s",
-			h.txns[other].ID, value(last), value(last+1), Show(k.name), reader, value(i), h.txns[w.txn].ID, value(last))
+			h.txns[other].ID, value(last), value(last+1), showKey(k.name), reader, value(i), h.txns[w.txn].ID, value(last))
 	}
 }
 
@@ -204,7 +204,7 @@ func (h *history) orderAdds(k *key, byValue map[string]int32) {
 		if len(k.order) > int(r.version) {
 			other := k.reads[n-1].txn
 			h.found(ReadCommitted, "incompatible order", slices.Compact([]int32{other, r.txn}), "of %s, T%d and T%d each read a member that the other did not see",
-				Show(k.name), h.txns[other].ID, h.txns[r.txn].ID)
+				showKey(k.name), h.txns[other].ID, h.txns[r.txn].ID)
 			return
 		}
 		h.rankAdds(k, r, known)
@@ -223,7 +223,7 @@ func (h *history) rankAdds(k *key, r read, from int) {
 	for _, i := range added {
 		if w := k.writes[i]; !w.first && k.writes[i-1].rank == none || !w.last && k.writes[i+1].rank == none {
 			h.found(ReadCommitted, "G1b (intermediate read)", slices.Compact([]int32{w.txn, r.txn}), "T%d read %s of %s, but not all members that T%d added with it",
-				h.txns[r.txn].ID, Show(h.op(w.position).Value), Show(k.name), h.txns[w.txn].ID)
+				h.txns[r.txn].ID, Show(h.op(w.position).Value), showKey(k.name), h.txns[w.txn].ID)
 		}
 	}
 }
@@ -234,7 +234,7 @@ func (h *history) findUnrepeatableRead(k *key) {
 	for i := 1; i < len(k.reads); i++ {
 		if a, b := k.reads[i-1], k.reads[i]; a.txn == b.txn && a.version != b.version {
 			h.found(SnapshotIsolation, "internal", []int32{a.txn}, "T%d read %s twice, and saw first %s and then %s",
-				h.txns[a.txn].ID, Show(k.name), k.show(h.op(a.position).Seen), k.show(h.op(b.position).Seen))
+				h.txns[a.txn].ID, showKey(k.name), k.show(h.op(a.position).Seen), k.show(h.op(b.position).Seen))
 			return
 		}
 	}
@@ -250,7 +250,7 @@ func (h *history) findLostUpdate(k *key) {
 		}
 		if other, ok := replacedBy[r.version]; ok && other != r.txn {
 			h.found(SnapshotIsolation, "lost update", []int32{other, r.txn}, "T%d and T%d both read %s of %s and then wrote it, so one did not see what the other wrote",
-				h.txns[other].ID, h.txns[r.txn].ID, k.show(h.ofOthers(k, r)), Show(k.name))
+				h.txns[other].ID, h.txns[r.txn].ID, k.show(h.ofOthers(k, r)), showKey(k.name))
 			return
 		}
 		replacedBy[r.version] = r.txn

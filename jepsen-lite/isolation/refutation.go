@@ -93,7 +93,7 @@ func (r *refutation) describeLemma(l *lemma) string {
 }
 
 func (r *refutation) describeChoice(c choice, verb string) string {
-	return fmt.Sprintf("T%d %s %s before T%d", r.h.txns[c.first].ID, verb, Show(r.h.keys[c.key].name), r.h.txns[c.second].ID)
+	return fmt.Sprintf("T%d %s %s before T%d", r.h.txns[c.first].ID, verb, showKey(r.h.keys[c.key].name), r.h.txns[c.second].ID)
 }
 
 // edges returns the dependencies between the transactions of a cycle.

@@ -100,7 +100,7 @@ func (db *database) start(t *Transaction) error {
 			n = k.olderState(op.Seen, own[op.Key])
 		}
 		if !k.returns(n, own[op.Key], op.Seen) {
-			return fmt.Errorf("reads another value of %s", Show(op.Key))
+			return fmt.Errorf("reads another value of %s", showKey(op.Key))
 		}
 	}
 	return nil
@@ -122,7 +122,7 @@ func (db *database) commit(t *Transaction, started, now int32) error {
 			db.keys[op.Key] = k
 		}
 		if n := len(k.times); n > 0 && started < k.times[n-1] && k.times[n-1] < now {
-			return fmt.Errorf("overlaps with another writer of %s", Show(op.Key))
+			return fmt.Errorf("overlaps with another writer of %s", showKey(op.Key))
 		}
 		k.kind, k.values, k.times = op.Kind, append(k.values, op.Value), append(k.times, now)
 		if op.Kind != Append {

@@ -179,7 +179,7 @@ func (s *search) waitForVersions(txn int32, starts, commits bool, add func(event
 			continue
 		}
 		c := choice{old.txn, txn, old.key, s.depth[s.start(old.txn)]}
-		if slices.Contains(s.before.of(s.start(txn)), s.commit(old.txn)) {
+		if s.precedes(s.commit(old.txn), s.start(txn)) {
 			c.depth = 0
 		}
 		if starts {

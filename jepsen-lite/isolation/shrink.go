@@ -5,8 +5,11 @@ import "slices"
 // A part of a history has every level that the whole history has, if it keeps only the reads of its own
 // writes. So an anomaly of a part is an anomaly of the history, and it is easier to find and to explain.
 
-// maxAttempts limits the parts that shrink checks.
-const maxAttempts = 200
+// These limit the number of the parts that shrink checks, and the sum of their operations.
+const (
+	maxAttempts  = 200
+	maxShrinkOps = 1_000_000
+)
 
 // shrink looks for an anomaly among some suspects and the transactions whose writes they have read. It
 // returns the anomaly of the smallest part in which it finds one, or nil.
@@ -16,10 +19,13 @@ func (h *history) shrink(suspects []int32, l Level) *Anomaly {
 	if best == nil {
 		return nil
 	}
-	attempts := 0
+	attempts, ops := 0, 0
 	for n := len(txns) / 2; n > 0; n /= 2 {
-		for i := 0; i < len(txns) && attempts < maxAttempts; attempts++ {
+		for i := 0; i < len(txns) && attempts < maxAttempts && ops < maxShrinkOps; attempts++ {
 			fewer := slices.Concat(txns[:i], txns[min(i+n, len(txns)):])
+			for _, t := range fewer {
+				ops += len(t.Ops)
+			}
 			if a := quickAnomaly(part(fewer), l); a != nil {
 				best, txns = a, fewer
 			} else {

@@ -34,6 +34,12 @@ func TestAnomaliesWithoutKnownCycleAreExplained(t *testing.T) {
 			1 ok 1-3: append x 1, read x 1
 			2 ok 2-4: append x 2, read x 2`,
 			"incompatible order: of x, T2 read [2] and T1 read [1], and neither continues the other"},
+		{StrictSerializable, `
+			1 ok 1-2: write 0 7
+			2 ok 3-6: write 0 8, write 1 9
+			3 ok 4-5: read 0 7, read 1 9`,
+			"G-single (read skew) in real time: no order explains the reads: T3 read 7 of key 0 before T2 wrote 8, and T2 wrote 9 to key 1 before T3 read 9; " +
+				"T3 read the write of T1, which had ended when T2 began"},
 		{ReadCommitted, `
 			1 ok 1-2: read x 1, write x 1`,
 			"internal: T1 read 1 of x before it wrote that value"},
