@@ -258,6 +258,17 @@ func TestHardHistoryIsUndecidedAtTheDeadline(t *testing.T) {
 	}
 }
 
+// Each choice of a candidate passes over all concurrent operations, which must count as work.
+func TestWideHistoryStopsAtTheDeadline(t *testing.T) {
+	for _, deadline := range []time.Time{{}, time.Unix(1, 0)} {
+		steps := 0
+		h := &History[int]{Ops: make([]Op, 10_000), Step: func(int, int) (int, bool) { steps++; return 0, false }}
+		if got := h.Check(deadline); got.Verdict != Undecided || steps > 100 {
+			t.Errorf("deadline %v: got verdict %d after %d steps", deadline, got.Verdict, steps)
+		}
+	}
+}
+
 func TestReplayRejectsWrongOrders(t *testing.T) {
 	h := &History[int]{
 		Ops:  []Op{{Call: 1, Return: 2}, {Call: 3, Return: 6}, {Call: 4, Return: 5}, {Call: 7, Open: true}},

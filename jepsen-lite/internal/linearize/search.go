@@ -11,6 +11,8 @@ const (
 	// freeWork is the work per placed operation that a search may do if its deadline is zero. One
 	// unit is about one call of Step.
 	freeWork = 200
+	// scansPerWork is the number of unplaced operations that a search passes over in one unit of work.
+	scansPerWork = 16
 	// clockWork is the work between two looks at the clock.
 	clockWork = 2048
 	// patience is the number of dead ends without progress after which a search tries open operations.
@@ -71,7 +73,8 @@ type search[S comparable] struct {
 	longestDepth int
 	shared       int // length of the common prefix of longest and the current order
 
-	work int64
+	work     int64
+	nextLook int64 // work at which run looks at the clock again
 }
 
 // class has open operations that are interchangeable once they are called.
@@ -139,12 +142,12 @@ func (s *search[S]) horizon() int64 { return s.Ops[s.required[s.top().due]].Retu
 // run searches until it has a verdict or must stop. After the verdict Undecided, another call
 // continues the search.
 func (s *search[S]) run(deadline time.Time) Result {
-	for nextLook := s.work + clockWork; s.depth < len(s.required); {
-		if s.work >= nextLook {
+	for s.nextLook = s.work + clockWork; s.depth < len(s.required); {
+		if s.work >= s.nextLook {
 			if s.mustStop(deadline) {
 				return Result{Stuck: -1}
 			}
-			nextLook = s.work + clockWork
+			s.nextLook = s.work + clockWork
 		}
 		if !s.extend() && !s.backtrack() {
 			return Result{Verdict: NotLinearizable, Searched: true, Order: s.longest, Stuck: s.firstOmitted(s.longest)}
@@ -163,22 +166,22 @@ func (s *search[S]) mustStop(deadline time.Time) bool {
 	return time.Now().After(deadline)
 }
 
-// extend makes the next possible move of the top frame. It returns false if there is none.
+// extend makes the next possible move of the top frame. It returns false if there is none. It also
+// returns true when the next look at the clock is due, and the next call then continues with the frame.
 func (s *search[S]) extend() bool {
 	f, head, horizon := s.top(), s.head(), s.horizon()
 	if f.move == firstMove {
 		f.move = 0
 		// A read that fits now cannot be better placed later, so it is the only move.
-		for r := s.next[head]; r != head && s.Ops[s.required[r]].Call <= horizon; r = s.next[r] {
-			if op := s.required[r]; s.Ops[op].ReadOnly {
-				if state, ok := s.step(f.state, op); ok {
-					f.move = noMove
-					return s.enter(op, state)
-				}
-			}
+		if op, state, ok := s.fittingRead(horizon); ok {
+			f.move = noMove
+			return s.enter(op, state)
 		}
 	}
 	for f.move < head {
+		if s.work >= s.nextLook {
+			return true
+		}
 		r := s.nextCandidate(f.move, horizon)
 		f.move = min(r+1, head)
 		if r == head {
@@ -192,16 +195,31 @@ func (s *search[S]) extend() bool {
 	return s.depth < s.thriftyFrom && s.extendWithOpen(horizon)
 }
 
+// fittingRead returns a read that may come next and fits the current state, and the state after it.
+func (s *search[S]) fittingRead(horizon int64) (op int32, state S, ok bool) {
+	head, scanned := s.head(), int64(0)
+	for r := s.next[head]; !ok && r != head && s.Ops[s.required[r]].Call <= horizon; r = s.next[r] {
+		scanned++
+		if op = s.required[r]; s.Ops[op].ReadOnly {
+			state, ok = s.step(s.top().state, op)
+		}
+	}
+	s.work += scanned / scansPerWork
+	return op, state, ok
+}
+
 // nextCandidate returns the lowest rank, not below from, of an operation that may change the state
 // and may come next. It returns the head if there is none.
 func (s *search[S]) nextCandidate(from int32, horizon int64) int32 {
 	head := s.head()
-	best := head
+	best, scanned := head, int64(0)
 	for r := s.next[head]; r != head && s.Ops[s.required[r]].Call <= horizon; r = s.next[r] {
+		scanned++
 		if r >= from && r < best && !s.Ops[s.required[r]].ReadOnly {
 			best = r
 		}
 	}
+	s.work += scanned / scansPerWork
 	return best
 }
 
