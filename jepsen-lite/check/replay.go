@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -62,10 +63,14 @@ func Replay(h *history.History, o Options) Report {
 	rep := Run(h, o)
 	var first []Result
 	if options := describeOptions(used); options != "" {
-		first = append(first, Result{
+		res := Result{
 			Name: recordName, Claim: "the history is judged as before", Verdict: Pass,
-			Sentence: clip("as recorded with the history: " + options), Witness: []int64{},
-		})
+			Sentence: printable("as recorded with the history: " + options), Witness: []int64{},
+		}
+		if used.Floor != nil && len(o.Claims) == 0 && !slices.ContainsFunc(rep.Checkers, isClaim) {
+			res.Verdict, res.Sentence = Invalid, "no claim covers any operation, and only the recorded floor would let the history pass"
+		}
+		first = append(first, res)
 	}
 	for _, f := range used.Findings {
 		res := resultOf(f)
@@ -82,9 +87,22 @@ func Replay(h *history.History, o Options) Report {
 	return rep
 }
 
+// isClaim reports whether a result is not from one of the checkers that run on every history.
+func isClaim(res Result) bool { return !alwaysRuns(res.Name) }
+
+// printable clips a text of the history, and replaces its control characters by spaces.
+func printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, clip(s))
+}
+
 // resultOf converts a finding. A verdict that is not known becomes Invalid.
 func resultOf(f history.Finding) Result {
-	res := Result{Name: f.Name, Claim: clip(f.Claim), Verdict: Verdict(f.Verdict), Sentence: clip(f.Sentence), Witness: []int64{}}
+	res := Result{Name: printable(f.Name), Claim: printable(f.Claim), Verdict: Verdict(f.Verdict), Sentence: printable(f.Sentence), Witness: []int64{}}
 	res.Verdict = Worst([]Result{res})
 	return res
 }

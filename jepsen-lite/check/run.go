@@ -137,13 +137,16 @@ func clip(s string) string {
 
 func unknownChecker(name string) Result {
 	return Result{
-		Name: name, Verdict: Invalid, Witness: []int64{},
+		Name: printable(name), Verdict: Invalid, Witness: []int64{},
 		Sentence: fmt.Sprintf("there is no checker %q; there are %s", name, strings.Join(Names(), ", ")),
 	}
 }
 
+// alwaysRuns reports whether the named checker runs on every history, whatever the claims are.
+func alwaysRuns(name string) bool { return name == "outcomes" || name == "versions" }
+
 func (c checker) wanted(rec *record, claims []string) bool {
-	if c.name == "outcomes" || c.name == "versions" || slices.Contains(claims, c.name) {
+	if alwaysRuns(c.name) || slices.Contains(claims, c.name) {
 		return true
 	}
 	return len(claims) == 0 && c.applies(rec)
