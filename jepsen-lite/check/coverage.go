@@ -126,7 +126,10 @@ func (r *record) withoutModel(op *history.Op) string {
 	case op.Kind != history.Txn:
 		return ""
 	case r.lists[op.Keyspace]:
-		return withoutModelOnLists(op)
+		if _, _, err := listSteps(op); err != nil {
+			return "txn on lists that " + err.Error()
+		}
+		return ""
 	case slices.ContainsFunc(op.Else, func(s history.Step) bool { return s.Kind == history.Append }):
 		return "txn that appends in its else"
 	}
@@ -153,21 +156,6 @@ func withoutModelOnAP(op *history.Op) string {
 		return ""
 	}
 	return fmt.Sprintf("%s on ap with the policy %s", op.Kind, policy)
-}
-
-func withoutModelOnLists(op *history.Op) string {
-	if len(op.If)+len(op.Else) > 0 {
-		return "txn with if or else in a keyspace of lists"
-	}
-	for i, s := range op.Then {
-		switch {
-		case s.Kind != history.Get && s.Kind != history.Append:
-			return fmt.Sprintf("txn with the step %s in a keyspace of lists", s.Kind)
-		case s.Kind == history.Get && op.OK() && i >= len(op.Steps):
-			return "txn whose answer does not match its steps"
-		}
-	}
-	return ""
 }
 
 // whyUnjudged returns the reason for an operation that has a model and was not judged, or "" if it was

@@ -68,17 +68,17 @@ func TestOperationsThatNoClaimCoversAreCounted(t *testing.T) {
 
 func TestOperationWithoutAModelIsRefusedByName(t *testing.T) {
 	for want, op := range map[string]string{
-		"add on cp":                       `'op':'add','keyspace':'s','key':'k','value':'m'`,
-		"incr on ap with the policy lww":  `'op':'incr','keyspace':'s','mode':'ap','key':'k','delta':1 -> 'value':'7'`,
-		"txn on ap with the policy lww":   `'op':'txn','keyspace':'s','mode':'ap','then':[{'op':'get','key':'k'}]`,
-		"add on ap with the policy map":   `'op':'add','keyspace':'s','mode':'ap','conflict':'map','key':'k','value':'m'`,
-		"conflict policy mvr":             `'keyspace':'s','mode':'ap','conflict':'mvr',` + putOne,
-		"w quorum":                        `'keyspace':'s','mode':'ap','w':'quorum',` + putOne,
-		"several values":                  `'op':'get','key':'k' -> 'values':['1','1']`,
-		"lacks held":                      `'op':'txn','keyspace':'s','then':[{'op':'get','key':'k'}] -> 'steps':[{'found':true,'value':'9'}]`,
-		"step put in a keyspace of lists": `'op':'txn','keyspace':'l','then':[{'op':'put','key':'y','value':'1'}] -> 'held':true,'steps':[{}]`,
-		"else in a keyspace of lists":     `'op':'txn','keyspace':'l','else':[{'op':'get','key':'x'}] -> 'held':false,'steps':[{}]`,
-		"answer does not match its steps": `'op':'txn','keyspace':'l','then':[{'op':'get','key':'y'}] -> 'held':true`,
+		"add on cp":                      `'op':'add','keyspace':'s','key':'k','value':'m'`,
+		"incr on ap with the policy lww": `'op':'incr','keyspace':'s','mode':'ap','key':'k','delta':1 -> 'value':'7'`,
+		"txn on ap with the policy lww":  `'op':'txn','keyspace':'s','mode':'ap','then':[{'op':'get','key':'k'}]`,
+		"add on ap with the policy map":  `'op':'add','keyspace':'s','mode':'ap','conflict':'map','key':'k','value':'m'`,
+		"conflict policy mvr":            `'keyspace':'s','mode':'ap','conflict':'mvr',` + putOne,
+		"w quorum":                       `'keyspace':'s','mode':'ap','w':'quorum',` + putOne,
+		"several values":                 `'op':'get','key':'k' -> 'values':['1','1']`,
+		"lacks held":                     `'op':'txn','keyspace':'s','then':[{'op':'get','key':'k'}] -> 'steps':[{'found':true,'value':'9'}]`,
+		"has the step put":               `'op':'txn','keyspace':'l','then':[{'op':'put','key':'y','value':'1'}] -> 'held':true,'steps':[{}]`,
+		"is conditional":                 `'op':'txn','keyspace':'l','else':[{'op':'get','key':'x'}] -> 'held':false,'steps':[{}]`,
+		"has results for 0 of 1 steps":   `'op':'txn','keyspace':'l','then':[{'op':'get','key':'y'}] -> 'held':true`,
 	} {
 		rep := Run(oneByOne(t, putOne, getOne, appendOne, getListOne, op), Options{Floor: new(0)})
 		named := slices.ContainsFunc(rep.Skipped, func(s history.Skipped) bool { return strings.Contains(s.Reason, want) && s.First == 9 })

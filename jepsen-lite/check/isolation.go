@@ -72,44 +72,58 @@ func (r *record) listOps() (ops []*history.Op) {
 	return ops
 }
 
-// transaction converts a txn of gets and appends, or a strong get. The error for any other operation
-// continues a sentence whose subject is the operation.
+// transaction converts a txn of gets and appends, or a strong get. It returns the error of listSteps for any
+// other operation.
 func transaction(op *history.Op) (isolation.Transaction, error) {
 	t := isolation.Transaction{ID: op.ID, Begin: op.Begin, End: op.End, Outcome: op.Outcome, Session: transactionSession(op)}
-	steps, answers := op.Then, op.Steps
-	matters := op.OK() || op.Write() && !op.Failed()
+	steps, answers, err := listSteps(op)
+	for i, s := range steps {
+		step := isolation.Operation{Key: op.Keyspace + "/" + s.Key}
+		switch {
+		case s.Kind == history.Append:
+			step.Kind, step.Value = isolation.Append, s.Value
+		case op.OK():
+			step.Seen = strings.Fields(answers[i].Value)
+		default:
+			continue
+		}
+		t.Ops = append(t.Ops, step)
+	}
+	return t, err
+}
+
+// listSteps returns the steps of an operation on lists and their results. If the operation cannot be
+// checked, the error continues a sentence whose subject is the operation.
+func listSteps(op *history.Op) (steps []history.Step, answers []history.StepSeen, err error) {
+	steps, answers = op.Then, op.Steps
 	switch {
 	case op.Kind == history.Get && !strong(op):
-		return t, fmt.Errorf("is a get at the level %s, which promises no isolation", show(level(op)))
+		return nil, nil, fmt.Errorf("is a get at the level %s, which promises no isolation", show(level(op)))
 	case op.Kind == history.Get:
 		steps, answers = []history.Step{{Kind: history.Get, Key: op.Key}}, nil
 		if op.Found != nil && len(op.Values) == 0 {
 			answers = []history.StepSeen{{Found: *op.Found, Value: op.Answer.Value}}
 		}
 	case op.Kind != history.Txn:
-		return t, fmt.Errorf("is a %s, and only transactions of gets and appends can be checked", show(string(op.Kind)))
-	case matters && (len(op.If) > 0 || len(op.Else) > 0 || op.OK() && op.Held != nil && !*op.Held):
-		return t, errors.New("is conditional, and only transactions without conditions can be checked")
+		return nil, nil, fmt.Errorf("is a %s, and only transactions of gets and appends can be checked", show(string(op.Kind)))
 	}
-	for i, s := range steps {
-		step := isolation.Operation{Key: op.Keyspace + "/" + s.Key}
+	if !op.OK() && (!op.Write() || op.Failed()) {
+		return steps, nil, nil // it has neither an effect nor a result
+	}
+	if op.Kind == history.Txn && (len(op.If) > 0 || len(op.Else) > 0 || op.OK() && op.Held != nil && !*op.Held) {
+		return nil, nil, errors.New("is conditional, and only transactions without conditions can be checked")
+	}
+	for _, s := range steps {
 		switch {
-		case s.Kind == history.Append && (!matters || isElement(s.Value)):
-			step.Kind, step.Value = isolation.Append, s.Value
-		case s.Kind == history.Append:
-			return t, fmt.Errorf("appends %s, but an element must be one word", show(s.Value))
-		case s.Kind != history.Get && matters:
-			return t, fmt.Errorf("has the step %s, and only gets and appends can be checked", show(string(s.Kind)))
-		case !op.OK():
-			continue
-		case len(answers) != len(steps):
-			return t, fmt.Errorf("has results for %d of %d steps", len(answers), len(steps))
-		default:
-			step.Seen = strings.Fields(answers[i].Value)
+		case s.Kind == history.Append && !isElement(s.Value):
+			return nil, nil, fmt.Errorf("appends %s, but an element must be one word", show(s.Value))
+		case s.Kind != history.Append && s.Kind != history.Get:
+			return nil, nil, fmt.Errorf("has the step %s, and only gets and appends can be checked", show(string(s.Kind)))
+		case s.Kind == history.Get && op.OK() && len(answers) != len(steps):
+			return nil, nil, fmt.Errorf("has results for %d of %d steps", len(answers), len(steps))
 		}
-		t.Ops = append(t.Ops, step)
 	}
-	return t, nil
+	return steps, answers, nil
 }
 
 // isElement reports whether a value stays one element when a list is split at its spaces.
