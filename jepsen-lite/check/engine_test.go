@@ -214,3 +214,11 @@ func TestLongHistoryIsSearchedForASequentialOrder(t *testing.T) {
 		t.Errorf("got %+v", res)
 	}
 }
+
+func TestOpenCASIsDescribedByItsExpectedValue(t *testing.T) {
+	h := oneByOne(t, `'op':'cas','key':'k','expect':'2','value':'1' -> 'outcome':'unknown'`, getOne, putTwo)
+	res := linearizable(newRecord(h, Options{}))
+	if res.Verdict != Fail || !strings.Contains(res.Sentence, "so it found 2") {
+		t.Errorf("got %+v", res)
+	}
+}

@@ -99,6 +99,9 @@ func describeRead(op *history.Op) string {
 
 // describeRead describes an act and what it read of its key.
 func (a *act) describeRead() string {
+	if a.op.Kind == history.CAS && a.op.Unclear() {
+		return fmt.Sprintf("cas of %s at %s has no outcome, but its value was read, so it found %s", a.name(), at(a.op.Start), show(a.seen))
+	}
 	if a.op.Kind != history.Scan && a.op.Kind != history.Txn && !a.adds {
 		return describeRead(a.op)
 	}
