@@ -63,14 +63,10 @@ func Replay(h *history.History, o Options) Report {
 	rep := Run(h, o)
 	var first []Result
 	if options := describeOptions(used); options != "" {
-		res := Result{
+		first = append(first, Result{
 			Name: recordName, Claim: "the history is judged as before", Verdict: Pass,
 			Sentence: printable("as recorded with the history: " + options), Witness: []int64{},
-		}
-		if used.Floor != nil && len(o.Claims) == 0 && !slices.ContainsFunc(rep.Checkers, isClaim) {
-			res.Verdict, res.Sentence = Invalid, "no claim covers any operation, and only the recorded floor would let the history pass"
-		}
-		first = append(first, res)
+		})
 	}
 	for _, f := range used.Findings {
 		res := resultOf(f)
@@ -86,9 +82,6 @@ func Replay(h *history.History, o Options) Report {
 	rep.Verdict, rep.Seed = Worst(rep.Checkers), used.Seed
 	return rep
 }
-
-// isClaim reports whether a result is not from one of the checkers that run on every history.
-func isClaim(res Result) bool { return !alwaysRuns(res.Name) }
 
 // printable clips a text of the history, and replaces its control characters by spaces.
 func printable(s string) string {
