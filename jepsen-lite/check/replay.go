@@ -9,10 +9,10 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// recordName is the name of the result that says what a replay has taken from the history's Judgement.
+// recordName is the name of the result that lists the options which a replay has taken from the Judgement.
 const recordName = "record"
 
-// Judgement returns what Replay needs to come to the verdict of the report again: the options of Run, and
+// Judgement returns the record with which Replay reaches the verdict of the report again: the options of Run, and
 // the results that the caller has added. It returns nil if the report is not from Run or Replay.
 func (rep Report) Judgement() *history.Judgement {
 	if rep.options == nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// This file defines what it means that a history has a level. It uses nothing of the analysis, so a
+// This file is the definition of the levels. It uses nothing of the analysis, so a
 // mistake in the analysis cannot make a history pass.
 
 // action is the start or the commit of a transaction. A witness is a sequence of actions.

@@ -34,7 +34,7 @@ const linearizable = "linearizable"
 // linearizableClaim is the text of the claim linearizable.
 const linearizableClaim = "every operation takes effect at one instant between call and answer"
 
-// registerClaims has what can be checked for registers.
+// registerClaims has the claims that can be checked for registers.
 var registerClaims = []string{linearizable, "sequential", "causal", "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"}
 
 // models is in the order of the automatic choice: the first model that has all functions of a history
@@ -94,7 +94,7 @@ func Models() (names []string) {
 	return names
 }
 
-// Claims returns what can be checked.
+// Claims returns the claims of all models.
 func Claims() []string {
 	all := map[string]bool{}
 	for _, m := range models {
