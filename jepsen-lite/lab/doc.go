@@ -5,7 +5,7 @@
 // before and after the method. Rollbacks run however the method ends. The package adds four words
 // to the format: cluster describes the cluster that the experiment needs, say explains a step to
 // the reader, predict asks what will happen before it happens, and remember is the sentence at the
-// end.
+// end. A call of a function on the cluster also has a short form, such as "kill: n1".
 //
 // [Parse] is strict: every unknown word is an error with its line. [Experiment.Run] works with any
 // [Cluster], also in a synctest bubble. It records every operation on data in a history, which the

@@ -31,6 +31,7 @@ func Parse(name string, data []byte) (*Experiment, error) {
 	if err := typographyError(name, root); err != nil {
 		return nil, err
 	}
+	r.expandShortForms(root)
 	e := r.experiment(root)
 	if err := r.err(); err != nil {
 		return nil, err

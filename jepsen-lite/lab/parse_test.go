@@ -48,6 +48,7 @@ var goodFiles = map[string]string{
 	"a probe":          tolerates("{type: probe, name: inner, provider: {type: process, path: 'test'}}"),
 	"placeholders":     kv("delay", `links: "${links}", by: "${by}"`),
 	"leader of a node": kv("kill", "node: 'leader:ks'"),
+	"short steps":      withCluster + "method:\n  - heal\n  - heal:\n  - kill: [n1, n2]\n  - {say: hello, get: ks/k, tolerance: {found: false}}\nrollbacks: [heal]\n",
 	"only words":       withCluster + "method:\n  - say: hello\n  - predict: {ask: q, choices: [a, b], answer: a}\n",
 }
 
@@ -68,6 +69,12 @@ var badFiles = []struct {
 	{"no provider", step("{type: action, name: a}"), 5, "needs a provider", false},
 	{"python", step("{type: action, name: a, provider: {type: python, module: m, func: f}}"), 5, "Chaos Toolkit", false},
 	{"an unknown provider", step("{type: action, name: a, provider: {type: aws}}"), 5, "kv, http or process", false},
+	{"an unknown short step", step("{putt: {key: ks/k, value: v}}"), 5, "one of the functions put,", false},
+	{"two functions in a step", step("{kill: n1, heal: {}}"), 5, "has kill and heal", false},
+	{"a function beside a provider", step("{type: action, name: a, provider: {type: kv, func: heal}, kill: n1}"), 5, `no "kill"`, false},
+	{"a value for two arguments", step("{put: ks/k}"), 5, "put must be a mapping", false},
+	{"a short step without its argument", step("kill"), 5, "needs node", false},
+	{"a short step with a wrong argument", step("{kill: n9}"), 5, `"n9"`, true},
 	{"an unknown function", kv("explode", ""), 5, `no function "explode"`, false},
 	{"an unknown argument", kv("heal", "now: true"), 5, `no "now"`, false},
 	{"an argument that lacks", kv("isolate", ""), 5, "needs node", false},

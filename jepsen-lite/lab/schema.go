@@ -1,6 +1,9 @@
 package lab
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
 )
 
@@ -14,7 +17,7 @@ func Schema() map[string]any {
 	return object{
 		"$schema": "https://json-schema.org/draft/2020-12/schema",
 		"title":   "dialkv experiment",
-		"description": "An experiment in the words of the Chaos Toolkit, with cluster, say, predict and remember. " +
+		"description": "An experiment in the words of the Chaos Toolkit, with cluster, say, predict, remember and short steps. " +
 			"kvctl lab verify looks closer.",
 		"type": "object", "additionalProperties": false, "required": words("title", "description", "method"),
 		"properties": object{
@@ -32,7 +35,8 @@ func Schema() map[string]any {
 			"controls":                noControls(),
 		},
 		"$defs": object{
-			"activity": object{"anyOf": []any{reference(), closed(activityProperties(), "type", "name", "provider")}},
+			"activity": object{"anyOf": []any{reference(), closed(activityProperties(), "type", "name", "provider"), shortForm(nil), bareCall()}},
+			"call":     callSchema(),
 			"step":     stepSchema(),
 			"provider": providerSchema(),
 			"time":     timeSchema(),
@@ -71,7 +75,7 @@ func clusterSchema() object {
 }
 
 func hypothesisSchema() object {
-	probe := object{"anyOf": []any{reference(), closed(activityProperties(), "type", "name", "provider", "tolerance")}}
+	probe := object{"anyOf": []any{reference(), closed(activityProperties(), "type", "name", "provider", "tolerance"), shortForm(nil, "tolerance")}}
 	return closed(object{"title": text(), "probes": object{"type": "array", "maxItems": maxSteps, "items": probe}, "controls": noControls()}, "title")
 }
 
@@ -101,20 +105,66 @@ func stepSchema() object {
 	narration := closed(narrative)
 	narration["minProperties"] = 1
 	referred := closed(object{"ref": text(), "say": text(), "predict": predict}, "ref")
-	return object{"anyOf": []any{closed(whole, "type", "name", "provider"), narration, referred}}
+	return object{"anyOf": []any{closed(whole, "type", "name", "provider"), narration, referred, shortForm(narrative), bareCall()}}
+}
+
+// shortForm returns the schema of an activity in the short form, with further properties.
+func shortForm(further object, required ...string) object {
+	properties := activityProperties()
+	delete(properties, "provider")
+	maps.Copy(properties, further)
+	o := closed(properties, required...)
+	delete(o, "additionalProperties")
+	o["$ref"], o["unevaluatedProperties"] = "#/$defs/call", false
+	return o
+}
+
+// callSchema returns the schema of the one field that names a function.
+func callSchema() object {
+	properties, alternatives := object{}, []any{}
+	for _, f := range functions() {
+		arguments, must := f.argumentSchema()
+		forms := []any{arguments}
+		if len(must) == 0 {
+			forms = append(forms, object{"type": "null"})
+		}
+		if i := slices.IndexFunc(f.args, func(a argument) bool { return a.name == f.soleArgument() }); i >= 0 {
+			forms = append(forms, f.args[i].schema())
+		}
+		properties[f.name] = object{"description": f.description, "anyOf": forms}
+		alternatives = append(alternatives, object{"required": words(f.name)})
+	}
+	return object{"type": "object", "properties": properties, "oneOf": alternatives}
+}
+
+// bareCall returns the schema of a step that is only the name of a function without required arguments.
+func bareCall() object {
+	var names []string
+	for _, f := range functions() {
+		if _, must := f.argumentSchema(); len(must) == 0 {
+			names = append(names, f.name)
+		}
+	}
+	return object{"enum": names}
+}
+
+// argumentSchema returns the schema of a function's arguments, and the names of the required ones.
+func (f *function) argumentSchema() (schema object, must []string) {
+	properties := object{}
+	for _, a := range f.args {
+		properties[a.name] = a.schema()
+		if a.required {
+			must = append(must, a.name)
+		}
+	}
+	return closed(properties, must...), must
 }
 
 func providerSchema() object {
 	all := []any{}
 	for _, f := range functions() {
-		properties, must := object{}, []string{}
-		for _, a := range f.args {
-			properties[a.name] = a.schema()
-			if a.required {
-				must = append(must, a.name)
-			}
-		}
-		p := closed(object{"type": object{"const": "kv"}, "func": object{"const": f.name}, "arguments": closed(properties, must...)}, "type", "func")
+		arguments, must := f.argumentSchema()
+		p := closed(object{"type": object{"const": "kv"}, "func": object{"const": f.name}, "arguments": arguments}, "type", "func")
 		p["description"] = f.description
 		if len(must) > 0 {
 			p["required"] = words("type", "func", "arguments")
