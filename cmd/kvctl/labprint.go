@@ -2,8 +2,12 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"time"
+	"unicode/utf8"
+
+	"golang.org/x/term"
 
 	"github.com/dialkv/dialkv/internal/format"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
@@ -25,18 +29,31 @@ func (r *labRun) done(result lab.Result) {
 	}
 }
 
-// wrap breaks text into lines of at most 96 bytes that begin with indent. A longer word gets a line
-// of its own.
-func wrap(text, indent string) string {
-	const width = 96
-	var out []string
-	line := indent
-	for word := range strings.FieldsSeq(text) {
-		if len(line)+len(word) > width && line != indent {
-			out = append(out, strings.TrimRight(line, " "))
-			line = indent
+// proseWidth is the number of characters in a line of prose, unless the terminal is narrower.
+const proseWidth = 96
+
+// prose prints a paragraph at the width of the terminal. Its first line begins with prefix, and the others
+// are indented as far.
+func (r *labRun) prose(prefix, text string) {
+	width := proseWidth
+	if out, ok := r.app.out.(*os.File); ok {
+		if columns, _, err := term.GetSize(int(out.Fd())); err == nil && columns > 0 {
+			width = min(width, columns)
 		}
-		line += word + " "
 	}
-	return strings.Join(append(out, strings.TrimRight(line, " ")), "\n")
+	r.say("%s", onScreen(r.app.out, wrap(prefix, text, width)))
+}
+
+// wrap breaks text into lines of at most width characters. The first line begins with prefix, and the others
+// with as many spaces. A longer word gets a line of its own.
+func wrap(prefix, text string, width int) string {
+	var lines []string
+	line, indent, empty := prefix, strings.Repeat(" ", utf8.RuneCountInString(prefix)), true
+	for word := range strings.FieldsSeq(text) {
+		if !empty && utf8.RuneCountInString(line+word) > width {
+			lines, line = append(lines, strings.TrimRight(line, " ")), indent
+		}
+		line, empty = line+word+" ", false
+	}
+	return strings.Join(append(lines, strings.TrimRight(line, " ")), "\n")
 }

@@ -163,7 +163,8 @@ func (r *labRun) summary(j *lab.Journal, right, asked int) {
 // ending prints the sentence to remember, and the command for the next lesson.
 func (r *labRun) ending(e *lab.Experiment) {
 	if e.Remember != "" {
-		r.say("\n%s", wrap("Remember: "+e.Remember, ""))
+		r.say("")
+		r.prose("", "Remember: "+e.Remember)
 	}
 	command := "run"
 	if r.stepping {
@@ -237,8 +238,8 @@ func (r *labRun) say(format string, args ...any) {
 }
 
 func (r *labRun) head(e *lab.Experiment) {
-	r.say("%s", e.Title)
-	r.say("%s", wrap(e.Description, "  "))
+	r.prose("", e.Title)
+	r.prose("  ", e.Description)
 }
 
 // watcher returns callbacks that print the progress of the run. When stepping, they wait for Enter
@@ -251,7 +252,7 @@ func (r *labRun) watcher(e *lab.Experiment) lab.Watcher {
 			}
 			r.say("%s", name)
 		},
-		Say:     func(text string) { r.say("\n%s", wrap(text, "  ")) },
+		Say:     func(text string) { r.say(""); r.prose("  ", text) },
 		Predict: r.predict,
 		Reveal:  r.reveal,
 		Done:    r.done,
@@ -293,9 +294,9 @@ func (r *labRun) line(ctx context.Context) (string, error) {
 // predict prints a question and, on a terminal, returns the user's choice. It returns an empty
 // string if there is no choice.
 func (r *labRun) predict(ctx context.Context, p lab.Prediction) string {
-	r.say("  ? %s", p.Ask)
+	r.prose("  ? ", p.Ask)
 	for i, c := range p.Choices {
-		r.say("      %d) %s", i+1, c)
+		r.prose(fmt.Sprintf("      %d) ", i+1), c)
 	}
 	if !terminal(r.app.in) || r.app.output != "table" {
 		return ""
@@ -327,6 +328,6 @@ func (r *labRun) reveal(g lab.Guess) {
 	}
 	r.say("    %s %s", mark, g.Answer)
 	if g.Why != "" {
-		r.say("%s", wrap(g.Why, "      "))
+		r.prose("      ", g.Why)
 	}
 }

@@ -70,7 +70,7 @@ func lessonHead(t *testing.T, name string, data []byte) string {
 	}
 	about := fmt.Sprintf("It has %s, and the %s %s. `kvctl lab run %s` plays it, and asks you before it tells; `kvctl lab show %[4]s` prints its file.",
 		format.Count(e.Needs.Nodes, "node"), strings.TrimLeft(format.Count(len(e.Needs.Keyspaces), "keyspace"), "0123456789 "), kindsOf(e.Needs), name)
-	head := fmt.Sprintf("# %s\n\n%s\n\n%s\n\nA read in it has one of these levels, each defined behind its name:\n\n", e.Title, wrap(e.Description, ""), wrap(about, ""))
+	head := fmt.Sprintf("# %s\n\n%s\n\n%s\n\nA read in it has one of these levels, each defined behind its name:\n\n", e.Title, wrapped(e.Description), wrapped(about))
 	for _, level := range levelsIn(e.Needs, data) {
 		head += fmt.Sprintf("- [`%s`](../concepts.md#levels-of-reads) costs %s.\n", level, levelTexts[level].Cost)
 	}
@@ -84,7 +84,7 @@ func lessonEnd(t *testing.T, name string) string {
 	if err != nil || e.Remember == "" {
 		t.Fatalf("%s has no sentence to remember: %v", name, err)
 	}
-	end := "\n" + wrap(e.Remember, "") + "\n"
+	end := "\n" + wrapped(e.Remember) + "\n"
 	if next := lab.Next(name); next != "" {
 		following, _, err := experiment(next)
 		if err != nil {
@@ -155,12 +155,12 @@ func kindsOf(n *lab.Needs) string {
 func (p *transcript) watcher() lab.Watcher {
 	return lab.Watcher{
 		Phase: func(name string) { p.say(""); p.method = name == "method" },
-		Say:   func(text string) { p.say(wrap(text, "")) },
+		Say:   func(text string) { p.say(wrapped(text)) },
 		Predict: func(_ context.Context, q lab.Prediction) string {
-			p.say(wrap(fmt.Sprintf("**%s** *%s*?", q.Ask, strings.Join(q.Choices, "*, or *")), ""))
+			p.say(wrapped(fmt.Sprintf("**%s** *%s*?", q.Ask, strings.Join(q.Choices, "*, or *"))))
 			return ""
 		},
-		Reveal: func(g lab.Guess) { p.say(wrap(fmt.Sprintf("**%s.** %s", g.Answer, g.Why), "")) },
+		Reveal: func(g lab.Guess) { p.say(wrapped(fmt.Sprintf("**%s.** %s", g.Answer, g.Why))) },
 		Done: func(r lab.Result) {
 			if p.method {
 				p.done(r)
@@ -216,3 +216,5 @@ func levelTable() string {
 	}
 	return out + "\n"
 }
+
+func wrapped(text string) string { return wrap("", text, proseWidth) }
