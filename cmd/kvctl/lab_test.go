@@ -77,3 +77,38 @@ func TestLabRunWritesAPageOfTheRun(t *testing.T) {
 		t.Errorf("status %d\n%s%s", status, stdout, stderr)
 	}
 }
+
+func TestProseWrapsBetweenWords(t *testing.T) {
+	for _, c := range []struct {
+		prefix, text string
+		width        int
+		want         string
+	}{
+		{"", "one two three", 7, "one two\nthree"},
+		{"  ? ", "one two three", 11, "  ? one two\n    three"},
+		{"", "größe größe größe", 11, "größe größe\ngröße"},
+		{"  ", "unbreakable a", 5, "  unbreakable\n  a"},
+	} {
+		if got := wrap(c.prefix, c.text, c.width); got != c.want {
+			t.Errorf("%q at %d: got %q, want %q", c.text, c.width, got, c.want)
+		}
+	}
+}
+
+func TestExperimentOfTheManualRuns(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join(docs, "lessons.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, text, _ := strings.Cut(string(page), "```yaml\n")
+	text, _, _ = strings.Cut(text, "```")
+	file := filepath.Join(t.TempDir(), "stale.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a, stdout, stderr := quiet(nil)
+	status := a.execute(t.Context(), []string{"lab", "run", file, "--report", ""})
+	if status != 0 || !strings.Contains(stdout.String(), "✓ get notes/plan (eventual) at n3") {
+		t.Errorf("status %d\n%s%s", status, stdout, stderr)
+	}
+}

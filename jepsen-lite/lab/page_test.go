@@ -15,14 +15,14 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 )
 
-var page = filepath.Join("..", "..", "docs", "lessons.md")
+var page = filepath.Join("..", "..", "docs", "experiments.md")
 
 const (
 	tableBegins = "<!-- functions: go test ./jepsen-lite/lab -run Page -rewrite -->\n"
 	tableEnds   = "<!-- end -->\n"
 )
 
-// The table of functions in docs/lessons.md matches the schema.
+// The table of functions in docs/experiments.md matches the schema.
 func TestPageHasEveryFunction(t *testing.T) {
 	text, err := os.ReadFile(page)
 	if err != nil {

@@ -1,4 +1,4 @@
-# An experiment for kvctl lab, in the open format of the Chaos Toolkit.
+# An experiment for kvctl lab.
 # kvctl lab verify FILE checks the file, kvctl lab run FILE runs the experiment.
 version: 1.0.0
 title: A node is cut off
@@ -28,42 +28,34 @@ cluster:
 steady-state-hypothesis:
   title: everybody serves
   probes:
-    - type: probe
-      name: all nodes ready
-      provider: {type: kv, func: ready, arguments: {within: "${patience}"}}
+    - name: all nodes ready
+      ready: {within: "${patience}"}
       tolerance: true
 
 method:
-  # A step can say something, ask for a prediction and run an activity, in this order. First the
+  # A step can say something, ask for a prediction and call a function, in this order. First the
   # fault, then the question about it.
   - say: The network is partitioned. n1 cannot reach n2 and n3.
-    type: action                   # an action changes something, a probe reads something
-    name: n1 is cut off
-    provider: {type: kv, func: partition, arguments: {groups: "n1|n2,n3"}}
+    partition: n1|n2,n3            # a function with one required argument takes it alone
     pauses: {after: 1}             # seconds, or a duration such as 500ms
-  - type: probe
-    name: an order is written on the larger side
-    provider: {type: kv, func: put, arguments: {at: n2, key: "orders/${customer}", value: tea, timeout: 10s}}
+  - name: an order is written on the larger side
+    put: {at: n2, key: "orders/${customer}", value: tea, timeout: 10s}
     tolerance: {outcome: ok}       # fields that the answer must have
-  - predict:                       # the answer is shown after the next activity with a tolerance
+  - predict:                       # the answer is shown after the next step with a tolerance
       ask: Can the order be read from n1 at level strong?
       choices: ["yes", "no"]
       answer: "no"
       why: n1 would have to ask a majority, which is two of three nodes, and it can reach none of the others.
-    type: probe
-    name: n1 refuses
-    provider: {type: kv, func: get, arguments: {at: n1, key: "orders/${customer}", level: strong, timeout: 1s}}
+    name: n1 refuses               # without a name, the call is shown
+    get: {at: n1, key: "orders/${customer}", level: strong, timeout: 1s}
     tolerance: {code: Unavailable}
-  - type: action
-    name: the network is whole again
-    provider: {type: kv, func: heal}
-  - type: probe
-    name: the order is read
-    provider: {type: kv, func: get, arguments: {at: n1, key: "orders/${customer}", level: strong, timeout: 10s}}
+  - heal
+  - name: the order is read
+    get: {at: n1, key: "orders/${customer}", level: strong, timeout: 10s}
     # Other forms are a value, [minimum, maximum], a list of allowed values, or one with a type:
     # {type: regex, pattern: …}, {type: jsonpath, path: …}, {type: range, range: [0, 1]}.
     tolerance: {outcome: ok, value: tea, took_ms: [0, 10000]}
 
-# Activities that always run at the end, even if a step above failed.
+# Steps that always run at the end, even if a step above failed.
 rollbacks:
-  - {type: action, name: heal at the end, provider: {type: kv, func: heal}}
+  - heal

@@ -15,45 +15,66 @@ cluster:
 steady-state-hypothesis:
   title: one leader, one history
   probes:
-    - {type: probe, name: all nodes ready, provider: {type: kv, func: ready}, tolerance: true}
-    - {type: probe, name: stock agrees, provider: {type: kv, func: converged, arguments: {keyspace: stock}}, tolerance: true}
+    - name: all nodes ready
+      ready: {}
+      tolerance: true
+    - name: stock agrees
+      converged: stock
+      tolerance: true
 method:
-  - {type: action, name: n1 leads stock, provider: {type: kv, func: transfer-leader, arguments: {keyspace: stock, to: n1}}}
-  - {type: probe, name: seven are left, provider: {type: kv, func: put, arguments: {at: n1, key: stock/chairs, value: "7"}}, tolerance: {outcome: ok}}
-  - {type: probe, name: everybody has it, provider: {type: kv, func: converged, arguments: {keyspace: stock}}, tolerance: true}
+  - name: n1 leads stock
+    transfer-leader: {keyspace: stock, to: n1}
+  - name: seven are left
+    put: {at: n1, key: stock/chairs, value: "7"}
+    tolerance: {outcome: ok}
+  - name: everybody has it
+    converged: stock
+    tolerance: true
   - say: n1 is the leader. Now a partition separates n1 and n2 from the other nodes. At the same moment, one customer buys a chair at n1, and another customer asks n1 how many chairs are left.
-    type: action
     name: n1 leads still
-    provider: {type: kv, func: transfer-leader, arguments: {keyspace: stock, to: n1}}
-  - {type: action, name: cut the leader off, provider: {type: kv, func: partition, arguments: {groups: "n1,n2|n3,n4,n5"}}}
-  - {type: action, name: a sale at the old leader, background: true, provider: {type: kv, func: put, arguments: {at: n1, key: stock/chairs, value: "6 by n1", timeout: 1s}}}
+    transfer-leader: {keyspace: stock, to: n1}
+  - name: cut the leader off
+    partition: "n1,n2|n3,n4,n5"
+  - name: a sale at the old leader
+    put: {at: n1, key: stock/chairs, value: "6 by n1", timeout: 1s}
+    background: true
   - predict:
       ask: n1 was the leader when the network was cut, and it has the number of chairs. Does it answer a strong read?
       choices: [yes with 7, not before a majority has agreed]
       answer: not before a majority has agreed
       why: For a strong read, the leader must confirm with a majority that it still leads. n1 can reach only n2, which is not enough.
-    type: probe
     name: the old leader proves nothing
-    provider: {type: kv, func: get, arguments: {at: n1, key: stock/chairs, level: strong, timeout: 1s}}
+    get: {at: n1, key: stock/chairs, level: strong, timeout: 1s}
     tolerance: {code: Unavailable}
   - predict:
       ask: What is the customer told who bought a chair at n1?
       choices: [done, not done, that nobody knows]
       answer: that nobody knows
       why: n1 may have written the sale to its log, and a later leader may still commit it. So n1 reports the outcome as unknown.
-    type: probe
     name: the sale at the old leader is not acknowledged
-    provider: {type: kv, func: await, arguments: {activity: a sale at the old leader}}
+    await: a sale at the old leader
     tolerance: {outcome: unknown}
-  - {type: probe, name: the majority elects another, provider: {type: kv, func: leader, arguments: {keyspace: stock, among: [n3, n4, n5]}}, tolerance: {type: regex, pattern: "^n[345]$"}}
-  - {type: probe, name: a sale at the majority, provider: {type: kv, func: put, arguments: {at: n4, key: stock/chairs, value: "6 by n4", timeout: 10s}}, tolerance: {outcome: ok}}
-  - {type: probe, name: it can be read there, provider: {type: kv, func: get, arguments: {at: n5, key: stock/chairs, level: strong}}, tolerance: {value: "6 by n4"}}
-  - {type: probe, name: the other side shows the past to who asks for it, provider: {type: kv, func: get, arguments: {at: n1, key: stock/chairs, level: eventual}}, tolerance: {value: "7", level_served: eventual}}
+  - name: the majority elects another
+    leader: {keyspace: stock, among: [n3, n4, n5]}
+    tolerance: {type: regex, pattern: "^n[345]$"}
+  - name: a sale at the majority
+    put: {at: n4, key: stock/chairs, value: "6 by n4", timeout: 10s}
+    tolerance: {outcome: ok}
+  - name: it can be read there
+    get: {at: n5, key: stock/chairs, level: strong}
+    tolerance: {value: "6 by n4"}
+  - name: the other side shows the past to who asks for it
+    get: {at: n1, key: stock/chairs, level: eventual}
+    tolerance: {value: "7", level_served: eventual}
   - say: The partition is over. The old leader becomes a follower and copies the log of the new leader.
-    type: action
     name: heal
-    provider: {type: kv, func: heal}
-  - {type: probe, name: one history, provider: {type: kv, func: get, arguments: {at: n1, key: stock/chairs, level: strong, timeout: 10s}}, tolerance: {value: "6 by n4"}}
-  - {type: probe, name: the checkers agree, provider: {type: kv, func: check, arguments: {claims: [linearizable, raft, convergence, durability], dump: true}}, tolerance: {verdict: pass}}
+    heal: {}
+  - name: one history
+    get: {at: n1, key: stock/chairs, level: strong, timeout: 10s}
+    tolerance: {value: "6 by n4"}
+  - name: the checkers agree
+    check: {claims: [linearizable, raft, convergence, durability], dump: true}
+    tolerance: {verdict: pass}
 rollbacks:
-  - {type: action, name: heal at the end, provider: {type: kv, func: heal}}
+  - name: heal at the end
+    heal: {}

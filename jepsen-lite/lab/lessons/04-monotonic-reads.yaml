@@ -13,34 +13,44 @@ cluster:
 steady-state-hypothesis:
   title: everybody serves, and all replicas agree
   probes:
-    - {type: probe, name: all nodes ready, provider: {type: kv, func: ready}, tolerance: true}
-    - {type: probe, name: scores agree, provider: {type: kv, func: converged, arguments: {keyspace: match}}, tolerance: true}
+    - name: all nodes ready
+      ready: {}
+      tolerance: true
+    - name: scores agree
+      converged: match
+      tolerance: true
 method:
-  - {type: probe, name: it is 0-0, provider: {type: kv, func: put, arguments: {key: match/score, value: 0-0, w: all}}, tolerance: {outcome: ok}}
+  - name: it is 0-0
+    put: {key: match/score, value: 0-0, w: all}
+    tolerance: {outcome: ok}
   - say: The score is written at n1. The other nodes get it two seconds later.
-    type: action
     name: n1 speaks slowly
-    provider: {type: kv, func: delay, arguments: {links: "n1->n2,n3", by: 2s}}
+    delay: {links: "n1->n2,n3", by: 2s}
   - predict:
       ask: There is a goal. Bob sees it at n1 and reloads the page. Now n3 answers, at level eventual. What is the score?
       choices: [1-0, 0-0]
       answer: 0-0
       why: An eventual read may return any past state. A later read may even return an older state than the read before it.
-    type: action
     name: a goal
-    provider: {type: kv, func: put, arguments: {at: n1, key: match/score, value: 1-0, session: stadium}}
-  - {type: action, name: Bob sees it at n1, provider: {type: kv, func: get, arguments: {at: n1, key: match/score, level: eventual, session: bob}}}
-  - {type: probe, name: time has gone back, provider: {type: kv, func: get, arguments: {at: n3, key: match/score, level: eventual, session: bob}}, tolerance: {value: 0-0}}
+    put: {at: n1, key: match/score, value: 1-0, session: stadium}
+  - name: Bob sees it at n1
+    get: {at: n1, key: match/score, level: eventual, session: bob}
+  - name: time has gone back
+    get: {at: n3, key: match/score, level: eventual, session: bob}
+    tolerance: {value: 0-0}
   - predict:
       ask: Bob reads from n3 again, now at level monotonic. What is the score?
       choices: [1-0, 0-0]
       answer: 1-0
       why: His session remembers what it has read. n3 waits until it has the same state, or the client asks another replica. A store could also hide each write until every replica has it. Then any replica could answer at once, even during a partition.
-    type: probe
     name: at monotonic it does not
-    provider: {type: kv, func: get, arguments: {at: n3, key: match/score, level: monotonic, session: bob, timeout: 10s}}
+    get: {at: n3, key: match/score, level: monotonic, session: bob, timeout: 10s}
     tolerance: {outcome: ok, value: 1-0}
-  - {type: action, name: heal, provider: {type: kv, func: heal}}
-  - {type: probe, name: the checkers agree, provider: {type: kv, func: check, arguments: {claims: [monotonic-reads, levels, convergence], dump: true}}, tolerance: {verdict: pass}}
+  - name: heal
+    heal: {}
+  - name: the checkers agree
+    check: {claims: [monotonic-reads, levels, convergence], dump: true}
+    tolerance: {verdict: pass}
 rollbacks:
-  - {type: action, name: heal at the end, provider: {type: kv, func: heal}}
+  - name: heal at the end
+    heal: {}

@@ -13,36 +13,46 @@ cluster:
 steady-state-hypothesis:
   title: everybody serves, and all replicas agree
   probes:
-    - {type: probe, name: all nodes ready, provider: {type: kv, func: ready}, tolerance: true}
-    - {type: probe, name: the forum agrees, provider: {type: kv, func: converged, arguments: {keyspace: forum}}, tolerance: true}
+    - name: all nodes ready
+      ready: {}
+      tolerance: true
+    - name: the forum agrees
+      converged: forum
+      tolerance: true
 method:
   - say: n1 and n3 cannot reach each other. n2 can reach both.
-    type: action
     name: cut n1 from n3
-    provider: {type: kv, func: cut, arguments: {links: "n1<->n3"}}
-  - {type: probe, name: Ada asks at n1, provider: {type: kv, func: put, arguments: {at: n1, key: forum/question, value: "does it scale?", session: ada}}, tolerance: {outcome: ok}}
-  - {type: probe, name: Bob reads it at n2, provider: {type: kv, func: get, arguments: {at: n2, key: forum/question, session: bob, until-found: 5s}}, tolerance: {value: "does it scale?"}}
-  - say: Bob replies at n2. n2 can send his reply directly to n3, where Carol reads. n1 cannot send the question to n3.
-    type: probe
-    name: Bob replies at n2
-    provider: {type: kv, func: put, arguments: {at: n2, key: forum/reply, value: "it depends", session: bob}}
+    cut: "n1<->n3"
+  - name: Ada asks at n1
+    put: {at: n1, key: forum/question, value: "does it scale?", session: ada}
     tolerance: {outcome: ok}
-  - {type: probe, name: Carol sees the reply at n3, provider: {type: kv, func: get, arguments: {at: n3, key: forum/reply, level: eventual, session: carol, until-found: 10s}}, tolerance: {value: "it depends"}}
+  - name: Bob reads it at n2
+    get: {at: n2, key: forum/question, session: bob, until-found: 5s}
+    tolerance: {value: "does it scale?"}
+  - say: Bob replies at n2. n2 can send his reply directly to n3, where Carol reads. n1 cannot send the question to n3.
+    name: Bob replies at n2
+    put: {at: n2, key: forum/reply, value: "it depends", session: bob}
+    tolerance: {outcome: ok}
+  - name: Carol sees the reply at n3
+    get: {at: n3, key: forum/reply, level: eventual, session: carol, until-found: 10s}
+    tolerance: {value: "it depends"}
   - predict:
       ask: Carol has the reply. She reads the question from n3 at level eventual. Is it there?
       choices: ["yes", "no", sometimes]
       answer: "yes"
       why: Bob had read the question, so his reply depends on it. A replica shows a write only after it has all the writes that this write depends on.
-    type: probe
     name: and then the question is there
-    provider: {type: kv, func: get, arguments: {at: n3, key: forum/question, level: eventual, session: carol}}
+    get: {at: n3, key: forum/question, level: eventual, session: carol}
     tolerance: {value: "does it scale?"}
   - say: Bob tells Dave about his reply and gives him the token of his session. Dave uses the token to read from n3.
-    type: probe
     name: who holds Bob's token sees what Bob saw
-    provider: {type: kv, func: get, arguments: {at: n3, key: forum/question, level: causal, session: bob}}
+    get: {at: n3, key: forum/question, level: causal, session: bob}
     tolerance: {value: "does it scale?"}
-  - {type: action, name: heal, provider: {type: kv, func: heal}}
-  - {type: probe, name: the checkers agree, provider: {type: kv, func: check, arguments: {claims: [causal, writes-follow-reads, convergence, durability], dump: true}}, tolerance: {verdict: pass}}
+  - name: heal
+    heal: {}
+  - name: the checkers agree
+    check: {claims: [causal, writes-follow-reads, convergence, durability], dump: true}
+    tolerance: {verdict: pass}
 rollbacks:
-  - {type: action, name: heal at the end, provider: {type: kv, func: heal}}
+  - name: heal at the end
+    heal: {}

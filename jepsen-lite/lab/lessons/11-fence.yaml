@@ -13,42 +13,58 @@ cluster:
 steady-state-hypothesis:
   title: everybody serves
   probes:
-    - {type: probe, name: all nodes ready, provider: {type: kv, func: ready}, tolerance: true}
-    - {type: probe, name: jobs agree, provider: {type: kv, func: converged, arguments: {keyspace: jobs}}, tolerance: true}
+    - name: all nodes ready
+      ready: {}
+      tolerance: true
+    - name: jobs agree
+      converged: jobs
+      tolerance: true
 method:
-  - {type: action, name: n2 leads jobs, provider: {type: kv, func: transfer-leader, arguments: {keyspace: jobs, to: n2}}}
-  - {type: probe, name: Ada takes the lock by n1, provider: {type: kv, func: lock, arguments: {at: n1, keyspace: jobs, name: night, ttl: 2s, session: ada}}, tolerance: {outcome: ok}}
-  - {type: probe, name: she writes under it, provider: {type: kv, func: put, arguments: {at: n1, key: jobs/night, value: by Ada, fence: night, session: ada}}, tolerance: {outcome: ok}}
+  - name: n2 leads jobs
+    transfer-leader: {keyspace: jobs, to: n2}
+  - name: Ada takes the lock by n1
+    lock: {at: n1, keyspace: jobs, name: night, ttl: 2s, session: ada}
+    tolerance: {outcome: ok}
+  - name: she writes under it
+    put: {at: n1, key: jobs/night, value: by Ada, fence: night, session: ada}
+    tolerance: {outcome: ok}
   - say: n1 is cut off, so Ada can no longer renew her lock. It expires within two seconds.
-    type: action
     name: n1 alone
-    provider: {type: kv, func: isolate, arguments: {node: n1}}
-  - {type: probe, name: Bob gets the lock once it has run out, provider: {type: kv, func: lock, arguments: {at: n3, keyspace: jobs, name: night, ttl: 10s, session: bob, timeout: 20s}}, tolerance: {outcome: ok}}
-  - {type: probe, name: Bob writes under it, provider: {type: kv, func: put, arguments: {at: n3, key: jobs/night, value: by Bob, fence: night, session: bob}}, tolerance: {outcome: ok}}
+    isolate: n1
+  - name: Bob gets the lock once it has run out
+    lock: {at: n3, keyspace: jobs, name: night, ttl: 10s, session: bob, timeout: 20s}
+    tolerance: {outcome: ok}
+  - name: Bob writes under it
+    put: {at: n3, key: jobs/night, value: by Bob, fence: night, session: bob}
+    tolerance: {outcome: ok}
   - say: The network works again, and Ada still believes that she holds the lock.
-    type: action
     name: heal
-    provider: {type: kv, func: heal}
+    heal: {}
   - predict:
       ask: Ada writes, and her write carries the fence of her old lock. What happens?
       choices: [it overwrites Bob, it is refused]
       answer: it is refused
       why: Every holder of a lock gets a new fence, which is a higher number than the one before. The store accepts a write with a fence only while that lock is held.
-    type: probe
     name: the old fence opens nothing
-    provider: {type: kv, func: put, arguments: {at: n1, key: jobs/night, value: by Ada again, fence: night, session: ada, timeout: 10s}}
+    put: {at: n1, key: jobs/night, value: by Ada again, fence: night, session: ada, timeout: 10s}
     tolerance: {outcome: fail, code: Conflict}
-  - {type: probe, name: what Bob wrote is there, provider: {type: kv, func: get, arguments: {at: n1, key: jobs/night}}, tolerance: {value: by Bob}}
+  - name: what Bob wrote is there
+    get: {at: n1, key: jobs/night}
+    tolerance: {value: by Bob}
   - predict:
       ask: What happens if Ada writes without a fence?
       choices: [it overwrites Bob, it is refused]
       answer: it overwrites Bob
       why: A lock alone does not prevent writes. Only writes with a fence are checked.
-    type: probe
     name: without a fence nothing guards
-    provider: {type: kv, func: put, arguments: {at: n1, key: jobs/night, value: by Ada unfenced, session: ada}}
+    put: {at: n1, key: jobs/night, value: by Ada unfenced, session: ada}
     tolerance: {outcome: ok}
-  - {type: probe, name: Bob's work is gone, provider: {type: kv, func: get, arguments: {at: n3, key: jobs/night}}, tolerance: {value: by Ada unfenced}}
-  - {type: probe, name: the checkers agree, provider: {type: kv, func: check, arguments: {claims: [linearizable, durability, convergence], dump: true}}, tolerance: {verdict: pass}}
+  - name: Bob's work is gone
+    get: {at: n3, key: jobs/night}
+    tolerance: {value: by Ada unfenced}
+  - name: the checkers agree
+    check: {claims: [linearizable, durability, convergence], dump: true}
+    tolerance: {verdict: pass}
 rollbacks:
-  - {type: action, name: heal at the end, provider: {type: kv, func: heal}}
+  - name: heal at the end
+    heal: {}

@@ -16,82 +16,97 @@ cluster:
 steady-state-hypothesis:
   title: everybody serves, and all replicas agree
   probes:
-    - {type: probe, name: all nodes ready, provider: {type: kv, func: ready}, tolerance: true}
-    - {type: probe, name: orders agree, provider: {type: kv, func: converged, arguments: {keyspace: orders}}, tolerance: true}
-    - {type: probe, name: carts agree, provider: {type: kv, func: converged, arguments: {keyspace: carts}}, tolerance: true}
+    - name: all nodes ready
+      ready: {}
+      tolerance: true
+    - name: orders agree
+      converged: orders
+      tolerance: true
+    - name: carts agree
+      converged: carts
+      tolerance: true
 method:
   - say: We begin with the second half, because nothing has failed yet. A message takes 80 ms, so a round trip takes 160 ms. n1 leads the orders.
-    type: action
     name: n1 leads orders
-    provider: {type: kv, func: transfer-leader, arguments: {keyspace: orders, to: n1}}
-  - {type: action, name: three regions, provider: {type: kv, func: delay, arguments: {links: "n1,n2,n3", by: 80ms}}, pauses: {after: 500ms}}
-  - {type: action, name: the client of n1 connects, provider: {type: kv, func: put, arguments: {at: n1, key: orders/1, value: a, timeout: 10s}}}
-  - {type: action, name: the client of n3 connects, provider: {type: kv, func: get, arguments: {at: n3, key: orders/1, level: strong, timeout: 10s}}}
+    transfer-leader: {keyspace: orders, to: n1}
+  - name: three regions
+    delay: {links: "n1,n2,n3", by: 80ms}
+    pauses: {after: 500ms}
+  - name: the client of n1 connects
+    put: {at: n1, key: orders/1, value: a, timeout: 10s}
+  - name: the client of n3 connects
+    get: {at: n3, key: orders/1, level: strong, timeout: 10s}
   - predict:
       ask: A client writes at the leader of a cp keyspace. How many round trips between nodes does the write need?
       choices: [no round trip, one, two or more]
       answer: one
       why: The leader sends the write to its followers. One of them must store it on disk and confirm it.
-    type: probe
     name: cp put at the leader
-    provider: {type: kv, func: put, arguments: {at: n1, key: orders/1, value: b, timeout: 10s}}
+    put: {at: n1, key: orders/1, value: b, timeout: 10s}
     tolerance: {outcome: ok, took_ms: [160, 319]}
   - say: A strong read at the leader also needs one round trip. With it, the leader confirms that it still leads.
-    type: probe
     name: cp strong read at the leader
-    provider: {type: kv, func: get, arguments: {at: n1, key: orders/1, level: strong, timeout: 10s}}
+    get: {at: n1, key: orders/1, level: strong, timeout: 10s}
     tolerance: {value: b, took_ms: [160, 319]}
   - predict:
       ask: How many round trips does a strong read need for a client next to n3, which is a follower?
       choices: [no round trip, one, two]
       answer: two
       why: One round trip goes from the region of n3 to the leader, and one from the leader to a majority. Strong reads give up latency for consistency (EC).
-    type: probe
     name: cp strong read far from the leader
-    provider: {type: kv, func: get, arguments: {at: n3, key: orders/1, level: strong, timeout: 10s}}
+    get: {at: n3, key: orders/1, level: strong, timeout: 10s}
     tolerance: {value: b, took_ms: [320, 5000]}
   - predict:
       ask: The client reads the same key from n3 at level eventual. How many round trips does the read need?
       choices: [no round trip, one, two]
       answer: no round trip
       why: Any replica may answer an eventual read, so n3 uses its own copy. The read gives up consistency for latency (EL).
-    type: probe
     name: cp eventual read
-    provider: {type: kv, func: get, arguments: {at: n3, key: orders/1, level: eventual}}
+    get: {at: n3, key: orders/1, level: eventual}
     tolerance: {outcome: ok, took_ms: [0, 159]}
-  - {type: probe, name: cp bounded read, provider: {type: kv, func: get, arguments: {at: n3, key: orders/1, level: "bounded:5s"}}, tolerance: {outcome: ok, level_served: "bounded"}}
+  - name: cp bounded read
+    get: {at: n3, key: orders/1, level: "bounded:5s"}
+    tolerance: {outcome: ok, level_served: "bounded"}
   - say: An ap keyspace has the same choice. A write that one replica holds needs no round trip, and a write that a majority holds needs one.
-    type: probe
     name: ap put held by one
-    provider: {type: kv, func: put, arguments: {at: n3, key: carts/u1, value: x, session: u1}}
+    put: {at: n3, key: carts/u1, value: x, session: u1}
     tolerance: {outcome: ok, took_ms: [0, 159]}
-  - {type: probe, name: ap causal read, provider: {type: kv, func: get, arguments: {at: n3, key: carts/u1, level: causal, session: u1}}, tolerance: {value: x, took_ms: [0, 159]}}
-  - {type: probe, name: ap put held by a majority, provider: {type: kv, func: put, arguments: {at: n3, key: carts/u1, value: y, w: majority, timeout: 10s}}, tolerance: {outcome: ok, took_ms: [160, 5000]}}
-  - {type: probe, name: ap quorum read, provider: {type: kv, func: get, arguments: {at: n3, key: carts/u1, level: quorum, timeout: 10s}}, tolerance: {value: y, took_ms: [160, 5000]}}
+  - name: ap causal read
+    get: {at: n3, key: carts/u1, level: causal, session: u1}
+    tolerance: {value: x, took_ms: [0, 159]}
+  - name: ap put held by a majority
+    put: {at: n3, key: carts/u1, value: y, w: majority, timeout: 10s}
+    tolerance: {outcome: ok, took_ms: [160, 5000]}
+  - name: ap quorum read
+    get: {at: n3, key: carts/u1, level: quorum, timeout: 10s}
+    tolerance: {value: y, took_ms: [160, 5000]}
   - say: Now the first half. A partition cuts n3 off, and a customer there puts something into a cart.
-    type: action
     name: n3 is cut off
-    provider: {type: kv, func: isolate, arguments: {node: n3}}
-  - {type: probe, name: n3 accepts a cart, provider: {type: kv, func: put, arguments: {at: n3, key: carts/u2, value: tea}}, tolerance: {outcome: ok}}
+    isolate: n3
+  - name: n3 accepts a cart
+    put: {at: n3, key: carts/u2, value: tea}
+    tolerance: {outcome: ok}
   - predict:
       ask: n3 has accepted the cart, which gives up consistency for availability (PA). Now the customer wants to order. Does n3 accept the order?
       choices: ["yes", "no"]
       answer: "no"
       why: The order needs a majority. n3 gives up availability for consistency (PC).
-    type: probe
     name: n3 refuses an order
-    provider: {type: kv, func: put, arguments: {at: n3, key: orders/2, value: tea, timeout: 2s}}
+    put: {at: n3, key: orders/2, value: tea, timeout: 2s}
     tolerance: {outcome: [fail, unknown]}
   - predict:
       ask: A client reads order 1 from n3 at level eventual. Is this read PC, as the orders are, or PA?
       choices: [PC, PA]
       answer: PA
       why: n3 answers, and the answer may be old. So the read is available and gives up consistency. The keyspace decides for writes, and each read decides for itself.
-    type: probe
     name: n3 answers an eventual read
-    provider: {type: kv, func: get, arguments: {at: n3, key: orders/1, level: eventual}}
+    get: {at: n3, key: orders/1, level: eventual}
     tolerance: {outcome: ok, value: b}
-  - {type: action, name: heal, provider: {type: kv, func: heal}}
-  - {type: probe, name: the checkers agree, provider: {type: kv, func: check, arguments: {claims: [linearizable, read-your-writes, levels, staleness, convergence], dump: true}}, tolerance: {verdict: pass}}
+  - name: heal
+    heal: {}
+  - name: the checkers agree
+    check: {claims: [linearizable, read-your-writes, levels, staleness, convergence], dump: true}
+    tolerance: {verdict: pass}
 rollbacks:
-  - {type: action, name: heal at the end, provider: {type: kv, func: heal}}
+  - name: heal at the end
+    heal: {}

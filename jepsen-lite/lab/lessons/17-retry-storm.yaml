@@ -13,37 +13,41 @@ cluster:
 steady-state-hypothesis:
   title: everybody serves, and all replicas agree
   probes:
-    - {type: probe, name: all nodes ready, provider: {type: kv, func: ready, arguments: {within: 30s}}, tolerance: true}
-    - {type: probe, name: prices agree, provider: {type: kv, func: converged, arguments: {keyspace: prices}}, tolerance: true}
+    - name: all nodes ready
+      ready: {within: 30s}
+      tolerance: true
+    - name: prices agree
+      converged: prices
+      tolerance: true
 method:
-  - {type: probe, name: a price, provider: {type: kv, func: put, arguments: {key: prices/tea, value: "3", w: all}}, tolerance: {outcome: ok}}
+  - name: a price
+    put: {key: prices/tea, value: "3", w: all}
+    tolerance: {outcome: ok}
   - say: Prices are read at level quorum. Now each node is isolated, so no node can reach a quorum.
-    type: action
     name: everybody is alone
-    provider: {type: kv, func: partition, arguments: {groups: "n1|n2|n3"}}
+    partition: "n1|n2|n3"
   - predict:
       ask: Two hundred callers read the price. Each caller whose read fails tries again. How many requests does one call cause?
       choices: [one, one and a fifth, three or more]
       answer: three or more
       why: The cluster gets the most requests when it can handle the fewest. Such retries can keep a cluster overloaded after the first fault is repaired.
-    type: probe
     name: callers who ask again
-    provider: {type: kv, func: crowd, arguments: {key: prices/tea, level: quorum, callers: 200, plain: true, timeout: 4s}}
+    crowd: {key: prices/tea, level: quorum, callers: 200, plain: true, timeout: 4s}
     tolerance: {served: 0, per_call: [3, 1000]}
   - predict:
       ask: Now the callers use the client with its default settings. It tries each call up to four times. How many requests does one call cause on average?
       choices: [four, one and a fifth, one]
       answer: one and a fifth
       why: All calls of a client share a retry budget, which allows one retry for every five calls. That is enough when a few calls fail, and it prevents an overload when all fail.
-    type: probe
     name: callers with a budget
-    provider: {type: kv, func: crowd, arguments: {key: prices/tea, level: quorum, callers: 200, timeout: 4s}}
+    crowd: {key: prices/tea, level: quorum, callers: 200, timeout: 4s}
     tolerance: {served: 0, per_call: [1, 1.25]}
-  - {type: action, name: heal, provider: {type: kv, func: heal}}
+  - name: heal
+    heal: {}
   - say: The first attempt of a call is always allowed, even when the retry budget is used up.
-    type: probe
     name: all are served again
-    provider: {type: kv, func: crowd, arguments: {key: prices/tea, level: quorum, callers: 200, timeout: 10s}}
+    crowd: {key: prices/tea, level: quorum, callers: 200, timeout: 10s}
     tolerance: {served: 200, per_call: [1, 1.25]}
 rollbacks:
-  - {type: action, name: heal at the end, provider: {type: kv, func: heal}}
+  - name: heal at the end
+    heal: {}

@@ -12,31 +12,41 @@ cluster:
 steady-state-hypothesis:
   title: everybody serves, and all replicas agree
   probes:
-    - {type: probe, name: all nodes ready, provider: {type: kv, func: ready, arguments: {within: 30s}}, tolerance: true}
-    - {type: probe, name: work agrees, provider: {type: kv, func: converged, arguments: {keyspace: work}}, tolerance: true}
+    - name: all nodes ready
+      ready: {within: 30s}
+      tolerance: true
+    - name: work agrees
+      converged: work
+      tolerance: true
 method:
-  - {type: action, name: clients, background: true, provider: {type: kv, func: load, arguments: {workload: register, keyspace: work, for: 15s, clients: 6, rate: 40}}, pauses: {before: 100ms}}
+  - name: clients
+    load: {workload: register, keyspace: work, for: 15s, clients: 6, rate: 40}
+    background: true
+    pauses: {before: 100ms}
   - say: Six clients read and write. Before a node stops, it hands over its leadership and answers the requests that it has received.
-    type: action
     name: n1 is upgraded
-    provider: {type: kv, func: restart, arguments: {node: n1}}
+    restart: n1
     pauses: {before: 2, after: 1}
-  - {type: action, name: n2 is upgraded, provider: {type: kv, func: restart, arguments: {node: n2}}, pauses: {after: 1}}
-  - {type: action, name: n3 is upgraded, provider: {type: kv, func: restart, arguments: {node: n3}}, pauses: {after: 1}}
+  - name: n2 is upgraded
+    restart: n2
+    pauses: {after: 1}
+  - name: n3 is upgraded
+    restart: n3
+    pauses: {after: 1}
   - say: The clients had 600 calls to make. Some reached a node that was restarting. These calls were refused, or their outcome is unknown. This happens to few calls.
-    type: probe
     name: what the clients came to
-    provider: {type: kv, func: await, arguments: {activity: clients, within: 40s}}
+    await: {activity: clients, within: 40s}
     tolerance: {ok: [50, 100000], failed: [0, 60], unknown: [0, 30]}
   - predict:
       ask: Every node was restarted while clients were writing. How many acknowledged writes are lost?
       choices: [none, a few]
       answer: none
       why: Two of the three nodes were running at any time, and every acknowledged write is on at least two disks.
-    type: probe
     name: the checkers agree
-    provider: {type: kv, func: check, arguments: {claims: [linearizable, raft, convergence, durability], dump: true}}
+    check: {claims: [linearizable, raft, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - {type: action, name: links at the end, provider: {type: kv, func: heal}}
-  - {type: action, name: everybody runs at the end, provider: {type: kv, func: start, arguments: {node: [n1, n2, n3]}}}
+  - name: links at the end
+    heal: {}
+  - name: everybody runs at the end
+    start: [n1, n2, n3]
