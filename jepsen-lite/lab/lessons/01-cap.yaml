@@ -62,7 +62,7 @@ method:
       choices: [sent, packed, nothing]
       answer: packed
       why: An eventual read may return an old value. n1 returns its own copy, which is from before the partition. This read gives up consistency and stays available.
-    name: the minority serves the past at eventual
+    name: n1 returns an old value
     get: {at: n1, key: orders/42, level: eventual}
     tolerance: {outcome: ok, value: packed, level_served: eventual}
   - predict:

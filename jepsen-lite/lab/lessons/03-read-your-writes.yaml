@@ -22,7 +22,7 @@ steady-state-hypothesis:
       tolerance: true
 method:
   - say: Messages from n1 now arrive two seconds late. n1 still accepts posts at once, because a write needs only one replica here.
-    name: n1 speaks slowly
+    name: messages from n1 are slow
     delay: {links: "n1->n2,n3", by: 2s}
   - predict:
       ask: Ada posts at n1. Her next request goes to n2, which reads at level eventual. What does she see?
@@ -31,7 +31,7 @@ method:
       why: An eventual read may return an old state. n2 does not have her post yet.
     name: Ada posts at n1
     put: {at: n1, key: posts/ada, value: hello, session: ada}
-  - name: at eventual her post is gone
+  - name: her post has not reached n2 yet
     get: {at: n2, key: posts/ada, level: eventual, session: ada}
     tolerance: {outcome: ok, found: false}
   - predict:
@@ -45,7 +45,7 @@ method:
     get: {at: n2, key: posts/ada, level: read-your-writes, session: ada, timeout: 10s}
     tolerance: {outcome: ok, value: hello there, took_ms: [500, 10000]}
   - say: Now n1 is cut off from the other nodes, and Ada writes another post there.
-    name: n1 alone
+    name: n1 is cut off
     isolate: n1
   - name: Ada posts again at n1
     put: {at: n1, key: posts/ada, value: hello again, session: ada}
@@ -55,7 +55,7 @@ method:
       choices: [hello there, that it cannot serve her session]
       answer: that it cannot serve her session
       why: The store never weakens a consistency level silently. A program can choose a fallback, such as a weaker level.
-    name: it says so rather than show less
+    name: n2 returns an error, not an older post
     get: {at: n2, key: posts/ada, level: read-your-writes, session: ada, timeout: 1s}
     tolerance: {code: [SessionUnreachable, Unavailable]}
   - name: others are served there
@@ -63,7 +63,7 @@ method:
     tolerance: {outcome: ok, value: hello there}
   - name: heal
     heal: {}
-  - name: healed it is there everywhere
+  - name: after the heal, n3 has the post
     get: {at: n3, key: posts/ada, level: read-your-writes, session: ada, timeout: 10s}
     tolerance: {value: hello again}
   - name: the checkers agree

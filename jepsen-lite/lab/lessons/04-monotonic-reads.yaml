@@ -1,5 +1,5 @@
 version: 1.0.0
-title: The clock that runs backwards
+title: Monotonic reads
 description: >-
   Bob reads the score of a match several times. Each time a different node answers, and some nodes
   get the updates late.
@@ -24,7 +24,7 @@ method:
     put: {key: match/score, value: 0-0, w: all}
     tolerance: {outcome: ok}
   - say: The score is written at n1. The other nodes get it two seconds later.
-    name: n1 speaks slowly
+    name: messages from n1 are slow
     delay: {links: "n1->n2,n3", by: 2s}
   - predict:
       ask: There is a goal. Bob sees it at n1 and reloads the page. Now n3 answers, at level eventual. What is the score?
@@ -35,7 +35,7 @@ method:
     put: {at: n1, key: match/score, value: 1-0, session: stadium}
   - name: Bob sees it at n1
     get: {at: n1, key: match/score, level: eventual, session: bob}
-  - name: time has gone back
+  - name: n3 returns the older score
     get: {at: n3, key: match/score, level: eventual, session: bob}
     tolerance: {value: 0-0}
   - predict:
@@ -43,7 +43,7 @@ method:
       choices: [1-0, 0-0]
       answer: 1-0
       why: His session remembers what it has read. n3 waits until it has the same state, or the client asks another replica. A store could also hide each write until every replica has it. Then any replica could answer at once, even during a partition.
-    name: at monotonic it does not
+    name: at monotonic, n3 returns the new score
     get: {at: n3, key: match/score, level: monotonic, session: bob, timeout: 10s}
     tolerance: {outcome: ok, value: 1-0}
   - name: heal

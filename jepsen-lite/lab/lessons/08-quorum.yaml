@@ -25,13 +25,13 @@ method:
     put: {key: notes/plan, value: old plan, w: all}
     tolerance: {outcome: ok, acked: 5}
   - say: n1 can now send only a little data per second. A long new plan that is written there needs seconds to reach a majority.
-    name: n1 has a narrow way
+    name: n1's links are slow
     narrow: {links: "n1->n2,n3,n4,n5", rate: 20000}
   - predict:
       ask: The new plan is written at n1, and Bob reads it there at level quorum. After him, Eve reads from n4, also at level quorum. Which plan does she see?
       choices: [the new plan, the old plan]
       answer: the old plan
-      why: The three replicas that answer her do not have the new plan yet. In a linearizable store, a read never returns an older value than a read that ended before it began.
+      why: The three replicas that answer her do not have the new plan yet. In a linearizable store, a read never returns an older value than a read that ended before it began. Read repair, as in the ABD algorithm, would prevent this. Bob would write the new plan back to a majority before his read ends. dialkv does not do that.
     name: the new plan is on its way
     put: {at: n1, key: notes/plan, value: new plan, size: 60000, w: majority, timeout: 20s}
     background: true
@@ -49,7 +49,7 @@ method:
   - name: a majority has the new plan
     await: {activity: the new plan is on its way, within: 20s}
     tolerance: {outcome: ok}
-  - name: the way is wide again
+  - name: n1's links are fast again
     heal: {}
   - name: v1 is everywhere
     put: {key: notes/n, value: v1, w: all}
@@ -67,11 +67,12 @@ method:
   - name: v3 is acknowledged by one
     put: {at: n2, key: notes/n, value: v3, w: local}
     tolerance: {outcome: ok}
-  - predict:
+  - say: The rest of this lesson is about writes with W = 1. Then R + W is 4, which is not more than N = 5, so a read need not meet the replica that has the write.
+    predict:
       ask: v3 was written to one replica and acknowledged. Now a client on the side of the majority reads at level quorum. Which value does it get?
       choices: [v1, v2, v3]
       answer: v1
-      why: A quorum read must return only what a majority holds. A linearizable read would have to return v3, because the write of v3 ended before the read began.
+      why: A quorum read is only guaranteed to return a value that a majority holds. A linearizable read would have to return v3, because the write of v3 ended before the read began.
     name: a quorum read shows less than was acknowledged
     get: {at: n4, key: notes/n, level: quorum}
     tolerance: {outcome: ok, value: v1, level_served: quorum}

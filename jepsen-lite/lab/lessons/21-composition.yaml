@@ -1,5 +1,5 @@
 version: 1.0.0
-title: Right here, right there, and wrong together
+title: Sequential consistency does not compose
 description: >-
   In one cp group, all sessions that read at level causal see the writes in the same order. Two
   such groups have no common order, because sequential consistency does not compose.

@@ -56,7 +56,7 @@ method:
   - name: n2 is near again
     heal: {}
   - say: "Three: bandwidth is infinite. The links of n3 now carry 200 KB per second, and a picture has 100 KB."
-    name: n3 has a narrow way
+    name: n3's links are slow
     narrow: {links: "n1,n2<->n3", rate: 200000}
   - name: a word gets through
     put: {at: n1, key: cart/word, value: tea, w: all, timeout: 10s}
