@@ -31,7 +31,7 @@ func pageOf(t *testing.T, text string, claims ...string) (string, check.Report) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if info, err := os.Stat(filepath.Join(dir, "history.jsonl")); err != nil || info.Size() != int64(len(text)) {
+	if written, err := os.ReadFile(filepath.Join(dir, "history.jsonl")); err != nil || !strings.HasPrefix(string(written), text) {
 		t.Errorf("the history is not whole: %v", err)
 	}
 	return string(page), rep
