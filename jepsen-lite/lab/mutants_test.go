@@ -33,7 +33,7 @@ var planted = []struct{ mutant, lesson, shows string }{
 	{"M9", "causality", "and then the question is there"},
 	{"M10", "composition", "Bob sees hers"},
 	{"M10", "read-your-writes", "at read-your-writes it is there"},
-	{"M10", "monotonic-reads", "at monotonic it does not"},
+	{"M10", "monotonic-reads", "at monotonic, n3 returns the new score"},
 	{"M11", "deletes", "eve is nowhere"},
 	{"M13", "clock-skew", "siblings ask no clock"},
 	{"M13", "conflicts", "siblings keep both"},
