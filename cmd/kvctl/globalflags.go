@@ -12,12 +12,12 @@ import (
 
 // ownCluster lists the commands that start a cluster for themselves. They refuse the flags that
 // select a cluster, because their result would be taken for a result of that cluster.
-var ownCluster = []string{"demo", "lab run", "lab step", "lab verify", "check run", "check bugs", "maelstrom"}
+var ownCluster = []string{"demo", "lab run", "lab step", "check run", "check bugs", "maelstrom"}
 
 // noCluster lists the commands that connect to no cluster. They only warn of the flags that select
 // one, so that a script can pass the same flags to every command.
 var noCluster = []string{
-	"lab list", "lab show", "lab new", "lab schema", "check replay", "check compare", "cluster list", "use", "explain",
+	"lab list", "lab show", "lab new", "lab verify", "lab schema", "check replay", "check compare", "cluster list", "use", "explain",
 	"snapshot verify", "cert ca", "cert node", "cert client", "cert show", "cert rotate ca", "version",
 }
 

@@ -52,9 +52,11 @@ func TestCheckRunRefusesAnotherCluster(t *testing.T) {
 }
 
 func TestIgnoredFlagOnlyWarns(t *testing.T) {
-	a, stdout, stderr := quiet(nil)
-	status := a.execute(t.Context(), []string{"version", "--seeds", "127.0.0.1:1"})
-	if status != 0 || stdout.Len() == 0 || !strings.Contains(stderr.String(), "warning: --seeds is ignored") {
-		t.Errorf("status %d\n%s%s", status, stdout, stderr)
+	for _, command := range []string{"version", "lab verify cap"} {
+		a, stdout, stderr := quiet(nil)
+		status := a.execute(t.Context(), append(strings.Fields(command), "--seeds", "127.0.0.1:1"))
+		if status != 0 || stdout.Len() == 0 || !strings.Contains(stderr.String(), "warning: --seeds is ignored") {
+			t.Errorf("%s: status %d\n%s%s", command, status, stdout, stderr)
+		}
 	}
 }
