@@ -47,7 +47,7 @@ finish() {
 	if [ -e "$out/failures" ]; then
 		echo "what failed:"
 		cat "$out/failures"
-		grep -E '^ *--- FAIL' "$out/failures" || true # once more: a long log is often cut in its middle
+		grep -E '^ *--- (FAIL|HUNG)' "$out/failures" || true # once more: a long log is often cut in its middle
 	fi
 	echo "=== summary"
 	cat "$out/steps"
@@ -65,7 +65,7 @@ run_tests() {
 	local log=$out/test.log status
 	go test -v -count=1 -vet=off -timeout 40m "$@" 2>&1 | tee "$log" | grep -a --line-buffered -E '^(ok|FAIL|panic:)[[:space:]]'
 	status=${PIPESTATUS[0]}
-	[ "$status" -eq 0 ] || failures "$log" >>"$out/failures"
+	[ "$status" -eq 0 ] || { hung_tests "$log"; failures "$log"; } >>"$out/failures"
 	grep -aE '^ *--- (PASS|FAIL|SKIP)' "$log" >>"$out/results"
 	echo "tests: $(count_results "$log")"
 	return "$status"
@@ -73,6 +73,11 @@ run_tests() {
 
 count_results() { # LOG
 	awk '$1 == "---" { n[$2]++ } END { printf "%d passed, %d failed, %d skipped", n["PASS:"], n["FAIL:"], n["SKIP:"] }' "$1"
+}
+
+# hung_tests LOG names the tests that were running when go test timed out.
+hung_tests() {
+	awk '/^\trunning tests:/ { list = 1; next } list && /^\t\t/ { print "--- HUNG:", $1, $2; next } { list = 0 }' "$1"
 }
 
 # failures LOG shows the end of what each failing test printed, and what no test

@@ -177,7 +177,13 @@ func (s *stoppable) Read(b []byte) (int, error) {
 	hung, way := s.node.hung, s.node.way
 	s.node.mu.Unlock()
 	if way > 0 {
-		<-time.After(way)
+		// Close ends the delay, as it ends the read of a socket. gRPC holds a mutex while it
+		// waits for the reader of an idle connection, and virtual time stands still while
+		// another goroutine waits for that mutex.
+		select {
+		case <-time.After(way):
+		case <-s.closed:
+		}
 	}
 	if hung != nil {
 		select {
