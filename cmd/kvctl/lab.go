@@ -19,10 +19,12 @@ import (
 //go:generate go test . -run Pages -rewrite -timeout 20m
 
 func (a *app) labCommand() *cobra.Command {
-	return group("lab", "run experiments: built-in lessons, or files of your own",
+	cmd := group("lab", "run experiments: built-in lessons, or files of your own",
 		a.labListCommand(), a.labShowCommand(), a.labRunCommand("run", "run an experiment and report which assertions held", false),
 		a.labRunCommand("step", "run an experiment and wait for Enter before each scene", true),
 		a.labNewCommand(), a.labVerifyCommand(), a.labSchemaCommand())
+	cmd.AddCommand(a.challengeCommands()...)
+	return cmd
 }
 
 // experiment reads and parses the file of that name or, if there is none, the built-in lesson. It

@@ -18,9 +18,9 @@ var layers = [][]string{
 	2: {"internal/auth", "internal/health", "internal/multiplex", "store/cp", "store/ap", "store/ap/internal/causal", "membership", "store/storetest"},
 	3: {"internal/clusterstate", "client", "internal/rpc", "internal/catalog", "internal/telemetry"},
 	4: {"internal/kvbench", "internal/doctor", "internal/doctor/doctortest", "internal/top", "internal/replies", "internal/gateway", "internal/webui", "internal/httpapi", "internal/httpapi/httpapitest", "internal/redis", "web", "client/sessionhttp", "client/sessiongrpc", "client/clientprom"},
-	5: {"internal/nodeflags", "internal/node", "internal/webui/checkers"},
+	5: {"internal/nodeflags", "internal/node", "internal/webui/checkers", "internal/teaching/anomaly"},
 	6: {"internal/localcluster", "internal/maelstrom", "jepsen-lite/workload", "jepsen-lite/nemesis"},
-	7: {"client/clienttest", "jepsen-lite/scenario", "jepsen-lite/bugs", "jepsen-lite/lab", "internal/webui/lessons"},
+	7: {"client/clienttest", "jepsen-lite/scenario", "jepsen-lite/bugs", "jepsen-lite/lab", "internal/webui/lessons", "internal/teaching/*"},
 	8: {"cmd/kvnode", "cmd/kvctl", "cmd/kvctl/systemtest", "examples/*", "jepsen-lite/sim", "internal/site", "internal/tidy"},
 }
 
@@ -36,7 +36,8 @@ var sameLayer = map[string][]string{
 	"store/ap":                     {"store/ap/internal/causal"},
 	"internal/webui":               {"web", "internal/gateway"},
 	"internal/httpapi":             {"internal/gateway", "internal/replies"},
-	"internal/webui/lessons":       {"jepsen-lite/lab"},
+	"internal/webui/lessons":       {"jepsen-lite/lab", "internal/teaching/spacetime"},
+	"internal/teaching/challenge":  {"jepsen-lite/lab", "internal/teaching/spacetime"},
 	"internal/nodeflags":           {"internal/node"},
 	"internal/top":                 {"internal/doctor"},
 	"internal/doctor/doctortest":   {"internal/doctor"},

@@ -33,6 +33,11 @@ func (p *Page) Handler() http.Handler {
 	post(p, mux, "turn", p.turn)
 	mux.HandleFunc("GET /lesson/{name}/{rest...}", p.lesson)
 	mux.HandleFunc("POST /lesson/{name}/{rest...}", p.lesson)
+	if p.cfg.Challenges != nil {
+		for _, pattern := range []string{"GET /api/challenges", "GET /api/challenges/", "POST /api/challenges/"} {
+			mux.Handle(pattern, p.cfg.Challenges)
+		}
+	}
 	return guard(p.cfg.Logins != nil, p.cfg.Logins.protect(mux))
 }
 

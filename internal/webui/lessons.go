@@ -28,6 +28,7 @@ type Lesson struct {
 	Title       string   `json:"title"`
 	Description string   `json:"description"`
 	Tags        []string `json:"tags"`
+	Group       string   `json:"group"`              // such as Main path
 	Remember    string   `json:"remember,omitempty"` // the sentence at the end
 	Next        string   `json:"next,omitempty"`     // name of the lesson after this one
 	Selected    bool     `json:"selected,omitempty"` // the list marks it

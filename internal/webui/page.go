@@ -17,6 +17,7 @@ package webui
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,6 +70,8 @@ type Config struct {
 	Logins *Logins
 	// Lessons are the lessons that the page offers, or nil. They run on other clusters.
 	Lessons Lessons
+	// Challenges serves the paths that begin with /api/challenges, or is nil. They run on other clusters.
+	Challenges http.Handler
 	// Turn handles the input for the lesson that runs on this cluster, or is nil.
 	Turn func(Turn) error
 	// Classroom is the vote of students whose address the page shows, or nil.

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -186,8 +187,13 @@ func (c *call) operate(ctx context.Context, o *op) (map[string]any, error) {
 	opts := append([]client.Option{client.In(v.live), client.WithTimeout(c.time("timeout", opTimeout))}, o.opts...)
 	began := time.Now()
 	id := c.world.rec.Invoke(o.call)
+	done := func(history.Answer) {}
+	if c.watch.Operation != nil {
+		ctx, done = c.watch.Operation(ctx, id, cmp.Or(c.text("session"), "Client"), o.call)
+	}
 	a, fields := o.send(ctx, v.client.Keyspace(o.call.Keyspace), s, opts)
 	c.world.rec.Complete(id, a)
+	done(a)
 	fields["took_ms"] = format.Milliseconds(time.Since(began))
 	return fields, nil
 }

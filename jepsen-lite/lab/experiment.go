@@ -69,6 +69,7 @@ type Step struct {
 	Say      string
 	Predict  *Prediction // nil if the step asks nothing
 	Activity *Activity   // nil if the step does nothing
+	Clear    bool        // the diagram of a lesson begins again, without the earlier operations
 }
 
 // Prediction is a question about what will happen.

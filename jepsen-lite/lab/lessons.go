@@ -34,6 +34,16 @@ func Lessons() []string {
 	return names
 }
 
+// The groups of lessons.
+const (
+	MainPath   = "Main path"
+	More       = "More"
+	Operations = "Operations"
+)
+
+// Group returns the group of a lesson, or "" if no lesson has this name.
+func Group(name string) string { return More }
+
 // Next returns the name of the lesson after a lesson, or "" if it is the last one or no lesson has
 // this name.
 func Next(name string) string {

@@ -30,6 +30,10 @@ type Watcher struct {
 	// Before is called before each step of the method. An error ends the method.
 	Before func(ctx context.Context, s Step) error
 	Done   func(Result)
+	// Operation is called when an operation on data begins, with its ID in the history and the name of its
+	// client. The operation uses the returned context, and calls done with its answer. Activities in the
+	// background call it concurrently.
+	Operation func(ctx context.Context, id int64, client string, call history.Call) (_ context.Context, done func(history.Answer))
 }
 
 // Options configure a run.

@@ -21,7 +21,7 @@ export interface Checker { name: string; claim: string; verdict: string; sentenc
 export interface Verdict { verdict: string; ops: number; ok: number; failed: number; unknown: number; checkers: Checker[]; not?: string[] }
 export interface LevelRow { level: string; pacelc?: string; answered: number; failed: number; p50_ms: number; p99_ms: number; stale: number; old_p99_ms: number }
 export interface Chart { keyspace: string; mode: string; net: string; seconds: number; rows: LevelRow[] }
-export interface Lesson { name: string; title: string; description: string; tags: string[]; selected?: boolean }
+export interface Lesson { name: string; title: string; description: string; tags: string[]; group: string; selected?: boolean }
 export interface Question { ask: string; choices: string[]; given?: string; closed: boolean }
 export interface Answer { ask: string; given?: string; answer: string; why?: string; right: boolean }
 export interface Deed { name: string; call?: string; took_ms: number; checked: boolean; held: boolean; wanted?: string; got: string }

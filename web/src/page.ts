@@ -8,6 +8,7 @@ import * as key from "./key";
 import * as lesson from "./lesson";
 import * as replicas from "./replicas";
 import { isOwn, label } from "./sessions";
+import * as start from "./start";
 import * as timeline from "./timeline";
 import * as topology from "./topology";
 
@@ -90,6 +91,7 @@ key.init(choose);
 customers.init(topology.redraw, () => void replicas.inspect());
 timeline.init();
 judge.init();
+start.init();
 lesson.init(() => listen({
   hello: (anew, now) => {
     say(at("line"), "● live");
@@ -103,6 +105,7 @@ lesson.init(() => listen({
   },
   state: (s) => {
     header(s);
+    start.show(s);
     topology.show(s);
     key.show(s);
     customers.show(s);
@@ -123,7 +126,7 @@ lesson.init(() => listen({
   verdict: judge.verdict,
   charts: judge.charts,
   load: judge.running,
-  lessons: lesson.list,
+  lessons: start.lessons,
   play: lesson.show,
   record,
   classroom: classroom.invite,

@@ -105,7 +105,7 @@ func (p *Player) Run(ctx context.Context) error {
 func (p *Player) List() (list []webui.Lesson) {
 	for _, name := range append([]string{OwnName}, lab.Lessons()...) {
 		if e, err := p.load(name); err == nil {
-			list = append(list, webui.Lesson{Name: name, Title: e.Title, Description: e.Description, Tags: e.Tags, Remember: e.Remember, Next: lab.Next(name), Selected: name == OwnName})
+			list = append(list, webui.Lesson{Name: name, Title: e.Title, Description: e.Description, Tags: e.Tags, Group: lab.Group(name), Remember: e.Remember, Next: lab.Next(name), Selected: name == OwnName})
 		}
 	}
 	return list

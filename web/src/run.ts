@@ -1,0 +1,18 @@
+// The types of a recorded run, as internal/teaching/spacetime and internal/teaching/anomaly describe them.
+
+export interface Run { nodes: string[]; ops: Op[]; messages: Message[]; states: ClusterState[]; now: number }
+export interface Op {
+  id: number; client: string; node: string; do: string; key: string; value?: string; level?: string; w?: string; begin: number;
+  end?: number; outcome?: "ok" | "fail" | "unknown"; code?: string; values?: string[]; round_trips: number;
+}
+export interface Message { op: number; from: string; to: string; sent: number; arrived: number; lost?: boolean; reply?: boolean; value?: string }
+export interface ClusterState { t: number; nodes: NodeValues[]; links: LinkFault[]; keyspaces: KeyspaceState[] }
+export interface NodeValues { id: string; down?: boolean; values: Record<string, string[]> }
+export interface LinkFault { from: string; to: string; cut?: boolean; delay_ms?: number; slow?: boolean }
+export interface KeyspaceState { name: string; mode: "cp" | "ap"; replicas: string[]; leaders?: string[] }
+export interface Finding { model: string; violated: boolean; title: string; sentence: string; ops: number[] }
+
+// stateAt returns the state of the cluster at a time of a run.
+export function stateAt(run: Run, t: number): ClusterState | undefined {
+  return run.states.filter((s) => s.t <= t).pop() ?? run.states[0];
+}
