@@ -34,15 +34,32 @@ func Lessons() []string {
 	return names
 }
 
-// The groups of lessons.
+// The groups of lessons, in their order.
 const (
 	MainPath   = "Main path"
 	More       = "More"
 	Operations = "Operations"
 )
 
+// The main path begins with the first lesson, and the other groups with these.
+const (
+	firstOfMore       = "deletes"
+	firstOfOperations = "slow-disk"
+)
+
 // Group returns the group of a lesson, or "" if no lesson has this name.
-func Group(name string) string { return More }
+func Group(name string) string {
+	all := Lessons()
+	switch i := slices.Index(all, name); {
+	case i < 0:
+		return ""
+	case i < slices.Index(all, firstOfMore):
+		return MainPath
+	case i < slices.Index(all, firstOfOperations):
+		return More
+	}
+	return Operations
+}
 
 // Next returns the name of the lesson after a lesson, or "" if it is the last one or no lesson has
 // this name.
