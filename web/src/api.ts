@@ -79,21 +79,22 @@ export async function ask<T>(name: string, body: object): Promise<T> {
   return out as T;
 }
 
+// Listener receives the events of the server. A page gives only the functions that it needs.
 export interface Listener {
-  hello(anew: boolean, now: number): void;
-  lost(): void;
-  state(s: State): void;
-  began(o: Began): void;
-  ended(o: Ended): void;
-  log(e: Entry): void;
-  verdict(v: Verdict): void;
-  charts(c: Record<string, Chart>): void;
-  load(l: Load): void;
-  lessons(all: Lesson[]): void;
-  play(p: Play): void;
-  record(r: Recorded): void;
-  classroom(c: Classroom): void;
-  votes(v: Votes): void;
+  hello?(anew: boolean, now: number): void;
+  lost?(): void;
+  state?(s: State): void;
+  began?(o: Began): void;
+  ended?(o: Ended): void;
+  log?(e: Entry): void;
+  verdict?(v: Verdict): void;
+  charts?(c: Record<string, Chart>): void;
+  load?(l: Load): void;
+  lessons?(all: Lesson[]): void;
+  play?(p: Play): void;
+  record?(r: Recorded): void;
+  classroom?(c: Classroom): void;
+  votes?(v: Votes): void;
 }
 
 // source is the open event stream. An EventSource reconnects by itself and sends the ID of the last
@@ -104,21 +105,21 @@ export function listen(to: Listener): void {
   hangUp();
   const own = source = server.events("api/events");
   const on = <T>(name: string, f: (v: T) => void) => own.addEventListener(name, (e) => f(JSON.parse((e as MessageEvent<string>).data)));
-  on<{ anew: boolean; now: number }>("hello", (v) => to.hello(v.anew, v.now));
-  on<State>("state", (v) => to.state(v));
-  on<Began>("began", (v) => to.began(v));
-  on<Ended>("ended", (v) => to.ended(v));
-  on<Entry>("log", (v) => to.log(v));
-  on<Verdict>("verdict", (v) => to.verdict(v));
-  on<Record<string, Chart>>("charts", (v) => to.charts(v));
-  on<Load>("load", (v) => to.load(v));
-  on<Lesson[]>("lessons", (v) => to.lessons(v));
-  on<Play>("play", (v) => to.play(v));
-  on<Recorded>("record", (v) => to.record(v));
-  on<Classroom>("classroom", (v) => to.classroom(v));
-  on<Votes>("votes", (v) => to.votes(v));
+  on<{ anew: boolean; now: number }>("hello", (v) => to.hello?.(v.anew, v.now));
+  on<State>("state", (v) => to.state?.(v));
+  on<Began>("began", (v) => to.began?.(v));
+  on<Ended>("ended", (v) => to.ended?.(v));
+  on<Entry>("log", (v) => to.log?.(v));
+  on<Verdict>("verdict", (v) => to.verdict?.(v));
+  on<Record<string, Chart>>("charts", (v) => to.charts?.(v));
+  on<Load>("load", (v) => to.load?.(v));
+  on<Lesson[]>("lessons", (v) => to.lessons?.(v));
+  on<Play>("play", (v) => to.play?.(v));
+  on<Recorded>("record", (v) => to.record?.(v));
+  on<Classroom>("classroom", (v) => to.classroom?.(v));
+  on<Votes>("votes", (v) => to.votes?.(v));
   own.onerror = () => {
-    to.lost();
+    to.lost?.();
     if (own.readyState !== EventSource.CLOSED) return;
     void server.fetch("icon.svg").then((r) => { if (r.status === 401) location.reload(); }, () => undefined); // the login has ended
     setTimeout(() => { if (source === own) listen(to); }, 1000);

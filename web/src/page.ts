@@ -1,11 +1,9 @@
 // The page of a cluster: it connects the event stream to the parts of the page.
-import { Began, Ended, Entry, Keyspace, Recorded, Refused, State, ask, lesson as played, listen } from "./api";
-import * as classroom from "./classroom";
+import { Began, Ended, Entry, Keyspace, Listener, Recorded, Refused, State, ask, lesson as played, listen } from "./api";
 import * as customers from "./customers";
 import { at, command, each, h, say } from "./dom";
 import * as judge from "./judge";
 import * as key from "./key";
-import * as lesson from "./lesson";
 import * as replicas from "./replicas";
 import { isOwn, label } from "./sessions";
 import * as start from "./start";
@@ -92,7 +90,7 @@ customers.init(topology.redraw, () => void replicas.inspect());
 timeline.init();
 judge.init();
 start.init();
-lesson.init(() => listen({
+const listener: Listener = {
   hello: (anew, now) => {
     say(at("line"), "● live");
     document.body.dataset.live = "yes";
@@ -126,9 +124,13 @@ lesson.init(() => listen({
   verdict: judge.verdict,
   charts: judge.charts,
   load: judge.running,
-  lessons: start.lessons,
-  play: lesson.show,
+  lessons: (all) => {
+    document.body.classList.add("taught");
+    start.lessons(all);
+  },
   record,
-  classroom: classroom.invite,
-  votes: classroom.votes,
-}));
+};
+
+// The cluster of a lesson must be started, or joined, before it sends events.
+if (played) ask("lesson", { name: played, anew: false }).then(() => listen(listener), (e: Refused) => say(at("line"), e.text));
+else listen(listener);
