@@ -87,7 +87,7 @@ func (p tab) keys(text string) {
 // axe returns the script of axe-core.
 func axe(t *testing.T) string {
 	t.Helper()
-	script, err := os.ReadFile(filepath.Join("..", "webui", "testdata", "axe.min.js"))
+	script, err := os.ReadFile(filepath.Join("..", "browsertest", "testdata", "axe.min.js"))
 	if err != nil {
 		t.Fatal(err)
 	}

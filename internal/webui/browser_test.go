@@ -2,7 +2,6 @@ package webui_test
 
 import (
 	"context"
-	_ "embed"
 	"flag"
 	"fmt"
 	"os"
@@ -118,17 +117,11 @@ func (p *tab) choose(selector, value string) {
 	p.waitFor(fmt.Sprintf(`document.querySelector(%q).value === %q`, selector, value))
 }
 
-//go:embed testdata/axe.min.js
-var axe string
-
 // checkAccessible fails the test if axe-core finds serious problems.
 func (p *tab) checkAccessible() {
 	p.t.Helper()
-	found := evaluate[string](p, axe+`;
-axe.run(document, {resultTypes: ["violations"]}).then((r) => r.violations.filter((v) => v.impact === "serious" || v.impact === "critical")
-	.map((v) => v.id + ": " + v.help + "\n" + v.nodes.slice(0, 3).map((n) => "  " + n.html.slice(0, 200) + " – " + n.failureSummary).join("\n")).join("\n"))`)
-	if found != "" {
-		p.t.Errorf("axe-core finds:\n%s", found)
+	if found := p.AxeFindings(); len(found) > 0 {
+		p.t.Errorf("axe-core finds:\n%s", strings.Join(found, "\n"))
 	}
 }
 
