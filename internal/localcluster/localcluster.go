@@ -24,6 +24,8 @@ type Cluster interface {
 	// Admin returns the admin API of a node. The cluster owns the connection, to which no fault
 	// applies.
 	Admin(name string) (kvpb.AdminClient, error)
+	// KV returns the data API of a node, without routing and retries, on the connection of Admin.
+	KV(name string) (kvpb.KVClient, error)
 	// SetFaults replaces all link rules on every running node. Nodes that are restarted later get
 	// the same rules.
 	SetFaults(ctx context.Context, rules []link.Rule) error
