@@ -73,7 +73,7 @@ async function start(): Promise<void> {
     at("save").addEventListener("click", (e) => { e.preventDefault(); void save(); });
     at("intro").hidden = true;
     at("main").hidden = false;
-    at("topology").focus();
+    (await import("./start")).lessonsAt("index.html");
   } catch (e) {
     fail(e as Error);
   }
@@ -132,6 +132,8 @@ async function save(): Promise<void> {
 // fail shows why there is no cluster, in place of the page.
 function fail(e: Error): void {
   worker?.terminate();
+  delete document.body.dataset.view;
+  for (const view of Array.from(document.querySelectorAll("#views, .view"))) view.remove();
   at("intro").hidden = false;
   at("main").hidden = at("loading").hidden = true;
   say(at("failure"), e.message);
