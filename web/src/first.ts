@@ -1,7 +1,7 @@
 // The first screen: two clients use one key of the cluster, on cp or on ap, and one button cuts the network.
 import { KeyView, Keyspace, Refused, Reply, State, ask } from "./api";
 import { Card, offer } from "./card";
-import { each, h, say, set } from "./dom";
+import { each, h, say } from "./dom";
 import { Mode, guide } from "./guide";
 import { side } from "./links";
 import { clusterState } from "./live";
