@@ -184,6 +184,9 @@ func (a *app) labVerifyCommand() *cobra.Command {
 			var wrong error
 			for _, name := range args {
 				e, _, err := experiment(name)
+				if err == nil {
+					err = e.CheckAnswerKeys()
+				}
 				if err != nil {
 					wrong = errors.Join(wrong, err)
 					continue

@@ -6,50 +6,27 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// step reads a step of the method. A step may consist of say and predict only, without an activity.
+// step reads a step of the method. A step may consist of say, predict and clear only, without an activity.
 func (r *reader) step(n *yaml.Node) Step {
 	var s Step
-	words := 0
-	for _, f := range r.fields(n, "a step", stepWords) {
-		words++
+	fields := r.fields(n, "a step", stepWords)
+	acts := len(fields) == 0
+	for _, f := range fields {
 		switch f.name {
 		case "say":
 			s.Say = r.text(f.value, "say")
-			words--
 		case "predict":
 			s.Predict = r.prediction(f.value)
-			words--
+		case "clear":
+			s.Clear = r.boolean(f.value, "clear")
+		default:
+			acts = true
 		}
 	}
-	if words > 0 || s.Say == "" && s.Predict == nil {
+	if acts || s.Say == "" && s.Predict == nil && valueOf(n, "clear") == nil {
 		s.Activity = r.activity(n, stepWords)
 	}
 	return s
-}
-
-func (r *reader) prediction(n *yaml.Node) *Prediction {
-	p := &Prediction{}
-	for _, f := range r.fields(n, "predict", predictWords) {
-		switch f.name {
-		case "ask":
-			p.Ask = r.text(f.value, "ask")
-		case "answer":
-			p.Answer = r.text(f.value, "answer")
-		case "why":
-			p.Why = r.text(f.value, "why")
-		case "choices":
-			for _, c := range r.list(f.value, "choices", maxChoices) {
-				p.Choices = append(p.Choices, r.text(c, "a choice"))
-			}
-		}
-	}
-	switch {
-	case p.Ask == "" || len(p.Choices) < 2:
-		r.errorf(n, "predict needs an ask and at least two choices")
-	case !slices.Contains(p.Choices, p.Answer):
-		r.errorf(n, "the answer %q is not one of the choices", p.Answer)
-	}
-	return p
 }
 
 // activity reads an action or a probe. words are the fields that n may have; fields that do not
@@ -59,7 +36,9 @@ func (r *reader) activity(n *yaml.Node, words []string) *Activity {
 	a.document, _ = r.plain(n).(map[string]any)
 	given := map[string]*yaml.Node{}
 	for _, f := range r.fields(n, "an activity", words) {
-		given[f.name] = f.value
+		if slices.Contains(activityWords, f.name) {
+			given[f.name] = f.value
+		}
 	}
 	if given["ref"] != nil {
 		return r.ref(given["ref"], len(given))
@@ -130,7 +109,7 @@ func (r *reader) complete(n *yaml.Node, a *Activity, given map[string]*yaml.Node
 		a.provider = r.provider(p, a)
 	}
 	if p, ok := a.provider.(*kvProvider); ok && a.Tolerance != nil {
-		if why := p.function.impossible(a.Tolerance.document); why != "" {
+		if why := p.impossible(a.Tolerance.document); why != "" {
 			r.errorf(given["tolerance"], "no answer can meet the tolerance: %s", why)
 		}
 	}

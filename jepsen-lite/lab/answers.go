@@ -22,7 +22,8 @@ var (
 		"crowd": {"calls", "served", "requests", "per_call", "apart_ms", "turned_away", "opened", "code"},
 		"check": {"verdict", "checkers", "operations", "sentences"},
 	}
-	answerWords = map[string][]string{
+	findingFields = []string{"violated", "model", "title", "sentence", "ops"} // of check with a model
+	answerWords   = map[string][]string{
 		"outcome":      {string(store.OK), string(store.Failed), string(store.Unclear)},
 		"code":         codeNames(),
 		"level_served": store.LevelNames,
@@ -39,7 +40,8 @@ func codeNames() []string {
 
 // impossible returns the reason why no answer of the function can meet the tolerance, or "" if one
 // can.
-func (f *function) impossible(tolerance any) string {
+func (p *kvProvider) impossible(tolerance any) string {
+	f := p.function
 	wanted, ok := tolerance.(map[string]any)
 	if ok && wanted["type"] != nil {
 		return ""
@@ -48,6 +50,9 @@ func (f *function) impossible(tolerance any) string {
 		return f.name + " returns true or false"
 	}
 	known := answerFields[f.name]
+	if p.arguments["model"] != nil {
+		known = findingFields
+	}
 	switch {
 	case known == nil:
 		return ""

@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -186,16 +185,26 @@ func (c *call) operate(ctx context.Context, o *op) (map[string]any, error) {
 	o.call.Process, o.call.Session, o.call.Node = s.process, s.name, v.at
 	opts := append([]client.Option{client.In(v.live), client.WithTimeout(c.time("timeout", opTimeout))}, o.opts...)
 	began := time.Now()
-	id := c.world.rec.Invoke(o.call)
+	id := c.world.invoke(clientName(c.given), o.call)
 	done := func(history.Answer) {}
 	if c.watch.Operation != nil {
-		ctx, done = c.watch.Operation(ctx, id, cmp.Or(c.text("session"), "Client"), o.call)
+		ctx, done = c.watch.Operation(ctx, id, clientName(c.given), o.call)
 	}
 	a, fields := o.send(ctx, v.client.Keyspace(o.call.Keyspace), s, opts)
 	c.world.rec.Complete(id, a)
 	done(a)
 	fields["took_ms"] = format.Milliseconds(time.Since(began))
 	return fields, nil
+}
+
+// clientName returns the name of the person who makes a call with these arguments.
+func clientName(arguments map[string]any) string {
+	for _, word := range []string{"client", "session"} {
+		if v := arguments[word]; v != nil && v != "" {
+			return textOf(v)
+		}
+	}
+	return "Client"
 }
 
 // sessionCall is the use of a session by one call, through the client of one node.

@@ -78,6 +78,9 @@ type Prediction struct {
 	Choices []string
 	Answer  string // one of Choices
 	Why     string // explanation, shown with the answer
+
+	conditions map[string]any // by choice: the tolerance that makes it right
+	line       int            // line of the file
 }
 
 // Activity is an action or a probe.
@@ -135,8 +138,9 @@ var (
 	rootWords       = []string{"version", "title", "description", "tags", "remember", "configuration", "secrets", "contributions", "cluster", "steady-state-hypothesis", "method", "rollbacks", "runtime", "extensions", "dry", "controls"}
 	hypothesisWords = []string{"title", "probes", "controls"}
 	activityWords   = []string{"type", "name", "provider", "tolerance", "background", "pauses", "configuration", "secrets", "controls", "dry", "ref"}
-	stepWords       = append([]string{"say", "predict"}, activityWords...)
+	stepWords       = append([]string{"say", "predict", "clear"}, activityWords...)
 	predictWords    = []string{"ask", "choices", "answer", "why"}
+	choiceWords     = []string{"text", "if"}
 	pauseWords      = []string{"before", "after"}
 	clusterWords    = []string{"nodes", "timing", "keyspaces"}
 	keyspaceWords   = []string{"name", "mode", "replicas", "groups", "conflict", "w", "durability"}

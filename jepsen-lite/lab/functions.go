@@ -1,10 +1,17 @@
 package lab
 
+import (
+	"strings"
+
+	"github.com/dialkv/dialkv/internal/teaching/anomaly"
+)
+
 // data appends the arguments that all operations on data take.
 func data(own ...argument) []argument {
 	return append(own,
 		argument{"at", kindNode, false, "node that gets the operation and routes it; by default the client chooses"},
 		argument{"session", kindText, false, "name of the session; by default a new one for each operation"},
+		argument{"client", kindText, false, "name of the person, for the picture and for check with a model; by default that of the session, or Client"},
 		argument{"timeout", kindTime, false, "for the operation with its retries; 2s if absent"},
 	)
 }
@@ -59,7 +66,7 @@ func functions() []function {
 			{"later", kindTime, false, "time between opening the clients and the reads"},
 			{"plain", kindYes, false, "use no circuit breaker, bulkhead, retry budget or single flight, and retry every 50 ms"},
 		}, crowd},
-		{"check", "Run the checkers on the history so far. Returns verdict, and the verdict of each checker.", []argument{{"claims", kindClaims, false, "names of checkers; all that apply if absent"}, {"dump", kindYes, false, "also wait until all replicas are equal, and compare them"}}, judge},
+		{"check", "Run the checkers on the history so far. Returns verdict, and the verdict of each checker. With a model, returns model, violated, title, sentence and ops.", []argument{{"model", kindModel, false, "hold the operations since the last clear against this model, whatever their levels: " + strings.Join(anomaly.Models(), ", ")}, {"claims", kindClaims, false, "names of checkers; all that apply if absent"}, {"dump", kindYes, false, "also wait until all replicas are equal, and compare them"}}, judge},
 
 		{"partition", "Split the nodes into groups that cannot reach each other. Replaces earlier cuts.", []argument{{"groups", kindSides, true, "n1,n2|n3,n4,n5: every node once"}}, partition},
 		{"isolate", "Cut each of the nodes off from all other nodes.", []argument{node}, isolate},

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/teaching/anomaly"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
 	"github.com/dialkv/dialkv/store"
@@ -61,7 +62,11 @@ const (
 	kindClaims   = "claims" // names of checkers
 	kindDisk     = "disk"   // one of diskWords
 	kindWorkload = "workload"
+	kindModel    = "model" // one of anomaly.Models
 )
+
+// kindWords has the values of the kinds that allow only a few words.
+var kindWords = map[string][]string{kindDisk: diskWords, kindWorkload: workload.Names, kindModel: anomaly.Models()}
 
 // call is one call of a function. Placeholders in its arguments are replaced.
 type call struct {
@@ -116,6 +121,9 @@ func (r *reader) kv(n *yaml.Node, given map[string]*yaml.Node) provider {
 		if _, ok := p.arguments[a.name]; a.required && !ok {
 			r.errorf(n, "%s needs %s: %s", f.name, a.name, a.description)
 		}
+	}
+	if p.arguments["model"] != nil && len(p.arguments) > 1 {
+		r.errorf(n, "check with a model takes neither claims nor dump; use a second check for them")
 	}
 	return p
 }
@@ -206,14 +214,9 @@ func (a argument) checkText(v any, needs *Needs) string {
 				return fmt.Sprintf("names the unknown checker %q; the checkers are %s", w, strings.Join(check.Names(), ", "))
 			}
 		}
-	case kindDisk:
-		if !slices.Contains(diskWords, text) {
-			return fmt.Sprintf("must be one of %s, not %q", strings.Join(diskWords, ", "), text)
-		}
-	case kindWorkload:
-		if !slices.Contains(workload.Names, text) {
-			return fmt.Sprintf("must be one of %s, not %q", strings.Join(workload.Names, ", "), text)
-		}
+	}
+	if allowed := kindWords[a.kind]; allowed != nil && !slices.Contains(allowed, text) {
+		return fmt.Sprintf("must be one of %s, not %q", strings.Join(allowed, ", "), text)
 	}
 	if err != nil {
 		return "is not valid: " + store.AsError(err).Msg

@@ -101,6 +101,7 @@ func (r *reader) experiment(n *yaml.Node) *Experiment {
 		}
 	}
 	r.resolveRefs()
+	e.predictions(r.checkConditions)
 	if e.Needs == nil {
 		e.forEach(func(a *Activity) {
 			if _, ok := a.provider.(*kvProvider); ok {

@@ -2,14 +2,17 @@ package lab
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/format"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/teaching/anomaly"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
@@ -171,6 +174,9 @@ func load(ctx context.Context, c *call) (any, error) {
 // judge runs the checkers on the history so far. It sets no minimum number of operations, because a
 // lesson makes only a few.
 func judge(ctx context.Context, c *call) (any, error) {
+	if model := c.text("model"); model != "" {
+		return c.world.findAnomaly(anomaly.Model(model))
+	}
 	if c.boolean("dump") {
 		var all []shard.Keyspace
 		for _, name := range sortedNames(c.world.keyspaces) {
@@ -194,4 +200,20 @@ func judge(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	return map[string]any{"verdict": string(rep.Verdict), "checkers": verdicts, "operations": len(h.Ops), "sentences": sentences}, nil
+}
+
+// findAnomaly holds the operations since the last clear against a model.
+func (w *world) findAnomaly(model anomaly.Model) (any, error) {
+	w.mu.Lock() // invoke holds it while it records and names an operation
+	h, err := w.history.History()
+	names, since := maps.Clone(w.names), w.cleared
+	w.mu.Unlock()
+	if err != nil && !errors.Is(err, history.ErrEmpty) {
+		return nil, err
+	}
+	finding, err := anomaly.CheckSince(h, names, model, since)
+	if err != nil {
+		return nil, err
+	}
+	return finding, nil
 }

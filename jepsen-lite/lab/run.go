@@ -201,6 +201,9 @@ func (r *run) method(ctx context.Context) {
 }
 
 func (r *run) step(ctx context.Context, s Step) {
+	if s.Clear && r.world != nil {
+		r.world.clear()
+	}
 	if s.Say != "" && r.watch.Say != nil {
 		r.watch.Say(s.Say)
 	}
@@ -217,7 +220,9 @@ func (r *run) step(ctx context.Context, s Step) {
 	case a.Background:
 		r.start(ctx, a)
 	default:
-		result := r.perform(ctx, a)
+		result := r.attempt(ctx, a)
+		r.checkAnswerKeys(a, &result)
+		r.reportResult(result)
 		r.journal.Run = append(r.journal.Run, result)
 		if !result.Held() {
 			r.journal.deviate()

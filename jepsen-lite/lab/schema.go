@@ -3,8 +3,6 @@ package lab
 import (
 	"maps"
 	"slices"
-
-	"github.com/dialkv/dialkv/jepsen-lite/workload"
 )
 
 // object is a JSON schema, or a part of one.
@@ -17,7 +15,7 @@ func Schema() map[string]any {
 	return object{
 		"$schema": "https://json-schema.org/draft/2020-12/schema",
 		"title":   "dialkv experiment",
-		"description": "An experiment in the words of the Chaos Toolkit, with cluster, say, predict, remember and short steps. " +
+		"description": "An experiment in the words of the Chaos Toolkit, with cluster, say, predict, clear, remember and short steps. " +
 			"kvctl lab verify looks closer.",
 		"type": "object", "additionalProperties": false, "required": words("title", "description", "method"),
 		"properties": object{
@@ -93,18 +91,21 @@ func activityProperties() object {
 }
 
 func stepSchema() object {
+	choice := object{"anyOf": []any{text(), closed(object{"text": text(), "if": true}, "text")}}
 	predict := closed(object{
 		"ask": text(), "answer": text(), "why": text(),
-		"choices": object{"type": "array", "minItems": 2, "maxItems": maxChoices, "items": text()},
+		"choices": object{"type": "array", "minItems": 2, "maxItems": maxChoices, "items": choice},
 	}, "ask", "choices", "answer")
-	narrative := object{"say": text(), "predict": predict}
+	narrative := object{"say": text(), "predict": predict, "clear": object{"type": "boolean"}}
 	whole := activityProperties()
 	for name, s := range narrative {
 		whole[name] = s
 	}
 	narration := closed(narrative)
 	narration["minProperties"] = 1
-	referred := closed(object{"ref": text(), "say": text(), "predict": predict}, "ref")
+	withRef := maps.Clone(narrative)
+	withRef["ref"] = text()
+	referred := closed(withRef, "ref")
 	return object{"anyOf": []any{closed(whole, "type", "name", "provider"), narration, referred, shortForm(narrative), bareCall()}}
 }
 
@@ -192,10 +193,8 @@ func (a argument) schema() object {
 		o = object{"type": words("number", "string")}
 	case kindNodes, kindSides, kindLinks, kindClaims:
 		o = object{"type": words("string", "array")}
-	case kindWorkload:
-		o = object{"enum": workload.Names}
-	case kindDisk:
-		o = object{"enum": diskWords}
+	case kindWorkload, kindDisk, kindModel:
+		o = object{"enum": kindWords[a.kind]}
 	}
 	o["description"] = a.description
 	return o

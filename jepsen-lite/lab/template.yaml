@@ -39,22 +39,27 @@ method:
     partition: n1|n2,n3            # a function with one required argument takes it alone
     pauses: {after: 1}             # seconds, or a duration such as 500ms
   - name: an order is written on the larger side
-    put: {at: n2, key: "orders/${customer}", value: tea, timeout: 10s}
+    put: {at: n2, key: "orders/${customer}", value: tea, client: Ada, timeout: 10s}
     tolerance: {outcome: ok}       # fields that the answer must have
   - predict:                       # the answer is shown after the next step with a tolerance
       ask: Can the order be read from n1 at level strong?
-      choices: ["yes", "no"]
+      choices:                     # if ties a choice to the result, so that a wrong answer key fails
+        - {text: "yes", if: {outcome: ok}}
+        - {text: "no", if: {code: Unavailable}}
       answer: "no"
       why: n1 would have to ask a majority, which is two of three nodes, and it can reach none of the others.
     name: n1 refuses               # without a name, the call is shown
-    get: {at: n1, key: "orders/${customer}", level: strong, timeout: 1s}
+    get: {at: n1, key: "orders/${customer}", level: strong, client: Bob, timeout: 1s}
     tolerance: {code: Unavailable}
   - heal
   - name: the order is read
-    get: {at: n1, key: "orders/${customer}", level: strong, timeout: 10s}
+    get: {at: n1, key: "orders/${customer}", level: strong, client: Bob, timeout: 10s}
     # Other forms are a value, [minimum, maximum], a list of allowed values, or one with a type:
     # {type: regex, pattern: …}, {type: jsonpath, path: …}, {type: range, range: [0, 1]}.
     tolerance: {outcome: ok, value: tea, took_ms: [0, 10000]}
+  # A model judges the operations since the last step with clear: true, whatever their levels.
+  - check: {model: linearizable}
+    tolerance: {violated: false}
 
 # Steps that always run at the end, even if a step above failed.
 rollbacks:

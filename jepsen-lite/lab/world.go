@@ -57,6 +57,8 @@ type world struct {
 	rules    []link.Rule
 	faults   []openFault
 	locks    map[string]*client.Lock // by session and name
+	names    map[int64]string        // of the clients, by the IDs of their operations
+	cleared  int64                   // the last event of the history before the last clear
 }
 
 // openFault is a fault in force, whose end is not yet recorded in the history.
@@ -81,7 +83,7 @@ func newWorld(c Cluster) *world {
 	return &world{
 		cluster: c, history: t, rec: history.NewRecorder(t), last: firstProcess,
 		keyspaces: map[string]shard.Keyspace{}, clients: map[string]*client.Client{}, sessions: map[string]*session{},
-		locks: map[string]*client.Lock{},
+		locks: map[string]*client.Lock{}, names: map[int64]string{},
 	}
 }
 
@@ -272,6 +274,22 @@ func (w *world) session(name string) *session {
 		w.sessions[name] = s
 	}
 	return s
+}
+
+// invoke records the call of an operation by the named client, and returns its ID.
+func (w *world) invoke(name string, call history.Call) int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	id := w.rec.Invoke(call)
+	w.names[id] = name
+	return id
+}
+
+// clear excludes the operations so far from later checks with a model.
+func (w *world) clear() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cleared = w.rec.Seq()
 }
 
 func (w *world) close() error {
