@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"flag"
@@ -10,10 +11,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/format"
 	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/teaching/anomaly"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 )
@@ -64,13 +69,10 @@ func TestLessonPagesAreCurrent(t *testing.T) {
 // lessonHead returns the first part of a lesson's page: its description, how to run it, and the
 // cost of its levels.
 func lessonHead(t *testing.T, name string, data []byte) string {
-	e, _, err := experiment(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	about := fmt.Sprintf("It has %s, and the %s %s. `kvctl lab run %s` plays it, and asks you before it tells; `kvctl lab show %[4]s` prints its file.",
+	e := builtIn(t, name)
+	about := fmt.Sprintf("It has %s, and the %s %s. `kvctl lab run %s` plays it, and `kvctl lab show %[4]s` prints its file.",
 		format.Count(e.Needs.Nodes, "node"), strings.TrimLeft(format.Count(len(e.Needs.Keyspaces), "keyspace"), "0123456789 "), kindsOf(e.Needs), name)
-	head := fmt.Sprintf("# %s\n\n%s\n\n%s\n\nA read in it has one of these levels, each defined behind its name:\n\n", e.Title, wrapped(e.Description), wrapped(about))
+	head := fmt.Sprintf("# %s\n\n%s\n\n%s\n\nIts reads use these levels:\n\n", e.Title, wrapped(e.Description), wrapped(about))
 	for _, level := range levelsIn(e.Needs, data) {
 		head += fmt.Sprintf("- [`%s`](../concepts.md#levels-of-reads) costs %s.\n", level, levelTexts[level].Cost)
 	}
@@ -80,17 +82,13 @@ func lessonHead(t *testing.T, name string, data []byte) string {
 // lessonEnd returns the last part of a lesson's page: the sentence to remember, and a link to the
 // next lesson.
 func lessonEnd(t *testing.T, name string) string {
-	e, _, err := experiment(name)
-	if err != nil || e.Remember == "" {
-		t.Fatalf("%s has no sentence to remember: %v", name, err)
+	e := builtIn(t, name)
+	if e.Remember == "" {
+		t.Fatalf("%s has no sentence to remember", name)
 	}
 	end := "\n" + wrapped(e.Remember) + "\n"
 	if next := lab.Next(name); next != "" {
-		following, _, err := experiment(next)
-		if err != nil {
-			t.Fatal(err)
-		}
-		end += fmt.Sprintf("\nNext: [%s](%s.md)\n", following.Title, next)
+		end += fmt.Sprintf("\nNext: [%s](%s.md)\n", builtIn(t, next).Title, next)
 	}
 	return end
 }
@@ -109,25 +107,21 @@ func levelsIn(needs *lab.Needs, data []byte) (levels []store.Level) {
 	return levels
 }
 
-// transcript writes the run of a lesson as Markdown.
+// transcript writes the run of a lesson as Markdown. It has the parts that students see on the page
+// of the lesson.
 type transcript struct {
-	labRun
-	out    *strings.Builder
-	lines  strings.Builder // output of activities since the last paragraph
-	method bool            // the method is running
+	mu   sync.Mutex // operations in the background end concurrently
+	out  strings.Builder
+	rows []string // operations that have ended since the last paragraph
 }
 
 // lessonPlayed runs a lesson, whose assertions must all hold, and returns the run as Markdown.
 func lessonPlayed(t *testing.T, name string) string {
-	e, _, err := experiment(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &transcript{out: new(strings.Builder)}
+	e := builtIn(t, name)
+	p := new(transcript)
 	a, _, _ := quiet(nil)
-	a.out, a.output, p.app = &p.lines, "table", a
 	w := world{name: "local", nodes: e.Needs.Nodes, needs: e.Needs}
-	err = a.inWorld(t.Context(), w, func(c localcluster.Cluster) error {
+	err := a.inWorld(t.Context(), w, func(c localcluster.Cluster) error {
 		j, err := e.Run(t.Context(), lab.Options{Cluster: c, Watcher: p.watcher()})
 		if err == nil && !j.Held() {
 			err = fmt.Errorf("%s did not hold: %+v", name, j.Unmet())
@@ -137,6 +131,7 @@ func lessonPlayed(t *testing.T, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	p.say("")
 	return p.out.String()
 }
 
@@ -154,36 +149,112 @@ func kindsOf(n *lab.Needs) string {
 
 func (p *transcript) watcher() lab.Watcher {
 	return lab.Watcher{
-		Phase: func(name string) { p.say(""); p.method = name == "method" },
-		Say:   func(text string) { p.say(wrapped(text)) },
+		Say: p.say,
 		Predict: func(_ context.Context, q lab.Prediction) string {
-			p.say(wrapped(fmt.Sprintf("**%s** *%s*?", q.Ask, strings.Join(q.Choices, "*, or *"))))
+			p.say(fmt.Sprintf("**%s** (%s)", q.Ask, strings.Join(q.Choices, " / ")))
 			return ""
 		},
-		Reveal: func(g lab.Guess) { p.say(wrapped(fmt.Sprintf("**%s.** %s", g.Answer, g.Why))) },
+		Reveal:    func(g lab.Guess) { p.say(fmt.Sprintf("**Answer: %s.** %s", g.Answer, g.Why)) },
+		Operation: p.operation,
 		Done: func(r lab.Result) {
-			if p.method {
-				p.done(r)
+			if f, ok := anomaly.FromAnswer(r.Output); ok {
+				p.say(fmt.Sprintf("**Checker: %s.** %s", f.Title, f.Sentence))
 			}
 		},
 	}
 }
 
-// say writes the output of the last activities, and then a paragraph.
+// operation adds a row for an operation when it ends. Operations before the first paragraph only
+// prepare the lesson, and get no row.
+func (p *transcript) operation(ctx context.Context, _ int64, client string, call history.Call) (context.Context, func(history.Answer)) {
+	began := time.Now()
+	request := fmt.Sprintf("%s %s/%s %s", call.Kind, call.Keyspace, call.Key, strings.TrimRight(call.Value, ".")) // dots fill a large value
+	switch {
+	case call.Kind == history.Incr:
+		request += fmt.Sprint("by ", call.Delta)
+	case call.Level != "":
+		request += "(" + call.Level + ")"
+	case call.W != "":
+		request += " (w=" + call.W + ")"
+	}
+	return ctx, func(a history.Answer) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.out.Len() > 0 {
+			p.rows = append(p.rows, fmt.Sprintf("%-5s  %-2s  %-38s → %-14s %6d ms\n", client, call.Node, request, resultOf(call, a), time.Since(began).Milliseconds()))
+		}
+	}
+}
+
+// resultOf returns the answer to an operation in a few words.
+func resultOf(call history.Call, a history.Answer) string {
+	switch {
+	case a.Outcome == store.Failed:
+		return "error"
+	case a.Outcome == store.OK && call.Kind == history.Get:
+		return cmp.Or(strings.Join(a.Values, ", "), "nothing")
+	}
+	return string(a.Outcome)
+}
+
+// say writes the rows of the last operations, and then a paragraph unless it is empty.
 func (p *transcript) say(paragraph string) {
-	if p.lines.Len() > 0 {
-		fmt.Fprintf(p.out, "\n```text\n%s```\n", p.lines.String())
-		p.lines.Reset()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.rows) > 0 {
+		fmt.Fprintf(&p.out, "\n```text\n%s```\n", strings.Join(p.rows, ""))
+		p.rows = nil
 	}
 	if paragraph != "" {
-		fmt.Fprintf(p.out, "\n%s\n", paragraph)
+		fmt.Fprintf(&p.out, "\n%s\n", wrapped(paragraph))
 	}
+}
+
+func TestPagesListTheLessons(t *testing.T) {
+	table := "\n| group | lesson | name |\n|---|---|---|\n"
+	for _, name := range lab.Lessons() {
+		table += fmt.Sprintf("| %s | [%s](lessons/%s.md) | `%[3]s` |\n", lab.Group(name), builtIn(t, name).Title, name)
+	}
+	checkSection(t, "lessons.md", "lessons", table+"\n")
+}
+
+func TestPagesHaveTheAnswerKey(t *testing.T) {
+	table := "\n| lesson | scene | question | answer |\n|---|---|---|---|\n"
+	for _, name := range lab.Lessons() {
+		scene := 0
+		for _, s := range builtIn(t, name).Method {
+			if s.Say != "" || s.Predict != nil {
+				scene++
+			}
+			if s.Predict != nil && lab.Group(name) == lab.MainPath {
+				table += fmt.Sprintf("| [%s](lessons/%[1]s.md) | %d | %s | **%s** |\n", name, scene, s.Predict.Ask, s.Predict.Answer)
+			}
+		}
+	}
+	checkSection(t, "teaching.md", "answers", table+"\n")
+}
+
+// builtIn returns a lesson.
+func builtIn(t *testing.T, name string) *lab.Experiment {
+	t.Helper()
+	e, _, err := experiment(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return e
 }
 
 // The page about concepts describes the levels in the same words as kvctl explain.
 func TestPagesHaveTheLevelsOfExplain(t *testing.T) {
-	const begin, end = "<!-- levels, as kvctl explain has them: go generate ./cmd/kvctl -->\n", "<!-- end -->\n"
-	page := filepath.Join(docs, "concepts.md")
+	checkSection(t, "concepts.md", "levels, as kvctl explain has them", levelTable())
+}
+
+// checkSection checks that a generated section of a page has the wanted text. With -rewrite it writes
+// that text.
+func checkSection(t *testing.T, file, section, text string) {
+	t.Helper()
+	begin, end := "<!-- "+section+": go generate ./cmd/kvctl -->\n", "<!-- end -->\n"
+	page := filepath.Join(docs, file)
 	old, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -191,13 +262,13 @@ func TestPagesHaveTheLevelsOfExplain(t *testing.T) {
 	head, rest, begins := strings.Cut(string(old), begin)
 	_, tail, ends := strings.Cut(rest, end)
 	if !begins || !ends {
-		t.Fatalf("%s has no table of levels", page)
+		t.Fatalf("%s has no section %q", page, section)
 	}
-	want := head + begin + levelTable() + end + tail
+	want := head + begin + text + end + tail
 	if *rewrite {
 		err = os.WriteFile(page, []byte(want), 0o644)
 	} else if string(old) != want {
-		err = fmt.Errorf("%s does not say what kvctl explain does: go generate ./cmd/kvctl", page)
+		err = fmt.Errorf("the section %q of %s is not current: go generate ./cmd/kvctl", section, page)
 	}
 	if err != nil {
 		t.Error(err)

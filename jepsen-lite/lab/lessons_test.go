@@ -13,7 +13,13 @@ import (
 )
 
 // virtual runs an experiment on nodes in memory, in virtual time.
-func virtual(t *testing.T, e *lab.Experiment) (j *lab.Journal) {
+func virtual(t *testing.T, e *lab.Experiment) *lab.Journal {
+	t.Helper()
+	return watched(t, e, logged(t))
+}
+
+// watched is like virtual, and reports the run to w.
+func watched(t *testing.T, e *lab.Experiment, w lab.Watcher) (j *lab.Journal) {
 	t.Helper()
 	linktest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -27,7 +33,7 @@ func virtual(t *testing.T, e *lab.Experiment) (j *lab.Journal) {
 				t.Error(err)
 			}
 		}()
-		if j, err = e.Run(ctx, lab.Options{Cluster: c, Watcher: logged(t)}); err != nil {
+		if j, err = e.Run(ctx, lab.Options{Cluster: c, Watcher: w}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -104,5 +110,15 @@ func TestLessonsUndoWhatTheyDo(t *testing.T) {
 		if undone := lesson(t, name).Undone(); len(undone) > 0 {
 			t.Errorf("%q", undone)
 		}
+	}
+}
+
+func TestAnswerKeysOfLessonsFitTheirTolerances(t *testing.T) {
+	for _, name := range lab.Lessons() {
+		t.Run(name, func(t *testing.T) {
+			if err := lesson(t, name).CheckAnswerKeys(); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }

@@ -1,80 +1,92 @@
 version: 1.0.0
-title: Split brain, and why there is none
+title: Linearizability and split brain
 description: >-
-  A partition separates a leader from the majority, and the leader does not know it yet. The other
-  nodes elect a new leader. For a moment, two nodes believe that they lead. What prevents two
-  conflicting histories?
+  A partition cuts the leader off, and the other nodes elect a new one. Can two people now book the same
+  seat?
 tags: [cp, partition, leader, linearizable]
 remember: >-
-  A leader that cannot reach a majority can confirm neither a write nor a strong read, so there is
-  only one history.
+  Only one side of a partition can have a majority. Writes and strong reads need a majority, so there is
+  no split brain.
 cluster:
-  nodes: 5
+  nodes: 3
+  timing: production
   keyspaces:
-    - {name: stock, mode: cp}
+    - {name: seats, mode: cp}
 steady-state-hypothesis:
-  title: one leader, one history
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: stock agrees
-      converged: stock
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: seats, tolerance: true}
 method:
-  - name: n1 leads stock
-    transfer-leader: {keyspace: stock, to: n1}
-  - name: seven are left
-    put: {at: n1, key: stock/chairs, value: "7"}
+  - say: >-
+      A store is linearizable if it behaves like a single copy. After a write has ended, every read
+      returns that value or a newer one. Here, the leader n1 puts all writes in order. Seat 7 is free.
+    transfer-leader: {keyspace: seats, to: n1}
+  - put: {client: Ada, at: n1, key: seats/7, value: free, timeout: 10s}
     tolerance: {outcome: ok}
-  - name: everybody has it
-    converged: stock
-    tolerance: true
-  - say: n1 is the leader. Now a partition separates n1 and n2 from the other nodes. At the same moment, one customer buys a chair at n1, and another customer asks n1 how many chairs are left.
-    name: n1 leads still
-    transfer-leader: {keyspace: stock, to: n1}
-  - name: cut the leader off
-    partition: "n1,n2|n3,n4,n5"
-  - name: a sale at the old leader
-    put: {at: n1, key: stock/chairs, value: "6 by n1", timeout: 1s}
-    background: true
+  - {converged: seats, tolerance: true}
+
   - predict:
-      ask: n1 was the leader when the network was cut, and it has the number of chairs. Does it answer a strong read?
-      choices: [yes with 7, not before a majority has agreed]
-      answer: not before a majority has agreed
-      why: For a strong read, the leader must confirm with a majority that it still leads. n1 can reach only n2, which is not enough.
-    name: the old leader proves nothing
-    get: {at: n1, key: stock/chairs, level: strong, timeout: 1s}
-    tolerance: {code: Unavailable}
-  - predict:
-      ask: What is the customer told who bought a chair at n1?
-      choices: [done, not done, that nobody knows]
-      answer: that nobody knows
-      why: n1 may have written the sale to its log, and a later leader may still commit it. So n1 reports the outcome as unknown.
-    name: the sale at the old leader is not acknowledged
-    await: a sale at the old leader
+      ask: >-
+        A partition cuts n1 off, but n1 still believes that it is the leader. At this moment, Ada books
+        the seat at n1. What is the result?
+      choices:
+        - {text: booked, if: {outcome: ok}}
+        - {text: certainly not booked, if: {outcome: fail}}
+        - {text: unknown, if: {outcome: unknown}}
+      answer: unknown
+      why: >-
+        n1 sends the write, but no other node confirms it. n1 cannot tell whether the write or only the
+        answers were lost. So it promises nothing.
+    transfer-leader: {keyspace: seats, to: n1}
+  - partition: "n1|n2,n3"
+  - name: the old leader confirms no write
+    put: {client: Ada, at: n1, key: seats/7, value: for Ada, timeout: 1s}
     tolerance: {outcome: unknown}
-  - name: the majority elects another
-    leader: {keyspace: stock, among: [n3, n4, n5]}
-    tolerance: {type: regex, pattern: "^n[345]$"}
-  - name: a sale at the majority
-    put: {at: n4, key: stock/chairs, value: "6 by n4", timeout: 10s}
+
+  - say: >-
+      n2 and n3 are a majority. They elect a new leader, and Bob books the seat. If n1 had also
+      confirmed Ada's write, the seat would be sold twice. That failure is called split brain.
+    leader: {keyspace: seats, among: [n2, n3], within: 30s}
+    tolerance: {type: regex, pattern: "^n[23]$"}
+  - put: {client: Bob, at: n3, key: seats/7, value: for Bob, timeout: 10s}
     tolerance: {outcome: ok}
-  - name: it can be read there
-    get: {at: n5, key: stock/chairs, level: strong}
-    tolerance: {value: "6 by n4"}
-  - name: the other side shows the past to who asks for it
-    get: {at: n1, key: stock/chairs, level: eventual}
-    tolerance: {value: "7", level_served: eventual}
-  - say: The partition is over. The old leader becomes a follower and copies the log of the new leader.
-    name: heal
+
+  - predict:
+      ask: Carol reads the seat at n1 with level eventual, so n1 uses its own copy. What does she get?
+      choices:
+        - {text: free, if: {value: free}}
+        - {text: for Ada, if: {value: for Ada}}
+        - {text: for Bob, if: {value: for Bob}}
+      answer: free
+      why: Bob's write cannot reach n1. Ada's write never reached a majority, so n1 does not show it.
+    get: {client: Carol, at: n1, key: seats/7, level: eventual}
+    tolerance: {value: free, level_served: eventual}
+
+  - say: >-
+      This is a stale read. Safe writes are not enough: reads must be safe too.
+    check: {model: linearizable}
+    tolerance: {violated: true}
+
+  - clear: true
+    say: >-
+      Bob pays for the seat, and Carol reads again with level strong. A strong read must hear from a
+      majority first. n1 cannot, so it returns an error and not the stale value.
+    put: {client: Bob, at: n3, key: seats/7, value: paid, timeout: 10s}
+    tolerance: {outcome: ok}
+  - name: the old leader refuses a strong read
+    get: {client: Carol, at: n1, key: seats/7, level: strong, timeout: 1s}
+    tolerance: {code: Unavailable}
+
+  - say: >-
+      The partition ends. n1 follows the new leader and drops Ada's write. Carol had to wait, but she
+      gets the latest value.
     heal: {}
-  - name: one history
-    get: {at: n1, key: stock/chairs, level: strong, timeout: 10s}
-    tolerance: {value: "6 by n4"}
-  - name: the checkers agree
-    check: {claims: [linearizable, raft, convergence, durability], dump: true}
+  - get: {client: Carol, at: n1, key: seats/7, level: strong, timeout: 20s}
+    tolerance: {value: paid}
+  - check: {model: linearizable}
+    tolerance: {violated: false}
+  - check: {claims: [linearizable, raft, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - heal

@@ -1,74 +1,98 @@
 version: 1.0.0
-title: Read your own writes, behind a load balancer
+title: Read your writes
 description: >-
-  Ada writes a post and reads it at once. A load balancer sends her write to one node and her read
-  to another node, which does not have the post yet.
+  Ada changes her photo and reloads the page. Another node answers, and it does not have her write yet.
 tags: [ap, session, read-your-writes, token]
 remember: >-
-  The next replica may lack what you have just written, unless your read carries your session's
-  token.
+  Another node may not have your write yet. With read-your-writes, you wait for it or get an error, but
+  you never see an older value.
 cluster:
   nodes: 3
   keyspaces:
-    - {name: posts, mode: ap, conflict: lww}
+    - {name: photos, mode: ap, conflict: lww}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: posts agree
-      converged: posts
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: photos, tolerance: true}
 method:
-  - say: Messages from n1 now arrive two seconds late. n1 still accepts posts at once, because a write needs only one replica here.
-    name: messages from n1 are slow
-    delay: {links: "n1->n2,n3", by: 2s}
-  - predict:
-      ask: Ada posts at n1. Her next request goes to n2, which reads at level eventual. What does she see?
-      choices: [hello, nothing]
-      answer: nothing
-      why: An eventual read may return an old state. n2 does not have her post yet.
-    name: Ada posts at n1
-    put: {at: n1, key: posts/ada, value: hello, session: ada}
-  - name: her post has not reached n2 yet
-    get: {at: n2, key: posts/ada, level: eventual, session: ada}
-    tolerance: {outcome: ok, found: false}
-  - predict:
-      ask: She posts once more and reads from n2 again, now at level read-your-writes and with the token of her session. What does she see?
-      choices: [her post at once, her post after a wait, nothing]
-      answer: her post after a wait
-      why: The token identifies her write. n2 waits until it has this write, or asks a replica that has it.
-    name: Ada posts once more at n1
-    put: {at: n1, key: posts/ada, value: hello there, session: ada}
-  - name: at read-your-writes it is there
-    get: {at: n2, key: posts/ada, level: read-your-writes, session: ada, timeout: 10s}
-    tolerance: {outcome: ok, value: hello there, took_ms: [500, 10000]}
-  - say: Now n1 is cut off from the other nodes, and Ada writes another post there.
-    name: n1 is cut off
-    isolate: n1
-  - name: Ada posts again at n1
-    put: {at: n1, key: posts/ada, value: hello again, session: ada}
+  - say: >-
+      Ada's profile photo shows a cat. Each of her requests can go to a different node. From now on, one
+      node confirms a write at once and sends it to the others afterwards.
+    put: {client: Ada, at: n1, key: photos/ada, value: cat, w: all}
     tolerance: {outcome: ok}
+
   - predict:
-      ask: n2 cannot get the new post. What does it answer when Ada reads?
-      choices: [hello there, that it cannot serve her session]
-      answer: that it cannot serve her session
-      why: The store never weakens a consistency level silently. A program can choose a fallback, such as a weaker level.
-    name: n2 returns an error, not an older post
-    get: {at: n2, key: posts/ada, level: read-your-writes, session: ada, timeout: 1s}
+      ask: >-
+        Messages from n1 now take two seconds. Ada changes her photo to a dog at n1, and reloads at
+        once. n2 answers with level eventual. What does she see?
+      choices:
+        - {text: dog, if: {value: dog}}
+        - {text: cat, if: {value: cat}}
+        - {text: an error, if: {outcome: fail}}
+      answer: cat
+      why: Her write is not lost. It had not arrived at n2 when she read.
+    delay: {links: "n1->n2,n3", by: 2s}
+  - put: {client: Ada, at: n1, key: photos/ada, value: dog}
+  - get: {client: Ada, at: n2, key: photos/ada, level: eventual}
+    tolerance: {outcome: ok, value: cat}
+
+  - say: Read-your-writes is the promise that you always see your own earlier writes.
+    check: {model: read-your-writes}
+    tolerance: {violated: true}
+
+  - say: >-
+      Ada now uses a session. After each write, her client keeps a small token that names the write. She
+      sends the token with each read. So a node can tell whether it has her writes.
+    converged: photos
+    tolerance: true
+
+  - clear: true
+    predict:
+      ask: >-
+        Ada changes her photo to a fox at n1. She reads at n2 at once, with her token and level
+        read-your-writes. What does she see?
+      choices:
+        - {text: fox at once, if: {value: fox, took_ms: [0, 499]}}
+        - {text: fox after a wait, if: {value: fox, took_ms: [500, 10000]}}
+        - {text: dog, if: {value: dog}}
+      answer: fox after a wait
+      why: >-
+        The token names a write that n2 does not have yet. The read waits until that write arrives from
+        n1.
+    put: {session: Ada, at: n1, key: photos/ada, value: fox}
+  - name: Ada sees her write after a wait
+    get: {session: Ada, at: n2, key: photos/ada, level: read-your-writes, timeout: 10s}
+    tolerance: {outcome: ok, value: fox, took_ms: [500, 10000]}
+
+  - say: The promise holds. The cost is a wait, but only at a node that is behind.
+    check: {model: read-your-writes}
+    tolerance: {violated: false}
+
+  - predict:
+      ask: >-
+        Now n1 is cut off. Ada changes her photo to an owl there. Then she reads at n2, again with level
+        read-your-writes. What does she see?
+      choices:
+        - {text: owl, if: {value: owl}}
+        - {text: fox, if: {value: fox}}
+        - {text: an error, if: {outcome: fail}}
+      answer: an error
+      why: >-
+        n2 cannot get her write, so it returns an error and not an older photo. Bob has written nothing,
+        so n2 can still answer him.
+    isolate: n1
+  - put: {session: Ada, at: n1, key: photos/ada, value: owl}
+  - get: {session: Ada, at: n2, key: photos/ada, level: read-your-writes, timeout: 1s}
     tolerance: {code: [SessionUnreachable, Unavailable]}
-  - name: others are served there
-    get: {at: n2, key: posts/ada, level: read-your-writes, session: bob}
-    tolerance: {outcome: ok, value: hello there}
-  - name: heal
+  - get: {session: Bob, at: n2, key: photos/ada, level: read-your-writes}
+    tolerance: {outcome: ok, value: [dog, fox]}
+
+  - say: The partition ends. n2 gets Ada's write and can answer her again.
     heal: {}
-  - name: after the heal, n3 has the post
-    get: {at: n3, key: posts/ada, level: read-your-writes, session: ada, timeout: 10s}
-    tolerance: {value: hello again}
-  - name: the checkers agree
-    check: {claims: [read-your-writes, levels, convergence, durability], dump: true}
+  - get: {session: Ada, at: n2, key: photos/ada, level: read-your-writes, timeout: 10s}
+    tolerance: {value: owl}
+  - check: {claims: [read-your-writes, levels, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - heal

@@ -1,56 +1,98 @@
 version: 1.0.0
 title: Monotonic reads
 description: >-
-  Bob reads the score of a match several times. Each time a different node answers, and some nodes
-  get the updates late.
+  Bob follows a football match. He reloads the page, another node answers, and the score goes backwards.
 tags: [ap, session, monotonic]
 remember: >-
-  Without a session guarantee, a later read can return an older value.
+  With monotonic reads, you never see an older value after a newer one. The value can still be out of
+  date.
 cluster:
   nodes: 3
   keyspaces:
     - {name: match, mode: ap, conflict: lww}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: scores agree
-      converged: match
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: match, tolerance: true}
 method:
-  - name: it is 0-0
-    put: {key: match/score, value: 0-0, w: all}
+  - say: >-
+      Ada reports the score of a football match, and Bob follows it. Each time he reloads the page, a
+      different node can answer. The match begins at 0-0.
+    put: {client: Ada, at: n1, key: match/score, value: 0-0, w: all}
     tolerance: {outcome: ok}
-  - say: The score is written at n1. The other nodes get it two seconds later.
-    name: messages from n1 are slow
-    delay: {links: "n1->n2,n3", by: 2s}
+
+  - say: A partition cuts n3 off. Then there is a goal. Ada writes 1-0 at n1, and Bob reads it there.
+    isolate: n3
+  - put: {client: Ada, at: n1, key: match/score, value: 1-0}
+    tolerance: {outcome: ok}
+  - get: {client: Bob, at: n1, key: match/score, level: eventual}
+    tolerance: {value: 1-0}
+
   - predict:
-      ask: There is a goal. Bob sees it at n1 and reloads the page. Now n3 answers, at level eventual. What is the score?
-      choices: [1-0, 0-0]
+      ask: Bob reloads the page. This time n3 answers, with level eventual. Which score does he see?
+      choices:
+        - {text: 1-0, if: {value: 1-0}}
+        - {text: 0-0, if: {value: 0-0}}
+        - {text: an error, if: {outcome: fail}}
       answer: 0-0
-      why: An eventual read may return any past state. A later read may even return an older state than the read before it.
-    name: a goal
-    put: {at: n1, key: match/score, value: 1-0, session: stadium}
-  - name: Bob sees it at n1
-    get: {at: n1, key: match/score, level: eventual, session: bob}
-  - name: n3 returns the older score
-    get: {at: n3, key: match/score, level: eventual, session: bob}
+      why: >-
+        n3 has missed the goal, and it does not know what Bob has seen before. For Bob, time goes
+        backwards.
+    get: {client: Bob, at: n3, key: match/score, level: eventual}
     tolerance: {value: 0-0}
+
+  - say: Monotonic reads is the promise that your next read is never older than your last one.
+    check: {model: monotonic-reads}
+    tolerance: {violated: true}
+
+  - clear: true
+    say: >-
+      Bob now uses a session and level monotonic. His client keeps a token that records what he has
+      read, and sends it with each read. There is a second goal, and Bob sees 2-0 at n1.
+    put: {client: Ada, at: n1, key: match/score, value: 2-0}
+    tolerance: {outcome: ok}
+  - get: {session: Bob, at: n1, key: match/score, level: monotonic}
+    tolerance: {value: 2-0}
+
   - predict:
-      ask: Bob reads from n3 again, now at level monotonic. What is the score?
-      choices: [1-0, 0-0]
-      answer: 1-0
-      why: His session remembers what it has read. n3 waits until it has the same state, or the client asks another replica. A store could also hide each write until every replica has it. Then any replica could answer at once, even during a partition.
-    name: at monotonic, n3 returns the new score
-    get: {at: n3, key: match/score, level: monotonic, session: bob, timeout: 10s}
-    tolerance: {outcome: ok, value: 1-0}
-  - name: heal
+      ask: Bob reloads, and his read goes to n3, which is still cut off. What does he see?
+      choices:
+        - {text: 2-0, if: {value: 2-0}}
+        - {text: 0-0, if: {value: 0-0}}
+        - {text: an error, if: {outcome: fail}}
+      answer: an error
+      why: >-
+        The token tells n3 that Bob has seen a newer score. n3 waits for that score, but it does not
+        arrive in time.
+    name: n3 does not return an older score
+    get: {session: Bob, at: n3, key: match/score, level: monotonic, timeout: 1s}
+    tolerance: {code: [SessionUnreachable, Unavailable]}
+
+  - predict:
+      ask: >-
+        Carol has just opened the page and has read nothing yet. She reads at n3, also with level
+        monotonic. What does she see?
+      choices:
+        - {text: 2-0, if: {value: 2-0}}
+        - {text: 0-0, if: {value: 0-0}}
+        - {text: an error, if: {outcome: fail}}
+      answer: 0-0
+      why: >-
+        Monotonic does not mean up to date. The promise is only about her own earlier reads, and she has
+        none.
+    get: {session: Carol, at: n3, key: match/score, level: monotonic}
+    tolerance: {value: 0-0}
+
+  - say: >-
+      The partition ends, and n3 answers Bob again. His score never went backwards. The cost was an
+      error at the node that was behind.
     heal: {}
-  - name: the checkers agree
-    check: {claims: [monotonic-reads, levels, convergence], dump: true}
+  - get: {session: Bob, at: n3, key: match/score, level: monotonic, timeout: 10s}
+    tolerance: {value: 2-0}
+  - check: {model: monotonic-reads}
+    tolerance: {violated: false}
+  - check: {claims: [monotonic-reads, levels, convergence], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - heal

@@ -1,58 +1,116 @@
 version: 1.0.0
-title: The reply before the question
-description: >-
-  Ada asks a question. Bob reads it and replies. Carol uses a third node, which Ada's node cannot
-  reach. She must not see the reply without the question.
-tags: [ap, causal, session]
+title: Causal consistency
+description: Ada asks a question, and Bob replies. Can Carol see the reply without the question?
+tags: [ap, cp, causal, session]
 remember: >-
-  Causal consistency never shows an effect without its cause.
+  With causal consistency, you never see an effect without its cause. A read may have to wait for the
+  cause.
 cluster:
   nodes: 3
+  timing: production
   keyspaces:
-    - {name: forum, mode: ap, conflict: lww}
+    - {name: chat, mode: ap, conflict: lww}
+    # Only the leader sends the writes of a cp keyspace, so n2 does not pass a question on to n3.
+    - {name: questions, mode: cp}
+    - {name: replies, mode: ap, conflict: lww}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: the forum agrees
-      converged: forum
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: chat, tolerance: true}
+    - {converged: questions, tolerance: true}
+    - {converged: replies, tolerance: true}
 method:
-  - say: n1 and n3 cannot reach each other. n2 can reach both.
-    name: cut n1 from n3
+  - transfer-leader: {keyspace: questions, to: n1}
+  - say: >-
+      Ada asks a question. Bob reads it and replies, so the question is a cause of the reply. Causal
+      consistency promises that nobody sees the reply without the question. Here, the link between n1
+      and n3 is cut.
     cut: "n1<->n3"
-  - name: Ada asks at n1
-    put: {at: n1, key: forum/question, value: "does it scale?", session: ada}
+
+  - say: >-
+      Inside one keyspace (one set of keys), dialkv keeps this promise at every level: n2 passes on the
+      question before the reply. Many stores do not. To see the problem in dialkv, we need two
+      keyspaces.
+    put: {client: Ada, at: n1, key: chat/question, value: "coffee?", w: majority}
     tolerance: {outcome: ok}
-  - name: Bob reads it at n2
-    get: {at: n2, key: forum/question, session: bob, until-found: 5s}
-    tolerance: {value: "does it scale?"}
-  - say: Bob replies at n2. n2 can send his reply directly to n3, where Carol reads. n1 cannot send the question to n3.
-    name: Bob replies at n2
-    put: {at: n2, key: forum/reply, value: "it depends", session: bob}
+  - get: {client: Bob, at: n2, key: chat/question, level: eventual}
+    tolerance: {value: "coffee?"}
+  - put: {client: Bob, at: n2, key: chat/reply, value: later, w: all, timeout: 10s}
     tolerance: {outcome: ok}
-  - name: Carol sees the reply at n3
-    get: {at: n3, key: forum/reply, level: eventual, session: carol, until-found: 10s}
-    tolerance: {value: "it depends"}
+  - get: {client: Carol, at: n3, key: chat/reply, level: eventual}
+    tolerance: {value: later}
+  - name: in one keyspace, the question arrives first
+    get: {client: Carol, at: n3, key: chat/question, level: eventual}
+    tolerance: {value: "coffee?"}
+
+  - clear: true
+    say: >-
+      Now questions and replies are in two keyspaces, which are copied separately. Only n1 sends out
+      questions. Ada asks at n1. Bob reads her question at n2 and replies there.
+    transfer-leader: {keyspace: questions, to: n1}
+  - put: {client: Ada, at: n1, key: questions/1, value: "lunch?", timeout: 10s}
+    tolerance: {outcome: ok}
+  - get: {client: Bob, at: n2, key: questions/1, level: strong, timeout: 10s}
+    tolerance: {value: "lunch?"}
+  - put: {client: Bob, at: n2, key: replies/1, value: "yes!", w: all, timeout: 10s}
+    tolerance: {outcome: ok}
+
   - predict:
-      ask: Carol has the reply. She reads the question from n3 at level eventual. Is it there?
-      choices: ["yes", "no", sometimes]
-      answer: "yes"
-      why: Bob had read the question, so his reply depends on it. A replica shows a write only after it has all the writes that this write depends on.
-    name: and then the question is there
-    get: {at: n3, key: forum/question, level: eventual, session: carol}
-    tolerance: {value: "does it scale?"}
-  - say: Bob tells Dave about his reply and gives him the token of his session. Dave uses the token to read from n3.
-    name: who holds Bob's token sees what Bob saw
-    get: {at: n3, key: forum/question, level: causal, session: bob}
-    tolerance: {value: "does it scale?"}
-  - name: heal
-    heal: {}
-  - name: the checkers agree
-    check: {claims: [causal, writes-follow-reads, convergence, durability], dump: true}
+      ask: >-
+        Carol reads Bob's reply at n3. Then she reads the question there, with level eventual. What does
+        she get?
+      choices:
+        - {text: the question, if: {found: true}}
+        - {text: nothing, if: {found: false}}
+        - {text: an error, if: {outcome: fail}}
+      answer: nothing
+      why: >-
+        The reply has reached n3, but the question has not. The store does not know that the two belong
+        together.
+    get: {client: Carol, at: n3, key: replies/1, level: eventual}
+  - get: {client: Carol, at: n3, key: questions/1, level: eventual}
+    tolerance: {outcome: ok, found: false}
+
+  - say: Carol has seen an effect without its cause.
+    check: {model: causal}
+    tolerance: {violated: true}
+
+  - clear: true
+    say: >-
+      They try again, and now each of them uses a session. Bob's session records that he has read the
+      question. When he replies, the store notes that the reply depends on the question.
+    put: {session: Ada, at: n1, key: questions/2, value: "dinner?", timeout: 10s}
+    tolerance: {outcome: ok}
+  - get: {session: Bob, at: n2, key: questions/2, level: strong, timeout: 10s}
+    tolerance: {value: "dinner?"}
+  - put: {session: Bob, at: n2, key: replies/2, value: sorry, w: all, timeout: 10s}
+    tolerance: {outcome: ok}
+
+  - predict:
+      ask: >-
+        Carol reads the reply at n3, and then the question, both with level causal. n3 does not have the
+        question. What does she get?
+      choices:
+        - {text: the question, if: {found: true}}
+        - {text: nothing, if: {found: false}}
+        - {text: an error, if: {outcome: fail}}
+      answer: the question
+      why: >-
+        With the reply, her session learns that it needs the question. n3 waits for it, but it does not
+        arrive. So her client asks n2, which has it.
+    get: {session: Carol, at: n3, key: replies/2, level: causal}
+  - name: with sessions, Carol gets the question
+    get: {session: Carol, at: n3, key: questions/2, level: causal, timeout: 10s}
+    tolerance: {value: "dinner?", node: n2}
+
+  - say: >-
+      The cost was a wait and a request to another node. Carol's reads needed no majority. Now the link
+      is repaired.
+    check: {model: causal}
+    tolerance: {violated: false}
+  - heal
+  - check: {claims: [causal, writes-follow-reads, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - heal

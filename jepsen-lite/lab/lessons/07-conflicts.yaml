@@ -1,127 +1,116 @@
 version: 1.0.0
-title: Two writers, no referee
+title: Conflicts and lost writes
 description: >-
-  The same keys are written on both sides of a partition. Last-writer-wins loses one of the
-  values, siblings keep both, and counters and sets merge the changes.
+  Ada and Bob write the same key on two sides of a partition. The store can keep one value, keep both,
+  or merge them.
 tags: [ap, conflict, lww, siblings, crdt]
 remember: >-
-  When two sides accept writes, a rule has to say what the writes mean together, and
-  last-writer-wins throws one of them away.
+  If both sides accept writes, the writes can conflict. Last-writer-wins loses one of them, siblings
+  keep both, and a CRDT merges them.
 cluster:
-  nodes: 5
+  nodes: 3
   keyspaces:
-    - {name: name, mode: ap, conflict: lww}
-    - {name: cart, mode: ap, conflict: siblings}
+    - {name: lists, mode: ap, conflict: lww}
+    - {name: carts, mode: ap, conflict: siblings}
     - {name: likes, mode: ap, conflict: counter}
-    - {name: tags, mode: ap, conflict: set}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: names agree
-      converged: name
-      tolerance: true
-    - name: carts agree
-      converged: cart
-      tolerance: true
-    - name: likes agree
-      converged: likes
-      tolerance: true
-    - name: tags agree
-      converged: tags
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: lists, tolerance: true}
+    - {converged: carts, tolerance: true}
+    - {converged: likes, tolerance: true}
 method:
-  - name: a tag before the cut
-    add: {key: tags/photo, value: cat, w: all}
+  - say: >-
+      Ada and Bob share a shopping list. A partition separates them. Ada writes tea, and then Bob writes
+      milk. The store acknowledges (confirms) both. Neither knew of the other write, so the two writes
+      are concurrent: they conflict.
+    partition: "n1,n2|n3"
+  - put: {client: Ada, at: n1, key: lists/1, value: tea}
     tolerance: {outcome: ok}
-  - name: cut
-    partition: "n1,n2|n3,n4,n5"
-  - say: Both sides accept writes and confirm them.
-    name: a name on the left
-    put: {at: n1, key: name/u1, value: Ada L.}
+    pauses: {after: 200ms}
+  - put: {client: Bob, at: n3, key: lists/1, value: milk}
     tolerance: {outcome: ok}
-  - name: a name on the right
-    put: {at: n4, key: name/u1, value: Ada Lovelace}
-    tolerance: {outcome: ok}
-  - name: apple on the left
-    put: {at: n1, key: cart/u1, value: apple, blind: true}
-    tolerance: {outcome: ok}
-  - name: pear on the right
-    put: {at: n4, key: cart/u1, value: pear, blind: true}
-    tolerance: {outcome: ok}
-  - name: three likes on the left
-    incr: {at: n1, key: likes/photo, by: 3}
-    tolerance: {outcome: ok, value: "3"}
-  - name: four likes on the right
-    incr: {at: n4, key: likes/photo, by: 4}
-    tolerance: {outcome: ok, value: "4"}
-  - name: cat is removed on the left
-    delete: {at: n1, key: tags/photo, field: cat}
-    tolerance: {outcome: ok}
-  - name: cat is added again on the right
-    add: {at: n4, key: tags/photo, value: cat}
-    tolerance: {outcome: ok}
-  - name: dog is added on the left
-    add: {at: n1, key: tags/photo, value: dog}
-    tolerance: {outcome: ok}
-  - say: The partition is over, and the two sides exchange their writes.
-    name: heal
+
+  - predict:
+      ask: The partition ends. Lists use the rule last-writer-wins. What does Ada read?
+      choices:
+        - {text: tea, if: {values: [tea]}}
+        - {text: milk, if: {values: [milk]}}
+        - {text: tea and milk, if: {values: [tea, milk]}}
+      answer: milk
+      why: >-
+        Each write has a timestamp, and every node shows the write with the later one. All nodes agree
+        again, but the tea is gone.
     heal: {}
-  - name: names are equal again
-    converged: name
-    tolerance: true
-  - name: carts are equal again
-    converged: cart
-    tolerance: true
-  - name: likes are equal again
-    converged: likes
-    tolerance: true
-  - name: tags are equal again
-    converged: tags
-    tolerance: true
-  - predict:
-      ask: Each side wrote a different name. How many names does last-writer-wins show?
-      choices: [one, both]
-      answer: one
-      why: It keeps the write with the later timestamp. The other write was acknowledged, but it is discarded without an error.
-    name: lww shows one name
-    get: {at: n2, key: name/u1}
-    tolerance: {type: jsonpath, path: "$.values[*]", count: 1}
-  - predict:
-      ask: The cart uses siblings. One side wrote apple, and the other side wrote pear. What does a read return?
-      choices: [apple, pear, apple and pear]
-      answer: apple and pear
-      why: Neither writer had seen the other value, so neither value replaces the other. A client that has read both can write a new value that replaces them.
-    name: siblings keep both
-    get: {at: n2, key: cart/u1, session: cashier}
-    tolerance: {values: [apple, pear]}
-  - name: who has read both settles it
-    put: {at: n2, key: cart/u1, value: apple and pear, session: cashier, after-read: true}
+  - get: {client: Ada, at: n1, key: lists/1}
+    tolerance: {values: [milk]}
+
+  - say: This is a lost write. Nobody got an error, so nobody knows about it.
+    check: {model: no-lost-writes}
+    tolerance: {violated: true}
+
+  - clear: true
+    say: >-
+      They try again with a cart. Carts use the rule siblings, which ignores timestamps. It tracks which
+      values each writer had seen. During a new partition, Ada writes apple and Bob writes pear.
+    partition: "n1,n2|n3"
+  - put: {client: Ada, at: n1, key: carts/1, value: apple, blind: true}
     tolerance: {outcome: ok}
-  - name: it is settled
-    get: {at: n2, key: cart/u1, session: cashier}
-    tolerance: {values: [apple and pear]}
+    pauses: {after: 200ms}
+  - put: {client: Bob, at: n3, key: carts/1, value: pear, blind: true}
+    tolerance: {outcome: ok}
+
   - predict:
-      ask: The photo got three likes on one side and four on the other. What is the value of the counter?
-      choices: ["3", "4", "7"]
+      ask: The partition ends. What does Ada read from the cart?
+      choices:
+        - {text: apple, if: {values: [apple]}}
+        - {text: pear, if: {values: [pear]}}
+        - {text: apple and pear, if: {values: [apple, pear]}}
+      answer: apple and pear
+      why: >-
+        A write replaces only the values that its writer has seen. Neither had seen the other value, so
+        the store keeps both. They are called siblings.
+    heal: {}
+  - name: siblings keep both
+    get: {session: Ada, at: n1, key: carts/1}
+    tolerance: {values: [apple, pear]}
+
+  - say: >-
+      The cost is work for the application: it must merge the siblings. Ada has read the two values, so
+      her next write replaces them.
+    put: {session: Ada, at: n1, key: carts/1, value: both, after-read: true, w: all}
+    tolerance: {outcome: ok}
+  - get: {client: Bob, at: n3, key: carts/1}
+    tolerance: {values: [both]}
+  - check: {model: no-lost-writes}
+    tolerance: {violated: false}
+
+  - clear: true
+    say: >-
+      Some data types know how to merge concurrent writes. They are called CRDTs, and a counter is one
+      of them. During a third partition, Ada adds 3 likes and Bob adds 4.
+    partition: "n1,n2|n3"
+  - incr: {client: Ada, at: n1, key: likes/photo, by: 3}
+    tolerance: {outcome: ok, value: "3"}
+    pauses: {after: 200ms}
+  - incr: {client: Bob, at: n3, key: likes/photo, by: 4}
+    tolerance: {outcome: ok, value: "4"}
+
+  - predict:
+      ask: The partition ends. How many likes does Ada read?
+      choices:
+        - {text: "4", if: {value: "4"}}
+        - {text: 3 and 4, if: {values: ["3", "4"]}}
+        - {text: "7", if: {value: "7"}}
       answer: "7"
-      why: A counter keeps a separate sum for each writer. Its value is the total of these sums.
-    name: the counter has counted each once
-    get: {at: n2, key: likes/photo}
+      why: >-
+        The counter keeps a separate sum for each node and adds them up. No write is lost, and the
+        application has nothing to merge.
+    heal: {}
+  - get: {client: Ada, at: n1, key: likes/photo}
     tolerance: {value: "7"}
-  - predict:
-      ask: One side removed the tag cat and added dog. The other side added cat again. What is in the set?
-      choices: [dog, cat and dog, nothing]
-      answer: cat and dog
-      why: A remove deletes only the adds that it has seen. It had not seen the add on the other side.
-    name: an add that the remove had not seen stays
-    get: {at: n2, key: tags/photo}
-    tolerance: {values: [cat, dog]}
-  - name: the checkers agree
-    check: {claims: [counter, set, convergence, durability], dump: true}
+  - check: {claims: [counter, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - heal

@@ -1,103 +1,127 @@
 version: 1.0.0
-title: A quorum is not linearizable
+title: Quorums are not linearizable
 description: >-
-  Many people think that a store is linearizable if each write and each read uses a majority (R +
-  W > N). Here, two clients read from a majority while a write is in progress, and the later read
-  returns the older value. A value that fewer replicas hold may or may not be returned.
-tags: [ap, quorum, w, partition]
+  Every write and every read uses a majority, so R + W > N. Still, one reader sees the new value, and a
+  later reader sees the old one.
+tags: [ap, quorum, w, linearizable]
 remember: >-
-  Writing to a majority and reading from a majority is not enough for linearizability.
+  With R + W > N, a read sees every confirmed write. That alone is not linearizable: a write in progress
+  can appear and disappear.
 cluster:
-  nodes: 5
+  nodes: 3
+  timing: production
   keyspaces:
     - {name: notes, mode: ap, conflict: lww}
+    - {name: plans, mode: cp}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: notes agree
-      converged: notes
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: notes, tolerance: true}
+    - {converged: plans, tolerance: true}
 method:
-  - name: the old plan is everywhere
-    put: {key: notes/plan, value: old plan, w: all}
-    tolerance: {outcome: ok, acked: 5}
-  - say: n1 can now send only a little data per second. A long new plan that is written there needs seconds to reach a majority.
-    name: n1's links are slow
-    narrow: {links: "n1->n2,n3,n4,n5", rate: 20000}
-  - predict:
-      ask: The new plan is written at n1, and Bob reads it there at level quorum. After him, Eve reads from n4, also at level quorum. Which plan does she see?
-      choices: [the new plan, the old plan]
-      answer: the old plan
-      why: The three replicas that answer her do not have the new plan yet. In a linearizable store, a read never returns an older value than a read that ended before it began. Read repair, as in the ABD algorithm, would prevent this. Bob would write the new plan back to a majority before his read ends. dialkv does not do that.
-    name: the new plan is on its way
-    put: {at: n1, key: notes/plan, value: new plan, size: 60000, w: majority, timeout: 20s}
-    background: true
-  - name: Bob reads at n1
-    get: {at: n1, key: notes/plan, level: quorum, session: bob}
-    background: true
-    pauses: {before: 300ms}
-  - name: Eve reads the old plan after him
-    get: {at: n4, key: notes/plan, level: quorum, session: eve}
-    pauses: {before: 1}
-    tolerance: {outcome: ok, value: old plan, level_served: quorum}
-  - name: Bob had read the new one
-    await: Bob reads at n1
-    tolerance: {type: regex, pattern: ^new plan, target: value}
-  - name: a majority has the new plan
-    await: {activity: the new plan is on its way, within: 20s}
+  - say: >-
+      There are N = 3 copies and no leader. A write waits for W = 2 copies, and a quorum read asks R =
+      2. Because R + W > N, every read meets a copy of every confirmed write.
+    put: {client: Ada, at: n1, key: notes/1, value: first, w: majority}
     tolerance: {outcome: ok}
-  - name: n1's links are fast again
-    heal: {}
-  - name: v1 is everywhere
-    put: {key: notes/n, value: v1, w: all}
-    tolerance: {outcome: ok, acked: 5}
-  - name: cut
-    partition: "n1,n2|n3,n4,n5"
+  - get: {client: Carol, at: n3, key: notes/1, level: quorum}
+    tolerance: {value: first}
+
   - predict:
-      ask: A client writes v2 at n1 and asks for a majority to hold it. Only two of the five nodes are on this side. What does n1 answer?
-      choices: [ok, NotReplicated, nothing was written]
-      answer: NotReplicated
-      why: v2 is on two disks, and it will reach the other nodes later. NotReplicated means that the value was written, but fewer replicas than requested hold it.
-    name: a majority does not hold v2
-    put: {at: n1, key: notes/n, value: v2, w: majority, timeout: 1s}
-    tolerance: {outcome: unknown, code: NotReplicated, wanted: 3}
-  - name: v3 is acknowledged by one
-    put: {at: n2, key: notes/n, value: v3, w: local}
+      ask: >-
+        n1 is cut off. Ada writes second there, but it reaches only one copy, so she gets an error. Then
+        the partition ends. What does Carol's quorum read return?
+      choices:
+        - {text: first, if: {value: first}}
+        - {text: second, if: {value: second}}
+      answer: second
+      why: >-
+        The error does not undo the write. n1 keeps it and sends it on later. A quorum read is only
+        guaranteed to return confirmed writes, but it may also return others.
+    isolate: n1
+  # The write is in the background so that its tolerance can follow the read, which answers the question.
+  - name: Ada's write without a majority
+    put: {client: Ada, at: n1, key: notes/1, value: second, w: majority, timeout: 1s}
+    background: true
+  - await: Ada's write without a majority
+  - heal
+  - get: {client: Carol, at: n3, key: notes/1, level: quorum, timeout: 10s}
+    tolerance: {value: second}
+  - name: one copy does not confirm a write
+    await: Ada's write without a majority
+    tolerance: {outcome: unknown, code: NotReplicated, wanted: 2}
+
+  - clear: true
+    say: >-
+      Now all copies hold old. The link between n1 and n3 is cut, but each node still reaches a
+      majority. The disk of n2 becomes slow, so Ada's next write will need seconds to get its second
+      copy.
+    put: {client: Ada, at: n1, key: notes/1, value: old, w: all, timeout: 10s}
     tolerance: {outcome: ok}
-  - say: The rest of this lesson is about writes with W = 1. Then R + W is 4, which is not more than N = 5, so a read need not meet the replica that has the write.
-    predict:
-      ask: v3 was written to one replica and acknowledged. Now a client on the side of the majority reads at level quorum. Which value does it get?
-      choices: [v1, v2, v3]
-      answer: v1
-      why: A quorum read is only guaranteed to return a value that a majority holds. A linearizable read would have to return v3, because the write of v3 ended before the read began.
-    name: a quorum read shows less than was acknowledged
-    get: {at: n4, key: notes/n, level: quorum}
-    tolerance: {outcome: ok, value: v1, level_served: quorum}
-  - name: on the small side there is no quorum
-    get: {at: n1, key: notes/n, level: quorum, timeout: 1s}
-    tolerance: {code: Unavailable}
-  - name: nobody calls it strong
-    get: {at: n4, key: notes/n, level: strong}
-    tolerance: {code: LevelUnsupported}
-  - name: heal
-    heal: {}
-  - name: notes are equal again
-    converged: notes
-    tolerance: true
+  - cut: "n1<->n3"
+
   - predict:
-      ask: The partition is over, and nobody has written since. The client repeats its quorum read. Which value does it get?
-      choices: [v1, v2, v3]
-      answer: v3
-      why: No write began between the two reads, but they return different values. v3 reached the other nodes only after the partition.
-    name: the write appears afterwards
-    get: {at: n4, key: notes/n, level: quorum}
-    tolerance: {value: v3}
-  - name: the checkers agree with what was promised
-    check: {claims: [staleness, levels, convergence, durability], dump: true}
+      ask: >-
+        Ada writes new. While she waits, Bob's quorum read at n1 returns new. After that, Carol makes a
+        quorum read at n3. What does she get?
+      choices:
+        - {text: new, if: {value: new}}
+        - {text: old, if: {value: old}}
+        - {text: an error, if: {outcome: fail}}
+      answer: old
+      why: >-
+        Only n1 has stored new so far. Bob's majority was n1 and n2. Carol's majority was n2 and n3, and
+        both still had old.
+    slow-disk: {node: n2, by: 5s}
+  - name: Ada's slow write
+    put: {client: Ada, at: n1, key: notes/1, value: new, w: majority, timeout: 30s}
+    background: true
+  - get: {client: Bob, at: n1, key: notes/1, level: quorum}
+    pauses: {before: 1s}
+  - get: {client: Carol, at: n3, key: notes/1, level: quorum}
+    pauses: {before: 200ms}
+    tolerance: {value: old, level_served: quorum}
+
+  - say: Each read asked a majority, but Ada's write was still in progress.
+    check: {model: linearizable}
+    tolerance: {violated: true}
+
+  - say: >-
+      Ada's write ends when n2 has stored it. One fix is read repair, as in the ABD algorithm: Bob
+      writes new back to a majority before his read ends. That costs another round trip. dialkv does not
+      do this.
+    slow-disk: {node: n2, by: 0s}
+  - await: {activity: Ada's slow write, within: 30s}
+    tolerance: {outcome: ok}
+  - heal
+
+  - clear: true
+    say: >-
+      Another fix is a leader, as in mode cp. It shows a write only after a majority has it, and every
+      strong read asks the leader. Bob and Carol read again while Ada writes, now over slow links.
+    transfer-leader: {keyspace: plans, to: n1}
+  - put: {client: Ada, at: n1, key: plans/1, value: plan A, timeout: 10s}
+    tolerance: {outcome: ok}
+  - delay: {links: "n1,n2,n3", by: 100ms}
+  - name: Ada's write at the leader
+    put: {client: Ada, at: n1, key: plans/1, value: plan B, timeout: 10s}
+    background: true
+  - get: {client: Bob, at: n1, key: plans/1, level: strong, timeout: 10s}
+    pauses: {before: 50ms}
+    tolerance: {value: [plan A, plan B]}
+  - get: {client: Carol, at: n3, key: plans/1, level: strong, timeout: 10s}
+    tolerance: {value: [plan A, plan B], took_ms: [400, 10000]}
+  - await: Ada's write at the leader
+    tolerance: {outcome: ok}
+
+  - say: >-
+      The cost: Carol's strong read needed two round trips. Her quorum read needed only one.
+    check: {model: linearizable}
+    tolerance: {violated: false}
+  - heal
+  - check: {claims: [linearizable, staleness, levels, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - slow-disk: {node: n2, by: 0s}
+  - heal

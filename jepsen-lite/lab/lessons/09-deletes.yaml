@@ -1,91 +1,123 @@
 version: 1.0.0
-title: What was deleted stays deleted
+title: Deletes without tombstones
 description: >-
-  A node is down while a key is deleted, and comes back with the old value. In stores that drop
-  their tombstones too early, the deleted value can return. Here it does not, although this store
-  keeps no tombstones.
-tags: [ap, delete, conflict]
-remember: >-
-  A delete removes only the writes that it has seen.
+  A node is down while a key is deleted, and comes back with the old value. In some stores, the deleted
+  value then returns. Here it does not.
+tags: [ap, delete, conflict, crdt]
+remember: A delete removes only the writes that it has seen.
 cluster:
   nodes: 3
   keyspaces:
     - {name: users, mode: ap, conflict: lww}
+    - {name: tags, mode: ap, conflict: set}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: users agree
-      converged: users
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: users, tolerance: true}
+    - {converged: tags, tolerance: true}
 method:
-  - name: everybody has eve
-    put: {key: users/eve, value: here, w: all}
+  - say: >-
+      Every node has two users, eve and max. Then n3 is cut off. Bob changes max there, and n3 crashes.
+    put: {client: Ada, at: n1, key: users/eve, value: guest, w: all}
     tolerance: {outcome: ok}
-  - name: everybody has mallory
-    put: {key: users/mallory, value: here, w: all}
+  - put: {client: Ada, at: n1, key: users/max, value: member, w: all}
     tolerance: {outcome: ok}
-  - name: n3 is cut off
-    isolate: n3
-  - name: n3 writes mallory again
-    put: {at: n3, key: users/mallory, value: back}
+  - isolate: n3
+  - put: {client: Bob, at: n3, key: users/max, value: admin}
     tolerance: {outcome: ok}
-  - name: and goes away
-    kill: n3
-  - name: eve is deleted at n1
-    delete: {at: n1, key: users/eve, session: admin}
+  - kill: n3
+
+  - say: >-
+      Ada deletes both users at n1. Many stores now keep a tombstone, which is a note that the key was
+      deleted. dialkv keeps none.
+    delete: {session: Ada, at: n1, key: users/eve}
     tolerance: {outcome: ok}
-  - name: mallory is deleted at n1
-    delete: {at: n1, key: users/mallory, session: admin}
+  - delete: {session: Ada, at: n1, key: users/max}
     tolerance: {outcome: ok}
-  - say: n1 and n2 now write so much data that they drop the deletes from their logs. The logs in this lesson are short. A real node keeps 64 MB.
-    name: a picture
-    put: {at: n1, key: users/bob, value: a teapot, size: 100000, w: majority}
+
+  - clear: true
+    say: >-
+      Ada writes two large pictures. To make room, n1 and n2 drop the deletes from their logs. The logs
+      in this lesson are short. A real node keeps 64 MB.
+    put: {client: Ada, at: n1, key: users/bob, value: teapot, size: 100000, w: majority}
     tolerance: {outcome: ok}
-  - name: and another
-    put: {at: n1, key: users/ann, value: a kettle, size: 100000, w: majority}
+  - put: {client: Ada, at: n1, key: users/ann, value: kettle, size: 100000, w: majority}
     tolerance: {outcome: ok}
-  - say: n3 comes back and still has eve. The other nodes have deleted eve and keep no tombstone. The replicas now exchange what they have.
-    name: the links are whole
+
+  - clear: true
+    predict:
+      ask: >-
+        n3 comes back, and it still has eve. The nodes exchange what they have. Where is eve afterwards?
+      choices:
+        - {text: on every node, if: {n1: [guest], n2: [guest], n3: [guest]}}
+        - {text: on no node, if: {n1: [], n2: [], n3: []}}
+      answer: on no node
+      why: >-
+        Each node knows which writes it has received. n1 has received eve but no longer holds her, so
+        she was deleted. No tombstone is needed.
     heal: {}
-  - name: n3 comes back
-    start: n3
+  - start: n3
+  - converged: users
+  - get: {client: Ada, at: n3, key: users/eve}
+  - name: eve is on no node
+    replicas: users/eve
+    tolerance: {n1: [], n2: [], n3: []}
   - name: users are equal again
     converged: users
     tolerance: true
+
   - predict:
-      ask: All replicas are equal again. Where is eve?
-      choices: [everywhere, nowhere]
-      answer: nowhere
-      why: Each replica knows which writes it has received. If it has received a write but no longer holds the value, the value was deleted. So it needs no tombstone.
-    name: eve is nowhere
-    replicas: users/eve
-    tolerance: {n1: [], n2: [], n3: []}
-  - predict:
-      ask: n1 deleted mallory, and n3 wrote mallory again. Neither node knew of the other change. Is mallory gone or back?
-      choices: [gone, back]
-      answer: back
-      why: A delete removes only the writes that it has seen. The write of n3 was concurrent, so its value stays.
-    name: mallory is back
-    get: {at: n1, key: users/mallory}
-    tolerance: {value: back}
-  - say: The admin sees mallory and deletes it again. This delete has seen the write of n3, so it removes the value.
-    name: mallory is deleted for good
-    delete: {at: n1, key: users/mallory, session: admin}
+      ask: >-
+        Ada deleted max, and Bob changed max to admin. Neither knew of the other. What does Ada read
+        now?
+      choices:
+        - {text: nothing, if: {found: false}}
+        - {text: admin, if: {value: admin}}
+      answer: admin
+      why: >-
+        A delete removes only the writes that it has seen. Ada's delete had not seen Bob's write, so his
+        value stays.
+    get: {client: Ada, at: n1, key: users/max}
+    tolerance: {value: admin}
+
+  - say: Ada deletes max again. This delete has seen Bob's write, so it removes the value.
+    delete: {session: Ada, at: n1, key: users/max}
     tolerance: {outcome: ok}
-  - name: users are equal in the end
-    converged: users
-    tolerance: true
-  - name: mallory is nowhere
-    replicas: users/mallory
+  - {converged: users, tolerance: true}
+  - replicas: users/max
     tolerance: {n1: [], n2: [], n3: []}
-  - name: the checkers agree
-    check: {claims: [causal, convergence], dump: true}
+
+  - clear: true
+    say: >-
+      A set follows the same rule. A photo has the tag cat. During a partition, Ada removes cat and adds
+      dog. On the other side, Bob adds cat again.
+    add: {client: Ada, at: n1, key: tags/photo, value: cat, w: all, timeout: 10s}
+    tolerance: {outcome: ok}
+  - partition: "n1,n2|n3"
+  - delete: {client: Ada, at: n1, key: tags/photo, field: cat}
+    tolerance: {outcome: ok}
+  - add: {client: Ada, at: n1, key: tags/photo, value: dog}
+    tolerance: {outcome: ok}
+  - add: {client: Bob, at: n3, key: tags/photo, value: cat}
+    tolerance: {outcome: ok}
+
+  - predict:
+      ask: The partition ends. Which tags does the photo have?
+      choices:
+        - {text: dog, if: {values: [dog]}}
+        - {text: cat and dog, if: {values: [cat, dog]}}
+        - {text: none, if: {found: false}}
+      answer: cat and dog
+      why: Ada removed only the cat that she had seen. She had not seen Bob's add, so it stays.
+    heal: {}
+  - get: {client: Ada, at: n2, key: tags/photo}
+    tolerance: {values: [cat, dog]}
+  - name: tags are equal again
+    converged: tags
+    tolerance: true
+  - check: {claims: [causal, set, convergence], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
-  - name: everybody runs at the end
-    start: n3
+  - heal
+  - start: n3

@@ -1,11 +1,12 @@
 version: 1.0.0
-title: The clock that was wrong
+title: Clock skew and last-writer-wins
 description: >-
-  Last-writer-wins compares timestamps. The clock of n1 is 30 seconds ahead, and a customer corrects
-  her name on the other side of a partition.
+  Last-writer-wins compares timestamps. The clock of one node is 30 seconds ahead, and a customer
+  corrects her address at another node.
 tags: [ap, lww, clock, conflict]
 remember: >-
-  Last-writer-wins keeps the write with the latest timestamp, which need not be the last write.
+  Last-writer-wins keeps the write with the latest timestamp. If a clock is wrong, that may not be the
+  last write.
 cluster:
   nodes: 3
   keyspaces:
@@ -13,105 +14,109 @@ cluster:
     - {name: trio, mode: ap, conflict: lww}
     - {name: cart, mode: ap, conflict: siblings}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: pair agrees
-      converged: pair
-      tolerance: true
-    - name: trio agrees
-      converged: trio
-      tolerance: true
-    - name: carts agree
-      converged: cart
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: pair, tolerance: true}
+    - {converged: trio, tolerance: true}
+    - {converged: cart, tolerance: true}
 method:
-  - say: The keyspace pair has replicas on n1 and n2, and the keyspace trio has one on each node. The clock of n1 is 30 seconds ahead. Then the network is partitioned, and n1 is alone.
-    name: pair is on two nodes
-    put: {key: pair/u1, value: Ada, w: all}
+  - say: >-
+      The keyspace pair has two copies, on n1 and n2. It holds the city where Ada lives. The clock of n1
+      is 30 seconds ahead.
+    put: {client: Ada, at: n1, key: pair/u1, value: Oslo, w: all}
     tolerance: {outcome: ok, acked: 2}
-  - name: they are n1 and n2
-    replicas: pair/u1
-    tolerance: {n1: [Ada], n2: [Ada]}
-  - name: n1 is ahead
-    skew: {node: n1, ahead: 30s}
+  - replicas: pair/u1
+    tolerance: {n1: [Oslo], n2: [Oslo]}
+  - skew: {node: n1, ahead: 30s}
     pauses: {after: 2}
-  - name: cut
+
+  - say: >-
+      A partition cuts n1 off. Ada writes a new city there, with a mistake. A second later, she corrects
+      it at n2. Both writes are confirmed.
     partition: "n1|n2,n3"
-  - say: Ada writes her name at n1, with a mistake. A second later, she corrects it at n2. Both writes are acknowledged, and the partition ends.
-    name: first n1 writes to pair
-    put: {at: n1, key: pair/u1, value: Ada Lovelase}
-    tolerance: {outcome: ok}
-  - name: and to trio
-    put: {at: n1, key: trio/u1, value: Ada Lovelase}
-    tolerance: {outcome: ok}
-  - name: and to a cart
-    put: {at: n1, key: cart/u1, value: early, blind: true}
+  - put: {client: Ada, at: n1, key: pair/u1, value: Pariss}
     tolerance: {outcome: ok}
     pauses: {after: 1}
-  - name: a second later n2 writes to pair
-    put: {at: n2, key: pair/u1, value: Ada Lovelace}
+  - put: {client: Ada, at: n2, key: pair/u1, value: Paris}
     tolerance: {outcome: ok}
-  - name: and to trio there
-    put: {at: n2, key: trio/u1, value: Ada Lovelace}
-    tolerance: {outcome: ok}
-  - name: and to a cart there
-    put: {at: n2, key: cart/u1, value: late, blind: true}
-    tolerance: {outcome: ok}
-  - name: heal
+
+  - predict:
+      ask: The partition ends, and the last writer wins. Which city does Ada read?
+      choices:
+        - {text: Pariss, if: {value: Pariss}}
+        - {text: Paris, if: {value: Paris}}
+      answer: Pariss
+      why: >-
+        The clock of n1 gave the mistake a timestamp that is 29 seconds later than that of the
+        correction.
     heal: {}
-  - name: pair is equal again
-    converged: pair
-    tolerance: true
-  - name: trio is equal again
-    converged: trio
-    tolerance: true
+  - name: the wrong clock wins
+    get: {client: Ada, at: n2, key: pair/u1}
+    tolerance: {value: Pariss}
+  - {converged: pair, tolerance: true}
+
+  - say: The correction was confirmed, and it is lost without an error.
+    check: {model: no-lost-writes}
+    tolerance: {violated: true}
+
+  - clear: true
+    predict:
+      ask: >-
+        The same happens in the keyspace trio, which has three copies. Ada writes Romme at n1, and then
+        Rome at n2. Which city does Eve read after the partition?
+      choices:
+        - {text: Romme, if: {value: Romme}}
+        - {text: Rome, if: {value: Rome}}
+      answer: Rome
+      why: >-
+        Before the partition, the three nodes compared their clocks. Two agreed, so n1 used their time.
+        With only two copies, nobody can tell whose clock is wrong.
+    partition: "n1|n2,n3"
+  - put: {client: Ada, at: n1, key: trio/u1, value: Romme}
+    pauses: {after: 1}
+  - put: {client: Ada, at: n2, key: trio/u1, value: Rome}
+  - heal
+  - get: {session: Eve, at: n3, key: trio/u1}
+    tolerance: {value: Rome}
+  - {converged: trio, tolerance: true}
+
   - predict:
-      ask: Which name does the keyspace pair show?
-      choices: [Ada Lovelase, Ada Lovelace]
-      answer: Ada Lovelase
-      why: The clock of n1 gave the mistake a timestamp that is 29 seconds later than that of the correction. The correction was acknowledged, and it is lost without an error.
-    name: the wrong clock wins
-    get: {at: n2, key: pair/u1}
-    tolerance: {value: Ada Lovelase}
-  - predict:
-      ask: The same two writes went to the keyspace trio. Which name does it show?
-      choices: [Ada Lovelase, Ada Lovelace]
-      answer: Ada Lovelace
-      why: Before the partition, the three replicas compared their clocks. Two of them agreed, so n1 used their time. Two replicas cannot tell whose clock is wrong, and more replicas do not help if most clocks are wrong.
-    name: the wrong clock is outvoted
-    get: {at: n3, key: trio/u1, session: eve}
-    tolerance: {value: Ada Lovelace}
-  - say: A keyspace with siblings compares no clocks and keeps both values.
-    name: siblings ask no clock
-    get: {at: n3, key: cart/u1}
-    tolerance: {values: [early, late]}
-  - say: Now the clock of n3 is 30 seconds behind. Eve has read the name in trio, and she writes at n3.
-    name: n3 is behind
+      ask: >-
+        Now the clock of n3 is 30 seconds behind. Eve has read Rome, and writes Lima at n3. Which city
+        does Ada read?
+      choices:
+        - {text: Rome, if: {value: Rome}}
+        - {text: Lima, if: {value: Lima}}
+      answer: Lima
+      why: >-
+        A write always replaces the values that its writer has read. Clocks decide only between
+        concurrent writes.
     skew: {node: n3, ahead: -30s}
-  - name: who has seen it writes behind it
-    put: {at: n3, key: trio/u1, value: by Eve, session: eve, after-read: true}
+  - put: {session: Eve, at: n3, key: trio/u1, value: Lima, after-read: true}
+  - converged: trio
+  - get: {client: Ada, at: n1, key: trio/u1}
+    tolerance: {value: Lima}
+
+  - clear: true
+    say: >-
+      A keyspace with siblings compares no clocks. Ada and Eve write on two sides of a partition, and it
+      keeps both values.
+    partition: "n1|n2,n3"
+  - put: {client: Ada, at: n1, key: cart/u1, value: early, blind: true}
     tolerance: {outcome: ok}
-  - name: trio is equal in the end
-    converged: trio
-    tolerance: true
-  - predict:
-      ask: Which value does trio show now?
-      choices: [Ada Lovelace, by Eve]
-      answer: by Eve
-      why: Eve had read the name before she wrote. A write always replaces the values that its writer has read, whatever the clocks show.
-    name: causality beats the clock
-    get: {at: n1, key: trio/u1}
-    tolerance: {value: by Eve}
-  - name: the clocks are right again
-    skew: {node: [n1, n3], ahead: 0}
-  - name: the checkers agree
-    check: {claims: [causal, convergence, durability], dump: true}
+    pauses: {after: 1}
+  - put: {client: Eve, at: n2, key: cart/u1, value: late, blind: true}
+    tolerance: {outcome: ok}
+  - heal
+  - name: siblings use no clock
+    get: {client: Eve, at: n3, key: cart/u1}
+    tolerance: {values: [early, late]}
+  - check: {model: no-lost-writes}
+    tolerance: {violated: false}
+  - skew: {node: [n1, n3], ahead: 0}
+  - check: {claims: [causal, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
-  - name: the clocks at the end
-    skew: {node: [n1, n3], ahead: 0}
+  - heal
+  - skew: {node: [n1, n3], ahead: 0}

@@ -1,62 +1,60 @@
 version: 1.0.0
-title: A link that works one way
+title: One-way links and unknown outcomes
 description: >-
-  The leader can send messages but cannot receive any. The followers carry out its requests, but
-  their answers are lost.
+  The leader can send messages but cannot receive any. The followers store its writes, but their answers
+  are lost.
 tags: [cp, partition, one-way, unknown]
-remember: >-
-  A request without an answer may have been carried out.
+remember: A request that gets no answer may still have been carried out.
 cluster:
   nodes: 3
   keyspaces:
     - {name: accounts, mode: cp}
 steady-state-hypothesis:
-  title: one leader, one history
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: accounts agree
-      converged: accounts
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: accounts, tolerance: true}
 method:
-  - name: n1 leads accounts
+  - say: n1 is the leader. Ada's account has a balance of 10.
     transfer-leader: {keyspace: accounts, to: n1}
-  - name: a balance
-    put: {at: n1, key: accounts/ada, value: "10"}
+  - put: {client: Ada, at: n1, key: accounts/ada, value: "10"}
     tolerance: {outcome: ok}
-  - say: Messages from n2 and n3 to n1 are lost. Messages from n1 still arrive. At this moment, a customer makes a deposit at n1.
-    name: n1 hears nothing
-    cut: "n2,n3->n1"
-  - name: a deposit
-    put: {at: n1, key: accounts/ada, value: "20", timeout: 1s}
-    background: true
+
   - predict:
-      ask: What is the customer told?
-      choices: [done, not done, unknown]
+      ask: >-
+        Now all messages to n1 are lost, but messages from n1 still arrive. At this moment, Ada changes
+        the balance to 20 at n1. What is the result?
+      choices:
+        - {text: done, if: {outcome: ok}}
+        - {text: certainly not done, if: {outcome: fail}}
+        - {text: unknown, if: {outcome: unknown}}
       answer: unknown
-      why: The followers may have the deposit on disk, but n1 cannot find out. So it reports the outcome as unknown.
-    name: the deposit is not acknowledged
-    await: a deposit
+      why: The followers may have stored the write, but n1 cannot find out.
+    transfer-leader: {keyspace: accounts, to: n1}
+  - cut: "n2,n3->n1"
+  - name: the write is not confirmed
+    put: {client: Ada, at: n1, key: accounts/ada, value: "20", timeout: 1s}
     tolerance: {outcome: unknown}
-  - name: the others elect one who hears
+
+  - say: >-
+      n2 and n3 elect a new leader. After an unknown result, a client should read before it tries again.
+      Ada reads at n2 and sees whether her write took effect.
     leader: {keyspace: accounts, among: [n2, n3], within: 20s}
     tolerance: {type: regex, pattern: "^n[23]$"}
-  - say: After an unknown outcome, a client should read the value before it tries again.
-    name: a look tells
-    get: {at: n2, key: accounts/ada, level: strong, timeout: 10s}
+  - get: {client: Ada, at: n2, key: accounts/ada, level: strong, timeout: 10s}
     tolerance: {value: ["10", "20"]}
-  - name: the others go on
-    put: {at: n3, key: accounts/ada, value: "30", timeout: 10s}
+
+  - say: >-
+      Bob changes the balance to 30 at n3. Then the links are repaired, and n1 has the same value as the
+      others.
+    put: {client: Bob, at: n3, key: accounts/ada, value: "30", timeout: 10s}
     tolerance: {outcome: ok}
-  - name: heal
-    heal: {}
-  - name: one history
-    get: {at: n1, key: accounts/ada, level: strong, timeout: 10s}
+  - heal
+  - get: {client: Ada, at: n1, key: accounts/ada, level: strong, timeout: 10s}
     tolerance: {value: "30"}
-  - name: the checkers agree
-    check: {claims: [linearizable, outcomes, raft, convergence, durability], dump: true}
+  - check: {model: linearizable}
+    tolerance: {violated: false}
+  - check: {claims: [linearizable, outcomes, raft, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - heal

@@ -1,70 +1,67 @@
 version: 1.0.0
-title: The lock that two hold
+title: Locks and fencing tokens
 description: >-
-  Ada takes a lock and is cut off from the cluster. The lock expires, and Bob takes it and writes.
-  Then Ada is connected again. She still believes that she holds the lock, so she writes too.
+  Ada takes a lock and is cut off. The lock expires, and Bob takes it. Then Ada comes back, and she
+  still believes that she holds the lock.
 tags: [cp, lock, lease, fence]
-remember: >-
-  A lock protects data only if the store checks the fence of every write.
+remember: A lock protects data only if the store checks the fencing token of every write.
 cluster:
   nodes: 3
   keyspaces:
     - {name: jobs, mode: cp}
 steady-state-hypothesis:
-  title: everybody serves
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {}
-      tolerance: true
-    - name: jobs agree
-      converged: jobs
-      tolerance: true
+    - {ready: {}, tolerance: true}
+    - {converged: jobs, tolerance: true}
 method:
-  - name: n2 leads jobs
+  - say: >-
+      Ada takes a lock and writes. With the lock, she gets a number, the fencing token. She sends it
+      with her write.
     transfer-leader: {keyspace: jobs, to: n2}
-  - name: Ada takes the lock by n1
-    lock: {at: n1, keyspace: jobs, name: night, ttl: 2s, session: ada}
+  - lock: {session: Ada, at: n1, keyspace: jobs, name: night, ttl: 2s}
     tolerance: {outcome: ok}
-  - name: she writes under it
-    put: {at: n1, key: jobs/night, value: by Ada, fence: night, session: ada}
+  - put: {session: Ada, at: n1, key: jobs/night, value: Ada 1, fence: night}
     tolerance: {outcome: ok}
-  - say: n1 is cut off, so Ada can no longer renew her lock. It expires within two seconds.
-    name: n1 alone
+
+  - say: >-
+      n1 is cut off, so Ada cannot renew her lock. It expires after two seconds. Bob takes the lock,
+      gets a higher token, and writes.
     isolate: n1
-  - name: Bob gets the lock once it has run out
-    lock: {at: n3, keyspace: jobs, name: night, ttl: 10s, session: bob, timeout: 20s}
+  - lock: {session: Bob, at: n3, keyspace: jobs, name: night, ttl: 10s, timeout: 20s}
     tolerance: {outcome: ok}
-  - name: Bob writes under it
-    put: {at: n3, key: jobs/night, value: by Bob, fence: night, session: bob}
+  - put: {session: Bob, at: n3, key: jobs/night, value: Bob 1, fence: night}
     tolerance: {outcome: ok}
-  - say: The network works again, and Ada still believes that she holds the lock.
-    name: heal
-    heal: {}
+
   - predict:
-      ask: Ada writes, and her write carries the fence of her old lock. What happens?
-      choices: [it overwrites Bob, it is refused]
+      ask: >-
+        The partition ends. Ada still believes that she holds the lock, and writes with her old token.
+        What happens?
+      choices:
+        - {text: it replaces Bob's value, if: {outcome: ok}}
+        - {text: it is refused, if: {outcome: fail}}
       answer: it is refused
-      why: Every holder of a lock gets a new fence, which is a higher number than the one before. The store accepts a write with a fence only while that lock is held.
-    name: the old fence opens nothing
-    put: {at: n1, key: jobs/night, value: by Ada again, fence: night, session: ada, timeout: 10s}
+      why: >-
+        The store accepts a token only while its lock is held. Ada's lock has expired, so Bob's value
+        stays.
+    heal: {}
+  - put: {session: Ada, at: n1, key: jobs/night, value: Ada 2, fence: night, timeout: 10s}
     tolerance: {outcome: fail, code: Conflict}
-  - name: what Bob wrote is there
-    get: {at: n1, key: jobs/night}
-    tolerance: {value: by Bob}
+  - get: {client: Ada, at: n1, key: jobs/night}
+    tolerance: {value: Bob 1}
+
   - predict:
-      ask: What happens if Ada writes without a fence?
-      choices: [it overwrites Bob, it is refused]
-      answer: it overwrites Bob
-      why: A lock alone does not prevent writes. Only writes with a fence are checked.
-    name: without a fence nothing guards
-    put: {at: n1, key: jobs/night, value: by Ada unfenced, session: ada}
+      ask: Ada writes again, this time without a token. What happens?
+      choices:
+        - {text: it replaces Bob's value, if: {outcome: ok}}
+        - {text: it is refused, if: {outcome: fail}}
+      answer: it replaces Bob's value
+      why: A lock alone stops no write. The store checks only the writes that carry a token.
+    put: {session: Ada, at: n1, key: jobs/night, value: Ada 3}
     tolerance: {outcome: ok}
-  - name: Bob's work is gone
-    get: {at: n3, key: jobs/night}
-    tolerance: {value: by Ada unfenced}
-  - name: the checkers agree
-    check: {claims: [linearizable, durability, convergence], dump: true}
+  - get: {client: Bob, at: n3, key: jobs/night}
+    tolerance: {value: Ada 3}
+  - check: {claims: [linearizable, durability, convergence], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - heal

@@ -1,11 +1,11 @@
 version: 1.0.0
 title: Sequential consistency does not compose
 description: >-
-  In one cp group, all sessions that read at level causal see the writes in the same order. Two
-  such groups have no common order, because sequential consistency does not compose.
+  In one cp group, all sessions that read at level causal see the writes in the same order. Two such
+  groups have no common order.
 tags: [cp, causal, sequential, groups]
 remember: >-
-  Linearizability composes, and sequential consistency does not.
+  Linearizability composes: if each part has it, the whole has it. Sequential consistency does not.
 cluster:
   nodes: 3
   timing: production
@@ -13,73 +13,83 @@ cluster:
     - {name: left, mode: cp}
     - {name: right, mode: cp}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {within: 30s}
-      tolerance: true
-    - name: left agrees
-      converged: left
-      tolerance: true
-    - name: right agrees
-      converged: right
-      tolerance: true
+    - {ready: {within: 30s}, tolerance: true}
+    - {converged: left, tolerance: true}
+    - {converged: right, tolerance: true}
 method:
-  - name: n1 leads left
-    transfer-leader: {keyspace: left, to: n1}
-  - name: n2 leads right
-    transfer-leader: {keyspace: right, to: n2}
-  - name: Ada is at n1
-    put: {at: n1, key: left/hello, value: from Ada, session: ada}
+  # The clients connect first, so that no later operation includes the time for that.
+  - transfer-leader: {keyspace: left, to: n1}
+  - transfer-leader: {keyspace: right, to: n2}
+  - put: {session: Ada, at: n1, key: left/hello, value: from Ada}
     tolerance: {outcome: ok}
-  - name: Bob is at n2
-    put: {at: n2, key: right/hello, value: from Bob, session: bob}
+  - put: {session: Bob, at: n2, key: right/hello, value: from Bob}
     tolerance: {outcome: ok}
-  - say: >-
-      Messages between n1 and n2 now take a second. n3 is close to both. Ada raises her flag in
-      the keyspace left and then looks for Bob's flag. Bob raises his flag in the keyspace right
-      and then looks for Ada's flag.
-    name: n1 and n2 are far apart
+
+  - clear: true
+    say: >-
+      Sequential consistency means that all operations fit into one order that keeps the order of each
+      client. The keyspaces left and right each have it at level causal. n1 leads left, and n2 leads
+      right. Messages between them take a second.
     delay: {links: "n1<->n2", by: 1s}
+
   - predict:
-      ask: Ada and Bob both raise their flags first and then read at level causal. Is it possible that neither sees the other flag?
-      choices: ["yes", "no"]
+      ask: >-
+        Ada sets a flag in left, and Bob sets a flag in right. Then each reads the other's flag with
+        level causal. Can both find nothing?
+      choices:
+        - {text: "yes", if: {found: false}}
+        - {text: "no", if: {found: true}}
       answer: "yes"
-      why: If all writes had one order, the second writer would see the first flag. But each group has its own order, and there is no order across the two groups.
-    name: Ada raises her flag
-    put: {at: n1, key: left/flag, value: up, session: ada}
-  - name: Bob raises his flag
-    put: {at: n2, key: right/flag, value: up too, session: bob}
-  - name: Ada sees no flag
-    get: {at: n1, key: right/flag, level: causal, session: ada}
+      why: >-
+        In one common order, the second writer would see the first flag. But each keyspace has its own
+        order, and nothing connects the two.
+    put: {session: Ada, at: n1, key: left/flag, value: Ada 1}
+  - put: {session: Bob, at: n2, key: right/flag, value: Bob 1}
+  - get: {session: Ada, at: n1, key: right/flag, level: causal}
     tolerance: {outcome: ok, found: false}
-  - name: nor does Bob
-    get: {at: n2, key: left/flag, level: causal, session: bob}
+  - get: {session: Bob, at: n2, key: left/flag, level: causal}
     tolerance: {outcome: ok, found: false}
-  - say: They try it again with both flags in the same group. Ada raises her flag first. Then Bob raises his flag at n3.
-    name: Ada raises a flag on the left
-    put: {at: n1, key: left/ada, value: up again, session: ada, timeout: 10s}
-    tolerance: {outcome: ok}
-  - name: Bob raises one beside it
-    put: {at: n3, key: left/bob, value: up as well, session: bob, timeout: 10s}
-    tolerance: {outcome: ok}
-  - predict:
-      ask: Now Bob reads Ada's flag from n2, again at level causal. n2 has neither flag yet. Is it possible that Bob does not see Ada's flag?
-      choices: ["yes", "no"]
+
+  - say: Each keyspace alone is sequentially consistent. The checker now tests both together.
+    check: {model: sequential}
+    tolerance: {violated: true}
+
+  - clear: true
+    predict:
+      ask: >-
+        Now both flags are in left. Ada sets hers, and then Bob sets his. He reads her flag at n2, which
+        has neither flag yet. Can he find nothing?
+      choices:
+        - {text: "yes", if: {found: false}}
+        - {text: "no", if: {found: true}}
       answer: "no"
-      why: Both flags are in the same log, and Ada's flag comes first. Bob's session must see every write before his own, so it sees Ada's flag.
-    name: Bob sees hers
-    get: {at: n2, key: left/ada, level: causal, session: bob, timeout: 20s}
-    tolerance: {value: up again}
-  - name: heal
-    heal: {}
-  - say: A client that needs one order across both groups reads at level strong. Strong reads are linearizable, and linearizability composes.
-    name: at strong nobody misses a flag
-    get: {at: n1, key: right/flag, level: strong, session: ada, timeout: 10s}
-    tolerance: {value: up too}
-  - name: the checkers agree
-    check: {claims: [linearizable, causal, read-your-writes, convergence, durability], dump: true}
+      why: >-
+        Both flags are in the same log, and Ada's comes first. Bob's session must see his own write, and
+        with it every write before it.
+    put: {session: Ada, at: n1, key: left/ada, value: Ada 2, timeout: 10s}
+  - put: {session: Bob, at: n3, key: left/bob, value: Bob 2, timeout: 10s}
+  - name: Bob sees Ada's flag
+    get: {session: Bob, at: n2, key: left/ada, level: causal, timeout: 20s}
+    tolerance: {value: Ada 2}
+
+  - clear: true
+    say: >-
+      For one order across both keyspaces, read with level strong. Strong reads are linearizable, and
+      linearizability composes. The cost is a slow round trip to the other leader.
+    put: {session: Ada, at: n1, key: left/flag, value: Ada 3, timeout: 10s}
+    tolerance: {outcome: ok}
+  - put: {session: Bob, at: n2, key: right/flag, value: Bob 3, timeout: 10s}
+    tolerance: {outcome: ok}
+  - get: {session: Ada, at: n1, key: right/flag, level: strong, timeout: 20s}
+    tolerance: {value: Bob 3}
+  - get: {session: Bob, at: n2, key: left/flag, level: strong, timeout: 20s}
+    tolerance: {value: Ada 3}
+  - check: {model: sequential}
+    tolerance: {violated: false}
+  - heal
+  - check: {claims: [linearizable, causal, read-your-writes, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: heal at the end
-    heal: {}
+  - heal

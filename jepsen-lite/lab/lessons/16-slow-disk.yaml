@@ -1,11 +1,9 @@
 version: 1.0.0
-title: One slow disk, and two
+title: Slow disks
 description: >-
-  The disk of one node becomes slow, and then the disk of a second node. A write does not wait for
-  the slowest node, but it waits until a majority has it on disk.
+  The disk of one node becomes slow, and then the disk of a second node. How long does a write wait?
 tags: [cp, ap, disk, latency]
-remember: >-
-  A write waits for a majority of the disks, not for the slowest one.
+remember: A write waits for a majority of the disks, not for the slowest one.
 cluster:
   nodes: 3
   timing: production
@@ -13,54 +11,53 @@ cluster:
     - {name: orders, mode: cp}
     - {name: clicks, mode: ap, conflict: lww, durability: os}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {within: 30s}
-      tolerance: true
-    - name: orders agree
-      converged: orders
-      tolerance: true
+    - {ready: {within: 30s}, tolerance: true}
+    - {converged: orders, tolerance: true}
 method:
-  - name: n1 leads orders
+  - say: n1 is the leader. It confirms Ada's write when two of the three nodes have it on disk.
     transfer-leader: {keyspace: orders, to: n1}
-  - name: an order
-    put: {at: n1, key: orders/1, value: a}
+  - put: {client: Ada, at: n1, key: orders/1, value: open}
     tolerance: {outcome: ok}
-  - say: n3 is a follower. Each sync of its disk now takes a second longer.
-    name: n3 is very slow
-    slow-disk: {node: n3, by: 1s}
+
   - predict:
-      ask: How long does a write take?
-      choices: [as before, a second more]
+      ask: >-
+        The disk of the follower n3 now needs a second more for each write. How long does Ada's next
+        write take?
+      choices:
+        - {text: as before, if: {took_ms: [0, 999]}}
+        - {text: a second more, if: {took_ms: [1000, 5000]}}
       answer: as before
-      why: The leader and n2 are a majority, so the write does not wait for n3.
-    name: a write with one slow follower
-    put: {at: n1, key: orders/1, value: b, timeout: 5s}
+      why: n1 and n2 are a majority, so the write does not wait for n3.
+    slow-disk: {node: n3, by: 1s}
+  - put: {client: Ada, at: n1, key: orders/1, value: packed, timeout: 5s}
     tolerance: {outcome: ok, took_ms: [0, 999]}
-  - say: Now each sync on n2 takes a twentieth of a second longer, too.
-    name: n2 is slow, too
-    slow-disk: {node: n2, by: 50ms}
+
   - predict:
-      ask: How long does a write take with two slow followers?
-      choices: [as before, a twentieth of a second more, a second more]
-      answer: a twentieth of a second more
-      why: The leader needs one follower that has the write on disk, and n2 is faster than n3. A write that did not wait for this sync would not be durable.
-    name: a write with two slow followers
-    put: {at: n1, key: orders/1, value: c, timeout: 10s}
+      ask: The disk of n2 becomes slow too. It needs 50 ms more. How long does a write take now?
+      choices:
+        - {text: as before, if: {took_ms: [0, 49]}}
+        - {text: 50 ms more, if: {took_ms: [50, 999]}}
+        - {text: a second more, if: {took_ms: [1000, 10000]}}
+      answer: 50 ms more
+      why: The leader needs one follower that has the write on disk, and n2 is faster than n3.
+    slow-disk: {node: n2, by: 50ms}
+  - name: a write with two slow followers
+    put: {client: Ada, at: n1, key: orders/1, value: sent, timeout: 10s}
     tolerance: {outcome: ok, took_ms: [50, 999]}
-  - say: Writes to the keyspace clicks do not wait for the disk, because it was created with durability os. A crash can lose the latest writes.
-    name: a write that waits for no disk
-    put: {at: n3, key: clicks/1, value: x}
+
+  - say: >-
+      The keyspace clicks does not wait for the disk (durability os). So Bob's write is fast even at n3.
+      The cost is that a crash can lose the latest writes.
+    put: {client: Bob, at: n3, key: clicks/1, value: click}
     tolerance: {outcome: ok, took_ms: [0, 999]}
-  - name: the disks are well again
+
+  - say: The disks are fast again, and Bob reads the latest order.
     slow-disk: {node: [n2, n3], by: 0s}
-  - name: the last order
-    get: {key: orders/1, level: strong}
-    tolerance: {value: c}
-  - name: the checkers agree
-    check: {claims: [linearizable, convergence, durability], dump: true}
+  - get: {client: Bob, at: n3, key: orders/1, level: strong, timeout: 10s}
+    tolerance: {value: sent}
+  - check: {claims: [linearizable, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: the disks at the end
-    slow-disk: {node: [n2, n3], by: 0s}
+  - slow-disk: {node: [n2, n3], by: 0s}

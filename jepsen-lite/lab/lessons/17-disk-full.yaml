@@ -1,85 +1,81 @@
 version: 1.0.0
-title: No space left
+title: Full disks
 description: >-
-  The disk of one node is full, and then the disk of a second node. What can a node do that cannot
+  The disk of one node is full, and then the disk of a second node. What can a node do when it cannot
   store any data?
 tags: [cp, ap, disk, durability]
-remember: >-
-  A node that cannot store a write must not confirm it.
+remember: A node that cannot store a write must not confirm it.
 cluster:
   nodes: 3
   keyspaces:
     - {name: orders, mode: cp}
     - {name: carts, mode: ap, conflict: lww}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {within: 30s}
-      tolerance: true
-    - name: orders agree
-      converged: orders
-      tolerance: true
-    - name: carts agree
-      converged: carts
-      tolerance: true
+    - {ready: {within: 30s}, tolerance: true}
+    - {converged: orders, tolerance: true}
+    - {converged: carts, tolerance: true}
 method:
-  - name: n1 leads orders
+  - say: n1 is the leader of the orders (mode cp). Ada writes the first order.
     transfer-leader: {keyspace: orders, to: n1}
-  - name: an order
-    put: {at: n1, key: orders/1, value: paid}
+  - put: {client: Ada, at: n1, key: orders/1, value: open}
     tolerance: {outcome: ok}
-  - say: n3 is a follower, and its disk is full. Now the next order is written.
-    name: the disk of n3 is full
-    fail-disk: {node: n3, how: full}
-  - name: orders go on without it
-    put: {at: n1, key: orders/2, value: paid too, timeout: 10s}
-    tolerance: {outcome: ok}
+
   - predict:
-      ask: n3 could not write the order to its disk. What has it done?
-      choices: [kept it in memory, ended]
-      answer: ended
-      why: A node must not confirm what it cannot store. After a failed write, it also does not know what is on its disk, so it stops.
-    name: n3 has ended
-    status: n3
+      ask: >-
+        The disk of n3 is full. Ada's next write succeeds on n1 and n2, but n3 cannot store it. What
+        does n3 do?
+      choices:
+        - {text: it keeps the write in memory, if: {outcome: ok}}
+        - {text: it stops, if: {code: Unavailable}}
+      answer: it stops
+      why: >-
+        A node must not confirm what it cannot store. After a failed write, it also does not know what
+        is on its disk.
+    fail-disk: {node: n3, how: full}
+  - put: {client: Ada, at: n1, key: orders/1, value: paid, timeout: 10s}
+  - status: n3
     tolerance: {code: Unavailable}
     pauses: {before: 1}
-  - name: so do carts
-    put: {at: n2, key: carts/u1, value: apple}
+
+  - say: Two nodes are enough for orders. Carts (mode ap) need only one, and Bob can still write his.
+    put: {client: Bob, at: n2, key: carts/1, value: apple}
     tolerance: {outcome: ok}
-  - say: Now the disk of n2 is full, too.
-    name: the disk of n2 is full
-    fail-disk: {node: n2, how: full}
-  - predict:
-      ask: n1 has space and is the leader. Does it accept an order?
-      choices: [yes and tells the others later, it does not say that it is done]
-      answer: it does not say that it is done
+
+  - clear: true
+    predict:
+      ask: >-
+        Now the disk of n2 is full too. The leader n1 still has space. Does it confirm Ada's second
+        order?
+      choices:
+        - {text: "yes", if: {outcome: ok}}
+        - {text: "no", if: {outcome: [unknown, fail]}}
+      answer: "no"
       why: An order is confirmed only when two of three nodes have it on disk. Only n1 can store it now.
-    name: what one disk holds is not acknowledged
-    put: {at: n1, key: orders/3, value: who knows, timeout: 2s}
+    fail-disk: {node: n2, how: full}
+  - name: a write on one disk is not confirmed
+    put: {client: Ada, at: n1, key: orders/2, value: new, timeout: 2s}
     tolerance: {outcome: [unknown, fail]}
-  - name: old orders can be read
-    get: {at: n1, key: orders/2, level: eventual}
-    tolerance: {value: paid too}
-  - name: n1 goes on with carts
-    put: {at: n1, key: carts/u2, value: pear}
+
+  - say: n1 alone can still answer eventual reads, and it accepts writes to carts.
+    get: {client: Ada, at: n1, key: orders/1, level: eventual}
+    tolerance: {value: paid}
+  - put: {client: Bob, at: n1, key: carts/1, value: pear}
     tolerance: {outcome: ok}
-  - say: An operator frees disk space and starts both nodes again. They still have every write that they acknowledged, and they copy the writes they missed.
-    name: there is room again
+
+  - clear: true
+    say: >-
+      An operator frees disk space and starts both nodes again. They copy the writes that they have
+      missed. Orders work again, and no confirmed write is lost.
     fail-disk: {node: [n2, n3], how: well}
-  - name: both are back
-    start: [n2, n3]
-  - name: orders are taken again
-    put: {at: n2, key: orders/4, value: paid again, timeout: 20s}
+  - start: [n2, n3]
+  - put: {client: Ada, at: n2, key: orders/3, value: packed, timeout: 20s}
     tolerance: {outcome: ok}
-  - name: an old order is still there
-    get: {at: n3, key: orders/2, level: strong}
-    tolerance: {value: paid too}
-  - name: nothing that was acknowledged is lost
-    check: {claims: [linearizable, raft, convergence, durability], dump: true}
+  - get: {client: Bob, at: n3, key: orders/1, level: strong}
+    tolerance: {value: paid}
+  - check: {claims: [linearizable, raft, convergence, durability], dump: true}
     tolerance: {verdict: pass}
 rollbacks:
-  - name: room at the end
-    fail-disk: {node: [n1, n2, n3], how: well}
-  - name: everybody runs at the end
-    start: [n1, n2, n3]
+  - fail-disk: {node: [n1, n2, n3], how: well}
+  - start: [n1, n2, n3]

@@ -1,52 +1,53 @@
 version: 1.0.0
 title: A rolling upgrade
-description: >-
-  All nodes are restarted, one after another, while clients read and write.
+description: All nodes are restarted, one after another, while clients read and write.
 tags: [cp, operations, load, linearizable]
-remember: >-
-  While a majority runs, the other nodes can restart without the loss of an acknowledged write.
+remember: While a majority runs, the other nodes can restart, and no confirmed write is lost.
 cluster:
   nodes: 3
   keyspaces:
     - {name: work, mode: cp, groups: 2}
 steady-state-hypothesis:
-  title: everybody serves, and all replicas agree
+  title: all nodes are ready, and all replicas agree
   probes:
-    - name: all nodes ready
-      ready: {within: 30s}
-      tolerance: true
-    - name: work agrees
-      converged: work
-      tolerance: true
+    - {ready: {within: 30s}, tolerance: true}
+    - {converged: work, tolerance: true}
 method:
-  - name: clients
+  - say: >-
+      To upgrade a cluster, you restart its nodes one after another. Before a node stops, it hands its
+      leadership to another node and answers its open requests. Ada leaves a note first.
+    put: {client: Ada, at: n1, key: work/note, value: hello, timeout: 10s}
+    tolerance: {outcome: ok}
+
+  - say: >-
+      Six clients make 600 calls while n1, n2 and n3 restart. The diagram does not show these calls. A
+      few may reach a node that is restarting. They are refused, or their result is unknown.
+    name: clients
     load: {workload: register, keyspace: work, for: 15s, clients: 6, rate: 40}
     background: true
     pauses: {before: 100ms}
-  - say: Six clients read and write. Before a node stops, it hands over its leadership and answers the requests that it has received.
-    name: n1 is upgraded
-    restart: n1
+  - restart: n1
     pauses: {before: 2, after: 1}
-  - name: n2 is upgraded
-    restart: n2
+  - restart: n2
     pauses: {after: 1}
-  - name: n3 is upgraded
-    restart: n3
+  - restart: n3
     pauses: {after: 1}
-  - say: The clients had 600 calls to make. Some reached a node that was restarting. These calls were refused, or their outcome is unknown. This happens to few calls.
-    name: what the clients came to
-    await: {activity: clients, within: 40s}
+  - await: {activity: clients, within: 40s}
     tolerance: {ok: [50, 100000], failed: [0, 60], unknown: [0, 30]}
+
   - predict:
-      ask: Every node was restarted while clients were writing. How many acknowledged writes are lost?
-      choices: [none, a few]
+      ask: Every node was restarted while clients were writing. How many confirmed writes are lost?
+      choices:
+        - {text: none, if: {verdict: pass}}
+        - {text: a few, if: {verdict: fail}}
       answer: none
-      why: Two of the three nodes were running at any time, and every acknowledged write is on at least two disks.
-    name: the checkers agree
+      why: >-
+        Two of the three nodes were running at any time, and every confirmed write is on at least two
+        disks. The checkers have tested all the calls.
     check: {claims: [linearizable, raft, convergence, durability], dump: true}
     tolerance: {verdict: pass}
+  - get: {client: Ada, at: n1, key: work/note, timeout: 10s}
+    tolerance: {value: hello}
 rollbacks:
-  - name: links at the end
-    heal: {}
-  - name: everybody runs at the end
-    start: [n1, n2, n3]
+  - heal
+  - start: [n1, n2, n3]
