@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/localcluster"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/teaching/challenge"
 	"github.com/dialkv/dialkv/internal/webui/lessons"
 	"github.com/dialkv/dialkv/store"
 )
@@ -33,8 +34,9 @@ type demo struct {
 	web     string // address of the page; "" for no page
 	webAny  bool   // if the port is taken, use another
 
-	lesson    *lessons.File // of --lesson, or nil
-	classroom string        // address of the students' page; "" for no page
+	lesson     *lessons.File // of --lesson, or nil
+	challenges []*challenge.Challenge
+	classroom  string // address of the students' page; "" for no page
 
 	orders, carts shard.Keyspace
 }
@@ -45,12 +47,14 @@ func (d *demo) command() *cobra.Command {
 	var nodes int
 	var tour bool
 	var lesson string
+	var challenges []string
 	const webAt = "127.0.0.1:7070"
 	cmd := &cobra.Command{
 		Use: "demo", Short: "try a cluster in this process: a shell on a terminal, otherwise a tour", Args: d.classroomAddress,
 		Example: `  kvctl demo
   kvctl demo --web 127.0.0.1:8000
   kvctl demo --lesson mine.yaml --classroom
+  kvctl demo --challenge mine.yaml
   kvctl demo --tour --seed 7`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if nodes < 3 || nodes > 7 {
@@ -66,6 +70,9 @@ func (d *demo) command() *cobra.Command {
 			if err := d.checkLessons(lesson); err != nil {
 				return err
 			}
+			if err := d.loadChallenges(challenges); err != nil {
+				return err
+			}
 			for d.seed == 0 {
 				d.seed = rand.Int64()
 			}
@@ -78,6 +85,7 @@ func (d *demo) command() *cobra.Command {
 	f.StringVar(&d.report, "keep", "demo-report", "directory for the tour's report and histories")
 	f.StringVar(&d.web, "web", webAt, "loopback address of the web page, or none (without --web: another port if this one is taken, and no page with --tour)")
 	f.StringVar(&lesson, "lesson", "", "file of a lesson that the page shows beside its own (default: none)")
+	f.StringArrayVar(&challenges, "challenge", nil, "file of a challenge that the page offers after the built-in ones; may be repeated (default: none)")
 	f.StringVar(&d.classroom, "classroom", "", "let students vote on the questions of lessons, at this address of this machine (without a value: its first address, port 7071)")
 	f.Lookup("classroom").NoOptDefVal = ownAddress
 	f.Int64Var(&d.seed, "seed", 0, "seed for the tour's load and faults (default: random)")

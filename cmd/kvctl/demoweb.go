@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/gateway"
 	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/teaching/challenge"
 	"github.com/dialkv/dialkv/internal/webui"
 	"github.com/dialkv/dialkv/internal/webui/checkers"
 	"github.com/dialkv/dialkv/internal/webui/lessons"
@@ -36,6 +37,16 @@ func checkWeb(addr string) error {
 	return nil
 }
 
+// loadChallenges reads the challenges of the page. It returns Invalid if --challenge is given without a
+// page.
+func (d *demo) loadChallenges(files []string) (err error) {
+	if len(files) > 0 && (d.web == "" || d.web == noWeb) {
+		return &store.Error{Code: store.Invalid, Msg: "--challenge needs the page, which the tour does not open by itself", Try: "kvctl demo on a terminal, without --tour, or with --web 127.0.0.1:7070"}
+	}
+	d.challenges, err = challenge.Load(files...)
+	return err
+}
+
 // show calls do while it serves the page of the demo.
 func (d *demo) show(ctx context.Context, c *localcluster.Memory, do func() error) error {
 	if d.web == "" || d.web == noWeb {
@@ -50,11 +61,13 @@ func (d *demo) show(ctx context.Context, c *localcluster.Memory, do func() error
 		return errors.Join(err, server.Close())
 	}
 	player := lessons.New(lessons.Config{Own: d.lesson, Classroom: classroom})
+	challenges := challenge.NewServer(challenge.Config{Challenges: d.challenges})
 	p := webui.New(webui.Config{
 		Name: "demo", Cluster: c, Breaker: c, Lessons: player, Judge: checkers.Judge{}, Classroom: classroom,
-		Cannot: map[string]string{"pause": cannotPause, "resume": cannotPause},
+		Challenges: challenges.Handler(),
+		Cannot:     map[string]string{"pause": cannotPause, "resume": cannotPause},
 	})
-	services := []func(context.Context) error{p.Run, player.Run, serve(server, p.Handler())}
+	services := []func(context.Context) error{p.Run, player.Run, challenges.Run, serve(server, p.Handler())}
 	if classroom != nil {
 		services = append(services, serve(students, classroom.Handler()))
 	}

@@ -9,11 +9,9 @@ export type Action =
   | { do: "move"; client: string; node: string }
   | { do: "cut"; nodes: string[] } // separates these nodes from the others, and replaces an earlier cut
   | { do: "heal" }
-  | { do: "stop"; node: string }
-  | { do: "start"; node: string }
   | { do: "choose"; level: string }; // plays the story of the challenge at this level, on a fresh cluster
 
-export interface Client { name: string; node: string; session?: boolean }
+export interface Client { name: string; node: string }
 
 export interface Challenge {
   name: string;
@@ -42,7 +40,6 @@ export interface Attempt {
   actions_left: number;
   clients: Client[];
   cut: string[]; // the nodes that are cut off
-  stopped: string[];
   next_values: Record<string, string>; // for each key, the value that the next put writes
   run: Run; // it begins with the operations that set the challenge up
   result: Result;

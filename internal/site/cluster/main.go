@@ -17,6 +17,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/teaching/challenge"
 	"github.com/dialkv/dialkv/internal/webui"
 	"github.com/dialkv/dialkv/store"
 )
@@ -48,9 +49,15 @@ func (w *worker) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	all, err := challenge.Builtin()
+	if err != nil {
+		return err
+	}
+	challenges := challenge.NewServer(challenge.Config{Challenges: all, RunCheck: w.clock.do})
+	go func() { _ = challenges.Run(ctx) }() // it never ends
 	const why = "the nodes share one program, which cannot pause one of them"
 	page := webui.New(webui.Config{
-		Name: "in your browser", Cluster: cluster, Breaker: cluster, Judge: judge{w.clock},
+		Name: "in your browser", Cluster: cluster, Breaker: cluster, Judge: judge{w.clock}, Challenges: challenges.Handler(),
 		Cannot: map[string]string{"pause": why, "resume": why},
 	})
 	go func() { _ = page.Run(ctx) }() // it never ends

@@ -1,0 +1,201 @@
+package challenge
+
+import (
+	"context"
+	"encoding/csv"
+	"encoding/json"
+	"io"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// Status is the grade of one attempt.
+type Status string
+
+// The statuses.
+const (
+	Solved      Status = "solved"
+	NotSolved   Status = "not solved"
+	NotTried    Status = "not tried"
+	Rejected    Status = "rejected"     // the file or the attempt is not valid
+	GraderError Status = "grader error" // the replay failed, which says nothing about the student
+)
+
+// Report has the grades of a class.
+type Report struct {
+	Challenges []string   `json:"challenges"`
+	Students   []*Student `json:"students"` // one for each file
+}
+
+// Student has the grades of one file. Its texts can be printed on a terminal.
+type Student struct {
+	File string `json:"file"`
+	Name string `json:"student"`
+	// Rows has a row for each challenge, and then one for each attempt that belongs to none. If the file
+	// cannot be read, it has only one row, without a challenge.
+	Rows []*Row `json:"results"`
+}
+
+// Row is the grade of a student for a challenge.
+type Row struct {
+	Challenge string `json:"challenge"`
+	Status    Status `json:"result"`
+	Reason    string `json:"reason"`
+}
+
+// Count returns the number of rows with a status.
+func (s *Student) Count(status Status) (n int) {
+	for _, row := range s.Rows {
+		if row.Status == status {
+			n++
+		}
+	}
+	return n
+}
+
+// GradeOptions configure Grade.
+type GradeOptions struct {
+	Challenges []*Challenge
+	Parallel   int                    // the number of replays at the same time; at least 1
+	Skip       func(path string) bool // reports whether a file is not from a student; may be nil
+	Progress   func(done, total int)  // is called after each replay, never concurrently; may be nil
+}
+
+// replay is a list of actions, with the rows of all students who have handed it in.
+type replay struct {
+	challenge *Challenge
+	actions   []Action
+	rows      []*Row
+}
+
+// Grade grades the submissions in a directory and in its folders: it performs their actions again on fresh
+// clusters. A problem with one file or one replay is a row of the report. Grade returns an error only if
+// the directory cannot be read, or if ctx ends.
+func Grade(ctx context.Context, dir string, opts GradeOptions) (*Report, error) {
+	files, err := readFiles(dir, opts.Skip)
+	if err != nil {
+		return nil, err
+	}
+	report, replays := &Report{}, map[string]*replay{}
+	for _, c := range opts.Challenges {
+		report.Challenges = append(report.Challenges, c.Name)
+	}
+	for _, f := range files {
+		report.Students = append(report.Students, plan(f, opts.Challenges, replays))
+	}
+	var all errgroup.Group
+	all.SetLimit(max(1, opts.Parallel))
+	var mu sync.Mutex
+	done := 0
+	for _, r := range replays {
+		all.Go(func() error {
+			if ctx.Err() != nil {
+				return nil
+			}
+			r.run(ctx)
+			mu.Lock()
+			defer mu.Unlock()
+			if done++; opts.Progress != nil {
+				opts.Progress(done, len(replays))
+			}
+			return nil
+		})
+	}
+	_ = all.Wait() // no function returns an error
+	if ctx.Err() != nil {
+		return nil, store.Expired(ctx, "the replays")
+	}
+	return report, nil
+}
+
+// plan returns the rows of a file. It adds those that need a replay to replays, in which equal attempts
+// share an entry.
+func plan(f file, challenges []*Challenge, replays map[string]*replay) *Student {
+	s := &Student{File: printable(f.name, maxText), Name: printable(f.Student, maxName)}
+	reject := func(challenge string, err error) Row {
+		return Row{printable(challenge, maxName), Rejected, printable(message(err), maxText)}
+	}
+	if f.err != nil {
+		s.Rows = []*Row{new(reject("", f.err))}
+		return s
+	}
+	rows, attempts := map[string]*Row{}, map[string]int{}
+	for _, c := range challenges {
+		rows[c.Name] = &Row{Challenge: c.Name, Status: NotTried}
+		s.Rows = append(s.Rows, rows[c.Name])
+	}
+	for _, a := range f.Attempts {
+		attempts[a.Challenge]++
+	}
+	for _, a := range f.Attempts {
+		c, err := Find(challenges, a.Challenge)
+		if err != nil {
+			s.Rows = append(s.Rows, new(reject(a.Challenge, err)))
+			continue
+		}
+		if err = c.checkActions(a.Actions); attempts[c.Name] > 1 {
+			err = invalid("the file has %d attempts at this challenge; only one is allowed", attempts[c.Name])
+		}
+		if err != nil {
+			*rows[c.Name] = reject(c.Name, err)
+		} else if len(a.Actions) > 0 {
+			key, _ := json.Marshal(a) // it has only strings
+			if replays[string(key)] == nil {
+				replays[string(key)] = &replay{challenge: c, actions: a.Actions}
+			}
+			r := replays[string(key)]
+			r.rows = append(r.rows, rows[c.Name])
+		}
+	}
+	return s
+}
+
+// run performs the actions and fills in the rows.
+func (r *replay) run(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	a := attempt{challenge: r.challenge}
+	defer a.close(ctx)
+	status, reason := NotSolved, ""
+	if err := a.replay(ctx, r.actions); err != nil {
+		status, reason = GraderError, message(err)
+	} else if reason = a.result.Sentence; a.result.Solved {
+		status = Solved
+	}
+	for _, row := range r.rows {
+		row.Status, row.Reason = status, printable(reason, maxText)
+	}
+}
+
+// WriteCSV writes a line for each row. It begins with a byte-order mark, without which Excel does not read
+// UTF-8. The points of a grader error are empty, and not 0.
+func (r *Report) WriteCSV(out io.Writer) error {
+	if _, err := io.WriteString(out, "\uFEFF"); err != nil {
+		return err
+	}
+	points := map[Status]string{Solved: "1", NotSolved: "0", NotTried: "0", Rejected: "0"}
+	lines := [][]string{{"file", "student", "challenge", "result", "points", "reason"}}
+	for _, s := range r.Students {
+		for _, row := range s.Rows {
+			lines = append(lines, []string{cell(s.File), cell(s.Name), cell(row.Challenge), string(row.Status), points[row.Status], cell(row.Reason)})
+		}
+	}
+	return csv.NewWriter(out).WriteAll(lines)
+}
+
+// cell returns a text that a spreadsheet does not take for a formula. It puts an apostrophe before a
+// character that begins a formula, at the start and also after a semicolon, at which the spreadsheets of
+// many countries split a line.
+func cell(text string) string {
+	parts := strings.Split(text, ";")
+	for i, part := range parts {
+		if strings.IndexAny(strings.TrimLeft(part, ` "`), "=+-@＝＋－＠") == 0 {
+			parts[i] = "'" + part
+		}
+	}
+	return strings.Join(parts, ";")
+}

@@ -1,0 +1,246 @@
+package challenge
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Limits of a challenge.
+const (
+	maxFile       = 256 << 10 // bytes; also of a submission
+	maxKeys       = 3
+	maxClients    = 3
+	maxValues     = 20 // of a key
+	maxConditions = 5
+	maxLabel      = 16  // characters of a text in the picture: a value, or the name of a client
+	maxText       = 400 // characters of other texts
+)
+
+// levels are the levels that a challenge may offer. The result of bounded would depend on the time
+// between two actions.
+var levels = []string{"eventual", "monotonic", "read-your-writes", "causal", "quorum", "strong"}
+
+// readText returns the text of a file, which may be in UTF-8 or UTF-16 with a byte-order mark.
+func readText(r io.Reader) ([]byte, error) {
+	text, err := history.LimitedText(r, maxFile, &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the file is larger than %d KiB", maxFile>>10)})
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(text)
+	if err == nil && len(bytes.TrimSpace(data)) == 0 {
+		return nil, invalid("the file is empty")
+	}
+	return data, err
+}
+
+// Parse reads a challenge in YAML. If it is not valid, the error is Invalid and names the file and the
+// line of each mistake.
+func Parse(file string, r io.Reader) (*Challenge, error) {
+	data, err := readText(r)
+	if err != nil {
+		return nil, invalid("%s: %s", file, message(err))
+	}
+	c, v := new(Challenge), validator{file: file}
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	decoder.KnownFields(true)
+	switch err := cmp.Or(yaml.Unmarshal(data, &v.root), decoder.Decode(c)); {
+	case errors.Is(err, io.EOF):
+		return nil, invalid("%s: the file is empty", file)
+	case err != nil:
+		return nil, yamlError(file, err)
+	case !errors.Is(decoder.Decode(new(yaml.Node)), io.EOF):
+		return nil, invalid("%s: the file has more than one document; give each challenge its own file", file)
+	}
+	// Each part refers to the ones before it.
+	for _, validate := range []func(*Challenge){v.texts, v.keyspace, v.clients, v.rules, v.scripts, v.goal} {
+		if validate(c); len(v.mistakes) > 0 {
+			return nil, invalid("%s", strings.Join(v.mistakes, "\n"))
+		}
+	}
+	return c, nil
+}
+
+// yamlRewrites replace the names of Go types in the errors of the decoder.
+var yamlRewrites = []struct {
+	pattern *regexp.Regexp
+	with    string
+}{
+	{regexp.MustCompile(`field (.*) not found in type .*`), `the field "$1" is not known here`},
+	{regexp.MustCompile(`cannot unmarshal .* into \[\].*`), "a list is expected, such as [a, b]"},
+	{regexp.MustCompile(`cannot unmarshal .* into (string|challenge.Verb|anomaly.Model|store.Outcome)$`), "a text is expected"},
+	{regexp.MustCompile(`cannot unmarshal .* into int$`), "a number is expected"},
+	{regexp.MustCompile(`cannot unmarshal .* into challenge.*`), "fields are expected, such as {name: value}"},
+}
+
+func yamlError(file string, err error) error {
+	mistakes := []string{strings.TrimPrefix(err.Error(), "yaml: ")}
+	if types, ok := errors.AsType[*yaml.TypeError](err); ok {
+		mistakes = types.Errors
+	}
+	for i, m := range mistakes {
+		for _, r := range yamlRewrites {
+			m = r.pattern.ReplaceAllString(m, r.with)
+		}
+		if rest, ok := strings.CutPrefix(m, "line "); ok {
+			mistakes[i] = file + ":" + rest
+		} else {
+			mistakes[i] = file + ": " + m
+		}
+	}
+	return invalid("%s", strings.Join(mistakes, "\n"))
+}
+
+// validator collects the mistakes of a challenge, with their lines.
+type validator struct {
+	file     string
+	root     yaml.Node
+	mistakes []string
+}
+
+// report records err, unless it is nil, for the line of a top-level field. If an index is given, it is the
+// line of that element of the field.
+func (v *validator) report(err error, field string, index ...int) {
+	if err == nil {
+		return
+	}
+	top := v.root.Content[0]
+	line := top.Line
+	for i := 0; i+1 < len(top.Content); i += 2 {
+		if name, value := top.Content[i], top.Content[i+1]; name.Value == field {
+			if line = name.Line; len(index) > 0 && index[0] < len(value.Content) {
+				line = value.Content[index[0]].Line
+			}
+		}
+	}
+	v.mistakes = append(v.mistakes, fmt.Sprintf("%s:%d: %s", v.file, line, message(err)))
+}
+
+// between returns Invalid unless n is in a range.
+func between(field string, n, least, most int, unit string) error {
+	switch {
+	case n == 0 && least > 0:
+		return invalid("%s is missing", field)
+	case n < least || n > most:
+		return invalid("%s has %d %s; at most %d are allowed", field, n, unit, most)
+	}
+	return nil
+}
+
+func checkText(field, text string, least, most int) error {
+	return between(field, utf8.RuneCountInString(text), least, most, "characters")
+}
+
+func distinct[T ~string](field string, list []T) error {
+	for i, element := range list {
+		if slices.Contains(list[:i], element) {
+			return invalid("%s has %.40q twice", field, element)
+		}
+	}
+	return nil
+}
+
+func (v *validator) texts(c *Challenge) {
+	v.report(store.CheckName("challenge", c.Name), "name")
+	v.report(checkText("title", c.Title, 1, maxText), "title")
+	v.report(checkText("task", c.Task, 1, maxText), "task")
+	v.report(checkText("hint", c.Hint, 1, maxText), "hint")
+	v.report(checkText("solved", c.Solved, 0, maxText), "solved")
+	v.report(checkText("remember", c.Remember, 0, maxText), "remember")
+}
+
+func (v *validator) keyspace(c *Challenge) {
+	k := &c.Keyspace
+	v.report(cmp.Or(store.CheckName("keyspace", k.Name), oneOf("mode", k.Mode, []string{"cp", "ap"})), "keyspace")
+	if c.cp() {
+		v.report(optional("conflict", k.Conflict, nil), "keyspace")
+	} else {
+		k.Conflict = cmp.Or(k.Conflict, "lww")
+		v.report(oneOf("conflict", k.Conflict, []string{"lww", "siblings"}), "keyspace")
+	}
+	v.report(cmp.Or(between("keys", len(c.Keys), 1, maxKeys, "keys"), distinct("keys", c.keyNames())), "keys")
+	for i, key := range c.Keys {
+		name, ok := strings.CutPrefix(key.Name, k.Name+"/")
+		if !ok {
+			v.report(invalid("the key %.40q must begin with %s/", key.Name, k.Name), "keys", i)
+			continue
+		}
+		v.report(cmp.Or(store.CheckName("key", name), checkValues(key.Values)), "keys", i)
+	}
+}
+
+func checkValues(values []string) error {
+	if err := between("values", len(values), 1, maxValues, "values"); err != nil {
+		return err
+	}
+	for _, value := range values {
+		if strings.Contains(value, "#") {
+			return invalid("the value %.40q has a #, which is reserved for the numbers of repeated values", value)
+		}
+		if err := checkText("a value", value, 1, maxLabel); err != nil {
+			return err
+		}
+	}
+	return distinct("values", values)
+}
+
+func (v *validator) clients(c *Challenge) {
+	v.report(cmp.Or(between("clients", len(c.Clients), 1, maxClients, "clients"), distinct("clients", c.clientNames())), "clients")
+	for i, client := range c.Clients {
+		v.report(cmp.Or(checkText("name", client.Name, 1, maxLabel), oneOf("node", client.Node, nodes)), "clients", i)
+	}
+}
+
+func (v *validator) rules(c *Challenge) {
+	verbs := append([]Verb{Choose}, clusterVerbs...)
+	v.report(cmp.Or(between("allow", len(c.Allow), 1, len(verbs), "actions"), distinct("allow", c.Allow)), "allow")
+	for i, verb := range c.Allow {
+		v.report(oneOf("an action", verb, verbs), "allow", i)
+	}
+	if choose := slices.Contains(c.Allow, Choose); choose != (len(c.Story) > 0) || choose && len(c.Allow) > 1 {
+		v.report(invalid("a story and allow: [choose] need each other, and no other action can be allowed with them"), "allow")
+	}
+	offered, ws := levels, []string(nil)
+	if !c.cp() {
+		offered, ws = levels[:len(levels)-1], []string{"local", "majority", "all"}
+	}
+	v.report(cmp.Or(between("levels", len(c.Levels), 1, len(levels), "levels"), distinct("levels", c.Levels)), "levels")
+	for i, level := range c.Levels {
+		v.report(oneOf("a level", level, offered), "levels", i)
+	}
+	v.report(distinct("w", c.W), "w")
+	for i, w := range c.W {
+		v.report(oneOf("w", w, ws), "w", i)
+	}
+}
+
+func (v *validator) scripts(c *Challenge) {
+	check := func(field string, actions []Action) {
+		v.report(between(field, len(actions), 0, MaxActions, "actions"), field)
+		for i, a := range actions {
+			v.report(c.checkAction(a, clusterVerbs), field, i)
+		}
+	}
+	check("setup", c.Setup)
+	check("story", c.storyAt(c.Levels[0]))
+}
+
+func (v *validator) goal(c *Challenge) {
+	v.report(between("goal", len(c.Goal), 1, maxConditions, "conditions"), "goal")
+	afterPut := false
+	for i, condition := range c.Goal {
+		v.report(c.checkCondition(condition, afterPut), "goal", i)
+		afterPut = afterPut || condition.Put != nil
+	}
+}

@@ -1,0 +1,130 @@
+package challenge
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// Limits of submissions.
+const (
+	maxFiles    = 2000 // files and folders in the directory that is graded
+	maxAttempts = 100  // in a submission
+	maxName     = 100  // characters of the name of a student; the rest is dropped
+)
+
+// submission is the file that a student hands in. Other fields, such as a verdict, are ignored.
+type submission struct {
+	Student  string `json:"student"`
+	Attempts []struct {
+		Challenge string   `json:"challenge"`
+		Actions   []Action `json:"actions"`
+	} `json:"attempts"`
+}
+
+// parseSubmission returns Invalid or TooLarge if r is not a submission.
+func parseSubmission(r io.Reader) (s submission, err error) {
+	data, err := readText(r)
+	if err != nil {
+		return s, err
+	}
+	err = json.Unmarshal(data, &s)
+	line := func(offset int64) int { return 1 + bytes.Count(data[:min(offset, int64(len(data)))], []byte("\n")) }
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		if bytes.HasPrefix(data, []byte("PK\x03\x04")) {
+			return s, invalid("the file is a zip archive; unpack it first")
+		}
+		return s, invalid("the file is not JSON: line %d: %v", line(syntax.Offset), syntax)
+	}
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return s, invalid("the file was not saved by the page of challenges: line %d has an unexpected %s", line(wrong.Offset), wrong.Value)
+	}
+	switch {
+	case err != nil:
+		return s, err
+	case len(s.Attempts) == 0:
+		return s, invalid("the file has no attempts")
+	case len(s.Attempts) > maxAttempts:
+		return s, invalid("the file has %d attempts; at most %d are allowed", len(s.Attempts), maxAttempts)
+	}
+	return s, nil
+}
+
+// file is a file of a student, or the reason why it cannot be read.
+type file struct {
+	name string // relative to the directory, with slashes
+	submission
+	err error
+}
+
+// readFiles reads the files in a directory and in its folders, in the order of their names. path may also
+// be a single file. It leaves out the files that operating systems add, and those for which skip returns
+// true.
+func readFiles(path string, skip func(path string) bool) ([]file, error) {
+	root, err := filepath.EvalSymlinks(path) // the teacher's own link is followed, unlike those of students
+	if err != nil {
+		return nil, &store.Error{Code: store.Invalid, Msg: path + " cannot be read", Cause: err, Try: "the directory with the files of the students"}
+	}
+	var files []file
+	seen := 0
+	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if seen++; seen > maxFiles {
+			return invalid("%s has more than %d files and folders; grade its folders one at a time", root, maxFiles)
+		}
+		f := file{name: filepath.Base(path), err: err}
+		if name, err := filepath.Rel(root, path); err == nil && name != "." {
+			f.name = filepath.ToSlash(name)
+		}
+		switch {
+		case err != nil:
+		case path != root && addedBySystem(entry.Name()) && entry.IsDir():
+			return fs.SkipDir
+		case entry.IsDir() || path != root && addedBySystem(entry.Name()) || skip != nil && skip(path):
+			return nil
+		case !entry.Type().IsRegular():
+			f.err = invalid("this is a link, a pipe or a device, and not a file")
+		default:
+			f.submission, f.err = readSubmission(path)
+		}
+		files = append(files, f)
+		return nil
+	})
+	if err == nil && len(files) == 0 {
+		err = invalid("%s has no files", path)
+	}
+	return files, err
+}
+
+func addedBySystem(name string) bool {
+	return strings.HasPrefix(name, ".") || name == "__MACOSX" || name == "Thumbs.db" || name == "desktop.ini"
+}
+
+func readSubmission(path string) (submission, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return submission{}, err
+	}
+	defer f.Close()
+	return parseSubmission(f)
+}
+
+// printable returns at most limit characters of a text from a student, on one line. It replaces the
+// characters that could control a terminal or change the direction of the text.
+func printable(text string, limit int) string {
+	runes := []rune(strings.Join(strings.Fields(text), " "))
+	runes = runes[:min(len(runes), limit)]
+	for i, r := range runes {
+		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
+			runes[i] = unicode.ReplacementChar
+		}
+	}
+	return string(runes)
+}
