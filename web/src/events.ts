@@ -1,0 +1,100 @@
+// The events that a diagram shows, as moments on its axis.
+import { Axis, compare, Moment } from "./axis";
+import { Fault, faults, holds, leads, sides } from "./network";
+import { ClusterState, Message, Op, Run } from "./run";
+import { unique } from "./shapes";
+
+export interface Events {
+  axis: Axis;
+  keys: string[]; // that the lines of nodes show
+  calls: Call[];
+  flights: Flight[];
+  histories: NodeHistory[];
+  network: Period<Network>[];
+}
+
+// Call is an operation. Its node has the request from received until answered.
+export interface Call { op: Op; begin: Moment; received: Moment; answered: Moment; end: Moment }
+
+// Flight is a message between nodes.
+export interface Flight { message: Message; sent: Moment; arrived: Moment }
+
+// Period is a time during which something does not change.
+export interface Period<T> { from: Moment; to: Moment; is: T }
+
+// Holding is the state of a key on a node.
+export type Holding = string[] | "no replica" | "stopped";
+
+export interface NodeHistory { node: string; keys: Period<Holding>[][]; leader: Period<boolean>[] }
+
+export interface Network { sides: string[][]; faults: Fault[] }
+
+const maxKeys = 3;
+
+// Clocks are coarse, so many events have the same time. The rank of such an event is the index of its operation
+// plus a fraction for its stage. Messages have the stages between received and stored.
+const stage = { begin: 0.1, received: 0.2, stored: 0.7, answered: 0.8, end: 0.9 };
+
+// collect returns the events of some operations, and the changes of the cluster from their beginning until end.
+export function collect(run: Run, ops: Op[], end: number, clientsOnly: boolean): Events {
+  const axis = new Axis();
+  const keys = unique(ops.map((op) => op.key).filter(Boolean)).slice(0, maxKeys);
+  const calls = ops.map((op, i) => {
+    const atEnd = (rank: number) => (op.outcome ? axis.at(op.end ?? 0, i + rank) : axis.end);
+    return { op, begin: axis.at(op.begin, i + stage.begin), received: axis.at(op.begin, i + stage.received), answered: atEnd(stage.answered), end: atEnd(stage.end) };
+  });
+  if (clientsOnly) return { axis, keys, calls, flights: [], histories: [], network: [] };
+
+  const begin = ops[0]?.begin ?? end;
+  const first = Math.max(0, run.states.filter((s) => s.t < begin || (s.t === begin && ops.length === 0)).length - 1);
+  const states = run.states.slice(first).filter((s, i) => i === 0 || s.t < end);
+  const beforeNextOp = (t: number) => axis.at(t, ops.filter((op) => op.begin < t).length);
+  const afterWrite = (t: number, held: Holding) => {
+    const write = ops.findIndex((op) => op.begin === t && !!op.value && Array.isArray(held) && held.includes(op.value));
+    return write < 0 ? beforeNextOp(t) : axis.at(t, write + stage.stored);
+  };
+  return {
+    axis, keys, calls,
+    flights: ops.flatMap((op, i) => flights(axis, run.messages.filter((m) => m.op === op.id && m.sent < end), i)),
+    histories: run.nodes.map((node) => ({
+      node,
+      keys: (keys.length > 0 ? keys : [""]).map((key) => periods(axis, states, (s) => holding(s, node, key), afterWrite)),
+      leader: periods(axis, states, (s) => leads(s, node, keys), beforeNextOp),
+    })),
+    network: periods(axis, states, (s) => ({ sides: sides(s), faults: faults(s) }), beforeNextOp),
+  };
+}
+
+// flights places the messages of an operation so that each follows the messages that may have caused it.
+function flights(axis: Axis, messages: Message[], index: number): Flight[] {
+  const depths: number[] = [];
+  return messages.map((message, i) => {
+    const causes = depths.filter((_, j) => messages[j].to === message.from && !messages[j].lost && messages[j].arrived <= message.sent);
+    depths[i] = Math.max(-1, ...causes) + 1;
+    const rank = (step: number) => index + stage.received + Math.min(step, 400) / 1000;
+    return { message, sent: axis.at(message.sent, rank(2 * depths[i])), arrived: axis.at(Math.max(message.sent, message.arrived), rank(2 * depths[i] + 1)) };
+  });
+}
+
+function holding(s: ClusterState, node: string, key: string): Holding {
+  const state = s.nodes.find((n) => n.id === node);
+  if (!state || state.down) return "stopped";
+  return holds(s, node, key) ? state.values[key] ?? [] : "no replica";
+}
+
+// periods divides the axis at the states in which a property changes.
+function periods<T>(axis: Axis, states: ClusterState[], property: (s: ClusterState) => T, moment: (t: number, is: T) => Moment): Period<T>[] {
+  const found: Period<T>[] = [];
+  for (const s of states) {
+    const is = property(s);
+    const last = found.at(-1);
+    if (last && JSON.stringify(last.is) === JSON.stringify(is)) continue;
+    let from = last ? moment(s.t, is) : axis.start;
+    if (last) {
+      if (compare(from, last.from) <= 0) from = axis.at(s.t, last.from.rank + 0.0001);
+      last.to = from;
+    }
+    found.push({ from, to: axis.end, is });
+  }
+  return found;
+}
