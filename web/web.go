@@ -1,6 +1,6 @@
 // Package web is the page of a cluster as browsers get it: index.html, and what esbuild
 // makes of the TypeScript and the style sheet in src. It needs nothing from elsewhere.
-// player.html, with its script and style, is the page of a recorded lesson.
+// player.html, with its script and style, is the page of a lesson, live or recorded.
 // vote.html, with its script and style, is the page on which students vote.
 // try.js and worker.js show index.html without a server, for a cluster in the browser: see internal/site.
 //

@@ -66,7 +66,7 @@ func names(t *testing.T, files fs.FS) (all []string) {
 // in a browser.
 func TestThePageNamesNothingElsewhere(t *testing.T) {
 	elsewhere := regexp.MustCompile(`(?i)(src|href)="(https?:)?//|style="|\son[a-z]+="|@import|url\(`)
-	for _, name := range []string{"index.html", "page.css", "vote.html", "vote.css"} {
+	for _, name := range []string{"index.html", "page.css", "player.html", "player.css", "vote.html", "vote.css"} {
 		text, err := fs.ReadFile(Files(), name)
 		if err != nil {
 			t.Fatal(err)

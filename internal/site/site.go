@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	"github.com/dialkv/dialkv/internal/webui/lessons"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
@@ -26,12 +27,29 @@ type Lesson struct {
 
 // page is the data of the template.
 type page struct {
-	Title   string
-	Style   template.CSS
-	Home    string        // link to the first page; empty on that page itself
-	Body    template.HTML // of a page of the manual
-	Lessons []Lesson      // on the first page
-	Manual  []manualPage  // on the first page
+	Title  string
+	Style  template.CSS
+	Home   string        // link to the first page; empty on that page itself
+	Body   template.HTML // of a page of the manual
+	Groups []group       // on the first page
+	Manual []manualPage  // on the first page
+}
+
+// group is a group of lessons.
+type group struct {
+	Name    string
+	Lessons []Lesson
+}
+
+// groupsOf returns the groups that have lessons, with the main path first.
+func groupsOf(all []Lesson) (groups []group) {
+	for _, name := range []string{lab.MainPath, lab.More, lab.Operations} {
+		lessons := slices.DeleteFunc(slices.Clone(all), func(l Lesson) bool { return lab.Group(l.Name) != name })
+		if len(lessons) > 0 {
+			groups = append(groups, group{name, lessons})
+		}
+	}
+	return groups
 }
 
 //go:embed page.html
@@ -75,15 +93,15 @@ func Build(dir string, all []Lesson, docs fs.FS, program Program) error {
 	if err := b.try(program); err != nil {
 		return err
 	}
-	return b.page("index.html", page{Title: "Lessons about consistency and availability", Lessons: all, Manual: manual})
+	return b.page("index.html", page{Title: "CAP and PACELC: lessons with real nodes", Groups: groupsOf(all), Manual: manual})
 }
 
 // lesson writes the page of a lesson, with a link to the first of those that follow.
 func (b *builder) lesson(l Lesson, following []Lesson) error {
 	r := *l.Recording
-	r.Links = []lessons.Link{{Text: "← All lessons", Href: "../index.html"}, {Text: "Try it yourself", Href: "../try.html"}}
+	r.Links = []lessons.Link{{Text: "All lessons", Href: "../index.html"}, {Text: "Try it yourself", Href: "../try.html"}}
 	if len(following) > 0 {
-		r.Links = append(r.Links, lessons.Link{Text: "Next: " + following[0].Experiment.Title + " →", Href: following[0].Name + ".html"})
+		r.Next = &lessons.Link{Text: following[0].Experiment.Title, Href: following[0].Name + ".html"}
 	}
 	text, err := r.Page()
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -22,6 +21,8 @@ const (
 	maxVotesOfHost = 200     // of a question
 	maxHostRate    = 400     // requests a second from one host
 	maxVoteBody    = 1 << 10 // bytes
+	maxRounds      = 2       // of voting on a question
+	maxPolls       = 500     // questions whose votes are kept; older ones are dropped
 
 	// MaxClassroomConns is the maximum number of connections that the server of a classroom needs.
 	MaxClassroomConns = 1000
@@ -37,6 +38,9 @@ type Classroom struct {
 	ballot ballot
 	votes  map[string]vote               // by the cookie of the browser
 	show   func(topic string, value any) // shows the votes to the teacher; nil before the first question
+	polls  []poll                        // the last one is that of the ballot
+	asking bool                          // the lesson waits at the question
+	shown  bool                          // the teacher has shown the tally
 }
 
 // classroomLink is the address of the students' page.
@@ -49,7 +53,8 @@ type classroomLink struct {
 
 // ballot is a question, with its answer once the lesson has shown it.
 type ballot struct {
-	ID      int      `json:"id"` // 0 before the first question
+	ID      int      `json:"id"`    // of the round; 0 before the first question
+	Round   int      `json:"round"` // from 1 on
 	Ask     string   `json:"ask"`
 	Choices []string `json:"choices"`
 	Open    bool     `json:"open"` // votes are accepted
@@ -85,73 +90,13 @@ func squares(code *qr.Code) string {
 	return path.String()
 }
 
-// Ask opens a question, which replaces the one before. show is called with each change of the votes
-// until the next question.
-func (c *Classroom) Ask(ask string, choices []string, show func(topic string, value any)) {
-	if c == nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.close()
-	c.ballot = ballot{ID: c.ballot.ID + 1, Ask: ask, Choices: slices.Clone(choices), Open: true}
-	c.votes, c.show = make(map[string]vote), show
-	c.showVotes()
-}
-
-// Close ends the vote on a question, if it is the current one.
-func (c *Classroom) Close(ask string) {
-	if c == nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ballot.Ask == ask {
-		c.close()
-	}
-}
-
-// close ends the current vote. The caller holds c.mu.
-func (c *Classroom) close() {
-	if c.ballot.Open {
-		c.ballot.Open = false
-		c.showVotes()
-	}
-}
-
-// Solve shows the answer to a question, if it is the current one.
-func (c *Classroom) Solve(ask, answer, why string) {
-	if c == nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ballot.Ask == ask {
-		c.ballot.Open, c.ballot.Answer, c.ballot.Why = false, answer, why
-		c.showVotes()
-	}
-}
-
-// showVotes shows the number of votes for each choice to the teacher. The caller holds c.mu.
-func (c *Classroom) showVotes() {
-	counts := make([]int, len(c.ballot.Choices))
-	for _, v := range c.votes {
-		counts[v.choice-1]++
-	}
-	c.show("votes", struct {
-		ballot
-		Votes []int `json:"votes"`
-	}{c.ballot, counts})
-}
-
 // Handler returns the HTTP handler for students. It serves their page, the current question and
 // their votes, and nothing else.
 func (c *Classroom) Handler() http.Handler {
 	mux := http.NewServeMux()
-	files := web.Files()
-	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, files, "vote.html") })
+	mux.HandleFunc("GET /{$}", file("vote.html"))
 	for _, name := range []string{"vote.js", "vote.css", "icon.svg"} {
-		mux.Handle("GET /"+name, http.FileServerFS(files))
+		mux.Handle("GET /"+name, http.FileServerFS(web.Files()))
 	}
 	mux.HandleFunc("GET /question", c.question)
 	mux.HandleFunc("POST /vote", c.vote)
@@ -225,6 +170,11 @@ func (c *Classroom) count(r *http.Request, in voteRequest) error {
 	case !again && (len(c.votes) >= maxVotes || c.votesOf(hostOf(r)) >= maxVotesOfHost):
 		return &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("the question has %d votes, or %d from this address, which is the limit", maxVotes, maxVotesOfHost)}
 	}
+	tally := c.poll().rounds[c.ballot.Round-1]
+	if old, again := c.votes[cookie.Value]; again {
+		tally[old.choice-1]--
+	}
+	tally[in.Choice-1]++
 	c.votes[cookie.Value] = vote{in.Choice, hostOf(r)}
 	c.showVotes()
 	return nil

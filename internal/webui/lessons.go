@@ -39,6 +39,7 @@ type Turn struct {
 	Scene  int    `json:"scene"`  // to play up to, in order
 	Choice string `json:"choice"` // of the answer to the current question; "" if there is none
 	Answer bool   `json:"answer"` // answers the current question with Choice
+	Vote   string `json:"vote"`   // a command for the classroom: ShowVotes or VoteAgain
 }
 
 type lessonRequest struct {
@@ -60,15 +61,20 @@ func (p *Page) turn(r *http.Request, in Turn) (any, error) {
 	return struct{}{}, p.cfg.Turn(in)
 }
 
-// lesson serves the page of a lesson. Its static files are available before the lesson is open.
+// lesson serves the page of a lesson, and the console of its cluster. Their static files are
+// available before the lesson is open.
 func (p *Page) lesson(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	var inner http.Handler
 	if p.cfg.Lessons != nil {
 		inner = p.cfg.Lessons.Page(name)
 	}
-	switch api := strings.HasPrefix(r.PathValue("rest"), "api/"); {
-	case !api:
+	switch rest := r.PathValue("rest"); {
+	case rest == "":
+		inner = file("player.html")
+	case rest == "console":
+		inner = file("index.html")
+	case !strings.HasPrefix(rest, "api/"):
 		inner = http.FileServerFS(web.Files())
 	case inner == nil:
 		writeError(w, http.StatusNotFound, &store.Error{Code: store.NotFound, Msg: fmt.Sprintf("the lesson %.40q is not open", name), Try: "open it again"})
@@ -77,33 +83,13 @@ func (p *Page) lesson(w http.ResponseWriter, r *http.Request) {
 	http.StripPrefix("/lesson/"+name, inner).ServeHTTP(w, r)
 }
 
+// file returns a handler that serves one of the files of package web.
+func file(name string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, web.Files(), name) }
+}
+
 // SetTopic publishes the latest value of a topic to browsers.
 func (p *Page) SetTopic(topic string, v any) { p.broker.setTopic(topic, v) }
-
-// ReportedOp is an operation that was not done through the page, but is shown on it.
-type ReportedOp struct {
-	Client, At, Do, Keyspace, Key, Value, Level string
-
-	Began, Ended time.Time
-	Outcome      store.Outcome
-	Code         store.Code
-	Node         string // that answered
-	Values       []string
-}
-
-// ReportOp shows an operation on the timeline and in the log.
-func (p *Page) ReportOp(d ReportedOp) {
-	id := p.lastReportedOp.Add(-1) // the IDs of the page's own operations are positive
-	p.broker.publish("began", opBegan{
-		ID: id, T: millis(d.Began), Client: d.Client, At: d.At, Do: d.Do, Keyspace: d.Keyspace, Key: shorten(d.Key), Value: shorten(d.Value), Level: d.Level,
-	})
-	e := opEnded{ID: id, T: millis(d.Ended), Outcome: d.Outcome, Code: d.Code, Node: d.Node}
-	for _, v := range d.Values {
-		e.Values = append(e.Values, shorten(v))
-	}
-	p.broker.publish("ended", e)
-	p.pollNow()
-}
 
 // WaitUnwatched returns when no browser has listened for the duration idle, or when ctx ends.
 func (p *Page) WaitUnwatched(ctx context.Context, idle time.Duration) {

@@ -81,20 +81,19 @@ type Config struct {
 // Page shows one cluster. Its Handler can be served before Run is called. Events are sent while Run
 // runs, and event streams end when it returns.
 type Page struct {
-	cfg            Config
-	broker         *broker
-	opLog          *opLog
-	clients        *clients
-	recording      atomic.Pointer[recording]
-	topology       topologyCache
-	previous       previousPoll          // used by poll only
-	lastState      atomic.Pointer[state] // result of the last poll
-	lastReportedOp atomic.Int64          // ID of the latest ReportedOp; IDs count down from -1
-	charts         map[string]chart      // by keyspace; used by runLoads only
-	changingLinks  chan struct{}         // held while link rules are changed
-	pollSoon       chan struct{}         // requests a poll before the next tick
-	requests       chan struct{}         // semaphore for commands in progress
-	loads          chan load             // to runLoads, which receives only while no load runs
+	cfg           Config
+	broker        *broker
+	opLog         *opLog
+	clients       *clients
+	recording     atomic.Pointer[recording]
+	topology      topologyCache
+	previous      previousPoll          // used by poll only
+	lastState     atomic.Pointer[state] // result of the last poll
+	charts        map[string]chart      // by keyspace; used by runLoads only
+	changingLinks chan struct{}         // held while link rules are changed
+	pollSoon      chan struct{}         // requests a poll before the next tick
+	requests      chan struct{}         // semaphore for commands in progress
+	loads         chan load             // to runLoads, which receives only while no load runs
 }
 
 // Limits on requests, intervals and timeouts.

@@ -1,6 +1,7 @@
 // The page on which a student votes. It asks the server for the current question every second.
-import { Ballot } from "./api";
 import { at, each, h, say, set } from "./dom";
+import { Ballot } from "./tally";
+import { solution, verdict } from "./verdict";
 
 interface Question extends Ballot { own: number } // the number of the chosen choice, or 0
 
@@ -38,9 +39,10 @@ function draw(q: Question): void {
 
 function state(q: Question): string {
   if (!q.id) return "";
-  if (q.answer) return `${q.own ? (q.choices[q.own - 1] === q.answer ? "✓ Right: " : "✕ No: ") : "It is: "}${q.answer}`;
+  if (q.answer) return `${verdict(q.answer, q.choices[q.own - 1])} ${solution(q.answer)}`.trim();
   if (!q.open) return "The vote has ended.";
-  return q.own ? "You have voted. You can change your vote until the question is answered." : "Choose an answer.";
+  if (q.own) return "You have voted. You can change your vote until the teacher ends the vote.";
+  return q.round > 1 ? "This is the second vote. Choose an answer again." : "Choose an answer.";
 }
 
 async function follow(): Promise<void> {

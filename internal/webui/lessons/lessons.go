@@ -1,9 +1,9 @@
 // Package lessons plays the lessons of jepsen-lite/lab in browsers.
 //
-// Each open lesson has its own cluster in this process, as its file requires, and its own page. The
-// page shows the faults that the lesson causes. Between scenes, users can read, write and change
-// the cluster themselves. The lesson is run by the same engine as in a terminal, which waits before
-// each scene until a user asks for it, and at each question until it is answered.
+// Each open lesson has its own cluster in this process, as its file requires. The lesson is run by
+// the same engine as in a terminal, which waits before each scene until a user asks for it, and at
+// each question until it is answered. Between scenes, users can read, write and change the cluster
+// in its console. One page, web/src/player.html, shows both an open lesson and a [Recording].
 //
 // A lesson ends when no browser has listened for a while. Its rollbacks then run, and its cluster
 // is closed.

@@ -1,6 +1,7 @@
 package lessons
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -9,9 +10,36 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/teaching/spacetime"
+	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/web"
 )
+
+// Recording is a lesson as it was played. Its page replays it without a cluster.
+type Recording struct {
+	progress
+	Run   spacetime.Run `json:"run"`
+	Links []Link        `json:"links,omitempty"` // at the top of the page
+	Next  *Link         `json:"next,omitempty"`  // to the next lesson, in the summary
+}
+
+// Link is a link from a recording to another page.
+type Link struct {
+	Text string `json:"text"`
+	Href string `json:"href"`
+}
+
+// Record runs an experiment, which needs a cluster, as e.Run does, and records it. It never waits
+// for a user, except in the functions of o.Watcher. Messages between nodes are recorded only if the
+// cluster runs in this process.
+func Record(ctx context.Context, name string, cluster Cluster, e *lab.Experiment, o lab.Options) (*Recording, *lab.Journal, error) {
+	d := newDirector(ctx, name, e, cluster, func() {})
+	defer d.recorder.Close()
+	o.Cluster = cluster
+	journal, err := d.run(ctx, o, func(context.Context, int) error { return nil })
+	return d.snapshot(), journal, err
+}
 
 // MaxPage is the maximum size of the page of a recording.
 const MaxPage = 2 << 20
@@ -24,11 +52,7 @@ func (r *Recording) Page() ([]byte, error) {
 		return page, err
 	}
 	small := *r
-	small.Beats = make([]beat, len(r.Beats))
-	for i, b := range r.Beats {
-		b.Messages = nil
-		small.Beats[i] = b
-	}
+	small.Run.Messages = []spacetime.Message{}
 	if page, err = small.page(); err == nil && len(page) > MaxPage {
 		return nil, &store.Error{
 			Code: store.TooLarge, Op: "lab", Msg: fmt.Sprintf("the recording has %d bytes, and at most %d are allowed", len(page), MaxPage), Try: "an experiment with fewer steps or shorter texts",
@@ -53,7 +77,8 @@ func (r *Recording) page() ([]byte, error) {
 	}
 	policy := fmt.Sprintf("default-src 'none'; base-uri 'none'; form-action 'none'; style-src %s; script-src %s", hashOf(text[1]), hashOf(text[2]))
 	page := strings.NewReplacer(
-		"<title></title>", "<title>"+html.EscapeString(r.Play.Title)+" · dialkv</title>",
+		`<link rel="icon" href="icon.svg" type="image/svg+xml">`, "",
+		"<title>Lesson · dialkv</title>", "<title>"+html.EscapeString(r.Title)+" · dialkv</title>",
 		`<link rel="stylesheet" href="player.css">`, `<meta http-equiv="Content-Security-Policy" content="`+policy+`">`+"\n<style>"+text[1]+"</style>",
 		`<script id="recording" type="application/json"></script>`, `<script id="recording" type="application/json">`+string(data)+"</script>",
 		`<script src="player.js"></script>`, "<script>"+text[2]+"</script>",

@@ -1,0 +1,54 @@
+// The picture and the diagram of a lesson, and their animation.
+import { drawDiagram } from "./diagram";
+import { at } from "./dom";
+import { Palette } from "./palette";
+import { drawPicture } from "./picture";
+import { Run, stateAt } from "./run";
+import { clientsOf, keysOf, momentsOf } from "./scenes";
+
+// Shot is the part of a run that the stage shows.
+export interface Shot { run: Run; ops: number[]; marked: number[]; until: number }
+
+const momentTime = 250; // ms from one change of the drawings to the next
+const maxTime = 3000; // ms of a whole animation
+const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
+
+let shown = 0; // time of the run that is drawn
+let frame = 0; // request of the next frame of the animation, or 0
+
+export const playing = () => frame !== 0;
+
+// rewind sets the time at which the next animation begins.
+export function rewind(time: number): void {
+  shown = time;
+}
+
+// show draws a shot, and then calls done. If the stage shows an earlier time, it first plays the time between.
+export function show(shot: Shot, done: () => void): void {
+  cancelAnimationFrame(frame);
+  const palette = new Palette(shot.run.ops.flatMap((o) => (o.value ? [o.value] : [])));
+  const moments = momentsOf(shot.run, shown, shot.until), last = moments.length - 1;
+  const instant = reducedMotion.matches || shown >= shot.until || last === 1;
+  const began = performance.now(), step = Math.min(momentTime, maxTime / last);
+  const next = () => {
+    const position = (performance.now() - began) / step, i = Math.floor(position);
+    if (instant || i >= last) {
+      frame = 0;
+      draw(shot, palette);
+      return done();
+    }
+    frame = requestAnimationFrame(next);
+    draw({ ...shot, marked: [], until: moments[i]! + (moments[i + 1]! - moments[i]!) * (position - i) }, palette);
+  };
+  next();
+}
+
+function draw(shot: Shot, palette: Palette): void {
+  const { run, until } = shot;
+  const ops = run.ops.filter((o) => shot.ops.includes(o.id)), state = stateAt(run, until);
+  shown = until;
+  if (state) drawPicture(at("picture"), { state, keys: keysOf(run, ops, until), clients: clientsOf(ops, until), palette });
+  at("diagram").hidden = at("save-diagram").hidden = ops.length === 0;
+  at("no-requests").hidden = ops.length > 0;
+  drawDiagram(at("diagram"), { ...shot, palette });
+}
