@@ -150,6 +150,26 @@ func (b *broker) resume(id string) (c cursor, anew bool) {
 	return cursor{event: n}, false
 }
 
+// since returns the events and the topics that changed after c, and advances c. The channel next is
+// closed at the next change. ended is true if the broker is closed.
+func (b *broker) since(c *cursor) (events []event, topics map[string]topic, next <-chan struct{}, ended bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, e := range b.events {
+		if e.number > c.event {
+			events = append(events, e)
+		}
+	}
+	topics = make(map[string]topic)
+	for name, t := range b.topics {
+		if t.change > c.topics {
+			topics[name] = t
+		}
+	}
+	*c = cursor{b.last, b.changes}
+	return events, topics, b.changed, b.ended
+}
+
 // writeSince writes everything after c to out as server-sent events, and advances c. The channel
 // next is closed at the next change. ended is true if the broker is closed.
 func (b *broker) writeSince(c *cursor, out *bytes.Buffer) (next <-chan struct{}, ended bool) {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/csv"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -14,12 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/browsertest"
 	"github.com/dialkv/dialkv/internal/gateway"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/webui"
-	"github.com/dialkv/dialkv/internal/webui/lessons"
-	"github.com/dialkv/dialkv/jepsen-lite/lab"
+	"github.com/dialkv/dialkv/store"
 )
 
 // classroom starts the students' server. It returns its address.
@@ -89,13 +89,13 @@ func TestStudentChangesVoteUntilQuestionIsClosed(t *testing.T) {
 		}
 	}
 	show, latest := votes()
-	c.Ask("Does n1 answer?", []string{"yes", "no"}, show)
+	c.Ask("lesson", "Does n1 answer?", []string{"yes", "no"}, show)
 	for _, v := range []struct {
 		by     *student
 		choice int
 		want   string
-	}{{ann, 1, "Votes:[1 0]"}, {ben, 1, "Votes:[2 0]"}, {ann, 2, "Votes:[1 1]"}, {ann, 2, "Votes:[1 1]"}} {
-		if status, body := v.by.do("POST", "/vote", fmt.Sprintf(`{"id":1,"choice":%d}`, v.choice)); status != http.StatusOK || !strings.Contains(latest(), v.want) {
+	}{{ann, 1, "1 0"}, {ben, 1, "2 0"}, {ann, 2, "1 1"}, {ann, 2, "1 1"}} {
+		if status, body := v.by.do("POST", "/vote", fmt.Sprintf(`{"id":1,"choice":%d}`, v.choice)); status != http.StatusOK || tally(t, c) != v.want {
 			t.Errorf("vote for %d: %d %s; the teacher sees %s", v.choice, status, body, latest())
 		}
 	}
@@ -113,7 +113,7 @@ func TestStudentChangesVoteUntilQuestionIsClosed(t *testing.T) {
 	}
 	c.Solve("another question", "yes", "")
 	c.Solve("Does n1 answer?", "no", "It has no majority.")
-	if _, body := ann.do("GET", "/question", ""); !strings.Contains(body, `"answer":"no","why":"It has no majority."`) || !strings.Contains(latest(), "Votes:[1 1]") {
+	if _, body := ann.do("GET", "/question", ""); !strings.Contains(body, `"answer":"no","why":"It has no majority."`) || tally(t, c) != "1 1" {
 		t.Errorf("after the solution: %s; the teacher sees %s", body, latest())
 	}
 }
@@ -122,7 +122,7 @@ func TestStudentChangesVoteUntilQuestionIsClosed(t *testing.T) {
 func TestStudentsHaveNoRightsToTheCluster(t *testing.T) {
 	c, url := classroom(t)
 	show, _ := votes()
-	c.Ask("Does n1 answer?", []string{"yes", "no"}, show)
+	c.Ask("lesson", "Does n1 answer?", []string{"yes", "no"}, show)
 	s := newStudent(t, url)
 	for _, path := range []string{"/", "/vote.js", "/vote.css", "/icon.svg", "/question"} {
 		if status, body := s.do("GET", path, ""); status != http.StatusOK || body == "" {
@@ -148,7 +148,7 @@ func TestStudentsHaveNoRightsToTheCluster(t *testing.T) {
 func TestClassroomRefusesOtherOriginsAndTooMuch(t *testing.T) {
 	c, url := classroom(t)
 	show, latest := votes()
-	c.Ask("Does n1 answer?", []string{"yes", "no"}, show)
+	c.Ask("lesson", "Does n1 answer?", []string{"yes", "no"}, show)
 	s := newStudent(t, url)
 	s.do("GET", "/question", "")
 	const vote = `{"id":1,"choice":1}`
@@ -164,7 +164,7 @@ func TestClassroomRefusesOtherOriginsAndTooMuch(t *testing.T) {
 	if status, _ := s.do("POST", "/vote", `{"id":1,`+strings.Repeat(" ", 2000)+`"choice":1}`); status != http.StatusRequestEntityTooLarge {
 		t.Errorf("a large request: %d", status)
 	}
-	if !strings.Contains(latest(), "Votes:[0 0]") {
+	if !strings.Contains(latest(), "Voters:0") {
 		t.Errorf("refused votes count: %s", latest())
 	}
 }
@@ -174,7 +174,7 @@ func TestClassroomLimitsVotesAndRequestsOfAHost(t *testing.T) {
 		c, err := webui.NewClassroom("http://127.0.0.1:7071")
 		must(t, err)
 		show, latest := votes()
-		c.Ask("Does n1 answer?", []string{"yes", "no"}, show)
+		c.Ask("lesson", "Does n1 answer?", []string{"yes", "no"}, show)
 		handler := c.Handler()
 		vote := func(host string) int {
 			r := httptest.NewRequest("POST", "http://127.0.0.1:7071/vote", strings.NewReader(`{"id":1,"choice":1}`))
@@ -192,7 +192,7 @@ func TestClassroomLimitsVotesAndRequestsOfAHost(t *testing.T) {
 		if got[http.StatusOK] != 200 || got[http.StatusServiceUnavailable] != 200 || got[http.StatusTooManyRequests] != 100 {
 			t.Errorf("responses by status: %v", got)
 		}
-		if status := vote("192.0.2.2"); status != http.StatusOK || !strings.Contains(latest(), "Votes:[201 0]") {
+		if status := vote("192.0.2.2"); status != http.StatusOK || !strings.Contains(latest(), "Voters:201") {
 			t.Errorf("a vote from another host: %d, the teacher sees %s", status, latest())
 		}
 		time.Sleep(time.Second)
@@ -202,58 +202,52 @@ func TestClassroomLimitsVotesAndRequestsOfAHost(t *testing.T) {
 	})
 }
 
-// Two students vote on their phones about a question of the teacher's own lesson. The teacher sees the
-// votes, answers, and the phones show the solution.
-func TestStudentsVoteBeforeTheSolution(t *testing.T) {
-	linktest.Long(t)
-	ctx := browser(t)
+func TestTallyIsHiddenUntilShownAndBothRoundsAreSaved(t *testing.T) {
 	c, url := classroom(t)
-	text := bytes.Replace(lab.Template(), []byte("ask: Can the order"), []byte("ask: <b>Can</b> the order"), 1)
-	w := &testCluster{Memory: demo(t).Memory, class: c, own: &lessons.File{Name: "mine.yaml", Data: text}}
-	w.serve(t, "127.0.0.1:0")
-	teacher := open(t, ctx, w, 1280, "light")
-	teacher.waitText("#classroom-url", url)
-	teacher.press(`#list a[aria-current="true"]`, "\r")
-	teacher.waitPath("/lesson/own/")
-	teacher.waitText("#lesson-kvctl", "kvctl lab run mine.yaml")
-	phones := []*tab{phone(t, ctx, url, "light"), phone(t, ctx, url, "dark")}
-	const asked = `document.querySelector("#choices button:enabled") !== null`
-	for !evaluate[bool](teacher, asked) {
-		teacher.press("#next", "\r")
-		teacher.waitFor(`document.querySelector("#next").ariaDisabled === "false" || ` + asked)
+	show, latest := votes()
+	const ask = "=1+1?"
+	c.Ask("@lesson", ask, []string{"-1", "two, or \"2\""}, show)
+	s := newStudent(t, url)
+	s.do("GET", "/question", "")
+	s.do("POST", "/vote", `{"id":1,"choice":1}`)
+	if !strings.Contains(latest(), "Voters:1 Again:true Votes:[]") {
+		t.Errorf("before the tally is shown: %s", latest())
 	}
-
-	for i, p := range phones {
-		p.waitText("#ask", "<b>Can</b> the order be read from n1 at level strong?")
-		p.press(fmt.Sprintf("#choices button:nth-child(%d)", i+1), "\r")
-		p.waitText("#state", "You have voted.")
-		p.checkAccessible()
-		p.checkWidth()
+	must(t, c.Command(ask, webui.ShowVotes))
+	if status, _ := s.do("POST", "/vote", `{"id":1,"choice":2}`); status != http.StatusBadRequest || !strings.Contains(latest(), "Votes:[[1 0]]") {
+		t.Errorf("a vote after the tally is shown: %d; the teacher sees %s", status, latest())
 	}
-	teacher.waitText("#voters", "2 votes")
-	if bars := evaluate[string](teacher, `[...document.querySelectorAll("#bars progress")].map((b) => b.ariaLabel + " " + b.value + "/" + b.max).join()`); bars != "yes 1/2,no 1/2" {
-		t.Errorf("the bars are %s", bars)
+	must(t, c.Command(ask, webui.VoteAgain))
+	s.do("POST", "/vote", `{"id":2,"choice":2}`)
+	if !strings.Contains(latest(), "Voters:1 Again:false Votes:[]") || strings.Contains(string(c.CSV()), "yes") {
+		t.Errorf("in the second round: %s\n%s", latest(), c.CSV())
 	}
-	teacher.checkAccessible()
-	teacher.checkWidth()
-	teacher.press("#choices button:nth-child(2)", "\r")
-	teacher.waitText("#bars .good", "✓ no")
-	teacher.waitText("#deeds", "get orders/ada at n1 level strong")
-	phones[0].waitText("#state", "✕ No: no")
-	phones[1].waitText("#state", "✓ Right: no")
-	phones[1].waitText("#why", "n1 would have to ask a majority")
-	for _, p := range append(phones, teacher) {
-		p.checkAccessible()
-		p.checkSilent()
+	for _, wrong := range [][2]string{{ask, webui.VoteAgain}, {ask, "nonsense"}, {"another question", webui.ShowVotes}} {
+		if err := c.Command(wrong[0], wrong[1]); !errors.Is(err, store.Invalid) {
+			t.Errorf("%q: %v", wrong, err)
+		}
+	}
+	c.Solve(ask, "two, or \"2\"", "")
+	c.Ask("lesson", "Does anybody vote?", []string{"yes", "no"}, show)
+	const want = `lesson,question,round,choice,votes,correct
+'@lesson,'=1+1?,1,'-1,1,no
+'@lesson,'=1+1?,1,"two, or ""2""",0,yes
+'@lesson,'=1+1?,2,'-1,0,no
+'@lesson,'=1+1?,2,"two, or ""2""",1,yes
+`
+	if got := string(c.CSV()); got != want {
+		t.Errorf("the saved votes are\n%s", got)
 	}
 }
 
-// phone opens the students' page on a screen of 360 pixels.
-func phone(t *testing.T, ctx context.Context, url, scheme string) *tab {
+// tally returns the number of votes for each choice, as the classroom saves them.
+func tally(t *testing.T, c *webui.Classroom) string {
 	t.Helper()
-	own := func(asked string) bool { return strings.HasPrefix(asked, url+"/") }
-	opened := browsertest.Open(t, ctx, browsertest.Config{URL: url + "/", Own: own, Width: 360, Height: 700, Scheme: scheme, Private: true})
-	p := &tab{Tab: opened, t: t, ctx: opened.Ctx}
-	p.waitText("#ask", "Wait for the first question.")
-	return p
+	rows, err := csv.NewReader(bytes.NewReader(c.CSV())).ReadAll()
+	must(t, err)
+	var counts []string
+	for _, row := range rows[1:] {
+		counts = append(counts, row[4])
+	}
+	return strings.Join(counts, " ")
 }

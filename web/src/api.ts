@@ -22,15 +22,7 @@ export interface Verdict { verdict: string; ops: number; ok: number; failed: num
 export interface LevelRow { level: string; pacelc?: string; answered: number; failed: number; p50_ms: number; p99_ms: number; stale: number; old_p99_ms: number }
 export interface Chart { keyspace: string; mode: string; net: string; seconds: number; rows: LevelRow[] }
 export interface Lesson { name: string; title: string; description: string; tags: string[]; group: string; selected?: boolean }
-export interface Question { ask: string; choices: string[]; given?: string; closed: boolean }
-export interface Answer { ask: string; given?: string; answer: string; why?: string; right: boolean }
-export interface Deed { name: string; call?: string; took_ms: number; checked: boolean; held: boolean; wanted?: string; got: string }
-export interface Scene { say?: string; ask?: Question; deeds: Deed[]; reveals: Answer[] }
-export interface Play { name: string; file?: string; title: string; description: string; scenes: number; phase: string; doing?: string; told: Scene[]; result?: string; held: boolean; remember?: string; next?: string }
 export interface Recorded { steps: number; most: number }
-export interface Classroom { url: string; qr: string; size: number }
-export interface Ballot { id: number; ask: string; choices: string[]; open: boolean; answer?: string; why?: string }
-export interface Votes extends Ballot { votes: number[] }
 export interface Load { running: boolean; keyspace: string; until: number; measure: boolean }
 
 export class Refused extends Error {
@@ -91,10 +83,7 @@ export interface Listener {
   charts?(c: Record<string, Chart>): void;
   load?(l: Load): void;
   lessons?(all: Lesson[]): void;
-  play?(p: Play): void;
   record?(r: Recorded): void;
-  classroom?(c: Classroom): void;
-  votes?(v: Votes): void;
 }
 
 // source is the open event stream. An EventSource reconnects by itself and sends the ID of the last
@@ -114,10 +103,7 @@ export function listen(to: Listener): void {
   on<Record<string, Chart>>("charts", (v) => to.charts?.(v));
   on<Load>("load", (v) => to.load?.(v));
   on<Lesson[]>("lessons", (v) => to.lessons?.(v));
-  on<Play>("play", (v) => to.play?.(v));
   on<Recorded>("record", (v) => to.record?.(v));
-  on<Classroom>("classroom", (v) => to.classroom?.(v));
-  on<Votes>("votes", (v) => to.votes?.(v));
   own.onerror = () => {
     to.lost?.();
     if (own.readyState !== EventSource.CLOSED) return;

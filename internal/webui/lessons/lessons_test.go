@@ -54,7 +54,7 @@ type testPlayer struct {
 func newPlayer(t *testing.T, away time.Duration) testPlayer {
 	t.Helper()
 	r := testPlayer{made: make(chan *recordingCluster, 10)}
-	r.Player = lessons.New(lessons.Config{Away: away, Cluster: func(ctx context.Context, needs *lab.Needs) (lessons.Cluster, error) {
+	r.Player = lessons.New(lessons.Config{Away: away, Own: &lessons.File{Name: "mine.yaml", Data: []byte(staleRead)}, Cluster: func(ctx context.Context, needs *lab.Needs) (lessons.Cluster, error) {
 		m, err := localcluster.NewMemory(ctx, localcluster.MemoryConfig{Nodes: needs.Nodes, Latency: time.Millisecond})
 		if err != nil {
 			return nil, err
@@ -63,16 +63,21 @@ func newPlayer(t *testing.T, away time.Duration) testPlayer {
 		r.made <- w
 		return w, nil
 	}})
+	run(t, r.Player)
+	return r
+}
+
+// run runs a player until the test ends.
+func run(t *testing.T, p *lessons.Player) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- r.Run(ctx) }()
+	go func() { ended <- p.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 	})
-	return r
 }
 
 // listen opens the event stream of a lesson. The function until returns the first event that
@@ -105,37 +110,40 @@ func listen(t *testing.T, at string) (until func(text string) string, leave func
 	}, cancel
 }
 
-func turn(t *testing.T, at, body string) {
+func turn(t *testing.T, at, body string, want int) {
 	t.Helper()
 	resp, err := http.Post(at+"/api/turn", "application/json", strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
+	if resp.StatusCode != want {
 		t.Fatalf("%s: %s", body, resp.Status)
 	}
 }
 
-func TestALessonWaitsAndAsksAndHolds(t *testing.T) {
-	linktest.Long(t)
+// The browser gets neither the answer to a question nor its operations before the user has answered.
+func TestAnswerIsSentAfterTheChoice(t *testing.T) {
 	r := newPlayer(t, time.Minute)
-	if err := r.Open(t.Context(), "cap", false); err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewServer(r.Page("cap"))
+	must(t, r.Open(t.Context(), lessons.OwnName, false))
+	server := httptest.NewServer(r.Page(lessons.OwnName))
 	defer server.Close()
 	until, leave := listen(t, server.URL)
 	defer leave()
-	until(`"phase":"waiting"`)
-	turn(t, server.URL, `{"scene":2}`)
-	if asked := until(`"phase":"asking"`); !strings.Contains(asked, "What does n1 say?") || strings.Contains(asked, "needs a majority") {
-		t.Errorf("the answer is told with the question: %s", asked)
+	turn(t, server.URL, `{"scene":2}`, http.StatusOK)
+	asked := until("What does Ben read") + download(t, server.URL+"/api/recording")
+	for _, secret := range []string{"cannot reach n3", `"answers"`, `"client":"Ben"`} {
+		if strings.Contains(asked, secret) {
+			t.Errorf("%s is sent with the question", secret)
+		}
 	}
-	turn(t, server.URL, `{"answer":true,"choice":"done"}`)
-	until(`"given":"done","answer":"no","why"`)
-	turn(t, server.URL, `{"scene":6}`) // skips two questions
-	if end := until(`"phase":"over"`); !strings.Contains(end, `"held":true`) || !strings.Contains(end, "You were right 0 of 1 times") {
+	for _, wrong := range []string{`{"scene":-1}`, `{"scene":6}`, `{"answer":true,"choice":"maybe"}`, `{"vote":"show"}`} {
+		turn(t, server.URL, wrong, http.StatusBadRequest)
+	}
+	turn(t, server.URL, `{"answer":true,"choice":"Ben reads the new plan"}`, http.StatusOK)
+	until("cannot reach n3")
+	turn(t, server.URL, `{"scene":5}`, http.StatusOK) // skips a question
+	if end := until(`"over":true`); strings.Contains(end, `"failed"`) || !strings.Contains(end, "n3 has caught up.") {
 		t.Errorf("%s", end)
 	}
 }
@@ -144,19 +152,14 @@ func TestALessonWaitsAndAsksAndHolds(t *testing.T) {
 func TestALessonIsRolledBackWhenTheBrowserGoesAway(t *testing.T) {
 	linktest.Long(t)
 	r := newPlayer(t, 2*time.Second)
-	if err := r.Open(t.Context(), "cap", false); err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewServer(r.Page("cap"))
+	must(t, r.Open(t.Context(), lessons.OwnName, false))
+	server := httptest.NewServer(r.Page(lessons.OwnName))
 	defer server.Close()
 	until, leave := listen(t, server.URL)
-	turn(t, server.URL, `{"scene":2}`)
-	until(`"phase":"asking"`)
-	turn(t, server.URL, `{"answer":true}`)
-	until("n1,n2 | n3,n4,n5")
+	until(`"done":true`)
 	leave()
 	nodes := <-r.made
-	for r.Page("cap") != nil {
+	for r.Page(lessons.OwnName) != nil {
 		select {
 		case <-t.Context().Done():
 			t.Fatal("it is never over")
@@ -165,7 +168,7 @@ func TestALessonIsRolledBackWhenTheBrowserGoesAway(t *testing.T) {
 	}
 	nodes.mu.Lock()
 	defer nodes.mu.Unlock()
-	if !slices.Equal(nodes.notes, []string{"12 rules", "0 rules", "gone"}) {
+	if !slices.Equal(nodes.notes, []string{"4 rules", "0 rules", "gone"}) {
 		t.Errorf("it went %q", nodes.notes)
 	}
 }
@@ -191,7 +194,7 @@ func TestThereIsRoomForThreeLessons(t *testing.T) {
 	if len(r.made) != 4 || before == nil {
 		t.Errorf("%d clusters were made", len(r.made))
 	}
-	if len(r.List()) != len(lab.Lessons()) {
+	if len(r.List()) != len(lab.Lessons())+1 {
 		t.Errorf("%d lessons are listed", len(r.List()))
 	}
 }

@@ -1,128 +1,126 @@
-package lessons
+package lessons_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/jepsen-lite/lab"
+	"github.com/dialkv/dialkv/internal/teaching/spacetime"
+	"github.com/dialkv/dialkv/internal/webui/lessons"
 	"github.com/dialkv/dialkv/store"
 )
 
-// recorded runs a lesson in virtual time and returns its recording.
-func recorded(t *testing.T, e *lab.Experiment) (r *Recording) {
-	t.Helper()
-	linktest.Bubble(t, func(t *testing.T) {
-		c, err := localcluster.NewMemory(t.Context(), e.Needs.Memory())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() {
-			if err := c.Close(); err != nil {
-				t.Error(err)
-			}
-		}()
-		if r, _, err = Record(t.Context(), "x", c, e, lab.Options{}); err != nil {
-			t.Fatal(err)
-		}
-	})
-	return r
-}
-
-// While the minority refuses a write, its messages to the majority are stopped, and no other is.
-func TestRecordedMessagesStopAtTheCut(t *testing.T) {
-	e, err := loadLesson("cap")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := recorded(t, e)
-	minority := func(node float64) bool { return r.Nodes[int(node)] == "n1" || r.Nodes[int(node)] == "n2" }
-	stopped, arrived := 0, 0
-	for _, b := range r.Beats {
-		deeds := r.Play.Told[b.Scene].Deeds
-		if b.Deeds == 0 || deeds[b.Deeds-1].Name != "the minority refuses to write orders" {
-			continue
-		}
-		for _, m := range b.Messages {
-			across, came := minority(m[0]) != minority(m[1]), m[5] == 1
-			if across == came {
-				t.Errorf("%s to %s: arrived is %t", r.Nodes[int(m[0])], r.Nodes[int(m[1])], came)
-			}
-			if came {
-				arrived++
-			} else {
-				stopped++
-			}
-		}
-	}
-	if stopped < 12 || arrived == 0 {
-		t.Errorf("%d messages were stopped, and %d arrived", stopped, arrived)
-	}
-}
-
-// A question is shown before the fault that it asks about.
-func TestRecordingShowsTheCutWhenItIsMade(t *testing.T) {
-	e, err := lab.Parse("x.yaml", []byte(`title: t
-description: d
-cluster: {nodes: 3, keyspaces: [{name: k, mode: ap}]}
+// staleRead is a lesson with four scenes. Its second and fourth scenes ask a question.
+const staleRead = `title: A stale read
+description: n3 misses a write.
+remember: A replica can be behind.
+cluster: {nodes: 3, keyspaces: [{name: notes, mode: ap, conflict: lww}]}
+steady-state-hypothesis:
+  title: hidden hypothesis
+  probes:
+    - {name: hidden probe, get: {key: notes/health, level: eventual}, tolerance: {found: false}}
 method:
-  - predict: {ask: a, choices: [b, c], answer: b}
-    type: action
-    name: cut
-    provider: {type: kv, func: partition, arguments: {groups: "n1|n2,n3"}}
-`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := recorded(t, e)
-	netAt := func(t float64) (net string) {
-		for _, m := range r.Events {
-			if m.Kind == "state" && m.T <= t {
-				_, rest, _ := strings.Cut(string(m.Data), `"net":"`)
-				net, _, _ = strings.Cut(rest, `"`)
+  - {name: hidden name, put: {at: n1, key: notes/plan, value: old, w: all, client: Ada}}
+  - say: n3 is cut off, and Ada writes.
+    isolate: n3
+  - put: {at: n1, key: notes/plan, value: new, w: majority, client: Ada}
+  - predict: {ask: "What does Ben read at n3?", choices: [Ben reads the new plan, Ben reads the old plan], answer: Ben reads the old plan, why: The write cannot reach n3.}
+    get: {at: n3, key: notes/plan, level: eventual, client: Ben}
+    tolerance: {value: old}
+  - check: {model: linearizable}
+    tolerance: {violated: true}
+  - say: The network heals.
+    heal: {}
+  - clear: true
+    predict: {ask: "And now?", choices: [new, old], answer: new, why: n3 has caught up.}
+    get: {at: n3, key: notes/plan, level: eventual, client: Ben}
+    tolerance: {value: new}
+rollbacks:
+  - heal
+`
+
+func TestRecordingHasScenesWithTheirOperations(t *testing.T) {
+	r := record(t, "x", []byte(staleRead))
+	describe := func(ids []int64) (words []string) {
+		for _, o := range r.Run.Ops {
+			if slices.Contains(ids, o.ID) {
+				words = append(words, o.Do+":"+o.Value+strings.Join(o.Values, ""))
 			}
 		}
-		return net
+		return words
 	}
-	var nets []string
-	for _, b := range r.Beats {
-		if r.Play.Told[b.Scene].Ask != nil {
-			nets = append(nets, netAt(b.To))
-		}
+	var got []string
+	for _, s := range r.Scenes {
+		got = append(got, fmt.Sprint(describe(s.Earlier), describe(s.Ops), len(s.Answers), len(s.Notes), s.Finding != nil))
 	}
-	if want := []string{"", "n1 | n2,n3", "n1 | n2,n3"}; !slices.Equal(nets, want) { // the question, the cut, the answer
-		t.Errorf("the cuts are %q, want %q", nets, want)
+	want := []string{
+		"[put:old] [put:old put:new] 0 0 false",
+		"[put:old put:new] [put:old put:new get:old] 1 0 true",
+		"[put:old put:new get:old] [put:old put:new get:old] 0 0 false",
+		"[] [get:new] 1 0 false",
+	}
+	if !slices.Equal(got, want) || r.Count != 4 || !r.Over {
+		t.Errorf("the %d scenes are\n%s", r.Count, strings.Join(got, "\n"))
+	}
+	if page, err := r.Page(); err != nil || strings.Contains(string(page), "hidden name") || strings.Contains(string(page), "notes/health") {
+		t.Errorf("the page has the name of a step or an operation of the hypothesis; error: %v", err)
 	}
 }
 
-func TestRecordingKeepsTheLargestAndTheFirstStoppedMessages(t *testing.T) {
-	now := time.Now()
-	r := newRecorder([]string{"n1", "n2", "n3"})
-	r.began = now
-	at := func(ms int) time.Time { return now.Add(time.Duration(ms) * time.Millisecond) }
-	for i := range 100 {
-		r.message(link.Message{From: "n1", To: "n2", Kind: link.Raft, Bytes: i, Sent: at(2 * i), Ended: at(2*i + 1), Arrived: true})
+func TestStepsWithoutDrawingHaveAPlainLine(t *testing.T) {
+	r := record(t, "x", []byte(`title: t
+description: d
+cluster: {nodes: 3, keyspaces: [{name: k, mode: cp}]}
+method:
+  - transfer-leader: {keyspace: k, to: n1}
+  - put: {key: k/a, value: v}
+  - scan: k
+  - status: n1
+  - lock: {keyspace: k, name: door, session: Ada}
+  - unlock: {name: door, session: Ada}
+  - slow-disk: {node: [n2, n3], by: 5ms}
+  - slow-disk: {node: n2, by: 0s}
+  - skew: {node: n2, ahead: -30s}
+  - crowd: {key: k/a, callers: 5, plain: true}
+  - {name: a wrong guess, get: k/a, tolerance: {value: w}}
+`))
+	want := []string{
+		"A scan of k finds 1 key: a.",
+		"n1 says that it is ready. It considers itself the leader of k.",
+		"Ada gets the lock “door” with the fencing token ",
+		"Ada releases the lock “door”.",
+		"On n2, n3, each write to the disk takes 5ms longer.",
+		"Normal disk speed again on n2.",
+		"On n2, the clock is 30s behind.",
+		"5 callers sent 5 requests, and 5 of the callers got an answer.",
+		"The step “a wrong guess” did not go as planned. Its result: ",
 	}
-	r.message(link.Message{From: "n1", To: "n3", Kind: link.Calls, Bytes: 1, Sent: at(300), Ended: at(301)})
-	r.message(link.Message{From: "n1", To: "n3", Kind: link.Gossip, Bytes: 900, Sent: at(300), Ended: at(301), Arrived: true})
-	kept := r.choose(r.seen)
-	if len(kept) != maxMessages || kept[0] != (message{0, 1, 1, 146, 147, 1}) || kept[maxMessages-1] != (message{0, 2, 0, 300, 301, 0}) {
-		t.Errorf("kept %v", kept)
+	if len(r.Scenes) != 1 || len(r.Scenes[0].Notes) != len(want) {
+		t.Fatalf("the scenes are %+v", r.Scenes)
+	}
+	for i, n := range r.Scenes[0].Notes {
+		if !strings.HasPrefix(n.Text, want[i]) || n.Failed != (i == len(want)-1) {
+			t.Errorf("got %+v, want %q", n, want[i])
+		}
+	}
+}
+
+func TestFailedHypothesisIsInTheSummary(t *testing.T) {
+	r := record(t, "x", []byte(strings.Replace(staleRead, "{found: false}", "{found: true}", 1)))
+	if r.Count != 0 || len(r.Failures) != 1 || !strings.Contains(r.Failures[0].Text, "hidden probe") {
+		t.Errorf("%d scenes, and the failures %+v", r.Count, r.Failures)
 	}
 }
 
 func TestAPageHasAtMostTwoMegabytes(t *testing.T) {
-	r := &Recording{Beats: []beat{{Messages: make([]message, 200_000)}}}
+	r := &lessons.Recording{Run: spacetime.Run{Messages: make([]spacetime.Message, 100_000)}}
 	page, err := r.Page()
-	if err != nil || len(page) > MaxPage || len(r.Beats[0].Messages) == 0 {
+	if err != nil || len(page) > lessons.MaxPage || len(r.Run.Messages) == 0 {
 		t.Errorf("%d bytes, %v", len(page), err)
 	}
-	r.Play.Title = strings.Repeat("x", MaxPage)
+	r.Title = strings.Repeat("x", lessons.MaxPage)
 	if _, err := r.Page(); !errors.Is(err, store.TooLarge) {
 		t.Errorf("without messages it is still too large: %v", err)
 	}
