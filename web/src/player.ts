@@ -95,7 +95,7 @@ function drawScene(l: Lesson, scene: Scene): void {
   panel.showStory(scene, asking() ? choose : undefined);
   if (asking()) {
     panel.clearResults();
-    return stage.show({ run: l.run, ops: scene.earlier ?? [], marked: [], until: scene.begin }, () => setState("asking"));
+    return stage.show({ ...shotOf(l, scene), ops: scene.earlier ?? [], marked: [], until: scene.begin, asking: true }, () => setState("asking"));
   }
   stage.show(shotOf(l, scene), () => {
     panel.showResults(l, view, choiceIn);
@@ -110,7 +110,7 @@ function drawScene(l: Lesson, scene: Scene): void {
 // shotOf returns everything that has happened in a scene so far.
 function shotOf(l: Lesson, scene: Scene): stage.Shot {
   const marked = scene.finding?.violated ? scene.finding.ops : [];
-  return { run: l.run, ops: [...new Set([...(scene.ops ?? []), ...marked])], marked, until: scene.done ? scene.end : l.run.now };
+  return { run: l.run, ops: [...new Set([...(scene.ops ?? []), ...marked])], marked, until: scene.done ? scene.end : l.run.now, noMessages: l.no_messages };
 }
 
 function drawSummary(l: Lesson): void {

@@ -7,7 +7,11 @@ import { Run, stateAt } from "./run";
 import { clientsOf, keysOf, momentsOf } from "./scenes";
 
 // Shot is the part of a run that the stage shows.
-export interface Shot { run: Run; ops: number[]; marked: number[]; until: number }
+export interface Shot {
+  run: Run; ops: number[]; marked: number[]; until: number;
+  asking?: boolean; // a question is open, and the picture must not give its answer away
+  noMessages?: boolean;
+}
 
 const momentTime = 250; // ms from one change of the drawings to the next
 const maxTime = 3000; // ms of a whole animation
@@ -47,7 +51,7 @@ function draw(shot: Shot, palette: Palette): void {
   const { run, until } = shot;
   const ops = run.ops.filter((o) => shot.ops.includes(o.id)), state = stateAt(run, until);
   shown = until;
-  if (state) drawPicture(at("picture"), { state, keys: keysOf(run, ops, until), clients: clientsOf(ops, until), palette });
+  if (state) drawPicture(at("picture"), { state, keys: keysOf(run, ops, until), clients: clientsOf(ops, until), palette, hideAbilities: shot.asking });
   at("diagram").hidden = at("save-diagram").hidden = ops.length === 0;
   at("no-requests").hidden = ops.length > 0;
   drawDiagram(at("diagram"), { ...shot, palette });

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/localcluster"
 	"github.com/dialkv/dialkv/internal/teaching/spacetime"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
@@ -19,9 +20,10 @@ import (
 // Recording is a lesson as it was played. Its page replays it without a cluster.
 type Recording struct {
 	progress
-	Run   spacetime.Run `json:"run"`
-	Links []Link        `json:"links,omitempty"` // at the top of the page
-	Next  *Link         `json:"next,omitempty"`  // to the next lesson, in the summary
+	Run        spacetime.Run `json:"run"`
+	NoMessages bool          `json:"no_messages,omitempty"` // the run lacks the messages between nodes
+	Links      []Link        `json:"links,omitempty"`       // at the top of the page
+	Next       *Link         `json:"next,omitempty"`        // to the next lesson, in the summary
 }
 
 // Link is a link from a recording to another page.
@@ -38,7 +40,10 @@ func Record(ctx context.Context, name string, cluster Cluster, e *lab.Experiment
 	defer d.recorder.Close()
 	o.Cluster = cluster
 	journal, err := d.run(ctx, o, func(context.Context, int) error { return nil })
-	return d.snapshot(), journal, err
+	r := d.snapshot()
+	_, inProcess := cluster.(*localcluster.Memory)
+	r.NoMessages = !inProcess
+	return r, journal, err
 }
 
 // MaxPage is the maximum size of the page of a recording.
@@ -52,7 +57,7 @@ func (r *Recording) Page() ([]byte, error) {
 		return page, err
 	}
 	small := *r
-	small.Run.Messages = []spacetime.Message{}
+	small.Run.Messages, small.NoMessages = []spacetime.Message{}, true
 	if page, err = small.page(); err == nil && len(page) > MaxPage {
 		return nil, &store.Error{
 			Code: store.TooLarge, Op: "lab", Msg: fmt.Sprintf("the recording has %d bytes, and at most %d are allowed", len(page), MaxPage), Try: "an experiment with fewer steps or shorter texts",

@@ -15,7 +15,7 @@ import (
 
 var (
 	screenshots = flag.String("screenshots", "", "save the screenshots of TestEveryScene in this directory")
-	quick       = flag.Bool("quick", false, "let TestEveryScene look only at 1280 × 720 in the light scheme")
+	quick       = flag.Bool("quick", false, "let TestEveryScene look only at 1280 × 720 in the light scheme, and without axe-core")
 	allLessons  = flag.Bool("all", false, "let TestEveryScene visit all lessons, not only the main path")
 	pictures    = flag.Bool("pictures", false, "take the picture of a lesson in docs again")
 )

@@ -120,7 +120,11 @@ func (p tab) click(selector string) {
 // wider than its window. On a projector it must not be higher, either.
 func (p tab) checkLayout(name string) {
 	p.T.Helper()
-	for _, problem := range append(p.Overlaps(), p.AxeFindings()...) {
+	problems := p.Overlaps()
+	if !*quick {
+		problems = append(problems, p.AxeFindings()...)
+	}
+	for _, problem := range problems {
 		p.T.Errorf("%s: %s", name, problem)
 	}
 	if over := p.TooWide(); over > 0 {
