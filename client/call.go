@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/health"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -73,6 +74,7 @@ type attempt struct {
 	began  time.Time
 	wait   wait // for the answer
 	reach  reach
+	tapped *tap.Call // nil unless this is the client of a node and the call is observed
 }
 
 // progress is what the attempts so far have come to.

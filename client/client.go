@@ -45,6 +45,7 @@ import (
 	"github.com/dialkv/dialkv/internal/deadline"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -154,6 +155,7 @@ func (c Config) validate() error {
 type Client struct {
 	cfg        Config
 	tracer     trace.Tracer // nil: nobody traces
+	tap        tap.Port     // of the node whose own client this is
 	conns      *conns
 	local      kvpb.Local // the node whose own client this is, or nil
 	readers    readers    // from it
@@ -219,6 +221,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, err
 	}
 	c.session.Store(c.newOwnSession())
+	c.tap = tap.PortOf(ctx)
 	c.life, c.end = context.WithCancel(tracing.Apart(context.WithoutCancel(ctx)))
 	c.readers = readers{next: make(chan func()), closed: c.life.Done()}
 	if c.local == nil { // a node's own client can always ask that node

@@ -30,6 +30,7 @@ const (
 // wait has ended without an answer, wait.err.
 func (k *call) ask(ctx context.Context) error {
 	k.reach = unsent
+	ctx, k.tapped = k.c.tap.Call(ctx, k.node, k.writesKey())
 	switch r := k.request.(type) {
 	case *kvpb.ReadRequest:
 		r.Trace, r.User = k.c.traceContext(ctx), kvpb.UserOf(ctx)
@@ -40,7 +41,11 @@ func (k *call) ask(ctx context.Context) error {
 	if k.c.local != nil && k.c.local.Node() == k.node && k.request != nil {
 		ask = k.askLocal
 	}
-	if err := ask(ctx); err != nil || k.response == nil {
+	err := ask(ctx)
+	if k.reach == answered {
+		k.tapped.ReceiveReply()
+	}
+	if err != nil || k.response == nil {
 		return err
 	}
 	kvpb.FromSpans(ctx, k.response.GetSpans())
@@ -48,6 +53,12 @@ func (k *call) ask(ctx context.Context) error {
 		return refused
 	}
 	return nil
+}
+
+// writesKey reports whether the request is a write of the application, and not one that opens a session.
+func (k *call) writesKey() bool {
+	r, ok := k.request.(*kvpb.WriteRequest)
+	return ok && (r.GetKey() != "" || r.GetTxn() != nil)
 }
 
 // askLocal calls the node in whose process this client is. The node decides a little before the attempt
@@ -94,6 +105,7 @@ func (k *call) askRemote(ctx context.Context) error {
 		}
 	}
 	k.conn = cc
+	k.tapped.Send()
 	k.setWait(ctx)
 	var err error
 	if k.send != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
@@ -22,6 +23,8 @@ import (
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/node"
+	"github.com/dialkv/dialkv/internal/tap"
+	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -54,6 +57,7 @@ type Memory struct {
 	net     *link.Network
 	clients *link.Rules  // for the links between clients and nodes
 	certs   *memoryCerts // nil without MemoryConfig.Certs
+	tap     tap.Tap
 
 	mu       sync.Mutex
 	names    []string
@@ -157,9 +161,10 @@ func (m *Memory) start(ctx context.Context, name string, disk *vfs.MemFS, seeds 
 		return err
 	}
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	m.nodes[name] = r
 	delete(m.disks, name)
+	m.mu.Unlock()
+	m.tap.Changed()
 	return nil
 }
 
@@ -172,7 +177,7 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 		Node: name, Data: dataOf(name), Expect: len(m.Nodes()), AllowFaults: true, Join: seeds,
 		Network: node.Network{Endpoint: endpoint, DialSeed: m.net.DialClient},
 		Storage: m.cfg.Storage,
-		Timing:  m.cfg.Timing, Logger: m.cfg.Logger, Spans: m.cfg.Spans,
+		Timing:  m.cfg.Timing, Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,
 	}
 	cfg.Storage.FS = engine.Slow(engine.Failing(disk, m.troubleOf(name)), m.paceOf(name))
 	if m.cfg.Clock != nil {
@@ -273,6 +278,7 @@ func (m *Memory) ClientAs(ctx context.Context, at, token string) (*client.Client
 		return nil, err
 	}
 	cfg.At, cfg.Token = at, token
+	cfg.TracerProvider = tracing.OnlyBelow(noop.NewTracerProvider()) // passes on the trace contexts of the tap
 	return client.Open(ctx, cfg)
 }
 
@@ -311,6 +317,7 @@ func (m *Memory) Admin(name string) (kvpb.AdminClient, error) {
 // SetFaults replaces the link rules of the network, which all nodes share. They also apply to nodes
 // that are restarted later.
 func (m *Memory) SetFaults(_ context.Context, rules []link.Rule) error {
+	defer m.tap.Changed()
 	return m.net.Rules().Set(rules)
 }
 
@@ -331,6 +338,7 @@ func (m *Memory) Kill(_ context.Context, name string) error {
 	delete(m.nodes, name)
 	m.disks[name] = disk
 	m.mu.Unlock()
+	m.tap.Changed()
 	r.stop()
 	<-r.done // its error does not matter after a crash
 	return r.admin.Close()
@@ -349,6 +357,7 @@ func (m *Memory) Stop(_ context.Context, name string) error {
 	delete(m.nodes, name)
 	m.disks[name] = r.disk
 	m.mu.Unlock()
+	m.tap.Changed()
 	return errors.Join(r.err, r.admin.Close())
 }
 

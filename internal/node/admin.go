@@ -30,12 +30,7 @@ func (n *Node) Status(context.Context, *kvpb.StatusRequest) (*kvpb.StatusRespons
 		Start: n.id.Start, OpenCircuits: n.circuits.list(), Served: isClosed(n.ready),
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.hasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.usedGossipKeys().Number,
 	}
-	resp.Replicas = append(resp.Replicas, replicaStatus(store.CatalogName, n.system.Status()))
-	for _, run := range n.groups.list() {
-		if r, ok := run.replica(); ok {
-			resp.Replicas = append(resp.Replicas, replicaStatus(run.keyspace.Name, r.Status()))
-		}
-	}
+	resp.Replicas = append(n.Replicas(), replicaStatus(store.CatalogName, n.system.Status()))
 	slices.SortFunc(resp.Replicas, func(a, b *kvpb.ReplicaStatus) int { return compareGroups(a.Group, b.Group) })
 	for _, m := range n.members.List() {
 		resp.Members = append(resp.Members, &kvpb.Member{Name: m.Name, Addr: m.Addr, State: "alive"})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/rpc"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/internal/telemetry"
 	"github.com/dialkv/dialkv/internal/webui"
 	"github.com/dialkv/dialkv/membership"
@@ -59,6 +60,8 @@ type Config struct {
 	// node begins no traces itself. If it is nil, spans are only returned to callers who ask for
 	// them.
 	Spans sdktrace.SpanProcessor
+	// Tap observes the node together with the others of its process. It may be nil.
+	Tap *tap.Tap
 	// PageJudge checks what is done through the page; nil shows no verdict there.
 	PageJudge webui.Judge
 }

@@ -29,6 +29,7 @@ type groups struct {
 type replica interface {
 	store.Replica
 	rpc.PeerReplica
+	Peek(key string) ([]store.Item, error)
 	// Of other groups: see deps.go.
 	Holds(e store.Entry) bool
 	Holding(e store.Entry) (token.Holding, bool)
@@ -208,7 +209,7 @@ func (n *Node) openGroup(id store.GroupID, k shard.Keyspace) (replica, error) {
 		Node: n.cfg.Node, Group: id, Placement: placementOf(k, id.Shard),
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
 		Engine: n.engine, Peers: streams{n.pool.Peers(id)}, Clock: n.wallClock,
-		LogBytes: n.cfg.Storage.CausalLog, Events: n.causalEvents(id),
+		LogBytes: n.cfg.Storage.CausalLog, Events: n.causalEvents(id), Tap: n.tapPort().Of(id),
 	}
 	if k.Durability == store.Memory {
 		var err error
@@ -248,7 +249,7 @@ func (n *Node) causalEvents(id store.GroupID) ap.Events {
 func (n *Node) openCP(p *parts, id store.GroupID, bootstrap []string) (*cp.Replica, error) {
 	return cp.Open(cp.Config{
 		Node: n.cfg.Node, Group: id, Bootstrap: bootstrap,
-		Engine: n.engine, Mux: p.mux, Peers: p.pool.Peers(id),
+		Engine: n.engine, Mux: p.mux, Peers: p.pool.Peers(id), Tap: n.tapPort().Of(id),
 		OpenLog: n.cfg.logFor(id), Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
 		Events: cp.Events{Logger: telemetry.Raft(n.cfg.Logger, "node", n.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
 			n.metrics.leaderless.Leader(group, leader)
@@ -256,6 +257,7 @@ func (n *Node) openCP(p *parts, id store.GroupID, bootstrap []string) (*cp.Repli
 			if n.joined.Load() {
 				n.refresh()
 			}
+			n.cfg.Tap.Changed()
 		}},
 	})
 }

@@ -94,6 +94,7 @@ func (c *callServer) serveAtOnce(ctx context.Context, r *kvpb.CallRequest) *kvpb
 	if !ok {
 		return nil // and the span is that of another attempt to serve it
 	}
+	c.cfg.Tap.Serve(ctx).Reply()
 	c.traced(traced, r, nil)
 	return &kvpb.CallResponse{Node: r.GetTo(), Payload: payload, Spans: kvpb.ToSpans(ctx, r.GetTrace())}
 }
@@ -101,6 +102,7 @@ func (c *callServer) serveAtOnce(ctx context.Context, r *kvpb.CallRequest) *kvpb
 func (c *callServer) Serve(in *multiplex.Incoming) kvpb.Sealed {
 	r := in.Message.(*kvpb.CallRequest)
 	ctx := kvpb.FromTrace(in.Context, r.GetTrace())
+	defer c.cfg.Tap.Serve(ctx).Reply()
 	ctx, traced := c.cfg.begin(ctx, r.GetTrace(), "kv.peer.", "serve")
 	response := &kvpb.CallResponse{Node: r.GetTo()}
 	var err error

@@ -53,6 +53,7 @@ func fitRead(r *kvpb.ReadAnswer) *kvpb.ReadAnswer {
 func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *kvpb.ReadAnswer) {
 	began, busy := s.begin()
 	defer s.traffic.Requests.Add(-1)
+	defer s.cfg.Tap.Serve(ctx).Reply()
 	key, op := r.GetKey(), "get"
 	if r.GetLimit() > 0 || r.GetCount() {
 		key, op = "", "scan"
@@ -78,6 +79,9 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *kvpb.ReadAnswer) 
 		a.Page, err = at.replica.Read(ctx, q)
 		a.Deps = s.shorten(&at, a.Deps)
 		at.wait.describe(&a.Proof)
+	}
+	if key != "" && len(a.Items) == 1 {
+		s.cfg.Tap.SetAnswer(ctx, a.Items[0])
 	}
 	if err == nil && a.Context != nil {
 		a.Context, err = at.seal(token.OfPage(q, a.Page), a.Context)
@@ -130,6 +134,7 @@ func fitWrite(r *kvpb.WriteAnswer) *kvpb.WriteAnswer {
 func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *kvpb.WriteAnswer) {
 	began, busy := s.begin()
 	defer s.traffic.Requests.Add(-1)
+	defer s.cfg.Tap.Serve(ctx).Reply()
 	var at place
 	c, err := kvpb.FromCommand(r)
 	op := c.Name()

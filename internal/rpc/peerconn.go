@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/multiplex"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -33,6 +34,44 @@ func (p *Pool) Peers(group store.GroupID) Peers { return Peers{pool: p, group: g
 // Call sends a message to the replica on node to, and returns its answer. The error is Unknown if
 // no answer came back, and else what the node answered.
 func (g Peers) Call(ctx context.Context, to string, payload []byte) (answer []byte, err error) {
+	ctx, tapped := g.pool.Tap.Call(ctx, to, false)
+	if tapped != nil {
+		return g.callTapped(ctx, tapped, to, payload)
+	}
+	return g.call(ctx, nil, to, payload)
+}
+
+// tappedLimit limits a tapped call whose caller has no deadline.
+const tappedLimit = 10 * time.Second
+
+// callTapped makes a call that goes on when its caller has left. A caller who needs only a majority
+// leaves early, and the tap must still see when the other answers arrive.
+func (g Peers) callTapped(ctx context.Context, tapped *tap.Call, to string, payload []byte) ([]byte, error) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = time.Now().Add(tappedLimit)
+	}
+	type result struct {
+		answer []byte
+		err    error
+	}
+	done := make(chan result, 1)
+	go func() {
+		own, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+		defer cancel()
+		answer, err := g.call(own, tapped, to, payload)
+		done <- result{answer, err}
+	}()
+	select {
+	case r := <-done:
+		return r.answer, r.err
+	case <-ctx.Done():
+		return nil, unanswered(to, context.Cause(ctx))
+	}
+}
+
+// call makes a call. tapped may be nil.
+func (g Peers) call(ctx context.Context, tapped *tap.Call, to string, payload []byte) (answer []byte, err error) {
 	c, err := g.pool.peer(to)
 	if err != nil {
 		return nil, err
@@ -44,7 +83,7 @@ func (g Peers) Call(ctx context.Context, to string, payload []byte) (answer []by
 	}
 	stream, err := c.open(ctx)
 	if err != nil {
-		return nil, c.unanswered(err)
+		return nil, unanswered(to, err)
 	}
 	message, err := kvpb.SealCall(&kvpb.CallRequest{
 		Cluster: g.pool.cluster, From: g.pool.self, To: to, Trace: kvpb.ToTrace(ctx),
@@ -52,23 +91,25 @@ func (g Peers) Call(ctx context.Context, to string, payload []byte) (answer []by
 		Settled: g.settled, NotedNs: int64(g.ago), Holdings: g.holdings,
 	})
 	if err != nil {
-		return nil, c.unanswered(err)
+		return nil, unanswered(to, err)
 	}
 	stream.noteCall()
+	tapped.Send()
 	deadline, _ := ctx.Deadline()
 	reply, ok := stream.Do(ctx, message, deadline, nil)
 	if !ok {
-		return nil, c.unanswered(errors.New("the connection has ended"))
+		return nil, unanswered(to, errors.New("the connection has ended"))
 	}
 	if reply.Ended != nil {
 		stream.checkSilence()
 	}
 	if reply.Err != nil {
-		return nil, c.unanswered(reply.Err)
+		return nil, unanswered(to, reply.Err)
 	}
+	tapped.ReceiveReply()
 	response := new(kvpb.CallResponse)
 	if err := reply.Frame.Open(response); err != nil {
-		return nil, c.unanswered(err)
+		return nil, unanswered(to, err)
 	}
 	kvpb.FromSpans(ctx, response.GetSpans())
 	switch {
@@ -149,8 +190,8 @@ type peerConn struct {
 }
 
 // unanswered returns the error of a call whose outcome is unknown.
-func (c *peerConn) unanswered(cause error) error {
-	return &store.Error{Code: store.Unknown, Op: "peer", Node: c.node, Msg: c.node + " has not answered", Cause: cause}
+func unanswered(node string, cause error) error {
+	return &store.Error{Code: store.Unknown, Op: "peer", Node: node, Msg: node + " has not answered", Cause: cause}
 }
 
 // open returns a stream that has not ended. A dial goes on when its caller has left, because others

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -24,6 +25,9 @@ type Dials struct {
 // safe for concurrent use. Its errors are of type *store.Error: what a peer has answered, or
 // Unknown without an answer.
 type Pool struct {
+	// Tap takes reports about calls. It may be set before the first one.
+	Tap tap.Port
+
 	dials   Dials
 	self    string
 	cluster string

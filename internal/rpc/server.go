@@ -27,6 +27,7 @@ import (
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/internal/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -115,6 +116,8 @@ type admin struct {
 
 // Config configures a server.
 type Config struct {
+	// Tap takes reports about the requests of other nodes. It is optional.
+	Tap   tap.Port
 	Node  Node
 	Admin Admin
 	// Sessions, if set, serves sessions with many groups. Without it marks are ignored.

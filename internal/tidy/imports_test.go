@@ -12,7 +12,7 @@ import (
 var layers = [][]string{
 	0: {"store", "internal/mutant", "internal/oserr", "internal/atomicfile", "internal/deadline", "internal/requestgroup", "internal/recent", "internal/wire", "internal/wire/wiretest", "internal/socket", "internal/format", "internal/hint", "internal/browsertest", "jepsen-lite/internal/linearize"},
 	1: {
-		"internal/link", "internal/link/linktest", "internal/budget", "internal/certs", "internal/engine", "internal/backup", "internal/token", "internal/logpb", "internal/scan", "internal/kvpb", "internal/shard", "internal/tracing",
+		"internal/link", "internal/link/linktest", "internal/budget", "internal/certs", "internal/engine", "internal/backup", "internal/token", "internal/logpb", "internal/scan", "internal/kvpb", "internal/shard", "internal/tracing", "internal/tap",
 		"jepsen-lite/report", "jepsen-lite/check", "jepsen-lite/history", "jepsen-lite/isolation", "jepsen-lite/jepsen",
 	},
 	2: {"internal/auth", "internal/health", "internal/multiplex", "store/cp", "store/ap", "store/ap/internal/causal", "membership", "store/storetest"},
@@ -28,6 +28,7 @@ var layers = [][]string{
 var sameLayer = map[string][]string{
 	"internal/backup":              {"internal/logpb"},
 	"internal/kvpb":                {"internal/shard", "internal/tracing"},
+	"internal/tap":                 {"internal/tracing"},
 	"internal/link/linktest":       {"internal/link"},
 	"jepsen-lite/report":           {"jepsen-lite/check"},
 	"jepsen-lite/check":            {"jepsen-lite/history", "jepsen-lite/isolation"},
@@ -53,7 +54,7 @@ func helpsTests(path string) bool { return slices.Contains(testHelpers, path) }
 // layer allows.
 var only = map[string][]string{
 	"store":  {},
-	"client": {"store", "internal/shard", "internal/token", "internal/kvpb", "internal/mutant", "internal/backup", "internal/tracing", "internal/deadline", "internal/health", "internal/multiplex", "internal/certs", "internal/wire", "internal/atomicfile", "internal/oserr", "internal/hint", "internal/scan"},
+	"client": {"store", "internal/shard", "internal/token", "internal/kvpb", "internal/mutant", "internal/backup", "internal/tracing", "internal/tap", "internal/deadline", "internal/health", "internal/multiplex", "internal/certs", "internal/wire", "internal/atomicfile", "internal/oserr", "internal/hint", "internal/scan"},
 	// These packages use only the client's API that applications have.
 	"client/sessionhttp": {"store", "client", "internal/recent"},
 	"client/clientprom":  {"store", "client"},

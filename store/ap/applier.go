@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/mutant"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
@@ -29,6 +31,8 @@ type localWrite struct {
 	context *causal.Context // from the read that the write follows; nil if there is none
 	closed  uint64          // the context includes all closures up to this number
 	deps    token.Deps      // dependencies of the session in other groups
+	origin  *tracing.Origin // of the caller; nil: it is not traced
+	awaited bool            // the caller waits for acknowledgements
 	fate    atomic.Int32    // waiting, then taken or abandoned
 
 	// The answer. The applier sets it before it closes done.
@@ -253,6 +257,7 @@ func (r *Replica) trim(g *group) (bool, error) {
 
 func (r *Replica) publish() {
 	r.views.publish(newView(r.space.View(), r.state))
+	r.cfg.Tap.Applied()
 }
 
 // applyLocal executes a write, unless its caller has abandoned it. It returns only storage errors.
@@ -305,6 +310,9 @@ func (r *Replica) execute(g *group, w *localWrite) (executed, error) {
 	write.Deadline = deadlineOf(g.now, w.cmd.TTL)
 	e := &entry{key: w.cmd.Key, request: w.cmd.Request, deps: deps, Write: write}
 	e.encode()
+	if w.origin != nil {
+		r.cfg.Tap.Append(tap.Entry{ID: writeID(did.dot), Write: true, Acked: w.awaited}, w.origin)
+	}
 	g.local++
 	if err := r.applyEntry(g, e); err != nil || !w.cmd.Request.Named() {
 		return did, err

@@ -12,6 +12,7 @@ import (
 
 // provedWithin calls bounded, and records the wait in the proof.
 func (r *Replica) provedWithin(ctx context.Context, began time.Time, bound time.Duration, proof *store.Proof) error {
+	defer r.cfg.Tap.AwaitProbes(ctx)()
 	waited, err := r.bounded(ctx, began, bound)
 	if waited > 0 {
 		proof.Waited += waited

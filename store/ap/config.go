@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -42,6 +43,8 @@ type Config struct {
 	// Default time.Now.
 	Clock  func() time.Time
 	Events Events
+	// Tap takes reports about messages and values. It is optional.
+	Tap tap.Port
 }
 
 // Peers connects to the other members of the group. It must ensure that the node which answers is

@@ -77,7 +77,7 @@ func (r *Replica) quorum(ctx context.Context, key string, own sight) (sight, err
 	if need == 0 {
 		return own, nil
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(r.cfg.Tap.Round(ctx, tracing.From(ctx)))
 	defer cancel()
 	peers := members.others
 	replies := make(chan reply, len(peers))
@@ -205,7 +205,7 @@ func (r *Replica) ServeCall(ctx context.Context, from string, payload []byte) ([
 		answer.Kind = &logpb.APResponse_Report{Report: said}
 	} else {
 		var got *logpb.APGetResponse
-		got, err = r.serveGet(from, request.GetGet())
+		got, err = r.serveGet(ctx, from, request.GetGet())
 		answer.Kind = &logpb.APResponse_Get{Get: got}
 	}
 	if err != nil {
@@ -218,7 +218,7 @@ func (r *Replica) ServeCall(ctx context.Context, from string, payload []byte) ([
 // serveGet returns the state of a key in this replica's view. It omits values of writes that the
 // asker's vector covers, because the asker has them or has superseded them. If the asker knows
 // writes that this replica lacks, this replica requests them at once.
-func (r *Replica) serveGet(from string, question *logpb.APGetRequest) (*logpb.APGetResponse, error) {
+func (r *Replica) serveGet(ctx context.Context, from string, question *logpb.APGetRequest) (*logpb.APGetResponse, error) {
 	theirs, err := vectorOf(question.Vector)
 	if err != nil {
 		return nil, r.fault(store.Invalid, "peer", "a call from "+from+": "+err.Error(), "")
@@ -241,6 +241,7 @@ func (r *Replica) serveGet(from string, question *logpb.APGetRequest) (*logpb.AP
 	if err != nil {
 		return nil, unreadable(err)
 	}
+	r.tapAnswer(ctx, question.Key, siblings)
 	for i := range siblings {
 		if theirs.Has(siblings[i].Dot) {
 			siblings[i].Value = nil

@@ -59,6 +59,7 @@ func (s *source) receive() error {
 		return err
 	}
 	s.r.noteActors(hello)
+	s.tapReceived(durable, 0)
 	if !s.r.acks.confirm(s.peer, s.number, durable, hello.Epoch) {
 		return errSuperseded
 	}
@@ -79,6 +80,7 @@ func (s *source) receive() error {
 		if err != nil {
 			return err
 		}
+		s.tapReceived(durable, ack.Probe)
 		if !s.r.acks.confirm(s.peer, s.number, durable, ack.Epoch) {
 			return errSuperseded
 		}
@@ -109,6 +111,7 @@ func (s *source) send() error {
 			return err
 		}
 		if l.frame != nil {
+			s.tapSent(l.frame)
 			if err := send(s.stream, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: l.frame}}); err != nil {
 				return err
 			}
@@ -171,6 +174,7 @@ func (p *puller) receive() error {
 			}
 			continue
 		}
+		p.tapReceived(f.GetEntries())
 		batch, err := p.decode(f)
 		if err != nil {
 			return err
@@ -263,6 +267,7 @@ func (p *puller) acknowledge() error {
 	if err != nil {
 		return err
 	}
+	p.tapSent(held, 0)
 	if err := sendHello(p.stream, p.r.currentActor(), epoch, held, p.r.lives.all()); err != nil {
 		return err
 	}
@@ -306,6 +311,7 @@ func (p *puller) ack(held *view, epoch uint64, probe bool) error {
 			p.r.fresh.asking(p.peer, now)
 		}
 	}
+	p.tapSent(held, ack.Probe)
 	return send(p.stream, &logpb.Frame{Kind: &logpb.Frame_Ack{Ack: ack}})
 }
 

@@ -47,7 +47,8 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (store.Result, err
 	if wanted == store.WDefault {
 		wanted = r.cfg.W
 	}
-	if wanted != store.WLocal {
+	w.origin, w.awaited = from, wanted != store.WLocal
+	if w.awaited {
 		r.awaited.Add(1)
 		defer r.awaited.Add(-1)
 	}

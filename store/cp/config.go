@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -25,6 +26,7 @@ type Config struct {
 	Timing     Timing
 	Compaction Compaction
 	Events     Events
+	Tap        tap.Port // takes reports about messages and values; optional
 	// DiskLatency measures the disk at start. If it is nil, the replica writes a few small files to
 	// do so, or measures nothing if the engine's file system is not the real one.
 	DiskLatency func() time.Duration

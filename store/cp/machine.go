@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/internal/tracing"
 )
 
@@ -23,6 +24,7 @@ type machine struct {
 	size     *logSize
 	watchdog *watchdog            // watches writes, which are not synced, but block if the disk does not answer
 	views    atomic.Pointer[view] // the latest state, for readers
+	tap      tap.Port
 	// failed is called once, after the first error. Then the state may be wrong, and nothing more
 	// is applied.
 	failed        func(error)
@@ -155,6 +157,7 @@ func (m *machine) publish(v *view) {
 			notify(m.leases.granted)
 		}
 	}
+	m.tap.Applied()
 }
 
 // leaderTime returns the leader-proposed time of the state.

@@ -60,7 +60,7 @@ func (t transport) listen() {
 		if err != nil {
 			return
 		}
-		go serve(conn, t.process)
+		go serve(conn, t.receive)
 	}
 }
 
@@ -157,7 +157,7 @@ func (t transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, ar
 			*resp = raft.AppendEntriesResponse{Term: args.Term, LastLog: args.PrevLogEntry, Success: true}
 			return nil
 		}
-		err := t.network.AppendEntries(id, target, args, resp)
+		err := t.sendAppend(id, target, args, resp)
 		if err == nil && resp.Success {
 			t.loops.appended(id)
 			f.acknowledged(args, process)

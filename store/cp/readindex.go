@@ -148,6 +148,7 @@ func (r *Replica) runRound(ctx context.Context, requests []*indexRequest) *round
 	defer cancel()
 	r.cancelRound.Store(&cancel)
 	ctx, span := traceRound(ctx, requests)
+	ctx = r.tapRound(ctx, requests)
 	result := &round{askedAt: time.Now()}
 	ra := r.raft.Load()
 	if ra.State() == raft.Leader {

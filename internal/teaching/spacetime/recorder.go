@@ -3,27 +3,26 @@ package spacetime
 import (
 	"cmp"
 	"context"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterstate"
 	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/tap"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// Limits of a recording. Beyond them the oldest operations, states and keys are dropped.
+// Limits of a recording. Beyond them the oldest operations and states are dropped, and the key that has
+// not been used for the longest time.
 const (
 	maxOps    = 500
-	maxStates = 1000
+	maxStates = 2000
 	maxKeys   = 16
 )
 
-// pollEvery is the time between two samples of the cluster.
-const pollEvery = 100 * time.Millisecond
-
-// Cluster is a cluster that can be recorded. Messages are recorded only if it runs in this process.
+// Cluster is a cluster that can be recorded. Messages are recorded only if it runs in this process, as a
+// localcluster.Memory does.
 type Cluster interface {
 	clusterstate.Cluster
 	Nodes() []string
@@ -33,110 +32,186 @@ type Cluster interface {
 // Recorder records a cluster until it is closed. Its methods may be called concurrently.
 type Recorder struct {
 	cluster Cluster
+	local   localCluster // the same cluster if it runs in this process, or nil
 	began   time.Time
 	changed func()
 	stop    context.CancelFunc
-	stopped chan struct{}
-	turn    chan struct{} // held while a sample is taken; a mutex would block virtual time
+	stopped chan struct{} // closed when the recording has ended
+	asking  chan struct{} // held while other processes are asked; a mutex would block virtual time
 
 	mu     sync.Mutex
-	ops    []*Op
-	keys   []key
-	states []State
+	ops    []*operation
+	keys   []key   // the one that was used last comes last
+	states []State // not changed after they were added
+	ended  bool
+	length float64 // of the recording, once it has ended
 }
 
-// Record begins to record a cluster. It calls changed, which may be nil and must not block, when Run
-// would return something new.
+// operation is an operation with its messages.
+type operation struct {
+	Op
+	tapped *tap.Operation // nil if messages are not recorded
+}
+
+func (op *operation) release() {
+	if op.tapped != nil {
+		op.tapped.Release()
+	}
+}
+
+// Record begins to record a cluster, until ctx ends or Close is called. It calls changed when Run may
+// return something new. changed may be nil. It must not block, because the nodes wait for it.
 func Record(ctx context.Context, cluster Cluster, changed func()) *Recorder {
 	if changed == nil {
 		changed = func() {}
 	}
-	r := &Recorder{cluster: cluster, began: time.Now(), changed: changed, stopped: make(chan struct{}), turn: make(chan struct{}, 1)}
+	r := &Recorder{cluster: cluster, began: time.Now(), changed: changed, stopped: make(chan struct{}), asking: make(chan struct{}, 1)}
 	ctx, r.stop = context.WithCancel(ctx)
+	interval, unobserve := remoteInterval, func() {}
+	if r.local, _ = cluster.(localCluster); r.local != nil {
+		interval, unobserve = localInterval, r.local.Tap().Observe(tap.Observer{Applied: r.sampleValues, Changed: r.sampleLocal})
+	}
 	r.Sync(ctx)
 	go func() {
-		defer close(r.stopped)
-		for {
-			select {
-			case <-time.After(pollEvery):
-				r.Sync(ctx)
-			case <-ctx.Done():
-				return
-			}
-		}
+		r.poll(ctx, interval)
+		unobserve()
+		r.end()
 	}()
 	return r
+}
+
+// poll samples the cluster until ctx ends.
+func (r *Recorder) poll(ctx context.Context, interval time.Duration) {
+	for {
+		select {
+		case <-time.After(interval):
+			r.Sync(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (r *Recorder) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, op := range r.ops {
+		op.release()
+	}
+	r.length, r.ended = r.now(), true
+	close(r.stopped)
 }
 
 // Operation records the beginning of an operation. The caller performs it with the returned context, and
 // then calls done.
 func (r *Recorder) Operation(ctx context.Context, id int64, client string, call history.Call) (_ context.Context, done func(history.Answer)) {
 	k := key{call.Keyspace, call.Key}
-	r.mu.Lock()
-	if k.name != "" && !slices.Contains(r.keys, k) {
-		r.keys = append(r.keys[max(0, len(r.keys)+1-maxKeys):], k)
+	if r.use(k) && r.local != nil {
+		r.sampleLocal() // the values from before the operation
 	}
-	op := &Op{ID: id, Client: client, Node: call.Node, Do: string(call.Kind), Key: k.String(), Value: shorten(call.Value), Level: call.Level, W: call.W, Begin: r.Now()}
-	r.ops = append(r.ops[max(0, len(r.ops)+1-maxOps):], op)
-	r.mu.Unlock()
-	r.changed()
-	return ctx, func(a history.Answer) {
-		r.mu.Lock()
-		op.End, op.Outcome, op.Code, op.Node = r.Now(), a.Outcome, a.Code, cmp.Or(op.Node, a.ServedBy)
-		if a.Values == nil && a.Value != "" {
-			a.Values = []string{a.Value}
+	op := &operation{Op: Op{
+		ID: id, Client: shorten(client), Node: call.Node, Do: string(call.Kind), Key: k.String(),
+		Value: writtenBy(call), Level: call.Level, W: call.W,
+	}}
+	r.update(func() bool {
+		if r.local != nil {
+			ctx, op.tapped = r.local.Tap().Begin(ctx, r.changed)
 		}
-		op.Values = display(a.Fields, a.Values)
-		r.mu.Unlock()
+		op.Begin = r.now()
+		if r.ops = append(r.ops, op); len(r.ops) > maxOps {
+			r.dropOldestOp()
+		}
+		return true
+	})
+	return ctx, func(a history.Answer) {
+		r.update(func() bool {
+			op.End, op.Outcome, op.Code, op.Values = r.now(), a.Outcome, a.Code, returnedBy(a)
+			if op.Node = cmp.Or(op.Node, a.ServedBy); op.tapped != nil {
+				op.RoundTrips = op.tapped.RoundTrips(op.Node)
+			}
+			return true
+		})
+	}
+}
+
+// use adds a key to those whose values are recorded, and reports whether it is new.
+func (r *Recorder) use(k key) (added bool) {
+	if k.name == "" {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	i := slices.Index(r.keys, k)
+	switch {
+	case i >= 0:
+		r.keys = slices.Delete(r.keys, i, i+1)
+	case len(r.keys) == maxKeys:
+		r.keys = slices.Delete(r.keys, 0, 1)
+	}
+	r.keys = append(r.keys, k)
+	return i < 0
+}
+
+func (r *Recorder) dropOldestOp() {
+	r.ops[0].release()
+	r.ops = slices.Delete(r.ops, 0, 1)
+}
+
+// update calls change with r.mu held, unless the recording has ended. change reports whether it has
+// changed anything.
+func (r *Recorder) update(change func() bool) {
+	r.mu.Lock()
+	changed := !r.ended && change()
+	r.mu.Unlock()
+	if changed {
 		r.changed()
 	}
 }
 
 // Now returns the current time of the recording.
-func (r *Recorder) Now() float64 { return milliseconds(time.Since(r.began)) }
+func (r *Recorder) Now() float64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.now()
+}
+
+func (r *Recorder) now() float64 {
+	if r.ended {
+		return r.length
+	}
+	return milliseconds(time.Since(r.began))
+}
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // Sync records the current state of the cluster before it returns.
 func (r *Recorder) Sync(ctx context.Context) {
-	select {
-	case r.turn <- struct{}{}:
-		defer func() { <-r.turn }()
-	case <-ctx.Done():
-		return
+	if r.local != nil {
+		r.sampleLocal()
+	} else {
+		r.sampleRemote(ctx)
 	}
-	r.mu.Lock()
-	keys := slices.Clone(r.keys)
-	r.mu.Unlock()
-	s := sample(ctx, r.cluster, keys)
-	if ctx.Err() != nil {
-		return
-	}
-	r.mu.Lock()
-	if n := len(r.states); n > 0 {
-		if s.T = r.states[n-1].T; reflect.DeepEqual(s, r.states[n-1]) {
-			r.mu.Unlock()
-			return
-		}
-		s.T = r.Now()
-	}
-	r.states = append(r.states[max(0, len(r.states)+1-maxStates):], s)
-	r.mu.Unlock()
-	r.changed()
 }
 
-// Run returns a copy of the recording so far. Its slices and maps are not nil.
+// Run returns a copy of the recording so far. Its slices and maps are not nil. The slices and maps within
+// an Op or a State are shared, and must not be changed.
 func (r *Recorder) Run() Run {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	run := Run{Nodes: r.cluster.Nodes(), Ops: []Op{}, Messages: []Message{}, States: append([]State{}, r.states...), Now: r.Now()}
-	for _, op := range r.ops {
-		run.Ops = append(run.Ops, *op)
+	run := Run{Nodes: r.cluster.Nodes(), Ops: make([]Op, len(r.ops)), Messages: []Message{}, States: append([]State{}, r.states...)}
+	for i, op := range r.ops {
+		run.Ops[i] = op.Op
+		if op.tapped != nil {
+			_, latency := r.local.Links()
+			run.Messages = append(run.Messages, network{r.began, milliseconds(latency), r.states}.messagesOf(op)...)
+		}
 	}
+	slices.SortStableFunc(run.Messages, func(a, b Message) int { return cmp.Compare(a.Sent, b.Sent) })
+	run.Now = r.now()
 	return run
 }
 
-// Close ends the recording.
+// Close ends the recording. Run still returns it.
 func (r *Recorder) Close() {
 	r.stop()
 	<-r.stopped
