@@ -2,39 +2,268 @@ package webui_test
 
 import (
 	"context"
+	"encoding/json"
+	"flag"
 	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/dialkv/dialkv/internal/browsertest"
 	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/store"
 )
 
-// A student cuts the network, orders on both sides, and sees one refusal and one conflict, which the
-// student resolves after the heal. The keyboard is sufficient.
+var screens = flag.String("screens", "", "directory for screenshots of the first screen and the challenges")
+
+// window is the size and the colour scheme of a browser.
+type window struct {
+	width, height int64
+	scheme        string
+}
+
+var projector, phone = window{1280, 720, "light"}, window{390, 760, "dark"}
+
+func (w window) String() string { return fmt.Sprintf("%dx%d-%s", w.width, w.height, w.scheme) }
+
+// A student cuts the network, writes on both sides, and sees a refusal on cp and a conflict on ap, which
+// the student resolves. The keyboard is sufficient.
 func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 	ctx := browser(t)
-	for i, c := range []struct {
-		width  int64
-		scheme string
-	}{{1440, "light"}, {1024, "dark"}, {390, "light"}, {360, "dark"}} {
-		t.Run(fmt.Sprintf("at %d, %s", c.width, c.scheme), func(t *testing.T) {
-			if i > 0 {
+	for _, size := range []window{projector, {1440, 900, "dark"}, {1024, 700, "light"}, phone} {
+		t.Run(size.String(), func(t *testing.T) {
+			if size != projector {
 				linktest.Long(t)
 			}
 			w := demo(t)
-			w.lead(t, "orders", "n4") // a leader on the smaller side would need time to notice the cut
-			p := open(t, ctx, w, c.width, c.scheme)
-			p.waitText("#availability", "available everywhere, n4 leads")
-			p.checkAccessible()
-			ordersOnBothSides(p, i == 0)
-			healsAndResolves(p, i == 0)
-			if dark := evaluate[bool](p, `Number(getComputedStyle(document.body).backgroundColor.match(/\d+/)[0]) < 128`); dark != (c.scheme == "dark") {
-				t.Errorf("dark is %t", dark)
+			w.lead(t, "orders", "n4")
+			p := openView(t, ctx, w.at, "", size)
+			p.waitText("#first-guide", "Press Put to write it.")
+			p.checkFirstScreen("start")
+			p.putUntilWritten("Ada")
+			p.waitText("#first-guide", "Now cut the network.")
+			refusedOnCP(p, w)
+			acceptedOnAP(p, w)
+			if size == projector {
+				p.picture("cut", "#views")
 			}
-			p.checkWidth()
+			p.press("#first-network", "\r")
+			p.waitText("#first-guide", "Conflict")
+			both := p.waitReplicas(w, "carts", 2, 2, 2, 2, 2)
+			p.checkFirstScreen("conflict")
+			p.checkInWindow("#first-guide, #first-picture [data-value]")
+			if size == projector {
+				p.picture("conflict", "#views")
+			}
+			p.press("#first-guide button", "\r")
+			if kept := p.waitReplicas(w, "carts", 1, 1, 1, 1, 1); kept["n5"][0] != both["n5"][0] {
+				t.Errorf("n5 keeps %q of %q, want the first", kept["n5"], both["n5"])
+			}
+			p.waitText("#first-guide", "You have seen both choices.")
 			p.checkSilent()
 		})
+	}
+}
+
+func refusedOnCP(p *tab, w *testCluster) {
+	p.waitReplicas(w, "orders", 1, 1, 1, 1, 1)
+	p.press("#first-network", "\r")
+	p.waitText("#first-guide", "Press Put for Ada and for Bob.")
+	p.press(cardOf("Ada")+` [data-do="put"]`, "\r")
+	value := p.putUntilWritten("Bob")
+	p.waitText(cardOf("Ada"), "n1 cannot reach a majority.")
+	p.waitText("#first-guide", "Ada gets an error. Now choose ap.")
+	p.waitText(`#first-picture [data-node="n5"]`, value)
+	if held := p.waitReplicas(w, "orders", 1, 1, 1, 1, 1); held["n1"][0] == value {
+		p.t.Errorf("the replicas hold %q, want an older value at n1", held)
+	}
+	p.checkFirstScreen("cp")
+}
+
+func acceptedOnAP(p *tab, w *testCluster) {
+	p.press("#first-cp", kb.ArrowRight)
+	left, right := p.putUntilWritten("Ada"), p.putUntilWritten("Bob")
+	p.waitText("#first-guide", "ap stays available")
+	if held := p.waitReplicas(w, "carts", 1, 1, 1, 1, 1); held["n2"][0] != left || held["n3"][0] != right {
+		p.t.Errorf("the replicas hold %q, want %s at n2 and %s at n3", held, left, right)
+	}
+	p.press(cardOf("Ada")+` [data-do="get"]`, "\r")
+	p.waitText(cardOf("Ada"), "Read "+left)
+	p.checkFirstScreen("ap")
+}
+
+// The first screen follows changes that are made elsewhere, and shows the values of others as text.
+func TestFirstScreenFollowsTheCluster(t *testing.T) {
+	linktest.Long(t)
+	w := demo(t)
+	w.lead(t, "orders", "n1")
+	p := openView(t, browser(t), w.at, "", projector)
+	p.waitText(`#first-picture [data-node="n1"]`, "★")
+	p.press("#first-network", "\r")
+	p.waitText("#net", "n1,n2,n3 | n4,n5") // the leader stays with the majority
+
+	w.post(t, "links", `{"do": "heal"}`)
+	w.post(t, "links", `{"do": "isolate", "what": "n3"}`)
+	p.waitText(cardOf("Bob"), "uses n3")
+	w.post(t, "links", `{"do": "heal"}`)
+	w.post(t, "node", `{"do": "kill", "node": "n5"}`)
+	p.waitText(cardOf("Bob"), "uses n4")
+
+	p.press("#first-cp", kb.ArrowRight)
+	w.post(t, "op", `{"do": "put", "at": "n1", "client": "other", "keyspace": "carts", "key": "lunch", "value": "<img src=x>", "blind": true}`)
+	p.waitFor(`document.querySelector('#first-picture [data-value="<img src=x>"]') !== null`)
+	p.press(cardOf("Ada")+` [data-do="get"]`, "\r")
+	p.waitText(cardOf("Ada"), "Read <img src=x>")
+
+	admin, err := w.Admin("n1")
+	must(t, err)
+	_, err = admin.DeleteKeyspace(t.Context(), &kvpb.DeleteKeyspaceRequest{Name: "carts"})
+	must(t, err)
+	p.waitText("#first-guide", "no ap keyspace")
+	p.checkFirstScreen("no-keyspace")
+	p.checkSilent()
+}
+
+// The lessons, Measure and the console are one click away from the first screen.
+func TestOtherViewsAreOneClickAway(t *testing.T) {
+	linktest.Long(t)
+	p := openView(t, browser(t), demo(t).at, "", projector)
+	for _, c := range []struct{ link, shows string }{
+		{"#to-lessons", `#lesson-list ol:first-of-type li:first-child a[href="lesson/cap/"]`},
+		{"#to-measure", "#measure-go"},
+		{"#to-console", "#partition"},
+	} {
+		p.press(c.link, "\r")
+		p.waitFor(fmt.Sprintf(`document.querySelector(%q)?.checkVisibility() && !document.querySelector("#first").checkVisibility()`, c.shows))
+		if c.link != "#to-console" {
+			p.checkInWindow(c.shows)
+		}
+		if c.link == "#to-lessons" {
+			p.checkView("lessons")
+		}
+		p.press("#to-start", "\r")
+		p.waitFor(`document.querySelector("#first").checkVisibility()`)
+	}
+	p.checkSilent()
+}
+
+// openView opens the view that a fragment names.
+func openView(t *testing.T, ctx context.Context, addr, fragment string, size window) *tab {
+	t.Helper()
+	url := "http://" + addr + "/"
+	own := func(asked string) bool { return strings.HasPrefix(strings.TrimPrefix(asked, "blob:"), url) }
+	opened := browsertest.Open(t, ctx, browsertest.Config{URL: url + fragment, Own: own, Width: size.width, Height: size.height, Scheme: size.scheme})
+	p := &tab{Tab: opened, t: t, ctx: opened.Ctx}
+	p.waitFor(`document.querySelector(".view:not([hidden])") !== null`)
+	return p
+}
+
+func cardOf(client string) string { return fmt.Sprintf(`.view:not([hidden]) [data-card=%q]`, client) }
+
+// putUntilWritten presses Put for a client and returns the value. It presses again after a failure, which
+// a busy machine can cause.
+func (p *tab) putUntilWritten(client string) string {
+	p.t.Helper()
+	button, answer := cardOf(client)+` [data-do="put"]`, fmt.Sprintf(`document.querySelector(%q)`, cardOf(client)+" .said")
+	for range 10 {
+		value := evaluate[string](p, fmt.Sprintf(`document.querySelector(%q).dataset.offer`, button))
+		p.press(button, "\r")
+		p.waitFor(answer + `.dataset.outcome !== "pending"`)
+		if strings.Contains(evaluate[string](p, answer+".textContent"), "Wrote "+value+" in ") {
+			return value
+		}
+	}
+	p.t.Fatalf("%s cannot write: %s", client, evaluate[string](p, answer+".textContent"))
+	return ""
+}
+
+// waitReplicas waits until the nodes hold these numbers of values, and the picture shows the same values. It
+// returns the values by node.
+func (p *tab) waitReplicas(w *testCluster, keyspace string, counts ...int) map[string][]string {
+	p.t.Helper()
+	const drawn = `JSON.stringify(Object.fromEntries([...document.querySelectorAll("#first-picture [data-node]")]
+		.map((n) => [n.dataset.node, [...n.querySelectorAll("[data-value]")].map((v) => v.dataset.value).sort()]).sort()))`
+	ctx, cancel := context.WithTimeout(p.ctx, time.Minute)
+	defer cancel()
+	for {
+		held, have := map[string][]string{}, []int{}
+		for _, node := range w.Nodes() {
+			held[node] = w.lunchAt(p.t, node, keyspace)
+			have = append(have, len(held[node]))
+		}
+		want, err := json.Marshal(held)
+		must(p.t, err)
+		got := evaluate[string](p, `new Promise((done) => setTimeout(done, 50)).then(() => `+drawn+`)`)
+		if got == string(want) && slices.Equal(have, counts) {
+			return held
+		}
+		if ctx.Err() != nil {
+			p.t.Fatalf("the picture shows %s, the replicas hold %s, want %v values", got, want, counts)
+		}
+	}
+}
+
+// lunchAt returns the sorted values that a node holds for the key of the first screen.
+func (w *testCluster) lunchAt(t *testing.T, node, keyspace string) []string {
+	t.Helper()
+	c, err := w.Client(t.Context(), node)
+	must(t, err)
+	defer c.Close()
+	page, err := c.Keyspace(keyspace).Read(t.Context(), store.Query{Key: "lunch", Level: store.Eventual})
+	must(t, err)
+	values := []string{}
+	for _, item := range page.Items {
+		for _, v := range item.Values {
+			values = append(values, string(v))
+		}
+	}
+	slices.Sort(values)
+	return values
+}
+
+// checkFirstScreen fails the test if the first screen has more than 15 controls, or fails checkScreen.
+func (p *tab) checkFirstScreen(name string) {
+	p.t.Helper()
+	const controls = `[...document.querySelectorAll('a, button, input, select, textarea, summary, [tabindex="0"]')].filter((e) => e.checkVisibility()).length`
+	if n := evaluate[int](p, controls); n > 15 {
+		p.t.Errorf("%s: the first screen has %d controls", name, n)
+	}
+	p.checkScreen(name)
+}
+
+// checkScreen fails the test if the view needs scrolling in a wide window, or fails checkView.
+func (p *tab) checkScreen(name string) {
+	p.t.Helper()
+	if over := evaluate[int](p, `innerWidth < 1280 ? 0 : document.documentElement.scrollHeight - innerHeight`); over > 0 {
+		p.t.Errorf("%s: the page is %d px higher than the window", name, over)
+	}
+	p.checkView(name)
+}
+
+// checkView fails the test if the view is too wide, has overlapping text, or is not accessible.
+func (p *tab) checkView(name string) {
+	p.t.Helper()
+	if *screens != "" {
+		p.Screenshot(filepath.Join(*screens, fmt.Sprintf("%s-%d.png", name, evaluate[int](p, "innerWidth"))))
+	}
+	p.checkWidth()
+	for _, problem := range append(p.Overlaps(), p.AxeFindings()...) {
+		p.t.Errorf("%s: %s", name, problem)
+	}
+}
+
+// checkInWindow fails the test if the user must scroll to see one of the elements.
+func (p *tab) checkInWindow(selector string) {
+	p.t.Helper()
+	outside := evaluate[[]string](p, fmt.Sprintf(`[...document.querySelectorAll(%q)]
+		.filter((e) => e.getBoundingClientRect().top < 0 || e.getBoundingClientRect().bottom > innerHeight).map((e) => e.textContent)`, selector))
+	if len(outside) > 0 {
+		p.t.Errorf("outside the window: %q", outside)
 	}
 }
 
@@ -54,69 +283,4 @@ func (w *testCluster) lead(t *testing.T, keyspace, to string) {
 		}
 		must(t, ctx.Err())
 	}
-}
-
-// saw waits until the answer that a customer sees contains all texts.
-func (p *tab) saw(customer string, texts ...string) {
-	p.t.Helper()
-	for _, text := range texts {
-		p.waitText("#"+customer+"-answer", text)
-	}
-}
-
-func ordersOnBothSides(p *tab, pictures bool) {
-	p.press(`#partition button[type="submit"]`, "\r")
-	p.waitText("#net", "✂ n1,n2 | n3,n4,n5")
-	p.waitText("#availability", "available on n3,n4,n5")
-	p.waitText("#ann-side", "with n2: 2 of 5 nodes, no majority")
-	p.waitText("#ben-side", "with n3, n4: 3 of 5 nodes, a majority")
-
-	p.choose("#keyspace", "orders")
-	evaluate[bool](p, `(() => {
-		const answer = document.querySelector("#ann-answer");
-		new MutationObserver(() => answer.dataset.first ??= answer.textContent).observe(answer, {childList: true});
-		return true;
-	})()`)
-	p.press("#ann-put", "\r")
-	p.press("#ben-put", "\r")
-	p.saw("ann", "✕ put orders/home: refused after", "n1 reaches no majority of the nodes. Nothing was written.")
-	p.saw("ben", "● put orders/home: ok", "bread")
-	if first := evaluate[string](p, `document.querySelector("#ann-answer").dataset.first`); first != "put orders/home: asking n1…" {
-		p.t.Errorf("Ann first sees %q", first)
-	}
-
-	p.choose("#keyspace", "carts")
-	p.press("#ann-put", "\r")
-	p.press("#ben-put", "\r")
-	p.saw("ann", "● put carts/home: ok", "milk")
-	p.saw("ben", "● put carts/home: ok", "bread")
-	p.waitText("#availability", "carts: available everywhere, 1 key differs")
-	p.checkAccessible()
-	if pictures {
-		p.picture("cut", "#main")
-	}
-}
-
-func healsAndResolves(p *tab, pictures bool) {
-	p.press("#heal", "\r")
-	p.waitText("#net", "every link is whole")
-	p.waitText("#availability", "1 conflict")
-	p.waitText("#resolve", "Conflict: 2 values")
-	p.waitFor(`[...document.querySelectorAll("#replicas tr")].every((r) => r.querySelectorAll(".value").length === 2)`)
-	p.press("#ann-get", "\r")
-	p.saw("ann", "● get carts/home: ok, 2 concurrent values", "milk", "bread")
-	p.checkAccessible()
-	if pictures {
-		p.picture("conflict", "#customers")
-	}
-	p.fill("#merged", "milk and bread")
-	p.press("#merge", "\r")
-	p.waitFor(`document.querySelector("#resolve").textContent === "" && [...document.querySelectorAll("#replicas tr")].every((r) => r.querySelectorAll(".value").length === 1)`)
-	for _, customer := range []string{"ann", "ben"} {
-		p.press("#"+customer+"-get", "\r")
-		p.saw(customer, "● get carts/home: ok in", "milk and bread")
-	}
-	p.choose("#keyspace", "orders")
-	p.press("#ann-get", "\r")
-	p.saw("ann", "● get orders/home: ok", "bread")
 }
