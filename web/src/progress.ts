@@ -6,7 +6,7 @@ import { h } from "./dom";
 // Work is the progress in one challenge.
 interface Work {
   actions: Action[]; // of the latest attempt
-  solution?: Action[]; // the actions that have solved it; a later attempt does not remove them
+  solution?: Action[]; // the actions that first solved it; a later attempt does not remove them
 }
 
 interface Progress { student: string; work: Record<string, Work> }
@@ -41,7 +41,7 @@ export const isSolved = (challenge: string) => load().work[challenge]?.solution 
 
 // record stores the actions of the latest attempt at a challenge.
 export function record(challenge: string, actions: Action[], solved: boolean): void {
-  const p = load(), solution = solved ? actions : p.work[challenge]?.solution;
+  const p = load(), solution = p.work[challenge]?.solution ?? (solved ? actions : undefined);
   store({ ...p, work: { ...p.work, [challenge]: { actions, solution } } });
 }
 

@@ -114,8 +114,6 @@ function doing(a: Action): string {
     case "move": return `${a.client} is moving to ${a.node}…`;
     case "cut": return "Cutting the network…";
     case "heal": return "Healing the network…";
-    case "stop": return `Stopping ${a.node}…`;
-    case "start": return `Starting ${a.node}…`;
     case "choose": return `Playing the story at ${a.level}…`;
   }
 }
