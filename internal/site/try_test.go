@@ -50,7 +50,7 @@ func TestSiteHasTheProgram(t *testing.T) {
 	}
 }
 
-// Users cut a cluster in their browser, from files and without a network.
+// Users cut a cluster and solve a challenge in their browser, from files and without a network.
 func TestUsersTryACut(t *testing.T) {
 	linktest.Long(t)
 	browser := browsertest.Start(t)
@@ -64,8 +64,14 @@ func TestUsersTryACut(t *testing.T) {
 			p.check(axe(t))
 			began := time.Now()
 			p.press("#start")
-			p.until(`document.querySelectorAll("#nodes td.ready").length === 3`)
+			p.until(`document.querySelectorAll("#first-picture [data-node]").length === 3 && document.querySelector("#first-picture [data-leader]")`)
 			t.Logf("three nodes are ready after %.1f s", time.Since(began).Seconds())
+			p.writeOnBothSides()
+			p.check(axe(t))
+			p.solveStaleRead()
+			p.check(axe(t))
+			p.press("#to-console")
+			p.until(`document.querySelector("#main").checkVisibility() && document.querySelectorAll("#nodes td.ready").length === 3`)
 			p.press("#partition button")
 			p.until(`document.querySelector("#net").textContent === "✂ n1 | n2,n3" && document.querySelector("#availability").textContent.includes("available on n2,n3")`)
 			p.press("#ann-put")
@@ -79,6 +85,34 @@ func TestUsersTryACut(t *testing.T) {
 			p.until(`globalThis.saved?.startsWith("by-hand.yaml") && saved.includes("func: partition")`)
 			p.check(axe(t))
 		})
+	}
+}
+
+// writeOnBothSides cuts the network on the first screen, sees that one side cannot write, and heals it.
+func (p tab) writeOnBothSides() {
+	p.T.Helper()
+	p.press("#first-network")
+	p.until(`document.querySelector("#first-guide").textContent.includes("Press Put for Ada and for Bob")`)
+	p.press(`#first [data-card="Ada"] [data-do="put"]`)
+	p.press(`#first [data-card="Bob"] [data-do="put"]`)
+	p.until(`document.querySelector("#first-guide").textContent.includes("cp stays consistent")`)
+	p.press("#first-network")
+	p.until(`document.querySelectorAll("#first-picture [data-value]").length === 3`)
+}
+
+// solveStaleRead solves the first challenge.
+func (p tab) solveStaleRead() {
+	p.T.Helper()
+	p.press("#to-challenges")
+	p.until(`document.querySelector("#challenge-list a")`)
+	p.press(`a[href="#challenges/stale-read"]`)
+	for _, button := range []string{`[data-do="cut n3"]`, `[data-card="Ada"] [data-do="put"]`, `[data-card="Bob"] [data-do="get"]`} {
+		p.until(`document.querySelector('#task-result[data-status="open"]')`)
+		p.press("#task " + button)
+	}
+	p.until(`document.querySelector('#task-result:not([data-status="busy"])')`)
+	if !p.holds(`document.querySelector("#task-result").dataset.status === "solved"`) {
+		p.T.Errorf("the challenge is not solved: %s", browsertest.Evaluate[string](p.Tab, `document.querySelector("#task").innerText`))
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 func TestStudentSolvesAChallenge(t *testing.T) {
 	ctx, all := browser(t), builtinChallenges(t)
 	first := all[0].Name
-	p := openView(t, ctx, serveChallenges(t, all), "#challenges", projector)
+	p := openView(t, ctx, serveChallenges(t, all), "#challenges", wideWindow)
 	p.waitText("#challenge-list", "Solved: 0 of 10.")
 	p.press(`#challenge-list a`, "\r")
 	p.playChallenge(first, knownAttempts(t, "wrong.json")[first], "open")
@@ -42,7 +42,7 @@ func TestStudentSolvesAChallenge(t *testing.T) {
 func TestStudentSolvesEachChallenge(t *testing.T) {
 	linktest.Long(t)
 	all, solutions := builtinChallenges(t), knownAttempts(t, "solutions.json")
-	for _, size := range []window{projector, phone} {
+	for _, size := range []window{wideWindow, narrowWindow} {
 		t.Run(size.String(), func(t *testing.T) {
 			p := openView(t, browser(t), serveChallenges(t, all), "#challenges/"+all[0].Name, size)
 			for _, c := range all {
@@ -70,7 +70,7 @@ func TestAttemptOutlivesItsCluster(t *testing.T) {
 	all := builtinChallenges(t)
 	name, addr := all[0].Name, serveChallenges(t, all)
 	actions := knownAttempts(t, "solutions.json")[name]
-	p := openView(t, browser(t), addr, "#challenges/"+name, projector)
+	p := openView(t, browser(t), addr, "#challenges/"+name, wideWindow)
 	p.playChallenge(name, actions[:1], "open")
 	must(t, chromedp.Do(p.ctx, chromedp.Reload()))
 	p.playChallenge(name, actions[1:2], "open")
@@ -87,7 +87,7 @@ func TestTextOfAChallengeStaysText(t *testing.T) {
 	const markup = "<img src=x onerror=alert(1)>"
 	c := builtinChallenges(t)[0]
 	c.Title, c.Task, c.Hint = markup, markup, markup
-	p := openView(t, browser(t), serveChallenges(t, []*challenge.Challenge{c}), "#challenges", projector)
+	p := openView(t, browser(t), serveChallenges(t, []*challenge.Challenge{c}), "#challenges", wideWindow)
 	p.waitText("#challenge-list a", markup+markup)
 	p.press("#challenge-list a", "\r")
 	p.waitChallenge(c.Name)

@@ -27,7 +27,7 @@ type window struct {
 	scheme        string
 }
 
-var projector, phone = window{1280, 720, "light"}, window{390, 760, "dark"}
+var wideWindow, narrowWindow = window{1280, 720, "light"}, window{390, 760, "dark"}
 
 func (w window) String() string { return fmt.Sprintf("%dx%d-%s", w.width, w.height, w.scheme) }
 
@@ -35,9 +35,9 @@ func (w window) String() string { return fmt.Sprintf("%dx%d-%s", w.width, w.heig
 // the student resolves. The keyboard is sufficient.
 func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 	ctx := browser(t)
-	for _, size := range []window{projector, {1440, 900, "dark"}, {1024, 700, "light"}, phone} {
+	for _, size := range []window{wideWindow, {1440, 900, "dark"}, {1024, 700, "light"}, narrowWindow} {
 		t.Run(size.String(), func(t *testing.T) {
-			if size != projector {
+			if size != wideWindow {
 				linktest.Long(t)
 			}
 			w := demo(t)
@@ -49,7 +49,7 @@ func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 			p.waitText("#first-guide", "Now cut the network.")
 			refusedOnCP(p, w)
 			acceptedOnAP(p, w)
-			if size == projector {
+			if size == wideWindow {
 				p.picture("cut", "#views")
 			}
 			p.press("#first-network", "\r")
@@ -57,7 +57,7 @@ func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 			both := p.waitReplicas(w, "carts", 2, 2, 2, 2, 2)
 			p.checkFirstScreen("conflict")
 			p.checkInWindow("#first-guide, #first-picture [data-value]")
-			if size == projector {
+			if size == wideWindow {
 				p.picture("conflict", "#views")
 			}
 			p.press("#first-guide button", "\r")
@@ -102,7 +102,7 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 	linktest.Long(t)
 	w := demo(t)
 	w.lead(t, "orders", "n1")
-	p := openView(t, browser(t), w.at, "", projector)
+	p := openView(t, browser(t), w.at, "", wideWindow)
 	p.waitText(`#first-picture [data-node="n1"]`, "★")
 	p.press("#first-network", "\r")
 	p.waitText("#net", "n1,n2,n3 | n4,n5") // the leader stays with the majority
@@ -132,7 +132,7 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 // The lessons, Measure and the console are one click away from the first screen.
 func TestOtherViewsAreOneClickAway(t *testing.T) {
 	linktest.Long(t)
-	p := openView(t, browser(t), demo(t).at, "", projector)
+	p := openView(t, browser(t), demo(t).at, "", wideWindow)
 	for _, c := range []struct{ link, shows string }{
 		{"#to-lessons", `#lesson-list ol:first-of-type li:first-child a[href="lesson/cap/"]`},
 		{"#to-measure", "#measure-go"},

@@ -1,6 +1,7 @@
 // The card of a client: its name, its buttons, and its latest answer in plain words. The first screen and
 // the challenges use it.
 import { duration, h, set } from "./dom";
+import { holds, linkFault } from "./network";
 import { Palette } from "./palette";
 import { ClusterState, Op } from "./run";
 
@@ -69,7 +70,7 @@ function reason(e: Exchange, state: ClusterState | undefined): string {
 }
 
 function reachesMajority(state: ClusterState, { node, key }: Exchange): boolean {
-  const replicas = state.keyspaces.find((k) => key.startsWith(`${k.name}/`))?.replicas ?? state.nodes.map((n) => n.id);
-  const cut = (other: string) => state.links.some((l) => l.cut && (l.from === node && l.to === other || l.from === other && l.to === node));
-  return 2 * state.nodes.filter((n) => replicas.includes(n.id) && !n.down && !cut(n.id)).length > replicas.length;
+  const replicas = state.nodes.filter((n) => holds(state, n.id, key));
+  const reached = replicas.filter((n) => !n.down && !linkFault(state, node, n.id)?.cut && !linkFault(state, n.id, node)?.cut);
+  return 2 * reached.length > replicas.length;
 }
