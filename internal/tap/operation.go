@@ -22,6 +22,7 @@ type Message struct {
 	Sent    []time.Time
 	Arrived time.Time // of the first copy; zero if none has arrived
 
+	Entry     bool        // it carries or acknowledges an entry of the log, and is not part of a call or a probe
 	Reply     bool        // it answers a call or a probe, or acknowledges a write
 	Write     bool        // it carries the operation's write
 	Answer    *store.Item // that a reply to a read carries, or nil
@@ -130,7 +131,7 @@ func (s share) record(c *cause, e event, now time.Time) bool {
 }
 
 func (s share) newMessage(c *cause, e event, now time.Time) *Message {
-	m := &Message{From: e.from, To: e.to, Sent: []time.Time{now}, Reply: e.reply, cause: c}
+	m := &Message{From: e.from, To: e.to, Sent: []time.Time{now}, Entry: c.key.write != WriteID{}, Reply: e.reply, cause: c}
 	switch {
 	case !e.reply:
 		m.hop, m.Write, m.Relayed = s.hops+1, c.write, e.from != c.node

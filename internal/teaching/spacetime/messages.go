@@ -18,11 +18,17 @@ type network struct {
 }
 
 // messagesOf returns the messages of an operation that have arrived, or that a fault has stopped. It
-// leaves out those that add nothing to a diagram: further losses on the same link, and the copies of a
-// write that replicas pass on to each other in vain.
+// leaves out those that add nothing to a diagram:
+//   - further losses on the same link,
+//   - copies of a write that replicas pass on to each other in vain,
+//   - calls that a heal delivers after the operation has ended, and the calls that follow them.
 func (n network) messagesOf(op *operation) (list []Message) {
+	obsolete := math.Inf(1) // when the first such call has arrived
 	for _, m := range op.tapped.Messages() {
 		drawn := Message{Op: op.ID, From: m.From, To: m.To, Reply: m.Reply, Value: valueOf(op, m), Sent: n.at(m.Sent[0])}
+		if !m.Entry && drawn.Sent >= obsolete {
+			continue
+		}
 		due := drawn.Sent + n.travel(m, drawn.Sent)
 		resumed, stopped := n.stopped(m, drawn.Sent, due)
 		if stopped && !m.Relayed && !slices.ContainsFunc(list, drawn.repeatsLoss) {
@@ -30,14 +36,17 @@ func (n network) messagesOf(op *operation) (list []Message) {
 			lost.Arrived, lost.Lost = due, true
 			list = append(list, lost)
 		}
-		if m.Arrived.IsZero() || m.Duplicate && (m.Relayed || stopped) {
-			continue
+		switch {
+		case m.Arrived.IsZero(), m.Duplicate && (m.Relayed || stopped):
+		case stopped && !m.Entry && op.Outcome != "" && n.at(m.Arrived) >= op.End:
+			obsolete = min(obsolete, n.at(m.Arrived))
+		default:
+			drawn.Sent, drawn.Arrived = n.arrivedAttempt(m), n.at(m.Arrived)
+			if stopped { // a connection delivers after the heal, as TCP does
+				drawn.Sent = min(max(drawn.Sent, resumed), drawn.Arrived)
+			}
+			list = append(list, drawn)
 		}
-		drawn.Sent, drawn.Arrived = n.arrivedAttempt(m), n.at(m.Arrived)
-		if stopped { // a connection delivers after the heal, as TCP does
-			drawn.Sent = min(max(drawn.Sent, resumed), drawn.Arrived)
-		}
-		list = append(list, drawn)
 	}
 	return list
 }

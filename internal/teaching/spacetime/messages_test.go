@@ -140,6 +140,18 @@ func TestWriteIsRelayedAroundACut(t *testing.T) {
 	})
 }
 
+func TestHealDoesNotExtendARead(t *testing.T) {
+	withCluster(t, 3, func(_ *testing.T, c *recorded) {
+		c.get("n1", "ap/k", store.Quorum) // opens the connections
+		time.Sleep(time.Second)
+		c.setFaults(link.Isolate("n3", c.Nodes())...)
+		op := c.get("n1", "ap/k", store.Quorum)
+		time.Sleep(100 * time.Millisecond)
+		c.setFaults()
+		c.expect(op, 1, "n1>n2", "n2<n1", "n1>n3 lost")
+	})
+}
+
 func TestCutOffLeaderLosesItsMessages(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *recorded) {
 		l, f := c.roles()

@@ -37,6 +37,9 @@ type Op struct {
 
 // Message is a message between two nodes that an operation has caused. The request of the client and
 // its answer are not messages: they go to and from Op.Node at Op.Begin and Op.End.
+//
+// A message is recorded once it has arrived or a fault has stopped it. If a stopped message arrives after
+// the heal, that is another Message.
 type Message struct {
 	Op      int64   `json:"op"`
 	From    string  `json:"from"`
@@ -59,9 +62,10 @@ type State struct {
 // Node is the state of a node.
 type Node struct {
 	ID   string `json:"id"`
-	Down bool   `json:"down,omitempty"`
+	Down bool   `json:"down,omitempty"` // then Values are the last that it had
 	// Values has the values of the replica for each KEYSPACE/KEY that an operation has used. Siblings are
-	// sorted. A key without a value is absent.
+	// sorted. A key without a value is absent. A counter has its sum, a set its members, and a map FIELD=VALUE
+	// for each field.
 	Values map[string][]string `json:"values"`
 }
 
