@@ -127,7 +127,7 @@ function makeRoom(d: Diagram, { axis, keys, calls, flights, histories, network }
   axis.keepApart(axis.start, calls[0]?.begin ?? axis.end, 6);
   for (const history of histories) {
     const width = (periods: Period<Holding>[], key: number, at: number) => (periods.length > 0 ? rowSize(tagRow(d, keys, key, periods.at(at)!.is)).w + 8 : 0);
-    axis.keepApart(axis.start, calls[0]?.received ?? axis.end, sum(history.keys.map((periods, key) => width(periods, key, 0))) + 4);
+    axis.keepApart(axis.start, calls[0]?.begin ?? axis.end, sum(history.keys.map((periods, key) => width(periods, key, 0))));
     history.keys.forEach((periods, key) => periods.length > 1 && axis.keepApart(periods.at(-1)!.from, axis.end, width(periods, key, -1) + 8));
   }
 }
@@ -148,6 +148,7 @@ function place(d: Diagram, p: Plan): Layout {
     if (!lane.calls) layout.nodeY.set(lane.name, y);
     for (const call of lane.calls ?? []) layout.bars.push({ call, x: call.begin.x, y: y - (lane.h - 8) / 2, w: call.end.x - call.begin.x, h: lane.h - 8 });
   });
+  layout.bars.sort((a, b) => a.x - b.x);
   layout.arrows = p.events.flights.filter(({ message: m }) => layout.nodeY.has(m.from) && layout.nodeY.has(m.to)).map((flight) => placeArrow(layout, flight));
   layout.tags = p.events.histories.flatMap((history) => placeTags(d, layout, history));
   return layout;
@@ -156,7 +157,7 @@ function place(d: Diagram, p: Plan): Layout {
 // cracks returns the y of each border between the sides of a partition.
 export function cracks({ nodeY }: Layout, network: Network): number[] {
   const lanes = [...nodeY];
-  const together = (a: string, b: string) => network.sides.some((side) => side.includes(a) === side.includes(b) && side.includes(a));
+  const together = (a: string, b: string) => network.sides.some((side) => side.includes(a) && side.includes(b));
   return lanes.slice(1).flatMap(([node, y], i) => (network.sides.length < 2 || together(node, lanes[i][0]) ? [] : [(y + lanes[i][1]) / 2]));
 }
 

@@ -55,7 +55,7 @@ export function collect(run: Run, ops: Op[], end: number, clientsOnly: boolean):
   };
   return {
     axis, keys, calls,
-    flights: ops.flatMap((op, i) => flights(axis, run.messages.filter((m) => m.op === op.id && m.sent < end), i)),
+    flights: ops.flatMap((op, i) => flights(axis, messagesOf(run, op, end), i)),
     histories: run.nodes.map((node) => ({
       node,
       keys: (keys.length > 0 ? keys : [""]).map((key) => periods(axis, states, (s) => holding(s, node, key), afterWrite)),
@@ -63,6 +63,16 @@ export function collect(run: Run, ops: Op[], end: number, clientsOnly: boolean):
     })),
     network: periods(axis, states, (s) => ({ sides: sides(s), faults: faults(s) }), beforeNextOp),
   };
+}
+
+// messagesOf returns the messages that explain an operation. It leaves out the retries of an operation that did
+// not succeed. Of the messages after the answer, it keeps only those that spread a written value.
+function messagesOf(run: Run, op: Op, end: number): Message[] {
+  const spreads = (m: Message) => !!op.value && !!m.value && !m.reply;
+  const all = run.messages.filter((m) => m.op === op.id && m.sent < end && (!op.outcome || m.sent <= (op.end ?? 0) || spreads(m)));
+  if (op.outcome === "ok") return all;
+  const same = (a: Message, b: Message) => a.from === b.from && a.to === b.to && !a.lost === !b.lost;
+  return all.filter((m) => all.find((first) => same(first, m)) === m);
 }
 
 // flights places the messages of an operation so that each follows the messages that may have caused it.

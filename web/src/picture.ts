@@ -118,7 +118,7 @@ function drawNode(p: Picture, node: NodeValues, { cards }: Layout, seat: Seat): 
   const nameAt = { x: seat.x - (name.w + (leader ? 17 : 0)) / 2, y: box.y + nameHeight / 2 + 1 };
   const values = p.keys.length === 1 && !node.down ? node.values[p.keys[0]] ?? [] : [];
   const selected = p.selected?.includes(node.id) ?? false;
-  const button = p.select && { role: "button", tabindex: 0, "aria-pressed": p.selected && String(selected), "aria-label": describeNode(p, node) };
+  const button = p.select && { role: "button", tabindex: 0, "aria-pressed": p.selected && String(selected), "aria-description": describeNode(p, node) };
   const style = ["member", node.down && "down", selected && "selected", values.length === 1 && p.palette.colour(values[0])];
   return group({ class: style.filter(Boolean).join(" "), "data-node": node.id, "data-leader": leader ? "" : undefined, ...button }, [
     rect(grown(box, 4), "halo", 13),

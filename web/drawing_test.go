@@ -1,0 +1,304 @@
+package web
+
+import (
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/browsertest"
+)
+
+const drawingsPage = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Drawings</title>
+<link rel="icon" href="data:,"><link rel="stylesheet" href="drawings.css"><body style="background: var(--card)"><main></main><script src="drawings.js"></script>`
+
+// examples defines a partition of three nodes, and a run in which Bob reads a stale value during that partition.
+const examples = `
+globalThis.cluster = (held, links = [], mode = "cp", leaders = ["n2"]) => ({
+	t: 0, links, nodes: held.map((values, i) => ({id: "n" + (i + 1), down: !values, values: values?.length ? {"shop/order": values} : {}})),
+	keyspaces: [{name: "shop", mode, replicas: ["n1", "n2", "n3"], leaders}],
+});
+globalThis.cut = (a, b, fault = {cut: true}) => a.flatMap((x) => b.flatMap((y) => [{from: x, to: y, ...fault}, {from: y, to: x, ...fault}]));
+globalThis.isolated = cut(["n1"], ["n2", "n3"]);
+globalThis.picture = (state, more, place = box(390, 400)) => {
+	drawPicture(place, {state, keys: ["shop/order"], clients: [{name: "Ada", node: "n3"}], palette: new Palette(), ...more});
+	return place;
+};
+globalThis.story = (value = "sent") => ({
+	nodes: ["n1", "n2", "n3"], now: 70000,
+	ops: [
+		{id: 1, client: "Ada", node: "n2", do: "put", key: "shop/order", value, begin: 10, end: 90, outcome: "ok", round_trips: 1},
+		{id: 2, client: "Bob", node: "n1", do: "get", key: "shop/order", level: "eventual", begin: 60000, end: 60000, outcome: "ok", values: ["paid"], round_trips: 0},
+		{id: 3, client: "Bob", node: "n1", do: "get", key: "shop/order", level: "strong", begin: 60000, end: 62000, outcome: "fail", code: "Unavailable", round_trips: 0},
+		{id: 4, client: "Bob", node: "n1", do: "put", key: "shop/order", value: "lost", begin: 63000, end: 65000, outcome: "unknown", code: "Unknown", round_trips: 0},
+	],
+	messages: [
+		{op: 1, from: "n2", to: "n1", sent: 10, arrived: 50, lost: true, value}, {op: 1, from: "n2", to: "n3", sent: 10, arrived: 50, value},
+		{op: 1, from: "n3", to: "n2", sent: 50, arrived: 90, reply: true}, {op: 3, from: "n1", to: "n2", sent: 60000, arrived: 60040, lost: true},
+		{op: 3, from: "n1", to: "n2", sent: 61000, arrived: 61040, lost: true}, // a retry
+	],
+	states: [
+		cluster([["paid"], ["paid"], ["paid"]], isolated), {...cluster([["paid"], [value], [value]], isolated), t: 90},
+		{...cluster([[value], [value], [value]]), t: 69000},
+	],
+});
+globalThis.diagram = (more, place = box(820, 400)) => {
+	drawDiagram(place, {run: story(), ops: [1, 2, 3, 4], until: 70000, marked: [1, 2], palette: new Palette(), ...more});
+	return place;
+};
+true`
+
+// drawings is a page on which a test draws.
+type drawings struct{ *browsertest.Tab }
+
+func openDrawings(t *testing.T) drawings {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("short: the page is not opened")
+	}
+	esbuild := []string{"tool", "-modfile=../tools/go.mod", "esbuild"}
+	if out, err := exec.Command("go", append(esbuild, "--version")...).CombinedOutput(); err != nil {
+		t.Skipf("esbuild is not available: %s", out)
+	}
+	dir := t.TempDir()
+	if out, err := exec.Command("go", append(esbuild, "testdata/drawings.ts", "--bundle", "--outdir="+dir)...).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "index.html"), []byte(drawingsPage), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(http.FileServer(http.Dir(dir)))
+	t.Cleanup(server.Close)
+	own := func(url string) bool {
+		return strings.HasPrefix(strings.TrimPrefix(url, "blob:"), server.URL) || url == "data:,"
+	}
+	tab := browsertest.Open(t, browsertest.Start(t), browsertest.Config{URL: server.URL, Own: own, Width: 1280, Height: 900, Scheme: "light"})
+	browsertest.Evaluate[bool](tab, examples)
+	return drawings{tab}
+}
+
+// draw empties the page and runs a script.
+func (p drawings) draw(script string) {
+	p.T.Helper()
+	browsertest.Evaluate[bool](p.Tab, `document.querySelector("main").replaceChildren(); {`+script+`}; true`)
+}
+
+// expect fails the test unless a JavaScript expression gives a text.
+func (p drawings) expect(expression, want string) {
+	p.T.Helper()
+	got := browsertest.Evaluate[string](p.Tab, "String("+expression+")")
+	if got = strings.ReplaceAll(got, "\u00a0", " "); got != want {
+		p.T.Errorf("%s\n got: %s\nwant: %s", expression, got, want)
+	}
+}
+
+// texts returns an expression for the text of each element that a selector matches.
+func texts(selector string) string {
+	return fmt.Sprintf(`all(%q, (el) => Array.from(el.querySelectorAll("text"), (t) => t.textContent).join(" "))`, selector)
+}
+
+// The subtests share one browser, because starting it takes longer than they do.
+func TestDrawings(t *testing.T) {
+	p := openDrawings(t)
+	for name, test := range map[string]func(drawings){
+		"NodesShowTheirValues":           nodesShowTheirValues,
+		"SidesSayWhatTheyCanDo":          sidesSayWhatTheyCanDo,
+		"SlowLinksDifferFromCutOnes":     slowLinksDifferFromCutOnes,
+		"NodesAreButtons":                nodesAreButtons,
+		"RulesBecomeLinks":               rulesBecomeLinks,
+		"ValuesKeepTheirColour":          valuesKeepTheirColour,
+		"BarsShowAnswers":                barsShowAnswers,
+		"UntilRevealsWithoutMoving":      untilRevealsWithoutMoving,
+		"NarrowDiagramScrollsToTheEnd":   narrowDiagramScrollsToTheEnd,
+		"MarkupStaysText":                markupStaysText,
+		"SavedDiagramStandsAlone":        savedDiagramStandsAlone,
+		"GeneratedDrawingsHaveNoOverlap": generatedDrawingsHaveNoOverlap,
+		"OverlapsAreDetected":            overlapsAreDetected,
+		"DrawingsAreAccessible":          drawingsAreAccessible,
+	} {
+		t.Run(name, func(sub *testing.T) {
+			p.T = sub
+			defer func() { p.T = t }()
+			test(p)
+		})
+	}
+	if unwanted := p.Unwanted(); len(unwanted) > 0 {
+		t.Errorf("the page is not silent: %q", unwanted)
+	}
+}
+
+func nodesShowTheirValues(p drawings) {
+	p.draw(`picture(cluster([["pear", "tea"], [], null, []]))`)
+	p.expect(texts("[data-node]"), "n1 pear tea; n2 empty; n3 stopped; n4 no replica")
+	p.expect(`all("[data-node=n1] [data-key='shop/order']", (el) => el.dataset.value)`, "pear; tea")
+	p.expect(`all("[data-leader]", (el) => el.dataset.node)`, "n2")
+	p.expect(`all("[data-client]", (el) => el.textContent + " at " + el.dataset.at)`, "Ada at n3")
+}
+
+func sidesSayWhatTheyCanDo(p drawings) {
+	for _, c := range []struct{ state, want string }{
+		{`[[], [], []], isolated`, "Minority: 1 of 3 refuses writes and strong reads; Majority: 2 of 3 accepts reads and writes"},
+		{`[[], [], []], isolated, "cp", ["n1"]`, "Minority: 1 of 3 cannot confirm writes or strong reads; Majority: 2 of 3 must elect a leader first"},
+		{`[[], [], []], isolated, "ap", []`, "Minority: 1 of 3 accepts writes and local reads; Majority: 2 of 3 accepts reads and writes"},
+		// Stopped nodes and nodes without a replica do not count.
+		{`[[], null, []], isolated`, "Minority: 1 of 3 refuses writes and strong reads; Minority: 1 of 3 refuses writes and strong reads"},
+		{`[[], [], [], [], []], cut(["n1", "n4", "n5"], ["n2", "n3"])`, "Minority: 1 of 3 refuses writes and strong reads; Majority: 2 of 3 accepts reads and writes"},
+		{`[[], [], []], cut(["n1"], ["n2"])`, ""}, // n3 connects them
+	} {
+		p.draw(`picture(cluster(` + c.state + `))`)
+		p.expect(texts("[data-side]"), c.want)
+	}
+	p.draw(`picture(cluster([[], [], []], isolated), {hideAbilities: true})`)
+	p.expect(texts("[data-side]"), "Minority: 1 of 3; Majority: 2 of 3")
+}
+
+func slowLinksDifferFromCutOnes(p drawings) {
+	p.draw(`picture(cluster([[], [], []], [...cut(["n1"], ["n2"]), ...cut(["n1"], ["n3"], {delay_ms: 80}), {from: "n3", to: "n2", cut: true}]))`)
+	p.expect(`all("[data-fault]", (el) => el.dataset.link + " " + el.dataset.fault)`, "n1 n2 cut; n1 n3 slow; n2 n3 one-way")
+	p.expect(`all("text.bad, text.odd", (el) => el.textContent)`, "80 ms; cut: n1 ↔ n2, n3 → n2; slow: n1 ↔ n3, 80 ms")
+}
+
+func nodesAreButtons(p drawings) {
+	p.draw(`globalThis.chosen = [];
+		const more = {select: (node) => chosen.push(node), selected: ["n1"]};
+		const place = picture(cluster([[], [], []]), more);
+		place.querySelector("[data-node=n2]").focus();
+		picture(cluster([["tea"], [], []], isolated), more, place);
+		for (const key of ["Enter", "x", " "]) document.activeElement.dispatchEvent(new KeyboardEvent("keydown", {key, bubbles: true}));
+		place.querySelector("[data-value]").dispatchEvent(new MouseEvent("click", {bubbles: true}))`)
+	p.expect(`chosen`, "n2,n2,n1")
+	p.expect(`all("[role=button]", (el) => el.ariaPressed + " " + el.ariaDescription)`,
+		"true n1, shop/order is tea; false n2, leader, shop/order is empty; false n3, shop/order is empty, used by Ada")
+}
+
+func rulesBecomeLinks(p drawings) {
+	p.draw(`globalThis.live = clusterState({
+		nodes: [{id: "n1"}, {id: "n2"}],
+		rules: [{from: "*", to: "*", action: "pass", delay_ms: 30}, {from: "n2", to: "*", action: "pass", delay_ms: 10}, {from: "n1", to: "n2", action: "hole"}],
+		keyspaces: [{name: "shop", mode: "cp", groups: ["n1", "n2"].map((node, i) => ({id: "2/" + i, replicas: [{node, role: "leader"}]}))}],
+	}, [{keyspace: "shop", key: "order", group: "2/1", replicas: []}])`)
+	p.expect(`JSON.stringify(live.links)`, `[{"from":"n1","to":"n2","cut":true},{"from":"n2","to":"n1","slow":true,"delay_ms":40}]`)
+	p.expect(`JSON.stringify(live.keyspaces)`, `[{"name":"shop","mode":"cp","replicas":["n2"],"leaders":["n2"]}]`)
+}
+
+func valuesKeepTheirColour(p drawings) {
+	p.draw(`const palette = new Palette();
+		picture(story().states[1], {palette});
+		diagram({palette});
+		box(200, 30).append(palette.chip("sent"), palette.chip("paid"));
+		globalThis.colours = (value) => Array.from(document.querySelectorAll(".pill, .chip")).filter((el) => el.textContent === value)
+			.map((el) => el.matches(".chip") ? getComputedStyle(el).backgroundColor : getComputedStyle(el.firstChild).fill)`)
+	p.expect(`["paid", "sent"].map((v) => colours(v).length > 3 && new Set(colours(v)).size)`, "1,1")
+	p.expect(`colours("paid")[0] === colours("sent")[0]`, "false")
+	p.expect(`all("[data-line=n1] .held", (el) => ["paid", "sent"].find((v) => colours(v)[0] === getComputedStyle(el).fill))`, "paid; sent")
+}
+
+func barsShowAnswers(p drawings) {
+	p.draw(`diagram({}, box(1200, 400))`)
+	p.expect(texts("[data-op]"), "put sent → ok 80 ms · 1 round trip; get eventual → paid <1 ms · 0 round trips; get strong → refused 2 s; put lost → outcome unknown 2 s")
+	p.expect(`all("[data-marked]", (el) => el.dataset.op)`, "1; 2")
+	p.expect(texts("[data-network]"), "cut: n1 | n2 n3; healed")
+	const messages = `all("[data-message]", (el) => el.dataset.from + " " + el.dataset.to + (el.querySelector(".cross") ? " lost" : ""))`
+	p.expect(messages, "n2 n1 lost; n2 n3; n3 n2; n1 n2 lost")
+
+	p.draw(`diagram({ops: [2, 3], until: 62500})`)
+	p.expect(messages, "n1 n2 lost")
+	p.expect(texts("[data-network]"), "cut: n1 | n2 n3")
+}
+
+func untilRevealsWithoutMoving(p drawings) {
+	const positions = `all("[data-op] .outline", (el) => el.getAttribute("x") + " " + el.getAttribute("y"))`
+	p.draw(`globalThis.place = diagram({until: 20})`)
+	p.expect(texts("[data-op]"), "put sent waiting…")
+	p.expect(`all("[data-message]", (el) => el.dataset.from)`, "n2; n2")
+	p.expect(`document.querySelectorAll(".held").length`, "3")
+	early := browsertest.Evaluate[string](p.Tab, positions)
+	late := browsertest.Evaluate[string](p.Tab, `diagram({}, place), `+positions)
+	if !strings.HasPrefix(late, early+"; ") {
+		p.T.Errorf("the first bar was at %s, and now the bars are at %s", early, late)
+	}
+}
+
+func narrowDiagramScrollsToTheEnd(p drawings) {
+	p.draw(`globalThis.scroller = diagram({until: 65000}, box(358, 340)).querySelector("[tabindex]")`)
+	p.expect(`[1, 4].map((id) => scroller.querySelector("[data-op='" + id + "']").getBoundingClientRect()).map((r) => r.left >= scroller.getBoundingClientRect().left && r.right <= scroller.getBoundingClientRect().right)`, "false,true")
+}
+
+func markupStaysText(p drawings) {
+	p.draw(`const run = story("<b>&lt;");
+		run.ops[0].client = "<i>x</i>";
+		picture(run.states[1], {clients: [{name: "<i>x</i>", node: "n1"}]});
+		diagram({run});
+		box(200, 30).append(new Palette().chip("<b>&lt;"))`)
+	p.expect(`document.querySelectorAll("b, i").length`, "0")
+	p.expect(texts("[data-node=n2], [data-client], [data-op='1'] .pill"), "<i>x</i>; n2 <b>&lt;; <b>&lt;")
+}
+
+func savedDiagramStandsAlone(p drawings) {
+	p.draw(`globalThis.place = diagram({run: story("<a>\u0000&")}, box(358, 340))`)
+	file := browsertest.Evaluate[string](p.Tab, `saved(place)`)
+	if found := regexp.MustCompile(`var\(|light-dark|class=|href|url\(|<script|<style|<a>`).FindString(file); found != "" {
+		p.T.Errorf("the file has %q", found)
+	}
+	for _, want := range []string{`xmlns="http://www.w3.org/2000/svg"`, ">Ada<", ">n3<", ">healed<", ">outcome unknown<", `fill="rgb(255, 255, 255)"`} {
+		if !strings.Contains(file, want) {
+			p.T.Errorf("the file lacks %q", want)
+		}
+	}
+	for decoder := xml.NewDecoder(strings.NewReader(file)); ; {
+		if _, err := decoder.Token(); errors.Is(err, io.EOF) {
+			return
+		} else if err != nil {
+			p.T.Fatalf("the file is not well-formed: %v", err)
+		}
+	}
+}
+
+func generatedDrawingsHaveNoOverlap(p drawings) {
+	const smallestText = `Math.min(...Array.from(document.querySelectorAll("text"), (el) => parseFloat(getComputedStyle(el).fontSize) * el.getScreenCTM().a))`
+	for i, drawing := range []string{
+		"randomPicture(%d, 390, 400)", "randomPicture(%d, 1200, 330)", "randomPicture(%d, 430, 320)", "randomPicture(%d, 358, 260)",
+		"randomDiagram(%d, 820, 400)", "randomDiagram(%d, 358, 340)", "randomDiagram(%d, 600, 110)",
+	} {
+		for seed := range 25 {
+			script := fmt.Sprintf(drawing, 100*i+seed)
+			p.draw(script)
+			if found := p.Overlaps(); len(found) > 0 {
+				p.T.Errorf("%s: %s", script, strings.Join(found, "; "))
+			}
+			if size := browsertest.Evaluate[float64](p.Tab, smallestText); size < 10.95 {
+				p.T.Errorf("%s has text of %.1f px", script, size)
+			}
+		}
+	}
+}
+
+func overlapsAreDetected(p drawings) {
+	p.draw(`const [a, b, c] = picture(cluster([[], [], []])).querySelectorAll("[data-node] text.bold");
+		for (const name of ["x", "y"]) b.setAttribute(name, a.getAttribute(name));
+		c.setAttribute("x", 0)`)
+	if got := strings.Join(p.Overlaps(), "; "); !strings.Contains(got, `"n1" overlaps "n2"`) || !strings.Contains(got, `"n3" is clipped`) {
+		p.T.Errorf("Overlaps returns %q", got)
+	}
+}
+
+func drawingsAreAccessible(p drawings) {
+	p.draw(`picture(story().states[1], {select() {}});
+		diagram({}, box(358, 340));
+		const palette = new Palette();
+		box(600, 30).append(...Array.from({length: 8}, (_, i) => palette.chip("value " + i)))`)
+	for _, scheme := range []string{"dark", "light"} {
+		p.SetScheme(scheme)
+		if found := p.AxeFindings(); len(found) > 0 {
+			p.T.Errorf("%s: %s", scheme, strings.Join(found, "\n"))
+		}
+	}
+}
