@@ -1,5 +1,5 @@
 // The text of a lesson: the story, the question, the answer and the finding of the checker.
-import { at, each, h, say, set } from "./dom";
+import { at, each, h, say } from "./dom";
 import { Finding } from "./run";
 import { Answer, Lesson, Note, Scene } from "./scenes";
 import { solution, verdict } from "./verdict";
@@ -64,7 +64,6 @@ function answer(a: Answer, given: string | undefined, ask: string): HTMLElement 
 }
 
 function finding(f: Finding): HTMLElement {
-  const el = h("p", { id: "finding" }, h("strong", {}, `${f.violated ? "✗" : "✓"} ${f.title}, says the checker.`), " ", f.sentence);
-  set(el, "class", f.violated ? "violated" : "held");
-  return el;
+  const title = h("strong", { class: f.violated ? "bad" : "good" }, `${f.violated ? "✗" : "✓"} ${f.title}, says the checker.`);
+  return h("p", { id: "finding" }, title, " ", f.sentence);
 }

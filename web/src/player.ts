@@ -28,6 +28,7 @@ function go(scene: number): void {
   history.replaceState(null, "", `#${view}`);
   if (!lesson.over && view > lesson.scenes.length) send({ scene: view });
   draw();
+  scrollTo(0, 0); // on a phone the text is at the top
 }
 
 // next does the first of these that is possible: it shows the answer, ends the animation, or shows the next scene.

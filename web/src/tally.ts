@@ -36,7 +36,7 @@ function table(v: Votes, rounds: number[][]): HTMLElement[] {
     return h("td", {}, h("progress", { max: Math.max(all, 1), value: votes[i]!, "aria-hidden": "true" }), String(votes[i]));
   };
   const rows = v.choices.map((choice, i) => h("tr", { class: choice === v.answer && "good" },
-    h("th", { scope: "row", title: choice }, choice === v.answer ? `✓ ${choice}` : choice), ...rounds.map((votes) => cell(votes, i))));
+    h("th", { scope: "row" }, choice === v.answer ? `✓ ${choice}` : choice), ...rounds.map((votes) => cell(votes, i))));
   const head = h("tr", {}, h("td"), h("th", { scope: "col" }, "First"), h("th", { scope: "col" }, "Second"));
   return [...(rounds.length > 1 ? [h("thead", {}, head)] : []), h("tbody", {}, ...rows)];
 }

@@ -60,7 +60,7 @@ func held(t *testing.T, c *localcluster.Memory) string {
 	for _, node := range c.Nodes() {
 		at, err := c.Client(t.Context(), node)
 		must(t, err)
-		item, err := at.Keyspace("notes").Get(t.Context(), "plan", client.At(store.Eventual))
+		item, err := at.Keyspace("notes").Get(t.Context(), "plan", client.At(store.Eventual), client.WithTimeout(time.Minute))
 		must(t, err)
 		must(t, at.Close())
 		values = append(values, fmt.Sprintf("%s=%s", node, item.Values[0]))
@@ -113,7 +113,7 @@ func TestLiveLesson(t *testing.T) {
 	linked.waitText("#ask", "And now?")
 }
 
-// Two students vote twice. The teacher sees only their number until she shows the votes.
+// Two students vote twice. The teacher sees only their number until the votes are shown.
 func TestClassroomVotesTwice(t *testing.T) {
 	linktest.Long(t)
 	students := httptest.NewUnstartedServer(nil)

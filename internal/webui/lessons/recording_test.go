@@ -16,18 +16,19 @@ import (
 const staleRead = `title: A stale read
 description: n3 misses a write.
 remember: A replica can be behind.
-cluster: {nodes: 3, keyspaces: [{name: notes, mode: ap, conflict: lww}]}
+cluster: {nodes: 3, timing: production, keyspaces: [{name: notes, mode: ap, conflict: lww}]}
 steady-state-hypothesis:
   title: hidden hypothesis
   probes:
-    - {name: hidden probe, get: {key: notes/health, level: eventual}, tolerance: {found: false}}
+    - {ready: {within: 1m}, tolerance: true}
+    - {name: hidden probe, get: {key: notes/health, level: eventual, timeout: 1m}, tolerance: {found: false}}
 method:
-  - {name: hidden name, put: {at: n1, key: notes/plan, value: old, w: all, client: Ada}}
+  - {name: hidden name, put: {at: n1, key: notes/plan, value: old, w: all, client: Ada, timeout: 1m}}
   - say: n3 is cut off, and Ada writes.
     isolate: n3
-  - put: {at: n1, key: notes/plan, value: new, w: majority, client: Ada}
+  - put: {at: n1, key: notes/plan, value: new, w: majority, client: Ada, timeout: 1m}
   - predict: {ask: "What does Ben read at n3?", choices: [Ben reads the new plan, Ben reads the old plan], answer: Ben reads the old plan, why: The write cannot reach n3.}
-    get: {at: n3, key: notes/plan, level: eventual, client: Ben}
+    get: {at: n3, key: notes/plan, level: eventual, client: Ben, timeout: 1m}
     tolerance: {value: old}
   - check: {model: linearizable}
     tolerance: {violated: true}
@@ -35,7 +36,7 @@ method:
     heal: {}
   - clear: true
     predict: {ask: "And now?", choices: [new, old], answer: new, why: n3 has caught up.}
-    get: {at: n3, key: notes/plan, level: eventual, client: Ben}
+    get: {at: n3, key: notes/plan, level: eventual, client: Ben, timeout: 1m}
     tolerance: {value: new}
 rollbacks:
   - heal

@@ -72,22 +72,21 @@ func (p tab) look(name string) {
 		p.lookAt(name, 1280, "light")
 		return
 	}
-	for _, size := range [][2]int64{{390, 844}, {1280, 720}} {
-		p.Resize(size[0], size[1])
-		for _, scheme := range []string{"dark", "light"} {
-			p.SetScheme(scheme)
-			p.lookAt(name, size[0], scheme)
-		}
-	}
+	const phoneHeight = 1250 // a phone scrolls; this window shows the whole page at once
+	p.Resize(390, phoneHeight)
+	p.lookAt(name, 390, "light")
+	p.SetScheme("dark")
+	p.lookAt(name, 390, "dark")
+	p.Resize(1280, 720)
+	p.lookAt(name, 1280, "dark")
+	p.SetScheme("light")
+	p.lookAt(name, 1280, "light")
 }
 
 func (p tab) lookAt(name string, width int64, scheme string) {
 	p.T.Helper()
 	name = fmt.Sprintf("%s-%d-%s", name, width, scheme)
 	if *screenshots != "" {
-		if width < 1280 { // a phone scrolls, and the screenshot shows the whole page
-			p.Resize(width, int64(browsertest.Evaluate[float64](p.Tab, `document.body.offsetHeight`)))
-		}
 		p.Screenshot(filepath.Join(*screenshots, name+".png"))
 	}
 	p.checkLayout(name)
