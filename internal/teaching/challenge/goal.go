@@ -48,8 +48,6 @@ func unsolved(sentence string, ops ...int64) Result {
 	return Result{Sentence: sentence, Ops: append([]int64{}, ops...)}
 }
 
-var models = []anomaly.Model{anomaly.Linearizable, anomaly.Causal, anomaly.ReadYourWrites, anomaly.MonotonicReads, anomaly.NoLostWrites}
-
 // checkCondition returns Invalid for a mistake in a condition. afterPut says whether a Put comes before it.
 func (c *Challenge) checkCondition(cond Condition, afterPut bool) error {
 	given := slices.DeleteFunc([]bool{cond.Violates != "", cond.Keeps != "", cond.Put != nil, cond.Get != nil}, func(is bool) bool { return !is })
@@ -57,12 +55,12 @@ func (c *Challenge) checkCondition(cond Condition, afterPut bool) error {
 		return invalid("a condition needs exactly one of violates, keeps, put and get")
 	}
 	if cond.Keeps != "" {
-		return oneOf("keeps", cond.Keeps, models)
+		return oneOf("keeps", string(cond.Keeps), anomaly.Models())
 	}
-	missing, p := checkText(`the field "missing"`, cond.Missing, 1, maxText), cmp.Or(cond.Put, cond.Get)
+	missing, p := checkText(`the sentence "missing"`, cond.Missing, 1, maxText), cmp.Or(cond.Put, cond.Get)
 	switch {
 	case p == nil:
-		return cmp.Or(oneOf("violates", cond.Violates, models), missing)
+		return cmp.Or(oneOf("violates", string(cond.Violates), anomaly.Models()), missing)
 	case cond.Put != nil && (p.Level != "" || p.Values != 0 || p.Returns != ""):
 		return invalid("a put has no level, values or returns")
 	case cond.Get != nil && p.W != "":

@@ -131,8 +131,8 @@ func (v *validator) report(err error, field string, index ...int) {
 func between(field string, n, least, most int, unit string) error {
 	switch {
 	case n == 0 && least > 0:
-		return invalid("%s is missing", field)
-	case n < least || n > most:
+		return invalid("%s is required", field)
+	case n > most:
 		return invalid("%s has %d %s; at most %d are allowed", field, n, unit, most)
 	}
 	return nil
