@@ -76,11 +76,12 @@ type lessonJSON struct {
 	Nodes       int      `json:"nodes"`       // of the cluster it needs; 0 if none
 	Undone      []string `json:"undone"`      // changes by the method that no rollback reverts
 	Remember    string   `json:"remember,omitempty"`
-	Next        string   `json:"next,omitempty"` // name of the lesson after this one
+	Next        string   `json:"next,omitempty"`  // name of the lesson after this one
+	Group       string   `json:"group,omitempty"` // of a built-in lesson
 }
 
 func lessonOf(name string, e *lab.Experiment) lessonJSON {
-	l := lessonJSON{Name: name, Title: e.Title, Description: e.Description, Tags: append([]string{}, e.Tags...), Steps: len(e.Method), Undone: append([]string{}, e.Undone()...), Remember: e.Remember, Next: lab.Next(name)}
+	l := lessonJSON{Name: name, Title: e.Title, Description: e.Description, Tags: append([]string{}, e.Tags...), Steps: len(e.Method), Undone: append([]string{}, e.Undone()...), Remember: e.Remember, Next: lab.Next(name), Group: lab.Group(name)}
 	for _, s := range e.Method {
 		if s.Activity != nil && s.Activity.Tolerance != nil {
 			l.Asserts++
@@ -105,19 +106,31 @@ func (a *app) labListCommand() *cobra.Command {
   kvctl lab list -o json`,
 		RunE: func(*cobra.Command, []string) error {
 			var lessons []lessonJSON
-			rows := [][]string{{"NAME", "STEPS", "TITLE", "TAGS"}}
 			for _, name := range lab.Lessons() {
 				e, _, err := experiment(name)
 				if err != nil {
 					return err
 				}
-				l := lessonOf(name, e)
-				lessons = append(lessons, l)
-				rows = append(rows, []string{l.Name, fmt.Sprint(l.Steps), l.Title, strings.Join(l.Tags, ", ")})
+				lessons = append(lessons, lessonOf(name, e))
 			}
-			return a.show(map[string]any{"lessons": lessons}, func() { a.table(rows) })
+			return a.show(map[string]any{"lessons": lessons}, func() { a.printLessons(lessons) })
 		},
 	}
+}
+
+// printLessons prints the names and titles of the lessons under the names of their groups.
+func (a *app) printLessons(lessons []lessonJSON) {
+	width := 0
+	for _, l := range lessons {
+		width = max(width, len(l.Name))
+	}
+	for i, l := range lessons {
+		if i == 0 || l.Group != lessons[i-1].Group {
+			fmt.Fprintln(a.out, l.Group)
+		}
+		fmt.Fprintln(a.out, wrap(fmt.Sprintf("  %-*s  ", width, l.Name), l.Title, a.proseWidth()))
+	}
+	fmt.Fprintf(a.out, "\nBegin with: kvctl lab step %s\n", lessons[0].Name)
 }
 
 func (a *app) labShowCommand() *cobra.Command {

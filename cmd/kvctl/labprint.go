@@ -20,7 +20,7 @@ func (r *labRun) done(result lab.Result) {
 		mark = r.app.mark(result.Held())
 	}
 	line := fmt.Sprintf("  %s %s%s", mark, pad(result.Name, 46), format.Duration(time.Duration(result.Duration*float64(time.Second))))
-	r.say("%s  %s", pad(line, 58), result.Outline())
+	r.say("%s  %s", pad(line, 58), result.Brief())
 	if result.Tolerated != nil && !*result.Tolerated {
 		r.say("      wanted %s", lab.Compact(result.Wanted))
 	}
@@ -29,19 +29,21 @@ func (r *labRun) done(result lab.Result) {
 	}
 }
 
-// proseWidth is the number of characters in a line of prose, unless the terminal is narrower.
-const proseWidth = 96
+// proseWidth returns the number of characters in a line of prose: 96, unless the terminal is narrower.
+func (a *app) proseWidth() int {
+	const most = 96
+	if out, ok := a.out.(*os.File); ok {
+		if columns, _, err := term.GetSize(int(out.Fd())); err == nil && columns > 0 {
+			return min(most, columns)
+		}
+	}
+	return most
+}
 
 // prose prints a paragraph at the width of the terminal. Its first line begins with prefix, and the others
 // are indented as far.
 func (r *labRun) prose(prefix, text string) {
-	width := proseWidth
-	if out, ok := r.app.out.(*os.File); ok {
-		if columns, _, err := term.GetSize(int(out.Fd())); err == nil && columns > 0 {
-			width = min(width, columns)
-		}
-	}
-	r.say("%s", onScreen(r.app.out, wrap(prefix, text, width)))
+	r.say("%s", onScreen(r.app.out, wrap(prefix, text, r.app.proseWidth())))
 }
 
 // wrap breaks text into lines of at most width characters. The first line begins with prefix, and the others

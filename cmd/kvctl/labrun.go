@@ -34,6 +34,8 @@ type labRun struct {
 	report      string // directory, or empty
 	page        string // file for the page that replays the run, or empty
 	stepping    bool
+	verbose     bool
+	asStory     bool               // the experiment has scenes, and verbose is not set
 	lines       *bufio.Scanner     // of standard input
 	recording   *lessons.Recording // nil without page
 }
@@ -58,6 +60,7 @@ func (a *app) labRunCommand(use, short string, stepping bool) *cobra.Command {
 				return &store.Error{Code: store.Invalid, Op: "lab", Msg: "--page replays a cluster, and this experiment has none", Try: "without --page"}
 			}
 			r.name, r.lines = args[0], bufio.NewScanner(a.in)
+			r.asStory = !r.verbose && slices.ContainsFunc(e.Method, beginsScene)
 			return r.run(cmd.Context(), e)
 		},
 	}
@@ -66,6 +69,7 @@ func (a *app) labRunCommand(use, short string, stepping bool) *cobra.Command {
 	f.StringVar(&r.journal, "journal", "", "another file for the journal, in the format of the Chaos Toolkit")
 	f.StringVar(&r.report, "report", "report", "directory for the report, the history and the journal, if data was read or written; empty: none")
 	f.StringVar(&r.page, "page", "", "file for a web page that replays the run, with its questions; it needs no network")
+	f.BoolVar(&r.verbose, "verbose", false, "show every step and check of a lesson, not only its story")
 	a.complete(cmd, "world", func(context.Context) []string { return []string{"demo", "procs"} })
 	cmd.ValidArgsFunction = lessonFirst
 	return cmd
@@ -138,6 +142,12 @@ func (r *labRun) conclude(j *lab.Journal, e *lab.Experiment, began time.Time) er
 }
 
 func (r *labRun) summary(j *lab.Journal, right, asked int) {
+	if r.asStory && j.Held() && len(j.NotRolledBack()) == 0 {
+		if asked > 0 {
+			r.say("\nYou answered %d of %s right.", right, format.Count(asked, "question"))
+		}
+		return
+	}
 	held := 0
 	for _, result := range j.Run {
 		if result.Tolerated != nil && *result.Tolerated {
@@ -203,7 +213,12 @@ func (r *labRun) writeFiles(j *lab.Journal, e *lab.Experiment, began time.Time) 
 	if err != nil {
 		return rep.Verdict, err
 	}
-	r.app.progress("report: %s (checkers: %s)", page, rep.Verdict.Label())
+	if r.asStory && rep.Verdict != check.Fail {
+		// These checkers judge the levels that were asked for. Their pass would seem to contradict a finding.
+		r.app.progress("\nreport: %s", page)
+	} else {
+		r.app.progress("report: %s (checkers: %s)", page, rep.Verdict.Label())
+	}
 	return rep.Verdict, writeJournal(filepath.Join(r.report, "journal.json"), j)
 }
 
@@ -257,12 +272,14 @@ func (r *labRun) watcher(e *lab.Experiment) lab.Watcher {
 		Reveal:  r.reveal,
 		Done:    r.done,
 	}
+	if r.asStory {
+		w = r.storyWatcher()
+	}
 	if r.stepping {
-		hasText := func(s lab.Step) bool { return s.Say != "" || s.Predict != nil }
-		scenes := slices.ContainsFunc(e.Method, hasText)
+		scenes := slices.ContainsFunc(e.Method, beginsScene)
 		w.Before = func(ctx context.Context, s lab.Step) error {
 			switch {
-			case scenes && !hasText(s):
+			case !beginsScene(s) && (scenes || s.Activity == nil):
 				return nil // no pause within a scene: its activities may have to run while a message is delayed
 			case scenes:
 				r.app.progress("  next (Enter)") // the activity's name could answer the question before it is asked
@@ -291,18 +308,22 @@ func (r *labRun) line(ctx context.Context) (string, error) {
 	}
 }
 
-// predict prints a question and, on a terminal, returns the user's choice. It returns an empty
-// string if there is no choice.
 func (r *labRun) predict(ctx context.Context, p lab.Prediction) string {
 	r.prose("  ? ", p.Ask)
+	return r.choose(ctx, "      ", p)
+}
+
+// choose prints the choices of a question and, on a terminal, returns the user's choice. It returns an
+// empty string if there is no choice.
+func (r *labRun) choose(ctx context.Context, indent string, p lab.Prediction) string {
 	for i, c := range p.Choices {
-		r.prose(fmt.Sprintf("      %d) ", i+1), c)
+		r.prose(fmt.Sprintf("%s%d) ", indent, i+1), c)
 	}
 	if !terminal(r.app.in) || r.app.output != "table" {
 		return ""
 	}
 	for range 3 {
-		fmt.Fprint(r.app.out, "    your guess: ")
+		fmt.Fprint(r.app.out, indent+"your answer: ")
 		text, err := r.line(ctx)
 		if err != nil || text == "" {
 			return ""
@@ -313,7 +334,7 @@ func (r *labRun) predict(ctx context.Context, p lab.Prediction) string {
 		if slices.Contains(p.Choices, text) {
 			return text
 		}
-		r.say("    type a number from 1 to %d, or Enter to skip", len(p.Choices))
+		r.say("%stype a number from 1 to %d, or Enter to skip", indent, len(p.Choices))
 	}
 	return ""
 }

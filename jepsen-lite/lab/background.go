@@ -20,6 +20,11 @@ func (r *run) start(ctx context.Context, a *Activity) {
 	r.mu.Lock()
 	r.background = append(r.background, b)
 	r.mu.Unlock()
+	if r.watch.Started != nil {
+		started := r.newResult(a)
+		started.redact(r.redactor)
+		r.watch.Started(started)
+	}
 	go func() {
 		defer close(b.done)
 		b.result = r.attempt(ctx, a)

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -198,13 +199,8 @@ func (c *call) operate(ctx context.Context, o *op) (map[string]any, error) {
 }
 
 // clientName returns the name of the person who makes a call with these arguments.
-func clientName(arguments map[string]any) string {
-	for _, word := range []string{"client", "session"} {
-		if v := arguments[word]; v != nil && v != "" {
-			return textOf(v)
-		}
-	}
-	return "Client"
+func clientName(arguments values) string {
+	return cmp.Or(arguments.text("client"), arguments.text("session"), "Client")
 }
 
 // sessionCall is the use of a session by one call, through the client of one node.

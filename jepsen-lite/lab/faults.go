@@ -277,6 +277,7 @@ func transfer(ctx context.Context, c *call) (any, error) {
 	if why != "" {
 		return nil, &store.Error{Code: store.Unavailable, Op: "transfer-leader", Keyspace: k.Name, Msg: why}
 	}
+	c.connect(ctx, false) // to the new leader
 	return to[0], nil
 }
 

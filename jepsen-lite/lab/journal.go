@@ -72,6 +72,8 @@ type Result struct {
 	Name, Type string         `json:"-"`
 	Wanted     any            `json:"-"` // the tolerance, as written in the file
 	Arguments  map[string]any `json:"-"` // of a function of the provider kv, with the values of the configuration
+
+	awaited *Result // of the function await: the result of the activity in the background
 }
 
 // Guess is a prediction with the choice that the user made.

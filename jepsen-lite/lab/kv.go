@@ -300,12 +300,7 @@ func functionNamed(name string) *function {
 func sortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // text returns an argument as text, or "" if it is missing.
-func (c *call) text(name string) string {
-	if v := c.given[name]; v != nil {
-		return textOf(v)
-	}
-	return ""
-}
+func (c *call) text(name string) string { return c.given.text(name) }
 
 func (c *call) boolean(name string) bool { return c.given[name] == true }
 

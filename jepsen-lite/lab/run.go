@@ -29,7 +29,10 @@ type Watcher struct {
 	Reveal func(Guess)
 	// Before is called before each step of the method. An error ends the method.
 	Before func(ctx context.Context, s Step) error
-	Done   func(Result)
+	// Started is called when an activity begins in the background, with a result that has no answer yet.
+	// Done is called for it at the end of the method.
+	Started func(Result)
+	Done    func(Result)
 	// Operation is called when an operation on data begins, with its ID in the history and the name of its
 	// client. The operation uses the returned context, and calls done with its answer. Activities in the
 	// background call it concurrently.
@@ -98,6 +101,7 @@ func (e *Experiment) Run(ctx context.Context, o Options) (*Journal, error) {
 		if err := r.world.create(ctx, e.Needs); err != nil {
 			return nil, err
 		}
+		r.connect(ctx, true)
 	}
 	r.runPhases(ctx)
 	if r.world != nil {
@@ -284,9 +288,18 @@ func (r *run) reportResult(result Result) {
 	}
 }
 
+// newResult returns the result of an activity that has not run yet.
+func (r *run) newResult(a *Activity) Result {
+	result := Result{Activity: a.document, Name: a.Name, Type: a.Type, Status: succeeded}
+	if p, ok := a.provider.(*kvProvider); ok {
+		result.Arguments, _ = r.config.fill(p.arguments).(map[string]any)
+	}
+	return result
+}
+
 // attempt runs an activity with its pauses and compares the answer with the tolerance.
 func (r *run) attempt(ctx context.Context, a *Activity) (result Result) {
-	result = Result{Activity: a.document, Name: a.Name, Type: a.Type, Status: succeeded}
+	result = r.newResult(a)
 	before, after, err := r.pauses(a)
 	wait(ctx, before)
 	began := time.Now()
@@ -305,9 +318,6 @@ func (r *run) attempt(ctx context.Context, a *Activity) (result Result) {
 		result.fail(err)
 		return result
 	}
-	if p, ok := a.provider.(*kvProvider); ok {
-		result.Arguments, _ = r.config.fill(p.arguments).(map[string]any)
-	}
 	output, err := a.provider.do(ctx, r)
 	result.Output = canonical(output)
 	if err == nil && ctx.Err() != nil {
@@ -316,6 +326,9 @@ func (r *run) attempt(ctx context.Context, a *Activity) (result Result) {
 	if err != nil {
 		result.fail(err)
 		return result
+	}
+	if b := r.inBackground(values(result.Arguments).text("activity")); b != nil && result.Function() == "await" {
+		result.awaited = &b.result
 	}
 	if a.Tolerance == nil {
 		return result

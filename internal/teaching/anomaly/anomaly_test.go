@@ -100,7 +100,7 @@ func TestViolations(t *testing.T) {
 		{ReadYourWrites, "Bob n3 put siblings/k b covers=; Ada n1 put siblings/k a covers=; Ada n3 get siblings/k b", "Ada had written a, but then got b.", []int64{2, 3}},
 		{MonotonicReads, "W n1 put lww/k 0; W n1 put lww/k 1; Bob n1 get lww/k 1; Bob n3 get lww/k 0", "Bob had seen 1, but then got 0.", []int64{3, 4}},
 		{Causal, "Ada n1 put lww/q why; Bob n1 get lww/q why; Bob n2 put cp/r because; Eve n3 get cp/r because; Eve n3 get lww/q -",
-			"Ada wrote why; Bob saw why and wrote because; Eve saw because, but then Eve got nothing for lww/q.", []int64{1, 2, 3, 4, 5}},
+			"Ada wrote why; Bob saw why and wrote because; Eve saw because, but then got nothing for lww/q.", []int64{1, 2, 3, 4, 5}},
 		{NoLostWrites, "cut; Ada n1 put lww/k a; Bob n3 put lww/k b; heal; Bob n3 get lww/k b",
 			"Ada's write of a was acknowledged, but Bob replaced it with b without seeing it.", []int64{1, 2, 3}},
 		{NoLostWrites, "W n1 put cp/k 0; Ada n1 get cp/k 0; Bob n1 get cp/k 0; Ada n1 put cp/k 1; Bob n1 put cp/k 2; Eve n2 get cp/k 2",

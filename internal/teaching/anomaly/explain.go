@@ -63,7 +63,11 @@ func explain(model Model, proof, all []history.Op) Finding {
 		return violation(model, fmt.Sprintf("%s began after %s had %s, and got %s.", last.Session, first.Session, participle(first), result(last)), rest...)
 	case model == Causal && isRead(last) && len(rest) > 1:
 		chain := withCauses(rest, all)
-		return violation(model, narrate(chain[:len(chain)-1])+", but then "+last.Session+" got "+resultFor(last)+".", chain...)
+		reader := last.Session + " "
+		if chain[len(chain)-2].Session == last.Session {
+			reader = ""
+		}
+		return violation(model, narrate(chain[:len(chain)-1])+", but then "+reader+"got "+resultFor(last)+".", chain...)
 	}
 	return violation(model, "These answers do not fit together: "+narrate(proof)+".", proof...)
 }
@@ -119,11 +123,11 @@ func narrate(ops []history.Op) string {
 func pastTense(op history.Op) string {
 	switch {
 	case op.Kind == history.Delete:
-		return "deleted " + short(keyOf(op))
+		return "deleted " + Shorten(keyOf(op))
 	case op.Kind == history.CAS:
-		return fmt.Sprintf("changed %s to %s", short(op.Expect), short(op.Call.Value))
+		return fmt.Sprintf("changed %s to %s", quote(op.Expect), quote(op.Call.Value))
 	case !isRead(op):
-		return "wrote " + short(op.Call.Value)
+		return "wrote " + quote(op.Call.Value)
 	case len(op.Values) == 0:
 		return "got " + resultFor(op)
 	}
@@ -135,7 +139,7 @@ func participle(op history.Op) string {
 	case op.Kind == history.Delete:
 		return "deleted the key"
 	case !isRead(op):
-		return "written " + short(op.Call.Value)
+		return "written " + quote(op.Call.Value)
 	case len(op.Values) == 0:
 		return "seen that the key was deleted"
 	}
@@ -146,7 +150,7 @@ func participle(op history.Op) string {
 func result(r history.Op) string {
 	var values []string
 	for _, v := range r.Values[:min(len(r.Values), maxNarrated)] {
-		values = append(values, short(v))
+		values = append(values, quote(v))
 	}
 	if len(values) == 0 {
 		return "nothing"
@@ -155,19 +159,23 @@ func result(r history.Op) string {
 }
 
 // resultFor is like result, and names the key.
-func resultFor(r history.Op) string { return result(r) + " for " + short(keyOf(r)) }
+func resultFor(r history.Op) string { return result(r) + " for " + Shorten(keyOf(r)) }
 
-// short returns the beginning of a value, without the dots with which an experiment pads it. A value that
-// is not a single word is quoted.
-func short(value string) string {
+// Shorten returns the beginning of a value, without the dots with which an experiment pads it.
+func Shorten(value string) string {
 	const most = 40
-	if trimmed := strings.TrimRight(value, "."); len(value) > most && trimmed != "" {
+	if trimmed := strings.TrimRight(value, "."); len(value) > most && len(value)-len(trimmed) > len("...") && trimmed != "" {
 		value = trimmed
 	}
 	if runes := []rune(value); len(runes) > most {
-		value = string(runes[:most]) + "…"
+		return string(runes[:most]) + "…"
 	}
-	if value == "" || value == "nothing" || strings.ContainsAny(value, " ,;.?!\n") {
+	return value
+}
+
+// quote returns a value for a sentence. It is in quotation marks unless it is a single word.
+func quote(value string) string {
+	if value = Shorten(value); value == "" || value == "nothing" || strings.ContainsAny(value, " ,;.?!\n") {
 		return "“" + value + "”"
 	}
 	return value
