@@ -3,6 +3,8 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +17,7 @@ func TestStepWaitsBeforeEachScene(t *testing.T) {
 	const does = "type: action, name: a, provider: {type: process, path: 'true'}}\n"
 	for method, waits := range map[string]int{
 		"  - {say: one, " + does + "  - {" + does + "  - {say: two, " + does: 2,
-		"  - {" + does + "  - {" + does + "  - {" + does:                     3, // there are no scenes
+		"  - {" + does + "  - clear: true\n  - {" + does + "  - {" + does:    3, // there are no scenes
 	} {
 		file := filepath.Join(t.TempDir(), "x.yaml")
 		if err := os.WriteFile(file, []byte("title: t\ndescription: d\nmethod:\n"+method), 0o600); err != nil {
@@ -54,7 +56,7 @@ func TestLabTellsWhatItCannotWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, stdout, stderr := quiet(nil)
-	if status := a.execute(t.Context(), []string{"lab", "run", "paused-leader", "--report", file}); status == 0 || !strings.Contains(stdout.String(), "assertions held") || !strings.Contains(stderr.String(), "report") {
+	if status := a.execute(t.Context(), []string{"lab", "run", "paused-leader", "--verbose", "--report", file}); status == 0 || !strings.Contains(stdout.String(), "assertions held") || !strings.Contains(stderr.String(), "report") {
 		t.Errorf("status %d\n%s%s", status, stdout, stderr)
 	}
 }
@@ -69,7 +71,7 @@ func TestLabRunWritesAPageOfTheRun(t *testing.T) {
 		t.Fatalf("status %d\n%s%s", status, stdout, stderr)
 	}
 	page, err := os.ReadFile(file)
-	if err != nil || len(page) > 2<<20 || !strings.Contains(string(page), `"kind":"state"`) || strings.Contains(string(page), `src="`) {
+	if err != nil || len(page) > 2<<20 || !strings.Contains(string(page), `"states":[{`) || strings.Contains(string(page), `src="`) {
 		t.Errorf("%d bytes, %v", len(page), err)
 	}
 	a, stdout, stderr = quiet(nil)
@@ -108,7 +110,110 @@ func TestExperimentOfTheManualRuns(t *testing.T) {
 	}
 	a, stdout, stderr := quiet(nil)
 	status := a.execute(t.Context(), []string{"lab", "run", file, "--report", ""})
-	if status != 0 || !strings.Contains(stdout.String(), "✓ get notes/plan (eventual) at n3") {
+	if status != 0 || !strings.Contains(stdout.String(), "at n3, level eventual: gets “old”") {
 		t.Errorf("status %d\n%s%s", status, stdout, stderr)
+	}
+}
+
+const staleLesson = `
+title: A stale read
+description: n3 misses a write.
+remember: A cut node can be stale.
+cluster: {nodes: 3, keyspaces: [{name: notes, mode: ap, conflict: lww}]}
+steady-state-hypothesis: {title: all is well, probes: [{ready: {}, tolerance: true}]}
+method:
+  - {name: secret name, put: {at: n1, key: notes/plan, value: old, w: all, client: Ada, timeout: 30s}, background: true}
+  - await: {activity: secret name, within: 30s}
+  - {say: The cable breaks., cut: "n1,n2<->n3"}
+  - put: {at: n1, key: notes/plan, value: new, client: Ada, timeout: 30s}
+  - predict: {ask: "What does Bob get?", choices: [old, new], answer: old, why: n3 is cut off.}
+    get: {at: n3, key: notes/plan, level: eventual, client: Bob, timeout: 30s}
+    tolerance: {value: old}
+  - {check: {model: linearizable}, tolerance: {violated: true}}
+  - check: {claims: [linearizable]}
+rollbacks: [heal]
+`
+
+const staleStory = `A stale read
+  n3 misses a write.
+
+  - Ada writes “old” to notes/plan at n1, w=all …
+  - Ada writes “old” to notes/plan at n1, w=all: done (T).
+
+The cable breaks.
+
+  - Messages between n1 or n2 and n3 are lost.
+  - Ada writes “new” to notes/plan at n1: done (T).
+
+Question: What does Bob get?
+  1) old
+  2) new
+
+  - Bob reads notes/plan at n3, level eventual: gets “old” (T).
+
+Answer: old. n3 is cut off.
+
+Checker: Not linearizable. Bob began after Ada had written new, and got old.
+
+Remember: A cut node can be stale.
+`
+
+// runLabText runs kvctl lab with a command and its flags on a file with the text.
+func runLabText(t *testing.T, text string, args ...string) (status int, stdout, stderr string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "x.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a, out, errs := quiet(nil)
+	status = a.execute(t.Context(), slices.Concat([]string{"lab"}, args, []string{file}))
+	return status, out.String(), errs.String()
+}
+
+func TestLessonIsToldAsAStory(t *testing.T) {
+	status, stdout, stderr := runLabText(t, staleLesson, "run", "--report", t.TempDir())
+	if got := regexp.MustCompile(`\([\d.]+m?s\)`).ReplaceAllString(stdout, "(T)"); status != 0 || got != staleStory || strings.Contains(stderr, "checkers") {
+		t.Errorf("status %d\n%s%s", status, stdout, stderr)
+	}
+}
+
+func TestChecksAreShownOnlyIfNeeded(t *testing.T) {
+	const (
+		head  = "title: t\ndescription: d\n"
+		holds = "steady-state-hypothesis: {title: h, probes: [{type: probe, name: health, provider: {type: process, path: 'true'}, tolerance: 0}]}\n"
+	)
+	for name, c := range map[string]struct {
+		text   string
+		flags  []string
+		status int
+		shown  bool
+	}{
+		"story":        {head + holds + "method: [{say: s}]", nil, 0, false},
+		"verbose":      {head + holds + "method: [{say: s}]", []string{"--verbose"}, 0, true},
+		"no story":     {head + holds + "method: [{ref: health}]", nil, 0, true},
+		"failed check": {head + strings.Replace(holds, "true", "false", 1) + "method: [{say: s}]", nil, 7, true},
+	} {
+		status, stdout, stderr := runLabText(t, c.text, append([]string{"run", "--report", ""}, c.flags...)...)
+		if status != c.status || strings.Contains(stdout, "health") != c.shown {
+			t.Errorf("%s: status %d\n%s%s", name, status, stdout, stderr)
+		}
+	}
+}
+
+func TestWrongAnswerKeyFailsVerifyAndRun(t *testing.T) {
+	wrong := strings.Replace(staleLesson, "answer: old", "answer: new", 1)
+	if status, _, stderr := runLabText(t, wrong, "verify"); status != 2 || !strings.Contains(stderr, `the answer key "new" is wrong`) {
+		t.Errorf("verify: status %d\n%s", status, stderr)
+	}
+	if status, stdout, _ := runLabText(t, wrong, "run", "--report", ""); status != 7 || !strings.Contains(strings.Join(strings.Fields(stdout), " "), `the answer key "new" is wrong`) {
+		t.Errorf("run: status %d\n%s", status, stdout)
+	}
+}
+
+func TestLabListShowsGroups(t *testing.T) {
+	a, stdout, _ := quiet(nil)
+	status := a.execute(t.Context(), []string{"lab", "list"})
+	if want := regexp.MustCompile(`(?s)^Main path\n  cap .*\nMore\n.*\nOperations\n`); status != 0 || !want.MatchString(stdout.String()) {
+		t.Errorf("status %d\n%s", status, stdout)
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/localcluster"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 )
 
@@ -29,18 +27,7 @@ func runMethod(t *testing.T, method string, check func(*testing.T, *lab.Journal)
 	if err != nil {
 		t.Fatal(err)
 	}
-	linktest.Bubble(t, func(t *testing.T) {
-		c, err := localcluster.NewMemory(t.Context(), e.Needs.Memory())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		j, err := e.Run(t.Context(), lab.Options{Cluster: c})
-		if err != nil {
-			t.Fatal(err)
-		}
-		check(t, j)
-	})
+	check(t, virtual(t, e))
 }
 
 func allHeld(t *testing.T, j *lab.Journal) {
