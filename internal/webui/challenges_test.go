@@ -47,12 +47,12 @@ func TestStudentSolvesEachChallenge(t *testing.T) {
 			p := openView(t, browser(t), serveChallenges(t, all), "#challenges/"+all[0].Name, size)
 			for _, c := range all {
 				p.waitChallenge(c.Name)
-				p.press("#task-help", "\r")
-				p.checkScreen(c.Name + "-hint")
-				p.press("#task-help", "\r")
+				p.clickOn("#task-help")
+				p.waitFor(`document.querySelector("#task-hint").checkVisibility()`)
+				p.clickOn("#task-help")
 				p.playChallenge(c.Name, solutions[c.Name], "solved")
 				p.checkScreen(c.Name)
-				p.press("#task-next", "\r")
+				p.clickOn("#task-next")
 			}
 			p.waitText("#challenge-list", "Solved: 10 of 10.")
 			p.checkView("challenges")
@@ -148,6 +148,14 @@ func knownAttempts(t *testing.T, file string) map[string][]challenge.Action {
 	return actions
 }
 
+// clickOn clicks an element, which must be visible.
+func (p *tab) clickOn(selector string) {
+	p.t.Helper()
+	if !evaluate[bool](p, fmt.Sprintf(`((e) => e?.checkVisibility() ? (e.click(), true) : false)(document.querySelector(%q))`, selector)) {
+		p.t.Fatalf("%s is not visible", selector)
+	}
+}
+
 // waitChallenge waits until a challenge is open and takes actions.
 func (p *tab) waitChallenge(name string) {
 	p.t.Helper()
@@ -173,7 +181,7 @@ func (p *tab) playChallenge(name string, actions []challenge.Action, want string
 				evaluate[bool](p, fmt.Sprintf(`(document.querySelectorAll('%s [name=%q]').forEach((menu) => { menu.value = %q; }), true)`, within, menu, value))
 			}
 		}
-		p.press(fmt.Sprintf(`%s [data-do=%q]`, within, strings.TrimSpace(string(a.Do)+" "+argument)), "\r")
+		p.clickOn(fmt.Sprintf(`%s [data-do=%q]`, within, strings.TrimSpace(string(a.Do)+" "+argument)))
 		p.waitChallenge(name)
 	}
 	if got := evaluate[string](p, `document.querySelector("#task-result").dataset.status`); got != want {

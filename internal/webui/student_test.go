@@ -103,7 +103,7 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 	w := demo(t)
 	w.lead(t, "orders", "n1")
 	p := openView(t, browser(t), w.at, "", wideWindow)
-	p.waitText(`#first-picture [data-node="n1"]`, "★")
+	p.waitFor(`document.querySelector('#first-picture [data-node="n1"][data-leader]') !== null`)
 	p.press("#first-network", "\r")
 	p.waitText("#net", "n1,n2,n3 | n4,n5") // the leader stays with the majority
 
@@ -112,7 +112,8 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 	p.waitText(cardOf("Bob"), "uses n3")
 	w.post(t, "links", `{"do": "heal"}`)
 	w.post(t, "node", `{"do": "kill", "node": "n5"}`)
-	p.waitText(cardOf("Bob"), "uses n4")
+	p.waitText("#first-guide", "n5 does not answer.")
+	w.post(t, "node", `{"do": "restart", "node": "n5"}`)
 
 	p.press("#first-cp", kb.ArrowRight)
 	w.post(t, "op", `{"do": "put", "at": "n1", "client": "other", "keyspace": "carts", "key": "lunch", "value": "<img src=x>", "blind": true}`)

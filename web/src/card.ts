@@ -37,7 +37,7 @@ export class Card {
     const took = duration(e.ms), chips = (e.do === "put" ? [e.value ?? ""] : e.values ?? []).map((v) => this.palette.chip(v));
     if (e.outcome === "ok" && e.do === "put") this.tell("ok", h("strong", {}, "✓ Wrote"), " ", ...chips, ` in ${took}`);
     else if (e.outcome === "ok") this.tell("ok", h("strong", {}, "✓ Read"), " ", ...(chips.length > 0 ? chips : ["no value"]), ` in ${took}`);
-    else if (e.outcome === "unknown" && e.do === "put") this.tell("unknown", h("strong", {}, "? Unknown"), ` after ${took}. ${reason(e, state)} `, ...chips, " may be written or not.");
+    else if (e.outcome === "unknown" && e.do === "put") this.tell("unknown", h("strong", {}, "? Unknown"), ` after ${took}. ${reason(e, state)} `, ...chips, " may still be written.");
     else this.tell("fail", h("strong", {}, e.do === "put" ? "✕ Put refused" : "✕ Get refused"), ` after ${took}. ${reason(e, state)}`);
   }
 
@@ -56,7 +56,7 @@ export function offer(button: HTMLElement, value: string, palette: Palette): voi
 
 // reason explains why an operation has failed.
 function reason(e: Exchange, state: ClusterState | undefined): string {
-  if (state?.nodes.find((n) => n.id === e.node)?.down) return `${e.node} is stopped.`;
+  if (state?.nodes.find((n) => n.id === e.node)?.down) return `${e.node} does not answer.`;
   switch (e.code) {
     case "SessionUnreachable": return `${e.node} does not have a value that this client has already seen.`;
     case "NotReplicated": return "Too few nodes confirmed the write.";

@@ -3,7 +3,7 @@ import { KeyView, Keyspace, Refused, Reply, State, ask } from "./api";
 import { Card, offer } from "./card";
 import { each, h, say } from "./dom";
 import { Mode, guide } from "./guide";
-import { side } from "./links";
+import { between, side } from "./links";
 import { clusterState } from "./live";
 import { Palette } from "./palette";
 import { drawPicture } from "./picture";
@@ -11,14 +11,14 @@ import { Operation, Session, begin, inTurn, person, replace, send } from "./sess
 
 const key = "lunch";
 const keyspaces: Record<Mode, string> = { cp: "orders", ap: "carts" }; // as in kvctl demo
-const dishes = ["pizza", "soup", "rice", "salad", "pasta", "sushi", "curry", "taco"];
+const dishes = ["pizza", "soup", "rice", "taco", "curry", "fish", "bread", "eggs", "pasta", "salad"];
 const maxChoices = 3; // values of a conflict that have a button
 const retryMS = 1500; // pause before a replica that did not answer is asked again
 
 interface Client {
   session: Session;
   node: string;
-  next: number; // number of the value that it puts next: see dish
+  next: number; // number of the dish that it puts next; one client has the even numbers
   outcome?: string; // of its last put since the network or the mode changed
   card: Card;
   put: HTMLElement;
@@ -30,7 +30,7 @@ let held: KeyView | undefined; // the key at each replica
 let mode: Mode = "cp";
 const tried = new Set<Mode>();
 
-const palette = new Palette(dishes);
+const palette = new Palette();
 const clients = [newClient("Ada", 0), newClient("Bob", 1)] as const;
 const network = h("button", { type: "button", id: "first-network", click: () => void cutOrHeal() });
 const fact = h("span"), next = h("strong"), choices = h("span", { class: "keep" });
@@ -67,7 +67,7 @@ function numberOf(value: string): number {
 }
 
 const keyspace = (s: State, m = mode): Keyspace | undefined => s.keyspaces.find((k) => k.name === keyspaces[m] && k.mode === m);
-const running = (s: State) => s.nodes.filter((n) => n.state !== "unreachable").map((n) => n.id);
+const separated = (s: State, a: string, b: string) => a !== b && between(s, a, b).cut > 0;
 const isCut = (s: State) => s.rules.some((r) => r.action !== "pass");
 const replicas = () => held?.replicas.filter((r) => r.answers).map((r) => ({ node: r.node, values: r.values.map((v) => v.text).sort() })) ?? [];
 
@@ -79,8 +79,8 @@ export function open(): void {
 export function show(s: State): void {
   if (state?.net !== s.net) for (const c of clients) c.outcome = undefined;
   state = s;
-  // The clients use the first and the last node that run, on different sides if there are several.
-  const nodes = running(s), near = side(s, nodes[0] ?? ""), far = nodes.filter((n) => !near.includes(n));
+  // The clients use the first and the last node, on different sides if there are several.
+  const nodes = s.nodes.map((n) => n.id), far = nodes.filter((n) => separated(s, nodes[0]!, n));
   move(clients[0], nodes[0]);
   move(clients[1], far.at(-1) ?? nodes.at(-1));
   open();
@@ -126,9 +126,9 @@ function draw(): void {
   if (!state || view.hidden) return;
   const exists = keyspace(state) !== undefined;
   if (!exists) held = undefined;
-  const newest = Math.max(-1, ...replicas().flatMap((r) => r.values.map(numberOf)));
+  const used = replicas().flatMap((r) => r.values.map(numberOf));
   for (const c of clients) {
-    if (newest - c.next >= 0) c.next += 2 * (Math.floor((newest - c.next) / 2) + 1); // the page was reloaded, or the other client is ahead
+    c.next = Math.max(c.next, ...used.filter((n) => n % 2 === c.next % 2).map((n) => n + 2)); // the page may have been reloaded
     offer(c.put, dish(c.next), palette);
     say(c.where, `uses ${c.node}`);
   }
@@ -144,10 +144,11 @@ function draw(): void {
 // advise shows a conflict if a replica has one, and otherwise the next step.
 function advise(s: State): void {
   const all = replicas(), conflict = all.find((r) => r.values.length > 1);
-  if (conflict && !isCut(s)) return tell("Conflict: each write was made without seeing the other, so the nodes keep both.", "Choose one:", conflict);
-  const majority = running(s).map((n) => side(s, n)).find((nodes) => 2 * nodes.length > s.nodes.length);
+  if (conflict && !isCut(s)) return tell("Conflict: neither write saw the other, so the nodes keep both values.", "Choose one:", conflict);
+  const majority = s.nodes.map((n) => side(s, n.id)).find((nodes) => 2 * nodes.length > s.nodes.length);
   tell(...guide({
-    mode, tried, cut: isCut(s), separated: !side(s, clients[0].node).includes(clients[1].node),
+    mode, tried, cut: isCut(s), separated: separated(s, clients[0].node, clients[1].node),
+    silent: s.nodes.find((n) => n.state === "unreachable" && clients.some((c) => c.node === n.id))?.id,
     electing: mode === "cp" && majority !== undefined && keyspace(s)!.groups.some((g) => !majority.includes(g.leader ?? "")),
     hasValue: all.some((r) => r.values.length > 0), agree: new Set(all.map((r) => JSON.stringify(r.values))).size === 1,
     puts: clients.map((c) => ({ client: c.session.name, outcome: c.outcome })),
@@ -209,7 +210,7 @@ function answered(c: Client, o: Operation, reply: Reply): void {
   const outcome = reply.outcome as "ok" | "fail" | "unknown", values = reply.values.map((v) => v.text);
   c.card.show({ do: o.do, node: o.at, key: `${o.keyspace}/${o.key}`, value: o.value, outcome, code: reply.error?.code, values, ms: reply.took_ms }, clusterState(state!, []));
   if (o.do === "put") c.outcome = outcome;
-  if (isCut(state!) && clients.every((each) => each.outcome)) tried.add(mode);
+  if (isCut(state!) && clients.every((other) => other.outcome)) tried.add(mode);
 }
 
 const student = person("You");

@@ -7,6 +7,7 @@ export interface Situation {
   mode: Mode;
   cut: boolean; // a link is cut
   separated: boolean; // the nodes of the two clients cannot reach each other
+  silent?: string; // the node of a client, if it does not answer
   electing: boolean; // the majority has no leader
   hasValue: boolean; // a node holds a value
   agree: boolean; // all nodes hold the same values
@@ -17,6 +18,7 @@ export interface Situation {
 
 // guide returns what has happened, and the next step.
 export function guide(s: Situation): [fact: string, next: string] {
+  if (s.silent) return [`${s.silent} does not answer.`, "If it is stopped, restart it in the Console."];
   if (!s.cut) return whole(s);
   if (!s.separated) return ["Some links are cut, but not between the two clients.", "Heal the network."];
   if (s.electing) return ["The majority has no leader yet.", "Wait until it elects one."];

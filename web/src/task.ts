@@ -24,12 +24,11 @@ const place = h("div", { id: "task-board" }), diagram = h("div", { id: "task-dia
 const verdict = h("h2"), sentence = h("p"), remember = h("p", { class: "remember" });
 const problem = h("p", { class: "error", role: "alert" });
 const next = h("a", { id: "task-next", class: "button" });
-const result = h("div", { id: "task-result" },
-  h("div", { class: "words" }, h("div", { role: "status" }, verdict, sentence, remember), problem), diagram,
-  h("div", { class: "buttons" }, h("button", { type: "button", id: "task-again", click: again }, "Start again"), handInButton("task-save"), next));
+const result = h("div", { id: "task-result" }, h("div", { class: "words" }, h("div", { role: "status" }, verdict, sentence, remember), problem), diagram);
+const buttons = h("div", { class: "buttons" }, h("button", { type: "button", id: "task-again", click: again }, "Start again"), handInButton("task-save"), next);
 const content = h("div", { class: "content" }, h("div", { class: "banner" }, h("p", {}, "Your task: ", task), hintButton, hint), place, result);
 
-export const view = h("div", { id: "task", class: "view", role: "main", hidden: true }, h("div", { class: "bar-of-tools" }, title, position), content);
+export const view = h("div", { id: "task", class: "view", role: "main", hidden: true }, h("div", { class: "bar-of-tools" }, title, position, buttons), content);
 
 let wanted = ""; // name of the challenge in the URL
 
@@ -38,13 +37,13 @@ export async function open(name: string): Promise<void> {
   wanted = name;
   if (visit?.challenge.name === name && visit.attempt) return;
   visit = undefined;
-  content.hidden = true;
+  content.hidden = buttons.hidden = true;
   const all = await allChallenges(), index = all.findIndex((c) => c.name === name), challenge = all[index], after = all[index + 1];
   if (wanted !== name) return;
   say(title, challenge?.title ?? "The server has no such challenge.");
-  say(position, challenge ? `Challenge ${index + 1} of ${all.length}` : "");
+  say(position, challenge ? `${index + 1} of ${all.length}` : "");
   if (!challenge) return;
-  content.hidden = false;
+  content.hidden = buttons.hidden = false;
   say(task, challenge.task);
   say(hint, challenge.hint);
   showHint(false);
@@ -132,6 +131,7 @@ function show({ challenge, board, attempt }: Visit): void {
 
 function tell(status: "busy" | "open" | "solved", heading: string, reason: string, note: string): void {
   result.dataset.status = status;
+  next.classList.toggle("suggested", status === "solved");
   say(verdict, heading);
   say(sentence, reason);
   say(remember, note);
