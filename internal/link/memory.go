@@ -32,7 +32,6 @@ type Network struct {
 	lives map[string]uint64    // how many endpoints a name has had
 	dials map[route]uint64     // how many connections a route has had
 
-	observer observer
 }
 
 // NewNetwork returns an empty network.
@@ -102,8 +101,8 @@ func (n *Network) pair(r route, rules *Rules) (here, there *conn) {
 		l.latency, l.jitter = n.cfg.Latency, n.cfg.Jitter
 	}
 	back := route{r.to, r.from, r.kind}
-	out := &pipe{route: r, rules: rules, line: l, late: true, rng: l.rng(r, count), observer: &n.observer}
-	in := &pipe{route: back, rules: rules, line: l, late: true, rng: l.rng(back, ^count), observer: &n.observer}
+	out := &pipe{route: r, rules: rules, line: l, late: true, rng: l.rng(r, count)}
+	in := &pipe{route: back, rules: rules, line: l, late: true, rng: l.rng(back, ^count)}
 	return &conn{in: in, out: out}, &conn{in: out, out: in}
 }
 

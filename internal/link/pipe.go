@@ -29,8 +29,6 @@ type pipe struct {
 	line  line
 	late  bool // whether this half serves delays; of a real connection only the sending half does
 
-	observer *observer // nil: nobody sees the bytes
-
 	mu              sync.Mutex
 	rng             *rand.Rand
 	queue           []chunk
@@ -51,13 +49,10 @@ type pipe struct {
 // holds them back.
 type chunk struct {
 	data  []byte
-	end   error     // io.EOF or ECONNRESET; nil for bytes
-	sent  time.Time // when it was written; the zero time if it was offered
+	end   error // io.EOF or ECONNRESET; nil for bytes
 	at    time.Time
 	turn  time.Duration // that it comes later, as long as the link is narrow
 	noted bool          // counted as held
-
-	stopped bool // an observer knows that a rule stopped it
 }
 
 // due returns when the chunk can be read. Chunks that wait for a narrow link go on at once when it
@@ -153,7 +148,6 @@ func (p *pipe) take(b []byte, v Verdict) (n int, until time.Time, err error) {
 			head.noted = true
 			p.rules.noteHeld()
 		}
-		p.reportStopped()
 		return 0, p.readBy, errWait
 	case now.Before(head.due(v)):
 		return 0, sooner(p.readBy, head.due(v)), errWait
@@ -161,9 +155,6 @@ func (p *pipe) take(b []byte, v Verdict) (n int, until time.Time, err error) {
 		return 0, until, head.end
 	}
 	n = copy(b, head.data)
-	if n == len(head.data) {
-		p.reportArrived(head)
-	}
 	p.consume(n)
 	return n, until, nil
 }
@@ -226,7 +217,7 @@ func (p *pipe) put(b []byte, v Verdict) (int, error) {
 	n := min(len(b), window-p.size)
 	if n > 0 {
 		late, turn := p.delay(v, n)
-		p.push(chunk{data: bytes.Clone(b[:n]), sent: now, at: now.Add(late), turn: turn}, n, v)
+		p.push(chunk{data: bytes.Clone(b[:n]), at: now.Add(late), turn: turn}, n, v)
 	}
 	if n < len(b) {
 		return n, errWait
@@ -259,9 +250,6 @@ func (p *pipe) offer(b []byte) bool {
 func (p *pipe) push(c chunk, n int, v Verdict) {
 	p.queue = append(p.queue, c)
 	p.size += n
-	if v.Action == Hole {
-		p.reportStopped()
-	}
 	if len(p.queue) > 1 || p.reading == 0 {
 		return
 	}

@@ -321,9 +321,6 @@ func (m *Memory) SetFaults(_ context.Context, rules []link.Rule) error {
 	return m.net.Rules().Set(rules)
 }
 
-// Observe calls see with every message between nodes, as link.Network.Observe does.
-func (m *Memory) Observe(see func(link.Message)) { m.net.Observe(see) }
-
 // Kill ends a node like a crash. It cuts the node's links first, so that the node sends nothing
 // more. Then it copies the disk without what was not synced. Whatever the ending node still writes
 // is lost.
