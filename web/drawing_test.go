@@ -116,6 +116,7 @@ func TestDrawings(t *testing.T) {
 		"RulesBecomeLinks":               rulesBecomeLinks,
 		"ValuesKeepTheirColour":          valuesKeepTheirColour,
 		"BarsShowAnswers":                barsShowAnswers,
+		"MessagesFollowTheHeal":          messagesFollowTheHeal,
 		"UntilRevealsWithoutMoving":      untilRevealsWithoutMoving,
 		"NarrowDiagramScrollsToTheEnd":   narrowDiagramScrollsToTheEnd,
 		"MarkupStaysText":                markupStaysText,
@@ -212,6 +213,15 @@ func barsShowAnswers(p drawings) {
 	p.draw(`diagram({ops: [2, 3], until: 62500})`)
 	p.expect(messages, "n1 n2 lost")
 	p.expect(texts("[data-network]"), "cut: n1 | n2 n3")
+}
+
+// A heal and the messages that it lets through have the same time.
+func messagesFollowTheHeal(p drawings) {
+	p.draw(`const run = story();
+		run.messages.push({op: 1, from: "n2", to: "n1", sent: 69000, arrived: 69000, value: "sent"});
+		diagram({run})`)
+	const left = `document.querySelector(%q).getBBox().x`
+	p.expect(fmt.Sprintf(left+" > "+left+" - 1", "[data-message='1'][data-to=n1]:not([data-lost]) .shaft", ".healed .change"), "true")
 }
 
 func untilRevealsWithoutMoving(p drawings) {

@@ -41,7 +41,7 @@ export class Axis {
     const spans = this.needs.map((n) => [index.get(n.from)!, index.get(n.to)!, n.room] as const).sort((a, b) => a[1] - a[0] - (b[1] - b[0]));
     for (const span of spans) widen(...span);
     const needed = sum(gaps);
-    const stretch = Math.max(1, Math.min(1.35, length / needed));
+    const stretch = Math.max(1, Math.min(1.5, length / needed));
     gaps.forEach((gap, i) => { gaps[i] = gap * stretch; });
     gaps[gaps.length - 1] += Math.max(0, length - needed * stretch);
     gaps.forEach((gap, i) => { moments[i + 1].x = moments[i].x + gap; });

@@ -1,5 +1,5 @@
 // The space-time diagram of some operations of a run.
-import { Bar, barPadding, clientArrows, cracks, footerHeight, Layout, layOut, networkLabel } from "./diagramlayout";
+import { Bar, barPadding, clientArrows, cracks, footerHeight, Layout, layOut, networkLabel, scrollbarHeight } from "./diagramlayout";
 import { h, set, svg } from "./dom";
 import { Holding, NodeHistory, Period } from "./events";
 import { keyName } from "./network";
@@ -7,7 +7,7 @@ import { barRows, describeOp, statusAt } from "./operation";
 import { Palette } from "./palette";
 import { Op, Run } from "./run";
 import {
-  along, arrowhead, blockSize, centre, cross, distance, drawBlock, drawLabel, drawRow, group, grown, Host, label, offset, paint, path, Point,
+  along, around, arrowhead, blockSize, centre, cross, distance, drawBlock, drawLabel, drawRow, group, grown, Host, label, offset, paint, path, Point,
   rect, resize, Shape, star, zigzag,
 } from "./shapes";
 import { standalone } from "./svgfile";
@@ -61,7 +61,7 @@ class View {
   show(d: Diagram): void {
     const layout = this.arrange(d);
     this.diagram = d;
-    paint(this.frame, drawFrame(d, layout, layout.scrolls));
+    paint(this.frame, drawFrame(d, layout, !layout.scrolls));
     paint(this.plot, drawPlot(d, layout));
     set(this.plot, "aria-label", describe(d, layout));
     this.follow(d, layout);
@@ -81,7 +81,7 @@ class View {
     const { scale, gutter } = layout;
     if (given.w > 0) this.host.need(layout.h * scale);
     resize(this.frame, { w: size.w / scale, h: layout.h }, scale);
-    resize(this.plot, { w: layout.w, h: layout.h - footerHeight - (layout.scrolls ? 10 : 0) }, scale);
+    resize(this.plot, { w: layout.w, h: layout.h - footerHeight - (layout.scrolls ? scrollbarHeight : 0) }, scale);
     this.scroller.style.left = `${gutter * scale}px`;
     this.scroller.style.height = `${(layout.h - footerHeight) * scale}px`;
     this.scroller.classList.toggle("wide", layout.scrolls);
@@ -107,7 +107,7 @@ class View {
     resize(whole, size, layout.scale);
     paint(whole, [
       rect({ x: 0, y: 0, ...size }, "paper"),
-      group({ transform: "translate(12 12)" }, drawFrame(d, layout, false)),
+      group({ transform: "translate(12 12)" }, drawFrame(d, layout, true)),
       group({ transform: `translate(${12 + layout.gutter} 12)` }, drawPlot(d, layout)),
     ]);
     return standalone(whole, describe(d, layout));
@@ -123,20 +123,39 @@ function endOf({ run, until }: Diagram, ops: Op[]): number {
 
 const current = <T>(periods: Period<T>[], t: number) => periods.filter((period) => period.from.t <= t).at(-1)?.is;
 
-function drawFrame(d: Diagram, { names, events, gutter, w, h: height }: Layout, scrolls: boolean): Shape[] {
-  const width = scrolls ? undefined : gutter + w;
-  const y = height - footerHeight / 2;
-  const time = label(scrolls ? "time → (not to scale) · scroll for more" : "time → (not to scale)", "small", "soft");
-  const stripes = events.keys.length > 1 && !d.clientsOnly ? `stripes of a node: ${events.keys.map((key) => keyName(key, events.keys)).join(", ")}` : "";
-  const note = width && stripes ? label(stripes, "small", "soft", width - gutter - time.w - 20) : undefined;
+// drawFrame draws the names and the footer. If whole is set, the plot is shown without scrolling.
+function drawFrame(d: Diagram, layout: Layout, whole: boolean): Shape[] {
+  const { names, events, gutter } = layout;
+  const y = layout.h - footerHeight / 2;
+  const time = label(whole ? "time → (not to scale)" : "time → (not to scale) · scroll for more", "small", "soft");
   return [
     ...names.flatMap(({ name, y: middle, node }) => {
       const leader = current(events.histories.find((history) => history.node === node)?.leader ?? [], d.until);
       return [drawLabel(name, 1, middle), ...(leader ? [star({ x: name.w + 12, y: middle })] : [])];
     }),
     drawLabel(time, gutter, y),
-    ...(note ? [drawLabel(note, width! - note.w - 2, y)] : []),
+    ...drawLegend(d, layout, { x: gutter + time.w, y }, gutter + (whole ? layout.w : layout.visible)),
   ];
+}
+
+// drawLegend explains the signs that the diagram uses, as far as there is room between start and right.
+function drawLegend(d: Diagram, { events: { keys, histories }, arrows }: Layout, start: Point, right: number): Shape[] {
+  const sent = arrows.map((a) => a.flight.message).filter((m) => m.sent <= d.until);
+  const entries: [boolean, string, ((p: Point) => Shape)?][] = [
+    [keys.length > 1 && histories.length > 0, `stripes from the top: ${keys.map((key) => keyName(key, keys)).join(", ")}`],
+    [sent.length > 0, "message", ({ x, y }) => group({ class: "arrow" }, arrow({ x: x - 10, y }, { x: x + 6, y }, 0))],
+    [sent.some((m) => m.lost), "lost", (p) => cross(p, 3.5)],
+    [d.marked.some((id) => d.ops.includes(id)), "marked by the checker", (p) => rect(around(p, { w: 13, h: 9 }), "mark", 3)],
+    [histories.some((history) => history.leader.some((period) => period.is)), "leader", star],
+  ];
+  let { x } = start;
+  return entries.flatMap(([used, text, sign]) => {
+    const l = label(text, "small", "soft", 260);
+    const left = x + (sign ? 36 : 18);
+    if (!used || left + l.w > right) return [];
+    x = left + l.w;
+    return [...(sign ? [sign({ x: left - 11, y: start.y })] : []), drawLabel(l, left, start.y)];
+  });
 }
 
 function drawPlot(d: Diagram, layout: Layout): Shape[] {

@@ -11,6 +11,7 @@ import { along, blockSize, Box, chip, Label, label, Point, rowSize, Size, sum, u
 export interface Layout extends Size { // w is the length of the axis
   scale: number; // pixels for each unit
   gutter: number; // width of the names, which do not scroll
+  visible: number; // the part of w that is seen without scrolling
   scrolls: boolean;
   events: Events;
   wording: Wording;
@@ -32,7 +33,7 @@ export interface Tag extends Point { row: Label[]; since: number }
 export const footerHeight = 18;
 export const barPadding = 7;
 const headerHeight = 18;
-const scrollbarHeight = 10;
+export const scrollbarHeight = 10;
 
 // layOut returns the layout with the largest text that fits a size. If none fits, the layout scrolls
 // sideways, or is taller than the size.
@@ -41,7 +42,8 @@ export function layOut(d: Diagram, ops: Op[], end: number, size: Size): Layout {
   const plans = styles.map(([scale, lines]) => plan(d, ops, end, { w: size.w / scale, h: size.h / scale }, scale, lines));
   const least = (candidates: Plan[], measure: (p: Plan) => number) => [...candidates].sort((a, b) => measure(a) - measure(b))[0];
   const lowEnough = plans.filter((p) => p.spare >= 0);
-  const best = lowEnough.find((p) => !p.scrolls)
+  const roomy = (p: Plan) => p.scale === 1 || p.spare >= 14 * p.events.histories.length; // large text must not squeeze the arrows
+  const best = lowEnough.find((p) => !p.scrolls && roomy(p))
     ?? least(lowEnough.filter((p) => p.scale === 1), (p) => p.w)
     ?? least(plans.filter((p) => p.scale === 1 && (d.clientsOnly || p.wording.lines > 1)), (p) => -p.spare);
   return place(d, best);
@@ -51,7 +53,7 @@ export function layOut(d: Diagram, ops: Op[], end: number, size: Size): Layout {
 interface Lane { name: string; calls?: Call[]; h: number }
 
 // Plan is a layout whose lanes have no y yet. spare is the height that they leave unused.
-interface Plan extends Pick<Layout, "w" | "h" | "scale" | "gutter" | "scrolls" | "events" | "wording"> { lanes: Lane[]; top: number; spare: number }
+interface Plan extends Pick<Layout, "w" | "h" | "scale" | "gutter" | "visible" | "scrolls" | "events" | "wording"> { lanes: Lane[]; top: number; spare: number }
 
 function plan(d: Diagram, ops: Op[], end: number, size: Size, scale: number, lines: number): Plan {
   const events = collect(d.run, ops, end, !!d.clientsOnly);
@@ -64,7 +66,7 @@ function plan(d: Diagram, ops: Op[], end: number, size: Size, scale: number, lin
   const top = events.network.some((period, i) => networkLabel(period.is, i)) ? headerHeight : 0;
   const spare = size.h - top - sum(lanes.map((lane) => lane.h)) - footerHeight - (scrolls ? scrollbarHeight : 0);
   const h = size.h - Math.min(0, spare);
-  return { w: Math.max(needed, size.w - gutter), h, scale, gutter, scrolls, events, wording, lanes, top, spare };
+  return { w: Math.max(needed, size.w - gutter), h, scale, gutter, visible: size.w - gutter, scrolls, events, wording, lanes, top, spare };
 }
 
 const laneName = (lane: Lane) => label(lane.name, "bold", lane.calls ? "" : "soft", 84);
@@ -87,7 +89,9 @@ function orderLanes({ calls, histories, network, keys }: Events, wording: Wordin
     const height = (row: Call[]) => Math.max(...row.map((c) => barSize(c.op, wording).h)) + 8;
     return { depth: sum(own.map((c) => nodes.indexOf(c.op.node))) / own.length, lanes: rows.map((row) => ({ name, calls: row, h: height(row) })) };
   });
-  const below = (c: { depth: number }) => nodes.length > 0 && clients.length > 1 && c.depth >= (nodes.length - 1) / 2 && clients.some((other) => other.depth < c.depth);
+  const middle = (nodes.length - 1) / 2;
+  const [upper, lower] = [clients.filter((c) => c.depth < middle).length, clients.filter((c) => c.depth > middle).length];
+  const below = (c: { depth: number }) => nodes.length > 0 && (c.depth > middle || (c.depth === middle && lower < upper));
   return [
     ...clients.filter((c) => !below(c)).flatMap((c) => c.lanes),
     ...nodes.map((name) => ({ name, h: keys.length > 1 ? 26 : 23 })),
@@ -99,13 +103,16 @@ function orderLanes({ calls, histories, network, keys }: Events, wording: Wordin
 export function networkLabel({ sides, faults }: Network, index: number): Label | undefined {
   const texts = [...(sides.length > 1 ? [`cut: ${sides.map((side) => side.join(" ")).join(" | ")}`] : []), ...faults.map((f) => f.text)];
   if (texts.length === 0) return index > 0 ? label("healed", "medium", "good") : undefined;
-  return label(texts.join("; "), "medium", sides.length > 1 || faults[0].kind === "cut" ? "bad" : "odd", 300);
+  return label(texts.join("; ").replace("; slow: other", "; other"), "medium", sides.length > 1 || faults[0].kind === "cut" ? "bad" : "odd", 300);
 }
 
 // tagRow returns the labels for the state of a key on a node.
 function tagRow(d: Diagram, keys: string[], index: number, held: Holding): Label[] {
-  const prefix = keys.length > 1 ? `${label(keyName(keys[index], keys), "medium", "", 70).text}: ` : "";
-  if (Array.isArray(held) && held.length > 0) return held.slice(0, 3).map((v, i) => chip((i === 0 ? prefix : "") + v, d.palette.colour(v), prefix ? 130 : 96));
+  if (Array.isArray(held) && held.length > 0) {
+    const ambiguous = d.run.ops.some((op) => op.key !== keys[index] && keys.includes(op.key) && held.includes(op.value ?? ""));
+    const prefix = ambiguous ? `${label(keyName(keys[index], keys), "medium", "", 60).text}: ` : "";
+    return held.slice(0, 3).map((v, i) => chip((i === 0 ? prefix : "") + v, d.palette.colour(v), prefix ? 140 : 96));
+  }
   if (held === "stopped") return index === 0 ? [label(held, "small", "bad knockout")] : [];
   return keys.length === 1 ? [label(held === "no replica" ? held : "empty", "small", "soft knockout")] : [];
 }
@@ -122,9 +129,14 @@ function makeRoom(d: Diagram, { axis, keys, calls, flights, histories, network }
   }
   // A visible gap shows that one operation has ended before the next begins.
   for (const call of calls) axis.keepApart(call.end, calls.find((next) => compare(call.end, next.begin) < 0)?.begin ?? axis.end, 8);
-  for (const flight of flights) axis.keepApart(flight.sent, flight.arrived, 15);
+  for (const flight of flights) axis.keepApart(flight.sent, flight.arrived, wording.lines === 2 ? 17 : 13);
   network.forEach((period, i) => axis.keepApart(period.from, period.to, (networkLabel(period.is, i)?.w ?? 0) + 14));
-  axis.keepApart(axis.start, calls[0]?.begin ?? axis.end, 6);
+  for (const { from } of network) {
+    for (const call of calls) {
+      axis.keepApart(call.end, from, 7);
+      axis.keepApart(from, call.begin, 7);
+    }
+  }
   for (const history of histories) {
     const width = (periods: Period<Holding>[], key: number, at: number) => (periods.length > 0 ? rowSize(tagRow(d, keys, key, periods.at(at)!.is)).w + 8 : 0);
     axis.keepApart(axis.start, calls[0]?.begin ?? axis.end, sum(history.keys.map((periods, key) => width(periods, key, 0))));
@@ -136,7 +148,7 @@ function makeRoom(d: Diagram, { axis, keys, calls, flights, histories, network }
 function place(d: Diagram, p: Plan): Layout {
   const nodeCount = p.lanes.filter((lane) => !lane.calls).length;
   const spare = Math.max(0, p.spare);
-  const extra = Math.min(spare / (nodeCount + 1 + 0.2 * (p.lanes.length - nodeCount)), 44);
+  const extra = Math.min(spare / (nodeCount + 1 + 0.2 * (p.lanes.length - nodeCount)), 52);
   const layout: Layout = { ...p, names: [], nodeY: new Map(), bars: [], arrows: [], tags: [] };
   let top = p.top;
   p.lanes.forEach((lane, i) => {

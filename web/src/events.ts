@@ -31,9 +31,12 @@ export interface Network { sides: string[][]; faults: Fault[] }
 
 const maxKeys = 3;
 
-// Clocks are coarse, so many events have the same time. The rank of such an event is the index of its operation
-// plus a fraction for its stage. Messages have the stages between received and stored.
-const stage = { begin: 0.1, received: 0.2, stored: 0.7, answered: 0.8, end: 0.9 };
+// Clocks are coarse, so many events have the same time. The rank of such an event is the index of an operation
+// plus a fraction for its stage. An event that belongs to neither the beginning nor the end of an operation comes
+// before the next one: first a change of the network, then the messages that it lets through, then their effect.
+const stage = { network: 0, lateMessage: 0.01, lateValue: 0.09, begin: 0.1, received: 0.2, stored: 0.7, answered: 0.8, end: 0.9 };
+
+const nextOp = (ops: Op[], t: number) => ops.filter((op) => op.begin < t).length;
 
 // collect returns the events of some operations, and the changes of the cluster from their beginning until end.
 export function collect(run: Run, ops: Op[], end: number, clientsOnly: boolean): Events {
@@ -48,20 +51,20 @@ export function collect(run: Run, ops: Op[], end: number, clientsOnly: boolean):
   const begin = ops[0]?.begin ?? end;
   const first = Math.max(0, run.states.filter((s) => s.t < begin || (s.t === begin && ops.length === 0)).length - 1);
   const states = run.states.slice(first).filter((s, i) => i === 0 || s.t < end);
-  const beforeNextOp = (t: number) => axis.at(t, ops.filter((op) => op.begin < t).length);
-  const afterWrite = (t: number, held: Holding) => {
-    const write = ops.findIndex((op) => op.begin === t && !!op.value && Array.isArray(held) && held.includes(op.value));
-    return write < 0 ? beforeNextOp(t) : axis.at(t, write + stage.stored);
+  const changed = (t: number) => axis.at(t, nextOp(ops, t) + stage.network);
+  const stored = (t: number, held: Holding) => {
+    const write = ops.findIndex((op) => (op.begin === t || op.end === t) && !!op.value && Array.isArray(held) && held.includes(op.value));
+    return axis.at(t, write < 0 ? nextOp(ops, t) + stage.lateValue : write + stage.stored);
   };
   return {
     axis, keys, calls,
-    flights: ops.flatMap((op, i) => flights(axis, messagesOf(run, op, end), i)),
+    flights: ops.flatMap((op, i) => flights(axis, messagesOf(run, op, end), ops, i)),
     histories: run.nodes.map((node) => ({
       node,
-      keys: (keys.length > 0 ? keys : [""]).map((key) => periods(axis, states, (s) => holding(s, node, key), afterWrite)),
-      leader: periods(axis, states, (s) => leads(s, node, keys), beforeNextOp),
+      keys: (keys.length > 0 ? keys : [""]).map((key) => periods(axis, states, (s) => holding(s, node, key), stored)),
+      leader: periods(axis, states, (s) => leads(s, node, keys), changed),
     })),
-    network: periods(axis, states, (s) => ({ sides: sides(s), faults: faults(s) }), beforeNextOp),
+    network: periods(axis, states, (s) => ({ sides: sides(s), faults: faults(s) }), changed),
   };
 }
 
@@ -76,13 +79,17 @@ function messagesOf(run: Run, op: Op, end: number): Message[] {
 }
 
 // flights places the messages of an operation so that each follows the messages that may have caused it.
-function flights(axis: Axis, messages: Message[], index: number): Flight[] {
+function flights(axis: Axis, messages: Message[], ops: Op[], index: number): Flight[] {
+  const { begin, end, outcome } = ops[index];
   const depths: number[] = [];
   return messages.map((message, i) => {
     const causes = depths.filter((_, j) => messages[j].to === message.from && !messages[j].lost && messages[j].arrived <= message.sent);
     depths[i] = Math.max(-1, ...causes) + 1;
-    const rank = (step: number) => index + stage.received + Math.min(step, 400) / 1000;
-    return { message, sent: axis.at(message.sent, rank(2 * depths[i])), arrived: axis.at(Math.max(message.sent, message.arrived), rank(2 * depths[i] + 1)) };
+    const at = (t: number, step: number) => {
+      const inOp = t === begin || (t === end && outcome === "ok");
+      return axis.at(t, (inOp ? index + stage.received : nextOp(ops, t) + stage.lateMessage) + Math.min(step, 70) / 1000);
+    };
+    return { message, sent: at(message.sent, 2 * depths[i]), arrived: at(Math.max(message.sent, message.arrived), 2 * depths[i] + 1) };
   });
 }
 

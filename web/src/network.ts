@@ -76,6 +76,8 @@ function ability(s: ClusterState, side: string[], k: KeyspaceState): { title: st
 // Fault describes links that have the same fault.
 export interface Fault { kind: "cut" | "slow"; text: string }
 
+const allLinks = "all links";
+
 // faults describes the cut and slow links inside the sides of a cluster.
 export function faults(s: ClusterState): Fault[] {
   const parts = sides(s);
@@ -83,10 +85,12 @@ export function faults(s: ClusterState): Fault[] {
   const cut = inside.filter((l) => l.cut);
   const slow = inside.filter(isSlow);
   const found: Fault[] = cut.length > 0 ? [{ kind: "cut", text: `cut: ${nameLinks(cut, parts)}` }] : [];
-  const delays = unique(slow.map((l) => l.delay_ms ?? 0)).sort((a, b) => a - b);
-  if (delays.length > 2) return [...found, { kind: "slow", text: `slow: ${nameLinks(slow, parts)}, up to ${duration(delays.at(-1)!)}` }];
+  const delays = unique(slow.map((l) => l.delay_ms ?? 0)).sort((a, b) => b - a);
+  if (delays.length > 2) return [...found, { kind: "slow", text: `slow: ${nameLinks(slow, parts)}, up to ${duration(delays[0])}` }];
   for (const delay of delays) {
-    const links = nameLinks(slow.filter((l) => (l.delay_ms ?? 0) === delay), parts);
+    const same = slow.filter((l) => (l.delay_ms ?? 0) === delay);
+    const rest = delay !== delays[0] && same.length > 2 && nameLinks(slow, parts) === allLinks;
+    const links = rest ? "other links" : nameLinks(same, parts);
     found.push({ kind: "slow", text: delay > 0 ? `slow: ${links}, ${duration(delay)}` : `slow or lossy: ${links}` });
   }
   return found;
@@ -98,7 +102,7 @@ function nameLinks(links: LinkFault[], parts: string[][]): string {
   const pairs = links.filter((l) => !has(l.to, l.from) || l.from < l.to);
   const list = pairs.map((l) => `${l.from}\u00a0${has(l.to, l.from) ? "↔" : "→"}\u00a0${l.to}`).join(", ");
   if (pairs.length === 1) return list;
-  if (parts.every((side) => side.every((a) => side.every((b) => a === b || has(a, b))))) return "all links";
+  if (parts.every((side) => side.every((a) => side.every((b) => a === b || has(a, b))))) return allLinks;
   for (const side of parts) {
     for (const node of side) {
       const [out, into, peers] = [links.filter((l) => l.from === node).length, links.filter((l) => l.to === node).length, side.length - 1];

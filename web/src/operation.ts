@@ -43,7 +43,7 @@ export function barRows(op: Op, status: Status, { lines, keys, roundTrips, palet
   const small = (...texts: (string | undefined)[]) => (texts.some(Boolean) ? [label(texts.filter(Boolean).join(" · "), "small", "soft")] : []);
   const rows = lines === 1 ? [[...call, ...option, ...answer, ...small(took, trips)]]
     : lines === 2 ? [[...call, ...option, ...answer], small(took, trips)]
-      : [...flow([...call, ...option], 125), [...answer, ...(trips ? small(took) : [])], small(trips ?? took)];
+      : [...flow([...call, ...option], 132), [...answer, ...(trips ? small(took) : [])], small(trips ?? took)];
   return rows.filter((row) => row.length > 0);
 }
 

@@ -48,8 +48,8 @@ export function star({ x, y }: Point): Shape {
 
 // zigzag returns the line that stands for a partition.
 export function zigzag(a: Point, b: Point, step: number, swing: number): Shape {
-  const corners = Array.from({ length: Math.ceil(distance(a, b) / step) }, (_, i) => offset(a, b, i * step, i % 2 ? swing : -swing));
-  return path([...corners, b], "crack");
+  const count = Math.max(1, Math.round(distance(a, b) / step));
+  return path(Array.from({ length: count + 1 }, (_, i) => offset(a, b, distance(a, b) * i / count, i % 2 ? swing : -swing)), "crack");
 }
 
 // wave returns the line that stands for a slow link.
