@@ -78,6 +78,36 @@ func TestOwnClientLeavesItsNodeWhenTheDiskHangs(t *testing.T) {
 	})
 }
 
+// A node without a quorum still serves eventual reads from its own replica. Its client goes to other nodes
+// only if the replica refuses these reads, too.
+func TestOwnClientReadsLocallyAfterAFailedStrongRead(t *testing.T) {
+	world(t, store.CP, func(t *testing.T, w *cluster) {
+		w.each(func(n *node) { n.turning(store.Strong, store.Unavailable) })
+		own := w.nodes["n1"]
+		s := rpc.NewServer(rpc.Config{Node: own})
+		defer s.Stop()
+		c, err := client.Open(kvpb.WithLocal(t.Context(), s.Local(t.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: own.dialler()})
+		must(t, err)
+		defer c.Close()
+		ks := c.Keyspace("ks")
+		w.nodes["n2"].turning(store.LevelDefault, store.Unavailable) // n2 has a quorum
+		_, err = ks.Get(t.Context(), "k", client.At(store.Strong))
+		must(t, err)
+		if item, err := ks.Get(t.Context(), "k", client.At(store.Eventual)); err != nil || item.Proof.Node != "n1" {
+			t.Errorf("the eventual read was served by %s, %v", item.Proof.Node, err)
+		}
+
+		refused := own.turning(store.Eventual, store.Unavailable)
+		for range 3 {
+			_, err = ks.Get(t.Context(), "k", client.At(store.Eventual))
+			must(t, err)
+		}
+		if n := refused.Load(); n != 1 {
+			t.Errorf("the replica that refuses eventual reads was asked %d times", n)
+		}
+	})
+}
+
 // What a call costs beside what the replica does.
 func BenchmarkOwnClient(b *testing.B) {
 	w := newCluster(b, store.AP)

@@ -52,6 +52,7 @@ func (k *call) next(ctx context.Context, err *store.Error) retry {
 	case err.Code == store.NotReplicated || lost:
 		return retry{} // the write exists or may still arrive, and another attempt does not replicate it
 	case err.Code == store.Unavailable:
+		k.noteUnavailable()
 		k.c.renewSoon(ctx)
 	case refusesLevel(err):
 		k.refusal = err

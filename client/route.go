@@ -9,6 +9,7 @@ import (
 
 	"github.com/failsafe-go/failsafe-go/bulkhead"
 
+	"github.com/dialkv/dialkv/internal/health"
 	"github.com/dialkv/dialkv/internal/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -74,7 +75,7 @@ func (k *call) plan(ctx context.Context) {
 	if k.c.router.surveyDue() {
 		k.c.survey(ctx)
 	}
-	route, due, skipped := k.c.router.order(k.space[:0], k.keyspace.Mode, members, k.first)
+	route, due, skipped := k.c.router.order(k.space[:0], k.healthMode(), members, k.first)
 	if skipped != nil && !again { // a call counts once
 		skipped.NoteSkipped()
 	}
@@ -83,6 +84,27 @@ func (k *call) plan(ctx context.Context) {
 		route = k.pick(route)
 	}
 	k.route, k.tried = route, 0
+}
+
+// healthMode returns the mode by which the health of nodes is judged. A node that had no quorum comes
+// last for cp calls. A local read needs no quorum, so a node's own client still sends it to that node,
+// unless the node has refused such a read, too.
+func (k *call) healthMode() store.Mode {
+	if k.c.local == nil || !k.servedLocally() {
+		return k.keyspace.Mode
+	}
+	if at := k.c.router.ownRefusedAt.Load(); at != nil && time.Since(*at) < health.SuspectFor {
+		return k.keyspace.Mode
+	}
+	return store.AP
+}
+
+// noteUnavailable records for healthMode that the node of the attempt has answered Unavailable.
+func (k *call) noteUnavailable() {
+	if k.c.local != nil && k.c.local.Node() == k.node && k.servedLocally() {
+		now := time.Now()
+		k.c.router.ownRefusedAt.Store(&now)
+	}
 }
 
 // seek reports whether the call may make its next attempt: it knows the leader, or it is its turn to

@@ -21,11 +21,13 @@ import (
 // router knows the members and the leader of each group, and how nodes answer. All of that may be
 // outdated; nodes redirect or refuse a call that arrives at the wrong place.
 type router struct {
-	cfg      Config
-	offset   int   // where this client begins among equal nodes, so that clients spread
-	hosts    hosts // of bounded reads
-	born     time.Time
-	surveyed atomic.Int64 // when to survey the nodes next, in nanoseconds after that
+	cfg    Config
+	offset int   // where this client begins among equal nodes, so that clients spread
+	hosts  hosts // of bounded reads
+
+	ownRefusedAt atomic.Pointer[time.Time] // when the client's own node last refused a local read; nil: never
+	born         time.Time
+	surveyed     atomic.Int64 // when to survey the nodes next, in nanoseconds after that
 
 	mu       sync.Mutex
 	topology shard.Topology
