@@ -109,6 +109,7 @@ type Status struct {
 	Applied  uint64   // cp: index of the last log entry in the state machine
 	Revision uint64   // cp: revision of the last write; ap: number of writes applied
 	Vector   string   // ap: the version vector, for people
+	Actor    string   // ap: the name of this replica in vectors and dots, since its last start
 	Members  []string // the nodes that hold the group, in name order
 	// NonVoters are the members without a vote or, on ap, those that do not count yet.
 	NonVoters []string

@@ -4006,6 +4006,7 @@ type ReplicaStatus struct {
 	// how many of the writes that it once held are, as far as it knows, gone.
 	Emptied       uint64 `protobuf:"varint,16,opt,name=emptied,proto3" json:"emptied,omitempty"`
 	Lost          uint64 `protobuf:"varint,17,opt,name=lost,proto3" json:"lost,omitempty"`
+	Actor         string `protobuf:"bytes,18,opt,name=actor,proto3" json:"actor,omitempty"` // on ap: the name of this replica in vectors and dots, since its last start
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4157,6 +4158,13 @@ func (x *ReplicaStatus) GetLost() uint64 {
 		return x.Lost
 	}
 	return 0
+}
+
+func (x *ReplicaStatus) GetActor() string {
+	if x != nil {
+		return x.Actor
+	}
+	return ""
 }
 
 type Member struct {
@@ -7573,7 +7581,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05users\x18\x13 \x01(\bR\x05users\x12\x18\n" +
 	"\acatalog\x18\x14 \x01(\x04R\acatalog\x12\x1f\n" +
 	"\vgossip_keys\x18\x12 \x01(\x04R\n" +
-	"gossipKeys\"\x8e\x04\n" +
+	"gossipKeys\"\xa4\x04\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1a\n" +
 	"\bkeyspace\x18\x02 \x01(\tR\bkeyspace\x12\x12\n" +
@@ -7593,7 +7601,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05epoch\x18\x0e \x01(\x04R\x05epoch\x12B\n" +
 	"\abacklog\x18\x0f \x03(\v2(.dialkv.kv.v1.ReplicaStatus.BacklogEntryR\abacklog\x12\x18\n" +
 	"\aemptied\x18\x10 \x01(\x04R\aemptied\x12\x12\n" +
-	"\x04lost\x18\x11 \x01(\x04R\x04lost\x1a:\n" +
+	"\x04lost\x18\x11 \x01(\x04R\x04lost\x12\x14\n" +
+	"\x05actor\x18\x12 \x01(\tR\x05actor\x1a:\n" +
 	"\fBacklogEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"F\n" +

@@ -238,6 +238,7 @@ func (r *Replica) Status() store.Status {
 			s.Emptied, s.Lost = h.emptied, r.countLost()
 		}
 		s.Vector, s.Revision, s.Backlog = v.text(), v.vector.Sum(), r.acks.backlog(v.vector)
+		s.Actor = r.currentActor().String()
 	}
 	return s
 }
