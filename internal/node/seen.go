@@ -37,7 +37,7 @@ func (n *Node) WebAddr() string {
 
 // missingFeatures returns what the page of a node does not offer, and why.
 func (n *Node) missingFeatures() map[string]string {
-	const others = "a node does not end processes, neither its own nor another's"
+	const others = "a node cannot stop or start processes"
 	why := map[string]string{"kill": others, "restart": others, "pause": others, "resume": others}
 	if !n.cfg.AllowFaults {
 		const refused = "this node was started without --allow-faults"

@@ -98,7 +98,7 @@ func TestANodeShowsTheClusterAsItSeesIt(t *testing.T) {
 		status     int
 		says       string
 	}{
-		{"node", `{"do":"kill","node":"n2"}`, 400, "does not end processes"},
+		{"node", `{"do":"kill","node":"n2"}`, 400, "cannot stop or start processes"},
 		{"op", `{"do":"put","keyspace":"carts","key":"k","value":"milk","client":"c","at":"n2"}`, 200, `"node":"n2"`},
 		{"op", `{"do":"get","keyspace":"carts","key":"k","client":"c"}`, 200, `"node":"n1"`},
 		{"key", `{"keyspace":"carts","key":"k"}`, 200, `"node":"n2","answers":true`},

@@ -44,7 +44,7 @@ func (p *Page) reportChanges(s *state) {
 	for _, k := range s.Keyspaces {
 		i := slices.IndexFunc(was.Keyspaces, func(o keyspaceState) bool { return o.ID == k.ID })
 		if i < 0 {
-			p.log(logEntry{Kind: "note", Text: "keyspace " + k.Name + " is there"})
+			p.log(logEntry{Kind: "note", Text: "keyspace " + k.Name + " was created"})
 		} else {
 			p.reportLeaders(k, was.Keyspaces[i])
 		}
@@ -58,11 +58,7 @@ func (p *Page) reportLinks(s, was *state) {
 	if s.Net != "" {
 		p.opLog.fault("partition", history.Begin, s.Net)
 	}
-	text := "links: " + s.Net
-	if s.Net == "" {
-		text = "healed: every link is whole"
-	}
-	p.log(logEntry{Kind: "net", Text: text, Began: s.Net != "", Ended: s.Net == ""})
+	p.log(logEntry{Kind: "net", Text: s.Links, Began: s.Net != "", Ended: s.Net == ""})
 }
 
 func (p *Page) reportNode(n, was nodeState) {
@@ -78,7 +74,7 @@ func (p *Page) reportNode(n, was nodeState) {
 		p.log(logEntry{Kind: "node", Node: n.ID, Text: text, Began: gone, Ended: !gone})
 	}
 	if n.SkewMS != was.SkewMS && !gone && was.State != "unreachable" {
-		how := "right"
+		how := "correct"
 		if ahead := time.Duration(n.SkewMS * float64(time.Millisecond)); ahead > 0 {
 			how = ahead.String() + " ahead"
 		} else if ahead < 0 {
@@ -94,10 +90,14 @@ func (p *Page) reportLeaders(k, was keyspaceState) {
 		if i < 0 || g.Leader == was.Groups[i].Leader && g.Term == was.Groups[i].Term {
 			continue
 		}
+		name := k.Name
+		if len(k.Groups) > 1 {
+			name = fmt.Sprintf("shard %d of %s", g.Shard, k.Name)
+		}
 		if g.Leader == "" {
-			p.log(logEntry{Kind: "leader", Text: k.Name + ": nobody leads group " + g.ID})
+			p.log(logEntry{Kind: "leader", Text: name + " has no leader"})
 		} else {
-			p.log(logEntry{Kind: "leader", Node: g.Leader, Text: fmt.Sprintf("%s: %s leads group %s, term %d", k.Name, g.Leader, g.ID, g.Term)})
+			p.log(logEntry{Kind: "leader", Node: g.Leader, Text: fmt.Sprintf("%s is the leader of %s (term %d)", g.Leader, name, g.Term)})
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (p *Page) changeLinks(r *http.Request, in linksRequest) (any, error) {
 	_, faults := p.queryNodes(ctx, nodes)
 	now, known := p.rulesOf(nodes, faults)
 	if !known {
-		return nil, &store.Error{Code: store.Unavailable, Msg: "no node says which rules are in force", Try: "again in a moment"}
+		return nil, &store.Error{Code: store.Unavailable, Msg: "no node answers, so the links cannot be changed", Try: "again in a moment"}
 	}
 	rules, err := in.apply(now, nodes)
 	if err != nil {
@@ -170,7 +170,7 @@ func (p *Page) turnNode(ctx context.Context, in nodeRequest) error {
 		return p.skew(ctx, in)
 	}
 	if p.cfg.Breaker == nil {
-		return &store.Error{Code: store.Unsupported, Msg: "nodes cannot be ended from here", Try: "kvctl node " + in.Do + " " + in.Node}
+		return &store.Error{Code: store.Unsupported, Msg: "this page cannot stop or start nodes", Try: "kvctl node " + in.Do + " " + in.Node}
 	}
 	do := map[string]func(context.Context, string) error{
 		"kill": p.cfg.Breaker.Kill, "restart": p.cfg.Breaker.Restart, "pause": p.cfg.Breaker.Pause, "resume": p.cfg.Breaker.Resume,
@@ -197,7 +197,7 @@ func (p *Page) skew(ctx context.Context, in nodeRequest) error {
 // checkOffered returns an Unsupported error if the page does not offer the command.
 func (p *Page) checkOffered(command string) error {
 	if why, refused := p.cfg.Cannot[command]; refused {
-		return &store.Error{Code: store.Unsupported, Msg: "the page does not offer this here: " + why, Try: "kvctl, which has the whole cluster at hand"}
+		return &store.Error{Code: store.Unsupported, Msg: "this page cannot do that: " + why, Try: "kvctl, which reaches all nodes"}
 	}
 	return nil
 }

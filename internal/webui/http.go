@@ -113,7 +113,7 @@ func decodeRequest(w http.ResponseWriter, r *http.Request, in any) error {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the request cannot be read: %.200s", err.Error()), Try: "one JSON object"}
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return &store.Error{Code: store.Invalid, Msg: "something stands behind the request", Try: "one JSON object"}
+		return &store.Error{Code: store.Invalid, Msg: "the request has more text behind its JSON object", Try: "one JSON object"}
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ const (
 // ends or the broker closes.
 func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
 	if !p.broker.subscribe() {
-		writeError(w, http.StatusServiceUnavailable, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("%d browsers listen, which is the limit", maxStreams), Try: "close one"})
+		writeError(w, http.StatusServiceUnavailable, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("the page is open in %d tabs, which is the limit", maxStreams), Try: "again after closing one of them"})
 		return
 	}
 	defer p.broker.unsubscribe()

@@ -95,13 +95,13 @@ func (t *opLog) verdict(then time.Time, judge Judge) verdict {
 	v := verdict{Judgement: Judgement{Verdict: invalid, Checkers: []CheckerResult{}}}
 	e, err := t.since(then, func(keyRef) bool { return true })
 	for _, key := range e.truncated {
-		v.Not = append(v.Not, key+": what was done with it first is not kept any more")
+		v.Not = append(v.Not, key+": its first operations are too old and were dropped")
 	}
 	switch {
 	case errors.Is(err, history.ErrEmpty):
 		return v
 	case err != nil:
-		v.Not = append(v.Not, "the record cannot be read: "+err.Error())
+		v.Not = append(v.Not, "the history cannot be read: "+err.Error())
 		return v
 	}
 	v.Not = append(v.Not, dropUnjudgeable(e.history, t.exclusions())...)
@@ -128,7 +128,7 @@ func dropUnjudgeable(h *history.History, unclear map[keyRef]string) (why []strin
 			writers[at] = make(map[string]bool)
 		}
 		if op.Kind == history.Put && writers[at][op.Call.Value] {
-			unclear[at] = fmt.Sprintf("%q was put twice", shorten(op.Call.Value))
+			unclear[at] = fmt.Sprintf("the value %q was written twice", shorten(op.Call.Value))
 		}
 		writers[at][op.Call.Value] = true
 	}
@@ -138,7 +138,7 @@ func dropUnjudgeable(h *history.History, unclear map[keyRef]string) (why []strin
 		seen, _ := op.Seen()
 		for _, v := range seen {
 			if op.Kind == history.Get && !writers[at][v] {
-				unclear[at] = fmt.Sprintf("%q was not put by this page", shorten(v))
+				unclear[at] = fmt.Sprintf("the value %q was not written from this page", shorten(v))
 			}
 		}
 	}
@@ -164,27 +164,6 @@ func dropPastFaults(h *history.History) {
 	if len(h.Ops) > 0 {
 		h.Faults = slices.DeleteFunc(h.Faults, func(f history.Window) bool { return f.End < h.Ops[0].Begin })
 	}
-}
-
-// chart holds the measured latency and staleness of each level of a keyspace.
-type chart struct {
-	Keyspace string     `json:"keyspace"`
-	Mode     string     `json:"mode"`
-	Net      string     `json:"net"` // link faults during the measurement
-	Seconds  float64    `json:"seconds"`
-	Rows     []LevelRow `json:"rows"`
-}
-
-// LevelRow is one level of a chart. Times are in milliseconds.
-type LevelRow struct {
-	Level    string  `json:"level"` // "put" for writes
-	PACELC   string  `json:"pacelc,omitempty"`
-	Answered int     `json:"answered"`
-	Failed   int     `json:"failed"` // or with unknown outcome
-	P50      float64 `json:"p50_ms"`
-	P99      float64 `json:"p99_ms"`
-	Stale    int     `json:"stale"` // reads that returned an old value
-	OldP99   float64 `json:"old_p99_ms"`
 }
 
 // logTimeout limits how long replicas may take to return all writes to a key.
@@ -245,7 +224,7 @@ func findSuspects(h *history.History, results []CheckerResult) (keys []suspect) 
 func (p *Page) exclusionReason(ctx context.Context, key suspect) string {
 	k, err := p.keyspace(ctx, key.keyspace)
 	if err != nil {
-		return "its keyspace cannot be asked who else wrote it"
+		return "its keyspace does not answer, so writes of other clients are unknown"
 	}
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
@@ -264,12 +243,12 @@ func (p *Page) exclusionReason(ctx context.Context, key suspect) string {
 		read = read || log != nil
 		for _, write := range log {
 			if !write.isOneOf(key.ops) {
-				return "somebody else wrote it, too"
+				return "another client has also written it"
 			}
 		}
 	}
 	if !read {
-		return "no replica can say who else wrote it"
+		return "no replica answers, so writes of other clients are unknown"
 	}
 	return ""
 }

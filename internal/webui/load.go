@@ -1,6 +1,7 @@
 package webui
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -13,20 +14,21 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// load is background traffic with one client for each node. It gives the timeline and the checkers
-// something to show, and can measure the levels.
+// load is a series of operations on one key. It is either a measurement of the levels, or background
+// traffic with one client for each node, which gives the timeline and the checkers something to show.
 type load struct {
 	user     string // who has started it, or ""
 	keyspace shard.Keyspace
+	key      string
 	levels   []string
-	seconds  float64
+	duration time.Duration
 	measure  bool
 }
 
 const (
-	loadPause   = 150 * time.Millisecond // between two operations of a client
-	loadTimeout = time.Second            // of an operation
-	maxLoad     = 60                     // seconds
+	loadPause      = 150 * time.Millisecond  // between two operations of a client
+	trafficTimeout = 1500 * time.Millisecond // of an operation; a shorter one also shortens its attempts
+	maxLoad        = 60                      // seconds
 )
 
 // loadRequest starts a load.
@@ -34,7 +36,7 @@ type loadRequest struct {
 	Keyspace string   `json:"keyspace"`
 	Levels   []string `json:"levels"` // for reads, in rotation; empty for all levels of the mode
 	Seconds  float64  `json:"seconds"`
-	// Measure adds a chart of the levels when the load has ended.
+	// Measure makes the load a measurement, which publishes a chart of the levels when it has ended.
 	Measure bool `json:"measure"`
 }
 
@@ -49,13 +51,13 @@ func (p *Page) startLoad(r *http.Request, in loadRequest) (any, error) {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("seconds is %g, it must be 1 to %d", in.Seconds, maxLoad), Try: "10"}
 	}
 	if k.Mode == store.AP && k.Policy != store.LWW && k.Policy != store.Siblings {
-		return nil, &store.Error{Code: store.Unsupported, Msg: "the load puts values, and " + k.Name + " holds " + k.Policy.String() + "s", Try: "a cp keyspace, or one with --conflict lww or siblings"}
+		return nil, &store.Error{Code: store.Unsupported, Msg: "this test writes plain values, but " + k.Name + " holds " + k.Policy.String() + "s", Try: "a cp keyspace, or one with --conflict lww or siblings"}
 	}
 	if in.Measure && p.cfg.Judge == nil {
-		return nil, &store.Error{Code: store.Unsupported, Msg: "this page has no checkers, which measure the levels", Try: "the page of kvctl demo"}
+		return nil, &store.Error{Code: store.Unsupported, Msg: "this page cannot measure, because it has no checkers", Try: "the page of kvctl demo"}
 	}
 	if len(in.Levels) == 0 {
-		in.Levels = levelsOf(k.Mode)
+		in.Levels = levelsOf(k.Mode, in.Measure)
 	}
 	for _, l := range in.Levels {
 		if _, _, err := store.ParseLevelBound(l); err != nil {
@@ -63,17 +65,24 @@ func (p *Page) startLoad(r *http.Request, in loadRequest) (any, error) {
 		}
 	}
 	select {
-	case p.loads <- load{user: kvpb.UserOf(r.Context()), keyspace: k, levels: in.Levels, seconds: in.Seconds, measure: in.Measure}:
+	case p.loads <- load{user: kvpb.UserOf(r.Context()), keyspace: k, levels: in.Levels, duration: time.Duration(in.Seconds * float64(time.Second)), measure: in.Measure}:
 		return struct{}{}, nil
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	case <-time.After(defaultTimeout / 4):
-		return nil, &store.Error{Code: store.Overloaded, Msg: "a load runs already", Try: "again when it has ended"}
+		return nil, &store.Error{Code: store.Overloaded, Msg: "a measurement or test traffic is already running", Try: "again when it has ended"}
 	}
 }
 
-func levelsOf(m store.Mode) []string {
-	levels := []string{"eventual", "monotonic", "read-your-writes", "causal", "bounded:1s", "quorum"}
+// levelsOf returns all levels of a mode.
+func levelsOf(m store.Mode, measure bool) []string {
+	bounded := "bounded:1s"
+	if measure {
+		// A replica that nobody reads stops proving its freshness, and its next bounded read costs as much as
+		// a strong one. A measurement reads each node only every few seconds.
+		bounded = "bounded:10s"
+	}
+	levels := []string{"eventual", "monotonic", "read-your-writes", "causal", bounded, "quorum"}
 	if m == store.CP {
 		levels = append(levels, "strong")
 	}
@@ -85,7 +94,8 @@ func (p *Page) runLoads(ctx context.Context) {
 	for n := 1; ; n++ {
 		select {
 		case l := <-p.loads:
-			p.runLoad(kvpb.WithUser(ctx, l.user), l, n)
+			l.key = fmt.Sprintf("load-%d", n)
+			p.runLoad(kvpb.WithUser(ctx, l.user), l)
 		case <-ctx.Done():
 			return
 		}
@@ -100,60 +110,50 @@ type loadState struct {
 	Measure  bool    `json:"measure"`
 }
 
-func (p *Page) runLoad(ctx context.Context, l load, n int) {
-	began := time.Now()
-	d := time.Duration(l.seconds * float64(time.Second))
-	key := fmt.Sprintf("load-%d", n)
-	p.broker.setTopic("load", loadState{true, l.keyspace.Name, millis(began.Add(d)), l.measure})
-	timed, cancel := context.WithTimeout(ctx, d)
+func (p *Page) runLoad(ctx context.Context, l load) {
+	p.broker.setTopic("load", loadState{true, l.keyspace.Name, millis(time.Now().Add(l.duration)), l.measure})
+	defer p.broker.setTopic("load", loadState{Keyspace: l.keyspace.Name})
+	if l.measure {
+		p.measure(ctx, l)
+		return
+	}
+	timed, cancel := context.WithTimeout(ctx, l.duration)
 	defer cancel()
 	var clients sync.WaitGroup
 	for i, node := range p.cfg.Cluster.Nodes() {
-		c := &loadClient{page: p, load: l, at: node, key: key, run: n, opIndex: i}
-		clients.Go(func() { c.loop(timed, ctx) })
+		c := p.newLoadClient(l, node, "", trafficTimeout)
+		clients.Go(func() { c.loop(timed, ctx, i) })
 	}
 	clients.Wait()
-	p.broker.setTopic("load", loadState{Keyspace: l.keyspace.Name})
-	if l.measure && ctx.Err() == nil {
-		p.measure(l, key, time.Since(began))
-	}
-}
-
-// measure publishes the chart of a load that has ended.
-func (p *Page) measure(l load, key string, took time.Duration) {
-	e, err := p.opLog.since(time.Time{}, func(at keyRef) bool { return at == keyRef{l.keyspace.Name, key} })
-	if err != nil {
-		p.log(logEntry{Kind: "note", Text: "nothing could be measured: " + err.Error()})
-		return
-	}
-	c := chart{Keyspace: l.keyspace.Name, Mode: l.keyspace.Mode.String(), Seconds: took.Seconds(), Rows: p.cfg.Judge.Levels(e.history, l.keyspace.Mode)}
-	for _, f := range e.history.Faults {
-		if detail := f.Detail; f.Stop > e.history.Ops[0].Start && !strings.Contains(c.Net, detail) {
-			c.Net = strings.TrimPrefix(c.Net+"; "+detail, "; ")
-		}
-	}
-	p.charts[l.keyspace.Name] = c
-	p.broker.setTopic("charts", p.charts)
 }
 
 // loadClient is one client of a load, with its own session.
 type loadClient struct {
-	page         *Page
-	load         load
-	at, key      string
-	run, opIndex int
+	page    *Page
+	load    load
+	request opRequest // the fields that all its operations share
 
 	session, context string
 	puts             int
 }
 
-// loop runs operations until timed ends. An operation in progress then continues until it is
-// answered or ctx ends.
-func (c *loadClient) loop(timed, ctx context.Context) {
+// newLoadClient returns a client at a node. role tells several clients of one node apart.
+func (p *Page) newLoadClient(l load, node, role string, timeout time.Duration) *loadClient {
+	name := strings.TrimSpace(fmt.Sprintf("%s %s %s", l.key, strings.ToLower(node), role))
+	return &loadClient{page: p, load: l, request: opRequest{At: node, Keyspace: l.keyspace.Name, Key: l.key, Client: name, Timeout: timeout.Seconds() * 1000}}
+}
+
+// loop runs operations until timed ends: a put as every fourth, otherwise a get. It begins with operation
+// number first. An operation in progress continues until it is answered or ctx ends.
+func (c *loadClient) loop(timed, ctx context.Context, first int) {
 	tick := time.NewTicker(loadPause)
 	defer tick.Stop()
-	for ; ; c.opIndex++ {
-		c.step(ctx)
+	for i := first; ; i++ {
+		if i%4 == 0 {
+			c.put(ctx)
+		} else {
+			c.get(ctx, c.load.levels[(i-i/4)%len(c.load.levels)])
+		}
 		select {
 		case <-tick.C:
 		case <-timed.Done():
@@ -162,29 +162,31 @@ func (c *loadClient) loop(timed, ctx context.Context) {
 	}
 }
 
-// step runs one operation: a put in every fourth call, otherwise a get. On ap a put replaces the
-// values that the client has read, so that siblings do not accumulate.
-func (c *loadClient) step(ctx context.Context) {
-	in := opRequest{
-		At: c.at, Keyspace: c.load.keyspace.Name, Key: c.key, Client: fmt.Sprintf("load-%d %s", c.run, strings.ToLower(c.at)),
-		Session: c.session, Timeout: loadTimeout.Seconds() * 1000,
-	}
-	if c.opIndex%4 == 0 {
-		c.puts++
-		in.Do, in.Value = "put", fmt.Sprintf("%s-%d", c.at, c.puts)
-		if in.Context = c.context; in.Context == "" && c.load.keyspace.Mode == store.AP {
-			in.Blind = c.load.keyspace.Policy == store.Siblings
-		}
-	} else {
-		in.Do, in.Level = "get", c.load.levels[(c.opIndex-c.opIndex/4)%len(c.load.levels)]
-	}
+// put writes a new value. On ap it replaces the values that the client has read, so that siblings do not
+// accumulate.
+func (c *loadClient) put(ctx context.Context) opReply {
+	c.puts++
+	in := c.request
+	in.Do, in.Value, in.Context = "put", fmt.Sprintf("%s-%d", in.At, c.puts), c.context
+	in.Blind = in.Context == "" && c.load.keyspace.Mode == store.AP && c.load.keyspace.Policy == store.Siblings
+	return c.run(ctx, in)
+}
+
+func (c *loadClient) get(ctx context.Context, level string) opReply {
+	in := c.request
+	in.Do, in.Level = "get", level
+	reply := c.run(ctx, in)
+	c.context = cmp.Or(reply.Context, c.context)
+	return reply
+}
+
+func (c *loadClient) run(ctx context.Context, in opRequest) opReply {
+	in.Session = c.session
 	o, err := c.page.prepare(ctx, in)
 	if err != nil {
-		return // the page is closing, or the keyspace was deleted
+		return opReply{Outcome: store.Failed} // the page is closing, or the keyspace was deleted
 	}
 	reply := o.run(ctx)
 	c.session = reply.Session
-	if in.Do == "get" && reply.Context != "" {
-		c.context = reply.Context
-	}
+	return reply
 }

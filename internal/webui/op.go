@@ -153,10 +153,10 @@ func (p *Page) prepare(ctx context.Context, in opRequest) (o *op, err error) {
 		return nil, err
 	}
 	if o.context, err = base64.RawURLEncoding.DecodeString(in.Context); err != nil {
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("context %.40q is not one", in.Context), Try: "the context of a read"}
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the context %.40q is not valid", in.Context), Try: "the context of a read"}
 	}
 	if _, known := p.opLog.coversOf(in.Context); in.Context != "" && !known {
-		return nil, &store.Error{Code: store.Invalid, Msg: "the context is of no read that this page remembers", Try: "read the key again"}
+		return nil, &store.Error{Code: store.Invalid, Msg: "the context belongs to a read that this page does not know", Try: "read the key again"}
 	}
 	if o.at, err = p.clients.at(ctx, in.At); err != nil {
 		return nil, err

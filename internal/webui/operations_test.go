@@ -52,7 +52,7 @@ func TestWhatSomebodyElseDidIsNoLoss(t *testing.T) {
 		if strings.Contains(data, `"verdict":"fail"`) {
 			t.Fatalf("the store is accused: %s", data)
 		}
-		if strings.Contains(data, "orders/mine: somebody else wrote it, too") && strings.Contains(data, "carts/mine: somebody else wrote it, too") {
+		if strings.Contains(data, "orders/mine: another client has also written it") && strings.Contains(data, "carts/mine: another client has also written it") {
 			return
 		}
 	}

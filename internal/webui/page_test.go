@@ -158,7 +158,7 @@ func TestEventsGoOnWhereABrowserLeftThem(t *testing.T) {
 	}
 	await(t, next, "state", `"state":"ready"`)
 	w.mustPost(t, "links", `{"do":"partition","what":"n1,n2|n3,n4,n5"}`)
-	last, _ := await(t, next, "log", "n1,n2 | n3,n4,n5")
+	last, _ := await(t, next, "log", "The network is cut: n1, n2 | n3, n4, n5.")
 	leave()
 	w.mustPost(t, "op", `{"do":"put","keyspace":"carts","key":"k","value":"missed","client":"c"}`)
 
@@ -168,7 +168,7 @@ func TestEventsGoOnWhereABrowserLeftThem(t *testing.T) {
 	}
 	for {
 		id, kind, data := next()
-		if strings.Contains(data, "links: n1,n2 | n3,n4,n5") {
+		if strings.Contains(data, `"text":"The network is cut`) {
 			t.Errorf("%s %s came twice: %s", id, kind, data)
 		}
 		if kind == "began" && strings.Contains(data, "missed") {
@@ -269,5 +269,5 @@ func TestANodeIsKilledAndComesBack(t *testing.T) {
 	w.mustPost(t, "node", `{"do":"skew","node":"n5","skew_ms":30000}`)
 	await(t, next, "state", `"skew_ms":30000`)
 	w.mustPost(t, "links", `{"do":"heal"}`) // resets links and clocks
-	await(t, next, "log", "the clock of n5 is right")
+	await(t, next, "log", "the clock of n5 is correct")
 }

@@ -3,6 +3,7 @@ package webui
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -21,8 +22,10 @@ type state struct {
 	Cannot    map[string]string `json:"cannot"`
 	Nodes     []nodeState       `json:"nodes"`
 	Rules     []rule            `json:"rules"`
-	Net       string            `json:"net"` // the rules, as link.DescribeRules returns them
+	Net       string            `json:"net"`   // the rules, as link.DescribeRules returns them
+	Links     string            `json:"links"` // the rules, as describeLinks returns them
 	Keyspaces []keyspaceState   `json:"keyspaces"`
+	Actors    map[string]string `json:"actors,omitempty"` // see actorNames
 
 	at time.Time // when the poll began
 }
@@ -81,9 +84,12 @@ type previousPoll struct {
 	state     *state
 	compared  map[uint64]comparison // results for ap keyspaces, by ID
 	placement string                // as placementOf returns it
+	actors    actorNames
 }
 
-func newPreviousPoll() previousPoll { return previousPoll{compared: make(map[uint64]comparison)} }
+func newPreviousPoll() previousPoll {
+	return previousPoll{compared: make(map[uint64]comparison), actors: newActorNames()}
+}
 
 // poll asks every node for its status, publishes the state of the cluster, and logs what has
 // changed since the last poll.
@@ -101,10 +107,12 @@ func (p *Page) poll(ctx context.Context) {
 	for _, r := range rules {
 		s.Rules = append(s.Rules, rule{r.From, r.To, r.Action.String(), r.Delay.Seconds() * 1000, r.Loss})
 	}
-	s.Net = link.DescribeRules(rules, nodes)
+	s.Net, s.Links = link.DescribeRules(rules, nodes), describeLinks(rules, nodes)
 	if was := p.previous.state; !known && was != nil { // without an answer the rules count as unchanged
-		s.Rules, s.Net = was.Rules, was.Net
+		s.Rules, s.Net, s.Links = was.Rules, was.Net, was.Links
 	}
+	p.previous.actors.learn(now.Nodes)
+	s.Actors = maps.Clone(p.previous.actors.names)
 	for i := range s.Keyspaces {
 		p.compare(ctx, &s.Keyspaces[i])
 	}
@@ -137,7 +145,7 @@ func (p *Page) queryNodes(ctx context.Context, nodes []string) (clusterstate.Sta
 func nodeOf(n clusterstate.Node, f *kvpb.FaultsResponse) nodeState {
 	out := nodeState{ID: n.ID, State: n.State, Reasons: openCircuits(n.Status), SkewMS: float64(f.GetSkewNs()) / 1e6}
 	if n.State != clusterstate.Ready && n.State != clusterstate.Unreachable {
-		out.State, out.Reasons = "waiting", append(slices.Clone(n.Status.GetReasons()), out.Reasons...)
+		out.State, out.Reasons = "waiting", append(plainReasons(n.Status.GetReasons()), out.Reasons...)
 	}
 	return out
 }
@@ -146,7 +154,7 @@ func nodeOf(n clusterstate.Node, f *kvpb.FaultsResponse) nodeState {
 // calls.
 func openCircuits(s *kvpb.StatusResponse) []string {
 	if open := s.GetOpenCircuits(); len(open) > 0 {
-		return []string{"circuit open to " + strings.Join(open, ", ")}
+		return []string{"it sends no requests to " + strings.Join(open, ", ") + " for now (circuit open)"}
 	}
 	return nil
 }

@@ -204,7 +204,7 @@ func (r *recording) experiment(nodes []string) (string, error) {
 		return "", err
 	}
 	if len(r.steps) == 0 {
-		return "", &store.Error{Code: store.NotFound, Msg: "nothing was done by hand on this page yet", Try: "cut a link, put a value, and save that"}
+		return "", &store.Error{Code: store.NotFound, Msg: "there is nothing to save yet", Try: "again after you have cut a link or written a value"}
 	}
 	var out strings.Builder
 	writeLine := func(format string, args ...any) { fmt.Fprintf(&out, format+"\n", args...) }
@@ -287,10 +287,15 @@ func (s *state) agreed(keyspace string, after time.Time) bool {
 // problem would not reproduce it.
 func (s *state) problem() string {
 	if s.Net != "" {
-		return "links are not whole: " + s.Net
+		return "some links have faults"
 	}
-	if i := slices.IndexFunc(s.Nodes, func(n nodeState) bool { return n.State == "unreachable" || n.SkewMS != 0 }); i >= 0 {
-		return s.Nodes[i].ID + " is not as it was"
+	for _, n := range s.Nodes {
+		switch {
+		case n.State == "unreachable":
+			return n.ID + " does not answer"
+		case n.SkewMS != 0:
+			return "the clock of " + n.ID + " is wrong"
+		}
 	}
 	return ""
 }
@@ -308,7 +313,7 @@ func (p *Page) updateRecording(add func(*recording)) {
 // beginRecord starts an empty recording. It fails if the cluster has a problem.
 func (p *Page) beginRecord(*http.Request, struct{}) (any, error) {
 	if s := p.lastState.Load(); s != nil && s.problem() != "" {
-		return nil, &store.Error{Code: store.Invalid, Msg: "a record begins on a whole cluster, and " + s.problem(), Try: "heal all first"}
+		return nil, &store.Error{Code: store.Invalid, Msg: "a recording must begin on a healthy cluster, but " + s.problem(), Try: "again after Heal all"}
 	}
 	p.recording.Store(newRecording())
 	p.updateRecording(func(*recording) {})
