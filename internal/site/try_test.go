@@ -73,7 +73,7 @@ func TestUsersTryACut(t *testing.T) {
 			p.press("#to-console")
 			p.until(`document.querySelector("#main").checkVisibility() && document.querySelectorAll("#nodes td.ready").length === 3`)
 			p.press("#partition button")
-			p.until(`document.querySelector("#net").textContent === "✂ n1 | n2,n3" && document.querySelector("#availability").textContent.includes("available on n2,n3")`)
+			p.until(`document.querySelector("#net").textContent === "The network is cut: n1 | n2, n3." && document.querySelector("#availability").textContent.includes("available on n2, n3")`)
 			p.press("#ann-put")
 			p.press("#ben-put")
 			p.until(`document.querySelector("#ann-answer .fail")?.textContent.includes("refused") && document.querySelector("#ben-answer .ok")`)

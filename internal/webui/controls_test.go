@@ -88,7 +88,7 @@ func TestEveryControlTakesEffect(t *testing.T) {
 	leader := breaksNodes(p)
 	breaksOneLink(p)
 	readsAndWrites(p)
-	pausesThePicture(p)
+	pausesTheTimeline(p)
 	savesWhatWasDone(p, leader)
 }
 
@@ -122,23 +122,24 @@ func breaksNodes(p *tab) (leader string) {
 	p.press(row+` [data-do="skew"]`, "\r")
 	p.waitText(row, "clock +30\u00a0s")
 	p.press(row+` [data-do="right"]`, "\r")
-	p.waitFor(fmt.Sprintf(`!document.querySelector(%q).textContent.includes("clock")`, row))
+	p.waitFor(fmt.Sprintf(`!document.querySelector(%q).children[1].textContent.includes("clock")`, row))
 	return leader
 }
 
 func breaksOneLink(p *tab) {
-	const link, apply = `#map [data-key="n1 n2"]`, `#link button[type="submit"]`
+	const link, apply = `#map [data-link="n1 n2"]`, `#link button[type="submit"]`
 	p.choose("#link-do", "delay")
 	p.fill("#link-ms", "30")
 	p.press(apply, "\r")
-	p.waitText(link+".late", "30 ms")
+	p.waitText("#net", "The link between n1 and n2 has a delay of 30 ms.")
+	p.waitText(link+`[data-fault="slow"]`, "")
 	p.press("#link-do", "cut")
 	p.press(apply, "\r")
-	p.waitText(link+".cut", "✂")
+	p.waitText(link+`[data-fault="cut"]`, "")
 	p.waitMark(".band:not(.gone)", "n3") // the band covers all nodes, and n3 is in its middle
 	p.choose("#link-do", "heal")
 	p.press(apply, "\r")
-	p.waitText("#net", "every link is whole")
+	p.waitText("#net", "All links work.")
 }
 
 // pressUntil presses a button until the answer contains a text, because operations can fail during
@@ -162,7 +163,7 @@ func readsAndWrites(p *tab) {
 		p.pressUntil("#ann-get", "served "+to[1])
 	}
 	p.pressUntil("#ann-delete", "● delete orders/home: ok")
-	p.waitFor(`[...document.querySelectorAll("#replicas tr")].every((r) => r.textContent.includes("absent"))`)
+	p.waitFor(`[...document.querySelectorAll("#replicas tr")].every((r) => r.textContent.includes("no value"))`)
 
 	p.choose("#keyspace", "carts")
 	p.pressUntil("#ann-put", "● put carts/home: ok")
@@ -186,7 +187,7 @@ func readsAndWrites(p *tab) {
 	p.waitMark(".mark.fail", "Ann")
 }
 
-func pausesThePicture(p *tab) {
+func pausesTheTimeline(p *tab) {
 	p.press("#freeze", "\r")
 	p.press("#ann-session", "\r")
 	p.pressUntil("#ann-get", "● get carts/home: ok")
@@ -194,12 +195,12 @@ func pausesThePicture(p *tab) {
 	p.waitFor(fmt.Sprintf(another, "#log"))
 	moved := fmt.Sprintf(another, "#timeline")
 	if evaluate[bool](p, `new Promise((drawn) => new MutationObserver(() => drawn(`+moved+`)).observe(document.querySelector("#timeline"), {childList: true}))`) {
-		p.t.Error("the picture goes on while it is paused")
+		p.t.Error("the timeline goes on while it is paused")
 	}
 	p.press("#freeze", "\r")
 	p.waitFor(moved)
 	p.press("#traffic", "\r")
-	p.waitText("#measure-state", "traffic on carts")
+	p.waitText("#measure-state", "Test traffic is running on carts")
 	p.waitText("#timeline", "load-1 n1")
 }
 
@@ -213,5 +214,5 @@ func savesWhatWasDone(p *tab, killed string) {
 	}
 	p.checkSilent() // checked first, because the browser logs a refused request, and a recording is refused while a node is unreachable
 	p.press("#record-anew", "\r")
-	p.waitFor(`/^0 steps/.test(document.querySelector("#recorded").textContent) || /whole cluster/.test(document.querySelector("#record-error").textContent)`)
+	p.waitFor(`/^0 steps/.test(document.querySelector("#recorded").textContent) || /healthy cluster/.test(document.querySelector("#record-error").textContent)`)
 }

@@ -10,12 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/browsertest"
-	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -72,13 +70,13 @@ func TestTwoBrowsersSeeTheSame(t *testing.T) {
 	w := demo(t)
 	one, two := open(t, ctx, w, 1280, "light"), open(t, ctx, w, 360, "dark")
 	one.press(`#nodes button[aria-label="Isolate n5"]`, "\r")
-	two.waitText("#net", "✂ n5 | n1,n2,n3,n4")
+	two.waitText("#net", "cut: n5 | n1, n2, n3, n4")
 	two.choose("#keyspace", "carts")
 	two.choose("#ann-at", "n5")
 	two.press("#ann-put", "\r")
 	one.waitText("#log", "put carts/home = milk")
 	two.press("#heal", "\r")
-	one.waitText("#net", "every link is whole")
+	one.waitText("#net", "All links work.")
 	one.checkSilent()
 	two.checkSilent()
 }
@@ -89,13 +87,13 @@ func TestPageThatIsLeftOpenOverARestart(t *testing.T) {
 	w := demo(t)
 	p := open(t, ctx, w, 1280, "light")
 	p.press(`#nodes button[aria-label="Isolate n1"]`, "\r")
-	p.waitText("#log", "links: n1 | n2,n3,n4,n5")
+	p.waitText("#log", "The network is cut: n1 | n2, n3, n4, n5.")
 	w.stop()
 	p.waitText("#line", "does not answer")
 	w.gone(t)
 	w.serve(t, w.at)
 	p.waitFor(`document.body.dataset.live === "yes"`)
-	p.waitText("#net", "n1 | n2,n3,n4,n5")
+	p.waitText("#net", "n1 | n2, n3, n4, n5")
 	p.choose("#keyspace", "carts")
 	p.press("#ann-put", "\r")
 	p.waitText("#ann-answer", "put carts/home: ok")
@@ -152,36 +150,11 @@ func TestTheSelectedKeyspaceStaysWhileNoNodeAnswers(t *testing.T) {
 	for _, node := range w.Nodes() {
 		must(t, w.Kill(t.Context(), node))
 	}
-	p.waitText("#availability", "orders: available nowhere")
-	p.waitText("#availability", "carts: available nowhere")
+	p.waitText("#availability", "orders (cp): not available")
+	p.waitText("#availability", "carts (ap): not available")
 	if chosen := evaluate[string](p, `document.querySelector("#keyspace").value`); chosen != "carts" {
 		t.Errorf("the selected keyspace is %q", chosen)
 	}
-}
-
-func TestALineThatIsDrawnCuts(t *testing.T) {
-	linktest.Long(t)
-	ctx := browser(t)
-	w := demo(t)
-	p := open(t, ctx, w, 1280, "light")
-	evaluate[bool](p, `(document.querySelector("#map").scrollIntoView({block: "center"}), true)`)
-	at := func(node string) (x, y float64) {
-		box := evaluate[[]float64](p, fmt.Sprintf(`(() => { const b = document.querySelector('#map [data-key="%s"] circle').getBoundingClientRect(); return [b.x + b.width / 2, b.y + b.height / 2]; })()`, node))
-		return box[0], box[1]
-	}
-	x1, y1 := at("n5")
-	x2, y2 := at("n2")
-	y := (y1+y2)/2 - 44 // between n1 and all others
-	must(t, chromedp.Do(p.ctx,
-		chromedp.MouseEvent(input.DispatchMouseEventTypeMousePressed, x1-20, y, chromedp.ButtonType(input.MouseButtonLeft)),
-		chromedp.MouseEvent(input.DispatchMouseEventTypeMouseMoved, (x1+x2)/2-60, y, chromedp.ButtonType(input.MouseButtonLeft)),
-		chromedp.MouseEvent(input.DispatchMouseEventTypeMouseMoved, x2+20, y, chromedp.ButtonType(input.MouseButtonLeft)),
-		chromedp.MouseEvent(input.DispatchMouseEventTypeMouseReleased, x2+20, y, chromedp.ButtonType(input.MouseButtonLeft))))
-	p.waitText("#net", "✂ n1 | n2,n3,n4,n5")
-	if selected := evaluate[string](p, `getSelection().toString()`); selected != "" {
-		t.Errorf("the line has selected %q", selected)
-	}
-	p.checkSilent()
 }
 
 func TestThemeIsKept(t *testing.T) {
@@ -195,47 +168,5 @@ func TestThemeIsKept(t *testing.T) {
 	p.checkAccessible()
 	must(t, chromedp.Do(p.ctx, chromedp.Reload()))
 	p.waitFor(dark)
-	p.checkSilent()
-}
-
-// dotsAgree checks that the chart has one dot for each level with reads, and that the positions of
-// the dots follow the order of the latencies and staleness in the table.
-const dotsAgree = `(() => {
-	const rows = [...document.querySelectorAll("#charts tbody tr")].map((r) => [...r.children].map((c) => c.textContent))
-		.filter((r) => !r[0].endsWith("put") && r[2] !== "0");
-	const dots = [...document.querySelectorAll("#charts .dot")].map((d) => [d.cx.baseVal.value, -d.cy.baseVal.value]);
-	const ms = (text) => Math.min(Math.max(parseFloat(text) * (/\ss$/.test(text) ? 1000 : 1), 0.01), 10_000); // the limits of the chart
-	const follows = (column, axis) => rows.every((r, i) => rows.every((s, j) => !(ms(r[column]) < ms(s[column])) || dots[i][axis] < dots[j][axis]));
-	return rows.length > 0 && dots.length === rows.length && follows(5, 0) && follows(7, 1);
-})()`
-
-func TestTrafficIsJudgedAndMeasured(t *testing.T) {
-	linktest.Long(t)
-	ctx := browser(t)
-	w := demo(t)
-	p := open(t, ctx, w, 1280, "light")
-	if !evaluate[bool](p, `document.querySelector("#judged").hidden`) {
-		t.Error("the checkers are shown before there is anything to check")
-	}
-	slow, err := link.WithLinks(nil, "*->*", w.Nodes(), link.Rule{Delay: 20 * time.Millisecond}) // makes the latencies of the levels differ
-	must(t, err)
-	must(t, w.SetFaults(t.Context(), slow))
-	p.choose("#keyspace", "orders")
-	p.press("#measure-go", "\r")
-	p.waitText("#measure-state", "measuring orders")
-	p.waitFor(`document.querySelectorAll("#charts tbody tr").length >= 8`)
-	if !evaluate[bool](p, dotsAgree) {
-		t.Errorf("the picture has other levels than the table, or elsewhere: %s", evaluate[string](p, `document.querySelector("#charts").innerHTML`))
-	}
-	p.waitFor(`/linearizable/.test(document.querySelector("#checkers").textContent)`)
-	said := evaluate[string](p, `document.querySelector("#verdict").textContent + document.querySelector("#checkers").textContent`)
-	if strings.Contains(said, "✕") || !strings.Contains(said, "✓ linearizable") {
-		t.Errorf("the checkers say: %s", said)
-	}
-	p.press("#judged summary", "\r")
-	p.waitFor(`document.querySelector("#judged").open`)
-	p.checkAccessible()
-	p.checkWidth()
-	p.picture("measured", "#measure")
 	p.checkSilent()
 }

@@ -105,7 +105,7 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 	p := openView(t, browser(t), w.at, "", wideWindow)
 	p.waitFor(`document.querySelector('#first-picture [data-node="n1"][data-leader]') !== null`)
 	p.press("#first-network", "\r")
-	p.waitText("#net", "n1,n2,n3 | n4,n5") // the leader stays with the majority
+	p.waitText("#net", "n4, n5 | n1, n2, n3") // the leader stays with the majority
 
 	w.post(t, "links", `{"do": "heal"}`)
 	w.post(t, "links", `{"do": "isolate", "what": "n3"}`)

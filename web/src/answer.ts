@@ -1,7 +1,12 @@
 // The answer to an operation, in words, with its proof.
 import { Failure, Proof, Refused, Reply, Shown, advice } from "./api";
 import { duration, h } from "./dom";
+import { Palette } from "./palette";
 import { Operation } from "./sessions";
+import { named, vector } from "./vectors";
+
+// palette has the colours of the values of this cluster.
+export const palette = new Palette();
 
 const marks: Record<string, string> = { ok: "●", fail: "✕", unknown: "◇" };
 
@@ -25,40 +30,42 @@ export const refused = (e: Refused) => [h("p", { class: "outcome fail" }, `✕ $
 function failed(o: Operation, r: Reply, e: Failure, cause?: Cause): Element[] {
   const [why, next] = explain(e, cause);
   const unknown = r.outcome === "unknown", took = duration(r.took_ms);
-  const effect = o.do === "get" ? "" : unknown ? "It may have been written: read the key before you write it again." : "Nothing was written.";
+  const effect = o.do === "get" ? "" : unknown ? "The write may have happened. Read the key before you write again." : "Nothing was written.";
   return [
-    h("p", { class: `outcome ${r.outcome}` }, `${marks[r.outcome]} ${title(o)}: ${unknown ? "no answer within" : "refused after"} ${took}`),
+    h("p", { class: `outcome ${r.outcome}` }, `${marks[r.outcome]} ${title(o)}: ${unknown ? "no answer after" : "refused after"} ${took}`),
     h("p", {}, `${why} ${effect}`), ...(next ? [h("p", {}, `Try: ${next}.`)] : []),
   ];
 }
 
 function succeeded(o: Operation, r: Reply): Element[] {
-  const many = r.values.length > 1 ? `, ${r.values.length} concurrent values` : "";
-  const text = `${marks["ok"]} ${title(o)}: ok${many} in ${duration(r.took_ms)}`;
+  const many = r.values.length > 1 ? `. Conflict: ${r.values.length} values` : "";
+  const text = `${marks["ok"]} ${title(o)}: ok in ${duration(r.took_ms)}${many}`;
   const values = o.do === "put" ? [{ text: o.value.slice(0, 200), size: o.value.length, clipped: o.value.length > 200 }] : r.values;
-  const absent = o.do === "get" && !r.found ? [h("p", {}, h("em", {}, "absent"))] : [];
+  const absent = o.do === "get" && !r.found ? [h("p", {}, h("em", {}, "no value"))] : [];
   return [h("p", { class: "outcome ok" }, text), ...absent, ...(values.length ? [h("ul", { class: "values" }, ...values.map((v) => h("li", {}, shown(v))))] : [])];
 }
 
 // explain returns why an operation failed, and what to try next.
 function explain(e: Failure, cause?: Cause): [why: string, next: string] {
-  if (e.code === "SessionUnreachable") return ["This node lacks something that this customer has already seen.", "the node used before, Heal all, or New session"];
+  if (e.code === "SessionUnreachable") return ["This node is missing a write that this customer has already seen.", "the previous node, Heal all, or New session"];
+  if (e.code === "TooStale") return ["This node cannot prove that its value is new enough.", "another node, Heal all, or a weaker level"];
+  if (e.code === "LevelUnsupported") return ["This keyspace does not offer this level.", "another level, or a cp keyspace"];
   if (cause && (e.code === "Unavailable" || e.code === "Unknown")) return [cause.why, cause.next];
-  return [`${e.code}: ${e.message}.`, advice(e)];
+  return [`${named(e.message)}.`, advice(e)];
 }
 
 // proofOf lists how an answer was produced and how fresh it is, as kvctl get --explain does.
 function proofOf(p: Proof): Element {
-  const facts: [string, string][] = [["role", `${p.role} of group ${p.group}${p.term ? `, term ${p.term}` : ""}`]];
-  if (p.level_served) facts.push(["level", `asked ${p.level_asked}, served ${p.level_served}${p.pacelc ? ` – ${p.pacelc}` : ""}`]);
-  if (p.vector) facts.push(["has applied", p.vector]);
-  if (p.waited_ms > 0) facts.push(["waited", `${duration(p.waited_ms)}${p.waited_for ? ` for ${p.waited_for}` : ""}`]);
-  if (p.level_served) facts.push(["age", p.staleness_ms === undefined ? "no limit is known" : `at most ${duration(p.staleness_ms)} when the node took the read`]);
+  const facts: [string, string][] = [["role", `${p.role}${p.term ? `, term ${p.term}` : ""}`]];
+  if (p.level_served) facts.push(["level", `requested ${p.level_asked}, served ${p.level_served}${p.pacelc ? ` (${p.pacelc})` : ""}`]);
+  if (p.vector) facts.push(["writes applied", vector(p.vector)]);
+  if (p.waited_ms > 0) facts.push(["waited", `${duration(p.waited_ms)}${p.waited_for ? ` for ${named(p.waited_for)}` : ""}`]);
+  if (p.level_served) facts.push(["out of date by", p.staleness_ms === undefined ? "an unknown time" : `at most ${duration(p.staleness_ms)}`]);
   return h("details", { class: "proof" }, h("summary", {}, `answered by ${p.node}`), h("dl", {}, ...facts.flatMap(([k, v]) => [h("dt", {}, k), h("dd", {}, v)])));
 }
 
 // shown displays a value, and notes if it is encoded or clipped.
 export function shown(v: Shown): Element {
   const note = [v.binary ? "base64" : "", v.clipped ? `the first part of ${v.size} bytes` : ""].filter(Boolean).join(", ");
-  return h("span", {}, h("span", { class: "value" }, v.text), ...(note ? [h("small", {}, ` (${note})`)] : []));
+  return h("span", {}, h("span", { class: `value chip ${palette.colour(v.text)}` }, v.text), ...(note ? [h("small", {}, ` (${note})`)] : []));
 }

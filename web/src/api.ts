@@ -5,7 +5,7 @@ export interface Group { id: string; shard: number; leader?: string; term?: numb
 export interface Keyspace { id: number; name: string; mode: string; groups: Group[]; differ: number; conflicts: number; partly?: boolean }
 export interface NodeState { id: string; state: string; reasons?: string[]; skew_ms?: number }
 export interface Rule { from: string; to: string; action: string; delay_ms?: number; loss?: number }
-export interface State { name: string; from?: string; cannot: Record<string, string> | null; nodes: NodeState[]; rules: Rule[]; net: string; keyspaces: Keyspace[] }
+export interface State { name: string; from?: string; cannot: Record<string, string> | null; nodes: NodeState[]; rules: Rule[]; net: string; links: string; keyspaces: Keyspace[]; actors?: Record<string, string> }
 
 export interface Shown { text: string; size: number; binary?: boolean; clipped?: boolean }
 export interface Failure { code: string; message: string; try?: string; maybe_applied?: boolean }
@@ -19,8 +19,8 @@ export interface Ended { id: number; t: number; outcome: string; code?: string; 
 export interface Entry { t: number; kind: string; text: string; node?: string; began?: boolean; ended?: boolean }
 export interface Checker { name: string; claim: string; verdict: string; sentence: string; witness: number[] }
 export interface Verdict { verdict: string; ops: number; ok: number; failed: number; unknown: number; checkers: Checker[]; not?: string[] }
-export interface LevelRow { level: string; pacelc?: string; answered: number; failed: number; p50_ms: number; p99_ms: number; stale: number; old_p99_ms: number }
-export interface Chart { keyspace: string; mode: string; net: string; seconds: number; rows: LevelRow[] }
+export interface LevelRow { level: string; bound?: string; pacelc?: string; answered: number; failed: number; p50_ms: number; p99_ms: number; stale: number; old_p99_ms: number; leader_p50_ms?: number }
+export interface Chart { keyspace: string; mode: string; links: string; seconds: number; rows: LevelRow[] }
 export interface Lesson { name: string; title: string; description: string; tags: string[]; group: string; selected?: boolean }
 export interface Recorded { steps: number; most: number }
 export interface Load { running: boolean; keyspace: string; until: number; measure: boolean }
@@ -31,7 +31,7 @@ export class Refused extends Error {
   // text returns the message, and what to try next.
   get text(): string {
     const next = advice(this.failure);
-    return this.message + (next ? ` – try ${next}` : "");
+    return this.message + (next ? `. Try: ${next}.` : "");
   }
 }
 
@@ -63,7 +63,7 @@ export async function ask<T>(name: string, body: object): Promise<T> {
   try {
     response = await server.fetch(name === "lesson" ? "/api/lesson" : `api/${name}`, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) });
   } catch {
-    throw new Refused({ code: "Unavailable", message: "the page's server does not answer", try: "again when it is back" });
+    throw new Refused({ code: "Unavailable", message: "The server of this page does not answer", try: "again when it is running" });
   }
   if (response.status === 401) location.reload(); // the login has ended, and the server says how to get another
   const out = await response.json().catch(() => ({ error: { code: "Unavailable", message: `the server answered ${response.status}` } }));
@@ -71,19 +71,19 @@ export async function ask<T>(name: string, body: object): Promise<T> {
   return out as T;
 }
 
-// Listener receives the events of the server. A page gives only the functions that it needs.
+// Listener receives the events of the server.
 export interface Listener {
-  hello?(anew: boolean, now: number): void;
-  lost?(): void;
-  state?(s: State): void;
-  began?(o: Began): void;
-  ended?(o: Ended): void;
-  log?(e: Entry): void;
-  verdict?(v: Verdict): void;
-  charts?(c: Record<string, Chart>): void;
-  load?(l: Load): void;
-  lessons?(all: Lesson[]): void;
-  record?(r: Recorded): void;
+  hello(anew: boolean, now: number): void;
+  lost(): void;
+  state(s: State): void;
+  began(o: Began): void;
+  ended(o: Ended): void;
+  log(e: Entry): void;
+  verdict(v: Verdict): void;
+  charts(c: Record<string, Chart>): void;
+  load(l: Load): void;
+  lessons(all: Lesson[]): void;
+  record(r: Recorded): void;
 }
 
 // source is the open event stream. An EventSource reconnects by itself and sends the ID of the last
@@ -91,28 +91,23 @@ export interface Listener {
 let source: Events | undefined;
 
 export function listen(to: Listener): void {
-  hangUp();
+  source?.close();
   const own = source = server.events("api/events");
   const on = <T>(name: string, f: (v: T) => void) => own.addEventListener(name, (e) => f(JSON.parse((e as MessageEvent<string>).data)));
-  on<{ anew: boolean; now: number }>("hello", (v) => to.hello?.(v.anew, v.now));
-  on<State>("state", (v) => to.state?.(v));
-  on<Began>("began", (v) => to.began?.(v));
-  on<Ended>("ended", (v) => to.ended?.(v));
-  on<Entry>("log", (v) => to.log?.(v));
-  on<Verdict>("verdict", (v) => to.verdict?.(v));
-  on<Record<string, Chart>>("charts", (v) => to.charts?.(v));
-  on<Load>("load", (v) => to.load?.(v));
-  on<Lesson[]>("lessons", (v) => to.lessons?.(v));
-  on<Recorded>("record", (v) => to.record?.(v));
+  on<{ anew: boolean; now: number }>("hello", (v) => to.hello(v.anew, v.now));
+  on<State>("state", (v) => to.state(v));
+  on<Began>("began", (v) => to.began(v));
+  on<Ended>("ended", (v) => to.ended(v));
+  on<Entry>("log", (v) => to.log(v));
+  on<Verdict>("verdict", (v) => to.verdict(v));
+  on<Record<string, Chart>>("charts", (v) => to.charts(v));
+  on<Load>("load", (v) => to.load(v));
+  on<Lesson[]>("lessons", (v) => to.lessons(v));
+  on<Recorded>("record", (v) => to.record(v));
   own.onerror = () => {
-    to.lost?.();
+    to.lost();
     if (own.readyState !== EventSource.CLOSED) return;
     void server.fetch("icon.svg").then((r) => { if (r.status === 401) location.reload(); }, () => undefined); // the login has ended
     setTimeout(() => { if (source === own) listen(to); }, 1000);
   };
-}
-
-export function hangUp(): void {
-  source?.close();
-  source = undefined;
 }

@@ -1,4 +1,4 @@
-// Two customers, each with a session and a node of their own, and what they were answered.
+// Two customers, each with their own session and node, and the answers that they get.
 import { Refused, Reply, State } from "./api";
 import * as answer from "./answer";
 import { at, command, h, operand, options, quote, say, tells } from "./dom";
@@ -51,7 +51,7 @@ function card(c: Customer): Element {
 
 function anew(c: Customer): void {
   begin(c);
-  part(c, "answer").replaceChildren(h("p", {}, `A new session: ${c.name} has seen nothing yet.`));
+  part(c, "answer").replaceChildren(h("p", {}, `${c.name} has a new session. It has not read or written anything yet.`));
 }
 
 export function show(s: State): void {
@@ -74,7 +74,7 @@ function separate(s: State): void {
   const near = side(s, node(ann)), far = s.nodes.find((n) => n.state !== "unreachable" && !near.includes(n.id));
   if (!far || !near.includes(node(ben))) return;
   part<HTMLSelectElement>(ben, "at").value = far.id;
-  part(ben, "answer").replaceChildren(h("p", {}, `${ben.name} uses ${far.id} now: one customer on each side of the cut.`));
+  part(ben, "answer").replaceChildren(h("p", {}, `${ben.name} now uses ${far.id}, so there is one customer on each side of the cut.`));
 }
 
 // locate says which nodes each customer's node can talk to.
@@ -84,16 +84,15 @@ function locate(): void {
 }
 
 function reach(s: State, at: string): string {
-  if (!at) return "whichever node answers";
+  if (!at) return "The client chooses a node.";
   if (s.from && s.from !== at) return ""; // a node knows only its own links
   const near = side(s, at), all = s.nodes.length;
-  if (near.length === all) return `reaches all ${all} nodes`;
-  const others = near.filter((n) => n !== at);
-  return `${others.length ? `with ${others.join(", ")}` : "alone"}: ${near.length} of ${all} nodes, ${2 * near.length > all ? "a majority" : "no majority"}`;
+  if (near.length === all) return `${at} reaches all nodes.`;
+  return `Its side has ${near.length} of ${all} nodes: ${2 * near.length > all ? "a majority" : "no majority"}.`;
 }
 
-// usersOf returns the names of the customers who use a node.
-export const usersOf = (id: string) => customers.filter((c) => node(c) === id).map((c) => c.name).join(", ");
+// clients returns the customers that use a certain node, for the picture.
+export const clients = () => customers.filter(node).map((c) => ({ name: c.name, node: node(c) }));
 
 function operation(c: Customer, what: Operation["do"]): Operation {
   return {
@@ -129,7 +128,7 @@ function cause(o: Operation): answer.Cause | undefined {
   if (n.state === "unreachable") return { why: `${o.at} does not answer.`, next: "another node" };
   if (2 * side(state, o.at).length > state.nodes.length) return undefined;
   const old = o.do === "get" && o.level !== "eventual" ? ", or the level eventual, which may return an old value" : "";
-  return { why: `${o.at} reaches no majority of the nodes.`, next: `a node on the larger side, or Heal all${old}` };
+  return { why: `${o.at} cannot reach a majority of the nodes.`, next: `a node on the larger side, or Heal all${old}` };
 }
 
 const place = () => `${keyspace()}/${key()}`;

@@ -3,7 +3,7 @@ import { KeyView, Keyspace, Refused, Reply, State, ask } from "./api";
 import { Card, offer } from "./card";
 import { each, h, say } from "./dom";
 import { Mode, guide } from "./guide";
-import { between, side } from "./links";
+import { separated, side } from "./links";
 import { clusterState } from "./live";
 import { Palette } from "./palette";
 import { drawPicture } from "./picture";
@@ -67,7 +67,6 @@ function numberOf(value: string): number {
 }
 
 const keyspace = (s: State, m = mode): Keyspace | undefined => s.keyspaces.find((k) => k.name === keyspaces[m] && k.mode === m);
-const separated = (s: State, a: string, b: string) => a !== b && between(s, a, b).cut > 0;
 const isCut = (s: State) => s.rules.some((r) => r.action !== "pass");
 const replicas = () => held?.replicas.filter((r) => r.answers).map((r) => ({ node: r.node, values: r.values.map((v) => v.text).sort() })) ?? [];
 

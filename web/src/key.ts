@@ -2,17 +2,17 @@
 import { Keyspace, State, server } from "./api";
 import { at, h, options, say, set } from "./dom";
 
-// A level, what can still happen at it, and the lesson that shows this.
+// Level describes a consistency level: its guarantee, an anomaly that it allows, and a lesson that shows it.
 interface Level { value: string; name: string; promise: string; allows?: string; lesson?: string }
 
 const levels: Level[] = [
-  { value: "eventual", name: "eventual", promise: "some past state, at once", allows: "any older value, even without what this customer has written", lesson: "read-your-writes" },
-  { value: "monotonic", name: "monotonic", promise: "never older than what this customer has read", allows: "the customer's own latest write is missing", lesson: "read-your-writes" },
-  { value: "read-your-writes", name: "read your writes", promise: "includes what this customer has written", allows: "a later read shows an older state of what others wrote", lesson: "monotonic-reads" },
-  { value: "causal", name: "causal", promise: "includes what this customer has written or read, and what that depended on", allows: "the latest writes of others are missing", lesson: "cap" },
-  { value: "bounded:2s", name: "bounded 2 s", promise: "at most two seconds old", allows: "writes of the last two seconds are missing", lesson: "cap" },
-  { value: "quorum", name: "quorum", promise: "the freshest of a majority", allows: "a write in progress is seen by one read and missed by the next", lesson: "quorum" },
-  { value: "strong", name: "strong", promise: "one order for everybody: linearizable" },
+  { value: "eventual", name: "eventual", promise: "The node answers at once from its own copy.", allows: "The value may be old. Even the customer's own write may be missing.", lesson: "read-your-writes" },
+  { value: "monotonic", name: "monotonic", promise: "A read is never older than the customer's earlier reads.", allows: "The customer's own last write may be missing.", lesson: "read-your-writes" },
+  { value: "read-your-writes", name: "read your writes", promise: "A read includes the customer's own writes.", allows: "A write of another customer may appear and then disappear.", lesson: "monotonic-reads" },
+  { value: "causal", name: "causal", promise: "A read includes all that the customer has written or read, and its causes.", allows: "The newest writes of other customers may be missing.", lesson: "cap" },
+  { value: "bounded:2s", name: "bounded 2 s", promise: "The value is at most two seconds out of date.", allows: "Writes of the last two seconds may be missing.", lesson: "pacelc" },
+  { value: "quorum", name: "quorum", promise: "A read returns the newest value in a majority of the nodes.", allows: "While a write is in progress, one read may see it and the next one may not.", lesson: "quorum" },
+  { value: "strong", name: "strong", promise: "A read sees every write that has finished (linearizable)." },
 ];
 
 // known has every keyspace that was there, because the state omits those whose nodes do not answer.
@@ -40,15 +40,6 @@ export function show(s: State): void {
   options(at("keyspace"), s.keyspaces.map((k): [string, string] => [k.name, `${k.name} (${k.mode})`]));
   if (!level() && s.keyspaces.length > 0) usualLevel();
   explain();
-}
-
-// choose selects a key. It returns false if it is selected already or has no keyspace.
-export function choose(space: string, name: string): boolean {
-  if (!known.has(space) || (keyspace() === space && key() === name)) return false;
-  at<HTMLSelectElement>("keyspace").value = space;
-  at<HTMLInputElement>("key").value = name;
-  usualLevel();
-  return true;
 }
 
 function usualLevel(): void {

@@ -1,14 +1,17 @@
-// The page of a cluster: it connects the event stream to the parts of the page.
+// The page of a cluster: it connects the event stream to the parts of the page. The header and the log of the
+// console are here, too.
 import { Began, Ended, Entry, Keyspace, Listener, Recorded, Refused, State, ask, lesson as played, listen } from "./api";
 import * as customers from "./customers";
 import { at, command, each, h, say } from "./dom";
 import * as judge from "./judge";
 import * as key from "./key";
+import * as measure from "./measure";
 import * as replicas from "./replicas";
-import { isOwn, label } from "./sessions";
+import { label } from "./sessions";
 import * as start from "./start";
 import * as timeline from "./timeline";
 import * as topology from "./topology";
+import * as vectors from "./vectors";
 
 const keep = 200; // maximum number of lines in the log
 
@@ -23,13 +26,15 @@ function theme(): void {
   put();
 }
 
-function availability(k: Keyspace, all: number): string {
-  const groups = k.groups.map((g) => (g.serving.length === all ? "everywhere" : g.serving.length === 0 ? "nowhere" : `on ${g.serving.join(",")}`));
-  const where = new Set(groups).size === 1 ? `available ${groups[0]}` : k.groups.slice(0, 4).map((g, i) => `${g.id} ${groups[i]}`).join("; ");
-  if (k.mode === "cp") return `${where}${k.groups.length === 1 && k.groups[0]!.leader ? `, ${k.groups[0]!.leader} leads` : ""}`;
-  const more = k.partly ? "at least " : "";
-  const differ = k.differ === 0 ? (k.partly ? "no difference seen so far" : "all that answer agree") : `${more}${k.differ} ${k.differ === 1 ? "key differs" : "keys differ"}`;
-  return `${where}, ${differ}${k.conflicts ? `, ${k.conflicts} ${k.conflicts === 1 ? "conflict" : "conflicts"}` : ""}`;
+// availability says where a keyspace is available, and names its leader or counts its differences.
+function availability(k: Keyspace, nodes: number): string {
+  const places = k.groups.map((g) => (g.serving.length === nodes ? "available on all nodes" : g.serving.length === 0 ? "not available" : `available on ${g.serving.join(", ")}`));
+  const facts = new Set(places).size === 1 ? [places[0]] : k.groups.slice(0, 4).map((g, i) => `shard ${g.shard} ${places[i]}`);
+  const atLeast = k.partly ? "at least " : "";
+  if (k.groups.length === 1 && k.groups[0]!.leader) facts.push(`leader ${k.groups[0]!.leader}`);
+  if (k.differ > 0) facts.push(`replicas differ in ${atLeast}${k.differ} ${k.differ === 1 ? "key" : "keys"}`);
+  if (k.conflicts > 0) facts.push(`${atLeast}${k.conflicts} ${k.conflicts === 1 ? "conflict" : "conflicts"}`);
+  return facts.join("; ");
 }
 
 function header(s: State): void {
@@ -37,7 +42,7 @@ function header(s: State): void {
   each(at("availability"), s.keyspaces, (k) => k.name, () => h("li", {}, h("span"), " ", h("span")), (el, k) => {
     const whole = k.groups.every((g) => g.serving.length === s.nodes.length);
     el.className = whole ? "whole" : "part";
-    say(el.children[0]!, `${whole ? "●" : "◐"} ${k.mode} ${k.name}:`);
+    say(el.children[0]!, `${whole ? "●" : "◐"} ${k.name} (${k.mode}):`);
     say(el.children[1]!, availability(k, s.nodes.length));
   });
 }
@@ -50,29 +55,29 @@ function write(t: number, text: string, kind: string): void {
 
 const outcomes: Record<string, string> = { ok: "●", fail: "✕", unknown: "◇" };
 
-function wrote(o: Began & { end?: number }, e: Ended): void {
+function wrote(o: Began, e: Ended): void {
   if (o.client.startsWith("load")) return; // shown on the timeline only
-  const what = o.do === "get" ? `get ${o.keyspace}/${o.key}${o.level ? ` at ${o.level}` : ""}` : `${o.do} ${o.keyspace}/${o.key}${o.value ? ` = ${o.value}` : ""}`;
-  const seen = e.outcome === "ok" && o.do === "get" ? `: ${e.values?.length ? e.values.join(" | ") : "absent"}` : "";
-  write(e.t, `${outcomes[e.outcome]} ${label(o.client)}${o.at ? ` at ${o.at}` : ""}: ${what}${seen} ${e.outcome === "ok" ? (e.node === o.at ? "" : `(${e.node})`) : `→ ${e.code}, ${e.outcome === "fail" ? "not applied" : "may have been applied"}`}`, e.outcome);
+  const call = `${o.do} ${o.keyspace}/${o.key}${o.value ? ` = ${o.value}` : ""}${o.level ? ` (${o.level})` : ""}`;
+  write(e.t, `${outcomes[e.outcome]} ${label(o.client)}${o.at ? ` at ${o.at}` : ""}: ${call} → ${result(o, e)}`, e.outcome);
+}
+
+function result(o: Began, e: Ended): string {
+  if (e.outcome !== "ok") return `${e.outcome === "fail" ? "failed" : "outcome unknown"} (${e.code})`;
+  return `${o.do === "get" ? e.values?.join(" and ") ?? "no value" : "ok"}${e.node === o.at ? "" : `, answered by ${e.node}`}`;
 }
 
 // choose shows what the replicas hold of the chosen key.
 function choose(): void {
   customers.choose();
+  topology.redraw();
   void replicas.inspect();
-}
-
-// follow shows the key that another client uses, unless the user is working in this section.
-function follow(o: Began): void {
-  if (!at("data").contains(document.activeElement) && key.choose(o.keyspace, o.key)) choose();
 }
 
 // record shows the length of the recording, which can be saved as an experiment.
 function record(r: Recorded): void {
   at("record").hidden = played !== undefined; // a lesson already exists as a file
   at("save").hidden = r.steps === 0;
-  say(at("recorded"), `${r.steps} ${r.steps === 1 ? "step" : "steps"} done by hand${r.steps >= r.most ? ": no more are kept" : ""}`);
+  say(at("recorded"), `${r.steps} ${r.steps === 1 ? "step" : "steps"} recorded${r.steps >= r.most ? " (the limit)" : ""}`);
 }
 
 function recorder(): void {
@@ -88,7 +93,7 @@ topology.init();
 key.init(choose);
 customers.init(topology.redraw, () => void replicas.inspect());
 timeline.init();
-judge.init();
+measure.init();
 start.init();
 const listener: Listener = {
   hello: (anew, now) => {
@@ -98,32 +103,32 @@ const listener: Listener = {
     if (anew) at("log").replaceChildren();
   },
   lost: () => {
-    say(at("line"), played ? "nobody plays this lesson any more: begin again" : "the server does not answer; what you see is old. Trying again…");
+    say(at("line"), played ? "The cluster of this lesson has stopped. Reload the page." : "The server does not answer, so this page is out of date. Trying again…");
     document.body.dataset.live = "no";
   },
   state: (s) => {
+    vectors.learn(s);
     header(s);
     start.show(s);
-    topology.show(s);
     key.show(s);
     customers.show(s);
+    topology.show(s);
+    measure.show(s);
     replicas.show(s);
     timeline.show(s);
   },
   began: timeline.began,
   ended: (e) => {
     const o = timeline.ended(e);
-    if (!o) return;
-    wrote(o, e);
-    if (played && !isOwn(o.client)) follow(o);
+    if (o) wrote(o, e);
   },
   log: (e: Entry) => {
     timeline.log(e);
     write(e.t, e.text, e.kind === "net" && e.ended ? "healed" : e.kind);
   },
   verdict: judge.verdict,
-  charts: judge.charts,
-  load: judge.running,
+  charts: measure.charts,
+  load: measure.running,
   lessons: (all) => {
     document.body.classList.add("taught");
     start.lessons(all);

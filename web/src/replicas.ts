@@ -1,9 +1,11 @@
-// What each replica holds of the chosen key, and the resolution of conflicts.
+// The values of the chosen key at each replica, and the resolution of conflicts.
 import { KeyView, Refused, State, View, ask } from "./api";
 import { shown } from "./answer";
 import { at, command, each, h, operand, quote, say, tells } from "./dom";
 import { key, keyspace, space } from "./key";
 import { inTurn, person, replace, send } from "./sessions";
+import { showKey } from "./topology";
+import { vector } from "./vectors";
 
 const shop = person("Shop");
 
@@ -16,7 +18,7 @@ let looked = "";
 
 // show reads the replicas again if their contents may have changed.
 export function show(s: State): void {
-  const now = JSON.stringify([space()?.groups.map((g) => g.replicas.map((r) => [r.node, r.vector, r.revision])), s.net, s.nodes]);
+  const now = JSON.stringify([space()?.groups.map((g) => g.replicas.map((r) => [r.node, r.vector, r.revision])), s.net, s.nodes, s.actors]);
   if (now === looked) return;
   looked = now;
   void inspect();
@@ -42,6 +44,7 @@ export async function inspect(): Promise<void> {
   }
   if (running !== own) return; // another key was chosen
   draw(view);
+  showKey(view);
   conflict(view);
   inspected(own, view.replicas.length > 0 && view.replicas.every((r) => r.answers));
 }
@@ -59,16 +62,15 @@ function draw(view: KeyView): void {
   const body = at("replicas");
   each(body, view.replicas, (r) => r.node, (r) => h("tr", {}, h("th", { scope: "row" }, r.node), h("td"), h("td")), (el, r) => {
     const held = r.siblings && r.siblings.length > r.values.length ? r.siblings : r.values;
-    el.children[1]!.replaceChildren(...(!r.answers ? [h("em", {}, "does not answer")] : held.length === 0 ? [h("em", {}, "absent")] : held.map((v) => h("div", {}, shown(v)))));
+    el.children[1]!.replaceChildren(...(!r.answers ? [h("em", { title: r.why ?? "" }, "does not answer")] : held.length === 0 ? [h("em", {}, "no value")] : held.map((v) => h("div", {}, shown(v)))));
     say(el.children[2]!, version(r));
   });
   for (const el of Array.from(body.children)) if (!el.hasAttribute("data-key")) el.remove();
 }
 
 function version(r: View): string {
-  if (!r.answers) return r.why ?? "";
-  if (r.siblings) return r.siblings.map((s) => `dot ${s.dot.slice(0, 4)}…${s.dot.slice(s.dot.indexOf(":"))}`).join(", ");
-  return r.revision ? `revision ${r.revision}${r.version ? `, write ${r.version} of the key` : ""}` : "";
+  if (r.siblings) return vector(r.siblings.map((s) => s.dot).join(","));
+  return r.revision ? `revision ${r.revision}${r.version ? ` (write ${r.version} to this key)` : ""}` : "";
 }
 
 // conflict offers to replace all siblings with one value if a replica holds several.
@@ -77,7 +79,7 @@ function conflict(view: KeyView): void {
   const most = view.replicas.reduce((a, b) => (number(b) > number(a) ? b : a), view.replicas[0]!), siblings = most?.siblings ?? [];
   const box = at("resolve");
   if (view.mode !== "ap" || view.conflict !== "siblings" || siblings.length < 2) {
-    if (box.contains(document.activeElement)) at("held").focus();
+    if (box.contains(document.activeElement)) at("parts").querySelector("summary")!.focus();
     if (box.childElementCount > 0) box.replaceChildren();
     return;
   }
@@ -94,9 +96,10 @@ function conflict(view: KeyView): void {
   };
   merged.addEventListener("input", () => command(place, kvctl(merged.value)));
   box.replaceChildren(
-    h("h3", {}, `◆ Conflict: ${siblings.length} values, written where neither saw the other`),
+    h("h3", {}, `Conflict: ${siblings.length} values`),
+    h("p", {}, "The writers did not see each other's values, so the store keeps all of them. Choose the value that should stay."),
     h("div", { class: "row" }, ...texts.map((text) => button({ class: "keep" }, `Keep ${text.slice(0, 30)}`, () => text)),
-      h("label", {}, "or ", merged), button({ id: "merge", class: "main" }, "Put this instead", () => merged.value)),
+      h("label", {}, "or ", merged), button({ id: "merge", class: "main" }, "Write this value", () => merged.value)),
     h("p", { class: "error", id: "resolve-error", role: "alert" }), place);
   command(place, kvctl(merged.value));
 }

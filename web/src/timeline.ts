@@ -4,8 +4,9 @@ import { Began, Ended, Entry, State } from "./api";
 import { at, set, svg } from "./dom";
 import { isOwn, label } from "./sessions";
 
-let span = 60_000; // ms
-const lane = 22, left = 92, top = 4;
+const span = 60_000; // ms
+const lane = 22, left = 92, top = 16; // px; the labels of link faults are above top
+const letter = 6.5, starWidth = 14; // px
 
 interface Op extends Began { end?: number; outcome?: string; code?: string; by?: string }
 interface Band { node?: string; text: string; from: number; to?: number }
@@ -21,7 +22,7 @@ export function init(): void {
   at("freeze").addEventListener("click", () => {
     frozen = frozen === undefined ? now() : undefined;
     set(at("freeze"), "aria-pressed", String(frozen !== undefined));
-    at("freeze").textContent = frozen === undefined ? "Pause the picture" : "Go on";
+    at("freeze").textContent = frozen === undefined ? "Pause the timeline" : "Resume the timeline";
     draw();
   });
   const slow = matchMedia("(prefers-reduced-motion: reduce)");
@@ -32,13 +33,7 @@ export function init(): void {
   tick();
 }
 
-// drawAt draws the picture as it was at a time, with the milliseconds before it.
-export function drawAt(t: number, before: number): void {
-  [frozen, span] = [t, before];
-  draw();
-}
-
-export const now = () => Date.now() + offset;
+const now = () => Date.now() + offset;
 
 export function hello(anew: boolean, server: number): void {
   offset = server - Date.now();
@@ -55,7 +50,8 @@ export function show(s: State): void {
 }
 
 export function began(o: Began): void {
-  ops.set(o.id, { ...o });
+  const client = o.client.replace(/^(load-\d+ \S+) .*/, "$1"); // the clients of a measurement share the row of their node
+  ops.set(o.id, { ...o, client });
   for (const [id, old] of ops) {
     if (old.t > now() - 5 * span) break;
     ops.delete(id);
@@ -104,9 +100,14 @@ function draw(): void {
     const y = b.node ? (row.get(b.node) ?? 0) - lane / 2 : top, tall = b.node ? lane : nodes.length * lane;
     const [x1, x2] = [x(b.from), x(b.to ?? end)];
     parts.push(svg("rect", { class: b.node ? "band gone" : "band", x: x1, y, width: Math.max(1, x2 - x1), height: tall }), svg("path", { class: "hatch", d: hatch(x1, x2, y, tall) }));
-    if (x2 - x1 > 40) parts.push(svg("text", { class: "band-text", x: x1 + 4, y: y + 13 }, b.node ? "gone" : b.text.slice(0, Math.floor((x2 - x1) / 6.5))));
+    if (!b.node && x2 - x1 > letter * b.text.length) parts.push(svg("text", { class: "band-text", x: x1, y: top - 4 }, b.text));
   }
-  for (const l of leaders) if (l.t > start && l.t < end && row.has(l.node)) parts.push(svg("text", { class: "leads", x: x(l.t), y: row.get(l.node)! + 5 }, "★"));
+  const lastStar = new Map<string, number>(); // a star that would cover the previous one is left out
+  for (const l of leaders.filter(({ t, node }) => t > start && t < end && row.has(node))) {
+    if (x(l.t) - (lastStar.get(l.node) ?? 0) < starWidth) continue;
+    lastStar.set(l.node, x(l.t));
+    parts.push(svg("text", { class: "leads", x: x(l.t), y: row.get(l.node)! + 5, "text-anchor": "middle" }, "★"));
+  }
   const bars: Record<string, string> = {}, marks: Record<string, string> = {};
   for (const o of seen) {
     const y = row.get(o.client);

@@ -1,0 +1,160 @@
+package webui_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
+)
+
+// A user of the console cuts the network, orders on both sides, and sees one refusal and one conflict, which
+// the user resolves after the heal. The keyboard is sufficient.
+func TestConsoleShowsACutAndItsConflict(t *testing.T) {
+	linktest.Long(t)
+	ctx := browser(t)
+	for _, c := range []struct {
+		width  int64
+		scheme string
+	}{{1280, "light"}, {390, "dark"}} {
+		t.Run(fmt.Sprintf("at %d, %s", c.width, c.scheme), func(t *testing.T) {
+			w := demo(t)
+			w.lead(t, "orders", "n4") // a leader on the smaller side would need time to notice the cut
+			p := open(t, ctx, w, c.width, c.scheme)
+			p.waitText("#availability", "available on all nodes; leader n4")
+			p.checkConsole()
+			cutsOffTwoNodes(p)
+			writesOnBothSides(p)
+			resolvesTheConflict(p)
+			p.checkSilent()
+		})
+	}
+}
+
+// checkConsole fails the test if the console is hard to read, or shows internal names.
+func (p *tab) checkConsole() {
+	p.t.Helper()
+	p.checkAccessible()
+	p.checkWidth()
+	if overlaps := p.Overlaps(); len(overlaps) > 0 {
+		p.t.Errorf("texts overlap: %q", overlaps)
+	}
+	if internal := evaluate[[]string](p, `document.querySelector("#main").textContent.match(/group \d+\/\d+|[0-9a-f]{16}:\d|old node|invalid/g) ?? []`); len(internal) > 0 {
+		p.t.Errorf("the console shows %q", internal)
+	}
+}
+
+// waitAnswer waits until the answer that a customer sees contains all texts.
+func (p *tab) waitAnswer(customer string, texts ...string) {
+	p.t.Helper()
+	for _, text := range texts {
+		p.waitText("#"+customer+"-answer", text)
+	}
+}
+
+// waitPicture waits until the picture shows these values at the nodes n1 to n5.
+func (p *tab) waitPicture(values string) {
+	p.t.Helper()
+	p.waitFor(fmt.Sprintf(`["n1", "n2", "n3", "n4", "n5"].map((n) =>
+		[...document.querySelectorAll("#map [data-node=" + n + "] [data-value]")].map((v) => v.dataset.value).join("+") || "-").join(" ") === %q`, values))
+}
+
+func cutsOffTwoNodes(p *tab) {
+	for _, want := range []string{"Cut off n1, n2, n3", "Cut off n1, n2"} {
+		p.press(`#map [data-node="n3"]`, "\r")
+		p.waitFor(fmt.Sprintf(`document.querySelector("#cut-off").textContent === %q`, want))
+	}
+	p.press("#cut-off", "\r")
+	p.waitText("#net", "The network is cut: n1, n2 | n3, n4, n5.")
+	p.waitText("#availability", "available on n3, n4, n5")
+	p.waitText("#ann-side", "2 of 5 nodes: no majority")
+	p.waitText("#ben-side", "3 of 5 nodes: a majority")
+	p.waitFor(`document.querySelector('#map [data-client="Ann"][data-at="n1"]') && document.querySelector('#map [data-client="Ben"][data-at="n5"]')`)
+}
+
+func writesOnBothSides(p *tab) {
+	p.choose("#keyspace", "orders")
+	evaluate[bool](p, `(() => {
+		const answer = document.querySelector("#ann-answer");
+		new MutationObserver(() => answer.dataset.first ??= answer.textContent).observe(answer, {childList: true});
+		return true;
+	})()`)
+	p.press("#ann-put", "\r")
+	p.press("#ben-put", "\r")
+	p.waitAnswer("ann", "✕ put orders/home: refused after", "n1 cannot reach a majority of the nodes. Nothing was written.")
+	p.waitAnswer("ben", "● put orders/home: ok", "bread")
+	if first := evaluate[string](p, `document.querySelector("#ann-answer").dataset.first`); first != "put orders/home: asking n1…" {
+		p.t.Errorf("Ann first sees %q", first)
+	}
+	p.waitPicture("- - bread bread bread")
+	p.checkConsole()
+
+	p.choose("#keyspace", "carts")
+	p.press("#ann-put", "\r")
+	p.press("#ben-put", "\r")
+	p.waitAnswer("ann", "● put carts/home: ok", "milk")
+	p.waitAnswer("ben", "● put carts/home: ok", "bread")
+	p.waitText("#availability", "carts (ap): available on all nodes; replicas differ in 1 key")
+	p.waitPicture("milk milk bread bread bread")
+}
+
+func resolvesTheConflict(p *tab) {
+	p.press("#heal", "\r")
+	p.waitText("#net", "All links work.")
+	p.waitText("#availability", "1 conflict")
+	p.waitText("#resolve", "Conflict: 2 values")
+	p.waitPicture("bread+milk bread+milk bread+milk bread+milk bread+milk")
+	p.waitText("#replicas", "{n1: 1, n5: 1}")
+	if below := evaluate[float64](p, `document.querySelector("#resolve h3").getBoundingClientRect().top - document.querySelector("#heal").getBoundingClientRect().bottom`); below < 0 || below > 60 {
+		p.t.Errorf("the conflict is %v px below the button that has caused it", below)
+	}
+	p.press("#ann-get", "\r")
+	p.waitAnswer("ann", "● get carts/home: ok", "Conflict: 2 values", "milk", "bread")
+	p.waitText("#checkers", "not checked")
+	p.checkConsole()
+	p.fill("#merged", "both")
+	p.press("#merge", "\r")
+	p.waitPicture("both both both both both")
+	p.waitFor(`document.querySelector("#resolve").textContent === ""`)
+	p.choose("#keyspace", "orders")
+	p.press("#ann-get", "\r")
+	p.waitAnswer("ann", "● get orders/home: ok", "bread")
+}
+
+// barsAgree checks that the chart has a bar for each row of the table of numbers, with the median as its
+// label, and that a longer time has a longer bar.
+const barsAgree = `(() => {
+	const medians = [...document.querySelectorAll("#charts details tbody tr")].filter((r) => r.children[2].textContent !== "0").map((r) => r.children[4].textContent);
+	const bars = [...document.querySelectorAll("#charts .time .measured")];
+	const ms = (text) => parseFloat(text) * (/\ss$/.test(text) ? 1000 : 1), length = (i) => bars[i].firstChild.getBoundingClientRect().width;
+	return bars.length > 0 && bars.length === medians.length &&
+		medians.every((a, i) => bars[i].textContent === a && medians.every((b, j) => ms(a) + 20 > ms(b) || length(i) < length(j)));
+})()`
+
+// TestMeasureCountsTheRoundTripsOfPACELC checks the numbers, in virtual time.
+func TestMeasureDrawsABarForEachLevel(t *testing.T) {
+	linktest.Long(t)
+	p := open(t, browser(t), demo(t), 1280, "light")
+	if !evaluate[bool](p, `document.querySelector("#judged").hidden`) {
+		t.Error("the checkers are shown before there is anything to check")
+	}
+	p.choose("#measure-keyspace", "orders")
+	p.press("#measure-slow", "\r")
+	p.waitText("#measure-state", "Measuring orders")
+	p.waitText("#charts h3", "orders (cp). Every link has a delay of 80 ms.")
+	p.waitFor(`document.querySelectorAll("#charts .chart tbody tr").length === 8`)
+	if !evaluate[bool](p, barsAgree) {
+		t.Errorf("the bars differ from the numbers: %s", evaluate[string](p, `document.querySelector("#charts").innerHTML`))
+	}
+	p.waitText("#checkers", "✓ outcomes: holds")
+	if evaluate[bool](p, `document.querySelector("#judged").textContent.includes("✕")`) {
+		t.Errorf("the checkers say: %s", evaluate[string](p, `document.querySelector("#judged").textContent`))
+	}
+	p.picture("measured", "#measure")
+	p.press("#judged summary", "\r")
+	p.checkConsole()
+	p.Resize(390, 844)
+	p.checkConsole()
+	p.press("#measure-heal", "\r")
+	p.waitText("#net", "All links work.")
+	p.checkSilent()
+}
