@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"flag"
@@ -11,14 +10,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/dialkv/dialkv/internal/format"
 	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/internal/teaching/anomaly"
-	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 )
@@ -37,32 +32,36 @@ const (
 // lessons run again.
 func TestLessonPagesAreCurrent(t *testing.T) {
 	for _, name := range lab.Lessons() {
-		file, data, err := lab.Lesson(name)
-		if err != nil {
+		t.Run(name, func(t *testing.T) { checkLessonPage(t, name) })
+	}
+}
+
+func checkLessonPage(t *testing.T, name string) {
+	file, data, err := lab.Lesson(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sum := sha256.Sum256(data)
+	mark := fmt.Sprintf("<!-- made of %s, %x, by go generate ./cmd/kvctl -->\n", file, sum[:8])
+	head := mark + lessonHead(t, name, data)
+	page := filepath.Join(docs, "lessons", name+".md")
+	text, err := os.ReadFile(page)
+	old, rest, _ := strings.Cut(string(text), playedBelow)
+	played, oldEnd, _ := strings.Cut(rest, rememberBelow)
+	end := lessonEnd(t, name)
+	switch {
+	case err == nil && old == head && oldEnd == end:
+	case *rewrite:
+		if played == "" || !strings.HasPrefix(old, mark) {
+			played = lessonPlayed(t, name)
+		}
+		if err := os.WriteFile(page, []byte(head+playedBelow+played+rememberBelow+end), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		sum := sha256.Sum256(data)
-		mark := fmt.Sprintf("<!-- made of %s, %x, by go generate ./cmd/kvctl -->\n", file, sum[:8])
-		head := mark + lessonHead(t, name, data)
-		page := filepath.Join(docs, "lessons", name+".md")
-		text, err := os.ReadFile(page)
-		old, rest, _ := strings.Cut(string(text), playedBelow)
-		played, oldEnd, _ := strings.Cut(rest, rememberBelow)
-		end := lessonEnd(t, name)
-		switch {
-		case err == nil && old == head && oldEnd == end:
-		case *rewrite:
-			if played == "" || !strings.HasPrefix(old, mark) {
-				played = lessonPlayed(t, name)
-			}
-			if err := os.WriteFile(page, []byte(head+playedBelow+played+rememberBelow+end), 0o644); err != nil {
-				t.Fatal(err)
-			}
-		case err != nil:
-			t.Errorf("%v: go generate ./cmd/kvctl", err)
-		default:
-			t.Errorf("%s is not of the lesson as it is: go generate ./cmd/kvctl", page)
-		}
+	case err != nil:
+		t.Errorf("%v: go generate ./cmd/kvctl", err)
+	default:
+		t.Errorf("%s is not of the lesson as it is: go generate ./cmd/kvctl", page)
 	}
 }
 
@@ -107,32 +106,30 @@ func levelsIn(needs *lab.Needs, data []byte) (levels []store.Level) {
 	return levels
 }
 
-// transcript writes the run of a lesson as Markdown. It has the parts that students see on the page
-// of the lesson.
-type transcript struct {
-	mu   sync.Mutex // operations in the background end concurrently
-	out  strings.Builder
-	rows []string // operations that have ended since the last paragraph
-}
-
-// lessonPlayed runs a lesson, whose assertions must all hold, and returns the run as Markdown.
+// lessonPlayed runs a lesson, whose assertions must all hold, and returns its story as Markdown.
 func lessonPlayed(t *testing.T, name string) string {
 	e := builtIn(t, name)
-	p := new(transcript)
-	a, _, _ := quiet(nil)
+	a, stdout, _ := quiet(nil)
+	a.output = "table"
+	// The story for the terminal is valid Markdown. Only its questions and answers get emphasis.
+	watcher := (&labRun{app: a}).storyWatcher()
+	watcher.Predict = func(_ context.Context, q lab.Prediction) string {
+		watcher.Say(fmt.Sprintf("**%s** (%s)", q.Ask, strings.Join(q.Choices, " / ")))
+		return ""
+	}
+	watcher.Reveal = func(g lab.Guess) { watcher.Say(fmt.Sprintf("**Answer: %s.** %s", g.Answer, g.Why)) }
 	w := world{name: "local", nodes: e.Needs.Nodes, needs: e.Needs}
 	err := a.inWorld(t.Context(), w, func(c localcluster.Cluster) error {
-		j, err := e.Run(t.Context(), lab.Options{Cluster: c, Watcher: p.watcher()})
+		j, err := e.Run(t.Context(), lab.Options{Cluster: c, Watcher: watcher})
 		if err == nil && !j.Held() {
-			err = fmt.Errorf("%s did not hold: %+v", name, j.Unmet())
+			err = fmt.Errorf("%s did not hold:\n%s", name, stdout)
 		}
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.say("")
-	return p.out.String()
+	return stdout.String()
 }
 
 func kindsOf(n *lab.Needs) string {
@@ -145,69 +142,6 @@ func kindsOf(n *lab.Needs) string {
 		all = append(all, fmt.Sprintf("`%s` (%s)", k.Name, kind))
 	}
 	return strings.Join(all, ", ")
-}
-
-func (p *transcript) watcher() lab.Watcher {
-	return lab.Watcher{
-		Say: p.say,
-		Predict: func(_ context.Context, q lab.Prediction) string {
-			p.say(fmt.Sprintf("**%s** (%s)", q.Ask, strings.Join(q.Choices, " / ")))
-			return ""
-		},
-		Reveal:    func(g lab.Guess) { p.say(fmt.Sprintf("**Answer: %s.** %s", g.Answer, g.Why)) },
-		Operation: p.operation,
-		Done: func(r lab.Result) {
-			if f, ok := anomaly.FromAnswer(r.Output); ok {
-				p.say(fmt.Sprintf("**Checker: %s.** %s", f.Title, f.Sentence))
-			}
-		},
-	}
-}
-
-// operation adds a row for an operation when it ends. Operations before the first paragraph only
-// prepare the lesson, and get no row.
-func (p *transcript) operation(ctx context.Context, _ int64, client string, call history.Call) (context.Context, func(history.Answer)) {
-	began := time.Now()
-	request := fmt.Sprintf("%s %s/%s %s", call.Kind, call.Keyspace, call.Key, strings.TrimRight(call.Value, ".")) // dots fill a large value
-	switch {
-	case call.Kind == history.Incr:
-		request += fmt.Sprint("by ", call.Delta)
-	case call.Level != "":
-		request += "(" + call.Level + ")"
-	case call.W != "":
-		request += " (w=" + call.W + ")"
-	}
-	return ctx, func(a history.Answer) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.out.Len() > 0 {
-			p.rows = append(p.rows, fmt.Sprintf("%-5s  %-2s  %-38s → %-14s %6d ms\n", client, call.Node, request, resultOf(call, a), time.Since(began).Milliseconds()))
-		}
-	}
-}
-
-// resultOf returns the answer to an operation in a few words.
-func resultOf(call history.Call, a history.Answer) string {
-	switch {
-	case a.Outcome == store.Failed:
-		return "error"
-	case a.Outcome == store.OK && call.Kind == history.Get:
-		return cmp.Or(strings.Join(a.Values, ", "), "nothing")
-	}
-	return string(a.Outcome)
-}
-
-// say writes the rows of the last operations, and then a paragraph unless it is empty.
-func (p *transcript) say(paragraph string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.rows) > 0 {
-		fmt.Fprintf(&p.out, "\n```text\n%s```\n", strings.Join(p.rows, ""))
-		p.rows = nil
-	}
-	if paragraph != "" {
-		fmt.Fprintf(&p.out, "\n%s\n", wrapped(paragraph))
-	}
 }
 
 func TestPagesListTheLessons(t *testing.T) {
@@ -223,7 +157,7 @@ func TestPagesHaveTheAnswerKey(t *testing.T) {
 	for _, name := range lab.Lessons() {
 		scene := 0
 		for _, s := range builtIn(t, name).Method {
-			if s.Say != "" || s.Predict != nil {
+			if beginsScene(s) {
 				scene++
 			}
 			if s.Predict != nil && lab.Group(name) == lab.MainPath {
@@ -288,4 +222,4 @@ func levelTable() string {
 	return out + "\n"
 }
 
-func wrapped(text string) string { return wrap("", text, proseWidth) }
+func wrapped(text string) string { return wrap("", text, new(app).proseWidth()) }

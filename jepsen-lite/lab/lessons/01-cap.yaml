@@ -28,7 +28,7 @@ method:
 
   - say: >-
       Each node has a copy of a shopping cart. Carts use mode ap, which chooses availability. Now a
-      partition cuts n3 off. Then Ada changes the cart from tea to milk.
+      partition cuts n3 off. Then Ada changes the cart from "tea" to "milk".
     partition: "n1,n2|n3"
   - put: {client: Ada, at: n1, key: carts/1, value: milk}
     tolerance: {outcome: ok}
@@ -55,7 +55,7 @@ method:
   - clear: true
     say: >-
       We try again with an order. Orders use mode cp, which chooses consistency. The same partition cuts
-      n3 off. Ada can still change the order from packed to sent, because n1 and n2 are a majority.
+      n3 off. Ada can still change the order from "packed" to "sent", because n1 and n2 are a majority.
     heal: {}
   - transfer-leader: {keyspace: orders, to: n1}
   - put: {client: Ada, at: n1, key: orders/1, value: packed, timeout: 10s}

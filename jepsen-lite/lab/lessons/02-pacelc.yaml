@@ -17,13 +17,8 @@ steady-state-hypothesis:
     - {ready: {}, tolerance: true}
     - {converged: orders, tolerance: true}
 method:
-  # The clients connect first, so that no later operation includes the time for that.
   - transfer-leader: {keyspace: orders, to: n1}
-  - put: {client: Ada, at: n1, key: orders/1, value: open, timeout: 10s}
-  - get: {client: Bob, at: n3, key: orders/1, level: strong, timeout: 10s}
-
-  - clear: true
-    say: >-
+  - say: >-
       PACELC extends CAP. If there is a partition (P), a store chooses availability (A) or consistency
       (C). Else (E), it chooses low latency (L) or consistency (C). Here nothing is broken, but each
       message between nodes takes 80 ms.
@@ -69,9 +64,12 @@ method:
     get: {client: Bob, at: n3, key: orders/1, level: eventual}
     tolerance: {value: packed, took_ms: [0, 159]}
 
-  - say: >-
-      The fast read has a risk. Messages to n3 now take a second. Ada writes sent, and then Bob reads.
-    delay: {links: "n1,n2->n3", by: 1s}
+  - clear: true
+    say: >-
+      The fast read has a risk. Now only the messages to n3 are slow, and they take a second. Ada writes
+      "sent", and then Bob reads with level eventual.
+    heal: {}
+  - delay: {links: "n1,n2->n3", by: 1s}
   - put: {client: Ada, at: n1, key: orders/1, value: sent, timeout: 10s}
     tolerance: {outcome: ok}
   - get: {client: Bob, at: n3, key: orders/1, level: eventual}

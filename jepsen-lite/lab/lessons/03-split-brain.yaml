@@ -63,8 +63,7 @@ method:
     get: {client: Carol, at: n1, key: seats/7, level: eventual}
     tolerance: {value: free, level_served: eventual}
 
-  - say: >-
-      This is a stale read. Safe writes are not enough: reads must be safe too.
+  - say: This is a stale read. The seat was not sold twice, but Carol believes that it is still free.
     check: {model: linearizable}
     tolerance: {violated: true}
 

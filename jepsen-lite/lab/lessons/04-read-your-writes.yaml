@@ -69,7 +69,8 @@ method:
     check: {model: read-your-writes}
     tolerance: {violated: false}
 
-  - predict:
+  - clear: true
+    predict:
       ask: >-
         Now n1 is cut off. Ada changes her photo to an owl there. Then she reads at n2, again with level
         read-your-writes. What does she see?
@@ -81,12 +82,13 @@ method:
       why: >-
         n2 cannot get her write, so it returns an error and not an older photo. Bob has written nothing,
         so n2 can still answer him.
-    isolate: n1
+    heal: {}
+  - isolate: n1
   - put: {session: Ada, at: n1, key: photos/ada, value: owl}
   - get: {session: Ada, at: n2, key: photos/ada, level: read-your-writes, timeout: 1s}
     tolerance: {code: [SessionUnreachable, Unavailable]}
   - get: {session: Bob, at: n2, key: photos/ada, level: read-your-writes}
-    tolerance: {outcome: ok, value: [dog, fox]}
+    tolerance: {outcome: ok, value: fox}
 
   - say: The partition ends. n2 gets Ada's write and can answer her again.
     heal: {}

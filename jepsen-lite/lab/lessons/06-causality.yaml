@@ -29,32 +29,33 @@ method:
     cut: "n1<->n3"
 
   - say: >-
-      Inside one keyspace (one set of keys), dialkv keeps this promise at every level: n2 passes on the
-      question before the reply. Many stores do not. To see the problem in dialkv, we need two
+      First, both are in one keyspace (a set of keys). dialkv copies its writes in order, so n2 passes
+      on the question before the reply. Many stores do not. To see the problem in dialkv, we need two
       keyspaces.
-    put: {client: Ada, at: n1, key: chat/question, value: "coffee?", w: majority}
+    put: {client: Ada, at: n1, key: chat/question, value: "tea?", w: majority}
     tolerance: {outcome: ok}
   - get: {client: Bob, at: n2, key: chat/question, level: eventual}
-    tolerance: {value: "coffee?"}
+    tolerance: {value: "tea?"}
   - put: {client: Bob, at: n2, key: chat/reply, value: later, w: all, timeout: 10s}
     tolerance: {outcome: ok}
   - get: {client: Carol, at: n3, key: chat/reply, level: eventual}
     tolerance: {value: later}
   - name: in one keyspace, the question arrives first
     get: {client: Carol, at: n3, key: chat/question, level: eventual}
-    tolerance: {value: "coffee?"}
+    tolerance: {value: "tea?"}
 
   - clear: true
     say: >-
       Now questions and replies are in two keyspaces, which are copied separately. Only n1 sends out
       questions. Ada asks at n1. Bob reads her question at n2 and replies there.
     transfer-leader: {keyspace: questions, to: n1}
-  - put: {client: Ada, at: n1, key: questions/1, value: "lunch?", timeout: 10s}
+  - put: {client: Ada, at: n1, key: questions/1, value: "cake?", timeout: 10s}
     tolerance: {outcome: ok}
   - get: {client: Bob, at: n2, key: questions/1, level: strong, timeout: 10s}
-    tolerance: {value: "lunch?"}
-  - put: {client: Bob, at: n2, key: replies/1, value: "yes!", w: all, timeout: 10s}
+    tolerance: {value: "cake?"}
+  - put: {client: Bob, at: n2, key: replies/1, value: "yes!", timeout: 10s}
     tolerance: {outcome: ok}
+  - {converged: replies, tolerance: true}
 
   - predict:
       ask: >-
@@ -80,12 +81,13 @@ method:
     say: >-
       They try again, and now each of them uses a session. Bob's session records that he has read the
       question. When he replies, the store notes that the reply depends on the question.
-    put: {session: Ada, at: n1, key: questions/2, value: "dinner?", timeout: 10s}
+    put: {session: Ada, at: n1, key: questions/2, value: "film?", timeout: 10s}
     tolerance: {outcome: ok}
   - get: {session: Bob, at: n2, key: questions/2, level: strong, timeout: 10s}
-    tolerance: {value: "dinner?"}
-  - put: {session: Bob, at: n2, key: replies/2, value: sorry, w: all, timeout: 10s}
+    tolerance: {value: "film?"}
+  - put: {session: Bob, at: n2, key: replies/2, value: "no!", timeout: 10s}
     tolerance: {outcome: ok}
+  - {converged: replies, tolerance: true}
 
   - predict:
       ask: >-
@@ -102,7 +104,7 @@ method:
     get: {session: Carol, at: n3, key: replies/2, level: causal}
   - name: with sessions, Carol gets the question
     get: {session: Carol, at: n3, key: questions/2, level: causal, timeout: 10s}
-    tolerance: {value: "dinner?", node: n2}
+    tolerance: {value: "film?", node: n2}
 
   - say: >-
       The cost was a wait and a request to another node. Carol's reads needed no majority. Now the link

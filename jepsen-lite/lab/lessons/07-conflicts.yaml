@@ -22,9 +22,9 @@ steady-state-hypothesis:
     - {converged: likes, tolerance: true}
 method:
   - say: >-
-      Ada and Bob share a shopping list. A partition separates them. Ada writes tea, and then Bob writes
-      milk. The store acknowledges (confirms) both. Neither knew of the other write, so the two writes
-      are concurrent: they conflict.
+      Ada and Bob share a shopping list. A partition separates them. Ada writes "tea", and then Bob
+      writes "milk". The store acknowledges (confirms) both. Neither knew of the other write, so the two
+      writes are concurrent: they conflict.
     partition: "n1,n2|n3"
   - put: {client: Ada, at: n1, key: lists/1, value: tea}
     tolerance: {outcome: ok}
@@ -53,7 +53,7 @@ method:
   - clear: true
     say: >-
       They try again with a cart. Carts use the rule siblings, which ignores timestamps. It tracks which
-      values each writer had seen. During a new partition, Ada writes apple and Bob writes pear.
+      values each writer had seen. During a new partition, Ada writes "apple" and Bob writes "pear".
     partition: "n1,n2|n3"
   - put: {client: Ada, at: n1, key: carts/1, value: apple, blind: true}
     tolerance: {outcome: ok}
@@ -79,10 +79,11 @@ method:
   - say: >-
       The cost is work for the application: it must merge the siblings. Ada has read the two values, so
       her next write replaces them.
-    put: {session: Ada, at: n1, key: carts/1, value: both, after-read: true, w: all}
+    put: {session: Ada, at: n1, key: carts/1, value: both, after-read: true}
     tolerance: {outcome: ok}
-  - get: {client: Bob, at: n3, key: carts/1}
-    tolerance: {values: [both]}
+  - {converged: carts, tolerance: true}
+  - replicas: carts/1
+    tolerance: {n1: [both], n2: [both], n3: [both]}
   - check: {model: no-lost-writes}
     tolerance: {violated: false}
 

@@ -30,8 +30,8 @@ method:
 
   - predict:
       ask: >-
-        n1 is cut off. Ada writes second there, but it reaches only one copy, so she gets an error. Then
-        the partition ends. What does Carol's quorum read return?
+        n1 is cut off. Ada writes "second" there, but it reaches only one copy, so she gets an error.
+        Then the partition ends. What does Carol's quorum read return?
       choices:
         - {text: first, if: {value: first}}
         - {text: second, if: {value: second}}
@@ -54,32 +54,32 @@ method:
 
   - clear: true
     say: >-
-      Now all copies hold old. The link between n1 and n3 is cut, but each node still reaches a
-      majority. The disk of n2 becomes slow, so Ada's next write will need seconds to get its second
-      copy.
-    put: {client: Ada, at: n1, key: notes/1, value: old, w: all, timeout: 10s}
+      Another key holds "old" on all nodes. The link between n1 and n3 is cut, but each node still
+      reaches a majority. The disk of n2 becomes slow, so Ada's next write will need seconds to get its
+      second copy.
+    put: {client: Ada, at: n1, key: notes/2, value: old, w: all, timeout: 10s}
     tolerance: {outcome: ok}
   - cut: "n1<->n3"
 
   - predict:
       ask: >-
-        Ada writes new. While she waits, Bob's quorum read at n1 returns new. After that, Carol makes a
-        quorum read at n3. What does she get?
+        Ada writes "new". While she waits, Bob's quorum read at n1 returns "new". After that, Carol
+        makes a quorum read at n3. What does she get?
       choices:
         - {text: new, if: {value: new}}
         - {text: old, if: {value: old}}
         - {text: an error, if: {outcome: fail}}
       answer: old
       why: >-
-        Only n1 has stored new so far. Bob's majority was n1 and n2. Carol's majority was n2 and n3, and
-        both still had old.
+        Only n1 has stored "new" so far. Bob's majority was n1 and n2. Carol's majority was n2 and n3,
+        and both still had "old".
     slow-disk: {node: n2, by: 5s}
   - name: Ada's slow write
-    put: {client: Ada, at: n1, key: notes/1, value: new, w: majority, timeout: 30s}
+    put: {client: Ada, at: n1, key: notes/2, value: new, w: majority, timeout: 30s}
     background: true
-  - get: {client: Bob, at: n1, key: notes/1, level: quorum}
+  - get: {client: Bob, at: n1, key: notes/2, level: quorum}
     pauses: {before: 1s}
-  - get: {client: Carol, at: n3, key: notes/1, level: quorum}
+  - get: {client: Carol, at: n3, key: notes/2, level: quorum}
     pauses: {before: 200ms}
     tolerance: {value: old, level_served: quorum}
 
@@ -89,8 +89,8 @@ method:
 
   - say: >-
       Ada's write ends when n2 has stored it. One fix is read repair, as in the ABD algorithm: Bob
-      writes new back to a majority before his read ends. That costs another round trip. dialkv does not
-      do this.
+      writes "new" back to a majority before his read ends. That costs another round trip. dialkv does
+      not do this.
     slow-disk: {node: n2, by: 0s}
   - await: {activity: Ada's slow write, within: 30s}
     tolerance: {outcome: ok}
@@ -99,7 +99,8 @@ method:
   - clear: true
     say: >-
       Another fix is a leader, as in mode cp. It shows a write only after a majority has it, and every
-      strong read asks the leader. Bob and Carol read again while Ada writes, now over slow links.
+      strong read asks the leader. Over slow links, Bob reads while Ada writes, and Carol reads after
+      him.
     transfer-leader: {keyspace: plans, to: n1}
   - put: {client: Ada, at: n1, key: plans/1, value: plan A, timeout: 10s}
     tolerance: {outcome: ok}
@@ -111,6 +112,7 @@ method:
     pauses: {before: 50ms}
     tolerance: {value: [plan A, plan B]}
   - get: {client: Carol, at: n3, key: plans/1, level: strong, timeout: 10s}
+    pauses: {before: 500ms}
     tolerance: {value: [plan A, plan B], took_ms: [400, 10000]}
   - await: Ada's write at the leader
     tolerance: {outcome: ok}

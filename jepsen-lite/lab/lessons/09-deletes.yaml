@@ -69,7 +69,7 @@ method:
 
   - predict:
       ask: >-
-        Ada deleted max, and Bob changed max to admin. Neither knew of the other. What does Ada read
+        Ada deleted max, and Bob changed max to "admin". Neither knew of the other. What does Ada read
         now?
       choices:
         - {text: nothing, if: {found: false}}
@@ -90,8 +90,8 @@ method:
 
   - clear: true
     say: >-
-      A set follows the same rule. A photo has the tag cat. During a partition, Ada removes cat and adds
-      dog. On the other side, Bob adds cat again.
+      A set follows the same rule. A photo has the tag "cat". During a partition, Ada removes "cat" and
+      adds "dog". On the other side, Bob adds "cat" again.
     add: {client: Ada, at: n1, key: tags/photo, value: cat, w: all, timeout: 10s}
     tolerance: {outcome: ok}
   - partition: "n1,n2|n3"

@@ -63,8 +63,8 @@ method:
   - clear: true
     predict:
       ask: >-
-        The same happens in the keyspace trio, which has three copies. Ada writes Romme at n1, and then
-        Rome at n2. Which city does Eve read after the partition?
+        The same happens in the keyspace trio, which has three copies. Ada writes "Romme" at n1, and
+        then "Rome" at n2. Which city does Eve read after the partition?
       choices:
         - {text: Romme, if: {value: Romme}}
         - {text: Rome, if: {value: Rome}}
@@ -83,8 +83,8 @@ method:
 
   - predict:
       ask: >-
-        Now the clock of n3 is 30 seconds behind. Eve has read Rome, and writes Lima at n3. Which city
-        does Ada read?
+        Now the clock of n3 is 30 seconds behind. Eve has read "Rome", and writes "Lima" at n3. Which
+        city does Ada read?
       choices:
         - {text: Rome, if: {value: Rome}}
         - {text: Lima, if: {value: Lima}}

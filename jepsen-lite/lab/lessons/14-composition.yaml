@@ -19,16 +19,9 @@ steady-state-hypothesis:
     - {converged: left, tolerance: true}
     - {converged: right, tolerance: true}
 method:
-  # The clients connect first, so that no later operation includes the time for that.
   - transfer-leader: {keyspace: left, to: n1}
   - transfer-leader: {keyspace: right, to: n2}
-  - put: {session: Ada, at: n1, key: left/hello, value: from Ada}
-    tolerance: {outcome: ok}
-  - put: {session: Bob, at: n2, key: right/hello, value: from Bob}
-    tolerance: {outcome: ok}
-
-  - clear: true
-    say: >-
+  - say: >-
       Sequential consistency means that all operations fit into one order that keeps the order of each
       client. The keyspaces left and right each have it at level causal. n1 leads left, and n2 leads
       right. Messages between them take a second.

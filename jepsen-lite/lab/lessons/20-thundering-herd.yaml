@@ -62,8 +62,8 @@ method:
         - {text: "no", if: {value: sold}}
       answer: "no"
       why: >-
-        Bob's read began before the sale, so it may return free. Carol's read began after the sale, so
-        it must return sold.
+        Bob's read began before the sale, so it may return "free". Carol's read began after the sale, so
+        it must return "sold".
     get: {client: Bob, at: n3, key: seats/7, level: strong, timeout: 10s}
     background: true
   - put: {client: Ada, at: n1, key: seats/7, value: sold, timeout: 10s}
