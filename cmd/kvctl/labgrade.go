@@ -66,7 +66,7 @@ func isOneOf(path string, others []string) bool {
 func (a *app) gradeProgress() func(done, total int) {
 	last := time.Now()
 	return func(done, total int) {
-		if time.Since(last) >= 3*time.Second {
+		if time.Since(last) >= 5*time.Second {
 			last = time.Now()
 			a.progress("replayed %d of %d different attempts", done, total)
 		}

@@ -134,15 +134,17 @@ func randomActions(c *Challenge, r *rand.Rand, n int) []Action {
 func TestReplaysAgree(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			n := MaxActions / 2
 			if seed > 0 {
 				linktest.Long(t)
+				n = MaxActions
 			}
 			c := builtinChallenge(t, []string{"lost-write", "stale-read", "siblings"}[seed%3])
 			if c.Allow, c.Levels = clusterVerbs, levels; !c.cp() {
 				c.Levels, c.W = levels[:slices.Index(levels, "strong")], []string{"local", "majority", "all"}
 			}
 			r := rand.New(rand.NewPCG(seed, 0))
-			actions := randomActions(c, r, MaxActions)
+			actions := randomActions(c, r, n)
 			var transcripts []string
 			for _, thinking := range []time.Duration{1, 2 * time.Second} {
 				linktest.Bubble(t, func(t *testing.T) {

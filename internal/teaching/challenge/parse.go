@@ -238,6 +238,9 @@ func (v *validator) scripts(c *Challenge) {
 
 func (v *validator) goal(c *Challenge) {
 	v.report(between("goal", len(c.Goal), 1, maxConditions, "conditions"), "goal")
+	if len(c.Goal) > 0 && len(c.Story) == 0 && !slices.ContainsFunc(c.Goal, func(cond Condition) bool { return cond.Keeps == "" }) {
+		v.report(invalid("a goal that has only keeps is reached without any action; add violates, put or get"), "goal")
+	}
 	afterPut := false
 	for i, condition := range c.Goal {
 		v.report(c.checkCondition(condition, afterPut), "goal", i)

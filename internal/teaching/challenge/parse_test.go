@@ -69,6 +69,7 @@ func TestMistakeNamesItsLine(t *testing.T) {
 		{"put: {client: Ada}", "get: {returns: old}", "x.yaml:17: returns needs a put"},
 		{"put: {client: Ada}", "put:", "x.yaml:17: a condition needs exactly one"},
 		{"    missing: Ada has not written yet.\n", "", `x.yaml:17: the sentence "missing"`},
+		{example(t)[strings.Index(example(t), "goal:"):], "goal: [{keeps: causal}]", "x.yaml:16: a goal that has only keeps"},
 		{"goal:", "---\ngoal:", "more than one document"},
 		{example(t), "# nothing\n", "x.yaml: the file is empty"},
 		{example(t), "- a list\n", "x.yaml:1: fields are expected"},

@@ -92,16 +92,24 @@ func (w *world) start(ctx context.Context) (err error) {
 		return err
 	}
 	for _, node := range nodes {
-		if w.conns[node], err = w.cluster.Client(context.WithoutCancel(ctx), node); err != nil {
-			delete(w.conns, node)
-			return err
-		}
-		// A read makes the connection, and lets the node learn of the keyspace before a cut can prevent it.
-		if _, err := w.conns[node].Keyspace(k.Name).Get(ctx, "none", client.At(store.Eventual)); err != nil {
+		if err := w.connect(ctx, node); err != nil {
 			return err
 		}
 	}
-	return nil
+	return w.settle(ctx)
+}
+
+// connect opens the client of a node, and writes a key that no challenge can have. The node thus learns of
+// the keyspace before a cut can prevent it, and the first put of a student needs no extra round trips.
+func (w *world) connect(ctx context.Context, node string) error {
+	conn, err := w.cluster.Client(context.WithoutCancel(ctx), node)
+	if err != nil {
+		return err
+	}
+	w.conns[node] = conn
+	k := w.challenge.Keyspace
+	_, err = conn.Keyspace(k.Name).Write(ctx, store.Command{Op: store.Put, Key: "_" + node, Blind: k.Conflict == store.Siblings.String()})
+	return err
 }
 
 // close stops the cluster. It ignores errors, because all data is discarded.
