@@ -38,7 +38,8 @@ export const scrollbarHeight = 10;
 // layOut returns the layout with the largest text that fits a size. If none fits, the layout scrolls
 // sideways, or is taller than the size.
 export function layOut(d: Diagram, ops: Op[], end: number, size: Size): Layout {
-  const styles = [[1.3, 2], [1.15, 2], [1, 2], [1.15, 3], [1, 3], [1, 1]];
+  // Each style is a scale and the lines of a bar. The most readable comes first.
+  const styles = [[1.3, 2], [1.15, 2], [1, 2], [1.15, 3], [1, 3], [1, 4], [1, 1]];
   const plans = styles.map(([scale, lines]) => plan(d, ops, end, { w: size.w / scale, h: size.h / scale }, scale, lines));
   const least = (candidates: Plan[], measure: (p: Plan) => number) => [...candidates].sort((a, b) => measure(a) - measure(b))[0];
   const lowEnough = plans.filter((p) => p.spare >= 0);
@@ -103,7 +104,7 @@ function orderLanes({ calls, histories, network, keys }: Events, wording: Wordin
 export function networkLabel({ sides, faults }: Network, index: number): Label | undefined {
   const texts = [...(sides.length > 1 ? [`cut: ${sides.map((side) => side.join(" ")).join(" | ")}`] : []), ...faults.map((f) => f.text)];
   if (texts.length === 0) return index > 0 ? label("healed", "medium", "good") : undefined;
-  return label(texts.join("; ").replace("; slow: other", "; other"), "medium", sides.length > 1 || faults[0].kind === "cut" ? "bad" : "odd", 300);
+  return label(texts.join("; ").replace("; slow: other", "; other"), "medium", sides.length > 1 || faults[0].kind === "cut" ? "bad" : "odd", 340);
 }
 
 // tagRow returns the labels for the state of a key on a node.
@@ -188,7 +189,7 @@ function placeArrow(layout: Layout, flight: Flight): Arrow {
 function placeTags(d: Diagram, layout: Layout, history: NodeHistory): Tag[] {
   const y = layout.nodeY.get(history.node)!;
   const lines = [...layout.arrows.map(({ a, b }) => [a, b]), ...layout.bars.flatMap((bar) => clientArrows(layout, bar))];
-  const ends: [number, number][] = lines.flat().filter((p) => Math.abs(p.y - y) < 1).map((p) => [p.x - 7, p.x + 4]);
+  const ends: [number, number][] = lines.flat().filter((p) => Math.abs(p.y - y) < 14).map((p) => [p.x - 7, p.x + 4]);
   for (const period of history.leader.slice(1)) if (period.is) ends.push([period.from.x - 8, period.from.x + 8]);
   const crossings: [number, number][] = lines.filter(([a, b]) => (a.y - y) * (b.y - y) < 0)
     .map(([a, b]) => along(a, b, (y - a.y) / (b.y - a.y)).x).map((x) => [x - 4, x + 4]);

@@ -16,7 +16,7 @@ export function statusAt(op: Op, t: number): Status {
 
 // Wording is the style of the bars in one diagram.
 export interface Wording {
-  lines: number; // 1, 2 or 3; more lines make a bar narrower
+  lines: number; // 1 to 4; more lines make a bar narrower
   keys: string[]; // of all operations; a bar names its key if there are several
   roundTrips: boolean;
   palette: Palette;
@@ -43,7 +43,7 @@ export function barRows(op: Op, status: Status, { lines, keys, roundTrips, palet
   const small = (...texts: (string | undefined)[]) => (texts.some(Boolean) ? [label(texts.filter(Boolean).join(" · "), "small", "soft")] : []);
   const rows = lines === 1 ? [[...call, ...option, ...answer, ...small(took, trips)]]
     : lines === 2 ? [[...call, ...option, ...answer], small(took, trips)]
-      : [...flow([...call, ...option], 132), [...answer, ...(trips ? small(took) : [])], small(trips ?? took)];
+      : [...flow([...call, ...option], lines === 3 ? 132 : 100), [...answer, ...(trips ? small(took) : [])], small(trips ?? took)];
   return rows.filter((row) => row.length > 0);
 }
 

@@ -157,8 +157,8 @@ function drawLinks(s: ClusterState, { seats, cards, panels }: Layout): Shape[] {
   };
   const lines = links.map((link) => drawLink(s, link, () => reserve(link, 8, 8)));
   const delayed = links.flatMap((link) => {
-    const delays = unique([linkFault(s, link.from, link.to), linkFault(s, link.to, link.from)].filter(isSlow).map((l) => l!.delay_ms ?? 0).filter(Boolean));
-    return delays.length > 0 ? [{ link, text: delays.map(duration).join(" / ") }] : [];
+    const delay = Math.max(delayOf(s, link.from, link.to), delayOf(s, link.to, link.from));
+    return delay > 0 ? [{ link, text: duration(delay) }] : [];
   });
   // The legend is enough for many links with the same delay.
   const labelled = delayed.length > 4 && unique(delayed.map((d) => d.text)).length === 1 ? [] : delayed;
@@ -169,6 +169,12 @@ function drawLinks(s: ClusterState, { seats, cards, panels }: Layout): Shape[] {
   })];
 }
 
+function delayOf(s: ClusterState, from: string, to: string): number {
+  const fault = linkFault(s, from, to);
+  return fault?.cut ? 0 : fault?.delay_ms ?? 0;
+}
+
+// drawLink draws both directions of a link. If they are not equally slow, an arrow shows the slower one.
 function drawLink(s: ClusterState, { from, to, a, b }: Link, roomForCross: () => Box | undefined): Shape {
   const [there, back] = [linkFault(s, from, to), linkFault(s, to, from)];
   const link = (kind: string, parts: Shape[]) => group({ class: `wire ${kind}`, "data-link": `${from} ${to}`, "data-fault": kind || undefined }, parts);
@@ -183,8 +189,10 @@ function drawLink(s: ClusterState, { from, to, a, b }: Link, roomForCross: () =>
     const works = isSlow(there) || isSlow(back) ? wave(start, end) : path([start, end], "works");
     return link("one-way", [works, arrowhead(start, end), path(lost, "broken"), cross(lost[1], 5)]);
   }
-  if (isSlow(there) !== isSlow(back)) return link("slow", [wave(a, b), isSlow(there) ? arrowhead(a, b) : arrowhead(b, a)]);
-  if (isSlow(there)) return link("slow", [wave(a, b)]);
+  if (isSlow(there) || isSlow(back)) {
+    const slower = delayOf(s, from, to) - delayOf(s, to, from) || Number(isSlow(there)) - Number(isSlow(back));
+    return link("slow", [wave(a, b), ...(slower > 0 ? [arrowhead(a, b)] : slower < 0 ? [arrowhead(b, a)] : [])]);
+  }
   return link("", [path([a, b], s.nodes.some((n) => n.down && (n.id === from || n.id === to)) ? "idle" : "works")]);
 }
 

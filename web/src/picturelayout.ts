@@ -1,6 +1,6 @@
 // The layout of the picture. It tries several sizes of text, widths of nodes and arrangements, and takes the
 // best one in which nothing overlaps.
-import { Caption, caption, Fault, faults, holds, keyName, sides } from "./network";
+import { Caption, caption, Fault, faults, holds, keyName, keyspacesOf, sides } from "./network";
 import type { Picture } from "./picture";
 import { NodeValues } from "./run";
 import { around, blockSize, Box, centre, chip, flow, grown, Label, label, overlap, Point, Size, sum, unique, wrap } from "./shapes";
@@ -93,10 +93,9 @@ function valueRows(p: Picture, node: NodeValues, width: number): Label[][] {
 function placeLegend(p: Picture, size: Size): { legend: LegendEntry[]; top: number } {
   const width = size.w - signWidth - 8;
   const entries: Pick<LegendEntry, "sign" | "label">[] = [];
-  if (p.keys.length === 1) entries.push({ label: label(`key: ${p.keys[0]}`, "small", "soft", Math.min(width, 220)) });
-  if (p.state.keyspaces.some((k) => k.mode === "cp" && (p.keys.length === 0 || p.keys.some((key) => key.startsWith(`${k.name}/`))))) {
-    entries.push({ sign: "leader", label: label("leader", "small", "soft") });
-  }
+  const modes = (p.keys.length > 0 ? keyspacesOf(p.state, p.keys) : p.state.keyspaces).map((k) => k.mode);
+  if (p.keys.length === 1) entries.push({ label: label(`${modes[0] ?? ""} key: ${p.keys[0]}`.trim(), "small", "soft", Math.min(width, 220)) });
+  if (modes.includes("cp")) entries.push({ sign: "leader", label: label("leader", "small", "soft") });
   for (const f of faults(p.state)) entries.push({ sign: f.kind, label: label(f.text, "medium", f.kind === "cut" ? "bad" : "odd", width) });
   const padded = entries.map((e) => ({ ...e.label, w: e.label.w + (e.sign ? signWidth : 0) + 8 }));
   const rows = flow(padded, size.w);
@@ -189,7 +188,7 @@ function spread(nodes: string[], pattern: Point[], cards: Cards, area: Box): Sea
   if (free.w < 0 || free.h < 0) return undefined;
   // In a large area, the nodes stay close enough to be seen as one group.
   const gaps = (axis: "x" | "y") => Math.max(Math.sqrt(nodes.length), unique(pattern.map((p) => p[axis].toFixed(2))).length - 1);
-  const w = Math.min(free.w, (cards.w + (area.w > 2.5 * area.h ? 120 : 70)) * gaps("x"));
+  const w = Math.min(free.w, (cards.w + 100) * gaps("x"), Math.max(0.68 * free.w, (cards.w + 30) * gaps("x")));
   const h = Math.min(free.h, (cards.h + 40 + Math.max(10, ...tags.map((tag) => tag?.h ?? 0))) * gaps("y"));
   const middle = centre(area);
   const seats = nodes.map((node, i) => ({
