@@ -278,7 +278,9 @@ func (m *Memory) ClientAs(ctx context.Context, at, token string) (*client.Client
 		return nil, err
 	}
 	cfg.At, cfg.Token = at, token
-	cfg.TracerProvider = tracing.OnlyBelow(noop.NewTracerProvider()) // passes on the trace contexts of the tap
+	if tracing.ProviderOf(ctx) == nil { // the tap needs a client that passes trace contexts on
+		cfg.TracerProvider = tracing.OnlyBelow(noop.NewTracerProvider())
+	}
 	return client.Open(ctx, cfg)
 }
 
