@@ -215,9 +215,10 @@ func barsShowAnswers(p drawings) {
 	p.expect(texts("[data-network]"), "cut: n1 | n2 n3")
 }
 
-// A heal and the messages that it lets through have the same time.
+// An answer, a heal and the messages that the heal lets through can have the same time.
 func messagesFollowTheHeal(p drawings) {
 	p.draw(`const run = story();
+		run.ops[0].end = 69000;
 		run.messages.push({op: 1, from: "n2", to: "n1", sent: 69000, arrived: 69000, value: "sent"});
 		diagram({run})`)
 	const left = `document.querySelector(%q).getBBox().x`

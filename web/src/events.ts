@@ -52,19 +52,21 @@ export function collect(run: Run, ops: Op[], end: number, clientsOnly: boolean):
   const first = Math.max(0, run.states.filter((s) => s.t < begin || (s.t === begin && ops.length === 0)).length - 1);
   const states = run.states.slice(first).filter((s, i) => i === 0 || s.t < end);
   const changed = (t: number) => axis.at(t, nextOp(ops, t) + stage.network);
+  const network = periods(axis, states, (s) => ({ sides: sides(s), faults: faults(s) }), changed);
+  // The network changes after the answer of an operation, so the effects of a change are not part of that operation.
+  const during = (op: Op, t: number) => t === op.begin || (t === op.end && op.outcome === "ok" && !network.some((period) => period.from.t === t));
   const stored = (t: number, held: Holding) => {
-    const write = ops.findIndex((op) => (op.begin === t || op.end === t) && !!op.value && Array.isArray(held) && held.includes(op.value));
+    const write = ops.findIndex((op) => during(op, t) && !!op.value && Array.isArray(held) && held.includes(op.value));
     return axis.at(t, write < 0 ? nextOp(ops, t) + stage.lateValue : write + stage.stored);
   };
   return {
-    axis, keys, calls,
-    flights: ops.flatMap((op, i) => flights(axis, messagesOf(run, op, end), ops, i)),
+    axis, keys, calls, network,
+    flights: ops.flatMap((op, i) => flights(axis, messagesOf(run, op, end), (t) => (during(op, t) ? i + stage.received : nextOp(ops, t) + stage.lateMessage))),
     histories: run.nodes.map((node) => ({
       node,
       keys: (keys.length > 0 ? keys : [""]).map((key) => periods(axis, states, (s) => holding(s, node, key), stored)),
       leader: periods(axis, states, (s) => leads(s, node, keys), changed),
     })),
-    network: periods(axis, states, (s) => ({ sides: sides(s), faults: faults(s) }), changed),
   };
 }
 
@@ -79,16 +81,12 @@ function messagesOf(run: Run, op: Op, end: number): Message[] {
 }
 
 // flights places the messages of an operation so that each follows the messages that may have caused it.
-function flights(axis: Axis, messages: Message[], ops: Op[], index: number): Flight[] {
-  const { begin, end, outcome } = ops[index];
+function flights(axis: Axis, messages: Message[], firstRank: (t: number) => number): Flight[] {
   const depths: number[] = [];
   return messages.map((message, i) => {
     const causes = depths.filter((_, j) => messages[j].to === message.from && !messages[j].lost && messages[j].arrived <= message.sent);
     depths[i] = Math.max(-1, ...causes) + 1;
-    const at = (t: number, step: number) => {
-      const inOp = t === begin || (t === end && outcome === "ok");
-      return axis.at(t, (inOp ? index + stage.received : nextOp(ops, t) + stage.lateMessage) + Math.min(step, 70) / 1000);
-    };
+    const at = (t: number, step: number) => axis.at(t, firstRank(t) + Math.min(step, 70) / 1000);
     return { message, sent: at(message.sent, 2 * depths[i]), arrived: at(Math.max(message.sent, message.arrived), 2 * depths[i] + 1) };
   });
 }

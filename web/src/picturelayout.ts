@@ -70,7 +70,7 @@ function makeCards(p: Picture, maxWidth: number): Scored<Cards> {
     return [id, listed.map((name) => label(name, "medium", "", Math.max(maxWidth - 20, 76)))];
   }));
   const hidden = [...values.values()].flat(2).map((l) => Math.min(l.full.length, 20) - l.text.length + (l.text === l.full ? 0 : 2));
-  return { w, h, values, clients, cost: Math.min(6, Math.max(0, ...hidden) * 0.7) + h / 200 };
+  return { w, h, values, clients, cost: Math.min(6, Math.max(0, ...hidden) * 0.7) + h / 80 };
 }
 
 function valueRows(p: Picture, node: NodeValues, width: number): Label[][] {
@@ -82,7 +82,7 @@ function valueRows(p: Picture, node: NodeValues, width: number): Label[][] {
     const labels: Label[] = listed.map((v) => ({ ...chip(v, p.palette.colour(v), width), data: { "data-key": key, "data-value": v } }));
     if (listed.length < values.length) labels.push(label(`${values.length - listed.length} more`, "small", "soft"));
     if (values.length === 0) labels.push({ ...label("empty", "plain", "soft"), h: 18 });
-    if (p.keys.length > 1) labels.unshift(label(keyName(key, p.keys), "small", "soft", width));
+    if (p.keys.length > 1) labels.unshift(label(`${keyName(key, p.keys)}:`, "small", "soft", width));
     return flow(labels, width);
   });
   if (node.down) return [[label("stopped", "medium", "bad")], ...rows];
