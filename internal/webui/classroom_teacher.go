@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/dialkv/dialkv/internal/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -141,7 +141,7 @@ func (c *Classroom) CSV() []byte {
 				continue
 			}
 			for i, choice := range p.choices {
-				rows = append(rows, []string{textCell(p.lesson), textCell(p.ask), strconv.Itoa(round + 1), textCell(choice), strconv.Itoa(tally[i]), p.correct(choice)})
+				rows = append(rows, []string{format.Cell(p.lesson), format.Cell(p.ask), strconv.Itoa(round + 1), format.Cell(choice), strconv.Itoa(tally[i]), p.correct(choice)})
 			}
 		}
 	}
@@ -158,12 +158,4 @@ func (p poll) correct(choice string) string {
 		return "yes"
 	}
 	return "no"
-}
-
-// textCell returns text with an apostrophe in front if a spreadsheet would run it as a formula.
-func textCell(text string) string {
-	if strings.IndexAny(strings.TrimSpace(text), "=+-@") == 0 {
-		return "'" + text
-	}
-	return text
 }

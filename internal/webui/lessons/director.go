@@ -119,7 +119,7 @@ func (d *director) played() int {
 
 func (d *director) beginScene(ctx context.Context, step lab.Step) {
 	if d.played() == 0 {
-		settle(ctx)
+		sleep(ctx, settleTime) // for the steps before the first scene
 	}
 	s := scene{Say: step.Say, Begin: d.sync(ctx)}
 	if q := step.Predict; q != nil {
@@ -141,7 +141,7 @@ func (d *director) endScene(ctx context.Context) {
 	if !playing {
 		return
 	}
-	settle(ctx)
+	sleep(ctx, settleTime)
 	end := d.sync(ctx)
 	d.update(func(p *progress) {
 		s := p.current()
@@ -149,19 +149,22 @@ func (d *director) endScene(ctx context.Context) {
 	})
 }
 
-func settle(ctx context.Context) {
+// sleep returns after d, or when ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
 	select {
-	case <-time.After(settleTime):
+	case <-time.After(d):
 	case <-ctx.Done():
 	}
 }
 
 // sync records the state of the cluster, and returns a time of the run that shows this state.
 func (d *director) sync(ctx context.Context) float64 {
-	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	syncCtx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	d.recorder.Sync(ctx)
-	return d.recorder.Now()
+	d.recorder.Sync(syncCtx)
+	now := d.recorder.Now()
+	sleep(ctx, time.Millisecond) // the next step must get a later time, also on a clock that is virtual or coarse
+	return now
 }
 
 // onOperation records an operation of the method, and adds it to the diagram.

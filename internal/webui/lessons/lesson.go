@@ -115,10 +115,7 @@ func (l *lesson) publish(ctx context.Context, changed <-chan struct{}) {
 		r := l.director.snapshot()
 		r.Next = next
 		l.page.SetTopic("play", r)
-		select {
-		case <-time.After(publishInterval):
-		case <-ctx.Done():
-		}
+		sleep(ctx, publishInterval)
 		if await(ctx, changed) != nil {
 			return
 		}

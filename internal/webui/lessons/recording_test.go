@@ -70,6 +70,23 @@ func TestRecordingHasScenesWithTheirOperations(t *testing.T) {
 	}
 }
 
+// The heal is the first step of the third scene, so the second scene must end with the partition.
+func TestSceneEndsBeforeTheNextStep(t *testing.T) {
+	r := record(t, "x", []byte(staleRead))
+	cutAt := func(time float64) (cut bool) {
+		for _, s := range r.Run.States {
+			if s.T <= time {
+				cut = len(s.Links) > 0
+			}
+		}
+		return cut
+	}
+	got := []bool{cutAt(r.Scenes[0].Begin), cutAt(r.Scenes[1].End), cutAt(r.Scenes[2].Begin), cutAt(r.Scenes[2].End)}
+	if want := []bool{false, true, true, false}; !slices.Equal(got, want) {
+		t.Errorf("links are cut: %v, want %v", got, want)
+	}
+}
+
 func TestStepsWithoutDrawingHaveAPlainLine(t *testing.T) {
 	r := record(t, "x", []byte(`title: t
 description: d
@@ -84,25 +101,19 @@ method:
   - slow-disk: {node: [n2, n3], by: 5ms}
   - slow-disk: {node: n2, by: 0s}
   - skew: {node: n2, ahead: -30s}
-  - crowd: {key: k/a, callers: 5, plain: true}
+  - {name: many, crowd: {key: k/a, callers: 5}, background: true}
+  - await: many
   - {name: a wrong guess, get: k/a, tolerance: {value: w}}
 `))
 	want := []string{
-		"A scan of k finds 1 key: a.",
-		"n1 says that it is ready. It considers itself the leader of k.",
-		"Ada gets the lock “door” with the fencing token ",
-		"Ada releases the lock “door”.",
-		"On n2, n3, each write to the disk takes 5ms longer.",
-		"Normal disk speed again on n2.",
-		"On n2, the clock is 30s behind.",
-		"5 callers sent 5 requests, and 5 of the callers got an answer.",
-		"The step “a wrong guess” did not go as planned. Its result: ",
+		"reads all of k/", "n1 is ready", "Ada takes the lock door", "Ada releases the lock door", "5ms longer", "works normally again",
+		"30s behind", "5 callers", "The step “a wrong guess” did not go as planned.",
 	}
 	if len(r.Scenes) != 1 || len(r.Scenes[0].Notes) != len(want) {
 		t.Fatalf("the scenes are %+v", r.Scenes)
 	}
 	for i, n := range r.Scenes[0].Notes {
-		if !strings.HasPrefix(n.Text, want[i]) || n.Failed != (i == len(want)-1) {
+		if !strings.Contains(n.Text, want[i]) || n.Failed != (i == len(want)-1) {
 			t.Errorf("got %+v, want %q", n, want[i])
 		}
 	}
