@@ -110,6 +110,14 @@ func (r *remote) Admin(name string) (kvpb.AdminClient, error) {
 	return kvpb.NewAdminClient(conn), nil
 }
 
+// KV returns the data API of a node.
+func (r *remote) KV(name string) (kvpb.KVClient, error) {
+	if _, err := r.Admin(name); err != nil {
+		return nil, err
+	}
+	return kvpb.NewKVClient(r.conns[name]), nil
+}
+
 // Release closes the connections. The nodes keep running.
 func (r *remote) Release() (err error) {
 	for _, conn := range r.conns {
