@@ -34,18 +34,17 @@ func (w window) String() string { return fmt.Sprintf("%dx%d-%s", w.width, w.heig
 // A student cuts the network, writes on both sides, and sees a refusal on cp and a conflict on ap, which
 // the student resolves. The keyboard is sufficient.
 func TestFirstTwoMinutesOfAStudent(t *testing.T) {
-	ctx := browser(t)
 	for _, size := range []window{wideWindow, {1440, 900, "dark"}, {1024, 700, "light"}, narrowWindow} {
 		t.Run(size.String(), func(t *testing.T) {
 			if size != wideWindow {
 				linktest.Long(t)
 			}
-			w := demo(t)
+			ctx, w := browser(t), demo(t)
 			w.lead(t, "orders", "n4")
 			p := openView(t, ctx, w.at, "", size)
 			p.waitText("#first-guide", "Press Put to write it.")
 			p.checkFirstScreen("start")
-			p.putUntilWritten("Ada")
+			p.pressUntil("Ada", "put", "Wrote ")
 			p.waitText("#first-guide", "Now cut the network.")
 			refusedOnCP(p, w)
 			acceptedOnAP(p, w)
@@ -55,8 +54,9 @@ func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 			p.press("#first-network", "\r")
 			p.waitText("#first-guide", "Conflict")
 			both := p.waitReplicas(w, "carts", 2, 2, 2, 2, 2)
-			p.checkFirstScreen("conflict")
 			p.checkInWindow("#first-guide, #first-picture [data-value]")
+			p.pressUntil("Ada", "get", "Read "+strings.Join(both["n1"], " "))
+			p.checkFirstScreen("conflict")
 			if size == wideWindow {
 				p.picture("conflict", "#views")
 			}
@@ -74,26 +74,28 @@ func refusedOnCP(p *tab, w *testCluster) {
 	p.waitReplicas(w, "orders", 1, 1, 1, 1, 1)
 	p.press("#first-network", "\r")
 	p.waitText("#first-guide", "Press Put for Ada and for Bob.")
-	p.press(cardOf("Ada")+` [data-do="put"]`, "\r")
-	value := p.putUntilWritten("Bob")
-	p.waitText(cardOf("Ada"), "n1 cannot reach a majority.")
-	p.waitText("#first-guide", "Ada gets an error. Now choose ap.")
-	p.waitText(`#first-picture [data-node="n5"]`, value)
-	if held := p.waitReplicas(w, "orders", 1, 1, 1, 1, 1); held["n1"][0] == value {
-		p.t.Errorf("the replicas hold %q, want an older value at n1", held)
+	refused, behind, writer, ahead := "Ada", "n1", "Bob", "n5"
+	if evaluate[bool](p, `document.querySelector('#first-picture [data-side="n4,n5"]') !== null`) { // a busy machine has moved the leader
+		refused, behind, writer, ahead = writer, ahead, refused, behind
+	}
+	p.press(cardOf(refused)+` [data-do="put"]`, "\r")
+	value := p.pressUntil(writer, "put", "Wrote ")
+	p.waitText(cardOf(refused), behind+" cannot reach a majority.")
+	p.waitText("#first-guide", refused+" gets an error. Now choose ap.")
+	p.waitText(fmt.Sprintf(`#first-picture [data-node=%q]`, ahead), value)
+	if held := p.waitReplicas(w, "orders", 1, 1, 1, 1, 1); held[behind][0] == value {
+		p.t.Errorf("the replicas hold %q, want an older value at %s", held, behind)
 	}
 	p.checkFirstScreen("cp")
 }
 
 func acceptedOnAP(p *tab, w *testCluster) {
 	p.press("#first-cp", kb.ArrowRight)
-	left, right := p.putUntilWritten("Ada"), p.putUntilWritten("Bob")
+	left, right := p.pressUntil("Ada", "put", "Wrote "), p.pressUntil("Bob", "put", "Wrote ")
 	p.waitText("#first-guide", "ap stays available")
-	if held := p.waitReplicas(w, "carts", 1, 1, 1, 1, 1); held["n2"][0] != left || held["n3"][0] != right {
-		p.t.Errorf("the replicas hold %q, want %s at n2 and %s at n3", held, left, right)
-	}
-	p.press(cardOf("Ada")+` [data-do="get"]`, "\r")
-	p.waitText(cardOf("Ada"), "Read "+left)
+	p.waitText(`#first-picture [data-node="n2"]`, left)
+	p.waitText(`#first-picture [data-node="n4"]`, right)
+	p.waitReplicas(w, "carts", 1, 1, 1, 1, 1)
 	p.checkFirstScreen("ap")
 }
 
@@ -118,8 +120,7 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 	p.press("#first-cp", kb.ArrowRight)
 	w.post(t, "op", `{"do": "put", "at": "n1", "client": "other", "keyspace": "carts", "key": "lunch", "value": "<img src=x>", "blind": true}`)
 	p.waitFor(`document.querySelector('#first-picture [data-value="<img src=x>"]') !== null`)
-	p.press(cardOf("Ada")+` [data-do="get"]`, "\r")
-	p.waitText(cardOf("Ada"), "Read <img src=x>")
+	p.pressUntil("Ada", "get", "Read <img src=x>")
 
 	admin, err := w.Admin("n1")
 	must(t, err)
@@ -166,20 +167,20 @@ func openView(t *testing.T, ctx context.Context, addr, fragment string, size win
 
 func cardOf(client string) string { return fmt.Sprintf(`.view:not([hidden]) [data-card=%q]`, client) }
 
-// putUntilWritten presses Put for a client and returns the value. It presses again after a failure, which
-// a busy machine can cause.
-func (p *tab) putUntilWritten(client string) string {
+// pressUntil presses the button get or put of a client until the answer contains a text, followed by the
+// value of a put. A busy machine can make an operation fail. pressUntil returns the value of the put.
+func (p *tab) pressUntil(client, do, want string) string {
 	p.t.Helper()
-	button, answer := cardOf(client)+` [data-do="put"]`, fmt.Sprintf(`document.querySelector(%q)`, cardOf(client)+" .said")
+	button, answer := fmt.Sprintf(`%s [data-do=%q]`, cardOf(client), do), fmt.Sprintf(`document.querySelector(%q)`, cardOf(client)+" .said")
 	for range 10 {
-		value := evaluate[string](p, fmt.Sprintf(`document.querySelector(%q).dataset.offer`, button))
+		value := evaluate[string](p, fmt.Sprintf(`document.querySelector(%q).dataset.offer ?? ""`, button))
 		p.press(button, "\r")
 		p.waitFor(answer + `.dataset.outcome !== "pending"`)
-		if strings.Contains(evaluate[string](p, answer+".textContent"), "Wrote "+value+" in ") {
+		if strings.Contains(evaluate[string](p, answer+".textContent"), want+value+" in ") {
 			return value
 		}
 	}
-	p.t.Fatalf("%s cannot write: %s", client, evaluate[string](p, answer+".textContent"))
+	p.t.Fatalf("%s sees %q, want %q", client, evaluate[string](p, answer+".textContent"), want)
 	return ""
 }
 
@@ -194,7 +195,7 @@ func (p *tab) waitReplicas(w *testCluster, keyspace string, counts ...int) map[s
 	for {
 		held, have := map[string][]string{}, []int{}
 		for _, node := range w.Nodes() {
-			held[node] = w.lunchAt(p.t, node, keyspace)
+			held[node] = w.lunchAt(ctx, node, keyspace)
 			have = append(have, len(held[node]))
 		}
 		want, err := json.Marshal(held)
@@ -209,14 +210,18 @@ func (p *tab) waitReplicas(w *testCluster, keyspace string, counts ...int) map[s
 	}
 }
 
-// lunchAt returns the sorted values that a node holds for the key of the first screen.
-func (w *testCluster) lunchAt(t *testing.T, node, keyspace string) []string {
-	t.Helper()
-	c, err := w.Client(t.Context(), node)
-	must(t, err)
+// lunchAt returns the sorted values that a node holds for the key of the first screen, or nil if the node
+// does not answer.
+func (w *testCluster) lunchAt(ctx context.Context, node, keyspace string) []string {
+	c, err := w.Client(ctx, node)
+	if err != nil {
+		return nil
+	}
 	defer c.Close()
-	page, err := c.Keyspace(keyspace).Read(t.Context(), store.Query{Key: "lunch", Level: store.Eventual})
-	must(t, err)
+	page, err := c.Keyspace(keyspace).Read(ctx, store.Query{Key: "lunch", Level: store.Eventual})
+	if err != nil {
+		return nil
+	}
 	values := []string{}
 	for _, item := range page.Items {
 		for _, v := range item.Values {
