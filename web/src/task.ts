@@ -7,7 +7,7 @@ import { drawDiagram } from "./diagram";
 import { h, say, set } from "./dom";
 import { actionsOf, isSolved, record } from "./progress";
 
-const maxOps = 6; // latest operations that the diagram shows, besides the marked ones
+const maxOps = 4; // latest operations that the diagram shows, besides the marked ones
 const fewActions = 10; // from this number on, the page says how many actions are left
 
 // Visit lasts until the student opens a challenge or starts again.
