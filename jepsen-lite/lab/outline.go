@@ -73,7 +73,7 @@ func (r Result) Request() string {
 // errorWords describes the errors that lessons show.
 var errorWords = map[store.Code]string{
 	store.Unavailable:        "refused, not available",
-	store.NotReplicated:      "written, but on too few replicas",
+	store.NotReplicated:      "an error, because too few replicas have it",
 	store.SessionUnreachable: "refused, no reachable replica is new enough for this session",
 	store.TooStale:           "refused, the replica may be too old",
 	store.LevelUnsupported:   "refused, this keyspace has no such level",

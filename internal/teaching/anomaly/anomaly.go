@@ -95,7 +95,7 @@ func errorf(code store.Code, format string, args ...any) error {
 }
 
 // maxOps limits the operations of one check.
-const maxOps = 5000
+const maxOps = 2000
 
 // selectOps returns copies of the operations that a check needs, sorted by Begin: the answered reads after
 // seq, and the writes that may have happened on the keys in use since then. In the copies, Session is the
@@ -107,15 +107,15 @@ func selectOps(h *history.History, clients map[int64]string, seq int64) ([]histo
 	}
 	var ops []history.Op
 	for _, op := range h.Ops {
-		values, isRead := op.Seen()
+		values, answered := op.Seen()
 		switch {
-		case !used[keyOf(op)] && op.Kind != history.Txn, !isRead && (op.Failed() || !op.Write()):
+		case !used[keyOf(op)] && op.Kind != history.Txn, !answered && (op.Failed() || !op.Write()):
 			continue
 		case !supported(op):
 			return nil, errorf(store.Unsupported, "a model judges only get, put, delete and cas of plain values without a TTL, not this %s of %s", op.Kind, keyOf(op))
-		case isRead && op.Begin <= seq:
+		case answered && op.Begin <= seq:
 			continue
-		case isRead: // also a refused cas
+		case answered: // also a refused cas
 			op.Kind, op.Outcome, op.Code, op.Expect, op.Values = history.Get, store.OK, "", "", values
 		case op.Unclear():
 			op.End = history.Open

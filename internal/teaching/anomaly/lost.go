@@ -80,7 +80,7 @@ func (k keyHistory) provesGone(r, w history.Op) bool {
 	case hadReached(w, r):
 		return true
 	case slices.ContainsFunc(k.ops, func(seen history.Op) bool {
-		return seen.End < r.Begin && sameNode(seen, r) && k.onlySource(seen).ID == w.ID
+		return seen.End < r.Begin && returns(seen, w) && sameNode(seen, r) && k.onlySource(seen).ID == w.ID
 	}):
 		return true
 	}

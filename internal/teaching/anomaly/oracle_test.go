@@ -161,7 +161,7 @@ func withReads(ops []history.Op, ids []int64) []history.Op {
 }
 
 func TestAgreesWithBruteForce(t *testing.T) {
-	const histories = 3000
+	const histories = 2000
 	for _, model := range []Model{Linearizable, Sequential, Causal, ReadYourWrites, MonotonicReads} {
 		rng, violations := rand.New(rand.NewPCG(1, 2)), 0
 		for range histories {

@@ -29,24 +29,17 @@ const (
 // violatedForAllSources reports whether the model is violated whichever writes the operations observed.
 func (j *judge) violatedForAllSources(ops []history.Op) (bool, error) {
 	all := observations(ops)
-	var contexts, reads []*observation
+	var open []*observation
 	for i := range all {
-		switch o := &all[i]; {
-		case o.chosen != undecided:
-		case isRead(ops[o.op]):
-			reads = append(reads, o)
-		default:
-			contexts = append(contexts, o)
+		if all[i].chosen == undecided {
+			open = append(open, &all[i])
 		}
 	}
-	open := slices.Concat(contexts, reads)
 	var search func(next int) (bool, error)
 	search = func(next int) (bool, error) {
-		// Leaving out a read cannot cause a violation, but leaving out a context can.
-		if next >= len(contexts) {
-			if violated, err := j.run(j.withSources(ops, all)); violated || err != nil || next == len(open) {
-				return violated, err
-			}
+		// A violation among the decided operations stays, whatever is chosen for the others.
+		if violated, err := j.run(j.withSources(ops, all)); violated || err != nil || next == len(open) {
+			return violated, err
 		}
 		o := open[next]
 		defer func() { o.chosen = undecided }()
@@ -104,17 +97,21 @@ func observedValues(op history.Op) []string {
 }
 
 // withSources rewrites the operations with the index of each write as its value. It leaves out the reads
-// with an undecided observation.
+// with an undecided observation, and everything that a write with an undecided context can affect.
 func (j *judge) withSources(ops []history.Op, all []observation) []history.Op {
 	sources := make([][]int, len(ops))
+	horizon := int64(history.Open)
 	for _, o := range all {
 		if o.chosen != neverWritten {
 			sources[o.op] = append(sources[o.op], o.chosen)
 		}
+		if o.chosen == undecided && !isRead(ops[o.op]) {
+			horizon = min(horizon, ops[o.op].Begin)
+		}
 	}
 	var out []history.Op
 	for i, op := range ops {
-		if slices.Contains(sources[i], undecided) {
+		if slices.Contains(sources[i], undecided) || op.Begin >= horizon || isRead(op) && op.End > horizon {
 			continue
 		}
 		op := rewriteWithSources(op, i, sources[i])
