@@ -44,7 +44,7 @@ func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 			p := openView(t, ctx, w.at, "", size)
 			p.waitText("#first-guide", "Press Put to write it.")
 			p.checkFirstScreen("start")
-			p.pressUntil("Ada", "put", "Wrote ")
+			p.operateUntil("Ada", "put", "Wrote ")
 			p.waitText("#first-guide", "Now cut the network.")
 			refusedOnCP(p, w)
 			acceptedOnAP(p, w)
@@ -55,7 +55,7 @@ func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 			p.waitText("#first-guide", "Conflict")
 			both := p.waitReplicas(w, "carts", 2, 2, 2, 2, 2)
 			p.checkInWindow("#first-guide, #first-picture [data-value]")
-			p.pressUntil("Ada", "get", "Read "+strings.Join(both["n1"], " "))
+			p.operateUntil("Ada", "get", "Read "+strings.Join(both["n1"], " "))
 			p.checkFirstScreen("conflict")
 			if size == wideWindow {
 				p.picture("conflict", "#views")
@@ -79,7 +79,7 @@ func refusedOnCP(p *tab, w *testCluster) {
 		refused, behind, writer, ahead = writer, ahead, refused, behind
 	}
 	p.press(cardOf(refused)+` [data-do="put"]`, "\r")
-	value := p.pressUntil(writer, "put", "Wrote ")
+	value := p.operateUntil(writer, "put", "Wrote ")
 	p.waitText(cardOf(refused), behind+" cannot reach a majority.")
 	p.waitText("#first-guide", refused+" gets an error. Now choose ap.")
 	p.waitText(fmt.Sprintf(`#first-picture [data-node=%q]`, ahead), value)
@@ -91,7 +91,7 @@ func refusedOnCP(p *tab, w *testCluster) {
 
 func acceptedOnAP(p *tab, w *testCluster) {
 	p.press("#first-cp", kb.ArrowRight)
-	left, right := p.pressUntil("Ada", "put", "Wrote "), p.pressUntil("Bob", "put", "Wrote ")
+	left, right := p.operateUntil("Ada", "put", "Wrote "), p.operateUntil("Bob", "put", "Wrote ")
 	p.waitText("#first-guide", "ap stays available")
 	p.waitText(`#first-picture [data-node="n2"]`, left)
 	p.waitText(`#first-picture [data-node="n4"]`, right)
@@ -120,7 +120,7 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 	p.press("#first-cp", kb.ArrowRight)
 	w.post(t, "op", `{"do": "put", "at": "n1", "client": "other", "keyspace": "carts", "key": "lunch", "value": "<img src=x>", "blind": true}`)
 	p.waitFor(`document.querySelector('#first-picture [data-value="<img src=x>"]') !== null`)
-	p.pressUntil("Ada", "get", "Read <img src=x>")
+	p.operateUntil("Ada", "get", "Read <img src=x>")
 
 	admin, err := w.Admin("n1")
 	must(t, err)
@@ -167,9 +167,9 @@ func openView(t *testing.T, ctx context.Context, addr, fragment string, size win
 
 func cardOf(client string) string { return fmt.Sprintf(`.view:not([hidden]) [data-card=%q]`, client) }
 
-// pressUntil presses the button get or put of a client until the answer contains a text, followed by the
-// value of a put. A busy machine can make an operation fail. pressUntil returns the value of the put.
-func (p *tab) pressUntil(client, do, want string) string {
+// operateUntil presses the button get or put of a client until the answer contains a text, followed by the
+// value of a put. A busy machine can make an operation fail. operateUntil returns the value of the put.
+func (p *tab) operateUntil(client, do, want string) string {
 	p.t.Helper()
 	button, answer := fmt.Sprintf(`%s [data-do=%q]`, cardOf(client), do), fmt.Sprintf(`document.querySelector(%q)`, cardOf(client)+" .said")
 	for range 10 {
