@@ -167,14 +167,25 @@ function open(anew: boolean): void {
   }).catch(report);
 }
 
+// addLinks adds the links of a recording, or those to the server of a live lesson.
+function addLinks(): void {
+  if (!live) return at("links").prepend(...(lesson?.links ?? []).map((l) => h("a", { href: l.href }, l.text)));
+  set(at("save-page"), "href", "api/recording");
+  set(at("save-votes"), "href", "api/votes");
+  at("links").prepend(
+    h("a", { href: "../../#lessons" }, "All lessons"),
+    h("a", { id: "console", href: "console", target: "_blank", title: "Use the nodes of this lesson yourself" }, "Console"));
+}
+
 function onKey(e: KeyboardEvent): void {
   const action = { ArrowRight: next, PageDown: next, ArrowLeft: back, PageUp: back }[e.key];
   if (!action || e.altKey || e.ctrlKey || e.metaKey || e.shiftKey) return;
+  const focused = e.target as Element;
+  if (e.key.startsWith("Arrow") && focused.closest("#diagram") && focused.scrollWidth > focused.clientWidth) return; // they scroll it
   e.preventDefault();
   if (!e.repeat) action();
 }
 
-at("all-lessons").hidden = at("console").hidden = !live;
 at("next").addEventListener("click", next);
 at("back").addEventListener("click", back);
 at("again").addEventListener("click", () => {
@@ -187,4 +198,4 @@ at("vote-again").addEventListener("click", () => send({ scene: view, vote: "agai
 addEventListener("keydown", onKey);
 addEventListener("hashchange", () => go(linked()));
 open(false);
-at("links").prepend(...(lesson?.links ?? []).map((l) => h("a", { href: l.href }, l.text)));
+addLinks();
