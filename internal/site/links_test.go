@@ -33,6 +33,9 @@ func TestLinksOfTheSiteLeadSomewhere(t *testing.T) {
 			if file != "" {
 				to = path.Join(path.Dir(name), file)
 			}
+			if to == "try.html" { // its fragments name views, which its script creates
+				anchor = ""
+			}
 			if text := read(t, site, to); anchor != "" && !strings.Contains(text, `id="`+anchor+`"`) {
 				t.Errorf("%s: nothing has the anchor of %s", name, link)
 			}
