@@ -5,11 +5,11 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"io"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dialkv/dialkv/internal/format"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -181,21 +181,8 @@ func (r *Report) WriteCSV(out io.Writer) error {
 	lines := [][]string{{"file", "student", "challenge", "result", "points", "reason"}}
 	for _, s := range r.Students {
 		for _, row := range s.Rows {
-			lines = append(lines, []string{cell(s.File), cell(s.Name), cell(row.Challenge), string(row.Status), points[row.Status], cell(row.Reason)})
+			lines = append(lines, []string{format.Cell(s.File), format.Cell(s.Name), format.Cell(row.Challenge), string(row.Status), points[row.Status], format.Cell(row.Reason)})
 		}
 	}
 	return csv.NewWriter(out).WriteAll(lines)
-}
-
-// cell returns a text that a spreadsheet does not take for a formula. It puts an apostrophe before a
-// character that begins a formula, at the start and also after a semicolon, at which the spreadsheets of
-// many countries split a line.
-func cell(text string) string {
-	parts := strings.Split(text, ";")
-	for i, part := range parts {
-		if strings.IndexAny(strings.TrimLeft(part, ` "`), "=+-@＝＋－＠") == 0 {
-			parts[i] = "'" + part
-		}
-	}
-	return strings.Join(parts, ";")
 }
