@@ -153,7 +153,7 @@ Question: What does Bob get?
 
 Answer: old. n3 is cut off.
 
-Checker: Not linearizable. Bob began after Ada had written new, and got old.
+Checker: Not linearizable. Bob began after Ada had written “new”, and got “old”.
 
 Remember: A cut node can be stale.
 `

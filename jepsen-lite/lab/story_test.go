@@ -44,7 +44,7 @@ func TestModelJudgesTheOperationsSinceClear(t *testing.T) {
   - put: {at: n1, key: notes/plan, value: new, client: Ada}
   - get: {at: n3, key: notes/plan, level: eventual, session: bob}
   - check: {model: linearizable}
-    tolerance: {violated: true, ops: [2, 3], sentence: "bob began after Ada had written new, and got old."}
+    tolerance: {violated: true, ops: [2, 3], sentence: "bob began after Ada had written “new”, and got “old”."}
   - {check: {model: read-your-writes}, tolerance: {violated: false}}
   - {get: {at: n3, key: notes/plan, client: Ada}, tolerance: {value: old}} # a client has no session token
   - {check: {model: read-your-writes}, tolerance: {violated: true}}

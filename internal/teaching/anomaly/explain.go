@@ -173,10 +173,5 @@ func Shorten(value string) string {
 	return value
 }
 
-// quote returns a value for a sentence. It is in quotation marks unless it is a single word.
-func quote(value string) string {
-	if value = Shorten(value); value == "" || value == "nothing" || strings.ContainsAny(value, " ,;.?!\n") {
-		return "“" + value + "”"
-	}
-	return value
-}
+// quote returns a value in quotation marks. Without them, "Bob got old" would mean something else.
+func quote(value string) string { return "“" + Shorten(value) + "”" }
