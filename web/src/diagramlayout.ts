@@ -114,8 +114,9 @@ function tagRow(d: Diagram, keys: string[], index: number, held: Holding): Label
     const prefix = ambiguous ? `${label(keyName(keys[index], keys), "medium", "", 60).text}: ` : "";
     return held.slice(0, 3).map((v, i) => chip((i === 0 ? prefix : "") + v, d.palette.colour(v), prefix ? 140 : 96));
   }
-  if (held === "stopped") return index === 0 ? [label(held, "small", "bad knockout")] : [];
-  return keys.length === 1 ? [label(held === "no replica" ? held : "empty", "small", "soft knockout")] : [];
+  const note = (text: string, colour: string): Label => ({ ...label(text, "small"), colour, w: label(text, "small").w + 8 });
+  if (held === "stopped") return index === 0 ? [note(held, "down")] : [];
+  return keys.length === 1 ? [note(held === "no replica" ? held : "empty", "no-value")] : [];
 }
 
 // makeRoom tells the axis how much room the bars, arrows and labels need.

@@ -2,7 +2,7 @@
 import { svg } from "./dom";
 
 const paintProperties = ["fill", "fill-opacity", "stroke", "stroke-opacity", "stroke-width", "stroke-dasharray", "stroke-linecap", "stroke-linejoin"];
-const textProperties = ["font-family", "font-size", "font-weight", "text-anchor", "paint-order"];
+const textProperties = ["font-family", "font-size", "font-weight", "text-anchor"];
 const notInXML = /[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]/gu;
 
 // standalone returns the text of the file. It changes the drawing, which must not be part of the page.
