@@ -40,7 +40,7 @@ const warmUpTimeout = 4 * time.Second
 
 // measurement measures the levels in rounds. In each round a client writes at one node. As soon as the
 // write is acknowledged, the next node is read at every level, each in a session of its own. All levels
-// thus meet the same write, and no operation waits in a queue behind another.
+// thus meet a new write, and operations seldom wait in a queue behind others.
 type measurement struct {
 	load    load
 	clients [][]*loadClient // by node and level
@@ -94,8 +94,8 @@ func (p *Page) warmUp(ctx context.Context, l load, nodes []string) {
 }
 
 // round writes with one of the writers, and then reads with each reader. The levels that a replica serves
-// alone are read at the same instant. The others follow one by one, because a leader confirms only one batch
-// of reads at a time.
+// alone are read at the same instant. They may make the replica ask the leader for a proof of freshness, and
+// a leader confirms only one batch of reads at a time. So the other levels follow a second write, one by one.
 func (m *measurement) round(ctx context.Context, writers, readers []*loadClient) {
 	writer := writers[len(writers)-1] // it was the last to read in the previous round
 	m.note("put", writer, writer.put(ctx))
@@ -111,6 +111,7 @@ func (m *measurement) round(ctx context.Context, writers, readers []*loadClient)
 		}
 	}
 	local.Wait()
+	m.note("put", writer, writer.put(ctx))
 	for _, read := range later {
 		read()
 	}

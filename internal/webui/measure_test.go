@@ -95,10 +95,10 @@ func (p *virtualPage) next(kind string) []byte {
 
 // measure delays every link by 80 ms and measures a keyspace at once, as the button of the page does. It
 // returns the rows by level.
-func (p *virtualPage) measure(keyspace string) map[string]webui.LevelRow {
+func (p *virtualPage) measure(keyspace string, seconds int) map[string]webui.LevelRow {
 	p.t.Helper()
 	p.post("links", `{"do":"delay","what":"*","delay_ms":80}`)
-	p.post("load", `{"keyspace":%q,"seconds":8,"measure":true}`, keyspace)
+	p.post("load", `{"keyspace":%q,"seconds":%d,"measure":true}`, keyspace, seconds)
 	var charts map[string]struct {
 		Links string
 		Rows  []webui.LevelRow
@@ -120,14 +120,15 @@ func TestMeasureCountsTheRoundTripsOfPACELC(t *testing.T) {
 	local := map[string]int{"eventual": 0, "monotonic": 0, "read-your-writes": 0, "causal": 0, "bounded": 0}
 	for _, c := range []struct {
 		keyspace         *kvpb.CreateKeyspaceRequest
+		seconds          int            // enough for ten rounds
 		others, atLeader map[string]int // round trips by level
 	}{
-		{&kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Replicas: 5}, map[string]int{"quorum": 2, "strong": 2, "put": 2}, map[string]int{"strong": 1, "put": 1}},
-		{&kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: 5, Conflict: "siblings"}, map[string]int{"quorum": 1, "put": 0}, nil},
+		{&kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Replicas: 5}, 10, map[string]int{"quorum": 2, "strong": 2, "put": 2}, map[string]int{"strong": 1, "put": 1}},
+		{&kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: 5, Conflict: "siblings"}, 2, map[string]int{"quorum": 1, "put": 0}, nil},
 	} {
 		t.Run(c.keyspace.Mode, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
-				rows := newVirtualPage(t, c.keyspace).measure(c.keyspace.Name)
+				rows := newVirtualPage(t, c.keyspace).measure(c.keyspace.Name, c.seconds)
 				for level, want := range local {
 					checkRoundTrips(t, "the slowest "+level, rows[level].P99, want)
 				}

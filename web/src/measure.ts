@@ -26,7 +26,7 @@ export function show(s: State): void {
 
 export function running(l: Load): void {
   for (const id of ["traffic", "measure-slow", "measure-go"]) at<HTMLButtonElement>(id).disabled = l.running;
-  say(at("measure-state"), !l.running ? "" : l.measure ? `Measuring ${l.keyspace}. This takes about 15 seconds…` : `Test traffic is running on ${l.keyspace}…`);
+  say(at("measure-state"), !l.running ? "" : l.measure ? `Measuring ${l.keyspace}. This takes about 20 seconds…` : `Test traffic is running on ${l.keyspace}…`);
 }
 
 export function charts(all: Record<string, Chart>): void {
