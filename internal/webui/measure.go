@@ -71,7 +71,9 @@ func (p *Page) measure(ctx context.Context, l load) {
 			return
 		}
 	}
-	if p.currentLinks(ctx) != links {
+	if now := p.currentLinks(ctx); links == "" {
+		links = now
+	} else if now != "" && now != links {
 		links = "The links changed during the measurement."
 	}
 	p.publishChart(m, chart{Keyspace: l.keyspace.Name, Mode: l.keyspace.Mode.String(), Links: links, Seconds: time.Since(began).Seconds()})
@@ -154,13 +156,13 @@ func (p *Page) publishChart(m *measurement, c chart) {
 	p.broker.setTopic("charts", p.charts)
 }
 
-// currentLinks asks the nodes for the link rules, and describes them.
+// currentLinks asks the nodes for the link rules, and describes them. It returns "" if no node answers.
 func (p *Page) currentLinks(ctx context.Context) string {
 	nodes := p.cfg.Cluster.Nodes()
 	_, faults := p.queryNodes(ctx, nodes)
 	rules, known := p.rulesOf(nodes, faults)
 	if !known {
-		return "No node answers."
+		return ""
 	}
 	return describeLinks(rules, nodes)
 }

@@ -117,14 +117,14 @@ func (p *virtualPage) measure(keyspace string, seconds int) map[string]webui.Lev
 
 // The round trips are those that the lesson pacelc teaches. One takes 160 ms.
 func TestMeasureCountsTheRoundTripsOfPACELC(t *testing.T) {
-	local := map[string]int{"eventual": 0, "monotonic": 0, "read-your-writes": 0, "causal": 0, "bounded": 0}
+	local := map[string]int{"eventual": 0, "monotonic": 0, "read-your-writes": 0, "causal": 0}
 	for _, c := range []struct {
 		keyspace         *kvpb.CreateKeyspaceRequest
 		seconds          int            // enough for ten rounds
-		others, atLeader map[string]int // round trips by level
+		others, atLeader map[string]int // round trips of the median, by level
 	}{
-		{&kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Replicas: 5}, 10, map[string]int{"quorum": 2, "strong": 2, "put": 2}, map[string]int{"strong": 1, "put": 1}},
-		{&kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: 5, Conflict: "siblings"}, 2, map[string]int{"quorum": 1, "put": 0}, nil},
+		{&kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Replicas: 5}, 10, map[string]int{"bounded": 0, "quorum": 2, "strong": 2, "put": 2}, map[string]int{"strong": 1, "put": 1}},
+		{&kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: 5, Conflict: "siblings"}, 2, map[string]int{"bounded": 0, "quorum": 1, "put": 0}, nil},
 	} {
 		t.Run(c.keyspace.Mode, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
