@@ -28,10 +28,11 @@ function fault(all: Rule[], from: string, to: string): LinkFault[] {
 function keyspaceState(k: Keyspace, keys: KeyView[]): KeyspaceState {
   const holding = k.groups.filter((g) => keys.some((key) => key.keyspace === k.name && key.group === g.id));
   const replicas = (holding.length > 0 ? holding : k.groups).flatMap((g) => g.replicas);
+  const members = keys.filter((key) => key.keyspace === k.name).flatMap((key) => key.replicas); // the state omits stopped nodes
   return {
     name: k.name,
     mode: k.mode === "ap" ? "ap" : "cp",
-    replicas: [...new Set(replicas.map((r) => r.node))],
+    replicas: [...new Set([...replicas, ...members].map((r) => r.node))],
     leaders: [...new Set(replicas.filter((r) => r.role === "leader").map((r) => r.node))],
   };
 }
