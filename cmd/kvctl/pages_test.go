@@ -117,6 +117,12 @@ func lessonPlayed(t *testing.T, name string) string {
 		watcher.Say(fmt.Sprintf("**%s** (%s)", q.Ask, strings.Join(q.Choices, " / ")))
 		return ""
 	}
+	done := watcher.Done
+	watcher.Done = func(r lab.Result) {
+		if stdout.Len() > 0 || !r.Held() { // steps before the first paragraph only prepare the lesson
+			done(r)
+		}
+	}
 	watcher.Reveal = func(g lab.Guess) { watcher.Say(fmt.Sprintf("**Answer: %s.** %s", g.Answer, g.Why)) }
 	w := world{name: "local", nodes: e.Needs.Nodes, needs: e.Needs}
 	err := a.inWorld(t.Context(), w, func(c localcluster.Cluster) error {

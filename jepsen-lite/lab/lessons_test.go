@@ -19,7 +19,13 @@ func virtual(t *testing.T, e *lab.Experiment) *lab.Journal {
 }
 
 // watched is like virtual, and reports the run to w.
-func watched(t *testing.T, e *lab.Experiment, w lab.Watcher) (j *lab.Journal) {
+func watched(t *testing.T, e *lab.Experiment, w lab.Watcher) *lab.Journal {
+	t.Helper()
+	return taught(t, e, 0, w)
+}
+
+// taught is like watched, and lets the time talk pass before each scene.
+func taught(t *testing.T, e *lab.Experiment, talk time.Duration, w lab.Watcher) (j *lab.Journal) {
 	t.Helper()
 	linktest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -33,6 +39,16 @@ func watched(t *testing.T, e *lab.Experiment, w lab.Watcher) (j *lab.Journal) {
 				t.Error(err)
 			}
 		}()
+		before := w.Before
+		w.Before = func(ctx context.Context, s lab.Step) error {
+			if beginsScene(s) {
+				time.Sleep(talk)
+			}
+			if before == nil {
+				return nil
+			}
+			return before(ctx, s)
+		}
 		if j, err = e.Run(ctx, lab.Options{Cluster: c, Watcher: w}); err != nil {
 			t.Error(err)
 		}

@@ -87,7 +87,7 @@ func TestMainLessonsTakeSixMinutes(t *testing.T) {
 	}
 }
 
-// audience watches a lesson whose teacher talks before each scene.
+// audience watches the diagrams and the findings of a lesson.
 type audience struct {
 	t        *testing.T
 	findings []anomaly.Finding
@@ -98,11 +98,8 @@ type audience struct {
 	clients map[string]bool
 }
 
-// before waits, in virtual time, longer than any timeout of a lesson.
+// before begins a new diagram if the step asks for one.
 func (a *audience) before(_ context.Context, s lab.Step) error {
-	if beginsScene(s) {
-		time.Sleep(45 * time.Second)
-	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if s.Clear || a.keys == nil {
@@ -115,6 +112,9 @@ func (a *audience) before(_ context.Context, s lab.Step) error {
 func (a *audience) operation(ctx context.Context, _ int64, client string, call history.Call) (context.Context, func(history.Answer)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if call.Key == "0" { // it only prepares the lesson, before a clear
+		return ctx, func(history.Answer) {}
+	}
 	a.ops++
 	a.keys[call.Keyspace+"/"+call.Key], a.clients[client] = true, true
 	if a.ops > 6 || len(a.keys) > 2 || len(a.clients) > 3 || client == "Client" || len(call.Value) > 8 {
@@ -136,7 +136,8 @@ func TestMainLessonsShowAnAnomalyAndPreventIt(t *testing.T) {
 	for _, l := range mainPath {
 		t.Run(l.name, func(t *testing.T) {
 			a := &audience{t: t}
-			j := watched(t, lesson(t, l.name), lab.Watcher{Before: a.before, Operation: a.operation, Done: a.done})
+			const talk = 45 * time.Second // longer than any timeout of a lesson
+			j := taught(t, lesson(t, l.name), talk, lab.Watcher{Before: a.before, Operation: a.operation, Done: a.done})
 			for _, r := range j.Unmet() {
 				t.Errorf("%s: wanted %v, got %v %s", r.Name, r.Wanted, r.Output, r.Exception)
 			}

@@ -19,7 +19,13 @@ steady-state-hypothesis:
     - {converged: carts, tolerance: true}
     - {converged: orders, tolerance: true}
 method:
-  - say: >-
+  # The nodes learn who the leader is, so that no operation in the diagram tries the former one first.
+  - transfer-leader: {keyspace: orders, to: n1}
+  - delete: {client: Ada, at: n1, key: orders/0, timeout: 10s}
+  - get: {client: Bob, at: n3, key: orders/0, level: strong, timeout: 10s}
+
+  - clear: true
+    say: >-
       The CAP theorem: during a network partition (P), a store cannot be both consistent (C) and
       available (A). Consistent means that it behaves like a single copy. Available means that every
       running node answers. An error does not count.

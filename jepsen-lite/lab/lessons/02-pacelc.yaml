@@ -17,8 +17,13 @@ steady-state-hypothesis:
     - {ready: {}, tolerance: true}
     - {converged: orders, tolerance: true}
 method:
+  # The nodes learn who the leader is, so that no operation in the diagram tries the former one first.
   - transfer-leader: {keyspace: orders, to: n1}
-  - say: >-
+  - put: {client: Ada, at: n1, key: orders/1, value: open, timeout: 10s}
+  - get: {client: Bob, at: n3, key: orders/1, level: strong, timeout: 10s}
+
+  - clear: true
+    say: >-
       PACELC extends CAP. If there is a partition (P), a store chooses availability (A) or consistency
       (C). Else (E), it chooses low latency (L) or consistency (C). Here nothing is broken, but each
       message between nodes takes 80 ms.
@@ -28,8 +33,7 @@ method:
   - say: >-
       Ada writes at the leader n1. It answers when a majority, two of three nodes, has the write. That
       needs one round trip: 80 ms out and 80 ms back. The write may also wait for earlier messages.
-    transfer-leader: {keyspace: orders, to: n1}
-  - put: {client: Ada, at: n1, key: orders/1, value: packed, timeout: 10s}
+    put: {client: Ada, at: n1, key: orders/1, value: packed, timeout: 10s}
     tolerance: {outcome: ok, took_ms: [160, 5000]}
   - {converged: orders, tolerance: true}
 
@@ -66,10 +70,10 @@ method:
 
   - clear: true
     say: >-
-      The fast read has a risk. Now only the messages to n3 are slow, and they take a second. Ada writes
+      The fast read has a risk. Now only the messages to n3 are slow, and they take 250 ms. Ada writes
       "sent", and then Bob reads with level eventual.
     heal: {}
-  - delay: {links: "n1,n2->n3", by: 1s}
+  - delay: {links: "n1,n2->n3", by: 250ms}
   - put: {client: Ada, at: n1, key: orders/1, value: sent, timeout: 10s}
     tolerance: {outcome: ok}
   - get: {client: Bob, at: n3, key: orders/1, level: eventual}
@@ -79,12 +83,12 @@ method:
 
   - clear: true
     say: >-
-      They try again, and Bob reads with level strong. He gets the new value, but he waits more than a
-      second.
+      They try again, and Bob reads with level strong. He gets the new value, but he has to wait for the
+      slow messages.
     put: {client: Ada, at: n1, key: orders/1, value: arrived, timeout: 10s}
     tolerance: {outcome: ok}
   - get: {client: Bob, at: n3, key: orders/1, level: strong, timeout: 20s}
-    tolerance: {value: arrived, took_ms: [1000, 20000]}
+    tolerance: {value: arrived, took_ms: [250, 20000]}
   - check: {model: linearizable}
     tolerance: {violated: false}
 
@@ -102,6 +106,7 @@ method:
         The strong read chooses consistency with and without a partition, so it is PC/EC. The eventual
         read chooses availability and low latency, so it is PA/EL.
     heal: {}
+  - converged: orders
   - isolate: n3
   # The read is in the background so that its tolerance can follow the one that answers the question.
   - name: the strong read

@@ -18,11 +18,15 @@ steady-state-hypothesis:
     - {ready: {}, tolerance: true}
     - {converged: seats, tolerance: true}
 method:
-  - say: >-
+  # The nodes learn who the leader is, so that no operation in the diagram tries the former one first.
+  - transfer-leader: {keyspace: seats, to: n1}
+  - delete: {client: Ada, at: n1, key: seats/0, timeout: 10s}
+
+  - clear: true
+    say: >-
       A store is linearizable if it behaves like a single copy. After a write has ended, every read
       returns that value or a newer one. Here, the leader n1 puts all writes in order. Seat 7 is free.
-    transfer-leader: {keyspace: seats, to: n1}
-  - put: {client: Ada, at: n1, key: seats/7, value: free, timeout: 10s}
+    put: {client: Ada, at: n1, key: seats/7, value: free, timeout: 10s}
     tolerance: {outcome: ok}
   - {converged: seats, tolerance: true}
 

@@ -21,8 +21,13 @@ steady-state-hypothesis:
     - {converged: questions, tolerance: true}
     - {converged: replies, tolerance: true}
 method:
+  # The nodes learn who the leader is, so that no operation in the diagram tries the former one first.
   - transfer-leader: {keyspace: questions, to: n1}
-  - say: >-
+  - delete: {client: Ada, at: n1, key: questions/0, timeout: 10s}
+  - get: {client: Bob, at: n2, key: questions/0, level: strong, timeout: 10s}
+
+  - clear: true
+    say: >-
       Ada asks a question. Bob reads it and replies, so the question is a cause of the reply. Causal
       consistency promises that nobody sees the reply without the question. Here, the link between n1
       and n3 is cut.
@@ -48,8 +53,7 @@ method:
     say: >-
       Now questions and replies are in two keyspaces, which are copied separately. Only n1 sends out
       questions. Ada asks at n1. Bob reads her question at n2 and replies there.
-    transfer-leader: {keyspace: questions, to: n1}
-  - put: {client: Ada, at: n1, key: questions/1, value: "cake?", timeout: 10s}
+    put: {client: Ada, at: n1, key: questions/1, value: "cake?", timeout: 10s}
     tolerance: {outcome: ok}
   - get: {client: Bob, at: n2, key: questions/1, level: strong, timeout: 10s}
     tolerance: {value: "cake?"}

@@ -96,13 +96,16 @@ method:
     tolerance: {outcome: ok}
   - heal
 
-  - clear: true
-    say: >-
+  - say: >-
       Another fix is a leader, as in mode cp. It shows a write only after a majority has it, and every
       strong read asks the leader. Over slow links, Bob reads while Ada writes, and Carol reads after
       him.
-    transfer-leader: {keyspace: plans, to: n1}
-  - put: {client: Ada, at: n1, key: plans/1, value: plan A, timeout: 10s}
+  # The nodes learn who the leader is, so that no operation in the diagram tries the former one first.
+  - transfer-leader: {keyspace: plans, to: n1}
+  - delete: {client: Ada, at: n1, key: plans/0, timeout: 10s}
+  - get: {client: Bob, at: n3, key: plans/0, level: strong, timeout: 10s}
+  - clear: true
+    put: {client: Ada, at: n1, key: plans/1, value: plan A, timeout: 10s}
     tolerance: {outcome: ok}
   - delay: {links: "n1,n2,n3", by: 100ms}
   - name: Ada's write at the leader

@@ -21,7 +21,12 @@ steady-state-hypothesis:
 method:
   - transfer-leader: {keyspace: left, to: n1}
   - transfer-leader: {keyspace: right, to: n2}
-  - say: >-
+  # The nodes learn who the leader is, so that no operation in the diagram tries the former one first.
+  - delete: {client: Ada, at: n1, key: left/0, timeout: 10s}
+  - delete: {client: Bob, at: n2, key: right/0, timeout: 10s}
+
+  - clear: true
+    say: >-
       Sequential consistency means that all operations fit into one order that keeps the order of each
       client. The keyspaces left and right each have it at level causal. n1 leads left, and n2 leads
       right. Messages between them take a second.
