@@ -186,6 +186,13 @@ func (a *app) labNewCommand() *cobra.Command {
 	}
 }
 
+// warnOfAnswerKeys prints warnings to standard error.
+func (a *app) warnOfAnswerKeys(warnings []string) {
+	for _, warning := range warnings {
+		a.progress("warning: %s", warning)
+	}
+}
+
 func (a *app) labVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify NAME|FILE…", Short: "check experiments without running them", Args: takes(1, -1),
@@ -204,6 +211,7 @@ func (a *app) labVerifyCommand() *cobra.Command {
 					wrong = errors.Join(wrong, err)
 					continue
 				}
+				a.warnOfAnswerKeys(e.AnswerKeyWarnings())
 				all = append(all, lessonOf(name, e))
 			}
 			if wrong != nil {

@@ -201,12 +201,21 @@ func TestChecksAreShownOnlyIfNeeded(t *testing.T) {
 }
 
 func TestWrongAnswerKeyFailsVerifyAndRun(t *testing.T) {
-	wrong := strings.Replace(staleLesson, "answer: old", "answer: new", 1)
+	wrong := strings.Replace(staleLesson, "new], answer: old", "{text: new, if: {value: new}}], answer: new", 1)
 	if status, _, stderr := runLabText(t, wrong, "verify"); status != 2 || !strings.Contains(stderr, `the answer key "new" is wrong`) {
 		t.Errorf("verify: status %d\n%s", status, stderr)
 	}
 	if status, stdout, _ := runLabText(t, wrong, "run", "--report", ""); status != 7 || !strings.Contains(strings.Join(strings.Fields(stdout), " "), `the answer key "new" is wrong`) {
 		t.Errorf("run: status %d\n%s", status, stdout)
+	}
+}
+
+func TestAnswerKeyWithoutIfOnlyGetsAWarning(t *testing.T) {
+	text := strings.NewReplacer("What does Bob get?", "Which write does Bob miss?", "answer: old", "answer: new").Replace(staleLesson)
+	for _, args := range [][]string{{"verify"}, {"run", "--report", ""}} {
+		if status, stdout, stderr := runLabText(t, text, args...); status != 0 || !strings.Contains(stderr, `the answer key "new" may be wrong`) {
+			t.Errorf("%s: status %d\n%s%s", args[0], status, stdout, stderr)
+		}
 	}
 }
 

@@ -27,6 +27,7 @@ func (r *labRun) done(result lab.Result) {
 	if result.Exception != "" {
 		r.say("      %s", result.Exception)
 	}
+	r.app.warnOfAnswerKeys(result.Warnings)
 }
 
 // proseWidth returns the number of characters in a line of prose: 96, unless the terminal is narrower.

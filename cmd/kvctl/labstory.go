@@ -98,6 +98,7 @@ func (s *story) done(result lab.Result) {
 	case !slices.Contains(silentFunctions, function):
 		s.item(result.Outline())
 	}
+	s.app.warnOfAnswerKeys(result.Warnings)
 }
 
 // failure prints an activity that did not go as the experiment says.

@@ -72,6 +72,7 @@ type Result struct {
 	Name, Type string         `json:"-"`
 	Wanted     any            `json:"-"` // the tolerance, as written in the file
 	Arguments  map[string]any `json:"-"` // of a function of the provider kv, with the values of the configuration
+	Warnings   []string       `json:"-"` // about answer keys that may be wrong; they do not fail the result
 
 	awaited *Result // of the function await: the result of the activity in the background
 }

@@ -15,8 +15,9 @@ import (
 //
 //	choices: [{text: the old plan, if: {value: old}}, {text: the new plan, if: {value: new}}]
 //
-// The key is wrong if the condition of the right choice is not met, or if that of another choice is. If no
-// choice has a condition, the key is wrong if another choice is exactly the value or the code in the answer.
+// The key is wrong if the condition of the right choice is not met, or if that of another choice is.
+// Without conditions, a key is never wrong, because the question may be about something other than the answer.
+// It only gets a warning if another choice is exactly the value or the code in the answer.
 
 func (r *reader) prediction(n *yaml.Node) *Prediction {
 	p := &Prediction{line: n.Line, conditions: map[string]any{}}
@@ -107,7 +108,7 @@ func (e *Experiment) CheckAnswerKeys() error {
 			return
 		}
 		expected := canonical(a.Tolerance.document)
-		if why := p.contradiction(expected, func(condition any) (bool, bool) { return decide(condition, expected) }); why != "" {
+		if why := p.contradiction(func(condition any) (bool, bool) { return decide(condition, expected) }); why != "" {
 			mistakes = append(mistakes, fmt.Sprintf("%s:%d: by the tolerance of %q, %s", e.Name, p.line, a.Name, why))
 		}
 	})
@@ -117,7 +118,23 @@ func (e *Experiment) CheckAnswerKeys() error {
 	return &store.Error{Code: store.Invalid, Op: "lab", Msg: strings.Join(mistakes, "\n")}
 }
 
-// checkAnswerKeys fails the result if it contradicts the answer of an open prediction.
+// AnswerKeyWarnings returns a warning for each prediction without conditions whose answer seems to contradict
+// the tolerance of the activity that decides it.
+func (e *Experiment) AnswerKeyWarnings() []string {
+	var warnings []string
+	e.predictions(func(p *Prediction, a *Activity) {
+		if a == nil {
+			return
+		}
+		if why := p.doubt(canonical(a.Tolerance.document)); why != "" {
+			warnings = append(warnings, fmt.Sprintf("%s:%d: %s", e.Name, p.line, why))
+		}
+	})
+	return warnings
+}
+
+// checkAnswerKeys fails the result if it contradicts the conditions of an open prediction. A prediction
+// without conditions can only add a warning.
 func (r *run) checkAnswerKeys(a *Activity, result *Result) {
 	if result.Tolerated == nil || !result.Held() {
 		return
@@ -127,23 +144,19 @@ func (r *run) checkAnswerKeys(a *Activity, result *Result) {
 		return err == nil && m(result.Output), true
 	}
 	for _, g := range r.openGuesses {
-		if why := g.contradiction(result.Output, meets); why != "" {
+		if why := g.contradiction(meets); why != "" {
 			result.fail(fmt.Errorf("%s:%d: %s", r.experiment.Name, g.line, why))
+		}
+		if why := g.doubt(result.Output); why != "" {
+			result.Warnings = append(result.Warnings, fmt.Sprintf("%s:%d: %s", r.experiment.Name, g.line, why))
 		}
 	}
 }
 
 // contradiction returns why the key is wrong for an answer, or "". meets reports whether the answer meets a
 // condition, and whether that is known.
-func (p Prediction) contradiction(answer any, meets func(condition any) (met, known bool)) string {
+func (p Prediction) contradiction(meets func(condition any) (met, known bool)) string {
 	wrong := fmt.Sprintf("the answer key %q is wrong: ", p.Answer)
-	if len(p.conditions) == 0 {
-		literals := literalsOf(answer)
-		if i := slices.IndexFunc(p.Choices, func(c string) bool { return slices.Contains(literals, c) }); i >= 0 && !slices.Contains(literals, p.Answer) {
-			return wrong + fmt.Sprintf("the result is %q (if the question is about something else, give the right choice an if)", p.Choices[i])
-		}
-		return ""
-	}
 	for _, choice := range p.Choices {
 		if condition, ok := p.conditions[choice]; ok && choice != p.Answer {
 			if met, known := meets(condition); known && met {
@@ -157,6 +170,16 @@ func (p Prediction) contradiction(answer any, meets func(condition any) (met, kn
 		}
 	}
 	return ""
+}
+
+// doubt returns why the key of a prediction without conditions may be wrong for an answer, or "".
+func (p Prediction) doubt(answer any) string {
+	literals := literalsOf(answer)
+	i := slices.IndexFunc(p.Choices, func(c string) bool { return slices.Contains(literals, c) })
+	if len(p.conditions) > 0 || i < 0 || slices.Contains(literals, p.Answer) {
+		return ""
+	}
+	return fmt.Sprintf("the answer key %q may be wrong: the result is %q (if the question is about something else, give the right choice an if)", p.Answer, p.Choices[i])
 }
 
 // literalsOf returns the value and the code in the answer of an operation on data.

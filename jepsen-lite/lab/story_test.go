@@ -90,8 +90,7 @@ func TestVerifyFindsWrongAnswerKey(t *testing.T) {
 		{"{text: a, if: {outcome: ok}}, b", "b", "{outcome: ok, value: x}", true},
 		{"{text: a, if: {outcome: ok, value: y}}, b", "b", "{outcome: ok}", false},
 		{"old, new", "new", "{value: new}", false},
-		{"old, new", "old", "{value: new}", true},
-		{"ok, Unavailable", "ok", "{code: Unavailable}", true},
+		{"old, new", "old", "{value: new}", false}, // only a warning
 		{"{text: lost, if: {value: kept}}, kept", "lost", "{value: kept}", false},
 	} {
 		e, err := lab.Parse("test.yaml", []byte(onThreeNodes+fmt.Sprintf(question, c.choices, c.answer, c.tolerance)))
@@ -106,7 +105,7 @@ func TestVerifyFindsWrongAnswerKey(t *testing.T) {
 
 func TestRunFailsWithWrongAnswerKey(t *testing.T) {
 	method := "  - put: {key: orders/1, value: new}"
-	for _, c := range [][2]string{{conditional, "fresh"}, {conditional, "stale"}, {"old, new", "new"}, {"old, new", "old"}} {
+	for _, c := range [][2]string{{conditional, "fresh"}, {conditional, "stale"}} {
 		method += fmt.Sprintf(question, c[0], c[1], "{outcome: ok}")
 	}
 	runMethod(t, method, func(t *testing.T, j *lab.Journal) {
@@ -119,6 +118,21 @@ func TestRunFailsWithWrongAnswerKey(t *testing.T) {
 			t.Error("the run held")
 		}
 	})
+}
+
+func TestAnswerKeyWithoutIfNeverFails(t *testing.T) {
+	method := "  - put: {key: orders/1, value: new}" +
+		fmt.Sprintf(question, "old, new", "new", "{value: new}") + fmt.Sprintf(question, "old, new", "old", "{value: new}")
+	e, err := lab.Parse("test.yaml", []byte(onThreeNodes+method))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if warnings := e.AnswerKeyWarnings(); len(warnings) != 1 || !strings.Contains(warnings[0], `"old" may be wrong`) {
+		t.Errorf("warnings: %q", warnings)
+	}
+	if j := virtual(t, e); !j.Held() || len(j.Run[1].Warnings) != 0 || len(j.Run[2].Warnings) != 1 {
+		t.Errorf("%+v", j.Run)
+	}
 }
 
 func TestParseRefusesWrongStoryWords(t *testing.T) {
