@@ -35,8 +35,10 @@ func newJudge(h *history.History, ops []history.Op, model Model) *judge {
 
 // skewed reports whether a fault has set a wall clock wrong.
 func skewed(h *history.History) bool {
-	return slices.ContainsFunc(h.Faults, func(w history.Window) bool { return w.Fault == "skew" || w.Fault == "strobe" })
+	return slices.ContainsFunc(h.Faults, isClockFault)
 }
+
+func isClockFault(w history.Window) bool { return w.Fault == "skew" || w.Fault == "strobe" }
 
 // violated reports whether the operations violate the model.
 func (j *judge) violated(ops []history.Op) (bool, error) {

@@ -3,6 +3,7 @@ package anomaly
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -66,8 +67,33 @@ func (k keyHistory) mayKnow(other, w history.Op) bool {
 		return false // the client acted on a value that it had read, and it had never seen w
 	}
 	// A write without a read overwrites whatever its replica holds.
-	separated := k.h.InFault(w.Begin) && k.h.InFault(other.Begin)
-	return isCP(w) || hadReached(w, other) || w.End < other.Begin && !separated
+	return isCP(w) || hadReached(w, other) || w.End < other.Begin && !k.separated(w, other)
+}
+
+// separated reports whether faults stood between the nodes of two writes all the time from the beginning of
+// the first write to that of the second.
+func (k keyHistory) separated(first, second history.Op) bool {
+	for seq := first.Begin; seq <= second.Begin; {
+		i := slices.IndexFunc(k.h.Faults, func(f history.Window) bool {
+			return f.Begin < seq && seq < f.End && maySeparate(f, first.Node, second.Node)
+		})
+		if i < 0 {
+			return false
+		}
+		seq = k.h.Faults[i].End
+	}
+	return true
+}
+
+// maySeparate reports whether a fault can keep the writes of one node from another. A wrong clock cannot,
+// nor can a partition, such as n1|n2,n3, that has both nodes on one side.
+func maySeparate(f history.Window, a, b string) bool {
+	sides := strings.Split(f.Detail, "|")
+	hasBoth := func(side string) bool {
+		nodes := strings.Split(strings.ReplaceAll(side, " ", ""), ",")
+		return slices.Contains(nodes, a) && slices.Contains(nodes, b)
+	}
+	return !isClockFault(f) && (len(sides) == 1 || !slices.ContainsFunc(sides, hasBoth))
 }
 
 // provesGone reports whether the read r shows that w was replaced, and is not merely on its way.

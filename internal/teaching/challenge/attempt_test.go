@@ -89,6 +89,27 @@ func TestPutReplacesTheSiblingsThatItsClientHasRead(t *testing.T) {
 	})
 }
 
+func TestWriteIsLostOnlyIfACutSeparatesTheWriters(t *testing.T) {
+	cut := func(node string) Action { return Action{Do: Cut, Nodes: []string{node}} }
+	ada, bob, heal := Action{Do: Put, Client: "Ada"}, Action{Do: Put, Client: "Bob"}, Action{Do: Heal}
+	for name, c := range map[string]struct {
+		actions []Action
+		lost    bool
+	}{
+		"same side":         {[]Action{cut("n2"), ada, bob}, false},
+		"healed in between": {[]Action{cut("n3"), ada, heal, cut("n3"), bob}, false},
+		"another cut":       {[]Action{cut("n1"), ada, cut("n3"), bob}, true},
+	} {
+		linktest.Bubble(t, func(t *testing.T) {
+			a := begin(t, builtinChallenge(t, "lost-write"))
+			act(t, a, append(c.actions, heal, Action{Do: Get, Client: "Ada", Level: "eventual"})...)
+			if a.result.Solved != c.lost {
+				t.Errorf("%s:\n%s", name, transcript(t, a))
+			}
+		})
+	}
+}
+
 // A timeout that ends before the request arrives stands for a machine that stalls.
 func TestDisturbedActionIsRepeatedOnAFreshCluster(t *testing.T) {
 	for name, actions := range map[string][]Action{

@@ -160,12 +160,14 @@ func (w *world) do(ctx context.Context, a Action) (err error) {
 // The links are reset. A link that only stays silent delivers its messages after the heal, and their effect
 // would depend on the length of the cut.
 func (w *world) setCut(ctx context.Context, cut []string) error {
+	// The new cut begins before the old one ends, because a checker takes a gap for a heal.
+	if len(cut) > 0 {
+		w.history.Fault(nemesis.Partition, history.Begin, partition(cut))
+	}
 	if len(w.cut) > 0 {
-		w.history.Fault(nemesis.Partition, history.End, w.partition())
+		w.history.Fault(nemesis.Partition, history.End, partition(w.cut))
 	}
-	if w.cut = cut; len(cut) > 0 {
-		w.history.Fault(nemesis.Partition, history.Begin, w.partition())
-	}
+	w.cut = cut
 	var rules []link.Rule
 	for _, from := range nodes {
 		for _, to := range nodes {
@@ -180,10 +182,10 @@ func (w *world) setCut(ctx context.Context, cut []string) error {
 	return w.cluster.SetFaults(ctx, rules)
 }
 
-// partition describes the cut for the history, as in n1|n2,n3.
-func (w *world) partition() string {
-	others := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(w.cut, node) })
-	return link.FormatPartition(w.cut, others)
+// partition describes a cut for the history, as in n1|n2,n3.
+func partition(cut []string) string {
+	others := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(cut, node) })
+	return link.FormatPartition(cut, others)
 }
 
 // side returns the nodes that a node can reach, including itself.
