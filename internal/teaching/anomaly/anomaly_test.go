@@ -91,7 +91,7 @@ func TestViolations(t *testing.T) {
 			"Bob began after Ada had deleted the key, and got “a”.", []int64{2, 3}},
 		{Linearizable, "Ada n1 put cp/k a fail; Bob n2 get cp/k a", "Bob got “a”, which no order of the writes explains.", []int64{2}},
 		{Linearizable, "Ada n1 put siblings/k a; Bob n2 put siblings/k b; Bob n2 get siblings/k a,b",
-			"Bob got “a” and b, but a single copy holds only one value.", []int64{3}},
+			"Bob got “a” and “b”, but a single copy holds only one value.", []int64{3}},
 		{Sequential, "Ada n1 put cp/x a; Bob n2 put lww/y b; Ada n1 get lww/y -; Bob n2 get cp/x -",
 			"No single order explains this: Ada wrote “a” and got nothing for lww/y; Bob wrote “b” and got nothing for cp/x.", []int64{1, 2, 3, 4}},
 		{ReadYourWrites, "W n1 put lww/k old; Ada n1 put lww/k new; Ada n3 get lww/k old", "Ada had written “new”, but then got “old”.", []int64{2, 3}},
