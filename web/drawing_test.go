@@ -146,12 +146,12 @@ func nodesShowTheirValues(p drawings) {
 
 func sidesSayWhatTheyCanDo(p drawings) {
 	for _, c := range []struct{ state, want string }{
-		{`[[], [], []], isolated`, "Minority: 1 of 3 refuses writes and strong reads; Majority: 2 of 3 accepts reads and writes"},
-		{`[[], [], []], isolated, "cp", ["n1"]`, "Minority: 1 of 3 cannot confirm writes or strong reads; Majority: 2 of 3 must elect a leader first"},
+		{`[[], [], []], isolated`, "Minority: 1 of 3 cannot finish writes or strong reads; Majority: 2 of 3 accepts reads and writes"},
+		{`[[], [], []], isolated, "cp", ["n1"]`, "Minority: 1 of 3 cannot finish writes or strong reads; Majority: 2 of 3 must elect a leader first"},
 		{`[[], [], []], isolated, "ap", []`, "Minority: 1 of 3 accepts writes and local reads; Majority: 2 of 3 accepts reads and writes"},
 		// Stopped nodes and nodes without a replica do not count.
-		{`[[], null, []], isolated`, "Minority: 1 of 3 refuses writes and strong reads; Minority: 1 of 3 refuses writes and strong reads"},
-		{`[[], [], [], [], []], cut(["n1", "n4", "n5"], ["n2", "n3"])`, "Minority: 1 of 3 refuses writes and strong reads; Majority: 2 of 3 accepts reads and writes"},
+		{`[[], null, []], isolated`, "Minority: 1 of 3 cannot finish writes or strong reads; Minority: 1 of 3 cannot finish writes or strong reads"},
+		{`[[], [], [], [], []], cut(["n1", "n4", "n5"], ["n2", "n3"])`, "Minority: 1 of 3 cannot finish writes or strong reads; Majority: 2 of 3 accepts reads and writes"},
 		{`[[], [], []], cut(["n1"], ["n2"])`, ""}, // n3 connects them
 	} {
 		p.draw(`picture(cluster(` + c.state + `))`)

@@ -143,9 +143,10 @@ function drawLegend(d: Diagram, { events: { keys, histories }, arrows }: Layout,
   const sent = arrows.map((a) => a.flight.message).filter((m) => m.sent <= d.until);
   const entries: [boolean, string, ((p: Point) => Shape)?][] = [
     [keys.length > 1 && histories.length > 0, `stripes from the top: ${keys.map((key) => keyName(key, keys)).join(", ")}`],
+    [d.marked.some((id) => d.ops.includes(id)), "wrong together", (p) => rect(around(p, { w: 13, h: 9 }), "mark", 3)],
+    [sent.some((m) => m.arrived > d.until), "not there yet", ({ x, y }) => group({ class: "arrow" }, inTransit({ x: x - 11, y }, { x: x + 3, y }))],
+    [sent.some((m) => m.lost), "message lost", (p) => cross(p, 3.5)],
     [sent.length > 0, "message", ({ x, y }) => group({ class: "arrow" }, arrow({ x: x - 10, y }, { x: x + 6, y }, 0))],
-    [sent.some((m) => m.lost), "lost", (p) => cross(p, 3.5)],
-    [d.marked.some((id) => d.ops.includes(id)), "marked by the checker", (p) => rect(around(p, { w: 13, h: 9 }), "mark", 3)],
     [histories.some((history) => history.leader.some((period) => period.is)), "leader", star],
   ];
   let { x } = start;
@@ -217,14 +218,24 @@ function arrow(a: Point, b: Point, gap: number): Shape[] {
   return [path([a, offset(tip, a, Math.min(5, distance(a, tip)), 0)], "shaft"), arrowhead(a, tip)];
 }
 
+// inTransit draws a message that has not arrived. It has no arrowhead.
+function inTransit(a: Point, b: Point): Shape[] {
+  return [path([a, b], "shaft transit"), rect(around(b, { w: 7, h: 7 }), "packet", 3.5)];
+}
+
+// maxTransit is the part of its way up to which a message is drawn before it arrives. Closer to its
+// receiver, it would seem to have arrived.
+const maxTransit = 0.6;
+
 const arrowStyle = (d: Diagram, value?: string) => `arrow ${value ? d.palette.colour(value) : ""}`;
 
 function drawMessages(d: Diagram, layout: Layout, now: number): Shape[] {
   return layout.arrows.filter(({ flight }) => flight.sent.t <= d.until).map(({ flight: { message: m, arrived }, a, b }) => {
-    const part = arrived.t <= d.until || now >= b.x ? 1 : Math.max(0.01, (now - a.x) / (b.x - a.x));
+    const part = arrived.t <= d.until ? 1 : Math.min(maxTransit, Math.max(0.01, (now - a.x) / (b.x - a.x)));
     const lost = m.lost && part === 1;
     const data = { "data-message": m.op, "data-from": m.from, "data-to": m.to, "data-lost": lost ? "" : undefined };
-    return group({ class: arrowStyle(d, m.value), ...data }, lost ? [path([a, b], "shaft"), cross(b)] : arrow(a, along(a, b, part), part < 1 ? 0 : 3));
+    const shapes = part < 1 ? inTransit(a, along(a, b, part)) : lost ? [path([a, b], "shaft"), cross(b)] : arrow(a, b, 3);
+    return group({ class: arrowStyle(d, m.value), ...data }, shapes);
   });
 }
 

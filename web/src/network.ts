@@ -66,9 +66,9 @@ function ability(s: ClusterState, side: string[], k: KeyspaceState): { title: st
   const lead = 2 * running.length - k.replicas.length;
   const title = `${lead > 0 ? "Majority" : lead < 0 ? "Minority" : "Half"}: ${running.length}\u00a0of\u00a0${k.replicas.length}`;
   if (k.mode === "ap") return { title, text: lead > 0 ? "accepts reads and writes" : "accepts writes and local reads", tone: "serves" };
+  // It does not say "refuses": a leader that has not noticed the partition still takes writes.
+  if (lead <= 0) return { title, text: "cannot finish writes or strong reads", tone: "refuses" };
   const hasLeader = running.some((n) => k.leaders?.includes(n));
-  // A leader that has not noticed the partition still takes writes, and their outcome stays unknown.
-  if (lead <= 0) return { title, text: `${hasLeader ? "cannot confirm writes or" : "refuses writes and"} strong reads`, tone: "refuses" };
   if (s.links.some((l) => l.cut && running.includes(l.from) && running.includes(l.to))) return { title, text: "some of its links are cut", tone: "mixed" };
   return hasLeader ? { title, text: "accepts reads and writes", tone: "serves" } : { title, text: "must elect a leader first", tone: "mixed" };
 }
