@@ -53,12 +53,11 @@ func TestSiteHasTheProgram(t *testing.T) {
 // Users cut a cluster and solve a challenge in their browser, from files and without a network.
 func TestUsersTryACut(t *testing.T) {
 	linktest.Long(t)
-	browser := browsertest.Start(t)
 	dir := t.TempDir()
 	build(t, dir, []string{"causality"}, compile(t))
 	for _, width := range []int64{1440, 390} {
 		t.Run(fmt.Sprintf("at %d", width), func(t *testing.T) {
-			p := open(t, browser, filepath.Join(dir, "index.html"), width)
+			p := open(t, browsertest.Start(t), filepath.Join(dir, "index.html"), width)
 			p.press(`a[href="try.html"]`)
 			p.until(`document.querySelector("#start")`)
 			p.check(axe(t))

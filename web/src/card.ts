@@ -34,7 +34,7 @@ export class Card {
 
   // show shows an answer. state is the state of the cluster at that time, which explains a failure.
   show(e: Exchange, state: ClusterState | undefined): void {
-    const took = duration(e.ms), chips = (e.do === "put" ? [e.value ?? ""] : e.values ?? []).flatMap((v) => [" ", this.palette.chip(v)]);
+    const took = duration(e.ms), chips = (e.do === "put" ? [e.value ?? ""] : [...e.values ?? []].sort()).flatMap((v) => [" ", this.palette.chip(v)]);
     if (e.outcome === "ok" && e.do === "put") this.tell("ok", h("strong", {}, "✓ Wrote"), ...chips, ` in ${took}`);
     else if (e.outcome === "ok") this.tell("ok", h("strong", {}, "✓ Read"), ...(chips.length > 0 ? chips : [" no value"]), ` in ${took}`);
     else if (e.outcome === "unknown" && e.do === "put") this.tell("unknown", h("strong", {}, "? Unknown"), ` after ${took}. ${reason(e, state)}`, ...chips, " may still be written.");

@@ -17,7 +17,7 @@ let visit: Visit | undefined;
 let openAttempt: string | undefined; // ID of the attempt that the server keeps for this page
 let queue = Promise.resolve(); // requests go one after the other, so that each attempt is closed by the next
 
-const title = h("h1", { tabindex: -1 }), position = h("span"), mode = h("span"), task = h("strong");
+const title = h("h1", { tabindex: -1 }), position = h("span"), task = h("strong");
 const hint = h("p", { id: "task-hint", hidden: true });
 const hintButton = h("button", { type: "button", id: "task-help", class: "quiet", "aria-controls": "task-hint", click: () => showHint(hint.hidden === true) }, "Hint");
 const place = h("div", { id: "task-board" }), diagram = h("div", { id: "task-diagram" });
@@ -28,7 +28,7 @@ const result = h("div", { id: "task-result" }, h("div", { class: "words" }, h("d
 const buttons = h("div", { class: "buttons" }, h("button", { type: "button", id: "task-again", click: again }, "Start again"), handInButton("task-save"), next);
 const content = h("div", { class: "content" }, h("div", { class: "banner" }, h("p", {}, "Your task: ", task), hintButton, hint), place, result);
 
-export const view = h("div", { id: "task", class: "view", role: "main", hidden: true }, h("div", { class: "bar-of-tools" }, title, h("span", {}, position, mode), buttons), content);
+export const view = h("div", { id: "task", class: "view", role: "main", hidden: true }, h("div", { class: "bar-of-tools" }, title, position, buttons), content);
 
 let wanted = ""; // name of the challenge in the URL
 
@@ -37,7 +37,6 @@ export async function open(name: string): Promise<void> {
   wanted = name;
   if (visit?.challenge.name === name && visit.attempt) return;
   visit = undefined;
-  say(mode, "");
   content.hidden = buttons.hidden = true;
   const all = await allChallenges(), index = all.findIndex((c) => c.name === name), challenge = all[index], after = all[index + 1];
   if (wanted !== name) return;
@@ -122,7 +121,6 @@ function show({ challenge, board, attempt }: Visit): void {
   if (!attempt) return tell("open", "The challenge did not start", "", "");
   const { run, result: r, actions_left: left } = attempt;
   board.show(attempt, false);
-  say(mode, run.states.at(-1)?.keyspaces.map((k) => ` · mode ${k.mode}`).join("") ?? "");
   const notes = [isSolved(challenge.name) ? "Your earlier solution is kept." : "", left <= fewActions ? `Actions left: ${left}.` : ""];
   if (r.solved) tell("solved", "✓ Solved", r.sentence, r.remember ?? "");
   else tell("open", "Not solved yet", r.sentence, notes.join(" ").trim());
