@@ -20,7 +20,7 @@ func (r *labRun) done(result lab.Result) {
 		mark = r.app.mark(result.Held())
 	}
 	line := fmt.Sprintf("  %s %s%s", mark, pad(result.Name, 46), format.Duration(time.Duration(result.Duration*float64(time.Second))))
-	r.say("%s  %s", pad(line, 58), result.Brief())
+	r.say("%s  %s", pad(line, 58), result.Outline())
 	if result.Tolerated != nil && !*result.Tolerated {
 		r.say("      wanted %s", lab.Compact(result.Wanted))
 	}

@@ -87,16 +87,16 @@ func (s *story) done(result lab.Result) {
 		s.failure(result)
 	case !s.inMethod, result.Activity["background"] == true && s.told[result.Name]:
 	case isFinding:
-		s.paragraph("Checker: " + result.Outline())
+		s.paragraph("Checker: " + result.Describe())
 	case function == "":
 		s.item(result.Name)
 	case function == "await":
 		if name := fmt.Sprint(result.Arguments["activity"]); !s.told[name] {
 			s.told[name] = true
-			s.item(result.Outline())
+			s.item(result.Describe())
 		}
 	case !slices.Contains(silentFunctions, function):
-		s.item(result.Outline())
+		s.item(result.Describe())
 	}
 	s.app.warnOfAnswerKeys(result.Warnings)
 }
@@ -106,7 +106,7 @@ func (s *story) failure(result lab.Result) {
 	s.say("")
 	s.say("%s This step did not go as planned:", s.app.mark(false))
 	s.prose("    ", result.Name)
-	s.prose("    ", result.Outline())
+	s.prose("    ", result.Describe())
 	if result.Tolerated != nil && !*result.Tolerated {
 		s.prose("    wanted ", lab.Compact(result.Wanted))
 		s.prose("    got    ", lab.Compact(result.Output))

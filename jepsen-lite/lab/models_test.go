@@ -58,7 +58,7 @@ func TestLevelsSatisfyTheirModels(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				allHeld(t, watched(t, e, lab.Watcher{Done: func(r lab.Result) { t.Log(r.Outline(), r.Arguments["after-read"], r.Arguments["blind"]) }}))
+				allHeld(t, watched(t, e, lab.Watcher{Done: func(r lab.Result) { t.Log(r.Describe(), r.Arguments["after-read"], r.Arguments["blind"]) }}))
 			})
 		}
 	}

@@ -32,7 +32,7 @@ func runMethod(t *testing.T, method string, check func(*testing.T, *lab.Journal)
 
 func allHeld(t *testing.T, j *lab.Journal) {
 	for _, r := range j.Unmet() {
-		t.Errorf("%s: %s", r.Name, r.Outline())
+		t.Errorf("%s: %s", r.Name, r.Describe())
 	}
 }
 
@@ -164,7 +164,7 @@ func TestOutlineIsPlainEnglish(t *testing.T) {
 `, func(t *testing.T, j *lab.Journal) {
 		var got []string
 		for _, r := range j.Run {
-			got = append(got, regexp.MustCompile(` \([\d.]+m?s\)`).ReplaceAllString(r.Outline(), " (T)"))
+			got = append(got, regexp.MustCompile(` \([\d.]+m?s\)`).ReplaceAllString(r.Describe(), " (T)"))
 		}
 		want := []string{
 			"Ada writes “new” to notes/plan at n1, w=all: done (T).",

@@ -22,11 +22,11 @@ func notesOf(r lab.Result) []note {
 	case function == "": // a program or a web server
 		return []note{{Text: fmt.Sprintf("A step outside the cluster ended with status %v.", output["status"])}}
 	case slices.Contains(undrawn, function), function == "await" && output != nil && output["outcome"] == nil:
-		return []note{{Text: r.Outline()}}
+		return []note{{Text: r.Describe()}}
 	}
 	return nil
 }
 
 func failureOf(r lab.Result) note {
-	return note{Text: fmt.Sprintf("The step “%s” did not go as planned. %s", r.Name, r.Outline()), Failed: true}
+	return note{Text: fmt.Sprintf("The step “%s” did not go as planned. %s", r.Name, r.Describe()), Failed: true}
 }
