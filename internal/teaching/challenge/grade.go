@@ -76,16 +76,13 @@ type replay struct {
 // clusters. A problem with one file or one replay is a row of the report. Grade returns an error only if
 // the directory cannot be read, or if ctx ends.
 func Grade(ctx context.Context, dir string, opts GradeOptions) (*Report, error) {
-	files, err := readFiles(dir, opts.Skip)
-	if err != nil {
-		return nil, err
-	}
 	report, replays := &Report{}, map[string]*replay{}
 	for _, c := range opts.Challenges {
 		report.Challenges = append(report.Challenges, c.Name)
 	}
-	for _, f := range files {
-		report.Students = append(report.Students, plan(f, opts.Challenges, replays))
+	err := readFiles(dir, opts.Skip, func(f file) { report.Students = append(report.Students, plan(f, opts.Challenges, replays)) })
+	if err != nil {
+		return nil, err
 	}
 	var all errgroup.Group
 	all.SetLimit(max(1, opts.Parallel))

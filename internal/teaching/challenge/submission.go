@@ -65,16 +65,15 @@ type file struct {
 	err error
 }
 
-// readFiles reads the files in a directory and in its folders, in the order of their names. path may also
-// be a single file. It leaves out the files that operating systems add, and those for which skip returns
-// true.
-func readFiles(path string, skip func(path string) bool) ([]file, error) {
+// readFiles calls visit with each file in a directory and in its folders, in the order of their names. path
+// may also be a single file. It leaves out the files that operating systems add, and those for which skip
+// returns true.
+func readFiles(path string, skip func(path string) bool, visit func(file)) error {
 	root, err := filepath.EvalSymlinks(path) // the teacher's own link is followed, unlike those of students
 	if err != nil {
-		return nil, &store.Error{Code: store.Invalid, Msg: path + " cannot be read", Cause: err, Try: "the directory with the files of the students"}
+		return &store.Error{Code: store.Invalid, Msg: path + " cannot be read", Cause: err, Try: "the directory with the files of the students"}
 	}
-	var files []file
-	seen := 0
+	seen, found := 0, false
 	err = filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if seen++; seen > maxFiles {
 			return invalid("%s has more than %d files and folders; grade its folders one at a time", root, maxFiles)
@@ -94,13 +93,14 @@ func readFiles(path string, skip func(path string) bool) ([]file, error) {
 		default:
 			f.submission, f.err = readSubmission(path)
 		}
-		files = append(files, f)
+		found = true
+		visit(f)
 		return nil
 	})
-	if err == nil && len(files) == 0 {
+	if err == nil && !found {
 		err = invalid("%s has no files", path)
 	}
-	return files, err
+	return err
 }
 
 func addedBySystem(name string) bool {
