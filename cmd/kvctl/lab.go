@@ -118,8 +118,21 @@ func (a *app) labListCommand() *cobra.Command {
 	}
 }
 
-// printLessons prints the names and titles of the lessons under the names of their groups.
+// printLessons prints the lessons in groups for a reader at a terminal, and as a table for a script.
 func (a *app) printLessons(lessons []lessonJSON) {
+	if terminal(a.out) {
+		a.printLessonGroups(lessons)
+		return
+	}
+	rows := [][]string{{"NAME", "STEPS", "TITLE", "TAGS", "GROUP"}}
+	for _, l := range lessons {
+		rows = append(rows, []string{l.Name, fmt.Sprint(l.Steps), l.Title, strings.Join(l.Tags, ", "), l.Group})
+	}
+	a.table(rows)
+}
+
+// printLessonGroups prints the names and titles of the lessons under the names of their groups.
+func (a *app) printLessonGroups(lessons []lessonJSON) {
 	width := 0
 	for _, l := range lessons {
 		width = max(width, len(l.Name))

@@ -222,7 +222,13 @@ func TestAnswerKeyWithoutIfOnlyGetsAWarning(t *testing.T) {
 func TestLabListShowsGroups(t *testing.T) {
 	a, stdout, _ := quiet(nil)
 	status := a.execute(t.Context(), []string{"lab", "list"})
-	if want := regexp.MustCompile(`(?s)^Main path\n  cap .*\nMore\n.*\nOperations\n`); status != 0 || !want.MatchString(stdout.String()) {
+	if want := regexp.MustCompile(`(?s)^NAME +STEPS +TITLE +TAGS +GROUP\ncap .* Main path\n.* More\n.* Operations\n$`); status != 0 || !want.MatchString(stdout.String()) {
 		t.Errorf("status %d\n%s", status, stdout)
+	}
+
+	stdout.Reset()
+	a.printLessonGroups([]lessonJSON{{Name: "a", Title: "A", Group: "One"}, {Name: "bb", Title: "B", Group: "One"}, {Name: "c", Title: "C", Group: "Two"}})
+	if want := "One\n  a   A\n  bb  B\nTwo\n  c   C\n"; !strings.HasPrefix(stdout.String(), want) {
+		t.Errorf("on a terminal:\n%s", stdout)
 	}
 }
