@@ -70,8 +70,9 @@ method:
 
   - clear: true
     say: >-
-      The fast read has a risk. Now only the messages to n3 are slow, and they take 250 ms. Ada writes
-      "sent", and then Bob reads with level eventual.
+      Fast reads have a risk. Now only messages to n3 are slow. Ada writes "sent", and then Bob reads
+      with level eventual. Followers show a write only after the leader tells them that a majority has
+      it.
     heal: {}
   - delay: {links: "n1,n2->n3", by: 250ms}
   - put: {client: Ada, at: n1, key: orders/1, value: sent, timeout: 10s}

@@ -37,7 +37,9 @@ method:
   - get: {client: Ada, at: n2, key: photos/ada, level: eventual}
     tolerance: {outcome: ok, value: cat}
 
-  - say: Read-your-writes is the promise that you always see your own earlier writes.
+  - say: >-
+      Clients can use any node. Ada wrote at n1, but read at n2, before her write arrived there.
+      Read-your-writes is the promise that you always see your own earlier writes.
     check: {model: read-your-writes}
     tolerance: {violated: true}
 

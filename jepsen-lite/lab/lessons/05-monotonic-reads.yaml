@@ -42,7 +42,9 @@ method:
     get: {client: Bob, at: n3, key: match/score, level: eventual}
     tolerance: {value: 0-0}
 
-  - say: Monotonic reads is the promise that your next read is never older than your last one.
+  - say: >-
+      Clients can reach every node, even one that is cut off. Bob read at n1, and then at n3. Monotonic
+      reads is the promise that your next read is never older than your last one.
     check: {model: monotonic-reads}
     tolerance: {violated: true}
 

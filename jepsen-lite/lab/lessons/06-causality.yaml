@@ -77,7 +77,9 @@ method:
   - get: {client: Carol, at: n3, key: questions/1, level: eventual}
     tolerance: {outcome: ok, found: false}
 
-  - say: Carol has seen an effect without its cause.
+  - say: >-
+      n2 sent its own write, the reply, to n3. But only the leader n1 sends out questions, and its link
+      to n3 is cut. Carol has seen an effect without its cause.
     check: {model: causal}
     tolerance: {violated: true}
 

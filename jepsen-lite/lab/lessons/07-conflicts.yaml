@@ -46,7 +46,9 @@ method:
   - get: {client: Ada, at: n1, key: lists/1}
     tolerance: {values: [milk]}
 
-  - say: This is a lost write. Nobody got an error, so nobody knows about it.
+  - say: >-
+      The value "milk" wins only because its timestamp is later. Bob never saw "tea" and did not mean to
+      replace it. This is a lost write, and nobody got an error.
     check: {model: no-lost-writes}
     tolerance: {violated: true}
 

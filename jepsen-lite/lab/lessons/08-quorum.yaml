@@ -83,7 +83,9 @@ method:
     pauses: {before: 200ms}
     tolerance: {value: old, level_served: quorum}
 
-  - say: Each read asked a majority, but Ada's write was still in progress.
+  - say: >-
+      Each read asked a majority (a quorum) and returned the newest value that it heard. Ada's write was
+      still in progress, because the slow disk of n2 had not stored it yet.
     check: {model: linearizable}
     tolerance: {violated: true}
 
