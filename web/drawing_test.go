@@ -200,6 +200,12 @@ func valuesKeepTheirColour(p drawings) {
 	p.expect(`["paid", "sent"].map((v) => colours(v).length > 3 && new Set(colours(v)).size)`, "1,1")
 	p.expect(`colours("paid")[0] === colours("sent")[0]`, "false")
 	p.expect(`all("[data-line=n1] .held", (el) => ["paid", "sent"].find((v) => colours(v)[0] === getComputedStyle(el).fill))`, "paid; sent")
+
+	// The sum of a counter keeps its colour when the run goes on.
+	p.draw(`const state = (t, sum) => ({t, nodes: [{values: {"likes/1": [sum]}}]});
+		const ops = [{begin: 1, value: "+3"}, {begin: 3, value: "+4"}], states = [state(2, "3"), state(4, "7")];
+		globalThis.sums = [1, 2].map((n) => new Palette(valuesOf({ops: ops.slice(0, n), states: states.slice(0, n)})).colour("3"))`)
+	p.expect(`sums[0] === sums[1]`, "true")
 }
 
 func barsShowAnswers(p drawings) {

@@ -29,6 +29,7 @@ const (
 	loadPause      = 150 * time.Millisecond  // between two operations of a client
 	trafficTimeout = 1500 * time.Millisecond // of an operation; a shorter one also shortens its attempts
 	maxLoad        = 60                      // seconds
+	maxLevels      = 32                      // of a load
 )
 
 // loadRequest starts a load.
@@ -58,6 +59,9 @@ func (p *Page) startLoad(r *http.Request, in loadRequest) (any, error) {
 	}
 	if len(in.Levels) == 0 {
 		in.Levels = levelsOf(k.Mode, in.Measure)
+	}
+	if len(in.Levels) > maxLevels {
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the load has %d levels; at most %d are allowed", len(in.Levels), maxLevels), Try: "each level once"}
 	}
 	for _, l := range in.Levels {
 		if _, _, err := store.ParseLevelBound(l); err != nil {

@@ -83,8 +83,6 @@ func (p *virtualPage) post(name, format string, args ...any) string {
 func (p *virtualPage) next(kind string) []byte {
 	p.t.Helper()
 	for found := false; p.events.Scan(); found = p.events.Text() == "event: "+kind {
-		if strings.Contains(p.events.Text(), `"outcome"`) || strings.Contains(p.events.Text(), `"client"`) || strings.Contains(p.events.Text(), `"kind"`) {
-		}
 		if found {
 			return []byte(strings.TrimPrefix(p.events.Text(), "data: "))
 		}

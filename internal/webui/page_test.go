@@ -132,6 +132,7 @@ func TestBadRequestsSayWhatIsWrong(t *testing.T) {
 		{"op", `{"do":"get","keyspace":"orders","key":"","client":"c"}`, 400, "key"},
 		{"op", `{"do":"get","keyspace":"nothing","key":"k","client":"c"}`, 400, "NoSuchKeyspace"},
 		{"op", `{"do":"get","keyspace":"orders","key":"k","client":"c","level":"perfect"}`, 400, "perfect"},
+		{"load", `{"keyspace":"orders","seconds":1,"levels":[` + strings.Repeat(`"eventual",`, 32) + `"strong"]}`, 400, "33 levels"},
 		{"op", `{"do":"get","keyspace":"orders","key":"k","client":"c","timeout_ms":1e9}`, 400, "timeout_ms"},
 		{"op", `{"do":"put","keyspace":"carts","key":"k","client":"c","context":"AAAA"}`, 400, "context"},
 		{"op", `{"do":"put","keyspace":"orders","key":"k","client":"c","at":"n9"}`, 400, "n9"},

@@ -145,7 +145,7 @@ function drawLegend(d: Diagram, { events: { keys, histories }, arrows }: Layout,
     [keys.length > 1 && histories.length > 0, `stripes from the top: ${keys.map((key) => keyName(key, keys)).join(", ")}`],
     [d.marked.some((id) => d.ops.includes(id)), "wrong together", (p) => rect(around(p, { w: 13, h: 9 }), "mark", 3)],
     [sent.some((m) => m.arrived > d.until), "not there yet", ({ x, y }) => group({ class: "arrow" }, inTransit({ x: x - 11, y }, { x: x + 3, y }))],
-    [sent.some((m) => m.lost), "message lost", (p) => cross(p, 3.5)],
+    [sent.some((m) => m.lost && m.arrived <= d.until), "message lost", (p) => cross(p, 3.5)],
     [sent.length > 0, "message", ({ x, y }) => group({ class: "arrow" }, arrow({ x: x - 10, y }, { x: x + 6, y }, 0))],
     [histories.some((history) => history.leader.some((period) => period.is)), "leader", star],
   ];

@@ -39,7 +39,7 @@ const problem = h("p", { class: "error", role: "alert" });
 const picture = h("div", { id: "first-picture" });
 
 export const view = h("div", { id: "first", class: "view", role: "main", hidden: true },
-  h("h1", { tabindex: -1 }, "CAP: when the network is cut, a store can stay consistent or available, but not both."),
+  h("h1", { tabindex: -1 }, "CAP: when the network is cut, a database can stay consistent or available, but not both."),
   h("div", { class: "bar-of-tools" }, h("div", { class: "modes", role: "radiogroup", "aria-label": "Mode" }, radio("cp", "stay consistent"), radio("ap", "stay available")), network),
   h("p", { class: "error offline", role: "alert" }, "The server does not answer. The picture is old."),
   problem, line, picture, h("div", { class: "cards" }, ...clients.map((c) => c.card.element)));
@@ -132,7 +132,9 @@ function draw(): void {
     say(c.where, `uses ${c.node}`);
   }
   say(network, isCut(state) ? "Heal the network" : "✂ Cut the network");
-  network.className = isCut(state) ? "" : "main";
+  const empty = replicas().every((r) => r.values.length === 0); // then the first step is a put
+  network.className = isCut(state) || empty ? "" : "main";
+  clients[0].put.classList.toggle("main", empty);
   network.hidden = state.cannot?.["links"] !== undefined;
   const shown = clients.map((c) => ({ name: c.session.name, node: c.node }));
   drawPicture(picture, { state: clusterState(state, held ? [held] : []), keys: [`${keyspaces[mode]}/${key}`], clients: shown, palette });

@@ -16,3 +16,11 @@ export interface Finding { model: string; violated: boolean; title: string; sent
 export function stateAt(run: Run, t: number): ClusterState | undefined {
   return run.states.filter((s) => s.t <= t).pop() ?? run.states[0];
 }
+
+// valuesOf returns the values of a run in the order in which they appear. A longer run only adds values at
+// the end, so a palette gives the earlier ones the same colours. The sum of a counter appears in no write.
+export function valuesOf(run: Run): string[] {
+  const written = run.ops.map((o) => ({ t: o.begin, values: o.value ? [o.value] : [] }));
+  const held = run.states.map((s) => ({ t: s.t, values: s.nodes.flatMap((n) => Object.values(n.values).flat()) }));
+  return [...new Set([...written, ...held].sort((a, b) => a.t - b.t).flatMap((e) => e.values))];
+}

@@ -3,7 +3,7 @@ import { drawDiagram } from "./diagram";
 import { at } from "./dom";
 import { Palette } from "./palette";
 import { drawPicture } from "./picture";
-import { Run, stateAt } from "./run";
+import { Run, stateAt, valuesOf } from "./run";
 import { clientsOf, keysOf, momentsOf } from "./scenes";
 
 // Shot is the part of a run that the stage shows.
@@ -30,7 +30,7 @@ export function rewind(time: number): void {
 // show draws a shot, and then calls done. If the stage shows an earlier time, it first plays the time between.
 export function show(shot: Shot, done: () => void): void {
   cancelAnimationFrame(frame);
-  const palette = new Palette(shot.run.ops.flatMap((o) => (o.value ? [o.value] : [])));
+  const palette = new Palette(valuesOf(shot.run));
   const moments = momentsOf(shot.run, shown, shot.until), last = moments.length - 1;
   const instant = reducedMotion.matches || shown >= shot.until || last === 1;
   const began = performance.now(), step = Math.min(momentTime, maxTime / last);

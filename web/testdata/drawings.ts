@@ -6,6 +6,7 @@ import { h } from "../src/dom";
 import { clusterState } from "../src/live";
 import { Palette } from "../src/palette";
 import { drawPicture } from "../src/picture";
+import { valuesOf } from "../src/run";
 import { ClusterState, LinkFault, Op, Run } from "../src/run";
 
 const values = ["old", "new", "paid", "tea", "does it scale?", "7", "a value that is much too long for a node", "茶"];
@@ -105,4 +106,4 @@ function saved(place: HTMLElement): Promise<string> {
 
 const all = (selector: string, f: (el: Element) => unknown) => Array.from(document.querySelectorAll(selector), f).join("; ");
 
-Object.assign(globalThis, { all, box, clusterState, drawDiagram, drawPicture, Palette, randomDiagram, randomPicture, saved });
+Object.assign(globalThis, { valuesOf, all, box, clusterState, drawDiagram, drawPicture, Palette, randomDiagram, randomPicture, saved });
