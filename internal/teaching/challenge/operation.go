@@ -90,8 +90,11 @@ func (op operation) siblings() bool { return op.call.Conflict == store.Siblings.
 // error.
 func (w *world) perform(ctx context.Context, op operation) (history.Answer, error) {
 	refusals, timeout := w.refusals(op), w.refusalTimeout
-	if len(refusals) == 0 {
+	switch {
+	case len(refusals) == 0:
 		timeout = stepTimeout
+	case op.w.Of(len(nodes)) > 1 && !slices.Contains(refusals, store.NotReplicated):
+		timeout += reconnectTime // the session may block the put; otherwise it waits for other replicas
 	}
 	for {
 		answer, err := w.send(ctx, op, timeout)

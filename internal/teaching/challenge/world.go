@@ -22,7 +22,9 @@ const (
 	// stepTimeout limits the start of a cluster, and each action. Only a busy machine comes near it.
 	stepTimeout  = 30 * time.Second
 	pollInterval = 10 * time.Millisecond
-	latency      = time.Millisecond // of each link
+	// reconnectTime is how long an ap replica may wait after a heal before it connects to another again.
+	reconnectTime = 2 * time.Second
+	latency       = time.Millisecond // of each link
 )
 
 // world is a cluster with the clients of a challenge, and the history of their operations. After an error
