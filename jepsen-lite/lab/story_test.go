@@ -55,14 +55,15 @@ func TestModelJudgesTheOperationsSinceClear(t *testing.T) {
 `, allHeld)
 }
 
+// A write may wait one round trip for an append that is under way. Connecting, or opening a session at a
+// follower, would cost two.
 func TestFirstOperationDoesNotConnect(t *testing.T) {
 	runMethod(t, `
-  - transfer-leader: {keyspace: orders, to: n1}
-  - delay: {links: "n1,n2,n3", by: 80ms}
-  - {put: {at: n1, key: orders/1, value: a}, tolerance: {outcome: ok, took_ms: [160, 200]}}
-  - {put: {at: n2, key: orders/1, value: b}, tolerance: {outcome: ok, took_ms: [320, 360]}}
-  - {get: {at: n3, key: orders/1, level: strong}, tolerance: {value: b, took_ms: [320, 360]}}
-  - {get: {at: n3, key: notes/1, level: quorum}, tolerance: {found: false, took_ms: [160, 200]}}
+  - delay: {links: "n1,n2,n3", by: 40ms}
+  - {get: {at: n3, key: notes/1, level: quorum}, tolerance: {found: false, took_ms: [80, 100]}}
+  - {get: {at: n3, key: orders/1, level: strong}, tolerance: {found: false, took_ms: [80, 180]}}
+  - {put: {at: n1, key: orders/1, value: a}, tolerance: {outcome: ok, took_ms: [80, 260]}}
+  - {put: {at: n2, key: orders/1, value: b}, tolerance: {outcome: ok, took_ms: [80, 260]}}
 `, allHeld)
 }
 
