@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
@@ -55,8 +56,11 @@ func (p tab) holds(condition string) bool {
 // until waits until a condition holds, also on the page that the browser goes to.
 func (p tab) until(condition string) {
 	p.T.Helper()
-	wait := fmt.Sprintf(`new Promise((resolve) => { const look = () => (%s) ? resolve(true) : setTimeout(look, 50); look(); })`, condition)
-	for held := false; !held; {
+	wait := fmt.Sprintf(`new Promise((resolve) => { const look = () => (%s) ? resolve(true) : setTimeout(look, 50); look(); setTimeout(resolve, 1000, false); })`, condition)
+	for held, end := false, time.Now().Add(2*time.Minute); !held; {
+		if time.Now().After(end) {
+			p.T.Fatalf("never came: %s\nthe page says: %s", condition, browsertest.Evaluate[string](p.Tab, `document.body.innerText`))
+		}
 		var err error
 		if held, err = chromedp.Run(p.Ctx, chromedp.Evaluate[bool](wait, chromedp.EvalAwaitPromise)); p.Ctx.Err() != nil {
 			p.T.Fatalf("%s: %v", condition, err)

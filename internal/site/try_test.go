@@ -75,7 +75,11 @@ func TestUsersTryACut(t *testing.T) {
 			p.until(`document.querySelector("#net").textContent === "The network is cut: n1 | n2, n3." && document.querySelector("#availability").textContent.includes("available on n2, n3")`)
 			p.press("#ann-put")
 			p.press("#ben-put")
-			p.until(`document.querySelector("#ann-answer .fail")?.textContent.includes("refused") && document.querySelector("#ben-answer .ok")`)
+			p.until(`["ann", "ben"].every((name) => document.querySelector("#" + name + "-answer :is(.ok, .fail, .unknown)"))`)
+			// Ann's outcome is unknown if n1 was the leader, and otherwise a refusal.
+			if !p.holds(`document.querySelector("#ann-answer .ok") === null && document.querySelector("#ben-answer .ok") !== null`) {
+				t.Fatalf("only the majority should write: %s", browsertest.Evaluate[string](p.Tab, `document.querySelector("#main").innerText`))
+			}
 			p.check(axe(t))
 			p.press("#heal")
 			p.until(`[...document.querySelectorAll("#replicas tr")].filter((row) => row.textContent.includes("bread")).length === 3`)
