@@ -44,8 +44,8 @@ func (g Peers) Call(ctx context.Context, to string, payload []byte) (answer []by
 // tappedLimit limits a tapped call whose caller has no deadline.
 const tappedLimit = 10 * time.Second
 
-// callTapped makes a call that goes on when its caller has left. A caller who needs only a majority
-// leaves early, and the tap must still see when the other answers arrive.
+// callTapped makes a call that continues after ctx is canceled. A quorum read cancels its calls once a
+// majority has answered, but the tap must also record the later answers.
 func (g Peers) callTapped(ctx context.Context, tapped *tap.Call, to string, payload []byte) ([]byte, error) {
 	deadline, ok := ctx.Deadline()
 	if !ok {
