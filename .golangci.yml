@@ -32,7 +32,7 @@ linters:
         - all
         - -QF* # suggestions, not faults
         - -S1016 # two types of one shape may mean two things
-        - -ST1000 # revive and internal/tidy ask for package comments
+        - -ST1000 # revive and internal/testing/tidy ask for package comments
         - -ST1020 # how a comment begins is free
         - -ST1021
         - -ST1022

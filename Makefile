@@ -35,7 +35,7 @@ tidy: ## go.mod of every module
 	for module in . bench tools; do $(GO) -C $$module mod tidy || exit 1; done
 
 site: ## the lessons, the manual and a cluster in the browser as a static site, in site/
-	$(GO) test ./internal/site -run '^TestSite$$' -count=1 -timeout 30m -out $(CURDIR)/site
+	$(GO) test ./internal/teaching/site -run '^TestSite$$' -count=1 -timeout 30m -out $(CURDIR)/site
 
 lint: ## golangci-lint
 	$(LINT) run ./...
@@ -47,7 +47,7 @@ generate: ## the code that is generated from proto/, web/dist, and pages of docs
 # The generated code may differ from HEAD, when proto/ does; it may not differ from
 # what proto/ says now.
 generated: ## fail if generated code is not what proto/ says
-	@before=$$(cat internal/kvpb/*.pb.go internal/logpb/*.pb.go | cksum); \
+	@before=$$(cat internal/protocol/kvpb/*.pb.go internal/protocol/logpb/*.pb.go | cksum); \
 	$(BUF) generate && \
-	if [ "$$before" != "$$(cat internal/kvpb/*.pb.go internal/logpb/*.pb.go | cksum)" ]; then \
+	if [ "$$before" != "$$(cat internal/protocol/kvpb/*.pb.go internal/protocol/logpb/*.pb.go | cksum)" ]; then \
 		echo "the generated code was not what proto/ says; it is now, look at git diff"; exit 1; fi

@@ -7,11 +7,11 @@ import (
 	"github.com/failsafe-go/failsafe-go/bulkhead"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/dialkv/dialkv/internal/health"
-	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/tap"
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 

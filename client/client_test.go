@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/rpc"
-	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
 )
 

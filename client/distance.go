@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/health"
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
 )
 
 // Where several replicas serve a call equally well, the nearest is tried first. The client measures

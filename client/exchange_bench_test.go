@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/internal/rpc"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -13,12 +13,12 @@ import (
 
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/multiplex"
-	"github.com/dialkv/dialkv/internal/rpc"
-	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
 )
 

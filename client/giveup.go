@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/dialkv/dialkv/internal/deadline"
-	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"strings"
 
-	keyrange "github.com/dialkv/dialkv/internal/scan"
-	"github.com/dialkv/dialkv/internal/token"
+	keyrange "github.com/dialkv/dialkv/internal/protocol/scan"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/failsafe-go/failsafe-go/bulkhead"
 
-	"github.com/dialkv/dialkv/internal/health"
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/failsafe-go/failsafe-go/bulkhead"
 	"github.com/failsafe-go/failsafe-go/circuitbreaker"
 
-	"github.com/dialkv/dialkv/internal/health"
-	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 

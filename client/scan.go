@@ -8,9 +8,9 @@ import (
 	"maps"
 	"unicode/utf8"
 
-	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/token"
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 

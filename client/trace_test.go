@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/health"
-	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 

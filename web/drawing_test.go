@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/browsertest"
+	"github.com/dialkv/dialkv/internal/testing/browsertest"
 )
 
 const drawingsPage = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Drawings</title>

@@ -30,7 +30,7 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/recent"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/internal/nodeflags"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/server/nodeflags"
 	"github.com/dialkv/dialkv/store"
 )
 

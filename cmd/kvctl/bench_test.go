@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/kvbench"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/kvbench"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/format"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/bugs"
 )
 

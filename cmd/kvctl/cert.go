@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dialkv/dialkv/internal/certs"
+	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/store"
 )
 

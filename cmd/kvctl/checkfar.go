@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/internal/node"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
 )

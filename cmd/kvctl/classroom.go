@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dialkv/dialkv/internal/gateway"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/webui"
-	"github.com/dialkv/dialkv/internal/webui/lessons"
+	"github.com/dialkv/dialkv/internal/teaching/lessons"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterstate"
-	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // inMemory starts a cluster in this process, with a cp keyspace "orders" of two groups.

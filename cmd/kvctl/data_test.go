@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/replies"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -9,12 +9,12 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/dialkv/dialkv/internal/gateway"
-	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/frontend/webui/checkers"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/teaching/challenge"
-	"github.com/dialkv/dialkv/internal/webui"
-	"github.com/dialkv/dialkv/internal/webui/checkers"
-	"github.com/dialkv/dialkv/internal/webui/lessons"
+	"github.com/dialkv/dialkv/internal/teaching/lessons"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dialkv/dialkv/internal/doctor"
-	"github.com/dialkv/dialkv/internal/format"
-	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 func (a *app) doctorCommand() *cobra.Command {

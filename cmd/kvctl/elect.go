@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/replies"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
 

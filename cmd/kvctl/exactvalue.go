@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/format"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 

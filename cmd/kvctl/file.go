@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/dialkv/dialkv/internal/atomicfile"
+	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 )
 
 // writable returns an error if replaceFile would fail. Commands call it before they do work whose

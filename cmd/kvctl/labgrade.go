@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dialkv/dialkv/internal/atomicfile"
-	"github.com/dialkv/dialkv/internal/format"
+	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/internal/teaching/challenge"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dialkv/dialkv/internal/maelstrom"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/maelstrom"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
-	"github.com/dialkv/dialkv/internal/nodeflags"
+	"github.com/dialkv/dialkv/internal/server/nodeflags"
 )
 
 var manual = flag.String("manual", "", "directory for the manual pages and completions of a release, which tools/dist sets")

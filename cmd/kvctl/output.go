@@ -10,8 +10,8 @@ import (
 
 	"github.com/mattn/go-isatty"
 
-	"github.com/dialkv/dialkv/internal/format"
-	"github.com/dialkv/dialkv/internal/hint"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
 

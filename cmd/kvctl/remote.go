@@ -11,11 +11,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/certs"
-	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/store"
 )
 

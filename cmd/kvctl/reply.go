@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/replies"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/internal/replies"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
 )
 
 // interrupting records output, and ends a command that waits after its first line.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dialkv/dialkv/internal/nodeflags"
-	"github.com/dialkv/dialkv/internal/webui/checkers"
+	"github.com/dialkv/dialkv/internal/frontend/webui/checkers"
+	"github.com/dialkv/dialkv/internal/server/nodeflags"
 )
 
 // runNode is a hidden command that runs a node like kvnode. kvctl uses it if there is no kvnode

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/replies"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
 

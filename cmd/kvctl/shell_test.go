@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
 )
 
 func TestSplitWords(t *testing.T) {
@@ -45,7 +45,7 @@ func TestSplitWords(t *testing.T) {
 func TestTheShellTakesWhatThePageShows(t *testing.T) {
 	c := inMemory(t, 5)
 	kvctl(t, c, 0, "keyspace", "create", "carts", "--mode", "ap", "--replicas", "5", "--conflict", "siblings")
-	shown, err := os.ReadFile(filepath.Join("..", "..", "internal", "webui", "testdata", "commands.txt"))
+	shown, err := os.ReadFile(filepath.Join("..", "..", "internal", "frontend", "webui", "testdata", "commands.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}

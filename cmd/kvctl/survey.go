@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterstate"
-	"github.com/dialkv/dialkv/internal/gateway"
-	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/internal/top"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/top"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
 )
 
 func (a *app) topCommand() *cobra.Command {

@@ -10,10 +10,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/format"
-	"github.com/dialkv/dialkv/internal/kvpb"
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 

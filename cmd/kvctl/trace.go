@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dialkv/dialkv/internal/format"
-	"github.com/dialkv/dialkv/internal/telemetry"
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/internal/observe/telemetry"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 // traceFlag adds --trace, which shows the spans of the call in the client and on the nodes. The

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/dialkv/dialkv/internal/mutant"
-	"github.com/dialkv/dialkv/internal/node"
+	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
 
 // versionJSON is what version prints with -o json.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/format"
-	"github.com/dialkv/dialkv/internal/replies"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 

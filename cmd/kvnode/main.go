@@ -13,7 +13,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/dialkv/dialkv/internal/nodeflags"
+	"github.com/dialkv/dialkv/internal/server/nodeflags"
 	"github.com/dialkv/dialkv/store"
 )
 

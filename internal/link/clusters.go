@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/mutant"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/oserr"
+	"github.com/dialkv/dialkv/internal/sys/oserr"
 )
 
 // addr is the name of a node as a net.Addr.

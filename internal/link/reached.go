@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/socket"
+	"github.com/dialkv/dialkv/internal/link/internal/socket"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/oserr"
-	"github.com/dialkv/dialkv/internal/socket"
+	"github.com/dialkv/dialkv/internal/link/internal/socket"
+	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/oserr"
+	"github.com/dialkv/dialkv/internal/sys/oserr"
 )
 
 // tlsHandshake is the first byte of a connection with TLS.

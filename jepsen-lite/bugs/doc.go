@@ -1,6 +1,6 @@
 // Package bugs is the table of planted bugs: for each bug, the plan that reveals it and the
 // checkers that must catch it. A harness that has never caught a bug proves nothing. So every bug
-// of internal/mutant is listed here, in a row whose plan catches it or, if no plan does, with a
+// of internal/testing/mutant is listed here, in a row whose plan catches it or, if no plan does, with a
 // unit test that fails with it.
 //
 // The table contains names and plans but no bugs, so it is the same in every build. A process has

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/format"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -3,8 +3,8 @@ package lab
 import (
 	"time"
 
-	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/internal/node"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/server/node"
 )
 
 // Experiment is a valid experiment, as Parse returns it.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/format"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/mutant"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 )
 

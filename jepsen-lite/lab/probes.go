@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/format"
-	"github.com/dialkv/dialkv/internal/kvpb"
-	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"

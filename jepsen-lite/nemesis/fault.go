@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterstate"
-	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/mutant"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
 
 // partition cuts the links between one side and all other nodes, in both directions.

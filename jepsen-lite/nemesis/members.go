@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/clusterstate"
-	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // Members is a cluster that nodes can join and leave.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/browsertest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/testing/browsertest"
 )
 
 // open opens a file in a new tab.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/atomicfile"
+	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )

@@ -3,8 +3,8 @@ package scenario
 import (
 	"slices"
 
-	"github.com/dialkv/dialkv/internal/mutant"
-	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/httpapi"
+	"github.com/dialkv/dialkv/internal/frontend/httpapi"
+	"github.com/dialkv/dialkv/internal/frontend/redis"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/localcluster"
-	"github.com/dialkv/dialkv/internal/redis"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/scenario"

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 

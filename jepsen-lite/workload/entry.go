@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/mutant"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 

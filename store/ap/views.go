@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )

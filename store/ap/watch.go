@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/mutant"
-	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )

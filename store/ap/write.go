@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/mutant"
-	"github.com/dialkv/dialkv/internal/token"
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )

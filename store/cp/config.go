@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/tap"
+	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -2,7 +2,7 @@ package cp
 
 import (
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 )
 
 // The replicated state has a history of changes for watches, with a row for each revision that has

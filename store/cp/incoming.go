@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/mutant"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
 
 // A request may arrive long after its sender gave it up, because TCP delivers what was written

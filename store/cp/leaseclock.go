@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/logpb"
-	"github.com/dialkv/dialkv/internal/mutant"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
 
 // The lease clock lets a TTL continue after a restart. Each log entry says how much time has passed at

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 )
 
 // leaseExpiry determines when the group's leases are due. Every replica measures the TTL of a lease

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 )
 
 func TestRenewalRestartsTheTTLOfALease(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/dialkv/dialkv/internal/logpb"
-	"github.com/dialkv/dialkv/internal/tap"
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 )
 
 // machine is the replicated state machine. Raft calls it from one goroutine, with the committed

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 )
 
 // AnyTrailing lets a configuration keep fewer entries behind a snapshot than is sound.

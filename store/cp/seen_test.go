@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 

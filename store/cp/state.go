@@ -11,11 +11,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/logpb"
-	"github.com/dialkv/dialkv/internal/recent"
-	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 )
 

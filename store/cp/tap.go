@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/tap"
-	"github.com/dialkv/dialkv/internal/tracing"
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
 )
 

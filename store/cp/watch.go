@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/logpb"
-	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/token"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 

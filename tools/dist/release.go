@@ -63,7 +63,7 @@ func (r release) file(suffix string) string { return "dialkv_" + r.version() + s
 func (r release) build(ctx context.Context, dir, target string) ([]string, error) {
 	system, arch, _ := strings.Cut(target, "/")
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-tags", "grpcnotrace",
-		"-ldflags", "-s -w -X github.com/dialkv/dialkv/internal/node.release="+r.name+" -X main.commit="+r.commit,
+		"-ldflags", "-s -w -X github.com/dialkv/dialkv/internal/server/node.release="+r.name+" -X main.commit="+r.commit,
 		"-o", dir+string(filepath.Separator), "./cmd/kvctl", "./cmd/kvnode")
 	cmd.Dir, cmd.Stderr = root, os.Stderr
 	cmd.Env = append(os.Environ(), "GOOS="+system, "GOARCH="+arch, "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GOAMD64=v1", "GOARM64=v8.0")

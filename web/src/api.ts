@@ -1,4 +1,4 @@
-// The types of the messages from internal/webui, and the functions that exchange them.
+// The types of the messages from internal/frontend/webui, and the functions that exchange them.
 
 export interface Replica { node: string; role: string; ready: boolean; leader?: string; term?: number; revision?: number; vector?: string; detail?: string }
 export interface Group { id: string; shard: number; leader?: string; term?: number; serving: string[]; replicas: Replica[] }
@@ -38,7 +38,7 @@ export class Refused extends Error {
 // advice returns what to try next, or "" if that is a flag of the command line.
 export const advice = (f: Failure) => (f.try && !/(^|\s)--\w/.test(f.try) ? f.try : "");
 
-// lesson is the name of the lesson that this page shows, if any: see internal/webui/lessons.
+// lesson is the name of the lesson that this page shows, if any: see internal/teaching/lessons.
 export const lesson = /^\/lesson\/([a-z0-9-]+)\//.exec(location.pathname)?.[1];
 
 // server is the server of the page. try.ts replaces it with one that runs in the browser.

@@ -1,4 +1,4 @@
-// The types of a lesson, as internal/webui/lessons describes them, and the parts of a run that a scene shows.
+// The types of a lesson, as internal/teaching/lessons describes them, and the parts of a run that a scene shows.
 import { Finding, Op, Run } from "./run";
 
 export interface Link { text: string; href: string }

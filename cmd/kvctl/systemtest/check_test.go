@@ -17,7 +17,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/localcluster"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
 )
 
 // checkRun returns the command kvctl check run on three nodes, with further arguments.
@@ -62,7 +62,7 @@ func TestNodesOfTwoBuildsAreOneCluster(t *testing.T) {
 	linktest.Long(t)
 	other := filepath.Join(t.TempDir(), "kvnode")
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", other,
-		"-ldflags", "-X github.com/dialkv/dialkv/internal/node.release=v9.9.9", "../../kvnode")
+		"-ldflags", "-X github.com/dialkv/dialkv/internal/server/node.release=v9.9.9", "../../kvnode")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

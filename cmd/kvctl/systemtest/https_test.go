@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/certs"
+	"github.com/dialkv/dialkv/internal/security/certs"
 )
 
 // networkOfItsOwn is the environment variable with the program under test for a test in a network of its

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/format"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/tap"
+	"github.com/dialkv/dialkv/internal/observe/tap"
 )
 
 // network has the recorded faults. They explain why a message has not arrived, or has arrived late.

@@ -1,0 +1,289 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// The severities of a finding.
+const (
+	Fault   = "fault"
+	Warning = "warning"
+)
+
+// Diagnosis is what is wrong with a cluster. Encoded as JSON it is what kvctl doctor prints.
+type Diagnosis struct {
+	Name     string    `json:"name"`
+	Nodes    int       `json:"nodes"`
+	Groups   int       `json:"groups"`
+	Healthy  bool      `json:"healthy"` // there is no fault
+	Findings []Finding `json:"findings"`
+	Unseen   []string  `json:"unseen"` // nodes whose metrics could not be read
+}
+
+// Finding is one thing that is wrong.
+type Finding struct {
+	Severity string `json:"severity"`
+	Node     string `json:"node,omitempty"`
+	Keyspace string `json:"keyspace,omitempty"`
+	Group    string `json:"group,omitempty"`
+	What     string `json:"what"`
+	Try      string `json:"try"`
+	// CausedBy names the failed nodes that explain the finding. Each has its own finding.
+	CausedBy []string `json:"caused_by,omitempty"`
+
+	failure bool   // it says that Node has failed, which may cause other findings
+	general string // What without its subject, if several groups or nodes can have the same finding
+}
+
+// Count returns the number of findings of a severity.
+func (d Diagnosis) Count(severity string) (n int) {
+	for _, f := range d.Findings {
+		if f.Severity == severity {
+			n++
+		}
+	}
+	return n
+}
+
+// FarBehind is how many writes a member that answers may lack without a finding.
+const FarBehind = 1000
+
+// Further limits beyond which there is a finding.
+const (
+	slowSync    = 50 * time.Millisecond // on average: every write waits for one
+	littleDisk  = 0.10                  // of a disk that is free
+	noDisk      = 0.03
+	longUnheard = 10 * time.Second
+	manyLosses  = 10 // of leaders, in an hour
+)
+
+// Diagnose returns what is wrong with a cluster, faults first.
+func Diagnose(e Examination) Diagnosis {
+	d := Diagnosis{Name: e.Name, Nodes: len(e.Nodes), Findings: []Finding{}, Unseen: []string{}}
+	for i := range e.Nodes {
+		d.node(e, i)
+	}
+	if len(e.Nodes) == 0 {
+		d.add(Finding{Severity: Fault, What: "the cluster does not know its nodes yet: the first one is starting", Try: "wait a moment"})
+	}
+	d.versions(e)
+	for _, k := range e.Keyspaces {
+		d.Groups += len(k.Groups)
+		for _, g := range k.Groups {
+			d.group(e, k, g)
+		}
+	}
+	slices.SortStableFunc(d.Findings, func(a, b Finding) int { return cmp.Compare(a.Severity, b.Severity) })
+	d.Healthy = d.Count(Fault) == 0
+	return d
+}
+
+func (d *Diagnosis) add(f Finding) { d.Findings = append(d.Findings, f) }
+
+// node adds the findings of one node.
+func (d *Diagnosis) node(e Examination, i int) {
+	n := e.Nodes[i]
+	say := func(severity, what, try string) { d.add(Finding{Severity: severity, Node: n.ID, What: what, Try: try}) }
+	again := "kvctl node restart " + n.ID
+	if !e.OwnProcesses && !e.InProcess {
+		again = "kvnode on its machine, with the --id and --data it had"
+	}
+	first := len(d.Findings)
+	switch n.State {
+	case "ready":
+		for _, detail := range n.Reasons {
+			say(Warning, n.ID+" reports: "+detail, "kvctl cluster status")
+		}
+	case clusterstate.NoQuorum:
+		say(Fault, n.ID+" has lost its quorum: "+firstReasons(n.Reasons), "bring the other nodes back, or heal the cut between them; it serves again by itself")
+	case "starting":
+		try := "wait a moment; the log has more: kvctl cluster logs " + n.ID
+		if slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }) {
+			try = "free space there; nothing that it acknowledged is lost"
+		}
+		say(Fault, fmt.Sprintf("%s answers but does not serve: %s", n.ID, firstReasons(n.Reasons)), try)
+	case "paused":
+		say(Fault, n.ID+" is paused: its process was stopped, and has not ended", "kvctl node resume "+n.ID)
+	case "unreachable":
+		say(Fault, n.ID+" does not answer", "check that its machine is up and that "+cmp.Or(n.GRPC, "its address")+" can be reached from here; if it is gone for good: kvctl cluster remove "+n.ID+" --dead")
+	default:
+		if slices.Contains(n.Reasons, clusterstate.DiskFull) {
+			say(Fault, n.ID+" is down: "+clusterstate.DiskFull, "free space there, then "+again+"; nothing that it acknowledged is lost")
+			break
+		}
+		say(Fault, n.ID+" is down", again+"; if it is gone for good, kvctl cluster remove "+n.ID+" --dead")
+	}
+	if n.State != "ready" {
+		f := &d.Findings[first]
+		f.failure = true
+		if silent := e.silent(); n.State == clusterstate.NoQuorum && 2*len(silent) >= len(e.Nodes) {
+			f.CausedBy, f.general = silent, "the quorum is lost"
+		}
+	}
+	if open := n.Status.GetOpenCircuits(); len(open) > 0 {
+		f := Finding{
+			Severity: Warning, Node: n.ID, general: "the circuit to " + format.List(open) + " is open",
+			What: fmt.Sprintf("%s sends no calls to %s for now: the circuit is open, because too many failed", n.ID, format.List(open)),
+			Try:  "kvctl net show, and the other findings about " + format.List(open) + "; it tries again by itself",
+		}
+		if causes := e.failed(open); len(causes) == len(open) {
+			f.CausedBy = causes
+		}
+		d.add(f)
+	}
+	if n.Drained {
+		say(Warning, n.ID+" is drained: it leads no group until it is restarted", again)
+	}
+	if f := e.Faults[i]; len(f.GetRules()) > 0 {
+		say(Warning, fmt.Sprintf("links of %s are cut or slowed on purpose: %s in force", n.ID, format.Count(len(f.GetRules()), "rule")), "kvctl net heal")
+	}
+	if f := e.Faults[i]; f.GetSkewNs() != 0 {
+		say(Warning, fmt.Sprintf("the clock of %s is set wrong by %v on purpose", n.ID, time.Duration(f.GetSkewNs())), "kvctl net heal")
+	}
+	switch {
+	case n.Status == nil || e.InProcess:
+	case e.Metrics[i] == nil:
+		d.Unseen = append(d.Unseen, n.ID)
+	default:
+		figures(n.ID, e.Metrics[i], say)
+		d.leaderLosses(e, n.ID, e.Metrics[i])
+		d.staleness(e, n.ID, e.Metrics[i])
+	}
+}
+
+// firstReasons joins the first few reasons of a node, which may have one for each of its groups.
+func firstReasons(reasons []string) string {
+	const most = 3
+	if len(reasons) <= most {
+		return strings.Join(reasons, "; ")
+	}
+	return fmt.Sprintf("%s; and %d more", strings.Join(reasons[:most-1], "; "), len(reasons)-most+1)
+}
+
+// figures calls say with the findings that the metrics of a node show.
+func figures(node string, m Metrics, say func(severity, what, try string)) {
+	if size := m.Sum("kv_node_disk_size_bytes"); size > 0 {
+		switch left := m.Sum("kv_node_disk_free_bytes") / size; {
+		case left < noDisk:
+			say(Fault, fmt.Sprintf("the disk of %s has %.1f %% left: a node whose disk is full stops", node, 100*left), "make room there, or add a node: kvctl cluster add")
+		case left < littleDisk:
+			say(Warning, fmt.Sprintf("the disk of %s has %.1f %% left", node, 100*left), "make room there before it is full")
+		}
+	}
+	if took := m.syncs(); took > slowSync {
+		say(Warning, fmt.Sprintf("the disk of %s takes %s for a sync on average, and every write waits for one", node, format.Duration(took)), "a faster disk, or one that nothing else writes to")
+	}
+	if n := m.Sum("kv_node_scrub_unreadable_rows_total"); n > 0 {
+		say(Fault, fmt.Sprintf("the disk of %s has lost data that was written: a scrub found %s", node, format.Count(int(n), "unreadable row")), "replace the node: kvctl cluster remove "+node+", then kvctl cluster add")
+	}
+	if n := m.Sum("kv_node_panics_total"); n > 0 {
+		say(Fault, fmt.Sprintf("%s failed with a panic in %s, which is a bug", format.Count(int(n), "request"), node), "kvctl cluster logs "+node+": it has the stack")
+	}
+	byRate := m.Where("kv_node_shed_total", func(x *dto.Metric) bool { return Label(x, "limit") == "rate" })
+	if n := m.Sum("kv_node_shed_total") - byRate; n > 0 {
+		say(Warning, fmt.Sprintf("%s refused %s as overloaded since it started", node, format.Count(int(n), "request")), "fewer requests at a time, or more groups and nodes")
+	}
+	if byRate > 0 {
+		say(Warning, fmt.Sprintf("%s refused %s of hosts that sent more than --client-rate allows", node, format.Count(int(byRate), "request")), "fewer requests from one host, or a higher --client-rate")
+	}
+	if n := m.Sum("kv_node_write_stalls_total"); n > 0 {
+		say(Warning, fmt.Sprintf("the storage of %s stopped writes %s until it had caught up", node, format.Times(int(n))), "a faster disk, or fewer writes")
+	}
+}
+
+// leaderLosses adds a finding if a node has often lost a leader. A dead node causes one loss for each
+// group that it led.
+func (d *Diagnosis) leaderLosses(e Examination, node string, m Metrics) {
+	up := time.Since(time.Unix(int64(m.Sum("process_start_time_seconds")), 0))
+	if n := m.Sum("kv_node_raft_leader_losses_total"); n > manyLosses*max(1, up.Hours()) && m["process_start_time_seconds"] != nil {
+		d.add(Finding{
+			Severity: Warning, Node: node, CausedBy: e.silent(), general: "contact with a leader was lost many times",
+			What: fmt.Sprintf("%s lost contact with a leader %s in %v", node, format.Times(int(n)), up.Round(time.Minute)),
+			Try:  "check its disk, its processor and its links: heartbeats arrive too late",
+		})
+	}
+}
+
+// staleness adds a finding for each ap group of a node that has not heard from a member for long.
+func (d *Diagnosis) staleness(e Examination, node string, m Metrics) {
+	for _, x := range m["kv_node_ap_staleness_seconds"].GetMetric() {
+		if age := time.Duration(value(x) * float64(time.Second)); age > longUnheard {
+			d.add(Finding{
+				Severity: Warning, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group"),
+				What: fmt.Sprintf("%s has not heard from all members of %s group %s for %s, so its data may be that old", node, Label(x, "keyspace"), Label(x, "group"), format.Duration(age)),
+				Try:  "restart the member that does not answer, or heal the link: kvctl net show",
+
+				CausedBy: e.failed(e.members(Label(x, "group"))),
+				general:  fmt.Sprintf("a member was not heard for more than %v, so reads may lack its writes", longUnheard),
+			})
+		}
+	}
+}
+
+// versions adds a finding if the nodes are of several releases.
+func (d *Diagnosis) versions(e Examination) {
+	users := slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.Status.GetUsers() })
+	for _, n := range e.Nodes {
+		if users && n.Status != nil && !n.Status.GetRights() {
+			d.add(Finding{Severity: Fault, Node: n.ID, What: n.ID + " is of an earlier release, which does not check the rights of users", Try: "kvnode of the release that the other nodes have"})
+		}
+	}
+	var all []string
+	for _, n := range e.Nodes {
+		if v := n.Status.GetVersion(); n.Status != nil && !slices.Contains(all, v) {
+			all = append(all, v)
+		}
+	}
+	if len(all) > 1 {
+		slices.Sort(all)
+		d.add(Finding{Severity: Warning, What: "the nodes are of different releases: " + strings.Join(all, ", "), Try: "the same release on every node, when the upgrade is over"})
+	}
+}
+
+// group adds the findings of one group.
+func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate.Group) {
+	var causes []string // of what is said next
+	say := func(severity, node, what, try string) {
+		d.add(Finding{
+			Severity: severity, Node: node, Keyspace: k.Name, Group: g.ID, What: fmt.Sprintf("%s group %s: %s", k.Name, g.ID, what), Try: try,
+			CausedBy: causes, general: what,
+		})
+	}
+	answer := 0
+	for _, r := range g.Replicas {
+		if r.Role != clusterstate.Unreachable {
+			answer++
+		}
+		switch {
+		case r.Lost > 0:
+			say(Warning, r.Node, fmt.Sprintf("%s that %s held in memory were lost in a restart", format.Count(int(r.Lost), "write"), r.Node), "durability fsync or os, for data that must survive a restart")
+		case r.Role != clusterstate.Unreachable && r.Behind > FarBehind:
+			say(Warning, r.Node, fmt.Sprintf("%s answers but lacks %s", r.Node, format.Count(int(r.Behind), "write")), "wait; if the number does not fall, check its links and its disk")
+		}
+	}
+	majority := len(g.Members)/2 + 1
+	causes = e.failed(g.Members)
+	switch {
+	case k.Mode == store.CP.String() && g.Leader == "" && answer < majority:
+		say(Fault, "", fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, len(g.Members), majority),
+			"restart the others; if they are gone for good: kvctl cluster recover, or with one node left kvctl node recover")
+	case k.Mode == store.CP.String() && g.Leader == "":
+		say(Fault, "", fmt.Sprintf("no leader, though %d of %d members answer; no writes, no strong reads", answer, len(g.Members)),
+			"wait a moment, because an election may be in progress; then check with kvctl net show whether they can reach each other")
+	case k.Mode == store.CP.String() && answer == majority && answer < len(g.Members):
+		say(Warning, "", fmt.Sprintf("%d of %d members answer; with one less there is no majority", answer, len(g.Members)), "restart the others")
+	case len(g.Members) == 2 && len(e.Nodes) > 2 && k.Mode == store.CP.String():
+		causes = nil
+		say(Warning, "", "it has 2 members and needs both", "kvctl keyspace alter "+k.Name+" --replicas 3")
+	}
+}

@@ -1,0 +1,83 @@
+// Package doctor examines a cluster and reports what is wrong with it and what to try.
+package doctor
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+)
+
+// Examination is the observed state of a cluster. The caller sets how its nodes run, because that
+// decides what a user can try.
+type Examination struct {
+	clusterstate.State
+	Faults  []*kvpb.FaultsResponse // by node; nil if it did not answer
+	Metrics []Metrics              // by node; nil if they could not be read
+
+	OwnProcesses bool // kvctl started the nodes, and can start them again
+	InProcess    bool // the nodes run in this process, and show no metrics
+}
+
+// Examine asks the nodes that answered when s was taken for their faults and metrics. Each may
+// take limit to answer.
+func Examine(ctx context.Context, c clusterstate.Cluster, s clusterstate.State, limit time.Duration) Examination {
+	e := Examination{State: s, Faults: make([]*kvpb.FaultsResponse, len(s.Nodes)), Metrics: make([]Metrics, len(s.Nodes))}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	clusterstate.Each(s.Nodes, func(i int, n clusterstate.Node) {
+		if n.Status == nil {
+			return
+		}
+		e.Faults[i], _ = clusterstate.Faults(ctx, c, n.ID, limit) // nil if it no longer answers
+		if at := n.Status.GetSelf().GetAdmin(); at != "" {
+			// The diagnosis names nodes without metrics. A loopback address may lead to another node.
+			if m, err := readMetrics(ctx, clusterstate.TLS(c), at); err == nil && m.belongTo(n.ID) {
+				e.Metrics[i] = m
+			}
+		}
+	})
+	return e
+}
+
+// silent returns the nodes that did not answer.
+func (e Examination) silent() (names []string) {
+	for _, n := range e.Nodes {
+		if n.Status == nil {
+			names = append(names, n.ID)
+		}
+	}
+	return names
+}
+
+// failed returns those of the named nodes that did not answer or, if all did, those that do not serve.
+func (e Examination) failed(names []string) []string {
+	var silent, unready []string
+	for _, n := range e.Nodes {
+		switch {
+		case n.State == "ready" || !slices.Contains(names, n.ID):
+		case n.Status == nil:
+			silent = append(silent, n.ID)
+		default:
+			unready = append(unready, n.ID)
+		}
+	}
+	if len(silent) > 0 {
+		return silent
+	}
+	return unready
+}
+
+// members returns the members of the group with the ID.
+func (e Examination) members(id string) []string {
+	for _, k := range e.Keyspaces {
+		for _, g := range k.Groups {
+			if g.ID == id {
+				return g.Members
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,217 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	answerTime = 30 * time.Second // for a client to read an answer
+	retryAfter = time.Second      // for errors of the API itself that pass
+)
+
+// problem is an error as RFC 9457 describes it, with what the call has found out.
+type problem struct {
+	Title        string     `json:"title"`
+	Status       int        `json:"status"`
+	Detail       string     `json:"detail"`
+	Code         store.Code `json:"code"`
+	Try          string     `json:"try,omitempty"`
+	MaybeApplied bool       `json:"maybe_applied"`
+	RetryAfterMS float64    `json:"retry_after_ms,omitempty"`
+	*replies.Reply
+}
+
+func statusOf(err error) int {
+	switch e := store.AsError(err); e.Code {
+	case store.Invalid, store.Unsupported, store.LevelUnsupported, store.TokenMismatch:
+		return http.StatusBadRequest
+	case store.Unauthenticated:
+		return http.StatusUnauthorized
+	case store.Denied:
+		return http.StatusForbidden
+	case store.NotFound, store.NoSuchKeyspace:
+		return http.StatusNotFound
+	case store.Conflict, store.AlreadyExists, store.TooManySiblings:
+		return http.StatusConflict
+	case store.Compacted, store.WritesLost:
+		return http.StatusGone
+	case store.TooLarge:
+		return http.StatusRequestEntityTooLarge
+	case store.Corrupt:
+		return http.StatusInternalServerError
+	default:
+		if e.MaybeApplied() {
+			return http.StatusGatewayTimeout
+		}
+	}
+	return http.StatusServiceUnavailable
+}
+
+// hints are for errors without a hint, and for those whose hint is about the Go client or flags of kvctl.
+var hints = map[store.Code]string{
+	store.Invalid:            "what /v1/openapi.yaml describes",
+	store.Unsupported:        "GET /v1/keyspaces, which shows the mode of the keyspace",
+	store.LevelUnsupported:   "Kv-Level: eventual, or none",
+	store.Conflict:           "a GET, and the request again with its ETag or Kv-Context",
+	store.TooManySiblings:    "a GET, and a PUT of one value with its Kv-Context",
+	store.AlreadyExists:      "another name",
+	store.NotFound:           "GET, which shows whether it exists",
+	store.NoSuchKeyspace:     "GET /v1/keyspaces",
+	store.Compacted:          "a new scan, and a watch from its revision + 1",
+	store.TokenMismatch:      "a request without Kv-Session, which begins a new session",
+	store.WritesLost:         "a request without Kv-Session, which begins a new session",
+	store.Unknown:            "a GET, which shows whether it was applied",
+	store.SessionExpired:     "a GET, which shows whether it was applied",
+	store.NotReplicated:      "nothing: it will spread; or a smaller Kv-W",
+	store.NotLeader:          "again in a moment, or another node",
+	store.Unavailable:        "another node, or a GET with Kv-Level: eventual",
+	store.CircuitOpen:        "again in a moment, or another node",
+	store.Overloaded:         "again in a moment, or another node",
+	store.SessionUnreachable: "another node, or Kv-Level: eventual",
+	store.TooStale:           "another node, or a longer bound",
+	store.TooLarge:           "a smaller key or value",
+	store.QuotaExceeded:      "to end leases, or delete keys, that are not needed",
+	store.Denied:             "a user to whom kvctl role grant has given the right",
+	store.Unauthenticated:    "a certificate, or Authorization: Bearer with a token of kvctl user token NAME",
+	store.Corrupt:            "another node; the log of this one says what is damaged",
+}
+
+// asRequests replaces commands and flags of kvctl in hints with requests and headers.
+var asRequests = strings.NewReplacer(
+	"--level ", "Kv-Level: ", "--timeout", "Kv-Timeout", "--context", "Kv-Context", " (--at NODE)", "", ", or --blind", "",
+	"KEYSPACE/KEY with", "/v1/keyspaces/KEYSPACE/keys/KEY with",
+	"kvctl set add: put a member", `POST {"add": "MEMBER"}`, "kvctl map put: put a field", `POST {"put_field": {"field": "FIELD", "value": "VALUE"}}`,
+)
+
+func hintOf(e *store.Error) string {
+	try := asRequests.Replace(e.Try)
+	if strings.Contains(try, "client.") || strings.Contains(try, "--") {
+		try = ""
+	}
+	if e.Code == store.Invalid && (e.Op == store.Increment.String() || e.Op == store.Transact.String()) {
+		try = cmp.Or(try, "a GET of the key; its value and the sum must be 64-bit integers")
+	}
+	return cmp.Or(try, hints[e.Code])
+}
+
+func problemOf(status int, seen *replies.Reply, err error) problem {
+	e := kvpb.Served(err)
+	if seen == nil {
+		seen = &replies.Reply{Outcome: store.OutcomeOf(err)}
+	}
+	seen.Node = cmp.Or(seen.Node, e.Node)
+	return problem{
+		Title: http.StatusText(status), Status: status, Detail: err.Error(), Code: e.Code, Try: hintOf(e),
+		MaybeApplied: e.MaybeApplied(), RetryAfterMS: format.Milliseconds(e.RetryAfter), Reply: seen,
+	}
+}
+
+// problem sends err as the answer. After a failed condition, seen is the current state of the key.
+func (c *call) problem(status int, seen *replies.Reply, err error) {
+	c.discardBody()
+	if status == http.StatusUnauthorized {
+		c.w.Header().Set("WWW-Authenticate", "Bearer")
+	}
+	if after := store.AsError(err).RetryAfter; after > 0 {
+		c.w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(after.Seconds()))))
+	}
+	c.send(status, "application/problem+json", encode(problemOf(status, seen, err)))
+}
+
+// answer sends what a handler has returned.
+func (c *call) answer(result any, err error) {
+	if c.session != nil && !c.session.Outdated() && c.session.Token() != "" {
+		c.w.Header().Set("Kv-Session", c.session.Token())
+	}
+	seen, _ := result.(*replies.Reply)
+	if exact, ok := result.(exactValue); ok {
+		seen = exact.Reply
+	}
+	if seen != nil {
+		c.describeKey(seen)
+	}
+	if err != nil {
+		c.problem(statusOf(err), seen, err)
+		return
+	}
+	if etag := c.w.Header().Get("ETag"); c.isRead() && etag != "" && c.Header.Get("If-None-Match") == etag {
+		c.w.WriteHeader(http.StatusNotModified)
+		return
+	}
+	switch result := result.(type) {
+	case nil:
+	case exactValue:
+		c.send(http.StatusOK, "application/octet-stream", result.value)
+	default:
+		c.send(http.StatusOK, "application/json", encode(result))
+	}
+}
+
+func (c *call) isRead() bool { return c.Method == http.MethodGet || c.Method == http.MethodHead }
+
+// exactValue is the value of a key, which is sent as it is.
+type exactValue struct {
+	*replies.Reply
+	value []byte
+}
+
+// describeKey sets the headers by which a later write can refer to what the key holds.
+func (c *call) describeKey(r *replies.Reply) {
+	if r.Context != "" {
+		c.w.Header().Set("Kv-Context", r.Context)
+	}
+	absent := c.Method == http.MethodDelete || r.Found != nil && !*r.Found
+	if r.Revision != nil && !absent {
+		c.w.Header().Set("ETag", strconv.Quote(strconv.FormatUint(*r.Revision, 10)))
+	}
+}
+
+// writeUntil sets the deadline for the rest of the answer.
+func (c *call) writeUntil(t time.Time) {
+	_ = http.NewResponseController(c.w).SetWriteDeadline(t) // fails only in tests without a connection
+}
+
+// send sends an answer, or a problem if there is no memory for it. The answer is cut off if the client does
+// not read it.
+func (c *call) send(status int, kind string, body []byte) {
+	c.writeUntil(time.Now().Add(answerTime))
+	account, ok := c.hold(int64(len(body)), (*call).writeUntil)
+	if !ok {
+		err := budget.Dropped()
+		if c.isRead() {
+			err = budget.Refused()
+		}
+		c.w.Header().Del("ETag")
+		c.w.Header().Del("Kv-Context")
+		c.problem(statusOf(err), nil, err)
+		return
+	}
+	defer account.Close()
+	c.w.Header().Set("Content-Type", kind)
+	c.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	c.w.WriteHeader(status)
+	_, _ = c.w.Write(body) // fails when the client has gone, and for HEAD
+}
+
+func encode(v any) []byte {
+	var out bytes.Buffer
+	enc := json.NewEncoder(&out)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
+		panic(err) // all types of answers can be encoded
+	}
+	return out.Bytes()
+}

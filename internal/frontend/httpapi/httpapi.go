@@ -1,0 +1,206 @@
+// Package httpapi serves a cluster to programs that do not use the Go client, over HTTP with JSON.
+//
+// Its document openapi.yaml describes the routes, headers and answers. Field names are those of kvctl with
+// -o json.
+package httpapi
+
+import (
+	"context"
+	"crypto/tls"
+	_ "embed"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Limits of a node. A request counts while the cluster works on it, not while it arrives or its answer is
+// sent, so clients that send or read slowly keep no others out.
+const (
+	maxRequests = 512
+	maxWatches  = 256
+)
+
+// Document is the OpenAPI document of the API.
+//
+//go:embed openapi.yaml
+var Document []byte
+
+// Config configures an API.
+type Config struct {
+	// Enter returns the client of the node, and a context in which it acts for the caller: a client with
+	// a certificate in the state of its TLS connection, or with a token.
+	Enter func(ctx context.Context, state *tls.ConnectionState, token string) (context.Context, *client.Client, error)
+	// Open is whether callers need neither a certificate nor a token.
+	Open bool
+	// Memory, if set, limits large requests that arrive and large answers that are sent.
+	Memory *budget.Budget
+}
+
+// API is the HTTP handler.
+type API struct {
+	cfg      Config
+	crossing *http.CrossOriginProtection
+	requests slots
+	watches  slots
+}
+
+// New returns the API of a node.
+func New(cfg Config) *API {
+	return &API{
+		cfg: cfg, crossing: http.NewCrossOriginProtection(),
+		requests: slots{make(chan struct{}, maxRequests), "requests are in progress"},
+		watches:  slots{make(chan struct{}, maxWatches), "watches are open"},
+	}
+}
+
+// call is a request on its way through the API.
+type call struct {
+	*http.Request // its context acts for the user
+	w             http.ResponseWriter
+	api           *API
+	client        *client.Client
+	session       *client.Session
+	keyspace      *client.Keyspace
+	key           string
+	opts          []client.Option
+}
+
+// handler serves a method of a route. It returns a value for a JSON answer, an exactValue, or nil if it has
+// answered. A reply that comes with an error is part of the problem.
+type handler func(*call) (any, error)
+
+// routes has the handlers by route and method.
+var routes = map[string]map[string]handler{
+	"/v1/openapi.yaml":              {http.MethodGet: (*call).describe},
+	"/v1/keyspaces":                 {http.MethodGet: (*call).keyspaces},
+	"/v1/keyspaces/{keyspace}/keys": {http.MethodGet: (*call).scan},
+	"/v1/keyspaces/{keyspace}/keys/{key...}": {
+		http.MethodGet: (*call).get, http.MethodHead: (*call).get, http.MethodPut: (*call).put, http.MethodDelete: (*call).remove, http.MethodPost: (*call).update,
+	},
+	"/v1/keyspaces/{keyspace}/leases":          {http.MethodPost: (*call).grant},
+	"/v1/keyspaces/{keyspace}/leases/{key...}": {http.MethodPost: (*call).renew, http.MethodDelete: (*call).revoke},
+	"/v1/keyspaces/{keyspace}/txn":             {http.MethodPost: (*call).txn},
+	"/v1/keyspaces/{keyspace}/watch":           {http.MethodGet: (*call).watch},
+}
+
+// split returns the route of a path, and its keyspace and key. http.ServeMux would redirect requests for
+// keys with empty segments or dots, such as a//b.
+func split(u *url.URL) (route, keyspace, key string) {
+	path := u.EscapedPath()
+	rest, ok := strings.CutPrefix(path, "/v1/keyspaces/")
+	parts := strings.SplitN(rest, "/", 3)
+	if !ok || len(parts) < 2 {
+		return path, "", ""
+	}
+	keyspace, _ = url.PathUnescape(parts[0]) // the escapes were checked when the request was read
+	if len(parts) == 2 {
+		return "/v1/keyspaces/{keyspace}/" + parts[1], keyspace, ""
+	}
+	key, _ = url.PathUnescape(parts[2])
+	return "/v1/keyspaces/{keyspace}/" + parts[1] + "/{key...}", keyspace, key
+}
+
+// ServeHTTP implements http.Handler.
+func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Cache-Control", "no-store")
+	c := &call{Request: r, w: w, api: a}
+	if err := c.enter(); err != nil {
+		c.answer(nil, err)
+		return
+	}
+	route, keyspace, key := split(r.URL)
+	methods, ok := routes[route]
+	handle, allowed := methods[r.Method]
+	switch {
+	case !ok:
+		c.problem(http.StatusNotFound, nil, &store.Error{Code: store.NotFound, Msg: fmt.Sprintf("there is no route %.80q", r.URL.Path), Try: "one of /v1/openapi.yaml"})
+	case !allowed:
+		list := allowedMethods(methods)
+		w.Header().Set("Allow", list)
+		c.problem(http.StatusMethodNotAllowed, nil, &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("the route has no method %.20q", r.Method), Try: list})
+	default:
+		c.keyspace, c.key = c.client.Keyspace(keyspace), key
+		if err := c.prepare(strings.Contains(route, "{keyspace}")); err != nil {
+			c.answer(nil, err)
+			return
+		}
+		c.answer(handle(c))
+	}
+}
+
+func allowedMethods(methods map[string]handler) string {
+	var list []string
+	for method := range methods {
+		list = append(list, method)
+	}
+	slices.Sort(list)
+	return strings.Join(list, ", ")
+}
+
+// enter refuses requests of pages of other sites, and lets the client act for the caller. With DNS
+// rebinding a name of another site resolves to this machine. Where callers need no certificate and no
+// token, the Host header must therefore be an IP address or localhost.
+func (c *call) enter() error {
+	if err := c.api.crossing.Check(c.Request); err != nil {
+		return &store.Error{Code: store.Denied, Msg: "the request comes from another site's page", Try: "a program that is no browser"}
+	}
+	token, err := c.token()
+	if err != nil {
+		return err
+	}
+	if (c.api.cfg.Open || c.TLS == nil && token == "") && !gateway.IsLocalName(c.Host) {
+		return &store.Error{Code: store.Denied, Msg: fmt.Sprintf("the node is not called %.80q", c.Host), Try: "an IP address or localhost"}
+	}
+	ctx, own, err := c.api.cfg.Enter(c.Context(), c.TLS, token)
+	if err == nil {
+		c.client, c.Request = own, c.WithContext(ctx)
+	}
+	return err
+}
+
+func (c *call) token() (string, error) {
+	sent := c.Header.Get("Authorization")
+	scheme, token, _ := strings.Cut(sent, " ")
+	if sent != "" && !strings.EqualFold(scheme, "Bearer") {
+		return "", &store.Error{Code: store.Unauthenticated, Msg: "the Authorization header has no token", Try: "Authorization: Bearer, and a token of kvctl user token NAME"}
+	}
+	return strings.TrimSpace(token), nil
+}
+
+// hold takes memory for a transfer of size bytes, and reports whether there was room. The caller closes the
+// account, which is nil for a small transfer. A stalled transfer may be ended by a deadline in the past.
+func (c *call) hold(size int64, setDeadline func(*call, time.Time)) (*budget.Account, bool) {
+	if size <= budget.Small {
+		return nil, true
+	}
+	account := c.api.cfg.Memory.Open(func() bool {
+		setDeadline(c, time.Unix(1, 0))
+		return true
+	})
+	return account, account.Take(size)
+}
+
+// slots limits how many of something there are at a time.
+type slots struct {
+	taken chan struct{}
+	what  string
+}
+
+// take returns a function that gives the slot back, or Overloaded if there is none.
+func (s slots) take() (release func(), err error) {
+	select {
+	case s.taken <- struct{}{}:
+		return func() { <-s.taken }, nil
+	default:
+		return nil, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("%d %s, which is the limit", cap(s.taken), s.what), Try: "another node, or again in a moment", RetryAfter: retryAfter}
+	}
+}

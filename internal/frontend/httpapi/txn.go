@@ -1,0 +1,130 @@
+package httpapi
+
+import (
+	"fmt"
+
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/store"
+)
+
+// txnJSON is a transaction: if all comparisons hold, the steps of then are done, and otherwise those of
+// else.
+type txnJSON struct {
+	If   []compareJSON `json:"if"`
+	Then []stepJSON    `json:"then"`
+	Else []stepJSON    `json:"else"`
+}
+
+// compareJSON compares a property of a key with a value or a number.
+type compareJSON struct {
+	Key         string  `json:"key"`
+	Target      string  `json:"target"`
+	Relation    string  `json:"relation"`
+	Value       *string `json:"value"`
+	ValueBase64 *string `json:"value_base64"`
+	Number      *uint64 `json:"number"`
+}
+
+type stepJSON struct {
+	Op          string  `json:"op"`
+	Key         string  `json:"key"`
+	Value       *string `json:"value"`
+	ValueBase64 *string `json:"value_base64"`
+	Delta       *int64  `json:"delta"`
+	Lease       uint64  `json:"lease"`
+}
+
+func (c *call) txn() (any, error) {
+	if err := c.parameters().err; err != nil {
+		return nil, err
+	}
+	var in txnJSON
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	t, err := in.txn()
+	if err != nil {
+		return nil, err
+	}
+	release, err := c.api.requests.take()
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	result, err := c.keyspace.Txn(c.Context(), t, c.opts...)
+	if err != nil {
+		return nil, err
+	}
+	return replies.TxnOf(t, result), nil
+}
+
+func (in txnJSON) txn() (t store.Txn, err error) {
+	for i, c := range in.If {
+		compare, err := c.compare(fmt.Sprintf("if[%d]", i))
+		if err != nil {
+			return t, err
+		}
+		t.If = append(t.If, compare)
+	}
+	if t.Then, err = stepsOf("then", in.Then); err == nil {
+		t.Else, err = stepsOf("else", in.Else)
+	}
+	return t, err
+}
+
+func (c compareJSON) compare(field string) (out store.Compare, err error) {
+	out.Key = c.Key
+	if out.Target, err = named(field+".target", c.Target, store.TargetValue, store.TargetVersion, store.TargetCreated, store.TargetChanged, store.TargetLease); err != nil {
+		return out, err
+	}
+	if out.Relation, err = named(field+".relation", c.Relation, store.Equal, store.NotEqual, store.Less, store.Greater); err != nil {
+		return out, err
+	}
+	if out.Value, err = bytesOf(field+".value", c.Value, c.ValueBase64); err != nil {
+		return out, err
+	}
+	if out.Target == store.TargetValue && (out.Value == nil || c.Number != nil) {
+		return out, invalid(`"value": "open"`, "the field %q must have a value and no number", field)
+	}
+	if out.Target != store.TargetValue && (out.Value != nil || c.Number == nil) {
+		return out, invalid(`"number": 0`, "the field %q must have a number and no value", field)
+	}
+	if c.Number != nil {
+		out.Number = *c.Number
+	}
+	return out, nil
+}
+
+func stepsOf(branch string, list []stepJSON) (steps []store.Step, err error) {
+	for i, s := range list {
+		field := fmt.Sprintf("%s[%d]", branch, i)
+		step := store.Step{Key: s.Key, Lease: s.Lease}
+		if step.Op, err = named(field+".op", s.Op, store.Get, store.Put, store.Delete, store.Increment); err != nil {
+			return nil, err
+		}
+		if step.Value, err = bytesOf(field+".value", s.Value, s.ValueBase64); err != nil {
+			return nil, err
+		}
+		if (step.Op == store.Put) != (step.Value != nil) {
+			return nil, invalid(`{"op": "put", "key": "a", "value": "1"}`, "the field %q must have a value if it is a put, and else none", field)
+		}
+		if (step.Op == store.Increment) != (s.Delta != nil) {
+			return nil, invalid(`{"op": "incr", "key": "n", "delta": 1}`, "the field %q must have a delta if it is an incr, and else none", field)
+		}
+		if s.Delta != nil {
+			step.Delta = *s.Delta
+		}
+		steps = append(steps, step)
+	}
+	return steps, nil
+}
+
+// named returns the constant with the name.
+func named[T fmt.Stringer](field, name string, known ...T) (none T, err error) {
+	for _, k := range known {
+		if k.String() == name {
+			return k, nil
+		}
+	}
+	return none, invalid("one of "+fmt.Sprint(known), "the field %q is %.40q", field, name)
+}

@@ -1,0 +1,133 @@
+package httpapi_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/frontend/httpapi/httpapitest"
+)
+
+// events is an open event stream.
+type events struct {
+	t    *testing.T
+	body io.ReadCloser
+	in   *bufio.Reader
+	id   string // of the last event or notice
+}
+
+func (a *api) watch(node string, words ...string) *events {
+	a.t.Helper()
+	resp, err := a.web.Do(a.request(node, "", append([]string{"GET"}, words...)...))
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	a.t.Cleanup(func() { _ = resp.Body.Close() })
+	if resp.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(resp.Body)
+		a.t.Fatalf("the watch %v is answered %d %s", words, resp.StatusCode, text)
+	}
+	return &events{t: a.t, body: resp.Body, in: bufio.NewReader(resp.Body)}
+}
+
+// next returns the data of the next event, which must match the document.
+func (e *events) next() string {
+	e.t.Helper()
+	for {
+		line, err := e.in.ReadString('\n')
+		if err != nil {
+			e.t.Fatalf("the stream ends with %v", err)
+		}
+		if id, ok := strings.CutPrefix(line, "id: "); ok {
+			e.id = strings.TrimSpace(id)
+		}
+		if data, ok := strings.CutPrefix(line, "data: "); ok {
+			httpapitest.Schema(e.t, "Change", []byte(data))
+			return data
+		}
+	}
+}
+
+// A client that reconnects at another node after each event gets each change once.
+func TestWatchContinuesAfterTheLastEvent(t *testing.T) {
+	a := start(t, 3)
+	for _, keyspace := range []string{"orders", "many", "carts"} {
+		path, last := "/keyspaces/"+keyspace+"/watch?prefix=k", ""
+		first := a.watch("n1", path)
+		if _, err := first.in.ReadString('\n'); err != nil { // it is established
+			t.Fatal(err)
+		}
+		var want, got []string
+		for i := range 12 {
+			key := fmt.Sprintf("k%02d", i)
+			want = append(want, key)
+			a.want(a.do("v", "PUT", "/keyspaces/"+keyspace+"/keys/"+key), 200)
+			a.want(a.do("v", "PUT", "/keyspaces/"+keyspace+"/keys/other-"+key), 200)
+		}
+		for i := range want {
+			stream := first
+			if i > 0 {
+				stream = a.watch(a.Nodes()[i%3], path, "Last-Event-ID: "+last)
+			}
+			data := stream.next()
+			last = stream.id
+			_, key, _ := strings.Cut(data, `"key":"`)
+			got = append(got, key[:3])
+			_ = stream.body.Close()
+		}
+		slices.Sort(got) // groups have no common order
+		if !slices.Equal(got, want) {
+			t.Errorf("a watch of %s that was resumed shows %v", keyspace, got)
+		}
+	}
+}
+
+func TestWatchShowsDeletesAndOldChanges(t *testing.T) {
+	a := start(t, 1)
+	for _, keyspace := range []string{"orders", "carts"} {
+		key := "/keyspaces/" + keyspace + "/keys/a/b"
+		put := a.want(a.do("v", "PUT", key), 200)
+		a.want(a.do("", "DELETE", key, "Kv-Context: "+put.header.Get("Kv-Context")), 200)
+		stream := a.watch("n1", "/keyspaces/"+keyspace+"/watch?key=a/b&from=1")
+		if put, gone := stream.next(), stream.next(); !strings.Contains(put, `"value":"v"`) || !strings.Contains(gone, `"gone":true`) {
+			t.Errorf("the watch of %s shows %s and %s", keyspace, put, gone)
+		}
+	}
+}
+
+// Watches have a limit of their own, and leave room for requests.
+func TestTooManyWatchesAreRefused(t *testing.T) {
+	a := start(t, 1)
+	for range 256 {
+		a.watch("n1", "/keyspaces/orders/watch?key=k")
+	}
+	got := a.want(a.do("", "GET", "/keyspaces/orders/watch?key=k"), 503, `"code":"Overloaded"`, `"retry_after_ms":1000`)
+	if got.header.Get("Retry-After") != "1" {
+		t.Errorf("the header Retry-After is %q", got.header.Get("Retry-After"))
+	}
+	a.want(a.do("v", "PUT", "/keyspaces/orders/keys/k"), 200)
+}
+
+// A node that cannot serve its requests refuses further ones at once.
+func TestTooManyRequestsAreRefused(t *testing.T) {
+	a := start(t, 3)
+	a.Isolate("n1")
+	var all sync.WaitGroup
+	refused := make(chan answer, 700)
+	for range cap(refused) {
+		all.Go(func() {
+			if got := a.at("n1", "", "GET", "/keyspaces/orders/keys/k", "Kv-Timeout: 5s"); got.Code == "Overloaded" {
+				refused <- got
+			}
+		})
+	}
+	all.Wait()
+	if len(refused) == 0 {
+		t.Errorf("none of %d requests was refused", cap(refused))
+	}
+}

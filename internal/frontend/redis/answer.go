@@ -1,0 +1,150 @@
+package redis
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// refusal is an error with the text that Redis uses, including its first word.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+// Errors of Redis.
+const (
+	errSyntax     = refusal("ERR syntax error")
+	errNoInteger  = refusal("ERR value is not an integer or out of range")
+	errWrongType  = refusal("WRONGTYPE Operation against a key holding the wrong kind of value")
+	errWrongPass  = refusal("WRONGPASS invalid username-password pair or user is disabled.")
+	errNoPassword = refusal("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+)
+
+// maxFrame is how many bytes a bulk string has besides its value.
+const maxFrame = len("$1048576\r\n\r\n")
+
+// answer is an encoded answer.
+type answer struct {
+	b     []byte
+	resp3 bool
+}
+
+func (a *answer) prefixed(prefix byte, text string) {
+	a.b = append(a.b, prefix)
+	a.b = append(a.b, text...)
+	a.b = append(a.b, '\r', '\n')
+}
+
+func (a *answer) number(prefix byte, n int64) {
+	a.b = append(a.b, prefix)
+	a.b = strconv.AppendInt(a.b, n, 10)
+	a.b = append(a.b, '\r', '\n')
+}
+
+func (a *answer) status(text string) { a.prefixed('+', text) }
+func (a *answer) ok()                { a.b = append(a.b, "+OK\r\n"...) }
+func (a *answer) integer(n int64)    { a.number(':', n) }
+func (a *answer) array(length int)   { a.number('*', int64(length)) }
+
+func (a *answer) bulk(value []byte) {
+	a.b = slices.Grow(a.b, len(value)+maxFrame)
+	a.number('$', int64(len(value)))
+	a.b = append(a.b, value...)
+	a.b = append(a.b, '\r', '\n')
+}
+
+func (a *answer) text(value string) {
+	a.number('$', int64(len(value)))
+	a.b = append(a.b, value...)
+	a.b = append(a.b, '\r', '\n')
+}
+
+// null is an absent value.
+func (a *answer) null() {
+	if a.resp3 {
+		a.b = append(a.b, "_\r\n"...)
+		return
+	}
+	a.b = append(a.b, "$-1\r\n"...)
+}
+
+// nullArray is an absent array.
+func (a *answer) nullArray() {
+	if a.resp3 {
+		a.null()
+		return
+	}
+	a.b = append(a.b, "*-1\r\n"...)
+}
+
+// valueOr is the value, or null if it was not found.
+func (a *answer) valueOr(found bool, value []byte) {
+	if found {
+		a.bulk(value)
+		return
+	}
+	a.null()
+}
+
+// dictionary begins a map with that many pairs. In RESP2 it is an array.
+func (a *answer) dictionary(pairs int) {
+	if a.resp3 {
+		a.number('%', int64(pairs))
+		return
+	}
+	a.array(2 * pairs)
+}
+
+// fail replaces the answer by an error.
+func (a *answer) fail(err error) {
+	a.b = a.b[:0]
+	a.prefixed('-', oneLine(errorText(err)))
+}
+
+func oneLine(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '\r' || r == '\n' {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+// errorText returns an error with the word by which clients recognize its kind.
+func errorText(err error) string {
+	var known refusal
+	if errors.As(err, &known) {
+		return string(known)
+	}
+	e := kvpb.Served(err)
+	text := kindOf(e) + " " + e.Error()
+	if try := withoutOptions.Replace(e.Try); try != "" && !strings.Contains(try, "client.") {
+		text += "; try: " + try
+	}
+	return text
+}
+
+// withoutOptions removes from hints the flags of kvctl for which a Redis command has no equivalent.
+var withoutOptions = strings.NewReplacer(
+	", or a longer --timeout", "", ", a longer --timeout", "", " (--at NODE)", "",
+	"--level ", "a read at the level ", "KEYSPACE/KEY with at least one byte after the slash", "a key of at least one byte",
+)
+
+// kindOf returns UNKNOWN if a write may have been applied. After any other kind it was not applied.
+func kindOf(e *store.Error) string {
+	switch {
+	case e.MaybeApplied():
+		return "UNKNOWN"
+	case e.Code == store.Unauthenticated:
+		return "NOAUTH"
+	case e.Code == store.Denied:
+		return "NOPERM"
+	case e.Retryable():
+		return "TRYAGAIN"
+	}
+	return "ERR"
+}

@@ -1,0 +1,279 @@
+package redis
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/store"
+)
+
+// maxPipeline is how many commands of a connection may be in progress.
+const maxPipeline = 128
+
+// conn is a connection. Its fields belong to the goroutine that reads commands, except where they are
+// shared with the one that writes the answers of a pipeline.
+type conn struct {
+	server *Server
+	raw    net.Conn
+	tls    *tls.ConnectionState // nil: nothing is encrypted
+	id     int64
+	in     *reader
+	out    *bufio.Writer // of the pipeline while that has commands, else of the reader
+	buffer []byte        // for the answers of commands outside of a pipeline
+
+	memory  *budget.Account
+	writing atomic.Bool // a write waits for the client
+
+	pipeline pipeline
+	state
+	acked atomic.Int64 // replicas that hold the last write on ap, or -1 after one on cp
+	quit  bool
+}
+
+// state is what commands change, and RESET restores.
+type state struct {
+	token string
+	name  string // that CLIENT SETNAME gave
+	resp3 bool
+	target
+	txn   *transaction           // since MULTI, or nil
+	watch map[string]*watchedKey // by WATCH
+}
+
+// target is where commands read and write.
+type target struct {
+	keyspace *client.Keyspace // nil: that of the server, which is looked up when it is needed
+	policy   store.Policy
+	at       client.Option // the level of reads
+	session  *client.Session
+	reads    []client.Option
+	writes   []client.Option
+}
+
+// pipeline holds the commands in progress of a connection, in the order of their answers.
+type pipeline struct {
+	calls    chan *call // nil until there is one
+	pending  sync.WaitGroup
+	length   atomic.Int32
+	keys     map[string]struct{} // of the commands since the pipeline was empty
+	finished chan struct{}       // closed when nothing more is written
+}
+
+func newConn(s *Server, raw net.Conn) *conn {
+	c := &conn{server: s, raw: raw, id: s.lastID.Add(1)}
+	c.memory = s.cfg.Memory.Open(c.cut)
+	c.out = bufio.NewWriterSize(patient{c}, 16<<10)
+	c.in = &reader{in: bufio.NewReaderSize(source{c}, 16<<10), memory: c.memory}
+	c.in.identified.Store(!s.cfg.Tokens)
+	return c
+}
+
+// source reads from the connection after it has sent the answers to all that was read before.
+type source struct{ *conn }
+
+func (s source) Read(b []byte) (int, error) {
+	if s.pipeline.length.Load() == 0 {
+		if err := s.out.Flush(); err != nil {
+			return 0, err
+		}
+	}
+	return s.raw.Read(b)
+}
+
+// patient writes to the connection, and fails if the client does not read.
+type patient struct{ *conn }
+
+func (p patient) Write(b []byte) (int, error) {
+	if err := p.raw.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
+		return 0, err
+	}
+	p.writing.Store(true)
+	defer p.writing.Store(false)
+	return p.raw.Write(b)
+}
+
+// cut closes the connection if it waits for the client to read an answer, or to send the rest of a large
+// command. It reports whether it has done so.
+func (c *conn) cut() bool {
+	if !c.writing.Load() && c.in.held.Load() == 0 {
+		return false
+	}
+	go func() { _ = c.raw.Close() }() // may block with TLS
+	return true
+}
+
+// serve answers commands until either end closes the connection.
+func (c *conn) serve(ctx context.Context) {
+	defer func() {
+		c.endPipeline()
+		_ = c.out.Flush() // the connection ends in any case
+		c.memory.Close()
+	}()
+	for !c.quit {
+		args, err := c.in.next()
+		var broken protocolError
+		switch {
+		case errors.As(err, &broken):
+			c.await()
+			_, _ = c.out.WriteString("-" + oneLine(broken.Error()) + "\r\n") // the connection ends in any case
+			c.drain()
+			return
+		case errors.As(err, new(*store.Error)):
+			c.await()
+			if c.txn != nil {
+				c.txn.refused = true
+			}
+			c.answer(&call{conn: c, command: &unknown, reserved: c.in.take()}, func(k *call) { k.out.fail(err) })
+		case err != nil:
+			return
+		default:
+			c.handle(ctx, args)
+		}
+	}
+}
+
+// drain sends the last answer and drops what has arrived. If a connection is closed before its input was
+// read, the client may not get the answer.
+func (c *conn) drain() {
+	if c.out.Flush() == nil && c.raw.SetReadDeadline(time.Now().Add(drainTime)) == nil {
+		_, _ = io.CopyN(io.Discard, c.raw, maxBytes) // the connection ends in any case
+	}
+}
+
+// handle runs a command, or adds it to the pipeline if more commands have arrived.
+func (c *conn) handle(ctx context.Context, args [][]byte) {
+	k := c.newCall(ctx, args)
+	alone := k.alone || c.txn != nil || c.keyspace == nil
+	if c.pipeline.length.Load() == 0 {
+		clear(c.pipeline.keys)
+		alone = alone || c.in.in.Buffered() == 0
+	}
+	if alone || !c.join(k) {
+		c.await()
+		c.answer(k, (*call).run)
+	}
+}
+
+// answer runs a command while the pipeline is empty, and writes the answer.
+func (c *conn) answer(k *call, run func(*call)) {
+	k.out = answer{b: c.buffer[:0], resp3: c.resp3}
+	run(k)
+	if size := int64(cap(k.out.b)); size > bulkStep { // the client may not read it for long
+		c.hold(k, size)
+	}
+	_, _ = c.out.Write(k.out.b) // Flush returns its error
+	c.memory.Release(k.reserved)
+	if cap(k.out.b) <= bulkStep {
+		c.buffer = k.out.b
+	}
+}
+
+// hold takes memory for a large answer, or replaces the answer by an error.
+func (c *conn) hold(k *call, size int64) {
+	if c.memory.Take(size) {
+		k.reserved += size
+		return
+	}
+	k.out.b = nil
+	if k.write {
+		k.out.fail(budget.Dropped())
+	} else {
+		k.out.fail(budget.Refused())
+	}
+}
+
+// join starts a command beside those of the pipeline. It waits for them if they have a key in common, and
+// returns false if there is no memory for another answer.
+func (c *conn) join(k *call) bool {
+	keys := k.command.keysOf(k.args)
+	p := &c.pipeline
+	for _, key := range keys {
+		if _, taken := p.keys[string(key)]; taken {
+			c.await()
+			clear(p.keys)
+			break
+		}
+	}
+	if !c.memory.Reserve(store.MaxValue) {
+		return false
+	}
+	k.reserved += store.MaxValue
+	if p.calls == nil {
+		p.calls, p.finished, p.keys = make(chan *call, maxPipeline), make(chan struct{}), make(map[string]struct{})
+		go c.writeAnswers()
+	}
+	for _, key := range keys {
+		p.keys[string(key)] = struct{}{}
+	}
+	k.out.resp3, k.done = c.resp3, make(chan struct{})
+	p.pending.Add(1)
+	p.length.Add(1)
+	p.calls <- k
+	go func() {
+		defer close(k.done)
+		k.run()
+		k.args = nil
+		unused := max(0, k.reserved-int64(cap(k.out.b)))
+		k.reserved -= unused
+		c.memory.Release(unused)
+	}()
+	return true
+}
+
+// await returns when the answers of the pipeline are written.
+func (c *conn) await() { c.pipeline.pending.Wait() }
+
+func (c *conn) endPipeline() {
+	if c.pipeline.calls == nil {
+		return
+	}
+	close(c.pipeline.calls)
+	<-c.pipeline.finished
+}
+
+// writeAnswers writes the answers of the pipeline in order. After an error it closes the connection, and
+// drops the others.
+func (c *conn) writeAnswers() {
+	defer close(c.pipeline.finished)
+	var failed error
+	for k := range c.pipeline.calls {
+		if failed == nil {
+			failed = c.flushUnless(k.isDone)
+		}
+		<-k.done
+		if failed == nil {
+			_, failed = c.out.Write(k.out.b)
+		}
+		c.memory.Release(k.reserved)
+		if failed == nil {
+			failed = c.flushUnless(func() bool { return len(c.pipeline.calls) > 0 })
+		}
+		if failed != nil {
+			_ = c.raw.Close() // the reader notices
+		}
+		c.pipeline.length.Add(-1)
+		c.pipeline.pending.Done()
+	}
+}
+
+// flushUnless sends the answers so far, unless another one can be sent with them as soon as the goroutines
+// that are about to run have run.
+func (c *conn) flushUnless(more func() bool) error {
+	if c.out.Buffered() == 0 || more() {
+		return nil
+	}
+	if runtime.Gosched(); more() {
+		return nil
+	}
+	return c.out.Flush()
+}

@@ -1,0 +1,276 @@
+package redis
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/store"
+)
+
+// version is the release of Redis whose answers are followed.
+const version = "7.0.15"
+
+// useKeyspace makes later commands use a keyspace at a level, given as NAME or NAME:LEVEL. The name 0
+// stands for the keyspace of the server.
+func (k *call) useKeyspace(text string) error {
+	name, levelText, _ := strings.Cut(text, ":")
+	level, bound, err := store.ParseLevelBound(levelText)
+	if err != nil {
+		return err
+	}
+	if name == "0" {
+		if name, err = k.defaultKeyspace(); err != nil {
+			return err
+		}
+	}
+	if err := store.CheckName("keyspace", name); err != nil {
+		return err
+	}
+	keyspace := k.conn.server.cfg.Client().Keyspace(name)
+	policy, err := keyspace.Policy(k.ctx)
+	if err != nil {
+		return asRead(err)
+	}
+	at := client.At(level)
+	if level == store.Bounded {
+		at = client.Bounded(bound)
+	}
+	k.conn.target = target{keyspace: keyspace, policy: policy, at: at}.renewed(k.conn.server.cfg.Client())
+	k.target = k.conn.target
+	return nil
+}
+
+// renewed returns the target with a new session.
+func (t target) renewed(c *client.Client) target { return t.withSession(c.NewSession()) }
+
+// withSession returns the target with another session.
+func (t target) withSession(s *client.Session) target {
+	t.session = s
+	t.writes = []client.Option{client.In(t.session)}
+	t.reads = []client.Option{client.In(t.session), t.at}
+	return t
+}
+
+// defaultKeyspace returns the name of the keyspace 0.
+func (k *call) defaultKeyspace() (string, error) {
+	cfg := &k.conn.server.cfg
+	if cfg.Keyspace != "" {
+		return cfg.Keyspace, nil
+	}
+	t, err := cfg.Client().Topology(k.ctx)
+	if err != nil {
+		return "", asRead(err)
+	}
+	var names []string
+	for _, ks := range t.Keyspaces {
+		if ks.ID != store.CatalogKeyspace {
+			names = append(names, ks.Name)
+		}
+	}
+	if len(names) == 1 {
+		return names[0], nil
+	}
+	return "", &store.Error{Code: store.NoSuchKeyspace, Msg: fmt.Sprintf("there are %d keyspaces, and nothing says which one is 0", len(names)), Try: "SELECT NAME, or kvnode --redis-keyspace NAME"}
+}
+
+func (k *call) selectKeyspace() error {
+	if err := k.useKeyspace(string(k.args[1])); err != nil {
+		return err
+	}
+	k.out.ok()
+	return nil
+}
+
+func (k *call) auth() error {
+	user, secret := "", string(k.args[len(k.args)-1])
+	if len(k.args) == 3 {
+		user = string(k.args[1])
+	}
+	if len(k.args) > 3 {
+		return errSyntax
+	}
+	if err := k.login(user, secret); err != nil {
+		return err
+	}
+	k.out.ok()
+	return nil
+}
+
+// login identifies the client by a token. The user may be given as USER@KEYSPACE or USER@KEYSPACE:LEVEL,
+// which also selects the keyspace.
+func (k *call) login(user, secret string) error {
+	name, keyspace, _ := strings.Cut(user, "@")
+	anybody := name == "" || name == "default"
+	switch {
+	case !k.conn.server.cfg.Tokens && user == "":
+		return errNoPassword
+	case !anybody && (!k.conn.server.cfg.Tokens || name != auth.ClaimOf(secret).User):
+		return errWrongPass
+	case !k.conn.server.cfg.Tokens:
+		secret = ""
+	}
+	err := k.authenticate(secret)
+	if e := (*store.Error)(nil); errors.As(err, &e) && e.Code == store.Unauthenticated {
+		return refusal("WRONGPASS " + e.Error())
+	}
+	if err == nil && keyspace != "" {
+		err = k.useKeyspace(keyspace)
+	}
+	if err == nil {
+		k.conn.token = secret
+	}
+	return err
+}
+
+// hello is HELLO [2|3 [AUTH USER TOKEN] [SETNAME NAME]].
+func (k *call) hello() error {
+	resp3, name := k.conn.resp3, k.conn.name
+	if len(k.args) > 1 {
+		switch string(k.args[1]) {
+		case "2", "3":
+			resp3 = k.args[1][0] == '3'
+		default:
+			return refusal("NOPROTO unsupported protocol version")
+		}
+	}
+	identified := false
+	for args := k.args[min(2, len(k.args)):]; len(args) > 0; {
+		switch word := strings.ToUpper(string(args[0])); {
+		case word == "AUTH" && len(args) >= 3:
+			if err := k.login(string(args[1]), string(args[2])); err != nil {
+				return err
+			}
+			identified, args = true, args[3:]
+		case word == "SETNAME" && len(args) >= 2:
+			if name = string(args[1]); !validName(name) {
+				return errClientName
+			}
+			args = args[2:]
+		default:
+			return refusal("ERR Syntax error in HELLO option '" + clip(args[0]) + "'")
+		}
+	}
+	if !identified {
+		if err := k.authenticate(k.conn.token); err != nil {
+			return err
+		}
+	}
+	k.conn.resp3, k.conn.name, k.out.resp3 = resp3, name, resp3
+	k.greet()
+	return nil
+}
+
+func (k *call) greet() {
+	k.out.dictionary(7)
+	protocol := int64(2)
+	if k.out.resp3 {
+		protocol = 3
+	}
+	for _, pair := range [][2]string{{"server", "redis"}, {"version", version}, {"mode", "standalone"}, {"role", "master"}} {
+		k.out.text(pair[0])
+		k.out.text(pair[1])
+	}
+	k.out.text("proto")
+	k.out.integer(protocol)
+	k.out.text("id")
+	k.out.integer(k.conn.id)
+	k.out.text("modules")
+	k.out.array(0)
+}
+
+const errClientName = refusal("ERR Client names cannot contain spaces, newlines or special characters.")
+
+func validName(name string) bool {
+	return len(name) <= store.MaxKey && !strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' })
+}
+
+// client is CLIENT with some of its subcommands.
+func (k *call) client() error {
+	switch sub := strings.ToUpper(string(k.args[1])); {
+	case sub == "ID" && len(k.args) == 2:
+		k.out.integer(k.conn.id)
+	case sub == "GETNAME" && len(k.args) == 2:
+		k.out.valueOr(k.conn.name != "", []byte(k.conn.name))
+	case sub == "SETNAME" && len(k.args) == 3:
+		if !validName(string(k.args[2])) {
+			return errClientName
+		}
+		k.conn.name = string(k.args[2])
+		k.out.ok()
+	case sub == "SETINFO" && len(k.args) == 4:
+		k.out.ok()
+	default:
+		return k.unknownSubcommand()
+	}
+	return nil
+}
+
+func (k *call) unknownSubcommand() error {
+	return refusal("ERR unknown subcommand or wrong number of arguments for '" + clip(k.args[1]) + "'. Try " + strings.ToUpper(k.name) + " HELP.")
+}
+
+func (k *call) ping() error {
+	switch len(k.args) {
+	case 1:
+		k.out.status("PONG")
+	case 2:
+		k.out.bulk(k.args[1])
+	default:
+		return refusal("ERR wrong number of arguments for 'ping' command")
+	}
+	return nil
+}
+
+func (k *call) echo() error {
+	k.out.bulk(k.args[1])
+	return nil
+}
+
+func (k *call) quit() error {
+	k.conn.quit = true
+	k.out.ok()
+	return nil
+}
+
+// leave ends the connection of an HTTP client without an answer, because a page in a browser may have
+// sent the request.
+func (k *call) leave() error {
+	k.conn.quit = true
+	k.conn.drain()
+	return nil
+}
+
+func (k *call) reset() error {
+	k.conn.state = state{}
+	k.conn.in.identified.Store(!k.conn.server.cfg.Tokens)
+	k.out.status("RESET")
+	return nil
+}
+
+// wait answers how many replicas besides one hold the last write of the connection. It does not wait: a
+// write is answered when as many hold it as the keyspace asks for.
+func (k *call) wait() error {
+	if _, err := strconv.ParseUint(string(k.args[1]), 10, 31); err != nil {
+		return errNoInteger
+	}
+	if _, err := strconv.ParseUint(string(k.args[2]), 10, 63); err != nil {
+		return refusal("ERR timeout is not an integer or out of range")
+	}
+	acked := k.conn.acked.Load()
+	if acked < 0 { // on cp, a majority of the group
+		t, err := k.conn.server.cfg.Client().Topology(k.ctx)
+		if err != nil {
+			return asRead(err)
+		}
+		ks, _ := t.Keyspace(k.keyspace.Name())
+		if shard := -1 - acked; shard < int64(len(ks.Placement)) {
+			acked = int64(len(ks.Placement[shard])/2 + 1)
+		}
+	}
+	k.out.integer(max(0, acked-1))
+	return nil
+}

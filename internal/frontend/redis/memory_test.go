@@ -1,0 +1,112 @@
+package redis_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/frontend/redis"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+)
+
+// serveWithin serves clients with a budget for large commands and answers, and returns two of
+// them. Their connections have no buffers, so a write returns only when the other end has read it.
+func (c *cluster) serveWithin(t *testing.T, memory *budget.Budget) (first, second *client) {
+	t.Helper()
+	var server *redis.Server
+	c.serve(t, func(ctx context.Context) (context.Context, error) { return ctx, nil }, func(s *redis.Server) {
+		server = s
+		s.LimitMemory(memory)
+	})
+	var served sync.WaitGroup
+	t.Cleanup(served.Wait)
+	connect := func() *client {
+		here, there := net.Pipe()
+		served.Go(func() { server.ServeConn(t.Context(), there) })
+		return newClient(t, here)
+	}
+	return connect(), connect()
+}
+
+// until repeats a command until the answer has the beginning.
+func (c *client) until(command, begin string) {
+	c.t.Helper()
+	got := ""
+	for range 100_000 {
+		if got = c.do(command); strings.HasPrefix(got, begin) {
+			return
+		}
+	}
+	c.t.Fatalf("%.20s: still %.100s, want %s", command, got, begin)
+}
+
+func setOf(key string, length int) string {
+	return fmt.Sprintf("*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n%s", len(key), key, length, strings.Repeat("v", length)) + "\r\n"
+}
+
+const noMemory = "-TRYAGAIN Overloaded: the node has no memory"
+
+func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
+	slow, other := start(t, 1).serveWithin(t, budget.New(1<<20, time.Hour))
+	whole := setOf("a", 900_000)
+	slow.send(whole[:len(whole)-10])
+	other.send(setOf("b", 300_000))
+	if got := other.answer(); !strings.HasPrefix(got, noMemory) {
+		t.Errorf("got %s, want %s", got, noMemory)
+	}
+	other.check([2]string{"PING", "+PONG"})
+	slow.send(whole[len(whole)-10:])
+	if got := slow.answer(); got != "+OK" {
+		t.Error(got)
+	}
+	other.until(strings.TrimSuffix(setOf("b", 300_000), "\r\n"), "+OK")
+}
+
+func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
+	silent, other := start(t, 1).serveWithin(t, budget.New(300_000, time.Hour))
+	other.send(setOf("a", 200_000))
+	if got := other.answer(); got != "+OK" {
+		t.Fatal(got)
+	}
+	silent.send(strings.Repeat("GET a\r\n", 500))
+	if begin, err := silent.in.Peek(1); err != nil || begin[0] != '$' {
+		t.Fatalf("the first answer begins with %q: %v", begin, err)
+	}
+	if got := other.do("GET a"); !strings.HasPrefix(got, noMemory) {
+		t.Errorf("got %.100s, want %s", got, noMemory)
+	}
+	if err := silent.Close(); err != nil {
+		t.Fatal(err)
+	}
+	other.until("GET a", "vvv")
+}
+
+func TestStalledClientIsClosedForAnother(t *testing.T) {
+	for name, stall := range map[string]func(*client){
+		"it does not read": func(c *client) {
+			c.send("GET a\r\n")
+			if _, err := c.in.Peek(1); err != nil {
+				c.t.Fatal(err)
+			}
+		},
+		"it stops sending": func(c *client) { c.send(setOf("b", 200_000)[:190_000]) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			stalled, other := start(t, 1).serveWithin(t, budget.New(300_000, 0))
+			other.send(setOf("a", 200_000))
+			if got := other.answer(); got != "+OK" {
+				t.Fatal(got)
+			}
+			stall(stalled)
+			other.until("GET a", "vvv")
+			if _, err := io.Copy(io.Discard, stalled.in); err != nil {
+				t.Errorf("the stalled connection is not closed: %v", err)
+			}
+		})
+	}
+}

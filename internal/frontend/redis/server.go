@@ -1,0 +1,162 @@
+// Package redis lets clients of Redis use a cluster: it serves RESP2 and RESP3 with the node's own
+// client.
+//
+// Commands of a connection that arrive together are in progress at the same time, unless they have
+// keys in common, and are answered in order.
+package redis
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+)
+
+// Limits of the server.
+const (
+	// MaxConns is how many connections may be open.
+	MaxConns = 4096
+	// Spare is how long a connection must be silent before it is closed for a new one.
+	Spare = time.Minute
+
+	handshakeTime = 10 * time.Second
+	writeTime     = 30 * time.Second      // for a client to take an answer
+	drainTime     = 50 * time.Millisecond // for input behind an error that ends the connection
+	endTime       = time.Second           // for commands in progress when the server ends
+)
+
+// Config configures a server.
+type Config struct {
+	Node string
+	// Client returns the node's own client, or nil as long as there is none.
+	Client func() *client.Client
+	// Act returns a context in which that client acts for whoever has shown a certificate or sent a
+	// token. The state is nil without TLS.
+	Act func(ctx context.Context, state *tls.ConnectionState, token string) (context.Context, error)
+	// Tokens reports that clients are identified.
+	Tokens bool
+	// Keyspace is the name of the keyspace 0; "" is the only one that there is.
+	Keyspace string
+	// Memory, if set, limits large commands, large answers and pipelines. Without room in it, large ones are
+	// refused, and each connection has one command in progress.
+	Memory *budget.Budget
+	Logger *slog.Logger
+}
+
+// Server serves clients of Redis.
+type Server struct {
+	cfg      Config
+	commands map[string]*command
+	cursors  cursors
+	lastID   atomic.Int64 // of a connection
+
+	mu     sync.Mutex
+	open   map[*conn]struct{}
+	ending bool
+}
+
+// NewServer returns a server.
+func NewServer(cfg Config) *Server {
+	return &Server{cfg: cfg, commands: commands, open: make(map[*conn]struct{})}
+}
+
+// Serve serves the connections of a listener until ctx ends, and then returns nil. Commands in progress
+// have a second to complete.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	defer context.AfterFunc(ctx, func() { _ = l.Close() })()
+	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	var conns sync.WaitGroup
+	var failed error
+	for {
+		raw, err := l.Accept()
+		if err != nil {
+			if ctx.Err() == nil {
+				failed = err
+			}
+			break
+		}
+		conns.Go(func() { s.serveConn(life, raw) })
+	}
+	s.end()
+	late := time.AfterFunc(endTime, func() {
+		cancel()
+		s.closeAll()
+	})
+	defer late.Stop()
+	conns.Wait()
+	return failed
+}
+
+// end makes each connection end after the commands that have arrived.
+func (s *Server) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ending = true
+	for c := range s.open {
+		_ = c.raw.SetReadDeadline(time.Unix(1, 0)) // it may be closed
+	}
+}
+
+func (s *Server) closeAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.open {
+		_ = c.raw.Close() // its goroutine notices
+	}
+}
+
+// add returns false if the server is ending.
+func (s *Server) add(c *conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.ending {
+		s.open[c] = struct{}{}
+	}
+	return !s.ending
+}
+
+func (s *Server) remove(c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.open, c)
+}
+
+func (s *Server) serveConn(ctx context.Context, raw net.Conn) {
+	defer raw.Close()
+	c := newConn(s, raw)
+	if !s.add(c) {
+		return
+	}
+	defer s.remove(c)
+	ctx = kvpb.WithHost(ctx, raw.RemoteAddr())
+	if secured, ok := raw.(*tls.Conn); ok {
+		shake, cancel := context.WithTimeout(ctx, handshakeTime)
+		err := secured.HandshakeContext(shake)
+		cancel()
+		if err != nil {
+			return
+		}
+		state := secured.ConnectionState()
+		c.tls = &state
+	}
+	c.serve(ctx)
+}
+
+// recovered makes a panic of a handler the error of its command.
+func (s *Server) recovered(k *call) {
+	if value := recover(); value != nil {
+		s.cfg.Logger.Error("a command panicked", "node", s.cfg.Node, "command", k.command.name, "value", value, "stack", string(debug.Stack()))
+		k.out.fail(errPanicked)
+	}
+}
+
+var errPanicked = refusal("UNKNOWN the node failed while it served the command, which may have been applied")

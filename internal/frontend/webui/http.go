@@ -1,0 +1,225 @@
+package webui
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/web"
+)
+
+// Handler returns the HTTP handler of the page. The server that uses it must limit headers and
+// connections itself. An event stream removes the deadlines of its connection.
+func (p *Page) Handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET /", http.FileServerFS(web.Files()))
+	mux.HandleFunc("GET /api/events", p.stream)
+	post(p, mux, "op", p.operate)
+	post(p, mux, "key", p.inspect)
+	post(p, mux, "links", p.changeLinks)
+	post(p, mux, "node", p.changeNode)
+	post(p, mux, "load", p.startLoad)
+	post(p, mux, "record", p.beginRecord)
+	mux.HandleFunc("GET /api/record", p.saveRecord)
+	post(p, mux, "lesson", p.openLesson)
+	post(p, mux, "turn", p.turn)
+	mux.HandleFunc("GET /lesson/{name}/{rest...}", p.lesson)
+	mux.HandleFunc("POST /lesson/{name}/{rest...}", p.lesson)
+	if p.cfg.Challenges != nil {
+		for _, pattern := range []string{"GET /api/challenges", "GET /api/challenges/", "POST /api/challenges/"} {
+			mux.Handle(pattern, p.cfg.Challenges)
+		}
+	}
+	return guard(p.cfg.Logins != nil, p.cfg.Logins.protect(mux))
+}
+
+// guard rejects requests that do not come from the page itself.
+//
+// A page of another site can send requests to this server, although it cannot read the responses.
+// CrossOriginProtection therefore rejects changes from other origins. With DNS rebinding, a name of
+// the other site resolves to this machine, and that site counts as the same origin. The Host header
+// must therefore be an IP address or localhost, unless the page has logins: the browser sends the cookie
+// only to the name at which the page was opened.
+func guard(logins bool, next http.Handler) http.Handler {
+	crossing := http.NewCrossOriginProtection()
+	crossing.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		writeError(w, http.StatusForbidden, &store.Error{Code: store.Denied, Msg: "the request comes from another site's page", Try: "the page that this address serves"})
+	}))
+	inner := crossing.Handler(next)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Referrer-Policy", "no-referrer")
+		h.Set("Cross-Origin-Opener-Policy", "same-origin")
+		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.Set("Cache-Control", "no-store")
+		if !logins && !gateway.IsLocalName(r.Host) {
+			writeError(w, http.StatusForbidden, &store.Error{Code: store.Denied, Msg: fmt.Sprintf("the page is not called %.80q", r.Host), Try: "its address as it was printed: an IP address or localhost"})
+			return
+		}
+		inner.ServeHTTP(w, r)
+	})
+}
+
+// post registers the command name at POST /api/name. It decodes a JSON object, calls do and encodes
+// its result. An error of do sets the status through statusOf.
+func post[In any](p *Page, mux *http.ServeMux, name string, do func(*http.Request, In) (any, error)) {
+	mux.HandleFunc("POST /api/"+name, func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case p.requests <- struct{}{}:
+			defer func() { <-p.requests }()
+		default:
+			writeError(w, http.StatusServiceUnavailable, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("%d requests are in progress, which is the limit", maxRequests), Try: "again in a moment"})
+			return
+		}
+		setDeadline(w, nodeTimeout+5*time.Second)
+		var in In
+		if err := decodeRequest(w, r, &in); err != nil {
+			writeError(w, statusOf(err), err)
+			return
+		}
+		out, err := do(r, in)
+		if err != nil {
+			writeError(w, statusOf(err), err)
+			return
+		}
+		writeJSON(w, http.StatusOK, out)
+	})
+}
+
+// decodeRequest decodes a body that holds exactly one JSON object without unknown fields. It
+// returns a store.Error with the code TooLarge or Invalid.
+func decodeRequest(w http.ResponseWriter, r *http.Request, in any) error {
+	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the content type is %.80q", r.Header.Get("Content-Type")), Try: "application/json"}
+	}
+	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
+	d.DisallowUnknownFields()
+	err := d.Decode(in)
+	var large *http.MaxBytesError
+	switch {
+	case errors.As(err, &large):
+		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the request is larger than %d bytes", large.Limit), Try: "a smaller value"}
+	case err != nil:
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the request cannot be read: %.200s", err.Error()), Try: "one JSON object"}
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return &store.Error{Code: store.Invalid, Msg: "the request has more text behind its JSON object", Try: "one JSON object"}
+	}
+	return nil
+}
+
+// setDeadline replaces the read and write deadlines that the server gave a request. It removes them
+// if d is zero.
+func setDeadline(w http.ResponseWriter, d time.Duration) {
+	var until time.Time
+	if d > 0 {
+		until = time.Now().Add(d)
+	}
+	c := http.NewResponseController(w)
+	_ = c.SetReadDeadline(until)  // fails if the server has no deadlines
+	_ = c.SetWriteDeadline(until) // likewise
+}
+
+func statusOf(err error) int {
+	switch store.AsError(err).Code {
+	case store.Invalid, store.Unsupported, store.LevelUnsupported, store.NoSuchKeyspace, store.TokenMismatch:
+		return http.StatusBadRequest
+	case store.NotFound:
+		return http.StatusNotFound
+	case store.Unauthenticated:
+		return http.StatusUnauthorized
+	case store.Denied:
+		return http.StatusForbidden
+	case store.TooLarge:
+		return http.StatusRequestEntityTooLarge
+	}
+	return http.StatusServiceUnavailable
+}
+
+// failure is an error in a response.
+type failure struct {
+	Code         store.Code `json:"code"`
+	Message      string     `json:"message"`
+	Try          string     `json:"try,omitempty"`
+	MaybeApplied bool       `json:"maybe_applied,omitempty"`
+}
+
+func failureOf(err error) *failure {
+	e := kvpb.Served(err)
+	return &failure{Code: e.Code, Message: err.Error(), Try: e.Try, MaybeApplied: e.MaybeApplied()}
+}
+
+func writeError(w http.ResponseWriter, status int, err error) {
+	writeJSON(w, status, map[string]any{"error": failureOf(err)})
+}
+
+func writeJSON(w http.ResponseWriter, status int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write(encode(v)) // the browser has disconnected
+}
+
+const (
+	heartbeat    = 10 * time.Second // interval between comments that keep a stream open
+	writeTimeout = 10 * time.Second // for a browser to accept events
+)
+
+// stream sends events to a browser, starting after its Last-Event-ID, until it disconnects, its login
+// ends or the broker closes.
+func (p *Page) stream(w http.ResponseWriter, r *http.Request) {
+	if !p.broker.subscribe() {
+		writeError(w, http.StatusServiceUnavailable, &store.Error{Code: store.Overloaded, Msg: fmt.Sprintf("the page is open in %d tabs, which is the limit", maxStreams), Try: "again after closing one of them"})
+		return
+	}
+	defer p.broker.unsubscribe()
+	p.pollNow()
+	c, anew := p.broker.resume(r.Header.Get("Last-Event-ID"))
+	w.Header().Set("Content-Type", "text/event-stream")
+	setDeadline(w, 0)
+	out := bytes.NewBufferString("retry: 500\n")
+	fmt.Fprintf(out, "event: hello\ndata: %s\n\n", encode(map[string]any{"anew": anew, "now": millis(time.Now())}))
+	tick := time.NewTicker(heartbeat)
+	defer tick.Stop()
+	check := time.NewTicker(loginCheck)
+	defer check.Stop()
+	for {
+		next, ended := p.broker.writeSince(&c, out)
+		if !flush(w, out) || ended {
+			return
+		}
+		select {
+		case <-next:
+		case <-tick.C:
+			out.WriteString(": still here\n\n")
+		case <-check.C:
+			if _, err := p.cfg.Logins.user(r); err != nil {
+				return
+			}
+		case <-r.Context().Done():
+			return
+		}
+	}
+}
+
+func flush(w http.ResponseWriter, out *bytes.Buffer) bool {
+	if out.Len() == 0 {
+		return true
+	}
+	c := http.NewResponseController(w)
+	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
+	_, err := out.WriteTo(w)
+	return err == nil && c.Flush() == nil
+}
+
+// millis returns t in milliseconds since the Unix epoch, as JavaScript does.
+func millis(t time.Time) float64 { return float64(t.UnixMicro()) / 1000 }

@@ -1,0 +1,196 @@
+package webui
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// load is a series of operations on one key. It is either a measurement of the levels, or background
+// traffic with one client for each node, which gives the timeline and the checkers something to show.
+type load struct {
+	user     string // who has started it, or ""
+	keyspace shard.Keyspace
+	key      string
+	levels   []string
+	duration time.Duration
+	measure  bool
+}
+
+const (
+	loadPause      = 150 * time.Millisecond  // between two operations of a client
+	trafficTimeout = 1500 * time.Millisecond // of an operation; a shorter one also shortens its attempts
+	maxLoad        = 60                      // seconds
+	maxLevels      = 32                      // of a load
+)
+
+// loadRequest starts a load.
+type loadRequest struct {
+	Keyspace string   `json:"keyspace"`
+	Levels   []string `json:"levels"` // for reads, in rotation; empty for all levels of the mode
+	Seconds  float64  `json:"seconds"`
+	// Measure makes the load a measurement, which publishes a chart of the levels when it has ended.
+	Measure bool `json:"measure"`
+}
+
+// startLoad returns when the load has started. It returns an Overloaded error if another load is
+// running.
+func (p *Page) startLoad(r *http.Request, in loadRequest) (any, error) {
+	k, err := p.keyspace(r.Context(), in.Keyspace)
+	if err != nil {
+		return nil, err
+	}
+	if !(in.Seconds >= 1 && in.Seconds <= maxLoad) {
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("seconds is %g, it must be 1 to %d", in.Seconds, maxLoad), Try: "10"}
+	}
+	if k.Mode == store.AP && k.Policy != store.LWW && k.Policy != store.Siblings {
+		return nil, &store.Error{Code: store.Unsupported, Msg: "this test writes plain values, but " + k.Name + " holds " + k.Policy.String() + "s", Try: "a cp keyspace, or one with --conflict lww or siblings"}
+	}
+	if in.Measure && p.cfg.Judge == nil {
+		return nil, &store.Error{Code: store.Unsupported, Msg: "this page cannot measure, because it has no checkers", Try: "the page of kvctl demo"}
+	}
+	if len(in.Levels) == 0 {
+		in.Levels = levelsOf(k.Mode, in.Measure)
+	}
+	if len(in.Levels) > maxLevels {
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the load has %d levels; at most %d are allowed", len(in.Levels), maxLevels), Try: "each level once"}
+	}
+	for _, l := range in.Levels {
+		if _, _, err := store.ParseLevelBound(l); err != nil {
+			return nil, err
+		}
+	}
+	select {
+	case p.loads <- load{user: kvpb.UserOf(r.Context()), keyspace: k, levels: in.Levels, duration: time.Duration(in.Seconds * float64(time.Second)), measure: in.Measure}:
+		return struct{}{}, nil
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	case <-time.After(defaultTimeout / 4):
+		return nil, &store.Error{Code: store.Overloaded, Msg: "a measurement or test traffic is already running", Try: "again when it has ended"}
+	}
+}
+
+// levelsOf returns all levels of a mode.
+func levelsOf(m store.Mode, measure bool) []string {
+	bounded := "bounded:1s"
+	if measure {
+		// A replica that nobody reads stops proving its freshness, and its next bounded read costs as much as
+		// a strong one. A measurement reads each node only every few seconds.
+		bounded = "bounded:10s"
+	}
+	levels := []string{"eventual", "monotonic", "read-your-writes", "causal", bounded, "quorum"}
+	if m == store.CP {
+		levels = append(levels, "strong")
+	}
+	return levels
+}
+
+// runLoads runs the requested loads, one at a time, until ctx ends.
+func (p *Page) runLoads(ctx context.Context) {
+	for n := 1; ; n++ {
+		select {
+		case l := <-p.loads:
+			l.key = fmt.Sprintf("load-%d", n)
+			p.runLoad(kvpb.WithUser(ctx, l.user), l)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// loadState describes the current load to browsers.
+type loadState struct {
+	Running  bool    `json:"running"`
+	Keyspace string  `json:"keyspace"`
+	Until    float64 `json:"until"`
+	Measure  bool    `json:"measure"`
+}
+
+func (p *Page) runLoad(ctx context.Context, l load) {
+	p.broker.setTopic("load", loadState{true, l.keyspace.Name, millis(time.Now().Add(l.duration)), l.measure})
+	defer p.broker.setTopic("load", loadState{Keyspace: l.keyspace.Name})
+	if l.measure {
+		p.measure(ctx, l)
+		return
+	}
+	timed, cancel := context.WithTimeout(ctx, l.duration)
+	defer cancel()
+	var clients sync.WaitGroup
+	for i, node := range p.cfg.Cluster.Nodes() {
+		c := p.newLoadClient(l, node, "", trafficTimeout)
+		clients.Go(func() { c.loop(timed, ctx, i) })
+	}
+	clients.Wait()
+}
+
+// loadClient is one client of a load, with its own session.
+type loadClient struct {
+	page    *Page
+	load    load
+	request opRequest // the fields that all its operations share
+
+	session, context string
+	puts             int
+}
+
+// newLoadClient returns a client at a node. role tells several clients of one node apart.
+func (p *Page) newLoadClient(l load, node, role string, timeout time.Duration) *loadClient {
+	name := strings.TrimSpace(fmt.Sprintf("%s %s %s", l.key, strings.ToLower(node), role))
+	return &loadClient{page: p, load: l, request: opRequest{At: node, Keyspace: l.keyspace.Name, Key: l.key, Client: name, Timeout: timeout.Seconds() * 1000}}
+}
+
+// loop runs operations until timed ends: a put as every fourth, otherwise a get. It begins with operation
+// number first. An operation in progress continues until it is answered or ctx ends.
+func (c *loadClient) loop(timed, ctx context.Context, first int) {
+	tick := time.NewTicker(loadPause)
+	defer tick.Stop()
+	for i := first; ; i++ {
+		if i%4 == 0 {
+			c.put(ctx)
+		} else {
+			c.get(ctx, c.load.levels[(i-i/4)%len(c.load.levels)])
+		}
+		select {
+		case <-tick.C:
+		case <-timed.Done():
+			return
+		}
+	}
+}
+
+// put writes a new value. On ap it replaces the values that the client has read, so that siblings do not
+// accumulate.
+func (c *loadClient) put(ctx context.Context) opReply {
+	c.puts++
+	in := c.request
+	in.Do, in.Value, in.Context = "put", fmt.Sprintf("%s-%d", in.At, c.puts), c.context
+	in.Blind = in.Context == "" && c.load.keyspace.Mode == store.AP && c.load.keyspace.Policy == store.Siblings
+	return c.run(ctx, in)
+}
+
+func (c *loadClient) get(ctx context.Context, level string) opReply {
+	in := c.request
+	in.Do, in.Level = "get", level
+	reply := c.run(ctx, in)
+	c.context = cmp.Or(reply.Context, c.context)
+	return reply
+}
+
+func (c *loadClient) run(ctx context.Context, in opRequest) opReply {
+	in.Session = c.session
+	o, err := c.page.prepare(ctx, in)
+	if err != nil {
+		return opReply{Outcome: store.Failed} // the page is closing, or the keyspace was deleted
+	}
+	reply := o.run(ctx)
+	c.session = reply.Session
+	return reply
+}

@@ -1,0 +1,197 @@
+package webui_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/testing/browsertest"
+)
+
+// withLogins serves the page of a cluster to users with a login. alice may use it until removed is set.
+func withLogins(t *testing.T) (w *testCluster, removed *atomic.Bool) {
+	t.Helper()
+	w, removed = demo(t), new(atomic.Bool)
+	w.stop()
+	w.logins = webui.NewLogins("n1")
+	w.serve(t, "127.0.0.1:0")
+	return w, removed
+}
+
+// link returns a new link for alice.
+func (w *testCluster) link(removed *atomic.Bool) string {
+	return "http://" + w.at + w.logins.Link("alice", func(context.Context) error {
+		if removed.Load() {
+			return errors.New("alice was removed")
+		}
+		return nil
+	})
+}
+
+// fetch sends a request without following redirects, and returns the response with its body closed.
+func fetch(t *testing.T, jar http.CookieJar, method, url string) (*http.Response, string) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(`{"do":"heal"}`))
+	must(t, err)
+	r.Header.Set("Content-Type", "application/json")
+	c := http.Client{Jar: jar, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	resp, err := c.Do(r)
+	must(t, err)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	must(t, err)
+	return resp, string(body)
+}
+
+func TestLinkOpensThePageOnce(t *testing.T) {
+	w, removed := withLogins(t)
+	jar, err := cookiejar.New(nil)
+	must(t, err)
+	link := w.link(removed)
+	if resp, _ := fetch(t, nil, http.MethodHead, link); resp.StatusCode != http.StatusUnauthorized {
+		t.Errorf("a HEAD request is answered %d", resp.StatusCode)
+	}
+	resp, _ := fetch(t, jar, http.MethodGet, link)
+	if resp.StatusCode != http.StatusSeeOther || resp.Header.Get("Location") != "/" || len(resp.Cookies()) != 1 {
+		t.Fatalf("the link is answered %d %v", resp.StatusCode, resp.Header)
+	}
+	c := resp.Cookies()[0]
+	if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/" || c.Secure || c.Domain != "" || c.MaxAge <= 0 || len(c.Value) < 26 {
+		t.Errorf("the cookie is %v", c)
+	}
+	if resp, _ := fetch(t, nil, http.MethodGet, link); resp.StatusCode != http.StatusUnauthorized || len(resp.Cookies()) > 0 {
+		t.Errorf("the second time the link is answered %d", resp.StatusCode)
+	}
+	forged, err := cookiejar.New(nil)
+	must(t, err)
+	c.Value = strings.Repeat("A", len(c.Value))
+	forged.SetCookies(resp.Request.URL, []*http.Cookie{c})
+	for _, path := range []string{"GET /", "GET /page.js", "GET /api/events", "GET /api/record", "POST /api/links", "GET /lesson/cap/", "GET /nothing", "GET /open/x"} {
+		method, path, _ := strings.Cut(path, " ")
+		for _, jar := range []http.CookieJar{nil, forged} {
+			if resp, body := fetch(t, jar, method, "http://"+w.at+path); resp.StatusCode != http.StatusUnauthorized || !strings.Contains(body, "kvctl cluster page --at n1") {
+				t.Errorf("%s %s without a login: %d %s", method, path, resp.StatusCode, body)
+			}
+		}
+	}
+	for _, path := range []string{"GET /", "GET /page.js", "POST /api/links"} {
+		method, path, _ := strings.Cut(path, " ")
+		if resp, body := fetch(t, jar, method, "http://"+w.at+path); resp.StatusCode != http.StatusOK {
+			t.Errorf("%s %s with a login: %d %s", method, path, resp.StatusCode, body)
+		}
+	}
+}
+
+func TestLoginEndsWithTheRightsOfItsUser(t *testing.T) {
+	w, removed := withLogins(t)
+	jar, err := cookiejar.New(nil)
+	must(t, err)
+	fetch(t, jar, http.MethodGet, w.link(removed))
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+w.at+"/api/events", nil)
+	must(t, err)
+	resp, err := (&http.Client{Jar: jar}).Do(r)
+	must(t, err)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		t.Fatalf("the stream is answered %d", resp.StatusCode)
+	}
+	removed.Store(true)
+	if _, err := io.Copy(io.Discard, resp.Body); err != nil { // until the server ends it
+		t.Error(err)
+	}
+	removed.Store(false) // a later user of the same name
+	if resp, _ := fetch(t, jar, http.MethodGet, "http://"+w.at+"/"); resp.StatusCode != http.StatusUnauthorized {
+		t.Errorf("the cookie of a removed user is answered %d", resp.StatusCode)
+	}
+}
+
+func TestLinksAndLoginsExpire(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		logins := webui.NewLogins("n1")
+		h := webui.New(webui.Config{Logins: logins}).Handler()
+		get := func(path string, cookies ...*http.Cookie) *http.Response {
+			r := httptest.NewRequest(http.MethodGet, "http://127.0.0.1:7070"+path, nil)
+			for _, c := range cookies {
+				r.AddCookie(c)
+			}
+			w := httptest.NewRecorder()
+			h.ServeHTTP(w, r)
+			return w.Result()
+		}
+		link := func() string { return logins.Link("alice", func(context.Context) error { return nil }) }
+		late, early := link(), link()
+		time.Sleep(webui.LinkLife - time.Second)
+		cookies := get(early).Cookies()
+		if len(cookies) != 1 || get("/", cookies...).StatusCode != http.StatusOK {
+			t.Fatalf("the link does not open the page: %v", cookies)
+		}
+		time.Sleep(time.Second)
+		if got := get(late).StatusCode; got != http.StatusUnauthorized {
+			t.Errorf("a link that has expired is answered %d", got)
+		}
+		time.Sleep(time.Duration(cookies[0].MaxAge) * time.Second)
+		if got := get("/", cookies...).StatusCode; got != http.StatusUnauthorized {
+			t.Errorf("a cookie that has expired is answered %d", got)
+		}
+		first := link()
+		for range 100 {
+			link()
+		}
+		if got := get(first).StatusCode; got != http.StatusUnauthorized {
+			t.Errorf("the oldest of 101 links is answered %d", got)
+		}
+	})
+}
+
+// The browser sends the cookie also if the link was clicked on a page of another site, and says how to get
+// another link once the login has ended.
+func TestLinkInABrowser(t *testing.T) {
+	ctx := browser(t)
+	w, removed := withLogins(t)
+	for name, elsewhere := range map[string]bool{"typed": false, "clicked on another site": true} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(ctx, time.Minute)
+			defer cancel()
+			removed.Store(false)
+			link := w.link(removed)
+			url := link
+			if elsewhere {
+				other := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
+					out.Header().Set("Content-Type", "text/html")
+					_, _ = io.WriteString(out, `<!doctype html><link rel="icon" href="data:,"><a href="`+link+`">open</a>`)
+				}))
+				defer other.Close()
+				url = strings.Replace(other.URL, "127.0.0.1", "localhost", 1) + "/elsewhere"
+			}
+			opened := browsertest.Open(t, ctx, browsertest.Config{URL: url, Own: func(string) bool { return true }, Width: 1280, Height: 900, Scheme: "light"})
+			p := &tab{Tab: opened, t: t, ctx: opened.Ctx}
+			if elsewhere {
+				p.press("a", "\r")
+			}
+			p.waitPath("/")
+			if at := evaluate[string](p, `location.href`); at != "http://"+w.at+"/" {
+				t.Errorf("the address is %s", at)
+			}
+			if cookies := evaluate[string](p, `document.cookie`); cookies != "" {
+				t.Errorf("scripts read the cookie: %s", cookies)
+			}
+			removed.Store(true)
+			for ended := false; !ended; { // evaluation fails while the browser reloads the page
+				must(t, p.ctx.Err())
+				text, err := chromedp.Run(p.ctx, chromedp.Evaluate[string](`document.body.innerText`))
+				ended = err == nil && strings.Contains(text, "kvctl cluster page --at n1")
+			}
+		})
+	}
+}

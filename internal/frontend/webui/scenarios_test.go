@@ -1,0 +1,172 @@
+package webui_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/store"
+)
+
+// evil would end an attribute and add tags if it were inserted as HTML.
+const evil = `"><img src=x onerror=alert(1)><script>alert(2)</script>`
+
+func TestValuesAreShownAsText(t *testing.T) {
+	linktest.Long(t)
+	ctx := browser(t)
+	w := demo(t)
+	large := strings.Repeat("m", 1<<20)
+	c, err := w.Client(t.Context(), "")
+	must(t, err)
+	defer c.Close()
+	putting, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for key, value := range map[string]string{evil: evil, "large": large, "lines": "a\n\tb \u202e\x00", "binary": "\xff\xfe"} {
+		for err := error(store.Unknown); err != nil; { // a put can fail during an election
+			must(t, putting.Err())
+			_, err = c.Keyspace("orders").Put(putting, key, []byte(value), client.WithTimeout(5*time.Second))
+		}
+	}
+	p := open(t, ctx, w, 360, "light")
+	p.choose("#keyspace", "orders")
+	p.fill("#key", evil)
+	p.press("#ann-get", "\r")
+	p.waitText("#ann-answer .value", evil)
+	p.waitText("#replicas .value", evil)
+	p.waitText("#log", "orders/"+evil[:30])
+	p.fill("#key", "binary")
+	p.press("#ann-get", "\r")
+	p.waitText("#ann-answer", "//4= (base64)")
+	p.fill("#key", "lines")
+	p.press("#ann-get", "\r")
+	p.waitText("#ann-answer .value", "a\n\tb")
+	p.fill("#key", "large")
+	p.press("#ann-get", "\r")
+	p.waitText("#ann-answer", "the first part of 1048576 bytes")
+	p.checkWidth()
+	p.checkAccessible()
+	if shown := evaluate[int](p, `document.body.innerHTML.length`); shown > 500_000 {
+		t.Errorf("the page has grown to %d characters", shown)
+	}
+	if tags := evaluate[int](p, `document.querySelectorAll("img, body script").length`); tags > 0 {
+		t.Errorf("%d tags that the page does not have", tags)
+	}
+	p.checkSilent()
+}
+
+func TestTwoBrowsersSeeTheSame(t *testing.T) {
+	linktest.Long(t)
+	ctx := browser(t)
+	w := demo(t)
+	one, two := open(t, ctx, w, 1280, "light"), open(t, ctx, w, 360, "dark")
+	one.press(`#nodes button[aria-label="Isolate n5"]`, "\r")
+	two.waitText("#net", "cut: n5 | n1, n2, n3, n4")
+	two.choose("#keyspace", "carts")
+	two.choose("#ann-at", "n5")
+	two.press("#ann-put", "\r")
+	one.waitText("#log", "put carts/home = milk")
+	two.press("#heal", "\r")
+	one.waitText("#net", "All links work.")
+	one.checkSilent()
+	two.checkSilent()
+}
+
+func TestPageThatIsLeftOpenOverARestart(t *testing.T) {
+	linktest.Long(t)
+	ctx := browser(t)
+	w := demo(t)
+	p := open(t, ctx, w, 1280, "light")
+	p.press(`#nodes button[aria-label="Isolate n1"]`, "\r")
+	p.waitText("#log", "The network is cut: n1 | n2, n3, n4, n5.")
+	w.stop()
+	p.waitText("#line", "does not answer")
+	w.gone(t)
+	w.serve(t, w.at)
+	p.waitFor(`document.body.dataset.live === "yes"`)
+	p.waitText("#net", "n1 | n2, n3, n4, n5")
+	p.choose("#keyspace", "carts")
+	p.press("#ann-put", "\r")
+	p.waitText("#ann-answer", "put carts/home: ok")
+	p.waitFor(`document.querySelector("#log").textContent.includes("put carts/home")`)
+}
+
+// gone fails the test if the page is still served.
+func (w *testCluster) gone(t *testing.T) {
+	t.Helper()
+	if conn, err := net.Dial("tcp", w.at); err == nil {
+		_ = conn.Close()
+		t.Error("the page is still served")
+	}
+}
+
+func TestAnotherSitesPageCannotCut(t *testing.T) {
+	linktest.Long(t)
+	ctx := browser(t)
+	w := demo(t)
+	site := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
+		out.Header().Set("Content-Type", "text/html")
+		fmt.Fprint(out, `<!doctype html><title>another site</title>`)
+	}))
+	defer site.Close()
+	ctx, cancel := chromedp.NewContext(ctx)
+	defer cancel()
+	p := &tab{Tab: &browsertest.Tab{T: t, Ctx: ctx}, t: t, ctx: ctx}
+	must(t, chromedp.Do(ctx, chromedp.Navigate(site.URL)))
+	for _, how := range []string{
+		`{method: "POST", mode: "no-cors", body: JSON.stringify(cut)}`,
+		`{method: "POST", mode: "no-cors", headers: {"Content-Type": "text/plain"}, body: JSON.stringify(cut)}`,
+		`{method: "POST", headers: {"Content-Type": "application/json"}, body: JSON.stringify(cut)}`,
+	} {
+		said := evaluate[string](p, fmt.Sprintf(`(() => { const cut = {do: "isolate", what: "n1"}; return fetch("http://%s/api/links", %s).then((r) => r.type + r.status, (e) => "refused"); })()`, w.at, how))
+		if said != "refused" && said != "opaque0" {
+			t.Errorf("%s is answered %s", how, said)
+		}
+	}
+	if said := evaluate[string](p, fmt.Sprintf(`fetch("http://%s/api/events").then((r) => r.text(), () => "refused")`, w.at)); said != "refused" {
+		t.Errorf("another site reads the events: %.100s", said)
+	}
+	next, _ := w.stream(t, "")
+	if _, state := await(t, next, "state", ""); !strings.Contains(state, `"net":""`) {
+		t.Errorf("another site has cut: %s", state)
+	}
+}
+
+func TestTheSelectedKeyspaceStaysWhileNoNodeAnswers(t *testing.T) {
+	linktest.Long(t)
+	ctx := browser(t)
+	w := demo(t)
+	p := open(t, ctx, w, 1280, "light")
+	p.choose("#keyspace", "carts")
+	for _, node := range w.Nodes() {
+		must(t, w.Kill(t.Context(), node))
+	}
+	p.waitText("#availability", "orders (cp): not available")
+	p.waitText("#availability", "carts (ap): not available")
+	if chosen := evaluate[string](p, `document.querySelector("#keyspace").value`); chosen != "carts" {
+		t.Errorf("the selected keyspace is %q", chosen)
+	}
+}
+
+func TestThemeIsKept(t *testing.T) {
+	linktest.Long(t)
+	ctx := browser(t)
+	w := demo(t)
+	p := open(t, ctx, w, 1280, "light")
+	dark := `getComputedStyle(document.body).backgroundColor !== "rgb(255, 255, 255)"`
+	p.choose("#theme", "dark")
+	p.waitFor(dark)
+	p.checkAccessible()
+	must(t, chromedp.Do(p.ctx, chromedp.Reload()))
+	p.waitFor(dark)
+	p.checkSilent()
+}

@@ -1,0 +1,73 @@
+package tap
+
+import (
+	"context"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/store"
+)
+
+func observed(t *testing.T) *Tap {
+	tap := new(Tap)
+	t.Cleanup(tap.Observe(Observer{}))
+	return tap
+}
+
+// exchange makes a whole call from one node to another.
+func exchange(ctx context.Context, tap *Tap, from, to string) {
+	ctx, call := tap.Port(from).Call(ctx, to, false)
+	tap.Port(to).Serve(ctx).Reply()
+	call.ReceiveReply()
+}
+
+func TestCallsOfARoundCountOnce(t *testing.T) {
+	tap := observed(t)
+	ctx, op := tap.Begin(t.Context(), func() {})
+	round := tap.Port("n1").Round(ctx, tracing.From(ctx))
+	exchange(round, tap, "n1", "n2")
+	exchange(round, tap, "n1", "n3") // its goroutine was slow to start
+	if got := op.RoundTrips("n1"); got != 1 {
+		t.Errorf("a round has %d round trips, want 1", got)
+	}
+	exchange(ctx, tap, "n1", "n2")
+	if got := op.RoundTrips("n1"); got != 2 {
+		t.Errorf("a round and a later call have %d round trips, want 2", got)
+	}
+}
+
+func TestOperationIsBoundedAndReleased(t *testing.T) {
+	tap := observed(t)
+	ctx, op := tap.Begin(t.Context(), func() {})
+	n1, id := tap.Port("n1"), WriteID{Number: 1}
+	n1.Append(Entry{ID: id, Acked: true}, tracing.From(ctx))
+	for range 2 * maxMessages {
+		n1.SendEntries("n2", []WriteID{id})
+		exchange(ctx, tap, "n1", "n2")
+	}
+	messages := op.Messages()
+	if len(messages) != maxMessages || len(messages[0].Sent) != maxSends || len(tap.causes) > maxMessages {
+		t.Errorf("%d messages, %d attempts of the first, %d causes", len(messages), len(messages[0].Sent), len(tap.causes))
+	}
+	op.Release()
+	exchange(ctx, tap, "n1", "n2")
+	if len(tap.causes)+len(tap.acked) > 0 {
+		t.Errorf("%d causes and %d writes remain", len(tap.causes), len(tap.acked))
+	}
+}
+
+func TestReportsWithoutAnObserverAllocateNothing(t *testing.T) {
+	stopped := new(Tap)
+	stopped.Observe(Observer{})()
+	for _, tap := range []*Tap{nil, stopped} {
+		ctx, p := t.Context(), tap.Port("n1")
+		if n := testing.AllocsPerRun(10, func() {
+			exchange(p.Round(ctx, tracing.From(ctx)), tap, "n1", "n2")
+			p.SetAnswer(ctx, store.Item{})
+			p.AwaitProbes(ctx)()
+			p.Applied()
+		}); n > 0 {
+			t.Errorf("%v allocations", n)
+		}
+	}
+}

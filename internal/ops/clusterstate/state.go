@@ -1,0 +1,228 @@
+// Package clusterstate shows the state of a cluster as its nodes report it: which nodes can
+// be reached and are ready, who leads each group, and how far each replica has come.
+//
+//	s := clusterstate.Ask(ctx, cluster, cluster.Nodes(), time.Second)
+//	orders, ok := s.Keyspace("orders")
+//	fmt.Println(ok, orders.Leaders())
+package clusterstate
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// State is a cluster at one moment. Encoded as JSON it is what kvctl cluster status prints.
+type State struct {
+	Name      string     `json:"name"` // of the cluster, for the caller to fill in
+	Nodes     []Node     `json:"nodes"`
+	Keyspaces []Keyspace `json:"keyspaces"` // by name, without the catalog
+}
+
+// States of a node.
+const (
+	Ready       = "ready"
+	Starting    = "starting"    // it answers and does not serve yet
+	NoQuorum    = "no quorum"   // it was ready, and a cp group of it has no leader now
+	Unreachable = "unreachable" // it did not answer; also the role of a replica there
+
+	// States of a node that does not answer. Only a caller that knows the node's process can set
+	// them.
+	Paused = "paused"
+	Down   = "down"
+)
+
+// DiskFull is the reason of a node that is down because it could not write.
+const DiskFull = "its disk is full"
+
+// Node is one node. A caller that knows the node's process may set a more precise State.
+type Node struct {
+	ID      string `json:"id"`
+	State   string `json:"state"`
+	PID     int    `json:"pid"`
+	GRPC    string `json:"grpc"`
+	HTTP    string `json:"http"`
+	Gossip  string `json:"gossip"`
+	Zone    string `json:"zone"`
+	Groups  int    `json:"groups"`            // of which it has a replica
+	Drained bool   `json:"drained,omitempty"` // it leads no group until it restarts
+
+	Reasons []string             `json:"-"` // why it is not ready, or warnings of a ready node
+	Status  *kvpb.StatusResponse `json:"-"` // nil if it did not answer
+}
+
+// Keyspace is a keyspace of which at least one node that answers has a replica.
+type Keyspace struct {
+	ID     uint64  `json:"-"`
+	Name   string  `json:"name"`
+	Mode   string  `json:"mode"`
+	Groups []Group `json:"groups"` // by shard
+}
+
+// Group is one group of a keyspace.
+type Group struct {
+	ID     string `json:"id"` // a store.GroupID as text
+	Shard  uint32 `json:"-"`
+	Leader string `json:"leader"` // of those that say they lead, the one with the latest term
+	Term   uint64 `json:"term"`   // the latest that a replica knows
+	// Replicas are those of all members, also of members that did not answer, by node.
+	Replicas []Replica `json:"replicas"`
+
+	LeaderTerm uint64   `json:"-"` // the term in which Leader leads
+	Members    []string `json:"-"` // as the leader knows them, or any replica if there is no leader
+
+	behind map[string]uint64 // by node, as the other members count it
+}
+
+// Replica is the copy of a group on one node.
+type Replica struct {
+	Node     string `json:"node"`
+	Role     string `json:"role"` // Unreachable if the node did not answer
+	Ready    bool   `json:"ready"`
+	Revision uint64 `json:"revision"`
+	Behind   uint64 `json:"behind"`            // ap: writes that another member has and this one has not confirmed
+	Emptied  uint64 `json:"emptied,omitempty"` // ap in memory: how often a restart emptied it
+	Lost     uint64 `json:"lost,omitempty"`    // ap in memory: writes that it held and that are gone, at least
+	Detail   string `json:"detail,omitempty"`
+
+	Applied uint64 `json:"-"` // cp: the last log entry in its state
+	Leader  string `json:"-"` // cp: as this replica knows it
+	Term    uint64 `json:"-"` // cp: as this replica knows it
+	Vector  string `json:"-"` // ap
+}
+
+// New returns the state that the statuses of the nodes show. A status is nil if the node did
+// not answer.
+func New(nodes []string, statuses []*kvpb.StatusResponse) State {
+	s := State{Nodes: []Node{}, Keyspaces: []Keyspace{}}
+	for i, name := range nodes {
+		s.Nodes = append(s.Nodes, newNode(name, statuses[i]))
+		for _, r := range statuses[i].GetReplicas() {
+			if r.GetKeyspace() != store.CatalogName {
+				s.add(name, r)
+			}
+		}
+	}
+	slices.SortFunc(s.Keyspaces, func(a, b Keyspace) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	for _, k := range s.Keyspaces {
+		slices.SortFunc(k.Groups, func(a, b Group) int { return cmp.Compare(a.Shard, b.Shard) })
+		for i := range k.Groups {
+			k.Groups[i].complete()
+		}
+	}
+	return s
+}
+
+func newNode(name string, s *kvpb.StatusResponse) Node {
+	if s == nil {
+		return Node{ID: name, State: Unreachable}
+	}
+	self := s.GetSelf()
+	n := Node{
+		ID: name, State: Starting, PID: int(s.GetPid()), GRPC: self.GetAddr(), HTTP: self.GetAdmin(), Gossip: self.GetGossip(),
+		Zone: self.GetZone(), Drained: s.GetDraining(), Reasons: slices.Clone(s.GetReasons()), Status: s,
+	}
+	switch {
+	case s.GetReady():
+		n.State = Ready
+	case s.GetServed() && slices.ContainsFunc(s.GetReplicas(), leaderless):
+		n.State = NoQuorum
+	}
+	for _, r := range s.GetReplicas() {
+		if r.GetKeyspace() != store.CatalogName {
+			n.Groups++
+		}
+		// The detail of a cp replica is that it has no leader, which its group shows.
+		if detail := r.GetDetail(); detail != "" && r.GetReady() && r.GetMode() == store.AP.String() && !slices.Contains(n.Reasons, detail) {
+			n.Reasons = append(n.Reasons, detail)
+		}
+	}
+	return n
+}
+
+func leaderless(r *kvpb.ReplicaStatus) bool {
+	return r.GetMode() == store.CP.String() && r.GetLeader() == ""
+}
+
+// Serves reports whether a replica serves what its mode promises: it is ready and, on cp, has
+// a leader.
+func Serves(r *kvpb.ReplicaStatus) bool { return r.GetReady() && !leaderless(r) }
+
+// add adds the replica of a node to its group.
+func (s *State) add(node string, r *kvpb.ReplicaStatus) {
+	id, err := store.ParseGroupID(r.GetGroup())
+	if err != nil {
+		return // of a later release
+	}
+	i := slices.IndexFunc(s.Keyspaces, func(k Keyspace) bool { return k.ID == id.Keyspace })
+	if i < 0 {
+		i = len(s.Keyspaces)
+		s.Keyspaces = append(s.Keyspaces, Keyspace{ID: id.Keyspace, Name: r.GetKeyspace(), Mode: r.GetMode()})
+	}
+	k := &s.Keyspaces[i]
+	i = slices.IndexFunc(k.Groups, func(g Group) bool { return g.Shard == id.Shard })
+	if i < 0 {
+		i = len(k.Groups)
+		k.Groups = append(k.Groups, Group{ID: r.GetGroup(), Shard: id.Shard, behind: make(map[string]uint64)})
+	}
+	g := &k.Groups[i]
+	g.Replicas = append(g.Replicas, Replica{
+		Node: node, Role: r.GetRole(), Ready: r.GetReady(), Revision: r.GetRevision(), Detail: r.GetDetail(),
+		Emptied: r.GetEmptied(), Lost: r.GetLost(), Applied: r.GetApplied(), Leader: r.GetLeader(), Term: r.GetTerm(), Vector: r.GetVector(),
+	})
+	for member, n := range r.GetBacklog() {
+		g.behind[member] = max(g.behind[member], n)
+	}
+	g.Term = max(g.Term, r.GetTerm())
+	leads := r.GetRole() == "leader" && r.GetTerm() >= g.LeaderTerm
+	if leads {
+		g.Leader, g.LeaderTerm = node, r.GetTerm()
+	}
+	if leads || g.Leader == "" {
+		g.Members = r.GetMembers()
+	}
+}
+
+// complete adds the members that did not answer, and how far each member is behind.
+func (g *Group) complete() {
+	for _, name := range g.Members {
+		if !slices.ContainsFunc(g.Replicas, func(r Replica) bool { return r.Node == name }) {
+			g.Replicas = append(g.Replicas, Replica{Node: name, Role: Unreachable, Detail: "its node does not answer"})
+		}
+	}
+	for i, r := range g.Replicas {
+		g.Replicas[i].Behind = g.behind[r.Node]
+	}
+	slices.SortFunc(g.Replicas, func(a, b Replica) int { return cmp.Compare(a.Node, b.Node) })
+}
+
+// Keyspace returns the keyspace of that name. If one was deleted and another made under its
+// name, it returns the new one.
+func (s State) Keyspace(name string) (found Keyspace, ok bool) {
+	for _, k := range s.Keyspaces {
+		if k.Name == name {
+			found, ok = k, true
+		}
+	}
+	return found, ok
+}
+
+// Leaders returns the nodes that lead a group of the keyspace, each once.
+func (k Keyspace) Leaders() (nodes []string) {
+	for _, g := range k.Groups {
+		if g.Leader != "" && !slices.Contains(nodes, g.Leader) {
+			nodes = append(nodes, g.Leader)
+		}
+	}
+	return nodes
+}
+
+// Group returns the group of that shard, or the zero Group if no node that answers has it.
+func (k Keyspace) Group(shard uint32) Group {
+	if i := slices.IndexFunc(k.Groups, func(g Group) bool { return g.Shard == shard }); i >= 0 {
+		return k.Groups[i]
+	}
+	return Group{}
+}

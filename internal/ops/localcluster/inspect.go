@@ -1,0 +1,39 @@
+package localcluster
+
+import (
+	"time"
+
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// The methods of this file look at the nodes directly. They send no message and do not wait.
+
+// Tap returns the tap to which the nodes report. It can observe the operations of the clients that Client
+// returns.
+func (m *Memory) Tap() *tap.Tap { return &m.tap }
+
+// Replicas returns the state of a node's replicas. up is false if the node does not run.
+func (m *Memory) Replicas(name string) (list []*kvpb.ReplicaStatus, up bool) {
+	r, err := m.get(name)
+	if err != nil || r.ended() {
+		return nil, false
+	}
+	return r.node.Replicas(), true
+}
+
+// Peek returns the item of a key in the replica of a node, as node.Node.Peek does.
+func (m *Memory) Peek(name, keyspace, key string) ([]store.Item, error) {
+	r, err := m.get(name)
+	if err != nil {
+		return nil, err
+	}
+	return r.node.Peek(keyspace, key)
+}
+
+// Links returns the link rules in force, and the latency of a link to which none applies.
+func (m *Memory) Links() (rules []link.Rule, latency time.Duration) {
+	return m.net.Rules().List(), m.cfg.Latency
+}

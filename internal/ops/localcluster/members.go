@@ -1,0 +1,133 @@
+package localcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// nextName returns nN, where N is one more than the highest number that was ever used.
+func nextName(used []string) string {
+	last := 0
+	for _, name := range used {
+		var n int
+		if _, err := fmt.Sscanf(name, "n%d", &n); err == nil {
+			last = max(last, n)
+		}
+	}
+	return fmt.Sprintf("n%d", last+1)
+}
+
+// checkNew returns an error if a new node cannot have this name, or if the cluster has MaxNodes
+// nodes.
+func checkNew(name string, nodes, removed []string) error {
+	if err := store.CheckName("node", name); err != nil {
+		return err
+	}
+	switch {
+	case slices.Contains(nodes, name):
+		return &store.Error{Code: store.AlreadyExists, Node: name, Msg: "there is a node " + name, Try: "another name, or kvctl node restart " + name}
+	case slices.Contains(removed, name):
+		return &store.Error{
+			Code: store.AlreadyExists, Node: name, Msg: "the name " + name + " belonged to a removed node and cannot be used again",
+			Try: nextName(append(slices.Clone(nodes), removed...)),
+		}
+	case len(nodes) >= MaxNodes:
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the cluster has %d nodes, and the limit on one machine is %d", len(nodes), MaxNodes), Try: "kvctl cluster remove NODE"}
+	}
+	return nil
+}
+
+// Retire asks the other nodes to remove a node from the cluster. Unless dead is set, the node first
+// transfers its leaderships and replicas. Retire returns the groups that other nodes took over.
+func Retire(ctx context.Context, c Cluster, name string, dead bool, progress func(string)) ([]string, error) {
+	if !slices.Contains(c.Nodes(), name) {
+		_, err := c.Admin(name)
+		return nil, err
+	}
+	stop := report(ctx, c, name, progress)
+	defer stop()
+	var last error = &store.Error{Code: store.Unavailable, Op: "remove", Node: name, Msg: "no other node answers; nothing was changed", Try: "kvctl cluster status"}
+	others := slices.DeleteFunc(c.Nodes(), func(n string) bool { return n == name })
+	if len(others) == 0 {
+		others = []string{name} // its error says why it cannot be removed
+	}
+	for _, at := range others {
+		if _, err := clusterstate.Status(ctx, c, at, askWait); err != nil {
+			continue
+		}
+		admin, err := c.Admin(at)
+		if err != nil {
+			continue
+		}
+		resp, err := admin.RemoveNode(ctx, &kvpb.RemoveNodeRequest{Node: name, Dead: dead})
+		if err == nil {
+			return resp.GetMoved(), nil
+		}
+		// If this node could not be reached, ask the next one. Any other error is final, also the
+		// one that says that the removal is still in progress.
+		if last = kvpb.FromStatus(err); !errors.Is(last, store.Unavailable) || ctx.Err() != nil {
+			break
+		}
+	}
+	return nil, last
+}
+
+// report calls progress every second with the number of replicas that a node still has, until stop
+// is called.
+func report(ctx context.Context, c Cluster, name string, progress func(string)) (stop func()) {
+	if progress == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for tick := time.NewTicker(time.Second); ; {
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				tick.Stop()
+				return
+			}
+			s, _ := clusterstate.Status(ctx, c, name, askWait) // nil if the node does not answer
+			if n := len(s.GetReplicas()) - 1; n > 0 {          // one is of the catalog, which goes last
+				progress(fmt.Sprintf("%s still has %d replicas to give away", name, n))
+			}
+		}
+	}()
+	return func() { cancel(); <-done }
+}
+
+// awaitVote waits until a new node reports that it is a voter of the catalog's group.
+func awaitVote(ctx context.Context, c Cluster, name string) error {
+	tick := time.NewTicker(askPause)
+	defer tick.Stop()
+	for !votes(ctx, c, name) {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			err := store.Expired(ctx, "the vote of "+name+" in the catalog")
+			err.Node, err.Try = name, "kvctl cluster status"
+			return err
+		}
+	}
+	return nil
+}
+
+// votes reports whether a node says that it is a voter of the catalog's group.
+func votes(ctx context.Context, c Cluster, name string) bool {
+	s, _ := clusterstate.Status(ctx, c, name, askWait) // nil, without replicas, if the node does not answer
+	for _, r := range s.GetReplicas() {
+		if r.GetKeyspace() == store.CatalogName {
+			return slices.Contains(r.GetMembers(), name) && !slices.Contains(r.GetNonVoters(), name)
+		}
+	}
+	return false
+}

@@ -1,0 +1,129 @@
+package localcluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+)
+
+// SlowDisk delays every sync of a node's log by delay, until the next call. 0 ends the delay, also
+// for syncs that are waiting. The delay outlasts a restart.
+func (m *Memory) SlowDisk(_ context.Context, name string, delay time.Duration) error {
+	if _, err := m.get(name); err != nil && delay > 0 {
+		return err
+	}
+	m.paceOf(name).Set(delay)
+	return nil
+}
+
+// SlowSyncs returns how many syncs of a node's log SlowDisk has delayed.
+func (m *Memory) SlowSyncs(_ context.Context, name string) uint64 { return m.paceOf(name).Waited() }
+
+// FailDisk makes the writes of a node fail, until the next call; "" ends the failure. It outlasts a
+// restart.
+func (m *Memory) FailDisk(_ context.Context, name string, failure engine.Failure) error {
+	if err := failure.Check(); err != nil {
+		return err
+	}
+	m.troubleOf(name).Set(failure)
+	return nil
+}
+
+// FailedWrites returns how many writes and syncs of a node FailDisk has made fail.
+func (m *Memory) FailedWrites(_ context.Context, name string) uint64 { return m.troubleOf(name).Met() }
+
+func (m *Memory) troubleOf(name string) *engine.Trouble {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.troubles[name] == nil {
+		m.troubles[name] = new(engine.Trouble)
+	}
+	return m.troubles[name]
+}
+
+func (m *Memory) paceOf(name string) *engine.Pace {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.paces[name] == nil {
+		m.paces[name] = new(engine.Pace)
+	}
+	return m.paces[name]
+}
+
+// SlowDisk delays every sync of a node's log by delay, until the next call or a restart of the
+// node. 0 ends the delay.
+func (p *Procs) SlowDisk(ctx context.Context, name string, delay time.Duration) error {
+	admin, err := p.Admin(name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
+	defer cancel()
+	_, err = admin.SlowDisk(ctx, &kvpb.SlowDiskRequest{SyncDelayNs: int64(delay)})
+	return kvpb.FromStatus(err)
+}
+
+// SlowSyncs returns how many syncs of a node's log SlowDisk has delayed since the node started, or
+// 0 if the node does not answer.
+func (p *Procs) SlowSyncs(ctx context.Context, name string) uint64 {
+	return p.faultsOf(ctx, name).GetSlowSyncs()
+}
+
+// faultsOf returns the faults of a node and their counters, or nil if the node does not answer.
+func (p *Procs) faultsOf(ctx context.Context, name string) *kvpb.FaultsResponse {
+	admin, err := p.Admin(name)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
+	defer cancel()
+	faults, err := admin.Faults(ctx, &kvpb.FaultsRequest{})
+	if err != nil {
+		return nil
+	}
+	return faults
+}
+
+// FailDisk makes the writes of a node's storage engine fail, until the next call or a restart of
+// the node; "" ends the failure. It does not affect Raft logs in files of their own.
+func (p *Procs) FailDisk(ctx context.Context, name string, failure engine.Failure) error {
+	admin, err := p.Admin(name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
+	defer cancel()
+	_, err = admin.SlowDisk(ctx, &kvpb.SlowDiskRequest{Failure: string(failure)})
+	return kvpb.FromStatus(err)
+}
+
+// FailedWrites returns how many writes and syncs of a node FailDisk has made fail since the node
+// started, or 0 if the node does not answer.
+func (p *Procs) FailedWrites(ctx context.Context, name string) uint64 {
+	return p.faultsOf(ctx, name).GetFailedWrites()
+}
+
+// Skew sets the wall clock of a node ahead, or back if ahead is negative, until the next call or a
+// restart of the node. 0 corrects the clock.
+func (m *Memory) Skew(ctx context.Context, name string, ahead time.Duration) error {
+	return skew(ctx, m, name, ahead)
+}
+
+// Skew sets the wall clock of a node ahead, or back if ahead is negative, until the next call or a
+// restart of the node. 0 corrects the clock.
+func (p *Procs) Skew(ctx context.Context, name string, ahead time.Duration) error {
+	return skew(ctx, p, name, ahead)
+}
+
+func skew(ctx context.Context, c Cluster, name string, ahead time.Duration) error {
+	admin, err := c.Admin(name)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
+	defer cancel()
+	_, err = admin.Skew(ctx, &kvpb.SkewRequest{AheadNs: int64(ahead)})
+	return kvpb.FromStatus(err)
+}

@@ -1,0 +1,433 @@
+package localcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// MaxNodes is the largest number of nodes of a cluster on one machine.
+const MaxNodes = 9
+
+const (
+	defaultNodes = 3
+	// entryFile is the file in the cluster's directory with a copy of its entry. From it, another
+	// registry can take over the cluster.
+	entryFile = "cluster.json"
+	askPause  = 50 * time.Millisecond // between status requests to a node that is not ready
+	askWait   = time.Second           // for the answer to one of them
+)
+
+// StartConfig describes the cluster that Start starts.
+type StartConfig struct {
+	Name    string
+	Dir     string   // default: the cluster's present directory, or the registry's DataDir
+	Nodes   int      // default: the cluster's present number of nodes, or 3
+	Command []string // program that runs a node, and its first arguments
+	// Bare starts nodes that accept no fault rules. They use plain sockets, like a node that is
+	// started by hand.
+	Bare bool
+	// Plain starts a new cluster without certificates.
+	Plain bool
+	// Certs, if set, is passed to Procs.UseCerts.
+	Certs string
+	// Progress, if set, is called with the name of each node that is ready.
+	Progress func(ready string)
+
+	place placer // default: onLoopback
+}
+
+// placer assigns addresses to new nodes.
+type placer func(ids ...string) ([]Process, error)
+
+func (cfg StartConfig) placer() placer {
+	if cfg.place == nil {
+		return onLoopback
+	}
+	return cfg.place
+}
+
+// Start starts a cluster and makes it the current one. If a cluster of that name exists, or cfg.Dir
+// holds one, it starts the nodes of that cluster again. It returns when every node is ready and
+// knows all others. If a new cluster does not become ready, Start ends the processes that it
+// started. If a node of an older cluster cannot start, Start returns the error, and the other nodes
+// keep running.
+func (r *Registry) Start(ctx context.Context, cfg StartConfig) (*Procs, error) {
+	if err := store.CheckName("cluster", cfg.Name); err != nil {
+		return nil, err
+	}
+	var started []Process
+	again := false
+	err := r.update(cfg.Name, func(e *Entry) (err error) {
+		if err = r.resolve(e, cfg); err == nil {
+			e.Bare, again = cfg.Bare, e.Founded
+			started, err = e.spawnMissing(cfg.Command)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, errors.Join(err, endAll(started))
+	}
+	p, err := r.Open(cfg.Name, cfg.Command)
+	if err == nil && cfg.Certs != "" {
+		err = p.UseCerts(cfg.Certs)
+	}
+	if err == nil {
+		p.place = cfg.placer()
+		err = p.awaitAll(ctx, cfg.Progress, again)
+	}
+	if err == nil {
+		err = r.markFounded(cfg.Name)
+	}
+	if err != nil && again {
+		return nil, errors.Join(addOthersRunning(err), r.Use(cfg.Name))
+	}
+	if err != nil {
+		return nil, errors.Join(err, endAll(started))
+	}
+	return p, r.Use(cfg.Name)
+}
+
+// addOthersRunning adds to the message of err that the nodes that could start are running.
+func addOthersRunning(err error) error {
+	e := *store.AsError(err)
+	e.Msg += "; the nodes that could start are running"
+	return &e
+}
+
+func endAll(processes []Process) error { return each(processes, Process.end) }
+
+// each calls do for all processes at the same time, and returns all errors.
+func each(processes []Process, do func(Process) error) error {
+	errs := make([]error, len(processes))
+	var all sync.WaitGroup
+	for i, p := range processes {
+		all.Go(func() { errs[i] = do(p) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// resolve makes the entry describe the cluster to start: as the registry has it, as the cluster's
+// directory has it, or a new one.
+func (r *Registry) resolve(e *Entry, cfg StartConfig) error {
+	dir, err := r.directory(e, cfg)
+	if err != nil {
+		return err
+	}
+	if len(e.Nodes) == 0 {
+		if err := e.fromDirectory(dir); err != nil {
+			return err
+		}
+	}
+	if len(e.Nodes) == 0 {
+		if err := e.create(dir, cfg.Nodes, cfg.placer()); err != nil || cfg.Plain {
+			return err
+		}
+		return e.newCerts()
+	}
+	if cfg.Plain && e.AcceptPlain != "" {
+		return &store.Error{Code: store.Invalid, Msg: "cluster " + e.Name + " has certificates", Try: "kvctl cluster start without --plain, or another --name"}
+	}
+	if cfg.Nodes != 0 && cfg.Nodes != len(e.Nodes) {
+		return &store.Error{
+			Code: store.Invalid,
+			Msg:  fmt.Sprintf("cluster %s has %d nodes, not %d", e.Name, len(e.Nodes), cfg.Nodes),
+			Try:  "kvctl cluster start without -n, or another --name",
+		}
+	}
+	return nil
+}
+
+func (r *Registry) directory(e *Entry, cfg StartConfig) (string, error) {
+	dir := cfg.Dir
+	if dir == "" {
+		dir = r.DataDir(cfg.Name)
+		if e.Dir != "" {
+			dir = e.Dir
+		}
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return "", fmt.Errorf("localcluster: %w", err)
+	}
+	if e.Dir != "" && e.Dir != dir {
+		return "", &store.Error{
+			Code: store.AlreadyExists, Msg: fmt.Sprintf("cluster %s is in %s", e.Name, e.Dir),
+			Try: "another --name, or kvctl cluster destroy --name " + e.Name,
+		}
+	}
+	return dir, nil
+}
+
+// fromDirectory replaces the entry by the one in dir, if there is one.
+func (e *Entry) fromDirectory(dir string) error {
+	there, err := readEntry(filepath.Join(dir, entryFile))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case there.Name != e.Name:
+		return &store.Error{
+			Code: store.AlreadyExists, Msg: fmt.Sprintf("%s holds cluster %s, not %s", dir, there.Name, e.Name),
+			Try: "--name " + there.Name + ", or another --dir",
+		}
+	}
+	there.Dir = dir
+	*e = there
+	return nil
+}
+
+// create makes the entry describe a new cluster in dir, which must be empty or not exist.
+func (e *Entry) create(dir string, nodes int, place placer) error {
+	if nodes == 0 {
+		nodes = defaultNodes
+	}
+	if nodes < 1 || nodes > MaxNodes {
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%d nodes: the number must be between 1 and %d", nodes, MaxNodes), Try: "-n 3"}
+	}
+	if there, err := os.ReadDir(dir); err == nil && len(there) > 0 {
+		return &store.Error{Code: store.Invalid, Msg: dir + " is not empty and holds no cluster", Try: "another --dir"}
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("localcluster: %w", err)
+	}
+	ids := make([]string, nodes)
+	for i := range ids {
+		ids[i] = fmt.Sprintf("n%d", i+1)
+	}
+	placed, err := place(ids...)
+	e.Dir, e.Nodes = dir, placed
+	return err
+}
+
+// spawnMissing starts the nodes that are down and resumes those that are paused. If no node was
+// running, it also drops the fault rules.
+func (e *Entry) spawnMissing(command []string) (started []Process, err error) {
+	for i := range e.Nodes {
+		n := &e.Nodes[i]
+		if n.alive() {
+			if _, err := n.send(sigResume); err != nil {
+				return started, err
+			}
+			continue
+		}
+		if err := e.spawn(command, n); err != nil {
+			return started, err
+		}
+		started = append(started, *n)
+	}
+	if len(started) == len(e.Nodes) {
+		e.Faults = nil
+	}
+	return started, nil
+}
+
+// markFounded records that all nodes have been ready, in the registry and in the cluster's
+// directory.
+func (r *Registry) markFounded(name string) error {
+	return r.update(name, func(e *Entry) error {
+		e.Founded = true
+		return e.keepCopy()
+	})
+}
+
+func (e Entry) keepCopy() error {
+	nodes := make([]Process, len(e.Nodes))
+	for i, n := range e.Nodes {
+		nodes[i] = Process{ID: n.ID, Listen: n.Listen, Gossip: n.Gossip, Admin: n.Admin, HTTP: n.HTTP, Redis: n.Redis, AcceptPlain: n.AcceptPlain}
+	}
+	e.Nodes, e.Faults = nodes, nil
+	return writeEntry(filepath.Join(e.Dir, entryFile), e)
+}
+
+// awaitAll waits until every node is ready and knows all others, and returns the first error. With
+// patiently, it keeps waiting for the other nodes when one cannot start.
+func (p *Procs) awaitAll(ctx context.Context, progress func(string), patiently bool) error {
+	e, err := p.Entry()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		node string
+		err  error
+	}
+	results := make(chan result)
+	nodes := p.Nodes()
+	for _, name := range nodes {
+		go func() { results <- result{name, p.await(ctx, name, len(nodes), e.Faults)} }()
+	}
+	var first error
+	for range nodes {
+		r := <-results
+		switch {
+		case r.err != nil && first == nil:
+			first = r.err
+			if !patiently {
+				cancel()
+			}
+		case r.err == nil && progress != nil:
+			progress(r.node)
+		}
+	}
+	return first
+}
+
+// await waits until a node that was just started has accepted the fault rules, is ready, and knows
+// at least so many nodes. It opens a connection of its own, because an older one may still be in
+// backoff after it failed while the node was down.
+func (p *Procs) await(ctx context.Context, name string, nodes int, faults []link.Rule) error {
+	conn, err := p.dial(name)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	w := &waiter{p: p, name: name, conn: conn, nodes: nodes, faults: faults}
+	tick := time.NewTicker(askPause)
+	defer tick.Stop()
+	for {
+		done, err := w.ask(ctx)
+		if done || err != nil {
+			return err
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return w.expired(ctx)
+		}
+	}
+}
+
+// waiter waits for one node.
+type waiter struct {
+	p      *Procs
+	name   string
+	conn   *grpc.ClientConn
+	nodes  int
+	faults []link.Rule
+	lacks  string // why the node was not ready at the last request
+}
+
+// ask reports whether the node is ready. It returns an error only if the node's process has ended
+// or the registry cannot be read.
+func (w *waiter) ask(ctx context.Context) (bool, error) {
+	if err := w.ended(); err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, askWait)
+	defer cancel()
+	admin := kvpb.NewAdminClient(w.conn)
+	if len(w.faults) > 0 {
+		if err := push(ctx, admin, w.faults); err != nil {
+			w.lacks = err.Error()
+			return false, nil
+		}
+		w.faults = nil
+	}
+	status, err := admin.Status(ctx, &kvpb.StatusRequest{})
+	if err != nil {
+		w.lacks = "it does not answer"
+		w.askOverHTTP(context.WithoutCancel(ctx))
+		return false, nil
+	}
+	topology, err := kvpb.NewKVClient(w.conn).Topology(ctx, &kvpb.TopologyRequest{})
+	known := len(topology.GetNodes())
+	w.lacks = strings.Join(status.GetReasons(), ", ")
+	if known < w.nodes {
+		w.lacks = fmt.Sprintf("it knows %d of %d nodes", known, w.nodes)
+	}
+	return err == nil && status.GetReady() && known >= w.nodes, nil
+}
+
+// askOverHTTP asks a node that answers no RPCs why it is not ready. A node that waits for disk
+// space answers over HTTP only.
+func (w *waiter) askOverHTTP(ctx context.Context) {
+	e, err := w.p.Entry()
+	if err != nil {
+		return
+	}
+	n, err := e.node(w.name)
+	if err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askWait)
+	defer cancel()
+	if h, err := gateway.AskHealth(ctx, nil, n.Admin); err == nil && h.Node == w.name {
+		w.lacks = strings.Join(h.Reasons, ", ")
+	}
+}
+
+func (w *waiter) ended() error {
+	e, err := w.p.Entry()
+	if err != nil {
+		return err
+	}
+	n, err := e.node(w.name)
+	if err != nil || n.alive() {
+		return err
+	}
+	return e.lastError(w.name)
+}
+
+func (w *waiter) expired(ctx context.Context) error {
+	err := store.Expired(ctx, w.name+" to be ready")
+	err.Node, err.Try = w.name, "kvctl cluster logs "+w.name
+	if w.lacks != "" {
+		err.Msg += ": " + w.lacks
+	}
+	if down := w.p.down(); len(down) > 0 && 2*len(down) >= len(w.p.Nodes()) {
+		err.Try = "kvctl node restart " + strings.Join(down, " ") + "; a majority of the nodes must run"
+	}
+	return err
+}
+
+// down returns the nodes whose processes do not run.
+func (p *Procs) down() (names []string) {
+	e, err := p.Entry()
+	if err != nil {
+		return nil
+	}
+	for i := range e.Nodes {
+		if !e.Nodes[i].alive() {
+			names = append(names, e.Nodes[i].ID)
+		}
+	}
+	return names
+}
+
+// Destroy stops every node and deletes the cluster with its data.
+func (p *Procs) Destroy() error {
+	e, err := p.Entry()
+	if err != nil {
+		return err
+	}
+	if err := p.Close(); err != nil {
+		return err
+	}
+	for _, id := range append(e.ids(), append(e.Removed, certsDir)...) {
+		if err := os.RemoveAll(filepath.Join(e.Dir, id)); err != nil {
+			return fmt.Errorf("localcluster: %w", err)
+		}
+	}
+	if err := os.Remove(filepath.Join(e.Dir, entryFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("localcluster: %w", err)
+	}
+	_ = os.Remove(e.Dir) // fails if the directory has other files
+	return p.registry.forget(p.name)
+}

@@ -1,0 +1,306 @@
+package kvpb
+
+import (
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/wire"
+	"github.com/dialkv/dialkv/store"
+)
+
+// plainCodec is a message that is encoded and decoded without package proto if it is plain: a get or an
+// unconditional write of one key, or its successful answer, without a trace. The bytes are the same.
+type plainCodec interface {
+	// plainSize returns an upper bound of the encoded size, or false if the message is not plain.
+	plainSize() (int, bool)
+	appendPlain(b []byte) []byte
+	// parsePlain replaces the message, which then does not refer to b. If it returns false, b is not
+	// a plain message, and the message is undefined.
+	parsePlain(b []byte) bool
+}
+
+// plainOverhead is an upper bound of the bytes of all tags, lengths, numbers and names of constants in
+// a plain message.
+const plainOverhead = 320
+
+// Message is a proto.Message, a *ReadAnswer or a *WriteAnswer.
+type Message any
+
+// asPlain returns the codec of a plain message and its plainSize. It returns nil for other messages,
+// and for those that may exceed MaxMessage.
+func asPlain(m Message) (plainCodec, int) {
+	if p, ok := m.(plainCodec); ok {
+		if size, ok := p.plainSize(); ok && size+trailer <= MaxMessage {
+			return p, size
+		}
+	}
+	return nil, 0
+}
+
+func asProto(m Message) proto.Message {
+	switch m := m.(type) {
+	case *ReadAnswer:
+		return m.Response()
+	case *WriteAnswer:
+		return m.Response()
+	}
+	return m.(proto.Message)
+}
+
+func unmarshal(b []byte, m Message) (err error) {
+	if p, ok := m.(plainCodec); ok && p.parsePlain(b) {
+		return nil
+	}
+	switch m := m.(type) {
+	case *ReadAnswer:
+		r := new(ReadResponse)
+		err = proto.Unmarshal(b, r)
+		m.set(r)
+	case *WriteAnswer:
+		r := new(WriteResponse)
+		err = proto.Unmarshal(b, r)
+		m.set(r)
+	default:
+		err = proto.Unmarshal(b, m.(proto.Message))
+	}
+	return err
+}
+
+// textSize returns the total length of the texts, and whether all of them are UTF-8.
+func textSize(texts ...string) (size int, valid bool) {
+	for _, s := range texts {
+		if !utf8.ValidString(s) {
+			return 0, false
+		}
+		size += len(s)
+	}
+	return size, true
+}
+
+func (m *ReadRequest) plainSize() (int, bool) {
+	scan := m.Limit != 0 || m.Prefix != "" || m.To != "" || m.Reverse || m.KeysOnly || m.Count || m.Page != "" || m.Leases || m.WaitNs != 0
+	size, valid := textSize(m.Keyspace, m.Key, m.Level, m.Cluster, m.User)
+	return plainOverhead + size + len(m.Token), valid && !scan && !m.Siblings && m.Trace == nil && len(m.unknownFields) == 0
+}
+
+func (m *ReadRequest) appendPlain(b []byte) []byte {
+	b = wire.AppendBytes(b, 1, m.Keyspace)
+	b = wire.AppendUint(b, 2, m.KeyspaceId)
+	b = wire.AppendUint(b, 3, uint64(m.Shard))
+	b = wire.AppendBytes(b, 4, m.Key)
+	b = wire.AppendBytes(b, 5, m.Level)
+	b = wire.AppendBytes(b, 6, m.Token)
+	b = wire.AppendUint(b, 10, uint64(m.BoundNs))
+	b = wire.AppendBytes(b, 18, m.Cluster)
+	b = wire.AppendBytes(b, 19, m.User)
+	return wire.AppendUint(b, 21, uint64(m.SessionWaitNs))
+}
+
+func (m *ReadRequest) parsePlain(b []byte) bool {
+	r := wire.NewReader(b)
+	*m = ReadRequest{
+		Keyspace: r.Name(1), KeyspaceId: r.Uint(2), Shard: uint32(r.Uint(3)), Key: r.Text(4), Level: r.Name(5),
+		Token: r.Copy(6), BoundNs: int64(r.Uint(10)), Cluster: r.Name(18), User: r.Name(19),
+		SessionWaitNs: int64(r.Uint(21)),
+	}
+	return r.Done()
+}
+
+func (m *WriteRequest) plainSize() (int, bool) {
+	size, valid := textSize(m.Keyspace, m.Key, m.W, m.Field, m.Cluster, m.User)
+	size += plainOverhead + len(m.Value) + len(m.Token) + len(m.Context)
+	return size, valid && m.Condition == nil && m.Delta == 0 && m.Txn == nil && m.Trace == nil && len(m.unknownFields) == 0
+}
+
+func (m *WriteRequest) appendPlain(b []byte) []byte {
+	b = wire.AppendBytes(b, 1, m.Keyspace)
+	b = wire.AppendUint(b, 2, m.KeyspaceId)
+	b = wire.AppendUint(b, 3, uint64(m.Shard))
+	b = wire.AppendUint(b, 4, uint64(m.Op))
+	b = wire.AppendBytes(b, 5, m.Key)
+	b = wire.AppendBytes(b, 6, m.Value)
+	b = wire.AppendBytes(b, 8, m.Token)
+	b = wire.AppendBytes(b, 9, m.Context)
+	b = wire.AppendBool(b, 10, m.Blind)
+	b = wire.AppendBytes(b, 11, m.W)
+	b = wire.AppendUint(b, 12, m.Session)
+	b = wire.AppendUint(b, 13, m.Number)
+	b = wire.AppendUint(b, 14, m.Lowest)
+	b = wire.AppendBool(b, 15, m.Retry)
+	b = wire.AppendUint(b, 17, uint64(m.TtlNs))
+	b = wire.AppendUint(b, 18, m.Lease)
+	b = wire.AppendBytes(b, 24, m.Field)
+	b = wire.AppendBytes(b, 26, m.Cluster)
+	b = wire.AppendBytes(b, 27, m.User)
+	return wire.AppendUint(b, 28, uint64(m.SessionWaitNs))
+}
+
+func (m *WriteRequest) parsePlain(b []byte) bool {
+	r := wire.NewReader(b)
+	*m = WriteRequest{
+		Keyspace: r.Name(1), KeyspaceId: r.Uint(2), Shard: uint32(r.Uint(3)), Op: Op(r.Uint(4)), Key: r.Text(5),
+		Value: r.Copy(6), Token: r.Copy(8), Context: r.Copy(9), Blind: r.Bool(10), W: r.Name(11),
+		Session: r.Uint(12), Number: r.Uint(13), Lowest: r.Uint(14), Retry: r.Bool(15),
+		TtlNs: int64(r.Uint(17)), Lease: r.Uint(18), Field: r.Text(24), Cluster: r.Name(26), User: r.Name(27),
+		SessionWaitNs: int64(r.Uint(28)),
+	}
+	return r.Done()
+}
+
+func (a *ReadAnswer) plainSize() (int, bool) {
+	if a.Error != nil || len(a.Spans) > 0 || len(a.Items) > 1 || len(a.Leases) > 0 || a.Count != 0 || a.Next != "" {
+		return 0, false
+	}
+	var key string
+	var value []byte
+	if len(a.Items) == 1 {
+		item := &a.Items[0]
+		if len(item.Values) != 1 || len(item.Fields)+len(item.Siblings)+len(item.Remaining) > 0 {
+			return 0, false
+		}
+		key, value = item.Key, item.Values[0]
+	}
+	p := &a.Proof
+	size, valid := textSize(key, a.Mode, p.Node, p.Role, p.Vector, p.WaitedFor)
+	return plainOverhead + size + len(value) + len(a.Context) + len(a.Entry) + len(a.Deps) + len(a.KeyEntry), valid
+}
+
+func (a *ReadAnswer) appendPlain(b []byte) []byte {
+	if len(a.Items) == 1 {
+		b = appendItem(b, 1, &a.Items[0])
+	}
+	b = wire.AppendUint(b, 3, a.Revision)
+	b = wire.AppendBytes(b, 4, a.Context)
+	b = wire.AppendBytes(b, 5, a.Entry)
+	b = appendProof(b, 6, &a.Proof)
+	b = wire.AppendBytes(b, 8, a.Mode)
+	b = wire.AppendUint(b, 9, a.Group.Keyspace)
+	b = wire.AppendUint(b, 10, uint64(a.Group.Shard))
+	b = wire.AppendBytes(b, 14, a.Deps)
+	return wire.AppendBytes(b, 16, a.KeyEntry)
+}
+
+func (a *ReadAnswer) parsePlain(b []byte) bool {
+	r := wire.NewReader(b)
+	item := r.Bytes(1)
+	a.Page = store.Page{Revision: r.Uint(3), Context: r.Copy(4), Entry: r.Copy(5)}
+	proof := r.Bytes(6)
+	a.Envelope = Envelope{Mode: r.Name(8), Group: store.GroupID{Keyspace: r.Uint(9), Shard: uint32(r.Uint(10))}}
+	a.Deps, a.KeyEntry = r.Copy(14), r.Copy(16)
+	if !r.Done() || !parseProof(proof, &a.Proof) {
+		return false
+	}
+	if item == nil {
+		return true
+	}
+	a.Items = parseItem(item)
+	return a.Items != nil
+}
+
+func (a *WriteAnswer) plainSize() (int, bool) {
+	p := &a.Proof
+	size, valid := textSize(a.Mode, p.Node, p.Role, p.Vector, p.WaitedFor)
+	size += plainOverhead + len(a.Value) + len(a.Context) + len(a.Entry) + len(a.Deps)
+	return size, valid && a.Error == nil && len(a.Spans) == 0 && !a.Held && len(a.Steps) == 0
+}
+
+func (a *WriteAnswer) appendPlain(b []byte) []byte {
+	b = wire.AppendUint(b, 1, a.Revision)
+	b = wire.AppendUint(b, 2, a.Replaced)
+	b = wire.AppendBool(b, 3, a.Found)
+	b = wire.AppendBytes(b, 4, a.Value)
+	b = wire.AppendBytes(b, 5, a.Context)
+	b = wire.AppendUint(b, 6, uint64(uint32(a.Acked)))
+	b = wire.AppendUint(b, 7, uint64(uint32(a.Wanted)))
+	b = wire.AppendBytes(b, 8, a.Entry)
+	b = appendProof(b, 9, &a.Proof)
+	b = wire.AppendBytes(b, 11, a.Mode)
+	b = wire.AppendUint(b, 12, a.Group.Keyspace)
+	b = wire.AppendUint(b, 13, uint64(a.Group.Shard))
+	b = wire.AppendUint(b, 15, a.Lease)
+	b = wire.AppendUint(b, 16, uint64(a.TTL))
+	return wire.AppendBytes(b, 19, a.Deps)
+}
+
+func (a *WriteAnswer) parsePlain(b []byte) bool {
+	r := wire.NewReader(b)
+	a.Result = store.Result{
+		Revision: r.Uint(1), Replaced: r.Uint(2), Found: r.Bool(3), Value: r.Copy(4), Context: r.Copy(5),
+		Acked: int(uint32(r.Uint(6))), Wanted: int(uint32(r.Uint(7))), Entry: r.Copy(8),
+	}
+	proof := r.Bytes(9)
+	a.Envelope = Envelope{Mode: r.Name(11), Group: store.GroupID{Keyspace: r.Uint(12), Shard: uint32(r.Uint(13))}}
+	a.Lease, a.TTL, a.Deps = r.Uint(15), time.Duration(r.Uint(16)), r.Copy(19)
+	return r.Done() && parseProof(proof, &a.Proof)
+}
+
+// appendItem appends an item that has one value.
+func appendItem(b []byte, f wire.Field, item *store.Item) []byte {
+	b, start := wire.Begin(b, f)
+	b = wire.AppendBytes(b, 1, item.Key)
+	b = wire.AppendElement(b, 2, item.Values[0])
+	b = wire.AppendUint(b, 3, item.Revision)
+	b = wire.AppendUint(b, 5, item.Created)
+	b = wire.AppendUint(b, 6, item.Version)
+	b = wire.AppendUint(b, 7, item.Lease)
+	return wire.End(b, start)
+}
+
+// parseItem returns a list of one item that has one value, or nil if b is anything else.
+func parseItem(b []byte) []store.Item {
+	r := wire.NewReader(b)
+	one := new(struct { // allocated together
+		item  [1]store.Item
+		value [1][]byte
+	})
+	item := &one.item[0]
+	item.Key, one.value[0], item.Values = r.Text(1), r.Copy(2), one.value[:]
+	item.Revision, item.Created, item.Version, item.Lease = r.Uint(3), r.Uint(5), r.Uint(6), r.Uint(7)
+	if !r.Done() || one.value[0] == nil {
+		return nil
+	}
+	return one.item[:]
+}
+
+func appendProof(b []byte, f wire.Field, p *store.Proof) []byte {
+	b, start := wire.Begin(b, f)
+	b = wire.AppendBytes(b, 1, p.Node)
+	b = appendGroupName(b, 2, p.Group)
+	b = wire.AppendBytes(b, 3, p.Role)
+	b = wire.AppendUint(b, 4, p.Term)
+	b = wire.AppendBytes(b, 5, p.Vector)
+	b = wire.AppendBytes(b, 6, levelName(p.Asked))
+	b = wire.AppendBytes(b, 7, levelName(p.Served))
+	b = wire.AppendUint(b, 8, uint64(p.Waited))
+	b = wire.AppendBytes(b, 9, p.WaitedFor)
+	b = wire.AppendUint(b, 10, uint64(p.Staleness))
+	b = wire.AppendBool(b, 11, p.Fresh)
+	b = wire.AppendBool(b, 12, p.Degraded)
+	return wire.End(b, start)
+}
+
+// appendGroupName appends the result of groupName without allocating it.
+func appendGroupName(b []byte, f wire.Field, g store.GroupID) []byte {
+	if g == (store.GroupID{}) {
+		return b
+	}
+	b, start := wire.Begin(b, f)
+	b = append(strconv.AppendUint(b, g.Keyspace, 10), '/')
+	return wire.End(strconv.AppendUint(b, uint64(g.Shard), 10), start)
+}
+
+func parseProof(b []byte, p *store.Proof) bool {
+	r := wire.NewReader(b)
+	var errs [3]error
+	p.Node = r.Name(1)
+	p.Group, errs[0] = groupOf(r.Name(2))
+	p.Role, p.Term, p.Vector = r.Name(3), r.Uint(4), r.Name(5)
+	p.Asked, errs[1] = store.ParseLevel(r.Name(6))
+	p.Served, errs[2] = store.ParseLevel(r.Name(7))
+	p.Waited, p.WaitedFor = time.Duration(r.Uint(8)), r.Name(9)
+	p.Staleness, p.Fresh, p.Degraded = time.Duration(r.Uint(10)), r.Bool(11), r.Bool(12)
+	return r.Done() && errs == [3]error{}
+}

@@ -1,0 +1,97 @@
+package kvpb
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/wire/wiretest"
+	"github.com/dialkv/dialkv/store"
+)
+
+// fuzzPlain compares the plain codec of m with package proto. convert returns what m must be after it
+// has decoded a message of the type of usual.
+func fuzzPlain[P proto.Message](f *testing.F, m plainCodec, usual P, convert func(P) Message) {
+	b, err := proto.Marshal(usual)
+	if plain, _ := asPlain(convert(usual)); err != nil || plain == nil || !m.parsePlain(b) {
+		f.Fatalf("the usual message is not plain: %v", err)
+	}
+	wiretest.Fuzz(f, func(t testing.TB, b []byte) {
+		decoded := usual.ProtoReflect().New().Interface().(P)
+		input := bytes.Clone(b)
+		wantErr, err := proto.Unmarshal(b, decoded), unmarshal(input, m) // m still has the last message
+		clear(input)
+		if (err == nil) != (wantErr == nil) {
+			t.Fatalf("%x: error %v, want %v", b, err, wantErr)
+		}
+		if err != nil {
+			return
+		}
+		want := asProto(convert(decoded))
+		if got := asProto(m); !proto.Equal(got, want) {
+			t.Fatalf("%x is decoded as %v, want %v", b, got, want)
+		}
+		if size, plain := m.plainSize(); plain {
+			encoded, err := proto.Marshal(want)
+			if got := m.appendPlain(nil); err != nil || !bytes.Equal(got, encoded) || len(got) > size {
+				t.Fatalf("%v is encoded as %x, want %x and at most %d bytes: %v", want, got, encoded, size, err)
+			}
+		}
+	}, usual)
+}
+
+// longestProof has the largest numbers and the longest names, to test plainOverhead.
+var longestProof = ToProof(store.Proof{
+	Node: "n1", Group: store.GroupID{Keyspace: math.MaxUint64, Shard: math.MaxUint32}, Role: "leader", Term: math.MaxUint64,
+	Vector: "a:1", Asked: store.ReadYourWrites, Served: store.Monotonic, Waited: -1, WaitedFor: "commit", Staleness: -2, Fresh: true,
+})
+
+func FuzzReadRequest(f *testing.F) {
+	usual := &ReadRequest{Keyspace: "orders", KeyspaceId: 2, Key: "k", Level: "strong", Token: []byte("token"), Cluster: "c"}
+	fuzzPlain(f, new(ReadRequest), usual, func(r *ReadRequest) Message { return r })
+}
+
+func FuzzWriteRequest(f *testing.F) {
+	usual := &WriteRequest{Keyspace: "orders", Op: Op_OP_PUT, Key: "k", Value: []byte("v"), Session: 3, Number: 5, Lowest: 4, Cluster: "c"}
+	fuzzPlain(f, new(WriteRequest), usual, func(r *WriteRequest) Message { return r })
+}
+
+func FuzzReadAnswer(f *testing.F) {
+	item := &Item{Key: "k", Values: [][]byte{[]byte("v")}, Revision: 1 << 63, Created: 1<<63 + 1, Version: 1<<63 + 2, Lease: 1<<63 + 3}
+	usual := &ReadResponse{Items: []*Item{item}, Revision: 1<<63 + 4, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 1<<63 + 5}
+	fuzzPlain(f, new(ReadAnswer), usual, func(r *ReadResponse) Message {
+		a := new(ReadAnswer)
+		a.set(r)
+		return a
+	})
+}
+
+func FuzzWriteAnswer(f *testing.F) {
+	usual := &WriteResponse{Revision: 1 << 63, Replaced: 1<<63 + 1, Found: true, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 2}
+	fuzzPlain(f, new(WriteAnswer), usual, func(r *WriteResponse) Message {
+		a := new(WriteAnswer)
+		a.set(r)
+		return a
+	})
+}
+
+func TestKeyThatIsNotUTF8IsNotSent(t *testing.T) {
+	for _, m := range []Message{&ReadRequest{Key: "\xff"}, &WriteRequest{Key: "\xff"}} {
+		if _, err := Seal(ReadAsked, m); !errors.Is(err, store.Invalid) {
+			t.Errorf("%T: %v, want Invalid", m, err)
+		}
+	}
+}
+
+func TestAnswerWithAnUnknownLevelHasAnError(t *testing.T) {
+	var read ReadAnswer
+	var write WriteAnswer
+	read.set(&ReadResponse{Proof: &Proof{Served: "other"}})
+	write.set(&WriteResponse{Proof: &Proof{Served: "other"}})
+	if read.Error.GetCode() != string(store.Invalid) || write.Error.GetCode() != string(store.Unknown) {
+		t.Errorf("the read has %v, the write %v", read.Error, write.Error)
+	}
+}

@@ -1,0 +1,109 @@
+// Package logpb contains the messages that replicas store and send to each other. Those that every put
+// needs also have a codec without reflection, which leaves unusual messages to package proto.
+package logpb
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/wire"
+)
+
+// Append appends the encoding of m to b. It drops unknown fields of records, changes and answers. The
+// strings of m must be UTF-8.
+func Append(b []byte, m proto.Message) []byte {
+	switch m := m.(type) {
+	case *Record:
+		return m.append(b)
+	case *Change:
+		return m.append(b)
+	case *Answers:
+		for _, a := range m.Answers {
+			b = a.appendField(b, 1)
+		}
+		return b
+	}
+	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m)
+	if err != nil {
+		panic(err)
+	}
+	return b
+}
+
+func (m *Record) append(b []byte) []byte {
+	b = wire.AppendBytes(b, 1, m.Value)
+	b = wire.AppendUint(b, 2, m.CreateRevision)
+	b = wire.AppendUint(b, 3, m.ModifyRevision)
+	b = wire.AppendUint(b, 4, m.Version)
+	return wire.AppendUint(b, 5, m.Lease)
+}
+
+func (m *Change) append(b []byte) []byte {
+	for _, e := range m.Events {
+		var start int
+		b, start = wire.Begin(b, 1)
+		b = wire.AppendBytes(b, 1, e.Key)
+		b = wire.AppendBool(b, 2, e.Deleted)
+		b = wire.AppendBool(b, 3, e.Expired)
+		b = wire.AppendBytes(b, 4, e.Value)
+		b = wire.AppendUint(b, 5, e.Replaced)
+		b = wire.AppendUint(b, 6, e.Version)
+		b = wire.AppendUint(b, 7, e.Lease)
+		b = wire.End(b, start)
+	}
+	b = wire.AppendUint(b, 2, uint64(m.LeaderMs))
+	return wire.AppendUint(b, 3, m.Total)
+}
+
+func (m *Answer) appendField(b []byte, f wire.Field) []byte {
+	b, start := wire.Begin(b, f)
+	if m.Code != "" || m.Msg != "" || m.Held || len(m.Steps) > 0 {
+		return wire.End(Append(b, m), start)
+	}
+	b = wire.AppendUint(b, 1, m.Number)
+	b = wire.AppendUint(b, 3, m.Revision)
+	b = wire.AppendUint(b, 4, m.Replaced)
+	b = wire.AppendBool(b, 5, m.Found)
+	b = wire.AppendBytes(b, 6, m.Value)
+	b = wire.AppendUint(b, 8, m.Lease)
+	b = wire.AppendUint(b, 9, uint64(m.TtlMs))
+	b = wire.AppendUint(b, 12, m.Epoch)
+	return wire.End(b, start)
+}
+
+// Parse replaces the record by the one in b. The value is copied.
+func (m *Record) Parse(b []byte) error {
+	r := wire.NewReader(b)
+	*m = Record{Value: r.Copy(1), CreateRevision: r.Uint(2), ModifyRevision: r.Uint(3), Version: r.Uint(4), Lease: r.Uint(5)}
+	if r.Done() {
+		return nil
+	}
+	return proto.Unmarshal(b, m)
+}
+
+// Parse replaces the batch by the one in b. Values may refer to b.
+func (m *Batch) Parse(b []byte) error {
+	r := wire.NewReader(b)
+	*m = Batch{Version: uint32(r.Uint(1))}
+	for encoded := r.Bytes(2); encoded != nil; encoded = r.Bytes(2) {
+		c := new(Command)
+		if err := c.parse(encoded); err != nil {
+			return err
+		}
+		m.Commands = append(m.Commands, c)
+	}
+	m.LeaderMs, m.ElapsedMs, m.Term = int64(r.Uint(3)), int64(r.Uint(4)), r.Uint(5)
+	if r.Done() {
+		return nil
+	}
+	return proto.Unmarshal(b, m)
+}
+
+func (m *Command) parse(b []byte) error {
+	r := wire.NewReader(b)
+	m.Op, m.Key, m.Value = Command_Op(r.Uint(1)), r.Text(2), r.Bytes(3)
+	m.Session, m.Number, m.Lowest = r.Uint(7), r.Uint(8), r.Uint(9)
+	if r.Done() {
+		return nil
+	}
+	return proto.Unmarshal(b, m)
+}

@@ -1,0 +1,441 @@
+package multiplex
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/requestgroup"
+	"github.com/dialkv/dialkv/store"
+)
+
+// slowPenalty is how many quick requests the receiver leaves to other workers after one was slow.
+const slowPenalty = 64
+
+// Handler serves the requests of one stream.
+type Handler interface {
+	// Open decodes a request and returns who serves it. If that is Done, it also returns the
+	// answer. The goroutine that receives calls it, so it must not wait. After a panic the request
+	// is served Alone.
+	Open(r *Incoming) (Place, kvpb.Sealed)
+	// Serve returns the answer to a request.
+	Serve(r *Incoming) kvpb.Sealed
+	// Fail returns the answer to a request that was not served, or not to its end.
+	Fail(r *Incoming, err error) kvpb.Sealed
+	// Panicked reports a panic and returns the error of its request.
+	Panicked(ctx context.Context, value any) error
+}
+
+// Place is who serves a request.
+type Place int
+
+const (
+	Alone    Place = iota // a worker of its own
+	Together              // a worker that serves all such requests of a message
+	Quick                 // the goroutine that receives, because it takes microseconds
+	Done                  // nobody: it has been answered
+)
+
+// Incoming is a request that a server has received.
+type Incoming struct {
+	Context *deadline.Context
+	Frame   kvpb.Frame
+	Message any // set by Open for Serve, or nil
+	answer  message
+	slot    bool
+}
+
+// server serves the requests of one stream. Its receiver is a worker, too.
+type server struct {
+	outbox
+	handler  Handler
+	ctx      context.Context  // of the stream
+	received chan error       // gets the error that ended the receiving
+	groups   chan []*Incoming // to idle workers
+	slots    chan struct{}    // one for each request that the receiver does not serve itself
+	done     chan struct{}    // closed when idle workers may end
+	idle     atomic.Int32     // idle workers
+	workers  sync.WaitGroup
+	penalty  int // quick requests that the receiver still leaves to others; only used by the receiver
+
+	inProgress map[uint64]*deadline.Context // by request ID, for those with a slot; guarded by mu
+}
+
+// Serve serves the requests of a stream, at most limit at a time, and sends the answers as they are
+// done. It ends when receiving fails, and returns why. After io.EOF all requests are still answered;
+// after other errors their contexts end. Serve returns when all of them have been served.
+//
+// Answers that wait to be sent count in the account, which may be nil.
+func Serve(ctx context.Context, t Transport, h Handler, limit int, account *budget.Account) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s := &server{
+		outbox: outbox{transport: t, account: account}, handler: h, ctx: ctx, inProgress: make(map[uint64]*deadline.Context),
+		slots: make(chan struct{}, limit), groups: make(chan []*Incoming), received: make(chan error, 1), done: make(chan struct{}),
+	}
+	s.start(&worker{next: s.receive, receives: true})
+	err := <-s.received
+	if !errors.Is(err, io.EOF) {
+		cancel()
+	}
+	close(s.done)
+	s.workers.Wait()
+	s.leaveBudget()
+	return err
+}
+
+// receive receives the next message and hands its requests on. Quick ones it adds to the queue of
+// the worker.
+func (s *server) receive(w *worker) bool {
+	err := s.awaitRoom(s.ctx)
+	if err == nil {
+		err = s.transport.Receive(&w.in)
+	}
+	if err == nil {
+		err = s.dispatch(w, w.in)
+	}
+	if err != nil {
+		s.received <- err
+	}
+	return err == nil
+}
+
+func (s *server) dispatch(w *worker, in kvpb.Frames) error {
+	if in.Batches && !s.batches.Load() {
+		s.batches.Store(true)
+	}
+	ctx := s.ctx
+	if len(in.List) > 1 {
+		ctx = requestgroup.With(ctx)
+	}
+	now := time.Now()
+	var together []*Incoming
+	defer func() { s.serve(together) }()
+	for _, f := range in.List {
+		if f.Kind == kvpb.Cancelled {
+			s.cancel(f.ID)
+			f.Free()
+			continue
+		}
+		r := newIncoming(ctx, f, now)
+		place := s.open(r)
+		switch {
+		case place == Done:
+			w.answers = append(w.answers, &r.answer)
+			r.Context.Free()
+			continue
+		case place == Quick && s.receiverServes():
+			w.queue = append(w.queue, r)
+			continue
+		}
+		if len(s.slots) == cap(s.slots) {
+			w.answers = s.send(false, w.answers)
+			s.serve(together) // or their slots would never be free again
+			together = nil
+		}
+		if err := s.admit(r); err != nil {
+			return err
+		}
+		if place == Alone {
+			s.serve([]*Incoming{r})
+		} else {
+			together = append(together, r)
+		}
+	}
+	w.answers = s.send(false, w.answers) // what needed no waiting, such as a call that a strong read waits for
+	return nil
+}
+
+// newIncoming starts the clock of a request. Its deadline is a little before the caller's, so that
+// the answer arrives in time.
+func newIncoming(ctx context.Context, f kvpb.Frame, now time.Time) *Incoming {
+	var at time.Time
+	if f.Timeout > 0 {
+		at = now.Add(kvpb.AnswerWithin(f.Timeout))
+	}
+	return &Incoming{Context: deadline.With(ctx, at), Frame: f}
+}
+
+func (s *server) open(r *Incoming) (place Place) {
+	defer func() {
+		if value := recover(); value != nil {
+			_ = s.handler.Panicked(r.Context, value) // the worker answers
+			place = Alone
+		}
+		r.answer.ID = r.Frame.ID
+	}()
+	place, r.answer.Sealed = s.handler.Open(r)
+	return place
+}
+
+// receiverServes reports whether the receiver serves a quick request itself.
+func (s *server) receiverServes() bool {
+	if s.full() != nil {
+		return false
+	}
+	if s.penalty > 0 {
+		s.penalty--
+		return false
+	}
+	return true
+}
+
+// admit waits for a slot, and keeps the context of the request in case it is cancelled. Two requests
+// in progress with the same ID could not be told apart, so the second one ends the stream.
+func (s *server) admit(r *Incoming) error {
+	select {
+	case s.slots <- struct{}{}:
+	case <-s.ctx.Done():
+		r.Frame.Free()
+		return context.Cause(s.ctx)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.inProgress[r.Frame.ID] != nil {
+		<-s.slots
+		r.Frame.Free()
+		return &store.Error{
+			Code: store.Invalid,
+			Msg:  fmt.Sprintf("request %d is still in progress; a stream's requests have numbers of their own", r.Frame.ID),
+		}
+	}
+	s.inProgress[r.Frame.ID] = r.Context
+	r.slot = true
+	return nil
+}
+
+// cancel ends the context of a request, if it is still in progress.
+func (s *server) cancel(id uint64) {
+	s.mu.Lock()
+	ctx := s.inProgress[id]
+	delete(s.inProgress, id)
+	s.mu.Unlock()
+	if ctx != nil {
+		ctx.End()
+	}
+}
+
+// finish must be called when a request was answered.
+func (s *server) finish(r *Incoming) {
+	r.Context.Free()
+	if !r.slot {
+		return
+	}
+	s.mu.Lock()
+	if s.inProgress[r.Frame.ID] == r.Context { // after a cancel the ID may have been used again
+		delete(s.inProgress, r.Frame.ID)
+	}
+	s.mu.Unlock()
+	<-s.slots
+}
+
+// answer serves a request. A panic ends that request and no other.
+func (s *server) answer(r *Incoming) {
+	defer func() {
+		if value := recover(); value != nil {
+			r.answer.Sealed = s.handler.Fail(r, s.handler.Panicked(r.Context, value))
+		}
+		r.Frame.Free()
+		r.answer.ID = r.Frame.ID
+	}()
+	if err := s.awaitRoom(r.Context); err != nil {
+		r.answer.Sealed = s.handler.Fail(r, err)
+		return
+	}
+	r.answer.Sealed = s.handler.Serve(r)
+	if r.answer.Len() > minUnsent && !s.reserve(&r.answer) {
+		r.answer.Free()
+		r.answer.Sealed = s.handler.Fail(r, errDropped(r.Frame.Kind))
+	}
+}
+
+// errDropped returns the error in place of an answer for which there is no memory.
+func errDropped(request kvpb.Kind) error {
+	if request == kvpb.ReadAsked {
+		return budget.Refused()
+	}
+	return budget.Dropped()
+}
+
+// awaitRoom waits until the unsent answers are within their limit.
+func (s *server) awaitRoom(ctx context.Context) error {
+	for {
+		wait := s.full()
+		if wait == nil {
+			return nil
+		}
+		select {
+		case <-wait:
+		case <-ctx.Done():
+			return store.Expired(ctx, "earlier answers to be taken")
+		}
+	}
+}
+
+const (
+	// maxIdle is how many idle workers a stream keeps. A new goroutine is cheap, but for its
+	// stack, which has to grow during each request.
+	maxIdle = 64
+	// maxDelay is how long a request may delay others of the same worker.
+	maxDelay = 2 * time.Millisecond
+)
+
+// worker serves requests one after the other and sends their answers together. When a request
+// takes long, because it waits for a disk or for other nodes, another goroutine becomes the
+// worker, and the queued requests get workers of their own.
+type worker struct {
+	server *server
+	// next waits for more requests and queues them. It returns false when the worker ends.
+	next     func(w *worker) bool
+	receives bool // next receives from the stream
+	queue    []*Incoming
+	answers  []*message  // not sent yet
+	in       kvpb.Frames // of the receiver
+
+	started  uint64        // requests
+	current  atomic.Uint64 // started, while one is in progress; 0 once it is done or another goroutine is the worker
+	timer    *time.Timer   // calls checkProgress
+	timerSet atomic.Bool
+	checked  atomic.Uint64 // current at the last check
+}
+
+func (s *server) start(w *worker) {
+	w.server = s
+	w.timer = time.AfterFunc(time.Hour, w.checkProgress)
+	w.timer.Stop()
+	s.workers.Go(w.run)
+}
+
+// serve hands requests to an idle worker, or to a new one.
+func (s *server) serve(group []*Incoming) {
+	if len(group) == 0 {
+		return
+	}
+	select {
+	case s.groups <- group:
+	default:
+		s.start(&worker{next: (*worker).awaitGroup, queue: group})
+	}
+}
+
+func (w *worker) awaitGroup() bool {
+	s := w.server
+	defer s.idle.Add(-1)
+	if s.idle.Add(1) > maxIdle {
+		return false
+	}
+	select {
+	case w.queue = <-s.groups:
+		return true
+	case <-s.done:
+		return false
+	}
+}
+
+func (w *worker) run() {
+	for {
+		for len(w.queue) > 0 {
+			if n := len(w.answers); n > 0 && w.answers[n-1].Len() > minUnsent/16 {
+				w.answers = w.server.send(false, w.answers) // only answers in the outbox count toward its limit
+			}
+			r := w.queue[0]
+			w.queue = w.queue[1:]
+			n := w.begin()
+			w.server.answer(r)
+			if !w.end(n, r) {
+				return
+			}
+		}
+		w.answers = w.server.send(!w.receives, w.answers)
+		if !w.next(w) {
+			w.timer.Stop()
+			return
+		}
+	}
+}
+
+// begin returns the number of the request that the worker serves next. From here on another goroutine
+// may become the worker.
+func (w *worker) begin() uint64 {
+	delays := len(w.queue) > 0 || len(w.answers) > 0 || w.receives
+	w.started++
+	n := w.started
+	w.current.Store(n)
+	if delays {
+		w.setTimer()
+	}
+	return n
+}
+
+// end takes the answer to request n. It returns false if another goroutine has become the worker.
+func (w *worker) end(n uint64, r *Incoming) bool {
+	isWorker := w.current.CompareAndSwap(n, 0)
+	if isWorker {
+		w.answers = append(w.answers, &r.answer)
+	} else {
+		w.server.send(true, []*message{&r.answer})
+	}
+	w.server.finish(r)
+	return isWorker
+}
+
+// send sends answers, unless another worker does it, and returns the empty list. If yield is set, it
+// first lets others add the answers that they have by now: a log entry has many writes.
+func (s *server) send(yield bool, answers []*message) []*message {
+	if len(answers) == 0 {
+		return answers
+	}
+	s.mu.Lock()
+	mine := s.push(answers...)
+	s.mu.Unlock()
+	clear(answers)
+	if mine && yield {
+		runtime.Gosched()
+	}
+	for mine && s.sendBatch() {
+	}
+	return answers[:0]
+}
+
+func (w *worker) setTimer() {
+	if !w.timerSet.Load() && !w.timerSet.Swap(true) {
+		w.timer.Reset(maxDelay)
+	}
+}
+
+// checkProgress starts another goroutine as the worker if the same request has been in progress
+// since the last check.
+func (w *worker) checkProgress() {
+	w.timerSet.Store(false) // before current is read, because serve sets the timer after changing it
+	n := w.current.Load()
+	if n == 0 {
+		return
+	}
+	if w.checked.Swap(n) != n || !w.current.CompareAndSwap(n, 0) {
+		w.setTimer()
+		return
+	}
+	w.server.workers.Go(w.takeOver)
+}
+
+// takeOver continues as the worker in place of a goroutine whose request takes long.
+func (w *worker) takeOver() {
+	delayed := w.queue
+	w.queue = nil
+	w.answers = w.server.send(true, w.answers)
+	for _, r := range delayed {
+		w.server.serve([]*Incoming{r})
+	}
+	if w.receives {
+		w.server.penalty = slowPenalty
+	}
+	w.run()
+}

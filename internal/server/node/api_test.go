@@ -1,0 +1,128 @@
+package node_test
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/frontend/httpapi/httpapitest"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node"
+)
+
+// askAPI sends a request to the HTTP API of a node, with a token unless that is empty.
+func askAPI(t *testing.T, n *node.Node, token, method, path string) (int, string) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.APIAddr()+"/v1"+path, strings.NewReader("v"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	resp, err := httpapitest.Transport(t, http.DefaultTransport).RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, string(body)
+}
+
+func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
+	p := startPageNode(t)
+	ctx, root := t.Context(), p.as("root", false)
+	_, err := root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
+	must(t, err)
+	for _, name := range []string{"root", "alice"} {
+		_, err = root.SetUser(ctx, &kvpb.SetUserRequest{Name: name})
+		must(t, err)
+	}
+	_, err = root.Grant(ctx, &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "orders", Prefix: "eu/", Rights: []string{"read", "write"}}})
+	must(t, err)
+	token, err := root.AddToken(ctx, &kvpb.AddTokenRequest{User: "alice"})
+	must(t, err)
+	alice := token.GetSecret()
+	for _, c := range []struct {
+		token, method, path string
+		status              int
+		says                string
+	}{
+		{alice, "PUT", "/keyspaces/orders/keys/eu/1", 200, `"revision"`},
+		{alice, "GET", "/keyspaces/orders/keys/eu/1", 200, `"value":"v"`},
+		{alice, "GET", "/keyspaces/orders/keys?prefix=eu/", 200, `"key":"eu/1"`},
+		{alice, "PUT", "/keyspaces/orders/keys/us/1", 403, "alice has no right to write"},
+		{alice, "GET", "/keyspaces/orders/keys", 403, "alice has no right to read"},
+		{alice, "GET", "/keyspaces/orders/watch", 403, "alice has no right to read"},
+		{"", "GET", "/keyspaces/orders/keys/eu/1", 401, "Unauthenticated"},
+		{alice + "x", "GET", "/keyspaces/orders/keys/eu/1", 401, "Unauthenticated"},
+	} {
+		if status, body := askAPI(t, p.Node, c.token, c.method, c.path); status != c.status || !strings.Contains(body, c.says) || strings.Contains(body, alice) {
+			t.Errorf("%s %s is answered %d %s", c.method, c.path, status, body)
+		}
+	}
+	_, err = root.RevokeToken(ctx, &kvpb.RevokeTokenRequest{User: "alice", Id: token.GetId()})
+	must(t, err)
+	if status, body := askAPI(t, p.Node, alice, "GET", "/keyspaces"); status != 401 {
+		t.Errorf("a revoked token is answered %d %s", status, body)
+	}
+}
+
+// A watch ends when its token is revoked, and when its user may not read the keys any more.
+func TestAPIWatchesEndWithTheirRights(t *testing.T) {
+	p := startPageNode(t)
+	ctx, root := t.Context(), p.as("root", false)
+	_, err := root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
+	must(t, err)
+	for _, name := range []string{"root", "alice", "bob"} {
+		_, err = root.SetUser(ctx, &kvpb.SetUserRequest{Name: name})
+		must(t, err)
+	}
+	streams := make(map[string]*bufio.Reader)
+	tokens := make(map[string]string)
+	for _, name := range []string{"alice", "bob"} {
+		_, err = root.Grant(ctx, &kvpb.GrantRequest{Role: name, Range: &kvpb.KeyRange{Keyspace: "orders", Rights: []string{"read"}}})
+		must(t, err)
+		token, err := root.AddToken(ctx, &kvpb.AddTokenRequest{User: name})
+		must(t, err)
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.APIAddr()+"/v1/keyspaces/orders/watch", nil)
+		must(t, err)
+		r.Header.Set("Authorization", "Bearer "+token.GetSecret())
+		resp, err := http.DefaultClient.Do(r)
+		must(t, err)
+		defer resp.Body.Close()
+		streams[name], tokens[name] = bufio.NewReader(resp.Body), token.GetId()
+		if line, err := streams[name].ReadString('\n'); err != nil || !strings.HasPrefix(line, "id: ") {
+			t.Fatalf("the watch of %s begins with %q, %v", name, line, err)
+		}
+	}
+	_, err = root.RevokeToken(ctx, &kvpb.RevokeTokenRequest{User: "alice", Id: tokens["alice"]})
+	must(t, err)
+	_, err = root.Grant(ctx, &kvpb.GrantRequest{Role: "bob", Range: &kvpb.KeyRange{Keyspace: "orders"}})
+	must(t, err)
+	for name, want := range map[string]string{"alice": `"code":"Unauthenticated"`, "bob": `"code":"Denied"`} {
+		rest, err := io.ReadAll(streams[name])
+		if !strings.Contains(string(rest), "event: problem\ndata: {") || !strings.Contains(string(rest), want) || err != nil {
+			t.Errorf("the watch of %s ends with %s, %v", name, rest, err)
+		}
+	}
+}
+
+func TestAPIIsUnavailableUntilTheNodeHasJoined(t *testing.T) {
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer silent.Close()
+	cfg := onDisk(t, "n2", t.TempDir())
+	cfg.Network.API, cfg.Join = "127.0.0.1:0", []string{silent.Addr().String()}
+	n, stop := run(t, cfg)
+	if status, body := askAPI(t, n, "", "GET", "/keyspaces"); status != 503 || !strings.Contains(body, "belongs to no cluster yet") {
+		t.Errorf("the API is answered %d %s", status, body)
+	}
+	must(t, stop())
+}

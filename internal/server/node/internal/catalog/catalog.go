@@ -1,0 +1,262 @@
+// Package catalog provides typed access to the system keyspace that describes a cluster: its nodes,
+// its keyspaces, and which nodes hold which group.
+//
+// A node reads the catalog from its own replica and follows its changes. A node that is cut off
+// continues with its last copy. Changes go to the catalog's majority through a [Store]. So a
+// failure of the catalog stops changes of the cluster, and never reads and writes of data.
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Keys of the catalog's records.
+const (
+	nodePrefix     = "node/"
+	keyspacePrefix = "keyspace/"
+	closedPrefix   = "closed/"
+	userPrefix     = "user/"
+	rolePrefix     = "role/"
+	floorPrefix    = "seen/"
+	readerPrefix   = "floor-reader/"
+	nextIDKey      = "next-keyspace-id"
+	gossipKey      = "gossip-keys"
+)
+
+// Local is this node's replica of the catalog's group.
+type Local interface {
+	Read(ctx context.Context, q store.Query) (store.Page, error)
+	// Changed returns the revision once it is above since.
+	Changed(ctx context.Context, since uint64) (uint64, error)
+	// ChangesAfter returns the changes after the state that the entry names, and the entry of the
+	// current state. It may return Compacted instead.
+	ChangesAfter(ctx context.Context, e store.Entry) ([]store.Change, store.Entry, error)
+	Status() store.Status
+}
+
+// Store reads and writes the catalog through its majority. For an absent key Get returns nil and
+// revision 0. If a condition does not hold, the error is Conflict.
+type Store interface {
+	Get(ctx context.Context, key string) (value []byte, revision uint64, err error)
+	Put(ctx context.Context, key string, value []byte, cond store.Condition) error
+	Delete(ctx context.Context, key string, revision uint64) error
+	// Write writes in a session of its own, so that the command has no dependencies.
+	Write(ctx context.Context, c store.Command) (store.Result, error)
+}
+
+// Catalog is safe for concurrent use.
+type Catalog struct {
+	local  Local
+	remote Store
+	view   atomic.Pointer[view]
+}
+
+// view is one state of the catalog.
+type view struct {
+	shard.Topology
+	removed []string // names of the nodes that are out
+	closed  map[store.GroupID][]Closure
+	users   []auth.User
+	roles   []auth.Role
+	access  *auth.Table // of users and roles
+	gossip  GossipKeys
+	readers []string // nodes whose release knows the floor
+	floor   *Floor
+	next    chan struct{} // closed when there is a newer view that differs in more than the floor
+}
+
+// New returns a catalog over the node's own replica. Follow fills it.
+func New(local Local, remote Store) *Catalog {
+	c := &Catalog{local: local, remote: remote}
+	c.view.Store(&view{next: make(chan struct{}), access: auth.NewTable(nil, nil), floor: newFloor(nil, nil, token.Deps{})})
+	return c
+}
+
+// Follow keeps the view up to date with the local replica until ctx ends.
+func (c *Catalog) Follow(ctx context.Context) error {
+	for {
+		if _, err := c.local.Changed(ctx, c.view.Load().Revision); err != nil {
+			if ctx.Err() != nil || errors.Is(err, store.Unavailable) {
+				return nil
+			}
+			return err
+		}
+		next, err := c.advance(ctx)
+		if errors.Is(err, store.Compacted) {
+			continue // the view that the first page began is gone
+		}
+		if err != nil {
+			if ctx.Err() != nil || errors.Is(err, store.Unavailable) {
+				return nil
+			}
+			return err
+		}
+		old := c.view.Swap(next)
+		if close(old.floor.next); old.next != next.next {
+			close(old.next)
+		}
+	}
+}
+
+// advance returns the current view. It reads the whole catalog only if more than the floor has changed.
+func (c *Catalog) advance(ctx context.Context) (*view, error) {
+	v := *c.view.Load()
+	if v.Revision == 0 {
+		return c.load(ctx)
+	}
+	changes, current, err := c.local.ChangesAfter(ctx, v.floor.state())
+	if err != nil || slices.ContainsFunc(changes, changesMoreThanFloor) {
+		return c.load(ctx)
+	}
+	if v.floor, err = v.floor.apply(changes, current); err != nil {
+		return nil, err
+	}
+	v.Revision = v.floor.at.N
+	return &v, nil
+}
+
+func (c *Catalog) load(ctx context.Context) (*view, error) {
+	v := &view{next: make(chan struct{}), closed: make(map[store.GroupID][]Closure), floor: new(Floor)}
+	var state store.Entry
+	for from, more, first := "", true, true; more; first = false {
+		page, err := c.local.Read(ctx, store.Query{Page: from, Level: store.Eventual, Limit: store.MaxPage})
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range page.Items {
+			if err := v.add(item); err != nil {
+				return nil, fmt.Errorf("catalog: %s: %w", item.Key, err)
+			}
+		}
+		if first {
+			v.Revision, state = page.Revision, page.Entry // what changed since is looked at again
+		}
+		from, more = page.Next, page.Next != ""
+	}
+	v.access = auth.NewTable(v.users, v.roles)
+	slices.SortFunc(v.floor.records, func(a, b floorRecord) int { return cmp.Compare(a.created, b.created) })
+	v.floor = newFloor(state, v.floor.records, joinRecords(v.floor.records))
+	return v, nil
+}
+
+func (v *view) add(item store.Item) error {
+	switch {
+	case item.Key == gossipKey:
+		g, err := decodeGossip(item.Values[0])
+		v.gossip = g
+		return err
+	case strings.HasPrefix(item.Key, nodePrefix):
+		n, err := decodeNode(item.Values[0])
+		if n.State == shard.Removed {
+			v.removed = append(v.removed, n.Name)
+		} else {
+			v.Nodes = append(v.Nodes, n)
+		}
+		return err
+	case strings.HasPrefix(item.Key, keyspacePrefix):
+		k, err := decodeKeyspace(item.Values[0])
+		v.Keyspaces = append(v.Keyspaces, k)
+		return err
+	case strings.HasPrefix(item.Key, closedPrefix): // in the order of keys, which is that of numbers
+		c, err := decodeClosure(item)
+		v.closed[c.Group] = append(v.closed[c.Group], c)
+		return err
+	case strings.HasPrefix(item.Key, floorPrefix):
+		deps, err := token.DecodeParts(item.Values[0])
+		v.floor.records = append(v.floor.records, floorRecord{item.Key, item.Created, item.Revision, len(item.Values[0]), deps})
+		return err
+	case strings.HasPrefix(item.Key, readerPrefix):
+		v.readers = append(v.readers, strings.TrimPrefix(item.Key, readerPrefix))
+	case strings.HasPrefix(item.Key, userPrefix):
+		u, err := decodeUser(item.Values[0])
+		v.users = append(v.users, u)
+		return err
+	case strings.HasPrefix(item.Key, rolePrefix):
+		r, err := decodeRole(item.Values[0])
+		v.roles = append(v.roles, r)
+		return err
+	}
+	return nil
+}
+
+// Topology returns the nodes, keyspaces and revision that this node knows. The caller adds the name
+// of the node. The result is shared and must not be changed.
+func (c *Catalog) Topology() shard.Topology { return c.view.Load().Topology }
+
+// Removed reports whether the node was removed from the cluster.
+func (c *Catalog) Removed(node string) bool { return slices.Contains(c.view.Load().removed, node) }
+
+// Recorded returns how many nodes the cluster has had, including removed ones.
+func (c *Catalog) Recorded() int {
+	v := c.view.Load()
+	return len(v.Nodes) + len(v.removed)
+}
+
+// members returns the names of the nodes that stay in the cluster.
+func members(nodes []shard.Node) []string {
+	list := make([]string, 0, len(nodes))
+	for _, n := range nodes {
+		if n.State == shard.Member {
+			list = append(list, n.Name)
+		}
+	}
+	return list
+}
+
+// Next returns a channel that is closed at the next change of the catalog. Changes of the floor do not
+// close it, although they raise the revision: see Floor.Next.
+func (c *Catalog) Next() <-chan struct{} { return c.view.Load().next }
+
+// Keyspace returns a keyspace by its ID or, if that is 0, by its name. If the local copy does not
+// have it, the majority is asked, because only that can say that it does not exist. For an unknown
+// ID without a name the error is Unavailable.
+func (c *Catalog) Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error) {
+	t := c.Topology()
+	k, ok := t.KeyspaceByID(id)
+	if id == 0 {
+		k, ok = t.Keyspace(name)
+	}
+	if ok {
+		return k, nil
+	}
+	if name == "" {
+		return shard.Keyspace{}, cannotAsk(fmt.Sprintf("with id %d", id), nil)
+	}
+	b, _, err := c.remote.Get(ctx, keyspacePrefix+name)
+	switch {
+	case err != nil:
+		return shard.Keyspace{}, cannotAsk(name, err)
+	case b == nil:
+		return shard.Keyspace{}, noSuch(name)
+	}
+	k, err = decodeKeyspace(b)
+	if err == nil && id != 0 && k.ID != id {
+		return shard.Keyspace{}, noSuch(fmt.Sprintf("%s with id %d", name, id))
+	}
+	return k, err
+}
+
+func noSuch(name string) error {
+	return &store.Error{
+		Code: store.NoSuchKeyspace, Keyspace: name, Msg: "there is no keyspace " + name,
+		Try: "kvctl keyspace list, or kvctl keyspace create " + name + " --mode cp",
+	}
+}
+
+func cannotAsk(name string, cause error) error {
+	return &store.Error{
+		Code: store.Unavailable, Keyspace: name, Cause: cause,
+		Msg: "this node does not know the keyspace " + name + " and cannot ask the catalog's majority",
+	}
+}

@@ -1,0 +1,106 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// AddNode records a node, or checks that the existing record is of this node and updates its
+// addresses. A node with the same name and another disk is refused, because it may have forgotten a
+// vote or an acknowledged write. So is a node that was removed.
+func (c *Catalog) AddNode(ctx context.Context, n shard.Node) error {
+	if err := store.CheckName("node", n.Name); err != nil {
+		return err
+	}
+	known, revision, err := c.node(ctx, n.Name)
+	if err != nil {
+		return err
+	}
+	if revision == 0 {
+		return c.putNode(ctx, n, store.Condition{Kind: store.IfAbsent})
+	}
+	n.State = known.State
+	switch {
+	case known.State == shard.Removed && known.Disk == n.Disk:
+		return removed(n.Name)
+	case known.State == shard.Removed:
+		return &store.Error{
+			Code: store.AlreadyExists, Node: n.Name,
+			Msg: "the cluster had a node " + n.Name + " that was removed, and a name is not used again",
+			Try: "join under a name that was never used",
+		}
+	case known.Disk != n.Disk:
+		return &store.Error{
+			Code: store.AlreadyExists, Node: n.Name,
+			Msg: fmt.Sprintf("the cluster has a node %s with another data directory (disk %x, not %x)", n.Name, known.Disk, n.Disk),
+			Try: fmt.Sprintf("start with the old directory, or join under a name that was never used; if the old directory is lost, kvctl cluster remove %s --dead", n.Name),
+		}
+	case known == n:
+		return nil
+	}
+	return c.putNode(ctx, n, store.Condition{Kind: store.IfRevision, Revision: revision})
+}
+
+// removed returns the error for a node that was removed from the cluster.
+func removed(name string) error {
+	return &store.Error{
+		Code: store.Denied, Node: name,
+		Msg: "the node " + name + " was removed from the cluster, which went on without it",
+		Try: "join with an empty --data directory and a --id that was never used",
+	}
+}
+
+// Refused returns an error if the node was removed.
+func (c *Catalog) Refused(name string) error {
+	if c.Removed(name) {
+		return removed(name)
+	}
+	return nil
+}
+
+// node reads the record of a node from the majority. Without a record the revision is 0.
+func (c *Catalog) node(ctx context.Context, name string) (shard.Node, uint64, error) {
+	b, revision, err := c.remote.Get(ctx, nodePrefix+name)
+	if err != nil || b == nil {
+		return shard.Node{}, 0, err
+	}
+	n, err := decodeNode(b)
+	return n, revision, err
+}
+
+func (c *Catalog) putNode(ctx context.Context, n shard.Node, cond store.Condition) error {
+	value, err := encodeNode(n)
+	if err != nil {
+		return err
+	}
+	return retryable(c.remote.Put(ctx, nodePrefix+n.Name, value, cond))
+}
+
+// retryable converts the Conflict of a record that changed between the read and the write to an
+// error after which the caller tries again.
+func retryable(err error) error {
+	if errors.Is(err, store.Conflict) {
+		return &store.Error{Code: store.Unavailable, Msg: "the node's record changed at the same moment", Cause: err}
+	}
+	return err
+}
+
+// SetState changes the state of a node, in the order member, leaving, dead, removed. It never
+// changes it back.
+func (c *Catalog) SetState(ctx context.Context, name string, state shard.State) error {
+	n, revision, err := c.node(ctx, name)
+	switch {
+	case err != nil:
+		return err
+	case revision == 0:
+		return &store.Error{Code: store.Invalid, Node: name, Msg: "the cluster has no node " + name, Try: "kvctl node list"}
+	case n.State >= state:
+		return nil
+	}
+	n.State = state
+	return c.putNode(ctx, n, store.Condition{Kind: store.IfRevision, Revision: revision})
+}

@@ -1,0 +1,265 @@
+package node
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/observe/telemetry"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// A metric is a row in one of the tables below: its name, its help, and a function that reads its
+// value for each request of /metrics. To add one:
+//
+//  1. Count the event where it happens, in a field that the row can read: of rpc.Traffic, of
+//     cp.Figures, or of the type metrics if a hook reports it to the node. What the node has now, such
+//     as the number of its groups, needs no counter.
+//  2. Add the row.
+//  3. Add the line that TestThePageOfMetricsIsComplete then asks for to docs/reference.md.
+
+// nodeMetrics are the metrics of the node itself.
+var nodeMetrics = []telemetry.Row[*scrape]{
+	telemetry.Gauge("kv_node_not_ready_reasons", "How many reasons the node has not to be ready.",
+		func(s *scrape) int { return s.reasons }),
+	telemetry.Gauge("kv_node_draining", "1 if the node leads nothing any more, as it was told to.",
+		func(s *scrape) float64 { return truth(s.node.draining.Load()) }),
+	telemetry.Gauge("kv_node_certificate_remaining_seconds", "Time until the node's certificate or its CA ends; absent without certificates.",
+		func(s *scrape) float64 { left, ok := s.node.certLeft(); return ifKnown(left.Seconds(), ok) }),
+	telemetry.Gauge("kv_node_members", "Nodes that gossip counts as alive, with this one.",
+		func(s *scrape) int { return len(s.node.members.List()) }),
+	telemetry.Gauge("kv_node_fault_rules", "Rules in force that cut or slow this node's links on purpose.",
+		func(s *scrape) int { return len(s.node.endpoint.Rules().List()) }),
+	telemetry.Gauge("kv_node_groups", "Groups of which the node holds a replica, or shall hold one.",
+		func(s *scrape) int { return len(s.groups) }),
+	telemetry.Gauge("kv_node_groups_unlisted", "Groups that are left out of the metrics by group, because there are too many.",
+		func(s *scrape) int { return max(0, len(s.groups)-maxGroups) }),
+	telemetry.Gauge("kv_node_requests_in_flight", "Reads and writes that are being served.",
+		func(s *scrape) int64 { return s.node.traffic.Requests.Load() }),
+	telemetry.Gauge("kv_node_streams", "Streams by which clients send many requests.",
+		func(s *scrape) int64 { return s.node.traffic.Streams.Load() }),
+	telemetry.Gauge("kv_node_buffer_bytes", "Memory for large requests that arrive and for answers that clients have not read.",
+		func(s *scrape) int64 { return s.node.buffers.Used() }),
+	telemetry.Gauge("kv_node_watches", "Watches that are open.",
+		func(s *scrape) int64 { return s.node.traffic.Watches.Load() }),
+	telemetry.Gauge("kv_node_peer_streams", "Streams that other nodes have opened to replicas here.",
+		func(s *scrape) int64 { return s.node.traffic.PeerStreams.Load() }),
+	telemetry.Gauge("kv_node_connections", "Connections that are open, of clients and between nodes, either way.",
+		func(s *scrape) int { return s.node.endpoint.Connections() }),
+}
+
+// storageMetrics are the metrics of the node's storage, without the catalog's log in a bolt file.
+var storageMetrics = []telemetry.Row[*scrape]{
+	telemetry.Gauge("kv_node_disk_used_bytes", "Size of the storage's files.",
+		func(s *scrape) uint64 { return s.disk.Bytes }),
+	telemetry.Gauge("kv_node_disk_free_bytes", "What is left of the disk they are on; absent where nobody can say.",
+		func(s *scrape) float64 { return ifKnown(float64(s.disk.Disk.Free), s.disk.Disk.Total > 0) }),
+	telemetry.Gauge("kv_node_disk_size_bytes", "Size of that disk, without what is reserved for root.",
+		func(s *scrape) float64 { return ifKnown(float64(s.disk.Disk.Total), s.disk.Disk.Total > 0) }),
+	telemetry.Counter("kv_node_log_written_bytes_total", "Written to the storage's log.",
+		func(s *scrape) uint64 { return s.disk.Written }),
+	telemetry.Gauge("kv_node_memtable_bytes", "In memory, to be written to tables on disk.",
+		func(s *scrape) uint64 { return s.disk.MemTable }),
+	telemetry.Gauge("kv_node_memory_keyspaces_bytes", "What keyspaces with durability memory hold.",
+		func(s *scrape) uint64 { return s.memory.Bytes + s.memory.MemTable }),
+	telemetry.Counter("kv_node_cache_hits_total", "Blocks of tables that were found in the cache.",
+		func(s *scrape) uint64 { return s.disk.Hits }),
+	telemetry.Counter("kv_node_cache_misses_total", "Blocks of tables that had to be read.",
+		func(s *scrape) uint64 { return s.disk.Misses }),
+	telemetry.Gauge("kv_node_compaction_debt_bytes", "What is to be compacted, an estimate.",
+		func(s *scrape) uint64 { return s.disk.Debt }),
+	telemetry.Gauge("kv_node_level0_sublevels", "Layers of tables that are not compacted yet; writes are stopped at twelve.",
+		func(s *scrape) int { return s.disk.Sublevels }),
+	telemetry.Counter("kv_node_write_stalls_total", "How often writes were stopped until something was flushed or compacted.",
+		func(s *scrape) uint64 { return s.disk.Stalls }),
+}
+
+// cpMetrics are the metrics of each replica of a cp group.
+var cpMetrics = []telemetry.Row[cpGroup]{
+	telemetry.Gauge("kv_node_raft_leader", "1 if this replica leads its group.",
+		func(g cpGroup) float64 { return truth(g.Role == "leader") }, perGroup...),
+	telemetry.Gauge("kv_node_raft_leader_known", "1 if the replica knows a leader of its group.",
+		func(g cpGroup) float64 { return truth(g.Leader != "") }, perGroup...),
+	telemetry.Gauge("kv_node_raft_term", "The term the replica is at.",
+		func(g cpGroup) uint64 { return g.Term }, perGroup...),
+	telemetry.Gauge("kv_node_raft_last_index", "Index of the last entry in the replica's log.",
+		func(g cpGroup) uint64 { return g.Last }, perGroup...),
+	telemetry.Gauge("kv_node_raft_commit_index", "Index up to which the replica knows the log to be committed.",
+		func(g cpGroup) uint64 { return g.Commit }, perGroup...),
+	telemetry.Gauge("kv_node_raft_applied_index", "Index of the last entry in the replica's state.",
+		func(g cpGroup) uint64 { return g.Applied }, perGroup...),
+	telemetry.Gauge("kv_node_raft_last_contact_seconds", "How long ago a replica that does not lead heard its leader.",
+		func(g cpGroup) float64 { return ifKnown(g.Heard.Seconds(), g.Followed) }, perGroup...),
+	telemetry.Counter("kv_node_raft_entries_total", "Log entries that this replica proposed as leader.",
+		func(g cpGroup) uint64 { return g.Entries }, perGroup...),
+	telemetry.Counter("kv_node_raft_commands_total", "Commands in those entries.",
+		func(g cpGroup) uint64 { return g.Commands }, perGroup...),
+	telemetry.Gauge("kv_node_raft_queue_bytes", "Commands that wait to be proposed.",
+		func(g cpGroup) int64 { return g.Queued }, perGroup...),
+	telemetry.Counter("kv_node_read_index_rounds_total", "Read-index rounds that the replica ran.",
+		func(g cpGroup) uint64 { return g.Rounds }, perGroup...),
+	telemetry.Counter("kv_node_read_index_failed_total", "Of those, the ones that confirmed no leader.",
+		func(g cpGroup) uint64 { return g.Failed }, perGroup...),
+	telemetry.Counter("kv_node_read_index_reads_total", "Reads, and questions of other replicas, that those rounds served.",
+		func(g cpGroup) uint64 { return g.Reads }, perGroup...),
+}
+
+// apMetrics are the metrics of each replica of an ap group.
+var apMetrics = []telemetry.Row[apGroup]{
+	telemetry.Gauge("kv_node_ap_writes", "Writes that the replica has, with those that were superseded or lost since.",
+		func(g apGroup) uint64 { return g.Revision }, perGroup...),
+	telemetry.Gauge("kv_node_ap_staleness_seconds", "How old the replica's state is at most, by what all members have proved; absent while one was never heard.",
+		func(g apGroup) float64 { return ifKnown(g.Age.Seconds(), g.Proved) }, perGroup...),
+	telemetry.Gauge("kv_node_ap_actors", "Actors that the replica's vector names: lives of replicas that took writes.",
+		func(g apGroup) int { return g.Actors }, perGroup...),
+	telemetry.Gauge("kv_node_ap_closed_actors", "Actors that have ended and were closed.",
+		func(g apGroup) int { return g.Closed }, perGroup...),
+	telemetry.Gauge("kv_node_ap_queue_bytes", "Writes that wait to be applied.",
+		func(g apGroup) int64 { return g.Queued }, perGroup...),
+	telemetry.Counter("kv_node_ap_emptied_total", "In memory: how often the end of its process emptied the replica.",
+		func(g apGroup) uint64 { return g.Emptied }, perGroup...),
+	telemetry.Gauge("kv_node_ap_lost_writes", "In memory: writes that the replica held and that are gone, at least.",
+		func(g apGroup) uint64 { return g.Lost }, perGroup...),
+}
+
+// eventMetrics count what has happened since the node began.
+var eventMetrics = []telemetry.Row[*metrics]{
+	telemetry.Counter("kv_node_raft_leader_losses_total", "How often a replica here ceased to know a leader.",
+		func(m *metrics) uint64 { return m.leaderless.Losses() }),
+	telemetry.Counter("kv_node_raft_leaderless_seconds_total", "How long replicas here knew no leader, all together.",
+		func(m *metrics) float64 { return m.leaderless.Took().Seconds() }),
+	telemetry.Counter("kv_node_panics_total", "Requests that ended because the code that served them failed; each is a bug.",
+		func(m *metrics) uint64 { return m.panics.Load() }),
+	telemetry.Counter("kv_node_ap_commits_total", "Batches of writes that were committed, over all groups.",
+		func(m *metrics) uint64 { return m.apCommits.Load() }),
+	telemetry.Counter("kv_node_ap_committed_writes_total", "Writes in those batches, own and of peers.",
+		func(m *metrics) uint64 { return m.apWrites.Load() }),
+	telemetry.Counter("kv_node_ap_commit_seconds_total", "How long those commits took, all together.",
+		func(m *metrics) float64 { return time.Duration(m.apCommitting.Load()).Seconds() }),
+	telemetry.Counter("kv_node_ap_snapshots_sent_total", "Snapshots that were sent to peers behind the log.",
+		func(m *metrics) uint64 { return m.snapshotsSent.Load() }),
+	telemetry.Counter("kv_node_ap_snapshots_merged_total", "Snapshots of peers that were merged.",
+		func(m *metrics) uint64 { return m.snapshotsMerged.Load() }),
+	telemetry.Counter("kv_node_scrubs_total", "Replicas that were digested for a scrub.",
+		func(m *metrics) uint64 { return m.scrubs.Load() }),
+	telemetry.Counter("kv_node_scrub_unreadable_rows_total", "Rows that scrubs found not to read as they were written.",
+		func(m *metrics) uint64 { return m.unreadableRows.Load() }),
+}
+
+// These metrics have labels of their own, or are not read from a single value.
+var (
+	readyMetric   = telemetry.Define("gauge", "kv_node_ready", "1 if the node serves, as /readyz says.")
+	infoMetric    = telemetry.Define("gauge", "kv_node_info", "1; what the node is stands in the labels.", "node", "cluster", "zone", "version")
+	backlogMetric = telemetry.Define("gauge", "kv_node_ap_backlog_writes", "Of the writes that are here, those that a peer has not confirmed to hold.", "keyspace", "group", "peer")
+	fsyncsMetric  = telemetry.Define("histogram", "kv_node_fsync_seconds", "Syncs of the storage's log.")
+)
+
+// metrics are the metrics of a node, with the counts of what was reported to it.
+type metrics struct {
+	*telemetry.Metrics
+	requests   *telemetry.Requests
+	leaderless telemetry.Leaderless
+	limited    telemetry.Limited
+
+	panics                         atomic.Uint64
+	apCommits, apWrites            atomic.Uint64
+	apCommitting                   atomic.Int64 // nanoseconds
+	snapshotsSent, snapshotsMerged atomic.Uint64
+	scrubs, unreadableRows         atomic.Uint64
+}
+
+// committed is an ap.Events.Committed.
+func (m *metrics) committed(writes, _ int, took time.Duration) {
+	m.apCommits.Add(1)
+	m.apWrites.Add(uint64(writes))
+	m.apCommitting.Add(int64(took))
+}
+
+// scrape is what the metrics of a node are read from.
+type scrape struct {
+	node         *Node
+	reasons      int // why the node is not ready
+	groups       []placedGroup
+	disk, memory engine.Figures
+}
+
+type cpGroup struct {
+	store.Status
+	cp.Figures
+}
+
+type apGroup struct {
+	store.Status
+	ap.Figures
+}
+
+// perGroup are the labels of cpMetrics and apMetrics.
+var perGroup = []string{"keyspace", "group"}
+
+// maxGroups limits the groups with metrics of their own. Their IDs decide which are left out.
+const maxGroups = 512
+
+// collect puts the values of all metrics. While the node belongs to no cluster, it has only counts.
+func (n *Node) collect(out telemetry.Scrape) {
+	if n.joined.Load() {
+		n.collectState(out)
+	} else {
+		out.Put(readyMetric, 0)
+	}
+	n.metrics.requests.Collect(out)
+	n.metrics.limited.Collect(out)
+	telemetry.Read(out, eventMetrics, n.metrics)
+}
+
+func (n *Node) collectState(out telemetry.Scrape) {
+	s := &scrape{node: n, reasons: len(n.Health().Reasons), groups: n.placed(), disk: n.engine.Figures(), memory: n.memory.figures()}
+	out.Put(readyMetric, truth(s.reasons == 0))
+	out.Put(infoMetric, 1, n.cfg.Node, n.id.Cluster, n.cfg.Zone, Version())
+	telemetry.Read(out, nodeMetrics, s)
+	telemetry.Read(out, storageMetrics, s)
+	out.PutHistogram(fsyncsMetric, s.disk.Syncs.Count, s.disk.Syncs.Took.Seconds(), s.disk.Syncs.Within)
+	for _, g := range s.groups[:min(len(s.groups), maxGroups)] {
+		n.collectGroup(out, g)
+	}
+	keyspaces := n.Topology().Keyspaces
+	n.metrics.requests.Keep(func(name string) bool {
+		return slices.ContainsFunc(keyspaces, func(k shard.Keyspace) bool { return k.Name == name })
+	})
+	n.metrics.leaderless.Keep(func(id store.GroupID) bool {
+		return slices.ContainsFunc(s.groups, func(g placedGroup) bool { return g.status.Group == id })
+	})
+}
+
+func (n *Node) collectGroup(out telemetry.Scrape, g placedGroup) {
+	replica, _ := n.find(g.status.Group)
+	labels := []string{g.keyspace, g.status.Group.String()}
+	switch r := replica.(type) {
+	case consensus:
+		telemetry.Read(out, cpMetrics, cpGroup{g.status, r.Figures()}, labels...)
+	case causal:
+		telemetry.Read(out, apMetrics, apGroup{g.status, r.Figures()}, labels...)
+		for peer, writes := range g.status.Backlog {
+			out.Put(backlogMetric, float64(writes), append(labels, peer)...)
+		}
+	}
+}
+
+func truth(yes bool) float64 {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// ifKnown returns the value, or NaN if it is not known. The metric is then absent.
+func ifKnown(value float64, known bool) float64 {
+	if !known {
+		return math.NaN()
+	}
+	return value
+}

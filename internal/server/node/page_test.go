@@ -1,0 +1,301 @@
+package node_test
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/store"
+)
+
+// pageNode is a node with certificates and a page.
+type pageNode struct {
+	t  *testing.T
+	ca string
+	*node.Node
+}
+
+func startPageNode(t *testing.T) *pageNode {
+	t.Helper()
+	p := &pageNode{t: t, ca: t.TempDir()}
+	if err := certs.CreateCA(p.ca); err != nil {
+		t.Fatal(err)
+	}
+	cfg := node.Config{Node: "n1", Data: "/n1", Timing: node.Classroom, AllowFaults: true}
+	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Web: "127.0.0.1:0", API: "127.0.0.1:0", Certs: p.issue("n1", true)}
+	cfg.Storage.FS = vfs.NewMem()
+	n, stop := run(t, cfg)
+	t.Cleanup(func() {
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	select {
+	case <-n.Ready():
+	case <-time.After(20 * time.Second):
+		t.Fatal("the node is not ready")
+	}
+	p.Node = n
+	return p
+}
+
+func (p *pageNode) issue(name string, ofNode bool) (dir string) {
+	p.t.Helper()
+	dir = filepath.Join(p.t.TempDir(), name)
+	if err := certs.Create(p.ca, dir, certs.Issue{Name: name, Node: ofNode, Life: time.Hour}); err != nil {
+		p.t.Fatal(err)
+	}
+	return dir
+}
+
+// as returns the admin API for whoever has a certificate.
+func (p *pageNode) as(name string, ofNode bool) kvpb.AdminClient {
+	p.t.Helper()
+	files, err := certs.Open(p.issue(name, ofNode))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	cc, err := kvpb.Dial(p.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
+		raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return certs.Secure(ctx, raw, files.Config(), "n1")
+	})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() { _ = cc.Close() })
+	return kvpb.NewAdminClient(cc)
+}
+
+// open opens a new link of a user, and returns the browser.
+func (p *pageNode) open(admin kvpb.AdminClient) *http.Client {
+	p.t.Helper()
+	link, err := admin.OpenPage(p.t.Context(), &kvpb.OpenPageRequest{})
+	if err != nil {
+		p.t.Fatal(kvpb.FromStatus(err))
+	}
+	jar, _ := cookiejar.New(nil) // never fails
+	browser := &http.Client{Jar: jar}
+	if status, body := p.ask(browser, http.MethodGet, strings.TrimPrefix(link.GetUrl(), "http://"+p.WebAddr()), ""); status != http.StatusOK || !strings.Contains(body, "<main") {
+		p.t.Fatalf("the link opens %d %s", status, body)
+	}
+	return browser
+}
+
+func (p *pageNode) ask(browser *http.Client, method, path, body string) (int, string) {
+	p.t.Helper()
+	r, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.WebAddr()+path, strings.NewReader(body))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	r.Header.Set("Content-Type", "application/json")
+	resp, err := browser.Do(r)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(resp.Body)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return resp.StatusCode, string(answer)
+}
+
+// events opens the event stream and returns when it has begun.
+func (p *pageNode) events(browser *http.Client) *bufio.Reader {
+	p.t.Helper()
+	r, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://"+p.WebAddr()+"/api/events", nil)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	resp, err := browser.Do(r)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		p.t.Fatalf("the event stream is answered %v, %v", resp, err)
+	}
+	p.t.Cleanup(func() { _ = resp.Body.Close() })
+	return bufio.NewReader(resp.Body)
+}
+
+// event returns the data of the next event that has all of the texts.
+func event(t *testing.T, events *bufio.Reader, texts ...string) string {
+	t.Helper()
+	for {
+		line, err := events.ReadString('\n')
+		if err != nil {
+			t.Fatalf("no event has %q: %v", texts, err)
+		}
+		data, all := strings.CutPrefix(line, "data: ")
+		for _, text := range texts {
+			all = all && strings.Contains(data, text)
+		}
+		if all {
+			return data
+		}
+	}
+}
+
+func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
+	p := startPageNode(t)
+	ctx, root := t.Context(), p.as("root", false)
+	do := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(kvpb.FromStatus(err))
+		}
+	}
+	grant := func(role string, rights ...string) {
+		t.Helper()
+		do(root.Grant(ctx, &kvpb.GrantRequest{Role: role, Range: &kvpb.KeyRange{Keyspace: "*", Rights: rights}}))
+	}
+	do(root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"}))
+	do(root.SetUser(ctx, &kvpb.SetUserRequest{Name: "root"}))
+	grant("alice", "read", "admin")
+	grant("bob", "read")
+	for _, name := range []string{"alice", "bob"} {
+		do(root.SetUser(ctx, &kvpb.SetUserRequest{Name: name}))
+	}
+
+	for name, c := range map[string]struct {
+		admin kvpb.AdminClient
+		code  store.Code
+	}{"a user who may only read": {p.as("bob", false), store.Denied}, "no user": {p.as("eve", false), store.Unauthenticated}, "a node": {p.as("n2", true), store.Unauthenticated}} {
+		if _, err := c.admin.OpenPage(ctx, &kvpb.OpenPageRequest{}); !errors.Is(kvpb.FromStatus(err), c.code) {
+			t.Errorf("%s asks for a link: %v", name, err)
+		}
+	}
+
+	const (
+		put  = `{"do":"put","keyspace":"orders","key":"k","value":"v","client":"c"}`
+		get  = `{"do":"get","keyspace":"orders","key":"k","client":"c"}`
+		cut  = `{"do":"isolate","what":"n1"}`
+		heal = `{"do":"heal"}`
+		skew = `{"do":"skew","node":"n1","skew_ms":1000}`
+		key  = `{"keyspace":"orders","key":"k"}`
+		load = `{"keyspace":"orders","seconds":1}`
+	)
+	alice := p.open(p.as("alice", false))
+	for _, c := range []struct {
+		browser    *http.Client
+		name, body string
+		status     int
+		says       string
+	}{
+		{alice, "op", put, 200, "alice has no right to write"},
+		{alice, "op", strings.Replace(put, "{", `{"at":"n1",`, 1), 200, "alice has no right to write"}, // n1 forwards it
+		{alice, "op", get, 200, `"outcome":"ok"`},
+		{alice, "key", key, 200, `"answers":true`},
+		{alice, "links", cut, 403, "alice has no right to faults"},
+		{alice, "links", heal, 403, "alice has no right to faults"},
+		{alice, "node", skew, 403, "alice has no right to faults"},
+		{p.open(root), "op", put, 200, `"outcome":"ok"`},
+		{p.open(root), "links", heal, 200, ""},
+		{p.open(root), "node", skew, 200, ""},
+	} {
+		if status, answer := p.ask(c.browser, http.MethodPost, "/api/"+c.name, c.body); status != c.status || !strings.Contains(answer, c.says) {
+			t.Errorf("%s %s: %d %s", c.name, c.body, status, answer)
+		}
+	}
+
+	events := p.events(alice)
+	if status, answer := p.ask(alice, http.MethodPost, "/api/load", load); status != 200 {
+		t.Errorf("a load is answered %d %s", status, answer)
+	}
+	var began struct{ ID int }
+	if err := json.Unmarshal([]byte(event(t, events, `"client":"load-1 n1"`, `"do":"put"`)), &began); err != nil {
+		t.Fatal(err)
+	}
+	if ended := event(t, events, fmt.Sprintf(`"id":%d,`, began.ID), `"outcome"`); !strings.Contains(ended, `"code":"Denied"`) {
+		t.Errorf("a put of the load ends with %s", ended)
+	}
+
+	do(root.RemoveUser(ctx, &kvpb.RemoveUserRequest{Name: "alice"}))
+	if _, err := io.Copy(io.Discard, events); err != nil { // until the node ends it
+		t.Error(err)
+	}
+	if status, answer := p.ask(alice, http.MethodPost, "/api/op", get); status != 401 {
+		t.Errorf("the page of a user who was removed answers %d %s", status, answer)
+	}
+}
+
+// A token that was revoked, because others know it, leaves no open page.
+func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
+	p := startPageNode(t)
+	ctx, root := t.Context(), p.as("root", false)
+	if _, err := root.SetUser(ctx, &kvpb.SetUserRequest{Name: "root"}); err != nil {
+		t.Fatal(err)
+	}
+	token, err := root.AddToken(ctx, &kvpb.AddTokenRequest{User: "root"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	files, err := certs.OpenClient(p.ca, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cc, err := kvpb.Dial(p.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
+		raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return nil, err
+		}
+		return certs.Secure(ctx, raw, files.Config(), "n1")
+	}, kvpb.WithToken(token.GetSecret()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cc.Close()
+	browser := p.open(kvpb.NewAdminClient(cc))
+	events := p.events(browser)
+	if _, err := root.RevokeToken(ctx, &kvpb.RevokeTokenRequest{User: "root", Id: token.GetId()}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.Copy(io.Discard, events); err != nil {
+		t.Error(err)
+	}
+	if status, _ := p.ask(browser, http.MethodGet, "/", ""); status != 401 {
+		t.Errorf("the page is answered %d", status)
+	}
+}
+
+func TestPageWithoutCertificatesIsOpen(t *testing.T) {
+	cfg := onDisk(t, "n1", t.TempDir())
+	cfg.Network.Web = "127.0.0.1:0"
+	n, stop := run(t, cfg)
+	<-n.Ready()
+	page, err := n.OpenPage(t.Context(), &kvpb.OpenPageRequest{})
+	if err != nil || page.GetUrl() != "http://"+n.WebAddr()+"/" || page.GetValidNs() != 0 {
+		t.Errorf("the link is %v, %v", page, err)
+	}
+	if resp, err := http.Get(page.GetUrl()); err != nil || resp.StatusCode != http.StatusOK || len(resp.Cookies()) > 0 {
+		t.Errorf("the page is answered %v, %v", resp, err)
+	}
+	if err := stop(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestNodeWithoutPageSaysSo(t *testing.T) {
+	n, stop := run(t, onDisk(t, "n1", t.TempDir()))
+	<-n.Ready()
+	_, err := n.OpenPage(t.Context(), &kvpb.OpenPageRequest{})
+	refused(t, err, store.Unsupported, "serves no page")
+	if err := stop(); err != nil {
+		t.Error(err)
+	}
+}

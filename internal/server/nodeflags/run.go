@@ -1,0 +1,125 @@
+package nodeflags
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/spf13/pflag"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/server/node"
+)
+
+// Run runs the node that args and the environment describe, until ctx ends. It prints the line
+// "ready" to stdout once the node serves, and logs to stderr. It also notifies systemd, if that has
+// started the process. The process should exit after Run, which does not close a node that is still
+// being opened. judge checks the operations that are made through the page of --web.
+func Run(ctx context.Context, args []string, getenv func(string) string, stdout, stderr io.Writer, judge webui.Judge) error {
+	f := newFlags(stdout)
+	cfg, err := f.parse(args, getenv)
+	if errors.Is(err, pflag.ErrHelp) {
+		return nil
+	}
+	switch {
+	case err != nil:
+		return err
+	case f.health:
+		return askHealth(ctx, cfg.Network, stdout)
+	case f.print:
+		return f.printSettings(stdout)
+	}
+	cfg.Logger, cfg.PageJudge = slog.New(slog.NewTextHandler(stderr, nil)), judge
+	if getenv("GOGC") == "" {
+		go collectGarbage(ctx)
+	}
+	if cfg.Spans, err = openSpans(ctx, f.traceTo, cfg.Logger); err != nil {
+		return err
+	}
+	defer shutdown(ctx, cfg.Spans)
+	n, err := open(ctx, cfg)
+	if n == nil {
+		return err
+	}
+	logSettings(cfg)
+	go feedWatchdog(ctx, cfg.Logger, n.Health)
+	defer context.AfterFunc(ctx, func() { notify(cfg.Logger, daemon.SdNotifyStopping) })()
+	ended := make(chan struct{})
+	announced := make(chan struct{})
+	go func() {
+		defer close(announced)
+		select {
+		case <-n.Ready():
+			fmt.Fprintln(stdout, "ready")
+			notify(cfg.Logger, daemon.SdNotifyReady)
+		case <-ended:
+		}
+	}()
+	err = n.Run(ctx)
+	close(ended)
+	<-announced
+	return err
+}
+
+// open opens the node. It returns nil if ctx ends first: a node may wait for space on its disk, and
+// that cannot be canceled. If the process ends meanwhile, the effect on the node is that of a
+// crash.
+func open(ctx context.Context, cfg node.Config) (*node.Node, error) {
+	type opened struct {
+		node *node.Node
+		err  error
+	}
+	done := make(chan opened, 1)
+	go func() {
+		n, err := node.Open(cfg)
+		done <- opened{n, err}
+	}()
+	select {
+	case o := <-done:
+		return o.node, o.err
+	case <-ctx.Done():
+		return nil, nil
+	}
+}
+
+// shutdown exports the spans that are left. Errors were logged by the exporter.
+func shutdown(ctx context.Context, spans sdktrace.SpanProcessor) {
+	if spans == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), spansShutdown)
+	defer cancel()
+	_ = spans.Shutdown(ctx)
+}
+
+// logSettings logs the node's addresses and how it is protected.
+func logSettings(cfg node.Config) {
+	raftLog := cfg.RaftLog
+	if raftLog == "" {
+		raftLog = "engine, catalog on boltdb"
+	}
+	cfg.Logger.Info("starting", "node", cfg.Node,
+		"listen", cfg.Network.Listen, "gossip", cfg.Network.Gossip, "admin", cfg.Network.Admin, "web", cfg.Network.Web, "api", cfg.Network.API, "redis", cfg.Network.Redis, "advertise", cfg.Network.Advertise, "data", cfg.Data, "join", cfg.Join,
+		"tls", encryption(cfg.Network), "faults", allowed(cfg.AllowFaults), "raft_log", raftLog)
+}
+
+func encryption(n node.Network) string {
+	switch {
+	case n.Certs == "":
+		return "off"
+	case n.AcceptPlain != "":
+		return "not required of " + n.AcceptPlain
+	}
+	return "required"
+}
+
+func allowed(yes bool) string {
+	if yes {
+		return "allowed"
+	}
+	return "refused"
+}

@@ -1,0 +1,124 @@
+package rpc
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/metadata"
+	grpcpeer "google.golang.org/grpc/peer"
+
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/store"
+)
+
+func TestEveryMethodHasADeclaredRight(t *testing.T) {
+	s := NewServer(Config{Node: newFake()})
+	defer s.Stop()
+	kvpb.RegisterFrontServer(s, kvpb.UnimplementedFrontServer{})
+	served := map[string]bool{}
+	for service, info := range s.GetServiceInfo() {
+		for _, method := range info.Methods {
+			name := "/" + service + "/" + method.Name
+			served[name] = true
+			if _, declared := requirements[name]; !declared {
+				t.Errorf("%s has no declared right", name)
+			}
+		}
+	}
+	for name := range requirements {
+		if !served[name] {
+			t.Errorf("%s is not served", name)
+		}
+	}
+	cfg := Config{Node: newFake(), Access: func() *auth.Table { return auth.NewTable(nil, nil) }}
+	if err := cfg.authorizeCall(t.Context(), "/dialkv.kv.v1.Admin/New", nil); !errors.Is(err, store.Denied) {
+		t.Errorf("a method without a right: %v", err)
+	}
+}
+
+func TestACallerIsIdentifiedInOneWay(t *testing.T) {
+	token, secret := auth.NewToken("alice", time.Now())
+	table := auth.NewTable([]auth.User{{Name: "alice", Tokens: []auth.Token{token}}}, nil)
+	for what, c := range map[string]struct {
+		shown       link.Identity
+		token       string
+		acceptPlain bool
+		user        string
+		says        string // the error
+	}{
+		"a certificate":               {shown: link.Identity{User: "alice"}, user: "alice"},
+		"a token":                     {token: secret, user: "alice"},
+		"both":                        {shown: link.Identity{User: "bob"}, token: secret, says: "by both"},
+		"nothing":                     {says: "neither a certificate nor a token"},
+		"no TLS":                      {shown: link.Identity{Plain: true}, says: "only connections with TLS"},
+		"no TLS where it is accepted": {shown: link.Identity{Plain: true}, acceptPlain: true, says: "nothing identifies the client"},
+		"a token without TLS":         {shown: link.Identity{Plain: true}, token: secret, acceptPlain: true, says: "without encryption"},
+		"an unknown token":            {token: secret + "x", says: "was revoked"},
+		"an unknown user":             {shown: link.Identity{User: "bob"}, says: "no user bob"},
+	} {
+		ctx := grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: c.shown.Addr("10.0.0.9")})
+		if c.token != "" {
+			ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(kvpb.TokenField, kvpb.TokenScheme+c.token))
+		}
+		cfg := Config{Access: func() *auth.Table { return table }, AcceptPlain: c.acceptPlain}
+		ctx = cfg.identify(ctx)
+		err := cfg.authorize(ctx, "", 0, auth.Target{})
+		if c.says == "" && (err != nil || CallerOf(ctx) != c.user) {
+			t.Errorf("%s: %q, %v", what, CallerOf(ctx), err)
+		}
+		if c.says != "" && (!errors.Is(err, store.Unauthenticated) || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), secret)) {
+			t.Errorf("%s: %v, want an error that says %q", what, err, c.says)
+		}
+	}
+}
+
+// A node that has just joined has no copy of the catalog, and must not let everybody do everything.
+func TestNobodyIsServedBeforeRightsAreKnown(t *testing.T) {
+	cfg := Config{Access: func() *auth.Table { return nil }}
+	ctx := cfg.identify(grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: link.Identity{User: "alice"}.Addr("x")}))
+	if err := cfg.authorize(ctx, "", auth.Read, auth.Target{}); !errors.Is(err, store.Unavailable) {
+		t.Errorf("a user: %v", err)
+	}
+	if err := cfg.authorizeCall(ctx, kvpb.Admin_Status_FullMethodName, nil); err != nil {
+		t.Errorf("a user who asks why the node is not ready: %v", err)
+	}
+	node := cfg.identify(grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: link.Identity{Node: "n2"}.Addr("x")}))
+	if err := cfg.authorize(node, "", auth.Admin, auth.Target{}); err != nil {
+		t.Errorf("a node: %v", err)
+	}
+}
+
+func TestAdministrativeCallsAreAuditedWithoutValues(t *testing.T) {
+	var got []Audited
+	cfg := Config{Access: func() *auth.Table { return auth.NewTable(nil, nil) }, Audit: func(a Audited) { got = append(got, a) }}
+	ctx := cfg.identify(grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: link.Identity{User: "alice"}.Addr("10.0.0.9")}))
+	cfg.audit(ctx, kvpb.Admin_Status_FullMethodName, new(kvpb.StatusRequest), nil)
+	cfg.audit(ctx, kvpb.Admin_Grant_FullMethodName, &kvpb.GrantRequest{Role: "bob", Range: &kvpb.KeyRange{Keyspace: "orders", Prefix: "eu/", Rights: []string{"read", "write"}}}, store.Denied)
+	cfg.audit(ctx, kvpb.Admin_RestoreSnapshot_FullMethodName, &kvpb.SnapshotChunk{KeyspaceId: 7, Data: []byte("secret")}, nil)
+	if len(got) != 2 || got[0].User != "alice" || got[0].Host != "10.0.0.9" || got[0].Method != "Grant" || !errors.Is(got[0].Err, store.Denied) ||
+		got[0].Request != "role=bob keyspace=orders prefix=eu/ rights=read,write" || got[1].Request != "keyspace_id=7" {
+		t.Errorf("%+v", got)
+	}
+}
+
+// BenchmarkAuthorize measures what the rights of a user add to each get. A get costs the servers about
+// 20 µs.
+func BenchmarkAuthorize(b *testing.B) {
+	table := auth.NewTable([]auth.User{{Name: "alice"}}, []auth.Role{{Name: "alice", Grants: []auth.Grant{
+		{Keyspace: 7, Name: "ks", Prefix: "us/", Rights: auth.Read}, {Keyspace: 7, Name: "ks", Prefix: "eu/", Rights: auth.Read | auth.Write},
+	}}})
+	s := &kv{cfg: Config{Access: func() *auth.Table { return table }}}
+	ctx := s.cfg.identify(grpcpeer.NewContext(b.Context(), &grpcpeer.Peer{Addr: link.Identity{User: "alice"}.Addr("10.0.0.9")}))
+	at := &place{keyspace: newFake().topology.Keyspaces[0]}
+	for b.Loop() {
+		err := cmp.Or(s.cfg.authorize(ctx, "", 0, auth.Target{}), s.authorizeRead(ctx, at, "", store.Query{Key: "eu/42"}))
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+}

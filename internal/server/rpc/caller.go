@@ -1,0 +1,103 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"google.golang.org/grpc/metadata"
+	grpcpeer "google.golang.org/grpc/peer"
+
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/store"
+)
+
+// caller is who has made a call or opened a stream: another node, or a user.
+type caller struct {
+	node  string
+	via   string      // the node that has made the call, for itself or for the user
+	user  string      // "" if nothing identifies it
+	claim *auth.Claim // the token by which it claims to be the user; nil with a certificate
+	host  string
+	err   error // why it is refused
+
+	tableAtStart *auth.Table // the rights when the call or stream began
+}
+
+type callerKey struct{}
+
+// CallerOf returns the user who has made the call with this context, or "".
+func CallerOf(ctx context.Context) string { return callerOf(ctx).user }
+
+// CallingNode returns the node that has made the call with this context, and has shown its
+// certificate, or "".
+func CallingNode(ctx context.Context) string { return callerOf(ctx).node }
+
+func callerOf(ctx context.Context) caller {
+	who, _ := ctx.Value(callerKey{}).(caller)
+	return who
+}
+
+// identify returns a context with the caller.
+func (c Config) identify(ctx context.Context) context.Context {
+	if c.Access == nil {
+		return ctx
+	}
+	var shown link.Identity
+	host := ""
+	if p, ok := grpcpeer.FromContext(ctx); ok {
+		shown, host = link.IdentityOf(p.Addr), link.Caller(p.Addr)
+	}
+	token := strings.Join(metadata.ValueFromIncomingContext(ctx, kvpb.TokenField), "")
+	who := c.newCaller(shown, strings.TrimPrefix(token, kvpb.TokenScheme))
+	who.host = host
+	if user := metadata.ValueFromIncomingContext(ctx, kvpb.UserField); who.node != "" && len(user) > 0 {
+		who.node, who.user = "", user[0]
+	}
+	return context.WithValue(ctx, callerKey{}, who)
+}
+
+// newCaller returns who has shown a certificate or sent a token. Each connection is identified by one of
+// them, so that nobody gets the rights of both.
+func (c Config) newCaller(shown link.Identity, token string) caller {
+	who := caller{node: shown.Node, via: shown.Node, user: shown.User, tableAtStart: c.Access()}
+	switch {
+	case token != "" && (shown.Node != "" || shown.User != ""):
+		who.err = unauthenticated("a connection is identified by a certificate or by a token, and this one by both", "client.Config.Token without a certificate")
+	case token != "" && shown.Plain:
+		who.err = unauthenticated("a token was sent without encryption", "a new token, because others may have read this one, and client.Config.Certs")
+	case token != "":
+		who.claim = auth.ClaimOf(token)
+		who.user = who.claim.User
+	case shown == link.Identity{Plain: true} && !c.AcceptPlain:
+		who.err = unauthenticated("this node accepts only connections with TLS", "client.Config.Certs with a certificate of the cluster's CA")
+	case shown == link.Identity{}:
+		who.err = unauthenticated("the client has neither a certificate nor a token", "client.Config.Certs with a certificate of the cluster's CA, or client.Config.Token")
+	}
+	return who
+}
+
+// ActFor returns a context in which the node's own client acts for a caller that does not use gRPC. It
+// must be called for each request, because the caller's token may have been revoked.
+func (c Config) ActFor(ctx context.Context, shown link.Identity, token string) (context.Context, error) {
+	if c.Access == nil {
+		return ctx, nil
+	}
+	who := c.newCaller(shown, token)
+	if err := c.authorize(context.WithValue(ctx, callerKey{}, who), "", 0, auth.Target{}); err != nil {
+		return ctx, err
+	}
+	return kvpb.WithUser(ctx, cmp.Or(who.user, unidentified)), nil
+}
+
+func unauthenticated(msg, try string) error {
+	return &store.Error{Code: store.Unauthenticated, Msg: msg, Try: try}
+}
+
+func revoked() error {
+	return unauthenticated("the token is not known, or was revoked", "a new one: kvctl user token NAME")
+}
+
+var errNoAccess = &store.Error{Code: store.Unavailable, Msg: "this node does not know yet who may do what"}

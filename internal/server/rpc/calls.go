@@ -1,0 +1,164 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Nodes do not call each other with gRPC. A strong read waits for such a call, and what gRPC does
+// for each (a stream with its headers, and goroutines on both ends that hand the message on) costs
+// more than all the rest of that read.
+
+// maxCalls is how many calls of one connection are served at a time. No more are received until
+// one of them is done.
+const maxCalls = 1024
+
+// ServeCalls answers the calls that other nodes' Pools make, until ctx ends, which is
+// nil, or l fails. It returns when nothing is being served any more.
+func ServeCalls(ctx context.Context, l net.Listener, cfg Config) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var served sync.WaitGroup
+	defer served.Wait()
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
+	defer stop()
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
+				return nil
+			}
+			return err
+		}
+		served.Go(func() { serveCaller(ctx, conn, cfg) })
+	}
+}
+
+// serveCaller answers one connection until it ends, and with it its calls.
+func serveCaller(ctx context.Context, conn net.Conn, cfg Config) {
+	defer conn.Close()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	s := &callServer{cfg: cfg, peer: &peer{node: cfg.Node}, caller: conn.RemoteAddr()}
+	_ = multiplex.Serve(ctx, multiplex.Callers(conn), s, maxCalls, nil) // the caller's end is told by its own
+}
+
+// callServer serves the calls of one connection.
+type callServer struct {
+	cfg    Config
+	peer   *peer
+	caller net.Addr
+}
+
+// Open answers a ping, and a call that needs no waiting: to hand that to another goroutine would
+// wake another processor, which costs more than such a call.
+func (c *callServer) Open(r *multiplex.Incoming) (multiplex.Place, kvpb.Sealed) {
+	call := new(kvpb.CallRequest)
+	r.Message = call
+	if err := r.Frame.Open(call); err != nil {
+		return multiplex.Done, c.Fail(r, undecoded(err))
+	}
+	if call.GetId() == 0 {
+		return multiplex.Done, sealCall(new(kvpb.CallResponse))
+	}
+	if response := c.serveAtOnce(r.Context, call); response != nil {
+		return multiplex.Done, sealCall(response)
+	}
+	return multiplex.Alone, kvpb.Sealed{}
+}
+
+// serveAtOnce returns nil, and has done nothing, if the call may have to wait.
+func (c *callServer) serveAtOnce(ctx context.Context, r *kvpb.CallRequest) *kvpb.CallResponse {
+	if r.GetSettled() > 0 || r.GetHoldings() {
+		return nil
+	}
+	replica, err := c.peer.find(c.caller, r)
+	if err != nil {
+		return nil
+	}
+	prompt, ok := replica.(Prompt)
+	if !ok {
+		return nil
+	}
+	ctx = kvpb.FromTrace(ctx, r.GetTrace())
+	ctx, traced := c.cfg.begin(ctx, r.GetTrace(), "kv.peer.", "serve")
+	payload, ok := prompt.ServeAtOnce(r.GetFrom(), r.GetPayload())
+	if !ok {
+		return nil // and the span is that of another attempt to serve it
+	}
+	c.cfg.Tap.Serve(ctx).Reply()
+	c.traced(traced, r, nil)
+	return &kvpb.CallResponse{Node: r.GetTo(), Payload: payload, Spans: kvpb.ToSpans(ctx, r.GetTrace())}
+}
+
+func (c *callServer) Serve(in *multiplex.Incoming) kvpb.Sealed {
+	r := in.Message.(*kvpb.CallRequest)
+	ctx := kvpb.FromTrace(in.Context, r.GetTrace())
+	defer c.cfg.Tap.Serve(ctx).Reply()
+	ctx, traced := c.cfg.begin(ctx, r.GetTrace(), "kv.peer.", "serve")
+	response := &kvpb.CallResponse{Node: r.GetTo()}
+	var err error
+	if response.Payload, err = c.serve(ctx, r); err != nil {
+		response.Error = kvpb.ToError(store.AsError(err))
+	}
+	c.traced(traced, r, err)
+	response.Spans = kvpb.ToSpans(ctx, r.GetTrace())
+	return sealCall(response)
+}
+
+func (c *callServer) Fail(r *multiplex.Incoming, err error) kvpb.Sealed {
+	to := r.Message.(*kvpb.CallRequest).GetTo()
+	return sealCall(&kvpb.CallResponse{Node: to, Error: kvpb.ToError(store.AsError(err))})
+}
+
+func (c *callServer) Panicked(ctx context.Context, value any) error {
+	return c.cfg.recovered(ctx, value, nil)
+}
+
+// sealCall encodes an answer, or that it cannot be sent.
+func sealCall(r *kvpb.CallResponse) kvpb.Sealed {
+	s, err := kvpb.SealCallAnswer(r)
+	if err != nil {
+		s, _ = kvpb.SealCallAnswer(&kvpb.CallResponse{Node: r.GetNode(), Error: kvpb.ToError(store.AsError(err))})
+	}
+	return s
+}
+
+// serve answers one call. A panic becomes its error here, so that its span is ended and sent.
+func (c *callServer) serve(ctx context.Context, r *kvpb.CallRequest) (payload []byte, err error) {
+	defer func() { err = c.cfg.recovered(ctx, recover(), err) }()
+	if r.GetHoldings() {
+		return c.serveHoldings(r)
+	}
+	replica, err := c.peer.find(c.caller, r)
+	if r.GetSettled() > 0 && errors.Is(err, store.Unavailable) {
+		return nil, c.noReplica(r, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if r.GetSettled() > 0 {
+		return replica.Settled(ctx, r.GetPayload(), time.Duration(r.GetNotedNs()))
+	}
+	return replica.ServeCall(ctx, r.GetFrom(), r.GetPayload())
+}
+
+// noReplica says NotFound where a node without a replica will not come to have one either: it
+// has heard of the catalog that the asker knows.
+func (c *callServer) noReplica(r *kvpb.CallRequest, err error) error {
+	t := c.cfg.Node.Topology()
+	group := store.GroupID{Keyspace: r.GetKeyspaceId(), Shard: r.GetShard()}
+	k, ok := t.KeyspaceByID(group.Keyspace)
+	if t.Revision < r.GetSettled() || ok && slices.Contains(k.Members(group.Shard), t.Node) {
+		return err
+	}
+	return &store.Error{Code: store.NotFound, Op: "peer", Group: group, Node: t.Node, Msg: "this node has no replica of group " + group.String()}
+}

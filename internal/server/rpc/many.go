@@ -1,0 +1,133 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+
+	"google.golang.org/grpc"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/store"
+)
+
+// maxInFlight is how many requests of one stream are served at a time. No more are received
+// until one of them is done.
+const maxInFlight = 4096
+
+// Many serves the reads and writes of a stream as Read and Write do, and sends the answers as
+// they are done. When the stream ends, so do the contexts of its requests. Many returns when all
+// of them have been served.
+func (s *kv) Many(stream grpc.BidiStreamingServer[kvpb.ManyRequest, kvpb.ManyResponse]) error {
+	s.traffic.Streams.Add(1)
+	defer s.traffic.Streams.Add(-1)
+	account := accountOf(stream.Context())
+	err := multiplex.Serve(stream.Context(), manyStream{multiplex.GRPC{Stream: stream}, account}, streamServer{s}, maxInFlight, account)
+	if errors.Is(err, io.EOF) {
+		return nil // the client has sent all its requests
+	}
+	return err
+}
+
+// streamServer serves the requests of a client's stream. Gets of one message share a worker, and so
+// a read index.
+type streamServer struct{ kv *kv }
+
+// readMessages and writeMessages are reused, because they are most of what a request would allocate.
+type (
+	readMessages struct {
+		request kvpb.ReadRequest
+		answer  kvpb.ReadAnswer
+	}
+	writeMessages struct {
+		request kvpb.WriteRequest
+		answer  kvpb.WriteAnswer
+	}
+)
+
+var (
+	reads  = sync.Pool{New: func() any { return new(readMessages) }}
+	writes = sync.Pool{New: func() any { return new(writeMessages) }}
+)
+
+var eventual = store.Eventual.String()
+
+func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, kvpb.Sealed) {
+	if r.Frame.Kind != kvpb.ReadAsked {
+		return multiplex.Alone, kvpb.Sealed{}
+	}
+	m := reads.Get().(*readMessages)
+	read := &m.request
+	if err := r.Frame.Open(read); err != nil {
+		return multiplex.Done, s.Fail(r, undecoded(err))
+	}
+	r.Message = m
+	if read.GetLevel() == eventual && read.GetLimit() == 0 && !read.GetCount() {
+		return multiplex.Quick, kvpb.Sealed{}
+	}
+	return multiplex.Together, kvpb.Sealed{}
+}
+
+func (s streamServer) Serve(r *multiplex.Incoming) kvpb.Sealed {
+	if m, ok := r.Message.(*readMessages); ok {
+		defer func() { *m = readMessages{}; reads.Put(m) }()
+		s.kv.read(kvpb.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
+		return sealRead(&m.answer)
+	}
+	if r.Frame.Kind != kvpb.WriteAsked {
+		return s.Fail(r, nil)
+	}
+	m := writes.Get().(*writeMessages)
+	defer func() { *m = writeMessages{}; writes.Put(m) }()
+	if err := r.Frame.Open(&m.request); err != nil {
+		return s.Fail(r, undecoded(err))
+	}
+	s.kv.write(kvpb.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
+	return sealWrite(&m.answer)
+}
+
+// Fail answers a request that this node does not know with an empty answer.
+func (s streamServer) Fail(r *multiplex.Incoming, err error) kvpb.Sealed {
+	switch r.Frame.Kind {
+	case kvpb.ReadAsked:
+		return sealRead(&kvpb.ReadAnswer{Envelope: errorEnvelope(err)})
+	case kvpb.WriteAsked:
+		return sealWrite(&kvpb.WriteAnswer{Envelope: errorEnvelope(err)})
+	}
+	return kvpb.SealNothing()
+}
+
+func (s streamServer) Panicked(ctx context.Context, value any) error {
+	return s.kv.cfg.recovered(ctx, value, nil)
+}
+
+func undecoded(err error) error {
+	return &store.Error{Code: store.Invalid, Msg: "the request cannot be read", Cause: err}
+}
+
+func sealRead(r *kvpb.ReadAnswer) kvpb.Sealed {
+	s, err := kvpb.Seal(kvpb.ReadAnswered, r)
+	if err != nil {
+		s, err = kvpb.Seal(kvpb.ReadAnswered, tooLargeRead(r, err))
+	}
+	return orEmpty(s, err)
+}
+
+func sealWrite(r *kvpb.WriteAnswer) kvpb.Sealed {
+	s, err := kvpb.Seal(kvpb.WriteAnswered, r)
+	if err != nil {
+		s, err = kvpb.Seal(kvpb.WriteAnswered, tooLargeWrite(r, err))
+	}
+	return orEmpty(s, err)
+}
+
+// orEmpty returns an empty answer in place of one that cannot be encoded: the outcome is unknown
+// to the caller.
+func orEmpty(s kvpb.Sealed, err error) kvpb.Sealed {
+	if err != nil {
+		return kvpb.SealNothing()
+	}
+	return s
+}

@@ -1,0 +1,138 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/store"
+)
+
+// request is a read, a write or a watch.
+type request interface {
+	GetCluster() string
+	GetKeyspace() string
+	GetKeyspaceId() uint64
+	GetShard() uint32
+	GetToken() []byte
+	GetUser() string
+}
+
+// place is where a request is served, with the session that it carries.
+type place struct {
+	topology shard.Topology
+	keyspace shard.Keyspace
+	group    store.GroupID
+	session  token.Token
+	replica  store.Replica
+	level    store.Level // of a read
+	refused  Limit       // that has refused the request
+	wait     sessionWait
+}
+
+var errNoCluster = &store.Error{Code: store.Unavailable, Msg: "this node belongs to no cluster yet"}
+
+// find returns where the request is served. key is empty if the request concerns the whole group,
+// or several keys, which holds must check. After an error the place has what was found until then,
+// for explain.
+func (s *kv) find(ctx context.Context, r request, key string) (p place, err error) {
+	p.topology = s.node.Topology()
+	if p.topology.Cluster == "" {
+		return p, errNoCluster
+	}
+	if asked := r.GetCluster(); asked != "" && asked != p.topology.Cluster {
+		// The address belonged to a node of that cluster before.
+		return p, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node is of cluster %.8s, and not of %.8s", p.topology.Cluster, asked)}
+	}
+	if err := s.cfg.authorize(ctx, r.GetUser(), 0, auth.Target{}); err != nil {
+		return p, err // before it learns what there is
+	}
+	if p.session, err = s.tokens.Decode(r.GetToken()); err != nil {
+		return p, err
+	}
+	if err := p.session.Check(p.topology.Cluster, p.topology.Epoch); err != nil {
+		return p, err
+	}
+	if p.keyspace, err = s.node.Keyspace(ctx, r.GetKeyspaceId(), r.GetKeyspace()); err != nil {
+		return p, err
+	}
+	p.group = store.GroupID{Keyspace: p.keyspace.ID, Shard: r.GetShard()}
+	if p.group.Shard >= p.keyspace.Groups || key != "" && p.keyspace.Shard(key) != p.group.Shard {
+		return p, p.wrongGroup()
+	}
+	replica, ok := s.node.Replica(p.group)
+	if !ok && p.keyspace.Mode == store.CP {
+		// The group has moved. NotLeader costs the client no attempt.
+		return p, &store.Error{Code: store.NotLeader, Leader: p.topology.Leaders[p.group], Msg: "this node holds no replica of group " + p.group.String()}
+	}
+	if !ok {
+		return p, &store.Error{Code: store.Unavailable, Msg: "this node holds no replica of group " + p.group.String(), Try: "one of its members"}
+	}
+	p.replica = replica
+	return p, nil
+}
+
+// wrongGroup returns the error for a key that is not in the group. A client that computes shards
+// differently must not write a key where no other client reads it.
+func (p *place) wrongGroup() error {
+	return &store.Error{
+		Code: store.Invalid,
+		Msg:  fmt.Sprintf("shard %d of the %d of keyspace %q does not hold the key", p.group.Shard, p.keyspace.Groups, p.keyspace.Name),
+	}
+}
+
+// checkKeys returns an error if a key of the transaction is not in the group.
+func (p *place) checkKeys(c store.Command) error {
+	first, other := "", ""
+	c.Keys(func(key string) bool {
+		if first == "" {
+			first = key
+		}
+		if p.keyspace.Shard(key) != p.keyspace.Shard(first) {
+			other = key
+		}
+		return other == ""
+	})
+	switch {
+	case other != "":
+		return apart(first, other)
+	case first != "" && p.keyspace.Shard(first) != p.group.Shard:
+		return p.wrongGroup()
+	}
+	return nil
+}
+
+func apart(first, other string) error {
+	return &store.Error{
+		Code: store.Invalid,
+		Msg:  fmt.Sprintf("the keys of a transaction must share a group, and %.60q and %.60q do not", first, other),
+		Try:  "use one group, or the same {tag} in all keys",
+	}
+}
+
+// explain adds the operation, keyspace, group and node to an error that lacks them.
+func (p *place) explain(op, keyspace string, err error) *kvpb.Error {
+	if err == nil {
+		return nil
+	}
+	return kvpb.ToError(store.AsError(err).WithCall(op, keyspace, p.group, p.topology.Node))
+}
+
+// envelope returns the envelope of the answer to a request that has ended with err.
+func (p *place) envelope(op, keyspace string, err error, spans []*kvpb.Span) kvpb.Envelope {
+	return kvpb.Envelope{Error: p.explain(op, keyspace, err), Mode: p.mode(), Group: p.group, Spans: spans}
+}
+
+func (p *place) mode() string {
+	if p.keyspace.ID == 0 {
+		return ""
+	}
+	return p.keyspace.Mode.String()
+}
+
+func (p *place) seal(of token.Scope, context store.Entry) ([]byte, error) {
+	return token.SealContext(p.topology.Cluster, p.topology.Epoch, p.group, of, context)
+}

@@ -1,0 +1,132 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Dials connects to another node: to its gRPC server, and to ServeCalls.
+type Dials struct {
+	Server, Calls func(ctx context.Context, node string) (net.Conn, error)
+}
+
+// Pool holds the connections to the other nodes, for the messages of replicas and for Admin. It is
+// safe for concurrent use. Its errors are of type *store.Error: what a peer has answered, or
+// Unknown without an answer.
+type Pool struct {
+	// Tap takes reports about calls. It may be set before the first one.
+	Tap tap.Port
+
+	dials   Dials
+	self    string
+	cluster string
+
+	life context.Context // of the connections
+	end  context.CancelFunc
+	work sync.WaitGroup
+
+	mu     sync.Mutex
+	conns  map[string]*grpc.ClientConn // by node
+	peers  map[string]*peerConn
+	closed bool
+}
+
+// NewPool returns a pool for the node self of the cluster. Without a cluster it can only use Admin.
+// It connects to a node at the first call. It must be closed, and works after ctx has ended.
+func NewPool(ctx context.Context, dials Dials, self, cluster string) *Pool {
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	return &Pool{
+		dials: dials, self: self, cluster: cluster, life: life, end: end,
+		conns: make(map[string]*grpc.ClientConn), peers: make(map[string]*peerConn),
+	}
+}
+
+func (p *Pool) closing() error {
+	return &store.Error{Code: store.Unavailable, Op: "peer", Node: p.self, Msg: "this node is closing"}
+}
+
+// conn returns the gRPC connection to a node. It does not wait until that is established.
+func (p *Pool) conn(node string) (*grpc.ClientConn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil, p.closing()
+	}
+	if cc := p.conns[node]; cc != nil {
+		return cc, nil
+	}
+	cc, err := kvpb.Dial(node, p.dials.Server)
+	if err != nil {
+		return nil, &store.Error{Code: store.Invalid, Op: "peer", Msg: fmt.Sprintf("node %q cannot be dialled", node), Cause: err}
+	}
+	p.conns[node] = cc
+	return cc, nil
+}
+
+// peer returns the connection for calls to a node. It does not wait until that is established.
+func (p *Pool) peer(node string) (*peerConn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil, p.closing()
+	}
+	if p.peers[node] == nil {
+		p.peers[node] = &peerConn{pool: p, node: node}
+	}
+	return p.peers[node], nil
+}
+
+// Settled asks the replica of the group on node to for the dependencies that nobody must wait for:
+// see PeerReplica. This node need not have a replica. NotFound means that the other node has none
+// at the revision of the catalog.
+func (p *Pool) Settled(ctx context.Context, to string, group store.GroupID, noted store.Entry, ago time.Duration, revision uint64) (store.Entry, error) {
+	return Peers{pool: p, group: group, settled: revision, ago: ago}.Call(ctx, to, noted)
+}
+
+// KV returns the data service of a node, which serves its own replicas only. Its errors are gRPC
+// statuses, as those of Admin.
+func (p *Pool) KV(node string) (kvpb.KVClient, error) {
+	cc, err := p.conn(node)
+	if err != nil {
+		return nil, err
+	}
+	return kvpb.NewKVClient(cc), nil
+}
+
+// Admin returns the admin service of a node. Its errors are gRPC statuses: see kvpb.FromStatus.
+func (p *Pool) Admin(node string) (kvpb.AdminClient, error) {
+	cc, err := p.conn(node)
+	if err != nil {
+		return nil, err
+	}
+	return kvpb.NewAdminClient(cc), nil
+}
+
+// Close closes all connections, which ends their calls and streams, and waits for their goroutines.
+func (p *Pool) Close() error {
+	p.mu.Lock()
+	conns := p.conns
+	p.conns, p.closed = nil, true
+	peers := slices.Collect(maps.Values(p.peers))
+	p.mu.Unlock()
+	p.end()
+	for _, c := range peers {
+		c.settle()
+	}
+	for _, cc := range conns {
+		_ = cc.Close() // fails only if it was closed before
+	}
+	p.work.Wait()
+	return nil
+}

@@ -1,0 +1,222 @@
+// Package rpc serves the RPCs of a node: it decodes a request, passes it to the replica, and
+// encodes the answer.
+//
+// KV serves clients that know the topology: a read or a write is done by this node's own replica,
+// and never forwarded. Peer carries the messages between the replicas of a group, as opaque bytes:
+// streams over gRPC, and calls over connections of their own (ServeCalls). Admin manages the node.
+// The standard health service reports whether the node is ready. Front, which forwards requests
+// through the node's own client, is in package gateway.
+//
+// Reads and writes arrive as unary calls, or many at a time on one stream. Their errors are in the
+// response, because a failed write may also return what it has seen, and so are those of watches.
+// The other services return a gRPC status that contains the whole error.
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/keepalive"
+
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Node is the node, as the services need it.
+type Node interface {
+	// Topology returns what the node knows of the cluster. Cluster is empty until the node belongs
+	// to one. It never blocks.
+	Topology() shard.Topology
+	// Keyspace returns the keyspace with the ID or, if that is 0, with the name. It returns
+	// NoSuchKeyspace only if a majority of the catalog has confirmed that, and Unavailable
+	// otherwise.
+	Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error)
+	// Replica returns the node's replica of the group, if there is one.
+	Replica(group store.GroupID) (store.Replica, bool)
+	// Peer returns the same replica, for requests of other replicas.
+	Peer(group store.GroupID) (PeerReplica, bool)
+	// Prove returns which of the writes that a session has seen in other groups this group must
+	// note, before the session writes to it: those that not all members hold yet. It leaves out
+	// those that no member will ever hold, and waits for those that may still arrive. If they do
+	// not, it returns SessionUnreachable.
+	Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error)
+}
+
+// PeerReplica serves the other replicas of its group.
+type PeerReplica interface {
+	// ServeCall answers one message from the named node.
+	ServeCall(ctx context.Context, from string, payload []byte) ([]byte, error)
+	// ServeStream serves a stream that the named node has opened. The stream ends when it returns.
+	ServeStream(ctx context.Context, from string, s Stream) error
+	// Settled returns the writes of the group that nobody must wait for: those that all members
+	// have on disk and, if the entry was noted at least that long ago, those that none will ever
+	// have.
+	Settled(ctx context.Context, noted store.Entry, ago time.Duration) (store.Entry, error)
+}
+
+// Prompt is a PeerReplica that can answer some messages without waiting.
+type Prompt interface {
+	// ServeAtOnce answers a message as ServeCall does. It returns false, and has done nothing, if
+	// it would have to wait.
+	ServeAtOnce(from string, payload []byte) (answer []byte, ok bool)
+}
+
+// Stream carries messages in order. One goroutine at a time may send, and one may receive. Both
+// fail after the context of the stream has ended. Recv returns io.EOF when the other side has
+// closed the stream.
+type Stream interface {
+	Send(payload []byte) error
+	Recv() ([]byte, error)
+}
+
+// Admin manages the node and the cluster. The API describes its requests and answers. Its errors
+// reach the caller as *store.Error.
+type Admin interface {
+	Status(ctx context.Context, r *kvpb.StatusRequest) (*kvpb.StatusResponse, error)
+	Join(ctx context.Context, r *kvpb.JoinRequest) (*kvpb.JoinResponse, error)
+	CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceRequest) (*kvpb.CreateKeyspaceResponse, error)
+	DeleteKeyspace(ctx context.Context, r *kvpb.DeleteKeyspaceRequest) (*kvpb.DeleteKeyspaceResponse, error)
+	AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest) (*kvpb.AlterKeyspaceResponse, error)
+	SetFaults(ctx context.Context, r *kvpb.SetFaultsRequest) (*kvpb.SetFaultsResponse, error)
+	Faults(ctx context.Context, r *kvpb.FaultsRequest) (*kvpb.FaultsResponse, error)
+	SlowDisk(ctx context.Context, r *kvpb.SlowDiskRequest) (*kvpb.SlowDiskResponse, error)
+	Skew(ctx context.Context, r *kvpb.SkewRequest) (*kvpb.SkewResponse, error)
+	Dump(ctx context.Context, r *kvpb.DumpRequest) (*kvpb.DumpResponse, error)
+	Digest(ctx context.Context, r *kvpb.DigestRequest) (*kvpb.DigestResponse, error)
+	RemoveNode(ctx context.Context, r *kvpb.RemoveNodeRequest) (*kvpb.RemoveNodeResponse, error)
+	TransferLeader(ctx context.Context, r *kvpb.TransferLeaderRequest) (*kvpb.TransferLeaderResponse, error)
+	Drain(ctx context.Context, r *kvpb.DrainRequest) (*kvpb.DrainResponse, error)
+	Access(ctx context.Context, r *kvpb.AccessRequest) (*kvpb.AccessResponse, error)
+	SetUser(ctx context.Context, r *kvpb.SetUserRequest) (*kvpb.SetUserResponse, error)
+	RemoveUser(ctx context.Context, r *kvpb.RemoveUserRequest) (*kvpb.RemoveUserResponse, error)
+	AddToken(ctx context.Context, r *kvpb.AddTokenRequest) (*kvpb.AddTokenResponse, error)
+	RevokeToken(ctx context.Context, r *kvpb.RevokeTokenRequest) (*kvpb.RevokeTokenResponse, error)
+	Grant(ctx context.Context, r *kvpb.GrantRequest) (*kvpb.GrantResponse, error)
+	GossipKeys(ctx context.Context, r *kvpb.GossipKeysRequest) (*kvpb.GossipKeysResponse, error)
+	RotateGossipKey(ctx context.Context, r *kvpb.RotateGossipKeyRequest) (*kvpb.RotateGossipKeyResponse, error)
+	OpenPage(ctx context.Context, r *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error)
+	SaveSnapshot(r *kvpb.SaveSnapshotRequest, stream grpc.ServerStreamingServer[kvpb.SnapshotChunk]) error
+	RestoreSnapshot(stream grpc.ClientStreamingServer[kvpb.SnapshotChunk, kvpb.RestoreSnapshotResponse]) error
+}
+
+type admin struct {
+	kvpb.UnsafeAdminServer
+	Admin
+}
+
+// Config configures a server.
+type Config struct {
+	// Tap takes reports about the requests of other nodes. It is optional.
+	Tap   tap.Port
+	Node  Node
+	Admin Admin
+	// Sessions, if set, serves sessions with many groups. Without it marks are ignored.
+	Sessions Sessions
+	// Panicked, if set, is called after a handler has panicked. Its caller gets Unknown, without
+	// the stack.
+	Panicked func(ctx context.Context, value any, stack []byte)
+	// Begin, if set, starts the span of a request with a trace context, which is in ctx. The span
+	// may be nil.
+	Begin func(ctx context.Context, name string) (context.Context, trace.Span)
+	// Served, if set, is called after each read and write. It must not wait, and must not keep the
+	// error.
+	Served func(Served)
+	// Traffic, if set, is updated.
+	Traffic *Traffic
+	Limits  Limits
+	// Memory, if set, limits the large answers that clients have not read yet.
+	Memory *budget.Budget
+	// Access returns the users and their rights, or nil if the node does not know them yet. If Access
+	// is not set, callers are not identified, and may do everything.
+	Access func() *auth.Table
+	// Expelled, if set, reports whether a node has left the cluster. Its certificate then has no rights.
+	Expelled func(node string) bool
+	// AcceptPlain accepts clients that do not use TLS, as long as there are no users.
+	AcceptPlain bool
+	// Audit, if set, is called after each administrative call.
+	Audit func(Audited)
+}
+
+// Server serves a node over gRPC, and its own client as a function.
+type Server struct {
+	*grpc.Server
+	kv *kv
+}
+
+// NewServer returns a server with these services. The caller may register more. It must end the
+// server with Stop, because GracefulStop waits for peers that may be unreachable.
+func NewServer(cfg Config) *Server {
+	s := grpc.NewServer(
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second, MaxConnectionIdle: 10 * time.Minute}),
+		grpc.WaitForHandlers(true),
+		grpc.ConnectionTimeout(5*time.Second),
+		grpc.MaxRecvMsgSize(kvpb.MaxMessage),
+		grpc.StaticStreamWindowSize(kvpb.StreamWindow),
+		grpc.StaticConnWindowSize(kvpb.ConnWindow),
+		grpc.ForceServerCodecV2(codec{kvpb.NewCodec()}),
+		withAccounts(cfg.Memory),
+		grpc.UnaryInterceptor(cfg.answerUnary),
+		grpc.StreamInterceptor(cfg.answerStream),
+	)
+	if cfg.Traffic == nil {
+		cfg.Traffic = new(Traffic)
+	}
+	data := &kv{cfg: cfg, node: cfg.Node, traffic: cfg.Traffic, admission: admission{Limits: cfg.Limits}, began: time.Now()}
+	kvpb.RegisterKVServer(s, data)
+	kvpb.RegisterPeerServer(s, &peer{node: cfg.Node, traffic: cfg.Traffic})
+	kvpb.RegisterAdminServer(s, &admin{Admin: cfg.Admin})
+	healthpb.RegisterHealthServer(s, &health{admin: cfg.Admin})
+	return &Server{s, data}
+}
+
+// The interceptors identify the caller and check its rights, convert every error to a status, end only
+// the call when a handler panics, read the trace context, and count large answers in the budget.
+
+func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
+	defer func() { err = kvpb.Status(c.recovered(ctx, recover(), err)) }()
+	ctx = c.identify(enter(ctx, req))
+	if err = c.authorizeCall(ctx, info.FullMethod, req); err == nil {
+		resp, err = handler(c.forUser(ctx, info.FullMethod), req)
+	}
+	c.audit(ctx, info.FullMethod, req, err)
+	if err != nil {
+		return nil, err
+	}
+	return chargeUnary(ctx, resp), nil
+}
+
+func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+	defer func() { err = kvpb.Status(c.recovered(stream.Context(), recover(), err)) }()
+	if info.FullMethod == kvpb.KV_Watch_FullMethodName || info.FullMethod == kvpb.Front_Watch_FullMethodName {
+		stream = watchStream{stream}
+	}
+	if c.Access == nil {
+		return handler(srv, stream)
+	}
+	s := &identified{ServerStream: stream, ctx: c.forUser(c.identify(stream.Context()), info.FullMethod), cfg: c, method: info.FullMethod}
+	err = handler(srv, s)
+	c.audit(s.ctx, info.FullMethod, s.first, err)
+	return err
+}
+
+// recovered returns the error of a handler that has panicked. How far it got is unknown.
+func (c Config) recovered(ctx context.Context, value any, err error) error {
+	if value == nil {
+		return err
+	}
+	if c.Panicked != nil {
+		c.Panicked(ctx, value, debug.Stack())
+	}
+	return &store.Error{Code: store.Unknown, Msg: "the node panicked", Cause: fmt.Errorf("%v", value)}
+}

@@ -1,0 +1,231 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Sessions keeps sessions and the dependencies of groups small, with the catalog's floor (ADR 0013).
+type Sessions interface {
+	// Floor returns the entry of a group that a mark stands for. It waits until the node's catalog has reached
+	// the mark, and returns SessionUnreachable if ctx ends first.
+	Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error)
+	// Fit returns the dependencies that a write carries in place of the proved ones, so that its group
+	// keeps room. refusals is how often the replica has answered TooLarge. If there was none, Fit waits
+	// only briefly, and does not fail.
+	Fit(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error)
+	// Shorten returns the dependencies of an answer, with a mark in place of those in the floor if that
+	// is worthwhile. marked reports whether the session has a mark already.
+	Shorten(deps store.Deps, marked bool) store.Deps
+	// Compact returns the part of seen that a session need not keep, if it adds the mark.
+	Compact(ctx context.Context, seen token.Deps) (drop, mark token.Deps)
+	// Missing returns the groups for which the node reaches no replica that holds the entry in seen.
+	Missing(ctx context.Context, seen token.Deps) []*kvpb.MissingWrites
+}
+
+func (s *kv) CompactSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CompactSessionResponse, error) {
+	response := new(kvpb.CompactSessionResponse)
+	response.Error = s.serveSession(ctx, "compact-session", r, func(ctx context.Context, seen token.Deps) {
+		drop, mark := s.cfg.Sessions.Compact(ctx, seen)
+		response.Drop, response.Add = drop.Encode(), mark.Encode()
+	})
+	return response, nil
+}
+
+func (s *kv) CheckSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CheckSessionResponse, error) {
+	response := new(kvpb.CheckSessionResponse)
+	response.Error = s.serveSession(ctx, "check-session", r, func(ctx context.Context, seen token.Deps) {
+		response.Missing = s.cfg.Sessions.Missing(ctx, seen)
+	})
+	return response, nil
+}
+
+// serveSession calls serve with the entries of a request, unless it returns why the request is refused.
+func (s *kv) serveSession(ctx context.Context, op string, r *kvpb.SessionRequest, serve func(context.Context, token.Deps)) *kvpb.Error {
+	ctx, cancel := kvpb.ToAnswer(ctx)
+	defer cancel()
+	_, busy := s.begin()
+	defer s.traffic.Requests.Add(-1)
+	at := place{topology: s.node.Topology(), session: token.Token{Cluster: r.GetCluster(), Epoch: r.GetEpoch()}}
+	if err := s.admitSession(ctx, &at, r.GetUser(), busy); err != nil {
+		return at.explain(op, "", err)
+	}
+	seen, err := token.DecodeDeps(r.GetEntries())
+	if err == nil && (seen.Len() > token.MaxPartGroups || len(r.GetEntries()) > token.MaxPartBytes) {
+		err = &store.Error{
+			Code: store.TooLarge,
+			Msg:  fmt.Sprintf("the request names %d groups in %d bytes; the limits are %d and %d", seen.Len(), len(r.GetEntries()), token.MaxPartGroups, token.MaxPartBytes),
+		}
+	}
+	if err == nil {
+		serve(ctx, seen)
+	}
+	return at.explain(op, "", err)
+}
+
+// admitSession returns an error unless the caller is a known user within the node's limits, and the
+// session is of this cluster.
+func (s *kv) admitSession(ctx context.Context, at *place, user string, busy int64) error {
+	if by := s.admission.overdue(ctx, busy, false); by != "" {
+		return s.admission.refusal(by)
+	}
+	if at.topology.Cluster == "" {
+		return errNoCluster
+	}
+	if err := s.cfg.authorize(ctx, user, 0, auth.Target{}); err != nil {
+		return err
+	}
+	if s.cfg.Sessions == nil {
+		return &store.Error{Code: store.Unsupported, Msg: "this node neither shortens nor checks sessions"}
+	}
+	return at.session.Check(at.topology.Cluster, at.topology.Epoch)
+}
+
+// readWaits reports whether a read must wait for what its session has seen. A strong read sees all of
+// that anyway, and a later page uses the view of the first.
+func (p *place) readWaits(q store.Query) bool {
+	strong := p.level == store.Strong || p.level == store.Quorum && p.keyspace.Mode == store.CP
+	return p.level != store.Eventual && !strong && q.Page == ""
+}
+
+// awaitSession waits until the replica holds what the session's mark stands for. If the request limits
+// its wait, awaitSession also waits for after; otherwise the replica does.
+func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) error {
+	replica, ok := at.replica.(holder)
+	if !ok || mutant.M10 {
+		return nil
+	}
+	if at.wait.limit > 0 {
+		if err := at.wait.await(ctx, replica, after); err != nil {
+			return err
+		}
+	}
+	mark := at.session.Mark()
+	if mark.Empty() || s.cfg.Sessions == nil {
+		return nil
+	}
+	limited, stop := at.wait.context(ctx)
+	floor, err := s.cfg.Sessions.Floor(limited, mark, at.group)
+	if stop(); err != nil {
+		return err
+	}
+	return at.wait.await(ctx, replica, floor)
+}
+
+// prove returns the dependencies of a write in other groups.
+func (s *kv) prove(ctx context.Context, at *place) (token.Deps, error) {
+	seen := at.session.Others(at.group)
+	if seen.Empty() {
+		return seen, nil
+	}
+	ctx, stop := at.wait.context(ctx)
+	defer stop()
+	return s.node.Prove(ctx, at.group, seen)
+}
+
+// writeWithDeps writes c with proved dependencies. If the replica has no room for them, it has applied
+// nothing, and the write is repeated with fewer.
+func (s *kv) writeWithDeps(ctx context.Context, at *place, c store.Command, deps token.Deps) (store.Result, error) {
+	if deps.Empty() || s.cfg.Sessions == nil {
+		c.Deps = deps.Encode()
+		return at.replica.Write(ctx, c)
+	}
+	for refusals := 0; ; refusals++ {
+		var err error
+		if deps, err = s.cfg.Sessions.Fit(ctx, at.group, deps, refusals); err != nil {
+			return store.Result{}, err
+		}
+		c.Deps = deps.Encode()
+		result, err := at.replica.Write(ctx, c)
+		// A refusal with an entry is from the log of a cp group, which repeats it for this request.
+		if !token.IsCrowded(err) || result.Entry != nil {
+			return result, err
+		}
+	}
+}
+
+// shorten returns the dependencies of an answer to the session.
+func (s *kv) shorten(at *place, deps store.Deps) store.Deps {
+	if len(deps) == 0 || s.cfg.Sessions == nil {
+		return deps
+	}
+	return s.cfg.Sessions.Shorten(deps, !at.session.Mark().Empty())
+}
+
+// sessionWait limits how long a request waits in all for what its token names.
+type sessionWait struct {
+	limit  time.Duration // 0: until the deadline
+	waited time.Duration
+}
+
+// await waits until the replica holds the entry.
+func (w *sessionWait) await(ctx context.Context, replica holder, e store.Entry) error {
+	if len(e) == 0 || replica.Holds(e) {
+		return nil
+	}
+	ctx, stop := w.context(ctx)
+	defer stop()
+	return replica.Await(ctx, e)
+}
+
+// context returns a context that ends when the rest of the limit is used up. The caller must call stop.
+func (w *sessionWait) context(ctx context.Context) (limited context.Context, stop func()) {
+	if w.limit <= 0 {
+		return ctx, func() {}
+	}
+	c := &lazyTimeout{Context: ctx, timeout: w.limit - w.waited}
+	return c, func() { w.waited += c.stop() }
+}
+
+// describe adds the wait to the proof of an answer.
+func (w *sessionWait) describe(p *store.Proof) {
+	if w.waited > 0 && p.Node != "" {
+		if p.Waited += w.waited; p.WaitedFor == "" {
+			p.WaitedFor = "session"
+		}
+	}
+}
+
+// lazyTimeout is a context whose timeout starts at its first use, because most requests never wait.
+type lazyTimeout struct {
+	context.Context
+	timeout time.Duration
+
+	once    sync.Once
+	began   time.Time
+	started context.Context
+	cancel  context.CancelFunc
+}
+
+var errSessionWait = errors.New("the request's limit on waiting for its session was reached")
+
+func (c *lazyTimeout) start() context.Context {
+	c.once.Do(func() {
+		c.began = time.Now()
+		c.started, c.cancel = context.WithTimeoutCause(c.Context, c.timeout, errSessionWait)
+	})
+	return c.started
+}
+
+// stop releases the timer, and returns for how long it has run.
+func (c *lazyTimeout) stop() time.Duration {
+	if c.once.Do(func() { c.started = c.Context }); c.cancel == nil {
+		return 0
+	}
+	c.cancel()
+	return time.Since(c.began)
+}
+
+func (c *lazyTimeout) Deadline() (time.Time, bool) { return c.start().Deadline() }
+func (c *lazyTimeout) Done() <-chan struct{}       { return c.start().Done() }
+func (c *lazyTimeout) Err() error                  { return c.start().Err() }
+func (c *lazyTimeout) Value(key any) any           { return c.start().Value(key) }

@@ -1,0 +1,175 @@
+package rpc
+
+import (
+	"context"
+	"net"
+	"runtime"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/mem"
+	grpcpeer "google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/store"
+)
+
+// gRPC queues an answer and keeps it until the client reads it, also after the handler has returned. So a
+// large answer counts in the budget until gRPC frees its buffer.
+
+// smallAnswer is the size up to which the answers of unary calls and watches do not count. It is less than
+// budget.Small, because a connection may have any number of calls.
+const smallAnswer = 4 << 10
+
+// accounting opens an account for each connection. It uses the handshake of gRPC, whose result reaches
+// the handlers. The listener has done TLS already.
+type accounting struct {
+	credentials.TransportCredentials
+	budget *budget.Budget
+}
+
+func withAccounts(b *budget.Budget) grpc.ServerOption {
+	return grpc.Creds(accounting{insecure.NewCredentials(), b})
+}
+
+func (a accounting) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	c := &accountedConn{Conn: raw, account: a.budget.Open(func() bool {
+		go func() { _ = raw.Close() }() // may block with TLS
+		return true
+	})}
+	return c, c, nil
+}
+
+// accountedConn is a connection with its account.
+type accountedConn struct {
+	net.Conn
+	account *budget.Account
+}
+
+func (*accountedConn) AuthType() string { return "account" }
+
+func (c *accountedConn) Close() error {
+	c.account.Close()
+	return c.Conn.Close()
+}
+
+// accountOf returns the account of a call's connection, or nil.
+func accountOf(ctx context.Context) *budget.Account {
+	if p, ok := grpcpeer.FromContext(ctx); ok {
+		if c, ok := p.AuthInfo.(*accountedConn); ok {
+			return c.account
+		}
+	}
+	return nil
+}
+
+// charge returns the message to send for an answer, and false if there is no memory for it.
+func charge(ctx context.Context, answer proto.Message) (any, bool) {
+	size := int64(proto.Size(answer))
+	if size <= smallAnswer {
+		return answer, true
+	}
+	account := accountOf(ctx)
+	return &unsent{message: answer, account: account, size: size}, account.Take(size)
+}
+
+// chargeUnary returns the message to send for the answer of a unary call. If there is no memory for the
+// answer to a read or a write, that is an answer with only an error.
+func chargeUnary(ctx context.Context, answer any) any {
+	switch answer := answer.(type) {
+	case *kvpb.ReadResponse:
+		if m, ok := charge(ctx, answer); ok {
+			return m
+		}
+		return &kvpb.ReadResponse{Error: kvpb.ToError(budget.Refused())}
+	case *kvpb.WriteResponse:
+		if m, ok := charge(ctx, answer); ok {
+			return m
+		}
+		return &kvpb.WriteResponse{Error: kvpb.ToError(budget.Dropped())}
+	}
+	return answer
+}
+
+// watchStream is the stream of a watch. It refuses a change for which there is no memory, and the handler
+// ends the watch with that error.
+type watchStream struct{ grpc.ServerStream }
+
+func (s watchStream) SendMsg(m any) error {
+	if change, ok := m.(*kvpb.WatchResponse); ok && change.GetError() == nil {
+		if m, ok = charge(s.Context(), change); !ok {
+			return budget.Refused()
+		}
+	}
+	return s.ServerStream.SendMsg(m)
+}
+
+// manyStream is the transport of Many. Package multiplex counts an answer only until Send returns.
+type manyStream struct {
+	multiplex.GRPC
+	account *budget.Account
+}
+
+func (s manyStream) Send(batch kvpb.Batch) error {
+	if batch[0].Len() <= kvpb.FullBatch { // a larger answer is sent alone
+		return s.GRPC.Send(batch)
+	}
+	size := int64(batch[0].Cap())
+	s.account.Add(size)
+	return s.Stream.SendMsg(&unsent{message: batch, account: s.account, size: size})
+}
+
+// unsent is an answer for which the account holds size bytes. It is the mem.BufferPool of its encoding, so
+// that it learns when gRPC frees that.
+type unsent struct {
+	mem.NopBufferPool
+	message  any // a proto.Message, or a kvpb.Batch
+	account  *budget.Account
+	size     int64
+	encoded  mem.BufferSlice
+	cleanup  runtime.Cleanup
+	released atomic.Bool
+}
+
+// Put is called when gRPC has sent or dropped the answer.
+func (u *unsent) Put(*[]byte) {
+	u.cleanup.Stop()
+	u.encoded.Free()
+	u.release()
+}
+
+func (u *unsent) release() {
+	if !u.released.Swap(true) {
+		u.account.Release(u.size)
+	}
+}
+
+// codec is kvpb.Codec, and also encodes an unsent answer.
+type codec struct{ kvpb.Codec }
+
+func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+	u, ok := v.(*unsent)
+	if !ok {
+		return c.Codec.Marshal(v)
+	}
+	var b []byte
+	var err error
+	if m, ok := u.message.(proto.Message); ok {
+		b, err = proto.Marshal(m) // the pool of gRPC would take 1 MiB for anything above 32 KiB
+	} else if u.encoded, err = c.Codec.Marshal(u.message); err == nil {
+		b = u.encoded[0].ReadOnlyData()
+	}
+	u.message = nil
+	if err != nil {
+		u.release()
+		return nil, &store.Error{Code: store.Unknown, Msg: "the answer cannot be encoded", Cause: err}
+	}
+	// gRPC does not free a buffer that it queues while the client cancels the call.
+	u.cleanup = runtime.AddCleanup(&b, (*unsent).release, u)
+	return mem.BufferSlice{mem.NewBuffer(&b, u)}, nil
+}

@@ -1,0 +1,142 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+)
+
+// maxWatches is how many watches a node serves at a time.
+const maxWatches = 10_000
+
+// watchSessionWait is how long the start of a watch waits for what the session's mark stands for.
+const watchSessionWait = 5 * time.Second
+
+// Watch sends the changes that match the request. The first response has no events. It means that
+// the watch is established, and has the earliest revision after which it begins. An error is in the
+// last response. A slow client delays only its own stream, and gets Compacted when it falls too far
+// behind.
+func (s *kv) Watch(r *kvpb.WatchRequest, stream grpc.ServerStreamingServer[kvpb.WatchResponse]) error {
+	place := brought(stream.Context())
+	ctx, traced := s.cfg.begin(kvpb.FromTrace(stream.Context(), place), place, "kv.node.", "watch")
+	at, err := s.find(ctx, r, r.GetKey())
+	allowed := func() error { return s.authorizeWatch(ctx, &at, r) }
+	if err == nil {
+		err = allowed()
+	}
+	if err == nil {
+		at.wait.limit = watchSessionWait
+		err = s.awaitSession(ctx, &at, nil)
+	}
+	if err == nil {
+		err = s.watch(stream, &at, allowed, func() (store.Changes, store.Change, error) {
+			changes, begin, err := at.watch(ctx, r)
+			at.traced(traced, err)
+			traced = nil // what follows belongs to no call
+			return changes, begin, err
+		})
+	}
+	at.traced(traced, err)
+	if stream.Context().Err() != nil {
+		return err // the client is gone
+	}
+	last := at.change(store.Change{})
+	last.Error = at.explain("watch", r.GetKeyspace(), err)
+	return stream.Send(last)
+}
+
+// watch begins a watch and sends its changes until an error. It calls allowed before each change,
+// because rights may have changed.
+func (s *kv) watch(stream grpc.ServerStreamingServer[kvpb.WatchResponse], at *place, allowed func() error, open func() (store.Changes, store.Change, error)) error {
+	if s.traffic.Watches.Add(1) > maxWatches {
+		s.traffic.Watches.Add(-1)
+		return &store.Error{
+			Code: store.Overloaded, RetryAfter: time.Second,
+			Msg: fmt.Sprintf("this node serves %d watches, which is the limit", maxWatches), Try: "another member of the group, or fewer watches of larger ranges",
+		}
+	}
+	defer s.traffic.Watches.Add(-1)
+	changes, begin, err := open()
+	if err != nil {
+		return err
+	}
+	defer changes.Close()
+	if err := stream.Send(at.change(begin)); err != nil {
+		return err
+	}
+	for {
+		c, err := changes.Next(stream.Context())
+		if err != nil {
+			return err
+		}
+		if err := allowed(); err != nil && !mutant.M55 {
+			return err
+		}
+		c.Deps = s.shorten(at, c.Deps)
+		response := at.change(c)
+		if err := kvpb.CheckSize(response); err != nil {
+			return err
+		}
+		if err := stream.Send(response); err != nil {
+			return err
+		}
+	}
+}
+
+// watch begins a watch. begin has the revision of the replica from before the watch began, because
+// a later one might skip changes. A client that resumes from there may see changes again, but
+// misses none.
+func (p *place) watch(ctx context.Context, r *kvpb.WatchRequest) (changes store.Changes, begin store.Change, err error) {
+	q := kvpb.FromWatch(r)
+	if err := q.Check(); err != nil {
+		return nil, begin, err
+	}
+	switch {
+	case r.Since != nil:
+		if begin.Revision, err = p.resumeAfter(&q, r.GetSince()); err != nil {
+			return nil, begin, err
+		}
+	case q.From > 0:
+		begin.Revision = q.From - 1
+	default:
+		begin.Revision = p.replica.Status().Revision
+	}
+	q.After = p.session.For(p.group, store.LevelDefault)
+	changes, err = p.replica.Watch(ctx, q)
+	if exact, ok := changes.(interface{ Passed() uint64 }); ok && err == nil && r.Since != nil {
+		begin.Revision = exact.Passed()
+	}
+	return changes, begin, err
+}
+
+// resumeAfter makes the query continue after the writes of the group that a token has read, and
+// returns their number. If there are none, it begins with the first write.
+func (p *place) resumeAfter(q *store.WatchQuery, since string) (uint64, error) {
+	if p.keyspace.Mode != store.AP || q.From > 0 {
+		return 0, &store.Error{Code: store.Invalid, Msg: "a watch goes on behind a token on ap keyspaces only, and then from no revision", Try: "on cp, the revision behind the last that was seen"}
+	}
+	t, err := token.Parse(since)
+	if err == nil {
+		err = t.Check(p.topology.Cluster, p.topology.Epoch)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if q.Since = t.For(p.group, store.Monotonic); q.Since == nil {
+		q.From = 1
+	}
+	return token.Sum(q.Since)
+}
+
+func (p *place) change(c store.Change) *kvpb.WatchResponse {
+	response := kvpb.ToChange(c)
+	response.Mode, response.KeyspaceId, response.Shard, response.Node = p.mode(), p.group.Keyspace, p.group.Shard, p.topology.Node
+	return response
+}

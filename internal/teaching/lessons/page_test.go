@@ -1,0 +1,151 @@
+package lessons_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/testing/browsertest"
+)
+
+// count returns the number of elements that match a selector.
+func (p tab) count(selector string) int {
+	p.T.Helper()
+	return browsertest.Evaluate[int](p.Tab, fmt.Sprintf(`document.querySelectorAll(%q).length`, selector))
+}
+
+// playStaleRead plays the lesson staleRead with the keys of a keyboard and of a presenter.
+func (p tab) playStaleRead() {
+	p.T.Helper()
+	p.waitScene(1, "done")
+	p.key(kb.ArrowRight)
+	p.waitScene(2, "asking")
+	if text := p.text("body"); p.count("[data-op]") != 2 || strings.Contains(text, "cannot reach") || strings.Contains(text, "checker") || strings.Contains(text, "hidden") {
+		p.T.Errorf("with the question, the page shows %d operations and says: %s", p.count("[data-op]"), text)
+	}
+	p.click("#choices button:first-child")
+	p.waitScene(2, "done")
+	p.waitText("#results", "Wrong. Ben reads the old plan. The write cannot reach n3.")
+	p.waitText("#finding", "Not linearizable")
+	if n := p.count("[data-op]"); n != 3 {
+		p.T.Errorf("with the answer, the page shows %d operations", n)
+	}
+	p.key(kb.PageDown)
+	p.waitScene(3, "done")
+	p.key(kb.PageUp)
+	p.waitScene(2, "done")
+	p.key(kb.ArrowLeft)
+	p.waitScene(1, "done")
+	p.eval(`location.hash = "#4"`)
+	p.waitScene(4, "asking")
+	p.click("#choices button:first-child")
+	p.waitScene(4, "done")
+	p.waitText("#results", "Right. The answer is: new.")
+	p.key(kb.ArrowRight)
+	p.waitText("#results", "Remember: A replica can be behind.")
+	p.waitText("#score", "1 of 2")
+}
+
+func TestRecordedLesson(t *testing.T) {
+	linktest.Bulk(t)
+	browser, page := browsertest.Start(t), save(t, record(t, "x", []byte(staleRead)))
+	t.Run("keys", func(t *testing.T) {
+		p := open(t, browser, page)
+		p.playStaleRead()
+		p.click("#again")
+		p.waitScene(1, "done")
+		p.key(kb.ArrowRight)
+		p.waitScene(2, "asking")
+		p.checkSilent()
+	})
+	t.Run("a link opens a scene behind a question", func(t *testing.T) {
+		p := open(t, browser, page+"#3")
+		p.waitText("#say", "The network heals.")
+		p.waitText("#place", "Scene 3 of 4")
+		p.key(kb.ArrowLeft)
+		p.waitScene(2, "asking")
+	})
+	t.Run("the answer follows an animation", func(t *testing.T) {
+		p := open(t, browser, page+"#2")
+		_, err := chromedp.Call(p.Ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-reduced-motion", Value: "no-preference"}}})
+		must(t, err)
+		p.waitScene(2, "asking")
+		if got := p.eval(`(document.querySelector("#next").click(), document.body.dataset.state + document.querySelector("#results").textContent)`); got != "playing" {
+			t.Errorf("after the click: %s", got)
+		}
+		p.waitScene(2, "done")
+		p.waitText("#finding", "Not linearizable")
+	})
+}
+
+// roundTrips returns the round trips of each operation in the diagram. It follows the longest path of
+// arrows from a node back to that node; the arrows are drawn in the order in which they were sent.
+func (p tab) roundTrips(node string) string {
+	p.T.Helper()
+	return p.eval(fmt.Sprintf(`[...document.querySelectorAll("#diagram [data-op]")].map((op) => {
+		const hops = new Map([[%[1]q, 0]]);
+		for (const {dataset: {from, to}} of document.querySelectorAll('[data-message="' + op.dataset.op + '"]')) {
+			if (hops.has(from)) hops.set(to, Math.max(hops.get(to) ?? 0, hops.get(from) + 1));
+		}
+		return hops.get(%[1]q) / 2;
+	})`, node))
+}
+
+// A follower asks the leader, which asks a majority. An eventual read asks nobody.
+func TestArrowsShowTheRoundTripsOfReads(t *testing.T) {
+	linktest.Bulk(t)
+	p := open(t, browsertest.Start(t), save(t, record(t, "x", []byte(`title: t
+description: d
+cluster: {nodes: 3, timing: production, keyspaces: [{name: orders, mode: cp}]}
+method:
+  - transfer-leader: {keyspace: orders, to: n1}
+  - put: {at: n3, key: orders/1, value: paid}
+  - delay: {links: "*<->*", by: 80ms}
+  - say: Ada reads twice at a follower.
+    clear: true
+    get: {at: n3, key: orders/1, level: strong, client: Ada}
+  - get: {at: n3, key: orders/1, level: eventual, client: Ada}
+`))))
+	p.waitScene(1, "done")
+	if got := p.roundTrips("n3"); got != "2,0" {
+		t.Errorf("the arrows show %s round trips, want 2,0", got)
+	}
+}
+
+// strange is text that would end a script, begin an element, or end a line in JavaScript.
+const strange = "</script><script>alert(1)</script><!--<script> \u2028\u2029 & \"' `$x` \\ $& ü 😀"
+
+func TestTextStaysText(t *testing.T) {
+	linktest.Bulk(t)
+	quoted, err := json.Marshal(strange)
+	must(t, err)
+	p := open(t, browsertest.Start(t), save(t, record(t, "x", []byte(strings.ReplaceAll(`title: X
+description: X
+remember: X
+cluster: {nodes: 1, keyspaces: [{name: k, mode: ap}]}
+method:
+  - say: X
+    predict: {ask: X, choices: [X, b], answer: X, why: X}
+    name: X
+    put: {key: k/a, value: X, client: <img src=a>}
+    tolerance: {outcome: fail}
+`, "X", string(quoted))))))
+	for _, selectors := range [][]string{{"#title", "#say", "#ask", "#choices button"}, {".answer", "#results .failure"}, {"#remember"}} {
+		for _, selector := range selectors {
+			if text := p.eval(fmt.Sprintf(`document.querySelector(%q).textContent`, selector)); !strings.Contains(text, strange) {
+				t.Errorf("%s says %q", selector, text)
+			}
+		}
+		p.click("#next")
+	}
+	if n := p.count("img, main script"); n > 0 {
+		t.Errorf("the text became %d elements", n)
+	}
+	p.checkSilent()
+}

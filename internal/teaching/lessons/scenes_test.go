@@ -1,0 +1,93 @@
+package lessons_test
+
+import (
+	"flag"
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/chromedp/chromedp/kb"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/jepsen-lite/lab"
+)
+
+var (
+	screenshots = flag.String("screenshots", "", "save the screenshots of TestEveryScene in this directory")
+	quick       = flag.Bool("quick", false, "let TestEveryScene look only at 1280 × 720 in the light scheme, and without axe-core")
+	allLessons  = flag.Bool("all", false, "let TestEveryScene visit all lessons, not only the main path")
+	pictures    = flag.Bool("pictures", false, "take the picture of a lesson in docs again")
+)
+
+// pictureLesson is the lesson whose first violation is the picture in the README.
+const pictureLesson = "quorum"
+
+// Every scene of the main path is readable on a projector and on a phone, before and after its answer.
+func TestEveryScene(t *testing.T) {
+	linktest.Long(t)
+	for _, name := range lab.Lessons() {
+		if lab.Group(name) == lab.MainPath || *allLessons {
+			t.Run(name, func(t *testing.T) { visitScenes(t, name) })
+		}
+	}
+}
+
+func visitScenes(t *testing.T, name string) {
+	_, file, err := lab.Lesson(name)
+	must(t, err)
+	r := record(t, name, file)
+	p := open(t, browsertest.Start(t), save(t, r))
+	wantPicture := *pictures && name == pictureLesson
+	for i, s := range r.Scenes {
+		scene := i + 1
+		if s.Question != nil {
+			p.waitScene(scene, "asking")
+			p.look(fmt.Sprintf("%s-%dq", name, scene))
+			p.key(kb.ArrowRight)
+		}
+		p.waitScene(scene, "done")
+		if wantPicture && s.Finding != nil && s.Finding.Violated {
+			p.Screenshot(filepath.Join("..", "..", "..", "docs", "pictures", "lesson.png"))
+			wantPicture = false
+		}
+		p.look(fmt.Sprintf("%s-%d", name, scene))
+		p.key(kb.ArrowRight)
+	}
+	p.waitScene(len(r.Scenes)+1, "summary")
+	p.look(name + "-summary")
+	p.checkSilent()
+	if wantPicture {
+		t.Error("the lesson has no violation for the picture")
+	}
+}
+
+// look checks the page at both sizes and in both schemes. It ends at 1280 × 720 in the light scheme.
+func (p tab) look(name string) {
+	p.T.Helper()
+	if failure := p.eval(`document.querySelector("#results .failure")?.innerText ?? ""`); failure != "" {
+		p.T.Errorf("%s: %s", name, failure)
+	}
+	if *quick {
+		p.lookAt(name, 1280, "light")
+		return
+	}
+	const phoneHeight = 1250 // a phone scrolls; this window shows the whole page at once
+	p.Resize(390, phoneHeight)
+	p.lookAt(name, 390, "light")
+	p.SetScheme("dark")
+	p.lookAt(name, 390, "dark")
+	p.Resize(1280, 720)
+	p.lookAt(name, 1280, "dark")
+	p.SetScheme("light")
+	p.lookAt(name, 1280, "light")
+}
+
+func (p tab) lookAt(name string, width int64, scheme string) {
+	p.T.Helper()
+	name = fmt.Sprintf("%s-%d-%s", name, width, scheme)
+	if *screenshots != "" {
+		p.Screenshot(filepath.Join(*screenshots, name+".png"))
+	}
+	p.checkLayout(name)
+}
