@@ -43,8 +43,8 @@ import (
 
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/store"
@@ -157,8 +157,8 @@ type Client struct {
 	tracer     trace.Tracer // nil: nobody traces
 	tap        tap.Port     // of the node whose own client this is
 	conns      *conns
-	local      kvpb.Local // the node whose own client this is, or nil
-	readers    readers    // from it
+	local      protocol.Local // the node whose own client this is, or nil
+	readers    readers        // from it
 	router     *router
 	session    atomic.Pointer[Session] // of calls that name no other
 	budget     *budget
@@ -206,7 +206,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		cfg:     cfg,
 		tracer:  newTracer(cfg.TracerProvider),
 		conns:   newConns(cfg.Dial, router.addr),
-		local:   kvpb.LocalOf(ctx),
+		local:   protocol.LocalOf(ctx),
 		router:  router,
 		budget:  newBudget(cfg.Resilience.Budget),
 		hedges:  newHedges(cfg.Resilience.Hedge),

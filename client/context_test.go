@@ -5,6 +5,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -15,7 +16,7 @@ func TestContextOfAnotherKeyIsRefused(t *testing.T) {
 		admin, err := m.Admin("n1")
 		must(t, err)
 		_, err = admin.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Conflict: "siblings"})
-		must(t, kvpb.FromStatus(err))
+		must(t, protocol.FromStatus(err))
 		c := join(t, m, "n1")
 		for _, name := range []string{"ap", "carts"} {
 			ks := c.Keyspace(name)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -34,7 +35,7 @@ var lab = sync.OnceValue(func() *localcluster.Memory {
 		{Name: "likes", Mode: "ap", Conflict: "counter"}, {Name: "tags", Mode: "ap", Conflict: "set"}, {Name: "profiles", Mode: "ap", Conflict: "map"},
 	} {
 		_, err := admin.CreateKeyspace(ctx, r)
-		check(kvpb.FromStatus(err))
+		check(protocol.FromStatus(err))
 	}
 	started = true
 	return m

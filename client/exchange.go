@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
@@ -33,9 +34,9 @@ func (k *call) ask(ctx context.Context) error {
 	ctx, k.tapped = k.c.tap.Call(ctx, k.node, k.writesKey())
 	switch r := k.request.(type) {
 	case *kvpb.ReadRequest:
-		r.Trace, r.User = k.c.traceContext(ctx), kvpb.UserOf(ctx)
+		r.Trace, r.User = k.c.traceContext(ctx), protocol.UserOf(ctx)
 	case *kvpb.WriteRequest:
-		r.Trace, r.User, r.Retry = k.c.traceContext(ctx), kvpb.UserOf(ctx), k.maybeApplied
+		r.Trace, r.User, r.Retry = k.c.traceContext(ctx), protocol.UserOf(ctx), k.maybeApplied
 	}
 	ask := k.askRemote
 	if k.c.local != nil && k.c.local.Node() == k.node && k.request != nil {
@@ -48,8 +49,8 @@ func (k *call) ask(ctx context.Context) error {
 	if err != nil || k.response == nil {
 		return err
 	}
-	kvpb.FromSpans(ctx, k.response.GetSpans())
-	if refused := kvpb.FromError(k.response.GetError()); refused != nil {
+	protocol.FromSpans(ctx, k.response.GetSpans())
+	if refused := protocol.FromError(k.response.GetError()); refused != nil {
 		return refused
 	}
 	return nil
@@ -69,7 +70,7 @@ func (k *call) askLocal(ctx context.Context) error {
 	defer whole.Free()
 	at, ok := whole.Deadline()
 	if now := time.Now(); ok {
-		at = now.Add(kvpb.AnswerWithin(at.Sub(now)))
+		at = now.Add(protocol.AnswerWithin(at.Sub(now)))
 	}
 	limited := deadline.With(ctx, at)
 	defer limited.Free()
@@ -78,7 +79,7 @@ func (k *call) askLocal(ctx context.Context) error {
 		return nil
 	}
 	r := k.request.(*kvpb.ReadRequest)
-	came := make(chan *kvpb.ReadAnswer, 1)
+	came := make(chan *protocol.ReadAnswer, 1)
 	k.c.readers.run(func() { came <- k.c.local.Read(limited, r) }) // the disk may hang
 	select {
 	case response := <-came:
@@ -87,7 +88,7 @@ func (k *call) askLocal(ctx context.Context) error {
 	case <-whole.Done():
 		k.request = proto.Clone(r) // the read still uses r
 		k.reach, k.wait.err = unanswered, whole.Err()
-		return kvpb.FromStatus(whole.Err())
+		return protocol.FromStatus(whole.Err())
 	}
 }
 
@@ -133,8 +134,8 @@ var errStreamEnds = errors.New("the stream ends as soon as it is opened")
 // exchange sends a read or a write, and decodes the answer into response. The requests of a connection
 // share one stream, which costs less than a unary call for each. Large requests, and requests with
 // large answers, are unary calls: on the stream all others would wait until they have passed.
-func (cc *conn) exchange(ctx context.Context, w *wait, request proto.Message, response kvpb.Message) (reach, error) {
-	ask, want := kvpb.ReadAsked, kvpb.ReadAnswered
+func (cc *conn) exchange(ctx context.Context, w *wait, request proto.Message, response protocol.Message) (reach, error) {
+	ask, want := protocol.ReadAsked, protocol.ReadAnswered
 	switch r := request.(type) {
 	case *kvpb.ReadRequest:
 		if r.GetLimit() > 0 {
@@ -145,12 +146,12 @@ func (cc *conn) exchange(ctx context.Context, w *wait, request proto.Message, re
 			return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response)
 		}
 	case *kvpb.WriteRequest:
-		ask, want = kvpb.WriteAsked, kvpb.WriteAnswered
+		ask, want = protocol.WriteAsked, protocol.WriteAnswered
 		if large(r) {
 			return cc.exchangeAlone(ctx, w, kvpb.KV_Write_FullMethodName, r, response)
 		}
 	}
-	message, err := kvpb.Seal(ask, request)
+	message, err := protocol.Seal(ask, request)
 	if err != nil {
 		return unsent, err
 	}
@@ -171,19 +172,19 @@ func (cc *conn) exchange(ctx context.Context, w *wait, request proto.Message, re
 	case got.Reach == unsent:
 		return unsent, cc.unreachable(got.Err)
 	case got.Err != nil:
-		return got.Reach, kvpb.FromStatus(got.Err)
+		return got.Reach, protocol.FromStatus(got.Err)
 	case got.Frame.Kind != want:
 		got.Frame.Free()
 		return unanswered, &store.Error{Code: store.Unknown, Msg: "the answer is not one to the request"}
 	}
 	if err := got.Frame.Open(response); err != nil {
-		return unanswered, kvpb.FromStatus(err)
+		return unanswered, protocol.FromStatus(err)
 	}
 	return answered, nil
 }
 
 // exchangeAlone does the same by a unary call.
-func (cc *conn) exchangeAlone(ctx context.Context, w *wait, method string, request proto.Message, response kvpb.Message) (reach, error) {
+func (cc *conn) exchangeAlone(ctx context.Context, w *wait, method string, request proto.Message, response protocol.Message) (reach, error) {
 	w.err = nil
 	ctx, end := w.watched(ctx)
 	came, err := cc.invoke(ctx, method, request, response)
@@ -195,18 +196,18 @@ func (cc *conn) exchangeAlone(ctx context.Context, w *wait, method string, reque
 	case w.err == nil:
 		w.err = ended
 	case came == unanswered:
-		err = kvpb.FromStatus(w.err) // and not that the request was canceled
+		err = protocol.FromStatus(w.err) // and not that the request was canceled
 	}
 	return came, err
 }
 
 // invoke makes one unary call. Unlike the generated stubs it reports whether the request was sent: if
 // no stream can be opened, because the connection has just broken, it was not.
-func (cc *conn) invoke(ctx context.Context, method string, request proto.Message, response kvpb.Message) (reach, error) {
-	if err := kvpb.CheckSize(request); err != nil {
+func (cc *conn) invoke(ctx context.Context, method string, request proto.Message, response protocol.Message) (reach, error) {
+	if err := protocol.CheckSize(request); err != nil {
 		return unsent, err
 	}
-	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method, grpc.ForceCodecV2(kvpb.NewCodec()))
+	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method, grpc.ForceCodecV2(protocol.NewCodec()))
 	if err != nil {
 		return unsent, cc.unreachable(err)
 	}
@@ -215,10 +216,10 @@ func (cc *conn) invoke(ctx context.Context, method string, request proto.Message
 		if status.Code(err) == codes.Internal { // the message could not be encoded
 			return unsent, &store.Error{Code: store.Invalid, Msg: "the request cannot be sent", Cause: err, Try: "text in UTF-8"}
 		}
-		return unanswered, kvpb.FromStatus(err)
+		return unanswered, protocol.FromStatus(err)
 	}
 	if err := stream.RecvMsg(response); err != nil {
-		return unanswered, kvpb.FromStatus(err)
+		return unanswered, protocol.FromStatus(err)
 	}
 	return answered, nil
 }
@@ -245,7 +246,7 @@ func (cc *conn) openStream(ctx context.Context, w *wait) (_ *multiplex.Stream, e
 	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	opened := context.AfterFunc(limit, end)
-	stream, err := cc.NewStream(life, &manyDesc, kvpb.KV_Many_FullMethodName, grpc.ForceCodecV2(kvpb.NewCodec()))
+	stream, err := cc.NewStream(life, &manyDesc, kvpb.KV_Many_FullMethodName, grpc.ForceCodecV2(protocol.NewCodec()))
 	if !opened() && err == nil {
 		err = context.Cause(limit)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
@@ -57,14 +58,14 @@ func wires(b *testing.B, put func(context.Context, *conn, *kvpb.WriteRequest) (r
 	for _, callers := range []int{1, 64, 256} {
 		b.Run(fmt.Sprintf("put/%d", callers), func(b *testing.B) {
 			crowd(b, callers, func(ctx context.Context, cc *conn) (reach, error) {
-				w := kvpb.ToCommand(store.Command{Op: store.Put, Key: "key-0123456789abcdef", Value: value, Request: store.Request{Session: 9, Number: 77, Lowest: 70}})
+				w := protocol.ToCommand(store.Command{Op: store.Put, Key: "key-0123456789abcdef", Value: value, Request: store.Request{Session: 9, Number: 77, Lowest: 70}})
 				w.Keyspace, w.KeyspaceId = "ks", 7
 				return put(ctx, cc, w)
 			})
 		})
 		b.Run(fmt.Sprintf("get/%d", callers), func(b *testing.B) {
 			crowd(b, callers, func(ctx context.Context, cc *conn) (reach, error) {
-				r := kvpb.ToQuery(store.Query{Key: "key-0123456789abcdef", Level: store.Strong})
+				r := protocol.ToQuery(store.Query{Key: "key-0123456789abcdef", Level: store.Strong})
 				r.Keyspace, r.KeyspaceId = "ks", 7
 				return get(ctx, cc, r)
 			})

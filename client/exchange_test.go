@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -121,14 +122,14 @@ func (l *line) cut() {
 }
 
 func (l *line) put(ctx context.Context, value []byte) (reach, *kvpb.WriteResponse, error) {
-	w, response := kvpb.ToCommand(store.Command{Op: store.Put, Key: "k", Value: value}), &kvpb.WriteResponse{}
+	w, response := protocol.ToCommand(store.Command{Op: store.Put, Key: "k", Value: value}), &kvpb.WriteResponse{}
 	w.Keyspace = "ks"
 	came, err := l.conn.exchange(ctx, new(wait), w, response)
 	return came, response, err
 }
 
 func (l *line) get(ctx context.Context) (reach, *kvpb.ReadResponse, error) {
-	r, response := kvpb.ToQuery(store.Query{Key: "k"}), &kvpb.ReadResponse{}
+	r, response := protocol.ToQuery(store.Query{Key: "k"}), &kvpb.ReadResponse{}
 	r.Keyspace = "ks"
 	came, err := l.conn.exchange(ctx, new(wait), r, response)
 	return came, response, err
@@ -388,7 +389,7 @@ func TestWhatIsLargeGoesAlone(t *testing.T) {
 		for range 3 {
 			txn.Then = append(txn.Then, store.Step{Op: store.Put, Key: "k", Value: large[:store.MaxRequest/3-1]})
 		}
-		w := kvpb.ToCommand(store.Command{Op: store.Transact, Txn: txn})
+		w := protocol.ToCommand(store.Command{Op: store.Transact, Txn: txn})
 		w.Keyspace = "ks"
 		if came, err := l.conn.exchange(t.Context(), new(wait), w, &kvpb.WriteResponse{}); came != answered || err != nil || len(got.Txn.Then) != 3 {
 			t.Errorf("a transaction at the limit: %v, %v", came, err)
@@ -409,7 +410,7 @@ func TestWhatIsLargeGoesAlone(t *testing.T) {
 
 func TestWhatIsTooLargeIsRefusedHere(t *testing.T) {
 	onLine(t, func(t *testing.T, l *line) {
-		r, w := &kvpb.ReadRequest{Token: make([]byte, kvpb.MaxMessage)}, &kvpb.WriteRequest{Context: make([]byte, kvpb.MaxMessage)}
+		r, w := &kvpb.ReadRequest{Token: make([]byte, protocol.MaxMessage)}, &kvpb.WriteRequest{Context: make([]byte, protocol.MaxMessage)}
 		came, err := l.conn.exchange(t.Context(), new(wait), r, &kvpb.ReadResponse{})
 		if came != unsent || !errors.Is(err, store.TooLarge) {
 			t.Errorf("read: %v, %v", came, err)

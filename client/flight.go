@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -73,7 +73,7 @@ func (r *groupRead) join(ctx context.Context, s *Session) (err error) {
 		began = time.Now()
 	}
 	key := s.flightKey(r.group, r.query, r.token)
-	key.user = kvpb.UserOf(ctx)
+	key.user = protocol.UserOf(ctx)
 	f, mine := r.c.flights.join(key, began)
 	for ; !mine; f, mine = r.c.flights.join(key, began) {
 		select {

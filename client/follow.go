@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -65,7 +66,7 @@ func (k *Keyspace) follow(life, ctx context.Context, ks shard.Keyspace, n uint32
 		// The beginning must be known, or a stream that breaks before its first message could not be resumed
 		// without a gap. The read also finds out whether the client's own session can be reached.
 		if q.From == 0 && o.since == nil || wait > 0 {
-			page, err = k.readPage(kvpb.WithSessionWait(ctx, wait), ks, position(q), options{shard: &n, session: f.seen})
+			page, err = k.readPage(protocol.WithSessionWait(ctx, wait), ks, position(q), options{shard: &n, session: f.seen})
 		}
 		return err
 	})
@@ -199,7 +200,7 @@ func (f *follower) relay(life context.Context, out chan<- update) error {
 		if err != nil {
 			return asRead(store.AsError(err))
 		}
-		c, err := kvpb.FromChange(r)
+		c, err := protocol.FromChange(r)
 		if err != nil {
 			return err
 		}
@@ -273,7 +274,7 @@ func (f *follower) enter(life, ctx context.Context) error {
 }
 
 func (f *follower) request(tok []byte) *kvpb.WatchRequest {
-	r := kvpb.ToWatch(f.q)
+	r := protocol.ToWatch(f.q)
 	r.Cluster, r.Keyspace, r.KeyspaceId, r.Shard, r.Token = f.k.c.router.cluster(), f.ks.Name, f.group.Keyspace, f.group.Shard, tok
 	r.From = f.next
 	if f.since != nil {
@@ -303,7 +304,7 @@ type changeStream struct {
 // openWatch opens a stream and waits until the watch is established. ctx limits that, and life the
 // duration of the stream.
 func openWatch(life, ctx context.Context, cc *conn, method string, r *kvpb.WatchRequest) (*changeStream, reach, error) {
-	r.User = kvpb.UserOf(life)
+	r.User = protocol.UserOf(life)
 	life, end := context.WithCancel(life)
 	inTime := context.AfterFunc(ctx, end)
 	raw, err := cc.NewStream(life, &watchDesc, method)
@@ -326,14 +327,14 @@ func openWatch(life, ctx context.Context, cc *conn, method string, r *kvpb.Watch
 // begin sends the request and waits for the first message, which has no events.
 func (s *changeStream) begin(r *kvpb.WatchRequest) (reach, error) {
 	if err := s.SendMsg(r); err != nil && !errors.Is(err, io.EOF) {
-		return unanswered, kvpb.FromStatus(err)
+		return unanswered, protocol.FromStatus(err)
 	}
 	_ = s.CloseSend() // never fails: RecvMsg returns the reason
 	first, err := s.receive()
 	if err != nil {
 		return unanswered, err
 	}
-	if _, err = kvpb.FromChange(first); err == nil && first.GetKeyspaceId() != r.GetKeyspaceId() {
+	if _, err = protocol.FromChange(first); err == nil && first.GetKeyspaceId() != r.GetKeyspaceId() {
 		// A node that serves calls of clients with Config.At finds the keyspace by its name.
 		err = &store.Error{Code: store.NoSuchKeyspace, Op: "watch", Keyspace: r.GetKeyspace(), Msg: "the keyspace was deleted, and another has its name now"}
 	}
@@ -348,7 +349,7 @@ func (s *changeStream) receive() (*kvpb.WatchResponse, error) {
 	case errors.Is(err, io.EOF):
 		return nil, &store.Error{Code: store.Unavailable, Op: "watch", Msg: "the node ended the watch without a word"}
 	case err != nil:
-		return nil, kvpb.FromStatus(err)
+		return nil, protocol.FromStatus(err)
 	}
 	return r, nil
 }

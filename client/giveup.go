@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -102,7 +103,7 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 	if !ok {
 		return &store.Error{Code: store.Unsupported, Op: op, Msg: "the cluster has no catalog"}
 	}
-	request := &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: entries.Encode(), User: kvpb.UserOf(ctx)}
+	request := &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: entries.Encode(), User: protocol.UserOf(ctx)}
 	k := &call{operation: operation{c: c, op: op, keyspace: catalog, group: store.CatalogGroup}}
 	k.keyspace.Mode = store.AP // a node without a majority serves it, too
 	k.pick = func(route []string) []string {
@@ -121,7 +122,7 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 		if err != nil && store.AsError(err).Code == store.Unsupported {
 			return answered, err
 		}
-		if refused := kvpb.FromError(response.GetError()); err == nil && refused != nil {
+		if refused := protocol.FromError(response.GetError()); err == nil && refused != nil {
 			return answered, refused
 		}
 		return came, err

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
 )
@@ -26,7 +26,7 @@ func TestOwnClientReachesItsNodeWithoutAConnection(t *testing.T) {
 		}
 		s := rpc.NewServer(rpc.Config{Node: n})
 		defer s.Stop()
-		c, err := client.Open(kvpb.WithLocal(t.Context(), s.Local(t.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: n.dialler()})
+		c, err := client.Open(protocol.WithLocal(t.Context(), s.Local(t.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: n.dialler()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestOwnClientLeavesItsNodeWhenTheDiskHangs(t *testing.T) {
 		defer close(hangs)
 		s := rpc.NewServer(rpc.Config{Node: w.nodes["n1"]})
 		defer s.Stop()
-		c, err := client.Open(kvpb.WithLocal(t.Context(), s.Local(t.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: w.nodes["n1"].dialler()})
+		c, err := client.Open(protocol.WithLocal(t.Context(), s.Local(t.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: w.nodes["n1"].dialler()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +86,7 @@ func TestOwnClientReadsLocallyAfterAFailedStrongRead(t *testing.T) {
 		own := w.nodes["n1"]
 		s := rpc.NewServer(rpc.Config{Node: own})
 		defer s.Stop()
-		c, err := client.Open(kvpb.WithLocal(t.Context(), s.Local(t.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: own.dialler()})
+		c, err := client.Open(protocol.WithLocal(t.Context(), s.Local(t.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: own.dialler()})
 		must(t, err)
 		defer c.Close()
 		ks := c.Keyspace("ks")
@@ -115,7 +115,7 @@ func BenchmarkOwnClient(b *testing.B) {
 	n := w.nodes["n1"]
 	s := rpc.NewServer(rpc.Config{Node: n})
 	defer s.Stop()
-	c, err := client.Open(kvpb.WithLocal(b.Context(), s.Local(b.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: n.dialler()})
+	c, err := client.Open(protocol.WithLocal(b.Context(), s.Local(b.Context(), address("n1"))), client.Config{Seeds: []string{"n1"}, Near: "n1", Dial: n.dialler()})
 	if err != nil {
 		b.Fatal(err)
 	}

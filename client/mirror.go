@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -88,7 +88,7 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 		return parallel(len(list), func(i int) error {
 			a := access{group: m.groupID(list[i]), keys: []span{spanOf(store.Query{Prefix: cfg.Prefix, Limit: 1})}}
 			_, err := k.withSession(timed, k.c.sessionIn(ctx), a, func(s *Session, wait time.Duration) error {
-				return m.load(kvpb.WithSessionWait(ctx, wait), list[i], s.branchFor(a.group))
+				return m.load(protocol.WithSessionWait(ctx, wait), list[i], s.branchFor(a.group))
 			})
 			return err
 		})

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -76,7 +76,7 @@ func (k *Keyspace) withSession(ctx context.Context, s *Session, a access, send s
 	own := s.own
 	switch {
 	case own == nil:
-		return false, send(s, kvpb.SessionWaitOf(ctx))
+		return false, send(s, protocol.SessionWaitOf(ctx))
 	case own.unordered.Load() || own.suspects.Load():
 		depends, err := k.locate(ctx, &a)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -287,7 +288,7 @@ func TestClientAtOneNodeGoesOn(t *testing.T) {
 		admin, err := m.Admin("n1")
 		must(t, err)
 		_, err = admin.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "single", Mode: "ap", Replicas: 1})
-		must(t, kvpb.FromStatus(err))
+		must(t, protocol.FromStatus(err))
 		time.Sleep(time.Second)
 		topology, err := join(t, m, "").Topology(t.Context())
 		must(t, err)
@@ -339,7 +340,7 @@ func TestLostFirstWriteOfANodeIsReportedOnce(t *testing.T) {
 		admin, err := m.Admin("n1")
 		must(t, err)
 		_, err = admin.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Durability: "memory"})
-		must(t, kvpb.FromStatus(err))
+		must(t, protocol.FromStatus(err))
 		cfg, err := m.Outside()
 		must(t, err)
 		cfg.Near = "n1"
@@ -432,7 +433,7 @@ func TestLossInTheFloorKeepsOtherSpilledWrites(t *testing.T) {
 		admin, err := m.Admin("n1")
 		must(t, err)
 		_, err = admin.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "single", Mode: "ap", Groups: 3, Replicas: 1, Durability: "memory"})
-		must(t, kvpb.FromStatus(err))
+		must(t, protocol.FromStatus(err))
 		time.Sleep(time.Second)
 		c := join(t, m, "")
 		topology, err := c.Topology(t.Context())

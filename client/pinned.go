@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -19,13 +20,13 @@ func (k *Keyspace) readAt(ctx context.Context, q store.Query, group store.GroupI
 	if err != nil {
 		return page, err
 	}
-	r, response := kvpb.ToQuery(q), new(kvpb.ReadResponse)
-	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = k.name, group.Shard, tok, k.c.traceContext(ctx), kvpb.UserOf(ctx)
+	r, response := protocol.ToQuery(q), new(kvpb.ReadResponse)
+	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = k.name, group.Shard, tok, k.c.traceContext(ctx), protocol.UserOf(ctx)
 	r.SessionWaitNs = int64(wait)
 	if err := k.c.invokeAt(ctx, kvpb.Front_Read_FullMethodName, r, response); err != nil {
 		return page, asRead(store.AsError(err))
 	}
-	page, err = kvpb.FromPage(response)
+	page, err = protocol.FromPage(response)
 	s.noteError(err)
 	if err == nil {
 		err = s.merge(response.GetToken(), tok)
@@ -39,13 +40,13 @@ func (k *Keyspace) writeAt(ctx context.Context, c store.Command, group store.Gro
 	if err != nil {
 		return result, err
 	}
-	r, response := kvpb.ToCommand(c), new(kvpb.WriteResponse)
-	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = k.name, group.Shard, tok, k.c.traceContext(ctx), kvpb.UserOf(ctx)
+	r, response := protocol.ToCommand(c), new(kvpb.WriteResponse)
+	r.Keyspace, r.Shard, r.Token, r.Trace, r.User = k.name, group.Shard, tok, k.c.traceContext(ctx), protocol.UserOf(ctx)
 	r.SessionWaitNs = int64(wait)
 	if err := k.c.invokeAt(ctx, kvpb.Front_Write_FullMethodName, r, response); err != nil {
 		return result, err
 	}
-	result, err = kvpb.FromResult(response)
+	result, err = protocol.FromResult(response)
 	switch merged := s.merge(response.GetToken(), tok); {
 	case merged == nil:
 	case err == nil:
@@ -63,7 +64,7 @@ func (c *Client) invokeAt(ctx context.Context, method string, request proto.Mess
 		return err
 	}
 	_, err = cc.invoke(ctx, method, request, response)
-	kvpb.FromSpans(ctx, response.GetSpans())
+	protocol.FromSpans(ctx, response.GetSpans())
 	return err
 }
 

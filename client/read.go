@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -145,7 +146,7 @@ func (c *Client) hostsOf(q store.Query, s *Session) *hosts {
 type readCall struct {
 	call
 	read   kvpb.ReadRequest
-	answer kvpb.ReadAnswer
+	answer protocol.ReadAnswer
 }
 
 var readCalls = sync.Pool{New: func() any { return new(readCall) }}
@@ -179,12 +180,12 @@ func (r *groupRead) run(ctx context.Context) (err error) {
 		}
 	}
 	request := &k.read
-	request.SetQuery(&r.query)
+	protocol.SetQuery(request, &r.query)
 	request.Cluster, request.Keyspace, request.KeyspaceId, request.Shard = c.router.cluster(), r.keyspace.Name, r.group.Keyspace, r.group.Shard
 	request.Token, request.SessionWaitNs = r.token, int64(k.waitAtNode())
 	k.request, k.response = request, &k.answer
 	if err = k.run(ctx); err == nil {
-		r.page = k.response.(*kvpb.ReadAnswer).Page
+		r.page = k.response.(*protocol.ReadAnswer).Page
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -191,7 +192,7 @@ func (s *saving) receive(stream grpc.ServerStreamingClient[kvpb.SnapshotChunk]) 
 			return nil
 		}
 		if err != nil {
-			return asRead(store.AsError(kvpb.FromStatus(err)))
+			return asRead(store.AsError(protocol.FromStatus(err)))
 		}
 		n, err := s.out.Write(chunk.GetData())
 		s.n += int64(n)
@@ -289,7 +290,7 @@ func (p *restoring) send(stream grpc.ClientStreamingClient[kvpb.SnapshotChunk, k
 	}
 	// That a Send failed says only that the node has answered.
 	done, err := stream.CloseAndRecv()
-	return done, kvpb.FromStatus(err)
+	return done, protocol.FromStatus(err)
 }
 
 // checkSnapshot refuses a snapshot of something else before the first group is touched.

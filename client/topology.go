@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -251,7 +252,7 @@ func (c *Client) ask(ctx context.Context, e endpoint, keyspace string) (health.V
 		return health.TimedOut, asRead(store.AsError(err))
 	}
 	took := time.Since(began)
-	t, err := kvpb.FromTopology(response)
+	t, err := protocol.FromTopology(response)
 	if err != nil {
 		return health.Answered, err
 	}
@@ -266,7 +267,7 @@ func (c *Client) ask(ctx context.Context, e endpoint, keyspace string) (health.V
 	}
 	c.conns.forget(func(node string) bool { return c.router.addr(node) != "" })
 	if response.GetError() != nil {
-		return health.Answered, kvpb.FromError(response.GetError())
+		return health.Answered, protocol.FromError(response.GetError())
 	}
 	return health.Answered, nil
 }

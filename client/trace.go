@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -49,7 +50,7 @@ func (c *Client) traceContext(ctx context.Context) *kvpb.Trace {
 	if c.tracer == nil {
 		return nil
 	}
-	return kvpb.ToTrace(ctx)
+	return protocol.ToTrace(ctx)
 }
 
 // withTraceContext adds the trace context of ctx to the metadata of a stream with the context life.

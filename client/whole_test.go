@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -35,7 +36,7 @@ func whole(t *testing.T, groups uint32, f func(t *testing.T, m *localcluster.Mem
 		must(t, err)
 		for _, r := range []*kvpb.CreateKeyspaceRequest{{Name: "ks", Mode: "cp", Groups: groups}, {Name: "ap", Mode: "ap", Groups: groups}} {
 			_, err = admin.CreateKeyspace(ctx, r)
-			must(t, kvpb.FromStatus(err))
+			must(t, protocol.FromStatus(err))
 		}
 		f(t, m, join(t, m, "").Keyspace("ks"))
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -113,7 +114,7 @@ func (c *Client) writeIn(ctx context.Context, ks shard.Keyspace, group store.Gro
 type writeCall struct {
 	call
 	write  kvpb.WriteRequest
-	answer kvpb.WriteAnswer
+	answer protocol.WriteAnswer
 }
 
 var writeCalls = sync.Pool{New: func() any { return new(writeCall) }}
@@ -121,7 +122,7 @@ var writeCalls = sync.Pool{New: func() any { return new(writeCall) }}
 // setCommand makes a command the request of the call.
 func (k *writeCall) setCommand(cmd *store.Command, tok []byte) {
 	r := &k.write
-	r.SetCommand(cmd)
+	protocol.SetCommand(r, cmd)
 	r.Cluster, r.Keyspace, r.KeyspaceId, r.Shard, r.Token = k.c.router.cluster(), k.keyspace.Name, k.group.Keyspace, k.group.Shard, tok
 	r.SessionWaitNs = int64(k.waitAtNode())
 	k.request, k.response = r, &k.answer
@@ -132,5 +133,5 @@ func (k *writeCall) result(err error) (store.Result, error) {
 	if k.reach != answered {
 		return store.Result{}, err
 	}
-	return k.response.(*kvpb.WriteAnswer).Result, err
+	return k.response.(*protocol.WriteAnswer).Result, err
 }

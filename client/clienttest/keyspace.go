@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -105,7 +106,7 @@ func (c *Cluster) replicas(ctx context.Context) (out []replica) {
 		}
 		s, err := admin.Status(ctx, &kvpb.StatusRequest{})
 		if err != nil {
-			return []replica{{&kvpb.ReplicaStatus{Detail: kvpb.FromStatus(err).Error()}, node}}
+			return []replica{{&kvpb.ReplicaStatus{Detail: protocol.FromStatus(err).Error()}, node}}
 		}
 		for _, r := range s.GetReplicas() {
 			out = append(out, replica{r, node})

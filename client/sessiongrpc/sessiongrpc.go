@@ -24,7 +24,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -45,7 +45,7 @@ func New(c *client.Client) *Carrier { return &Carrier{client: c} }
 
 // Reason returns the *store.Error in the error of a call, such as a refused token; nil if there is
 // none.
-func Reason(err error) *store.Error { return kvpb.Carried(err) }
+func Reason(err error) *store.Error { return protocol.Carried(err) }
 
 // UnaryServer is a grpc.UnaryServerInterceptor.
 func (c *Carrier) UnaryServer(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
@@ -82,12 +82,12 @@ func (c *Carrier) admit(ctx context.Context) (*client.Session, error) {
 	tok := ""
 	switch sent := metadata.ValueFromIncomingContext(ctx, Key); {
 	case len(sent) > 1:
-		return nil, kvpb.Status(&store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the call has %d tokens in %s", len(sent), Key), Try: "one"})
+		return nil, protocol.Status(&store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the call has %d tokens in %s", len(sent), Key), Try: "one"})
 	case len(sent) == 1:
 		tok = sent[0]
 	}
 	session, err := c.client.AdmitSession(ctx, tok)
-	return session, kvpb.Status(err)
+	return session, protocol.Status(err)
 }
 
 func trailer(session *client.Session) metadata.MD {

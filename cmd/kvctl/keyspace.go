@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -153,7 +154,7 @@ func create(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateKeyspaceR
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
-	k, err := kvpb.FromKeyspace(made.GetKeyspace())
+	k, err := protocol.FromKeyspace(made.GetKeyspace())
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
@@ -174,7 +175,7 @@ func onAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminC
 		}
 		last = ask(admin)
 		if own := (*store.Error)(nil); last != nil && !errors.As(last, &own) {
-			last = kvpb.FromStatus(last)
+			last = protocol.FromStatus(last)
 		}
 		if last == nil || !errors.Is(last, store.Unavailable) && !errors.Is(last, store.NotLeader) {
 			return last

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -101,7 +102,7 @@ func (a *app) drainCommand() *cobra.Command {
 				}
 				resp, err := admin.Drain(ctx, &kvpb.DrainRequest{})
 				if err != nil {
-					return kvpb.FromStatus(err)
+					return protocol.FromStatus(err)
 				}
 				return a.show(map[string]any{"drained": args[0], "moved": resp.GetMoved()}, func() {
 					fmt.Fprintf(a.out, "%s is drained: %s handed over; it leads again after kvctl node restart %[1]s\n", args[0], format.Count(int(resp.GetMoved()), "leadership"))
@@ -148,7 +149,7 @@ func transferLeader(ctx context.Context, c localcluster.Cluster, r *kvpb.Transfe
 	ask := func(admin kvpb.AdminClient) error {
 		resp, err := admin.TransferLeader(ctx, r)
 		leader = resp.GetLeader()
-		return kvpb.FromStatus(err)
+		return protocol.FromStatus(err)
 	}
 	tick := time.NewTicker(glance / 5)
 	defer tick.Stop()
@@ -189,7 +190,7 @@ func (a *app) alterCommand() *cobra.Command {
 				err := onAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
 					resp, err := admin.AlterKeyspace(ctx, &kvpb.AlterKeyspaceRequest{Name: args[0], Replicas: uint32(replicas)})
 					if err == nil {
-						k, err = kvpb.FromKeyspace(resp.GetKeyspace())
+						k, err = protocol.FromKeyspace(resp.GetKeyspace())
 					}
 					return err
 				})

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -70,7 +71,7 @@ func openPage(ctx context.Context, c localcluster.Cluster, at string) (pageJSON,
 		if err == nil {
 			return pageJSON{name, page.GetUrl(), float64(page.GetValidNs()) / 1e6}, nil
 		}
-		if last = kvpb.FromStatus(err); !errors.Is(last, store.Unsupported) {
+		if last = protocol.FromStatus(err); !errors.Is(last, store.Unsupported) {
 			break
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/certs"
@@ -60,14 +61,14 @@ func openRemote(ctx context.Context, r *remote) (_ *remote, err error) {
 		return nil, err
 	}
 	for _, n := range r.Topology.Nodes {
-		r.conns[n.Name], err = kvpb.Dial(n.Addr, func(ctx context.Context, addr string) (net.Conn, error) {
+		r.conns[n.Name], err = protocol.Dial(n.Addr, func(ctx context.Context, addr string) (net.Conn, error) {
 			var d net.Dialer
 			raw, err := d.DialContext(ctx, "tcp", addr)
 			if err != nil || r.tls == nil {
 				return raw, err
 			}
 			return certs.Secure(ctx, raw, r.tls.Config(), n.Name)
-		}, kvpb.WithToken(r.token)) // connects on first use
+		}, protocol.WithToken(r.token)) // connects on first use
 		if err != nil {
 			return nil, fmt.Errorf("node %s at %s: %w", n.Name, n.Addr, err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -213,7 +214,7 @@ func (s scrubber) ask(ctx context.Context, r *kvpb.DigestRequest) ([]*kvpb.Diges
 				all[i], err = admin.Digest(ctx, &kvpb.DigestRequest{
 					KeyspaceId: s.keyspace.ID, Shard: s.shard, After: r.GetAfter(), OfBucket: r.GetOfBucket(), Bucket: r.GetBucket(),
 				})
-				err = kvpb.FromStatus(err)
+				err = protocol.FromStatus(err)
 			}
 			if err != nil {
 				e := *store.AsError(err)

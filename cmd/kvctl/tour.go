@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -288,7 +289,7 @@ func (t *tour) views(ctx context.Context, k shard.Keyspace) ([]string, error) {
 		}
 		dump, err := admin.Dump(ctx, &kvpb.DumpRequest{KeyspaceId: k.ID, Limit: store.MaxPage})
 		if err != nil {
-			return nil, kvpb.FromStatus(err)
+			return nil, protocol.FromStatus(err)
 		}
 		var view strings.Builder
 		for _, item := range dump.GetItems() {

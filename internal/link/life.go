@@ -31,18 +31,3 @@ func (l life) join(ctx context.Context) (context.Context, context.CancelFunc) {
 	stop := context.AfterFunc(l, func() { cancel(net.ErrClosed) })
 	return ctx, func() { stop(); cancel(nil) }
 }
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -109,7 +110,7 @@ func (n *Network) pair(r route, rules *Rules) (here, there *conn) {
 // connect takes a round trip, as TCP does, and queues the far end for Accept. It returns the
 // process there, except to clients.
 func (n *Network) connect(ctx context.Context, address string, here, there *conn) (presence, error) {
-	if err := sleep(ctx, here.out.tripTime()+here.in.tripTime()); err != nil {
+	if err := sleep.For(ctx, here.out.tripTime()+here.in.tripTime()); err != nil {
 		return presence{}, err
 	}
 	target := n.alive(address)
@@ -222,7 +223,7 @@ func (m *memory) ask(ctx context.Context, node, address string) (uint64, error) 
 		return 0, err
 	}
 	here, _ := m.network.pair(r, m.endpoint.rules)
-	if err := sleep(ctx, here.out.tripTime()+here.in.tripTime()); err != nil {
+	if err := sleep.For(ctx, here.out.tripTime()+here.in.tripTime()); err != nil {
 		return 0, err
 	}
 	target := m.network.alive(address)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link/internal/socket"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -215,7 +216,7 @@ func (s *sockets) accept(l net.Listener, limit *ConnLimit) {
 			if oserr.TooManyFiles(err) {
 				s.cfg.Events.Limited("files", l.Addr().String())
 			}
-			if sleep(s.endpoint.life, 100*time.Millisecond) != nil {
+			if sleep.For(s.endpoint.life, 100*time.Millisecond) != nil {
 				return
 			}
 			continue

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // perform runs an activity and reports its result.
@@ -38,7 +40,7 @@ func (r *run) newResult(a *Activity) Result {
 func (r *run) attempt(ctx context.Context, a *Activity) (result Result) {
 	result = r.newResult(a)
 	before, after, err := r.pauses(a)
-	wait(ctx, before)
+	_ = sleep.For(ctx, before)
 	began := time.Now()
 	defer func() {
 		if v := recover(); v != nil {
@@ -49,7 +51,7 @@ func (r *run) attempt(ctx context.Context, a *Activity) (result Result) {
 		r.mu.Lock()
 		r.ended[a.Name] = time.Now()
 		r.mu.Unlock()
-		wait(ctx, after)
+		_ = sleep.For(ctx, after)
 	}()
 	if err != nil {
 		result.fail(err)
@@ -153,14 +155,4 @@ func (r *run) fillDocument(document map[string]any, groups []string) (map[string
 		out["arguments"] = arguments // as in the Chaos Toolkit: without any values, $$ in arguments is left to the shell
 	}
 	return out, nil
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

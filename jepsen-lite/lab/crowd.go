@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -36,7 +37,7 @@ func crowd(ctx context.Context, c *call) (any, error) {
 			_ = own.Close() // its reads are done, so an error has no effect
 		}
 	}()
-	wait(ctx, c.time("later", 0))
+	_ = sleep.For(ctx, c.time("later", 0))
 	ctx, cancel := context.WithTimeout(ctx, c.time("timeout", opTimeout))
 	defer cancel()
 	name, key := c.splitKey()
@@ -130,7 +131,7 @@ func (stats *crowdStats) read(ctx context.Context, once func() error) error {
 		if err == nil || !stats.plain || ctx.Err() != nil {
 			return err
 		}
-		wait(ctx, plainPause)
+		_ = sleep.For(ctx, plainPause)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -60,7 +61,7 @@ func get(ctx context.Context, c *call) (any, error) {
 	_, key := c.splitKey()
 	o.query = &store.Query{Key: key, Level: level, Bound: bound, Siblings: o.call.Mode == store.AP.String()}
 	o.call.Level = c.level(level, bound, o.call.Mode)
-	for end := time.Now().Add(c.time("until-found", 0)); ; wait(ctx, readPause) {
+	for end := time.Now().Add(c.time("until-found", 0)); ; _ = sleep.For(ctx, readPause) {
 		fields, err := c.operate(ctx, o)
 		if err != nil || fields["found"] == true || !time.Now().Before(end) || ctx.Err() != nil {
 			return fields, err

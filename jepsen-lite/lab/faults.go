@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
@@ -299,7 +300,7 @@ func (w *world) handOver(ctx context.Context, keyspace string, group uint32, to 
 	ctx, cancel := context.WithTimeout(ctx, 2*statusTimeout)
 	defer cancel()
 	if _, err = admin.TransferLeader(ctx, &kvpb.TransferLeaderRequest{Keyspace: keyspace, Shard: group, To: to}); err != nil {
-		return kvpb.FromStatus(err).Error()
+		return protocol.FromStatus(err).Error()
 	}
 	return to + " does not lead yet"
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
@@ -87,7 +88,7 @@ func valuesAt(ctx context.Context, admin kvpb.AdminClient, k shard.Keyspace, key
 	for from, begun := "", false; from != "" || !begun; begun = true {
 		page, err := admin.Dump(ctx, &kvpb.DumpRequest{KeyspaceId: k.ID, Shard: k.Shard(key), From: from, Limit: store.MaxPage})
 		if err != nil {
-			return nil, kvpb.FromStatus(err)
+			return nil, protocol.FromStatus(err)
 		}
 		for _, item := range page.GetItems() {
 			if item.GetKey() != key {

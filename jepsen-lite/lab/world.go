@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -109,9 +110,9 @@ func (w *world) create(ctx context.Context, needs *Needs) error {
 			Conflict: k.Conflict, W: k.W, Durability: k.Durability,
 		})
 		if err != nil {
-			return fmt.Errorf("create %s: %w", k.Name, kvpb.FromStatus(err))
+			return fmt.Errorf("create %s: %w", k.Name, protocol.FromStatus(err))
 		}
-		if w.keyspaces[k.Name], err = kvpb.FromKeyspace(made.GetKeyspace()); err != nil {
+		if w.keyspaces[k.Name], err = protocol.FromKeyspace(made.GetKeyspace()); err != nil {
 			return fmt.Errorf("create %s: %w", k.Name, err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // ClientLinks is a cluster whose clients have their own links to its nodes.
@@ -46,7 +47,7 @@ func (n *nemesis) clientCut(nodes []string) fault {
 				return err
 			}
 			held := outside.HeldOfClients()
-			if err := wait(ctx, 4*pollInterval); err != nil {
+			if err := sleep.For(ctx, 4*pollInterval); err != nil {
 				return err
 			}
 			if outside.HeldOfClients() != held {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // Clocks is a cluster whose nodes' wall clocks can be set wrong.
@@ -118,7 +120,7 @@ func (n *nemesis) strobe(node string) fault {
 			stop = func() { cancel(); <-done }
 			go func() {
 				defer close(done)
-				for to := time.Duration(0); wait(life, every) == nil; to = ahead - to {
+				for to := time.Duration(0); sleep.For(life, every) == nil; to = ahead - to {
 					_ = clocks.Skew(life, node, to) // effect checks the clock
 				}
 			}()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -157,7 +158,7 @@ func (n *nemesis) logLost(node string, hold time.Duration) fault {
 			if err := n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(first), node))); err != nil {
 				return err
 			}
-			if err := errors.Join(wait(ctx, hold/2), end(ctx, node)); err != nil {
+			if err := errors.Join(sleep.For(ctx, hold/2), end(ctx, node)); err != nil {
 				return err
 			}
 			where, err := n.cluster.(Disks).Damage(node, n.orCatalogLog(damage, engine.DeleteFile))

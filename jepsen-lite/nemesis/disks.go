@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // Disks is a cluster whose disks can be made slow, fail, and be damaged.
@@ -117,7 +118,7 @@ func (n *nemesis) failDisk(ctx context.Context, nodes []string, failure engine.F
 		heal: func(ctx context.Context) error {
 			well := forEachNode(nodes, func(node string) error { return disks.FailDisk(ctx, node, "") })
 			// A node that has already met a failure ends within this time.
-			if err := wait(ctx, pollInterval); err != nil {
+			if err := sleep.For(ctx, pollInterval); err != nil {
 				return err
 			}
 			return forEachNode(nodes, func(node string) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // lateness is the delay of the fault late. It is longer than a node waits for an answer, and shorter
@@ -75,7 +76,7 @@ func (n *nemesis) runPhases(ctx context.Context, phases ...phase) error {
 		if err := n.cluster.SetFaults(ctx, p.rules); err != nil {
 			return err
 		}
-		if err := wait(ctx, p.lasts); err != nil {
+		if err := sleep.For(ctx, p.lasts); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -96,7 +97,7 @@ func (n *nemesis) handOver(ctx context.Context, g ledGroup) error {
 	ctx, cancel := context.WithTimeout(ctx, 4*statusTimeout)
 	defer cancel()
 	_, err = admin.TransferLeader(ctx, &kvpb.TransferLeaderRequest{Keyspace: g.keyspace, Shard: g.Shard, To: to[n.rng.IntN(len(to))]})
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }
 
 // membership replaces a node: a new one joins and takes over its replicas, and then it leaves. The

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // Hosts is a cluster whose nodes are separate processes, with separate memory.
@@ -76,7 +78,7 @@ func (n *nemesis) collectionRate(ctx context.Context, node string) (uint64, erro
 	hosts := n.cluster.(Hosts)
 	first, err := hosts.Collections(ctx, node)
 	if err == nil {
-		err = wait(ctx, collectionInterval)
+		err = sleep.For(ctx, collectionInterval)
 	}
 	if err != nil {
 		return 0, err

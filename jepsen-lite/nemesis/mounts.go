@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -70,7 +71,7 @@ func (n *nemesis) unmounted(node string) fault {
 			if err := mounts.StartAlone(ctx, node); err != nil {
 				return err
 			}
-			if err := wait(ctx, exchangeTime); err != nil { // so that the leaders reach it
+			if err := sleep.For(ctx, exchangeTime); err != nil { // so that the leaders reach it
 				return err
 			}
 			return n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(first), node)))
@@ -114,13 +115,13 @@ func (n *nemesis) backup(node string, hold time.Duration) fault {
 			if err := n.cluster.Restart(ctx, node); err != nil {
 				return err
 			}
-			if err := wait(ctx, exchangeTime); err != nil { // so that all nodes connect to the new process
+			if err := sleep.For(ctx, exchangeTime); err != nil { // so that all nodes connect to the new process
 				return err
 			}
 			if err := n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(first), node))); err != nil {
 				return err
 			}
-			if err := wait(ctx, hold/2); err != nil {
+			if err := sleep.For(ctx, hold/2); err != nil {
 				return err
 			}
 			if err := n.cluster.Kill(ctx, node); err != nil {
@@ -160,7 +161,7 @@ func (n *nemesis) rejoin(ctx context.Context, node string) error {
 		if err := n.cluster.Restart(ctx, node); err != nil {
 			return err
 		}
-		if err := wait(ctx, exchangeTime); err != nil {
+		if err := sleep.For(ctx, exchangeTime); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -134,7 +135,7 @@ func (c Config) expected(steps []Step) (faults []string) {
 func (n *nemesis) runSteps(ctx context.Context, steps []Step) {
 	began := time.Now()
 	for _, s := range steps {
-		if wait(ctx, s.Begin-time.Since(began)) != nil {
+		if sleep.For(ctx, s.Begin-time.Since(began)) != nil {
 			return
 		}
 		if time.Since(began)+s.Hold > n.cfg.Duration && n.result.has(s.Fault) {
@@ -180,13 +181,13 @@ func (n *nemesis) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 		return
 	}
 	since = n.rec.Seq()
-	for d.Effect = f.effect(ctx); d.Effect == "" && time.Now().Before(end.Add(f.extension)) && wait(ctx, pollInterval) == nil; {
+	for d.Effect = f.effect(ctx); d.Effect == "" && time.Now().Before(end.Add(f.extension)) && sleep.For(ctx, pollInterval) == nil; {
 		d.Effect = f.effect(ctx)
 	}
 	if f.healAfter > 0 && d.Effect != "" {
 		end = time.Now().Add(f.healAfter)
 	}
-	_ = wait(ctx, time.Until(end))
+	_ = sleep.For(ctx, time.Until(end))
 	if f.counts {
 		d.Effect = cmp.Or(f.effect(ctx), d.Effect)
 	}
@@ -241,7 +242,7 @@ func (n *nemesis) heal(ctx context.Context, f fault) error {
 		if why == nil || ctx.Err() == nil { // an error caused by the timeout does not replace an earlier one
 			why = err
 		}
-		if wait(ctx, pollInterval) != nil {
+		if sleep.For(ctx, pollInterval) != nil {
 			return why
 		}
 	}
@@ -259,18 +260,6 @@ func (n *nemesis) fail(format string, args ...any) {
 func (n *nemesis) progress(format string, args ...any) {
 	if n.cfg.Progress != nil {
 		n.cfg.Progress(fmt.Sprintf(format, args...))
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // ClientPorts is a cluster whose nodes accept connections from anyone.
@@ -98,9 +100,9 @@ func (n *nemesis) limitCPU(ctx context.Context, nodes []string) fault {
 			stop = func() { cancel(); <-done }
 			go func() {
 				defer close(done)
-				for wait(life, cpuRunTime) == nil {
+				for sleep.For(life, cpuRunTime) == nil {
 					_ = turn(life, n.cluster.Pause) // effect checks the result
-					_ = wait(life, cpuStopTime)
+					_ = sleep.For(life, cpuStopTime)
 					_ = turn(context.WithoutCancel(life), n.cluster.Resume) // heal repeats it
 				}
 			}()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -45,7 +46,7 @@ func (n *nemesis) recoverFrom(best string) fault {
 				return err
 			}
 			ended = slices.DeleteFunc(slices.Clone(lost), func(node string) bool { return !n.endsSuperseded(ctx, node) })
-			return wait(ctx, exchangeTime)
+			return sleep.For(ctx, exchangeTime)
 		},
 		effect: func(context.Context) string {
 			if len(ended) < len(lost) {
@@ -83,7 +84,7 @@ func (n *nemesis) awaitApplied(ctx context.Context, node string) error {
 		if s := n.status(ctx, node); s != nil && !slices.ContainsFunc(s.GetReplicas(), behind) {
 			return nil
 		}
-		if wait(ctx, pollInterval) != nil {
+		if sleep.For(ctx, pollInterval) != nil {
 			return unhealed(node + " does not catch up")
 		}
 	}
@@ -114,7 +115,7 @@ func (n *nemesis) endsSuperseded(ctx context.Context, node string) bool {
 		if why := n.cluster.(Disks).Ended(node); why != nil {
 			return strings.Contains(why.Error(), supersededText)
 		}
-		if wait(ctx, pollInterval) != nil {
+		if sleep.For(ctx, pollInterval) != nil {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // Timing of a stall.
@@ -46,12 +47,12 @@ func (n *nemesis) stall(ctx context.Context, leader string) fault {
 				return err
 			}
 			for waited := time.Duration(0); disks.SlowSyncs(ctx, leader) == synced && waited < stallWriteWait; waited += pollInterval {
-				_ = wait(ctx, pollInterval)
+				_ = sleep.For(ctx, pollInterval)
 			}
 			if err := n.cluster.SetFaults(ctx, answers); err != nil {
 				return err
 			}
-			_ = wait(ctx, stallSendWait)
+			_ = sleep.For(ctx, stallSendWait)
 			for i := range answers {
 				answers[i].Delay = stallLinkDelay
 			}
@@ -77,12 +78,12 @@ func (n *nemesis) stall(ctx context.Context, leader string) fault {
 			}
 			release(answers[:half])
 			err := n.cluster.SetFaults(ctx, append(answers, questions...))
-			_ = wait(ctx, stallRenewWait)
+			_ = sleep.For(ctx, stallRenewWait)
 			err = errors.Join(err, disks.SlowDisk(ctx, leader, 0))
-			_ = wait(ctx, stallConfirmWait)
+			_ = sleep.For(ctx, stallConfirmWait)
 			release(answers)
 			err = errors.Join(err, n.cluster.SetFaults(ctx, append(answers, questions...)))
-			_ = wait(ctx, stallLastWait)
+			_ = sleep.For(ctx, stallLastWait)
 			return errors.Join(err, n.cluster.SetFaults(ctx, nil), n.verifyLinks(ctx))
 		},
 	}

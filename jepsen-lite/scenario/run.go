@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -126,16 +127,16 @@ func (r *run) create(ctx context.Context) error {
 		}
 		made, err := admin.CreateKeyspace(ctx, request)
 		if err != nil {
-			return fmt.Errorf("create %s: %w", k.Name, kvpb.FromStatus(err))
+			return fmt.Errorf("create %s: %w", k.Name, protocol.FromStatus(err))
 		}
-		if r.keyspaces[i], err = kvpb.FromKeyspace(made.GetKeyspace()); err != nil {
+		if r.keyspaces[i], err = protocol.FromKeyspace(made.GetKeyspace()); err != nil {
 			return fmt.Errorf("create %s: %w", k.Name, err)
 		}
 	}
 	if r.needsSpare(len(nodes)) {
 		spare := &kvpb.CreateKeyspaceRequest{Name: "spare-" + suffix(), Mode: store.AP.String(), Replicas: uint32(len(nodes))}
 		if _, err := admin.CreateKeyspace(ctx, spare); err != nil {
-			return fmt.Errorf("create %s: %w", spare.Name, kvpb.FromStatus(err))
+			return fmt.Errorf("create %s: %w", spare.Name, protocol.FromStatus(err))
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
 	"github.com/dialkv/dialkv/store"
@@ -44,7 +45,7 @@ func (r *run) addUsers(ctx context.Context) (tokens []string, err error) {
 	for i, prefixes := range load.Prefixes() {
 		token, err := r.addUser(ctx, admin, fmt.Sprintf("team%d", i+1), prefixes)
 		if err != nil {
-			return nil, fmt.Errorf("add the users: %w", kvpb.FromStatus(err))
+			return nil, fmt.Errorf("add the users: %w", protocol.FromStatus(err))
 		}
 		tokens = append(tokens, token)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -133,7 +134,7 @@ func (p *process) readLast(ctx context.Context) error {
 			if tries == lastReadTries {
 				return &store.Error{Code: store.Unavailable, Op: "workload", Msg: fmt.Sprintf("client %d could not read %s after the load", p.id, key)}
 			}
-			sleep(ctx, lastReadPause)
+			_ = sleep.For(ctx, lastReadPause)
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -114,7 +115,7 @@ func (c *replicaItems) read(ctx context.Context, cluster Replicas) error {
 		c.last, err = admin.Dump(page, &kvpb.DumpRequest{KeyspaceId: c.keyspace.ID, Shard: c.shard, From: from})
 		cancel()
 		if err != nil {
-			return kvpb.FromStatus(err)
+			return protocol.FromStatus(err)
 		}
 		c.items = append(c.items, c.last.GetItems()...)
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -37,7 +38,7 @@ type copyAdmin struct {
 // Dump serves two pages of one key each.
 func (a copyAdmin) Dump(_ context.Context, r *kvpb.DumpRequest, _ ...grpc.CallOption) (*kvpb.DumpResponse, error) {
 	if a.fails && a.node == "n2" {
-		return nil, kvpb.Status(&store.Error{Code: store.Unavailable})
+		return nil, protocol.Status(&store.Error{Code: store.Unavailable})
 	}
 	if r.From == "" {
 		return &kvpb.DumpResponse{Items: []*kvpb.Item{{Key: "a", Values: [][]byte{[]byte("v1")}, Revision: 3}}, Next: "b"}, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -113,14 +114,14 @@ func (r *repeater) call(ctx context.Context, keyspace uint64, c store.Command) (
 		r.node = ""
 		return store.Result{}, &store.Error{Code: store.Unavailable, Cause: err}
 	}
-	request := kvpb.ToCommand(c)
+	request := protocol.ToCommand(c)
 	request.KeyspaceId = keyspace
 	response, err := kv.Write(ctx, request)
 	if err != nil {
 		r.node = ""
 		return store.Result{}, mayBeApplied(err)
 	}
-	result, err := kvpb.FromResult(response)
+	result, err := protocol.FromResult(response)
 	if e := store.AsError(err); e != nil && e.Code == store.NotLeader {
 		r.node = e.Leader
 	}
@@ -130,7 +131,7 @@ func (r *repeater) call(ctx context.Context, keyspace uint64, c store.Command) (
 // mayBeApplied returns the error of a call with Unavailable changed to Unknown: the request may
 // have been applied even if the connection failed.
 func mayBeApplied(err error) error {
-	e := *store.AsError(kvpb.FromStatus(err))
+	e := *store.AsError(protocol.FromStatus(err))
 	if e.Code == store.Unavailable {
 		e.Code = store.Unknown
 	}

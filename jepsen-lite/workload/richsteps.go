@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -125,11 +125,11 @@ func (s step) readAt(ctx context.Context) (store.Page, error) {
 	if err != nil {
 		return store.Page{}, &store.Error{Code: store.Unavailable, Cause: err}
 	}
-	request := kvpb.ToQuery(s.query())
+	request := protocol.ToQuery(s.query())
 	request.KeyspaceId, request.Shard = s.space.ID, s.space.Group(s.key).Shard
 	response, err := kv.Read(ctx, request)
 	if err != nil {
-		return store.Page{}, kvpb.FromStatus(err)
+		return store.Page{}, protocol.FromStatus(err)
 	}
-	return kvpb.FromPage(response)
+	return protocol.FromPage(response)
 }

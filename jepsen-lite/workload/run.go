@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -60,7 +61,7 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 		errs = errors.Join(errs, <-done)
 	}
 	errs = errors.Join(errs, closeShared(processes))
-	sleep(ctx, expiryTime[cfg.Workload])
+	_ = sleep.For(ctx, expiryTime[cfg.Workload])
 	total := Stats{Dropped: dropped}
 	for _, p := range processes {
 		total.join(p.count)

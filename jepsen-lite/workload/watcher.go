@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -53,7 +54,7 @@ func (w *watcher) watch(ctx context.Context) error {
 			return err
 		}
 		if w.lost || !w.watchOnce(ctx, c, ended) {
-			sleep(ctx, watchRest)
+			_ = sleep.For(ctx, watchRest)
 		}
 	}
 	return nil
@@ -160,11 +161,4 @@ func (w *watcher) recordChange(id int64, c client.Change) {
 	}
 	w.rec.Change(id, change)
 	w.next = max(w.next, c.Revision+1)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
 
@@ -88,7 +89,7 @@ func (r *Replica) tickLeaseClock(ctx context.Context, _ *raft.Raft) {
 				return
 			}
 		}
-		if !sleep(ctx, min(max(min(time.Since(began)/4, r.machine.leases.untilNext()/2), minLeaseTick), maxLeaseTick)) {
+		if sleep.For(ctx, min(max(min(time.Since(began)/4, r.machine.leases.untilNext()/2), minLeaseTick), maxLeaseTick)) != nil {
 			return
 		}
 		if now := r.machine.views.Load(); now != nil && now.index == v.index {
@@ -102,16 +103,4 @@ func (r *Replica) tick(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, enqueueTimeout)
 	defer cancel()
 	return succeeds(ctx, r.enqueue(&logpb.Command{Op: logpb.Command_OP_OPEN_TERM}))
-}
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

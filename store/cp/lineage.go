@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -58,7 +59,7 @@ func (r *Replica) announceLineage(ctx context.Context) {
 	for !mutant.KeepOldLineage {
 		pending, superseded := r.formerMembers(ctx)
 		for pause := minAnnouncePause; len(pending) > 0; pause = min(2*pause, maxAnnouncePause) {
-			if pending = r.announceTo(ctx, pending, superseded); !sleep(ctx, minAnnouncePause) {
+			if pending = r.announceTo(ctx, pending, superseded); sleep.For(ctx, minAnnouncePause) != nil {
 				return
 			}
 			select {

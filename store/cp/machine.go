@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 )
 
 // machine is the replicated state machine. Raft calls it from one goroutine, with the committed
@@ -129,7 +130,7 @@ func (m *machine) decode(log *raft.Log) *logpb.Batch {
 		return nil
 	}
 	batch := new(logpb.Batch)
-	if err := batch.Parse(log.Data); err != nil {
+	if err := logcodec.ParseBatch(log.Data, batch); err != nil {
 		m.fail(fmt.Errorf("cp: log entry %d cannot be decoded: %w", log.Index, err))
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -163,7 +164,7 @@ const (
 // closeIdleSessions closes the sessions that were idle for too long, until ctx ends. A client that uses
 // such a session at the same moment gets SessionExpired, as after an eviction.
 func (r *Replica) closeIdleSessions(ctx context.Context, _ *raft.Raft) {
-	for sleep(ctx, sessionSweep) {
+	for sleep.For(ctx, sessionSweep) == nil {
 		// Leader-proposed time advances only with entries.
 		if v := r.machine.views.Load(); v == nil || v.sessions == 0 || !r.tick(ctx) {
 			continue

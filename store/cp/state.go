@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 )
 
 // The state is in the rows of one generation, whose number is in keyGeneration. A snapshot is
@@ -92,7 +93,7 @@ func (s *state) setRow(b *engine.Batch, kind byte, key string, m proto.Message) 
 	buffer := rowBuffers.Get().(*[]byte)
 	defer rowBuffers.Put(buffer)
 	row := appendKey((*buffer)[:0], s.gen, kind, key)
-	*buffer = logpb.Append(row, m)
+	*buffer = logcodec.Append(row, m)
 	b.Set(row, (*buffer)[len(row):])
 }
 
@@ -142,14 +143,14 @@ func (s *state) advance(log *raft.Log) {
 // decodeRecord decodes the record of a key.
 func decodeRecord(b []byte) (*logpb.Record, error) {
 	rec := new(logpb.Record)
-	if err := rec.Parse(b); err != nil {
+	if err := logcodec.ParseRecord(b, rec); err != nil {
 		return nil, fmt.Errorf("%w: cp record: %w", engine.ErrCorrupt, err)
 	}
 	return rec, nil
 }
 
 // encode marshals a message of this package, which cannot fail.
-func encode(m proto.Message) []byte { return logpb.Append(nil, m) }
+func encode(m proto.Message) []byte { return logcodec.Append(nil, m) }
 
 // view is an immutable snapshot of the state after a log entry. next is closed when there is a
 // newer one.

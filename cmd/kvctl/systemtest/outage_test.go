@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -223,7 +224,7 @@ func (c *outageCluster) holds(b *testing.B, node, keyspace string) bool {
 	e, err := c.Entry()
 	need(b, err)
 	at := e.Nodes[slices.IndexFunc(e.Nodes, func(p localcluster.Process) bool { return p.ID == node })]
-	conn, err := kvpb.Dial(at.Listen, func(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := protocol.Dial(at.Listen, func(ctx context.Context, addr string) (net.Conn, error) {
 		var d net.Dialer
 		return d.DialContext(ctx, "tcp", addr)
 	})

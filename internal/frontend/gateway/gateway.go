@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -45,15 +46,15 @@ func (s *Service) trace(ctx context.Context, t *kvpb.Trace, name string) (contex
 // forUser returns a context for the user whom the request names, if a node has sent it. That of any other
 // caller is in ctx already, and cannot be chosen.
 func forUser(ctx context.Context, r interface{ GetUser() string }) context.Context {
-	if kvpb.UserOf(ctx) != "" {
+	if protocol.UserOf(ctx) != "" {
 		return ctx
 	}
-	return kvpb.WithUser(ctx, r.GetUser())
+	return protocol.WithUser(ctx, r.GetUser())
 }
 
 // Read serves a read. Its error is in the response.
 func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse, error) {
-	ctx, cancel := kvpb.ToAnswer(kvpb.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())))
+	ctx, cancel := protocol.ToAnswer(protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())))
 	defer cancel()
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.read")
 	keyspace := s.client.Keyspace(r.GetKeyspace())
@@ -62,21 +63,21 @@ func (s *Service) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResp
 	if err == nil {
 		var q store.Query
 		var page store.Page
-		if q, err = kvpb.FromQuery(r); err == nil {
+		if q, err = protocol.FromQuery(r); err == nil {
 			page, err = keyspace.Read(ctx, q, ofRange(session, q.Scan(), r.GetShard())...)
 		}
-		response = kvpb.ToPage(page)
+		response = protocol.ToPage(page)
 	}
-	response.Error = kvpb.ToError(store.AsError(err))
+	response.Error = protocol.ToError(store.AsError(err))
 	response.Mode, response.Token = s.mode(ctx, keyspace, err), tokenOf(session)
 	tracing.End(traced, err)
-	response.Spans = kvpb.ToSpans(ctx, r.GetTrace())
+	response.Spans = protocol.ToSpans(ctx, r.GetTrace())
 	return response, nil
 }
 
 // Write serves a write. Its error is in the response.
 func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
-	ctx, cancel := kvpb.ToAnswer(kvpb.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())))
+	ctx, cancel := protocol.ToAnswer(protocol.WithSessionWait(forUser(ctx, r), time.Duration(r.GetSessionWaitNs())))
 	defer cancel()
 	ctx, traced := s.trace(ctx, r.GetTrace(), "kv.front.write")
 	keyspace := s.client.Keyspace(r.GetKeyspace())
@@ -85,15 +86,15 @@ func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteR
 	if err == nil {
 		var c store.Command
 		var result store.Result
-		if c, err = kvpb.FromCommand(r); err == nil {
+		if c, err = protocol.FromCommand(r); err == nil {
 			result, err = keyspace.Write(ctx, c, ofRange(session, c.Key == "" && c.Txn == nil, r.GetShard())...)
 		}
-		response = kvpb.ToResult(result)
+		response = protocol.ToResult(result)
 	}
-	response.Error = kvpb.ToError(store.AsError(err))
+	response.Error = protocol.ToError(store.AsError(err))
 	response.Mode, response.Token = s.mode(ctx, keyspace, err), tokenOf(session)
 	tracing.End(traced, err)
-	response.Spans = kvpb.ToSpans(ctx, r.GetTrace())
+	response.Spans = protocol.ToSpans(ctx, r.GetTrace())
 	return response, nil
 }
 

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/store"
 )
@@ -167,7 +167,9 @@ func (h *HTTP) Serve(ctx context.Context, handler http.Handler, failures *log.Lo
 	server := &http.Server{
 		Handler: handler, ErrorLog: log.New(withoutHandshakes{failures.Writer()}, "", 0), MaxHeaderBytes: cmp.Or(h.Header, httpHeader),
 		ReadHeaderTimeout: httpHead, ReadTimeout: httpHead, WriteTimeout: httpAnswer, IdleTimeout: httpIdle,
-		ConnContext: func(ctx context.Context, conn net.Conn) context.Context { return kvpb.WithHost(ctx, conn.RemoteAddr()) },
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			return protocol.WithHost(ctx, conn.RemoteAddr())
+		},
 	}
 	ended := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -48,7 +48,9 @@ func serve(t *testing.T, handler http.Handler) string {
 
 // So the limits for a host apply to each client, and not to all of a node together.
 func TestHTTPRequestsAreSentForTheHostOfTheClient(t *testing.T) {
-	addr := serve(t, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(out, kvpb.HostOf(r.Context())) }))
+	addr := serve(t, http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(out, protocol.HostOf(r.Context()))
+	}))
 	if _, _, host := get(t, "http://"+addr, ""); host != "127.0.0.1" {
 		t.Errorf("the host is %q", host)
 	}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -29,7 +30,7 @@ func (s *Service) Watch(r *kvpb.WatchRequest, stream grpc.ServerStreamingServer[
 		return err // nobody is there to hear it
 	}
 	return stream.Send(&kvpb.WatchResponse{
-		Error: kvpb.ToError(store.AsError(err)), Mode: s.mode(ctx, keyspace, err), Shard: r.GetShard(), Token: tokenOf(session),
+		Error: protocol.ToError(store.AsError(err)), Mode: s.mode(ctx, keyspace, err), Shard: r.GetShard(), Token: tokenOf(session),
 	})
 }
 
@@ -43,7 +44,7 @@ func (s *Service) watch(k *client.Keyspace, session *client.Session, r *kvpb.Wat
 		}
 	}
 	defer s.watches.Add(-1)
-	ctx, q := forUser(stream.Context(), r), kvpb.FromWatch(r)
+	ctx, q := forUser(stream.Context(), r), protocol.FromWatch(r)
 	opts := append(ofRange(session, q.Key == "", r.GetShard()), client.Progress())
 	if r.Since != nil {
 		opts = append(opts, client.Since(r.GetSince()))
@@ -60,7 +61,7 @@ func (s *Service) watch(k *client.Keyspace, session *client.Session, r *kvpb.Wat
 			return err
 		}
 		response.Mode, response.Token = mode, tokenOf(session)
-		if err := kvpb.CheckSize(response); err != nil {
+		if err := protocol.CheckSize(response); err != nil {
 			return err
 		}
 		if err := stream.Send(response); err != nil {
@@ -74,7 +75,7 @@ func next(ctx context.Context, w *client.Watch) (*kvpb.WatchResponse, error) {
 	if err != nil {
 		return nil, err
 	}
-	response := kvpb.ToChange(store.Change{Revision: c.Revision, Events: c.Events})
+	response := protocol.ToChange(store.Change{Revision: c.Revision, Events: c.Events})
 	response.KeyspaceId, response.Shard, response.Since = c.Group.Keyspace, c.Group.Shard, c.Resume
 	return response, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -100,7 +101,7 @@ func entering(t *testing.T, n *node, test func(t *testing.T, gateway kvpb.FrontC
 		s := rpc.NewServer(rpc.Config{Node: n})
 		kvpb.RegisterFrontServer(s, New(own, nil))
 		go func() { _ = s.Serve(listener) }()
-		cc, err := kvpb.Dial("n1", dial)
+		cc, err := protocol.Dial("n1", dial)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,7 +128,7 @@ func TestTransactionEntersAndItsAnswerLeavesWhole(t *testing.T) {
 	}
 	n := &node{result: want}
 	entering(t, n, func(t *testing.T, gateway kvpb.FrontClient) {
-		r := kvpb.ToCommand(store.Command{Op: store.Transact, Txn: txn})
+		r := protocol.ToCommand(store.Command{Op: store.Transact, Txn: txn})
 		r.Keyspace = "ks"
 		response, err := gateway.Write(t.Context(), r)
 		if err != nil || response.GetError() != nil || response.GetMode() != "cp" || len(response.GetToken()) == 0 {
@@ -136,7 +137,7 @@ func TestTransactionEntersAndItsAnswerLeavesWhole(t *testing.T) {
 		if !reflect.DeepEqual(n.command.Txn, txn) || n.group.Shard != n.Topology().Keyspaces[0].Shard("{u}") {
 			t.Errorf("group %v was told %+v", n.group, n.command.Txn)
 		}
-		got, err := kvpb.FromResult(response)
+		got, err := protocol.FromResult(response)
 		if got.Entry = want.Entry; err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("the answer is %+v, %v\nwant %+v", got, err, want)
 		}
@@ -153,7 +154,7 @@ func TestPageOfAScanEntersAndLeavesWhole(t *testing.T) {
 	entering(t, n, func(t *testing.T, gateway kvpb.FrontClient) {
 		for _, page := range []string{"", want.Next} {
 			query.Page = page
-			r := kvpb.ToQuery(query)
+			r := protocol.ToQuery(query)
 			r.Keyspace, r.Shard = "ks", 1
 			response, err := gateway.Read(t.Context(), r)
 			if err != nil || response.GetError() != nil {
@@ -163,7 +164,7 @@ func TestPageOfAScanEntersAndLeavesWhole(t *testing.T) {
 			if asked.After = nil; !reflect.DeepEqual(asked, query) || n.group != (store.GroupID{Keyspace: 7, Shard: 1}) {
 				t.Errorf("group %v was asked %+v, want %+v", n.group, asked, query)
 			}
-			got, err := kvpb.FromPage(response)
+			got, err := protocol.FromPage(response)
 			if got.Entry = want.Entry; err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("the answer is %+v, %v\nwant %+v", got, err, want)
 			}
@@ -175,7 +176,7 @@ func TestLeasesEnterByTheirGroup(t *testing.T) {
 	n := &node{result: store.Result{Lease: 5, TTL: time.Minute}}
 	entering(t, n, func(t *testing.T, gateway kvpb.FrontClient) {
 		for _, c := range []store.Command{{Op: store.Grant, TTL: time.Minute}, {Op: store.KeepAlive, Lease: 5}, {Op: store.Revoke, Lease: 5}} {
-			r := kvpb.ToCommand(c)
+			r := protocol.ToCommand(c)
 			r.Keyspace, r.Shard = "ks", 1
 			response, err := gateway.Write(t.Context(), r)
 			if err != nil || response.GetError() != nil || response.GetLease() != 5 || n.group.Shard != 1 || n.command.Op != c.Op || n.command.Lease != c.Lease {
@@ -203,7 +204,7 @@ func TestWatchEntersAndItsChangesLeaveInOrder(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c, err := kvpb.FromChange(r); err != nil || c.Revision != 10 || !reflect.DeepEqual(c.Events, events) || len(r.Token) == 0 {
+		if c, err := protocol.FromChange(r); err != nil || c.Revision != 10 || !reflect.DeepEqual(c.Events, events) || len(r.Token) == 0 {
 			t.Errorf("%+v, %v", c, err)
 		}
 		if r, err := w.Recv(); err != nil || r.Revision != 11 || len(r.Events) > 0 || r.Error != nil {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -108,7 +108,7 @@ func hintOf(e *store.Error) string {
 }
 
 func problemOf(status int, seen *replies.Reply, err error) problem {
-	e := kvpb.Served(err)
+	e := protocol.Served(err)
 	if seen == nil {
 		seen = &replies.Reply{Outcome: store.OutcomeOf(err)}
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -120,7 +120,7 @@ func errorText(err error) string {
 	if errors.As(err, &known) {
 		return string(known)
 	}
-	e := kvpb.Served(err)
+	e := protocol.Served(err)
 	text := kindOf(e) + " " + e.Error()
 	if try := withoutOptions.Replace(e.Try); try != "" && !strings.Contains(try, "client.") {
 		text += "; try: " + try

@@ -14,7 +14,7 @@ import (
 	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -184,7 +184,7 @@ func TestPipelineRunsIndependentCommandsTogether(t *testing.T) {
 func TestCommandsAreSentForTheHostOfTheClient(t *testing.T) {
 	host := make(chan string, 1)
 	dial(t, start(t, 1).serve(t, func(ctx context.Context) (context.Context, error) {
-		host <- kvpb.HostOf(ctx)
+		host <- protocol.HostOf(ctx)
 		return ctx, nil
 	}), "PING")
 	if got := <-host; got != "127.0.0.1" {

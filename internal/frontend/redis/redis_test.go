@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 )
@@ -45,7 +46,7 @@ func start(t *testing.T, size int) *cluster {
 		}
 		c.run(t, cfg)
 	}
-	conn, err := kvpb.Dial("n1", func(ctx context.Context, _ string) (net.Conn, error) { return c.network.DialClient(ctx, "n1") })
+	conn, err := protocol.Dial("n1", func(ctx context.Context, _ string) (net.Conn, error) { return c.network.DialClient(ctx, "n1") })
 	if err != nil {
 		t.Fatal(err)
 	}

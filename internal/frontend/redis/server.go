@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // Limits of the server.
@@ -137,7 +137,7 @@ func (s *Server) serveConn(ctx context.Context, raw net.Conn) {
 		return
 	}
 	defer s.remove(c)
-	ctx = kvpb.WithHost(ctx, raw.RemoteAddr())
+	ctx = protocol.WithHost(ctx, raw.RemoteAddr())
 	if secured, ok := raw.(*tls.Conn); ok {
 		shake, cancel := context.WithTimeout(ctx, handshakeTime)
 		err := secured.HandshakeContext(shake)

@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/frontend/webui/checkers"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/teaching/lessons"
 )
@@ -44,9 +45,9 @@ func demo(t *testing.T) *testCluster {
 	admin, err := m.Admin("n1")
 	must(t, err)
 	_, err = admin.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: 5, Conflict: "siblings"})
-	must(t, kvpb.FromStatus(err))
+	must(t, protocol.FromStatus(err))
 	_, err = admin.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Replicas: 5})
-	must(t, kvpb.FromStatus(err))
+	must(t, protocol.FromStatus(err))
 	w := &testCluster{Memory: m}
 	w.serve(t, "127.0.0.1:0")
 	return w

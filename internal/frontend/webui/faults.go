@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -191,7 +192,7 @@ func (p *Page) skew(ctx context.Context, in nodeRequest) error {
 		return err
 	}
 	_, err = admin.Skew(ctx, &kvpb.SkewRequest{AheadNs: int64(in.SkewMS * 1e6)})
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }
 
 // checkOffered returns an Unsupported error if the page does not offer the command.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/web"
 )
@@ -155,7 +155,7 @@ type failure struct {
 }
 
 func failureOf(err error) *failure {
-	e := kvpb.Served(err)
+	e := protocol.Served(err)
 	return &failure{Code: e.Code, Message: err.Error(), Try: e.Try, MaybeApplied: e.MaybeApplied()}
 }
 

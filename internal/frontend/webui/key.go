@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -123,13 +123,13 @@ func (p *Page) readReplica(ctx context.Context, k shard.Keyspace, node, key stri
 	if err != nil {
 		return fail(err)
 	}
-	q := kvpb.ToQuery(store.Query{Key: key, Level: store.Eventual, Siblings: k.Mode == store.AP})
-	q.Keyspace, q.KeyspaceId, q.Shard, q.User = k.Name, k.ID, k.Shard(key), kvpb.UserOf(ctx)
+	q := protocol.ToQuery(store.Query{Key: key, Level: store.Eventual, Siblings: k.Mode == store.AP})
+	q.Keyspace, q.KeyspaceId, q.Shard, q.User = k.Name, k.ID, k.Shard(key), protocol.UserOf(ctx)
 	response, err := api.Read(ctx, q)
 	if err != nil {
-		return fail(kvpb.FromStatus(err))
+		return fail(protocol.FromStatus(err))
 	}
-	page, err := kvpb.FromPage(response)
+	page, err := protocol.FromPage(response)
 	if err != nil {
 		return fail(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -69,7 +69,7 @@ func (p *Page) startLoad(r *http.Request, in loadRequest) (any, error) {
 		}
 	}
 	select {
-	case p.loads <- load{user: kvpb.UserOf(r.Context()), keyspace: k, levels: in.Levels, duration: time.Duration(in.Seconds * float64(time.Second)), measure: in.Measure}:
+	case p.loads <- load{user: protocol.UserOf(r.Context()), keyspace: k, levels: in.Levels, duration: time.Duration(in.Seconds * float64(time.Second)), measure: in.Measure}:
 		return struct{}{}, nil
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
@@ -99,7 +99,7 @@ func (p *Page) runLoads(ctx context.Context) {
 		select {
 		case l := <-p.loads:
 			l.key = fmt.Sprintf("load-%d", n)
-			p.runLoad(kvpb.WithUser(ctx, l.user), l)
+			p.runLoad(protocol.WithUser(ctx, l.user), l)
 		case <-ctx.Done():
 			return
 		}

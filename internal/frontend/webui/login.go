@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -160,7 +160,7 @@ func (l *Logins) protect(next http.Handler) http.Handler {
 			l.refuse(w)
 			return
 		}
-		next.ServeHTTP(w, r.WithContext(kvpb.WithUser(r.Context(), user)))
+		next.ServeHTTP(w, r.WithContext(protocol.WithUser(r.Context(), user)))
 	})
 	return mux
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/webui/checkers"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -45,7 +46,7 @@ func newVirtualPage(t *testing.T, keyspace *kvpb.CreateKeyspaceRequest) *virtual
 	admin, err := m.Admin("n1")
 	must(t, err)
 	_, err = admin.CreateKeyspace(t.Context(), keyspace)
-	must(t, kvpb.FromStatus(err))
+	must(t, protocol.FromStatus(err))
 	time.Sleep(3 * time.Second) // until the keyspace serves at every node
 
 	page := webui.New(webui.Config{Cluster: m, Judge: checkers.Judge{}})

@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -32,7 +33,7 @@ func TestUntracedAllocatesNothing(t *testing.T) {
 		from := tracing.From(inner)
 		from.Note("nothing")
 		tracing.End(s, nil)
-		if kvpb.ToTrace(from.Into(inner)) != nil || kvpb.FromTrace(ctx, nil) != ctx {
+		if protocol.ToTrace(from.Into(inner)) != nil || protocol.FromTrace(ctx, nil) != ctx {
 			t.Error("something is traced")
 		}
 	}); n != 0 {
@@ -41,13 +42,13 @@ func TestUntracedAllocatesNothing(t *testing.T) {
 }
 
 func TestAPlaceTravelsAsTraceparent(t *testing.T) {
-	ctx := kvpb.FromTrace(t.Context(), &kvpb.Trace{Parent: parent, State: "vendor=1"})
-	got := kvpb.ToTrace(ctx)
+	ctx := protocol.FromTrace(t.Context(), &kvpb.Trace{Parent: parent, State: "vendor=1"})
+	got := protocol.ToTrace(ctx)
 	if got.GetParent() != parent || got.GetState() != "vendor=1" || got.GetEcho() {
 		t.Errorf("got %v", got)
 	}
-	ctx = kvpb.FromTrace(t.Context(), &kvpb.Trace{Parent: parent, Echo: true})
-	if !kvpb.ToTrace(ctx).GetEcho() {
+	ctx = protocol.FromTrace(t.Context(), &kvpb.Trace{Parent: parent, Echo: true})
+	if !protocol.ToTrace(ctx).GetEcho() {
 		t.Error("the echo does not go on")
 	}
 }
@@ -59,13 +60,13 @@ func TestGarbageIsAsNothing(t *testing.T) {
 		"00-00000000000000000000000000000000-00f067aa0ba902b7-01", parent + strings.Repeat("-0", 1000), "\x00" + parent,
 		strings.TrimSuffix(parent, "1") + "0", // not sampled
 	} {
-		ctx := kvpb.FromTrace(t.Context(), &kvpb.Trace{Parent: bad, State: "vendor=1", Echo: true})
-		if tracing.From(ctx) != nil || tracing.EchoOf(ctx) != nil || kvpb.ToTrace(ctx) != nil {
+		ctx := protocol.FromTrace(t.Context(), &kvpb.Trace{Parent: bad, State: "vendor=1", Echo: true})
+		if tracing.From(ctx) != nil || tracing.EchoOf(ctx) != nil || protocol.ToTrace(ctx) != nil {
 			t.Errorf("%.80q is a place", bad)
 		}
 	}
 	for _, state := range []string{"a=" + strings.Repeat("x", 1000), "=", strings.Repeat("a", 100_000)} {
-		if got := kvpb.ToTrace(kvpb.FromTrace(t.Context(), &kvpb.Trace{Parent: parent, State: state})); got.GetParent() != parent || got.GetState() != "" {
+		if got := protocol.ToTrace(protocol.FromTrace(t.Context(), &kvpb.Trace{Parent: parent, State: state})); got.GetParent() != parent || got.GetState() != "" {
 			t.Errorf("with the state %.20q the place is %v", state, got)
 		}
 	}
@@ -98,13 +99,13 @@ func TestAnEchoHasALimit(t *testing.T) {
 		list[i] = &kvpb.Span{Id: []byte{1, 2, 3, 4, 5, 6, 7, byte(i)}}
 	}
 	list[0] = &kvpb.Span{Id: []byte("short")}
-	kvpb.FromSpans(ctx, list)
-	kvpb.FromSpans(ctx, list)
+	protocol.FromSpans(ctx, list)
+	protocol.FromSpans(ctx, list)
 	if n := len(echo.Records()); n != 128 {
 		t.Errorf("%d spans are gathered, want 128", n)
 	}
-	kvpb.FromSpans(t.Context(), list) // nobody gathers
-	if len(kvpb.ToSpans(ctx, &kvpb.Trace{})) > 0 {
+	protocol.FromSpans(t.Context(), list) // nobody gathers
+	if len(protocol.ToSpans(ctx, &kvpb.Trace{})) > 0 {
 		t.Error("spans go back to who did not ask for them")
 	}
 }

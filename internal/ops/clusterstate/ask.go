@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -24,7 +25,7 @@ func Status(ctx context.Context, c Cluster, node string, limit time.Duration) (*
 	defer cancel()
 	s, err := admin.Status(ctx, &kvpb.StatusRequest{})
 	if err != nil {
-		return nil, kvpb.FromStatus(err)
+		return nil, protocol.FromStatus(err)
 	}
 	return s, nil
 }
@@ -39,7 +40,7 @@ func Faults(ctx context.Context, c Cluster, node string, limit time.Duration) (*
 	defer cancel()
 	f, err := admin.Faults(ctx, &kvpb.FaultsRequest{})
 	if err != nil {
-		return nil, kvpb.FromStatus(err)
+		return nil, protocol.FromStatus(err)
 	}
 	return f, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -293,7 +294,7 @@ func TestDependencyStaysWhileARemovedMemberServes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := admin.AlterKeyspace(within(t, 30*time.Second), &kvpb.AlterKeyspaceRequest{Name: "posts", Replicas: 3}); err != nil {
-			t.Fatal(kvpb.FromStatus(err))
+			t.Fatal(protocol.FromStatus(err))
 		}
 		time.Sleep(30 * time.Second)
 		author, reader := userAt(t, c, "n1"), userAt(t, c, "n2")
@@ -375,7 +376,7 @@ func TestSideOfACutServesRecordedDependencies(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := admin.DeleteKeyspace(within(t, 5*time.Second), &kvpb.DeleteKeyspaceRequest{Name: "scratch"}); err != nil {
-			t.Fatal(kvpb.FromStatus(err))
+			t.Fatal(protocol.FromStatus(err))
 		}
 		time.Sleep(time.Second)
 		var others []string

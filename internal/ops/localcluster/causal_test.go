@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -140,7 +141,7 @@ func TestCausalKeyspaceIsGivenOtherReplicaCounts(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := admin.AlterKeyspace(within(t, 30*time.Second), &kvpb.AlterKeyspaceRequest{Name: "carts", Replicas: uint32(count)}); err != nil {
-				t.Fatal(kvpb.FromStatus(err))
+				t.Fatal(protocol.FromStatus(err))
 			}
 			settles(t, c, "carts", count, "")
 		}
@@ -211,7 +212,7 @@ func TestRemovalOfACausalMemberWaitsForWhatOnlyItHas(t *testing.T) {
 		begun := make(chan error, 1)
 		go func() {
 			_, err := admin.RemoveNode(within(t, 50*time.Second), &kvpb.RemoveNodeRequest{Node: "n1"})
-			begun <- kvpb.FromStatus(err)
+			begun <- protocol.FromStatus(err)
 		}()
 		for _, victim := range []string{"n4", "n1"} {
 			<-time.After(300 * time.Millisecond)

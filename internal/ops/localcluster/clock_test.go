@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -24,7 +25,7 @@ func TestClockIsSetWrongAndRight(t *testing.T) {
 			}
 			s, err := admin.Status(within(t, time.Second), &kvpb.StatusRequest{})
 			if err != nil {
-				t.Fatal(kvpb.FromStatus(err))
+				t.Fatal(protocol.FromStatus(err))
 			}
 			for _, r := range s.GetReplicas() {
 				ahead = max(ahead, aheadIn(t, r.GetDetail()))
@@ -77,7 +78,7 @@ func TestNodeWithAWrongClockSaysSo(t *testing.T) {
 			}
 			s, err := admin.Status(within(t, time.Second), &kvpb.StatusRequest{})
 			if err != nil {
-				t.Fatal(kvpb.FromStatus(err))
+				t.Fatal(protocol.FromStatus(err))
 			}
 			for _, r := range s.GetReplicas() {
 				ahead := aheadIn(t, r.GetDetail())

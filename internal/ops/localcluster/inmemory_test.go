@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -158,7 +159,7 @@ func TestDeletedKeyspaceInMemoryIsGone(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := admin.DeleteKeyspace(within(t, 5*time.Second), &kvpb.DeleteKeyspaceRequest{Name: "cache"}); err != nil {
-			t.Fatal(kvpb.FromStatus(err))
+			t.Fatal(protocol.FromStatus(err))
 		}
 		eventually(t, "no node holds a replica", func() bool {
 			for _, name := range c.Nodes() {

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -21,7 +22,7 @@ func tryCreate(t *testing.T, c localcluster.Cluster, at string, r *kvpb.CreateKe
 		t.Fatal(err)
 	}
 	_, err = admin.CreateKeyspace(within(t, 3*time.Second), r)
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }
 
 func TestInvalidKeyspacesAreRefused(t *testing.T) {
@@ -85,7 +86,7 @@ func TestDeletedKeyspaceIsGoneAndItsSuccessorIsEmpty(t *testing.T) {
 				_, err = admin.DeleteKeyspace(within(t, 5*time.Second), &kvpb.DeleteKeyspaceRequest{Name: "k"})
 			}
 			if err != nil {
-				t.Fatal(kvpb.FromStatus(err))
+				t.Fatal(protocol.FromStatus(err))
 			}
 			<-time.After(time.Second) // until every node knows of it
 			if _, err := ks.Get(within(t, 5*time.Second), "key"); !errors.Is(err, store.NoSuchKeyspace) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -72,7 +73,7 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 		}
 		// If this node could not be reached, ask the next one. Any other error is final, also the
 		// one that says that the removal is still in progress.
-		if last = kvpb.FromStatus(err); !errors.Is(last, store.Unavailable) || ctx.Err() != nil {
+		if last = protocol.FromStatus(err); !errors.Is(last, store.Unavailable) || ctx.Err() != nil {
 			break
 		}
 	}

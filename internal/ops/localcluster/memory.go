@@ -23,6 +23,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/store"
@@ -193,7 +194,7 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
 	r := &running{node: n, endpoint: endpoint, disk: disk, stop: stop, done: make(chan struct{})}
 	addr := endpoint.Addr()
-	r.admin, err = kvpb.Dial(name, func(ctx context.Context, _ string) (net.Conn, error) { return m.dialAsAdmin(ctx, addr) })
+	r.admin, err = protocol.Dial(name, func(ctx context.Context, _ string) (net.Conn, error) { return m.dialAsAdmin(ctx, addr) })
 	if err != nil {
 		stop()
 		return nil, err
@@ -231,7 +232,7 @@ func (r *running) lacks(ctx context.Context) string {
 	defer cancel()
 	s, err := kvpb.NewAdminClient(r.admin).Status(ctx, &kvpb.StatusRequest{})
 	if err != nil {
-		return "its status cannot be read: " + kvpb.FromStatus(err).Error()
+		return "its status cannot be read: " + protocol.FromStatus(err).Error()
 	}
 	return strings.Join(s.GetReasons(), ", ")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -49,7 +50,7 @@ func create(t *testing.T, c localcluster.Cluster, r *kvpb.CreateKeyspaceRequest)
 		_, err = admin.CreateKeyspace(within(t, 10*time.Second), r)
 	}
 	if err != nil {
-		t.Fatal(kvpb.FromStatus(err))
+		t.Fatal(protocol.FromStatus(err))
 	}
 }
 

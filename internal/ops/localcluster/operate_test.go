@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/membership"
@@ -270,7 +271,7 @@ func TestRemovedNodeThatComesBackIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := admin.RemoveNode(within(t, 20*time.Second), &kvpb.RemoveNodeRequest{Node: "n4", Dead: true}); err != nil {
-			t.Fatal(kvpb.FromStatus(err))
+			t.Fatal(protocol.FromStatus(err))
 		}
 		err = c.Restart(within(t, 20*time.Second), "n4")
 		if !errors.Is(err, store.Denied) || store.AsError(err).Try == "" {
@@ -362,7 +363,7 @@ func TestDrainedNodeLeadsNothingUntilItRestarts(t *testing.T) {
 				_, err = admin.Drain(within(t, 10*time.Second), &kvpb.DrainRequest{})
 			}
 			if err != nil {
-				t.Fatal(kvpb.FromStatus(err))
+				t.Fatal(protocol.FromStatus(err))
 			}
 		}
 		drain("n1")
@@ -404,7 +405,7 @@ func transfer(t *testing.T, c localcluster.Cluster, at, keyspace string, group u
 		t.Fatal(err)
 	}
 	_, err = admin.TransferLeader(within(t, 5*time.Second), &kvpb.TransferLeaderRequest{Keyspace: keyspace, Shard: group, To: to})
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }
 
 func TestLeadershipGoesWhereItIsSent(t *testing.T) {
@@ -515,7 +516,7 @@ func TestMoveGoesOnAfterCrashes(t *testing.T) {
 				begun := make(chan error, 1)
 				go func() {
 					_, err := admin.RemoveNode(within(t, 50*time.Second), &kvpb.RemoveNodeRequest{Node: "n2"})
-					begun <- kvpb.FromStatus(err)
+					begun <- protocol.FromStatus(err)
 				}()
 				caught := 0
 				for range 3 {
@@ -613,7 +614,7 @@ func TestKeyspaceIsGivenOtherReplicaCounts(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err = admin.AlterKeyspace(within(t, 30*time.Second), &kvpb.AlterKeyspaceRequest{Name: name, Replicas: replicas})
-			return kvpb.FromStatus(err)
+			return protocol.FromStatus(err)
 		}
 		for _, count := range []int{5, 1, 3} {
 			if err := alter("orders", uint32(count)); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -155,7 +156,7 @@ func (p *Procs) dial(name string) (*grpc.ClientConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := kvpb.Dial(n.Listen, func(ctx context.Context, _ string) (net.Conn, error) { return p.connect(ctx, name) })
+	conn, err := protocol.Dial(n.Listen, func(ctx context.Context, _ string) (net.Conn, error) { return p.connect(ctx, name) })
 	if err != nil {
 		return nil, fmt.Errorf("localcluster: %w", err)
 	}
@@ -204,7 +205,7 @@ func push(ctx context.Context, admin kvpb.AdminClient, rules []link.Rule) error 
 	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
 	defer cancel()
 	_, err := admin.SetFaults(ctx, &kvpb.SetFaultsRequest{Rules: linkRules(rules)})
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }
 
 func linkRules(rules []link.Rule) []*kvpb.LinkRule {

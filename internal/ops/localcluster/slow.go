@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -62,7 +63,7 @@ func (p *Procs) SlowDisk(ctx context.Context, name string, delay time.Duration) 
 	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
 	defer cancel()
 	_, err = admin.SlowDisk(ctx, &kvpb.SlowDiskRequest{SyncDelayNs: int64(delay)})
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }
 
 // SlowSyncs returns how many syncs of a node's log SlowDisk has delayed since the node started, or
@@ -96,7 +97,7 @@ func (p *Procs) FailDisk(ctx context.Context, name string, failure engine.Failur
 	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
 	defer cancel()
 	_, err = admin.SlowDisk(ctx, &kvpb.SlowDiskRequest{Failure: string(failure)})
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }
 
 // FailedWrites returns how many writes and syncs of a node FailDisk has made fail since the node
@@ -125,5 +126,5 @@ func skew(ctx context.Context, c Cluster, name string, ahead time.Duration) erro
 	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
 	defer cancel()
 	_, err = admin.Skew(ctx, &kvpb.SkewRequest{AheadNs: int64(ahead)})
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }

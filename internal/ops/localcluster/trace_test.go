@@ -22,6 +22,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -284,7 +285,7 @@ func TestAPlainGRPCClientIsTheParentOfTheNodesSpan(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn, err := kvpb.Dial(cfg.Seeds[0], func(ctx context.Context, addr string) (net.Conn, error) { return cfg.Dial(ctx, "", addr) })
+		conn, err := protocol.Dial(cfg.Seeds[0], func(ctx context.Context, addr string) (net.Conn, error) { return cfg.Dial(ctx, "", addr) })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -297,7 +298,7 @@ func TestAPlainGRPCClientIsTheParentOfTheNodesSpan(t *testing.T) {
 		get := func(own *kvpb.Trace, fields ...string) tracetest.SpanStubs {
 			ctx := metadata.AppendToOutgoingContext(within(t, time.Minute), fields...)
 			r, err := kvpb.NewKVClient(conn).Read(ctx, &kvpb.ReadRequest{Keyspace: "carts", Key: "k", Trace: own})
-			if err = errors.Join(err, kvpb.FromStatus(err)); err != nil || r.GetError() != nil || len(r.GetSpans()) > 0 {
+			if err = errors.Join(err, protocol.FromStatus(err)); err != nil || r.GetError() != nil || len(r.GetSpans()) > 0 {
 				t.Errorf("with %q: %v, %v, %d spans came back", fields, err, r.GetError(), len(r.GetSpans()))
 			}
 			return c.tracesMade()

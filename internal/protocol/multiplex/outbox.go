@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // A client that does not read its answers must not fill the node's memory.
@@ -37,12 +37,12 @@ type outbox struct {
 
 	// Only used by the goroutine that sends. The messages are copies, because a request may be answered
 	// and reused before Send has returned.
-	batch kvpb.Batch
+	batch protocol.Batch
 }
 
 // message is a request, an answer, or the cancel of a request.
 type message struct {
-	kvpb.Sealed
+	protocol.Sealed
 	deadline time.Time // of a request; zero: none
 	queued   bool      // it was pushed, and not taken to be sent
 	reserved bool      // it was counted before it was pushed
@@ -123,7 +123,7 @@ func (o *outbox) take() (memory int) {
 	size := 0
 	for _, m := range o.queue {
 		more := m.Len() + overhead
-		if len(o.batch) > 0 && (!o.batches.Load() || size+more > kvpb.FullBatch) {
+		if len(o.batch) > 0 && (!o.batches.Load() || size+more > protocol.FullBatch) {
 			break
 		}
 		if !m.deadline.IsZero() {

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/requestgroup"
 	"github.com/dialkv/dialkv/store"
 )
@@ -25,11 +25,11 @@ type Handler interface {
 	// Open decodes a request and returns who serves it. If that is Done, it also returns the
 	// answer. The goroutine that receives calls it, so it must not wait. After a panic the request
 	// is served Alone.
-	Open(r *Incoming) (Place, kvpb.Sealed)
+	Open(r *Incoming) (Place, protocol.Sealed)
 	// Serve returns the answer to a request.
-	Serve(r *Incoming) kvpb.Sealed
+	Serve(r *Incoming) protocol.Sealed
 	// Fail returns the answer to a request that was not served, or not to its end.
-	Fail(r *Incoming, err error) kvpb.Sealed
+	Fail(r *Incoming, err error) protocol.Sealed
 	// Panicked reports a panic and returns the error of its request.
 	Panicked(ctx context.Context, value any) error
 }
@@ -47,7 +47,7 @@ const (
 // Incoming is a request that a server has received.
 type Incoming struct {
 	Context *deadline.Context
-	Frame   kvpb.Frame
+	Frame   protocol.Frame
 	Message any // set by Open for Serve, or nil
 	answer  message
 	slot    bool
@@ -108,7 +108,7 @@ func (s *server) receive(w *worker) bool {
 	return err == nil
 }
 
-func (s *server) dispatch(w *worker, in kvpb.Frames) error {
+func (s *server) dispatch(w *worker, in protocol.Frames) error {
 	if in.Batches && !s.batches.Load() {
 		s.batches.Store(true)
 	}
@@ -120,7 +120,7 @@ func (s *server) dispatch(w *worker, in kvpb.Frames) error {
 	var together []*Incoming
 	defer func() { s.serve(together) }()
 	for _, f := range in.List {
-		if f.Kind == kvpb.Cancelled {
+		if f.Kind == protocol.Cancelled {
 			s.cancel(f.ID)
 			f.Free()
 			continue
@@ -156,10 +156,10 @@ func (s *server) dispatch(w *worker, in kvpb.Frames) error {
 
 // newIncoming starts the clock of a request. Its deadline is a little before the caller's, so that
 // the answer arrives in time.
-func newIncoming(ctx context.Context, f kvpb.Frame, now time.Time) *Incoming {
+func newIncoming(ctx context.Context, f protocol.Frame, now time.Time) *Incoming {
 	var at time.Time
 	if f.Timeout > 0 {
-		at = now.Add(kvpb.AnswerWithin(f.Timeout))
+		at = now.Add(protocol.AnswerWithin(f.Timeout))
 	}
 	return &Incoming{Context: deadline.With(ctx, at), Frame: f}
 }
@@ -258,8 +258,8 @@ func (s *server) answer(r *Incoming) {
 }
 
 // errDropped returns the error in place of an answer for which there is no memory.
-func errDropped(request kvpb.Kind) error {
-	if request == kvpb.ReadAsked {
+func errDropped(request protocol.Kind) error {
+	if request == protocol.ReadAsked {
 		return budget.Refused()
 	}
 	return budget.Dropped()
@@ -297,8 +297,8 @@ type worker struct {
 	next     func(w *worker) bool
 	receives bool // next receives from the stream
 	queue    []*Incoming
-	answers  []*message  // not sent yet
-	in       kvpb.Frames // of the receiver
+	answers  []*message      // not sent yet
+	in       protocol.Frames // of the receiver
 
 	started  uint64        // requests
 	current  atomic.Uint64 // started, while one is in progress; 0 once it is done or another goroutine is the worker

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // MaxInFlight is how many requests of one stream may be in progress. Further callers wait, as
@@ -83,9 +83,9 @@ const (
 // Reply is the end of a request.
 type Reply struct {
 	Reach Reach
-	Frame kvpb.Frame // if it was answered
-	Err   error      // if it was not
-	Ended error      // why the caller has stopped waiting; nil if it has not
+	Frame protocol.Frame // if it was answered
+	Err   error          // if it was not
+	Ended error          // why the caller has stopped waiting; nil if it has not
 }
 
 // Options are what a Stream needs to know of its transport.
@@ -115,7 +115,7 @@ func (s *Stream) Ended() bool {
 // Do sends a request and returns its reply. It returns false, and has not sent it, if the stream
 // had ended before. The other end must answer before until, unless that is zero. If wait is nil,
 // the caller waits as long as its context allows.
-func (s *Stream) Do(ctx context.Context, m kvpb.Sealed, until time.Time, wait Wait) (Reply, bool) {
+func (s *Stream) Do(ctx context.Context, m protocol.Sealed, until time.Time, wait Wait) (Reply, bool) {
 	if err := ctx.Err(); err != nil {
 		return Reply{Err: context.Cause(ctx), Ended: err}, true
 	}
@@ -212,7 +212,7 @@ func (s *Stream) send() {
 }
 
 // Notify queues a message and ignores its answer, if there is one.
-func (s *Stream) Notify(m kvpb.Sealed) {
+func (s *Stream) Notify(m protocol.Sealed) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed && s.push(&message{Sealed: m}) {
@@ -283,7 +283,7 @@ func (s *Stream) abandon(err, cause error, r *request) Reply {
 	case s.withdraw(&r.message):
 		got.Reach = Unsent
 	case s.Cancels:
-		if s.push(&message{Sealed: kvpb.SealCancel(r.ID)}) {
+		if s.push(&message{Sealed: protocol.SealCancel(r.ID)}) {
 			s.wake <- struct{}{} // does not block: see push
 		}
 	}
@@ -296,7 +296,7 @@ func (s *Stream) abandon(err, cause error, r *request) Reply {
 func (s *Stream) Run(end func()) {
 	var sender sync.WaitGroup
 	sender.Go(s.send)
-	var in kvpb.Frames
+	var in protocol.Frames
 	var answered []*request
 	err := s.transport.Receive(&in)
 	for ; err == nil; err = s.transport.Receive(&in) {
@@ -340,7 +340,7 @@ func (s *Stream) close(err error) {
 }
 
 // answer appends the requests of these answers to list. Answers to abandoned requests it frees.
-func (s *Stream) answer(list []*request, answers []kvpb.Frame) []*request {
+func (s *Stream) answer(list []*request, answers []protocol.Frame) []*request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range answers {

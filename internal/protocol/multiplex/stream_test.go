@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 )
 
 var errBroken = errors.New("broken")
@@ -17,15 +17,15 @@ var errBroken = errors.New("broken")
 // wire is a Transport whose other end is the test.
 type wire struct {
 	sent    chan []uint64 // the IDs of each batch; unbuffered, so sending waits for the test
-	answers chan kvpb.Frames
+	answers chan protocol.Frames
 	broken  chan struct{}
 }
 
 func newWire() *wire {
-	return &wire{sent: make(chan []uint64), answers: make(chan kvpb.Frames), broken: make(chan struct{})}
+	return &wire{sent: make(chan []uint64), answers: make(chan protocol.Frames), broken: make(chan struct{})}
 }
 
-func (w *wire) Send(batch kvpb.Batch) error {
+func (w *wire) Send(batch protocol.Batch) error {
 	var ids []uint64
 	for _, m := range batch {
 		ids = append(ids, m.ID)
@@ -38,7 +38,7 @@ func (w *wire) Send(batch kvpb.Batch) error {
 	}
 }
 
-func (w *wire) Receive(in *kvpb.Frames) error {
+func (w *wire) Receive(in *protocol.Frames) error {
 	select {
 	case *in = <-w.answers:
 		return nil
@@ -48,9 +48,9 @@ func (w *wire) Receive(in *kvpb.Frames) error {
 }
 
 func (w *wire) answer(ids ...uint64) {
-	in := kvpb.Frames{Batches: true}
+	in := protocol.Frames{Batches: true}
 	for _, id := range ids {
-		in.List = append(in.List, kvpb.Frame{ID: id})
+		in.List = append(in.List, protocol.Frame{ID: id})
 	}
 	w.answers <- in
 }
@@ -79,7 +79,7 @@ func onStream(t *testing.T, o Options, test func(t *testing.T, s *Stream, w *wir
 func start(ctx context.Context, s *Stream) <-chan Reply {
 	replies := make(chan Reply, 1)
 	go func() {
-		got, _ := s.Do(ctx, kvpb.SealNothing(), time.Time{}, nil)
+		got, _ := s.Do(ctx, protocol.SealNothing(), time.Time{}, nil)
 		replies <- got
 	}()
 	synctest.Wait()
@@ -121,7 +121,7 @@ func TestOnlyRequestsStillQueuedAreUnsentWhenTheStreamEnds(t *testing.T) {
 				t.Errorf("%s: %+v", name, got)
 			}
 		}
-		if _, ok := s.Do(t.Context(), kvpb.SealNothing(), time.Time{}, nil); ok || !s.Ended() {
+		if _, ok := s.Do(t.Context(), protocol.SealNothing(), time.Time{}, nil); ok || !s.Ended() {
 			t.Error("the stream goes on")
 		}
 	})
@@ -163,7 +163,7 @@ func TestWaitEndsOrIsExtendedWhenItIsDue(t *testing.T) {
 		for n := range 5 {
 			waiting.Go(func() {
 				at := began.Add(time.Duration(5-n) * time.Second)
-				got, _ := s.Do(t.Context(), kvpb.SealNothing(), time.Time{}, &until{at: at, extended: at.Add(10 * time.Second)})
+				got, _ := s.Do(t.Context(), protocol.SealNothing(), time.Time{}, &until{at: at, extended: at.Add(10 * time.Second)})
 				if !errors.Is(got.Ended, context.DeadlineExceeded) || time.Since(at) != 10*time.Second {
 					t.Errorf("%+v, %v after it was due first", got, time.Since(at))
 				}

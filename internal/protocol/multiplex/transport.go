@@ -12,7 +12,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 )
 
 // Transport carries the messages of a stream in both directions. One goroutine at a time sends,
@@ -20,12 +20,12 @@ import (
 type Transport interface {
 	// Send sends messages, as one if there are several, and frees them. If it fails, the stream
 	// is broken, and Receive returns the reason.
-	Send(kvpb.Batch) error
+	Send(protocol.Batch) error
 	// Receive waits for messages. It may use the memory of the list that it is given.
-	Receive(*kvpb.Frames) error
+	Receive(*protocol.Frames) error
 }
 
-// GRPC is a Transport over either end of a gRPC stream whose codec is kvpb.Codec.
+// GRPC is a Transport over either end of a gRPC stream whose codec is protocol.Codec.
 type GRPC struct {
 	Stream interface {
 		SendMsg(m any) error
@@ -33,8 +33,8 @@ type GRPC struct {
 	}
 }
 
-func (g GRPC) Send(batch kvpb.Batch) error   { return g.Stream.SendMsg(batch) }
-func (g GRPC) Receive(in *kvpb.Frames) error { return g.Stream.RecvMsg(in) }
+func (g GRPC) Send(batch protocol.Batch) error   { return g.Stream.SendMsg(batch) }
+func (g GRPC) Receive(in *protocol.Frames) error { return g.Stream.RecvMsg(in) }
 
 // writeWithin is how long a write may take. A node that does not read for so long will not read the
 // rest.
@@ -47,22 +47,22 @@ var errClosed = errors.New("the connection was closed")
 type Frames struct {
 	conn net.Conn
 	in   *bufio.Reader
-	open func([]byte) (kvpb.Frame, error)
+	open func([]byte) (protocol.Frame, error)
 }
 
 // Calls returns the transport of the node that calls.
 func Calls(conn net.Conn) Frames {
-	return Frames{conn: conn, in: bufio.NewReader(conn), open: kvpb.FrameOfCallAnswer}
+	return Frames{conn: conn, in: bufio.NewReader(conn), open: protocol.FrameOfCallAnswer}
 }
 
 // Callers returns the transport of the node that is called.
 func Callers(conn net.Conn) Frames {
-	return Frames{conn: conn, in: bufio.NewReader(conn), open: kvpb.FrameOfCall}
+	return Frames{conn: conn, in: bufio.NewReader(conn), open: protocol.FrameOfCall}
 }
 
 // Send sends frames with one write. If that fails, it closes the connection, because a part of a
 // frame may have been written.
-func (f Frames) Send(batch kvpb.Batch) error {
+func (f Frames) Send(batch protocol.Batch) error {
 	_ = f.conn.SetWriteDeadline(time.Now().Add(writeWithin)) // a closed connection fails below
 	_, err := f.conn.Write(batch.Frames())
 	batch.Free()
@@ -73,10 +73,10 @@ func (f Frames) Send(batch kvpb.Batch) error {
 }
 
 // Receive waits for a frame, and takes with it those that have arrived whole.
-func (f Frames) Receive(in *kvpb.Frames) error {
+func (f Frames) Receive(in *protocol.Frames) error {
 	in.List, in.Batches = in.List[:0], true
 	for {
-		head, err := f.in.Peek(kvpb.FrameHead)
+		head, err := f.in.Peek(protocol.FrameHead)
 		if errors.Is(err, io.EOF) {
 			return errClosed
 		}
@@ -84,13 +84,13 @@ func (f Frames) Receive(in *kvpb.Frames) error {
 			return err
 		}
 		size := int(binary.BigEndian.Uint32(head))
-		if size > kvpb.MaxMessage {
-			return fmt.Errorf("multiplex: a frame of %d bytes, the limit is %d", size, kvpb.MaxMessage)
+		if size > protocol.MaxMessage {
+			return fmt.Errorf("multiplex: a frame of %d bytes, the limit is %d", size, protocol.MaxMessage)
 		}
-		if len(in.List) > 0 && f.in.Buffered() < kvpb.FrameHead+size {
+		if len(in.List) > 0 && f.in.Buffered() < protocol.FrameHead+size {
 			return nil
 		}
-		_, _ = f.in.Discard(kvpb.FrameHead)
+		_, _ = f.in.Discard(protocol.FrameHead)
 		b := make([]byte, size)
 		if _, err := io.ReadFull(f.in, b); err != nil {
 			return err
@@ -100,7 +100,7 @@ func (f Frames) Receive(in *kvpb.Frames) error {
 			return err
 		}
 		in.List = append(in.List, frame)
-		if f.in.Buffered() < kvpb.FrameHead {
+		if f.in.Buffered() < protocol.FrameHead {
 			return nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -26,9 +27,9 @@ func (m *memory) Write(b []byte) (int, error) {
 
 func TestFramesOfABatchShareAWriteAndAReceipt(t *testing.T) {
 	conn := new(memory)
-	var batch kvpb.Batch
+	var batch protocol.Batch
 	for id := range uint64(3) {
-		s, err := kvpb.SealCallAnswer(&kvpb.CallResponse{Payload: []byte{byte(id)}})
+		s, err := protocol.SealCallAnswer(&kvpb.CallResponse{Payload: []byte{byte(id)}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +40,7 @@ func TestFramesOfABatchShareAWriteAndAReceipt(t *testing.T) {
 	if err := calls.Send(batch); err != nil || conn.writes != 1 {
 		t.Errorf("%d writes, %v", conn.writes, err)
 	}
-	var in kvpb.Frames
+	var in protocol.Frames
 	if err := calls.Receive(&in); err != nil || len(in.List) != 3 {
 		t.Fatalf("%d frames, %v", len(in.List), err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -26,7 +27,7 @@ func (n *Node) Status(context.Context, *kvpb.StatusRequest) (*kvpb.StatusRespons
 	health := n.Health()
 	resp := &kvpb.StatusResponse{
 		Node: n.cfg.Node, Cluster: n.id.Cluster, Ready: health.Ready, Reasons: health.Reasons,
-		Draining: n.draining.Load(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: kvpb.ToNode(n.self()),
+		Draining: n.draining.Load(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.self()),
 		Start: n.id.Start, OpenCircuits: n.circuits.list(), Served: isClosed(n.ready),
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.hasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.usedGossipKeys().Number,
 	}
@@ -94,7 +95,7 @@ func (n *Node) Join(ctx context.Context, r *kvpb.JoinRequest) (*kvpb.JoinRespons
 	if n.hasUsers() && !r.GetRights() {
 		return nil, &store.Error{Code: store.Denied, Op: "join", Node: n.cfg.Node, Msg: "the cluster has users, and the joining node is of an earlier release, which does not check their rights", Try: "kvnode of a later release"}
 	}
-	joiner, err := kvpb.FromNode(r.Node)
+	joiner, err := protocol.FromNode(r.Node)
 	if err != nil {
 		return nil, err
 	}
@@ -105,13 +106,13 @@ func (n *Node) Join(ctx context.Context, r *kvpb.JoinRequest) (*kvpb.JoinRespons
 		return nil, err
 	}
 	n.book.learn([]shard.Node{joiner})
-	resp := &kvpb.JoinResponse{Cluster: n.id.Cluster, Epoch: epoch, Nodes: []*kvpb.Node{kvpb.ToNode(n.self())}}
+	resp := &kvpb.JoinResponse{Cluster: n.id.Cluster, Epoch: epoch, Nodes: []*kvpb.Node{protocol.ToNode(n.self())}}
 	if rpc.CallingNode(ctx) != "" {
 		resp.Gossip = toGossipKeys(n.usedGossipKeys())
 	}
 	for _, known := range n.catalog.Topology().Nodes {
 		if known.Name != n.cfg.Node && known.Name != joiner.Name {
-			resp.Nodes = append(resp.Nodes, kvpb.ToNode(known))
+			resp.Nodes = append(resp.Nodes, protocol.ToNode(known))
 		}
 	}
 	return resp, nil
@@ -129,7 +130,7 @@ func (n *Node) CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceRequest
 		return nil, err
 	}
 	n.awaitServing(ctx, k)
-	return &kvpb.CreateKeyspaceResponse{Keyspace: kvpb.ToKeyspace(k)}, nil
+	return &kvpb.CreateKeyspaceResponse{Keyspace: protocol.ToKeyspace(k)}, nil
 }
 
 func specOf(r *kvpb.CreateKeyspaceRequest) (catalog.Spec, error) {
@@ -313,7 +314,7 @@ func (n *Node) Dump(ctx context.Context, r *kvpb.DumpRequest) (*kvpb.DumpRespons
 	if err != nil {
 		return nil, err
 	}
-	full := kvpb.ToPage(page)
+	full := protocol.ToPage(page)
 	return &kvpb.DumpResponse{
 		Items: full.Items, Next: page.Next, Mode: held.Status().Mode.String(),
 		Entry: page.Entry, Revision: page.Revision, Vector: page.Proof.Vector,

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -130,7 +131,7 @@ func (r *secured) checkIsNoNode(usages ...x509.ExtKeyUsage) {
 	})
 	must(t, err)
 	defer asNode.Close()
-	cc, err := kvpb.Dial("n1", func(ctx context.Context, name string) (net.Conn, error) { return asNode.Dial(ctx, name, link.RPC) })
+	cc, err := protocol.Dial("n1", func(ctx context.Context, name string) (net.Conn, error) { return asNode.Dial(ctx, name, link.RPC) })
 	must(t, err)
 	defer cc.Close()
 	limited, cancel := context.WithTimeout(ctx, 5*time.Second)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap"
 )
@@ -25,7 +26,7 @@ const (
 
 // closeActors closes actors in the groups in which it is this node's turn, until ctx ends.
 func (n *Node) closeActors(ctx context.Context) error {
-	for sleepFor(ctx, closePeriod) {
+	for sleep.For(ctx, closePeriod) == nil {
 		for id, run := range n.groups.list() {
 			found, ok := run.replica()
 			if !ok {

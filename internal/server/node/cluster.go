@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -74,7 +75,7 @@ func (n *Node) join(ctx context.Context) error {
 // learn notes the addresses of nodes that another node has sent.
 func (n *Node) learn(nodes []*kvpb.Node) {
 	for _, known := range nodes {
-		if node, err := kvpb.FromNode(known); err == nil {
+		if node, err := protocol.FromNode(known); err == nil {
 			n.book.learn([]shard.Node{node})
 		}
 	}
@@ -83,13 +84,13 @@ func (n *Node) learn(nodes []*kvpb.Node) {
 func (n *Node) askSeed(ctx context.Context, addr string) (*kvpb.JoinResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	cc, err := kvpb.Dial(addr, func(ctx context.Context, _ string) (net.Conn, error) { return n.cfg.Network.DialSeed(ctx, addr) })
+	cc, err := protocol.Dial(addr, func(ctx context.Context, _ string) (net.Conn, error) { return n.cfg.Network.DialSeed(ctx, addr) })
 	if err != nil {
 		return nil, err
 	}
 	defer cc.Close()
-	resp, err := kvpb.NewAdminClient(cc).Join(ctx, &kvpb.JoinRequest{Node: kvpb.ToNode(n.self()), Cluster: n.id.Cluster, Rights: true})
-	return resp, kvpb.FromStatus(err)
+	resp, err := kvpb.NewAdminClient(cc).Join(ctx, &kvpb.JoinRequest{Node: protocol.ToNode(n.self()), Cluster: n.id.Cluster, Rights: true})
+	return resp, protocol.FromStatus(err)
 }
 
 // announce records the node and its addresses in the catalog, and again if another process has

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -257,7 +257,7 @@ func (n *Node) askFor(ctx context.Context, group store.GroupID, entry store.Entr
 	}
 	nothing := store.Query{Key: noKey, To: noKey + noKey, Limit: 1, KeysOnly: true, Level: store.Causal}
 	// The node asks for itself: the writer may have no right to read that group.
-	page, err := n.own.Keyspace(k.Name).Read(kvpb.WithoutUser(ctx), nothing, client.In(session), client.InGroup(group.Shard))
+	page, err := n.own.Keyspace(k.Name).Read(protocol.WithoutUser(ctx), nothing, client.In(session), client.InGroup(group.Shard))
 	switch {
 	case errors.Is(err, store.TokenMismatch), errors.Is(err, store.NoSuchKeyspace):
 		return errLost

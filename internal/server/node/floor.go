@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -102,7 +103,7 @@ func (s *sessions) Fit(ctx context.Context, group store.GroupID, proved token.De
 	}
 	s.node.deps.hurry()
 	var err error
-	if ok && sleepFor(ctx, time.Millisecond<<refusals/2) {
+	if ok && sleep.For(ctx, time.Millisecond<<refusals/2) == nil {
 		if proved, err = s.makeRoom(ctx, r, proved, true); refusals < maxRefusals && ctx.Err() == nil {
 			return proved, nil
 		}
@@ -198,7 +199,7 @@ func (s *sessions) replicated(ctx context.Context, d token.Deps) (safe, deleted 
 		s.ask(ctx, v, s.slowNodes(), isSafe)
 		safe, deleted = safe.Join(v.where(isSafe)), deleted.Join(v.deleted)
 		d = v.where(func(f *finding) bool { return f.isHeld() && !isSafe(f) })
-		if !d.Exceeds(fewGroups, fewBytes) || time.Since(began) >= replicationWait || !sleepFor(ctx, pause) {
+		if !d.Exceeds(fewGroups, fewBytes) || time.Since(began) >= replicationWait || sleep.For(ctx, pause) != nil {
 			return safe, deleted
 		}
 	}
@@ -249,7 +250,7 @@ func (s *sessions) tidy(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !sleepFor(ctx, tidyPeriod) {
+		if sleep.For(ctx, tidyPeriod) != nil {
 			return nil
 		}
 		if _, leads := n.leads(store.CatalogGroup); leads && n.catalog.Floor().RecordsAfter(s.settling.Load()) >= mergeRecords {

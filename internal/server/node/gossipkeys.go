@@ -7,10 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -68,7 +70,7 @@ func (n *Node) awaitGossipKeys(ctx context.Context) {
 		answered := n.askGossipKeys(ctx)
 		n.updateGossipKeys(ctx)
 		asked = answered || time.Since(began) > gossipKeysWait
-		if (!asked || n.gossipKeys.Load() == nil) && !sleepFor(ctx, joinPause) {
+		if (!asked || n.gossipKeys.Load() == nil) && sleep.For(ctx, joinPause) != nil {
 			return
 		}
 	}
@@ -102,7 +104,7 @@ func (n *Node) askGossipKeysOf(ctx context.Context, name string) *kvpb.GossipKey
 		return nil
 	}
 	resp, err := admin.GossipKeys(ctx, &kvpb.GossipKeysRequest{})
-	if errors.Is(kvpb.FromStatus(err), store.Unsupported) {
+	if errors.Is(protocol.FromStatus(err), store.Unsupported) {
 		return new(kvpb.GossipKeys)
 	}
 	return resp.GetGossip()
@@ -223,7 +225,7 @@ func (n *Node) RotateGossipKey(ctx context.Context, r *kvpb.RotateGossipKeyReque
 func (n *Node) awaitGossipConfirmed(ctx context.Context, number uint64) map[string]string {
 	for began := time.Now(); ; {
 		without := n.withoutGossipKeys(ctx, number)
-		if len(without) == 0 || time.Since(began) > confirmWait || !sleepFor(ctx, joinPause) {
+		if len(without) == 0 || time.Since(began) > confirmWait || sleep.For(ctx, joinPause) != nil {
 			return without
 		}
 	}

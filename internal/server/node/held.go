@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -74,7 +75,7 @@ func (n *Node) forget(id store.GroupID) error {
 // awaitCurrentCatalog returns once the node's copy of the catalog is known to be current.
 func (n *Node) awaitCurrentCatalog(ctx context.Context) error {
 	for pause := joinPause; !n.refreshCatalog(ctx); pause = min(2*pause, reopenMost) {
-		if !sleepFor(ctx, pause) {
+		if sleep.For(ctx, pause) != nil {
 			return nil
 		}
 	}

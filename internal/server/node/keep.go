@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -41,7 +42,7 @@ const (
 // other replicas are not affected, but the node is not ready meanwhile.
 func (n *Node) keep(ctx context.Context, g *group, delay time.Duration) error {
 	for pause := reopenPause; ; pause = min(2*pause, reopenMost) {
-		if !sleepFor(ctx, delay) {
+		if sleep.For(ctx, delay) != nil {
 			return nil
 		}
 		began := time.Now()
@@ -86,19 +87,4 @@ func (n *Node) runOnce(ctx context.Context, g *group) error {
 	g.running.Store(nil)
 	side.stop()
 	return err
-}
-
-// sleepFor waits for d. It returns false if ctx has ended before.
-func sleepFor(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

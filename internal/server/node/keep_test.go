@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/server/rpc"
@@ -74,7 +75,7 @@ func (r *three) stop(names ...string) {
 
 func (r *three) admin(do func(context.Context, kvpb.AdminClient) error) {
 	r.t.Helper()
-	cc, err := kvpb.Dial("n1", r.network.DialClient)
+	cc, err := protocol.Dial("n1", r.network.DialClient)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -82,7 +83,7 @@ func (r *three) admin(do func(context.Context, kvpb.AdminClient) error) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), 20*time.Second)
 	defer cancel()
 	if err := do(ctx, kvpb.NewAdminClient(cc)); err != nil {
-		r.t.Fatal(kvpb.FromStatus(err))
+		r.t.Fatal(protocol.FromStatus(err))
 	}
 }
 
@@ -170,7 +171,7 @@ func TestReplicaThatCannotBeOpenedIsTriedAgain(t *testing.T) {
 		if refusals.Load() <= 3 {
 			t.Errorf("the replica was tried %d times", refusals.Load())
 		}
-		cc, err := kvpb.Dial("n2", r.network.DialClient)
+		cc, err := protocol.Dial("n2", r.network.DialClient)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -208,7 +209,7 @@ func TestTopologyIsCurrentWhileAReplicaIsBeingRemoved(t *testing.T) {
 			})
 			<-time.After(time.Second)
 		}
-		cc, err := kvpb.Dial("n2", r.network.DialClient)
+		cc, err := protocol.Dial("n2", r.network.DialClient)
 		if err != nil {
 			t.Fatal(err)
 		}

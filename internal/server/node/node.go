@@ -23,6 +23,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -339,7 +340,7 @@ func (n *Node) assemble(ctx context.Context) (p *parts, err error) {
 	p.pool.Tap = n.tapPort()
 	p.server = rpc.NewServer(n.services())
 	local := p.server.Local(ctx, n.endpoint.Listener(link.RPC).Addr())
-	p.own, err = client.Open(tap.WithPort(kvpb.WithLocal(ctx, local), n.tapPort()), client.Config{
+	p.own, err = client.Open(tap.WithPort(protocol.WithLocal(ctx, local), n.tapPort()), client.Config{
 		Seeds: []string{n.cfg.Node}, Near: n.cfg.Node, Zone: n.cfg.Zone,
 		TracerProvider: tracing.OnlyBelow(n.tracing.Provider()), Observe: client.Observer{Breaker: n.circuits.changed},
 		Dial: func(ctx context.Context, name, _ string) (net.Conn, error) {

@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -67,7 +69,7 @@ func (n *Node) mayLeave(ctx context.Context, t shard.Topology, r *kvpb.RemoveNod
 	for began := time.Now(); ; {
 		v := removal{topology: t, node: r.Node, dead: r.Dead, statuses: n.askStatus(ctx, namesOf(t))}
 		err := v.check()
-		if !errors.Is(err, errNoLeader) || time.Since(began) > electionWait || !sleepFor(ctx, joinPause) {
+		if !errors.Is(err, errNoLeader) || time.Since(began) > electionWait || sleep.For(ctx, joinPause) != nil {
 			return err
 		}
 	}
@@ -172,7 +174,7 @@ func (n *Node) AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest) 
 	for {
 		next := n.catalog.Next()
 		if now, ok := n.catalog.Topology().KeyspaceByID(k.ID); ok && complete(now, int(r.Replicas)) {
-			return &kvpb.AlterKeyspaceResponse{Keyspace: kvpb.ToKeyspace(now)}, nil
+			return &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(now)}, nil
 		}
 		select {
 		case <-next:

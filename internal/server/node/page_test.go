@@ -17,6 +17,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -70,7 +71,7 @@ func (p *pageNode) as(name string, ofNode bool) kvpb.AdminClient {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	cc, err := kvpb.Dial(p.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
+	cc, err := protocol.Dial(p.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
 		raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return nil, err
@@ -89,7 +90,7 @@ func (p *pageNode) open(admin kvpb.AdminClient) *http.Client {
 	p.t.Helper()
 	link, err := admin.OpenPage(p.t.Context(), &kvpb.OpenPageRequest{})
 	if err != nil {
-		p.t.Fatal(kvpb.FromStatus(err))
+		p.t.Fatal(protocol.FromStatus(err))
 	}
 	jar, _ := cookiejar.New(nil) // never fails
 	browser := &http.Client{Jar: jar}
@@ -157,7 +158,7 @@ func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
 	do := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
-			t.Fatal(kvpb.FromStatus(err))
+			t.Fatal(protocol.FromStatus(err))
 		}
 	}
 	grant := func(role string, rights ...string) {
@@ -176,7 +177,7 @@ func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
 		admin kvpb.AdminClient
 		code  store.Code
 	}{"a user who may only read": {p.as("bob", false), store.Denied}, "no user": {p.as("eve", false), store.Unauthenticated}, "a node": {p.as("n2", true), store.Unauthenticated}} {
-		if _, err := c.admin.OpenPage(ctx, &kvpb.OpenPageRequest{}); !errors.Is(kvpb.FromStatus(err), c.code) {
+		if _, err := c.admin.OpenPage(ctx, &kvpb.OpenPageRequest{}); !errors.Is(protocol.FromStatus(err), c.code) {
 			t.Errorf("%s asks for a link: %v", name, err)
 		}
 	}
@@ -249,13 +250,13 @@ func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cc, err := kvpb.Dial(p.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
+	cc, err := protocol.Dial(p.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
 		raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return nil, err
 		}
 		return certs.Secure(ctx, raw, files.Config(), "n1")
-	}, kvpb.WithToken(token.GetSecret()))
+	}, protocol.WithToken(token.GetSecret()))
 	if err != nil {
 		t.Fatal(err)
 	}

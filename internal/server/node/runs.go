@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -158,7 +159,7 @@ const dateEvery = time.Minute
 // also recognize copies that were made since the last start, except for the latest.
 func (n *Node) renewStart(ctx context.Context) error {
 	id := n.id
-	for sleepFor(ctx, dateEvery) {
+	for sleep.For(ctx, dateEvery) == nil {
 		id.Start = startAfter(id.Start, n.cfg.Clock())
 		if err := id.save(n.engine); err != nil {
 			n.cfg.Logger.Warn("the data directory could not be dated", "node", n.cfg.Node, "error", err)

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -105,7 +106,7 @@ func (r *secured) call(name, dir string, do func(context.Context, kvpb.AdminClie
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	cc, err := kvpb.Dial(r.nodes[name].Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
+	cc, err := protocol.Dial(r.nodes[name].Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
 		raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return nil, err
@@ -118,7 +119,7 @@ func (r *secured) call(name, dir string, do func(context.Context, kvpb.AdminClie
 	defer cc.Close()
 	ctx, cancel := context.WithTimeout(r.t.Context(), 20*time.Second)
 	defer cancel()
-	return kvpb.FromStatus(do(ctx, kvpb.NewAdminClient(cc)))
+	return protocol.FromStatus(do(ctx, kvpb.NewAdminClient(cc)))
 }
 
 // rotate makes steps of a rotation until done returns true, and returns the names of the steps.
@@ -212,7 +213,7 @@ func (r *secured) dial(user, name string) *grpc.ClientConn {
 	r.t.Helper()
 	files, err := certs.Open(r.issue(user, false))
 	must(r.t, err)
-	cc, err := kvpb.Dial(r.nodes[name].Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
+	cc, err := protocol.Dial(r.nodes[name].Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
 		raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return nil, err

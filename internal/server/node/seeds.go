@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/membership"
 )
@@ -38,7 +39,7 @@ func (n *Node) findSeeds(ctx context.Context) error {
 func (n *Node) findSeed(ctx context.Context, seed string) {
 	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
-	cc, err := kvpb.Dial(seed, func(ctx context.Context, _ string) (net.Conn, error) { return n.cfg.Network.DialSeed(ctx, seed) })
+	cc, err := protocol.Dial(seed, func(ctx context.Context, _ string) (net.Conn, error) { return n.cfg.Network.DialSeed(ctx, seed) })
 	if err != nil {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -127,5 +128,5 @@ func (v view) SetFaults(ctx context.Context, rules []link.Rule) error {
 		return err
 	}
 	_, err = admin.SetFaults(ctx, &kvpb.SetFaultsRequest{Rules: linkRules(rules)})
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 )
@@ -85,13 +86,13 @@ func TestANodeShowsTheClusterAsItSeesIt(t *testing.T) {
 	_, stopOther := open(node.Config{Node: "n2", Join: []string{"n1"}})
 	stateOf(t, n.WebAddr(), `"from":"n1"`, `"id":"n1","state":"ready"`, `"id":"n2","state":"ready"`)
 
-	cc, err := kvpb.Dial("n1", network.DialClient)
+	cc, err := protocol.Dial("n1", network.DialClient)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer cc.Close()
 	if _, err := kvpb.NewAdminClient(cc).CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: 2}); err != nil {
-		t.Fatal(kvpb.FromStatus(err))
+		t.Fatal(protocol.FromStatus(err))
 	}
 	for _, c := range []struct {
 		name, body string

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -63,7 +64,7 @@ func (w *world) topologyAt(node string) shard.Topology {
 	w.t.Helper()
 	r, err := w.kv(node).Topology(w.context(), &kvpb.TopologyRequest{})
 	must(w.t, err)
-	t, err := kvpb.FromTopology(r)
+	t, err := protocol.FromTopology(r)
 	must(w.t, err)
 	return t
 }
@@ -175,7 +176,7 @@ func (s *session) tryWrite(group store.GroupID, op kvpb.Op, value string) (*kvpb
 	for node := s.node; ; {
 		r, err := s.kv(node).Write(s.context(), request)
 		must(s.t, err)
-		switch e := kvpb.FromError(r.GetError()); {
+		switch e := protocol.FromError(r.GetError()); {
 		case e == nil:
 			s.seen.Learn(group, s.decoded(r.GetDeps()))
 			return r, s.seen.Wrote(group, r.GetEntry())
@@ -208,7 +209,7 @@ func (s *session) tryGet(group store.GroupID, level store.Level) (value string, 
 	})
 	must(s.t, err)
 	if r.GetError() != nil {
-		return "", deps, kvpb.FromError(r.GetError())
+		return "", deps, protocol.FromError(r.GetError())
 	}
 	if deps = s.decoded(r.GetDeps()); len(r.GetItems()) > 0 {
 		value = string(r.GetItems()[0].GetValues()[0])

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -37,7 +38,7 @@ func (n *Node) dropSettled(ctx context.Context) error {
 		case <-tick.C:
 			n.deps.discardProofs()
 		case <-n.deps.crowded:
-			if !sleepFor(ctx, min(settleSoon*time.Duration(1+was.Len()/settleAtOnce), settlePeriod)) {
+			if sleep.For(ctx, min(settleSoon*time.Duration(1+was.Len()/settleAtOnce), settlePeriod)) != nil {
 				return nil
 			}
 		case <-ctx.Done():

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
@@ -68,7 +69,7 @@ func (s *sessions) readHoldings(ctx context.Context, node string, d token.Deps) 
 			KeyspaceId: group.Keyspace, Shard: group.Shard, Key: noKey, To: noKey + noKey, Limit: 1, Level: store.Eventual.String(),
 		})
 		if err != nil {
-			return held, kvpb.FromStatus(err)
+			return held, protocol.FromStatus(err)
 		}
 		if current, err := token.DepsOf(group, r.GetEntry()); err == nil && r.GetError() == nil {
 			h := token.Holding{Current: r.GetEntry(), Lacks: d.Beyond(current).Of(group)}

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/store"
@@ -247,7 +248,7 @@ func TestDroppedAnswerDoesNotDenyTheWrite(t *testing.T) {
 	n, stop := startReady(t, cfg)
 	c := &secured{t: t, nodes: map[string]*node.Node{"n1": n}}
 	t.Cleanup(func() { must(t, stop()) })
-	cc, err := kvpb.Dial(n.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
+	cc, err := protocol.Dial(n.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	})
 	must(t, err)
@@ -259,13 +260,13 @@ func TestDroppedAnswerDoesNotDenyTheWrite(t *testing.T) {
 
 	read, err := kvpb.NewKVClient(cc).Read(ctx, getLarge)
 	must(t, err)
-	refused(t, kvpb.FromError(read.GetError()), store.Overloaded, "no memory")
+	refused(t, protocol.FromError(read.GetError()), store.Overloaded, "no memory")
 	txn := &store.Txn{Then: []store.Step{{Op: store.Get, Key: "k"}, {Op: store.Put, Key: "grpc", Value: []byte("v")}}}
-	write := kvpb.ToCommand(store.Command{Op: store.Transact, Txn: txn})
+	write := protocol.ToCommand(store.Command{Op: store.Transact, Txn: txn})
 	write.Keyspace = "orders"
 	written, err := kvpb.NewFrontClient(cc).Write(ctx, write)
 	must(t, err)
-	if err := kvpb.FromError(written.GetError()); !errors.Is(err, store.Unknown) {
+	if err := protocol.FromError(written.GetError()); !errors.Is(err, store.Unknown) {
 		t.Errorf("a transaction over gRPC ends with %v", err)
 	}
 

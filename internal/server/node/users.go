@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -81,7 +82,7 @@ func (n *Node) awaitKnown(ctx context.Context) {
 		for _, s := range n.askStatus(ctx, n.book.names()) {
 			behind = behind || s.GetRights() && s.GetCatalog() < t.Revision
 		}
-		if !behind || !sleepFor(ctx, servePause) {
+		if !behind || sleep.For(ctx, servePause) != nil {
 			return
 		}
 	}

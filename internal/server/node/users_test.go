@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/store"
@@ -229,7 +230,7 @@ func (r *secured) administerAs(t *testing.T, root, alice kvpb.AdminClient) {
 		case "missing":
 			want = store.NoSuchKeyspace
 		}
-		if err = kvpb.FromStatus(err); !errors.Is(err, want) {
+		if err = protocol.FromStatus(err); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %s", what, err, want)
 		}
 	}

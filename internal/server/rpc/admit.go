@@ -11,6 +11,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -93,7 +94,7 @@ func (a *admission) overdue(ctx context.Context, busy int64, last bool) Limit {
 	if a.Rate == 0 {
 		return ""
 	}
-	caller := kvpb.HostOf(ctx)
+	caller := protocol.HostOf(ctx)
 	if p, ok := grpcpeer.FromContext(ctx); ok && caller == "" {
 		caller = link.Caller(p.Addr)
 	}

@@ -11,6 +11,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/store"
@@ -63,7 +64,7 @@ func TestACallerIsIdentifiedInOneWay(t *testing.T) {
 	} {
 		ctx := grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: c.shown.Addr("10.0.0.9")})
 		if c.token != "" {
-			ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(kvpb.TokenField, kvpb.TokenScheme+c.token))
+			ctx = metadata.NewIncomingContext(ctx, metadata.Pairs(protocol.TokenField, protocol.TokenScheme+c.token))
 		}
 		cfg := Config{Access: func() *auth.Table { return table }, AcceptPlain: c.acceptPlain}
 		ctx = cfg.identify(ctx)

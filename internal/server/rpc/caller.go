@@ -9,7 +9,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/store"
 )
@@ -50,10 +50,10 @@ func (c Config) identify(ctx context.Context) context.Context {
 	if p, ok := grpcpeer.FromContext(ctx); ok {
 		shown, host = link.IdentityOf(p.Addr), link.Caller(p.Addr)
 	}
-	token := strings.Join(metadata.ValueFromIncomingContext(ctx, kvpb.TokenField), "")
-	who := c.newCaller(shown, strings.TrimPrefix(token, kvpb.TokenScheme))
+	token := strings.Join(metadata.ValueFromIncomingContext(ctx, protocol.TokenField), "")
+	who := c.newCaller(shown, strings.TrimPrefix(token, protocol.TokenScheme))
 	who.host = host
-	if user := metadata.ValueFromIncomingContext(ctx, kvpb.UserField); who.node != "" && len(user) > 0 {
+	if user := metadata.ValueFromIncomingContext(ctx, protocol.UserField); who.node != "" && len(user) > 0 {
 		who.node, who.user = "", user[0]
 	}
 	return context.WithValue(ctx, callerKey{}, who)
@@ -89,7 +89,7 @@ func (c Config) ActFor(ctx context.Context, shown link.Identity, token string) (
 	if err := c.authorize(context.WithValue(ctx, callerKey{}, who), "", 0, auth.Target{}); err != nil {
 		return ctx, err
 	}
-	return kvpb.WithUser(ctx, cmp.Or(who.user, unidentified)), nil
+	return protocol.WithUser(ctx, cmp.Or(who.user, unidentified)), nil
 }
 
 func unauthenticated(msg, try string) error {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/store"
@@ -60,7 +61,7 @@ type callServer struct {
 
 // Open answers a ping, and a call that needs no waiting: to hand that to another goroutine would
 // wake another processor, which costs more than such a call.
-func (c *callServer) Open(r *multiplex.Incoming) (multiplex.Place, kvpb.Sealed) {
+func (c *callServer) Open(r *multiplex.Incoming) (multiplex.Place, protocol.Sealed) {
 	call := new(kvpb.CallRequest)
 	r.Message = call
 	if err := r.Frame.Open(call); err != nil {
@@ -72,7 +73,7 @@ func (c *callServer) Open(r *multiplex.Incoming) (multiplex.Place, kvpb.Sealed) 
 	if response := c.serveAtOnce(r.Context, call); response != nil {
 		return multiplex.Done, sealCall(response)
 	}
-	return multiplex.Alone, kvpb.Sealed{}
+	return multiplex.Alone, protocol.Sealed{}
 }
 
 // serveAtOnce returns nil, and has done nothing, if the call may have to wait.
@@ -88,7 +89,7 @@ func (c *callServer) serveAtOnce(ctx context.Context, r *kvpb.CallRequest) *kvpb
 	if !ok {
 		return nil
 	}
-	ctx = kvpb.FromTrace(ctx, r.GetTrace())
+	ctx = protocol.FromTrace(ctx, r.GetTrace())
 	ctx, traced := c.cfg.begin(ctx, r.GetTrace(), "kv.peer.", "serve")
 	payload, ok := prompt.ServeAtOnce(r.GetFrom(), r.GetPayload())
 	if !ok {
@@ -96,27 +97,27 @@ func (c *callServer) serveAtOnce(ctx context.Context, r *kvpb.CallRequest) *kvpb
 	}
 	c.cfg.Tap.Serve(ctx).Reply()
 	c.traced(traced, r, nil)
-	return &kvpb.CallResponse{Node: r.GetTo(), Payload: payload, Spans: kvpb.ToSpans(ctx, r.GetTrace())}
+	return &kvpb.CallResponse{Node: r.GetTo(), Payload: payload, Spans: protocol.ToSpans(ctx, r.GetTrace())}
 }
 
-func (c *callServer) Serve(in *multiplex.Incoming) kvpb.Sealed {
+func (c *callServer) Serve(in *multiplex.Incoming) protocol.Sealed {
 	r := in.Message.(*kvpb.CallRequest)
-	ctx := kvpb.FromTrace(in.Context, r.GetTrace())
+	ctx := protocol.FromTrace(in.Context, r.GetTrace())
 	defer c.cfg.Tap.Serve(ctx).Reply()
 	ctx, traced := c.cfg.begin(ctx, r.GetTrace(), "kv.peer.", "serve")
 	response := &kvpb.CallResponse{Node: r.GetTo()}
 	var err error
 	if response.Payload, err = c.serve(ctx, r); err != nil {
-		response.Error = kvpb.ToError(store.AsError(err))
+		response.Error = protocol.ToError(store.AsError(err))
 	}
 	c.traced(traced, r, err)
-	response.Spans = kvpb.ToSpans(ctx, r.GetTrace())
+	response.Spans = protocol.ToSpans(ctx, r.GetTrace())
 	return sealCall(response)
 }
 
-func (c *callServer) Fail(r *multiplex.Incoming, err error) kvpb.Sealed {
+func (c *callServer) Fail(r *multiplex.Incoming, err error) protocol.Sealed {
 	to := r.Message.(*kvpb.CallRequest).GetTo()
-	return sealCall(&kvpb.CallResponse{Node: to, Error: kvpb.ToError(store.AsError(err))})
+	return sealCall(&kvpb.CallResponse{Node: to, Error: protocol.ToError(store.AsError(err))})
 }
 
 func (c *callServer) Panicked(ctx context.Context, value any) error {
@@ -124,10 +125,10 @@ func (c *callServer) Panicked(ctx context.Context, value any) error {
 }
 
 // sealCall encodes an answer, or that it cannot be sent.
-func sealCall(r *kvpb.CallResponse) kvpb.Sealed {
-	s, err := kvpb.SealCallAnswer(r)
+func sealCall(r *kvpb.CallResponse) protocol.Sealed {
+	s, err := protocol.SealCallAnswer(r)
 	if err != nil {
-		s, _ = kvpb.SealCallAnswer(&kvpb.CallResponse{Node: r.GetNode(), Error: kvpb.ToError(store.AsError(err))})
+		s, _ = protocol.SealCallAnswer(&kvpb.CallResponse{Node: r.GetNode(), Error: protocol.ToError(store.AsError(err))})
 	}
 	return s
 }

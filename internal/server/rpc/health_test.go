@@ -10,6 +10,7 @@ import (
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -27,7 +28,7 @@ func (m *moody) Status(context.Context, *kvpb.StatusRequest) (*kvpb.StatusRespon
 func onHealth(t *testing.T, a Admin, test func(t *testing.T, health healthpb.HealthClient)) {
 	t.Helper()
 	served(t, newFake(), a, func(t *testing.T, dial func(context.Context, string) (net.Conn, error)) {
-		cc, err := kvpb.Dial("n1", dial)
+		cc, err := protocol.Dial("n1", dial)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +51,7 @@ func TestHealthIsTheNodesReadiness(t *testing.T) {
 				}
 			}
 		}
-		if _, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{Service: "nosuch"}); !errors.Is(kvpb.FromStatus(err), store.NotFound) {
+		if _, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{Service: "nosuch"}); !errors.Is(protocol.FromStatus(err), store.NotFound) {
 			t.Errorf("a service that is not there: %v", err)
 		}
 	})

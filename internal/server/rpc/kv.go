@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -30,27 +31,27 @@ func (s *kv) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse,
 		defer cancel()
 		ctx = limited
 	}
-	ctx, cancel := kvpb.ToAnswer(ctx)
+	ctx, cancel := protocol.ToAnswer(ctx)
 	defer cancel()
-	var a kvpb.ReadAnswer
+	var a protocol.ReadAnswer
 	s.read(ctx, r, &a)
 	response := a.Response()
-	if err := kvpb.CheckSize(response); err != nil {
+	if err := protocol.CheckSize(response); err != nil {
 		return tooLargeRead(&a, err).Response(), nil
 	}
 	return response, nil
 }
 
 // fitRead returns the answer, or an error in its place if it is too large.
-func fitRead(r *kvpb.ReadAnswer) *kvpb.ReadAnswer {
-	if err := kvpb.CheckSize(r); err != nil {
+func fitRead(r *protocol.ReadAnswer) *protocol.ReadAnswer {
+	if err := protocol.CheckSize(r); err != nil {
 		return tooLargeRead(r, err)
 	}
 	return r
 }
 
 // read serves a read within ctx and fills in the empty answer, which may be larger than a message.
-func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *kvpb.ReadAnswer) {
+func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *protocol.ReadAnswer) {
 	began, busy := s.begin()
 	defer s.traffic.Requests.Add(-1)
 	defer s.cfg.Tap.Serve(ctx).Reply()
@@ -88,12 +89,12 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *kvpb.ReadAnswer) 
 	}
 	s.done(&at, op, err, began)
 	at.traced(traced, err)
-	a.Envelope = at.envelope(op, r.GetKeyspace(), err, kvpb.ToSpans(ctx, r.GetTrace()))
+	a.Envelope = at.envelope(op, r.GetKeyspace(), err, protocol.ToSpans(ctx, r.GetTrace()))
 }
 
 // query returns the query of a request, which the replica checks.
 func (p *place) query(r *kvpb.ReadRequest) (store.Query, error) {
-	q, err := kvpb.FromQuery(r)
+	q, err := protocol.FromQuery(r)
 	if err != nil {
 		return q, err
 	}
@@ -103,40 +104,40 @@ func (p *place) query(r *kvpb.ReadRequest) (store.Query, error) {
 }
 
 // tooLargeRead returns the answer to a read whose own answer is too large.
-func tooLargeRead(r *kvpb.ReadAnswer, err error) *kvpb.ReadAnswer {
+func tooLargeRead(r *protocol.ReadAnswer, err error) *protocol.ReadAnswer {
 	e := *store.AsError(err)
 	e.Op, e.Node, e.Group, e.Try = "read", r.Proof.Node, r.Group, "fewer items a page"
-	return &kvpb.ReadAnswer{Envelope: kvpb.Envelope{Error: kvpb.ToError(&e), Mode: r.Mode, Group: r.Group}}
+	return &protocol.ReadAnswer{Envelope: protocol.Envelope{Error: protocol.ToError(&e), Mode: r.Mode, Group: r.Group}}
 }
 
 // errorEnvelope returns an envelope with only an error.
-func errorEnvelope(err error) kvpb.Envelope {
-	return kvpb.Envelope{Error: kvpb.ToError(store.AsError(err))}
+func errorEnvelope(err error) protocol.Envelope {
+	return protocol.Envelope{Error: protocol.ToError(store.AsError(err))}
 }
 
 func (s *kv) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
-	ctx, cancel := kvpb.ToAnswer(ctx)
+	ctx, cancel := protocol.ToAnswer(ctx)
 	defer cancel()
-	var a kvpb.WriteAnswer
+	var a protocol.WriteAnswer
 	s.write(ctx, r, &a)
 	return fitWrite(&a).Response(), nil
 }
 
 // fitWrite returns the answer, without what was read if it is too large.
-func fitWrite(r *kvpb.WriteAnswer) *kvpb.WriteAnswer {
-	if err := kvpb.CheckSize(r); err != nil {
+func fitWrite(r *protocol.WriteAnswer) *protocol.WriteAnswer {
+	if err := protocol.CheckSize(r); err != nil {
 		return tooLargeWrite(r, err)
 	}
 	return r
 }
 
 // write serves a write within ctx and fills in the empty answer, which may be larger than a message.
-func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *kvpb.WriteAnswer) {
+func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteAnswer) {
 	began, busy := s.begin()
 	defer s.traffic.Requests.Add(-1)
 	defer s.cfg.Tap.Serve(ctx).Reply()
 	var at place
-	c, err := kvpb.FromCommand(r)
+	c, err := protocol.FromCommand(r)
 	op := c.Name()
 	ctx, traced := s.cfg.begin(ctx, r.GetTrace(), "kv.node.", op)
 	if err == nil {
@@ -170,14 +171,14 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *kvpb.WriteAnswe
 	}
 	s.done(&at, op, err, began)
 	at.traced(traced, err)
-	a.Envelope = at.envelope(op, r.GetKeyspace(), err, kvpb.ToSpans(ctx, r.GetTrace()))
+	a.Envelope = at.envelope(op, r.GetKeyspace(), err, protocol.ToSpans(ctx, r.GetTrace()))
 }
 
 // tooLargeWrite returns the answer to a write whose own answer is too large, for example to a
 // transaction with many gets. It still says whether the write was applied.
-func tooLargeWrite(r *kvpb.WriteAnswer, err error) *kvpb.WriteAnswer {
+func tooLargeWrite(r *protocol.WriteAnswer, err error) *protocol.WriteAnswer {
 	if r.GetError() == nil {
-		r.Error = kvpb.ToError(&store.Error{
+		r.Error = protocol.ToError(&store.Error{
 			Code: store.Unknown, Op: "write", Node: r.Proof.Node, Group: r.Group,
 			Msg: fmt.Sprintf("it was applied at revision %d, but what it read does not fit into an answer", r.Revision),
 			Try: "fewer gets in a transaction", Cause: err,
@@ -218,7 +219,7 @@ func (p *place) sealResult(key string, result *store.Result, err error) error {
 }
 
 func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.TopologyResponse, error) {
-	ctx, cancel := kvpb.ToAnswer(ctx)
+	ctx, cancel := protocol.ToAnswer(ctx)
 	defer cancel()
 	var err error
 	var asked shard.Keyspace
@@ -232,7 +233,7 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 	if _, ok := topology.KeyspaceByID(asked.ID); asked.ID != 0 && !ok {
 		topology.Keyspaces = append(without(topology.Keyspaces, asked.Name), asked)
 	}
-	response := kvpb.ToTopology(topology)
+	response := protocol.ToTopology(topology)
 	response.Error = (&place{topology: topology}).explain("topology", r.GetKeyspace(), err)
 	return response, nil
 }

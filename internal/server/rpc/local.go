@@ -6,6 +6,7 @@ import (
 
 	grpcpeer "google.golang.org/grpc/peer"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -18,33 +19,33 @@ type local struct {
 }
 
 // Local returns this server for the own client of the node with the address. It works after ctx has ended.
-func (s *Server) Local(ctx context.Context, node net.Addr) kvpb.Local {
+func (s *Server) Local(ctx context.Context, node net.Addr) protocol.Local {
 	ctx = context.WithValue(context.WithoutCancel(ctx), callerKey{}, caller{node: node.String()})
 	return local{s.kv, grpcpeer.NewContext(ctx, &grpcpeer.Peer{Addr: node}), node.String()}
 }
 
 func (l local) Node() string { return l.name }
 
-func (l local) Read(ctx context.Context, r *kvpb.ReadRequest) (a *kvpb.ReadAnswer) {
-	ctx = kvpb.FromTrace(localContext{ctx, l.node}, r.GetTrace())
+func (l local) Read(ctx context.Context, r *kvpb.ReadRequest) (a *protocol.ReadAnswer) {
+	ctx = protocol.FromTrace(localContext{ctx, l.node}, r.GetTrace())
 	defer func() {
 		if err := l.kv.cfg.recovered(ctx, recover(), nil); err != nil {
-			a = &kvpb.ReadAnswer{Envelope: errorEnvelope(err)}
+			a = &protocol.ReadAnswer{Envelope: errorEnvelope(err)}
 		}
 	}()
-	a = new(kvpb.ReadAnswer)
+	a = new(protocol.ReadAnswer)
 	l.kv.read(ctx, r, a)
 	return fitRead(a)
 }
 
-func (l local) Write(ctx context.Context, r *kvpb.WriteRequest) (a *kvpb.WriteAnswer) {
-	ctx = kvpb.FromTrace(localContext{ctx, l.node}, r.GetTrace())
+func (l local) Write(ctx context.Context, r *kvpb.WriteRequest) (a *protocol.WriteAnswer) {
+	ctx = protocol.FromTrace(localContext{ctx, l.node}, r.GetTrace())
 	defer func() {
 		if err := l.kv.cfg.recovered(ctx, recover(), nil); err != nil {
-			a = &kvpb.WriteAnswer{Envelope: errorEnvelope(err)}
+			a = &protocol.WriteAnswer{Envelope: errorEnvelope(err)}
 		}
 	}()
-	a = new(kvpb.WriteAnswer)
+	a = new(protocol.WriteAnswer)
 	l.kv.write(ctx, r, a)
 	return fitWrite(a)
 }

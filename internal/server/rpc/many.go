@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/store"
@@ -39,11 +40,11 @@ type streamServer struct{ kv *kv }
 type (
 	readMessages struct {
 		request kvpb.ReadRequest
-		answer  kvpb.ReadAnswer
+		answer  protocol.ReadAnswer
 	}
 	writeMessages struct {
 		request kvpb.WriteRequest
-		answer  kvpb.WriteAnswer
+		answer  protocol.WriteAnswer
 	}
 )
 
@@ -54,9 +55,9 @@ var (
 
 var eventual = store.Eventual.String()
 
-func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, kvpb.Sealed) {
-	if r.Frame.Kind != kvpb.ReadAsked {
-		return multiplex.Alone, kvpb.Sealed{}
+func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, protocol.Sealed) {
+	if r.Frame.Kind != protocol.ReadAsked {
+		return multiplex.Alone, protocol.Sealed{}
 	}
 	m := reads.Get().(*readMessages)
 	read := &m.request
@@ -65,18 +66,18 @@ func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, kvpb.Sealed)
 	}
 	r.Message = m
 	if read.GetLevel() == eventual && read.GetLimit() == 0 && !read.GetCount() {
-		return multiplex.Quick, kvpb.Sealed{}
+		return multiplex.Quick, protocol.Sealed{}
 	}
-	return multiplex.Together, kvpb.Sealed{}
+	return multiplex.Together, protocol.Sealed{}
 }
 
-func (s streamServer) Serve(r *multiplex.Incoming) kvpb.Sealed {
+func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {
 	if m, ok := r.Message.(*readMessages); ok {
 		defer func() { *m = readMessages{}; reads.Put(m) }()
-		s.kv.read(kvpb.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
+		s.kv.read(protocol.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
 		return sealRead(&m.answer)
 	}
-	if r.Frame.Kind != kvpb.WriteAsked {
+	if r.Frame.Kind != protocol.WriteAsked {
 		return s.Fail(r, nil)
 	}
 	m := writes.Get().(*writeMessages)
@@ -84,19 +85,19 @@ func (s streamServer) Serve(r *multiplex.Incoming) kvpb.Sealed {
 	if err := r.Frame.Open(&m.request); err != nil {
 		return s.Fail(r, undecoded(err))
 	}
-	s.kv.write(kvpb.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
+	s.kv.write(protocol.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
 	return sealWrite(&m.answer)
 }
 
 // Fail answers a request that this node does not know with an empty answer.
-func (s streamServer) Fail(r *multiplex.Incoming, err error) kvpb.Sealed {
+func (s streamServer) Fail(r *multiplex.Incoming, err error) protocol.Sealed {
 	switch r.Frame.Kind {
-	case kvpb.ReadAsked:
-		return sealRead(&kvpb.ReadAnswer{Envelope: errorEnvelope(err)})
-	case kvpb.WriteAsked:
-		return sealWrite(&kvpb.WriteAnswer{Envelope: errorEnvelope(err)})
+	case protocol.ReadAsked:
+		return sealRead(&protocol.ReadAnswer{Envelope: errorEnvelope(err)})
+	case protocol.WriteAsked:
+		return sealWrite(&protocol.WriteAnswer{Envelope: errorEnvelope(err)})
 	}
-	return kvpb.SealNothing()
+	return protocol.SealNothing()
 }
 
 func (s streamServer) Panicked(ctx context.Context, value any) error {
@@ -107,27 +108,27 @@ func undecoded(err error) error {
 	return &store.Error{Code: store.Invalid, Msg: "the request cannot be read", Cause: err}
 }
 
-func sealRead(r *kvpb.ReadAnswer) kvpb.Sealed {
-	s, err := kvpb.Seal(kvpb.ReadAnswered, r)
+func sealRead(r *protocol.ReadAnswer) protocol.Sealed {
+	s, err := protocol.Seal(protocol.ReadAnswered, r)
 	if err != nil {
-		s, err = kvpb.Seal(kvpb.ReadAnswered, tooLargeRead(r, err))
+		s, err = protocol.Seal(protocol.ReadAnswered, tooLargeRead(r, err))
 	}
 	return orEmpty(s, err)
 }
 
-func sealWrite(r *kvpb.WriteAnswer) kvpb.Sealed {
-	s, err := kvpb.Seal(kvpb.WriteAnswered, r)
+func sealWrite(r *protocol.WriteAnswer) protocol.Sealed {
+	s, err := protocol.Seal(protocol.WriteAnswered, r)
 	if err != nil {
-		s, err = kvpb.Seal(kvpb.WriteAnswered, tooLargeWrite(r, err))
+		s, err = protocol.Seal(protocol.WriteAnswered, tooLargeWrite(r, err))
 	}
 	return orEmpty(s, err)
 }
 
 // orEmpty returns an empty answer in place of one that cannot be encoded: the outcome is unknown
 // to the caller.
-func orEmpty(s kvpb.Sealed, err error) kvpb.Sealed {
+func orEmpty(s protocol.Sealed, err error) protocol.Sealed {
 	if err != nil {
-		return kvpb.SealNothing()
+		return protocol.SealNothing()
 	}
 	return s
 }

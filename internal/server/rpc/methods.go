@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -181,5 +182,5 @@ func (c Config) forUser(ctx context.Context, method string) context.Context {
 	if c.Access == nil || who.node != "" || !strings.HasPrefix(method, "/"+kvpb.Front_ServiceDesc.ServiceName+"/") {
 		return ctx
 	}
-	return kvpb.WithUser(ctx, cmp.Or(who.user, unidentified))
+	return protocol.WithUser(ctx, cmp.Or(who.user, unidentified))
 }

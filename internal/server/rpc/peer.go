@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	grpcpeer "google.golang.org/grpc/peer"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -106,5 +107,5 @@ func ended(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.EOF
 	}
-	return kvpb.FromStatus(err)
+	return protocol.FromStatus(err)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/store"
@@ -85,8 +86,8 @@ func (g Peers) call(ctx context.Context, tapped *tap.Call, to string, payload []
 	if err != nil {
 		return nil, unanswered(to, err)
 	}
-	message, err := kvpb.SealCall(&kvpb.CallRequest{
-		Cluster: g.pool.cluster, From: g.pool.self, To: to, Trace: kvpb.ToTrace(ctx),
+	message, err := protocol.SealCall(&kvpb.CallRequest{
+		Cluster: g.pool.cluster, From: g.pool.self, To: to, Trace: protocol.ToTrace(ctx),
 		KeyspaceId: g.group.Keyspace, Shard: g.group.Shard, Payload: payload,
 		Settled: g.settled, NotedNs: int64(g.ago), Holdings: g.holdings,
 	})
@@ -111,10 +112,10 @@ func (g Peers) call(ctx context.Context, tapped *tap.Call, to string, payload []
 	if err := reply.Frame.Open(response); err != nil {
 		return nil, unanswered(to, err)
 	}
-	kvpb.FromSpans(ctx, response.GetSpans())
+	protocol.FromSpans(ctx, response.GetSpans())
 	switch {
 	case response.GetError() != nil:
-		return nil, kvpb.FromError(response.GetError())
+		return nil, protocol.FromError(response.GetError())
 	case response.GetNode() != to:
 		return nil, stranger(to, response.GetNode())
 	}
@@ -149,13 +150,13 @@ func (g Peers) Stream(ctx context.Context, to string) (*PeerStream, error) {
 func (p *Pool) open(ctx context.Context, cc *grpc.ClientConn, to string, group store.GroupID) (kvpb.Peer_StreamClient, error) {
 	stream, err := kvpb.NewPeerClient(cc).Stream(ctx)
 	if err != nil {
-		return nil, kvpb.FromStatus(err)
+		return nil, protocol.FromStatus(err)
 	}
 	// If Send fails, the error is io.EOF, and Recv returns the reason.
 	_ = stream.Send(&kvpb.StreamFrame{Cluster: p.cluster, KeyspaceId: group.Keyspace, Shard: group.Shard, From: p.self, To: to})
 	hello, err := stream.Recv()
 	if err != nil {
-		return nil, kvpb.FromStatus(err)
+		return nil, protocol.FromStatus(err)
 	}
 	if hello.GetFrom() != to || hello.GetCluster() != p.cluster {
 		return nil, stranger(to, hello.GetFrom())
@@ -275,7 +276,7 @@ func (s *callStream) noteCall() {
 }
 
 // Receive receives frames.
-func (s *callStream) Receive(in *kvpb.Frames) error {
+func (s *callStream) Receive(in *protocol.Frames) error {
 	err := s.Frames.Receive(in)
 	s.mu.Lock()
 	s.silentSince, s.pinged = time.Time{}, time.Time{}
@@ -293,7 +294,7 @@ func (s *callStream) checkSilence() {
 	case s.silentSince.IsZero() || time.Since(s.silentSince) < silence:
 	case s.pinged.IsZero():
 		s.pinged = time.Now()
-		if ping, err := kvpb.SealCall(new(kvpb.CallRequest)); err == nil {
+		if ping, err := protocol.SealCall(new(kvpb.CallRequest)); err == nil {
 			s.Notify(ping)
 		}
 	case time.Since(s.pinged) >= silence:

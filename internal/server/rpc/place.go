@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -118,12 +119,12 @@ func (p *place) explain(op, keyspace string, err error) *kvpb.Error {
 	if err == nil {
 		return nil
 	}
-	return kvpb.ToError(store.AsError(err).WithCall(op, keyspace, p.group, p.topology.Node))
+	return protocol.ToError(store.AsError(err).WithCall(op, keyspace, p.group, p.topology.Node))
 }
 
 // envelope returns the envelope of the answer to a request that has ended with err.
-func (p *place) envelope(op, keyspace string, err error, spans []*kvpb.Span) kvpb.Envelope {
-	return kvpb.Envelope{Error: p.explain(op, keyspace, err), Mode: p.mode(), Group: p.group, Spans: spans}
+func (p *place) envelope(op, keyspace string, err error, spans []*kvpb.Span) protocol.Envelope {
+	return protocol.Envelope{Error: p.explain(op, keyspace, err), Mode: p.mode(), Group: p.group, Spans: spans}
 }
 
 func (p *place) mode() string {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -66,7 +67,7 @@ func (p *Pool) conn(node string) (*grpc.ClientConn, error) {
 	if cc := p.conns[node]; cc != nil {
 		return cc, nil
 	}
-	cc, err := kvpb.Dial(node, p.dials.Server)
+	cc, err := protocol.Dial(node, p.dials.Server)
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Op: "peer", Msg: fmt.Sprintf("node %q cannot be dialled", node), Cause: err}
 	}
@@ -104,7 +105,7 @@ func (p *Pool) KV(node string) (kvpb.KVClient, error) {
 	return kvpb.NewKVClient(cc), nil
 }
 
-// Admin returns the admin service of a node. Its errors are gRPC statuses: see kvpb.FromStatus.
+// Admin returns the admin service of a node. Its errors are gRPC statuses: see protocol.FromStatus.
 func (p *Pool) Admin(node string) (kvpb.AdminClient, error) {
 	cc, err := p.conn(node)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -170,7 +171,7 @@ func onKV(t *testing.T, f Node, test func(t *testing.T, kv kvpb.KVClient)) {
 func onKVAs(t *testing.T, cfg Config, test func(t *testing.T, kv kvpb.KVClient)) {
 	t.Helper()
 	servedAs(t, cfg, func(t *testing.T, dial func(context.Context, string) (net.Conn, error)) {
-		cc, err := kvpb.Dial("n1", dial)
+		cc, err := protocol.Dial("n1", dial)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -264,7 +265,7 @@ func TestErrorSaysWhereItComesFrom(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := kvpb.FromError(r.Error)
+		got := protocol.FromError(r.Error)
 		if got.Op != "get" || got.Keyspace != "ks" || got.Group != group || got.Node != "n1" {
 			t.Errorf("the error is %+v", got)
 		}
@@ -326,7 +327,7 @@ func TestTopologyKnowsTheKeyspaceAskedFor(t *testing.T) {
 		}
 		f.topology.Cluster = ""
 		_, err = kv.Topology(t.Context(), &kvpb.TopologyRequest{})
-		if !errors.Is(kvpb.FromStatus(err), store.Unavailable) {
+		if !errors.Is(protocol.FromStatus(err), store.Unavailable) {
 			t.Errorf("before it has joined: %v", err)
 		}
 	})
@@ -467,7 +468,7 @@ func TestAdminErrorsArriveWhole(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = admin.Status(t.Context(), &kvpb.StatusRequest{})
-		if got := store.AsError(kvpb.FromStatus(err)); got.Code != store.Denied || got.Try != "--allow-faults" {
+		if got := store.AsError(protocol.FromStatus(err)); got.Code != store.Denied || got.Try != "--allow-faults" {
 			t.Errorf("the error is %+v", got)
 		}
 		if err := p.Close(); err != nil {
@@ -480,11 +481,11 @@ func TestPanicEndsOneCallAsUnknown(t *testing.T) {
 	var heard any
 	cfg := Config{Panicked: func(_ context.Context, value any, stack []byte) { heard = value }}
 	_, err := cfg.answerUnary(t.Context(), nil, new(grpc.UnaryServerInfo), func(context.Context, any) (any, error) { panic("a bug") })
-	if got := kvpb.FromStatus(err); !errors.Is(got, store.Unknown) || heard != "a bug" || strings.Contains(err.Error(), "goroutine") {
+	if got := protocol.FromStatus(err); !errors.Is(got, store.Unknown) || heard != "a bug" || strings.Contains(err.Error(), "goroutine") {
 		t.Errorf("%v, heard %v", got, heard)
 	}
 	err = Config{}.answerStream(nil, contextOnly{ctx: t.Context()}, new(grpc.StreamServerInfo), func(any, grpc.ServerStream) error { panic("a bug") })
-	if !errors.Is(kvpb.FromStatus(err), store.Unknown) {
+	if !errors.Is(protocol.FromStatus(err), store.Unknown) {
 		t.Errorf("%v", err)
 	}
 }

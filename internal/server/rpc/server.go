@@ -24,6 +24,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -161,10 +162,10 @@ func NewServer(cfg Config) *Server {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second, MaxConnectionIdle: 10 * time.Minute}),
 		grpc.WaitForHandlers(true),
 		grpc.ConnectionTimeout(5*time.Second),
-		grpc.MaxRecvMsgSize(kvpb.MaxMessage),
-		grpc.StaticStreamWindowSize(kvpb.StreamWindow),
-		grpc.StaticConnWindowSize(kvpb.ConnWindow),
-		grpc.ForceServerCodecV2(codec{kvpb.NewCodec()}),
+		grpc.MaxRecvMsgSize(protocol.MaxMessage),
+		grpc.StaticStreamWindowSize(protocol.StreamWindow),
+		grpc.StaticConnWindowSize(protocol.ConnWindow),
+		grpc.ForceServerCodecV2(codec{protocol.NewCodec()}),
 		withAccounts(cfg.Memory),
 		grpc.UnaryInterceptor(cfg.answerUnary),
 		grpc.StreamInterceptor(cfg.answerStream),
@@ -184,7 +185,7 @@ func NewServer(cfg Config) *Server {
 // the call when a handler panics, read the trace context, and count large answers in the budget.
 
 func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
-	defer func() { err = kvpb.Status(c.recovered(ctx, recover(), err)) }()
+	defer func() { err = protocol.Status(c.recovered(ctx, recover(), err)) }()
 	ctx = c.identify(enter(ctx, req))
 	if err = c.authorizeCall(ctx, info.FullMethod, req); err == nil {
 		resp, err = handler(c.forUser(ctx, info.FullMethod), req)
@@ -197,7 +198,7 @@ func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServer
 }
 
 func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
-	defer func() { err = kvpb.Status(c.recovered(stream.Context(), recover(), err)) }()
+	defer func() { err = protocol.Status(c.recovered(stream.Context(), recover(), err)) }()
 	if info.FullMethod == kvpb.KV_Watch_FullMethodName || info.FullMethod == kvpb.Front_Watch_FullMethodName {
 		stream = watchStream{stream}
 	}

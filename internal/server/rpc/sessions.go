@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
@@ -51,7 +52,7 @@ func (s *kv) CheckSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.Ch
 
 // serveSession calls serve with the entries of a request, unless it returns why the request is refused.
 func (s *kv) serveSession(ctx context.Context, op string, r *kvpb.SessionRequest, serve func(context.Context, token.Deps)) *kvpb.Error {
-	ctx, cancel := kvpb.ToAnswer(ctx)
+	ctx, cancel := protocol.ToAnswer(ctx)
 	defer cancel()
 	_, busy := s.begin()
 	defer s.traffic.Requests.Add(-1)

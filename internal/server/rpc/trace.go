@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -29,12 +30,12 @@ func enter(ctx context.Context, request any) context.Context {
 		if r.Trace == nil {
 			r.Trace = brought(ctx)
 		}
-		return kvpb.FromTrace(ctx, r.Trace)
+		return protocol.FromTrace(ctx, r.Trace)
 	case *kvpb.WriteRequest:
 		if r.Trace == nil {
 			r.Trace = brought(ctx)
 		}
-		return kvpb.FromTrace(ctx, r.Trace)
+		return protocol.FromTrace(ctx, r.Trace)
 	}
 	return ctx
 }
@@ -47,7 +48,7 @@ func brought(ctx context.Context) *kvpb.Trace {
 		return nil
 	}
 	state := strings.Join(metadata.ValueFromIncomingContext(ctx, tracing.StateField), ",")
-	return kvpb.ToTrace(tracing.WithParent(ctx, parent[0], state))
+	return protocol.ToTrace(tracing.WithParent(ctx, parent[0], state))
 }
 
 // traced ends the span of a read or a write.

@@ -13,6 +13,7 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
@@ -86,12 +87,12 @@ func chargeUnary(ctx context.Context, answer any) any {
 		if m, ok := charge(ctx, answer); ok {
 			return m
 		}
-		return &kvpb.ReadResponse{Error: kvpb.ToError(budget.Refused())}
+		return &kvpb.ReadResponse{Error: protocol.ToError(budget.Refused())}
 	case *kvpb.WriteResponse:
 		if m, ok := charge(ctx, answer); ok {
 			return m
 		}
-		return &kvpb.WriteResponse{Error: kvpb.ToError(budget.Dropped())}
+		return &kvpb.WriteResponse{Error: protocol.ToError(budget.Dropped())}
 	}
 	return answer
 }
@@ -115,8 +116,8 @@ type manyStream struct {
 	account *budget.Account
 }
 
-func (s manyStream) Send(batch kvpb.Batch) error {
-	if batch[0].Len() <= kvpb.FullBatch { // a larger answer is sent alone
+func (s manyStream) Send(batch protocol.Batch) error {
+	if batch[0].Len() <= protocol.FullBatch { // a larger answer is sent alone
 		return s.GRPC.Send(batch)
 	}
 	size := int64(batch[0].Cap())
@@ -128,7 +129,7 @@ func (s manyStream) Send(batch kvpb.Batch) error {
 // that it learns when gRPC frees that.
 type unsent struct {
 	mem.NopBufferPool
-	message  any // a proto.Message, or a kvpb.Batch
+	message  any // a proto.Message, or a protocol.Batch
 	account  *budget.Account
 	size     int64
 	encoded  mem.BufferSlice
@@ -149,8 +150,8 @@ func (u *unsent) release() {
 	}
 }
 
-// codec is kvpb.Codec, and also encodes an unsent answer.
-type codec struct{ kvpb.Codec }
+// codec is protocol.Codec, and also encodes an unsent answer.
+type codec struct{ protocol.Codec }
 
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	u, ok := v.(*unsent)

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -25,7 +26,7 @@ const watchSessionWait = 5 * time.Second
 // behind.
 func (s *kv) Watch(r *kvpb.WatchRequest, stream grpc.ServerStreamingServer[kvpb.WatchResponse]) error {
 	place := brought(stream.Context())
-	ctx, traced := s.cfg.begin(kvpb.FromTrace(stream.Context(), place), place, "kv.node.", "watch")
+	ctx, traced := s.cfg.begin(protocol.FromTrace(stream.Context(), place), place, "kv.node.", "watch")
 	at, err := s.find(ctx, r, r.GetKey())
 	allowed := func() error { return s.authorizeWatch(ctx, &at, r) }
 	if err == nil {
@@ -81,7 +82,7 @@ func (s *kv) watch(stream grpc.ServerStreamingServer[kvpb.WatchResponse], at *pl
 		}
 		c.Deps = s.shorten(at, c.Deps)
 		response := at.change(c)
-		if err := kvpb.CheckSize(response); err != nil {
+		if err := protocol.CheckSize(response); err != nil {
 			return err
 		}
 		if err := stream.Send(response); err != nil {
@@ -94,7 +95,7 @@ func (s *kv) watch(stream grpc.ServerStreamingServer[kvpb.WatchResponse], at *pl
 // a later one might skip changes. A client that resumes from there may see changes again, but
 // misses none.
 func (p *place) watch(ctx context.Context, r *kvpb.WatchRequest) (changes store.Changes, begin store.Change, err error) {
-	q := kvpb.FromWatch(r)
+	q := protocol.FromWatch(r)
 	if err := q.Check(); err != nil {
 		return nil, begin, err
 	}
@@ -136,7 +137,7 @@ func (p *place) resumeAfter(q *store.WatchQuery, since string) (uint64, error) {
 }
 
 func (p *place) change(c store.Change) *kvpb.WatchResponse {
-	response := kvpb.ToChange(c)
+	response := protocol.ToChange(c)
 	response.Mode, response.KeyspaceId, response.Shard, response.Node = p.mode(), p.group.Keyspace, p.group.Shard, p.topology.Node
 	return response
 }

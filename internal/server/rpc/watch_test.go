@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -81,7 +82,7 @@ func TestWatchStreamsChangesAndEndsWithTheirError(t *testing.T) {
 			t.Errorf("got %v, %v", notice, err)
 		}
 		last, err := w.Recv()
-		if e := kvpb.FromError(last.GetError()); err != nil || !errors.Is(e, store.Compacted) || e.Op != "watch" || e.Node != "n1" || e.Group != group {
+		if e := protocol.FromError(last.GetError()); err != nil || !errors.Is(e, store.Compacted) || e.Op != "watch" || e.Node != "n1" || e.Group != group {
 			t.Errorf("the last is %v, %v", last, err)
 		}
 		if _, err := w.Recv(); !errors.Is(err, io.EOF) {
@@ -191,7 +192,7 @@ func TestPanicEndsOneWatch(t *testing.T) {
 		}
 		w, other := open(&kvpb.WatchRequest{Keyspace: "ks", All: true}), open(&kvpb.WatchRequest{Keyspace: "ks", Prefix: "p"})
 		c.next <- store.Change{Revision: 666}
-		if r, err := w.Recv(); !errors.Is(kvpb.FromStatus(err), store.Unknown) {
+		if r, err := w.Recv(); !errors.Is(protocol.FromStatus(err), store.Unknown) {
 			t.Errorf("%v, %v", r, err)
 		}
 		<-c.closed
@@ -244,7 +245,7 @@ func TestKeysOfATransactionMustShareItsGroup(t *testing.T) {
 		a.write = func(context.Context, store.Command) (store.Result, error) { return store.Result{Held: true}, nil }
 		here, there := keyOf(a.fake, 1), keyOf(a.fake, 0)
 		write := func(txn store.Txn) *kvpb.WriteResponse {
-			r := kvpb.ToCommand(store.Command{Op: store.Transact, Txn: &txn})
+			r := protocol.ToCommand(store.Command{Op: store.Transact, Txn: &txn})
 			r.Keyspace, r.Shard = "ks", 1
 			response, err := kv.Write(t.Context(), r)
 			if err != nil {

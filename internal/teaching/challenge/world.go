@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/teaching/spacetime"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -88,7 +89,7 @@ func (w *world) start(ctx context.Context) (err error) {
 	}
 	k := w.challenge.Keyspace
 	if _, err := admin.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode, Conflict: k.Conflict, Replicas: uint32(len(nodes))}); err != nil {
-		return kvpb.FromStatus(err)
+		return protocol.FromStatus(err)
 	}
 	if err := w.settle(ctx); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
 	"github.com/dialkv/dialkv/internal/teaching/spacetime"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -119,7 +120,7 @@ func (d *director) played() int {
 
 func (d *director) beginScene(ctx context.Context, step lab.Step) {
 	if d.played() == 0 {
-		sleep(ctx, settleTime) // for the steps before the first scene
+		_ = sleep.For(ctx, settleTime) // for the steps before the first scene
 	}
 	s := scene{Say: step.Say, Begin: d.sync(ctx)}
 	if q := step.Predict; q != nil {
@@ -141,20 +142,12 @@ func (d *director) endScene(ctx context.Context) {
 	if !playing {
 		return
 	}
-	sleep(ctx, settleTime)
+	_ = sleep.For(ctx, settleTime)
 	end := d.sync(ctx)
 	d.update(func(p *progress) {
 		s := p.current()
 		s.End, s.Ops, s.Done = end, d.ops, true
 	})
-}
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // sync records the state of the cluster, and returns a time of the run that shows this state.
@@ -163,7 +156,7 @@ func (d *director) sync(ctx context.Context) float64 {
 	defer cancel()
 	d.recorder.Sync(syncCtx)
 	now := d.recorder.Now()
-	sleep(ctx, time.Millisecond) // the next step must get a later time, also on a clock that is virtual or coarse
+	_ = sleep.For(ctx, time.Millisecond) // the next step must get a later time, also on a clock that is virtual or coarse
 	return now
 }
 

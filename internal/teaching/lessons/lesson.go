@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/frontend/webui/checkers"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 )
@@ -115,7 +116,7 @@ func (l *lesson) publish(ctx context.Context, changed <-chan struct{}) {
 		r := l.director.snapshot()
 		r.Next = next
 		l.page.SetTopic("play", r)
-		sleep(ctx, publishInterval)
+		_ = sleep.For(ctx, publishInterval)
 		if await(ctx, changed) != nil {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -115,7 +116,7 @@ func (r *Recorder) reader(ctx context.Context, n clusterstate.Node) func(key) ([
 		if err != nil {
 			return shard.Topology{}, err
 		}
-		return kvpb.FromTopology(response)
+		return protocol.FromTopology(response)
 	})
 	return func(key key) ([]store.Item, error) {
 		t, err := topology()
@@ -123,13 +124,13 @@ func (r *Recorder) reader(ctx context.Context, n clusterstate.Node) func(key) ([
 		if !known || !slices.Contains(k.Members(k.Shard(key.name)), n.ID) {
 			return nil, err
 		}
-		q := kvpb.ToQuery(store.Query{Key: key.name, Level: store.Eventual})
+		q := protocol.ToQuery(store.Query{Key: key.name, Level: store.Eventual})
 		q.Keyspace, q.KeyspaceId, q.Shard = k.Name, k.ID, k.Shard(key.name)
 		response, err := api.Read(ctx, q)
 		if err != nil {
 			return nil, err
 		}
-		page, err := kvpb.FromPage(response)
+		page, err := protocol.FromPage(response)
 		return page.Items, err
 	}
 }

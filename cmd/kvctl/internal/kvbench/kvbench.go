@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -229,23 +230,13 @@ func (b *bench) probe(ctx context.Context) error {
 		var err error
 		for again := true; again; {
 			_, err = b.conns[0].Keyspace(b.Keyspace).Get(ctx, keyName(0), append(slices.Clone(level.Read), client.WithTimeout(opTimeout))...)
-			again = err != nil && store.AsError(err).Retryable() && pause(ctx, probePause)
+			again = err != nil && store.AsError(err).Retryable() && sleep.For(ctx, probePause) == nil
 		}
 		if err != nil && !errors.Is(err, store.NotFound) {
 			return err
 		}
 	}
 	return nil
-}
-
-// pause reports false if ctx ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // each runs do for every client, and returns the first error.

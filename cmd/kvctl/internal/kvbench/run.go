@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -106,7 +107,7 @@ func (b *bench) openLoop(ctx context.Context, client int, start time.Time, opera
 			t.missed(client, due) // operations that were due in the warm-up are dropped
 			continue
 		}
-		if wait := time.Until(due); wait > 0 && !pause(ctx, wait) {
+		if wait := time.Until(due); wait > 0 && sleep.For(ctx, wait) != nil {
 			return
 		}
 		kind, err := operate(ctx)

@@ -15,8 +15,10 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -100,7 +102,7 @@ func checkInit(already *member, self string, nodes []string) error {
 func (n *member) live(ctx context.Context, s *server, reply func(answer)) error {
 	starting, cancel := context.WithTimeout(ctx, initWait)
 	defer cancel()
-	if err := pause(starting, startPause); err != nil {
+	if err := sleep.For(starting, startPause); err != nil {
 		return err
 	}
 	running, err := n.open()
@@ -161,7 +163,7 @@ func (n *member) join(ctx context.Context, running *node.Node, s *server) (err e
 		return err
 	}
 	n.keyspace, n.at = n.client.Keyspace(s.workload.keyspace.GetName()), client.At(s.level)
-	own, err := kvpb.Dial(n.name, n.dial)
+	own, err := protocol.Dial(n.name, n.dial)
 	if err != nil {
 		return err
 	}
@@ -180,7 +182,7 @@ func (n *member) create(ctx context.Context, own *grpc.ClientConn, w *workload) 
 	request := proto.CloneOf(w.keyspace)
 	request.Replicas = uint32(min(len(n.others)+1, maxReplicas))
 	_, err := kvpb.NewAdminClient(own).CreateKeyspace(ctx, request)
-	if err = kvpb.FromStatus(err); errors.Is(err, store.AlreadyExists) {
+	if err = protocol.FromStatus(err); errors.Is(err, store.AlreadyExists) {
 		return nil
 	}
 	return err
@@ -193,17 +195,8 @@ func retry(ctx context.Context, try func() error) error {
 		if err == nil || !store.AsError(err).Retryable() && !errors.Is(err, store.NoSuchKeyspace) {
 			return err
 		}
-		if pause(ctx, retryPause) != nil {
+		if sleep.For(ctx, retryPause) != nil {
 			return err
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"bytes"
@@ -8,15 +8,16 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/wire/wiretest"
 	"github.com/dialkv/dialkv/store"
 )
 
 // fuzzPlain compares the plain codec of m with package proto. convert returns what m must be after it
 // has decoded a message of the type of usual.
-func fuzzPlain[P proto.Message](f *testing.F, m plainCodec, usual P, convert func(P) Message) {
+func fuzzPlain[P proto.Message](f *testing.F, m Message, usual P, convert func(P) Message) {
 	b, err := proto.Marshal(usual)
-	if plain, _ := asPlain(convert(usual)); err != nil || plain == nil || !m.parsePlain(b) {
+	if plain, _ := asPlain(convert(usual)); err != nil || plain == nil || !codecOf(m).parsePlain(b) {
 		f.Fatalf("the usual message is not plain: %v", err)
 	}
 	wiretest.Fuzz(f, func(t testing.TB, b []byte) {
@@ -34,9 +35,9 @@ func fuzzPlain[P proto.Message](f *testing.F, m plainCodec, usual P, convert fun
 		if got := asProto(m); !proto.Equal(got, want) {
 			t.Fatalf("%x is decoded as %v, want %v", b, got, want)
 		}
-		if size, plain := m.plainSize(); plain {
+		if size, plain := codecOf(m).plainSize(); plain {
 			encoded, err := proto.Marshal(want)
-			if got := m.appendPlain(nil); err != nil || !bytes.Equal(got, encoded) || len(got) > size {
+			if got := codecOf(m).appendPlain(nil); err != nil || !bytes.Equal(got, encoded) || len(got) > size {
 				t.Fatalf("%v is encoded as %x, want %x and at most %d bytes: %v", want, got, encoded, size, err)
 			}
 		}
@@ -50,19 +51,19 @@ var longestProof = ToProof(store.Proof{
 })
 
 func FuzzReadRequest(f *testing.F) {
-	usual := &ReadRequest{Keyspace: "orders", KeyspaceId: 2, Key: "k", Level: "strong", Token: []byte("token"), Cluster: "c"}
-	fuzzPlain(f, new(ReadRequest), usual, func(r *ReadRequest) Message { return r })
+	usual := &kvpb.ReadRequest{Keyspace: "orders", KeyspaceId: 2, Key: "k", Level: "strong", Token: []byte("token"), Cluster: "c"}
+	fuzzPlain(f, new(kvpb.ReadRequest), usual, func(r *kvpb.ReadRequest) Message { return r })
 }
 
 func FuzzWriteRequest(f *testing.F) {
-	usual := &WriteRequest{Keyspace: "orders", Op: Op_OP_PUT, Key: "k", Value: []byte("v"), Session: 3, Number: 5, Lowest: 4, Cluster: "c"}
-	fuzzPlain(f, new(WriteRequest), usual, func(r *WriteRequest) Message { return r })
+	usual := &kvpb.WriteRequest{Keyspace: "orders", Op: kvpb.Op_OP_PUT, Key: "k", Value: []byte("v"), Session: 3, Number: 5, Lowest: 4, Cluster: "c"}
+	fuzzPlain(f, new(kvpb.WriteRequest), usual, func(r *kvpb.WriteRequest) Message { return r })
 }
 
 func FuzzReadAnswer(f *testing.F) {
-	item := &Item{Key: "k", Values: [][]byte{[]byte("v")}, Revision: 1 << 63, Created: 1<<63 + 1, Version: 1<<63 + 2, Lease: 1<<63 + 3}
-	usual := &ReadResponse{Items: []*Item{item}, Revision: 1<<63 + 4, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 1<<63 + 5}
-	fuzzPlain(f, new(ReadAnswer), usual, func(r *ReadResponse) Message {
+	item := &kvpb.Item{Key: "k", Values: [][]byte{[]byte("v")}, Revision: 1 << 63, Created: 1<<63 + 1, Version: 1<<63 + 2, Lease: 1<<63 + 3}
+	usual := &kvpb.ReadResponse{Items: []*kvpb.Item{item}, Revision: 1<<63 + 4, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 1<<63 + 5}
+	fuzzPlain(f, new(ReadAnswer), usual, func(r *kvpb.ReadResponse) Message {
 		a := new(ReadAnswer)
 		a.set(r)
 		return a
@@ -70,8 +71,8 @@ func FuzzReadAnswer(f *testing.F) {
 }
 
 func FuzzWriteAnswer(f *testing.F) {
-	usual := &WriteResponse{Revision: 1 << 63, Replaced: 1<<63 + 1, Found: true, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 2}
-	fuzzPlain(f, new(WriteAnswer), usual, func(r *WriteResponse) Message {
+	usual := &kvpb.WriteResponse{Revision: 1 << 63, Replaced: 1<<63 + 1, Found: true, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 2}
+	fuzzPlain(f, new(WriteAnswer), usual, func(r *kvpb.WriteResponse) Message {
 		a := new(WriteAnswer)
 		a.set(r)
 		return a
@@ -79,7 +80,7 @@ func FuzzWriteAnswer(f *testing.F) {
 }
 
 func TestKeyThatIsNotUTF8IsNotSent(t *testing.T) {
-	for _, m := range []Message{&ReadRequest{Key: "\xff"}, &WriteRequest{Key: "\xff"}} {
+	for _, m := range []Message{&kvpb.ReadRequest{Key: "\xff"}, &kvpb.WriteRequest{Key: "\xff"}} {
 		if _, err := Seal(ReadAsked, m); !errors.Is(err, store.Invalid) {
 			t.Errorf("%T: %v, want Invalid", m, err)
 		}
@@ -89,8 +90,8 @@ func TestKeyThatIsNotUTF8IsNotSent(t *testing.T) {
 func TestAnswerWithAnUnknownLevelHasAnError(t *testing.T) {
 	var read ReadAnswer
 	var write WriteAnswer
-	read.set(&ReadResponse{Proof: &Proof{Served: "other"}})
-	write.set(&WriteResponse{Proof: &Proof{Served: "other"}})
+	read.set(&kvpb.ReadResponse{Proof: &kvpb.Proof{Served: "other"}})
+	write.set(&kvpb.WriteResponse{Proof: &kvpb.Proof{Served: "other"}})
 	if read.Error.GetCode() != string(store.Invalid) || write.Error.GetCode() != string(store.Unknown) {
 		t.Errorf("the read has %v, the write %v", read.Error, write.Error)
 	}

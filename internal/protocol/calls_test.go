@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"encoding/binary"
@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -21,7 +22,7 @@ func split(t *testing.T, b []byte) (out [][]byte) {
 }
 
 func TestFramesHoldTheCallsOfTheAPI(t *testing.T) {
-	want := []*CallRequest{{To: "n1", From: "n2", Payload: make([]byte, 1000), Settled: 4}, {}, {To: "n3", Shard: 9}}
+	want := []*kvpb.CallRequest{{To: "n1", From: "n2", Payload: make([]byte, 1000), Settled: 4}, {}, {To: "n3", Shard: 9}}
 	var batch Batch
 	for i, r := range want {
 		s, err := SealCall(r)
@@ -37,7 +38,7 @@ func TestFramesHoldTheCallsOfTheAPI(t *testing.T) {
 		t.Fatalf("%d frames", len(messages))
 	}
 	for i, b := range messages {
-		api, opened := new(CallRequest), new(CallRequest)
+		api, opened := new(kvpb.CallRequest), new(kvpb.CallRequest)
 		f, err := FrameOfCall(b)
 		if err = errors.Join(err, proto.Unmarshal(b, api), f.Open(opened)); err != nil {
 			t.Fatal(err)
@@ -50,13 +51,13 @@ func TestFramesHoldTheCallsOfTheAPI(t *testing.T) {
 }
 
 func TestFrameHoldsTheAnswerOfTheAPI(t *testing.T) {
-	want := &CallResponse{Node: "n1", Payload: []byte("x"), Error: &Error{Code: "a code"}}
+	want := &kvpb.CallResponse{Node: "n1", Payload: []byte("x"), Error: &kvpb.Error{Code: "a code"}}
 	s, err := SealCallAnswer(want)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.ID, want.Id = 7, 7
-	b, got := split(t, Batch{s}.Frames())[0], new(CallResponse)
+	b, got := split(t, Batch{s}.Frames())[0], new(kvpb.CallResponse)
 	f, err := FrameOfCallAnswer(b)
 	if err = errors.Join(err, proto.Unmarshal(b, got)); err != nil || !proto.Equal(got, want) || f.ID != 7 {
 		t.Errorf("%v, %+v, %v", got, f, err)
@@ -64,7 +65,7 @@ func TestFrameHoldsTheAnswerOfTheAPI(t *testing.T) {
 }
 
 func TestCallThatIsTooLargeIsNotSealed(t *testing.T) {
-	if _, err := SealCall(&CallRequest{Payload: make([]byte, MaxMessage)}); !errors.Is(err, store.TooLarge) {
+	if _, err := SealCall(&kvpb.CallRequest{Payload: make([]byte, MaxMessage)}); !errors.Is(err, store.TooLarge) {
 		t.Error(err)
 	}
 }

@@ -1,4 +1,4 @@
-package kvpb_test
+package protocol_test
 
 import (
 	"context"
@@ -11,14 +11,14 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 )
 
 // A node may have left the cluster for good, and whoever once called it lives on.
 func TestNobodyIsDialledForEver(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		var dials atomic.Int64 // by grpc's goroutines
-		cc, err := kvpb.Dial("n1", func(context.Context, string) (net.Conn, error) {
+		cc, err := protocol.Dial("n1", func(context.Context, string) (net.Conn, error) {
 			dials.Add(1)
 			return nil, errors.New("refused")
 		})

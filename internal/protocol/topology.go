@@ -1,20 +1,21 @@
-package kvpb
+package protocol
 
 import (
 	"encoding/hex"
 	"fmt"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
 // ToNode returns a member of the cluster.
-func ToNode(n shard.Node) *Node {
-	return &Node{Name: n.Name, Addr: n.Addr, Gossip: n.Gossip, Admin: n.Admin, Zone: n.Zone, Disk: n.Disk}
+func ToNode(n shard.Node) *kvpb.Node {
+	return &kvpb.Node{Name: n.Name, Addr: n.Addr, Gossip: n.Gossip, Admin: n.Admin, Zone: n.Zone, Disk: n.Disk}
 }
 
 // FromNode returns a member of the cluster, or an error if its name is not valid.
-func FromNode(n *Node) (shard.Node, error) {
+func FromNode(n *kvpb.Node) (shard.Node, error) {
 	if err := store.CheckName("node", n.GetName()); err != nil {
 		return shard.Node{}, err
 	}
@@ -25,8 +26,8 @@ func FromNode(n *Node) (shard.Node, error) {
 }
 
 // ToKeyspace returns a keyspace with its placement.
-func ToKeyspace(k shard.Keyspace) *Keyspace {
-	out := &Keyspace{
+func ToKeyspace(k shard.Keyspace) *kvpb.Keyspace {
+	out := &kvpb.Keyspace{
 		Id:         k.ID,
 		Name:       k.Name,
 		Mode:       orDefault(k.Mode),
@@ -36,14 +37,14 @@ func ToKeyspace(k shard.Keyspace) *Keyspace {
 		Durability: orDefault(k.Durability),
 	}
 	for i, members := range k.Placement {
-		out.Placement = append(out.Placement, &Group{Shard: uint32(i), Members: members})
+		out.Placement = append(out.Placement, &kvpb.Group{Shard: uint32(i), Members: members})
 	}
 	return out
 }
 
 // FromKeyspace returns a keyspace with its placement, which must have the members of every group,
 // in the order of the shards.
-func FromKeyspace(k *Keyspace) (shard.Keyspace, error) {
+func FromKeyspace(k *kvpb.Keyspace) (shard.Keyspace, error) {
 	mode, err := store.ParseMode(k.GetMode())
 	if err != nil {
 		return shard.Keyspace{}, err
@@ -66,7 +67,7 @@ func FromKeyspace(k *Keyspace) (shard.Keyspace, error) {
 	return out, nil
 }
 
-func fromAP(k *Keyspace, out *shard.Keyspace) (err error) {
+func fromAP(k *kvpb.Keyspace, out *shard.Keyspace) (err error) {
 	if out.Policy, err = store.ParsePolicy(k.GetConflict()); err != nil {
 		return err
 	}
@@ -78,8 +79,8 @@ func fromAP(k *Keyspace, out *shard.Keyspace) (err error) {
 }
 
 // ToTopology returns what a node knows of the cluster.
-func ToTopology(t shard.Topology) *TopologyResponse {
-	out := &TopologyResponse{Cluster: t.Cluster, Epoch: t.Epoch, Revision: t.Revision, Node: t.Node}
+func ToTopology(t shard.Topology) *kvpb.TopologyResponse {
+	out := &kvpb.TopologyResponse{Cluster: t.Cluster, Epoch: t.Epoch, Revision: t.Revision, Node: t.Node}
 	for _, n := range t.Nodes {
 		out.Nodes = append(out.Nodes, ToNode(n))
 	}
@@ -95,7 +96,7 @@ func ToTopology(t shard.Topology) *TopologyResponse {
 
 // FromTopology returns what a node knows of the cluster. It ignores Error, beside which the rest is
 // valid.
-func FromTopology(r *TopologyResponse) (shard.Topology, error) {
+func FromTopology(r *kvpb.TopologyResponse) (shard.Topology, error) {
 	if id, err := hex.DecodeString(r.GetCluster()); err != nil || len(id) != 16 {
 		return shard.Topology{}, invalid("the cluster id %.40q is not 32 hex digits", r.GetCluster())
 	}

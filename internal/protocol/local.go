@@ -1,6 +1,10 @@
-package kvpb
+package protocol
 
-import "context"
+import (
+	"context"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+)
 
 // Local serves the requests of a client in its own process, which calls it as a function. Neither side
 // changes a message, or what it refers to, after the other has it.
@@ -8,9 +12,9 @@ type Local interface {
 	// Node returns the name of the node.
 	Node() string
 	// Read may last longer than ctx if the disk hangs.
-	Read(ctx context.Context, r *ReadRequest) *ReadAnswer
+	Read(ctx context.Context, r *kvpb.ReadRequest) *ReadAnswer
 	// Write returns soon after ctx has ended.
-	Write(ctx context.Context, r *WriteRequest) *WriteAnswer
+	Write(ctx context.Context, r *kvpb.WriteRequest) *WriteAnswer
 }
 
 type localKey struct{}

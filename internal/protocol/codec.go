@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"strconv"
@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/wire"
 	"github.com/dialkv/dialkv/store"
 )
@@ -29,10 +30,31 @@ const plainOverhead = 320
 // Message is a proto.Message, a *ReadAnswer or a *WriteAnswer.
 type Message any
 
+// The requests as plainCodecs.
+type (
+	readRequest  kvpb.ReadRequest
+	writeRequest kvpb.WriteRequest
+)
+
+// codecOf returns m as a plainCodec, or nil if no message of its type is plain.
+func codecOf(m Message) plainCodec {
+	switch m := m.(type) {
+	case *kvpb.ReadRequest:
+		return (*readRequest)(m)
+	case *kvpb.WriteRequest:
+		return (*writeRequest)(m)
+	case plainCodec:
+		return m
+	}
+	return nil
+}
+
+func hasUnknown(m proto.Message) bool { return len(m.ProtoReflect().GetUnknown()) > 0 }
+
 // asPlain returns the codec of a plain message and its plainSize. It returns nil for other messages,
 // and for those that may exceed MaxMessage.
 func asPlain(m Message) (plainCodec, int) {
-	if p, ok := m.(plainCodec); ok {
+	if p := codecOf(m); p != nil {
 		if size, ok := p.plainSize(); ok && size+trailer <= MaxMessage {
 			return p, size
 		}
@@ -51,16 +73,16 @@ func asProto(m Message) proto.Message {
 }
 
 func unmarshal(b []byte, m Message) (err error) {
-	if p, ok := m.(plainCodec); ok && p.parsePlain(b) {
+	if p := codecOf(m); p != nil && p.parsePlain(b) {
 		return nil
 	}
 	switch m := m.(type) {
 	case *ReadAnswer:
-		r := new(ReadResponse)
+		r := new(kvpb.ReadResponse)
 		err = proto.Unmarshal(b, r)
 		m.set(r)
 	case *WriteAnswer:
-		r := new(WriteResponse)
+		r := new(kvpb.WriteResponse)
 		err = proto.Unmarshal(b, r)
 		m.set(r)
 	default:
@@ -80,13 +102,13 @@ func textSize(texts ...string) (size int, valid bool) {
 	return size, true
 }
 
-func (m *ReadRequest) plainSize() (int, bool) {
+func (m *readRequest) plainSize() (int, bool) {
 	scan := m.Limit != 0 || m.Prefix != "" || m.To != "" || m.Reverse || m.KeysOnly || m.Count || m.Page != "" || m.Leases || m.WaitNs != 0
 	size, valid := textSize(m.Keyspace, m.Key, m.Level, m.Cluster, m.User)
-	return plainOverhead + size + len(m.Token), valid && !scan && !m.Siblings && m.Trace == nil && len(m.unknownFields) == 0
+	return plainOverhead + size + len(m.Token), valid && !scan && !m.Siblings && m.Trace == nil && !hasUnknown((*kvpb.ReadRequest)(m))
 }
 
-func (m *ReadRequest) appendPlain(b []byte) []byte {
+func (m *readRequest) appendPlain(b []byte) []byte {
 	b = wire.AppendBytes(b, 1, m.Keyspace)
 	b = wire.AppendUint(b, 2, m.KeyspaceId)
 	b = wire.AppendUint(b, 3, uint64(m.Shard))
@@ -99,9 +121,9 @@ func (m *ReadRequest) appendPlain(b []byte) []byte {
 	return wire.AppendUint(b, 21, uint64(m.SessionWaitNs))
 }
 
-func (m *ReadRequest) parsePlain(b []byte) bool {
+func (m *readRequest) parsePlain(b []byte) bool {
 	r := wire.NewReader(b)
-	*m = ReadRequest{
+	*m = readRequest{
 		Keyspace: r.Name(1), KeyspaceId: r.Uint(2), Shard: uint32(r.Uint(3)), Key: r.Text(4), Level: r.Name(5),
 		Token: r.Copy(6), BoundNs: int64(r.Uint(10)), Cluster: r.Name(18), User: r.Name(19),
 		SessionWaitNs: int64(r.Uint(21)),
@@ -109,13 +131,13 @@ func (m *ReadRequest) parsePlain(b []byte) bool {
 	return r.Done()
 }
 
-func (m *WriteRequest) plainSize() (int, bool) {
+func (m *writeRequest) plainSize() (int, bool) {
 	size, valid := textSize(m.Keyspace, m.Key, m.W, m.Field, m.Cluster, m.User)
 	size += plainOverhead + len(m.Value) + len(m.Token) + len(m.Context)
-	return size, valid && m.Condition == nil && m.Delta == 0 && m.Txn == nil && m.Trace == nil && len(m.unknownFields) == 0
+	return size, valid && m.Condition == nil && m.Delta == 0 && m.Txn == nil && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
 }
 
-func (m *WriteRequest) appendPlain(b []byte) []byte {
+func (m *writeRequest) appendPlain(b []byte) []byte {
 	b = wire.AppendBytes(b, 1, m.Keyspace)
 	b = wire.AppendUint(b, 2, m.KeyspaceId)
 	b = wire.AppendUint(b, 3, uint64(m.Shard))
@@ -138,10 +160,10 @@ func (m *WriteRequest) appendPlain(b []byte) []byte {
 	return wire.AppendUint(b, 28, uint64(m.SessionWaitNs))
 }
 
-func (m *WriteRequest) parsePlain(b []byte) bool {
+func (m *writeRequest) parsePlain(b []byte) bool {
 	r := wire.NewReader(b)
-	*m = WriteRequest{
-		Keyspace: r.Name(1), KeyspaceId: r.Uint(2), Shard: uint32(r.Uint(3)), Op: Op(r.Uint(4)), Key: r.Text(5),
+	*m = writeRequest{
+		Keyspace: r.Name(1), KeyspaceId: r.Uint(2), Shard: uint32(r.Uint(3)), Op: kvpb.Op(r.Uint(4)), Key: r.Text(5),
 		Value: r.Copy(6), Token: r.Copy(8), Context: r.Copy(9), Blind: r.Bool(10), W: r.Name(11),
 		Session: r.Uint(12), Number: r.Uint(13), Lowest: r.Uint(14), Retry: r.Bool(15),
 		TtlNs: int64(r.Uint(17)), Lease: r.Uint(18), Field: r.Text(24), Cluster: r.Name(26), User: r.Name(27),

@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -53,17 +54,17 @@ func TestSealedRequestIsTheOneOfTheAPI(t *testing.T) {
 		read, write := ToQuery(d.query()), ToCommand(d.command())
 		for kind, c := range map[Kind]struct {
 			m    proto.Message
-			want *ManyRequest
+			want *kvpb.ManyRequest
 		}{
-			ReadAsked:  {read, &ManyRequest{Id: id, TimeoutNs: int64(timeout), Call: &ManyRequest_Read{Read: read}, Batches: true}},
-			WriteAsked: {write, &ManyRequest{Id: id, TimeoutNs: int64(timeout), Call: &ManyRequest_Write{Write: write}, Batches: true}},
+			ReadAsked:  {read, &kvpb.ManyRequest{Id: id, TimeoutNs: int64(timeout), Call: &kvpb.ManyRequest_Read{Read: read}, Batches: true}},
+			WriteAsked: {write, &kvpb.ManyRequest{Id: id, TimeoutNs: int64(timeout), Call: &kvpb.ManyRequest_Write{Write: write}, Batches: true}},
 		} {
 			s, err := Seal(kind, c.m)
 			if err != nil {
 				t.Fatal(err)
 			}
 			s.ID, s.Timeout = id, timeout
-			got := &ManyRequest{}
+			got := &kvpb.ManyRequest{}
 			if err := proto.Unmarshal(sealedBytes(t, &s), got); err != nil || !proto.Equal(got, c.want) {
 				t.Fatalf("got %v (%v), want %v", got, err, c.want)
 			}
@@ -82,10 +83,10 @@ func TestSealedAnswerIsTheOneOfTheAPI(t *testing.T) {
 		id, page, result := d.number("id"), ToPage(d.page()), ToResult(d.result())
 		for kind, c := range map[Kind]struct {
 			m    proto.Message
-			want *ManyResponse
+			want *kvpb.ManyResponse
 		}{
-			ReadAnswered:  {page, &ManyResponse{Id: id, Answer: &ManyResponse_Read{Read: page}, Batches: true}},
-			WriteAnswered: {result, &ManyResponse{Id: id, Answer: &ManyResponse_Write{Write: result}, Batches: true}},
+			ReadAnswered:  {page, &kvpb.ManyResponse{Id: id, Answer: &kvpb.ManyResponse_Read{Read: page}, Batches: true}},
+			WriteAnswered: {result, &kvpb.ManyResponse{Id: id, Answer: &kvpb.ManyResponse_Write{Write: result}, Batches: true}},
 		} {
 			s, err := Seal(kind, c.m)
 			if err != nil {
@@ -93,7 +94,7 @@ func TestSealedAnswerIsTheOneOfTheAPI(t *testing.T) {
 			}
 			s.ID = id
 			b := sealedBytes(t, &s)
-			got := &ManyResponse{}
+			got := &kvpb.ManyResponse{}
 			if err := proto.Unmarshal(b, got); err != nil || !proto.Equal(got, c.want) {
 				t.Fatalf("got %v (%v), want %v", got, err, c.want)
 			}
@@ -115,7 +116,7 @@ func opens(t *rapid.T, b []byte, want Frame, m proto.Message) {
 }
 
 func TestCancelAndNothingAreOfTheAPI(t *testing.T) {
-	request, response, c, n := &ManyRequest{}, &ManyResponse{}, SealCancel(7), SealNothing()
+	request, response, c, n := &kvpb.ManyRequest{}, &kvpb.ManyResponse{}, SealCancel(7), SealNothing()
 	n.ID = 8
 	err := errors.Join(proto.Unmarshal(sealedBytes(t, &c), request), proto.Unmarshal(sealedBytes(t, &n), response))
 	if err != nil || request.GetId() != 7 || request.GetCancel() == nil || response.GetId() != 8 || response.GetAnswer() != nil {
@@ -126,7 +127,7 @@ func TestCancelAndNothingAreOfTheAPI(t *testing.T) {
 func TestBatchIsOneMessageOfTheAPI(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := draw{t}
-		want := &ManyRequest{}
+		want := &kvpb.ManyRequest{}
 		var sealed []*Sealed
 		for range rapid.IntRange(2, 20).Draw(t, "calls") {
 			read, id, timeout := ToQuery(d.query()), d.number("id"), rapid.Int64Min(0).Draw(t, "timeout")
@@ -136,9 +137,9 @@ func TestBatchIsOneMessageOfTheAPI(t *testing.T) {
 			}
 			s.ID, s.Timeout = id, time.Duration(timeout)
 			sealed = append(sealed, &s)
-			want.More = append(want.More, &ManyRequest{Id: id, TimeoutNs: timeout, Call: &ManyRequest_Read{Read: read}})
+			want.More = append(want.More, &kvpb.ManyRequest{Id: id, TimeoutNs: timeout, Call: &kvpb.ManyRequest_Read{Read: read}})
 		}
-		b, got := sealedBytes(t, sealed...), &ManyRequest{}
+		b, got := sealedBytes(t, sealed...), &kvpb.ManyRequest{}
 		if err := proto.Unmarshal(b, got); err != nil || !proto.Equal(got, want) {
 			t.Fatalf("got %v (%v), want %v", got, err, want)
 		}
@@ -147,7 +148,7 @@ func TestBatchIsOneMessageOfTheAPI(t *testing.T) {
 			t.Fatalf("%d frames (%v), want %d", len(fs.List), err, len(want.More))
 		}
 		for i, f := range fs.List {
-			r := &ReadRequest{}
+			r := &kvpb.ReadRequest{}
 			if err := f.Open(r); err != nil || f.ID != want.More[i].Id || !proto.Equal(r, want.More[i].GetRead()) {
 				t.Fatalf("frame %d: %+v, %v, %v", i, f, r, err)
 			}
@@ -157,9 +158,9 @@ func TestBatchIsOneMessageOfTheAPI(t *testing.T) {
 
 func TestMessageWithTooManyCallsIsRefused(t *testing.T) {
 	for n, want := range map[int]bool{maxBatch: true, maxBatch + 1: false} {
-		m := &ManyRequest{}
+		m := &kvpb.ManyRequest{}
 		for range n {
-			m.More = append(m.More, &ManyRequest{})
+			m.More = append(m.More, &kvpb.ManyRequest{})
 		}
 		b, err := proto.Marshal(m)
 		if err != nil {
@@ -174,18 +175,18 @@ func TestMessageWithTooManyCallsIsRefused(t *testing.T) {
 func TestLargeMessagesAreSealedWhole(t *testing.T) {
 	value := bytes.Repeat([]byte("x"), store.MaxValue)
 	for range 3 { // the buffers are used again
-		s, err := Seal(WriteAsked, &WriteRequest{Value: value})
+		s, err := Seal(WriteAsked, &kvpb.WriteRequest{Value: value})
 		if err != nil {
 			t.Fatal(err)
 		}
 		s.ID = 1
 		f, err := framed(sealedBytes(t, &s))
-		r := &WriteRequest{}
+		r := &kvpb.WriteRequest{}
 		if err = errors.Join(err, f.Open(r)); err != nil || !bytes.Equal(r.Value, value) {
 			t.Fatalf("%d bytes arrive, %v", len(r.Value), err)
 		}
 	}
-	unsent, err := Seal(WriteAsked, &WriteRequest{Value: value})
+	unsent, err := Seal(WriteAsked, &kvpb.WriteRequest{Value: value})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,28 +212,28 @@ func TestLargestTransactionFitsIntoAMessage(t *testing.T) {
 }
 
 func TestWhatTheOtherEndWouldNotAcceptIsNotSealed(t *testing.T) {
-	large := &WriteRequest{Context: make([]byte, MaxMessage)}
+	large := &kvpb.WriteRequest{Context: make([]byte, MaxMessage)}
 	_, sealed := Seal(WriteAsked, large)
 	if !errors.Is(sealed, store.TooLarge) || !errors.Is(CheckSize(large), store.TooLarge) {
 		t.Errorf("too large: %v", sealed)
 	}
-	if _, err := Seal(ReadAsked, &ReadRequest{Prefix: "\xff"}); !errors.Is(err, store.Invalid) {
+	if _, err := Seal(ReadAsked, &kvpb.ReadRequest{Prefix: "\xff"}); !errors.Is(err, store.Invalid) {
 		t.Errorf("not UTF-8: %v", err)
 	}
-	if err := CheckSize(&WriteRequest{Value: make([]byte, store.MaxValue)}); err != nil {
+	if err := CheckSize(&kvpb.WriteRequest{Value: make([]byte, store.MaxValue)}); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestFrameSkipsWhatItDoesNotKnow(t *testing.T) {
-	b, err := proto.Marshal(&ManyRequest{Id: 7, TimeoutNs: 9, Call: &ManyRequest_Read{Read: &ReadRequest{Key: "k"}}})
+	b, err := proto.Marshal(&kvpb.ManyRequest{Id: 7, TimeoutNs: 9, Call: &kvpb.ManyRequest_Read{Read: &kvpb.ReadRequest{Key: "k"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	b = protowire.AppendTag(b, 99, protowire.BytesType)
 	b = protowire.AppendBytes(b, []byte("of a later release"))
 	f, err := framed(b)
-	r := &ReadRequest{}
+	r := &kvpb.ReadRequest{}
 	if err = errors.Join(err, f.Open(r)); err != nil || f.ID != 7 || f.Timeout != 9 || f.Kind != ReadAsked || r.Key != "k" {
 		t.Errorf("%+v, %v, %v", f, r, err)
 	}
@@ -242,10 +243,10 @@ func TestFrameSkipsWhatItDoesNotKnow(t *testing.T) {
 // what it accepts.
 func FuzzFrame(f *testing.F) {
 	for _, m := range []proto.Message{
-		&ManyRequest{Id: 1, TimeoutNs: 5, Call: &ManyRequest_Read{Read: &ReadRequest{Key: "k"}}},
-		&ManyRequest{Id: 1, Call: &ManyRequest_Cancel{Cancel: &Cancel{}}},
-		&ManyResponse{Id: 1, Answer: &ManyResponse_Write{Write: &WriteResponse{Revision: 4}}},
-		&ManyRequest{More: []*ManyRequest{{Id: 1, TimeoutNs: 5}, {Id: 2, Call: &ManyRequest_Read{Read: &ReadRequest{Key: "k"}}}}},
+		&kvpb.ManyRequest{Id: 1, TimeoutNs: 5, Call: &kvpb.ManyRequest_Read{Read: &kvpb.ReadRequest{Key: "k"}}},
+		&kvpb.ManyRequest{Id: 1, Call: &kvpb.ManyRequest_Cancel{Cancel: &kvpb.Cancel{}}},
+		&kvpb.ManyResponse{Id: 1, Answer: &kvpb.ManyResponse_Write{Write: &kvpb.WriteResponse{Revision: 4}}},
+		&kvpb.ManyRequest{More: []*kvpb.ManyRequest{{Id: 1, TimeoutNs: 5}, {Id: 2, Call: &kvpb.ManyRequest_Read{Read: &kvpb.ReadRequest{Key: "k"}}}}},
 	} {
 		b, err := proto.Marshal(m)
 		if err != nil {
@@ -255,14 +256,14 @@ func FuzzFrame(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := framesOf(b)
-		var want ManyRequest
+		var want kvpb.ManyRequest
 		known := proto.Unmarshal(b, &want) == nil
 		calls := want.GetMore()
 		if len(calls) == 0 {
-			calls = []*ManyRequest{&want}
+			calls = []*kvpb.ManyRequest{&want}
 		}
 		if err != nil {
-			negative := want.GetTimeoutNs() < 0 || slices.ContainsFunc(calls, func(r *ManyRequest) bool { return r.GetTimeoutNs() < 0 })
+			negative := want.GetTimeoutNs() < 0 || slices.ContainsFunc(calls, func(r *kvpb.ManyRequest) bool { return r.GetTimeoutNs() < 0 })
 			if known && !negative && len(calls) <= maxBatch {
 				t.Fatalf("refused: %v", err)
 			}

@@ -1,10 +1,11 @@
-// Package logpb contains the messages that replicas store and send to each other. Those that every put
-// needs also have a codec without reflection, which leaves unusual messages to package proto.
-package logpb
+// Package logcodec encodes and decodes, without reflection, the messages of logpb that every put needs.
+// It leaves unusual messages to package proto. The bytes are the same.
+package logcodec
 
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/wire"
 )
 
@@ -12,13 +13,13 @@ import (
 // strings of m must be UTF-8.
 func Append(b []byte, m proto.Message) []byte {
 	switch m := m.(type) {
-	case *Record:
-		return m.append(b)
-	case *Change:
-		return m.append(b)
-	case *Answers:
+	case *logpb.Record:
+		return appendRecord(b, m)
+	case *logpb.Change:
+		return appendChange(b, m)
+	case *logpb.Answers:
 		for _, a := range m.Answers {
-			b = a.appendField(b, 1)
+			b = appendAnswer(b, 1, a)
 		}
 		return b
 	}
@@ -29,7 +30,7 @@ func Append(b []byte, m proto.Message) []byte {
 	return b
 }
 
-func (m *Record) append(b []byte) []byte {
+func appendRecord(b []byte, m *logpb.Record) []byte {
 	b = wire.AppendBytes(b, 1, m.Value)
 	b = wire.AppendUint(b, 2, m.CreateRevision)
 	b = wire.AppendUint(b, 3, m.ModifyRevision)
@@ -37,7 +38,7 @@ func (m *Record) append(b []byte) []byte {
 	return wire.AppendUint(b, 5, m.Lease)
 }
 
-func (m *Change) append(b []byte) []byte {
+func appendChange(b []byte, m *logpb.Change) []byte {
 	for _, e := range m.Events {
 		var start int
 		b, start = wire.Begin(b, 1)
@@ -54,7 +55,7 @@ func (m *Change) append(b []byte) []byte {
 	return wire.AppendUint(b, 3, m.Total)
 }
 
-func (m *Answer) appendField(b []byte, f wire.Field) []byte {
+func appendAnswer(b []byte, f wire.Field, m *logpb.Answer) []byte {
 	b, start := wire.Begin(b, f)
 	if m.Code != "" || m.Msg != "" || m.Held || len(m.Steps) > 0 {
 		return wire.End(Append(b, m), start)
@@ -70,23 +71,23 @@ func (m *Answer) appendField(b []byte, f wire.Field) []byte {
 	return wire.End(b, start)
 }
 
-// Parse replaces the record by the one in b. The value is copied.
-func (m *Record) Parse(b []byte) error {
+// ParseRecord replaces m by the record in b. The value is copied.
+func ParseRecord(b []byte, m *logpb.Record) error {
 	r := wire.NewReader(b)
-	*m = Record{Value: r.Copy(1), CreateRevision: r.Uint(2), ModifyRevision: r.Uint(3), Version: r.Uint(4), Lease: r.Uint(5)}
+	*m = logpb.Record{Value: r.Copy(1), CreateRevision: r.Uint(2), ModifyRevision: r.Uint(3), Version: r.Uint(4), Lease: r.Uint(5)}
 	if r.Done() {
 		return nil
 	}
 	return proto.Unmarshal(b, m)
 }
 
-// Parse replaces the batch by the one in b. Values may refer to b.
-func (m *Batch) Parse(b []byte) error {
+// ParseBatch replaces m by the batch in b. Values may refer to b.
+func ParseBatch(b []byte, m *logpb.Batch) error {
 	r := wire.NewReader(b)
-	*m = Batch{Version: uint32(r.Uint(1))}
+	*m = logpb.Batch{Version: uint32(r.Uint(1))}
 	for encoded := r.Bytes(2); encoded != nil; encoded = r.Bytes(2) {
-		c := new(Command)
-		if err := c.parse(encoded); err != nil {
+		c := new(logpb.Command)
+		if err := parseCommand(encoded, c); err != nil {
 			return err
 		}
 		m.Commands = append(m.Commands, c)
@@ -98,9 +99,9 @@ func (m *Batch) Parse(b []byte) error {
 	return proto.Unmarshal(b, m)
 }
 
-func (m *Command) parse(b []byte) error {
+func parseCommand(b []byte, m *logpb.Command) error {
 	r := wire.NewReader(b)
-	m.Op, m.Key, m.Value = Command_Op(r.Uint(1)), r.Text(2), r.Bytes(3)
+	m.Op, m.Key, m.Value = logpb.Command_Op(r.Uint(1)), r.Text(2), r.Bytes(3)
 	m.Session, m.Number, m.Lowest = r.Uint(7), r.Uint(8), r.Uint(9)
 	if r.Done() {
 		return nil

@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"errors"
@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -222,28 +223,28 @@ func fields(v reflect.Value, seen map[string]bool) {
 }
 
 func TestUnknownWordsOfATransactionAreInvalid(t *testing.T) {
-	txn := func(change func(*Txn)) error {
-		good := &Txn{
-			If:   []*Compare{{Key: "k", Target: Compare_TARGET_VERSION, Relation: Compare_RELATION_EQUAL}},
-			Then: []*Step{{Op: Op_OP_PUT, Key: "k"}}, Else: []*Step{{Op: Op_OP_GET, Key: "k"}},
+	txn := func(change func(*kvpb.Txn)) error {
+		good := &kvpb.Txn{
+			If:   []*kvpb.Compare{{Key: "k", Target: kvpb.Compare_TARGET_VERSION, Relation: kvpb.Compare_RELATION_EQUAL}},
+			Then: []*kvpb.Step{{Op: kvpb.Op_OP_PUT, Key: "k"}}, Else: []*kvpb.Step{{Op: kvpb.Op_OP_GET, Key: "k"}},
 		}
 		change(good)
-		_, err := FromCommand(&WriteRequest{Op: Op_OP_TRANSACT, Txn: good})
+		_, err := FromCommand(&kvpb.WriteRequest{Op: kvpb.Op_OP_TRANSACT, Txn: good})
 		return err
 	}
-	if err := txn(func(*Txn) {}); err != nil {
+	if err := txn(func(*kvpb.Txn) {}); err != nil {
 		t.Fatal(err)
 	}
-	for what, change := range map[string]func(*Txn){
-		"a target":             func(x *Txn) { x.If[0].Target = 99 },
-		"no target":            func(x *Txn) { x.If[0].Target = 0 },
-		"a relation":           func(x *Txn) { x.If[0].Relation = 99 },
-		"no relation":          func(x *Txn) { x.If[0].Relation = 0 },
-		"a step of then":       func(x *Txn) { x.Then[0].Op = 99 },
-		"no step of then":      func(x *Txn) { x.Then[0].Op = 0 },
-		"a step of else":       func(x *Txn) { x.Else[0].Op = 99 },
-		"what is no condition": func(x *Txn) { x.If[0] = nil },
-		"what is no step":      func(x *Txn) { x.Then[0] = nil },
+	for what, change := range map[string]func(*kvpb.Txn){
+		"a target":             func(x *kvpb.Txn) { x.If[0].Target = 99 },
+		"no target":            func(x *kvpb.Txn) { x.If[0].Target = 0 },
+		"a relation":           func(x *kvpb.Txn) { x.If[0].Relation = 99 },
+		"no relation":          func(x *kvpb.Txn) { x.If[0].Relation = 0 },
+		"a step of then":       func(x *kvpb.Txn) { x.Then[0].Op = 99 },
+		"no step of then":      func(x *kvpb.Txn) { x.Then[0].Op = 0 },
+		"a step of else":       func(x *kvpb.Txn) { x.Else[0].Op = 99 },
+		"what is no condition": func(x *kvpb.Txn) { x.If[0] = nil },
+		"what is no step":      func(x *kvpb.Txn) { x.Then[0] = nil },
 	} {
 		if err := txn(change); !errors.Is(err, store.Invalid) {
 			t.Errorf("%s: error is %v, want Invalid", what, err)
@@ -294,7 +295,7 @@ func FuzzCommandFromTheWire(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var r WriteRequest
+		var r kvpb.WriteRequest
 		if proto.Unmarshal(b, &r) != nil {
 			return
 		}
@@ -322,7 +323,7 @@ func FuzzWatchFromTheWire(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var r WatchRequest
+		var r kvpb.WatchRequest
 		if proto.Unmarshal(b, &r) != nil {
 			return
 		}

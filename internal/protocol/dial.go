@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"errors"
@@ -316,10 +316,10 @@ func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
 
 // Unmarshal decodes a message.
 func (c Codec) Unmarshal(data mem.BufferSlice, v any) error {
-	switch v := v.(type) {
-	case *Frames:
-		return v.decode(data)
-	case plainCodec:
+	if frames, ok := v.(*Frames); ok {
+		return frames.decode(data)
+	}
+	if codecOf(v) != nil {
 		buffer := data.MaterializeToBuffer(buffers)
 		defer buffer.Free()
 		return unmarshal(buffer.ReadOnlyData(), v)

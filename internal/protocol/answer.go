@@ -1,20 +1,23 @@
-package kvpb
+package protocol
 
-import "github.com/dialkv/dialkv/store"
+import (
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
 
 // Envelope is the part of an answer that a node adds to what the replica has returned.
 type Envelope struct {
-	Error *Error
+	Error *kvpb.Error
 	Mode  string
 	Group store.GroupID
-	Spans []*Span
+	Spans []*kvpb.Span
 }
 
 // GetError returns the error of the request, or nil.
-func (e *Envelope) GetError() *Error { return e.Error }
+func (e *Envelope) GetError() *kvpb.Error { return e.Error }
 
 // GetSpans returns the spans that the request has asked for.
-func (e *Envelope) GetSpans() []*Span { return e.Spans }
+func (e *Envelope) GetSpans() []*kvpb.Span { return e.Spans }
 
 // ReadAnswer is a ReadResponse in the types of package store. The answer to a get is encoded from it
 // and decoded into it directly.
@@ -24,8 +27,8 @@ type ReadAnswer struct {
 }
 
 // Response converts the answer.
-func (a *ReadAnswer) Response() *ReadResponse {
-	r := &ReadResponse{Error: a.Error}
+func (a *ReadAnswer) Response() *kvpb.ReadResponse {
+	r := &kvpb.ReadResponse{Error: a.Error}
 	if a.Error == nil {
 		r = ToPage(a.Page)
 	}
@@ -33,7 +36,7 @@ func (a *ReadAnswer) Response() *ReadResponse {
 	return r
 }
 
-func (a *ReadAnswer) set(r *ReadResponse) {
+func (a *ReadAnswer) set(r *kvpb.ReadResponse) {
 	page, err := FromPage(r)
 	*a = ReadAnswer{envelopeOf(r, err), page}
 }
@@ -46,23 +49,23 @@ type WriteAnswer struct {
 }
 
 // Response converts the answer.
-func (a *WriteAnswer) Response() *WriteResponse {
+func (a *WriteAnswer) Response() *kvpb.WriteResponse {
 	r := ToResult(a.Result)
 	r.Error, r.Mode, r.KeyspaceId, r.Shard, r.Spans = a.Error, a.Mode, a.Group.Keyspace, a.Group.Shard, a.Spans
 	return r
 }
 
-func (a *WriteAnswer) set(r *WriteResponse) {
+func (a *WriteAnswer) set(r *kvpb.WriteResponse) {
 	result, err := FromResult(r)
 	*a = WriteAnswer{envelopeOf(r, err), result}
 }
 
 type response interface {
-	GetError() *Error
+	GetError() *kvpb.Error
 	GetMode() string
 	GetKeyspaceId() uint64
 	GetShard() uint32
-	GetSpans() []*Span
+	GetSpans() []*kvpb.Span
 }
 
 // envelopeOf returns the envelope of a response whose conversion has returned err.

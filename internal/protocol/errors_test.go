@@ -1,16 +1,16 @@
-package kvpb_test
+package protocol_test
 
 import (
 	"errors"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
 func TestUnknownStaysUnknownWhateverStatusItWraps(t *testing.T) {
-	sent := &store.Error{Code: store.Unknown, Cause: kvpb.Status(&store.Error{Code: store.TooLarge})}
-	for _, got := range []error{kvpb.FromStatus(sent), kvpb.FromStatus(kvpb.Status(sent)), kvpb.FromError(kvpb.ToError(sent))} {
+	sent := &store.Error{Code: store.Unknown, Cause: protocol.Status(&store.Error{Code: store.TooLarge})}
+	for _, got := range []error{protocol.FromStatus(sent), protocol.FromStatus(protocol.Status(sent)), protocol.FromError(protocol.ToError(sent))} {
 		if !errors.Is(got, store.Unknown) || errors.Is(got, store.TooLarge) {
 			t.Errorf("it arrives as %v", got)
 		}
@@ -19,14 +19,14 @@ func TestUnknownStaysUnknownWhateverStatusItWraps(t *testing.T) {
 
 // A caller whose node shuts down may go to another one, and clients of all releases know the code.
 func TestEndOfANodesOwnClientArrivesAsUnavailable(t *testing.T) {
-	got := kvpb.FromError(kvpb.ToError(&store.Error{Code: store.Canceled}))
+	got := protocol.FromError(protocol.ToError(&store.Error{Code: store.Canceled}))
 	if got.Code != store.Unavailable {
 		t.Errorf("it arrives as %v", got)
 	}
 }
 
 func TestHintsTravelInTheTermsOfKvctl(t *testing.T) {
-	if got := kvpb.ToError(&store.Error{Code: store.TooStale, Try: "client.At(client.Eventual)"}).GetTry(); got != "--level eventual" {
+	if got := protocol.ToError(&store.Error{Code: store.TooStale, Try: "client.At(client.Eventual)"}).GetTry(); got != "--level eventual" {
 		t.Errorf("try %q", got)
 	}
 }

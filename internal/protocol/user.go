@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // A client without a certificate sends a token in this field of the metadata, after the scheme.
@@ -77,7 +79,7 @@ func HostOf(ctx context.Context) string {
 // for it, because the requests of many users share a stream.
 func nameUser(ctx context.Context, method string) context.Context {
 	user := UserOf(ctx)
-	if user == "" || !strings.HasPrefix(method, "/"+Admin_ServiceDesc.ServiceName+"/") {
+	if user == "" || !strings.HasPrefix(method, "/"+kvpb.Admin_ServiceDesc.ServiceName+"/") {
 		return ctx
 	}
 	return metadata.AppendToOutgoingContext(ctx, UserField, user)

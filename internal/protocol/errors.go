@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -30,12 +31,12 @@ func Served(err error) *store.Error {
 }
 
 // ToError converts an error for the wire, as Served returns it. Cause becomes text.
-func ToError(e *store.Error) *Error {
+func ToError(e *store.Error) *kvpb.Error {
 	if e == nil {
 		return nil
 	}
 	e = Served(e)
-	out := &Error{
+	out := &kvpb.Error{
 		Code:         string(e.Code),
 		Op:           e.Op,
 		Keyspace:     e.Keyspace,
@@ -54,7 +55,7 @@ func ToError(e *store.Error) *Error {
 
 // FromError converts an error from the wire. An unknown code, perhaps of a later release, becomes
 // Unknown.
-func FromError(e *Error) *store.Error {
+func FromError(e *kvpb.Error) *store.Error {
 	if e == nil {
 		return nil
 	}
@@ -156,7 +157,7 @@ func FromStatus(err error) error {
 func Carried(err error) *store.Error {
 	s, _ := status.FromError(err)
 	for _, detail := range s.Details() {
-		if e, ok := detail.(*Error); ok {
+		if e, ok := detail.(*kvpb.Error); ok {
 			return FromError(e)
 		}
 	}

@@ -1,25 +1,28 @@
-package kvpb
+package protocol
 
-import "github.com/dialkv/dialkv/store"
+import (
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
 
 // ToWatch returns a request with the fields of a watch.
-func ToWatch(q store.WatchQuery) *WatchRequest {
-	return &WatchRequest{Key: q.Key, Prefix: q.Prefix, All: q.All, From: q.From}
+func ToWatch(q store.WatchQuery) *kvpb.WatchRequest {
+	return &kvpb.WatchRequest{Key: q.Key, Prefix: q.Prefix, All: q.All, From: q.From}
 }
 
 // FromWatch returns the watch of a request. The caller sets After and Since from the tokens.
-func FromWatch(r *WatchRequest) store.WatchQuery {
+func FromWatch(r *kvpb.WatchRequest) store.WatchQuery {
 	return store.WatchQuery{Key: r.GetKey(), Prefix: r.GetPrefix(), All: r.GetAll(), From: r.GetFrom()}
 }
 
 // ToChange returns an answer to a watch.
-func ToChange(c store.Change) *WatchResponse {
-	r := &WatchResponse{Revision: c.Revision, Entry: c.Entry, Deps: c.Deps}
+func ToChange(c store.Change) *kvpb.WatchResponse {
+	r := &kvpb.WatchResponse{Revision: c.Revision, Entry: c.Entry, Deps: c.Deps}
 	for _, e := range c.Events {
 		if len(e.Values) > 0 {
 			e.Value = nil // it is among them
 		}
-		r.Events = append(r.Events, &Event{
+		r.Events = append(r.Events, &kvpb.Event{
 			Key: e.Key, Deleted: e.Deleted, Expired: e.Expired, Value: e.Value,
 			Replaced: e.Replaced, Version: e.Version, Lease: e.Lease, Values: e.Values, Fields: e.Fields, Dot: e.Dot,
 		})
@@ -28,7 +31,7 @@ func ToChange(c store.Change) *WatchResponse {
 }
 
 // FromChange returns the change, or the error that ends the watch.
-func FromChange(r *WatchResponse) (store.Change, error) {
+func FromChange(r *kvpb.WatchResponse) (store.Change, error) {
 	if r.GetError() != nil {
 		return store.Change{}, FromError(r.GetError())
 	}
@@ -39,7 +42,7 @@ func FromChange(r *WatchResponse) (store.Change, error) {
 	return c, nil
 }
 
-func fromEvent(e *Event) store.Event {
+func fromEvent(e *kvpb.Event) store.Event {
 	event := store.Event{
 		Key: e.GetKey(), Deleted: e.GetDeleted(), Expired: e.GetExpired(), Value: e.GetValue(),
 		Replaced: e.GetReplaced(), Version: e.GetVersion(), Lease: e.GetLease(), Values: e.GetValues(), Fields: e.GetFields(), Dot: e.GetDot(),

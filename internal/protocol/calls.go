@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"encoding/binary"
@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -26,10 +27,10 @@ var (
 )
 
 // SealCall encodes a call without its id and timeout_ns. Its errors are those of Seal.
-func SealCall(r *CallRequest) (Sealed, error) { return sealFrame(requestFields, r) }
+func SealCall(r *kvpb.CallRequest) (Sealed, error) { return sealFrame(requestFields, r) }
 
 // SealCallAnswer encodes an answer without its id. Its errors are those of Seal.
-func SealCallAnswer(r *CallResponse) (Sealed, error) { return sealFrame(responseFields, r) }
+func SealCallAnswer(r *kvpb.CallResponse) (Sealed, error) { return sealFrame(responseFields, r) }
 
 func sealFrame(fields callFields, m proto.Message) (s Sealed, err error) {
 	size := proto.Size(m)

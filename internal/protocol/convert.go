@@ -1,38 +1,39 @@
-// Package kvpb contains the generated code of the API, and converts between it and the types of
-// package store. Nodes and clients use the same conversions.
+// Package protocol converts between the messages of package kvpb and the types of package store, and
+// has the gRPC codec and dial options. Nodes and clients use the same conversions.
 //
 // Unknown names are Invalid. They never become a default, because an unknown level must not become
 // a weaker read.
 //
 // The entry of a session and the context of a key are inside a token and a sealed context. The
 // functions here pass those on unchanged.
-package kvpb
+package protocol
 
 import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
-var ops = map[store.Op]Op{
-	store.Put:          Op_OP_PUT,
-	store.Delete:       Op_OP_DELETE,
-	store.OpenSession:  Op_OP_OPEN_SESSION,
-	store.CloseSession: Op_OP_CLOSE_SESSION,
-	store.Increment:    Op_OP_INCREMENT,
-	store.Transact:     Op_OP_TRANSACT,
-	store.Grant:        Op_OP_GRANT,
-	store.KeepAlive:    Op_OP_KEEP_ALIVE,
-	store.Revoke:       Op_OP_REVOKE,
-	store.Get:          Op_OP_GET,
+var ops = map[store.Op]kvpb.Op{
+	store.Put:          kvpb.Op_OP_PUT,
+	store.Delete:       kvpb.Op_OP_DELETE,
+	store.OpenSession:  kvpb.Op_OP_OPEN_SESSION,
+	store.CloseSession: kvpb.Op_OP_CLOSE_SESSION,
+	store.Increment:    kvpb.Op_OP_INCREMENT,
+	store.Transact:     kvpb.Op_OP_TRANSACT,
+	store.Grant:        kvpb.Op_OP_GRANT,
+	store.KeepAlive:    kvpb.Op_OP_KEEP_ALIVE,
+	store.Revoke:       kvpb.Op_OP_REVOKE,
+	store.Get:          kvpb.Op_OP_GET,
 }
 
-var conditions = map[store.ConditionKind]Condition_Kind{
-	store.Always:     Condition_ALWAYS,
-	store.IfValue:    Condition_VALUE,
-	store.IfRevision: Condition_REVISION,
-	store.IfAbsent:   Condition_ABSENT,
+var conditions = map[store.ConditionKind]kvpb.Condition_Kind{
+	store.Always:     kvpb.Condition_ALWAYS,
+	store.IfValue:    kvpb.Condition_VALUE,
+	store.IfRevision: kvpb.Condition_REVISION,
+	store.IfAbsent:   kvpb.Condition_ABSENT,
 }
 
 // storeOps is the inverse of ops, because every write needs it.
@@ -62,15 +63,15 @@ func unknown(what string, v any) error {
 }
 
 // ToQuery returns a request with the fields of a query.
-func ToQuery(q store.Query) *ReadRequest {
-	r := new(ReadRequest)
-	r.SetQuery(&q)
+func ToQuery(q store.Query) *kvpb.ReadRequest {
+	r := new(kvpb.ReadRequest)
+	SetQuery(r, &q)
 	return r
 }
 
 // SetQuery replaces the request by one with the fields of a query.
-func (m *ReadRequest) SetQuery(q *store.Query) {
-	*m = ReadRequest{
+func SetQuery(m *kvpb.ReadRequest, q *store.Query) {
+	*m = kvpb.ReadRequest{
 		Key:      q.Key,
 		Level:    levelName(q.Level),
 		Limit:    uint32(max(q.Limit, 0)),
@@ -87,7 +88,7 @@ func (m *ReadRequest) SetQuery(q *store.Query) {
 }
 
 // FromQuery returns the query of a request. The caller sets After from the token.
-func FromQuery(r *ReadRequest) (store.Query, error) {
+func FromQuery(r *kvpb.ReadRequest) (store.Query, error) {
 	level, err := store.ParseLevel(r.GetLevel())
 	if err != nil {
 		return store.Query{}, err
@@ -109,15 +110,15 @@ func FromQuery(r *ReadRequest) (store.Query, error) {
 }
 
 // ToCommand returns a request with the fields of a command.
-func ToCommand(c store.Command) *WriteRequest {
-	r := new(WriteRequest)
-	r.SetCommand(&c)
+func ToCommand(c store.Command) *kvpb.WriteRequest {
+	r := new(kvpb.WriteRequest)
+	SetCommand(r, &c)
 	return r
 }
 
 // SetCommand replaces the request by one with the fields of a command.
-func (m *WriteRequest) SetCommand(c *store.Command) {
-	*m = WriteRequest{
+func SetCommand(m *kvpb.WriteRequest, c *store.Command) {
+	*m = kvpb.WriteRequest{
 		Op:        ops[c.Op],
 		Key:       c.Key,
 		Field:     c.Field,
@@ -139,7 +140,7 @@ func (m *WriteRequest) SetCommand(c *store.Command) {
 
 // FromCommand returns the command of a request. The caller sets After from the token, and opens
 // Context.
-func FromCommand(r *WriteRequest) (store.Command, error) {
+func FromCommand(r *kvpb.WriteRequest) (store.Command, error) {
 	op, known := storeOps[r.GetOp()]
 	if !known {
 		return store.Command{}, unknown("operation", r.GetOp())
@@ -174,7 +175,7 @@ func FromCommand(r *WriteRequest) (store.Command, error) {
 }
 
 // An unknown condition is sent as one that the other end refuses.
-func toCondition(c store.Condition) *Condition {
+func toCondition(c store.Condition) *kvpb.Condition {
 	if c.Kind == store.Always {
 		return nil
 	}
@@ -182,10 +183,10 @@ func toCondition(c store.Condition) *Condition {
 	if !ok {
 		kind = -1
 	}
-	return &Condition{Kind: kind, Value: c.Value, Revision: c.Revision}
+	return &kvpb.Condition{Kind: kind, Value: c.Value, Revision: c.Revision}
 }
 
-func fromCondition(c *Condition) (store.Condition, error) {
+func fromCondition(c *kvpb.Condition) (store.Condition, error) {
 	if c == nil {
 		return store.Condition{}, nil
 	}
@@ -194,8 +195,8 @@ func fromCondition(c *Condition) (store.Condition, error) {
 }
 
 // ToPage returns the answer to a read.
-func ToPage(p store.Page) *ReadResponse {
-	return &ReadResponse{
+func ToPage(p store.Page) *kvpb.ReadResponse {
+	return &kvpb.ReadResponse{
 		Items:    ToItems(p.Items),
 		Leases:   toLeases(p.Leases),
 		Count:    p.Count,
@@ -210,7 +211,7 @@ func ToPage(p store.Page) *ReadResponse {
 }
 
 // FromPage returns the page or the error of an answer.
-func FromPage(r *ReadResponse) (store.Page, error) {
+func FromPage(r *kvpb.ReadResponse) (store.Page, error) {
 	if r.GetError() != nil {
 		return store.Page{}, FromError(r.GetError())
 	}
@@ -233,10 +234,10 @@ func FromPage(r *ReadResponse) (store.Page, error) {
 }
 
 // ToItems returns the items of a page.
-func ToItems(items []store.Item) []*Item {
-	out := make([]*Item, len(items))
+func ToItems(items []store.Item) []*kvpb.Item {
+	out := make([]*kvpb.Item, len(items))
 	for i, item := range items {
-		out[i] = &Item{
+		out[i] = &kvpb.Item{
 			Key: item.Key, Values: item.Values, Fields: item.Fields, Revision: item.Revision,
 			Created: item.Created, Version: item.Version, Lease: item.Lease,
 		}
@@ -244,14 +245,14 @@ func ToItems(items []store.Item) []*Item {
 			out[i].RemainingNs = append(out[i].RemainingNs, int64(left))
 		}
 		for _, s := range item.Siblings {
-			out[i].Siblings = append(out[i].Siblings, &Sibling{Dot: s.Dot, Stamp: s.Stamp, Field: s.Field, Value: s.Value})
+			out[i].Siblings = append(out[i].Siblings, &kvpb.Sibling{Dot: s.Dot, Stamp: s.Stamp, Field: s.Field, Value: s.Value})
 		}
 	}
 	return out
 }
 
 // FromItems returns the items of a page.
-func FromItems(items []*Item) []store.Item {
+func FromItems(items []*kvpb.Item) []store.Item {
 	var out []store.Item
 	for _, item := range items {
 		it := store.Item{
@@ -270,8 +271,8 @@ func FromItems(items []*Item) []store.Item {
 }
 
 // ToResult returns the answer to a write. After an error the caller sets Error.
-func ToResult(r store.Result) *WriteResponse {
-	return &WriteResponse{
+func ToResult(r store.Result) *kvpb.WriteResponse {
+	return &kvpb.WriteResponse{
 		Revision: r.Revision,
 		Replaced: r.Replaced,
 		Found:    r.Found,
@@ -291,7 +292,7 @@ func ToResult(r store.Result) *WriteResponse {
 
 // FromResult returns the result and the error of a write; after Conflict both are set. If the
 // answer cannot be read, the outcome is Unknown.
-func FromResult(r *WriteResponse) (store.Result, error) {
+func FromResult(r *kvpb.WriteResponse) (store.Result, error) {
 	result := store.Result{
 		Revision: r.GetRevision(),
 		Replaced: r.GetReplaced(),
@@ -319,8 +320,8 @@ func FromResult(r *WriteResponse) (store.Result, error) {
 }
 
 // ToProof returns the proof of an answer.
-func ToProof(p store.Proof) *Proof {
-	return &Proof{
+func ToProof(p store.Proof) *kvpb.Proof {
+	return &kvpb.Proof{
 		Node:        p.Node,
 		Group:       groupName(p.Group),
 		Role:        p.Role,
@@ -337,7 +338,7 @@ func ToProof(p store.Proof) *Proof {
 }
 
 // FromProof returns the proof of an answer.
-func FromProof(p *Proof) (store.Proof, error) {
+func FromProof(p *kvpb.Proof) (store.Proof, error) {
 	group, err1 := groupOf(p.GetGroup())
 	asked, err2 := store.ParseLevel(p.GetAsked())
 	served, err3 := store.ParseLevel(p.GetServed())

@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -133,40 +134,40 @@ func TestWhatNoNodeSaidIsUnknown(t *testing.T) {
 	if got := FromStatus(status.Error(codes.Unimplemented, "no method")); !errors.Is(got, store.Unsupported) {
 		t.Errorf("a missing method is %v", got)
 	}
-	if got := FromError(&Error{Code: "Tired"}); got.Code != store.Unknown || !strings.Contains(got.Msg, "Tired") {
+	if got := FromError(&kvpb.Error{Code: "Tired"}); got.Code != store.Unknown || !strings.Contains(got.Msg, "Tired") {
 		t.Errorf("an unknown code is %v", got)
 	}
 }
 
 func TestUnknownNamesAreRefused(t *testing.T) {
-	good := func() *Keyspace {
-		return &Keyspace{Id: 7, Mode: "ap", Groups: 1, Placement: []*Group{{Members: []string{"n1"}}}}
+	good := func() *kvpb.Keyspace {
+		return &kvpb.Keyspace{Id: 7, Mode: "ap", Groups: 1, Placement: []*kvpb.Group{{Members: []string{"n1"}}}}
 	}
-	broken := func(change func(*Keyspace)) error {
+	broken := func(change func(*kvpb.Keyspace)) error {
 		k := good()
 		change(k)
 		_, err := FromKeyspace(k)
 		return err
 	}
-	_, level := FromQuery(&ReadRequest{Level: "string"})
-	_, op := FromCommand(&WriteRequest{Op: 99})
-	_, none := FromCommand(&WriteRequest{})
-	_, condition := FromCommand(&WriteRequest{Op: Op_OP_PUT, Condition: &Condition{Kind: 99}})
-	_, w := FromCommand(&WriteRequest{Op: Op_OP_PUT, W: "most"})
+	_, level := FromQuery(&kvpb.ReadRequest{Level: "string"})
+	_, op := FromCommand(&kvpb.WriteRequest{Op: 99})
+	_, none := FromCommand(&kvpb.WriteRequest{})
+	_, condition := FromCommand(&kvpb.WriteRequest{Op: kvpb.Op_OP_PUT, Condition: &kvpb.Condition{Kind: 99}})
+	_, w := FromCommand(&kvpb.WriteRequest{Op: kvpb.Op_OP_PUT, W: "most"})
 	_, sent := FromCommand(roundTrip(t, ToCommand(store.Command{Op: store.Put, If: store.Condition{Kind: 99}})))
-	_, served := FromPage(&ReadResponse{Proof: &Proof{Served: "nearly"}})
-	_, group := FromPage(&ReadResponse{Proof: &Proof{Group: "7"}})
-	_, node := FromNode(&Node{Name: "../n1"})
-	_, cluster := FromTopology(&TopologyResponse{Cluster: "c"})
+	_, served := FromPage(&kvpb.ReadResponse{Proof: &kvpb.Proof{Served: "nearly"}})
+	_, group := FromPage(&kvpb.ReadResponse{Proof: &kvpb.Proof{Group: "7"}})
+	_, node := FromNode(&kvpb.Node{Name: "../n1"})
+	_, cluster := FromTopology(&kvpb.TopologyResponse{Cluster: "c"})
 	for what, err := range map[string]error{
 		"level": level, "operation": op, "no operation": none, "condition": condition, "w": w, "condition sent": sent,
 		"served": served, "group": group, "node": node, "cluster": cluster,
-		"mode":       broken(func(k *Keyspace) { k.Mode = "ca" }),
-		"conflict":   broken(func(k *Keyspace) { k.Conflict = "fight" }),
-		"durability": broken(func(k *Keyspace) { k.Durability = "hope" }),
-		"keyspace w": broken(func(k *Keyspace) { k.W = "some" }),
-		"groups":     broken(func(k *Keyspace) { k.Groups = 1 << 31 }),
-		"shards":     broken(func(k *Keyspace) { k.Placement[0].Shard = 1 }),
+		"mode":       broken(func(k *kvpb.Keyspace) { k.Mode = "ca" }),
+		"conflict":   broken(func(k *kvpb.Keyspace) { k.Conflict = "fight" }),
+		"durability": broken(func(k *kvpb.Keyspace) { k.Durability = "hope" }),
+		"keyspace w": broken(func(k *kvpb.Keyspace) { k.W = "some" }),
+		"groups":     broken(func(k *kvpb.Keyspace) { k.Groups = 1 << 31 }),
+		"shards":     broken(func(k *kvpb.Keyspace) { k.Placement[0].Shard = 1 }),
 	} {
 		if !errors.Is(err, store.Invalid) {
 			t.Errorf("%s: error is %v, want Invalid", what, err)
@@ -175,7 +176,7 @@ func TestUnknownNamesAreRefused(t *testing.T) {
 	if _, err := FromKeyspace(good()); err != nil {
 		t.Error(err)
 	}
-	if _, err := FromResult(&WriteResponse{Proof: &Proof{Served: "nearly"}}); !errors.Is(err, store.Unknown) {
+	if _, err := FromResult(&kvpb.WriteResponse{Proof: &kvpb.Proof{Served: "nearly"}}); !errors.Is(err, store.Unknown) {
 		t.Errorf("an unreadable answer to a write is %v, want Unknown", err)
 	}
 }

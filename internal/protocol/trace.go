@@ -1,4 +1,4 @@
-package kvpb
+package protocol
 
 import (
 	"context"
@@ -7,20 +7,21 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // ToTrace returns the trace context of ctx for a request; nil if there is none.
-func ToTrace(ctx context.Context) *Trace {
+func ToTrace(ctx context.Context) *kvpb.Trace {
 	parent, state := tracing.Parent(ctx)
 	if parent == "" {
 		return nil
 	}
-	return &Trace{Parent: parent, State: state, Echo: tracing.EchoOf(ctx) != nil}
+	return &kvpb.Trace{Parent: parent, State: state, Echo: tracing.EchoOf(ctx) != nil}
 }
 
 // FromTrace returns ctx with the trace context of a request. If the sender wants the spans, they
 // are collected.
-func FromTrace(ctx context.Context, t *Trace) context.Context {
+func FromTrace(ctx context.Context, t *kvpb.Trace) context.Context {
 	if t == nil {
 		return ctx
 	}
@@ -32,18 +33,18 @@ func FromTrace(ctx context.Context, t *Trace) context.Context {
 }
 
 // ToSpans returns the spans collected in ctx for the sender of a request with t.
-func ToSpans(ctx context.Context, t *Trace) []*Span {
+func ToSpans(ctx context.Context, t *kvpb.Trace) []*kvpb.Span {
 	if !t.GetEcho() {
 		return nil
 	}
-	var out []*Span
+	var out []*kvpb.Span
 	for _, r := range tracing.EchoOf(ctx).Records() {
-		s := &Span{
+		s := &kvpb.Span{
 			Id: r.ID[:], Parent: r.Parent[:], Name: r.Name, Node: r.Node,
 			BeganNs: r.Began.UnixNano(), TookNs: int64(r.Took), Attributes: toAttributes(r.Attributes),
 		}
 		for _, n := range r.Notes {
-			s.Notes = append(s.Notes, &Span_Note{Name: n.Name, AfterNs: int64(n.After), Attributes: toAttributes(n.Attributes)})
+			s.Notes = append(s.Notes, &kvpb.Span_Note{Name: n.Name, AfterNs: int64(n.After), Attributes: toAttributes(n.Attributes)})
 		}
 		out = append(out, s)
 	}
@@ -51,7 +52,7 @@ func ToSpans(ctx context.Context, t *Trace) []*Span {
 }
 
 // FromSpans adds returned spans to those collected in ctx. Spans without an ID are dropped.
-func FromSpans(ctx context.Context, list []*Span) {
+func FromSpans(ctx context.Context, list []*kvpb.Span) {
 	if len(list) == 0 {
 		return
 	}
@@ -72,14 +73,14 @@ func FromSpans(ctx context.Context, list []*Span) {
 	}
 }
 
-func toAttributes(list []tracing.Attribute) (out []*Span_Attribute) {
+func toAttributes(list []tracing.Attribute) (out []*kvpb.Span_Attribute) {
 	for _, a := range list {
-		out = append(out, &Span_Attribute{Key: a.Key, Value: a.Value})
+		out = append(out, &kvpb.Span_Attribute{Key: a.Key, Value: a.Value})
 	}
 	return out
 }
 
-func fromAttributes(list []*Span_Attribute) (out []tracing.Attribute) {
+func fromAttributes(list []*kvpb.Span_Attribute) (out []tracing.Attribute) {
 	for _, a := range list {
 		out = append(out, tracing.Attribute{Key: a.GetKey(), Value: a.GetValue()})
 	}

@@ -1,0 +1,48 @@
+package logcodec
+
+import (
+	"bytes"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/wire/wiretest"
+)
+
+// fuzzCodec compares Append, and parse unless it is nil, with package proto.
+func fuzzCodec[M proto.Message](f *testing.F, parse func([]byte, M) error, usual M) {
+	got, want := proto.CloneOf(usual), proto.CloneOf(usual)
+	wiretest.Fuzz(f, func(t testing.TB, b []byte) {
+		if parse != nil {
+			err, wantErr := parse(b, got), proto.Unmarshal(b, want)
+			if (err == nil) != (wantErr == nil) || err == nil && !proto.Equal(got, want) {
+				t.Fatalf("%x is decoded as %v, %v; want %v, %v", b, got, err, want, wantErr)
+			}
+		}
+		if (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(b, want) != nil {
+			return
+		}
+		encoded, err := proto.MarshalOptions{}.MarshalAppend([]byte("key"), want)
+		if appended := Append([]byte("key"), want); err != nil || !bytes.Equal(appended, encoded) {
+			t.Fatalf("%v is encoded as %x, want %x: %v", want, appended, encoded, err)
+		}
+	}, usual)
+}
+
+func FuzzRecord(f *testing.F) {
+	fuzzCodec(f, ParseRecord, &logpb.Record{Value: []byte("v"), CreateRevision: 2, ModifyRevision: 300, Version: 4})
+}
+
+func FuzzChange(f *testing.F) {
+	fuzzCodec(f, nil, &logpb.Change{Events: []*logpb.ChangeEvent{{Key: "k", Value: []byte("v"), Replaced: 2, Version: 3}}, LeaderMs: 1 << 40, Total: 99})
+}
+
+func FuzzAnswers(f *testing.F) {
+	fuzzCodec(f, nil, &logpb.Answers{Answers: []*logpb.Answer{{Number: 1, Revision: 3, Replaced: 2, Found: true}}})
+}
+
+func FuzzBatch(f *testing.F) {
+	put := &logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Value: []byte("v"), Session: 2, Number: 4, Lowest: 3}
+	fuzzCodec(f, ParseBatch, &logpb.Batch{Version: 1, Commands: []*logpb.Command{put, put}, LeaderMs: 1 << 40})
+}
