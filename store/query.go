@@ -11,6 +11,9 @@ type Query struct {
 	Level Level
 	Bound time.Duration // of Bounded: how old at most
 	After Entry         // the session's entry; every level but eventual covers it
+	// Batch holds the reads that arrived in one message with this one. It is nil for a read that
+	// arrived alone.
+	Batch *ReadBatch
 
 	// Limit above zero reads a range: at most so many items that begin with Prefix, in key order,
 	// from Key (included) to To (excluded; empty: no end).

@@ -96,12 +96,12 @@ func (r *Replica) prove(ctx context.Context) {
 // the round began as a proof of freshness. With its first proof, a replica that joined has caught
 // up.
 func (r *Replica) noteProof(ctx context.Context, out *round) {
-	v, err := r.wait(ctx, func(v *view) bool { return v.index >= out.index })
+	v, err := r.wait(ctx, func(v *view) bool { return v.index >= out.Index })
 	if err != nil {
 		return
 	}
 	v.Close()
-	r.setProof(&out.askedAt)
+	r.setProof(&out.AskedAt)
 }
 
 // setProof records a proof of freshness, unless a younger one is recorded whose age is known.

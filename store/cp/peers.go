@@ -142,7 +142,7 @@ func (r *Replica) serve(ctx context.Context, ra *raft.Raft, req *logpb.CPRequest
 		if err != nil {
 			return nil, err
 		}
-		return &logpb.CPResponse{Kind: &logpb.CPResponse_ReadIndex{ReadIndex: &logpb.ReadIndexResponse{Index: out.index, Term: ra.CurrentTerm()}}}, nil
+		return &logpb.CPResponse{Kind: &logpb.CPResponse_ReadIndex{ReadIndex: &logpb.ReadIndexResponse{Index: out.Index, Term: ra.CurrentTerm()}}}, nil
 	case *logpb.CPRequest_Applied:
 		v, err := r.wait(ctx, func(v *view) bool { return v.index >= kind.Applied.Index })
 		if err != nil {

@@ -139,11 +139,11 @@ func (r *Replica) acquireView(ctx context.Context, q store.Query, began time.Tim
 	var applied string // event for the trace
 	if needsIndex {
 		v.waitedFor, applied = "read index", "applied up to the read index"
-		confirmed, err := r.readIndex(ctx, true)
+		confirmed, err := r.sharedReadIndex(ctx, q.Batch)
 		if err != nil {
 			return v, r.indexError(ctx, q, began, err)
 		}
-		index, v.provedAt = confirmed.index, &confirmed.askedAt
+		index, v.provedAt = confirmed.Index, &confirmed.AskedAt
 		if span := tracing.From(ctx); span != nil {
 			span.Note("read index confirmed", tracing.Index.Int64(int64(index)))
 		}

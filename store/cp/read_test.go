@@ -18,7 +18,6 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/internal/protocol/requestgroup"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
@@ -54,21 +53,21 @@ func TestStrongReadsThatArrivedTogetherShareAReadIndex(t *testing.T) {
 		c := newCluster(t, 3, seldom)
 		c.put("k", "1")
 		leader := c.leader().replica
-		read := func(ctx context.Context, want string) (rounds uint64) {
+		read := func(batch *store.ReadBatch, want string) (rounds uint64) {
 			before := leader.Figures().Rounds
-			page, err := leader.Read(ctx, store.Query{Key: "k", Level: store.Strong})
+			page, err := leader.Read(within(t, time.Minute), store.Query{Key: "k", Level: store.Strong, Batch: batch})
 			if err != nil || shown(page) != want || page.Proof.Served != store.Strong {
 				t.Errorf("%v, %v, want %s", page, err, want)
 			}
 			return leader.Figures().Rounds - before
 		}
-		read(t.Context(), "1") // the leader may have just been elected
-		group := requestgroup.With(within(t, time.Minute))
-		if first, second := read(group, "1"), read(group, "1"); first == 0 || second != 0 { // a round may have to be repeated
+		read(nil, "1") // the leader may have just been elected
+		batch := new(store.ReadBatch)
+		if first, second := read(batch, "1"), read(batch, "1"); first == 0 || second != 0 { // a round may have to be repeated
 			t.Errorf("%d and %d rounds", first, second)
 		}
 		c.put("k", "2")
-		if later := read(requestgroup.With(within(t, time.Minute)), "2"); later == 0 {
+		if later := read(new(store.ReadBatch), "2"); later == 0 {
 			t.Errorf("%d rounds for a read of another message", later)
 		}
 	})

@@ -15,7 +15,6 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/internal/protocol/requestgroup"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -39,23 +38,16 @@ type indexRequest struct {
 	origin *tracing.Origin // nil: it is not traced
 }
 
-// round is the result of a read-index round: every write acknowledged before asked is at or below
-// index.
+// round is the result of a read-index round.
 type round struct {
-	index   uint64
-	askedAt time.Time
-	err     error
+	store.ReadIndex
+	err error
 }
 
 // readIndex waits for a round that begins after the call. A state that has applied its index holds
 // every write acknowledged before the call. If the round fails and retry is set, it waits for
-// further ones until ctx ends. Reads that arrived in one message share a round, because all of them
-// arrived before the first one asks.
+// further ones until ctx ends.
 func (r *Replica) readIndex(ctx context.Context, retry bool) (*round, error) {
-	together := requestgroup.Of(ctx)
-	if shared, ok := together.Load(r).(*round); ok {
-		return shared, nil
-	}
 	for {
 		changed := r.changed.next()
 		own := &indexRequest{done: make(chan *round, 1), origin: tracing.From(ctx)}
@@ -67,7 +59,6 @@ func (r *Replica) readIndex(ctx context.Context, retry bool) (*round, error) {
 		select {
 		case result := <-own.done:
 			if result.err == nil {
-				together.Store(r, result)
 				return result, nil
 			}
 			failed = result.err
@@ -83,6 +74,24 @@ func (r *Replica) readIndex(ctx context.Context, retry bool) (*round, error) {
 			return nil, err
 		}
 	}
+}
+
+// sharedReadIndex returns a read index for a read of the batch, which may be nil. Only the first
+// read of a batch waits for a round.
+//
+// Sharing is linearizable because all reads of a batch had arrived before the first one asked. The
+// round thus began after each of them was invoked, and its index covers every write that was
+// acknowledged before any of them.
+func (r *Replica) sharedReadIndex(ctx context.Context, batch *store.ReadBatch) (*store.ReadIndex, error) {
+	if shared := batch.Index(r); shared != nil {
+		return shared, nil
+	}
+	result, err := r.readIndex(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	batch.SetIndex(r, &result.ReadIndex)
+	return &result.ReadIndex, nil
 }
 
 // awaitRetry waits until another round may succeed after one has failed with last: the leader has
@@ -149,12 +158,12 @@ func (r *Replica) runRound(ctx context.Context, requests []*indexRequest) *round
 	r.cancelRound.Store(&cancel)
 	ctx, span := traceRound(ctx, requests)
 	ctx = r.tapRound(ctx, requests)
-	result := &round{askedAt: time.Now()}
+	result := &round{ReadIndex: store.ReadIndex{AskedAt: time.Now()}}
 	ra := r.raft.Load()
 	if ra.State() == raft.Leader {
-		result.index, result.err = r.confirmLeader(ctx, ra)
+		result.Index, result.err = r.confirmLeader(ctx, ra)
 	} else {
-		result.index, result.err = r.askLeader(ctx, ra)
+		result.Index, result.err = r.askLeader(ctx, ra)
 	}
 	if span != nil {
 		span.SetAttributes(tracing.Group.String(r.cfg.Group.String()), tracing.Readers.Int(len(requests)), tracing.Role.String(roleOf(ra)))

@@ -13,7 +13,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
-	"github.com/dialkv/dialkv/internal/protocol/requestgroup"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -48,7 +47,8 @@ const (
 type Incoming struct {
 	Context *deadline.Context
 	Frame   protocol.Frame
-	Message any // set by Open for Serve, or nil
+	Batch   *store.ReadBatch // shared by the requests of one message; nil if it had only one
+	Message any              // set by Open for Serve, or nil
 	answer  message
 	slot    bool
 }
@@ -112,9 +112,9 @@ func (s *server) dispatch(w *worker, in protocol.Frames) error {
 	if in.Batches && !s.batches.Load() {
 		s.batches.Store(true)
 	}
-	ctx := s.ctx
+	var batch *store.ReadBatch
 	if len(in.List) > 1 {
-		ctx = requestgroup.With(ctx)
+		batch = new(store.ReadBatch) // the whole message has arrived, and none of it has been served
 	}
 	now := time.Now()
 	var together []*Incoming
@@ -125,7 +125,8 @@ func (s *server) dispatch(w *worker, in protocol.Frames) error {
 			f.Free()
 			continue
 		}
-		r := newIncoming(ctx, f, now)
+		r := newIncoming(s.ctx, f, now)
+		r.Batch = batch
 		place := s.open(r)
 		switch {
 		case place == Done:

@@ -34,7 +34,7 @@ func (s *kv) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse,
 	ctx, cancel := protocol.ToAnswer(ctx)
 	defer cancel()
 	var a protocol.ReadAnswer
-	s.read(ctx, r, &a)
+	s.read(ctx, r, nil, &a)
 	response := a.Response()
 	if err := protocol.CheckSize(response); err != nil {
 		return tooLargeRead(&a, err).Response(), nil
@@ -51,7 +51,8 @@ func fitRead(r *protocol.ReadAnswer) *protocol.ReadAnswer {
 }
 
 // read serves a read within ctx and fills in the empty answer, which may be larger than a message.
-func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *protocol.ReadAnswer) {
+// batch is nil for a read that arrived alone.
+func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, batch *store.ReadBatch, a *protocol.ReadAnswer) {
 	began, busy := s.begin()
 	defer s.traffic.Requests.Add(-1)
 	defer s.cfg.Tap.Serve(ctx).Reply()
@@ -68,6 +69,7 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, a *protocol.ReadAnsw
 	var q store.Query
 	if err == nil {
 		q, err = at.query(r)
+		q.Batch = batch
 	}
 	if err == nil {
 		err = s.authorizeRead(ctx, &at, r.GetUser(), q)

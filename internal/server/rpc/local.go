@@ -34,7 +34,7 @@ func (l local) Read(ctx context.Context, r *kvpb.ReadRequest) (a *protocol.ReadA
 		}
 	}()
 	a = new(protocol.ReadAnswer)
-	l.kv.read(ctx, r, a)
+	l.kv.read(ctx, r, nil, a)
 	return fitRead(a)
 }
 

@@ -74,7 +74,7 @@ func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, protocol.Sea
 func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {
 	if m, ok := r.Message.(*readMessages); ok {
 		defer func() { *m = readMessages{}; reads.Put(m) }()
-		s.kv.read(protocol.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
+		s.kv.read(protocol.FromTrace(r.Context, m.request.Trace), &m.request, r.Batch, &m.answer)
 		return sealRead(&m.answer)
 	}
 	if r.Frame.Kind != protocol.WriteAsked {

@@ -147,6 +147,29 @@ func (s stream) gets(level store.Level, from uint64) {
 	s.send(r)
 }
 
+func TestOnlyReadsOfOneMessageShareABatch(t *testing.T) {
+	a := newActing()
+	onKV(t, a, func(t *testing.T, kv kvpb.KVClient) {
+		batches := make(chan *store.ReadBatch, 20)
+		a.read = func(_ context.Context, q store.Query) (store.Page, error) {
+			batches <- q.Batch
+			return store.Page{}, nil
+		}
+		s := many(t, kv)
+		s.gets(store.Strong, 0)
+		s.gets(store.Strong, 100)
+		reads := make(map[*store.ReadBatch]int)
+		for range 20 {
+			reads[<-batches]++
+		}
+		for batch, n := range reads {
+			if batch == nil || n != 10 {
+				t.Errorf("%d reads have batch %p, want 10 for each message", n, batch)
+			}
+		}
+	})
+}
+
 func TestSlowReadHoldsUpNoOtherOfItsMessage(t *testing.T) {
 	for _, level := range []store.Level{store.Eventual, store.Causal} {
 		t.Run(level.String(), func(t *testing.T) {

@@ -1,0 +1,37 @@
+package store_test
+
+import (
+	"testing"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+type someReplica struct{ store.Replica }
+
+func TestReadBatchKeepsAnIndexForEachReplica(t *testing.T) {
+	var batch store.ReadBatch
+	a, b, c := new(someReplica), new(someReplica), new(someReplica)
+	if got := batch.Index(a); got != nil {
+		t.Errorf("a new batch holds %v", got)
+	}
+	one, two := &store.ReadIndex{Index: 1}, &store.ReadIndex{Index: 2}
+	batch.SetIndex(a, one)
+	batch.SetIndex(b, two)
+	for r, want := range map[store.Replica]*store.ReadIndex{a: one, b: two, c: nil} {
+		if got := batch.Index(r); got != want {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+	if got := new(store.ReadBatch).Index(a); got != nil {
+		t.Errorf("another batch holds %v", got)
+	}
+}
+
+func TestNilReadBatchSharesNothing(t *testing.T) {
+	var batch *store.ReadBatch
+	r := new(someReplica)
+	batch.SetIndex(r, &store.ReadIndex{Index: 1})
+	if got := batch.Index(r); got != nil {
+		t.Errorf("got %v", got)
+	}
+}
