@@ -42,6 +42,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -71,10 +72,9 @@ type Replica struct {
 	actor atomic.Uint64 // see life
 	state *state        // owned by Run's goroutine, the applier
 
-	local  chan *localWrite  // waiting for the applier
-	remote chan *remoteBatch // at most one for each stream
-	task   chan *task        // functions that the applier runs between commits
-	queued atomic.Int64      // bytes in local
+	local  *groupcommit.Queue[*localWrite] // waiting for the applier
+	remote chan *remoteBatch               // at most one for each stream
+	task   chan *task                      // functions that the applier runs between commits
 
 	awaited atomic.Int64 // writes whose callers also wait for other members
 
@@ -124,7 +124,7 @@ func Open(cfg Config) (*Replica, error) {
 		lives:   newActors(state.lives),
 		marks:   marks,
 		state:   state,
-		local:   make(chan *localWrite, queueLen),
+		local:   newWriteQueue(),
 		remote:  make(chan *remoteBatch),
 		task:    make(chan *task),
 		views:   newViews(),
@@ -276,7 +276,7 @@ type Figures struct {
 
 // Figures returns the current measurements. It is cheap, asks no other node, and never blocks.
 func (r *Replica) Figures() Figures {
-	f := Figures{Queued: r.queued.Load()}
+	f := Figures{Queued: r.local.Bytes()}
 	vector, closures, _, err := r.views.seen()
 	if err != nil || vector == nil {
 		return f

@@ -49,7 +49,7 @@ const (
 	abandoned
 )
 
-func (w *localWrite) size() int64 { return int64(len(w.cmd.Key) + len(w.cmd.Field) + len(w.cmd.Value)) }
+func (w *localWrite) size() int { return len(w.cmd.Key) + len(w.cmd.Field) + len(w.cmd.Value) }
 
 // remoteBatch holds the writes of one frame from a peer, in the order of the peer's log.
 type remoteBatch struct {
@@ -97,17 +97,15 @@ func (r *Replica) syncs() bool { return r.cfg.Durability == store.Fsync }
 
 // group is the work of one commit, with the callers that wait for it.
 type group struct {
-	now      time.Time   // for the stamps of the group's writes
-	first    *localWrite // nil if another event began the group
-	expected expectation
-	due      bool // a deadline may have passed
-	idle     bool
-	bytes    int64
-	applied  int // entries
-	local    int // entries of this replica's own
-	swept    int // deleted rows of deadlines
-	writes   []*localWrite
-	batches  []*remoteBatch
+	now     time.Time // for the stamps of the group's writes
+	due     bool      // a deadline may have passed
+	idle    bool
+	bytes   int64
+	applied int // entries
+	local   int // entries of this replica's own
+	swept   int // deleted rows of deadlines
+	writes  []*localWrite
+	batches []*remoteBatch
 }
 
 // answer ends the waits of all callers. If err is nil, each has its own result already.
@@ -173,13 +171,11 @@ func (r *Replica) apply(ctx context.Context) error {
 	defer refresh.Stop()
 	due := time.NewTimer(0)
 	defer due.Stop()
-	var expected expectation
 	for {
 		g, err := r.next(ctx, refresh.C, due)
 		if g == nil {
 			return err
 		}
-		g.expected = expected
 		r.state.begin()
 		if changed, err := r.gather(g); err != nil || !changed {
 			r.state.drop()
@@ -199,7 +195,7 @@ func (r *Replica) apply(ctx context.Context) error {
 		r.publish()
 		r.cfg.Events.Committed(g.applied, g.local, time.Since(began))
 		if g.local > 0 {
-			expected = r.expect(g.local, time.Since(began))
+			r.expect(g.local, time.Since(began))
 		}
 		g.answer(nil)
 	}
@@ -227,9 +223,9 @@ func (r *Replica) next(ctx context.Context, refresh <-chan time.Time, due *time.
 			return &group{idle: true}, nil
 		case <-due.C:
 			return &group{due: true}, nil
-		case w := <-r.local:
+		case <-r.local.Ready():
 			runtime.Gosched() // lets the other writes of the same message queue up
-			return &group{first: w}, nil
+			return new(group), nil
 		case b := <-r.fromPeers():
 			return &group{batches: []*remoteBatch{b}}, nil
 		}
@@ -263,7 +259,6 @@ func (r *Replica) publish() {
 // applyLocal executes a write, unless its caller has abandoned it. It returns only storage errors.
 // All other errors go to the caller of the write.
 func (r *Replica) applyLocal(g *group, w *localWrite) error {
-	r.queued.Add(-w.size())
 	if !w.fate.CompareAndSwap(waiting, taken) {
 		return nil
 	}

@@ -1,6 +1,10 @@
 package ap
 
-import "time"
+import (
+	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/groupcommit"
+)
 
 // gather puts all queued writes into one batch, and reports whether there is something to commit.
 // Local writes come first: a stream sends everything before a local write in the log along with it,
@@ -31,10 +35,8 @@ func (r *Replica) gather(g *group) (changed bool, err error) {
 
 // gatherLocal executes queued writes of clients.
 func (r *Replica) gatherLocal(g *group) error {
-	for w := g.first; ; w = nil {
-		if w == nil && g.bytes < batchBytes {
-			w = r.nextLocal(g)
-		}
+	for g.bytes < batchBytes {
+		w := r.nextLocal(g)
 		if w == nil {
 			return nil
 		}
@@ -42,6 +44,7 @@ func (r *Replica) gatherLocal(g *group) error {
 			return err
 		}
 	}
+	return nil
 }
 
 // gatherRemote applies queued batches of peers.
@@ -63,46 +66,29 @@ func (r *Replica) gatherRemote(g *group) error {
 	}
 }
 
-const (
-	// manyLocal is the number of local writes in a commit at or above which the next commit waits for their
-	// callers to write again. A few callers are never delayed.
-	manyLocal = 8
-	// maxGather limits that wait.
-	maxGather = 3 * time.Millisecond
-)
-
-// expectation is how many local writes a commit waits for, and how long. A commit of many writes costs
-// little more than one of a few. The zero value waits for none.
-type expectation struct {
-	writes int
-	until  time.Time
+func newWriteQueue() *groupcommit.Queue[*localWrite] {
+	return groupcommit.New(groupcommit.Limit{Writes: queueLen, Bytes: queueBytes},
+		groupcommit.Limit{Writes: queueLen, Bytes: batchBytes}, (*localWrite).size)
 }
 
-// expect returns the expectation after a commit whose local writes are about to be answered.
-// Callers who then wait for other members do not return soon.
-func (r *Replica) expect(answered int, took time.Duration) expectation {
-	if answered < manyLocal || r.awaited.Load() > 0 {
-		return expectation{}
+// expect makes the next commit wait for the callers that are about to be answered. Callers who then
+// wait for other members do not return soon. A caller who misses a commit waits for it and for the
+// next one.
+func (r *Replica) expect(answered int, took time.Duration) {
+	if r.awaited.Load() > 0 {
+		answered = 0
 	}
-	return expectation{answered + len(r.local), time.Now().Add(min(2*took, maxGather))}
+	r.local.Committed(answered, 2*took)
 }
 
 // nextLocal returns the next write of a client for the group, or nil if none is queued or expected.
 func (r *Replica) nextLocal(g *group) *localWrite {
-	select {
-	case w := <-r.local:
+	if w := r.local.Take(); w != nil {
 		return w
-	default:
 	}
-	wait := time.Until(g.expected.until)
-	if len(g.writes) >= g.expected.writes || wait <= 0 {
-		return nil
-	}
-	select {
-	case w := <-r.local:
+	w := r.local.Next(len(g.writes))
+	if w != nil {
 		g.now = r.clocks.now() // a stamp must not be older than its write
-		return w
-	case <-time.After(wait):
-		return nil
 	}
+	return w
 }

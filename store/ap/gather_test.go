@@ -16,21 +16,22 @@ func TestCommitWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 	}{
 		"all callers return":      {answered: 16, took: ms, come: 16, gathered: 16, wait: ms},
 		"one is missing":          {answered: 16, took: ms, come: 15, gathered: 15, wait: 2 * ms},
-		"slow disk":               {answered: 16, took: time.Second, wait: maxGather},
-		"few callers":             {answered: manyLocal - 1, took: ms, come: 1},
+		"slow disk":               {answered: 16, took: time.Second, wait: 3 * ms},
+		"few callers":             {answered: 7, took: ms, come: 1},
 		"callers wait for others": {answered: 16, took: ms, come: 16, awaited: true},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
 			r := new(Replica)
-			r.local, r.clocks = make(chan *localWrite, queueLen), newClocks(time.Now)
+			r.local, r.clocks = newWriteQueue(), newClocks(time.Now)
 			if c.awaited {
 				r.awaited.Add(1)
 			}
 			began := time.Now()
-			g := &group{now: began, expected: r.expect(c.answered, c.took)}
+			g := &group{now: began}
+			r.expect(c.answered, c.took)
 			time.AfterFunc(ms, func() {
 				for range c.come {
-					r.local <- new(localWrite)
+					r.local.Put(new(localWrite))
 				}
 			})
 			for w := r.nextLocal(g); w != nil; w = r.nextLocal(g) {

@@ -203,15 +203,10 @@ func (r *Replica) enqueue(ctx context.Context, w *localWrite) error {
 	if err := r.space.Engine().Admit(); err != nil {
 		return err
 	}
-	if r.queued.Add(w.size()) <= queueBytes {
-		select {
-		case r.local <- w:
-			return nil
-		default:
-		}
+	if !r.local.Put(w) {
+		return overloaded()
 	}
-	r.queued.Add(-w.size())
-	return overloaded()
+	return nil
 }
 
 // withdraw stops waiting for an enqueued write. It returns why if the applier has not taken the

@@ -43,7 +43,7 @@ func TestQueueForTheLogIsBoundedByCountAndByBytes(t *testing.T) {
 					return false
 				}
 				for n := range limit.waits - 1 {
-					if !r.queue.put(&pending{command: command, size: len(limit.value) + 1, done: make(chan outcome, 1)}) {
+					if !r.queue.Put(&pending{command: command, size: len(limit.value) + 1, done: make(chan outcome, 1)}) {
 						t.Fatalf("refused behind %d", n)
 					}
 				}
@@ -55,52 +55,19 @@ func TestQueueForTheLogIsBoundedByCountAndByBytes(t *testing.T) {
 						t.Errorf("taken behind %d", limit.waits)
 					}
 				}
-				if batch, _ := r.queue.gather(r.queue.take()); len(batch) == 0 {
+				if batch, _ := gather(r.queue, r.queue.Take()); len(batch) == 0 {
 					t.Error("the log found nothing")
 				}
 				if refused() {
 					t.Error("refused after the log had taken some")
 				}
 				r.refuseQueued()
-				if n := r.queue.size(); n != 0 {
+				if n := r.queue.Bytes(); n != 0 {
 					t.Errorf("%d bytes wait in an empty queue", n)
 				}
 			})
 		})
 	}
-}
-
-func TestQueueIsAwaitedUntilItHasEnough(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		q := newQueue()
-		fill := func(n int) {
-			for range n {
-				<-time.After(time.Millisecond)
-				q.put(&pending{})
-			}
-		}
-		for _, c := range []struct {
-			there, come, wanted int
-			took                time.Duration
-		}{
-			{there: 5, wanted: 5},
-			{there: 1, come: 4, wanted: 5, took: 4 * time.Millisecond},
-			{there: 1, come: 2, wanted: 5, took: 10 * time.Millisecond},
-		} {
-			fill(c.there)
-			go fill(c.come)
-			began := time.Now()
-			q.await(c.wanted, 10*time.Millisecond)
-			if took := time.Since(began); took != c.took {
-				t.Errorf("%+v: took %v", c, took)
-			}
-			for q.take() != nil {
-			}
-			go q.put(&pending{})
-			<-q.filled // whoever comes next is noticed
-			q.take()
-		}
-	})
 }
 
 func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
@@ -111,17 +78,18 @@ func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 	}{
 		"all callers return":  {last: 64, come: 64},
 		"one is missing":      {last: 64, come: 63, wait: took},
-		"few callers":         {last: manyCommands - 1, come: 1},
+		"few callers":         {last: 7, come: 1},
 		"long after the last": {last: 64, come: 1, after: time.Second},
 		"the entry is full":   {last: 64, come: 2, size: batchBytes},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
 			r := &Replica{queue: newQueue(), lifecycle: lifecycle{down: make(chan struct{})}}
-			p := &proposer{r: r, lastSize: c.last, lastTook: took}
+			p := &proposer{r: r}
+			r.queue.Committed(c.last, took)
 			first := time.Now().Add(c.after + time.Millisecond)
 			time.AfterFunc(time.Until(first), func() {
 				for range c.come {
-					r.queue.put(&pending{size: c.size})
+					r.queue.Put(&pending{size: c.size})
 				}
 			})
 			if p.nextBatch(); time.Since(first) != c.wait {

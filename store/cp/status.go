@@ -63,7 +63,7 @@ func (r *Replica) Figures() Figures {
 	f := Figures{
 		Entries: r.counts.entries.Load(), Commands: r.counts.commands.Load(),
 		Rounds: r.counts.rounds.Load(), Reads: r.counts.reads.Load(), Failed: r.counts.failed.Load(),
-		Queued: r.queue.size(),
+		Queued: r.queue.Bytes(),
 	}
 	ra := r.raft.Load()
 	if ra == nil {

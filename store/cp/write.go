@@ -115,7 +115,7 @@ func (r *Replica) await(ctx context.Context, p *pending) (*logpb.Answer, error) 
 		p.stage.Store(abandoned)
 		return nil, r.stopping()
 	}
-	if !r.queue.put(p) {
+	if !r.queue.Put(p) {
 		p.stage.Store(abandoned)
 		return nil, &store.Error{
 			Code: store.Overloaded, RetryAfter: 50 * time.Millisecond,
