@@ -3,6 +3,7 @@ package cp
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/hashicorp/raft"
 
@@ -79,22 +80,63 @@ func trimAppend(args *raft.AppendEntriesRequest, covered uint64) {
 // follower keeps its log instead and reports success (Ongaro, figure 5.3).
 func (t transport) receiveSnapshot(rpc raft.RPC, args *raft.InstallSnapshotRequest) (raft.RPCResponse, bool) {
 	if mutant.InstallLateSnapshot {
+		t.rewind(args, math.MaxUint64, raft.Log{})
 		return t.deliver(rpc)
 	}
 	has, err := t.r.hasEntry(args.LastLogIndex, args.LastLogTerm)
-	switch {
-	case err != nil:
+	if err != nil {
 		t.r.fail(err)
 		return raft.RPCResponse{}, false
-	case !has:
-		return t.installSnapshot(rpc, args.LastLogIndex)
 	}
-	// Raft gets a heartbeat in place of the snapshot, and so checks the term and notes the leader.
-	resp, ok := t.deliver(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term}})
-	if beat, isBeat := resp.Response.(*raft.AppendEntriesResponse); isBeat {
-		resp.Response = &raft.InstallSnapshotResponse{RPCHeader: beat.RPCHeader, Term: beat.Term, Success: beat.Success}
+	// Raft gets a heartbeat first, and so checks the term and notes the leader. If this replica has
+	// led until now, its log stops growing.
+	resp, ok := t.appendFrom(args)
+	if !has && resp.Success {
+		if resp, ok = t.dropTail(args); resp.Success {
+			return t.installSnapshot(rpc, args.LastLogIndex)
+		}
 	}
-	return resp, ok
+	return raft.RPCResponse{Response: &raft.InstallSnapshotResponse{RPCHeader: resp.RPCHeader, Term: resp.Term, Success: resp.Success}}, ok
+}
+
+// appendFrom passes an append to Raft in the name of a snapshot's sender. It returns false if the
+// replica ends.
+func (t transport) appendFrom(sender *raft.InstallSnapshotRequest, entries ...*raft.Log) (raft.AppendEntriesResponse, bool) {
+	resp, ok := t.deliver(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: sender.RPCHeader, Term: sender.Term, Entries: entries}})
+	if !ok || resp.Error != nil {
+		return raft.AppendEntriesResponse{}, false
+	}
+	return *resp.Response.(*raft.AppendEntriesResponse), true
+}
+
+// dropTail removes the entries from a snapshot's index on, before the snapshot is installed. The
+// first of them differs from a committed entry, so none of them can ever be committed.
+//
+// Raft empties the log after the installation, but remembers its last entry (hashicorp/raft#697).
+// That is harmless only if the entry precedes the snapshot. Otherwise the member refuses the entries
+// after the snapshot, is sent one snapshot after the other, and votes by an entry that is gone.
+func (t transport) dropTail(args *raft.InstallSnapshotRequest) (raft.AppendEntriesResponse, bool) {
+	last, err := t.r.log.LastIndex()
+	if err == nil && last < args.LastLogIndex {
+		return raft.AppendEntriesResponse{Success: true}, true
+	}
+	var before raft.Log // stays zero if the log becomes empty, as after a restart
+	if err == nil {
+		err = t.r.log.Log.GetLog(args.LastLogIndex-1, &before)
+	}
+	if !errors.Is(err, raft.ErrLogNotFound) && t.r.log.checked(err) != nil {
+		return raft.AppendEntriesResponse{}, false
+	}
+	return t.rewind(args, args.LastLogIndex, before)
+}
+
+// rewind makes Raft remove the entries from an index on, and take last as its last entry. Raft
+// removes entries only if an append conflicts with them. So it gets an append of two placeholders,
+// which the log does not store: the first conflicts with every entry, and the second stands for last.
+func (t transport) rewind(sender *raft.InstallSnapshotRequest, from uint64, last raft.Log) (raft.AppendEntriesResponse, bool) {
+	conflict := &raft.Log{Index: from, Type: raft.LogNoop} // no entry has term 0
+	t.r.placeholder.Store(conflict)
+	return t.appendFrom(sender, conflict, &raft.Log{Index: last.Index, Term: last.Term, Type: raft.LogNoop})
 }
 
 // installSnapshot passes a snapshot to Raft. If Raft stores it and then fails to restore it, the log and

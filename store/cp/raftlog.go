@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"runtime"
-	_ "unsafe" // for go:linkname
 
 	"github.com/hashicorp/raft"
 
@@ -73,6 +72,9 @@ func newRaftLog(log Log, r *Replica) raftLog {
 
 // StoreLogs stores entries. They are on disk when it returns, unless this replica leads.
 func (l raftLog) StoreLogs(logs []*raft.Log) error {
+	if len(logs) > 0 && logs[0] == l.r.placeholder.Load() {
+		return nil
+	}
 	defer l.r.watchdog.watch("a write to the raft log")()
 	store := l.Log.StoreLogs
 	if l.async != nil && l.mayPersistLater(logs) {
@@ -163,16 +165,11 @@ func (l raftLog) DeleteRange(lo, hi uint64) error {
 		return err
 	}
 	defer l.r.watchdog.watch("a cut of the raft log")()
-	first, err1 := l.FirstIndex()
-	last, err2 := l.LastIndex()
-	err := errors.Join(err1, err2)
-	if err == nil {
-		err = l.Log.DeleteRange(lo, hi)
+	last, err := l.LastIndex()
+	if err != nil || last == 0 { // Raft also cuts a log that a snapshot has emptied
+		return l.checked(err)
 	}
-	if err == nil && lo <= first && hi >= last && last > 0 {
-		l.r.logEmptied()
-	}
-	if err == nil && hi >= last { // a snapshot has what is cut at the head
+	if err = l.Log.DeleteRange(lo, hi); err == nil && hi >= last { // a snapshot has what is cut at the head
 		l.r.confs.cut(lo)
 	}
 	return l.checked(err)
@@ -193,29 +190,4 @@ func (l raftLog) SetUint64(key []byte, v uint64) error {
 		runtime.Goexit()
 	}
 	return err
-}
-
-// setLastLog is an unexported method of Raft. If a release of the library lacks it, the build
-// fails.
-//
-//go:linkname setLastLog github.com/hashicorp/raft.(*Raft).setLastLog
-func setLastLog(ra *raft.Raft, index, term uint64)
-
-// logEmptied makes Raft forget the last entry of an empty log. Raft does not do so itself when it
-// has installed a snapshot (hashicorp/raft#697). If the log of a member went on after the snapshot
-// with entries that were never committed, the member then refuses the entries after the snapshot,
-// and is sent one snapshot after the other. It also votes, and stands for election, by the entry
-// that is gone. After this call the last entry is that of the snapshot, as after a restart.
-//
-// It is called by Raft's main goroutine, which installs snapshots and is the only one that uses the
-// value.
-func (r *Replica) logEmptied() {
-	if r.machine.views.Load() == nil {
-		return // the log is recovered before Raft starts
-	}
-	select {
-	case <-r.running: // a snapshot may come before Run has stored raft
-		setLastLog(r.raft.Load(), 0, 0)
-	case <-r.down:
-	}
 }

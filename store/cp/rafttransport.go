@@ -260,7 +260,7 @@ const (
 
 // snapshotLoops detects members that are sent one snapshot after the other and take no log entry.
 // Either entries are removed from the log faster than a snapshot can be sent, or the member runs a
-// release that refuses entries after a snapshot (hashicorp/raft#697, see logEmptied). Raft would
+// release that refuses entries after a snapshot (hashicorp/raft#697, see dropTail). Raft would
 // continue at full speed, so such a loop is reported and slowed down.
 type snapshotLoops struct {
 	group  store.GroupID

@@ -131,7 +131,7 @@ func (r *Replica) checkBounds(applied, first, last uint64, metas []*raft.Snapsho
 
 // dropDivergentLog empties the log if its entry at the snapshot's index has another term, or if the
 // log ends before the snapshot. This is the result of a crash after a snapshot was installed and
-// before the log was emptied, see logEmptied. Further entries would be refused, or would follow a
+// before the log was emptied. Further entries would be refused, or would follow a
 // gap.
 func (r *Replica) dropDivergentLog(meta *raft.SnapshotMeta) error {
 	first, err1 := r.log.FirstIndex()
