@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -35,19 +34,7 @@ func (s *kv) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse,
 	defer cancel()
 	var a protocol.ReadAnswer
 	s.read(ctx, r, nil, &a)
-	response := a.Response()
-	if err := protocol.CheckSize(response); err != nil {
-		return tooLargeRead(&a, err).Response(), nil
-	}
-	return response, nil
-}
-
-// fitRead returns the answer, or an error in its place if it is too large.
-func fitRead(r *protocol.ReadAnswer) *protocol.ReadAnswer {
-	if err := protocol.CheckSize(r); err != nil {
-		return tooLargeRead(r, err)
-	}
-	return r
+	return fit(&a, asResponse), nil
 }
 
 // read serves a read within ctx and fills in the empty answer, which may be larger than a message.
@@ -105,32 +92,12 @@ func (p *place) query(r *kvpb.ReadRequest) (store.Query, error) {
 	return q, nil
 }
 
-// tooLargeRead returns the answer to a read whose own answer is too large.
-func tooLargeRead(r *protocol.ReadAnswer, err error) *protocol.ReadAnswer {
-	e := *store.AsError(err)
-	e.Op, e.Node, e.Group, e.Try = "read", r.Proof.Node, r.Group, "fewer items a page"
-	return &protocol.ReadAnswer{Envelope: protocol.Envelope{Error: protocol.ToError(&e), Mode: r.Mode, Group: r.Group}}
-}
-
-// errorEnvelope returns an envelope with only an error.
-func errorEnvelope(err error) protocol.Envelope {
-	return protocol.Envelope{Error: protocol.ToError(store.AsError(err))}
-}
-
 func (s *kv) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteResponse, error) {
 	ctx, cancel := protocol.ToAnswer(ctx)
 	defer cancel()
 	var a protocol.WriteAnswer
 	s.write(ctx, r, &a)
-	return fitWrite(&a).Response(), nil
-}
-
-// fitWrite returns the answer, without what was read if it is too large.
-func fitWrite(r *protocol.WriteAnswer) *protocol.WriteAnswer {
-	if err := protocol.CheckSize(r); err != nil {
-		return tooLargeWrite(r, err)
-	}
-	return r
+	return fit(&a, asResponse), nil
 }
 
 // write serves a write within ctx and fills in the empty answer, which may be larger than a message.
@@ -174,20 +141,6 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	s.done(&at, op, err, began)
 	at.traced(traced, err)
 	a.Envelope = at.envelope(op, r.GetKeyspace(), err, protocol.ToSpans(ctx, r.GetTrace()))
-}
-
-// tooLargeWrite returns the answer to a write whose own answer is too large, for example to a
-// transaction with many gets. It still says whether the write was applied.
-func tooLargeWrite(r *protocol.WriteAnswer, err error) *protocol.WriteAnswer {
-	if r.GetError() == nil {
-		r.Error = protocol.ToError(&store.Error{
-			Code: store.Unknown, Op: "write", Node: r.Proof.Node, Group: r.Group,
-			Msg: fmt.Sprintf("it was applied at revision %d, but what it read does not fit into an answer", r.Revision),
-			Try: "fewer gets in a transaction", Cause: err,
-		})
-	}
-	r.Value, r.Steps, r.Context, r.Spans = nil, nil, nil, nil
-	return r
 }
 
 // prepare adds the session's entry to a command, opens its context, and returns its dependencies in

@@ -35,7 +35,7 @@ func (l local) Read(ctx context.Context, r *kvpb.ReadRequest) (a *protocol.ReadA
 	}()
 	a = new(protocol.ReadAnswer)
 	l.kv.read(ctx, r, nil, a)
-	return fitRead(a)
+	return fit(a, asIs)
 }
 
 func (l local) Write(ctx context.Context, r *kvpb.WriteRequest) (a *protocol.WriteAnswer) {
@@ -47,7 +47,7 @@ func (l local) Write(ctx context.Context, r *kvpb.WriteRequest) (a *protocol.Wri
 	}()
 	a = new(protocol.WriteAnswer)
 	l.kv.write(ctx, r, a)
-	return fitWrite(a)
+	return fit(a, asIs)
 }
 
 // localContext is the context of a call, except that the caller is the node and not whoever has called

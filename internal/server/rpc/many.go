@@ -75,7 +75,7 @@ func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {
 	if m, ok := r.Message.(*readMessages); ok {
 		defer func() { *m = readMessages{}; reads.Put(m) }()
 		s.kv.read(protocol.FromTrace(r.Context, m.request.Trace), &m.request, r.Batch, &m.answer)
-		return sealRead(&m.answer)
+		return fit(&m.answer, asFrame)
 	}
 	if r.Frame.Kind != protocol.WriteAsked {
 		return s.Fail(r, nil)
@@ -86,16 +86,16 @@ func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {
 		return s.Fail(r, undecoded(err))
 	}
 	s.kv.write(protocol.FromTrace(r.Context, m.request.Trace), &m.request, &m.answer)
-	return sealWrite(&m.answer)
+	return fit(&m.answer, asFrame)
 }
 
 // Fail answers a request that this node does not know with an empty answer.
 func (s streamServer) Fail(r *multiplex.Incoming, err error) protocol.Sealed {
 	switch r.Frame.Kind {
 	case protocol.ReadAsked:
-		return sealRead(&protocol.ReadAnswer{Envelope: errorEnvelope(err)})
+		return fit(&protocol.ReadAnswer{Envelope: errorEnvelope(err)}, asFrame)
 	case protocol.WriteAsked:
-		return sealWrite(&protocol.WriteAnswer{Envelope: errorEnvelope(err)})
+		return fit(&protocol.WriteAnswer{Envelope: errorEnvelope(err)}, asFrame)
 	}
 	return protocol.SealNothing()
 }
@@ -106,29 +106,4 @@ func (s streamServer) Panicked(ctx context.Context, value any) error {
 
 func undecoded(err error) error {
 	return &store.Error{Code: store.Invalid, Msg: "the request cannot be read", Cause: err}
-}
-
-func sealRead(r *protocol.ReadAnswer) protocol.Sealed {
-	s, err := protocol.Seal(protocol.ReadAnswered, r)
-	if err != nil {
-		s, err = protocol.Seal(protocol.ReadAnswered, tooLargeRead(r, err))
-	}
-	return orEmpty(s, err)
-}
-
-func sealWrite(r *protocol.WriteAnswer) protocol.Sealed {
-	s, err := protocol.Seal(protocol.WriteAnswered, r)
-	if err != nil {
-		s, err = protocol.Seal(protocol.WriteAnswered, tooLargeWrite(r, err))
-	}
-	return orEmpty(s, err)
-}
-
-// orEmpty returns an empty answer in place of one that cannot be encoded: the outcome is unknown
-// to the caller.
-func orEmpty(s protocol.Sealed, err error) protocol.Sealed {
-	if err != nil {
-		return protocol.SealNothing()
-	}
-	return s
 }
