@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
 // If the majority of a group is lost for good, an operator can force the group to continue with the
@@ -36,27 +36,13 @@ type Held struct {
 	Superseded bool   // a forced group has told it that it was left behind
 }
 
-// Holds reports whether a node keeps, or has kept, a member of the cp group.
-func Holds(e *engine.Engine, group store.GroupID) (bool, error) {
-	kind, err := logKind(e, group)
-	return kind != "", err
-}
-
-// logKind returns the kind of log that the group has on this node, or "" if it has none.
-func logKind(e *engine.Engine, group store.GroupID) (string, error) {
-	b, _, err := e.Space(group, spaceState).Get([]byte(keyLogKind))
-	return string(b), err
-}
-
 // openStopped opens a stopped member without running it, with the kind of log that it has.
 func openStopped(cfg Config) (*Replica, error) {
-	kind, err := logKind(cfg.Engine, cfg.Group)
+	open, err := raftlog.Existing(cfg.Engine, cfg.Group)
 	if err != nil {
 		return nil, err
 	}
-	if cfg.OpenLog = EngineLog; kind == boltKind {
-		cfg.OpenLog = BoltLog
-	}
+	cfg.OpenLog = LogFactory(open)
 	return load(cfg)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
 // idle is the progress of a disk that finishes nothing.
@@ -207,7 +208,7 @@ func TestTermThatCannotBeWrittenEndsTheReplicaAndNotTheProcess(t *testing.T) {
 		key     []byte
 		up      bool
 		returns bool
-	}{{keyCurrentTerm, true, false}, {keyCurrentTerm, false, true}, {keyVoteTerm, true, true}} {
+	}{{raftlog.TermKey, true, false}, {raftlog.TermKey, false, true}, {keyVoteTerm, true, true}} {
 		r := &Replica{lifecycle: lifecycle{broken: make(chan error, 1), watchdog: &watchdog{progress: idle}}}
 		if c.up {
 			r.starting.Store(true)

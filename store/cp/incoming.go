@@ -21,7 +21,7 @@ func (t transport) dispatch(rpc raft.RPC) (raft.RPCResponse, bool) {
 	case *raft.AppendEntriesRequest:
 		if !isHeartbeat(args) {
 			return t.changeLog(func() (raft.RPCResponse, bool) {
-				trimAppend(args, t.r.snaps.newest.Load())
+				trimAppend(args, t.r.snaps.Newest())
 				return t.deliver(rpc)
 			})
 		}
@@ -143,7 +143,7 @@ func (t transport) rewind(sender *raft.InstallSnapshotRequest, from uint64, last
 // the state are behind the newest snapshot. The replica then ends, and restores it at its next start.
 func (t transport) installSnapshot(rpc raft.RPC, index uint64) (raft.RPCResponse, bool) {
 	resp, ok := t.deliver(rpc)
-	if resp.Error != nil && t.r.snaps.newest.Load() >= index {
+	if resp.Error != nil && t.r.snaps.Newest() >= index {
 		t.r.fail(fmt.Errorf("cp: install the snapshot at entry %d: %w", index, resp.Error))
 		return resp, false
 	}
@@ -160,7 +160,7 @@ func (r *Replica) hasEntry(index, term uint64) (bool, error) {
 		return false, fmt.Errorf("cp: raft log: %w", err)
 	case err == nil && entry.Term == term:
 		return true, nil
-	case index <= r.snaps.newest.Load(): // read after the log, which is cut after a snapshot is complete
+	case index <= r.snaps.Newest(): // read after the log, which is cut after a snapshot is complete
 		return true, nil
 	}
 	return false, r.checkRemoval(index, index)
@@ -174,7 +174,7 @@ func (r *Replica) checkRemoval(lo, hi uint64) error {
 	if v == nil || mutant.Name() != "" { // the checkers have to notice planted bugs by themselves
 		return nil
 	}
-	if lo, hi = max(lo, r.snaps.newest.Load()+1), min(hi, v.index); lo > hi {
+	if lo, hi = max(lo, r.snaps.Newest()+1), min(hi, v.index); lo > hi {
 		return nil
 	}
 	return r.corrupt(fmt.Sprintf("the leader replaces the log entries from %d on, and this replica has applied those up to %d: a member has lost acknowledged entries", lo, v.index), nil)

@@ -1,7 +1,6 @@
 package cp
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
 func TestAppendIsCutByBytesAndKeepsOneEntry(t *testing.T) {
@@ -49,7 +49,7 @@ func TestNoSnapshotIsTakenWhileTheLogIsReplayed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	snaps, err := openSnapshots(e, group)
+	snaps, err := raftlog.OpenSnapshots(e, group, func(*raft.SnapshotMeta) {}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,49 +77,6 @@ func TestNoSnapshotIsTakenWhileTheLogIsReplayed(t *testing.T) {
 	}
 }
 
-// spoiling is a file system whose files change what they were given to write, as vfs.File
-// allows.
-type spoiling struct{ vfs.FS }
-
-func (s spoiling) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	f, err := s.FS.Create(name, category)
-	return spoiled{f}, err
-}
-
-type spoiled struct{ vfs.File }
-
-func (s spoiled) Write(b []byte) (int, error) {
-	n, err := s.File.Write(bytes.Clone(b))
-	clear(b)
-	return n, err
-}
-
-// What a snapshot is written from may be the engine's own memory, where a change would be
-// a change of the state.
-func TestASnapshotLeavesWhatItIsMadeOfAlone(t *testing.T) {
-	e, err := engine.Open(engine.Config{Dir: "/data", FS: vfs.NewMem()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer e.Close()
-	snaps, err := openSnapshots(e, store.GroupID{Keyspace: 7})
-	if err != nil {
-		t.Fatal(err)
-	}
-	snaps.fs = spoiling{snaps.fs}
-	out, err := snaps.Create(1, 1, 1, raft.Configuration{}, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	value := bytes.Repeat([]byte("x"), 300<<10)
-	if _, err := out.Write(value); err != nil || bytes.Count(value, []byte("x")) != len(value) {
-		t.Errorf("the value was changed: %v", err)
-	}
-	if err := out.Close(); err != nil {
-		t.Error(err)
-	}
-}
-
 // A large snapshot takes long on purpose, and must not hold up the end of its replica.
 func TestSnapshotIsGivenUpWhenTheReplicaEnds(t *testing.T) {
 	e, err := engine.Open(engine.Config{Dir: "/data", FS: vfs.NewMem()})
@@ -132,7 +89,7 @@ func TestSnapshotIsGivenUpWhenTheReplicaEnds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	snaps, err := openSnapshots(e, group)
+	snaps, err := raftlog.OpenSnapshots(e, group, func(*raft.SnapshotMeta) {}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +114,7 @@ func TestSnapshotIsGivenUpWhenTheReplicaEnds(t *testing.T) {
 	if err := take(down); !errors.Is(err, errStopped) {
 		t.Errorf("it ended with %v", err)
 	}
-	if names, err := e.FS().List(snaps.dir); err != nil || len(names) != 0 {
+	if names, err := e.FS().List(snaps.Path("")); err != nil || len(names) != 0 {
 		t.Errorf("left: %v, %v", names, err)
 	}
 	if err := take(nil); err != nil {

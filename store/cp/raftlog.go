@@ -4,43 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"runtime"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
-
-// Log is where Raft keeps its entries, its term and its vote. Everything in it is
-// on disk before a call returns.
-type Log interface {
-	raft.LogStore
-	raft.StableStore
-}
-
-// LogFactory opens the log of one group; the closer is called after Raft stopped.
-type LogFactory func(e *engine.Engine, group store.GroupID) (Log, io.Closer, error)
-
-// asyncLog is a Log that can also store entries before it has persisted them.
-type asyncLog interface {
-	Log
-	// StoreLogsAsync stores entries so that they can be read, and returns before they are on disk.
-	StoreLogsAsync(logs []*raft.Log) error
-	// AwaitPersisted returns when the entries up to an index are on disk.
-	AwaitPersisted(index uint64) error
-	// Persisted returns the index up to which all entries are on disk.
-	Persisted() uint64
-}
-
-// SyncFirst is EngineLog, but a leader sends entries only when they are on its own disk, as with a
-// bolt log.
-func SyncFirst(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
-	log, closer, err := EngineLog(e, group)
-	return struct{ Log }{log}, closer, err
-}
 
 // raftLog is the log as Raft sees it. It ends the replica at the first write that fails or hangs.
 // Raft would only step down and try the same file again, but after a failed fsync the content of
@@ -61,12 +31,12 @@ func SyncFirst(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
 // stored the new term, which follows them in the same log on disk.
 type raftLog struct {
 	Log
-	async asyncLog // the same log, or nil if it persists entries before it returns
+	async raftlog.Async // the same log, or nil if it persists entries before it returns
 	r     *Replica
 }
 
 func newRaftLog(log Log, r *Replica) raftLog {
-	async, _ := log.(asyncLog)
+	async, _ := log.(raftlog.Async)
 	return raftLog{log, async, r}
 }
 
@@ -186,7 +156,7 @@ func (l raftLog) Set(key, val []byte) error {
 func (l raftLog) SetUint64(key []byte, v uint64) error {
 	defer l.r.watchdog.watch("a write of the term")()
 	err := l.checked(l.Log.SetUint64(key, v))
-	if err != nil && l.r.starting.Load() && bytes.Equal(key, keyCurrentTerm) {
+	if err != nil && l.r.starting.Load() && bytes.Equal(key, raftlog.TermKey) {
 		runtime.Goexit()
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
 // recover brings the state up to the entry before the log begins, if necessary from a snapshot.
@@ -61,7 +62,7 @@ func (r *Replica) openSnapshot(meta *raft.SnapshotMeta, needed bool) error {
 	if err := errors.Join(err, source.Close()); err != nil {
 		return err
 	}
-	r.snaps.noteCompleted(meta.Index)
+	r.snaps.NoteCompleted(meta.Index)
 	r.confs.snapshot(meta)
 	return nil
 }
@@ -73,7 +74,7 @@ func (r *Replica) openSnapshot(meta *raft.SnapshotMeta, needed bool) error {
 func (r *Replica) readLog() error {
 	first, err1 := r.log.FirstIndex()
 	last, err2 := r.log.LastIndex()
-	term, err3 := r.term()
+	term, err3 := raftlog.Term(r.log)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
@@ -88,15 +89,6 @@ func (r *Replica) readLog() error {
 		return r.corrupt(fmt.Sprintf("the log ends in term %d, and the term on disk is %d", reached, term), nil)
 	}
 	return nil
-}
-
-// term returns the term on disk, or 0 if there is none yet.
-func (r *Replica) term() (uint64, error) {
-	term, err := r.log.GetUint64(keyCurrentTerm)
-	if err != nil && err.Error() == errNotFound.Error() {
-		return 0, nil
-	}
-	return term, err
 }
 
 func (r *Replica) corrupt(msg string, cause error) *store.Error {

@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
 // lone is a replica of a group of one that is opened and not run.
@@ -66,7 +67,7 @@ func (l *lone) filled(n int) *Replica {
 		l.t.Fatal(err)
 	}
 	if err := errors.Join(
-		r.bootstrap(), r.log.SetUint64(keyCurrentTerm, 3), r.log.Set(keyVote, []byte("n1")), r.log.SetUint64(keyVoteTerm, 3),
+		r.bootstrap(), r.log.SetUint64(raftlog.TermKey, 3), r.log.Set(keyVote, []byte("n1")), r.log.SetUint64(keyVoteTerm, 3),
 	); err != nil {
 		l.t.Fatal(err)
 	}
@@ -89,7 +90,7 @@ func remembered(r *Replica) (string, error) {
 	var b bytes.Buffer
 	first, err1 := r.log.FirstIndex()
 	last, err2 := r.log.LastIndex()
-	term, err3 := r.log.GetUint64(keyCurrentTerm)
+	term, err3 := r.log.GetUint64(raftlog.TermKey)
 	vote, err4 := r.log.Get(keyVote)
 	at, err5 := r.log.GetUint64(keyVoteTerm)
 	fmt.Fprintln(&b, first, last, term, string(vote), at)
@@ -113,7 +114,7 @@ func memory(t *testing.T, fs vfs.FS) *engine.Engine {
 }
 
 func TestAnotherKindOfLogIsRefused(t *testing.T) {
-	kinds := map[string]LogFactory{engineKind: EngineLog, boltKind: BoltLog}
+	kinds := map[string]LogFactory{"engine": EngineLog, "boltdb": BoltLog}
 	for was, before := range kinds {
 		for is, now := range kinds {
 			e, err := engine.Open(engine.Config{Dir: t.TempDir()})
@@ -170,33 +171,9 @@ func TestBoltLogSuffersTheFaultsOfTheDisk(t *testing.T) {
 	}
 	trouble.Set(engine.Full)
 	defer trouble.Set("")
-	for _, err := range []error{r.log.Log.StoreLog(&raft.Log{Index: 3, Term: 3}), r.log.Log.SetUint64(keyCurrentTerm, 4)} {
+	for _, err := range []error{r.log.Log.StoreLog(&raft.Log{Index: 3, Term: 3}), r.log.Log.SetUint64(raftlog.TermKey, 4)} {
 		if !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("a write to a full disk returns %v", err)
-		}
-	}
-}
-
-func TestLogEntryHasItsOwnChecksum(t *testing.T) {
-	entry := &raft.Log{Index: 300, Term: 5, Type: raft.LogCommand, Data: []byte("data"), Extensions: []byte("ext"), AppendedAt: time.Unix(7, 8)}
-	b := encodeLog(entry)
-	var got raft.Log
-	if err := decodeLog(300, b, &got); err != nil || fmt.Sprint(got) != fmt.Sprint(*entry) {
-		t.Fatalf("%+v, %v", got, err)
-	}
-	if err := decodeLog(301, b, &got); !errors.Is(err, engine.ErrCorrupt) {
-		t.Errorf("read as entry 301: %v", err)
-	}
-	for i := range b {
-		for bit := range 8 {
-			bad := bytes.Clone(b)
-			bad[i] ^= 1 << bit
-			if err := decodeLog(300, bad, &got); !errors.Is(err, engine.ErrCorrupt) {
-				t.Errorf("bit %d of byte %d: %v", bit, i, err)
-			}
-		}
-		if err := decodeLog(300, b[:i], &got); !errors.Is(err, engine.ErrCorrupt) {
-			t.Errorf("cut to %d bytes: %v", i, err)
 		}
 	}
 }
@@ -380,7 +357,7 @@ func TestTermBelowTheLogsLastIsRefused(t *testing.T) {
 	l := newLone(t, memory(t, vfs.NewMem()), EngineLog)
 	r := l.filled(3)
 	defer l.close(r)
-	if err := r.log.SetUint64(keyCurrentTerm, 2); err != nil {
+	if err := r.log.SetUint64(raftlog.TermKey, 2); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.open(); !errors.Is(err, store.Corrupt) {
@@ -430,54 +407,6 @@ func TestLogThatEndsBeforeTheSnapshotIsEmptied(t *testing.T) {
 	}
 }
 
-func TestListOfSnapshotsReadsHeadsOnly(t *testing.T) {
-	e := memory(t, vfs.NewMem())
-	defer e.Close()
-	s, err := openSnapshots(e, store.GroupID{Keyspace: 7})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var failed, installed int
-	s.failed = func(error) { failed++ }
-	s.installed = func(*raft.SnapshotMeta) { installed++ }
-	out, err := s.Create(1, 5, 2, raft.Configuration{}, 1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	body := bytes.Repeat([]byte("content "), 1000)
-	if _, err := out.Write(bytes.Clone(body)); err != nil {
-		t.Fatal(err)
-	}
-	if err := out.Close(); err != nil || installed != 1 {
-		t.Fatalf("%v, told of %d", err, installed)
-	}
-	path := s.path(out.ID() + snapshotSuffix)
-	sound := content(t, e.FS(), path)
-	for at := range sound {
-		bad := bytes.Clone(sound)
-		bad[at] ^= 1
-		put(t, e.FS(), path, bad)
-		inHead := at < len(sound)-len(body)-4
-		metas, err := s.List()
-		if inHead != errors.Is(err, engine.ErrCorrupt) || !inHead && (len(metas) != 1 || metas[0].Size != int64(len(body))) {
-			t.Fatalf("byte %d of %d: list %v, %v", at, len(sound), metas, err)
-		}
-		failed = 0
-		if _, _, err := s.Open(out.ID()); !errors.Is(err, engine.ErrCorrupt) || failed != 1 {
-			t.Fatalf("byte %d of %d: open %v, told %d times", at, len(sound), err, failed)
-		}
-	}
-	put(t, e.FS(), path, sound)
-	_, source, err := s.Open(out.ID())
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := io.ReadAll(source)
-	if err := errors.Join(err, source.Close()); err != nil || !bytes.Equal(got, body) {
-		t.Errorf("%d bytes, %v", len(got), err)
-	}
-}
-
 // stride is how far apart the flipped bytes are; -short, as with the race detector in
 // CI, flips a tenth of them.
 func stride(n int) int {
@@ -487,22 +416,6 @@ func stride(n int) int {
 	return n
 }
 
-// A disk on which faults can be planted is as real as any.
-func TestRemovedGroupLeavesNoLogFile(t *testing.T) {
-	dir := t.TempDir()
-	e, err := engine.Open(engine.Config{Dir: dir, FS: engine.Volatile(dir)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer e.Close()
-	group := store.GroupID{Keyspace: 7}
-	if err := os.WriteFile(boltPath(e, group), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := Remove(e, group); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(boltPath(e, group)); !os.IsNotExist(err) {
-		t.Errorf("the file is still there: %v", err)
-	}
+func boltPath(e *engine.Engine, group store.GroupID) string {
+	return e.Path(fmt.Sprintf("raft-%d-%d.db", group.Keyspace, group.Shard))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
 // A snapshot is a stream of package backup: a SnapshotHeader, then the key and the value of every
@@ -37,14 +38,14 @@ type capture struct {
 func (c *capture) Persist(out raft.SnapshotSink) error {
 	// The machine does not see every entry up to the snapshot's index, such as a leader's no-op.
 	// These entries change nothing, so the state includes them.
-	if sink, ok := out.(*sink); ok {
-		if c.meta.AppliedIndex > sink.meta.Index {
+	if sink, ok := out.(*raftlog.Sink); ok {
+		if c.meta.AppliedIndex > sink.Meta().Index {
 			// After a start, Raft replays entries that the state already includes. If a snapshot
 			// had an index below its content, a follower would apply entries twice.
 			return errors.Join(errReplaying, out.Cancel())
 		}
-		c.meta.AppliedIndex, c.meta.AppliedTerm = sink.meta.Index, sink.meta.Term
-		c.meta.LeaseClockIndex = sink.meta.Index
+		c.meta.AppliedIndex, c.meta.AppliedTerm = sink.Meta().Index, sink.Meta().Term
+		c.meta.LeaseClockIndex = sink.Meta().Index
 	}
 	err := c.write(&paced{sink: out, down: c.down, began: time.Now()}, c.header(), func(kind byte) bool { return !mutant.M7 || kind != keySession && kind != keyAnswer })
 	if err == nil {
@@ -79,8 +80,8 @@ func (p *paced) Write(b []byte) (int, error) {
 	if p.written += n; err != nil || p.written < pace {
 		return n, err
 	}
-	if s, ok := p.sink.(*sink); ok {
-		err = s.sync()
+	if s, ok := p.sink.(*raftlog.Sink); ok {
+		err = s.Sync()
 	}
 	if err == nil {
 		err = p.rest(min(restShare*time.Since(p.began), mostRest))

@@ -37,6 +37,9 @@ const (
 	generations   = 'n' // the first byte of all rows with a generation
 )
 
+// spaceState is the kind of the engine.Space that holds the state.
+const spaceState = 's'
+
 // formatVersion is the version of state, log entries and snapshots in this release.
 const formatVersion = backup.Format
 

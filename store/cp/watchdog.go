@@ -181,7 +181,7 @@ func (r *Replica) checkDisk(ctx context.Context) {
 // measureDisk returns the longest of a few small synced writes beside the group's snapshots. Twenty
 // samples are too few to estimate the 99.9th percentile, but a disk with one slow sample is slow.
 func (r *Replica) measureDisk(ctx context.Context) time.Duration {
-	slowest, err := syncLatency(ctx, r.cfg.Engine.FS(), r.snaps.path("latency.part"))
+	slowest, err := syncLatency(ctx, r.cfg.Engine.FS(), r.snaps.Path("latency.part"))
 	if err != nil {
 		r.cfg.Events.Logger.Warn("the disk could not be measured", "group", r.cfg.Group.String(), "error", err)
 	}

@@ -1,4 +1,4 @@
-package cp
+package raftlog
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package cp
+package raftlog
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
 	"hash/crc32"
 	"io"
 	"slices"
@@ -20,23 +21,23 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// snapshots is a raft.SnapshotStore on the engine's file system, so that disk faults in tests
+// Snapshots is a raft.SnapshotStore on the engine's file system, so that disk faults in tests
 // affect snapshots, too. A file consists of a head, the content, and the CRC-32C of everything
 // before it. The head consists of a magic, the length of a JSON raft.SnapshotMeta, the JSON itself,
 // and the CRC-32C of these. A file is written under a temporary name, and renamed when it is
 // complete and on disk. List reads only the heads. Open verifies the whole file before Raft gets
 // its content.
-type snapshots struct {
+type Snapshots struct {
 	fs  vfs.FS
 	dir string
 
-	newest atomic.Uint64 // index of the newest completed snapshot; 0 if there is none
+	newest atomic.Uint64
 
-	installed func(*raft.SnapshotMeta) // called with each completed snapshot
-	failed    func(error)              // called if a snapshot is damaged
+	completed func(*raft.SnapshotMeta)
+	damaged   func(error)
 }
 
-var _ raft.SnapshotStore = (*snapshots)(nil)
+var _ raft.SnapshotStore = (*Snapshots)(nil)
 
 const (
 	snapshotMagic  = "dialkvS2"
@@ -47,20 +48,21 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// openSnapshots opens the snapshots of a group and removes unfinished files.
-func openSnapshots(e *engine.Engine, group store.GroupID) (*snapshots, error) {
+// OpenSnapshots opens the snapshots of a group and removes unfinished files. The store calls
+// completed with each snapshot that is completed, and damaged when it finds a damaged one.
+func OpenSnapshots(e *engine.Engine, group store.GroupID, completed func(*raft.SnapshotMeta), damaged func(error)) (*Snapshots, error) {
 	dir, err := e.Folder("snapshots", fileName(group))
 	if err != nil {
 		return nil, err
 	}
-	s := &snapshots{fs: e.FS(), dir: dir, installed: func(*raft.SnapshotMeta) {}, failed: func(error) {}}
+	s := &Snapshots{fs: e.FS(), dir: dir, completed: completed, damaged: damaged}
 	names, err := s.fs.List(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("cp: snapshots: %w", err)
 	}
 	for _, name := range names {
 		if !strings.HasSuffix(name, snapshotSuffix) {
-			if err := s.fs.Remove(s.path(name)); err != nil {
+			if err := s.fs.Remove(s.Path(name)); err != nil {
 				return nil, fmt.Errorf("cp: snapshots: %w", err)
 			}
 		}
@@ -71,10 +73,14 @@ func openSnapshots(e *engine.Engine, group store.GroupID) (*snapshots, error) {
 // fileName returns a group's ID in the form that file names contain.
 func fileName(group store.GroupID) string { return strings.ReplaceAll(group.String(), "/", "-") }
 
-func (s *snapshots) path(name string) string { return s.fs.PathJoin(s.dir, name) }
+// Newest returns the index of the newest completed snapshot, or 0 if there is none.
+func (s *Snapshots) Newest() uint64 { return s.newest.Load() }
+
+// Path returns the path of a file in the folder of the snapshots.
+func (s *Snapshots) Path(name string) string { return s.fs.PathJoin(s.dir, name) }
 
 // names returns the names of the completed snapshots, newest first. Names begin with the index.
-func (s *snapshots) names() ([]string, error) {
+func (s *Snapshots) names() ([]string, error) {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("cp: snapshots: %w", err)
@@ -86,7 +92,7 @@ func (s *snapshots) names() ([]string, error) {
 }
 
 // Create begins a snapshot. Raft closes or cancels the sink.
-func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	meta := raft.SnapshotMeta{
 		Version: version, ID: fmt.Sprintf("%020d-%020d", index, term),
 		Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex,
@@ -95,11 +101,11 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	if err != nil {
 		return nil, fmt.Errorf("cp: snapshot: %w", err)
 	}
-	file, err := s.fs.Create(s.path(meta.ID+".part"), vfs.WriteCategoryUnspecified)
+	file, err := s.fs.Create(s.Path(meta.ID+".part"), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return nil, fmt.Errorf("cp: snapshot: %w", err)
 	}
-	k := &sink{store: s, meta: meta, file: file, sum: crc32.New(castagnoli)}
+	k := &Sink{store: s, meta: meta, file: file, sum: crc32.New(castagnoli)}
 	head := append(binary.BigEndian.AppendUint32([]byte(snapshotMagic), uint32(len(b))), b...)
 	head = binary.BigEndian.AppendUint32(head, crc32.Checksum(head, castagnoli))
 	if _, err := k.Write(head); err != nil {
@@ -108,21 +114,23 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	return k, nil
 }
 
-// sink writes one snapshot.
-type sink struct {
-	store *snapshots
+// Sink writes one snapshot.
+type Sink struct {
+	store *Snapshots
 	meta  raft.SnapshotMeta
 	file  vfs.File
-	sum   interface {
-		io.Writer
-		Sum32() uint32
-	}
-	done bool
+	sum   hash.Hash32
+	done  bool
 }
 
-func (k *sink) ID() string { return k.meta.ID }
+// Meta describes the snapshot.
+func (k *Sink) Meta() *raft.SnapshotMeta { return &k.meta }
 
-func (k *sink) Write(b []byte) (int, error) {
+// ID returns the name under which the snapshot can be opened.
+func (k *Sink) ID() string { return k.meta.ID }
+
+// Write appends b to the content.
+func (k *Sink) Write(b []byte) (int, error) {
 	// The checksum includes b even if the write fails, because the snapshot is then dropped.
 	_, _ = k.sum.Write(b)
 	// A vfs.File may change the bytes that it writes, and these may belong to the engine.
@@ -133,9 +141,9 @@ func (k *sink) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// sync makes the data written so far durable. It need not do so for the file's metadata, such as
+// Sync makes the data written so far durable. It need not do so for the file's metadata, such as
 // its length: Close does.
-func (k *sink) sync() error {
+func (k *Sink) Sync() error {
 	if err := k.file.SyncData(); err != nil {
 		return fmt.Errorf("cp: snapshot: %w", err)
 	}
@@ -144,7 +152,7 @@ func (k *sink) sync() error {
 
 // Close completes the snapshot: it writes the checksum, syncs the file, renames it and syncs the
 // folder. Then it removes old snapshots.
-func (k *sink) Close() error {
+func (k *Sink) Close() error {
 	if k.done {
 		return nil
 	}
@@ -156,21 +164,21 @@ func (k *sink) Close() error {
 	if err = errors.Join(err, k.file.Close()); err != nil {
 		return fmt.Errorf("cp: snapshot: %w", err)
 	}
-	part := k.store.path(k.meta.ID + ".part")
-	if err := k.store.fs.Rename(part, k.store.path(k.meta.ID+snapshotSuffix)); err != nil {
+	part := k.store.Path(k.meta.ID + ".part")
+	if err := k.store.fs.Rename(part, k.store.Path(k.meta.ID+snapshotSuffix)); err != nil {
 		return fmt.Errorf("cp: snapshot: %w", err)
 	}
 	if err := k.store.syncDir(); err != nil {
 		return err
 	}
-	k.store.noteCompleted(k.meta.Index)
-	k.store.installed(&k.meta)
+	k.store.NoteCompleted(k.meta.Index)
+	k.store.completed(&k.meta)
 	return k.store.reap()
 }
 
-// noteCompleted raises newest to index. A snapshot of the replica's own state may be completed after
+// NoteCompleted raises Newest to index. A snapshot of the replica's own state may be completed after
 // a newer one of its leader.
-func (s *snapshots) noteCompleted(index uint64) {
+func (s *Snapshots) NoteCompleted(index uint64) {
 	for {
 		if old := s.newest.Load(); index <= old || s.newest.CompareAndSwap(old, index) {
 			return
@@ -179,15 +187,15 @@ func (s *snapshots) noteCompleted(index uint64) {
 }
 
 // Cancel drops the snapshot.
-func (k *sink) Cancel() error {
+func (k *Sink) Cancel() error {
 	if k.done {
 		return nil
 	}
 	k.done = true
-	return errors.Join(k.file.Close(), k.store.fs.Remove(k.store.path(k.meta.ID+".part")))
+	return errors.Join(k.file.Close(), k.store.fs.Remove(k.store.Path(k.meta.ID+".part")))
 }
 
-func (s *snapshots) syncDir() error {
+func (s *Snapshots) syncDir() error {
 	dir, err := s.fs.OpenDir(s.dir)
 	if err != nil {
 		return fmt.Errorf("cp: snapshots: %w", err)
@@ -196,19 +204,19 @@ func (s *snapshots) syncDir() error {
 }
 
 // reap removes all but the newest keptSnapshots snapshots.
-func (s *snapshots) reap() error {
+func (s *Snapshots) reap() error {
 	names, err := s.names()
 	if err != nil || len(names) <= keptSnapshots || mutant.InstallLateSnapshot {
 		return err
 	}
 	for _, name := range names[keptSnapshots:] {
-		err = errors.Join(err, s.fs.Remove(s.path(name)))
+		err = errors.Join(err, s.fs.Remove(s.Path(name)))
 	}
 	return err
 }
 
 // List returns the metadata of all snapshots, newest first.
-func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
+func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	names, err := s.names()
 	if err != nil {
 		return nil, err
@@ -224,8 +232,8 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return metas, nil
 }
 
-func (s *snapshots) stat(name string) (meta *raft.SnapshotMeta, err error) {
-	file, err := s.fs.Open(s.path(name))
+func (s *Snapshots) stat(name string) (meta *raft.SnapshotMeta, err error) {
+	file, err := s.fs.Open(s.Path(name))
 	if err != nil {
 		return nil, fmt.Errorf("cp: snapshot: %w", err)
 	}
@@ -238,9 +246,9 @@ func (s *snapshots) stat(name string) (meta *raft.SnapshotMeta, err error) {
 }
 
 // Open verifies a whole snapshot and returns its content.
-func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	name := id + snapshotSuffix
-	file, err := s.fs.Open(s.path(name))
+	file, err := s.fs.Open(s.Path(name))
 	if err != nil {
 		return nil, nil, fmt.Errorf("cp: snapshot: %w", err)
 	}
@@ -254,13 +262,13 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return h.meta, section{io.NewSectionReader(file, h.begin, h.meta.Size), file}, nil
 }
 
-// bad returns err with the name of the snapshot. If the snapshot is damaged, it also ends the
-// replica: the log before the snapshot was removed, so the replica could not bring a late member up
+// bad returns err with the name of the snapshot. If the snapshot is damaged, it also reports
+// that: the log before the snapshot was removed, so the replica could not bring a late member up
 // to date.
-func (s *snapshots) bad(name string, err error) error {
+func (s *Snapshots) bad(name string, err error) error {
 	err = fmt.Errorf("cp: snapshot %s: %w", name, err)
 	if errors.Is(err, engine.ErrCorrupt) {
-		s.failed(err)
+		s.damaged(err)
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package cp
+package raftlog
 
 import (
 	"bytes"
@@ -21,7 +21,7 @@ func TestLogReadsWhatWasWrittenLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer e.Close()
-	log, _, err := EngineLog(e, store.GroupID{Keyspace: 1})
+	log, _, err := OpenEngine(e, store.GroupID{Keyspace: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

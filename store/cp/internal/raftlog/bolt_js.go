@@ -1,4 +1,4 @@
-package cp
+package raftlog
 
 import (
 	"io"
@@ -7,7 +7,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// BoltLog returns Unsupported, because a browser cannot map files into memory.
-func BoltLog(*engine.Engine, store.GroupID) (Log, io.Closer, error) {
+// OpenBolt returns Unsupported, because a browser cannot map files into memory.
+func OpenBolt(*engine.Engine, store.GroupID) (Log, io.Closer, error) {
 	return nil, nil, &store.Error{Code: store.Unsupported, Msg: "a browser has no bbolt files", Try: "the log in the engine"}
 }

@@ -1,6 +1,6 @@
 //go:build !js
 
-package cp
+package raftlog
 
 import (
 	"bytes"

@@ -1,6 +1,6 @@
 //go:build !js
 
-package cp
+package raftlog
 
 import (
 	"bytes"
@@ -25,10 +25,10 @@ import (
 // boltLock is how long opening a file waits for another process that has locked it.
 const boltLock = time.Second
 
-// BoltLog opens the Raft log of a group in a bbolt file of its own, outside the engine's database.
+// OpenBolt opens the Raft log of a group in a bbolt file of its own, outside the engine's database.
 // The file is always on the real disk, even if the engine uses another file system, because bbolt
 // maps it into memory.
-func BoltLog(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
+func OpenBolt(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
 	if err := claimLog(e, group, boltKind); err != nil {
 		return nil, nil, err
 	}
@@ -119,16 +119,7 @@ func (l boltLog) SetUint64(key []byte, val uint64) error {
 	return l.Set(key, binary.BigEndian.AppendUint64(nil, val))
 }
 
-func (l boltLog) GetUint64(key []byte) (uint64, error) {
-	b, err := l.Get(key)
-	if err != nil {
-		return 0, err
-	}
-	if len(b) != 8 {
-		return 0, fmt.Errorf("%w: %s has %d bytes, not 8", engine.ErrCorrupt, key, len(b))
-	}
-	return binary.BigEndian.Uint64(b), nil
-}
+func (l boltLog) GetUint64(key []byte) (uint64, error) { return getUint64(l, key) }
 
 // checkBolt returns an error if the file is damaged, or shorter than its header requires. A missing
 // or empty file is valid.
