@@ -4,7 +4,7 @@
 //
 //	go run .                      # every operation with 64 clients, about 5 minutes
 //	go run . -ops put -clients 1  # one row
-//	go run . -full -markdown      # the table of docs/reference.md
+//	go run . -full -markdown      # the table of docs/speed.md
 //	go run . -ops tls-put,tls-strong,tls-stale  # the cost of TLS and of users
 //
 // Machines differ and are noisy. The ratios say more than the figures, and so does the
@@ -103,7 +103,7 @@ func run(ctx context.Context, o options) (err error) {
 	return errors.Join(err, o.print(done, s.versions()))
 }
 
-// full are the rows of docs/reference.md. Those that write most come last, because
+// full are the rows of docs/speed.md. Those that write most come last, because
 // the data stays.
 func full() []row {
 	const few, many = 10_000, 1_000_000
@@ -133,7 +133,7 @@ func parse(args []string) (options, error) {
 	clients := f.String("clients", "64", "`numbers` of clients, a row for each; a client sends one request at a time")
 	values := f.String("value", "256", "`sizes` of the values, a row for each, for example 256,16KiB")
 	keys := f.Int("keys", 10_000, "how many keys are written before and used by the load")
-	all := f.Bool("full", false, "run the rows of docs/reference.md, about 20 minutes, in place of -ops, -clients, -value and -keys")
+	all := f.Bool("full", false, "run the rows of docs/speed.md, about 20 minutes, in place of -ops, -clients, -value and -keys")
 	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
 	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
 	f.BoolVar(&o.json, "json", false, "print JSON, and the table on stderr")

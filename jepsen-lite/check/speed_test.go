@@ -10,7 +10,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// What docs/reference.md says is measured by these:
+// What docs/speed.md says is measured by these:
 //
 //	go test ./jepsen-lite/check -run - -bench Speed -benchtime 1x
 

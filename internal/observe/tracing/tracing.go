@@ -24,7 +24,7 @@ import (
 // Scope is the instrumentation scope of all spans.
 const Scope = "github.com/dialkv/dialkv"
 
-// Attributes. docs/reference.md has a row for each.
+// Attributes. docs/traces.md has a row for each.
 const (
 	Keyspace = attribute.Key("kv.keyspace")
 	Group    = attribute.Key("kv.group")

@@ -112,7 +112,7 @@ func TestAnEchoHasALimit(t *testing.T) {
 
 // Who looks at a trace finds every attribute on the page, and no other.
 func TestThePageOfTracesHasEveryAttribute(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "reference.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "traces.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestThePageOfTracesHasEveryAttribute(t *testing.T) {
 	keys := regexp.MustCompile(`attribute\.Key\("([^"]+)"\)`).FindAllStringSubmatch(string(source), -1)
 	for _, key := range keys {
 		if !strings.Contains(table, "\n| `"+key[1]+"` | ") {
-			t.Errorf("docs/reference.md has no row for %s", key[1])
+			t.Errorf("docs/traces.md has no row for %s", key[1])
 		}
 	}
 	if rows := strings.Count(table, "\n| `"); rows != len(keys) || rows == 0 {

@@ -14,7 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 )
 
-// rowOf returns the line of docs/reference.md for a metric.
+// rowOf returns the line of docs/metrics.md for a metric.
 func rowOf(m telemetry.Metric) string {
 	unit, labels := "", ""
 	for _, suffix := range []string{"seconds", "bytes"} {
@@ -29,14 +29,14 @@ func rowOf(m telemetry.Metric) string {
 }
 
 func TestThePageOfMetricsIsComplete(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "reference.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "metrics.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(string(page), "\n")
 	for _, m := range telemetry.Defined() {
 		if !slices.Contains(lines, rowOf(m)) {
-			t.Errorf("docs/reference.md has no line\n%s", rowOf(m))
+			t.Errorf("docs/metrics.md has no line\n%s", rowOf(m))
 		}
 	}
 	if rows := strings.Count(string(page), "\n| `kv_node_"); rows != len(telemetry.Defined()) {

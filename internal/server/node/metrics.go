@@ -21,7 +21,7 @@ import (
 //     cp.Figures, or of the type metrics if a hook reports it to the node. What the node has now, such
 //     as the number of its groups, needs no counter.
 //  2. Add the row.
-//  3. Add the line that TestThePageOfMetricsIsComplete then asks for to docs/reference.md.
+//  3. Add the line that TestThePageOfMetricsIsComplete then asks for to docs/metrics.md.
 
 // nodeMetrics are the metrics of the node itself.
 var nodeMetrics = []telemetry.Row[*scrape]{
