@@ -7,6 +7,7 @@ run:
 linters:
   default: none
   enable:
+    - depguard
     - errcheck
     - errorlint
     - govet
@@ -15,6 +16,74 @@ linters:
     - staticcheck
     - unused
   settings:
+    depguard: # the arrows of ARCHITECTURE.md; internal/testing/tidy checks indirect dependencies
+      rules:
+        # Libraries that stay behind one package.
+        raft:
+          files: ["!$test", "!${config-path}/store/cp/internal/raft*/**", "!${config-path}/store/cp/aliases.go"]
+          deny:
+            - {pkg: github.com/hashicorp/raft, desc: "use package raftgroup"}
+        pebble:
+          files: ["!$test", "!${config-path}/internal/engine/**"]
+          list-mode: lax
+          allow: [github.com/cockroachdb/pebble/v2/vfs]
+          deny:
+            - {pkg: github.com/cockroachdb/pebble, desc: "use package engine"}
+        memberlist:
+          files: ["!$test", "!${config-path}/membership/**"]
+          deny:
+            - {pkg: github.com/hashicorp/memberlist, desc: "use package membership"}
+        # Parts, from the bottom up. Each rule lists the folders that may import the part.
+        replicas:
+          files: ["!$test", "!${config-path}/{store/ap,store/cp,internal/server/node}/**"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/store/ap, desc: "only a node hosts replicas; others use the interfaces of package store"}
+            - {pkg: github.com/dialkv/dialkv/store/cp, desc: "only a node hosts replicas; others use the interfaces of package store"}
+        engine:
+          files: ["!$test", "!${config-path}/{store/ap,store/cp,internal/server/node,internal/ops,jepsen-lite/lab,jepsen-lite/nemesis}/**"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/internal/engine, desc: "only replicas and the code that starts nodes touch the disk"}
+        client:
+          files: ["!$test", "!${config-path}/{client,internal/frontend,internal/server/node,internal/ops,internal/teaching,jepsen-lite,cmd,examples,bench}/**"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/client, desc: "the client is above the replicas and the protocol"}
+        frontend:
+          files: ["!$test", "!${config-path}/{internal/frontend,internal/server/node,internal/server/nodeflags,internal/ops/localcluster,internal/teaching,cmd}/**"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/internal/frontend, desc: "frontends are above the client"}
+        server:
+          files: ["!$test", "!${config-path}/{internal/server,internal/ops/localcluster,jepsen-lite/lab,jepsen-lite/bugs,cmd}/**"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/internal/server, desc: "only the code that starts nodes may; others use the client"}
+        localcluster:
+          files: ["!$test", "!${config-path}/{client/clienttest,internal/teaching,jepsen-lite,cmd}/**"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/internal/ops/localcluster, desc: "it starts whole clusters"}
+        harness:
+          files: ["!$test", "!${config-path}/{jepsen-lite,internal/frontend/webui,internal/teaching,cmd/kvctl}/**"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/jepsen-lite, desc: "the harness tests the store, and is no part of it"}
+        teaching:
+          files: ["!$test", "!${config-path}/{internal/teaching,jepsen-lite/lab,cmd/kvctl}/**"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/internal/teaching, desc: "lessons are above the harness"}
+        # Parts that may import less than their place allows.
+        leaves:
+          files: ["${config-path}/{internal/sys,internal/text}/**", "${config-path}/store/*.go", "!$test"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/, desc: "this package imports nothing of dialkv"}
+        checkers:
+          list-mode: lax
+          files: ["${config-path}/jepsen-lite/{check,history,isolation,jepsen,internal}/**", "!$test"]
+          allow: [github.com/dialkv/dialkv/jepsen-lite, github.com/dialkv/dialkv/store$, github.com/dialkv/dialkv/internal/testing/mutant]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/, desc: "a checker shares no code with the store that it judges"}
+        add-ons:
+          list-mode: lax
+          files: ["${config-path}/{client/clientprom,client/session*,examples}/**", "!$test"]
+          allow: [github.com/dialkv/dialkv/internal/protocol$, github.com/dialkv/dialkv/internal/sys]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/internal, desc: "use only the API that applications have"}
     errcheck:
       exclude-functions: # nobody to tell
         - fmt.Fprint

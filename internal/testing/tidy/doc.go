@@ -1,3 +1,3 @@
-// Package tidy has tests for rules of the source tree: which packages may import which, and a few
+// Package tidy has tests for rules of the source tree: which libraries a package must not depend on, and a few
 // rules that a reviewer would otherwise have to repeat.
 package tidy
