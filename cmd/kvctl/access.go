@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -44,6 +45,14 @@ func (d *access) flags(cmd *cobra.Command, timeout time.Duration, meaning string
 // explainFlag adds --explain to a command that gets a single answer, and so a single proof.
 func (d *access) explainFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&d.explain, "explain", false, "print which node answered, at which level, and how old the value may be")
+}
+
+// printProof explains which replica answered, if --explain was given. JSON output has the proof
+// already.
+func (d *access) printProof(proof replies.Proof) {
+	if d.explain && d.app.output != "json" {
+		fmt.Fprintln(d.app.err, explain(proof))
+	}
 }
 
 // enter opens a client and calls do with the keyspace. do must call settle before it prints an

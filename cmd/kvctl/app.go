@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -42,9 +41,17 @@ type app struct {
 	began bool    // the arguments and global flags are valid, and the command runs
 }
 
+// exitStatus is an error that only sets the exit status of kvctl. The details were printed before,
+// so it matches errReported.
+type exitStatus int
+
+func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
+
+func (exitStatus) Is(err error) bool { return err == errReported }
+
 // errFailed is returned for a verdict other than pass, a hypothesis that did not hold, and an
-// unhealthy cluster. The details were printed before.
-var errFailed = errors.New("a hypothesis did not hold")
+// unhealthy cluster.
+const errFailed = exitStatus(7)
 
 // execute runs one command line and returns the exit status.
 func (a *app) execute(ctx context.Context, args []string) int {
@@ -57,9 +64,6 @@ func (a *app) execute(ctx context.Context, args []string) int {
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	err := root.ExecuteContext(ctx)
-	if errors.Is(err, errFailed) {
-		return 7
-	}
 	if err != nil && !a.began {
 		err = a.usageError(root, args, err)
 	}
@@ -73,11 +77,8 @@ func (a *app) execute(ctx context.Context, args []string) int {
 var errReported = errors.New("reported")
 
 func exitCode(err error) int {
-	if errors.Is(err, errAbsent) {
-		return 3
-	}
-	if status, ran := exitStatus(err); ran {
-		return status
+	if status := exitStatus(0); errors.As(err, &status) {
+		return int(status)
 	}
 	return nodeflags.ExitCode(err)
 }
@@ -261,9 +262,8 @@ func (a *app) registry() (*localcluster.Registry, error) {
 // clusterName returns the name of the selected cluster: the first that is set of own (the --name of
 // a command), --cluster, KV_CLUSTER and the current cluster. If none is set, it returns Invalid.
 func (a *app) clusterName(r *localcluster.Registry, own string) (string, error) {
-	names := []string{own, a.cluster, a.getenv("KV_CLUSTER"), r.Current()}
-	if i := slices.IndexFunc(names, func(n string) bool { return n != "" }); i >= 0 {
-		return names[i], nil
+	if name := cmp.Or(own, a.cluster, a.getenv("KV_CLUSTER"), r.Current()); name != "" {
+		return name, nil
 	}
 	return "", &store.Error{Code: store.Invalid, Msg: "no cluster is selected", Try: "kvctl cluster start, or --cluster NAME"}
 }

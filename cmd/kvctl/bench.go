@@ -15,6 +15,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/kvbench"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -103,7 +104,7 @@ func (a *app) bench(ctx context.Context, c localcluster.Cluster, b kvbench.Confi
 		if err := kvbench.WritePage(&out, b, result.Runs); err != nil {
 			return fmt.Errorf("bench page: %w", err)
 		}
-		if err := replaceFile(page, out.Bytes()); err != nil {
+		if err := atomicfile.WriteFile(page, out.Bytes(), 0o600); err != nil {
 			return unwritten(err)
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,11 +64,7 @@ func (a *app) start(ctx context.Context, name string, cfg localcluster.StartConf
 	if err != nil {
 		return err
 	}
-	for _, candidate := range []string{name, a.cluster, a.getenv("KV_CLUSTER"), r.Current(), "dev"} {
-		if cfg.Name == "" {
-			cfg.Name = candidate
-		}
-	}
+	cfg.Name = cmp.Or(name, a.cluster, a.getenv("KV_CLUSTER"), r.Current(), "dev")
 	cfg.Command, cfg.Certs = nodeCommandLine(), a.certs
 	cfg.Progress = func(node string) { a.progress("%s is ready", node) }
 	began := time.Now()
@@ -127,17 +124,23 @@ func (a *app) statusCommand(use string) *cobra.Command {
 	}
 }
 
+// entry opens the cluster of processes that the command selects, and reads its entry in the registry.
+func (a *app) entry(cmd *cobra.Command) (*localcluster.Procs, localcluster.Entry, error) {
+	p, err := a.procs(named(cmd))
+	if err != nil {
+		return nil, localcluster.Entry{}, err
+	}
+	e, err := p.Entry()
+	return p, e, err
+}
+
 func (a *app) seedsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "seeds", Short: "print the addresses of the nodes, for applications and --seeds", Args: takes(0, 0),
 		Example: `  kvctl cluster seeds
   go run ./examples/shop --seeds "$(kvctl cluster seeds)"`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, err := a.procs(named(cmd))
-			if err != nil {
-				return err
-			}
-			e, err := p.Entry()
+			_, e, err := a.entry(cmd)
 			if err != nil {
 				return err
 			}
@@ -156,11 +159,7 @@ func (a *app) certsCommand() *cobra.Command {
 		Example: `  kvctl cluster certs
   kvctl get orders/42 --seeds "$(kvctl cluster seeds)" --certs "$(kvctl cluster certs)"`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, err := a.procs(named(cmd))
-			if err != nil {
-				return err
-			}
-			e, err := p.Entry()
+			_, e, err := a.entry(cmd)
 			if err != nil {
 				return err
 			}
@@ -303,11 +302,7 @@ func (a *app) destroyCommand() *cobra.Command {
 		Example: `  kvctl cluster destroy
   kvctl cluster destroy --name test --yes`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, err := a.procs(named(cmd))
-			if err != nil {
-				return err
-			}
-			e, err := p.Entry()
+			p, e, err := a.entry(cmd)
 			if err != nil {
 				return err
 			}

@@ -177,20 +177,10 @@ func (c *conflicts) show(line conflictLine) {
 }
 
 func (c *conflicts) end(end *conflictsEnd, err error) error {
-	a := c.app
 	end.Outcome, end.Error = outcomeOf(err), describe(err)
-	switch {
-	case a.output == "json":
-		a.json(end)
-	case err != nil:
-		a.report(err)
-	default:
-		a.progress("(%s in %s)", format.Count(end.Count, "conflict"), format.Count(end.Keys, "key"))
-	}
-	if err != nil {
-		return errors.Join(errReported, err)
-	}
-	return nil
+	return c.app.finish(end, err, func() {
+		c.app.progress("(%s in %s)", format.Count(end.Count, "conflict"), format.Count(end.Keys, "key"))
+	})
 }
 
 func (a *app) resolveCommand() *cobra.Command {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -14,8 +13,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// errAbsent is returned by a get of an absent key. The exit status is then 3.
-var errAbsent = fmt.Errorf("%w: the key is absent", errReported)
+// errAbsent is returned by a get of an absent key.
+const errAbsent = exitStatus(3)
 
 // operation is a read or a write of a key, as the command line describes it.
 type operation struct {
@@ -189,32 +188,11 @@ func (o *operation) call(ctx context.Context, do func(*client.Keyspace, []client
 		}
 		o.settle()
 		r.Trace = traceOf(o.echo)
-		return o.print(r, err, func() { table(r) })
-	})
-}
-
-// print prints the reply or, if err is not nil, the error. It returns err, marked as reported.
-func (d *access) print(r *reply, err error, table func()) error {
-	a := d.app
-	switch {
-	case a.output == "json":
-		if err != nil {
-			r.fail(err)
+		err = o.app.finish(r, err, func() { table(r) })
+		o.printProof(r.Proof)
+		if r.Trace != nil && o.app.output != "json" {
+			r.Trace.print(o.app.err)
 		}
-		a.json(r)
-	case err != nil:
-		a.report(err)
-	default:
-		table()
-	}
-	if d.explain && a.output != "json" {
-		fmt.Fprintln(a.err, explain(r.Proof))
-	}
-	if r.Trace != nil && a.output != "json" {
-		r.Trace.print(a.err)
-	}
-	if err != nil {
-		return errors.Join(errReported, err)
-	}
-	return nil
+		return err
+	})
 }

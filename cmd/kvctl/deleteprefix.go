@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -100,12 +100,7 @@ func (d *prefixDelete) deleteAll(ctx context.Context, k *client.Keyspace, opts [
 
 // report prints from time to time how many keys are left, until ctx ends.
 func (d *prefixDelete) report(ctx context.Context, k *client.Keyspace) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(progressEvery):
-		}
+	for sleep.For(ctx, progressEvery) == nil {
 		if left, err := k.Count(ctx, store.Query{Prefix: d.prefix}, client.At(client.Eventual)); err == nil {
 			d.app.progress("(%d of %d keys deleted)", d.total-min(left, d.total), d.total)
 		}
@@ -127,21 +122,12 @@ func (d *prefixDelete) withProgress(ctx context.Context, err error) error {
 }
 
 func (d *prefixDelete) print(err error) error {
-	a, r := d.app, &d.reply
+	r := &d.reply
 	r.Outcome, r.Error = outcomeOf(err), describe(err)
-	switch {
-	case a.output == "json":
-		a.json(r)
-	case err != nil:
-		a.report(err)
-	default:
-		fmt.Fprintf(a.out, "ok, %s deleted\n", format.Count(r.Count, "key"))
+	return d.app.finish(r, err, func() {
+		fmt.Fprintf(d.app.out, "ok, %s deleted\n", format.Count(r.Count, "key"))
 		if r.Changed > 0 {
-			a.progress("(%s changed during the delete, and not deleted)", format.Count(r.Changed, "key"))
+			d.app.progress("(%s changed during the delete, and not deleted)", format.Count(r.Changed, "key"))
 		}
-	}
-	if err != nil {
-		return errors.Join(errReported, err)
-	}
-	return nil
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -59,5 +60,5 @@ func writeThrough(path string, b []byte) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return os.WriteFile(path, b, 0o600)
 	}
-	return replaceFile(path, b)
+	return atomicfile.WriteFile(path, b, 0o600)
 }

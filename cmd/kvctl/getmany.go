@@ -109,7 +109,5 @@ func (o *operation) showOne(g client.Got) {
 	default:
 		fmt.Fprintf(a.out, "%s\t%s\n", key, columns(g.Values, g.Fields))
 	}
-	if r := readReply(g.Item, g.Err); o.explain {
-		fmt.Fprintln(a.err, explain(r.Proof))
-	}
+	o.printProof(readReply(g.Item, g.Err).Proof)
 }

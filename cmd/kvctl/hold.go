@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -49,18 +50,6 @@ type heldReply struct {
 	Name     string        `json:"name"`
 	Fence    string        `json:"fence"`    // for --fence
 	Revision uint64        `json:"revision"` // of the fence; it grows from holder to holder
-}
-
-// ended is the exit status of a command that kvctl has run, as an error.
-type ended int
-
-func (e ended) Error() string { return fmt.Sprintf("the command ended with status %d", int(e)) }
-
-// exitStatus returns the exit status of the command that kvctl has run, if err contains one.
-func exitStatus(err error) (int, bool) {
-	var e ended
-	ok := errors.As(err, &e)
-	return int(e), ok
 }
 
 // errLost is returned when a lock or a leadership may no longer be held. It has no store.Code,
@@ -245,12 +234,7 @@ func (h *holder) findLease(ctx context.Context, got holding) (*client.Lease, err
 // keepAlive renews the lease until ctx or the lease ends, and sends each renewal to the work.
 func keepAlive(ctx context.Context, lease *client.Lease, w *heldWork) {
 	wait := lease.TTL() / 4
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		}
+	for sleep.For(ctx, wait) == nil {
 		left := lease.Remaining()
 		if left == 0 {
 			return
@@ -267,12 +251,10 @@ func keepAlive(ctx context.Context, lease *client.Lease, w *heldWork) {
 // leave them on purpose, for example a server, but not if Ctrl-C has ended it. kvctl gets the same
 // signal, perhaps a moment after the command, so leftBehind waits for it briefly.
 func leftBehind(ctx context.Context) workOrder {
-	select {
-	case <-ctx.Done():
+	if sleep.For(ctx, 100*time.Millisecond) != nil {
 		return workOrder{Stop: true}
-	case <-time.After(100 * time.Millisecond):
-		return workOrder{Leave: true}
 	}
+	return workOrder{Leave: true}
 }
 
 func (h *holder) notRun(err error) error {
@@ -284,5 +266,5 @@ func status(code int) error {
 	if code == 0 {
 		return nil
 	}
-	return errors.Join(errReported, ended(code))
+	return exitStatus(code)
 }

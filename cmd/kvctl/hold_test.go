@@ -127,7 +127,7 @@ func TestReleaseReportsLostLock(t *testing.T) {
 	h := &holder{access: access{app: a}, what: "lock", name: "deploy"}
 	for released, want := range map[error]int{nil: 9, store.NotFound: 1, store.Unavailable: 9} {
 		got := holding{release: func(context.Context) error { return released }}
-		if err := h.release(t.Context(), got, errors.Join(errReported, ended(9))); exitCode(err) != want || errors.Is(err, errReported) == (want == 1) {
+		if err := h.release(t.Context(), got, exitStatus(9)); exitCode(err) != want || errors.Is(err, errReported) == (want == 1) {
 			t.Errorf("%v: status %d, %v", released, exitCode(err), err)
 		}
 	}

@@ -23,7 +23,7 @@ func (a *app) labCommand() *cobra.Command {
 		a.labListCommand(), a.labShowCommand(), a.labRunCommand("run", "run an experiment and report which assertions held", false),
 		a.labRunCommand("step", "run an experiment and wait for Enter before each scene", true),
 		a.labNewCommand(), a.labVerifyCommand(), a.labSchemaCommand())
-	cmd.AddCommand(a.challengeCommands()...)
+	cmd.AddCommand(a.labGradeCommand())
 	return cmd
 }
 

@@ -18,9 +18,6 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// challengeCommands returns the commands of kvctl lab for challenges.
-func (a *app) challengeCommands() []*cobra.Command { return []*cobra.Command{a.labGradeCommand()} }
-
 func (a *app) labGradeCommand() *cobra.Command {
 	var csv string
 	var files []string

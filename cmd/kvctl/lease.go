@@ -210,21 +210,10 @@ func (l *leases) show(n int, item client.LeaseItem) {
 }
 
 func (l *leases) end(n int, err error) error {
-	a := l.app
-	switch {
-	case a.output == "json":
-		a.json(struct {
-			Outcome store.Outcome `json:"outcome"`
-			Count   int           `json:"count"`
-			Error   *errorJSON    `json:"error,omitempty"`
-		}{outcomeOf(err), n, describe(err)})
-	case err != nil:
-		a.report(err)
-	default:
-		a.progress("(%s)", format.Count(n, "lease"))
-	}
-	if err != nil {
-		return errors.Join(errReported, err)
-	}
-	return nil
+	end := struct {
+		Outcome store.Outcome `json:"outcome"`
+		Count   int           `json:"count"`
+		Error   *errorJSON    `json:"error,omitempty"`
+	}{outcomeOf(err), n, describe(err)}
+	return l.app.finish(end, err, func() { l.app.progress("(%s)", format.Count(n, "lease")) })
 }

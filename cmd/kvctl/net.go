@@ -19,14 +19,13 @@ import (
 )
 
 func (a *app) netCommand() *cobra.Command {
-	cmd := group("net", "cut, slow down and heal links between nodes, and skew their clocks",
+	return group("net", "cut, slow down and heal links between nodes, and skew their clocks",
 		a.ruleCommand("partition SIDES", `"n1,n2|n3,n4,n5"`, `split the nodes into sides that cannot reach each other, "n1,n2|n3,n4,n5"; replaces all cuts`, 1, partition),
 		a.ruleCommand("isolate NODE", "n1", "cut a node off from all others", 1, isolate),
 		a.ruleCommand("cut LINKS", `"n1->n2"`, `cut links, one way "n1->n2" or both "n1<->n2"`, 1, cut),
 		a.ruleCommand("delay LINKS TIME", `"n1,n2" 80ms±10ms`, `slow links down, "n1,n2" 80ms±10ms`, 2, delay),
 		a.ruleCommand("drop LINKS PERCENT", `"n1<->n2" 5%`, `lose packets, and delay the data of connections, "n1,n2" 5%`, 2, drop),
 		a.skewCommand(), a.healCommand(), a.netShowCommand())
-	return cmd
 }
 
 // rule returns the link rules that replace the current ones. args are the arguments of the command,

@@ -151,6 +151,17 @@ func (a *app) show(v any, table func()) error {
 	return nil
 }
 
+// finish prints the result of a command that may have failed with err. With -o json it prints v,
+// which must describe err. Otherwise it reports err or, if err is nil, calls table. It returns err,
+// marked as reported.
+func (a *app) finish(v any, err error, table func()) error {
+	if err == nil {
+		return a.show(v, table)
+	}
+	_ = a.show(v, func() { a.report(err) })
+	return errors.Join(errReported, err)
+}
+
 // table prints rows in columns; the first is the header.
 func (a *app) table(rows [][]string) { format.Table(a.out, rows) }
 

@@ -216,29 +216,21 @@ func (s *scan) show(item store.Item, role string) {
 func (s *scan) end(end *scanEnd, err error) error {
 	a := s.app
 	end.Outcome, end.Error = outcomeOf(err), describe(err)
-	switch {
-	case a.output == "json":
-		a.json(end)
-	case err != nil:
-		a.report(err)
-	case s.q.Count:
-		fmt.Fprintln(a.out, end.Count)
-	default:
-		a.progress("(%s)", end.sentence())
-	}
-	if err == nil && end.Next != "" && a.output != "json" {
-		a.progress("there is more: the same command, with --page %s", end.Next)
-	}
-	if err == nil && end.More != "" && a.output != "json" {
-		a.progress("there is more, beginning with %s; for pages, select one group: --group N, or a --prefix with a {tag}", shown([]byte(end.More)))
-	}
-	if s.explain && a.output != "json" {
-		fmt.Fprintln(a.err, explain(end.Proof))
-	}
-	if err != nil {
-		return errors.Join(errReported, err)
-	}
-	return nil
+	err = a.finish(end, err, func() {
+		if s.q.Count {
+			fmt.Fprintln(a.out, end.Count)
+		} else {
+			a.progress("(%s)", end.sentence())
+		}
+		if end.Next != "" {
+			a.progress("there is more: the same command, with --page %s", end.Next)
+		}
+		if end.More != "" {
+			a.progress("there is more, beginning with %s; for pages, select one group: --group N, or a --prefix with a {tag}", shown([]byte(end.More)))
+		}
+	})
+	s.printProof(end.Proof)
+	return err
 }
 
 func (e *scanEnd) sentence() string {

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -125,11 +126,7 @@ func differing(g scrubGroup) string {
 
 // scrubbed prints the result. It returns errFailed if replicas differ.
 func (a *app) scrubbed(out scrubJSON) error {
-	if a.output == "json" {
-		a.json(out)
-	} else {
-		a.scrubTable(out)
-	}
+	_ = a.show(out, func() { a.scrubTable(out) })
 	if out.Verdict != "pass" {
 		return errFailed
 	}
@@ -184,9 +181,7 @@ func (s scrubber) group(ctx context.Context) (scrubGroup, error) {
 		if sameVector(all) {
 			return s.compare(ctx, all), nil
 		}
-		select {
-		case <-time.After(scrubPause):
-		case <-ctx.Done():
+		if sleep.For(ctx, scrubPause) != nil {
 			return scrubGroup{}, &store.Error{
 				Code: store.Unavailable, Op: "scrub", Keyspace: s.keyspace.Name, Group: s.id(),
 				Msg: "the replicas had never applied the same writes at the same time", Try: "again when less is written, or a longer --timeout",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -98,7 +99,7 @@ func (s *sessionFile) save(session *client.Session) error {
 	if err != nil {
 		return fmt.Errorf("session: %w", err)
 	}
-	if err := replaceFile(s.path, append(b, '\n')); err != nil {
+	if err := atomicfile.WriteFile(s.path, append(b, '\n'), 0o600); err != nil {
 		return fmt.Errorf("session: %w", err)
 	}
 	return nil

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -173,26 +172,16 @@ func txnReplyOf(t store.Txn, result client.TxnResult, err error) *txnReply {
 
 func (t *txn) print(r *txnReply, err error) error {
 	a := t.app
-	switch {
-	case a.output == "json":
-		a.json(r)
-	case err != nil:
-		a.report(err)
-	default:
+	err = a.finish(r, err, func() {
 		fmt.Fprintf(a.out, "%s: %s at revision %d\n", r.Branch, format.Count(len(r.Steps), "step"), *r.Revision)
 		var rows [][]string
 		for _, s := range r.Steps {
 			rows = append(rows, []string{"  " + s.Op, shown([]byte(s.Key)), stepSentence(s)})
 		}
 		a.table(rows)
-	}
-	if t.explain && a.output != "json" {
-		fmt.Fprintln(a.err, explain(r.Proof))
-	}
-	if err != nil {
-		return errors.Join(errReported, err)
-	}
-	return nil
+	})
+	t.printProof(r.Proof)
+	return err
 }
 
 // stepSentence describes the result of a step.

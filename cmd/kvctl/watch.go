@@ -214,22 +214,16 @@ func (w *watching) end(err error) error {
 	} else if len(w.seen) == 1 {
 		end.Revision = w.last.Revision
 	}
-	switch {
-	case a.output == "json":
-		a.json(end)
-	case err != nil:
-		a.report(err)
-	case end.Revision > 0:
-		a.progress("(%s; to continue: --from %d)", format.Count(w.count, "change"), end.Revision+1)
-	case end.Token != "":
-		a.progress("(%s; to continue: --since %s)", format.Count(w.count, "change"), end.Token)
-	default:
-		a.progress("(%s)", format.Count(w.count, "change"))
-	}
-	if err != nil {
-		return errors.Join(errReported, err)
-	}
-	return nil
+	return a.finish(end, err, func() {
+		switch {
+		case end.Revision > 0:
+			a.progress("(%s; to continue: --from %d)", format.Count(w.count, "change"), end.Revision+1)
+		case end.Token != "":
+			a.progress("(%s; to continue: --since %s)", format.Count(w.count, "change"), end.Token)
+		default:
+			a.progress("(%s)", format.Count(w.count, "change"))
+		}
+	})
 }
 
 // advise replaces the hints of the Go client with kvctl commands and flags.
