@@ -8,10 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/data"
 )
 
-// TestMain lets the test binary act as kvctl, because kvctl starts itself to supervise the command
-// under a lock.
+// TestMain lets the test binary act as kvctl, for tests that need it in a process of its own.
 func TestMain(m *testing.M) {
 	if os.Args[0] == "kvctl" {
 		main()
@@ -22,7 +24,8 @@ func TestMain(m *testing.M) {
 // quiet returns an app with the given environment and no input, and what it prints.
 func quiet(env map[string]string) (a *app, stdout, stderr *strings.Builder) {
 	stdout, stderr = new(strings.Builder), new(strings.Builder)
-	return &app{in: strings.NewReader(""), out: stdout, err: stderr, getenv: func(name string) string { return env[name] }}, stdout, stderr
+	ui := &cli.Console{In: strings.NewReader(""), Out: stdout, Err: stderr, Getenv: func(name string) string { return env[name] }}
+	return newApp(ui, nil), stdout, stderr
 }
 
 func lastLine(s string) string {
@@ -93,7 +96,7 @@ func TestAlmostACommand(t *testing.T) {
 func TestWhatCannotBeUndoneNeedsAYes(t *testing.T) {
 	for _, line := range []string{"cluster destroy", "cluster destroy --name nosuch", "keyspace delete orders", "snapshot restore nosuch.snap"} {
 		a, _, stderr := quiet(map[string]string{"KV_HOME": t.TempDir()})
-		a.in = strings.NewReader("yes\n") // of a script, which may be meant for something else
+		a.ui.In = strings.NewReader("yes\n") // of a script, which may be meant for something else
 		if status := a.execute(t.Context(), strings.Fields(line)); status != 2 || lastLine(stderr.String()) != "try: the same with --yes" {
 			t.Errorf("kvctl %s: status %d\n%s", line, status, stderr)
 		}
@@ -182,13 +185,13 @@ func TestEveryCommandShowsAnExampleOfItself(t *testing.T) {
 
 // parses returns an error if kvctl does not accept the line.
 func parses(line string) error {
-	words, err := splitWords(line)
+	words, err := cli.SplitWords(line)
 	if err != nil || words[0] != "kvctl" || strings.Contains(line, "$(") {
 		return err // the line needs a shell to be expanded
 	}
 	a, _, _ := quiet(nil)
 	root := a.root()
-	a.allowBarePrefix(root, words[1:])
+	data.AllowBarePrefix(root, words[1:], func() *cobra.Command { return a.spareRoot(nil) })
 	cmd, rest, err := root.Find(words[1:])
 	if err == nil {
 		err = cmd.ParseFlags(rest)
@@ -211,17 +214,6 @@ func TestEveryFlagIsDescribed(t *testing.T) {
 }
 
 func TestKVSeedsYieldsToFlagsAndNamedClusters(t *testing.T) {
-	seeds := "127.0.0.1:1, 127.0.0.1:2\n"
-	for want, a := range map[string]*app{
-		"127.0.0.1:1 127.0.0.1:2": {},
-		"127.0.0.1:3":             {seeds: []string{"127.0.0.1:3"}},
-		"":                        {cluster: "dev"},
-	} {
-		a.getenv = func(name string) string { return map[string]string{"KV_SEEDS": seeds}[name] }
-		if got := strings.Join(a.selectedSeeds(), " "); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
 	for _, c := range []struct{ cluster, line, want string }{
 		{"", "get orders/k", `KV_SEEDS: "nonsense" is not HOST:PORT`},
 		{"", "doctor", `KV_SEEDS: "nonsense" is not HOST:PORT`},

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -16,7 +17,7 @@ func inMemory(t *testing.T, nodes int) localcluster.Cluster {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	c, err := localcluster.NewMemory(ctx, memoryConfig(nodes, 1))
+	c, err := localcluster.NewMemory(ctx, target.MemoryConfig(nodes, 1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +26,7 @@ func inMemory(t *testing.T, nodes int) localcluster.Cluster {
 			t.Error(err)
 		}
 	})
-	if _, err := create(ctx, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2}); err != nil {
+	if _, err := target.CreateKeyspace(ctx, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2}); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -35,7 +36,7 @@ func inMemory(t *testing.T, nodes int) localcluster.Cluster {
 func kvctl(t *testing.T, c localcluster.Cluster, want int, words ...string) string {
 	t.Helper()
 	a, stdout, stderr := quiet(nil)
-	a.shell = c
+	a.target.Demo = c
 	if status := a.execute(t.Context(), words); status != want {
 		t.Fatalf("kvctl %s: status %d, want %d\n%s%s", strings.Join(words, " "), status, want, stdout, stderr)
 	}
@@ -49,7 +50,7 @@ func TestStatusTellsANodeWithoutAQuorumFromOneThatStarts(t *testing.T) {
 		if time.Now().After(end) {
 			t.Fatalf("n3 is %q", state)
 		}
-		status, err := survey(t.Context(), c)
+		status, err := target.Survey(t.Context(), c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,21 +62,4 @@ func TestStatusTellsANodeWithoutAQuorumFromOneThatStarts(t *testing.T) {
 	if said := kvctl(t, c, 7, "doctor"); !strings.Contains(said, "n3 has lost its quorum") {
 		t.Error(said)
 	}
-}
-
-type closing struct {
-	localcluster.Cluster
-	closed int
-}
-
-func (c *closing) Close() error { c.closed++; return nil }
-
-func TestClusterOfACheckEndsAlsoByAPanic(t *testing.T) {
-	c := new(closing)
-	defer func() {
-		if recover() == nil || c.closed != 1 {
-			t.Errorf("it was closed %d times", c.closed)
-		}
-	}()
-	_ = on(c, func(localcluster.Cluster) error { panic("of the check") })
 }

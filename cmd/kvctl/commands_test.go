@@ -10,7 +10,7 @@ func TestEveryCommandIsInOneGroupOfTheHelp(t *testing.T) {
 	for _, shell := range []bool{false, true} {
 		a, stdout, stderr := quiet(nil)
 		if shell {
-			a.shell = c
+			a.target.Demo = c
 		}
 		if status := a.execute(t.Context(), []string{"--help"}); status != 0 {
 			t.Fatalf("status %d\n%s", status, stderr)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 )
 
 func TestNamesAreCompleted(t *testing.T) {
@@ -55,7 +57,7 @@ func TestEveryArgumentIsCompletedOrFreeText(t *testing.T) {
 		cmd := commands[0]
 		commands = append(commands, cmd.Commands()...)
 		for n := range 5 {
-			if word := placeholder(cmd, n); word != "" && cmd.ValidArgs == nil && !slices.Contains(known, word) {
+			if word := cli.Placeholder(cmd, n); word != "" && cmd.ValidArgs == nil && !slices.Contains(known, word) {
 				t.Errorf("%s has the argument %q", cmd.CommandPath(), word)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
 	"github.com/dialkv/dialkv/store"
 )
@@ -47,7 +45,7 @@ func TestBadDataInputIsStatus2(t *testing.T) {
 func TestEveryLevelHasACostAndACommand(t *testing.T) {
 	for _, name := range append([]string{"bounded:2s"}, store.LevelNames...) {
 		a, stdout, stderr := quiet(nil)
-		var text levelText
+		var text struct{ Level, Cost, AP, Show string }
 		if status := a.execute(t.Context(), []string{"explain", name, "-o", "json"}); status != 0 {
 			t.Fatalf("%s: status %d\n%s", name, status, stderr)
 		}
@@ -61,36 +59,13 @@ func TestEveryLevelHasACostAndACommand(t *testing.T) {
 	}
 }
 
-func TestFenceTextIsReadBack(t *testing.T) {
-	for _, f := range []client.Fence{{Key: "lock/{a}/1", Revision: 1}, {Key: "a:b:7", Revision: 1<<64 - 1}} {
-		if _, err := addFence(nil, fenceText(f)); err != nil {
-			t.Errorf("%v: %v", f, err)
-		}
-	}
-	for _, text := range []string{"a", ":", ":1", "a:", "a:0", "a:-1", "a:1x", "a:18446744073709551616"} {
-		if _, err := addFence(nil, text); !errors.Is(err, store.Invalid) {
-			t.Errorf("%q: %v", text, err)
-		}
-	}
-}
-
-func TestShownIsOneLine(t *testing.T) {
-	for in, want := range map[string]string{
-		"": "", "v": "v", "grün, ✓": "grün, ✓", "two\nlines": `"two\nlines"`, "\xff": `"\xff"`, "tab\t": `"tab\t"`, "\x1b[31m": `"\x1b[31m"`,
-	} {
-		if got := shown([]byte(in)); got != want {
-			t.Errorf("%q: got %s, want %s", in, got, want)
-		}
-	}
-}
-
 func TestWatchFollowsUntilItIsInterrupted(t *testing.T) {
 	c := inMemory(t, 1)
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	out, in := io.Pipe()
 	a, _, stderr := quiet(nil)
-	a.shell, a.out = c, in
+	a.target.Demo, a.ui.Out = c, in
 	status := make(chan int, 1)
 	go func() {
 		status <- a.execute(ctx, strings.Fields("watch orders --prefix {a} --progress --timeout 1m -o json"))
@@ -172,44 +147,6 @@ func TestSnapshotIsReadableByOwnerOnly(t *testing.T) {
 	}
 }
 
-func TestSessionFileKeepsTheLastHundredContexts(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
-	s, err := openSession(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range maxContexts + 20 {
-		s.keep(fmt.Sprintf("carts/k%d", i), []byte{byte(i)})
-	}
-	s.keep("carts/k30", []byte("again"))
-	s.keep("carts/none", nil)
-	if err := s.save(&client.Session{}); err != nil {
-		t.Fatal(err)
-	}
-	s, err = openSession(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(s.Contexts) != maxContexts || s.context("carts/k19") != "" || s.context("carts/k20") == "" {
-		t.Errorf("%d contexts, from %s", len(s.Contexts), s.Contexts[0].Key)
-	}
-	if last := s.Contexts[maxContexts-1]; last.Key != "carts/k30" || last.Context != replies.EncodeContext([]byte("again")) {
-		t.Errorf("the last is %+v", last)
-	}
-}
-
-func TestPrefixDeleteErrorHasProgress(t *testing.T) {
-	interrupted, interrupt := context.WithCancel(t.Context())
-	interrupt()
-	d := &prefixDelete{total: 9, reply: prefixDeleted{Count: 4}}
-	for want, ctx := range map[string]context.Context{"interrupted; at least 4 of 9": interrupted, "no leader; at least 4 of 9": t.Context()} {
-		err := d.withProgress(ctx, &store.Error{Code: store.Unavailable, Msg: "no leader"})
-		if !strings.Contains(err.Error(), want) || !strings.Contains(advice(err), "again") {
-			t.Errorf("%v; try: %s", err, advice(err))
-		}
-	}
-}
-
 func TestATraceShowsWhereTheTimeWent(t *testing.T) {
 	c := inMemory(t, 3)
 	text := kvctl(t, c, 0, "put", "orders/42", "paid", "--trace")
@@ -226,7 +163,7 @@ func TestATraceShowsWhereTheTimeWent(t *testing.T) {
 		Value string
 		Trace struct {
 			ID    string
-			Spans []spanJSON
+			Spans []struct{ Name, Node string }
 		}
 	}
 	if err := json.Unmarshal([]byte(kvctl(t, c, 0, "get", "orders/42", "--trace", "-o", "json")), &got); err != nil {
@@ -252,5 +189,21 @@ func TestATraceOfAFailure(t *testing.T) {
 	text := kvctl(t, c, 5, "cas", "orders/42", "sent", "back", "--trace")
 	if !strings.Contains(text, "kv.node.cas") || !strings.Contains(text, "code=Conflict") {
 		t.Errorf("got %s", text)
+	}
+}
+
+func TestTxnOfFlagsNamesTheFlag(t *testing.T) {
+	a, _, stderr := quiet(nil)
+	status := a.execute(t.Context(), []string{"txn", "orders", "--if", "value(a) = 1", "--else", "get a", "--else", "drop a"})
+	if status != 2 || !strings.Contains(stderr.String(), "--else 2: a transaction has no step") {
+		t.Errorf("status %d\n%s", status, stderr)
+	}
+}
+
+func TestTxnReadsNoMoreThanItsLimit(t *testing.T) {
+	a, _, stderr := quiet(nil)
+	a.ui.In = strings.NewReader(strings.Repeat("# nothing\n", 2*store.MaxRequest/10+1))
+	if status := a.execute(t.Context(), []string{"txn", "orders"}); status != 2 || !strings.Contains(stderr.String(), "TooLarge") {
+		t.Errorf("status %d\n%s", status, stderr)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 )
 
 // exampleOf returns the arguments of the first example of a command, without --seeds and --certs.
@@ -15,7 +17,7 @@ func exampleOf(t *testing.T, cmd *cobra.Command) []string {
 	rest, _, _ = strings.Cut(rest, "\n")
 	rest, _, _ = strings.Cut(rest, " > ")
 	rest, _, _ = strings.Cut(rest, " --seeds")
-	words, err := splitWords(cmd.CommandPath() + rest)
+	words, err := cli.SplitWords(cmd.CommandPath() + rest)
 	if err != nil {
 		t.Fatal(err)
 	}

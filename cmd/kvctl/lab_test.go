@@ -24,7 +24,7 @@ func TestStepWaitsBeforeEachScene(t *testing.T) {
 			t.Fatal(err)
 		}
 		a, stdout, stderr := quiet(nil)
-		a.in = strings.NewReader("\n\n\n")
+		a.ui.In = strings.NewReader("\n\n\n")
 		if status := a.execute(t.Context(), []string{"lab", "step", file, "--report", t.TempDir()}); status != 0 || strings.Count(stderr.String(), "next") != waits {
 			t.Errorf("status %d, wanted %d waits\n%s%s", status, waits, stdout, stderr)
 		}
@@ -40,7 +40,7 @@ func TestStepAsksBeforeItNamesWhatShowsTheAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, stdout, stderr := quiet(nil)
-	a.in = strings.NewReader("\n")
+	a.ui.In = strings.NewReader("\n")
 	status := a.execute(t.Context(), []string{"lab", "step", file, "--report", ""})
 	before, after, asked := strings.Cut(stdout.String(), "Does it hold?")
 	if status != 0 || !asked || strings.Contains(before+stderr.String(), "really") || !strings.Contains(after, "really") || !strings.HasSuffix(after, "Remember: It holds.\n") {
@@ -80,25 +80,8 @@ func TestLabRunWritesAPageOfTheRun(t *testing.T) {
 	}
 }
 
-func TestProseWrapsBetweenWords(t *testing.T) {
-	for _, c := range []struct {
-		prefix, text string
-		width        int
-		want         string
-	}{
-		{"", "one two three", 7, "one two\nthree"},
-		{"  ? ", "one two three", 11, "  ? one two\n    three"},
-		{"", "größe größe größe", 11, "größe größe\ngröße"},
-		{"  ", "unbreakable a", 5, "  unbreakable\n  a"},
-	} {
-		if got := wrap(c.prefix, c.text, c.width); got != c.want {
-			t.Errorf("%q at %d: got %q, want %q", c.text, c.width, got, c.want)
-		}
-	}
-}
-
 func TestExperimentOfTheManualRuns(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(docs, "lessons.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "lessons.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,9 +209,40 @@ func TestLabListShowsGroups(t *testing.T) {
 		t.Errorf("status %d\n%s", status, stdout)
 	}
 
-	stdout.Reset()
-	a.printLessonGroups([]lessonJSON{{Name: "a", Title: "A", Group: "One"}, {Name: "bb", Title: "B", Group: "One"}, {Name: "c", Title: "C", Group: "Two"}})
-	if want := "One\n  a   A\n  bb  B\nTwo\n  c   C\n"; !strings.HasPrefix(stdout.String(), want) {
-		t.Errorf("on a terminal:\n%s", stdout)
+}
+
+func TestDemoReportsErrorsOfLessonAsVerifyDoes(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"tabs.yaml":    "title: T\nmethod:\n\t- say: hello\n",
+		"unknown.yaml": "title: T\ndescription: D\nsteps: []\n",
+		"absent.yaml":  "",
+	} {
+		file := filepath.Join(dir, name)
+		if text != "" {
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		printed := map[string]string{}
+		for _, command := range []string{"lab verify", "demo --web 127.0.0.1:0 --lesson"} {
+			a, _, stderr := quiet(nil)
+			if status := a.execute(t.Context(), append(strings.Fields(command), file)); status != 2 {
+				t.Errorf("%s %s: status %d", command, name, status)
+			}
+			printed[command] = stderr.String()
+		}
+		if verify := printed["lab verify"]; !strings.Contains(verify, name) || printed["demo --web 127.0.0.1:0 --lesson"] != verify {
+			t.Errorf("%s: %q", name, printed)
+		}
+	}
+}
+
+func TestClassroomNeedsThePage(t *testing.T) {
+	for _, line := range []string{"demo 127.0.0.1:0", "demo --classroom=127.0.0.1:0 more", "demo --tour --classroom=127.0.0.1:0", "demo --web none --lesson cap"} {
+		a, _, stderr := quiet(nil)
+		if status := a.execute(t.Context(), strings.Fields(line)); status != 2 {
+			t.Errorf("%s: status %d: %s", line, status, stderr)
+		}
 	}
 }

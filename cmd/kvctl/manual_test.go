@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/server/nodeflags"
 )
 
@@ -26,7 +27,7 @@ func TestManualAndCompletionsAreComplete(t *testing.T) {
 	if dir == "" {
 		dir = t.TempDir()
 	}
-	root := (&app{getenv: func(string) string { return "" }}).root()
+	root := newApp(&cli.Console{Getenv: func(string) string { return "" }}, nil).root()
 	writePages(t, root, filepath.Join(dir, "man"))
 	writeCompletions(t, root, filepath.Join(dir, "completions"))
 	for file, want := range map[string]string{

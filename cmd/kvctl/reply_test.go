@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -10,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/data"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 )
 
@@ -32,9 +31,10 @@ func firstLineOfHolder(t *testing.T, c localcluster.Cluster, line string) string
 	defer cancel()
 	out := &interrupting{interrupt: cancel}
 	a, _, _ := quiet(nil)
-	a.shell, a.out, a.output = c, out, "json"
+	a.target.Demo, a.ui.Out, a.ui.Output = c, out, "json"
 	root := a.root()
-	root.AddCommand(a.lockCommand(), a.electCommand())
+	commands := data.New(a.ui, a.target)
+	root.AddCommand(commands.Lock(), commands.Elect())
 	root.SetArgs(strings.Fields(line))
 	if err := root.ExecuteContext(ctx); err != nil {
 		t.Fatalf("%s: %v", line, err)
@@ -54,15 +54,15 @@ func TestJSONHasTheDocumentedFields(t *testing.T) {
 	run("keyspace create carts --mode ap --conflict siblings", "keyspace create maps --mode ap --conflict map", "keyspace create one --mode cp",
 		"put one/brief v --ttl 100ms", "put one/k v --ttl 1h", "put one/binary \xff", "put orders/a v", "put orders/b v",
 		"put carts/k a --blind --ttl 1h", "put carts/k b --blind", "map put maps/k f v")
-	// Concurrent values of a field need a partition, so that line is made here.
-	field, _ := json.Marshal(conflictLine{Field: "f", Content: replies.Content{Value: new("v")}})
+	// Concurrent values of a field need a partition. Package data tests that their line has these fields.
+	const field = `{"field":"f","value":"v"}`
 	outputs := map[string][]string{
 		"`get`":           {run("get one/k", "get one/binary", "get carts/k", "get maps/k")},
 		"`scan`":          {run("scan one", "scan one --limit 1", "scan orders --limit 1", "scan carts", "scan maps")},
 		"`delete`":        {run("delete orders/a", "delete carts/none", "delete orders --prefix x --yes")},
 		"`watch`":         {run("watch one --all --from 1 --count 4", "watch carts --all --from 1 --count 1")},
 		"`txn`":           {kvctl(t, c, 0, "txn", "one", "--then", "put t 1", "--then", "get t", "-o", "json")},
-		"`conflicts`":     {run("conflicts carts") + string(field)},
+		"`conflicts`":     {run("conflicts carts") + field},
 		"`lease list`":    {run("lease list one")},
 		"`lock`, `elect`": {firstLineOfHolder(t, c, "lock one l"), firstLineOfHolder(t, c, "elect one e v")},
 		"`snapshot`":      {run("snapshot save orders " + file), run("snapshot verify " + file), run("snapshot restore --yes " + file)},

@@ -1,0 +1,307 @@
+package checks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/jepsen-lite/bugs"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
+	"github.com/dialkv/dialkv/jepsen-lite/scenario"
+	"github.com/dialkv/dialkv/jepsen-lite/workload"
+	"github.com/dialkv/dialkv/membership"
+	"github.com/dialkv/dialkv/store"
+)
+
+var worlds = []string{"local", "procs", "netns"}
+
+// world is the cluster that a check runs on.
+type world struct {
+	name  string // one of worlds
+	nodes int
+	// latency is the one-way delay of every link between two nodes. 0 keeps the delay of the world.
+	latency time.Duration
+	seed    int64
+	short   bool // nodes in memory shorten their logs all the time
+	plain   bool // the nodes have no certificates: another program may not know --accept-plain
+	// protocols makes the nodes serve the HTTP API and the Redis protocol.
+	protocols bool
+}
+
+// runFlags holds the flags of check run.
+type runFlags struct {
+	world              world
+	options            scenario.Options
+	faults, durability string
+	swarm              bool
+}
+
+func (cs *Commands) checkRunCommand() *cobra.Command {
+	r := runFlags{options: scenario.Options{Progress: func(line string) { cs.ui.Progress("%s", line) }}}
+	cmd := &cobra.Command{
+		Use: "run", Short: "start a cluster, apply load and faults, and check the results", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl check run
+  kvctl check run -w bank --nemesis partition,kill --time 1m --seed 7
+  kvctl check run -w causal --nemesis partition --world procs --nodes 3
+  kvctl check run --world procs --latency 150ms --nemesis partition,kill
+  kvctl check run --swarm --seed 7
+  kvctl check run --nodes 5 --replicas 3 --nemesis partition,kill
+  kvctl check run --world procs --entry redis --users
+  kvctl check run --restored --nemesis kill
+  kvctl check run --nemesis matrix --cut 'n1->n2; n3<->n4'
+  kvctl check run --world procs --nemesis upgrade --other-binary ./next/kvnode
+  sudo kvctl check run --world netns --nemesis partition,oneway`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if r.swarm {
+				if err := drawFlags(cs.ui, cmd.Flags(), r.options.Load.Seed); err != nil {
+					return err
+				}
+			}
+			if err := r.parse(cmd.Flags()); err != nil {
+				return err
+			}
+			r.derive()
+			return cs.checkRun(cmd.Context(), r.world, r.options)
+		},
+	}
+	r.define(cmd.Flags())
+	cli.Complete(cmd, "entry", workload.EntryNames...)
+	cli.Complete(cmd, "workload", workload.Names...)
+	cli.Complete(cmd, "nemesis", append([]string{"none"}, nemesis.Names...)...)
+	cli.Complete(cmd, "world", worlds...)
+	return cmd
+}
+
+func (r *runFlags) define(f *pflag.FlagSet) {
+	w, o := &r.world, &r.options
+	f.StringVarP(&o.Load.Workload, "workload", "w", "register", "one of "+strings.Join(workload.Names, ", ")+"; txn is another name for bank")
+	f.StringVar(&r.faults, "nemesis", "partition", "faults, separated by commas, or none: "+strings.Join(nemesis.Names, ", "))
+	f.StringVar(&o.Links, "cut", "", "links that the fault matrix cuts: 'n1,n2|n3,n4,n5', or 'n1->n2; n3<->n4'")
+	f.StringVar(&o.Program, "other-binary", "", "another kvnode program, to which the fault upgrade switches nodes; not with --world local")
+	f.StringVar(&r.durability, "durability", "fsync", "durability of the ap keyspaces: "+strings.Join(store.DurabilityNames, ", ")+"; lost writes are not checked with memory, nor with os if nodes are killed")
+	f.DurationVar(&o.Load.Duration, "time", 30*time.Second, "how long the load lasts; slow heals prolong it")
+	f.StringVar(&w.name, "world", "local", "local (one process), procs (real processes, sockets and disks), netns (as procs, on a network that the kernel cuts; Linux, root)")
+	f.IntVar(&w.nodes, "nodes", 5, "number of nodes")
+	f.IntVar(&o.Replicas, "replicas", 0, "replicas of each group; some faults need one on every node (default: one on every node)")
+	f.StringVar((*string)(&o.Entry), "entry", "", "how operations reach the cluster: client (the Go client chooses nodes), at (it calls one node), http or redis (--world procs) (default: client and at)")
+	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
+	f.BoolVar(&w.short, "short-logs", true, "shorten logs all the time, so that nodes need snapshots and merges after an absence (--world local)")
+	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
+	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys; not with --world local")
+	f.Uint32Var(&o.Groups, "groups", 0, "number of groups of the workload register (default: two)")
+	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of plain puts to this many bytes")
+	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time")
+	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
+	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
+	f.BoolVar(&r.swarm, "swarm", false, "draw the workload, the faults and the cluster from the seed, unless flags name them")
+	f.StringVar(&o.Dir, "report", "report", "directory for the report")
+}
+
+// parse checks the flags, and converts those that are text into options.
+func (r *runFlags) parse(flags *pflag.FlagSet) error {
+	w, o := &r.world, &r.options
+	if o.Load.Workload == "txn" {
+		o.Load.Workload = "bank"
+	}
+	w.protocols = o.Entry.NeedsProtocols()
+	err := errors.Join(w.check(), aboveZero(flags, "time", "clients", "rate"))
+	if err == nil {
+		o.Faults, err = nemesis.Parse(r.faults)
+	}
+	if err == nil {
+		o.Durability, err = store.ParseDurability(r.durability)
+	}
+	if err == nil {
+		err = o.Load.WithDefaults().Check()
+	}
+	if err == nil {
+		err = o.CheckPlan(w.nodes)
+	}
+	if err == nil && o.Program != "" {
+		o.Program, err = programPath(o.Program)
+	}
+	return err
+}
+
+// derive draws a seed if none was given, and sets the fields that follow from the flags.
+func (r *runFlags) derive() {
+	w, o := &r.world, &r.options
+	for o.Load.Seed == 0 {
+		o.Load.Seed = rand.Int64()
+	}
+	w.seed, w.plain, o.World, o.Flags = o.Load.Seed, o.Program != "", w.name, w.flags()
+	o.Load.Timeout = operationTimeout(w.latency)
+}
+
+// checkRun records a run, closes its cluster, and judges the recording. An interrupt ends the
+// recording, and what was recorded until then is judged. A second interrupt ends kvctl.
+func (cs *Commands) checkRun(ctx context.Context, w world, o scenario.Options) error {
+	var r *scenario.Recording
+	cluster := target.Temporary{World: w.name, Nodes: w.nodes, Memory: w.memory(), Plain: w.plain, Protocols: w.protocols, Latency: w.latency}
+	err := cluster.Run(ctx, cs.ui, func(c localcluster.Cluster) (err error) {
+		r, err = scenario.Record(ctx, c, o)
+		if ctx.Err() != nil {
+			cs.ui.Progress("interrupted; what was recorded is judged, unless you interrupt again")
+			killAll(context.WithoutCancel(ctx), c)
+		}
+		return err
+	})
+	if r == nil {
+		return err
+	}
+	signal.Reset(os.Interrupt, syscall.SIGTERM)
+	outcome, unwritten := r.Judge()
+	return cs.judgedBeside(errors.Join(err, unwritten), outcome.Report)
+}
+
+// killAll kills all nodes, which is a second faster than letting them leave the cluster.
+func killAll(ctx context.Context, c localcluster.Cluster) {
+	for _, node := range c.Nodes() {
+		_ = c.Kill(ctx, node) // it may be down already; closing the cluster stops any that is left
+	}
+}
+
+// programPath returns the absolute path of a program, because each node runs in a directory of its
+// own. It returns Invalid if the program cannot be run.
+func programPath(path string) (string, error) {
+	found, err := exec.LookPath(path)
+	if err == nil {
+		found, err = filepath.Abs(found)
+	}
+	if err != nil {
+		return "", &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--other-binary %.200q cannot be run", path), Cause: err, Try: "go build -o ./other-kvnode ./cmd/kvnode, and --other-binary ./other-kvnode"}
+	}
+	return found, nil
+}
+
+// aboveZero returns Invalid if one of the flags was set to 0, which a plan would replace by its
+// default.
+func aboveZero(flags *pflag.FlagSet, names ...string) error {
+	for _, name := range names {
+		if f := flags.Lookup(name); f.Changed && slices.Contains([]string{"0", "0s"}, f.Value.String()) {
+			return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--%s %s must be above 0", name, f.Value), Try: fmt.Sprintf("--%s %s", name, f.DefValue)}
+		}
+	}
+	return nil
+}
+
+func (w world) check() error {
+	switch {
+	case !slices.Contains(worlds, w.name):
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("world %q is not known", w.name), Try: "--world " + strings.Join(worlds, ", or --world ")}
+	case w.nodes < 1 || w.nodes > 7:
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%d nodes, it must be between 1 and 7", w.nodes), Try: "--nodes 5"}
+	case w.protocols && w.name != "procs":
+		return &store.Error{Code: store.Unsupported, Msg: "the nodes of --world " + w.name + " serve neither the HTTP API nor the Redis protocol", Try: "--world procs"}
+	}
+	return checkLatency(w.name, w.latency)
+}
+
+// flags returns the flags of check run that describe the cluster and differ from their defaults.
+func (w world) flags() (flags []string) {
+	if w.latency > 0 {
+		flags = append(flags, "--latency", w.latency.String())
+	}
+	if !w.short {
+		flags = append(flags, "--short-logs=false")
+	}
+	return flags
+}
+
+// memory returns the configuration of a cluster in memory. Without --latency, a check with a seed
+// that is a multiple of four has links of 20 ms.
+func (w world) memory() localcluster.MemoryConfig {
+	cfg := target.MemoryConfig(w.nodes, w.seed)
+	if w.short {
+		cfg.Storage = bugs.ShortLogs()
+	}
+	switch {
+	case w.latency > 0:
+		return withLatency(cfg, w.latency)
+	case w.seed%4 == 0:
+		cfg.Latency, cfg.Jitter = 20*time.Millisecond, 10*time.Millisecond
+	}
+	return cfg
+}
+
+var _ workload.Target = localcluster.Cluster(nil)
+
+// maxLatency is the largest --latency. A round trip then takes two seconds, the longest for which
+// time-outs are extended.
+const maxLatency = time.Second
+
+func checkLatency(world string, latency time.Duration) error {
+	switch {
+	case latency < 0 || latency > maxLatency:
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("a latency of %v, it must be between 0 and %v", latency, maxLatency), Try: "--latency 150ms"}
+	case latency > 0 && world == "netns":
+		return &store.Error{Code: store.Unsupported, Msg: "--world netns has no --latency: the kernel only cuts links there", Try: "--world procs"}
+	}
+	return nil
+}
+
+// operationTimeout returns the time-out for the operations of a check. A write needs up to four
+// round trips, if a follower forwards it and its session has to be opened first.
+func operationTimeout(latency time.Duration) time.Duration { return time.Second + 8*latency }
+
+// withLatency returns the configuration of a cluster in memory whose nodes are at distant sites, with
+// the time-outs of production.
+func withLatency(cfg localcluster.MemoryConfig, latency time.Duration) localcluster.MemoryConfig {
+	cfg.Latency, cfg.Jitter = latency, latency/20
+	cfg.Timing = node.Timing{Membership: membership.LAN}
+	cfg.Timing.Raft.Heartbeat = 300 * time.Millisecond
+	return cfg
+}
+
+// drawFlags sets the flags of check run to the combination that the seed draws, and prints the command
+// that repeats it. A flag that the user has given keeps its value, which may not fit the others.
+func drawFlags(ui *cli.Console, flags *pflag.FlagSet, seed int64) error {
+	for seed == 0 {
+		seed = rand.Int64()
+	}
+	c, world := scenario.Draw(seed), "local"
+	if c.Processes {
+		world = "procs"
+	}
+	drawn := map[string]any{
+		"workload": c.Workload, "nemesis": strings.Join(c.Faults, ","), "nodes": c.Nodes, "world": world, "time": c.Duration,
+		"durability": c.Durability, "short-logs": c.ShortLogs, "restored": c.Restored, "users": c.Users, "groups": c.Groups,
+		"value-size": c.ValueSize, "replicas": c.Replicas, "entry": c.Entry,
+	}
+	for name, value := range drawn {
+		if !flags.Changed(name) {
+			if err := flags.Set(name, fmt.Sprint(value)); err != nil {
+				return err
+			}
+		}
+	}
+	if err := flags.Set("seed", strconv.FormatInt(seed, 10)); err != nil {
+		return err
+	}
+	command := "kvctl check run"
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(drawn)), []string{"latency", "clients", "rate", "seed"}) {
+		if f := flags.Lookup(name); f.Value.String() != f.DefValue {
+			command += fmt.Sprintf(" --%s=%s", name, f.Value)
+		}
+	}
+	ui.Progress("%s", command)
+	return nil
+}

@@ -1,0 +1,154 @@
+// Package data has the commands that read and write the contents of keyspaces, from kvctl put to kvctl
+// snapshot.
+package data
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Commands builds the commands of this package. Each method returns a new command.
+type Commands struct {
+	ui     *cli.Console
+	target *target.Selector
+}
+
+// New returns commands that print to ui and work on the cluster that t selects.
+func New(ui *cli.Console, t *target.Selector) *Commands { return &Commands{ui, t} }
+
+func (cs *Commands) access() access { return access{ui: cs.ui, target: cs.target} }
+
+// access holds how a command on data accesses the cluster: through which node, in which session, and
+// with which time-out.
+type access struct {
+	ui     *cli.Console
+	target *target.Selector
+
+	at, session string
+	timeout     time.Duration // 0 is no limit
+	explain     bool
+	echo        *tracing.Echo // the trace of the call; nil without --trace
+
+	file *target.Session // nil without --session
+}
+
+// patience is the default --timeout of an operation.
+const patience = 2 * time.Second
+
+// flags adds the flags that all commands on data have. timeout and meaning are the default and the
+// description of --timeout.
+func (d *access) flags(cmd *cobra.Command, timeout time.Duration, meaning string) {
+	f := cmd.Flags()
+	f.StringVar(&d.at, "at", "", "connect to this node, which forwards requests to others if necessary")
+	f.StringVar(&d.session, "session", "", "file that keeps the session between commands")
+	f.DurationVar(&d.timeout, "timeout", timeout, meaning)
+	d.target.CompleteNodes(cmd, "at")
+}
+
+// explainFlag adds --explain to a command that gets a single answer, and so a single proof.
+func (d *access) explainFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&d.explain, "explain", false, "print which node answered, at which level, and how old the value may be")
+}
+
+// printProof explains which replica answered, if --explain was given. JSON output has the proof
+// already.
+func (d *access) printProof(proof replies.Proof) {
+	if d.explain && !d.ui.WantsJSON() {
+		fmt.Fprintln(d.ui.Err, explain(proof))
+	}
+}
+
+// enter opens a client and calls do with the keyspace. do must call settle before it prints an
+// answer.
+func (d *access) enter(ctx context.Context, keyspace string, do func(*client.Client, *client.Keyspace, []client.Option) error) error {
+	return d.target.WithClient(ctx, d.at, func(c *client.Client) error {
+		opts, err := d.options(c)
+		if err != nil {
+			return err
+		}
+		return do(c, c.Keyspace(keyspace), opts)
+	})
+}
+
+// options returns the client options for the flags. With --session it opens the session, and
+// returns an error if the file cannot be written.
+func (d *access) options(c *client.Client) (opts []client.Option, err error) {
+	if d.timeout > 0 {
+		opts = append(opts, client.WithTimeout(d.timeout))
+	}
+	if d.session == "" {
+		return opts, nil
+	}
+	if d.file, err = target.OpenSession(d.session); err != nil {
+		return nil, err
+	}
+	live, err := d.file.Resume(c)
+	if err != nil {
+		return nil, err
+	}
+	return append(opts, client.In(live)), nil
+}
+
+// settle saves the session, if there is one. If that fails it only prints a warning, because the
+// operation was done. options has checked that the file can be written.
+func (d *access) settle() {
+	if d.file == nil {
+		return
+	}
+	if err := d.file.Save(); err != nil {
+		d.ui.Progress("warning: the session was not saved in %s: %s", d.session, cli.OneLine(err))
+	}
+}
+
+// checkTimeout returns Invalid unless --timeout is above 0. If forever is set, 0 is valid too and
+// means no limit.
+func (d *access) checkTimeout(forever bool) error {
+	if d.timeout > 0 || forever && d.timeout == 0 {
+		return nil
+	}
+	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--timeout %v must be above 0", d.timeout), Try: "--timeout 2s"}
+}
+
+const levelUsage = "strong, quorum, causal, read-your-writes, monotonic, bounded:2s or eventual; without --session each command is a session of its own (default: strong on cp, causal on ap)"
+
+// levelFlag adds --level.
+func levelFlag(cmd *cobra.Command, level *string) {
+	cmd.Flags().StringVar(level, "level", "", levelUsage)
+	cli.CompleteLevel(cmd)
+}
+
+// shown returns bytes as text on one line. Text that is not printable is quoted as a Go string.
+func shown(b []byte) string {
+	text := string(b)
+	if utf8.Valid(b) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return text
+	}
+	return strconv.Quote(text)
+}
+
+// columns returns the values on one line, separated by tabs. Values of a map follow their fields.
+func columns(values [][]byte, fields []string) string {
+	var list []string
+	for i, v := range values {
+		text := shown(v)
+		if i < len(fields) {
+			text = shown([]byte(fields[i])) + "=" + text
+		}
+		list = append(list, text)
+	}
+	return strings.Join(list, "\t")
+}

@@ -1,0 +1,202 @@
+package data
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Delete returns the command kvctl delete.
+func (cs *Commands) Delete() *cobra.Command {
+	o := &operation{access: cs.access()}
+	d := &prefixDelete{operation: o}
+	cmd := o.command(&cobra.Command{
+		Use: "delete KEYSPACE/KEY | delete KEYSPACE --prefix P", Short: "delete a key, or all keys with a prefix",
+		Aliases: []string{"del", "rm"}, Args: d.args, Annotations: map[string]string{hasBarePrefix: "yes"},
+		Long: `delete deletes a key. An absent key is no error. A * is a character of the key, not a pattern.
+
+With --prefix it counts the keys that have the prefix, asks for confirmation, and deletes them
+one by one, not at one instant. A key that is written after the count may stay. If the command
+is interrupted or fails, it prints how many keys were deleted. Run it again to delete the rest.`,
+		Example: `  kvctl delete orders/42
+  kvctl delete orders/42 --if-revision 17
+  kvctl delete orders --prefix 2025- --yes
+  kvctl delete orders/2025- --prefix --yes`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("prefix") {
+				return d.run(cmd.Context(), cmd, args[0])
+			}
+			o.conditional = cmd.Flags().Changed("if-revision")
+			return o.delete(cmd.Context(), args[0])
+		},
+	})
+	o.writeFlags(cmd)
+	o.apFlags(cmd)
+	cmd.Flags().StringVar(&d.prefix, "prefix", "", "delete all keys of the keyspace that have this prefix; without a value, all that begin with KEYSPACE/KEY")
+	d.consent = cs.ui.AllowConfirmation(cmd)
+	return cmd
+}
+
+// delete deletes one key, and says if it was absent.
+func (o *operation) delete(ctx context.Context, place string) error {
+	if err := o.place(place); err != nil {
+		return err
+	}
+	if _, err := addFence(nil, o.fence); err != nil {
+		return err
+	}
+	noteStar(o.ui, "delete", o.keyspace, "key", o.key)
+	return o.call(ctx, func(k *client.Keyspace, opts []client.Option) (*reply, []byte, error) {
+		more, err := o.writeOptions(k)
+		if err != nil {
+			return nil, nil, err
+		}
+		result, err := k.Delete(ctx, o.key, append(opts, more...)...)
+		r := writeReply(result, err)
+		if err == nil {
+			r.Found = &result.Found
+		}
+		return r, result.Context, err
+	}, func(r *reply) {
+		if o.wrote(r); !*r.Found {
+			o.ui.Progress("(%s was absent)", shown([]byte(o.name())))
+		}
+	})
+}
+
+// args checks the number of arguments. "del --prefix=orders/eu/" gets the command that was meant.
+func (d *prefixDelete) args(cmd *cobra.Command, args []string) error {
+	keyspace, prefix, ok := strings.Cut(d.prefix, "/")
+	if len(args) == 0 && ok && prefix != "" {
+		return cli.Invalid("--prefix has the keyspace, which must be an argument", "kvctl delete "+keyspace+" --prefix "+prefix)
+	}
+	return cli.RangeArgs(1, 1)(cmd, args)
+}
+
+// progressEvery is the interval of the progress reports.
+const progressEvery = 2 * time.Second
+
+// prefixDelete deletes all keys with a prefix.
+type prefixDelete struct {
+	*operation
+	consent *cli.Confirmation
+	prefix  string
+
+	total uint64 // number of keys before the delete
+	reply prefixDeleted
+}
+
+// prefixDeleted is the reply to a delete by prefix.
+type prefixDeleted struct {
+	Outcome store.Outcome  `json:"outcome"`
+	Count   int            `json:"count"`   // keys that were deleted
+	Changed int            `json:"changed"` // keys that were written since the scan, and not deleted
+	Error   *cli.ErrorJSON `json:"error,omitempty"`
+}
+
+// onlyOneKey lists the flags of delete that cannot be used with --prefix.
+var onlyOneKey = []string{"if-revision", "context", "explain", "trace"}
+
+func (d *prefixDelete) run(ctx context.Context, cmd *cobra.Command, place string) error {
+	for _, flag := range onlyOneKey {
+		if cmd.Flags().Changed(flag) {
+			return cli.Invalid("--%s is for a delete of one key", "--prefix without it", flag)
+		}
+	}
+	keyspace, key, err := cli.SplitKeyspace(place)
+	if d.prefix == barePrefix {
+		key, d.prefix = "", key
+	}
+	switch {
+	case err != nil:
+		return err
+	case key != "":
+		return cli.Invalid("%.60q is a key, but --prefix with a value needs a keyspace", "kvctl delete "+keyspace+" --prefix P", place)
+	case d.prefix == "":
+		return cli.Invalid("an empty --prefix would delete all keys", "a longer --prefix, or kvctl keyspace delete")
+	}
+	if err := d.checkTimeout(false); err != nil {
+		return err
+	}
+	if err := d.consent.Check(cmd); err != nil {
+		return err
+	}
+	noteStar(d.ui, "delete", keyspace, "prefix", d.prefix)
+	return d.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
+		err := d.ask(ctx, k, opts)
+		if err == nil {
+			err = d.withProgress(ctx, d.deleteAll(ctx, k, opts))
+		}
+		d.settle()
+		return d.print(err)
+	})
+}
+
+// ask counts the keys and asks for consent to delete them.
+func (d *prefixDelete) ask(ctx context.Context, k *client.Keyspace, opts []client.Option) (err error) {
+	if d.total, err = k.Count(ctx, store.Query{Prefix: d.prefix}, opts...); err != nil || d.total == 0 {
+		return err
+	}
+	return d.consent.Ask(ctx, fmt.Sprintf("delete %s of %s with the prefix %s?", format.Count(int(d.total), "key"), k.Name(), shown([]byte(d.prefix))))
+}
+
+// deleteAll deletes the keys, and reports its progress meanwhile.
+func (d *prefixDelete) deleteAll(ctx context.Context, k *client.Keyspace, opts []client.Option) error {
+	more, err := d.writeOptions(k)
+	if err != nil {
+		return err
+	}
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	deleting, end := context.WithCancel(ctx)
+	defer end()
+	reporting.Go(func() { d.report(deleting, k) })
+	r, err := k.DeletePrefix(ctx, d.prefix, slices.Concat(opts, more)...)
+	d.reply.Count, d.reply.Changed = r.Deleted, r.Changed
+	return err
+}
+
+// report prints from time to time how many keys are left, until ctx ends.
+func (d *prefixDelete) report(ctx context.Context, k *client.Keyspace) {
+	for sleep.For(ctx, progressEvery) == nil {
+		if left, err := k.Count(ctx, store.Query{Prefix: d.prefix}, client.At(client.Eventual)); err == nil {
+			d.ui.Progress("(%d of %d keys deleted)", d.total-min(left, d.total), d.total)
+		}
+	}
+}
+
+// withProgress adds to the error of a delete how many keys were deleted before it.
+func (d *prefixDelete) withProgress(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	e := *store.AsError(err)
+	if ctx.Err() != nil {
+		e = store.Error{Code: store.Unknown, Keyspace: e.Keyspace, Msg: "interrupted"}
+	}
+	e.Msg = fmt.Sprintf("%s; at least %d of %d keys are deleted", e.Msg, d.reply.Count, d.total)
+	e.Try = "the same command again, which deletes the rest"
+	return &e
+}
+
+func (d *prefixDelete) print(err error) error {
+	r := &d.reply
+	r.Outcome, r.Error = cli.OutcomeOf(err), cli.Describe(err)
+	return d.ui.Finish(r, err, func() {
+		fmt.Fprintf(d.ui.Out, "ok, %s deleted\n", format.Count(r.Count, "key"))
+		if r.Changed > 0 {
+			d.ui.Progress("(%s changed during the delete, and not deleted)", format.Count(r.Changed, "key"))
+		}
+	})
+}

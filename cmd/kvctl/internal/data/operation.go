@@ -1,0 +1,263 @@
+package data
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/store"
+)
+
+// errAbsent is returned by a get of an absent key.
+const errAbsent = cli.ExitStatus(3)
+
+// operation is a read or a write of a key, as the command line describes it.
+type operation struct {
+	access
+	keyspace, key string
+	level         string       // of reads
+	policy        store.Policy // of the keyspace; set by a read
+	writing
+}
+
+// writing has the flags that only writes have.
+type writing struct {
+	context, w    string // ap
+	blind, create bool
+	ifRevision    uint64
+	conditional   bool // --if-revision was given
+	ttl           time.Duration
+	expires       bool   // --ttl was given
+	valueFile     string // of a put
+	lease         uint64
+	fence         string
+}
+
+// command adds what all commands on a single key have in common: flags and completion.
+func (o *operation) command(cmd *cobra.Command) *cobra.Command {
+	o.flags(cmd, patience, "how long to try")
+	o.explainFlag(cmd)
+	o.traceFlag(cmd)
+	return cmd
+}
+
+// writeFlags adds the flags for the conditions of a write to a cp keyspace.
+func (o *operation) writeFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&o.fence, "fence", "", "cp: only while this lock or leadership is held: KEY:REVISION, as in KV_FENCE")
+	f.Uint64Var(&o.ifRevision, "if-revision", 0, "cp: only if the key was last written at this revision")
+}
+
+// apFlags adds the flags for a write to an ap keyspace.
+func (o *operation) apFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&o.context, "context", "", "ap: context of the read whose values this write replaces")
+	o.wFlag(cmd)
+}
+
+func (o *operation) wFlag(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&o.w, "w", "", "ap: replicas that must have the write before it is acknowledged: local, majority, all (default: the keyspace's)")
+	cli.Complete(cmd, "w", "local", "majority", "all")
+}
+
+// place parses KEYSPACE/KEY, which it splits at the first slash.
+func (o *operation) place(arg string) error {
+	keyspace, key, ok := strings.Cut(arg, "/")
+	if !ok || keyspace == "" || key == "" {
+		try := "orders/k1: a keyspace, a slash, a key"
+		switch arg {
+		case "keyspaces": // as in kubectl get pods
+			try = "kvctl keyspace list"
+		case "nodes":
+			try = "kvctl node list"
+		}
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%.60q is not KEYSPACE/KEY", arg), Try: try}
+	}
+	o.keyspace, o.key = keyspace, key
+	if err := store.CheckName("keyspace", keyspace); err != nil {
+		return err
+	}
+	return store.CheckKey(key)
+}
+
+func (o *operation) name() string { return o.keyspace + "/" + o.key }
+
+func (o *operation) writeOptions(k *client.Keyspace) ([]client.Option, error) {
+	opts, err := o.apOptions()
+	if err != nil {
+		return nil, err
+	}
+	if o.create && o.conditional {
+		return nil, &store.Error{Code: store.Invalid, Msg: "--create and --if-revision exclude each other", Try: "only one of them"}
+	}
+	if o.create {
+		opts = append(opts, client.Create())
+	}
+	if o.conditional {
+		opts = append(opts, client.IfRevision(o.ifRevision))
+	}
+	if o.expires {
+		opts = append(opts, client.WithTTL(o.ttl))
+	}
+	if o.lease != 0 {
+		opts = append(opts, client.WithLease(k.Lease(o.key, o.lease)))
+	}
+	return addFence(opts, o.fence)
+}
+
+func (o *operation) apOptions() (opts []client.Option, err error) {
+	w, err := store.ParseW(o.w)
+	if err != nil {
+		return nil, err
+	}
+	if w != store.WDefault {
+		opts = append(opts, client.WithW(w))
+	}
+	context, err := o.readContext()
+	switch {
+	case err != nil:
+		return nil, err
+	case o.blind && o.context != "":
+		return nil, &store.Error{Code: store.Invalid, Msg: "--context and --blind exclude each other", Try: "only one of them"}
+	case o.blind:
+		opts = append(opts, client.Blind())
+	case len(context) > 0:
+		opts = append(opts, client.WithContext(context))
+	}
+	return opts, nil
+}
+
+// readContext returns the context given with --context or, if there is none, the one that the
+// session has saved for the key.
+func (o *operation) readContext() ([]byte, error) {
+	text := o.context
+	if text == "" && o.file != nil {
+		text = o.file.Context(o.name())
+	}
+	return decodeContext(text)
+}
+
+// addFence appends the option for the value of --fence, if there is one.
+func addFence(opts []client.Option, text string) ([]client.Option, error) {
+	if text == "" {
+		return opts, nil
+	}
+	at := strings.LastIndexByte(text, ':')
+	revision, err := strconv.ParseUint(text[at+1:], 10, 64)
+	if at < 1 || err != nil || revision == 0 {
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--fence %.80q is not KEY:REVISION", text), Try: "the fence that kvctl lock printed, or KV_FENCE in a command that it runs"}
+	}
+	return append(opts, client.Fenced(client.Fence{Key: text[:at], Revision: revision})), nil
+}
+
+// fenceText formats a fence as addFence parses it.
+func fenceText(f client.Fence) string { return f.Key + ":" + strconv.FormatUint(f.Revision, 10) }
+
+// call opens a client, calls do, saves the session, and prints the reply. If do returns no reply,
+// call returns its error.
+func (o *operation) call(ctx context.Context, do func(*client.Keyspace, []client.Option) (*reply, []byte, error), table func(*reply)) error {
+	if err := o.checkTimeout(false); err != nil {
+		return err
+	}
+	return o.enter(ctx, o.keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
+		r, context, err := do(k, opts)
+		if r == nil {
+			return err
+		}
+		if o.file != nil {
+			o.file.Keep(o.name(), context)
+		}
+		o.settle()
+		r.Trace = traceOf(o.echo)
+		err = o.ui.Finish(r, err, func() { table(r) })
+		o.printProof(r.Proof)
+		if r.Trace != nil && !o.ui.WantsJSON() {
+			r.Trace.print(o.ui.Err)
+		}
+		return err
+	})
+}
+
+func decodeContext(text string) ([]byte, error) {
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil {
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--context %.40q is not a valid context", text), Cause: err, Try: "the context that kvctl get -o json printed"}
+	}
+	return b, nil
+}
+
+// reply is the output of an operation with -o json.
+type reply struct {
+	Key string `json:"key,omitempty"` // of a read
+	replies.Reply
+	Error *cli.ErrorJSON `json:"error,omitempty"`
+	Trace *traceJSON     `json:"trace,omitempty"`
+}
+
+// fail sets the outcome and the error, and returns r.
+func (r *reply) fail(err error) *reply {
+	r.Outcome, r.Error = cli.OutcomeOf(err), cli.Describe(err)
+	var e *store.Error
+	if errors.As(err, &e) && r.Node == "" {
+		r.Node = e.Node
+	}
+	return r
+}
+
+func readReply(item client.Item, err error) *reply {
+	if err != nil {
+		r := &reply{Key: item.Key}
+		r.Proof = replies.ProofOf(item.Proof)
+		return r.fail(err)
+	}
+	return &reply{Key: item.Key, Reply: replies.Read(item)}
+}
+
+func writeReply(result client.Result, err error) *reply {
+	r := &reply{Reply: replies.Write(result, err)}
+	if err != nil {
+		return r.fail(err)
+	}
+	return r
+}
+
+// explain describes in words which replica answered, at which level, and how old the answer may be.
+func explain(r replies.Proof) string {
+	if r.Node == "" {
+		return "no node answered"
+	}
+	s := fmt.Sprintf("answered by %s, %s of group %s", r.Node, r.Role, r.Group)
+	if r.Term > 0 {
+		s += fmt.Sprintf(" in term %d", r.Term)
+	}
+	if r.Vector != "" {
+		s += ", which has applied " + r.Vector
+	}
+	if r.LevelServed != "" {
+		s += fmt.Sprintf("\nasked %s, served %s", r.LevelAsked, r.LevelServed)
+		if *r.Degraded {
+			s += " (degraded)"
+		}
+	}
+	if r.WaitedMS != nil && *r.WaitedMS > 0 {
+		s += fmt.Sprintf("\nwaited %.3f ms", *r.WaitedMS)
+		if r.WaitedFor != "" {
+			s += " for " + r.WaitedFor
+		}
+	}
+	if r.StalenessMS != nil {
+		s += fmt.Sprintf("\nat most %.3f ms old when the node took the read", *r.StalenessMS)
+	} else if r.LevelServed != "" {
+		s += "\nhow old it may be cannot be bounded: no proof of freshness yet"
+	}
+	return s
+}

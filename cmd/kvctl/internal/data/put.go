@@ -1,0 +1,188 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Put returns the command kvctl put.
+func (cs *Commands) Put() *cobra.Command {
+	o := &operation{access: cs.access()}
+	cmd := o.command(&cobra.Command{
+		Use: "put KEYSPACE/KEY VALUE | put KEYSPACE/KEY --file FILE", Short: "set a key", Args: cli.RangeArgs(1, 2),
+		Example: `  kvctl put orders/42 paid
+  kvctl put pictures/cat --file cat.png
+  kvctl put orders/42 paid --if-revision 17
+  kvctl put config/alive yes --ttl 10s`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			value, err := o.value(args[1:])
+			if err != nil {
+				return err
+			}
+			o.conditional, o.expires = cmd.Flags().Changed("if-revision"), cmd.Flags().Changed("ttl")
+			return o.write(cmd.Context(), args[0], func(ctx context.Context, k *client.Keyspace, opts []client.Option) (client.Result, error) {
+				return k.Put(ctx, o.key, value, opts...)
+			}, o.put)
+		},
+	})
+	o.writeFlags(cmd)
+	o.apFlags(cmd)
+	f := cmd.Flags()
+	f.StringVarP(&o.valueFile, "file", "f", "", "file with the value, - for standard input")
+	f.BoolVar(&o.blind, "blind", false, "ap, siblings: add a sibling and replace no existing value")
+	f.BoolVar(&o.create, "create", false, "cp: only if the key is absent")
+	f.DurationVar(&o.ttl, "ttl", 0, "delete the value after this time, unless the key is put again")
+	f.Uint64Var(&o.lease, "lease", 0, "cp: delete the key when this lease ends")
+	return cmd
+}
+
+// value returns the value from the arguments or from --file. It reads at most one byte more than
+// store.MaxValue, which is enough to refuse a value that is too large.
+func (o *operation) value(args []string) ([]byte, error) {
+	if (o.valueFile == "") == (len(args) == 0) {
+		return nil, cli.Invalid("the value must be given either as an argument or by --file", "kvctl put KEYSPACE/KEY VALUE")
+	}
+	if len(args) > 0 {
+		return []byte(args[0]), nil
+	}
+	in := io.NopCloser(o.ui.In)
+	if o.valueFile != "-" {
+		f, err := os.Open(o.valueFile)
+		if err != nil {
+			return nil, &store.Error{Code: store.Invalid, Msg: "the value cannot be read", Cause: err, Try: "--file with an existing file, or -"}
+		}
+		in = f
+	}
+	defer in.Close()
+	value, err := io.ReadAll(io.LimitReader(in, store.MaxValue+1))
+	if err != nil {
+		return nil, &store.Error{Code: store.Invalid, Msg: "the value cannot be read", Cause: err, Try: "another --file"}
+	}
+	return value, store.CheckValue(value)
+}
+
+func (o *operation) put(r *reply) {
+	text := done(r)
+	switch {
+	case o.ttl > 0 && r.Lease == 0:
+		text += fmt.Sprintf(", gone in %v unless it is put again", o.ttl)
+	case o.ttl > 0:
+		text += fmt.Sprintf(", gone in %v unless it is put again (lease %d)", o.ttl, r.Lease)
+	case o.lease > 0:
+		text += fmt.Sprintf(", gone when lease %d ends", o.lease)
+	}
+	fmt.Fprintln(o.ui.Out, text)
+}
+
+// write executes a write of one key. It checks the key and the fence, calls do with the options
+// that the flags select, and prints the reply, by table unless -o json is set.
+func (o *operation) write(
+	ctx context.Context, place string, do func(context.Context, *client.Keyspace, []client.Option) (client.Result, error), table func(*reply),
+) error {
+	if err := o.place(place); err != nil {
+		return err
+	}
+	if _, err := addFence(nil, o.fence); err != nil {
+		return err
+	}
+	return o.call(ctx, func(k *client.Keyspace, opts []client.Option) (*reply, []byte, error) {
+		more, err := o.writeOptions(k)
+		if err != nil {
+			return nil, nil, err
+		}
+		result, err := do(ctx, k, append(opts, more...))
+		return writeReply(result, err), result.Context, err
+	}, table)
+}
+
+// wrote prints the result of a write.
+func (o *operation) wrote(r *reply) { fmt.Fprintln(o.ui.Out, done(r)) }
+
+// done describes the result of a write.
+func done(r *reply) string {
+	if r.Revision == nil {
+		return fmt.Sprintf("ok, held by %d of the %d replicas asked for", *r.Acked, *r.Wanted)
+	}
+	if *r.Replaced == 0 {
+		return fmt.Sprintf("ok, revision %d", *r.Revision)
+	}
+	return fmt.Sprintf("ok, revision %d, replaced %d", *r.Revision, *r.Replaced)
+}
+
+// CAS returns the command kvctl cas.
+func (cs *Commands) CAS() *cobra.Command {
+	o := &operation{access: cs.access()}
+	cmd := o.command(&cobra.Command{
+		Use: "cas KEYSPACE/KEY EXPECT VALUE", Short: "set a key if it holds the expected value (cp)", Args: cli.RangeArgs(3, 3),
+		Example: `  kvctl cas orders/42 open paid
+  kvctl cas orders/42 open paid -o json`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return o.write(cmd.Context(), args[0], func(ctx context.Context, k *client.Keyspace, opts []client.Option) (client.Result, error) {
+				return k.CompareAndSwap(ctx, o.key, []byte(args[1]), []byte(args[2]), opts...)
+			}, o.wrote)
+		},
+	})
+	cmd.Flags().StringVar(&o.fence, "fence", "", "only while this lock or leadership is held: KEY:REVISION, as in KV_FENCE")
+	return cmd
+}
+
+// Incr returns the command kvctl incr.
+func (cs *Commands) Incr() *cobra.Command {
+	o := &operation{access: cs.access()}
+	cmd := o.command(&cobra.Command{
+		Use: "incr KEYSPACE/KEY [DELTA]", Short: "add to a number, exactly once even if retried (cp, and ap counters)", Args: cli.RangeArgs(1, 2),
+		Example: `  kvctl incr orders/next-id
+  kvctl incr accounts/alice 30
+  kvctl incr accounts/alice -- -30
+  kvctl incr likes/post-17 --w majority`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			delta := int64(1)
+			if len(args) == 2 {
+				var err error
+				if delta, err = strconv.ParseInt(args[1], 10, 64); err != nil {
+					return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%.40q is not a 64-bit integer", args[1]), Try: cmd.UseLine()}
+				}
+			}
+			o.conditional = cmd.Flags().Changed("if-revision")
+			return o.incr(cmd.Context(), args[0], delta)
+		},
+	})
+	o.writeFlags(cmd)
+	o.wFlag(cmd)
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return &store.Error{Code: store.Invalid, Msg: err.Error(), Try: cmd.CommandPath() + " KEYSPACE/KEY -- -30 for a negative number; " + cmd.CommandPath() + " --help"}
+	})
+	return cmd
+}
+
+func (o *operation) incr(ctx context.Context, place string, delta int64) error {
+	return o.write(ctx, place, func(ctx context.Context, k *client.Keyspace, opts []client.Option) (client.Result, error) {
+		sum, r, err := k.Increment(ctx, o.key, delta, opts...)
+		if err == nil {
+			r.Value = strconv.AppendInt(nil, sum, 10)
+		}
+		return r, noNumber(err, o.name())
+	}, func(r *reply) { fmt.Fprintln(o.ui.Out, *r.Value) })
+}
+
+// noNumber adds a hint to the error of an increment whose stored value, or whose sum, is not a
+// 64-bit integer. It returns other errors unchanged.
+func noNumber(err error, where string) error {
+	var e *store.Error
+	if !errors.As(err, &e) || e.Code != store.Invalid || e.Try != "" {
+		return err
+	}
+	out := *e
+	out.Try = "kvctl get " + where + "; the value and the sum must be 64-bit integers"
+	return &out
+}

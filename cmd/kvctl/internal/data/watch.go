@@ -1,0 +1,234 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// watching holds the arguments and flags of the watch command, and its progress.
+type watching struct {
+	access
+	keyspace string
+	q        store.WatchQuery
+	progress bool
+	group    int // shard, -1 for all
+	most     int // number of changes after which the watch ends; 0: never
+	since    string
+	resume   bool // since was given
+	mode     store.Mode
+
+	count int
+	last  client.Change
+	seen  map[store.GroupID]bool
+}
+
+// watchEnd is the last line of the output in -o json.
+type watchEnd struct {
+	Outcome  store.Outcome  `json:"outcome"`
+	Count    int            `json:"count"`
+	Revision uint64         `json:"revision,omitempty"` // of the last change, if all came from one group
+	Token    string         `json:"token,omitempty"`    // ap: for --since
+	Error    *cli.ErrorJSON `json:"error,omitempty"`
+}
+
+// Watch returns the command kvctl watch.
+func (cs *Commands) Watch() *cobra.Command {
+	w := &watching{access: cs.access()}
+	cmd := &cobra.Command{
+		Use: "watch KEYSPACE/KEY | KEYSPACE --prefix P | KEYSPACE --all", Short: "follow changes, each once and in order", Args: cli.RangeArgs(1, 1),
+		Annotations: map[string]string{hasBarePrefix: "yes"},
+		Long: `watch prints every change of a key, a prefix or a keyspace, once and in order, until it is
+interrupted, has printed --count changes, or --timeout has passed. It continues if a node fails.
+
+Without --from it begins with the next change. With --from 17 it begins at revision 17. A group keeps
+only recent changes; if older ones are requested, watch fails with Compacted. Then read the current
+state (kvctl scan prints its revision) and watch from the revision after it.
+
+An ap keyspace has no revisions. There watch prints each write once, in the order in which the replica
+applied it, with the content of the key after the write. --since continues after a token from another
+watch, or from the last line of a scan (-o json). --from 1 begins with the first write that is still in
+the log.`,
+		Example: `  kvctl watch config/flags
+  kvctl watch config --prefix service/ --from 1 --count 10 -o json
+  kvctl watch config/service/ --prefix
+  kvctl watch carts --all --since "$TOKEN"
+  kvctl watch config --all --progress`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			w.resume = cmd.Flags().Changed("since")
+			return w.run(cmd.Context(), args[0])
+		},
+	}
+	w.flags(cmd, 0, "end after this time (default: never)")
+	f := cmd.Flags()
+	f.StringVar(&w.q.Prefix, "prefix", "", "keys with this prefix; without a value, keys that begin with KEYSPACE/KEY")
+	f.BoolVar(&w.q.All, "all", false, "every key")
+	f.Uint64Var(&w.q.From, "from", 0, "begin at this revision (default: the next change)")
+	f.StringVar(&w.since, "since", "", "ap: continue after this token")
+	f.BoolVar(&w.progress, "progress", false, "also report progress while nothing changes")
+	f.IntVar(&w.most, "count", 0, "end after this number of changes")
+	f.IntVar(&w.group, "group", -1, "only this group, by its number (default: all)")
+	return cmd
+}
+
+func (w *watching) run(ctx context.Context, place string) (err error) {
+	if w.keyspace, w.q.Key, err = cli.SplitKeyspace(place); err != nil {
+		return err
+	}
+	if w.q.Prefix == barePrefix {
+		w.q.Key, w.q.Prefix, w.q.All = "", w.q.Key, w.q.All || w.q.Key == ""
+	}
+	if err := w.check(); err != nil {
+		return err
+	}
+	noteStar(w.ui, "watch", w.keyspace, "key", w.q.Key)
+	noteStar(w.ui, "watch", w.keyspace, "prefix", w.q.Prefix)
+	if w.timeout > 0 {
+		bounded, cancel := context.WithTimeout(ctx, w.timeout)
+		defer cancel()
+		ctx, w.timeout = bounded, 0
+	}
+	return w.enter(ctx, w.keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
+		if w.progress {
+			opts = append(opts, client.Progress())
+		}
+		if w.group >= 0 {
+			opts = append(opts, client.InGroup(uint32(w.group)))
+		}
+		if w.resume {
+			opts = append(opts, client.Since(w.since))
+		}
+		var stream *client.Watch
+		w.mode, err = k.Mode(ctx)
+		if err == nil {
+			stream, err = k.Watch(ctx, w.q, opts...)
+		}
+		if err == nil {
+			err = w.follow(ctx, stream)
+			stream.Close()
+		}
+		w.settle()
+		return w.end(w.advise(err))
+	})
+}
+
+func (w *watching) check() error {
+	if err := w.checkTimeout(true); err != nil {
+		return err
+	}
+	if w.most < 0 {
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--count %d must not be below 0", w.most), Try: "--count 10"}
+	}
+	if err := w.q.Check(); err != nil {
+		e := *store.AsError(err)
+		e.Try = "kvctl watch KEYSPACE/KEY, or KEYSPACE with --prefix P or with --all"
+		return &e
+	}
+	return nil
+}
+
+// follow prints changes until there are enough, or until ctx ends. That is an error only if
+// --timeout ended a watch before --count changes.
+func (w *watching) follow(ctx context.Context, stream *client.Watch) error {
+	w.seen = make(map[store.GroupID]bool)
+	for w.most == 0 || w.count < w.most {
+		change, err := stream.Next(ctx)
+		switch {
+		case err != nil && ctx.Err() != nil && w.most > 0 && errors.Is(ctx.Err(), context.DeadlineExceeded):
+			return &store.Error{Code: store.Unavailable, Op: "watch", Msg: fmt.Sprintf("%d of %d changes came in time", w.count, w.most), Try: "a longer --timeout"}
+		case err != nil && ctx.Err() != nil:
+			return nil
+		case err != nil && store.AsError(err).Retryable(): // the watch goes on
+			w.ui.Progress("%s", cli.OneLine(err))
+			continue
+		case err != nil:
+			return err
+		}
+		w.seen[change.Group], w.last = true, change
+		if len(change.Events) > 0 {
+			w.count++
+		}
+		w.show(change)
+	}
+	return nil
+}
+
+func (w *watching) show(change client.Change) {
+	if w.ui.WantsJSON() {
+		line := replies.ChangeOf(change, w.mode)
+		line.Token = change.Resume
+		w.ui.PrintJSON(line)
+		return
+	}
+	if len(change.Events) == 0 {
+		fmt.Fprintf(w.ui.Out, "%d\t(progress: everything up to this revision of group %v was printed)\n", change.Revision, change.Group)
+	}
+	for _, e := range change.Events {
+		switch {
+		case e.Expired && e.Deleted:
+			fmt.Fprintf(w.ui.Out, "%d\t%s\texpired\n", change.Revision, shown([]byte(e.Key)))
+		case e.Deleted:
+			fmt.Fprintf(w.ui.Out, "%d\t%s\tgone\n", change.Revision, shown([]byte(e.Key)))
+		default:
+			fmt.Fprintf(w.ui.Out, "%d\t%s\t= %s\n", change.Revision, shown([]byte(e.Key)), w.values(e))
+		}
+	}
+}
+
+// values returns the content of the key as text.
+func (w *watching) values(e store.Event) string {
+	if w.mode == store.CP {
+		return shown(e.Value)
+	}
+	return columns(e.Values, e.Fields)
+}
+
+// end prints the last line: the totals or the error.
+func (w *watching) end(err error) error {
+	end := watchEnd{Outcome: cli.OutcomeOf(err), Count: w.count, Error: cli.Describe(err)}
+	if w.mode == store.AP {
+		end.Token = w.last.Resume
+	} else if len(w.seen) == 1 {
+		end.Revision = w.last.Revision
+	}
+	return w.ui.Finish(end, err, func() {
+		switch {
+		case end.Revision > 0:
+			w.ui.Progress("(%s; to continue: --from %d)", format.Count(w.count, "change"), end.Revision+1)
+		case end.Token != "":
+			w.ui.Progress("(%s; to continue: --since %s)", format.Count(w.count, "change"), end.Token)
+		default:
+			w.ui.Progress("(%s)", format.Count(w.count, "change"))
+		}
+	})
+}
+
+// advise replaces the hints of the Go client with kvctl commands and flags.
+func (w *watching) advise(err error) error {
+	var e *store.Error
+	if !errors.As(err, &e) {
+		return err
+	}
+	out := *e
+	switch {
+	case e.Code == store.Compacted && w.mode == store.AP:
+		out.Try = fmt.Sprintf("kvctl scan %s -o json, and kvctl watch --since with the token in its last line", w.keyspace)
+	case e.Code == store.Invalid && w.mode == store.AP && w.q.From > 0:
+		out.Try = "--since with a token from a watch or a scan, or --from 1"
+	case e.Code == store.Compacted:
+		out.Try = fmt.Sprintf("kvctl scan %s, and kvctl watch --from the revision after the one that it prints", w.keyspace)
+	case e.Code == store.Invalid && w.q.From > 0 && e.Node == "":
+		out.Try = "--group N, or a --prefix with a {tag}: a revision belongs to one group"
+	case e.Code == store.Invalid && w.q.From > 0:
+		out.Try = "without --from, to begin with the next change"
+	}
+	return &out
+}

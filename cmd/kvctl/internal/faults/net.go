@@ -1,0 +1,285 @@
+// Package faults has the commands that disturb links, clocks and nodes: kvctl net and kvctl node.
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Commands builds the commands of this package. Each method returns a new command.
+type Commands struct {
+	ui     *cli.Console
+	target *target.Selector
+}
+
+// New returns commands that print to ui and work on the cluster that t selects.
+func New(ui *cli.Console, t *target.Selector) *Commands { return &Commands{ui, t} }
+
+// Net returns the command kvctl net.
+func (cs *Commands) Net() *cobra.Command {
+	return cli.Group("net", "cut, slow down and heal links between nodes, and skew their clocks",
+		cs.ruleCommand("partition SIDES", `"n1,n2|n3,n4,n5"`, `split the nodes into sides that cannot reach each other, "n1,n2|n3,n4,n5"; replaces all cuts`, 1, partition),
+		cs.ruleCommand("isolate NODE", "n1", "cut a node off from all others", 1, isolate),
+		cs.ruleCommand("cut LINKS", `"n1->n2"`, `cut links, one way "n1->n2" or both "n1<->n2"`, 1, cut),
+		cs.ruleCommand("delay LINKS TIME", `"n1,n2" 80ms±10ms`, `slow links down, "n1,n2" 80ms±10ms`, 2, delay),
+		cs.ruleCommand("drop LINKS PERCENT", `"n1<->n2" 5%`, `lose packets, and delay the data of connections, "n1,n2" 5%`, 2, drop),
+		cs.skewCommand(), cs.healCommand(), cs.netShowCommand())
+}
+
+// rule returns the link rules that replace the current ones. args are the arguments of the command,
+// and nodes the names of all nodes.
+type rule func(now []link.Rule, args, nodes []string) ([]link.Rule, error)
+
+func (cs *Commands) ruleCommand(use, example, short string, arguments int, change rule) *cobra.Command {
+	name, _, _ := strings.Cut(use, " ")
+	return &cobra.Command{
+		Use: use, Short: short, Args: cli.RangeArgs(arguments, arguments),
+		Example: "  kvctl net " + name + " " + example,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cs.target.With(func(c localcluster.Cluster) error {
+				now, err := faults(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
+				rules, err := change(now, args, c.Nodes())
+				if err != nil {
+					return err
+				}
+				return cs.setFaults(cmd.Context(), c, rules)
+			})
+		},
+	}
+}
+
+func (cs *Commands) setFaults(ctx context.Context, c localcluster.Cluster, rules []link.Rule) error {
+	if err := c.SetFaults(ctx, rules); err != nil {
+		return err
+	}
+	return cs.ui.Show(map[string]any{"rules": clusterstate.LinkRules(rules)}, func() { cs.ruleTable(rules) })
+}
+
+func partition(now []link.Rule, args, nodes []string) ([]link.Rule, error) {
+	return link.WithPartition(now, args[0], nodes)
+}
+
+func isolate(now []link.Rule, args, nodes []string) ([]link.Rule, error) {
+	if !slices.Contains(nodes, args[0]) {
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("there is no node %q", args[0]), Try: "one of " + strings.Join(nodes, ", ")}
+	}
+	return link.With(now, link.Isolate(args[0], nodes)...), nil
+}
+
+func cut(now []link.Rule, args, nodes []string) ([]link.Rule, error) {
+	return link.WithLinks(now, args[0], nodes, link.Rule{Action: link.Hole})
+}
+
+func delay(now []link.Rule, args, nodes []string) ([]link.Rule, error) {
+	d, jitter, err := parseDelay(args[1])
+	if err != nil {
+		return nil, err
+	}
+	return link.WithLinks(now, args[0], nodes, link.Rule{Delay: d, Jitter: jitter})
+}
+
+func drop(now []link.Rule, args, nodes []string) ([]link.Rule, error) {
+	loss, err := parsePercent(args[1])
+	if err != nil {
+		return nil, err
+	}
+	return link.WithLinks(now, args[0], nodes, link.Rule{Loss: loss})
+}
+
+// parseDelay reads 80ms, 80ms±10ms or 80ms+-10ms.
+func parseDelay(s string) (d, jitter time.Duration, err error) {
+	const most = time.Minute
+	bad := &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("delay %q is not a time of at most %v", s, most), Try: "80ms, 80ms±10ms or 80ms+-10ms"}
+	first, second, both := strings.Cut(strings.ReplaceAll(s, "+-", "±"), "±")
+	if d, err = time.ParseDuration(first); err != nil || d <= 0 || d > most {
+		return 0, 0, bad
+	}
+	if !both {
+		return d, 0, nil
+	}
+	if jitter, err = time.ParseDuration(second); err != nil || jitter < 0 || jitter > d {
+		return 0, 0, bad
+	}
+	return d, jitter, nil
+}
+
+func parsePercent(s string) (float64, error) {
+	number, ok := strings.CutSuffix(s, "%")
+	percent, err := strconv.ParseFloat(number, 64)
+	if !ok || err != nil || !(percent > 0 && percent <= 100) {
+		return 0, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("loss %q is not a percentage above 0 and up to 100", s), Try: "5%"}
+	}
+	return percent / 100, nil
+}
+
+func (cs *Commands) healCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "heal [LINKS]", Short: "remove all rules and clock skews, or only the rules of some links", Args: cli.RangeArgs(0, 1),
+		Example: `  kvctl net heal
+  kvctl net heal "n1<->n2"`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cs.target.With(func(c localcluster.Cluster) error {
+				if len(args) == 0 {
+					return errors.Join(resetClocks(cmd.Context(), c), cs.setFaults(cmd.Context(), c, nil))
+				}
+				now, err := faults(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
+				rules, err := link.WithoutLinks(now, args[0], c.Nodes())
+				if err != nil {
+					return err
+				}
+				return cs.setFaults(cmd.Context(), c, rules)
+			})
+		},
+	}
+}
+
+// nodeFaults reports how often the link rules of one node took effect, and the skew of its clock.
+type nodeFaults struct {
+	Node    string  `json:"node"`
+	Rules   int     `json:"rules"`
+	Held    uint64  `json:"held"`
+	Delayed uint64  `json:"delayed"`
+	SkewMS  float64 `json:"skew_ms"`
+}
+
+func (cs *Commands) netShowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "show", Short: "show the rules in force, their effects, and clock skews", Args: cli.RangeArgs(0, 0),
+		Example: "  kvctl net show",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cs.target.With(func(c localcluster.Cluster) error {
+				rules, err := faults(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
+				met := effects(cmd.Context(), c)
+				return cs.ui.Show(map[string]any{"rules": clusterstate.LinkRules(rules), "nodes": met}, func() {
+					cs.ruleTable(rules)
+					rows := [][]string{{"NODE", "RULES", "HELD", "DELAYED", "CLOCK"}}
+					for _, n := range met {
+						rows = append(rows, []string{n.Node, strconv.Itoa(n.Rules), strconv.FormatUint(n.Held, 10), strconv.FormatUint(n.Delayed, 10), skewText(time.Duration(n.SkewMS * float64(time.Millisecond)))})
+					}
+					cs.ui.Table(rows)
+				})
+			})
+		},
+	}
+}
+
+func effects(ctx context.Context, c localcluster.Cluster) []nodeFaults {
+	out := []nodeFaults{}
+	for _, name := range c.Nodes() {
+		if f, err := clusterstate.Faults(ctx, c, name, target.StatusTimeout); err == nil {
+			out = append(out, nodeFaults{name, len(f.GetRules()), f.GetHeld(), f.GetDelayed(), format.Milliseconds(time.Duration(f.GetSkewNs()))})
+		}
+	}
+	return out
+}
+
+// faults returns the link rules in force: those in the registry for a cluster of local processes,
+// and otherwise those of the first node that answers.
+func faults(ctx context.Context, c localcluster.Cluster) ([]link.Rule, error) {
+	if p, ok := c.(*localcluster.Procs); ok {
+		return p.Faults()
+	}
+	for _, name := range c.Nodes() {
+		f, err := clusterstate.Faults(ctx, c, name, target.StatusTimeout)
+		if err != nil {
+			continue
+		}
+		return clusterstate.Rules(f)
+	}
+	return nil, &store.Error{Code: store.Unavailable, Msg: "no node answers"}
+}
+
+func (cs *Commands) ruleTable(rules []link.Rule) {
+	if len(rules) == 0 {
+		fmt.Fprintln(cs.ui.Out, "every link is whole")
+		return
+	}
+	rows := [][]string{{"FROM", "TO", "WHAT"}}
+	for _, r := range rules {
+		rows = append(rows, []string{r.From, r.To, r.Describe()})
+	}
+	cs.ui.Table(rows)
+}
+
+func (cs *Commands) skewCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "skew NODE TIME", Short: "skew a node's wall clock, which ap keyspaces use to timestamp writes; 0 corrects it", Args: cli.RangeArgs(2, 2),
+		Example: `  kvctl net skew n2 +30s
+  kvctl net skew n2 -- -30s
+  kvctl net skew n2 0`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ahead, err := time.ParseDuration(args[1])
+			if err != nil {
+				return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%.40q is not a valid clock skew", args[1]), Try: "+30s, 0, or -- -30s"}
+			}
+			return cs.target.With(func(c localcluster.Cluster) error {
+				if err := setClock(cmd.Context(), c, args[0], ahead); err != nil {
+					return err
+				}
+				return cs.ui.Show(map[string]any{"node": args[0], "skew_ms": format.Milliseconds(ahead)}, func() {
+					fmt.Fprintf(cs.ui.Out, "the clock of %s is %s\n", args[0], skewText(ahead))
+				})
+			})
+		},
+	}
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return &store.Error{Code: store.Invalid, Msg: err.Error(), Try: cmd.CommandPath() + " NODE -- -30s for a clock that is behind; " + cmd.CommandPath() + " --help"}
+	})
+	return cmd
+}
+
+func setClock(ctx context.Context, c localcluster.Cluster, node string, ahead time.Duration) error {
+	clocks, ok := c.(nemesis.Clocks)
+	if !ok {
+		return target.NotLocal()
+	}
+	return clocks.Skew(ctx, node, ahead)
+}
+
+// resetClocks removes the clock skew of every node that reports one. The clock of a node that does
+// not answer is right again after its restart.
+func resetClocks(ctx context.Context, c localcluster.Cluster) error {
+	var errs []error
+	for _, n := range effects(ctx, c) {
+		if n.SkewMS != 0 {
+			errs = append(errs, setClock(ctx, c, n.Node, 0))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// skewText describes a clock skew in words.
+func skewText(ahead time.Duration) string {
+	switch {
+	case ahead > 0:
+		return ahead.String() + " ahead"
+	case ahead < 0:
+		return strings.TrimPrefix(ahead.String(), "-") + " behind"
+	}
+	return "right"
+}

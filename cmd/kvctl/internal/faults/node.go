@@ -1,0 +1,230 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Node returns the command kvctl node. Its subcommands begin with list and end with recovery.
+func (cs *Commands) Node(list, recovery *cobra.Command) *cobra.Command {
+	return cli.Group("node", "list, stop, restart and drain nodes",
+		list,
+		cs.breakCommand("kill", "kill nodes, like kill -9", "killed", localcluster.Cluster.Kill),
+		cs.breakCommand("pause", "pause nodes, like SIGSTOP", "paused", localcluster.Cluster.Pause),
+		cs.breakCommand("resume", "resume paused nodes", "resumed", localcluster.Cluster.Resume),
+		cs.breakCommand("restart", "restart nodes with the data on their disks", "restarted", localcluster.Cluster.Restart),
+		cs.drainCommand(),
+		cs.transferCommand(),
+		recovery,
+	)
+}
+
+func (cs *Commands) breakCommand(use, short, done string, do func(localcluster.Cluster, context.Context, string) error) *cobra.Command {
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: use + " NODE… | leader:KEYSPACE", Short: short, Args: cli.RangeArgs(1, -1),
+		Example: fmt.Sprintf("  kvctl node %s n1 n2\n  kvctl node %[1]s leader:orders", use),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			return cs.target.With(func(c localcluster.Cluster) error {
+				nodes, err := targets(ctx, c, args)
+				if err != nil {
+					return err
+				}
+				err = together(nodes, func(name string) error { return do(c, ctx, name) }, func(name string) {
+					if !cs.ui.WantsJSON() {
+						fmt.Fprintf(cs.ui.Out, "%s %s\n", name, done)
+					}
+				}, func(left []string) {
+					cs.ui.Progress("waiting for %s; this ends on Ctrl-C, or after %v (--timeout)", strings.Join(left, ", "), patience)
+				})
+				if err != nil {
+					return err
+				}
+				if cs.ui.WantsJSON() {
+					cs.ui.PrintJSON(map[string]any{done: nodes})
+				}
+				return nil
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&patience, "timeout", 30*time.Second, "how long it may take")
+	return cmd
+}
+
+// slow is the interval at which a command reports the nodes that it still waits for.
+const slow = 5 * time.Second
+
+// together calls do for all nodes concurrently, because a node may need the others to become ready.
+// It calls succeeded with each node that succeeded and, at intervals, waiting with the nodes that
+// are left. It waits for all nodes and returns the first error.
+func together(nodes []string, do func(string) error, succeeded func(string), waiting func(left []string)) error {
+	type result struct {
+		node string
+		err  error
+	}
+	results := make(chan result)
+	for _, name := range nodes {
+		go func() { results <- result{name, do(name)} }()
+	}
+	tick := time.NewTicker(slow)
+	defer tick.Stop()
+	var first error
+	for left := slices.Clone(nodes); len(left) > 0; {
+		select {
+		case <-tick.C:
+			waiting(left)
+		case r := <-results:
+			left = slices.DeleteFunc(left, func(name string) bool { return name == r.node })
+			if r.err == nil {
+				succeeded(r.node)
+			} else if first == nil {
+				first = r.err
+			}
+		}
+	}
+	return first
+}
+
+// targets resolves arguments that are names of nodes or leader:KEYSPACE. It returns each node once.
+// If one of them does not exist, it returns an error, and the command changes nothing.
+func targets(ctx context.Context, c localcluster.Cluster, args []string) ([]string, error) {
+	var nodes []string
+	for _, arg := range args {
+		found := []string{arg}
+		if keyspace, ok := strings.CutPrefix(arg, "leader:"); ok {
+			var err error
+			if found, err = leaders(ctx, c, keyspace); err != nil {
+				return nil, err
+			}
+		} else if !slices.Contains(c.Nodes(), arg) {
+			return nil, &store.Error{
+				Code: store.Invalid, Msg: fmt.Sprintf("there is no node %q", arg),
+				Try: "one of " + strings.Join(c.Nodes(), ", ") + ", or leader:KEYSPACE",
+			}
+		}
+		for _, name := range found {
+			if !slices.Contains(nodes, name) {
+				nodes = append(nodes, name)
+			}
+		}
+	}
+	return nodes, nil
+}
+
+// leaders returns the nodes that lead the groups of a cp keyspace. It returns an error if there are
+// none.
+func leaders(ctx context.Context, c localcluster.Cluster, keyspace string) ([]string, error) {
+	k, ok := target.ReportedState(ctx, c).Keyspace(keyspace)
+	nodes := k.Leaders()
+	switch {
+	case !ok:
+		return nil, &store.Error{Code: store.NoSuchKeyspace, Keyspace: keyspace, Msg: "no node that answers holds a replica of " + keyspace}
+	case k.Mode != store.CP.String():
+		return nil, &store.Error{Code: store.Unsupported, Keyspace: keyspace, Msg: "an ap keyspace has no leader", Try: "the name of a node"}
+	case len(nodes) == 0:
+		return nil, &store.Error{Code: store.Unavailable, Keyspace: keyspace, Msg: keyspace + " has no leader now", Try: "again in a moment"}
+	}
+	return nodes, nil
+}
+
+func (cs *Commands) drainCommand() *cobra.Command {
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: "drain NODE", Short: "move all leadership off a node, until it restarts", Args: cli.RangeArgs(1, 1),
+		Example: `  kvctl node drain n1`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			return cs.target.With(func(c localcluster.Cluster) error {
+				admin, err := c.Admin(args[0])
+				if err != nil {
+					return err
+				}
+				resp, err := admin.Drain(ctx, &kvpb.DrainRequest{})
+				if err != nil {
+					return protocol.FromStatus(err)
+				}
+				return cs.ui.Show(map[string]any{"drained": args[0], "moved": resp.GetMoved()}, func() {
+					fmt.Fprintf(cs.ui.Out, "%s is drained: %s handed over; it leads again after kvctl node restart %[1]s\n", args[0], format.Count(int(resp.GetMoved()), "leadership"))
+				})
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&patience, "timeout", 15*time.Second, "how long to wait until others lead")
+	return cmd
+}
+
+func (cs *Commands) transferCommand() *cobra.Command {
+	var group uint32
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: "transfer-leader KEYSPACE NODE", Short: "make a node the leader of a group of a cp keyspace", Args: cli.RangeArgs(2, 2),
+		Example: `  kvctl node transfer-leader orders n2
+  kvctl node transfer-leader orders n2 --group 1`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			return cs.target.With(func(c localcluster.Cluster) error {
+				if _, err := targets(ctx, c, args[1:]); err != nil {
+					return err
+				}
+				leader, err := transferLeader(ctx, c, &kvpb.TransferLeaderRequest{Keyspace: args[0], Shard: group, To: args[1]})
+				if err != nil {
+					return err
+				}
+				return cs.ui.Show(map[string]any{"keyspace": args[0], "group": group, "leader": leader}, func() {
+					fmt.Fprintf(cs.ui.Out, "%s leads group %d of %s\n", leader, group, args[0])
+				})
+			})
+		},
+	}
+	cmd.Flags().Uint32Var(&group, "group", 0, "which group, from 0")
+	cmd.Flags().DurationVar(&patience, "timeout", 10*time.Second, "how long it may take")
+	return cmd
+}
+
+// transferLeader asks the leader of the group to hand over its leadership, and returns the new
+// leader. While the group has no leader, it tries again until ctx ends.
+func transferLeader(ctx context.Context, c localcluster.Cluster, r *kvpb.TransferLeaderRequest) (leader string, err error) {
+	ask := func(admin kvpb.AdminClient) error {
+		resp, err := admin.TransferLeader(ctx, r)
+		leader = resp.GetLeader()
+		return protocol.FromStatus(err)
+	}
+	tick := time.NewTicker(target.StatusTimeout / 5)
+	defer tick.Stop()
+	for {
+		k, _ := target.ReportedState(ctx, c).Keyspace(r.GetKeyspace())
+		if at := k.Group(r.GetShard()).Leader; at == "" {
+			err = target.OnAnyNode(ctx, c, ask) // another node can report other errors, such as an unknown keyspace
+		} else if admin, lost := c.Admin(at); lost != nil {
+			err = lost
+		} else {
+			err = ask(admin)
+		}
+		if !errors.Is(err, store.NotLeader) {
+			return leader, err
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return "", err
+		}
+	}
+}

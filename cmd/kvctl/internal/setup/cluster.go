@@ -1,0 +1,309 @@
+// Package setup has the commands that create, show, change and recover clusters and keyspaces: kvctl
+// cluster, kvctl keyspace, and list and recover of kvctl node.
+package setup
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Commands builds the commands of this package. Each method returns a new command.
+type Commands struct {
+	ui     *cli.Console
+	target *target.Selector
+}
+
+// New returns commands that print to ui and work on the cluster that t selects.
+func New(ui *cli.Console, t *target.Selector) *Commands { return &Commands{ui, t} }
+
+// Cluster returns the command kvctl cluster.
+func (cs *Commands) Cluster() *cobra.Command {
+	cmd := cli.Group("cluster", "clusters of real processes on this machine",
+		cs.startCommand(), cs.stopCommand(), cs.Status("status"), cs.pageCommand(), cs.seedsCommand(), cs.certsCommand(), cs.secureCommand(), cs.ClusterAdd(), cs.ClusterRemove(), cs.clusterRecoverCommand(), cs.destroyCommand(), cs.logsCommand(), cs.listCommand())
+	cmd.PersistentFlags().String("name", "", "name of the cluster (default: --cluster, KV_CLUSTER, or the current one)")
+	cs.target.CompleteClusters(cmd, "name")
+	return cmd
+}
+
+func (cs *Commands) startCommand() *cobra.Command {
+	var cfg localcluster.StartConfig
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: "start", Short: "start a new cluster, or a stopped one again", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl cluster start
+  kvctl cluster start -n 5 --name test --dir ./test`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("nodes") && cfg.Nodes < 1 {
+				return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("-n is %d, it must be at least 1", cfg.Nodes), Try: "-n 3"}
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			return cs.start(ctx, target.NameFlag(cmd), cfg)
+		},
+	}
+	cmd.Flags().IntVarP(&cfg.Nodes, "nodes", "n", 0, "number of nodes (default 3, or as many as there were)")
+	cmd.Flags().StringVar(&cfg.Dir, "dir", "", "directory for the data")
+	cmd.Flags().BoolVar(&cfg.Bare, "no-faults", false, "start nodes without support for fault rules, for measurements")
+	cmd.Flags().BoolVar(&cfg.Plain, "plain", false, "start a new cluster without certificates, so that nothing is encrypted")
+	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "how long to wait until every node is ready")
+	return cmd
+}
+
+func (cs *Commands) start(ctx context.Context, name string, cfg localcluster.StartConfig) error {
+	cfg.Name = name
+	cfg.Progress = func(node string) { cs.ui.Progress("%s is ready", node) }
+	began := time.Now()
+	p, err := cs.target.Start(ctx, &cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = p.Release() }()
+	status, err := target.Survey(ctx, p)
+	if err != nil {
+		return err
+	}
+	return cs.ui.Show(status, func() {
+		fmt.Fprintf(cs.ui.Out, "%s cluster %s: %d nodes in %s\n", cs.ui.Green("✓"), cfg.Name, len(status.Nodes), format.Duration(time.Since(began)))
+		cs.nodeTable(status.Nodes)
+	})
+}
+
+func (cs *Commands) stopCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "stop", Short: "stop all nodes and keep the data", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl cluster stop
+  kvctl cluster stop --name test`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			p, err := cs.target.Procs(target.NameFlag(cmd))
+			if err != nil {
+				return err
+			}
+			if err := p.Close(); err != nil {
+				return err
+			}
+			e, err := p.Entry()
+			if err != nil {
+				return err
+			}
+			return cs.ui.Show(map[string]string{"name": e.Name, "state": "stopped"}, func() {
+				fmt.Fprintf(cs.ui.Out, "cluster %s is stopped; its data is in %s\n", e.Name, e.Dir)
+			})
+		},
+	}
+}
+
+// entry opens the cluster of processes that the command selects, and reads its entry in the registry.
+func (cs *Commands) entry(cmd *cobra.Command) (*localcluster.Procs, localcluster.Entry, error) {
+	p, err := cs.target.Procs(target.NameFlag(cmd))
+	if err != nil {
+		return nil, localcluster.Entry{}, err
+	}
+	e, err := p.Entry()
+	return p, e, err
+}
+
+func (cs *Commands) seedsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "seeds", Short: "print the addresses of the nodes, for applications and --seeds", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl cluster seeds
+  go run ./examples/shop --seeds "$(kvctl cluster seeds)"`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, e, err := cs.entry(cmd)
+			if err != nil {
+				return err
+			}
+			var seeds []string
+			for _, n := range e.Nodes {
+				seeds = append(seeds, n.Listen)
+			}
+			return cs.ui.Show(map[string]any{"name": e.Name, "seeds": seeds}, func() { fmt.Fprintln(cs.ui.Out, strings.Join(seeds, ",")) })
+		},
+	}
+}
+
+func (cs *Commands) certsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "certs", Short: "print the directory with the certificate for applications, client.Config.Certs", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl cluster certs
+  kvctl get orders/42 --seeds "$(kvctl cluster seeds)" --certs "$(kvctl cluster certs)"`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, e, err := cs.entry(cmd)
+			if err != nil {
+				return err
+			}
+			dir := e.UserCerts()
+			if dir == "" {
+				return &store.Error{Code: store.NotFound, Msg: "cluster " + e.Name + " has no certificates", Try: "kvctl cluster secure --name " + e.Name}
+			}
+			return cs.ui.Show(map[string]any{"name": e.Name, "certs": dir}, func() { fmt.Fprintln(cs.ui.Out, dir) })
+		},
+	}
+}
+
+func (cs *Commands) secureCommand() *cobra.Command {
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: "secure", Short: "give certificates to a cluster that has none, while it is in use", Args: cli.RangeArgs(0, 0),
+		Long: "Create certificates for a cluster that has none, and restart each of its nodes twice, one after\n" +
+			"the other. Clients can go on reading and writing, and need no certificates until the cluster has\n" +
+			"users. If the command is interrupted, repeat it.",
+		Example: `  kvctl cluster secure
+  kvctl cluster secure --name test`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			p, err := cs.target.Procs(target.NameFlag(cmd))
+			if err != nil {
+				return err
+			}
+			defer func() { _ = p.Release() }()
+			if err := p.Secure(ctx, func(step string) { cs.ui.Progress("%s", step) }); err != nil {
+				return err
+			}
+			e, err := p.Entry()
+			if err != nil {
+				return err
+			}
+			return cs.ui.Show(map[string]any{"name": e.Name, "certs": e.UserCerts()}, func() {
+				fmt.Fprintf(cs.ui.Out, "%s cluster %s has certificates; that for applications is in %s\n", cs.ui.Green("✓"), e.Name, e.UserCerts())
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&patience, "timeout", 5*time.Minute, "how long it may take")
+	return cmd
+}
+
+func (cs *Commands) destroyCommand() *cobra.Command {
+	var consent *cli.Confirmation
+	cmd := &cobra.Command{
+		Use: "destroy", Short: "stop all nodes and delete the data", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl cluster destroy
+  kvctl cluster destroy --name test --yes`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			p, e, err := cs.entry(cmd)
+			if err != nil {
+				return err
+			}
+			if err := consent.Ask(cmd.Context(), fmt.Sprintf("delete cluster %s and everything in %s?", e.Name, e.Dir)); err != nil {
+				return err
+			}
+			if err := p.Destroy(); err != nil {
+				return err
+			}
+			return cs.ui.Show(map[string]string{"name": e.Name, "state": "destroyed"}, func() { fmt.Fprintf(cs.ui.Out, "cluster %s is deleted\n", e.Name) })
+		},
+	}
+	consent = cs.ui.RequireConfirmation(cmd)
+	return cmd
+}
+
+func (cs *Commands) logsCommand() *cobra.Command {
+	lines := 0
+	cmd := &cobra.Command{
+		Use: "logs NODE", Short: "print the log of a node", Args: cli.RangeArgs(1, 1),
+		Example: `  kvctl cluster logs n1
+  kvctl cluster logs n2 --lines 20 --name test`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p, err := cs.target.Procs(target.NameFlag(cmd))
+			if err != nil {
+				return err
+			}
+			path, err := p.Log(args[0])
+			if err != nil {
+				return err
+			}
+			b, err := os.ReadFile(path)
+			if err != nil {
+				return fmt.Errorf("logs: %w", err)
+			}
+			all := strings.Split(strings.TrimRight(string(b), "\n"), "\n")
+			last := all[max(0, len(all)-lines):]
+			return cs.ui.Show(map[string]any{"node": args[0], "file": path, "lines": last}, func() { fmt.Fprintln(cs.ui.Out, strings.Join(last, "\n")) })
+		},
+	}
+	cmd.Flags().IntVar(&lines, "lines", 100, "number of lines, from the end")
+	return cmd
+}
+
+// ClusterAdd returns the command kvctl cluster add.
+func (cs *Commands) ClusterAdd() *cobra.Command {
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: "add [NAME]", Short: "add a node to the cluster", Args: cli.RangeArgs(0, 1),
+		Long: "Start one more node. It gets a copy of the catalog and a vote in it. It gets replicas only of\n" +
+			"groups that have too few, and of new keyspaces.",
+		Example: `  kvctl cluster add
+  kvctl cluster add n6 --name test`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			return cs.target.WithNamed(target.NameFlag(cmd), func(c localcluster.Cluster) error {
+				cs.ui.Progress("starting a node")
+				name, err := c.Add(ctx, strings.Join(args, ""))
+				if err != nil {
+					return err
+				}
+				return cs.ui.Show(map[string]any{"added": name, "nodes": c.Nodes()}, func() {
+					fmt.Fprintf(cs.ui.Out, "%s %s is ready and votes: %s\n", cs.ui.Green("✓"), name, format.Count(len(c.Nodes()), "node"))
+				})
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "how long to wait until it votes")
+	return cmd
+}
+
+// removedJSON is what cluster remove prints with -o json.
+type removedJSON struct {
+	Removed string   `json:"removed"`
+	Moved   []string `json:"moved"` // groups in which another node took its place
+	Nodes   []string `json:"nodes"` // the remaining nodes
+}
+
+// ClusterRemove returns the command kvctl cluster remove.
+func (cs *Commands) ClusterRemove() *cobra.Command {
+	var dead bool
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: "remove NODE [--dead]", Short: "remove a node permanently", Args: cli.RangeArgs(1, 1),
+		Long: "Remove a node. Its leaderships and its replicas move to other nodes first; then its process\n" +
+			"ends. Its name and its data directory cannot be used again. With --dead nothing waits for the\n" +
+			"node. A removal is refused if a group would lose its majority or its only copy.",
+		Example: `  kvctl cluster remove n2
+  kvctl cluster remove n2 --dead`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			return cs.target.WithNamed(target.NameFlag(cmd), func(c localcluster.Cluster) error {
+				moved, err := c.Remove(ctx, args[0], dead, func(step string) { cs.ui.Progress("%s", step) })
+				if err != nil {
+					return err
+				}
+				out := removedJSON{Removed: args[0], Moved: append([]string{}, moved...), Nodes: c.Nodes()}
+				return cs.ui.Show(out, func() { cs.removed(out) })
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&dead, "dead", false, "the node is lost and will not come back")
+	cmd.Flags().DurationVar(&patience, "timeout", 2*time.Minute, "how long to wait; the removal continues after that")
+	return cmd
+}
+
+func (cs *Commands) removed(r removedJSON) {
+	fmt.Fprintf(cs.ui.Out, "%s %s is out: %s left", cs.ui.Green("✓"), r.Removed, format.Count(len(r.Nodes), "node"))
+	if len(r.Moved) > 0 {
+		fmt.Fprintf(cs.ui.Out, "; moved: %s", strings.Join(r.Moved, ", "))
+	}
+	fmt.Fprintln(cs.ui.Out)
+}

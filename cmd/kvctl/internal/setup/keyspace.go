@@ -1,0 +1,306 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Keyspace returns the command kvctl keyspace.
+func (cs *Commands) Keyspace() *cobra.Command {
+	return cli.Group("keyspace", "create, show, change and delete keyspaces",
+		cs.createCommand(), cs.KeyspaceList(), cs.keyspaceShowCommand(), cs.alterCommand(), cs.scrubCommand(), cs.keyspaceDeleteCommand())
+}
+
+// keyspaceJSON describes a keyspace with -o json.
+type keyspaceJSON struct {
+	ID         uint64            `json:"id"`
+	Name       string            `json:"name"`
+	Mode       string            `json:"mode"`
+	Conflict   string            `json:"conflict,omitempty"`
+	W          string            `json:"w,omitempty"`
+	Durability string            `json:"durability,omitempty"`
+	Replicas   int               `json:"replicas"`
+	Groups     []groupMembers    `json:"groups"`
+	PACELC     map[string]string `json:"pacelc"` // by level
+}
+
+type groupMembers struct {
+	ID      string   `json:"id"`
+	Members []string `json:"members"`
+}
+
+func keyspaceOf(k shard.Keyspace) keyspaceJSON {
+	out := keyspaceJSON{ID: k.ID, Name: k.Name, Mode: k.Mode.String(), PACELC: map[string]string{}}
+	if k.Mode == store.AP {
+		out.Conflict, out.W, out.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
+	}
+	for i, members := range k.Placement {
+		out.Replicas = len(members)
+		out.Groups = append(out.Groups, groupMembers{store.GroupID{Keyspace: k.ID, Shard: uint32(i)}.String(), members})
+	}
+	for _, level := range levelsOf(k.Mode) {
+		out.PACELC[level.String()] = level.PACELC(k.Mode)
+	}
+	return out
+}
+
+// levelsOf returns the read levels that a mode supports, strongest first.
+func levelsOf(mode store.Mode) []store.Level {
+	levels := []store.Level{store.Strong, store.Quorum, store.Bounded, store.Causal, store.ReadYourWrites, store.Monotonic, store.Eventual}
+	if mode == store.AP {
+		return levels[1:]
+	}
+	return levels
+}
+
+func (cs *Commands) createCommand() *cobra.Command {
+	var r kvpb.CreateKeyspaceRequest
+	var replicas, groups int
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: "create NAME --mode cp|ap", Short: "create a keyspace and wait until it is ready", Args: cli.RangeArgs(1, 1),
+		Example: `  kvctl keyspace create orders --mode cp
+  kvctl keyspace create carts --mode ap --conflict siblings --w majority
+  kvctl keyspace create likes --mode ap --conflict counter
+  kvctl keyspace create cache --mode ap --durability memory`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Name = args[0]
+			if err := checkCreate(cmd, &r, replicas, groups); err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			return cs.target.With(func(c localcluster.Cluster) error {
+				k, err := target.CreateKeyspace(ctx, c, &r)
+				if err != nil {
+					return err
+				}
+				return cs.ui.Show(keyspaceOf(k), func() { cs.created(k) })
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&r.Mode, "mode", "", "cp (Raft, linearizable) or ap (always writable, causal)")
+	f.IntVar(&replicas, "replicas", 0, "nodes that hold each group (default: all, at most 5)")
+	f.IntVar(&groups, "groups", 1, "shards; cannot be changed later")
+	f.StringVar(&r.Conflict, "conflict", "", "ap: "+strings.Join(store.PolicyNames, ", ")+" (default lww)")
+	cli.Complete(cmd, "mode", "cp", "ap")
+	cli.Complete(cmd, "conflict", store.PolicyNames...)
+	f.StringVar(&r.W, "w", "", "ap: replicas that must hold a write: local, majority or all (default local)")
+	f.StringVar(&r.Durability, "durability", "", "ap: "+strings.Join(store.DurabilityNames, ", ")+" (default fsync); with memory, each start of a node makes tokens 12 bytes longer, and after about 400 starts they are too large")
+	cli.Complete(cmd, "w", "local", "majority", "all")
+	cli.Complete(cmd, "durability", store.DurabilityNames...)
+	f.DurationVar(&patience, "timeout", 20*time.Second, "how long to wait until every group is ready")
+	return cmd
+}
+
+// checkCreate validates the name, the mode and the counts, and sets the counts in r. The catalog
+// validates the rest of the request.
+func checkCreate(cmd *cobra.Command, r *kvpb.CreateKeyspaceRequest, replicas, groups int) error {
+	if err := store.CheckName("keyspace", r.Name); err != nil {
+		return err
+	}
+	if _, err := store.ParseMode(r.Mode); err != nil {
+		if r.Mode == "" {
+			return cli.Invalid("a keyspace needs a --mode", store.AsError(err).Try)
+		}
+		return err
+	}
+	if cmd.Flags().Changed("replicas") && replicas < 1 || groups < 1 {
+		return &store.Error{Code: store.Invalid, Keyspace: r.Name, Msg: fmt.Sprintf("%d replicas of %d groups, both must be at least 1", replicas, groups), Try: "--replicas 3 --groups 1"}
+	}
+	r.Replicas, r.Groups = uint32(replicas), uint32(groups)
+	return nil
+}
+
+func (cs *Commands) created(k shard.Keyspace) {
+	fmt.Fprintf(cs.ui.Out, "%s keyspace %s: %s, %s on %s\n", cs.ui.Green("✓"), k.Name, k.Mode, format.Count(int(k.Groups), "group"), format.Count(len(k.Members(0)), "node"))
+	if k.Mode == store.CP && len(k.Members(0)) == 2 {
+		fmt.Fprintln(cs.ui.Out, "with two replicas every write needs both; with three, one may fail")
+	}
+	if k.Durability == store.Memory {
+		fmt.Fprintln(cs.ui.Out, inMemoryNote(len(k.Members(0))))
+	}
+}
+
+func inMemoryNote(replicas int) string {
+	if replicas == 1 {
+		return "it is in the memory of one node: when that node restarts, all data is lost"
+	}
+	return "it is in memory only: a restarted node copies the data from the others, so restart one node at a time; if all stop, all data is lost"
+}
+
+// KeyspaceList returns the command kvctl keyspace list.
+func (cs *Commands) KeyspaceList() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "the keyspaces of the cluster", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl keyspace list
+  kvctl keyspace list -o json`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cs.target.With(func(c localcluster.Cluster) error {
+				t, err := target.Topology(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
+				list := []keyspaceJSON{}
+				for _, k := range t.Keyspaces {
+					if k.ID != store.CatalogKeyspace {
+						list = append(list, keyspaceOf(k))
+					}
+				}
+				return cs.ui.Show(map[string]any{"keyspaces": list}, func() { cs.keyspaceTable(list) })
+			})
+		},
+	}
+}
+
+func (cs *Commands) keyspaceTable(list []keyspaceJSON) {
+	if len(list) == 0 {
+		fmt.Fprintln(cs.ui.Out, "no keyspaces; kvctl keyspace create NAME --mode cp makes one")
+		return
+	}
+	rows := [][]string{{"KEYSPACE", "MODE", "REPLICAS", "GROUPS", "CONFLICT", "W", "DURABILITY"}}
+	for _, k := range list {
+		rows = append(rows, []string{k.Name, k.Mode, strconv.Itoa(k.Replicas), strconv.Itoa(len(k.Groups)), format.Dash(k.Conflict), format.Dash(k.W), format.Dash(k.Durability)})
+	}
+	cs.ui.Table(rows)
+}
+
+func (cs *Commands) keyspaceShowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "show NAME", Short: "one keyspace: placement, and its PACELC class per level", Args: cli.RangeArgs(1, 1),
+		Example: `  kvctl keyspace show orders
+  kvctl keyspace show orders -o json`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return cs.target.With(func(c localcluster.Cluster) error {
+				t, err := target.Topology(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
+				k, ok := t.Keyspace(args[0])
+				if !ok {
+					return &store.Error{Code: store.NoSuchKeyspace, Keyspace: args[0], Msg: "there is no keyspace " + args[0]}
+				}
+				return cs.ui.Show(keyspaceOf(k), func() { cs.describeKeyspace(k) })
+			})
+		},
+	}
+}
+
+func (cs *Commands) describeKeyspace(k shard.Keyspace) {
+	cs.keyspaceTable([]keyspaceJSON{keyspaceOf(k)})
+	fmt.Fprintln(cs.ui.Out)
+	rows := [][]string{{"GROUP", "NODES"}}
+	for _, g := range keyspaceOf(k).Groups {
+		rows = append(rows, []string{g.ID, strings.Join(g.Members, ",")})
+	}
+	cs.ui.Table(rows)
+	fmt.Fprintln(cs.ui.Out)
+	rows = [][]string{{"LEVEL", "PACELC"}}
+	for _, level := range levelsOf(k.Mode) {
+		name := level.String()
+		if level == store.LevelDefault.Or(k.Mode) {
+			name += " (default)"
+		}
+		rows = append(rows, []string{name, level.PACELC(k.Mode)})
+	}
+	cs.ui.Table(rows)
+}
+
+func (cs *Commands) keyspaceDeleteCommand() *cobra.Command {
+	var consent *cli.Confirmation
+	cmd := &cobra.Command{
+		Use: "delete NAME", Short: "delete a keyspace and everything in it", Args: cli.RangeArgs(1, 1),
+		Example: `  kvctl keyspace delete orders
+  kvctl keyspace delete orders --yes`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := consent.Ask(cmd.Context(), fmt.Sprintf("delete keyspace %s and everything in it?", args[0])); err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second)
+			defer cancel()
+			return cs.target.With(func(c localcluster.Cluster) error {
+				err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
+					_, err := admin.DeleteKeyspace(ctx, &kvpb.DeleteKeyspaceRequest{Name: args[0]})
+					return err
+				})
+				if err != nil {
+					return err
+				}
+				awaitGone(ctx, c, args[0])
+				return cs.ui.Show(map[string]string{"deleted": args[0]}, func() {
+					fmt.Fprintf(cs.ui.Out, "keyspace %s is deleted\n(on ap, a disconnected replica accepts writes until it learns of this; they are deleted as well)\n", args[0])
+				})
+			})
+		},
+	}
+	consent = cs.ui.RequireConfirmation(cmd)
+	return cmd
+}
+
+// awaitGone waits until no node that answers reports the keyspace any more, or until ctx ends.
+// Unreachable nodes apply the deletion later.
+func awaitGone(ctx context.Context, c localcluster.Cluster, keyspace string) {
+	tick := time.NewTicker(target.StatusTimeout / 20)
+	defer tick.Stop()
+	for {
+		if _, there := target.ReportedState(ctx, c).Keyspace(keyspace); !there {
+			return
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (cs *Commands) alterCommand() *cobra.Command {
+	var replicas int
+	var patience time.Duration
+	cmd := &cobra.Command{
+		Use: "alter NAME --replicas N", Short: "change how many replicas a keyspace has", Args: cli.RangeArgs(1, 1),
+		Example: `  kvctl keyspace alter orders --replicas 5`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if replicas < 1 {
+				return &store.Error{Code: store.Invalid, Keyspace: args[0], Msg: fmt.Sprintf("%d replicas: there must be at least 1", replicas), Try: "--replicas 3"}
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
+			defer cancel()
+			return cs.target.With(func(c localcluster.Cluster) error {
+				var k shard.Keyspace
+				err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
+					resp, err := admin.AlterKeyspace(ctx, &kvpb.AlterKeyspaceRequest{Name: args[0], Replicas: uint32(replicas)})
+					if err == nil {
+						k, err = protocol.FromKeyspace(resp.GetKeyspace())
+					}
+					return err
+				})
+				if err != nil {
+					return err
+				}
+				if err := target.AwaitServing(ctx, c, k); err != nil {
+					return err
+				}
+				return cs.ui.Show(keyspaceOf(k), func() { cs.created(k) })
+			})
+		},
+	}
+	cmd.Flags().IntVar(&replicas, "replicas", 0, "number of replicas of each group")
+	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "how long to wait; the change continues after that")
+	return cmd
+}

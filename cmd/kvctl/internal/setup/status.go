@@ -1,0 +1,269 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Status returns the command kvctl cluster status, under the name use.
+func (cs *Commands) Status(use string) *cobra.Command {
+	return &cobra.Command{
+		Use: use, Short: "show the nodes, the keyspaces and their leaders", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl cluster status
+  kvctl cluster status -o json`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cs.target.WithNamed(target.NameFlag(cmd), func(c localcluster.Cluster) error {
+				status, err := target.Survey(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
+				return cs.ui.Show(status, func() { cs.statusTable(status) })
+			})
+		},
+	}
+}
+
+// NodeList returns the command kvctl node list.
+func (cs *Commands) NodeList() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "the nodes and their state", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl node list
+  kvctl node list -o json`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cs.target.With(func(c localcluster.Cluster) error {
+				status, err := target.Survey(cmd.Context(), c)
+				if err != nil {
+					return err
+				}
+				return cs.ui.Show(map[string]any{"nodes": status.Nodes}, func() { cs.nodeTable(status.Nodes) })
+			})
+		},
+	}
+}
+
+func (cs *Commands) statusTable(s clusterstate.State) {
+	fmt.Fprintf(cs.ui.Out, "cluster %s\n", s.Name)
+	cs.nodeTable(s.Nodes)
+	if len(s.Keyspaces) == 0 {
+		if answered := func(n clusterstate.Node) bool {
+			return n.State == "ready" || n.State == "starting" || n.State == clusterstate.NoQuorum
+		}; !slices.ContainsFunc(s.Nodes, answered) {
+			fmt.Fprintln(cs.ui.Out, "no node answers, so the keyspaces are not known")
+			return
+		}
+		fmt.Fprintln(cs.ui.Out, "no keyspaces")
+		return
+	}
+	rows := [][]string{{"KEYSPACE", "MODE", "GROUP", "LEADER", "TERM", "REPLICAS"}}
+	for _, k := range s.Keyspaces {
+		for _, g := range k.Groups {
+			rows = append(rows, []string{k.Name, k.Mode, g.ID, format.Dash(g.Leader), format.Dash(strings.TrimPrefix(strconv.FormatUint(g.Term, 10), "0")), replicaList(g)})
+		}
+	}
+	cs.ui.Table(rows)
+	cs.losses(s.Keyspaces)
+}
+
+// losses prints how many writes the replicas that keep their data in memory lost in restarts.
+func (cs *Commands) losses(keyspaces []clusterstate.Keyspace) {
+	for _, k := range keyspaces {
+		for _, g := range k.Groups {
+			for _, r := range g.Replicas {
+				if r.Lost > 0 {
+					fmt.Fprintf(cs.ui.Out, "%s group %s at %s: %s that it held in memory %s gone after %s\n", k.Name, g.ID, r.Node,
+						format.Count(int(r.Lost), "write"), isAre(r.Lost), format.Count(int(r.Emptied), "restart"))
+				}
+			}
+		}
+	}
+}
+
+func isAre(n uint64) string {
+	if n == 1 {
+		return "is"
+	}
+	return "are"
+}
+
+func replicaList(g clusterstate.Group) string {
+	var names []string
+	for _, r := range g.Replicas {
+		name := r.Node
+		switch {
+		case r.Role == clusterstate.Unreachable:
+			name += "(" + clusterstate.Unreachable + ")"
+		case !r.Ready:
+			name += "(not ready)"
+		}
+		if r.Behind > 0 && (r.Role == clusterstate.Unreachable || !r.Ready) { // a replica that is ready catches up soon
+			name += fmt.Sprintf("(%d behind)", r.Behind)
+		}
+		names = append(names, name)
+	}
+	return strings.Join(names, ",")
+}
+
+func (cs *Commands) nodeTable(nodes []clusterstate.Node) {
+	rows := [][]string{{"NODE", "STATE", "PID", "GRPC", "GROUPS"}}
+	for _, n := range nodes {
+		pid := format.Dash(strings.TrimPrefix(strconv.Itoa(n.PID), "0"))
+		state := n.State
+		if n.Drained {
+			state += " (drained)"
+		}
+		if len(n.Reasons) > 0 {
+			state += " (" + strings.Join(n.Reasons, ", ") + ")"
+		}
+		rows = append(rows, []string{n.ID, state, pid, n.GRPC, strconv.Itoa(n.Groups)})
+	}
+	cs.ui.Table(rows)
+}
+
+// listedCluster is a row of kvctl cluster list.
+type listedCluster struct {
+	Name    string `json:"name"`
+	Current bool   `json:"current"`
+	Dir     string `json:"dir"`
+	Nodes   int    `json:"nodes"`
+	Up      int    `json:"up"`
+	State   string `json:"state"` // up, partly up, down
+}
+
+func (cs *Commands) listCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "list the clusters on this machine", Args: cli.RangeArgs(0, 0),
+		Example: `  kvctl cluster list
+  kvctl cluster list -o json`,
+		RunE: func(*cobra.Command, []string) error {
+			r, err := cs.target.Registry()
+			if err != nil {
+				return err
+			}
+			names, err := r.Names()
+			if err != nil {
+				return err
+			}
+			list := []listedCluster{}
+			for _, name := range names {
+				e, err := r.Entry(name)
+				if err != nil {
+					return err
+				}
+				list = append(list, listed(e, name == r.Current()))
+			}
+			return cs.ui.Show(map[string]any{"clusters": list}, func() { cs.clusterTable(list) })
+		},
+	}
+}
+
+func listed(e localcluster.Entry, current bool) listedCluster {
+	l := listedCluster{Name: e.Name, Current: current, Dir: e.Dir, Nodes: len(e.Nodes), State: "partly up"}
+	for _, n := range e.Nodes {
+		if n.State() != "down" {
+			l.Up++
+		}
+	}
+	switch l.Up {
+	case 0:
+		l.State = "down"
+	case l.Nodes:
+		l.State = "up"
+	}
+	return l
+}
+
+func (cs *Commands) clusterTable(list []listedCluster) {
+	if len(list) == 0 {
+		fmt.Fprintln(cs.ui.Out, "no clusters; kvctl cluster start creates one")
+		return
+	}
+	rows := [][]string{{"", "CLUSTER", "STATE", "NODES", "DIR"}}
+	for _, l := range list {
+		mark := " "
+		if l.Current {
+			mark = "*"
+		}
+		rows = append(rows, []string{mark, l.Name, l.State, fmt.Sprintf("%d/%d", l.Up, l.Nodes), l.Dir})
+	}
+	cs.ui.Table(rows)
+}
+
+// pageJSON is what cluster page prints with -o json.
+type pageJSON struct {
+	Node    string  `json:"node"`
+	URL     string  `json:"url"`
+	ValidMS float64 `json:"valid_ms,omitempty"` // how long the link can be opened; 0: for ever
+}
+
+func (cs *Commands) pageCommand() *cobra.Command {
+	at := ""
+	cmd := &cobra.Command{
+		Use: "page", Short: "print a link that opens the page of a node in a browser", Args: cli.RangeArgs(0, 0),
+		Long: "Print a link to the page of a node that runs with --web. If the node has certificates, the link\n" +
+			"works once, and the page then does everything as you, who need the rights read and admin to\n" +
+			"everything.",
+		Example: `  kvctl cluster page
+  kvctl cluster page --at n1 --seeds 10.0.0.1:7400 --certs ./alice`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cancel := context.WithTimeout(cmd.Context(), target.AdminTimeout)
+			defer cancel()
+			return cs.target.WithNamed(target.NameFlag(cmd), func(c localcluster.Cluster) error {
+				page, err := openPage(ctx, c, at)
+				if err != nil {
+					return err
+				}
+				if page.ValidMS > 0 {
+					cs.ui.Progress("the link works once, within %v", time.Duration(page.ValidMS)*time.Millisecond)
+				}
+				return cs.ui.Show(page, func() { fmt.Fprintln(cs.ui.Out, page.URL) })
+			})
+		},
+	}
+	cmd.Flags().StringVar(&at, "at", "", "the node whose page to open (default: the first that answers and has one)")
+	cs.target.CompleteNodes(cmd, "at")
+	return cmd
+}
+
+// openPage returns a link to the page of a node or, if at is empty, of the first node that has one.
+func openPage(ctx context.Context, c localcluster.Cluster, at string) (pageJSON, error) {
+	nodes := []string{at}
+	if at == "" {
+		nodes = nil
+		for _, n := range target.ReportedState(ctx, c).Nodes {
+			if n.Status != nil {
+				nodes = append(nodes, n.ID)
+			}
+		}
+	}
+	var last error = &store.Error{Code: store.Unavailable, Msg: "no node answers", Try: "kvctl cluster status"}
+	for _, name := range nodes {
+		admin, err := c.Admin(name)
+		if err != nil {
+			return pageJSON{}, err
+		}
+		page, err := admin.OpenPage(ctx, &kvpb.OpenPageRequest{})
+		if err == nil {
+			return pageJSON{name, page.GetUrl(), float64(page.GetValidNs()) / 1e6}, nil
+		}
+		if last = protocol.FromStatus(err); !errors.Is(last, store.Unsupported) {
+			break
+		}
+	}
+	return pageJSON{}, last
+}

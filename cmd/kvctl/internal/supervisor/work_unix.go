@@ -1,0 +1,238 @@
+//go:build unix
+
+package supervisor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// The command is started by a supervisor, which is this program in a process of its own. The
+// supervisor ends the work when the holder asks for it, when the holder has ended for any reason,
+// and when no renewal of the lease arrives in time, for example because the holder is suspended.
+//
+// The supervisor has its own process group, so that signals from a terminal or to the holder's
+// group do not reach it. The command is in the holder's group, so that the terminal treats it as if
+// the shell had started it.
+
+const (
+	ordersFD  = 3 // where the supervisor reads orders, a JSON value each
+	reportsFD = 4 // where it writes reports
+
+	pollInterval = 50 * time.Millisecond // interval of the checks whether the work has ended
+)
+
+// Start starts the command under a supervisor. first is the first renewal.
+func Start(ctx context.Context, c Command, first Order) (*Work, error) {
+	self, err := ownProgram()
+	if err != nil {
+		return nil, err
+	}
+	orders, tell, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	heard, reports, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, orders.Close(), tell.Close())
+	}
+	group := syscall.Getpgrp() // 0 if the group is outside this PID namespace, where no process can join it
+	cmd := exec.CommandContext(context.WithoutCancel(ctx), self, append([]string{"lock", "--" + Flag, strconv.Itoa(group), "--"}, c.Args...)...)
+	cmd.Args[0] = "kvctl"
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Env = c.Stdin, c.Stdout, c.Stderr, c.Env
+	cmd.ExtraFiles = []*os.File{orders, reports} // ordersFD, reportsFD
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: group > 0}
+	cmd.WaitDelay = pollInterval // if an output is not a file, processes left running may keep it open
+	err = cmd.Start()
+	_, _ = orders.Close(), reports.Close() // the supervisor has its own copies
+	if err != nil {
+		return nil, errors.Join(err, tell.Close(), heard.Close())
+	}
+	to := json.NewEncoder(tell)
+	_ = to.Encode(first)
+	out := make(chan Report)
+	go func() {
+		defer close(out)
+		for from := json.NewDecoder(heard); ; {
+			var r Report
+			if from.Decode(&r) != nil {
+				break
+			}
+			out <- r
+		}
+		_ = cmd.Wait() // the exit status is in the reports
+		_, _ = tell.Close(), heard.Close()
+	}()
+	return &Work{Tell: func(o Order) { _ = to.Encode(o) }, Reports: out}, nil
+}
+
+// supervisor runs a command, and ends it with all processes that it has started.
+type supervisor struct {
+	orders  <-chan Order // closed when the holder has ended
+	reports *json.Encoder
+	exited  <-chan int // the exit status of the command
+	work    family
+
+	lease   Order // the last renewal, and when it arrived
+	heard   time.Time
+	stopped time.Time // when the work was asked to end, or zero
+	report  Report
+}
+
+// Run is the main function of the supervisor's process. It runs the command in the given
+// process group.
+func Run(ctx context.Context, group int, command []string) error {
+	syscall.CloseOnExec(ordersFD) // the command must not inherit them
+	syscall.CloseOnExec(reportsFD)
+	s := &supervisor{
+		orders: readOrders(os.NewFile(ordersFD, "orders")), reports: json.NewEncoder(os.NewFile(reportsFD, "reports")),
+		work: family{root: os.Getpid()},
+	}
+	first, ok := <-s.orders
+	if !ok {
+		return nil // the holder has already ended
+	}
+	s.hear(first, true)
+	adoptOrphans()
+	runtime.LockOSThread()                                                             // the command is killed when the thread that started it ends
+	cmd := exec.CommandContext(context.WithoutCancel(ctx), command[0], command[1:]...) // #nosec G204 -- running it is what the lock is for
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: group > 0, Pgid: group}
+	dieWithParent(cmd.SysProcAttr)
+	if err := cmd.Start(); err != nil {
+		s.tell(Report{NotRun: err.Error()})
+		return nil
+	}
+	s.exited = reap(cmd.Process.Pid)
+	s.run(ctx)
+	s.tell(s.report)
+	return nil
+}
+
+// tell sends a report to the holder. It ignores errors, which mean that the holder has ended.
+func (s *supervisor) tell(r Report) { _ = s.reports.Encode(r) }
+
+func readOrders(r io.Reader) <-chan Order {
+	orders := make(chan Order)
+	go func() {
+		defer close(orders)
+		for from := json.NewDecoder(r); ; {
+			var o Order
+			if from.Decode(&o) != nil {
+				return
+			}
+			orders <- o
+		}
+	}()
+	return orders
+}
+
+// reap waits for all child processes, including adopted ones. The channel receives the exit status
+// of the command.
+func reap(command int) <-chan int {
+	exited := make(chan int, 1)
+	go func() {
+		for {
+			var status syscall.WaitStatus
+			pid, err := syscall.Wait4(-1, &status, 0, nil)
+			if err != nil && !errors.Is(err, syscall.EINTR) {
+				return // no child is left
+			}
+			if pid == command && status.Signaled() {
+				exited <- 128 + int(status.Signal())
+			} else if pid == command {
+				exited <- status.ExitStatus()
+			}
+		}
+	}()
+	return exited
+}
+
+// run returns when the command has ended, and the processes that it started have ended or may go
+// on.
+func (s *supervisor) run(ctx context.Context) {
+	asked := ctx.Done()
+	for s.stopped.IsZero() {
+		select {
+		case o, ok := <-s.orders:
+			if o.Leave {
+				return
+			}
+			s.hear(o, ok)
+		case <-asked:
+			s.stop()
+		case s.report.Status = <-s.exited:
+			s.exited = nil
+			switch {
+			case s.work.refresh() == 0:
+				return
+			case s.report.Status > 128: // ended by a signal, so it did not leave them running on purpose
+				s.stop()
+			default:
+				s.tell(Report{Status: s.report.Status, Left: true}) // the holder answers with an order
+			}
+		case <-time.After(min(max(s.lease.Term-s.age(), 0), time.Second)): // timers do not advance while the machine is suspended
+		}
+		if s.age() >= s.lease.Term {
+			s.report.Expired = true
+			s.stop()
+		}
+	}
+	s.end()
+}
+
+func (s *supervisor) hear(o Order, ok bool) {
+	switch {
+	case !ok:
+		s.orders = nil
+		s.stop()
+	case o.Stop:
+		s.stop()
+	case !o.Leave:
+		s.lease, s.heard = o, time.Now()
+	}
+}
+
+func (s *supervisor) stop() {
+	if s.stopped.IsZero() {
+		s.stopped = time.Now()
+	}
+}
+
+// age returns the time since the last renewal was sent. Sent comes from another process and has no
+// monotonic clock reading, so it is wrong if the wall clock was set back. The time since the
+// renewal arrived is then a lower limit.
+func (s *supervisor) age() time.Duration {
+	now := time.Now()
+	return max(store.Elapsed(s.heard, now), store.Elapsed(s.lease.Sent, now))
+}
+
+// end asks all processes to end, and returns when they have ended. It kills those that remain after
+// EndTimeout, or earlier if the lease ends earlier.
+func (s *supervisor) end() {
+	s.work.refresh()
+	for sig := syscall.SIGTERM; s.work.refresh() > 0; {
+		if s.age() >= s.lease.Kill || time.Since(s.stopped) >= EndTimeout {
+			sig = syscall.SIGKILL
+		}
+		s.work.signal(sig)
+		select {
+		case o, ok := <-s.orders:
+			s.hear(o, ok)
+		case <-time.After(pollInterval):
+		}
+	}
+	if s.exited != nil {
+		s.report.Status = <-s.exited
+	}
+}

@@ -1,0 +1,151 @@
+package target
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"google.golang.org/grpc"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/store"
+)
+
+// remote is a cluster that is not in the registry of this machine. kvctl knows the addresses of
+// some of its nodes and reads the others from them. It cannot control the processes.
+type remote struct {
+	seeds []string
+	certs string       // directory of --certs; "" for plain connections
+	token string       // in place of a certificate
+	tls   *certs.Files // what is there; nil for plain connections
+	shard.Topology
+	conns map[string]*grpc.ClientConn
+}
+
+var _ localcluster.Cluster = (*remote)(nil)
+
+// checkSeeds returns an error if a seed is not of the form HOST:PORT. origin is the flag or the
+// variable that has them.
+func checkSeeds(origin string, seeds []string) error {
+	for _, seed := range seeds {
+		if host, port, err := net.SplitHostPort(seed); err != nil || host == "" || port == "" {
+			return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%s: %.80q is not HOST:PORT", origin, seed), Try: "--seeds 10.0.0.1:7400,10.0.0.2:7400, the --listen addresses of nodes"}
+		}
+	}
+	return nil
+}
+
+// openRemote reads the topology from the seeds of r. The caller must release the result.
+func openRemote(ctx context.Context, r *remote) (_ *remote, err error) {
+	r.conns = make(map[string]*grpc.ClientConn)
+	if r.certs != "" {
+		if r.tls, err = certs.OpenClient(r.certs, r.token != ""); err != nil {
+			return nil, err
+		}
+	}
+	c, err := r.Client(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	r.Topology, err = c.Topology(ctx)
+	if err = errors.Join(err, c.Close()); err != nil {
+		return nil, err
+	}
+	for _, n := range r.Topology.Nodes {
+		r.conns[n.Name], err = protocol.Dial(n.Addr, func(ctx context.Context, addr string) (net.Conn, error) {
+			var d net.Dialer
+			raw, err := d.DialContext(ctx, "tcp", addr)
+			if err != nil || r.tls == nil {
+				return raw, err
+			}
+			return certs.Secure(ctx, raw, r.tls.Config(), n.Name)
+		}, protocol.WithToken(r.token)) // connects on first use
+		if err != nil {
+			return nil, fmt.Errorf("node %s at %s: %w", n.Name, n.Addr, err)
+		}
+	}
+	return r, nil
+}
+
+// TLS returns the settings for connections to the nodes, or nil if they are plain.
+func (r *remote) TLS() *tls.Config {
+	if r.tls == nil {
+		return nil
+	}
+	return r.tls.Config()
+}
+
+func (r *remote) Nodes() []string {
+	var names []string
+	for _, n := range r.Topology.Nodes {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+func (r *remote) Outside() (client.Config, error) {
+	return client.Config{Seeds: r.seeds, Certs: r.certs, Token: r.token}, nil
+}
+
+func (r *remote) Client(ctx context.Context, at string) (*client.Client, error) {
+	if err := checkSeeds("KV_SEEDS", r.seeds); err != nil { // --seeds was checked with the other flags
+		return nil, err
+	}
+	return client.Open(ctx, client.Config{Seeds: r.seeds, Certs: r.certs, Token: r.token, At: at})
+}
+
+func (r *remote) Admin(name string) (kvpb.AdminClient, error) {
+	conn := r.conns[name]
+	if conn == nil {
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("there is no node %q", name), Try: "kvctl cluster status"}
+	}
+	return kvpb.NewAdminClient(conn), nil
+}
+
+// KV returns the data API of a node.
+func (r *remote) KV(name string) (kvpb.KVClient, error) {
+	if _, err := r.Admin(name); err != nil {
+		return nil, err
+	}
+	return kvpb.NewKVClient(r.conns[name]), nil
+}
+
+// Release closes the connections. The nodes keep running.
+func (r *remote) Release() (err error) {
+	for _, conn := range r.conns {
+		err = errors.Join(err, conn.Close())
+	}
+	return err
+}
+
+// NotLocal returns the error of operations that must control the processes of the nodes.
+func NotLocal() error {
+	return &store.Error{Code: store.Unsupported, Msg: "the nodes of --seeds are not processes of kvctl, nor are those of KV_SEEDS", Try: "the machines where they run; kvctl cluster start starts nodes that kvctl can control, and --cluster selects them"}
+}
+
+func (r *remote) SetFaults(context.Context, []link.Rule) error { return NotLocal() }
+func (r *remote) Kill(context.Context, string) error           { return NotLocal() }
+func (r *remote) Restart(context.Context, string) error        { return NotLocal() }
+func (r *remote) Pause(context.Context, string) error          { return NotLocal() }
+func (r *remote) Resume(context.Context, string) error         { return NotLocal() }
+func (r *remote) Close() error                                 { return NotLocal() }
+
+func (r *remote) Add(context.Context, string) (string, error) { return "", NotLocal() }
+
+// Remove removes a node from the cluster. Its process ends by itself.
+func (r *remote) Remove(ctx context.Context, name string, dead bool, progress func(string)) ([]string, error) {
+	moved, err := localcluster.Retire(ctx, r, name, dead, progress)
+	if err == nil {
+		r.Topology.Nodes = slices.DeleteFunc(r.Topology.Nodes, func(n shard.Node) bool { return n.Name == name })
+	}
+	return moved, err
+}

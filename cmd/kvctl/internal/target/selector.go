@@ -1,0 +1,250 @@
+// Package target connects the commands of kvctl to a cluster. A [Selector] owns the flags that select
+// one and opens it, a [Temporary] cluster exists only for one command, and a [Session] carries a client
+// session from one command to the next.
+package target
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Selector finds and opens the cluster that one command line works on: the demo's cluster in its
+// shell, a cluster that is reached by seeds, or a cluster of processes in the registry of this machine.
+type Selector struct {
+	// Demo is the demo's cluster while the demo's shell executes a line, and nil otherwise. All
+	// commands then work on that cluster.
+	Demo localcluster.Cluster
+	// Context is the context of the command line. It limits the discovery of nodes by seeds.
+	Context context.Context
+
+	getenv func(string) string
+	name   string   // --cluster
+	seeds  []string // --seeds
+	certs  string   // --certs
+}
+
+// NewSelector returns a Selector that reads its environment variables with getenv.
+func NewSelector(getenv func(string) string) *Selector { return &Selector{getenv: getenv} }
+
+// AddFlags adds the global flags that select a cluster. The demo's shell has only --cluster.
+func (s *Selector) AddFlags(root *cobra.Command) {
+	f := root.PersistentFlags()
+	f.StringVar(&s.name, "cluster", "", "name of the cluster (default: KV_CLUSTER, or else the current one)")
+	s.CompleteClusters(root, "cluster")
+	if s.Demo == nil {
+		f.StringSliceVar(&s.seeds, "seeds", nil, "select a cluster by the addresses of some of its nodes: HOST:PORT,… (default: KV_SEEDS, unless a cluster is named)")
+		f.StringVar(&s.certs, "certs", "", "directory with the certificate of a client, for a cluster that uses TLS (default: with seeds KV_CERTS, or none; otherwise that of the cluster's own user)")
+	}
+}
+
+// CheckFlags returns Invalid if the flags that select a cluster are malformed or exclude each other.
+func (s *Selector) CheckFlags() error {
+	if len(s.seeds) > 0 && s.name != "" {
+		return &store.Error{Code: store.Invalid, Msg: "--seeds and --cluster both select a cluster", Try: "only one of them"}
+	}
+	return checkSeeds("--seeds", s.seeds)
+}
+
+// NameFlag returns the value of --name, or "" if the command does not have that flag.
+func NameFlag(cmd *cobra.Command) string {
+	if f := cmd.Flag("name"); f != nil {
+		return f.Value.String()
+	}
+	return ""
+}
+
+// selectedSeeds returns the addresses of --seeds or else of KV_SEEDS, which yields to --cluster and
+// KV_CLUSTER. Commands that only work on clusters of this machine do not use KV_SEEDS.
+func (s *Selector) selectedSeeds() []string {
+	if len(s.seeds) > 0 || s.Demo != nil || s.name != "" || s.getenv("KV_CLUSTER") != "" {
+		return s.seeds
+	}
+	return strings.FieldsFunc(s.getenv("KV_SEEDS"), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
+// credentials returns the cluster of the seeds without its nodes, and what identifies kvctl there.
+func (s *Selector) credentials() *remote {
+	return &remote{seeds: s.selectedSeeds(), certs: cmp.Or(s.certs, s.getenv("KV_CERTS")), token: s.getenv("KV_TOKEN")}
+}
+
+// Registry opens the list of the clusters that run as processes on this machine. It returns an
+// error if --seeds was given.
+func (s *Selector) Registry() (*localcluster.Registry, error) {
+	if len(s.seeds) > 0 {
+		return nil, NotLocal()
+	}
+	return localcluster.OpenRegistry(s.getenv)
+}
+
+// clusterName returns the name of the selected cluster: the first that is set of own (the --name of
+// a command), --cluster, KV_CLUSTER and the current cluster. It returns "" if none is set.
+func (s *Selector) clusterName(r *localcluster.Registry, own string) string {
+	return cmp.Or(own, s.name, s.getenv("KV_CLUSTER"), r.Current())
+}
+
+// Procs opens the selected cluster of processes. own is the --name of a command, or empty. The
+// caller releases the cluster.
+func (s *Selector) Procs(own string) (*localcluster.Procs, error) {
+	r, err := s.Registry()
+	if err != nil {
+		return nil, err
+	}
+	name := s.clusterName(r, own)
+	if name == "" {
+		return nil, &store.Error{Code: store.Invalid, Msg: "no cluster is selected", Try: "kvctl cluster start, or --cluster NAME"}
+	}
+	p, err := r.Open(name, nodeCommandLine())
+	if err != nil || s.certs == "" {
+		return p, err
+	}
+	return p, p.UseCerts(s.certs)
+}
+
+// Start starts a cluster of processes, or a stopped one again. It sets cfg.Name, if that is empty,
+// to the name of the selected cluster, or else to dev. The caller releases the cluster.
+func (s *Selector) Start(ctx context.Context, cfg *localcluster.StartConfig) (*localcluster.Procs, error) {
+	r, err := s.Registry()
+	if err != nil {
+		return nil, err
+	}
+	cfg.Name = cmp.Or(s.clusterName(r, cfg.Name), "dev")
+	cfg.Command, cfg.Certs = nodeCommandLine(), s.certs
+	return r.Start(ctx, *cfg)
+}
+
+// With calls do with the selected cluster, and then releases the cluster. If do returns Unavailable
+// because no node runs, the error of With says so.
+func (s *Selector) With(do func(localcluster.Cluster) error) error {
+	c, release, err := s.Open()
+	if err != nil {
+		return err
+	}
+	err = do(c)
+	if errors.Is(err, store.Unavailable) && !errors.Is(err, cli.ErrReported) {
+		err = cmp.Or(stopped(c), err)
+	}
+	return errors.Join(err, release())
+}
+
+// WithNamed calls do with the cluster called name or, if name is empty, with the selected cluster.
+func (s *Selector) WithNamed(name string, do func(localcluster.Cluster) error) error {
+	if name == "" {
+		return s.With(do)
+	}
+	p, err := s.Procs(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(p), p.Release())
+}
+
+// stopped returns an error if no node of the cluster runs, for example after kvctl cluster stop or
+// a reboot. It returns nil for clusters that are not processes started by kvctl.
+func stopped(c localcluster.Cluster) error {
+	p, ours := c.(*localcluster.Procs)
+	if !ours {
+		return nil
+	}
+	e, err := p.Entry()
+	if err != nil || slices.ContainsFunc(e.Nodes, func(n localcluster.Process) bool { return n.State() != "down" }) {
+		return err
+	}
+	none := &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("no node of cluster %s runs", e.Name), Try: "kvctl cluster start --name " + e.Name}
+	if len(e.Nodes) > 0 && e.DiskFull(e.Nodes[0].ID) {
+		none.Msg += ", and the disk of " + e.Dir + " is full"
+		none.Try = "free space there, then " + none.Try
+	}
+	return none
+}
+
+// Open returns the selected cluster. The caller calls release.
+func (s *Selector) Open() (c localcluster.Cluster, release func() error, err error) {
+	if s.Demo != nil {
+		return s.Demo, func() error { return nil }, nil // the demo closes it
+	}
+	if len(s.selectedSeeds()) > 0 {
+		r, err := openRemote(s.Context, s.credentials())
+		if err != nil {
+			return nil, nil, err
+		}
+		return r, r.Release, nil
+	}
+	p, err := s.Procs("")
+	if err != nil {
+		return nil, nil, err
+	}
+	return p, p.Release, nil
+}
+
+// WithClient calls do with a client of the selected cluster. The client enters the cluster at the
+// node at or, if at is empty, chooses nodes itself.
+func (s *Selector) WithClient(ctx context.Context, at string, do func(*client.Client) error) error {
+	open := func(c localcluster.Cluster) error {
+		if err := stopped(c); err != nil {
+			return err
+		}
+		cl, err := c.Client(ctx, at)
+		if err != nil {
+			return err
+		}
+		return errors.Join(do(cl), cl.Close())
+	}
+	if len(s.selectedSeeds()) > 0 {
+		return open(s.credentials()) // the client discovers the other nodes itself
+	}
+	return s.With(open)
+}
+
+// AdminTimeout is the time limit of an admin request for which a command has no --timeout.
+const AdminTimeout = 20 * time.Second
+
+// WithAdmin calls do with the admin API of a node that can reach the catalog.
+func (s *Selector) WithAdmin(ctx context.Context, do func(context.Context, kvpb.AdminClient) error) error {
+	ctx, cancel := context.WithTimeout(ctx, AdminTimeout)
+	defer cancel()
+	return s.With(func(c localcluster.Cluster) error {
+		return OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error { return do(ctx, admin) })
+	})
+}
+
+// ListAccess returns the users and the roles of the selected cluster.
+func (s *Selector) ListAccess(ctx context.Context) (list *kvpb.AccessResponse, err error) {
+	err = s.WithAdmin(ctx, func(ctx context.Context, admin kvpb.AdminClient) (err error) {
+		list, err = admin.Access(ctx, new(kvpb.AccessRequest))
+		return err
+	})
+	return list, err
+}
+
+// RunNode is a hidden command that runs a node like kvnode. kvctl uses it if there is no kvnode
+// program beside it.
+const RunNode = "run-node"
+
+// nodeCommandLine returns the command that runs a node: the program kvnode in the directory of this
+// program or, if there is none, this program.
+func nodeCommandLine() []string {
+	self, err := os.Executable()
+	if err != nil {
+		return []string{"kvnode"}
+	}
+	beside := strings.TrimSuffix(self, "kvctl") + "kvnode"
+	if info, err := os.Stat(beside); strings.HasSuffix(self, "kvctl") && err == nil && info.Mode().IsRegular() {
+		return []string{beside}
+	}
+	return []string{self, RunNode}
+}

@@ -1,0 +1,204 @@
+package target
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// StatusTimeout is the timeout of a status request to one node.
+const StatusTimeout = time.Second
+
+// ReportedState returns the state of the cluster as its nodes report it.
+func ReportedState(ctx context.Context, c localcluster.Cluster) clusterstate.State {
+	nodes := c.Nodes()
+	statuses := make([]*kvpb.StatusResponse, len(nodes))
+	clusterstate.Each(nodes, func(i int, name string) {
+		var err error
+		if statuses[i], err = clusterstate.Status(ctx, c, name, StatusTimeout); err != nil {
+			statuses[i] = overHTTP(ctx, c, name)
+		}
+	})
+	return clusterstate.New(nodes, statuses)
+}
+
+// overHTTP returns the status of a node that serves HTTP but not yet gRPC, such as a node that
+// waits for disk space. It returns nil if the node does not answer.
+func overHTTP(ctx context.Context, c localcluster.Cluster, name string) *kvpb.StatusResponse {
+	at := ""
+	switch c := c.(type) {
+	case *localcluster.Procs:
+		if e, err := c.Entry(); err == nil {
+			if i := slices.IndexFunc(e.Nodes, func(p localcluster.Process) bool { return p.ID == name }); i >= 0 {
+				at = e.Nodes[i].Admin
+			}
+		}
+	case *remote:
+		n, _ := c.Topology.ByName(name)
+		at = n.Admin
+	}
+	if at == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), StatusTimeout)
+	defer cancel()
+	h, err := gateway.AskHealth(ctx, clusterstate.TLS(c), at)
+	if err != nil || h.Node != name {
+		return nil
+	}
+	return &kvpb.StatusResponse{Node: name, Reasons: h.Reasons, Self: &kvpb.Node{Name: name, Admin: at}}
+}
+
+// Survey returns the state of the cluster as its nodes and, if they run on this machine, their
+// processes show it.
+func Survey(ctx context.Context, c localcluster.Cluster) (clusterstate.State, error) {
+	s := ReportedState(ctx, c)
+	switch c := c.(type) {
+	case *localcluster.Procs:
+		e, err := c.Entry()
+		if err != nil {
+			return s, err
+		}
+		s.Name = e.Name
+		for _, process := range e.Nodes {
+			if i := slices.IndexFunc(s.Nodes, func(n clusterstate.Node) bool { return n.ID == process.ID }); i >= 0 {
+				addProcess(&s.Nodes[i], process)
+				if s.Nodes[i].State == clusterstate.Down && e.DiskFull(process.ID) {
+					s.Nodes[i].Reasons = []string{clusterstate.DiskFull}
+				}
+			}
+		}
+	case *remote:
+		s.Name = c.Cluster
+		for i := range s.Nodes {
+			if n := &s.Nodes[i]; n.State == clusterstate.Unreachable {
+				at, _ := c.Topology.ByName(n.ID)
+				n.GRPC = at.Addr
+			}
+		}
+	default:
+		s.Name = "demo"
+		for i := range s.Nodes {
+			if n := &s.Nodes[i]; n.State == clusterstate.Unreachable {
+				n.State = clusterstate.Down // no network can separate kvctl from a node in its own process
+			}
+		}
+	}
+	return s, nil
+}
+
+// addProcess adds what the process of a node shows: its addresses, and why it does not answer.
+func addProcess(n *clusterstate.Node, p localcluster.Process) {
+	n.GRPC, n.HTTP, n.Gossip = p.Listen, p.Admin, p.Gossip
+	switch state := p.State(); {
+	case state == clusterstate.Paused:
+		n.State, n.PID = clusterstate.Paused, p.PID
+	case state != "up":
+		n.State, n.PID = state, 0
+	case n.State == clusterstate.Unreachable:
+		n.PID = p.PID
+	}
+}
+
+// Topology returns the nodes and keyspaces of the cluster.
+func Topology(ctx context.Context, c localcluster.Cluster) (shard.Topology, error) {
+	cl, err := c.Client(ctx, "")
+	if err != nil {
+		return shard.Topology{}, err
+	}
+	defer cl.Close()
+	return cl.Topology(ctx)
+}
+
+// OnAnyNode calls ask with one node after another until one succeeds, or fails with an error other
+// than Unavailable and NotLeader. It returns the last result.
+func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminClient) error) error {
+	var last error = &store.Error{Code: store.Unavailable, Msg: "no node answers", Try: "kvctl cluster status, kvctl cluster start"}
+	for _, n := range ReportedState(ctx, c).Nodes {
+		if n.Status == nil {
+			continue
+		}
+		admin, err := c.Admin(n.ID)
+		if err != nil {
+			return err
+		}
+		last = ask(admin)
+		if own := (*store.Error)(nil); last != nil && !errors.As(last, &own) {
+			last = protocol.FromStatus(last)
+		}
+		if last == nil || !errors.Is(last, store.Unavailable) && !errors.Is(last, store.NotLeader) {
+			return last
+		}
+	}
+	return last
+}
+
+// CreateKeyspace creates a keyspace and waits until every member of every group serves it.
+func CreateKeyspace(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateKeyspaceRequest) (shard.Keyspace, error) {
+	var made *kvpb.CreateKeyspaceResponse
+	err := OnAnyNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
+		made, err = admin.CreateKeyspace(ctx, r)
+		return err
+	})
+	if err != nil {
+		return shard.Keyspace{}, err
+	}
+	k, err := protocol.FromKeyspace(made.GetKeyspace())
+	if err != nil {
+		return shard.Keyspace{}, err
+	}
+	return k, AwaitServing(ctx, c, k)
+}
+
+// AwaitServing waits until every member of every group serves the keyspace. If ctx ends first, it
+// returns NotReplicated with the nodes that are not ready.
+func AwaitServing(ctx context.Context, c localcluster.Cluster, k shard.Keyspace) error {
+	tick := time.NewTicker(50 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		waiting := notReady(ReportedState(ctx, c), k)
+		if len(waiting) == 0 {
+			return nil
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return &store.Error{
+				Code: store.NotReplicated, Keyspace: k.Name, Cause: context.Cause(ctx),
+				Msg: "the keyspace exists, but is not ready yet on " + strings.Join(waiting, ", "), Try: "kvctl cluster status",
+			}
+		}
+	}
+}
+
+// notReady returns the nodes that do not yet serve all of their groups of the keyspace.
+func notReady(s clusterstate.State, k shard.Keyspace) []string {
+	var waiting []string
+	for _, n := range s.Nodes {
+		holds, serves := 0, 0
+		for _, members := range k.Placement {
+			if slices.Contains(members, n.ID) {
+				holds++
+			}
+		}
+		for _, r := range n.Status.GetReplicas() {
+			if r.GetKeyspace() == k.Name && clusterstate.Serves(r) {
+				serves++
+			}
+		}
+		if serves < holds {
+			waiting = append(waiting, n.ID)
+		}
+	}
+	return waiting
+}

@@ -1,0 +1,139 @@
+package tutorial
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/store"
+)
+
+// levelText is the explanation of a level.
+type levelText struct {
+	Level       string `json:"level"`
+	Promise     string `json:"promise"`
+	Allows      string `json:"allows"` // the anomalies that can still happen
+	CP          string `json:"cp"`
+	CPPartition string `json:"cp_partition"`
+	CPClass     string `json:"cp_pacelc"`
+	AP          string `json:"ap"`
+	APPartition string `json:"ap_partition"`
+	APClass     string `json:"ap_pacelc"`
+	Cost        string `json:"cost"`
+	Show        string `json:"show"` // an example command
+}
+
+const (
+	anyApplied  = "any replica that has applied everything in the session's token"
+	anyCovering = "any replica that has everything in the session's token; otherwise the replica waits, and then another one is asked; the read fails with SessionUnreachable or, if all members answered and none has it, with WritesLost"
+	bothSides   = "each side serves the sessions whose tokens it covers"
+)
+
+var levelTexts = map[store.Level]levelText{
+	store.Strong: {
+		Promise:     "linearizable: every operation on a group takes effect at one instant between call and answer",
+		Allows:      "none on a single key",
+		CP:          "any replica: it gets a read index, which a majority of the voters confirms after the read began, and waits until it has applied that index",
+		CPPartition: "the majority serves; the minority returns Unavailable at the deadline, never a stale value",
+		AP:          "refused at once: LevelUnsupported", APPartition: "the same",
+		Cost: "a round trip to a majority, shared by all reads that are waiting when it begins; on a follower one more round trip, to the leader",
+		Show: "kvctl get orders/k --level strong --explain",
+	},
+	store.Quorum: {
+		Promise:     "the newest state that a majority has; by itself not linearizable",
+		Allows:      "a write that is still in progress is seen by one read and missed by the next",
+		CP:          "served as strong, which level_served shows",
+		CPPartition: "the majority serves; the minority returns Unavailable at the deadline",
+		AP:          "the merged values of a majority of the members, with every w=majority write that was acknowledged before the read began; scans are refused",
+		APPartition: "the side with a majority serves; the others return Unavailable at the deadline",
+		Cost:        "the same as strong on cp; on ap a round trip to the nearest members that form a majority",
+		Show:        "kvctl get orders/k --level quorum --explain",
+	},
+	store.Causal: {
+		Promise: "every write that the session made or read is visible, in all groups and keyspaces that it uses, and so are the writes that these depend on",
+		Allows:  "the latest writes of other sessions are missing",
+		CP:      anyApplied, CPPartition: "any replica that has applied the token serves; writes need the majority",
+		AP: anyCovering, APPartition: bothSides,
+		Cost: "nothing if the replica has everything that the session has seen; otherwise the time until it has",
+		Show: "kvctl put orders/k v --session s, then kvctl get orders/k --session s --level causal --explain",
+	},
+	store.ReadYourWrites: {
+		Promise: "the session's own acknowledged writes are visible",
+		Allows:  "a later read shows an older state of what others wrote",
+		CP:      anyApplied, CPPartition: "any replica that has applied the token serves",
+		AP: anyCovering, APPartition: bothSides,
+		Cost: "nothing if the replica has everything that the session wrote; otherwise the time until it has",
+		Show: "kvctl put orders/k v --session s, then kvctl get orders/k --session s --level read-your-writes --explain",
+	},
+	store.Monotonic: {
+		Promise: "never older than what the session has read",
+		Allows:  "the session's own latest write is missing",
+		CP:      anyApplied, CPPartition: "any replica that has applied the token serves",
+		AP: anyCovering, APPartition: bothSides,
+		Cost: "nothing if the replica has everything that the session read; otherwise the time until it has",
+		Show: "kvctl get orders/k --session s --level monotonic --explain",
+	},
+	store.Bounded: {
+		Promise:     "bounded:d shows every write that was acknowledged more than d before the read began",
+		Allows:      "writes of the last d are missing, even the session's own",
+		CP:          "a replica that has applied a read index that it requested at most d ago, by its own clock",
+		CPPartition: "the majority serves; other replicas serve until their last read index is older than d, and then return TooStale",
+		AP:          "a replica that has asked every member within the last d, by its own clock, and has everything that they had then",
+		APPartition: "served until d after the last answer of a member that is down or cut off; then every replica returns TooStale and names that member",
+		Cost:        "nothing while the last check is recent enough; otherwise a round trip (on cp as for strong, on ap to all members), which is rarer with a longer d",
+		Show:        "kvctl get orders/k --level bounded:2s --explain, and kvctl bench orders --mix r100 --level strong,bounded:2s",
+	},
+	store.Eventual: {
+		Promise: "some past state; within each group, no write is visible without those that it depends on",
+		Allows:  "all anomalies of the other levels, for any length of time",
+		CP:      "any caught-up replica, at once", CPPartition: "wherever a caught-up replica can be reached",
+		AP: "any caught-up replica, at once", APPartition: "wherever a caught-up replica can be reached",
+		Cost: "nothing: no message is sent; the value may have any age, and the answer has an upper limit of it if one is known",
+		Show: "kvctl get orders/k --level eventual --explain",
+	},
+}
+
+// refusedByAP are the levels that an ap keyspace does not serve.
+var refusedByAP = []store.Level{store.Strong}
+
+// Explain returns the command kvctl explain.
+func (cs *Commands) Explain() *cobra.Command {
+	return &cobra.Command{
+		Use: "explain " + strings.Join(store.LevelNames, "|"), Short: "explain what a consistency level promises and costs", Args: cli.RangeArgs(1, 1), ValidArgs: store.LevelNames,
+		Example: `  kvctl explain strong
+  kvctl explain bounded`,
+		RunE: func(_ *cobra.Command, args []string) error {
+			if strings.Contains(args[0], "/") {
+				return &store.Error{
+					Code: store.Invalid, Msg: fmt.Sprintf("%.80q is a key, but explain takes a level", args[0]),
+					Try: fmt.Sprintf("kvctl get %.80s --explain, which explains how the key was read", args[0]),
+				}
+			}
+			name, _, _ := strings.Cut(args[0], ":") // bounded:2s is bounded
+			level, err := store.ParseLevel(name)
+			if err != nil {
+				return err
+			}
+			text, ok := levelTexts[level]
+			if !ok {
+				return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("level %q has no explanation", args[0]), Try: "kvctl explain strong"}
+			}
+			text.Level, text.CPClass, text.APClass = level.String(), level.PACELC(store.CP), level.PACELC(store.AP)
+			if slices.Contains(refusedByAP, level) {
+				text.APClass = "refused"
+			}
+			return cs.ui.Show(text, func() {
+				fmt.Fprintf(cs.ui.Out, "%s: %s\n\n", text.Level, text.Promise)
+				cs.ui.Table([][]string{
+					{"can still happen", text.Allows},
+					{"on a cp keyspace", text.CP}, {"  in a partition", text.CPPartition}, {"  PACELC", text.CPClass},
+					{"on an ap keyspace", text.AP}, {"  in a partition", text.APPartition}, {"  PACELC", text.APClass},
+					{"costs", text.Cost}, {"see", text.Show},
+				})
+			})
+		},
+	}
+}

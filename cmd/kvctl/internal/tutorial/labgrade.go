@@ -1,0 +1,131 @@
+package tutorial
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/sys/atomicfile"
+	"github.com/dialkv/dialkv/internal/teaching/challenge"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+func (cs *Commands) labGradeCommand() *cobra.Command {
+	var csv string
+	var files []string
+	cmd := &cobra.Command{
+		Use: "grade DIR", Short: "grade the challenges that students have handed in, by running their actions again", Args: cli.RangeArgs(1, 1),
+		Example: `  kvctl lab grade handed-in
+  kvctl lab grade handed-in --csv week3.csv --challenge mine.yaml
+  kvctl lab grade handed-in -o json`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			all, err := challenge.Load(files...)
+			if err != nil {
+				return err
+			}
+			if info, err := os.Stat(filepath.Dir(csv)); err != nil || !info.IsDir() || !strings.EqualFold(filepath.Ext(csv), ".csv") {
+				return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--csv %q must end with .csv, and its directory must exist", csv), Try: "--csv grades.csv"}
+			}
+			report, err := challenge.Grade(cmd.Context(), args[0], challenge.GradeOptions{
+				Challenges: all, Progress: cs.gradeProgress(),
+				Parallel: min(16, 2*runtime.GOMAXPROCS(0)), // a replay waits most of the time
+				Skip:     func(path string) bool { return isOneOf(path, append([]string{csv}, files...)) },
+			})
+			if err != nil {
+				return err
+			}
+			return cs.reportGrades(report, csv)
+		},
+	}
+	cmd.Flags().StringVar(&csv, "csv", "grades.csv", "file for the grades, with a line for each student and challenge")
+	cmd.Flags().StringArrayVar(&files, "challenge", nil, "file of a challenge to grade besides the built-in ones; may be repeated (default: none)")
+	return cmd
+}
+
+// isOneOf reports whether a path names the same file as one of the others.
+func isOneOf(path string, others []string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && slices.ContainsFunc(others, func(other string) bool {
+		otherInfo, err := os.Stat(other)
+		return err == nil && os.SameFile(info, otherInfo)
+	})
+}
+
+// gradeProgress returns a function that prints the number of finished replays every few seconds.
+func (cs *Commands) gradeProgress() func(done, total int) {
+	last := time.Now()
+	return func(done, total int) {
+		if time.Since(last) >= 5*time.Second {
+			last = time.Now()
+			cs.ui.Progress("replayed %d of %d different attempts", done, total)
+		}
+	}
+}
+
+// reportGrades prints the summary and writes the CSV. It returns Unavailable if a replay has failed.
+func (cs *Commands) reportGrades(report *challenge.Report, csv string) error {
+	var text bytes.Buffer
+	if err := report.WriteCSV(&text); err != nil {
+		return err
+	}
+	if err := cs.ui.Show(report, func() { cs.printGrades(report) }); err != nil {
+		return err
+	}
+	if err := atomicfile.WriteFile(csv, text.Bytes(), 0o600); err != nil {
+		return &store.Error{Code: store.Invalid, Msg: "the grades cannot be written", Cause: err, Try: "another file with --csv"}
+	}
+	cs.ui.Progress("wrote %s", csv)
+	failed := 0
+	for _, s := range report.Students {
+		failed += s.Count(challenge.GraderError)
+	}
+	if failed > 0 {
+		return &store.Error{Code: store.Unavailable, Msg: "the grader could not replay " + format.Count(failed, "attempt"), Try: "again when the machine is less busy"}
+	}
+	return nil
+}
+
+// printGrades prints a table of the students, a table of the challenges, and everything that the teacher
+// must look at.
+func (cs *Commands) printGrades(report *challenge.Report) {
+	students, problems := [][]string{{"STUDENT", "SOLVED", "FILE"}}, []string{}
+	counts, fileOf := map[string]map[challenge.Status]int{}, map[string]string{}
+	for _, name := range report.Challenges {
+		counts[name] = map[challenge.Status]int{}
+	}
+	for _, s := range report.Students {
+		students = append(students, []string{format.Dash(s.Name), fmt.Sprintf("%d of %d", s.Count(challenge.Solved), len(report.Challenges)), s.File})
+		if other, ok := fileOf[s.Name]; ok && s.Name != "" {
+			problems = append(problems, fmt.Sprintf("%s: has the same student as %s", s.File, other))
+		}
+		fileOf[s.Name] = s.File
+		for _, row := range s.Rows {
+			if count := counts[row.Challenge]; count != nil {
+				count[row.Status]++
+			}
+			if row.Status == challenge.Rejected || row.Status == challenge.GraderError {
+				problems = append(problems, fmt.Sprintf("%s: %s: %s", s.File, strings.TrimSpace(row.Challenge+" "+string(row.Status)), row.Reason))
+			}
+		}
+	}
+	challenges := [][]string{{"CHALLENGE", "SOLVED", "NOT SOLVED", "NOT TRIED"}}
+	for _, name := range report.Challenges {
+		n := counts[name]
+		challenges = append(challenges, []string{name, fmt.Sprint(n[challenge.Solved]), fmt.Sprint(n[challenge.NotSolved]), fmt.Sprint(n[challenge.NotTried])})
+	}
+	cs.ui.Table(students)
+	fmt.Fprintln(cs.ui.Out)
+	cs.ui.Table(challenges)
+	if len(problems) > 0 {
+		fmt.Fprintf(cs.ui.Out, "\n%s\n", strings.Join(problems, "\n"))
+	}
+}

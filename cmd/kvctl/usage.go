@@ -1,0 +1,119 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// guessOutput returns the value of -o, json or table, before the command line is parsed. Errors of
+// parsing are then printed in the requested format.
+func guessOutput(args []string) string {
+	joined := strings.Join(args, "\x00") + "\x00"
+	for _, form := range []string{"-o\x00json\x00", "-ojson\x00", "-o=json\x00", "--output\x00json\x00", "--output=json\x00"} {
+		if strings.Contains(joined, form) {
+			return "json"
+		}
+	}
+	return "table"
+}
+
+// usageError returns cobra's error for a command line as a store.Error with a hint. An error that is a
+// store.Error already is returned unchanged.
+func (a *app) usageError(root *cobra.Command, args []string, err error) error {
+	var e *store.Error
+	if errors.As(err, &e) {
+		return err
+	}
+	first, similar, _ := strings.Cut(strings.TrimSpace(err.Error()), "\n")
+	e = &store.Error{Code: store.Invalid, Msg: strings.TrimSuffix(first, "."), Try: "kvctl help"}
+	if similar != "" {
+		e.Try = suggestion(root, first, similar)
+	}
+	if a.target.Demo != nil {
+		if cmd, _, err := a.spareRoot(nil).Find(args); err == nil && cmd.HasParent() {
+			e.Try = "help, for the commands of this shell; " + cmd.CommandPath() + " works in another terminal, on other clusters"
+		}
+	}
+	return e
+}
+
+// flagError returns the error for an invalid flag. If only the value is invalid, the error names the
+// type that the flag takes.
+func flagError(cmd *cobra.Command, err error) error {
+	e := &store.Error{Code: store.Invalid, Msg: err.Error(), Try: cmd.CommandPath() + " --help"}
+	var bad *pflag.InvalidValueError
+	if !errors.As(err, &bad) {
+		return e
+	}
+	takes := map[string]string{"duration": "a time such as 500ms or 5s", "float64": "a number", "int": "a whole number", "int64": "a whole number", "uint64": "a whole number"}
+	if what := takes[bad.GetFlag().Value.Type()]; what != "" {
+		e.Msg = fmt.Sprintf("--%s takes %s, not %q", bad.GetFlag().Name, what, bad.GetValue())
+	}
+	return e
+}
+
+// suggestion returns the hint for an unknown command. unknown is the first line of cobra's error, which
+// quotes the name, and similar has the similar commands, one a line. Commands that begin with the
+// name are preferred.
+func suggestion(root *cobra.Command, unknown, similar string) string {
+	_, unknown, _ = strings.Cut(unknown, `"`)
+	unknown, _, _ = strings.Cut(unknown, `"`)
+	var long, near []string
+	for line := range strings.Lines(similar) {
+		name, listed := strings.CutPrefix(strings.TrimRight(line, "\n"), "\t")
+		if !listed {
+			continue
+		}
+		cmd, _, _ := root.Find([]string{name, unknown}) // for "status", cobra lists its group, cluster
+		near = append(near, cmd.CommandPath())
+		if strings.HasPrefix(cmd.Name(), unknown) {
+			long = append(long, cmd.CommandPath())
+		}
+	}
+	if len(long) > 0 {
+		near = long
+	}
+	return strings.Join(near, ", or ")
+}
+
+// ownCluster lists the commands that start a cluster for themselves. They refuse the flags that
+// select a cluster, because their result would be taken for a result of that cluster.
+var ownCluster = []string{"demo", "lab run", "lab step", "check run", "check bugs", "maelstrom"}
+
+// noCluster lists the commands that connect to no cluster. They only warn of the flags that select
+// one, so that a script can pass the same flags to every command.
+var noCluster = []string{
+	"lab list", "lab show", "lab new", "lab verify", "lab schema", "lab grade", "check replay", "check compare", "cluster list", "use", "explain",
+	"snapshot verify", "cert ca", "cert node", "cert client", "cert show", "cert rotate ca", "version",
+}
+
+// checkGlobalFlags returns Invalid if the global flags have wrong values or do not suit the command.
+func (a *app) checkGlobalFlags(cmd *cobra.Command) error {
+	if a.ui.Output != "table" && a.ui.Output != "json" {
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("output %q is not known", a.ui.Output), Try: "-o table or -o json"}
+	}
+	if err := a.target.CheckFlags(); err != nil {
+		return err
+	}
+	name := strings.TrimPrefix(cmd.CommandPath(), "kvctl ")
+	for _, flag := range []string{"seeds", "cluster", "certs"} {
+		switch f := cmd.Root().PersistentFlags().Lookup(flag); {
+		case f == nil || !f.Changed:
+		case slices.Contains(ownCluster, name):
+			return &store.Error{
+				Code: store.Invalid, Msg: fmt.Sprintf("%s starts a cluster of its own and cannot use --%s", cmd.CommandPath(), flag),
+				Try: "the same without --" + flag + "; kvctl doctor and kvctl bench examine a running cluster",
+			}
+		case slices.Contains(noCluster, name):
+			a.ui.Progress("warning: --%s is ignored, because %s connects to no cluster", flag, cmd.CommandPath())
+		}
+	}
+	return nil
+}
