@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -18,7 +19,7 @@ func TestHonestClusterWithTTLsPasses(t *testing.T) {
 			c := newCluster(rand.New(rand.NewPCG(seed, 5)), mode, "", 3+int(seed)%8)
 			c.ttls, c.views = true, seed%2 == 0
 			text := c.watchedOrNot(60 + int(seed)%240)
-			for _, res := range Run(script(t, mode, text), zero()).Checkers {
+			for _, res := range Run(checktest.Script(t, mode, text), zero()).Checkers {
 				none := res.Name == "ttl" && strings.Contains(res.Sentence, "no key was seen")
 				if res.Verdict != Pass && !none {
 					t.Fatalf("%s, seed %d: %+v\n%s", mode, seed, res, text)
@@ -57,7 +58,7 @@ func TestBugsOfTTLsAreCaught(t *testing.T) {
 		for seed := range uint64(10) {
 			cluster := newCluster(rand.New(rand.NewPCG(seed, 6)), c.mode, c.bug, 8)
 			cluster.ttls = true
-			if verdict(t, script(t, c.mode, cluster.run(2000)), c.checker).Verdict == Fail {
+			if runClaim(t, checktest.Script(t, c.mode, cluster.run(2000)), c.checker).Verdict == Fail {
 				caught++
 			}
 		}
@@ -156,7 +157,7 @@ func TestValuesThatEndOnAP(t *testing.T) {
 			a 200-210 get x v1`, Invalid},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := verdict(t, script(t, c.mode, c.text), "ttl")
+			got := runClaim(t, checktest.Script(t, c.mode, c.text), "ttl")
 			if got.Verdict != c.want {
 				t.Errorf("%s: %s, want %s", got.Verdict, got.Sentence, c.want)
 			}
@@ -186,8 +187,8 @@ func TestWrongClocksExcuseAsMuchAsTheyWereWrong(t *testing.T) {
 		{100, 500, "n1 by 9s", Fail},       // before it
 		{900, 4000, "n1, who knows", Pass}, // may be any
 	} {
-		h := readText(t, string(lines(t, "lww", text))+at(c.from, history.Begin, c.by)+at(c.to, history.End, c.by))
-		got := verdict(t, h, "ttl")
+		h := readText(t, string(checktest.Lines(t, "lww", text))+at(c.from, history.Begin, c.by)+at(c.to, history.End, c.by))
+		got := runClaim(t, h, "ttl")
 		if got.Verdict == Invalid {
 			got.Verdict = Pass // nothing else was to be seen
 		}

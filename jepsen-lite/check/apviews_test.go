@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
 func TestScansOfAP(t *testing.T) {
@@ -50,7 +52,7 @@ func TestScansOfAP(t *testing.T) {
 		"one name for two": {writes + "\nc 15-16 put p/9 v9 dot=A:1\nc 20-30 scan - answer{\"vectors\":[\"A:1\"]}", Unknown},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := verdict(t, script(t, "lww", c.text), "scan"); got.Verdict != c.want {
+			if got := runClaim(t, checktest.Script(t, "lww", c.text), "scan"); got.Verdict != c.want {
 				t.Errorf("%s: %s, want %s", got.Verdict, got.Sentence, c.want)
 			}
 		})
@@ -119,7 +121,7 @@ func TestWatchesOfAP(t *testing.T) {
 			w told 101 of 12 {"revision":3,` + four + `}`, Fail},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := verdict(t, script(t, "siblings", c.text), "watch"); got.Verdict != c.want {
+			if got := runClaim(t, checktest.Script(t, "siblings", c.text), "watch"); got.Verdict != c.want {
 				t.Errorf("%s: %s, want %s", got.Verdict, got.Sentence, c.want)
 			}
 		})
@@ -154,34 +156,8 @@ func TestDeletesThatChangeNothingAreNotWatched(t *testing.T) {
 		watched("true", ""):  Fail,
 		watched("true", `,"events":[{"key":"p/1","dot":"A:2","deleted":true}]`): Pass,
 	} {
-		if got := verdict(t, script(t, "lww", text), "watch"); got.Verdict != want {
+		if got := runClaim(t, checktest.Script(t, "lww", text), "watch"); got.Verdict != want {
 			t.Errorf("%s: %s, want %s", got.Verdict, got.Sentence, want)
 		}
-	}
-}
-
-// An entry for closed actors may include a write or not. No checker may report a violation because
-// of it.
-func TestVectorWithANumberIsSureOfTheOthersOnly(t *testing.T) {
-	v, err := parseVector("closed:3,a:5")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		d           dot
-		has, unsure bool
-	}{{dot{"a", 5}, true, false}, {dot{"a", 6}, false, false}, {dot{"b", 1}, false, true}, {dot{}, false, false}} {
-		if v.has(c.d) != c.has || v.unsure(c.d) != c.unsure {
-			t.Errorf("%v: has %v, unsure %v", c.d, v.has(c.d), v.unsure(c.d))
-		}
-	}
-	if d := v.beyond(vector{"a": 6}); d != (dot{"a", 6}) {
-		t.Errorf("beyond is %v", d)
-	}
-	if d := v.beyond(vector{"a": 5, "b": 1, closedUpTo: 4}); d.n > 0 {
-		t.Errorf("beyond is %v", d)
-	}
-	if d := (vector{"a": 5}).beyond(vector{"b": 1}); d != (dot{"b", 1}) {
-		t.Errorf("without a number, beyond is %v", d)
 	}
 }

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
-	"github.com/dialkv/dialkv/store"
 )
 
 // Row counts the calls of one kind at one node in one phase of the faults. A call counts as OK only
@@ -57,7 +57,7 @@ func Availability(h *history.History) Table {
 			rows[id] = row
 		}
 		row.Ops++
-		if served(op) {
+		if record.Served(op) {
 			row.OK++
 		}
 	}
@@ -83,19 +83,10 @@ func rowsOf(h *history.History) func(*history.Op) Row {
 		}
 		row := Row{Node: op.Node, Side: sides[op.Node], Keyspace: op.Keyspace, Op: string(op.Kind), Phase: phase(h, op.Begin)}
 		if !op.Write() {
-			row.Level = asked(op)
+			row.Level = record.Asked(op)
 		}
 		return row
 	}
-}
-
-// served reports whether a call was answered at the level that was asked for. A conflict is an
-// answer, too.
-func served(op *history.Op) bool {
-	if op.Failed() && op.Code == store.Conflict {
-		return true
-	}
-	return op.OK() && (op.Write() || !weaker(op))
 }
 
 func phase(h *history.History, seq int64) string {
@@ -112,28 +103,11 @@ func phase(h *history.History, seq int64) string {
 // the nodes of each side, separated by commas, with a bar between the sides.
 func side(h *history.History, node string) string {
 	for _, w := range slices.Backward(h.Faults) {
-		if part := sideIn(w, node); part != "" {
+		if part := timing.SideIn(w, node); part != "" {
 			return part
 		}
 	}
 	return ""
-}
-
-func sideIn(w history.Window, node string) string {
-	if node == "" || !strings.Contains(w.Detail, "|") {
-		return ""
-	}
-	for part := range strings.SplitSeq(w.Detail, "|") {
-		if slices.Contains(nodesIn(part), node) {
-			return strings.TrimSpace(part)
-		}
-	}
-	return ""
-}
-
-// nodesIn returns the nodes in the detail of a partition or of one side.
-func nodesIn(detail string) []string {
-	return strings.FieldsFunc(detail, func(r rune) bool { return strings.ContainsRune(", |", r) })
 }
 
 // recovery returns the longest time from the last heal to the first success, over all kinds of
@@ -157,9 +131,9 @@ func recovery(h *history.History) (time.Duration, bool) {
 		id := rowOf(op)
 		id.Phase = ""
 		switch {
-		case h.InFault(op.Begin) && !served(op):
+		case h.InFault(op.Begin) && !record.Served(op):
 			stopped[id] = true
-		case op.Begin > healed.End && served(op):
+		case op.Begin > healed.End && record.Served(op):
 			if took, ok := again[id]; !ok || op.Stop-healed.Stop < took {
 				again[id] = op.Stop - healed.Stop
 			}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -150,13 +152,13 @@ func TestLitmus(t *testing.T) {
 			b 7-8 get x nil level=causal`, [6]Verdict{f, p, p, p, f, p}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := script(t, c.mode, c.text)
+			h := checktest.Script(t, c.mode, c.text)
 			for i, checker := range names {
-				res := verdict(t, h, checker)
+				res := runClaim(t, h, checker)
 				if res.Verdict != c.want[i] {
 					t.Errorf("%s: got %s, want %s: %s", checker, res.Verdict, c.want[i], res.Sentence)
 				}
-				if res.Verdict == Fail && (len(res.Witness) == 0 || len(res.Witness) > maxWitness || res.Sentence == "") {
+				if res.Verdict == Fail && (len(res.Witness) == 0 || len(res.Witness) > verdict.MaxWitness || res.Sentence == "") {
 					t.Errorf("%s: no witness: %+v", checker, res)
 				}
 			}
@@ -276,12 +278,12 @@ func TestCausalAgreesWithTheDefinitions(t *testing.T) {
 	counts := map[[2]bool]int{}
 	for range 3000 {
 		text := randomCausal(r, 4+r.IntN(5))
-		h := script(t, "lww", text)
+		h := checktest.Script(t, "lww", text)
 		n, thin := newNaive(h)
 		sound := !thin && !n.cyclic()
 		wantCC := sound && n.cc()
 		wantCCv := wantCC && n.ccv()
-		gotCC, gotCCv := verdict(t, h, "causal"), verdict(t, h, "causal-convergence")
+		gotCC, gotCCv := runClaim(t, h, "causal"), runClaim(t, h, "causal-convergence")
 		if (gotCC.Verdict == Pass) != wantCC || (gotCCv.Verdict == Pass) != wantCCv {
 			t.Fatalf("want CC %t CCv %t, got %+v and %+v of\n%s", wantCC, wantCCv, gotCC, gotCCv, text)
 		}
@@ -326,10 +328,10 @@ func TestGuaranteesAreImpliedByCausal(t *testing.T) {
 	found := map[string]int{}
 	for range 1500 {
 		text := randomCausal(r, 4+r.IntN(8))
-		h := script(t, "lww", text)
-		causal := verdict(t, h, "causal").Verdict
+		h := checktest.Script(t, "lww", text)
+		causal := runClaim(t, h, "causal").Verdict
 		for _, name := range []string{"read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"} {
-			if res := verdict(t, h, name); res.Verdict == Fail {
+			if res := runClaim(t, h, name); res.Verdict == Fail {
 				found[name]++
 				if causal != Fail {
 					t.Fatalf("%s fails and causal does not: %+v\n%s", name, res, text)
@@ -339,15 +341,5 @@ func TestGuaranteesAreImpliedByCausal(t *testing.T) {
 	}
 	if len(found) != 4 {
 		t.Errorf("not every guarantee was broken once: %v", found)
-	}
-}
-
-func BenchmarkCausal100k(b *testing.B) {
-	s := sim{r: rand.New(rand.NewPCG(3, 4)), clients: 20, keys: 400}
-	r := newRecord(script(b, "cp", s.run(100_000)), zero())
-	for b.Loop() {
-		if res := causal(r); res.Verdict != Pass {
-			b.Fatal(res)
-		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -26,7 +28,7 @@ func clientScript(t *testing.T, mode, text, faults string) *history.History {
 		}
 		rows = append(rows, row)
 	}
-	return readText(t, string(lines(t, mode, strings.Join(rows, "\n")))+faults)
+	return readText(t, string(checktest.Lines(t, mode, strings.Join(rows, "\n")))+faults)
 }
 
 func TestCallsOfOneClientAreASession(t *testing.T) {
@@ -66,7 +68,7 @@ func TestCallsOfOneClientAreASession(t *testing.T) {
 				want, checkers = Pass, []string{"causal", "causal-convergence", "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"}
 			}
 			for _, checker := range checkers {
-				if got := verdict(t, h, checker); got.Verdict != want {
+				if got := runClaim(t, h, checker); got.Verdict != want {
 					t.Errorf("%s: %s: %s", checker, got.Verdict, got.Sentence)
 				}
 			}
@@ -107,13 +109,13 @@ func TestOneDeadNodeStopsNoUnrelatedKey(t *testing.T) {
 		"unordered soon after a heal":  {"lww", eachSecond(20, 24, "put k# # unordered"), nodeDown, ""},
 		"unordered long after a heal":  {"lww", eachSecond(20, 28, "put k# # unordered"), nodeDown, unordered},
 		"the session has no room":      {"lww", "c1 1-2 put! x 1 code=TooLarge", "", "failed with TooLarge"},
-		"the value has no room":        {"lww", "c1 1-2 put! x " + strings.Repeat("v", smallValue+1) + " code=TooLarge", "", ""},
+		"the value has no room":        {"lww", "c1 1-2 put! x " + strings.Repeat("v", timing.SmallValue+1) + " code=TooLarge", "", ""},
 		"unordered until a loss shows": {"lww", eachSecond(20, 45, "put k# # unordered volatile"), nodeDown, ""},
 		"unordered long after a loss":  {"lww", eachSecond(20, 55, "put k# # unordered volatile"), nodeDown, unordered},
 		"ordered and without a fault":  {"lww", "c1 1-2 put x 1", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := verdict(t, clientScript(t, c.mode, c.text, c.faults), "availability")
+			got := runClaim(t, clientScript(t, c.mode, c.text, c.faults), "availability")
 			if c.fails == "" && got.Verdict != Pass || c.fails != "" && (got.Verdict != Fail || !strings.Contains(got.Sentence, c.fails)) {
 				t.Errorf("%s: %s", got.Verdict, got.Sentence)
 			}

@@ -5,6 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/isolation"
 	"github.com/dialkv/dialkv/store"
@@ -15,39 +19,39 @@ import (
 // coverage knows which operations the checkers of a report have judged. It leaves out the checkers that
 // do not compare an answer with the order of the writes, such as outcomes, versions, levels and raft.
 type coverage struct {
-	r   *record
+	r   *record.Record
 	ran map[string]bool // by name
 
-	isolation  bool            // the checker of an isolation level ran
-	sequential map[string]bool // the keyspaces that sequential has judged
-	expiring   map[ref]bool    // the keys that ttl has judged
-	observed   map[string]bool // the keyspaces with an answer or a dump that was judged
+	isolation  bool                // the checker of an isolation level ran
+	sequential map[string]bool     // the keyspaces that sequential has judged
+	expiring   map[record.Ref]bool // the keys that ttl has judged
+	observed   map[string]bool     // the keyspaces with an answer or a dump that was judged
 }
 
-func newCoverage(r *record, results []Result) *coverage {
-	c := &coverage{r: r, ran: map[string]bool{}, expiring: map[ref]bool{}, observed: map[string]bool{}}
+func newCoverage(r *record.Record, results []Result) *coverage {
+	c := &coverage{r: r, ran: map[string]bool{}, expiring: map[record.Ref]bool{}, observed: map[string]bool{}}
 	for _, res := range results {
-		if !r.realTime() && !slices.Contains(orderFree, res.Name) {
+		if !r.RealTime() && !slices.Contains(orderFree, res.Name) {
 			continue
 		}
 		_, isLevel := isolation.ParseLevel(res.Name)
 		c.ran[res.Name], c.isolation = true, c.isolation || isLevel
 	}
 	if c.ran["sequential"] {
-		c.sequential = r.sequentialSpaces()
+		c.sequential = linear.SequentialSpaces(r)
 	}
-	for _, op := range r.ops {
+	for _, op := range r.Ops {
 		if op.TTL > 0 && c.ran["ttl"] {
-			c.expiring[key(op)] = true
+			c.expiring[record.KeyOf(op)] = true
 		}
 	}
-	for _, op := range r.ops {
+	for _, op := range r.Ops {
 		if !c.observed[op.Keyspace] && !op.Write() && informs(op) && c.judgedRead(op) {
 			c.observed[op.Keyspace] = true
 		}
 	}
 	if c.ran["durability"] || c.ran["resurrection"] || c.ran["siblings"] {
-		for _, rep := range r.h.Replicas {
+		for _, rep := range r.History.Replicas {
 			c.observed[rep.Keyspace] = true
 		}
 	}
@@ -63,15 +67,15 @@ func informs(op *history.Op) bool {
 // judged reports whether a checker has judged an operation for which there is a model.
 func (c *coverage) judged(op *history.Op) bool {
 	switch {
-	case op.Kind == history.Txn && c.r.lists[op.Keyspace]:
+	case op.Kind == history.Txn && c.r.Lists[op.Keyspace]:
 		return c.isolation
 	case op.Kind == history.Lock || op.Kind == history.Unlock:
 		return c.ran["lock"]
-	case c.r.repeated[op]:
+	case c.r.Repeated[op]:
 		return c.ran["exactly-once"]
 	case !op.Write():
 		return c.judgedRead(op)
-	case isTyped(op):
+	case record.IsTyped(op):
 		return c.ran[op.Conflict]
 	}
 	return c.observed[op.Keyspace] || c.linearized(op) || op.Lock != "" && c.ran["lock"] ||
@@ -79,7 +83,7 @@ func (c *coverage) judged(op *history.Op) bool {
 }
 
 func (c *coverage) linearized(op *history.Op) bool {
-	return c.ran["linearizable"] && strong(op) && !c.r.opaque(key(op))
+	return c.ran["linearizable"] && record.Strong(op) && !c.r.Opaque(record.KeyOf(op))
 }
 
 func (c *coverage) judgedRead(op *history.Op) bool {
@@ -88,19 +92,19 @@ func (c *coverage) judgedRead(op *history.Op) bool {
 		return c.ran["watch"] && watchHasOrder(op)
 	case op.Kind == history.Scan:
 		return c.ran["scan"] && (op.Mode == "cp" || len(op.Vectors) > 0) || c.linearized(op)
-	case isTyped(op):
+	case record.IsTyped(op):
 		return c.ran[op.Conflict]
 	}
-	return c.linearized(op) || c.sequential[op.Keyspace] && sequenced(op) || c.expiring[key(op)] ||
-		c.ran["staleness"] && mustShow(op) != nil || c.judgedInSession(op)
+	return c.linearized(op) || c.sequential[op.Keyspace] && record.Sequenced(op) || c.expiring[record.KeyOf(op)] ||
+		c.ran["staleness"] && causal.MustShow(op) != nil || c.judgedInSession(op)
 }
 
 func (c *coverage) judgedInSession(op *history.Op) bool {
-	if !c.r.inSession(op) || !c.r.inCausalOrder(op) {
+	if !c.r.InSession(op) || !c.r.InCausalOrder(op) {
 		return false
 	}
-	causal := c.ran["causal"] || c.ran["monotonic-writes"] || c.ran["writes-follow-reads"] || c.ran["causal-convergence"] && c.r.lww[op.Keyspace]
-	return causal && atLeastCausal(op) || c.ran["read-your-writes"] && ownWrites(op) || c.ran["monotonic-reads"] && ownReads(op)
+	causal := c.ran["causal"] || c.ran["monotonic-writes"] || c.ran["writes-follow-reads"] || c.ran["causal-convergence"] && c.r.LWW[op.Keyspace]
+	return causal && record.AtLeastCausal(op) || c.ran["read-your-writes"] && record.OwnWrites(op) || c.ran["monotonic-reads"] && record.OwnReads(op)
 }
 
 // kindsOfPolicy has the kinds of operations, besides get, delete, scan and watch, that the checkers know
@@ -114,7 +118,7 @@ var kindsOfPolicy = map[string][]history.Kind{
 }
 
 // withoutModel names the operation if no checker can judge it, and returns "" otherwise.
-func (r *record) withoutModel(op *history.Op) string {
+func withoutModel(r *record.Record, op *history.Op) string {
 	if op.Mode == "ap" {
 		return withoutModelOnAP(op)
 	}
@@ -125,7 +129,7 @@ func (r *record) withoutModel(op *history.Op) string {
 		return "get on cp that returns several values"
 	case op.Kind != history.Txn:
 		return ""
-	case r.lists[op.Keyspace]:
+	case r.Lists[op.Keyspace]:
 		if _, _, err := listSteps(op); err != nil {
 			return "txn on lists that " + err.Error()
 		}
@@ -143,10 +147,10 @@ func withoutModelOnAP(op *history.Op) string {
 	policy := cmp.Or(op.Conflict, "lww")
 	kinds, known := kindsOfPolicy[policy]
 	if !known {
-		return "conflict policy " + show(policy)
+		return "conflict policy " + show.Text(policy)
 	}
 	if _, err := store.ParseW(op.W); err != nil && op.W != store.WDefault.String() {
-		return "w " + show(op.W)
+		return "w " + show.Text(op.W)
 	}
 	switch op.Kind {
 	case history.Get, history.Delete, history.Scan, history.Watch:
@@ -163,36 +167,36 @@ func withoutModelOnAP(op *history.Op) string {
 func (c *coverage) whyUnjudged(op *history.Op) string {
 	judged := c.judged(op)
 	switch {
-	case judged && op.Kind == history.Get && !isTyped(op) && level(op) == "bounded" && mustShow(op) == nil:
+	case judged && op.Kind == history.Get && !record.IsTyped(op) && record.Level(op) == "bounded" && causal.MustShow(op) == nil:
 		return "get at level bounded without a valid bound: its staleness was not judged"
 	case judged:
 		return ""
 	case op.Kind != history.Get:
 		return fmt.Sprintf("%s on %s: none of the claims covers it", op.Kind, op.Mode)
-	case level(op) == "eventual":
+	case record.Level(op) == "eventual":
 		return fmt.Sprintf("get at level eventual on %s: it promises no order", op.Mode)
-	case caller(op) == "" && !strong(op):
-		return fmt.Sprintf("get at level %s on %s without a session: none of the claims covers it", show(level(op)), op.Mode)
+	case record.Caller(op) == "" && !record.Strong(op):
+		return fmt.Sprintf("get at level %s on %s without a session: none of the claims covers it", show.Text(record.Level(op)), op.Mode)
 	}
-	return fmt.Sprintf("get at level %s on %s: none of the claims covers it", show(level(op)), op.Mode)
+	return fmt.Sprintf("get at level %s on %s: none of the claims covers it", show.Text(record.Level(op)), op.Mode)
 }
 
 // addCoverage counts the lines that the checkers of the report have not judged. If an operation without a
 // model has succeeded, it replaces a pass by a refusal that names the operation.
-func (rep *Report) addCoverage(r *record) {
+func (rep *Report) addCoverage(r *record.Record) {
 	c := newCoverage(r, rep.Checkers)
-	skipped := skipCounter{h: r.h, list: slices.Clone(r.h.Skipped), index: map[string]int{}}
-	for _, op := range r.forbidden {
+	skipped := skipCounter{h: r.History, list: slices.Clone(r.History.Skipped), index: map[string]int{}}
+	for _, op := range r.Forbidden {
 		if !c.ran["rights"] {
 			skipped.add(op, "forbidden operations: only the claim rights covers them")
 		}
 	}
-	for i := range r.h.Ops {
-		op := &r.h.Ops[i]
-		if initial(op) || !informs(op) {
+	for i := range r.History.Ops {
+		op := &r.History.Ops[i]
+		if record.Initial(op) || !informs(op) {
 			continue
 		}
-		name := r.withoutModel(op)
+		name := withoutModel(r, op)
 		if name == "" {
 			skipped.add(op, c.whyUnjudged(op))
 			continue

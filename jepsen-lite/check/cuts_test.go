@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -188,7 +189,7 @@ func TestHonestClusterIsScannedAndWatched(t *testing.T) {
 	for seed := range uint64(80) {
 		for _, mode := range []string{"lww", "siblings"} {
 			text := newCluster(rand.New(rand.NewPCG(seed, 3)), mode, "", int(seed)%8).watched(60 + int(seed)%200)
-			if rep := Run(script(t, mode, text), zero()); rep.Verdict != Pass {
+			if rep := Run(checktest.Script(t, mode, text), zero()); rep.Verdict != Pass {
 				t.Fatalf("%s, seed %d: %+v\n%s", mode, seed, rep.Checkers, text)
 			}
 		}
@@ -217,7 +218,7 @@ func TestBugsOfScansAndWatchesAreCaught(t *testing.T) {
 		caught := 0
 		for seed := range uint64(10) {
 			cluster := newCluster(rand.New(rand.NewPCG(seed, 4)), c.mode, c.bug, 6)
-			if verdict(t, script(t, c.mode, cluster.watched(600)), c.checker).Verdict == Fail {
+			if runClaim(t, checktest.Script(t, c.mode, cluster.watched(600)), c.checker).Verdict == Fail {
 				caught++
 			}
 		}

@@ -10,6 +10,9 @@
 // All checkers rely on a property of the workload: no value is written twice to a key, so a value
 // identifies its write.
 //
+// This package chooses the checkers, applies the floors and builds the report. The checkers are in
+// the packages below internal.
+//
 // Sources: Herlihy & Wing, "Linearizability" (TOPLAS 1990); Lamport, "How to Make a Multiprocessor
 // Computer That Correctly Executes Multiprocess Programs" (IEEE Trans. Computers 1979); Gibbons &
 // Korach, "Testing Shared Memories" (SIAM J. Comput. 1997); Bouajjani, Enea, Guerraoui & Hamza, "On

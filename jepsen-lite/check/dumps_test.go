@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -45,11 +46,11 @@ func TestDumps(t *testing.T) {
 		"lost, and written on":           {"lww", "a 1-2 put x 1\nn1 end\nn2 end\na 2000000-2000001 put x 2", p, f},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := script(t, c.mode, c.text)
-			if res := verdict(t, h, "convergence"); res.Verdict != c.convergent {
+			h := checktest.Script(t, c.mode, c.text)
+			if res := runClaim(t, h, "convergence"); res.Verdict != c.convergent {
 				t.Errorf("convergence: got %+v", res)
 			}
-			if res := verdict(t, h, "durability"); res.Verdict != c.lossless {
+			if res := runClaim(t, h, "durability"); res.Verdict != c.lossless {
 				t.Errorf("durability: got %+v", res)
 			}
 		})
@@ -80,7 +81,7 @@ func TestWhatIsBackAndWhatWasDropped(t *testing.T) {
 		"only the older left":            {"siblings", "a 1-2 put x 1 covers=\nb 3-4 put x 2 covers=1", "1", f, f, p},
 	} {
 		t.Run(name, func(t *testing.T) {
-			text := string(lines(t, c.mode, c.text))
+			text := string(checktest.Lines(t, c.mode, c.text))
 			value, rev, _ := strings.Cut(c.left, " rev=")
 			var held []string
 			for _, v := range strings.FieldsFunc(value, func(r rune) bool { return r == ',' }) {
@@ -95,7 +96,7 @@ func TestWhatIsBackAndWhatWasDropped(t *testing.T) {
 			}
 			h := readText(t, text+`{"seq":101,"type":"dump-end","node":"n1","keyspace":"ks"}`+"\n")
 			for checker, want := range map[string]Verdict{"durability": c.durable, "resurrection": c.buried, "siblings": c.sideBySide} {
-				if res := verdict(t, h, checker); res.Verdict != want {
+				if res := runClaim(t, h, checker); res.Verdict != want {
 					t.Errorf("%s: got %+v", checker, res)
 				}
 			}
@@ -151,9 +152,9 @@ func TestDumpsAgreeWithTheDefinitions(t *testing.T) {
 			}
 		}
 		text := strings.Join(append(rows, "n1 end"), "\n")
-		h := script(panicTB{}, "siblings", text)
+		h := checktest.Script(t, "siblings", text)
 		for checker, wrong := range map[string]bool{"durability": lost, "resurrection": back, "siblings": dropped} {
-			if res := verdict(panicTB{}, h, checker); (res.Verdict == Fail) != wrong {
+			if res := runClaim(t, h, checker); (res.Verdict == Fail) != wrong {
 				t.Fatalf("by the definition wrong is %t: %+v\n%s", wrong, res, text)
 			}
 			counts[fmt.Sprint(checker, wrong)]++
@@ -165,16 +166,16 @@ func TestDumpsAgreeWithTheDefinitions(t *testing.T) {
 }
 
 func TestDumpInsideAFaultProvesNothing(t *testing.T) {
-	raw := string(lines(t, "lww", "a 1-2 put x 1\nn1 dump x 1\nn1 end\nn2 dump x 1\nn2 end"))
+	raw := string(checktest.Lines(t, "lww", "a 1-2 put x 1\nn1 dump x 1\nn1 end\nn2 dump x 1\nn2 end"))
 	raw += `{"seq":5,"t_ns":5,"type":"fault","fault":"partition","phase":"begin"}` + "\n"
 	h := readText(t, raw)
-	if res := verdict(t, h, "convergence"); res.Verdict != Invalid || !strings.Contains(res.Sentence, "while a fault") {
+	if res := runClaim(t, h, "convergence"); res.Verdict != Invalid || !strings.Contains(res.Sentence, "while a fault") {
 		t.Errorf("got %+v", res)
 	}
 }
 
 func TestDotsNameOneWrite(t *testing.T) {
-	ops := string(lines(t, "siblings", "a 1-2 put x 1 covers=\nb 3-4 put x 2 covers="))
+	ops := string(checktest.Lines(t, "siblings", "a 1-2 put x 1 covers=\nb 3-4 put x 2 covers="))
 	dump := func(seq, node, dot, value string) string {
 		return `{"seq":` + seq + `,"t_ns":9,"type":"dump","node":"` + node + `","keyspace":"ks","key":"x","siblings":[{"dot":"` + dot + `","stamp":"s","value":"` + value + `"}]}` + "\n"
 	}
@@ -182,11 +183,11 @@ func TestDotsNameOneWrite(t *testing.T) {
 		"one dot, two values": dump("10", "n1", "A1", "1") + dump("11", "n2", "A1", "2"),
 		"one value, two dots": dump("10", "n1", "A1", "1") + dump("11", "n2", "A2", "1"),
 	} {
-		if res := verdict(t, readText(t, ops+text), "versions"); res.Verdict != Fail {
+		if res := runClaim(t, readText(t, ops+text), "versions"); res.Verdict != Fail {
 			t.Errorf("%s: %+v", name, res)
 		}
 	}
-	if res := verdict(t, readText(t, ops+dump("10", "n1", "A1", "1")+dump("11", "n2", "A1", "1")), "versions"); res.Verdict != Pass {
+	if res := runClaim(t, readText(t, ops+dump("10", "n1", "A1", "1")+dump("11", "n2", "A1", "1")), "versions"); res.Verdict != Pass {
 		t.Errorf("same dot, same value: %+v", res)
 	}
 }
@@ -210,21 +211,21 @@ func TestStampsFollowCausality(t *testing.T) {
 		"read before its last write": {map[string]int{"x": 35, "z": 5, "w": 30}, Fail},
 		"not there any more":         {map[string]int{"y": 10, "z": 5, "w": 30}, Pass},
 	} {
-		text := string(lines(t, "lww", ops))
+		text := string(checktest.Lines(t, "lww", ops))
 		for i, key := range []string{"x", "y", "z", "w"} {
 			if stamp := c.stamps[key]; stamp > 0 {
 				text += fmt.Sprintf(`{"seq":%d,"t_ns":9,"type":"dump","node":"n1","keyspace":"ks","key":%q,"siblings":[{"dot":"A%d","stamp":"%d","value":"%d"}]}`+"\n", 20+i, key, i, stamp, i+1)
 			}
 		}
-		if res := verdict(t, readText(t, text), "versions"); res.Verdict != c.want {
+		if res := runClaim(t, readText(t, text), "versions"); res.Verdict != c.want {
 			t.Errorf("%s: %+v", name, res)
 		}
 	}
 	// Another group has its own clock.
-	text := string(lines(t, "lww", ops)) +
+	text := string(checktest.Lines(t, "lww", ops)) +
 		`{"seq":20,"t_ns":9,"type":"dump","node":"n1","keyspace":"ks","group":"0","key":"x","siblings":[{"dot":"A1","stamp":"20","value":"1"}]}` + "\n" +
 		`{"seq":21,"t_ns":9,"type":"dump","node":"n1","keyspace":"ks","group":"1","key":"y","siblings":[{"dot":"B1","stamp":"10","value":"2"}]}` + "\n"
-	if res := verdict(t, readText(t, text), "versions"); res.Verdict != Pass {
+	if res := runClaim(t, readText(t, text), "versions"); res.Verdict != Pass {
 		t.Errorf("two groups: %+v", res)
 	}
 }
@@ -240,10 +241,10 @@ func TestConvergenceFloorCountsWrites(t *testing.T) {
 		return out.Checkers[slices.IndexFunc(out.Checkers, func(r Result) bool { return r.Name == name })]
 	}
 	ended := "n1 end\nn2 end"
-	if res := floored(script(t, "lww", text.String()+ended), "convergence"); res.Verdict != Pass {
+	if res := floored(checktest.Script(t, "lww", text.String()+ended), "convergence"); res.Verdict != Pass {
 		t.Errorf("20 writes that left nothing: %+v", res)
 	}
-	if res := floored(script(t, "lww", "a 1-2 put x 1\nn1 dump x 1\nn2 dump x 1\n"+ended), "convergence"); res.Verdict != Invalid {
+	if res := floored(checktest.Script(t, "lww", "a 1-2 put x 1\nn1 dump x 1\nn2 dump x 1\n"+ended), "convergence"); res.Verdict != Invalid {
 		t.Errorf("one write: %+v", res)
 	}
 }
@@ -260,7 +261,7 @@ func TestLostDisksExcuseOnlyWhatWasOnOneOfThem(t *testing.T) {
 	} {
 		o := zero()
 		o.Claims, o.Wiped = []string{"durability"}, true
-		rep := Run(script(t, c.mode, c.text), o)
+		rep := Run(checktest.Script(t, c.mode, c.text), o)
 		if rep.Verdict != c.want {
 			t.Errorf("acknowledged %s: %+v", name, rep.Checkers)
 		}

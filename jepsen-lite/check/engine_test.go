@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -155,69 +154,14 @@ func TestUnseenWriteExplainsARefusal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if res := verdict(t, h, "linearizable"); res.Verdict != Pass {
-		t.Errorf("got %+v", res)
-	}
-}
-
-// sequence returns a script with n operations of one session, one after the other.
-func sequence(n int, op func(i int) string) string {
-	var text strings.Builder
-	for i := range n {
-		fmt.Fprintf(&text, "a %d-%d %s\n", 2*i+1, 2*i+2, op(i))
-	}
-	return text.String()
-}
-
-func TestKeysOfAnyLengthAreDecided(t *testing.T) {
-	for name, op := range map[string]func(i int) string{
-		"unique values":   func(i int) string { return fmt.Sprintf("%s x %d", []string{"put", "get"}[i%2], i/2) },
-		"repeated values": func(i int) string { return fmt.Sprintf("%s x %d", []string{"put", "get"}[i%2], i/2%7) },
-		"counter":         func(i int) string { return fmt.Sprintf("incr x 1 sum=%d", i+1) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			text := sequence(3000, op)
-			for want, text := range map[Verdict]string{Pass: text, Fail: text + "b 7000-7001 get x 3"} {
-				res := linearizable(newRecord(script(t, "cp", text), Options{PorcupineTimeout: time.Nanosecond}))
-				if res.Verdict != want || want == Fail && (len(res.Witness) > 3 || !slices.Contains(res.Witness, 3001)) {
-					t.Errorf("want %s, got %+v", want, res)
-				}
-			}
-		})
-	}
-}
-
-func TestHardKeyIsUnknownAndHidesNoFailure(t *testing.T) {
-	var hard strings.Builder // no subset of these even numbers has an odd sum
-	for i := range 40 {
-		fmt.Fprintf(&hard, "s%d %d-? incr hard %d\n", i, i+1, 2<<i)
-	}
-	hard.WriteString("b 50-51 get hard 1 rev=9\n")
-	for want, text := range map[Verdict]string{Unknown: hard.String(), Fail: hard.String() + "b 52-53 put x 1\nb 54-55 get x nil"} {
-		if res := linearizable(newRecord(script(t, "cp", text), Options{PorcupineTimeout: time.Millisecond})); res.Verdict != want {
-			t.Errorf("want %s, got %+v", want, res)
-		}
-	}
-}
-
-// The revisions of the writes are in order, but the read has none, so they say nothing about it.
-func TestLedgerDoesNotProveAReadWithoutRevision(t *testing.T) {
-	r := newRecord(script(t, "cp", "a 1-2 incr x 1 sum=1 rev=1\nb 3-4 get x 7"), zero())
-	if r.proveOrder("ks").proved {
-		t.Error("the order is proved")
-	}
-}
-
-func TestLongHistoryIsSearchedForASequentialOrder(t *testing.T) {
-	text := sequence(3000, func(i int) string { return fmt.Sprintf("%s x %d", []string{"put", "get"}[i%2], i/2) })
-	if res := sequential(newRecord(script(t, "cp", text), Options{PorcupineTimeout: time.Hour})); res.Verdict != Pass {
+	if res := runClaim(t, h, "linearizable"); res.Verdict != Pass {
 		t.Errorf("got %+v", res)
 	}
 }
 
 func TestOpenCASIsDescribedByItsExpectedValue(t *testing.T) {
 	h := oneByOne(t, `'op':'cas','key':'k','expect':'2','value':'1' -> 'outcome':'unknown'`, getOne, putTwo)
-	res := linearizable(newRecord(h, Options{}))
+	res := runClaim(t, h, "linearizable")
 	if res.Verdict != Fail || !strings.Contains(res.Sentence, "so it found 2") {
 		t.Errorf("got %+v", res)
 	}

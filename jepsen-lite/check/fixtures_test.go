@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write testdata anew")
@@ -169,7 +171,7 @@ func fixtures(t testing.TB) map[string][]byte {
 			alice 1-2 put x v1 rev=1 process=1
 			bob 3-4 get x v1 rev=1 process=2`},
 	} {
-		files[name] = lines(t, f.mode, f.text)
+		files[name] = checktest.Lines(t, f.mode, f.text)
 	}
 	files["torn-line"] = append(files["torn-line"], `{"seq":5,"t_ns":5000000,"type":"invo`...)
 	files["bad-line"] = append([]byte("{\"seq\":1,\"type\":\"invoke\"\n"), files["thin-air"]...)
@@ -179,12 +181,12 @@ func fixtures(t testing.TB) map[string][]byte {
 // good returns a history with a partition, lost answers and dumps that keeps every guarantee of a
 // cp keyspace, and is above every floor.
 func good(t testing.TB) []byte {
-	s := sim{r: rand.New(rand.NewPCG(2026, 9)), clients: 6, lose: 0.02, keys: 8, nodes: 5}
-	text := s.run(600)
+	s := checktest.Register{Rand: rand.New(rand.NewPCG(2026, 9)), Clients: 6, Lose: 0.02, Keys: 8, Nodes: 5}
+	text := s.Run(600)
 	for _, node := range []string{"n1", "n2", "n3", "n4", "n5"} {
-		for k, now := range s.state {
-			if now.value != "" {
-				text += fmt.Sprintf("\n%s dump k%d %s", node, k, now.value)
+		for k, now := range s.State {
+			if now.Value != "" {
+				text += fmt.Sprintf("\n%s dump k%d %s", node, k, now.Value)
 			}
 		}
 		text += "\n" + node + " end"
@@ -192,7 +194,7 @@ func good(t testing.TB) []byte {
 	at := func(seq int, phase string) string {
 		return fmt.Sprintf(`{"seq":%d,"t_ns":%d,"type":"fault","fault":"partition","phase":%q,"detail":"n1,n2|n3,n4,n5"}`+"\n", seq, seq*1e6, phase)
 	}
-	return bytes.Join([][]byte{lines(t, "cp", text), []byte(at(s.cutAt, "begin")), []byte(at(s.healAt, "end"))}, nil)
+	return bytes.Join([][]byte{checktest.Lines(t, "cp", text), []byte(at(s.CutAt, "begin")), []byte(at(s.HealAt, "end"))}, nil)
 }
 
 func TestFixtureFilesAreCurrent(t *testing.T) {

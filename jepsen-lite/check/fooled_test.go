@@ -1,6 +1,10 @@
 package check
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
+)
 
 // Histories with subtle violations. In each, a write was lost or returned after it was replaced.
 func TestHistoriesThatOnceFooledACheckerFail(t *testing.T) {
@@ -125,7 +129,7 @@ func TestHistoriesThatOnceFooledACheckerFail(t *testing.T) {
 			b 3-4 get x nil rev=0 level_served=eventual level=strong`, "outcomes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if r := verdict(t, script(t, c.mode, c.text), c.checker); r.Verdict != Fail {
+			if r := runClaim(t, checktest.Script(t, c.mode, c.text), c.checker); r.Verdict != Fail {
 				t.Errorf("%s: %s %s", c.checker, r.Verdict, r.Sentence)
 			}
 		})
@@ -204,7 +208,7 @@ func TestHistoriesThatAreNotAccused(t *testing.T) {
 			a 5-6 get x 1 rev=2 level=causal`, Unknown},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			rep := Run(script(t, c.mode, c.text), zero())
+			rep := Run(checktest.Script(t, c.mode, c.text), zero())
 			if rep.Verdict != c.want {
 				t.Errorf("%s: %+v", rep.Verdict, rep.Checkers)
 			}

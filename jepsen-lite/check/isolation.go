@@ -4,48 +4,40 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/isolation"
 )
 
-// appends reports whether the operation is a txn that appends to a list.
-func appends(op *history.Op) bool {
-	return slices.ContainsFunc(op.Then, func(s history.Step) bool { return s.Kind == history.Append })
-}
-
-func (r *record) hasLists() bool { return r.any(appends) }
-
-// hasUnorderedLists reports whether there are lists and only the order of sessions is known.
-func (r *record) hasUnorderedLists() bool { return !r.realTime() && r.hasLists() }
-
 // serializable returns a check of all operations of the keyspaces that hold lists. An operation that it
 // cannot interpret prevents a pass. If that operation may have written, it also prevents a failure,
 // because it may explain the anomaly.
-func serializable(level isolation.Level) func(*record) Result {
-	return func(r *record) Result {
+func serializable(level isolation.Level) judge {
+	return func(s *suite) verdict.Result {
 		var txns []isolation.Transaction
-		var unjudged *Result
-		for _, op := range r.listOps() {
+		var unjudged *verdict.Result
+		for _, op := range listOps(s.r) {
 			t, err := transaction(op)
 			if err == nil {
 				txns = append(txns, t)
 				continue
 			}
-			res := Result{Verdict: Invalid, Witness: []int64{op.ID}, Sentence: fmt.Sprintf("operation %d on the lists of %s %v", op.ID, show(op.Keyspace), err)}
+			res := verdict.Result{Verdict: verdict.Invalid, Witness: []int64{op.ID}, Sentence: fmt.Sprintf("operation %d on the lists of %s %v", op.ID, show.Text(op.Keyspace), err)}
 			if op.Write() {
 				return res
 			}
 			unjudged = cmp.Or(unjudged, &res)
 		}
-		res := IsolationWithin(txns, level, r.search.timeout)
-		if res.Verdict == Pass && unjudged != nil {
-			res.Verdict, res.Witness, res.Sentence = Invalid, unjudged.Witness, unjudged.Sentence
+		res := checkIsolation(txns, level, s.timeout)
+		if res.Verdict == verdict.Pass && unjudged != nil {
+			res.Verdict, res.Witness, res.Sentence = verdict.Invalid, unjudged.Witness, unjudged.Sentence
 		}
 		return res
 	}
@@ -53,16 +45,10 @@ func serializable(level isolation.Level) func(*record) Result {
 
 // listOps returns the operations of the keyspaces that hold lists. It leaves out those that have neither
 // an effect nor a result, except for transactions, whose aborted appends may have been read.
-func (r *record) listOps() (ops []*history.Op) {
-	lists := map[string]bool{}
-	for i := range r.h.Ops {
-		if op := &r.h.Ops[i]; appends(op) {
-			lists[op.Keyspace] = true
-		}
-	}
-	for i := range r.h.Ops {
-		op := &r.h.Ops[i]
-		if !lists[op.Keyspace] {
+func listOps(r *record.Record) (ops []*history.Op) {
+	for i := range r.History.Ops {
+		op := &r.History.Ops[i]
+		if !r.Lists[op.Keyspace] {
 			continue
 		}
 		if _, answered := op.Seen(); answered || op.Kind == history.Txn || op.OK() || op.Write() && !op.Failed() {
@@ -97,15 +83,15 @@ func transaction(op *history.Op) (isolation.Transaction, error) {
 func listSteps(op *history.Op) (steps []history.Step, answers []history.StepSeen, err error) {
 	steps, answers = op.Then, op.Steps
 	switch {
-	case op.Kind == history.Get && !strong(op):
-		return nil, nil, fmt.Errorf("is a get at the level %s, which promises no isolation", show(level(op)))
+	case op.Kind == history.Get && !record.Strong(op):
+		return nil, nil, fmt.Errorf("is a get at the level %s, which promises no isolation", show.Text(record.Level(op)))
 	case op.Kind == history.Get:
 		steps, answers = []history.Step{{Kind: history.Get, Key: op.Key}}, nil
 		if op.Found != nil && len(op.Values) == 0 {
 			answers = []history.StepSeen{{Found: *op.Found, Value: op.Answer.Value}}
 		}
 	case op.Kind != history.Txn:
-		return nil, nil, fmt.Errorf("is a %s, and only transactions of gets and appends can be checked", show(string(op.Kind)))
+		return nil, nil, fmt.Errorf("is a %s, and only transactions of gets and appends can be checked", show.Text(string(op.Kind)))
 	}
 	if !op.OK() && (!op.Write() || op.Failed()) {
 		return steps, nil, nil // it has neither an effect nor a result
@@ -116,9 +102,9 @@ func listSteps(op *history.Op) (steps []history.Step, answers []history.StepSeen
 	for _, s := range steps {
 		switch {
 		case s.Kind == history.Append && !isElement(s.Value):
-			return nil, nil, fmt.Errorf("appends %s, but an element must be one word", show(s.Value))
+			return nil, nil, fmt.Errorf("appends %s, but an element must be one word", show.Text(s.Value))
 		case s.Kind != history.Append && s.Kind != history.Get:
-			return nil, nil, fmt.Errorf("has the step %s, and only gets and appends can be checked", show(string(s.Kind)))
+			return nil, nil, fmt.Errorf("has the step %s, and only gets and appends can be checked", show.Text(string(s.Kind)))
 		case s.Kind == history.Get && op.OK() && len(answers) != len(steps):
 			return nil, nil, fmt.Errorf("has results for %d of %d steps", len(answers), len(steps))
 		}
@@ -149,33 +135,28 @@ func Isolation(txns []isolation.Transaction, level isolation.Level) Result {
 // only if an order of them was found and replayed, and Unknown if the search for it has not ended within the
 // timeout. A timeout of 0 means 10 seconds.
 func IsolationWithin(txns []isolation.Transaction, level isolation.Level, timeout time.Duration) Result {
-	out := Result{Name: level.String(), Claim: "an order of all transactions explains what they read, as " + level.String() + " demands"}
+	claim := "an order of all transactions explains what they read, as " + level.String() + " demands"
+	return publish(level.String(), claim, checkIsolation(txns, level, timeout))
+}
+
+func checkIsolation(txns []isolation.Transaction, level isolation.Level, timeout time.Duration) (out verdict.Result) {
 	found, err := isolation.CheckWithin(txns, level, timeout)
-	out.Compared = Compared{Ops: len(txns), ReadsOfOthers: found.Reads}
+	out.Compared = verdict.Compared{Ops: len(txns), ReadsOfOthers: found.Reads}
 	var repeated *isolation.RepeatedError
 	var undecided *isolation.UndecidedError
 	switch {
 	case errors.As(err, &undecided):
-		out.Verdict, out.Sentence = Unknown, err.Error()
+		out.Verdict, out.Sentence = verdict.Unknown, err.Error()
 	case errors.As(err, &repeated):
-		out.Verdict, out.Sentence, out.Witness = Invalid, err.Error(), repeated.IDs[:]
+		out.Verdict, out.Sentence, out.Witness = verdict.Invalid, err.Error(), repeated.IDs[:]
 	case err != nil:
-		out.Verdict, out.Sentence = Invalid, err.Error()
+		out.Verdict, out.Sentence = verdict.Invalid, err.Error()
 	case found.Anomaly != nil:
-		out.Verdict, out.Sentence, out.Witness = Fail, found.Anomaly.Name+": "+found.Anomaly.Sentence, found.Anomaly.Transactions
+		out.Verdict, out.Sentence, out.Witness = verdict.Fail, found.Anomaly.Name+": "+found.Anomaly.Sentence, found.Anomaly.Transactions
 	case found.Reads == 0 || found.Writes == 0:
-		out.Verdict, out.Sentence = Invalid, "nothing was compared: no transaction has read what another one wrote"
+		out.Verdict, out.Sentence = verdict.Invalid, "nothing was compared: no transaction has read what another one wrote"
 	default:
-		out.Verdict, out.Sentence = Pass, fmt.Sprintf("an order of the transactions was found and replayed, with %d reads and %d writes", found.Reads, found.Writes)
+		out.Verdict, out.Sentence = verdict.Pass, fmt.Sprintf("an order of the transactions was found and replayed, with %d reads and %d writes", found.Reads, found.Writes)
 	}
 	return out
-}
-
-// ReportOf returns a report with this result only.
-func ReportOf(res Result) Report {
-	if res.Witness == nil {
-		res.Witness = []int64{}
-	}
-	res.Sentence = clip(res.Sentence)
-	return Report{Verdict: res.Verdict, Checkers: []Result{res}, Availability: []Row{}, Latency: []Latency{}, Staleness: []Ages{}}
 }

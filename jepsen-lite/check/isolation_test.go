@@ -50,7 +50,7 @@ func TestNoOperationOnListsIsIgnored(t *testing.T) {
 		{"element with a space", `"op":"txn","then":[{"op":"append","key":"cart","value":"8 9"}]`, ok + `,"steps":[{"found":true}]`, Invalid},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if res := verdict(t, afterAppend(t, `"process":2,`+c.call, c.answer), "strict-serializable"); res.Verdict != c.want {
+			if res := runClaim(t, afterAppend(t, `"process":2,`+c.call, c.answer), "strict-serializable"); res.Verdict != c.want {
 				t.Errorf("got %s, want %s: %s", res.Verdict, c.want, res.Sentence)
 			}
 		})
@@ -62,7 +62,7 @@ func TestStrongSessionClaimsOrderEachSession(t *testing.T) {
 	for caller, want := range map[string]Verdict{`"process":1`: Fail, `"process":2`: Pass, `"process":1,"session":"new"`: Pass} {
 		h := afterAppend(t, caller+staleRead, `"outcome":"ok","held":true,"steps":[{"found":false}]`)
 		for claim, want := range map[string]Verdict{"strong-session-serializable": want, "strong-session-snapshot-isolation": want, "serializable": Pass} {
-			if res := verdict(t, h, claim); res.Verdict != want {
+			if res := runClaim(t, h, claim); res.Verdict != want {
 				t.Errorf("%s, %s: got %s, want %s: %s", caller, claim, res.Verdict, want, res.Sentence)
 			}
 		}

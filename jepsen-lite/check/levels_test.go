@@ -3,6 +3,8 @@ package check
 import (
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
 func TestNoReadIsServedBelowItsLevel(t *testing.T) {
@@ -23,8 +25,8 @@ func TestNoReadIsServedBelowItsLevel(t *testing.T) {
 		{"it does not say", "lww", "level=causal", Fail},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := script(t, c.mode, "a 1-2 put x 1 rev=1 replaced=0\na 3-4 get x 1 "+c.arguments)
-			res := verdict(t, h, "levels")
+			h := checktest.Script(t, c.mode, "a 1-2 put x 1 rev=1 replaced=0\na 3-4 get x 1 "+c.arguments)
+			res := runClaim(t, h, "levels")
 			if res.Verdict != c.want || res.Verdict == Pass && res.Compared.Ops != 1 {
 				t.Errorf("got %+v", res)
 			}
@@ -37,8 +39,8 @@ func TestNoReadIsServedBelowItsLevel(t *testing.T) {
 
 // Calls that failed and writes have no level.
 func TestLevelsAreOfReadsThatWereAnswered(t *testing.T) {
-	h := script(t, "lww", "a 1-2 put x 1\na 3-? get x nil level=causal\na 5-6 get x 1 level=causal level_served=causal")
-	if res := verdict(t, h, "levels"); res.Verdict != Pass || res.Compared.Ops != 1 {
+	h := checktest.Script(t, "lww", "a 1-2 put x 1\na 3-? get x nil level=causal\na 5-6 get x 1 level=causal level_served=causal")
+	if res := runClaim(t, h, "levels"); res.Verdict != Pass || res.Compared.Ops != 1 {
 		t.Errorf("got %+v", res)
 	}
 }

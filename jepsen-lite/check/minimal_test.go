@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -31,7 +33,7 @@ func TestEveryFailureHasASentenceAndFewOperations(t *testing.T) {
 			if c.Sentence == "" || strings.Contains(c.Sentence, "\n") || len(c.Sentence) > 500 {
 				t.Errorf("%s: %s says %q", name, c.Name, c.Sentence)
 			}
-			if n := len(c.Witness); n == 0 || n > maxWitness {
+			if n := len(c.Witness); n == 0 || n > verdict.MaxWitness {
 				t.Errorf("%s: %s names %d operations", name, c.Name, n)
 			}
 			for _, id := range c.Witness {
@@ -63,7 +65,7 @@ func TestACycleIsShownByWhatMakesIt(t *testing.T) {
 		rows = append(rows, fmt.Sprintf("%s %d-%d put %s %s", s, seq, seq+1, map[string]string{"a": "x", "b": "y"}[s], s))
 		seq += 2
 	}
-	h := script(t, "lww", strings.Join(rows, "\n"))
+	h := checktest.Script(t, "lww", strings.Join(rows, "\n"))
 	o := zero()
 	o.Claims = []string{"causal"}
 	for _, c := range Run(h, o).Checkers {
@@ -85,7 +87,7 @@ func TestASearchIsShrunk(t *testing.T) {
 	// The second reader sees the newer value first.
 	rows = append(rows, "w 500-600 put x p", "q 501-599 put x q",
 		"r 610-620 get x p", "s 611-619 get x q", "r 630-640 get x q", "s 631-639 get x p")
-	h := script(t, "cp", strings.Join(rows, "\n"))
+	h := checktest.Script(t, "cp", strings.Join(rows, "\n"))
 	o := zero()
 	o.Claims = []string{"linearizable"}
 	for _, c := range Run(h, o).Checkers {
@@ -95,16 +97,5 @@ func TestASearchIsShrunk(t *testing.T) {
 		if c.Verdict != Fail || len(c.Witness) > 6 || strings.Contains(c.Sentence, "are named") || strings.Contains(c.Sentence, "v3") {
 			t.Errorf("%s: %s %v", c.Verdict, c.Sentence, c.Witness)
 		}
-	}
-}
-
-func TestALongWitnessSaysThatItIsCut(t *testing.T) {
-	v := violation{sentence: "so it is"}
-	for i := range int64(20) {
-		v.ops = append(v.ops, &history.Op{ID: i, Begin: i})
-	}
-	res := v.result("")
-	if len(res.Witness) != maxWitness || res.Witness[0] != 0 || res.Witness[7] != 19 || !strings.Contains(res.Sentence, "of 20 operations the first and the last 7") {
-		t.Errorf("%+v", res)
 	}
 }

@@ -1,6 +1,10 @@
 package check
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
+)
 
 // If a session finds a value and later finds the key absent, and only one delete can have removed
 // the value, then that delete is in the causal past of the session.
@@ -82,7 +86,7 @@ func TestAbsenceFollowsTheOnlyDeleteThatExplainsIt(t *testing.T) {
 			c 13-14 get post nil`, Pass},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := verdict(t, script(t, c.mode, c.text), "causal"); got.Verdict != c.want {
+			if got := runClaim(t, checktest.Script(t, c.mode, c.text), "causal"); got.Verdict != c.want {
 				t.Errorf("%s: %s, want %s", got.Verdict, got.Sentence, c.want)
 			}
 		})

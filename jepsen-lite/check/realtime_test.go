@@ -11,16 +11,17 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
 // merged returns the history of a script in which only the operations of each session are ordered. Its
 // lines have neither seq nor time, and those of different sessions are merged at random.
-func merged(t testing.TB, mode, text string, r *rand.Rand) *history.History {
+func merged(t checktest.T, mode, text string, r *rand.Rand) *history.History {
 	t.Helper()
 	sessions := map[string][][]byte{}
 	session := ""
-	for line := range bytes.Lines(lines(t, mode, text)) {
+	for line := range bytes.Lines(checktest.Lines(t, mode, text)) {
 		m := map[string]any{}
 		if err := json.Unmarshal(line, &m); err != nil {
 			t.Fatal(err)
@@ -74,7 +75,7 @@ func TestSessionOrderIsJudgedWithoutRealTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(5) {
-				if res := verdict(t, merged(t, c.mode, c.text, rand.New(rand.NewPCG(seed, 0))), c.checker); res.Verdict != c.want {
+				if res := runClaim(t, merged(t, c.mode, c.text, rand.New(rand.NewPCG(seed, 0))), c.checker); res.Verdict != c.want {
 					t.Errorf("got %+v", res)
 				}
 			}
@@ -104,7 +105,7 @@ func TestIsolationOfSessions(t *testing.T) {
 		b 3-4 txn - call{"then":[{"op":"get","key":"y"},{"op":"append","key":"x","value":"2"}]} answer{"held":true,"steps":[{"found":false},{"found":true}]}`
 	h := merged(t, "cp", skew, rand.New(rand.NewPCG(1, 1)))
 	for checker, want := range map[string]Verdict{"strict-serializable": Unknown, "serializable": Fail, "snapshot-isolation": Pass, "read-committed": Pass} {
-		if res := verdict(t, h, checker); res.Verdict != want {
+		if res := runClaim(t, h, checker); res.Verdict != want {
 			t.Errorf("%s: %+v", checker, res)
 		}
 	}
@@ -118,13 +119,13 @@ func TestVerdictsDoNotDependOnTheMerge(t *testing.T) {
 		group := lagging{r: r, keys: 1 + r.IntN(2), forgetful: r.IntN(2) > 0}
 		rows := group.run(3+r.IntN(12), 2+r.IntN(2))
 		for _, c := range []struct{ mode, text string }{
-			{"cp", rows}, {"cp", bare(rows)}, {"lww", randomCausal(r, 3+r.IntN(8))}, {"siblings", randomSiblings(r, 3+r.IntN(5))},
+			{"cp", rows}, {"cp", checktest.Bare(rows)}, {"lww", randomCausal(r, 3+r.IntN(8))}, {"siblings", randomSiblings(r, 3+r.IntN(5))},
 		} {
 			first := map[string]Verdict{}
 			for range 4 {
-				h := merged(panicTB{}, c.mode, c.text, r)
+				h := merged(t, c.mode, c.text, r)
 				for _, name := range orderFree {
-					res := verdict(panicTB{}, h, name)
+					res := runClaim(t, h, name)
 					if was, known := first[name]; known && was != res.Verdict {
 						t.Fatalf("%s of %s is %s, and after another merge %s: %s\n%s", name, c.mode, was, res.Verdict, res.Sentence, c.text)
 					}

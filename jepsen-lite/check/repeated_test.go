@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -71,7 +72,7 @@ func TestFailedCASCountsWithoutTheValueItSaw(t *testing.T) {
 }
 
 func TestNothingComparedIsNoPass(t *testing.T) {
-	h := script(t, "cp", "a 1-2 put x 1 rev=1")
+	h := checktest.Script(t, "cp", "a 1-2 put x 1 rev=1")
 	zero := 0
 	for _, res := range Run(h, Options{Claims: []string{"lock"}, Floor: &zero}).Checkers {
 		if want := map[string]Verdict{"lock": Invalid, "outcomes": Pass, "versions": Pass}[res.Name]; res.Verdict != want {

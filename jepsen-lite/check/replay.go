@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -111,7 +112,7 @@ func describeOptions(j history.Judgement) string {
 	}
 	for _, flag := range [][2]string{{"mode", j.Mode}, {"init", j.Init}, {"order", string(j.Order)}} {
 		if flag[1] != "" {
-			parts = append(parts, fmt.Sprintf("--%s %s", flag[0], show(flag[1])))
+			parts = append(parts, fmt.Sprintf("--%s %s", flag[0], show.Text(flag[1])))
 		}
 	}
 	if j.Wiped {

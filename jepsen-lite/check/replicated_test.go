@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
 // cluster simulates a causal store: replicas with a log in causal order, dots, contexts, hybrid
@@ -296,7 +298,7 @@ func TestHonestClusterPasses(t *testing.T) {
 	for seed := range uint64(120) {
 		for _, mode := range []string{"lww", "siblings"} {
 			text := newCluster(rand.New(rand.NewPCG(seed, 1)), mode, "", int(seed)%8).run(40 + int(seed)%80)
-			rep := Run(script(t, mode, text), zero())
+			rep := Run(checktest.Script(t, mode, text), zero())
 			if rep.Verdict != Pass {
 				t.Fatalf("%s, seed %d: %+v\n%s", mode, seed, rep.Checkers, text)
 			}
@@ -334,7 +336,7 @@ func TestClusterBugsAreCaught(t *testing.T) {
 				ops = 200 // sets show a loss sooner than registers
 			}
 			text := cluster.run(ops)
-			if verdict(t, script(t, c.mode, text), c.checker).Verdict == Fail {
+			if runClaim(t, checktest.Script(t, c.mode, text), c.checker).Verdict == Fail {
 				caught++
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
 // scriptCase is a small history with operations on several keys, or with locks, leases or counters.
@@ -16,9 +18,9 @@ func runCases(t *testing.T, cases []scriptCase) {
 	t.Helper()
 	for _, s := range cases {
 		t.Run(s.name, func(t *testing.T) {
-			h := script(t, "cp", s.text)
+			h := checktest.Script(t, "cp", s.text)
 			for checker, want := range s.want {
-				if r := verdict(t, h, checker); r.Verdict != want {
+				if r := runClaim(t, h, checker); r.Verdict != want {
 					t.Errorf("%s: %s, want %s: %s", checker, r.Verdict, want, r.Sentence)
 				} else if want == Fail && (r.Sentence == "" || len(r.Witness) == 0) {
 					t.Errorf("%s fails and shows nothing: %+v", checker, r)
@@ -160,10 +162,10 @@ func runTxnCases(t *testing.T, cases []scriptCase) {
 	t.Helper()
 	for _, s := range cases {
 		t.Run(s.name, func(t *testing.T) {
-			text := strings.ReplaceAll(string(lines(t, "cp", accounts+s.text)), "|", " ")
+			text := strings.ReplaceAll(string(checktest.Lines(t, "cp", accounts+s.text)), "|", " ")
 			h := readText(t, text)
 			for checker, want := range s.want {
-				if r := verdict(t, h, checker); r.Verdict != want {
+				if r := runClaim(t, h, checker); r.Verdict != want {
 					t.Errorf("%s: %s, want %s: %s", checker, r.Verdict, want, r.Sentence)
 				}
 			}
@@ -415,7 +417,7 @@ func TestTooLittleIsInvalid(t *testing.T) {
 		"ttl":          "a 1-2 put x v1 rev=1 ttl_ms=100\nb 200-201 get x nil rev=2",
 		"raft":         "a 1-2 put x v1 rev=1 role=leader term=1 served_by=n1",
 	} {
-		rep := Run(script(t, "cp", text), Options{Claims: []string{checker}})
+		rep := Run(checktest.Script(t, "cp", text), Options{Claims: []string{checker}})
 		for _, r := range rep.Checkers {
 			if r.Name == checker && (r.Verdict != Invalid || !strings.Contains(r.Sentence, "too little")) {
 				t.Errorf("%s: %s %s", checker, r.Verdict, r.Sentence)
@@ -436,14 +438,14 @@ func TestCheckersFollowFromTheHistory(t *testing.T) {
 		"a 1-2 put x v1 rev=1 role=leader term=1": "raft",
 	} {
 		found := false
-		for _, r := range Run(readText(t, strings.ReplaceAll(string(lines(t, "cp", text)), "|", " ")), zero()).Checkers {
+		for _, r := range Run(readText(t, strings.ReplaceAll(string(checktest.Lines(t, "cp", text)), "|", " ")), zero()).Checkers {
 			found = found || r.Name == want
 		}
 		if !found {
 			t.Errorf("%s is not judged by %s", text, want)
 		}
 	}
-	h := script(t, "cp", "a 1-2 put x v1 rev=1\na 3-4 get x v1 rev=1")
+	h := checktest.Script(t, "cp", "a 1-2 put x v1 rev=1\na 3-4 get x v1 rev=1")
 	for _, r := range Run(h, zero()).Checkers {
 		switch r.Name {
 		case "exactly-once", "bank", "scan", "watch", "lock", "ttl", "raft":

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
 // forbid marks the operations of the session m as forbidden.
@@ -53,7 +55,7 @@ func TestRights(t *testing.T) {
 			a 5-6 get x 2`, Pass, nil, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			res := verdict(t, script(t, "cp", forbid(c.text)), "rights")
+			res := runClaim(t, checktest.Script(t, "cp", forbid(c.text)), "rights")
 			if res.Verdict != c.want || !slices.Equal(res.Witness, c.witness) || !strings.Contains(res.Sentence, c.says) {
 				t.Errorf("%s with the witness %v: %s", res.Verdict, res.Witness, res.Sentence)
 			}
@@ -63,7 +65,7 @@ func TestRights(t *testing.T) {
 
 func TestRightsNeedsDeniedRequests(t *testing.T) {
 	for _, text := range []string{"a 1-2 put x 1", "m 1-2 put! x 1 code=Unavailable", "m 1-2 put! x 1 code=Denied"} {
-		if rep := Run(script(t, "cp", forbid(text)), Options{Claims: []string{"rights"}}); rep.Verdict != Invalid {
+		if rep := Run(checktest.Script(t, "cp", forbid(text)), Options{Claims: []string{"rights"}}); rep.Verdict != Invalid {
 			t.Errorf("%s: %s", text, rep.Verdict)
 		}
 	}
@@ -74,10 +76,10 @@ func TestForbiddenRevokeDoesNotExplainAnEarlyEnd(t *testing.T) {
 		a 1-2 put x 1 ttl_ms=1000 granted=7
 		m 3-? lease-revoke - lease=7
 		a 5-6 get x nil`
-	if res := verdict(t, script(t, "cp", text), "ttl"); res.Verdict != Pass {
+	if res := runClaim(t, checktest.Script(t, "cp", text), "ttl"); res.Verdict != Pass {
 		t.Errorf("with the right to revoke: %s: %s", res.Verdict, res.Sentence)
 	}
-	if res := verdict(t, script(t, "cp", forbid(text)), "ttl"); res.Verdict != Fail {
+	if res := runClaim(t, checktest.Script(t, "cp", forbid(text)), "ttl"); res.Verdict != Fail {
 		t.Errorf("without the right to revoke: %s: %s", res.Verdict, res.Sentence)
 	}
 }

@@ -7,6 +7,14 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/crdt"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/ledger"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/replicas"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/isolation"
 )
@@ -15,45 +23,45 @@ import (
 type checker struct {
 	name, claim string
 	floor       floor
-	applies     func(*record) bool // used without Options.Claims: whether the history promises the guarantee
-	judge       func(*record) Result
+	applies     func(*suite) bool // used without Options.Claims: whether the history promises the guarantee
+	judge       judge
 }
 
 var checkers = []checker{
-	{"outcomes", "no operation saw a value that was never written, or whose write failed", floor{}, always, outcomes},
-	{"versions", "a revision or dot identifies one write, and revisions are the order of a key", floor{}, always, versions},
-	{"linearizable", "on cp, every operation takes effect at one instant between call and answer", floorRegister, (*record).promisesStrong, linearizable},
-	{"sequential", "on a cp keyspace of one group, one order of all operations explains what every session saw", floorSessions, (*record).hasSequential, sequential},
-	{"causal", "every write a session made or read, and what it depended on, is visible to it", floorSessions, (*record).asksCausal, causal},
-	{"causal-convergence", "on lww, all sessions agree on one order of concurrent writes", floorSessions, (*record).hasLWW, convergent},
-	{"read-your-writes", "a session sees its own acknowledged writes", floorSessions, (*record).promisesOwn, readYourWrites},
-	{"monotonic-reads", "a session never reads older than it has read", floorSessions, (*record).promisesMonotonic, monotonicReads},
-	{"monotonic-writes", "a session that sees a write also sees the earlier writes of its session", floorSessions, (*record).promisesCausal, monotonicWrites},
-	{"writes-follow-reads", "a session that sees a write also sees what its session had read before", floorSessions, (*record).promisesCausal, writesFollowReads},
-	{"strict-serializable", "one order of all transactions on lists explains what they read, and each comes before those that began after it", floorFew, (*record).hasLists, serializable(isolation.StrictSerializable)},
-	{"serializable", "one order of all transactions on lists explains what they read", floorFew, (*record).hasUnorderedLists, serializable(isolation.Serializable)},
+	{"outcomes", "no operation saw a value that was never written, or whose write failed", floor{}, always, onRecord(audit.Outcomes)},
+	{"versions", "a revision or dot identifies one write, and revisions are the order of a key", floor{}, always, (*suite).versions},
+	{"linearizable", "on cp, every operation takes effect at one instant between call and answer", floorRegister, (*suite).promisesStrong, byLinear((*linear.Checker).Linearizable)},
+	{"sequential", "on a cp keyspace of one group, one order of all operations explains what every session saw", floorSessions, (*suite).hasSequential, byLinear((*linear.Checker).Sequential)},
+	{"causal", "every write a session made or read, and what it depended on, is visible to it", floorSessions, (*suite).asksCausal, byCausal((*causal.Checker).Causal)},
+	{"causal-convergence", "on lww, all sessions agree on one order of concurrent writes", floorSessions, (*suite).hasLWW, byCausal((*causal.Checker).Convergence)},
+	{"read-your-writes", "a session sees its own acknowledged writes", floorSessions, (*suite).promisesOwn, byCausal((*causal.Checker).ReadYourWrites)},
+	{"monotonic-reads", "a session never reads older than it has read", floorSessions, (*suite).promisesMonotonic, byCausal((*causal.Checker).MonotonicReads)},
+	{"monotonic-writes", "a session that sees a write also sees the earlier writes of its session", floorSessions, (*suite).promisesCausal, byCausal((*causal.Checker).MonotonicWrites)},
+	{"writes-follow-reads", "a session that sees a write also sees what its session had read before", floorSessions, (*suite).promisesCausal, byCausal((*causal.Checker).WritesFollowReads)},
+	{"strict-serializable", "one order of all transactions on lists explains what they read, and each comes before those that began after it", floorFew, (*suite).hasLists, serializable(isolation.StrictSerializable)},
+	{"serializable", "one order of all transactions on lists explains what they read", floorFew, (*suite).hasUnorderedLists, serializable(isolation.Serializable)},
 	{"snapshot-isolation", "each transaction on lists reads one snapshot, and of two that overlap only one changes a list", floorFew, onlyIfNamed, serializable(isolation.SnapshotIsolation)},
 	{"strong-session-serializable", "one order of all transactions on lists explains what they read, and keeps the order of each session", floorFew, onlyIfNamed, serializable(isolation.StrongSessionSerializable)},
 	{"strong-session-snapshot-isolation", "snapshot isolation holds, and each snapshot includes the earlier transactions of its session", floorFew, onlyIfNamed, serializable(isolation.StrongSessionSnapshotIsolation)},
 	{"read-committed", "no transaction on lists reads what was aborted or not complete", floorFew, onlyIfNamed, serializable(isolation.ReadCommitted)},
-	{"exactly-once", "a write happens once, however often it is sent, and a counter is the sum of its incrs", floorFew, (*record).hasRepeatsOrCounters, exactlyOnce},
-	{"bank", "every view of the accounts has the same total, and none is overdrawn", floorFew, (*record).hasBanks, bank},
-	{"scan", "all pages of a scan show the state at one revision, on ap at one vector", floorFew, (*record).hasScans, scan},
-	{"watch", "a watch reports every change of its keys once and in order, on ap after its causes, and all changes of a revision together", floorFew, (*record).hasWatches, watch},
-	{"lock", "fences grow from holder to holder, and no write with an old fence succeeds", floorFew, (*record).hasLocks, lock},
-	{"ttl", "a key exists until its TTL has ended, and then stays absent", floorFew, (*record).hasTTLs, ttl},
-	{"rights", "a request that its user has no right to is refused and changes nothing", floorFew, (*record).hasForbidden, rights},
-	{"staleness", "a bounded read shows what was acknowledged before its bound, a quorum read what a majority held", floorFew, (*record).hasBounds, staleness},
-	{"levels", "no read is served below the level it asked for, and every answer says which it was", floorFew, (*record).hasLevels, levels},
-	{"counter", "a counter is the sum of its increments, each counted once, less those that a delete had seen", floorTypes, (*record).hasCounters, counters},
-	{"set", "a set has every member that was added and not removed, and no other", floorTypes, (*record).hasSets, sets},
-	{"map", "a map has every field that was put and not removed, and no other", floorTypes, (*record).hasMaps, checkMaps},
-	{"raft", "one node leads a group in a term", floorFew, (*record).hasLeaders, raft},
-	{"convergence", "after the heal all replicas hold and serve the same", floorFew, (*record).hasDump, onDumps(convergence)},
-	{"durability", "no acknowledged value is gone after the heal", floorFew, (*record).hasDurableData, onDumps(durability)},
-	{"resurrection", "no deleted value is present after the heal", floorFew, (*record).hasDeletes, onDumps(resurrection)},
-	{"siblings", "of concurrent writes on a siblings keyspace none is dropped for another", floorFew, (*record).hasSiblings, onDumps(siblings)},
-	{"availability", "each side of a cut serves what it can and no more, and after the heal everything is served again", floor{}, (*record).owesAvailability, available},
+	{"exactly-once", "a write happens once, however often it is sent, and a counter is the sum of its incrs", floorFew, (*suite).hasRepeatsOrCounters, onRecord(ledger.ExactlyOnce)},
+	{"bank", "every view of the accounts has the same total, and none is overdrawn", floorFew, (*suite).hasBanks, onRecord(audit.Bank)},
+	{"scan", "all pages of a scan show the state at one revision, on ap at one vector", floorFew, (*suite).hasScans, (*suite).scan},
+	{"watch", "a watch reports every change of its keys once and in order, on ap after its causes, and all changes of a revision together", floorFew, (*suite).hasWatches, (*suite).watch},
+	{"lock", "fences grow from holder to holder, and no write with an old fence succeeds", floorFew, (*suite).hasLocks, onRecord(audit.Lock)},
+	{"ttl", "a key exists until its TTL has ended, and then stays absent", floorFew, (*suite).hasTTLs, (*suite).ttl},
+	{"rights", "a request that its user has no right to is refused and changes nothing", floorFew, (*suite).hasForbidden, onRecord(audit.Rights)},
+	{"staleness", "a bounded read shows what was acknowledged before its bound, a quorum read what a majority held", floorFew, (*suite).hasBounds, byCausal((*causal.Checker).Staleness)},
+	{"levels", "no read is served below the level it asked for, and every answer says which it was", floorFew, (*suite).hasLevels, onRecord(audit.Levels)},
+	{"counter", "a counter is the sum of its increments, each counted once, less those that a delete had seen", floorTypes, (*suite).hasCounters, onRecord(crdt.Counters)},
+	{"set", "a set has every member that was added and not removed, and no other", floorTypes, (*suite).hasSets, onRecord(crdt.Sets)},
+	{"map", "a map has every field that was put and not removed, and no other", floorTypes, (*suite).hasMaps, onRecord(crdt.Maps)},
+	{"raft", "one node leads a group in a term", floorFew, (*suite).hasLeaders, onRecord(audit.Raft)},
+	{"convergence", "after the heal all replicas hold and serve the same", floorFew, (*suite).hasDump, onDumps((*replicas.Checker).Convergence)},
+	{"durability", "no acknowledged value is gone after the heal", floorFew, (*suite).hasDurableData, onDumps((*replicas.Checker).Durability)},
+	{"resurrection", "no deleted value is present after the heal", floorFew, (*suite).hasDeletes, onDumps((*replicas.Checker).Resurrection)},
+	{"siblings", "of concurrent writes on a siblings keyspace none is dropped for another", floorFew, (*suite).hasSiblings, onDumps((*replicas.Checker).Siblings)},
+	{"availability", "each side of a cut serves what it can and no more, and after the heal everything is served again", floor{}, (*suite).owesAvailability, onRecord(timing.Availability)},
 }
 
 // Names returns the names of the checkers in the order of the report.
@@ -87,29 +95,30 @@ func guarded(judge func() Report) (rep Report) {
 }
 
 func run(h *history.History, o Options) Report {
-	rec := newRecord(h, o)
-	table := Availability(rec.h)
+	s := newSuite(h, o)
+	rec := s.r
+	table := Availability(rec.History)
 	rep := Report{
 		Availability: table.Rows, RecoveryMS: table.recoveryMS(),
-		Operations: outcomesOf(h), Latency: latencies(rec.h), Staleness: []Ages{},
+		Operations: outcomesOf(h), Latency: latencies(rec.History), Staleness: []Ages{},
 	}
-	if rec.realTime() {
+	if rec.RealTime() {
 		rep.Staleness = ages(rec)
 	}
 	for _, c := range checkers {
-		if !c.wanted(rec, o.Claims) {
+		if !c.wanted(s, o.Claims) {
 			continue
 		}
-		res := c.run(rec, o)
-		if res.Verdict == Pass && c.floor.vacuous(res.Compared) && !o.vacuous {
+		res := c.run(s, o)
+		if res.Verdict == verdict.Pass && c.floor.vacuous(res.Compared) && !o.vacuous {
 			switch {
 			case slices.Contains(o.Claims, c.name):
-				res.Verdict, res.Sentence = Invalid, "nothing was compared"
+				res.Verdict, res.Sentence = verdict.Invalid, "nothing was compared"
 			case c.floor != (floor{}):
 				continue // the history has nothing for it
 			}
 		}
-		rep.Checkers = append(rep.Checkers, res)
+		rep.Checkers = append(rep.Checkers, publish(c.name, c.claim, res))
 	}
 	for _, name := range o.Claims {
 		if !slices.Contains(Names(), name) {
@@ -142,64 +151,73 @@ func unknownChecker(name string) Result {
 	}
 }
 
-// alwaysRuns reports whether the named checker runs on every history, whatever the claims are.
-func alwaysRuns(name string) bool { return name == "outcomes" || name == "versions" }
+// AlwaysRuns reports whether the named checker runs on every history, whatever the claims are.
+func AlwaysRuns(name string) bool { return name == "outcomes" || name == "versions" }
 
-func (c checker) wanted(rec *record, claims []string) bool {
-	if alwaysRuns(c.name) || slices.Contains(claims, c.name) {
+func (c checker) wanted(s *suite, claims []string) bool {
+	if AlwaysRuns(c.name) || slices.Contains(claims, c.name) {
 		return true
 	}
-	return len(claims) == 0 && c.applies(rec)
+	return len(claims) == 0 && c.applies(s)
 }
 
 // run runs the checker. A panic becomes Unknown, and a pass below the floor becomes Invalid.
-func (c checker) run(rec *record, o Options) (res Result) {
+func (c checker) run(s *suite, o Options) (res verdict.Result) {
 	defer func() {
 		if p := recover(); p != nil {
-			res = Result{Verdict: Unknown, Sentence: fmt.Sprintf("the checker crashed: %v at %s", p, panicLocation(debug.Stack()))}
+			res = verdict.Result{Verdict: verdict.Unknown, Sentence: fmt.Sprintf("the checker crashed: %v at %s", p, panicLocation(debug.Stack()))}
 		}
-		if rec.timeless {
+		if s.r.Timeless {
 			res.Sentence = withoutTimes(res.Sentence)
 		}
-		res.Name, res.Claim, res.Sentence = c.name, c.claim, clip(res.Sentence)
+		res.Sentence = clip(res.Sentence)
 		if res.Witness == nil {
 			res.Witness = []int64{}
 		}
 	}()
 	switch {
-	case !rec.realTime() && !slices.Contains(orderFree, c.name):
-		return WithoutRealTime(c.name)
-	case rec.timeless && c.name == "ttl":
-		return withoutClock
+	case !s.r.RealTime() && !slices.Contains(orderFree, c.name):
+		return withoutRealTime(c.name)
+	case s.r.Timeless && c.name == "ttl":
+		return verdict.WithoutClock
 	}
-	res = c.judge(rec)
-	if mutant.M21 && res.Verdict == Fail {
-		res.Verdict = Pass
+	res = c.judge(s)
+	if mutant.M21 && res.Verdict == verdict.Fail {
+		res.Verdict = verdict.Pass
 	}
-	res.Compared.faulty = len(rec.h.Faults) > 0
+	res.Compared.Faulty = len(s.r.History.Faults) > 0
 	f := c.floor
 	if o.Floor != nil {
 		f = f.all(*o.Floor)
 	}
-	if miss := f.missed(res.Compared); miss != "" && res.Verdict == Pass {
-		res.Verdict = Invalid
+	if miss := f.missed(res.Compared); miss != "" && res.Verdict == verdict.Pass {
+		res.Verdict = verdict.Invalid
 		res.Sentence = "too little to judge by: " + miss
 	}
 	return res
 }
 
-// panicLocation returns the line of the panic: the first stack frame in this package outside
-// run.go.
+// panicLocation returns the line of the panic: the first stack frame outside run.go that is in this
+// package or below it.
 func panicLocation(stack []byte) string {
 	for line := range strings.Lines(string(stack)) {
-		if strings.Contains(line, "jepsen-lite/check/") && !strings.Contains(line, "/run.go") {
+		if strings.Contains(line, "jepsen-lite/check/") && strings.Contains(line, ".go:") && !strings.Contains(line, "/run.go") {
 			return strings.TrimSpace(line)
 		}
 	}
 	return "an unknown place"
 }
 
-func always(*record) bool { return true }
+func always(*suite) bool { return true }
 
 // onlyIfNamed is for checkers that run only if Options.Claims has them.
-func onlyIfNamed(*record) bool { return false }
+func onlyIfNamed(*suite) bool { return false }
+
+// ReportOf returns a report with this result only.
+func ReportOf(res Result) Report {
+	if res.Witness == nil {
+		res.Witness = []int64{}
+	}
+	res.Sentence = clip(res.Sentence)
+	return Report{Verdict: res.Verdict, Checkers: []Result{res}, Availability: []Row{}, Latency: []Latency{}, Staleness: []Ages{}}
+}

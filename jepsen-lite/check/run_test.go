@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -69,7 +72,7 @@ func TestFixtures(t *testing.T) {
 }
 
 func TestSmallHistoryIsInvalidNotPass(t *testing.T) {
-	h := script(t, "cp", "a 1-2 put x 1\nb 3-4 get x 1")
+	h := checktest.Script(t, "cp", "a 1-2 put x 1\nb 3-4 get x 1")
 	rep := Run(h, Options{Claims: []string{"linearizable"}})
 	i := slices.IndexFunc(rep.Checkers, func(c Result) bool { return c.Name == "linearizable" })
 	if rep.Verdict != Invalid || !strings.Contains(rep.Checkers[i].Sentence, "2 completed operations, and a pass needs 100") {
@@ -80,7 +83,7 @@ func TestSmallHistoryIsInvalidNotPass(t *testing.T) {
 // Without session names, no session guarantee can be checked.
 func TestHistoryWithoutSessionsIsInvalidNotPass(t *testing.T) {
 	for level, want := range map[string]Verdict{"causal": Invalid, "monotonic": Invalid, "read-your-writes": Invalid, "eventual": Pass} {
-		h := script(t, "lww", "a 1-2 put x 1\na 3-4 get x nil level="+level)
+		h := checktest.Script(t, "lww", "a 1-2 put x 1\na 3-4 get x nil level="+level)
 		for i := range h.Ops {
 			h.Ops[i].Session = ""
 		}
@@ -94,22 +97,22 @@ func TestHistoryWithoutSessionsIsInvalidNotPass(t *testing.T) {
 }
 
 func TestFloorNeverHidesAFailure(t *testing.T) {
-	h := script(t, "cp", "a 1-2 put x 1\nb 3-4 get x nil")
+	h := checktest.Script(t, "cp", "a 1-2 put x 1\nb 3-4 get x nil")
 	if rep := Run(h, Options{Claims: []string{"linearizable"}}); rep.Verdict != Fail {
 		t.Errorf("got %+v", rep)
 	}
 }
 
 func TestFloors(t *testing.T) {
-	enough := Compared{Ops: 100, ConcurrentPairs: 30, ReadsOfOthers: 30, ReadsInFault: 20, sessions: 2, faulty: true}
+	enough := verdict.Compared{Ops: 100, ConcurrentPairs: 30, ReadsOfOthers: 30, ReadsInFault: 20, Sessions: 2, Faulty: true}
 	if miss := floorRegister.missed(enough); miss != "" {
 		t.Error(miss)
 	}
-	for name, less := range map[string]func(*Compared){
-		"completed operations": func(c *Compared) { c.Ops-- },
-		"overlapping pairs":    func(c *Compared) { c.ConcurrentPairs-- },
-		"reads of another":     func(c *Compared) { c.ReadsOfOthers-- },
-		"reads inside a fault": func(c *Compared) { c.ReadsInFault-- },
+	for name, less := range map[string]func(*verdict.Compared){
+		"completed operations": func(c *verdict.Compared) { c.Ops-- },
+		"overlapping pairs":    func(c *verdict.Compared) { c.ConcurrentPairs-- },
+		"reads of another":     func(c *verdict.Compared) { c.ReadsOfOthers-- },
+		"reads inside a fault": func(c *verdict.Compared) { c.ReadsInFault-- },
 	} {
 		c := enough
 		less(&c)
@@ -121,12 +124,12 @@ func TestFloors(t *testing.T) {
 		}
 	}
 	one := enough
-	one.sessions = 1
+	one.Sessions = 1
 	if miss := floorSessions.missed(one); !strings.Contains(miss, "sessions") {
 		t.Errorf("one session: %q", miss)
 	}
 	calm := enough
-	calm.ReadsInFault, calm.faulty = 0, false
+	calm.ReadsInFault, calm.Faulty = 0, false
 	if miss := floorRegister.missed(calm); miss != "" {
 		t.Errorf("without a fault no read can be inside one: %q", miss)
 	}
@@ -154,9 +157,17 @@ func TestWorst(t *testing.T) {
 }
 
 func TestCrashedCheckerIsUnknown(t *testing.T) {
-	c := checker{name: "x", judge: func(*record) Result { panic("no idea") }}
-	res := c.run(newRecord(&history.History{}, zero()), zero())
+	c := checker{name: "x", judge: func(*suite) verdict.Result { panic("no idea") }}
+	res := publish(c.name, c.claim, c.run(newSuite(&history.History{}, zero()), zero()))
 	if res.Verdict != Unknown || !strings.Contains(res.Sentence, "no idea") || res.Witness == nil {
+		t.Errorf("got %+v", res)
+	}
+}
+
+func TestCrashNamesTheLineInTheCheckersPackage(t *testing.T) {
+	c := checker{name: "x", judge: func(*suite) verdict.Result { return audit.Raft(nil) }}
+	res := c.run(newSuite(&history.History{}, zero()), zero())
+	if res.Verdict != verdict.Unknown || !strings.Contains(res.Sentence, "internal/audit/outcomes.go:") {
 		t.Errorf("got %+v", res)
 	}
 }
@@ -164,7 +175,7 @@ func TestCrashedCheckerIsUnknown(t *testing.T) {
 func TestClaimsNobodyKnowsAreInvalid(t *testing.T) {
 	o := zero()
 	o.Claims = []string{"linearisable"}
-	rep := Run(script(t, "cp", "a 1-2 put x 1"), o)
+	rep := Run(checktest.Script(t, "cp", "a 1-2 put x 1"), o)
 	if rep.Verdict != Invalid || len(rep.Checkers) != 3 {
 		t.Errorf("got %+v", rep)
 	}
@@ -182,7 +193,7 @@ func TestInference(t *testing.T) {
 		{"lww", "a 1-2 get x nil", "outcomes versions causal causal-convergence read-your-writes monotonic-reads monotonic-writes writes-follow-reads"},
 	} {
 		var got []string
-		for _, res := range Run(script(t, c.mode, c.text), zero()).Checkers {
+		for _, res := range Run(checktest.Script(t, c.mode, c.text), zero()).Checkers {
 			got = append(got, res.Name)
 		}
 		if strings.Join(got, " ") != c.want {
@@ -199,7 +210,7 @@ func TestOutcomes(t *testing.T) {
 		"a 1-2 put! x 1\nn1 dump x 1\nn1 end":              Fail,
 		"a 1-? put x 1\nb 3-4 get x 1":                     Pass,
 	} {
-		if res := verdict(t, script(t, "lww", text), "outcomes"); res.Verdict != want {
+		if res := runClaim(t, checktest.Script(t, "lww", text), "outcomes"); res.Verdict != want {
 			t.Errorf("%s: got %+v", text, res)
 		}
 	}
@@ -220,10 +231,10 @@ func TestVersions(t *testing.T) {
 		"a 1-2 get x nil rev=7\na 3-4 put x 1 rev=8\nb 5-6 get y nil rev=8":                      Pass,
 		"a 1-2 put x 1 rev=2\na 3-4 get x nil rev=1":                                             Fail,
 	} {
-		h := script(t, "cp", text)
-		res := verdict(t, h, "versions")
+		h := checktest.Script(t, "cp", text)
+		res := runClaim(t, h, "versions")
 		if text == "a 1-2 put x 1 rev=2\na 3-4 get x nil rev=1" {
-			res = verdict(t, h, "linearizable") // the value is wrong, and says so by itself
+			res = runClaim(t, h, "linearizable") // the value is wrong, and says so by itself
 		}
 		if res.Verdict != want {
 			t.Errorf("%s: got %+v", text, res)
@@ -246,7 +257,7 @@ func TestReportJSON(t *testing.T) {
 }
 
 func TestAvailability(t *testing.T) {
-	text := string(lines(t, "cp", `
+	text := string(checktest.Lines(t, "cp", `
 		a 1-2 put x 1 node=n1
 		a 11-12 put! x 2 node=n1 code=Unavailable
 		b 13-14 put x 3 node=n3
@@ -340,10 +351,10 @@ func TestTheSameIsSaidEachTime(t *testing.T) {
 			d 9-10 get z 3
 			d 11-12 put w 4`, stamped("x", "1", "50") + stamped("y", "2", "10") + stamped("z", "3", "50") + stamped("w", "4", "10")},
 	} {
-		h := readText(t, string(lines(t, c.mode, c.text))+c.dumps)
-		first := verdict(t, h, c.checker)
+		h := readText(t, string(checktest.Lines(t, c.mode, c.text))+c.dumps)
+		first := runClaim(t, h, c.checker)
 		for range 30 {
-			if got := verdict(t, h, c.checker); got.Verdict != Fail && got.Verdict != Unknown || got.Sentence != first.Sentence {
+			if got := runClaim(t, h, c.checker); got.Verdict != Fail && got.Verdict != Unknown || got.Sentence != first.Sentence {
 				t.Errorf("%s: %s %s, and also %s", c.name, got.Verdict, got.Sentence, first.Sentence)
 				break
 			}

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -107,7 +108,7 @@ func TestSequentialLitmus(t *testing.T) {
 			b 7-8 scan - level=causal rev=1 call{"prefix":"x"} answer{"items":[{"key":"x","value":"1","revision":1}]}`, Fail, "revisions"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			res := verdict(t, script(t, "cp", c.text), "sequential")
+			res := runClaim(t, checktest.Script(t, "cp", c.text), "sequential")
 			if res.Verdict != c.want || res.Stage != c.stage {
 				t.Errorf("got %s by %q: %s", res.Verdict, res.Stage, res.Sentence)
 			}
@@ -127,12 +128,12 @@ func TestSequentialIsOfOneGroup(t *testing.T) {
 		a 5-6 get y nil rev=0 group=1/%[1]d level=causal
 		b 7-8 get x nil rev=0 group=1/0 level=causal`
 	for other, want := range []bool{true, false} {
-		h := script(t, "cp", fmt.Sprintf(text, other))
+		h := checktest.Script(t, "cp", fmt.Sprintf(text, other))
 		applied := slices.ContainsFunc(Run(h, zero()).Checkers, func(res Result) bool { return res.Name == "sequential" })
 		if applied != want {
 			t.Errorf("%d groups: applied %t", other+1, applied)
 		}
-		if res := verdict(t, h, "sequential"); other > 0 && res.Verdict != Invalid {
+		if res := runClaim(t, h, "sequential"); other > 0 && res.Verdict != Invalid {
 			t.Errorf("two groups: %+v", res)
 		}
 	}
@@ -268,12 +269,12 @@ func TestSequentialAgreesWithTheDefinition(t *testing.T) {
 		for i := range 20 {
 			l := lagging{r: r, keys: 1 + r.IntN(2), forgetful: i%2 > 0}
 			text := l.run(3+r.IntN(6), 2+r.IntN(2))
-			h := scriptOf(t, text)
+			h := checktest.Script(t, "cp", text)
 			want := ordered(h)
-			if res := verdict(panicTB{}, h, "sequential"); res.Verdict == Pass && !want || res.Verdict == Unknown {
+			if res := runClaim(t, h, "sequential"); res.Verdict == Pass && !want || res.Verdict == Unknown {
 				t.Fatalf("the definition says %t: %+v\n%s", want, res, text)
 			}
-			res := verdict(panicTB{}, scriptOf(t, bare(text)), "sequential")
+			res := runClaim(t, checktest.Script(t, "cp", checktest.Bare(text)), "sequential")
 			if (res.Verdict == Pass) != want && res.Verdict != Invalid {
 				t.Fatalf("without revisions the definition says %t: %+v\n%s", want, res, text)
 			}
@@ -292,12 +293,12 @@ func TestSequentialAgreesWithTheDefinitionOnRepeatedValues(t *testing.T) {
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 5))
 		for i := range 20 {
 			l := lagging{r: r, keys: 1 + r.IntN(2), forgetful: i%2 > 0}
-			text := regexp.MustCompile(`\bv(\d+)`).ReplaceAllStringFunc(bare(l.run(3+r.IntN(6), 2+r.IntN(2))), func(v string) string {
+			text := regexp.MustCompile(`\bv(\d+)`).ReplaceAllStringFunc(checktest.Bare(l.run(3+r.IntN(6), 2+r.IntN(2))), func(v string) string {
 				return fmt.Sprint("v", (v[len(v)-1]-'0')%2)
 			})
-			h := scriptOf(t, text)
+			h := checktest.Script(t, "cp", text)
 			want := ordered(h)
-			if res := verdict(panicTB{}, h, "sequential"); (res.Verdict == Pass) != want && res.Verdict != Invalid {
+			if res := runClaim(t, h, "sequential"); (res.Verdict == Pass) != want && res.Verdict != Invalid {
 				t.Fatalf("the definition says %t: %+v\n%s", want, res, text)
 			}
 			counts[want]++
@@ -312,7 +313,7 @@ func TestSequentialPassesAnHonestGroup(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := lagging{r: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 2)), keys: rapid.IntRange(1, 5).Draw(t, "keys")}
 		text := l.run(rapid.IntRange(20, 300).Draw(t, "ops"), rapid.IntRange(2, 12).Draw(t, "sessions"))
-		if res := verdict(panicTB{}, scriptOf(t, text), "sequential"); res.Verdict != Pass || res.Stage != "revisions" {
+		if res := runClaim(t, checktest.Script(t, "cp", text), "sequential"); res.Verdict != Pass || res.Stage != "revisions" {
 			t.Fatalf("%+v\n%s", res, text)
 		}
 	})
@@ -321,7 +322,7 @@ func TestSequentialPassesAnHonestGroup(t *testing.T) {
 func TestSequentialCatchesAForgetfulGroup(t *testing.T) {
 	for seed := range uint64(20) {
 		l := lagging{r: rand.New(rand.NewPCG(seed, 3)), keys: 3, forgetful: true}
-		if res := verdict(t, script(t, "cp", l.run(100, 4)), "sequential"); res.Verdict != Fail || len(res.Witness) > 3 {
+		if res := runClaim(t, checktest.Script(t, "cp", l.run(100, 4)), "sequential"); res.Verdict != Fail || len(res.Witness) > 3 {
 			t.Errorf("seed %d: %+v", seed, res)
 		}
 	}
@@ -330,9 +331,9 @@ func TestSequentialCatchesAForgetfulGroup(t *testing.T) {
 // Without revisions, the checker must search the order of five sessions.
 func BenchmarkInterleave(b *testing.B) {
 	l := lagging{r: rand.New(rand.NewPCG(1, 4)), keys: 10}
-	h := script(b, "cp", bare(l.run(400, 5)))
+	h := checktest.Script(b, "cp", checktest.Bare(l.run(400, 5)))
 	for b.Loop() {
-		if res := verdict(b, h, "sequential"); res.Verdict != Pass {
+		if res := runClaim(b, h, "sequential"); res.Verdict != Pass {
 			b.Fatal(res)
 		}
 	}

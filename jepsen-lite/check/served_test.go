@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
 // cutOff is a partition of n1 and n2 from the other nodes, from 10 s to 30 s.
@@ -56,7 +58,7 @@ func TestWhatIsOwedIsServed(t *testing.T) {
 				if placed {
 					text += everywhere
 				}
-				got := verdict(t, readText(t, string(lines(t, c.mode, text))+cutOff), "availability")
+				got := runClaim(t, readText(t, string(checktest.Lines(t, c.mode, text))+cutOff), "availability")
 				inCut := !strings.Contains(c.fails, "after the last heal") && !strings.Contains(c.fails, "eventual")
 				if fails := c.fails != "" && (placed || !inCut); (got.Verdict == Fail) != fails || fails && !strings.Contains(got.Sentence, c.fails) {
 					t.Errorf("replicas known %t: %s: %s", placed, got.Verdict, got.Sentence)

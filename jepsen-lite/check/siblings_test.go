@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -156,8 +157,8 @@ func TestSiblingsAgreeWithTheDefinition(t *testing.T) {
 	fine, wrong, missed := 0, 0, 0
 	for range 8000 {
 		text := randomSiblings(r, 4+r.IntN(4))
-		h := script(t, "siblings", text)
-		got := verdict(t, h, "causal")
+		h := checktest.Script(t, "siblings", text)
+		got := runClaim(t, h, "causal")
 		switch explained := newVisibleSets(h).explained(); {
 		case explained && got.Verdict != Pass:
 			t.Fatalf("%s: %s\n%s", got.Verdict, got.Sentence, text)
@@ -230,8 +231,8 @@ func TestWhatIsLeftOfSiblingsAgreesWithTheDefinition(t *testing.T) {
 	counts := map[bool]int{}
 	for range 3000 {
 		text := randomSiblings(r, 4+r.IntN(5))
-		h := script(t, "siblings", text)
-		if verdict(t, h, "causal").Verdict != Pass {
+		h := checktest.Script(t, "siblings", text)
+		if runClaim(t, h, "causal").Verdict != Pass {
 			continue
 		}
 		var open uint
@@ -251,7 +252,7 @@ func TestWhatIsLeftOfSiblingsAgreesWithTheDefinition(t *testing.T) {
 		}
 		o := zero()
 		o.Claims = []string{"convergence", "durability", "resurrection", "siblings"}
-		rep := Run(script(t, "siblings", text), o)
+		rep := Run(checktest.Script(t, "siblings", text), o)
 		if counts[right]++; right != (rep.Verdict == Pass) {
 			t.Fatalf("right: %t; %s: %+v\n%s", right, rep.Verdict, rep.Checkers, text)
 		}

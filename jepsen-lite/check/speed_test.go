@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -51,8 +52,8 @@ func judged(b *testing.B, h *history.History, claim string) {
 // writes have no outcome.
 func registerHistory(b *testing.B, ops, keys int) *history.History {
 	b.Helper()
-	s := sim{r: rand.New(rand.NewPCG(3, 3)), clients: 10, lose: 0.05, keys: keys}
-	return script(b, "cp", s.run(ops))
+	s := checktest.Register{Rand: rand.New(rand.NewPCG(3, 3)), Clients: 10, Lose: 0.05, Keys: keys}
+	return checktest.Script(b, "cp", s.Run(ops))
 }
 
 func BenchmarkSpeedLinearizable100kOnOneKey(b *testing.B) {
@@ -76,19 +77,20 @@ func BenchmarkSpeedLinearizable100kWithoutRevisions(b *testing.B) {
 // without outcome that was read counts as a session.
 func causalHistory(b *testing.B, ops int) *history.History {
 	b.Helper()
-	s := sim{r: rand.New(rand.NewPCG(3, 4)), clients: 20, keys: ops / 250}
-	return script(b, "cp", s.run(ops))
+	s := checktest.Register{Rand: rand.New(rand.NewPCG(3, 4)), Clients: 20, Keys: ops / 250}
+	return checktest.Script(b, "cp", s.Run(ops))
 }
 
 func BenchmarkSpeedCausal100k(b *testing.B) { judged(b, causalHistory(b, 100_000), "causal") }
-func BenchmarkSpeedCausal1M(b *testing.B)   { judged(b, causalHistory(b, 1_000_000), "causal") }
+
+func BenchmarkSpeedCausal1M(b *testing.B) { judged(b, causalHistory(b, 1_000_000), "causal") }
 
 // replicated returns the history of a causal store with three replicas and the policy lww.
 func replicated(b *testing.B, ops int) *history.History {
 	b.Helper()
 	c := newCluster(rand.New(rand.NewPCG(5, 6)), "lww", "", 8)
 	c.keys, c.sure = ops/250, true // who reads a write without an answer counts as a session
-	return script(b, "lww", c.run(ops))
+	return checktest.Script(b, "lww", c.run(ops))
 }
 
 func BenchmarkSpeedCausalConvergence1M(b *testing.B) {

@@ -3,6 +3,8 @@ package check
 import (
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
 func TestStaleness(t *testing.T) {
@@ -70,7 +72,7 @@ func TestStaleness(t *testing.T) {
 			b 1000-1010 get x nil level=bounded:500ms level_served=eventual`, Pass, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			res := verdict(t, script(t, c.mode, c.text), "staleness")
+			res := runClaim(t, checktest.Script(t, c.mode, c.text), "staleness")
 			if res.Verdict != c.want || res.Verdict == Pass && res.Compared.Ops != c.ops {
 				t.Errorf("got %+v", res)
 			}
@@ -82,7 +84,7 @@ func TestStaleness(t *testing.T) {
 }
 
 func TestStalenessHasAFloor(t *testing.T) {
-	h := script(t, "siblings", "a 100-110 put x v1 covers=\nb 1000-1010 get x v1 level=bounded:500ms")
+	h := checktest.Script(t, "siblings", "a 100-110 put x v1 covers=\nb 1000-1010 get x v1 level=bounded:500ms")
 	for _, res := range Run(h, Options{Claims: []string{"staleness"}}).Checkers {
 		if res.Name == "staleness" && (res.Verdict != Invalid || !strings.Contains(res.Sentence, "1 completed operations, and a pass needs 20")) {
 			t.Errorf("got %+v", res)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -34,9 +35,9 @@ func TestTTLCountsTimeWithALeader(t *testing.T) {
 				begin := 100 + i*c.pause
 				rows = append(rows, fmt.Sprintf("b %d-%d put y w%d role=leader term=%d", begin, begin+1, i, 1+i/c.perTerm))
 			}
-			h := script(t, "cp", strings.Join(rows, "\n"))
+			h := checktest.Script(t, "cp", strings.Join(rows, "\n"))
 			h.Faults = []history.Window{{Fault: c.fault, Begin: 50, End: history.Open, Start: 50 * time.Millisecond, Stop: h.Length()}}
-			if res := verdict(t, h, "ttl"); res.Verdict != c.want {
+			if res := runClaim(t, h, "ttl"); res.Verdict != c.want {
 				t.Errorf("%s: %s", res.Verdict, res.Sentence)
 			}
 		})

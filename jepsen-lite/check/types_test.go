@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -147,7 +148,7 @@ func TestSetHasWhatWasAddedAndNotRemoved(t *testing.T) {
 
 func wants(t *testing.T, policy, text string, want Verdict) {
 	t.Helper()
-	got := verdict(t, script(t, policy, text), policy)
+	got := runClaim(t, checktest.Script(t, policy, text), policy)
 	if got.Verdict != want {
 		t.Errorf("%s: %s, want %s", got.Verdict, got.Sentence, want)
 	}
@@ -167,7 +168,7 @@ func TestFixturesOfTypes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := verdict(t, h, policy); got.Verdict != want {
+		if got := runClaim(t, h, policy); got.Verdict != want {
 			t.Errorf("%s: %s, want %s: %s", name, got.Verdict, want, got.Sentence)
 		}
 	}
@@ -176,7 +177,7 @@ func TestFixturesOfTypes(t *testing.T) {
 // Too few operations make the checkers of types invalid, and the checkers of registers skip
 // counters.
 func TestTypesHaveAFloorAndAreNoRegisters(t *testing.T) {
-	h := script(t, "counter", "a 1-2 incr x 5 sum=5\na 3-4 get x 5\nb 5-6 delete x d1")
+	h := checktest.Script(t, "counter", "a 1-2 incr x 5 sum=5\na 3-4 get x 5\nb 5-6 delete x d1")
 	for _, res := range Run(h, Options{}).Checkers {
 		switch res.Name {
 		case "counter":

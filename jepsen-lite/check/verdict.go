@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -29,9 +30,9 @@ func (v Verdict) Label() string {
 
 // Worst returns the verdict of a whole run. It is Invalid if there are no results.
 func Worst(results []Result) Verdict {
-	for _, v := range []Verdict{Fail, Invalid, Unknown, Pass} {
-		if slices.ContainsFunc(results, func(r Result) bool { return r.Verdict == v }) {
-			return v
+	for _, v := range verdict.WorstFirst {
+		if slices.ContainsFunc(results, func(r Result) bool { return r.Verdict == Verdict(v) }) {
+			return Verdict(v)
 		}
 	}
 	return Invalid
@@ -44,11 +45,6 @@ type Compared struct {
 	ConcurrentPairs int `json:"concurrent_pairs"` // of operations on one key that overlap, a write among them
 	ReadsOfOthers   int `json:"reads_of_others"`  // that returned another session's write
 	ReadsInFault    int `json:"reads_in_fault"`   // answered, called while a fault was in force
-
-	sessions int
-	reads    int  // that returned a value
-	repeats  int  // repeated requests with an answer
-	faulty   bool // the history has a fault, so reads during it are required
 }
 
 // Result is the result of one checker.
@@ -60,6 +56,15 @@ type Result struct {
 	Sentence string   `json:"sentence"` // what was found, for people
 	Witness  []int64  `json:"witness"`  // op ids that show it, at most 8
 	Stage    string   `json:"-"`        // which part of the checker decided
+}
+
+// publish converts the result of a checker to its public form.
+func publish(name, claim string, res verdict.Result) Result {
+	c := res.Compared
+	return Result{
+		Name: name, Claim: claim, Verdict: Verdict(res.Verdict), Sentence: res.Sentence, Witness: res.Witness, Stage: res.Stage,
+		Compared: Compared{Ops: c.Ops, ConcurrentPairs: c.ConcurrentPairs, ReadsOfOthers: c.ReadsOfOthers, ReadsInFault: c.ReadsInFault},
+	}
 }
 
 // Report has the results for a history. The caller sets Seed and Path.
@@ -82,9 +87,6 @@ type Report struct {
 
 	options *Options // of Run; see Judgement
 }
-
-// maxWitness limits the operations in a witness, so that a person can follow them.
-const maxWitness = 8
 
 // floor has the numbers that a checker must have compared for its pass to count.
 type floor struct {
@@ -112,14 +114,14 @@ func (f floor) all(n int) floor {
 
 // vacuous reports whether nothing was compared, because there was no operation, no read that returned a
 // value, or no session.
-func (f floor) vacuous(c Compared) bool {
-	return c.Ops == 0 || f.others > 0 && c.reads == 0 || f.sessions > 0 && c.sessions == 0
+func (f floor) vacuous(c verdict.Compared) bool {
+	return c.Ops == 0 || f.others > 0 && c.Reads == 0 || f.sessions > 0 && c.Sessions == 0
 }
 
 // missed describes the first number of c that is below the floor, or returns "".
-func (f floor) missed(c Compared) string {
+func (f floor) missed(c verdict.Compared) string {
 	in := f.inFault
-	if !c.faulty {
+	if !c.Faulty {
 		in = 0
 	}
 	for _, m := range []struct {
@@ -127,7 +129,7 @@ func (f floor) missed(c Compared) string {
 		what       string
 	}{
 		{c.Ops, f.ops, "completed operations"},
-		{c.sessions, f.sessions, "sessions"},
+		{c.Sessions, f.sessions, "sessions"},
 		{c.ConcurrentPairs, f.pairs, "overlapping pairs with a write"},
 		{c.ReadsOfOthers, f.others, "reads of another session's write"},
 		{c.ReadsInFault, in, "reads inside a fault"},

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -73,7 +74,7 @@ func happens(op *history.Op, was map[string]cell) []map[string]cell {
 	now := maps.Clone(was)
 	here, there := was[op.Key]
 	sees := func(found bool, value string) bool { return found == there && value == here.value }
-	put := func(value string) { now[op.Key] = cell{value, revision(op)} }
+	put := func(value string) { now[op.Key] = cell{value, record.Revision(op)} }
 	ok := true
 	switch op.Kind {
 	case history.Get:
@@ -92,7 +93,7 @@ func happens(op *history.Op, was map[string]cell) []map[string]cell {
 		ok = op.Unclear() || match == op.OK() && (match || sees(*op.Found, op.Answer.Value))
 	case history.Incr:
 		n, _ := strconv.ParseInt(here.value, 10, 64)
-		put(sum(n, op.Delta))
+		put(record.Sum(n, op.Delta))
 		ok = op.Unclear() || now[op.Key].value == op.Answer.Value
 	case history.Txn:
 		return happensAtOnce(op, was)
@@ -128,7 +129,7 @@ func happensAtOnce(op *history.Op, was map[string]cell) (after []map[string]cell
 		for i, s := range steps {
 			there, found := now[s.Key]
 			if s.Kind == history.Put {
-				now[s.Key] = cell{s.Value, revision(op)}
+				now[s.Key] = cell{s.Value, record.Revision(op)}
 			} else if op.OK() {
 				ok = ok && op.Steps[i].Found == found && op.Steps[i].Value == there.value
 			}

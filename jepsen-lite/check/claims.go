@@ -1,0 +1,163 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+)
+
+// This file decides which claims a history promises, and which ones it has the information for.
+
+// orderFree has the checkers that need no order of the operations of different sessions.
+var orderFree = []string{
+	"outcomes", "versions", "sequential", "causal", "causal-convergence", "read-your-writes", "monotonic-reads", "monotonic-writes",
+	"writes-follow-reads", "serializable", "snapshot-isolation", "read-committed", "levels", "raft", "rights",
+	"strong-session-serializable", "strong-session-snapshot-isolation",
+}
+
+// weakerClaims has what can be checked instead of a claim if only sessions are ordered.
+var weakerClaims = map[string]string{"linearizable": "sequential", "strict-serializable": "serializable"}
+
+// WithoutRealTime returns the result of a checker that needs the order of all operations, for a history
+// that orders only those of each session.
+func WithoutRealTime(name string) Result { return publish(name, "", withoutRealTime(name)) }
+
+func withoutRealTime(name string) verdict.Result {
+	res := verdict.Result{Verdict: verdict.Unknown, Sentence: "the history orders only the operations of each session; record the order of all requests and answers"}
+	if weaker := weakerClaims[name]; weaker != "" {
+		res.Sentence += fmt.Sprintf(", or use --claim %s, which needs no more", weaker)
+	}
+	return res
+}
+
+// withoutTimes removes the times from a sentence about a history that has none.
+func withoutTimes(sentence string) string {
+	return strings.ReplaceAll(sentence, " at "+show.Time(0), "")
+}
+
+// promisesStrong reports whether an operation must be linearizable. Transactions on lists do not count,
+// because the checkers of isolation levels judge them.
+func (s *suite) promisesStrong() bool {
+	return s.r.Any(func(op *history.Op) bool {
+		return record.Strong(op) && (op.Kind != history.Txn || !s.r.Lists[op.Keyspace])
+	})
+}
+
+// hasSequential reports whether the checker applies. An answer must name the group, because
+// otherwise there may be several. If all reads are strong, several groups have one order, too.
+func (s *suite) hasSequential() bool {
+	if !s.r.RealTime() && !s.r.Any(func(op *history.Op) bool { return record.Sequenced(op) && !record.Strong(op) }) {
+		return len(linear.SequentialSpaces(s.r)) > 0
+	}
+	for space := range linear.SequentialSpaces(s.r) {
+		if len(s.r.GroupsOf(space)) == 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// asksCausal reports whether the checker causal must run. That is also so if reads have a level
+// with session guarantees but the history names no session. Then causal returns Invalid, because
+// otherwise the run would pass without a check of these guarantees.
+func (s *suite) asksCausal() bool {
+	return s.promisesCausal() || !s.handmade && !s.r.Any(func(op *history.Op) bool { return op.Session != "" }) &&
+		s.r.Any(func(op *history.Op) bool {
+			return op.Kind == history.Get && !record.IsTyped(op) && !record.Strong(op) && (record.OwnWrites(op) || record.OwnReads(op))
+		})
+}
+
+func (s *suite) promisesCausal() bool {
+	return s.r.Any(func(op *history.Op) bool { return s.r.InSession(op) && record.AtLeastCausal(op) })
+}
+
+func (s *suite) promisesOwn() bool {
+	return s.r.Any(func(op *history.Op) bool { return s.r.InSession(op) && record.OwnWrites(op) })
+}
+
+func (s *suite) promisesMonotonic() bool {
+	return s.r.Any(func(op *history.Op) bool { return s.r.InSession(op) && record.OwnReads(op) })
+}
+
+func (s *suite) hasLWW() bool {
+	return s.r.Any(func(op *history.Op) bool {
+		return s.r.InSession(op) && record.AtLeastCausal(op) && s.r.LWW[op.Keyspace]
+	})
+}
+
+func (s *suite) hasLists() bool { return len(s.r.Lists) > 0 }
+
+// hasUnorderedLists reports whether there are lists and only the order of sessions is known.
+func (s *suite) hasUnorderedLists() bool { return !s.r.RealTime() && s.hasLists() }
+
+func (s *suite) hasRepeatsOrCounters() bool {
+	return len(s.r.Repeated) > 0 || s.r.Any(func(op *history.Op) bool { return op.Kind == history.Incr && !record.IsTyped(op) })
+}
+
+func (s *suite) hasBanks() bool { return audit.HasBanks(s.r) }
+
+func (s *suite) hasScans() bool {
+	return s.r.Any(func(op *history.Op) bool { return op.Kind == history.Scan && (op.Mode == "cp" || len(op.Vectors) > 0) })
+}
+
+func (s *suite) hasWatches() bool {
+	return s.r.Any(func(op *history.Op) bool { return op.Kind == history.Watch && watchHasOrder(op) })
+}
+
+// watchHasOrder reports whether the changes of a watch have revisions or vectors to be judged by.
+func watchHasOrder(op *history.Op) bool {
+	return op.Mode == "cp" || op.Since != "" || slices.ContainsFunc(op.Changes, func(ch history.Change) bool { return ch.Vector != "" })
+}
+
+func (s *suite) hasLocks() bool {
+	return s.r.Any(func(op *history.Op) bool { return op.Kind == history.Lock || op.Lock != "" })
+}
+
+func (s *suite) hasTTLs() bool {
+	return s.r.Any(func(op *history.Op) bool { return op.TTL > 0 })
+}
+
+func (s *suite) hasForbidden() bool { return len(s.r.Forbidden) > 0 }
+
+func (s *suite) hasBounds() bool {
+	return s.r.Any(func(op *history.Op) bool { return causal.MustShow(op) != nil })
+}
+
+func (s *suite) hasLevels() bool {
+	return s.r.Any(func(op *history.Op) bool { return audit.NamesLevel(op) && op.Served != "" })
+}
+
+func (s *suite) hasCounters() bool { return len(s.r.KeysOfPolicy("counter")) > 0 }
+
+func (s *suite) hasSets() bool { return len(s.r.KeysOfPolicy("set")) > 0 }
+
+func (s *suite) hasMaps() bool { return len(s.r.KeysOfPolicy("map")) > 0 }
+
+func (s *suite) hasLeaders() bool {
+	return s.r.Any(func(op *history.Op) bool { return op.Role == "leader" && op.Term > 0 })
+}
+
+func (s *suite) hasDump() bool { return s.r.HasDump() }
+
+// hasDurableData reports whether durability has anything to check. Counters, sets and maps have
+// their own checkers.
+func (s *suite) hasDurableData() bool { return s.r.HasDump() && len(s.r.Keys)+len(s.r.ActKeys) > 0 }
+
+func (s *suite) hasDeletes() bool {
+	return s.hasDurableData() && s.r.Any(func(op *history.Op) bool { return op.Kind == history.Delete && !record.IsTyped(op) })
+}
+
+func (s *suite) hasSiblings() bool {
+	return s.r.HasDump() && s.r.Any(func(op *history.Op) bool { return op.Write() && s.r.HasSiblingsPolicy(op.Keyspace) })
+}
+
+// owesAvailability reports whether the history has faults, or calls that must keep their order without them.
+func (s *suite) owesAvailability() bool { return len(s.r.History.Faults) > 0 || s.r.HasClients() }

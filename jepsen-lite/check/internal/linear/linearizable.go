@@ -1,0 +1,256 @@
+// Package linear checks the orders that cp keyspaces promise: linearizability, sequential consistency,
+// and revisions that agree with the values.
+//
+// Each key passes through stages that must agree: the outcome audit, the pre-check, the witness from
+// revisions, package linearize, and porcupine. DESIGN.md of jepsen-lite explains why each is right.
+package linear
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/ledger"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/linearize"
+)
+
+// Checker checks the cp keyspaces of one history. It decides each key once, for all claims.
+type Checker struct {
+	r           *record.Record
+	ledgers     *ledger.Index
+	search      searcher
+	keyVerdicts map[record.Ref]keyVerdict
+}
+
+// New returns a checker whose searches for one claim take at most timeout together.
+func New(r *record.Record, ledgers *ledger.Index, timeout time.Duration) *Checker {
+	return &Checker{r: r, ledgers: ledgers, search: searcher{timeout, porcupineCheck}, keyVerdicts: map[record.Ref]keyVerdict{}}
+}
+
+// keyVerdict is the combined result of all stages for one cp key.
+type keyVerdict struct {
+	verdict       verdict.Verdict
+	stage         string             // the stages that decided
+	found         *verdict.Violation // in the values, with Fail; in the checker itself, with Invalid
+	revisionError *verdict.Violation // an error in the revisions, whether the values are right or not
+}
+
+// decision is the result of one stage. A stage that cannot decide returns none.
+type decision struct {
+	stage string
+	legal bool
+	found *verdict.Violation
+}
+
+// judgeKey returns the verdict on a key. The first call judges all keys, because they share the
+// timeout.
+func (ck *Checker) judgeKey(k record.Ref) keyVerdict {
+	if _, known := ck.keyVerdicts[k]; !known {
+		keys := slices.DeleteFunc(ck.strongKeys(), func(other record.Ref) bool {
+			_, known := ck.keyVerdicts[other]
+			return known || ck.r.Opaque(other) || len(ck.r.Unsupported[other.Keyspace]) > 0
+		})
+		if !slices.Contains(keys, k) {
+			keys = append(keys, k)
+		}
+		ck.judgeKeys(keys)
+	}
+	return ck.keyVerdicts[k]
+}
+
+// strongKeys returns the keys with an operation that must be linearizable.
+func (ck *Checker) strongKeys() []record.Ref {
+	return slices.DeleteFunc(slices.Concat(ck.r.Keys, ck.r.ActKeys), func(k record.Ref) bool {
+		return !ck.r.Rich[k.Keyspace] && !slices.ContainsFunc(ck.r.ByKey[k], record.Strong)
+	})
+}
+
+// keyStages has the results of the stages for one key so far.
+type keyStages struct {
+	decisions     []decision
+	revisionError *verdict.Violation
+	audited       bool // the outcome audit has decided, which porcupine cannot confirm
+}
+
+// judgeKeys stores the verdicts on the keys in keyVerdicts. It decides all keys first. Confirmations
+// and the shrinking of evidence come last, and get at most a tenth of the timeout.
+func (ck *Checker) judgeKeys(keys []record.Ref) {
+	end := time.Now().Add(ck.search.timeout)
+	stages := make([]keyStages, len(keys))
+	linearize.Schedule(len(keys), ck.search.timeout, func(i int, deadline time.Time) linearize.Verdict {
+		acts, s := ck.r.ActsOf(keys[i]), &stages[i]
+		if deadline.IsZero() {
+			*s = ck.linearStages(keys[i], acts)
+		}
+		if len(s.decisions) == 0 {
+			s.decisions = decideByEngine(acts, deadline)
+		}
+		return s.verdict()
+	})
+	spare := searcher{timeout: min(ck.search.timeout/10, time.Until(end)), check: ck.search.check}
+	end = time.Now().Add(spare.timeout)
+	if i := slices.IndexFunc(stages, func(s keyStages) bool { return s.verdict() == linearize.NotLinearizable }); i >= 0 {
+		stages[i].shrinkEvidence(ck.r.ActsOf(keys[i]), spare.timeout/2)
+	}
+	for i, s := range stages {
+		if spare.timeout = time.Until(end) / 2; spare.timeout > 0 && len(s.decisions) > 0 && !s.audited {
+			s.decisions = append(s.decisions, spare.confirm(ck.r.ActsOf(keys[i]))...)
+		}
+		out := combine(s.decisions, s.revisionError)
+		if out.verdict != verdict.Fail {
+			out.revisionError = s.revisionError
+		}
+		ck.keyVerdicts[keys[i]] = out
+	}
+}
+
+// verdict returns the verdict of the first stage that has decided.
+func (s keyStages) verdict() linearize.Verdict {
+	switch {
+	case len(s.decisions) == 0:
+		return linearize.Undecided
+	case s.decisions[0].legal:
+		return linearize.Linearizable
+	}
+	return linearize.NotLinearizable
+}
+
+// linearStages runs the stages that need no search. They need values that identify their writes.
+func (ck *Checker) linearStages(k record.Ref, acts []record.Act) (s keyStages) {
+	if hasIncr(acts) {
+		return s
+	}
+	for i := range acts {
+		if v := ck.r.CheckFailedWrite(&acts[i]); v != nil {
+			return keyStages{decisions: []decision{{"outcome audit", false, v}}, audited: true}
+		}
+	}
+	if _, ambiguous := ck.r.Ambiguous[k]; ambiguous || !oneWriterEach(acts) {
+		return s
+	}
+	pruned := prune(acts)
+	proof := witness(pruned)
+	if s.revisionError = proof.Wrong; proof.Proved {
+		s.decisions = append(s.decisions, decision{"witness", true, nil})
+	}
+	if v := precheck(pruned); v != nil {
+		s.decisions = append(s.decisions, decision{"pre-check", false, v})
+	}
+	return s
+}
+
+// combine combines the results of the stages. It returns Invalid if they differ.
+func combine(ds []decision, wrong *verdict.Violation) keyVerdict {
+	if len(ds) == 0 {
+		return keyVerdict{verdict: verdict.Unknown, stage: "none", found: wrong}
+	}
+	out := keyVerdict{verdict: verdict.Pass}
+	var names []string
+	for _, d := range ds {
+		names = append(names, d.stage)
+		if d.legal != ds[0].legal {
+			v := verdict.Violationf(nil, "our own stages disagree: %s says linearizable %t, %s says %t", ds[0].stage, ds[0].legal, d.stage, d.legal)
+			for _, e := range ds {
+				if e.found != nil {
+					v.Ops = e.found.Ops
+				}
+			}
+			return keyVerdict{verdict: verdict.Invalid, stage: ds[0].stage + " against " + d.stage, found: v}
+		}
+		if !d.legal {
+			out.verdict = verdict.Fail
+			if out.found == nil {
+				out.found = d.found
+			}
+		}
+	}
+	out.stage = strings.Join(names, " and ")
+	return out
+}
+
+// Linearizable checks every cp key separately. That is sufficient if each operation has one key
+// (Herlihy & Wing 1990). With transactions and scans, the separate keys can only refute
+// linearizability, and a proof needs the order of the whole group.
+func (ck *Checker) Linearizable() verdict.Result {
+	var c verdict.Compared
+	rulings := map[verdict.Verdict][]record.Ref{}
+	stages := map[string]int{}
+	proofs := map[string]verdict.Proof{}
+	var unsupported *verdict.Violation
+	for _, k := range ck.strongKeys() {
+		if foreign := ck.r.Unsupported[k.Keyspace]; len(foreign) > 0 {
+			if unsupported == nil {
+				unsupported = verdict.Violationf(foreign[:1], "%s holds a %s, which this checker does not understand", show.Text(k.Keyspace), foreign[0].Kind)
+			}
+			continue
+		}
+		if ck.r.Opaque(k) {
+			continue
+		}
+		out := ck.judgeKey(k)
+		if ck.r.Rich[k.Keyspace] {
+			if _, known := proofs[k.Keyspace]; !known {
+				proofs[k.Keyspace] = ck.ledgers.ProveOrder(k.Keyspace)
+			}
+			out = out.withGroupOrder(proofs[k.Keyspace], ck.r.Acts[k], ck.r.MultiKey[k.Keyspace])
+			ck.keyVerdicts[k] = out
+			ck.r.CountActs(&c, ck.r.Acts[k])
+		} else {
+			ck.r.Count(&c, ck.r.ByKey[k], record.Strong)
+		}
+		rulings[out.verdict] = append(rulings[out.verdict], k)
+		stages[out.stage]++
+	}
+	if unsupported != nil && len(rulings[verdict.Fail]) == 0 {
+		return verdict.Result{Verdict: verdict.Unknown, Sentence: unsupported.Sentence, Witness: unsupported.Witness()}
+	}
+	c.Sessions = ck.r.CountSessions(record.Strong)
+	return ck.summary(rulings, stages).With(c)
+}
+
+// withGroupOrder combines the verdict on a key with the proof of the order of its whole group.
+// several means that there are operations with several keys, so that a pass of the key alone is no
+// proof.
+func (out keyVerdict) withGroupOrder(proof verdict.Proof, acts []record.Act, several bool) keyVerdict {
+	switch {
+	case out.verdict != verdict.Pass && (openOps(acts) > 0 || hasBlindRefusal(acts)):
+		// The ledger does not replay these acts, so it neither contradicts a search nor replaces one.
+	case proof.Proved && out.verdict == verdict.Fail:
+		out.verdict = verdict.Invalid
+		out.found = verdict.Violationf(out.found.Ops, "our own stages disagree: the ledger shows an order, and %s says there is none: %s", out.stage, out.found.Sentence)
+	case proof.Proved && out.verdict != verdict.Invalid:
+		out.verdict, out.stage, out.found = verdict.Pass, strings.TrimSuffix("ledger and "+out.stage, " and none"), nil
+	case out.verdict == verdict.Pass && several:
+		out.verdict, out.stage, out.found = verdict.Unknown, "ledger", proof.Wrong
+	}
+	out.revisionError = proof.Wrong
+	return out
+}
+
+func (ck *Checker) summary(rulings map[verdict.Verdict][]record.Ref, stages map[string]int) verdict.Result {
+	for _, v := range []verdict.Verdict{verdict.Fail, verdict.Invalid, verdict.Unknown} {
+		if len(rulings[v]) == 0 {
+			continue
+		}
+		out := ck.judgeKey(rulings[v][0])
+		res := verdict.Result{Verdict: v, Stage: out.stage, Sentence: fmt.Sprintf("%s: no order was found within %v, and it is not certain that there is none", rulings[v][0], ck.search.timeout)}
+		if out.found != nil {
+			res.Sentence, res.Witness = out.found.Text(), out.found.Witness()
+		}
+		if n := len(rulings[v]); n > 1 {
+			res.Sentence += fmt.Sprintf(" (and %d more keys)", n-1)
+		}
+		res.Sentence += " [" + out.stage + "]"
+		return res
+	}
+	var how []string
+	for _, s := range slices.Sorted(maps.Keys(stages)) {
+		how = append(how, fmt.Sprintf("%d by %s", stages[s], s))
+	}
+	return verdict.Result{Verdict: verdict.Pass, Sentence: fmt.Sprintf("%d keys, each with an order that explains all answers: %s", len(rulings[verdict.Pass]), strings.Join(how, ", ")), Stage: strings.Join(slices.Sorted(maps.Keys(stages)), ", ")}
+}

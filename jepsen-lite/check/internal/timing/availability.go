@@ -1,0 +1,364 @@
+package timing
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/store"
+)
+
+// A kind of call counts as refused only if none of at least refusedCalls calls, in at least
+// refusedSeconds different seconds, was served. That is long enough for an election or a short
+// overload of the machine.
+const (
+	refusedCalls   = 20
+	refusedSeconds = 5
+)
+
+// callKind is a kind of call, with the place where it must be served; "" means anywhere.
+type callKind struct{ where, keyspace, op, asks string }
+
+// callStats counts the calls of a callKind.
+type callStats struct {
+	calls, seconds int
+	served         bool
+	first, last    *history.Op
+}
+
+// Availability checks the availability during partitions and after heals. Calls that need no majority
+// must be served on every side of a partition. Calls that need a majority must be served on the
+// side that has one, and on no other. After the last heal, every kind of call that was ever served
+// must be served again. A client without a session must serve unrelated keys, and must keep the order
+// across keys while there is no fault.
+func Availability(r *record.Record) verdict.Result {
+	var c verdict.Compared
+	splits, healed, owed := splits(r), healed(r), 0
+	all, duties := map[callKind]*callStats{}, []callKind{}
+	for _, op := range r.Ops {
+		if !common[op.Kind] || !record.Served(op) && !unserved(op) {
+			continue
+		}
+		where := ""
+		if i := slices.IndexFunc(splits, func(s split) bool { return s.Begin < op.Begin && op.Begin < s.End }); i >= 0 {
+			if v := splits[i].servedWithoutMajority(op); v != nil {
+				return v.Result("cuts").With(c)
+			}
+			where = splits[i].requiredPlace(op)
+		} else if op.Begin > healed {
+			where = "after the last heal"
+		}
+		if where != "" {
+			owed++
+		}
+		if where != "" || op.Client != "" {
+			c.Ops++
+		}
+		for _, place := range slices.Compact([]string{"", where}) {
+			d := callKind{place, op.Keyspace, string(op.Kind), describeLevel(op)}
+			if all[d] == nil {
+				all[d], duties = &callStats{first: op, last: op}, append(duties, d)
+			}
+			all[d].add(op)
+		}
+	}
+	for _, d := range duties {
+		if t := all[d]; t.refused() && all[callKind{"", d.keyspace, d.op, d.asks}].served {
+			v := verdict.Violationf([]*history.Op{t.first, t.last}, "%s none of %d calls was served, from %s to %s: %s on %s%s, which is served otherwise",
+				d.where, t.calls, show.Time(t.first.Start), show.Time(t.last.Start), d.op, show.Text(d.keyspace), d.asks)
+			return v.Result("calls").With(c)
+		}
+	}
+	if v := cmp.Or(blockedClient(r), needlesslyUnordered(r), outgrownSession(r)); v != nil {
+		return v.Result("clients").With(c)
+	}
+	sentence := fmt.Sprintf("%d calls on sides of cuts and after the last heal, and no kind of them was refused for long", owed)
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "calls", Sentence: sentence + clientSummary(r)}
+}
+
+// common has the kinds of calls that wait only for nodes, and not for other clients.
+var common = map[history.Kind]bool{
+	history.Get: true, history.Scan: true, history.Put: true, history.Delete: true, history.CAS: true,
+	history.Incr: true, history.Txn: true, history.Add: true, history.Remove: true,
+}
+
+// describeLevel describes the level of a read or the w of a write.
+func describeLevel(op *history.Op) string {
+	switch {
+	case !op.Write():
+		return " at " + record.Asked(op)
+	case op.W != "":
+		return " with w=" + op.W
+	}
+	return ""
+}
+
+func (t *callStats) add(op *history.Op) {
+	if t.calls == 0 || op.Start/time.Second != t.last.Start/time.Second {
+		t.seconds++
+	}
+	t.calls++
+	t.served = t.served || record.Served(op)
+	t.last = op
+}
+
+func (t *callStats) refused() bool {
+	return !t.served && t.calls >= refusedCalls && t.seconds >= refusedSeconds
+}
+
+// unserved reports whether a call failed because no node could serve it. Other failures are caused
+// by the request itself, by the state of its session, or by overload.
+func unserved(op *history.Op) bool {
+	switch op.Code {
+	case store.Unavailable, store.NotLeader, store.CircuitOpen, store.TooStale, store.Unknown, "":
+		return !op.OK()
+	case store.NotReplicated:
+		return byMajority(op)
+	}
+	return false
+}
+
+// byMajority reports whether a call needs a majority.
+func byMajority(op *history.Op) bool {
+	if op.Mode == "cp" {
+		return record.Strong(op)
+	}
+	return op.W == "majority" || op.W == "all" || !op.Write() && record.Level(op) == "quorum"
+}
+
+// healed returns the end of the last fault, or history.Open if there was none.
+func healed(r *record.Record) int64 {
+	if len(r.History.Faults) == 0 {
+		return history.Open
+	}
+	return slices.MaxFunc(r.History.Faults, func(a, b history.Window) int { return cmp.Compare(a.End, b.End) }).End
+}
+
+// split is a fault that divides the nodes into sides without contact, while no other fault is in
+// force.
+type split struct {
+	history.Window
+	placed map[string]bool // keyspaces with a replica of every group on every node
+}
+
+func splits(r *record.Record) (splits []split) {
+	for i, w := range r.History.Faults {
+		alone := true
+		for j, o := range r.History.Faults {
+			alone = alone && (i == j || w.End < o.Begin || o.End < w.Begin)
+		}
+		if alone && slices.Contains([]string{"partition", "reset", "isolate-leader", "away"}, w.Fault) {
+			splits = append(splits, split{w, placed(r, nodesIn(w.Detail))})
+		}
+	}
+	return splits
+}
+
+// placed returns the keyspaces for which, according to the dumps, all of these nodes have a replica
+// of every group. For other keyspaces it is not known which side has a replica or a majority.
+func placed(r *record.Record, nodes []string) map[string]bool {
+	holders := map[record.GroupID][]string{}
+	for _, rep := range r.History.Replicas {
+		id := record.GroupID{Keyspace: rep.Keyspace, Group: rep.Group}
+		holders[id] = append(holders[id], rep.Node)
+	}
+	placed := map[string]bool{}
+	for id, have := range holders {
+		lacks := slices.ContainsFunc(nodes, func(node string) bool { return !slices.Contains(have, node) })
+		before, known := placed[id.Keyspace]
+		placed[id.Keyspace] = !lacks && (before || !known)
+	}
+	return placed
+}
+
+// majority reports whether a side has a majority of the nodes.
+func (s split) majority(side string) bool { return 2*len(nodesIn(side)) > len(nodesIn(s.Detail)) }
+
+// requiredPlace returns the place of a call if the side at which it was made must serve it, and
+// otherwise "". It excludes calls that need a majority in the first seconds, until there is a
+// leader. It also excludes reads of a session on cp, because the session may have seen more than
+// the side has.
+func (s split) requiredPlace(op *history.Op) string {
+	side := SideIn(s.Window, op.Node)
+	level, most := record.Asked(op), s.majority(side)
+	switch {
+	case side == "" || !s.placed[op.Keyspace] || op.W == "all" || level == "bounded":
+		return ""
+	case byMajority(op) && (!most || op.Start < s.Start+refusedSeconds*time.Second):
+		return ""
+	case op.Mode == "cp" && !byMajority(op) && level != "eventual":
+		return ""
+	case most:
+		return "on the side of a cut that has a majority"
+	}
+	return "on a side of a cut without a majority"
+}
+
+// servedWithoutMajority returns a violation if a call that needs a majority was served by a node on
+// a side without one, entirely during the partition.
+func (s split) servedWithoutMajority(op *history.Op) *verdict.Violation {
+	side := SideIn(s.Window, op.ServedBy)
+	if side == "" || s.majority(side) || !s.placed[op.Keyspace] || !op.OK() || !byMajority(op) || op.Begin <= s.Since || op.End > s.Until {
+		return nil
+	}
+	return verdict.Violationf([]*history.Op{op}, "%s on %s%s at %s takes a majority, and was served by %s, on the smaller side of the cut %s",
+		op.Kind, show.Text(op.Keyspace), describeLevel(op), show.Time(op.Start), show.Text(op.ServedBy), s.Detail)
+}
+
+// SideIn returns the side of a partition that a node is on, or "" if the fault has no such side.
+func SideIn(w history.Window, node string) string {
+	if node == "" || !strings.Contains(w.Detail, "|") {
+		return ""
+	}
+	for part := range strings.SplitSeq(w.Detail, "|") {
+		if slices.Contains(nodesIn(part), node) {
+			return strings.TrimSpace(part)
+		}
+	}
+	return ""
+}
+
+// nodesIn returns the nodes in the detail of a partition or of one side.
+func nodesIn(detail string) []string {
+	return strings.FieldsFunc(detail, func(r rune) bool { return strings.ContainsRune(", |", r) })
+}
+
+// The rest of this file checks calls that name a client and no session: see history.Call.Client.
+
+// A client is blocked if at least blockedCalls calls on unrelated keys fail between the beginnings of two
+// faults, and the last begins at least blockedTime after the first. A client may wait for a second before
+// it gives up the order across keys.
+const (
+	blockedCalls = 3
+	blockedTime  = 2 * time.Second
+)
+
+// blockedClient looks for a client whose calls fail because of what it has seen of other keys.
+func blockedClient(r *record.Record) *verdict.Violation {
+	type period struct {
+		client string
+		fault  int
+	}
+	failed := map[period][]*history.Op{}
+	for _, op := range r.Ops {
+		if op.Client == "" || op.OK() {
+			continue
+		}
+		p := period{op.Client, lastFault(r, op.Begin)}
+		if !failedForOtherKeys(r, op, p.fault) {
+			continue
+		}
+		calls := append(failed[p], op)
+		failed[p] = calls
+		if len(calls) >= blockedCalls && op.Start-calls[0].Start >= blockedTime {
+			return verdict.Violationf([]*history.Op{calls[0], op}, "%d calls of client %s failed from %s to %s although their keys needed nothing that was unreachable; the last is a %s of %s (%s)",
+				len(calls), show.Text(op.Client), show.Time(calls[0].Start), show.Time(op.Start), op.Kind, record.KeyOf(op), show.Code(op))
+		}
+	}
+	return nil
+}
+
+// lastFault returns the index of the last fault that began before seq, or -1.
+func lastFault(r *record.Record, seq int64) int {
+	for i, w := range slices.Backward(r.History.Faults) {
+		if w.Begin < seq {
+			return i
+		}
+	}
+	return -1
+}
+
+// failedForOtherKeys reports whether a call failed although its client had seen nothing of its key that
+// may be unreachable. fault is the index of the last fault that began before the call.
+//
+// While exactly one node is down, the others hold all that was seen since it died, and they must serve
+// ap calls. So then earlier calls count only if they began before that, and any unserved ap call counts.
+func failedForOtherKeys(r *record.Record, op *history.Op, fault int) bool {
+	refused, horizon := op.Code == store.SessionUnreachable || op.Code == store.WritesLost, op.End
+	if fault >= 0 {
+		if w := r.History.Faults[fault]; w.Fault == "down" && w.Since < op.Begin && op.End <= w.Until {
+			refused, horizon = refused || op.Mode == "ap" && !byMajority(op) && unserved(op), w.Since
+		}
+	}
+	if !refused {
+		return false
+	}
+	// A client forgets a key when it reports the loss. But the context of a write may still name it.
+	var forgotten int64
+	for _, loss := range r.LossesOf(op) {
+		if loss.End < op.Begin && op.Covers == nil {
+			forgotten = max(forgotten, loss.Begin)
+		}
+	}
+	return !slices.ContainsFunc(r.ByKey[record.KeyOf(op)], func(seen *history.Op) bool {
+		return seen != op && seen.Client == op.Client && (record.Served(seen) || seen.Write() && seen.Unclear()) && seen.Begin < horizon && seen.End > forgotten
+	})
+}
+
+// How long after a heal a client may still give up the order across keys.
+const (
+	// Replicas must catch up, and the client must notice that.
+	reorderTime = 5 * time.Second
+	// A write is known to be lost only when its actor is closed. That takes up to two rounds of ten seconds.
+	reorderTimeAfterLoss = 30 * time.Second
+)
+
+// needlesslyUnordered looks for a call that gave up the order across keys without a recent fault.
+func needlesslyUnordered(r *record.Record) *verdict.Violation {
+	limit := reorderTime
+	if r.Any(func(op *history.Op) bool { return op.Volatile }) {
+		limit = reorderTimeAfterLoss
+	}
+	for _, op := range r.Ops {
+		recent := func(w history.Window) bool { return w.Begin < op.End && op.Start <= w.Stop+limit }
+		if op.Unordered && !slices.ContainsFunc(r.History.Faults, recent) {
+			return verdict.Violationf([]*history.Op{op}, "%s of %s at %s gave up the order across keys, although there was no fault in the %v before",
+				op.Kind, record.KeyOf(op), show.Time(op.Start), limit)
+		}
+	}
+	return nil
+}
+
+// SmallValue is the size up to which no keyspace is expected to refuse a value.
+const SmallValue = 64 << 10
+
+// outgrownSession looks for a small call on one key that failed with TooLarge, which leaves only its
+// session or its dependencies as the cause. Histories without calls of clients are not judged, because
+// older releases limit a session to 32 groups.
+func outgrownSession(r *record.Record) *verdict.Violation {
+	if !r.HasClients() {
+		return nil
+	}
+	for _, k := range r.Keys {
+		for _, op := range r.ByKey[k] {
+			if op.Code == store.TooLarge && len(op.Call.Value) <= SmallValue {
+				return verdict.Violationf([]*history.Op{op}, "%s of %s at %s failed with TooLarge, although the request is small", op.Kind, k, show.Time(op.Start))
+			}
+		}
+	}
+	return nil
+}
+
+// clientSummary returns the part of the sentence of availability about calls of clients, or "" if there
+// are none.
+func clientSummary(r *record.Record) string {
+	calls, unordered := 0, 0
+	for _, op := range r.Ops {
+		if op.Client != "" {
+			calls++
+		}
+		if op.Unordered {
+			unordered++
+		}
+	}
+	if calls == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; of %d calls without a session, %d gave up the order across keys", calls, unordered)
+}

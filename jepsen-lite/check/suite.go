@@ -1,0 +1,122 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/ledger"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/replicas"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+)
+
+// suite has the checkers of one history. Claims that need the same ledgers, causal order or verdicts
+// on keys share them through it.
+type suite struct {
+	r        *record.Record
+	handmade bool          // all floors are 0, so that missing parts are intended
+	timeout  time.Duration // for the searches of one claim
+
+	ledgers  *ledger.Index
+	linear   *linear.Checker
+	causal   *causal.Checker
+	replicas func() *replicas.Checker // built at the first use
+}
+
+func newSuite(h *history.History, o Options) *suite {
+	r := record.New(h)
+	s := &suite{
+		r: r, handmade: o.Floor != nil && *o.Floor == 0, timeout: cmp.Or(o.PorcupineTimeout, 10*time.Second),
+		ledgers: ledger.NewIndex(r), causal: causal.New(r),
+	}
+	s.linear = linear.New(r, s.ledgers, s.timeout)
+	s.replicas = sync.OnceValue(func() *replicas.Checker {
+		if earlier := r.AtDumps(); earlier != r {
+			return replicas.New(earlier, ledger.NewIndex(earlier), causal.New(earlier), o.Wiped)
+		}
+		return replicas.New(r, s.ledgers, s.causal, o.Wiped)
+	})
+	return s
+}
+
+// judge checks one claim. The next four functions make one from a function or a method of the
+// packages below internal.
+type judge func(*suite) verdict.Result
+
+func onRecord(f func(*record.Record) verdict.Result) judge {
+	return func(s *suite) verdict.Result { return f(s.r) }
+}
+
+func byLinear(f func(*linear.Checker) verdict.Result) judge {
+	return func(s *suite) verdict.Result { return f(s.linear) }
+}
+
+func byCausal(f func(*causal.Checker) verdict.Result) judge {
+	return func(s *suite) verdict.Result { return f(s.causal) }
+}
+
+func onDumps(f func(*replicas.Checker) verdict.Result) judge {
+	return func(s *suite) verdict.Result { return f(s.replicas()) }
+}
+
+// The remaining methods check the claims that have one part for cp and another for ap.
+
+// versions checks the revisions of cp, and the dots and stamps of ap. If versions fails and
+// linearizable passes, the values are right and only the revisions are wrong.
+func (s *suite) versions() verdict.Result {
+	var c verdict.Compared
+	if v := s.linear.CheckRevisions(&c); v != nil {
+		return v.Result("revisions").With(c)
+	}
+	if v := replicas.CheckDots(s.r); v != nil {
+		return v.Result("dots").With(c)
+	}
+	if v := s.causal.CheckStamps(); v != nil {
+		return v.Result("stamps").With(c)
+	}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Sentence: fmt.Sprintf("every revision and dot seen by %d operations names one write", c.Ops)}
+}
+
+// scan checks the scans of cp by their revisions, and those of ap by their vectors.
+func (s *suite) scan() verdict.Result {
+	res := s.ledgers.Scans()
+	if res.Verdict != verdict.Pass {
+		return res
+	}
+	c := res.Compared
+	ap, v, err := s.causal.CheckScans(&c)
+	switch {
+	case err != nil:
+		return verdict.Result{Verdict: verdict.Unknown, Compared: c, Sentence: err.Error()}
+	case v != nil:
+		return v.Result("vectors").With(c)
+	case ap > 0 && ap == c.Ops:
+		return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "vectors", Sentence: fmt.Sprintf("%d scans, each a causal cut, and what the writes of its vector leave; %d items of others' writes", ap, c.ReadsOfOthers)}
+	}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: fmt.Sprintf("%d scans, each the state at one revision or vector; %d items of others' writes", c.Ops, c.ReadsOfOthers)}
+}
+
+// watch checks the watches of cp by their revisions, and those of ap by their vectors.
+func (s *suite) watch() verdict.Result {
+	cp, res := s.ledgers.Watches()
+	if res.Verdict != verdict.Pass {
+		return res
+	}
+	c := res.Compared
+	ap, v, err := s.causal.CheckWatches(&c)
+	switch {
+	case err != nil:
+		return verdict.Result{Verdict: verdict.Unknown, Compared: c, Sentence: err.Error()}
+	case v != nil:
+		return v.Result("vectors").With(c)
+	}
+	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: fmt.Sprintf("%d changes reported to %d watches in order, each once, and none is missing", c.Ops, cp+ap)}
+}
+
+func (s *suite) ttl() verdict.Result { return timing.TTL(s.r, s.causal.CheckTTLs) }
