@@ -33,7 +33,7 @@ func judgementOf(rep check.Report, h *history.History) *history.Judgement {
 	j := &history.Judgement{Seed: rep.Seed, Wiped: slices.ContainsFunc(h.Faults, func(w history.Window) bool { return nemesis.Wipes(w.Fault) })}
 	for _, res := range rep.Checkers {
 		isChecker := slices.Contains(check.Names(), res.Name)
-		if isChecker && res.Name != "outcomes" && res.Name != "versions" { // these run without being claimed
+		if isChecker && !check.AlwaysRuns(res.Name) {
 			j.Claims = append(j.Claims, res.Name)
 		}
 		if !isChecker || res.Verdict == check.Unknown { // check.Replay decides which unknowns count
