@@ -30,7 +30,7 @@ func (n *nemesis) jump(ctx context.Context, node string, hold time.Duration) fau
 	clocks := n.cluster.(Clocks)
 	f, end := n.partition(ctx, []string{node}), n.kill([]string{node})
 	cut, whole := f.begin, f.heal
-	back := -n.randomTime(minSkew, maxSkew).Round(time.Millisecond)
+	back := -n.dice.randomTime(minSkew, maxSkew).Round(time.Millisecond)
 	f.detail += fmt.Sprintf(", and %s restarts with its clock %v behind", node, -back)
 	f.begin = func(ctx context.Context) error {
 		if err := errors.Join(cut(ctx), end.begin(ctx)); err != nil {
@@ -43,7 +43,7 @@ func (n *nemesis) jump(ctx context.Context, node string, hold time.Duration) fau
 	}
 	f.counts = false
 	f.effect = func(ctx context.Context) string {
-		if is, err := n.faults(ctx, node); err != nil || is.GetSkewNs() != int64(back) {
+		if is, err := n.view.faults(ctx, node); err != nil || is.GetSkewNs() != int64(back) {
 			return ""
 		}
 		return fmt.Sprintf("%s ran with its clock set back by %v", node, -back)
@@ -60,8 +60,8 @@ func (n *nemesis) skew(nodes []string, least, most time.Duration) fault {
 	ahead := make(map[string]time.Duration)
 	var details []string
 	for _, node := range nodes {
-		ahead[node] = n.randomTime(least, most).Round(time.Millisecond)
-		if n.rng.IntN(2) == 0 {
+		ahead[node] = n.dice.randomTime(least, most).Round(time.Millisecond)
+		if n.dice.rng.IntN(2) == 0 {
 			ahead[node] = -ahead[node]
 		}
 		details = append(details, fmt.Sprintf("%s by %v", node, ahead[node]))
@@ -69,7 +69,7 @@ func (n *nemesis) skew(nodes []string, least, most time.Duration) fault {
 	// is returns an error unless every node reports the wanted clock error.
 	is := func(ctx context.Context, want func(node string) time.Duration) error {
 		return forEachNode(nodes, func(node string) error {
-			f, err := n.faults(ctx, node)
+			f, err := n.view.faults(ctx, node)
 			if err == nil && time.Duration(f.GetSkewNs()) != want(node) {
 				err = unhealed(fmt.Sprintf("its clock is wrong by %v", time.Duration(f.GetSkewNs())))
 			}
@@ -106,7 +106,7 @@ const (
 // be seconds earlier than the one before it.
 func (n *nemesis) strobe(node string) fault {
 	clocks := n.cluster.(Clocks)
-	every, ahead := n.randomTime(minStrobe, maxStrobe), n.randomTime(minSkew, maxSkew).Round(time.Millisecond)
+	every, ahead := n.dice.randomTime(minStrobe, maxStrobe), n.dice.randomTime(minSkew, maxSkew).Round(time.Millisecond)
 	seen := map[int64]bool{}
 	stop := func() {}
 	return fault{
@@ -127,7 +127,7 @@ func (n *nemesis) strobe(node string) fault {
 			return nil
 		},
 		effect: func(ctx context.Context) string {
-			if f, err := n.faults(ctx, node); err == nil {
+			if f, err := n.view.faults(ctx, node); err == nil {
 				seen[f.GetSkewNs()] = true
 			}
 			if !seen[0] || !seen[int64(ahead)] {
@@ -140,7 +140,7 @@ func (n *nemesis) strobe(node string) fault {
 			if err := clocks.Skew(ctx, node, 0); err != nil {
 				return err
 			}
-			f, err := n.faults(ctx, node)
+			f, err := n.view.faults(ctx, node)
 			if err == nil && f.GetSkewNs() != 0 {
 				err = unhealed(fmt.Sprintf("its clock is wrong by %v", time.Duration(f.GetSkewNs())))
 			}

@@ -28,7 +28,7 @@ func (n *nemesis) torn(nodes []string) fault {
 			return err
 		}
 		return forEachNode(nodes, func(node string) error {
-			where, err := n.cluster.(Disks).Damage(node, engine.Tear(n.rng))
+			where, err := n.cluster.(Disks).Damage(node, engine.Tear(n.dice.rng))
 			tears = append(tears, where)
 			return err
 		})
@@ -61,7 +61,7 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 			if err = killed.begin(ctx); err != nil {
 				return err
 			}
-			if where, err = disks.Damage(node, n.orCatalogLog(engine.Rot(n.rng), n.rotBoltMeta)); err != nil {
+			if where, err = disks.Damage(node, n.dice.orCatalogLog(engine.Rot(n.dice.rng), n.dice.rotBoltMeta)); err != nil {
 				return err
 			}
 			starting, cancel := context.WithTimeout(ctx, hold/2)
@@ -71,7 +71,7 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 		},
 		effect: func(ctx context.Context) string {
 			if found == "" {
-				n.readAll(ctx, node)
+				n.view.readAll(ctx, node)
 				find(disks.Ended(node))
 			}
 			return found
@@ -82,7 +82,7 @@ func (n *nemesis) corrupt(node string, hold time.Duration) fault {
 
 // orCatalogLog returns a damage that hits the Raft log of the catalog in one of three cases, if that log
 // has a file of its own. Otherwise it is ofEngine.
-func (n *nemesis) orCatalogLog(ofEngine engine.Damage, ofFile func(name string) engine.Damage) engine.Damage {
+func (d dice) orCatalogLog(ofEngine engine.Damage, ofFile func(name string) engine.Damage) engine.Damage {
 	return func(disk vfs.FS, dir string) (string, error) {
 		names, err := disk.List(dir)
 		if err != nil {
@@ -90,7 +90,7 @@ func (n *nemesis) orCatalogLog(ofEngine engine.Damage, ofFile func(name string) 
 		}
 		slices.Sort(names)
 		i := slices.IndexFunc(names, func(name string) bool { return isBoltFile(disk, disk.PathJoin(dir, name)) })
-		if i >= 0 && n.rng.IntN(3) == 0 {
+		if i >= 0 && d.rng.IntN(3) == 0 {
 			return ofFile(names[i])(disk, dir)
 		}
 		return ofEngine(disk, dir)
@@ -121,8 +121,8 @@ func isBoltFile(disk vfs.FS, path string) bool {
 
 // rotBoltMeta flips a bit in the first meta page of a bbolt file. Damage to other pages has no effect if
 // they are free.
-func (n *nemesis) rotBoltMeta(name string) engine.Damage {
-	return engine.RotFile(name, boltPageHeader+n.rng.Int64N(boltMetaLength))
+func (d dice) rotBoltMeta(name string) engine.Damage {
+	return engine.RotFile(name, boltPageHeader+d.rng.Int64N(boltMetaLength))
 }
 
 // replaceDamaged replaces a node whose disk is damaged, as replace does, and verifies that all are ready.
@@ -133,8 +133,8 @@ func (n *nemesis) replaceDamaged(ctx context.Context, added *string, node string
 			return err
 		}
 	}
-	n.nodes = n.cluster.Nodes()
-	return n.allReady(ctx, n.nodes)
+	n.view.refresh()
+	return n.view.allReady(ctx, n.view.nodes)
 }
 
 // stopper is a cluster that can shut a node down cleanly.
@@ -145,24 +145,24 @@ type stopper interface {
 // logLost cuts the cluster so that the node and half of the others acknowledge writes. Then it deletes or
 // empties the log of the node, and connects the node to the other half. The node must refuse to start.
 func (n *nemesis) logLost(node string, hold time.Duration) fault {
-	first, second := n.quorums(node)
+	first, second := n.view.quorums(node)
 	end, damage := n.cluster.Kill, engine.Damage(engine.DeleteLogs)
 	// A shorter log is certain to be noticed only after a clean shutdown.
-	if s, ok := n.cluster.(stopper); ok && n.rng.IntN(2) == 0 {
+	if s, ok := n.cluster.(stopper); ok && n.dice.rng.IntN(2) == 0 {
 		end, damage = s.Stop, engine.EmptyLog
 	}
 	var refused, added string
 	return fault{
 		detail: fmt.Sprintf("%s without its log, beside %s", node, strings.Join(second, ",")),
 		begin: func(ctx context.Context) error {
-			if err := n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(first), node))); err != nil {
+			if err := n.cluster.SetFaults(ctx, n.view.isolateSide(append(slices.Clone(first), node))); err != nil {
 				return err
 			}
 			if err := errors.Join(sleep.For(ctx, hold/2), end(ctx, node)); err != nil {
 				return err
 			}
-			where, err := n.cluster.(Disks).Damage(node, n.orCatalogLog(damage, engine.DeleteFile))
-			if err = errors.Join(err, n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(second), node)))); err != nil {
+			where, err := n.cluster.(Disks).Damage(node, n.dice.orCatalogLog(damage, engine.DeleteFile))
+			if err = errors.Join(err, n.cluster.SetFaults(ctx, n.view.isolateSide(append(slices.Clone(second), node)))); err != nil {
 				return err
 			}
 			starting, cancel := context.WithTimeout(ctx, hold)
@@ -184,14 +184,14 @@ func (n *nemesis) logLost(node string, hold time.Duration) fault {
 
 // readAll makes a node read all its data of the keyspaces. It ignores errors: the node itself must
 // notice corrupt data.
-func (n *nemesis) readAll(ctx context.Context, node string) {
-	admin, err := n.cluster.Admin(node)
+func (v *view) readAll(ctx context.Context, node string) {
+	admin, err := v.cluster.Admin(node)
 	if err != nil {
 		return
 	}
-	for _, r := range n.status(ctx, node).GetReplicas() {
+	for _, r := range v.status(ctx, node).GetReplicas() {
 		id, err := store.ParseGroupID(r.GetGroup())
-		if err != nil || !slices.Contains(n.cfg.Keyspaces, r.GetKeyspace()) {
+		if err != nil || !slices.Contains(v.keyspaces, r.GetKeyspace()) {
 			continue
 		}
 		for from := ""; err == nil; {

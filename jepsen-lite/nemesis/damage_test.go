@@ -27,9 +27,9 @@ func TestCatalogLogIsFoundUnderAnyName(t *testing.T) {
 	named := func(name string) engine.Damage {
 		return func(vfs.FS, string) (string, error) { return name, nil }
 	}
-	n, hit := &nemesis{rng: rand.New(rand.NewPCG(1, 1))}, map[string]int{}
+	d, hit := dice{rand.New(rand.NewPCG(1, 1))}, map[string]int{}
 	for range 30 {
-		where, err := n.orCatalogLog(named("engine"), named)(vfs.Default, dir)
+		where, err := d.orCatalogLog(named("engine"), named)(vfs.Default, dir)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ const (
 // slowDisk delays every sync of some nodes' logs.
 func (n *nemesis) slowDisk(ctx context.Context, nodes []string) fault {
 	disks := n.cluster.(Disks)
-	delay := n.randomTime(minSyncDelay, maxSyncDelay)
+	delay := n.dice.randomTime(minSyncDelay, maxSyncDelay)
 	before := map[string]uint64{}
 	for _, node := range nodes {
 		before[node] = disks.SlowSyncs(ctx, node)
@@ -63,7 +63,7 @@ func (n *nemesis) slowDisk(ctx context.Context, nodes []string) fault {
 			if err := set(ctx, 0); err != nil {
 				return err
 			}
-			return n.allReady(ctx, nodes)
+			return n.view.allReady(ctx, nodes)
 		},
 	}
 }
@@ -129,7 +129,7 @@ func (n *nemesis) failDisk(ctx context.Context, nodes []string, failure engine.F
 				} else if well != nil {
 					return well
 				}
-				return n.ready(ctx, node)
+				return n.view.ready(ctx, node)
 			})
 		},
 	}

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -23,6 +25,16 @@ const (
 // maxQuiet is how long a disk may be without writes, and a link without traffic, if there are few
 // clients.
 const maxQuiet = 10 * time.Second
+
+// nemesis makes the faults of one run. The table kinds has the method for each.
+type nemesis struct {
+	cluster Cluster
+	view    *view
+	dice    dice
+	links   string // see Config.Links
+	program string // see Config.Program
+	lost    int64  // unsynced bytes that power cuts have removed
+}
 
 // fault is one fault on the nodes drawn for it.
 type fault struct {
@@ -56,51 +68,7 @@ func forEachNode(nodes []string, do func(node string) error) error {
 	return errs
 }
 
-// status returns the status of a node, or nil if it does not answer.
-func (n *nemesis) status(ctx context.Context, node string) *kvpb.StatusResponse {
-	s, _ := clusterstate.Status(ctx, n.cluster, node, statusTimeout)
-	return s
-}
-
-// noAnswers returns the effect of stopping nodes, or "" if one of them answers.
-func (n *nemesis) noAnswers(ctx context.Context, nodes []string) string {
-	for _, node := range nodes {
-		if n.status(ctx, node) != nil || ctx.Err() != nil {
-			return ""
-		}
-	}
-	return strings.Join(nodes, ", ") + " did not answer"
-}
-
-func (n *nemesis) ready(ctx context.Context, node string) error {
-	s := n.status(ctx, node)
-	switch {
-	case s == nil:
-		return unhealed("it does not answer")
-	case !s.GetReady():
-		return unhealed("it is not ready: " + strings.Join(s.GetReasons(), ", "))
-	}
-	return nil
-}
-
-// allReady returns an error that names the nodes that are not ready.
-func (n *nemesis) allReady(ctx context.Context, nodes []string) error {
-	return forEachNode(nodes, func(node string) error { return n.ready(ctx, node) })
-}
-
 func unhealed(why string) error { return &store.Error{Code: store.Unavailable, Msg: why} }
-
-// linkFaults returns the link rules of each node that answers, and how much traffic they have held
-// back so far.
-func (n *nemesis) linkFaults(ctx context.Context) map[string]*kvpb.FaultsResponse {
-	held := make(map[string]*kvpb.FaultsResponse)
-	for _, node := range n.nodes {
-		if f, err := n.faults(ctx, node); err == nil {
-			held[node] = f
-		}
-	}
-	return held
-}
 
 // cutEffect returns the effect of a cut, or "" if there is none. Every node that answers must have
 // rules, and at least one must have held back more traffic than before. Nodes that do not answer
@@ -128,55 +96,67 @@ type Kernel interface {
 	Cuts(node string) (cuts []*kvpb.LinkRule, lost uint64, err error)
 }
 
-func (n *nemesis) faults(ctx context.Context, node string) (*kvpb.FaultsResponse, error) {
-	f, err := clusterstate.Faults(ctx, n.cluster, node, statusTimeout)
-	if k, ok := n.cluster.(Kernel); ok && err == nil {
-		f.Rules, f.Held, err = k.Cuts(node)
+// concurrently calls do for all nodes at the same time, and returns all errors.
+func concurrently(nodes []string, do func(node string) error) error {
+	var wait sync.WaitGroup
+	errs := make([]error, len(nodes))
+	for i, node := range nodes {
+		wait.Go(func() { errs[i] = do(node) })
 	}
-	return f, err
+	wait.Wait()
+	return errors.Join(errs...)
 }
 
-// verifyLinks verifies that no link is cut: no node has a rule and, of every two nodes, one has
-// received an answer from the other. An answer needs both directions of the link, so this does not
-// depend on the reported rules.
-func (n *nemesis) verifyLinks(ctx context.Context) error {
-	err := forEachNode(n.nodes, func(node string) error {
-		f, err := n.faults(ctx, node)
-		if err == nil && len(f.GetRules()) > 0 {
-			err = unhealed(fmt.Sprintf("it still has %d link rules", len(f.GetRules())))
+// dice draws what the plan leaves open. The faults of a run draw from one sequence, so a change to the
+// order of the draws changes the faults of every seed.
+type dice struct{ rng *rand.Rand }
+
+// randomTime returns a random duration between least and most.
+func (d dice) randomTime(least, most time.Duration) time.Duration {
+	return least + time.Duration(d.rng.Int64N(int64(most-least)))
+}
+
+// randomShare draws the fraction of the traffic that a fault affects.
+func (d dice) randomShare(least, most float64) float64 {
+	return least + (most-least)*d.rng.Float64()
+}
+
+// directed draws where the rule applies: on every link, on the links to some nodes, or on the links
+// from them.
+func (d dice) directed(nodes []string, rule link.Rule) (links string, rules []link.Rule) {
+	way := d.rng.IntN(3)
+	if way == 0 {
+		nodes = []string{link.Any}
+	}
+	for _, node := range nodes {
+		rule.From, rule.To = link.Any, node
+		if way == 2 {
+			rule.From, rule.To = node, link.Any
 		}
-		return err
-	})
-	if err != nil {
-		return err
+		rules = append(rules, rule)
 	}
-	return concurrently(n.nodes, func(node string) error {
-		others := n.nodes[slices.Index(n.nodes, node)+1:]
-		return forEachNode(others, func(other string) error { return n.reach(ctx, node, other) })
-	})
-}
-
-// reach makes node call other over the link between them.
-func (n *nemesis) reach(ctx context.Context, node, other string) error {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	admin, err := n.cluster.Admin(node)
-	if err != nil {
-		return err
-	}
-	if _, err := admin.Faults(ctx, &kvpb.FaultsRequest{Reach: other}); err != nil {
-		return unhealed("its answers do not reach " + node)
-	}
-	return nil
+	names := strings.Join(nodes, ",")
+	return []string{"every link", "links to " + names, "links from " + names}[way], rules
 }
 
 // leader returns a node that leads a group of the keyspaces, or "" if there is none. A node that
 // leads several groups is drawn more often.
 func (n *nemesis) leader(ctx context.Context) string {
-	groups := n.groups(ctx)
+	groups := n.view.groups(ctx)
 	if len(groups) == 0 {
 		return ""
 	}
 	names := slices.Sorted(maps.Keys(groups))
-	return groups[names[n.rng.IntN(len(names))]].Leader
+	return groups[names[n.dice.rng.IntN(len(names))]].Leader
+}
+
+// leading returns the leader if the step is for a leader and there is one, or else the step's
+// nodes.
+func (n *nemesis) leading(ctx context.Context, s Step) []string {
+	if s.Shape == Leader {
+		if leader := n.leader(ctx); leader != "" {
+			return []string{leader}
+		}
+	}
+	return s.Nodes
 }

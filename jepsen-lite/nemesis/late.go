@@ -34,17 +34,17 @@ type phase struct {
 // node acknowledges writes together with half of the others. After the late delivery, the other half
 // can learn of these writes only from the node.
 func (n *nemesis) late(ctx context.Context, node string) fault {
-	f, before := n.partition(ctx, []string{node}), n.linkFaults(ctx)
+	f, before := n.partition(ctx, []string{node}), n.view.linkFaults(ctx)
 	f.detail = fmt.Sprintf("connections to %s deliver %v late", node, lateness)
 	f.begin = func(ctx context.Context) error {
-		if err := n.runPhases(ctx, phase{n.isolateSide([]string{node}), fallBehindTime}); err != nil {
+		if err := n.runPhases(ctx, phase{n.view.isolateSide([]string{node}), fallBehindTime}); err != nil {
 			return err
 		}
-		first, second := n.quorumsOf(n.leaderFirst(ctx, n.without(node)))
-		withFirst, withSecond := n.isolateSide(append(slices.Clone(first), node)), n.isolateSide(append(slices.Clone(second), node))
+		first, second := n.view.quorumsOf(n.leaderFirst(ctx, n.view.without(node)))
+		withFirst, withSecond := n.view.isolateSide(append(slices.Clone(first), node)), n.view.isolateSide(append(slices.Clone(second), node))
 		return n.runPhases(ctx,
-			phase{delayed(n.without(node), node, slowTrip), slowTrip/2 + slowTrip*time.Duration(n.timelyTrips())},
-			phase{delayed(n.without(node), node, lateness), sendTime},
+			phase{delayed(n.view.without(node), node, slowTrip), slowTrip/2 + slowTrip*time.Duration(n.dice.timelyTrips())},
+			phase{delayed(n.view.without(node), node, lateness), sendTime},
 			phase{nil, retryTime},
 			phase{withFirst, relyTime},
 			// A cut would hold back the late connections, too.
@@ -54,7 +54,7 @@ func (n *nemesis) late(ctx context.Context, node string) fault {
 	}
 	f.effect = func(ctx context.Context) string {
 		var more uint64
-		for node, now := range n.linkFaults(ctx) {
+		for node, now := range n.view.linkFaults(ctx) {
 			more = max(more, growth(before[node].GetDelayed(), now.GetDelayed()))
 		}
 		if more == 0 {
@@ -68,7 +68,7 @@ func (n *nemesis) late(ctx context.Context, node string) fault {
 // timelyTrips draws how many round trips are complete before requests are late. After a cut a leader
 // dials, appends, dials again and sends its snapshot. Rules delay a dial only in memory, so the snapshot
 // is late after two round trips there, and after none on sockets.
-func (n *nemesis) timelyTrips() int { return 2 * min(n.rng.IntN(3), 1) }
+func (d dice) timelyTrips() int { return 2 * min(d.rng.IntN(3), 1) }
 
 // runPhases sets the rules of each phase in turn. The last rules stay in force.
 func (n *nemesis) runPhases(ctx context.Context, phases ...phase) error {

@@ -9,31 +9,27 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
 
 // partition cuts the links between one side and all other nodes, in both directions.
 func (n *nemesis) partition(ctx context.Context, side []string) fault {
-	others := n.without(side...)
-	return n.cut(ctx, link.FormatPartition(side, others), between(side, others), between(others, side))
+	return n.cut(ctx, link.FormatPartition(side, n.view.without(side...)), n.view.isolateSide(side))
 }
 
 // oneWay drops everything that the other nodes send to one side. What the side sends arrives, so
 // its requests are carried out and the answers are lost.
 func (n *nemesis) oneWay(ctx context.Context, side []string) fault {
-	others := n.without(side...)
+	others := n.view.without(side...)
 	return n.cut(ctx, strings.Join(others, ",")+"->"+strings.Join(side, ","), between(others, side))
 }
 
 // bridge cuts the links between one half and the others, except for one node that hears both.
 func (n *nemesis) bridge(ctx context.Context, bridge string, half []string) fault {
-	others := n.without(append(half, bridge)...)
+	others := n.view.without(append(half, bridge)...)
 	detail := link.FormatPartition(half, others) + " around " + bridge
 	return n.cut(ctx, detail, between(half, others), between(others, half))
-}
-
-func (n *nemesis) without(side ...string) []string {
-	return slices.DeleteFunc(slices.Clone(n.nodes), func(node string) bool { return slices.Contains(side, node) })
 }
 
 // between returns rules that drop all traffic from the nodes in from to those in to.
@@ -49,7 +45,7 @@ func between(from, to []string) []link.Rule {
 
 // cut sets link rules. The heal removes all rules.
 func (n *nemesis) cut(ctx context.Context, detail string, rules ...[]link.Rule) fault {
-	before := n.linkFaults(ctx)
+	before := n.view.linkFaults(ctx)
 	return fault{
 		detail:    detail,
 		counts:    true,
@@ -60,32 +56,31 @@ func (n *nemesis) cut(ctx context.Context, detail string, rules ...[]link.Rule) 
 			}
 			return n.cluster.SetFaults(ctx, slices.Concat(rules...))
 		},
-		effect: func(ctx context.Context) string { return cutEffect(before, n.linkFaults(ctx)) },
+		effect: func(ctx context.Context) string { return cutEffect(before, n.view.linkFaults(ctx)) },
 		heal: func(ctx context.Context) error {
-			return errors.Join(n.cluster.SetFaults(ctx, nil), n.verifyLinks(ctx))
+			return errors.Join(n.cluster.SetFaults(ctx, nil), n.view.verifyLinks(ctx))
 		},
 	}
 }
 
 // reset is like partition, but connections fail with errors, as if the host refused them.
 func (n *nemesis) reset(ctx context.Context, side []string) fault {
-	others := n.without(side...)
-	rules := slices.Concat(between(side, others), between(others, side))
+	rules := n.view.isolateSide(side)
 	for i := range rules {
 		rules[i].Action = link.Reset
 	}
-	return n.cut(ctx, link.FormatPartition(side, others), rules)
+	return n.cut(ctx, link.FormatPartition(side, n.view.without(side...)), rules)
 }
 
 // isolate cuts off the leader of a group for long enough that the others elect a new one. If no
 // node leads, as in ap keyspaces, owner is the node drawn for the step.
 func (n *nemesis) isolate(ctx context.Context, owner string) fault {
-	before := n.groups(ctx)
+	before := n.view.groups(ctx)
 	f := n.partition(ctx, []string{owner})
 	held := f.effect
 	f.effect = func(ctx context.Context) string {
 		seen := held(ctx)
-		if follower := n.superseded(ctx, owner, before); seen != "" && follower != "" {
+		if follower := n.view.superseded(ctx, owner, before); seen != "" && follower != "" {
 			seen += "; " + follower
 		}
 		return seen
@@ -110,8 +105,8 @@ func (n *nemesis) ring(ctx context.Context, ring []string) fault {
 
 // matrix cuts the links named in the Config.
 func (n *nemesis) matrix(ctx context.Context) fault {
-	rules, err := n.cfg.matrix(n.nodes)
-	f := n.cut(ctx, n.cfg.Links, rules)
+	rules, err := parseLinks(n.links, n.view.nodes)
+	f := n.cut(ctx, n.links, rules)
 	if err != nil { // a named node has left
 		f.begin = func(context.Context) error { return err }
 	}
@@ -133,56 +128,51 @@ const (
 
 // delay delays links by a drawn time, give or take half of it.
 func (n *nemesis) delay(ctx context.Context, nodes []string) fault {
-	delay := n.randomTime(minDelay, maxDelay)
+	delay := n.dice.randomTime(minDelay, maxDelay)
 	return n.shaped(ctx, nodes, link.Rule{Delay: delay, Jitter: delay / 2})
 }
 
 // jitter delays links by a random time up to a maximum. Data sent on one connection may overtake
 // data sent on another.
 func (n *nemesis) jitter(ctx context.Context, nodes []string) fault {
-	most := n.randomTime(2*minDelay, 2*maxDelay)
+	most := n.dice.randomTime(2*minDelay, 2*maxDelay)
 	return n.shaped(ctx, nodes, link.Rule{Delay: most / 2, Jitter: most / 2})
 }
 
 // loss makes links lose a fraction of their traffic.
 func (n *nemesis) loss(ctx context.Context, nodes []string) fault {
-	part := n.randomShare(minLoss, maxLoss)
+	part := n.dice.randomShare(minLoss, maxLoss)
 	return n.shaped(ctx, nodes, link.Rule{Loss: part})
 }
 
 // duplicate delivers packets twice. It does not affect streams, on which only a caller repeats
 // data, after a missing answer.
 func (n *nemesis) duplicate(ctx context.Context, nodes []string) fault {
-	part := n.randomShare(minShare, maxShare)
+	part := n.dice.randomShare(minShare, maxShare)
 	return n.shaped(ctx, nodes, link.Rule{Duplicate: part})
 }
 
 // reorder delivers packets out of order. It does not affect streams, which keep their order. Only
 // different streams can overtake each other, which jitter tests.
 func (n *nemesis) reorder(ctx context.Context, nodes []string) fault {
-	part := n.randomShare(minShare, maxShare)
+	part := n.dice.randomShare(minShare, maxShare)
 	return n.shaped(ctx, nodes, link.Rule{Reorder: part})
 }
 
 // bandwidth limits the bandwidth of each connection.
 func (n *nemesis) bandwidth(ctx context.Context, nodes []string) fault {
-	rate := minBandwidth + n.rng.Int64N(maxBandwidth-minBandwidth)
+	rate := minBandwidth + n.dice.rng.Int64N(maxBandwidth-minBandwidth)
 	return n.shaped(ctx, nodes, link.Rule{Bandwidth: rate})
-}
-
-// randomShare draws the fraction of the traffic that a fault affects.
-func (n *nemesis) randomShare(least, most float64) float64 {
-	return least + (most-least)*n.rng.Float64()
 }
 
 // shaped makes links worse without cutting them.
 func (n *nemesis) shaped(ctx context.Context, nodes []string, rule link.Rule) fault {
-	before := n.linkFaults(ctx)
-	links, rules := n.directed(nodes, rule)
+	before := n.view.linkFaults(ctx)
+	links, rules := n.dice.directed(nodes, rule)
 	f := n.cut(ctx, links+": "+rule.Describe(), rules)
 	f.effect = func(ctx context.Context) string {
 		var more uint64
-		for node, f := range n.linkFaults(ctx) {
+		for node, f := range n.view.linkFaults(ctx) {
 			if b := before[node]; b != nil {
 				more = max(more, growth(b.GetDelayed()+b.GetHeld(), f.GetDelayed()+f.GetHeld()))
 			}
@@ -195,24 +185,6 @@ func (n *nemesis) shaped(ctx context.Context, nodes []string, rule link.Rule) fa
 	return f
 }
 
-// directed draws where the rule applies: on every link, on the links to some nodes, or on the links
-// from them.
-func (n *nemesis) directed(nodes []string, rule link.Rule) (links string, rules []link.Rule) {
-	way := n.rng.IntN(3)
-	if way == 0 {
-		nodes = []string{link.Any}
-	}
-	for _, node := range nodes {
-		rule.From, rule.To = link.Any, node
-		if way == 2 {
-			rule.From, rule.To = node, link.Any
-		}
-		rules = append(rules, rule)
-	}
-	names := strings.Join(nodes, ",")
-	return []string{"every link", "links to " + names, "links from " + names}[way], rules
-}
-
 // growth returns how much a counter has grown. A counter below its earlier value has started again
 // at 0, with a new process.
 func growth(before, now uint64) uint64 {
@@ -222,7 +194,51 @@ func growth(before, now uint64) uint64 {
 	return now - before
 }
 
-// randomTime returns a random duration between least and most.
-func (n *nemesis) randomTime(least, most time.Duration) time.Duration {
-	return least + time.Duration(n.rng.Int64N(int64(most-least)))
+// ClientLinks is a cluster whose clients have their own links to its nodes.
+type ClientLinks interface {
+	// SetClientFaults replaces the rules of these links, and no others. The rules name the clients
+	// link.Client; nil heals.
+	SetClientFaults(rules []link.Rule) error
+	// HeldOfClients returns how many reads, writes and dials of clients were held back so far.
+	HeldOfClients() uint64
+}
+
+// Outside is an alias of ClientLinks.
+//
+// Deprecated: Use ClientLinks.
+type Outside = ClientLinks
+
+// clientCut cuts the links between clients and some nodes. The nodes still hear each other, so none
+// is considered failed, and the clients have to detect the cut themselves.
+func (n *nemesis) clientCut(nodes []string) fault {
+	outside, client := n.cluster.(ClientLinks), []string{link.Client}
+	before := outside.HeldOfClients()
+	return fault{
+		detail:    link.FormatPartition([]string{"clients"}, nodes),
+		counts:    true,
+		extension: maxQuiet,
+		begin: func(context.Context) error {
+			return outside.SetClientFaults(slices.Concat(between(client, nodes), between(nodes, client)))
+		},
+		effect: func(context.Context) string {
+			held := outside.HeldOfClients()
+			if held == before {
+				return ""
+			}
+			return fmt.Sprintf("%d reads, writes and dials of clients were held", held-before)
+		},
+		heal: func(ctx context.Context) error {
+			if err := outside.SetClientFaults(nil); err != nil {
+				return err
+			}
+			held := outside.HeldOfClients()
+			if err := sleep.For(ctx, 4*pollInterval); err != nil {
+				return err
+			}
+			if outside.HeldOfClients() != held {
+				return unhealed("links of clients still hold traffic back")
+			}
+			return nil
+		},
+	}
 }

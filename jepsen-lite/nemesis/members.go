@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
@@ -21,33 +21,10 @@ type Members interface {
 	Remove(ctx context.Context, name string, dead bool, progress func(string)) (moved []string, err error)
 }
 
-// ledGroup is a group that has a leader.
-type ledGroup struct {
-	clusterstate.Group
-	keyspace string
-}
-
-// groups returns the groups of the keyspaces that have a leader, by group ID.
-func (n *nemesis) groups(ctx context.Context) map[string]ledGroup {
-	groups := map[string]ledGroup{}
-	for _, k := range clusterstate.Ask(ctx, n.cluster, n.nodes, statusTimeout).Keyspaces {
-		for _, g := range k.Groups {
-			if g.Leader != "" && slices.Contains(n.cfg.Keyspaces, k.Name) {
-				groups[g.ID] = ledGroup{g, k.Name}
-			}
-		}
-	}
-	return groups
-}
-
 // transfer transfers the leadership of every group of the keyspaces to another member.
 func (n *nemesis) transfer(ctx context.Context) fault {
-	before := n.groups(ctx)
-	var names []string
-	for name := range before {
-		names = append(names, name)
-	}
-	slices.Sort(names)
+	before := n.view.groups(ctx)
+	names := slices.Sorted(maps.Keys(before))
 	return fault{
 		detail: strings.Join(names, ", "),
 		begin: func(ctx context.Context) error {
@@ -66,7 +43,7 @@ func (n *nemesis) transfer(ctx context.Context) fault {
 			return nil
 		},
 		effect: func(ctx context.Context) string {
-			for name, now := range n.groups(ctx) {
+			for name, now := range n.view.groups(ctx) {
 				if was, ok := before[name]; ok && now.Leader != was.Leader {
 					return fmt.Sprintf("%s went from %s to %s", name, was.Leader, now.Leader)
 				}
@@ -74,7 +51,7 @@ func (n *nemesis) transfer(ctx context.Context) fault {
 			return ""
 		},
 		heal: func(ctx context.Context) error {
-			if len(n.groups(ctx)) < len(before) {
+			if len(n.view.groups(ctx)) < len(before) {
 				return unhealed("a group has no leader")
 			}
 			return nil
@@ -96,7 +73,7 @@ func (n *nemesis) handOver(ctx context.Context, g ledGroup) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 4*statusTimeout)
 	defer cancel()
-	_, err = admin.TransferLeader(ctx, &kvpb.TransferLeaderRequest{Keyspace: g.keyspace, Shard: g.Shard, To: to[n.rng.IntN(len(to))]})
+	_, err = admin.TransferLeader(ctx, &kvpb.TransferLeaderRequest{Keyspace: g.keyspace, Shard: g.Shard, To: to[n.dice.rng.IntN(len(to))]})
 	return protocol.FromStatus(err)
 }
 
@@ -113,8 +90,8 @@ func (n *nemesis) membership(node string) fault {
 		},
 		effect: func(context.Context) string { return tookOver(added, moved, node) },
 		heal: func(ctx context.Context) error {
-			n.nodes = n.cluster.Nodes()
-			return n.allReady(ctx, n.nodes)
+			n.view.refresh()
+			return n.view.allReady(ctx, n.view.nodes)
 		},
 	}
 }
@@ -131,7 +108,7 @@ func (n *nemesis) replace(ctx context.Context, added *string, node string, dead 
 		}
 	}
 	moved, err = members.Remove(ctx, node, dead, nil)
-	n.nodes = n.cluster.Nodes()
+	n.view.refresh()
 	return moved, err
 }
 

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -32,32 +31,13 @@ type Mounts interface {
 // change of links.
 const exchangeTime = time.Second
 
-// quorums returns two sets of the other nodes. Each is a majority together with node, and they
-// overlap as little as possible. What the first set acknowledges together with node, the second can
-// only learn from node.
-func (n *nemesis) quorums(node string) (first, second []string) {
-	return n.quorumsOf(n.without(node))
-}
-
-// quorumsOf is quorums for the other nodes in the given order. The first set begins with the first of them.
-func (n *nemesis) quorumsOf(others []string) (first, second []string) {
-	needed := len(n.nodes) / 2
-	return others[:needed], others[len(others)-needed:]
-}
-
-// isolateSide returns rules that cut the links between the side and all other nodes.
-func (n *nemesis) isolateSide(side []string) []link.Rule {
-	others := n.without(side...)
-	return slices.Concat(between(side, others), between(others, side))
-}
-
 // unmounted starts a node on an empty directory, as if its disk were not mounted, so that it
 // bootstraps a new cluster under its old name and address. Half of the other nodes need it for a
 // majority, and must not accept its votes. Then the node gets its disk back and goes on with the
 // other half.
 func (n *nemesis) unmounted(node string) fault {
 	mounts := n.cluster.(Mounts)
-	first, second := n.quorums(node)
+	first, second := n.view.quorums(node)
 	back := false
 	return fault{
 		detail: fmt.Sprintf("%s without its disk, beside %s", node, strings.Join(first, ",")),
@@ -74,10 +54,10 @@ func (n *nemesis) unmounted(node string) fault {
 			if err := sleep.For(ctx, exchangeTime); err != nil { // so that the leaders reach it
 				return err
 			}
-			return n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(first), node)))
+			return n.cluster.SetFaults(ctx, n.view.isolateSide(append(slices.Clone(first), node)))
 		},
 		effect: func(ctx context.Context) string {
-			own, theirs := n.status(ctx, node).GetCluster(), n.status(ctx, first[0]).GetCluster()
+			own, theirs := n.view.status(ctx, node).GetCluster(), n.view.status(ctx, first[0]).GetCluster()
 			if own == "" || theirs == "" || own == theirs {
 				return ""
 			}
@@ -90,7 +70,7 @@ func (n *nemesis) unmounted(node string) fault {
 					return err
 				}
 				back = true
-				if err := n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(second), node))); err != nil {
+				if err := n.cluster.SetFaults(ctx, n.view.isolateSide(append(slices.Clone(second), node))); err != nil {
 					return err
 				}
 			}
@@ -104,7 +84,7 @@ func (n *nemesis) unmounted(node string) fault {
 // must refuse it. Then the node gets its own disk back.
 func (n *nemesis) backup(node string, hold time.Duration) fault {
 	mounts := n.cluster.(Mounts)
-	first, second := n.quorums(node)
+	first, second := n.view.quorums(node)
 	refused, back := "", false
 	return fault{
 		detail: fmt.Sprintf("%s on an old copy of its disk, beside %s", node, strings.Join(second, ",")),
@@ -118,7 +98,7 @@ func (n *nemesis) backup(node string, hold time.Duration) fault {
 			if err := sleep.For(ctx, exchangeTime); err != nil { // so that all nodes connect to the new process
 				return err
 			}
-			if err := n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(first), node))); err != nil {
+			if err := n.cluster.SetFaults(ctx, n.view.isolateSide(append(slices.Clone(first), node))); err != nil {
 				return err
 			}
 			if err := sleep.For(ctx, hold/2); err != nil {
@@ -130,7 +110,7 @@ func (n *nemesis) backup(node string, hold time.Duration) fault {
 			if err := mounts.MountBackup(node); err != nil {
 				return err
 			}
-			if err := n.cluster.SetFaults(ctx, n.isolateSide(append(slices.Clone(second), node))); err != nil {
+			if err := n.cluster.SetFaults(ctx, n.view.isolateSide(append(slices.Clone(second), node))); err != nil {
 				return err
 			}
 			starting, cancel := context.WithTimeout(ctx, hold/2)
@@ -157,7 +137,7 @@ func (n *nemesis) backup(node string, hold time.Duration) fault {
 // rejoin starts a node again if it does not answer, lets it serve with the nodes that it reaches,
 // and heals all links.
 func (n *nemesis) rejoin(ctx context.Context, node string) error {
-	if n.status(ctx, node) == nil {
+	if n.view.status(ctx, node) == nil {
 		if err := n.cluster.Restart(ctx, node); err != nil {
 			return err
 		}
@@ -168,8 +148,8 @@ func (n *nemesis) rejoin(ctx context.Context, node string) error {
 	if err := n.cluster.SetFaults(ctx, nil); err != nil {
 		return err
 	}
-	if err := n.ready(ctx, node); err != nil {
+	if err := n.view.ready(ctx, node); err != nil {
 		return err
 	}
-	return n.verifyLinks(ctx)
+	return n.view.verifyLinks(ctx)
 }

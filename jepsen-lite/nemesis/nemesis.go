@@ -55,13 +55,12 @@ type Done struct {
 	Held   time.Duration // until the heal was verified
 }
 
-// nemesis is the state of one run.
-type nemesis struct {
-	cluster Cluster
-	nodes   []string
+// runner carries out a plan: it begins and heals each fault in time, and records what has happened.
+type runner struct {
 	cfg     Config
-	rng     *rand.Rand
 	rec     *history.Recorder
+	view    *view
+	nemesis *nemesis
 	result  Result
 }
 
@@ -99,22 +98,25 @@ func unfit(fault string) error {
 // Run carries out the plan and records each fault. When it returns, every fault is healed, or Wrong
 // names one that is not.
 func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder) Result {
+	v := &view{cluster: cluster, keyspaces: cfg.Keyspaces, nodes: cluster.Nodes()}
 	n := &nemesis{
-		cluster: cluster, nodes: cluster.Nodes(), cfg: cfg, rec: rec,
-		rng: rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6c6561646572)),
+		cluster: cluster, view: v, links: cfg.Links, program: cfg.Program,
+		dice: dice{rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6c6561646572))},
 	}
-	steps, err := cfg.Plan(n.nodes)
+	r := &runner{cfg: cfg, rec: rec, view: v, nemesis: n}
+	steps, err := cfg.Plan(r.view.nodes)
 	if err != nil {
-		n.fail("%v", err)
-		return n.result
+		r.fail("%v", err)
+		return r.result
 	}
-	n.runSteps(ctx, steps)
+	r.runSteps(ctx, steps)
+	r.result.Lost = n.lost
 	for _, name := range cfg.expected(steps) {
-		if !n.result.has(name) {
-			n.fail("%s did not happen: the run ended before it", name)
+		if !r.result.has(name) {
+			r.fail("%s did not happen: the run ended before it", name)
 		}
 	}
-	return n.result
+	return r.result
 }
 
 // expected returns the faults that must have happened.
@@ -132,16 +134,16 @@ func (c Config) expected(steps []Step) (faults []string) {
 
 // runSteps injects and heals the faults in order. It stops if a heal fails. It skips a fault that
 // would end after the plan's duration, unless no fault of that kind has happened yet.
-func (n *nemesis) runSteps(ctx context.Context, steps []Step) {
+func (r *runner) runSteps(ctx context.Context, steps []Step) {
 	began := time.Now()
 	for _, s := range steps {
 		if sleep.For(ctx, s.Begin-time.Since(began)) != nil {
 			return
 		}
-		if time.Since(began)+s.Hold > n.cfg.Duration && n.result.has(s.Fault) {
+		if time.Since(began)+s.Hold > r.cfg.Duration && r.result.has(s.Fault) {
 			continue
 		}
-		if !n.injectAndHeal(ctx, s) {
+		if !r.injectAndHeal(ctx, s) {
 			return
 		}
 	}
@@ -149,38 +151,38 @@ func (n *nemesis) runSteps(ctx context.Context, steps []Step) {
 
 // injectAndHeal injects one fault and heals it, even after a panic. It reports whether the heal
 // succeeded.
-func (n *nemesis) injectAndHeal(ctx context.Context, s Step) (healed bool) {
+func (r *runner) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 	began := time.Now()
-	n.nodes = n.cluster.Nodes()
-	s.Nodes = n.replaceDeparted(s.Nodes)
-	f := kindOf(s.Fault).make(n, ctx, s)
-	n.progress("%s %s", s.Fault, f.detail)
-	n.rec.Fault(s.Fault, history.Begin, f.detail)
+	r.view.refresh()
+	s.Nodes = r.view.replaceDeparted(s.Nodes)
+	f := kindOf(s.Fault).make(r.nemesis, ctx, s)
+	r.progress("%s %s", s.Fault, f.detail)
+	r.rec.Fault(s.Fault, history.Begin, f.detail)
 	d := Done{Fault: s.Fault, Detail: f.detail}
 	var since int64
 	defer func() {
 		if v := recover(); v != nil {
-			n.fail("the nemesis crashed: %v\n%s", v, debug.Stack())
+			r.fail("the nemesis crashed: %v\n%s", v, debug.Stack())
 		}
-		until := n.rec.Seq()
+		until := r.rec.Seq()
 		if d.Effect == "" { // it may never have been in force
 			since, until = 0, 0
 		}
-		if err := n.heal(ctx, f); err != nil {
-			n.fail("%s %s was not healed: %v", s.Fault, f.detail, err)
+		if err := r.heal(ctx, f); err != nil {
+			r.fail("%s %s was not healed: %v", s.Fault, f.detail, err)
 			return
 		}
-		n.rec.Healed(s.Fault, f.detail, since, until)
+		r.rec.Healed(s.Fault, f.detail, since, until)
 		d.Held, healed = time.Since(began), true
-		n.result.Done = append(n.result.Done, d)
-		n.progress("%s healed after %v: %s", s.Fault, d.Held.Round(time.Millisecond), d.Effect)
+		r.result.Done = append(r.result.Done, d)
+		r.progress("%s healed after %v: %s", s.Fault, d.Held.Round(time.Millisecond), d.Effect)
 	}()
 	end := time.Now().Add(s.Hold)
 	if err := f.begin(ctx); err != nil {
-		n.fail("%s %s did not begin: %v", s.Fault, f.detail, err)
+		r.fail("%s %s did not begin: %v", s.Fault, f.detail, err)
 		return
 	}
-	since = n.rec.Seq()
+	since = r.rec.Seq()
 	for d.Effect = f.effect(ctx); d.Effect == "" && time.Now().Before(end.Add(f.extension)) && sleep.For(ctx, pollInterval) == nil; {
 		d.Effect = f.effect(ctx)
 	}
@@ -195,43 +197,16 @@ func (n *nemesis) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 		d.Effect = f.fallback(ctx)
 	}
 	if d.Effect == "" && ctx.Err() == nil {
-		n.fail("%s %s had no effect", s.Fault, f.detail)
+		r.fail("%s %s had no effect", s.Fault, f.detail)
 	}
 	return
-}
-
-// replaceDeparted replaces the nodes that have left the cluster by others.
-func (n *nemesis) replaceDeparted(nodes []string) []string {
-	var here []string
-	for _, node := range nodes {
-		if slices.Contains(n.nodes, node) {
-			here = append(here, node)
-		}
-	}
-	for _, node := range slices.Backward(n.nodes) {
-		if len(here) < len(nodes) && !slices.Contains(here, node) {
-			here = append(here, node)
-		}
-	}
-	return here
 }
 
 // healLimit is how long a heal may take. A node that starts again reads its whole log.
 const healLimit = 30 * time.Second
 
-// leading returns the leader if the step is for a leader and there is one, or else the step's
-// nodes.
-func (n *nemesis) leading(ctx context.Context, s Step) []string {
-	if s.Shape == Leader {
-		if leader := n.leader(ctx); leader != "" {
-			return []string{leader}
-		}
-	}
-	return s.Nodes
-}
-
 // heal undoes a fault even if ctx has ended.
-func (n *nemesis) heal(ctx context.Context, f fault) error {
+func (r *runner) heal(ctx context.Context, f fault) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healLimit)
 	defer cancel()
 	for why := error(nil); ; {
@@ -250,16 +225,16 @@ func (n *nemesis) heal(ctx context.Context, f fault) error {
 
 // fail sets the reason why the run proves nothing. It keeps the first one, which may have caused
 // the others.
-func (n *nemesis) fail(format string, args ...any) {
-	if n.result.Wrong == "" {
-		n.result.Wrong = fmt.Sprintf(format, args...)
-		n.progress("%s", n.result.Wrong)
+func (r *runner) fail(format string, args ...any) {
+	if r.result.Wrong == "" {
+		r.result.Wrong = fmt.Sprintf(format, args...)
+		r.progress("%s", r.result.Wrong)
 	}
 }
 
-func (n *nemesis) progress(format string, args ...any) {
-	if n.cfg.Progress != nil {
-		n.cfg.Progress(fmt.Sprintf(format, args...))
+func (r *runner) progress(format string, args ...any) {
+	if r.cfg.Progress != nil {
+		r.cfg.Progress(fmt.Sprintf(format, args...))
 	}
 }
 

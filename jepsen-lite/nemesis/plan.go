@@ -150,7 +150,7 @@ func (c Config) check(nodes []string) error {
 		}
 	}
 	if slices.Contains(c.Faults, Matrix) || c.Links != "" {
-		if _, err := c.matrix(nodes); err != nil {
+		if err := c.checkLinks(nodes); err != nil {
 			return err
 		}
 	}
@@ -169,19 +169,24 @@ func (c Config) check(nodes []string) error {
 	return nil
 }
 
-// matrix returns the rules for the links that Matrix cuts.
-func (c Config) matrix(nodes []string) ([]link.Rule, error) {
+// checkLinks returns an error unless Links is valid and the fault matrix uses it.
+func (c Config) checkLinks(nodes []string) error {
 	switch {
 	case c.Links == "":
-		return nil, &store.Error{Code: store.Invalid, Op: "nemesis", Msg: "the fault matrix needs a list of links to cut", Try: "--cut 'n1,n2|n3', --cut 'n1->n2; n2<->n3'"}
+		return &store.Error{Code: store.Invalid, Op: "nemesis", Msg: "the fault matrix needs a list of links to cut", Try: "--cut 'n1,n2|n3', --cut 'n1->n2; n2<->n3'"}
 	case !slices.Contains(c.Faults, Matrix):
-		return nil, &store.Error{Code: store.Invalid, Op: "nemesis", Msg: fmt.Sprintf("links to cut are given (%.80q), but only the fault matrix uses them", c.Links), Try: "--nemesis matrix"}
-	case strings.Contains(c.Links, "|"):
-		return link.ParsePartition(c.Links, nodes)
+		return &store.Error{Code: store.Invalid, Op: "nemesis", Msg: fmt.Sprintf("links to cut are given (%.80q), but only the fault matrix uses them", c.Links), Try: "--nemesis matrix"}
 	}
-	var rules []link.Rule
-	for spec := range strings.SplitSeq(c.Links, ";") {
-		var err error
+	_, err := parseLinks(c.Links, nodes)
+	return err
+}
+
+// parseLinks returns the rules for a value of Config.Links.
+func parseLinks(links string, nodes []string) (rules []link.Rule, err error) {
+	if strings.Contains(links, "|") {
+		return link.ParsePartition(links, nodes)
+	}
+	for spec := range strings.SplitSeq(links, ";") {
 		if rules, err = link.WithLinks(rules, strings.TrimSpace(spec), nodes, link.Rule{Action: link.Hole}); err != nil {
 			return nil, err
 		}

@@ -2,6 +2,7 @@ package nemesis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -43,7 +44,7 @@ func (n *nemesis) flood(nodes []string) fault {
 			var all sync.WaitGroup
 			for _, node := range nodes {
 				for range floodSize {
-					all.Go(func() { taken.add(n.dialClientPort(ctx, node)) })
+					all.Go(func() { taken.add(n.view.dialClientPort(ctx, node)) })
 				}
 			}
 			all.Wait()
@@ -60,12 +61,12 @@ func (n *nemesis) flood(nodes []string) fault {
 			return forEachNode(nodes, func(node string) error {
 				ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 				defer cancel()
-				c, err := n.dialClientPort(ctx, node)
+				c, err := n.view.dialClientPort(ctx, node)
 				if err != nil {
 					return unhealed("it accepts no connection: " + err.Error())
 				}
 				_ = c.Close() // the node has answered, which is enough
-				return n.ready(ctx, node)
+				return n.view.ready(ctx, node)
 			})
 		},
 	}
@@ -84,9 +85,9 @@ const usualSamples = 5
 // limitCPU repeatedly lets some nodes run for a short time and pauses them for a longer one, as on
 // a host whose processors are overloaded.
 func (n *nemesis) limitCPU(ctx context.Context, nodes []string) fault {
-	usual := n.slowest(ctx, nodes)
+	usual := n.view.slowest(ctx, nodes)
 	for range usualSamples - 1 {
-		usual = min(usual, n.slowest(ctx, nodes))
+		usual = min(usual, n.view.slowest(ctx, nodes))
 	}
 	stop, worst := func() {}, time.Duration(0)
 	turn := func(ctx context.Context, do func(context.Context, string) error) error {
@@ -111,7 +112,7 @@ func (n *nemesis) limitCPU(ctx context.Context, nodes []string) fault {
 		counts:    true,
 		extension: maxQuiet,
 		effect: func(ctx context.Context) string {
-			worst = max(worst, n.slowest(ctx, nodes))
+			worst = max(worst, n.view.slowest(ctx, nodes))
 			if worst < usual+cpuStopTime/2 {
 				return ""
 			}
@@ -122,15 +123,15 @@ func (n *nemesis) limitCPU(ctx context.Context, nodes []string) fault {
 			if err := turn(ctx, n.cluster.Resume); err != nil {
 				return err
 			}
-			return n.allReady(ctx, nodes)
+			return n.view.allReady(ctx, nodes)
 		},
 	}
 }
 
 // slowest returns the longest response time of those nodes that answer.
-func (n *nemesis) slowest(ctx context.Context, nodes []string) (slowest time.Duration) {
+func (v *view) slowest(ctx context.Context, nodes []string) (slowest time.Duration) {
 	for _, node := range nodes {
-		if asked := time.Now(); n.status(ctx, node) != nil {
+		if asked := time.Now(); v.status(ctx, node) != nil {
 			slowest = max(slowest, time.Since(asked))
 		}
 	}
@@ -138,8 +139,8 @@ func (n *nemesis) slowest(ctx context.Context, nodes []string) (slowest time.Dur
 }
 
 // dialClientPort returns a connection on which the node has answered.
-func (n *nemesis) dialClientPort(ctx context.Context, node string) (net.Conn, error) {
-	c, err := n.cluster.(ClientPorts).Knock(ctx, node)
+func (v *view) dialClientPort(ctx context.Context, node string) (net.Conn, error) {
+	c, err := v.cluster.(ClientPorts).Knock(ctx, node)
 	if err != nil {
 		return nil, err
 	}
@@ -177,4 +178,81 @@ func (c *connSet) closeAll() {
 		_ = conn.Close()
 	}
 	c.conns = nil
+}
+
+// Hosts is a cluster whose nodes are separate processes, with separate memory.
+type Hosts interface {
+	// RestartWithin is like Restart, but the process tries to keep its memory below a number of
+	// bytes until its next start.
+	RestartWithin(ctx context.Context, bytes int64, name string) error
+	// Collections returns how many garbage collections a node has run since it started.
+	Collections(ctx context.Context, name string) (uint64, error)
+}
+
+const (
+	memoryLimit = 4 << 20 // bytes; a node needs many times as much
+	// A node with enough memory runs a few garbage collections per second at most.
+	constantCollections = 20
+	collectionInterval  = 500 * time.Millisecond
+	// On a busy machine all nodes collect less often. There it is enough that a node collects this
+	// many times more often than before.
+	collectionGrowth = 4
+	// minCollections is the lowest rate that can be measured: one collection in collectionInterval.
+	minCollections = uint64(time.Second / collectionInterval)
+)
+
+// limitMemory restarts some nodes with less memory than they need. They then collect garbage
+// constantly, which takes up to half of their processor time: Go's limit.
+func (n *nemesis) limitMemory(ctx context.Context, nodes []string) fault {
+	hosts := n.cluster.(Hosts)
+	usual, _ := n.view.collectionRate(ctx, nodes[0]) // 0 if it is unknown
+	starved := min(constantCollections, collectionGrowth*max(usual, minCollections))
+	freed := 0
+	return fault{
+		detail: strings.Join(nodes, ","),
+		begin: func(ctx context.Context) error {
+			return forEachNode(nodes, func(node string) error {
+				ctx, cancel := context.WithTimeout(ctx, healLimit)
+				defer cancel()
+				return hosts.RestartWithin(ctx, memoryLimit, node)
+			})
+		},
+		extension: maxQuiet,
+		effect: func(ctx context.Context) string {
+			for _, node := range nodes {
+				if often, err := n.view.collectionRate(ctx, node); err == nil && often >= starved {
+					return fmt.Sprintf("%s collected garbage %d times per second, compared with %d before", node, often, usual)
+				}
+			}
+			return ""
+		},
+		heal: func(ctx context.Context) error {
+			for ; freed < len(nodes); freed++ {
+				if err := n.cluster.Restart(ctx, nodes[freed]); err != nil {
+					return err
+				}
+			}
+			return forEachNode(nodes, func(node string) error {
+				often, err := n.view.collectionRate(ctx, node)
+				if err == nil && often >= constantCollections {
+					err = unhealed(fmt.Sprintf("it still collects garbage %d times per second", often))
+				}
+				return errors.Join(err, n.view.ready(ctx, node))
+			})
+		},
+	}
+}
+
+// collectionRate returns how many garbage collections per second a node runs now.
+func (v *view) collectionRate(ctx context.Context, node string) (uint64, error) {
+	hosts := v.cluster.(Hosts)
+	first, err := hosts.Collections(ctx, node)
+	if err == nil {
+		err = sleep.For(ctx, collectionInterval)
+	}
+	if err != nil {
+		return 0, err
+	}
+	second, err := hosts.Collections(ctx, node)
+	return growth(first, second) * uint64(time.Second/collectionInterval), err
 }

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,13 +14,14 @@ import (
 )
 
 // kill ends nodes as kill -9 does. The heal starts them again.
-func (n *nemesis) kill(nodes []string) fault {
-	return n.silence(nodes, n.cluster.Kill, func(ctx context.Context, node string) error {
-		if n.status(ctx, node) != nil {
-			return nil
-		}
-		return n.cluster.Restart(ctx, node)
-	})
+func (n *nemesis) kill(nodes []string) fault { return n.silence(nodes, n.cluster.Kill, n.startIfDown) }
+
+// startIfDown starts a node again unless it answers.
+func (n *nemesis) startIfDown(ctx context.Context, node string) error {
+	if n.view.status(ctx, node) != nil {
+		return nil
+	}
+	return n.cluster.Restart(ctx, node)
 }
 
 // pause pauses the processes of nodes. The heal resumes them.
@@ -37,13 +36,13 @@ func (n *nemesis) silence(nodes []string, stop, resume func(ctx context.Context,
 		begin: func(ctx context.Context) error {
 			return forEachNode(nodes, func(node string) error { return stop(ctx, node) })
 		},
-		effect: func(ctx context.Context) string { return n.noAnswers(ctx, nodes) },
+		effect: func(ctx context.Context) string { return n.view.noAnswers(ctx, nodes) },
 		heal: func(ctx context.Context) error {
 			return forEachNode(nodes, func(node string) error {
 				if err := resume(ctx, node); err != nil {
 					return err
 				}
-				return n.ready(ctx, node)
+				return n.view.ready(ctx, node)
 			})
 		},
 	}
@@ -60,7 +59,7 @@ const (
 // before it knows what its predecessor acknowledged last.
 func (n *nemesis) succession(ctx context.Context, leader string) fault {
 	f := n.kill([]string{leader})
-	before := n.groups(ctx)
+	before := n.view.groups(ctx)
 	dies, lives := f.begin, f.heal
 	f.fallback = f.effect // the election may take longer than the fault lasts
 	f.detail, f.healAfter = leader+", and every link delayed", successionTime
@@ -68,9 +67,9 @@ func (n *nemesis) succession(ctx context.Context, leader string) fault {
 		late := []link.Rule{{From: link.Any, To: link.Any, Delay: successionDelay}}
 		return errors.Join(dies(ctx), n.cluster.SetFaults(ctx, late))
 	}
-	f.effect = func(ctx context.Context) string { return n.superseded(ctx, leader, before) }
+	f.effect = func(ctx context.Context) string { return n.view.superseded(ctx, leader, before) }
 	f.heal = func(ctx context.Context) error {
-		return errors.Join(n.cluster.SetFaults(ctx, nil), lives(ctx), n.verifyLinks(ctx))
+		return errors.Join(n.cluster.SetFaults(ctx, nil), lives(ctx), n.view.verifyLinks(ctx))
 	}
 	return f
 }
@@ -88,7 +87,7 @@ func (n *nemesis) revive(ctx context.Context, node string) fault {
 			}
 			killed = true
 		}
-		return errors.Join(n.cluster.SetFaults(ctx, nil), end.heal(ctx), n.verifyLinks(ctx))
+		return errors.Join(n.cluster.SetFaults(ctx, nil), end.heal(ctx), n.view.verifyLinks(ctx))
 	}
 	return f
 }
@@ -104,50 +103,20 @@ func (n *nemesis) down(drawn string) fault {
 		detail: "the node that takes the most writes",
 		begin: func(ctx context.Context) error {
 			var cuts []link.Rule
-			for _, node := range n.nodes {
-				cuts = append(cuts, between([]string{node}, n.without(node))...)
+			for _, node := range n.view.nodes {
+				cuts = append(cuts, between([]string{node}, n.view.without(node))...)
 			}
 			if err := n.runPhases(ctx, phase{cuts, strandTime}); err != nil {
 				return err
 			}
-			killed = n.kill([]string{cmp.Or(n.furthestAhead(ctx), drawn)})
+			killed = n.kill([]string{cmp.Or(n.view.furthestAhead(ctx), drawn)})
 			return errors.Join(killed.begin(ctx), n.cluster.SetFaults(ctx, nil))
 		},
 		effect: func(ctx context.Context) string { return killed.effect(ctx) },
 		heal: func(ctx context.Context) error {
-			return errors.Join(n.cluster.SetFaults(ctx, nil), killed.heal(ctx), n.verifyLinks(ctx))
+			return errors.Join(n.cluster.SetFaults(ctx, nil), killed.heal(ctx), n.view.verifyLinks(ctx))
 		},
 	}
-}
-
-// furthestAhead returns the node whose ap replicas have the most writes that another replica lacks, or ""
-// if all are equal.
-func (n *nemesis) furthestAhead(ctx context.Context) (best string) {
-	held := map[string]map[string]uint64{} // writes by group and node
-	for _, node := range n.nodes {
-		for _, r := range n.status(ctx, node).GetReplicas() {
-			if r.GetMode() != "ap" {
-				continue
-			}
-			if held[r.GetGroup()] == nil {
-				held[r.GetGroup()] = map[string]uint64{}
-			}
-			held[r.GetGroup()][node] = r.GetRevision()
-		}
-	}
-	ahead := map[string]uint64{}
-	for _, byNode := range held {
-		least := slices.Min(slices.Collect(maps.Values(byNode)))
-		for node, writes := range byNode {
-			ahead[node] += writes - least
-		}
-	}
-	for _, node := range n.nodes {
-		if ahead[node] > ahead[best] {
-			best = node
-		}
-	}
-	return best
 }
 
 // PowerSupply is a cluster on which unsynced data survives a kill, but not a power cut. On other
@@ -169,7 +138,7 @@ func (n *nemesis) power(nodes []string) fault {
 	supply, reportsLoss := n.cluster.(PowerSupply)
 	silent, lost := f.effect, new(atomic.Int64)
 	f.begin = func(ctx context.Context) error {
-		defer func() { n.result.Lost += lost.Load() }()
+		defer func() { n.lost += lost.Load() }()
 		return concurrently(nodes, func(node string) error {
 			if !reportsLoss {
 				return n.cluster.Kill(ctx, node)
@@ -188,31 +157,15 @@ func (n *nemesis) power(nodes []string) fault {
 	}
 	f.heal = func(ctx context.Context) error {
 		// No node is ready before a majority is back, so all of them start at the same time.
-		started := concurrently(nodes, func(node string) error {
-			if n.status(ctx, node) != nil {
-				return nil
-			}
-			return n.cluster.Restart(ctx, node)
-		})
-		return errors.Join(started, n.allReady(ctx, nodes))
+		started := concurrently(nodes, func(node string) error { return n.startIfDown(ctx, node) })
+		return errors.Join(started, n.view.allReady(ctx, nodes))
 	}
 	return f
 }
 
-// concurrently calls do for all nodes at the same time, and returns all errors.
-func concurrently(nodes []string, do func(node string) error) error {
-	var wait sync.WaitGroup
-	errs := make([]error, len(nodes))
-	for i, node := range nodes {
-		wait.Go(func() { errs[i] = do(node) })
-	}
-	wait.Wait()
-	return errors.Join(errs...)
-}
-
 // outage cuts the power of all nodes.
 func (n *nemesis) outage() fault {
-	f := n.power(slices.Clone(n.nodes))
+	f := n.power(slices.Clone(n.view.nodes))
 	f.detail = "all of " + f.detail
 	return f
 }
@@ -224,7 +177,7 @@ func (n *nemesis) restart(ctx context.Context, nodes []string) fault {
 	f.detail = "one after the other " + f.detail
 	before := map[string]uint64{}
 	for _, node := range nodes {
-		before[node] = n.status(ctx, node).GetStart()
+		before[node] = n.view.status(ctx, node).GetStart()
 	}
 	f.begin = func(ctx context.Context) error {
 		return forEachNode(nodes, func(node string) error {
@@ -235,11 +188,48 @@ func (n *nemesis) restart(ctx context.Context, nodes []string) fault {
 	}
 	f.effect = func(ctx context.Context) string {
 		for _, node := range nodes {
-			if n.status(ctx, node).GetStart() <= before[node] {
+			if n.view.status(ctx, node).GetStart() <= before[node] {
 				return ""
 			}
 		}
 		return strings.Join(nodes, ", ") + " were restarted"
 	}
 	return f
+}
+
+// Programs is a cluster whose nodes can run different programs.
+type Programs interface {
+	// RestartBy is like Restart, but the node runs the program at the given path until its next
+	// start.
+	RestartBy(ctx context.Context, program, name string) error
+}
+
+// upgrade restarts one node after the other with another program, on the data of its own one. The
+// heal restarts them with their own program. In between, the cluster has both versions.
+func (n *nemesis) upgrade(nodes []string) fault {
+	programs, seen := n.cluster.(Programs), ""
+	own := 0 // number of nodes that run their own program again
+	return fault{
+		detail: "one after the other " + strings.Join(nodes, ","),
+		begin: func(ctx context.Context) error {
+			return forEachNode(nodes, func(node string) error {
+				ctx, cancel := context.WithTimeout(ctx, healLimit)
+				defer cancel()
+				err := programs.RestartBy(ctx, n.program, node)
+				if both := n.view.versions(ctx); len(both) > 1 {
+					seen = strings.Join(both, " and ") + " answered side by side"
+				}
+				return err
+			})
+		},
+		effect: func(context.Context) string { return seen },
+		heal: func(ctx context.Context) error {
+			for ; own < len(nodes); own++ {
+				if err := n.cluster.Restart(ctx, nodes[own]); err != nil {
+					return err
+				}
+			}
+			return n.view.allReady(ctx, nodes)
+		},
+	}
 }

@@ -8,9 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
-	"github.com/dialkv/dialkv/store"
 )
 
 // Recoverer is a cluster that can be recovered after the loss of a majority.
@@ -27,19 +25,19 @@ const supersedeLimit = 5 * time.Second
 // lost come back one at a time. Each must end, before they are enough to elect a second leader. The heal
 // recovers the cluster again with all nodes, which makes them members again.
 func (n *nemesis) recoverFrom(best string) fault {
-	first, _ := n.quorums(best)
+	first, _ := n.view.quorums(best)
 	side := append(slices.Clone(first), best)
-	survivors := append(n.without(side...)[:len(n.nodes)/2-1], best)
-	lost := n.without(survivors...)
+	survivors := append(n.view.without(side...)[:len(n.view.nodes)/2-1], best)
+	lost := n.view.without(survivors...)
 	var ended []string
 	rejoined := false
 	return fault{
 		detail: fmt.Sprintf("from %s, without %s", strings.Join(survivors, ","), strings.Join(lost, ",")),
 		begin: func(ctx context.Context) error {
-			if err := n.runPhases(ctx, phase{n.isolateSide(side), exchangeTime}); err != nil {
+			if err := n.runPhases(ctx, phase{n.view.isolateSide(side), exchangeTime}); err != nil {
 				return err
 			}
-			if err := n.awaitApplied(ctx, best); err != nil {
+			if err := n.view.awaitApplied(ctx, best); err != nil {
 				return err
 			}
 			if err := n.recoverWith(ctx, survivors); err != nil {
@@ -56,37 +54,16 @@ func (n *nemesis) recoverFrom(best string) fault {
 		},
 		heal: func(ctx context.Context) error {
 			if len(ended) < len(lost) && !rejoined { // there may be two clusters, and then no recovery is right
-				return errors.Join(n.cluster.SetFaults(ctx, nil), n.power(n.nodes).heal(ctx))
+				return errors.Join(n.cluster.SetFaults(ctx, nil), n.power(n.view.nodes).heal(ctx))
 			}
 			if !rejoined {
-				if err := n.recoverWith(ctx, n.nodes); err != nil {
+				if err := n.recoverWith(ctx, n.view.nodes); err != nil {
 					return err
 				}
 				rejoined = true
 			}
-			return forEachNode(n.nodes, func(node string) error { return n.votesEverywhere(ctx, node) })
+			return forEachNode(n.view.nodes, func(node string) error { return n.view.votesEverywhere(ctx, node) })
 		},
-	}
-}
-
-// awaitApplied waits until a node has applied every entry that any node had applied at the call.
-func (n *nemesis) awaitApplied(ctx context.Context, node string) error {
-	ctx, cancel := context.WithTimeout(ctx, healLimit)
-	defer cancel()
-	applied := map[string]uint64{}
-	for _, other := range n.nodes {
-		for _, r := range n.status(ctx, other).GetReplicas() {
-			applied[r.GetGroup()] = max(applied[r.GetGroup()], r.GetApplied())
-		}
-	}
-	behind := func(r *kvpb.ReplicaStatus) bool { return r.GetMode() == "cp" && r.GetApplied() < applied[r.GetGroup()] }
-	for {
-		if s := n.status(ctx, node); s != nil && !slices.ContainsFunc(s.GetReplicas(), behind) {
-			return nil
-		}
-		if sleep.For(ctx, pollInterval) != nil {
-			return unhealed(node + " does not catch up")
-		}
 	}
 }
 
@@ -94,7 +71,7 @@ func (n *nemesis) awaitApplied(ctx context.Context, node string) error {
 func (n *nemesis) recoverWith(ctx context.Context, survivors []string) error {
 	ctx, cancel := context.WithTimeout(ctx, healLimit)
 	defer cancel()
-	_ = concurrently(n.nodes, func(node string) error { return n.cluster.Kill(ctx, node) }) // Recover checks that they are down
+	_ = concurrently(n.view.nodes, func(node string) error { return n.cluster.Kill(ctx, node) }) // Recover checks that they are down
 	if err := errors.Join(n.cluster.SetFaults(ctx, nil), n.cluster.(Recoverer).Recover(survivors...)); err != nil {
 		return err
 	}
@@ -119,16 +96,4 @@ func (n *nemesis) endsSuperseded(ctx context.Context, node string) bool {
 			return false
 		}
 	}
-}
-
-// votesEverywhere returns an error unless the node is ready, and all nodes are voters of the catalog
-// and of the cp groups of the run.
-func (n *nemesis) votesEverywhere(ctx context.Context, node string) error {
-	for _, r := range n.status(ctx, node).GetReplicas() {
-		needed := r.GetKeyspace() == store.CatalogName || slices.Contains(n.cfg.Keyspaces, r.GetKeyspace())
-		if needed && len(r.GetMembers())-len(r.GetNonVoters()) < len(n.nodes) {
-			return unhealed(fmt.Sprintf("group %s has only the members %s", r.GetGroup(), strings.Join(r.GetMembers(), ",")))
-		}
-	}
-	return n.ready(ctx, node)
 }

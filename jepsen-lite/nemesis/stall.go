@@ -3,7 +3,6 @@ package nemesis
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
@@ -34,8 +33,8 @@ const (
 // The leader must not accept answers that old as proof.
 func (n *nemesis) stall(ctx context.Context, leader string) fault {
 	disks := n.cluster.(Disks)
-	others := n.without(leader)
-	before, synced := n.groups(ctx), disks.SlowSyncs(ctx, leader)
+	others := n.view.without(leader)
+	before, synced := n.view.groups(ctx), disks.SlowSyncs(ctx, leader)
 	answers := between(others, []string{leader})
 	questions := between([]string{leader}, others)
 	released := false
@@ -62,11 +61,11 @@ func (n *nemesis) stall(ctx context.Context, leader string) fault {
 			if disks.SlowSyncs(ctx, leader) == synced {
 				return ""
 			}
-			return n.superseded(ctx, leader, before)
+			return n.view.superseded(ctx, leader, before)
 		},
 		heal: func(ctx context.Context) error {
 			if released { // another attempt must not cut the links again, or they may never recover
-				return errors.Join(disks.SlowDisk(ctx, leader, 0), n.cluster.SetFaults(ctx, nil), n.verifyLinks(ctx))
+				return errors.Join(disks.SlowDisk(ctx, leader, 0), n.cluster.SetFaults(ctx, nil), n.view.verifyLinks(ctx))
 			}
 			released = true
 			half := len(answers) / 2
@@ -84,18 +83,7 @@ func (n *nemesis) stall(ctx context.Context, leader string) fault {
 			release(answers)
 			err = errors.Join(err, n.cluster.SetFaults(ctx, append(answers, questions...)))
 			_ = sleep.For(ctx, stallLastWait)
-			return errors.Join(err, n.cluster.SetFaults(ctx, nil), n.verifyLinks(ctx))
+			return errors.Join(err, n.cluster.SetFaults(ctx, nil), n.view.verifyLinks(ctx))
 		},
 	}
-}
-
-// superseded returns which group has a new leader in place of the given one, or "" if there is
-// none.
-func (n *nemesis) superseded(ctx context.Context, leader string, before map[string]ledGroup) string {
-	for name, now := range n.groups(ctx) {
-		if was := before[name]; was.Leader == leader && now.Leader != leader && now.LeaderTerm > was.LeaderTerm {
-			return fmt.Sprintf("%s leads %s in %s's place", now.Leader, name, leader)
-		}
-	}
-	return ""
 }
