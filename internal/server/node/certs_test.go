@@ -119,7 +119,7 @@ func TestClientWithoutCertificatesIsToldWhatItNeeds(t *testing.T) {
 			if e := store.AsError(err); e == nil || e.Code != want || accept == "" && !strings.Contains(e.Try, "client.Config.Certs") {
 				t.Errorf("got %+v, want %s", e, want)
 			}
-			status, err := n.Status(t.Context(), new(kvpb.StatusRequest))
+			status, err := n.Admin().Status(t.Context(), new(kvpb.StatusRequest))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -167,7 +167,7 @@ func TestNodeWithCertificatesJoinsPlainCluster(t *testing.T) {
 		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
 		for late := time.After(20 * time.Second); ; {
-			status, err := n.Status(t.Context(), new(kvpb.StatusRequest))
+			status, err := n.Admin().Status(t.Context(), new(kvpb.StatusRequest))
 			if err != nil {
 				t.Fatal(err)
 			}

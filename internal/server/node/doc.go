@@ -1,7 +1,32 @@
-// Package node builds a node from its parts, runs them, and closes them in order. Only this package
-// imports both engines, store/cp and store/ap.
+// Package node builds a node from its parts, runs them, and closes them in order. The same code runs as a
+// process, with other nodes in one process, and in virtual time. Only this package and its parts import
+// both engines, store/cp and store/ap.
 //
-// A node starts a cluster or joins one, keeps a replica of the catalog, and opens and closes
-// replicas of groups as the catalog says. The same code runs as a process, with other nodes in one
-// process, and in virtual time.
+// # Files
+//
+//	config.go    Config and its defaults
+//	node.go      Open and Run: the order of start and stop
+//	wiring.go    creates the parts and connects them
+//	status.go    health, readiness and the version
+//	metrics.go   declares the metrics of a node, and says how to add one
+//	security.go  the node's certificate, and the audit log
+//	recovery.go  repairs the directories of stopped nodes after the loss of a majority
+//
+// # Parts
+//
+// Each part is a package below internal. It owns its state, gets what it needs through its Config, and
+// imports only parts that are listed below it.
+//
+//	frontends   the servers for health and metrics, the page, the HTTP API and the Redis protocol
+//	admin       the handlers of the admin API
+//	sessions    dependencies of sessions between groups
+//	placement   changes the members and the leaders of groups; drains the node
+//	topology    the description of the cluster that clients get
+//	replicas    opens, runs and closes the replicas on this node
+//	gossipkeys  the keys that encrypt gossip
+//	join        starts or joins a cluster, and refuses the wrong data directory
+//	catalog     the replicated records of nodes, keyspaces and users
+//	peers       the addresses and the status of other nodes
+//	datadir     the node's own records in its data directory
+//	stage       goroutines that stop together
 package node

@@ -9,6 +9,8 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/admin"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap"
 	"github.com/dialkv/dialkv/store/cp"
@@ -18,8 +20,8 @@ import (
 // value for each request of /metrics. To add one:
 //
 //  1. Count the event where it happens, in a field that the row can read: of rpc.Traffic, of
-//     cp.Figures, or of the type metrics if a hook reports it to the node. What the node has now, such
-//     as the number of its groups, needs no counter.
+//     cp.Figures or ap.Figures, of replicas.Counters or admin.Counters, or of the type metrics if a hook
+//     reports it to the node. What the node has now, such as the number of its groups, needs no counter.
 //  2. Add the row.
 //  3. Add the line that TestThePageOfMetricsIsComplete then asks for to docs/metrics.md.
 
@@ -28,7 +30,7 @@ var nodeMetrics = []telemetry.Row[*scrape]{
 	telemetry.Gauge("kv_node_not_ready_reasons", "How many reasons the node has not to be ready.",
 		func(s *scrape) int { return s.reasons }),
 	telemetry.Gauge("kv_node_draining", "1 if the node leads nothing any more, as it was told to.",
-		func(s *scrape) float64 { return truth(s.node.draining.Load()) }),
+		func(s *scrape) float64 { return truth(s.node.placement.Draining()) }),
 	telemetry.Gauge("kv_node_certificate_remaining_seconds", "Time until the node's certificate or its CA ends; absent without certificates.",
 		func(s *scrape) float64 { left, ok := s.node.certLeft(); return ifKnown(left.Seconds(), ok) }),
 	telemetry.Gauge("kv_node_members", "Nodes that gossip counts as alive, with this one.",
@@ -130,25 +132,25 @@ var apMetrics = []telemetry.Row[apGroup]{
 // eventMetrics count what has happened since the node began.
 var eventMetrics = []telemetry.Row[*metrics]{
 	telemetry.Counter("kv_node_raft_leader_losses_total", "How often a replica here ceased to know a leader.",
-		func(m *metrics) uint64 { return m.leaderless.Losses() }),
+		func(m *metrics) uint64 { return m.replicas.Leaderless.Losses() }),
 	telemetry.Counter("kv_node_raft_leaderless_seconds_total", "How long replicas here knew no leader, all together.",
-		func(m *metrics) float64 { return m.leaderless.Took().Seconds() }),
+		func(m *metrics) float64 { return m.replicas.Leaderless.Took().Seconds() }),
 	telemetry.Counter("kv_node_panics_total", "Requests that ended because the code that served them failed; each is a bug.",
 		func(m *metrics) uint64 { return m.panics.Load() }),
 	telemetry.Counter("kv_node_ap_commits_total", "Batches of writes that were committed, over all groups.",
-		func(m *metrics) uint64 { return m.apCommits.Load() }),
+		func(m *metrics) uint64 { return m.replicas.APCommits.Load() }),
 	telemetry.Counter("kv_node_ap_committed_writes_total", "Writes in those batches, own and of peers.",
-		func(m *metrics) uint64 { return m.apWrites.Load() }),
+		func(m *metrics) uint64 { return m.replicas.APWrites.Load() }),
 	telemetry.Counter("kv_node_ap_commit_seconds_total", "How long those commits took, all together.",
-		func(m *metrics) float64 { return time.Duration(m.apCommitting.Load()).Seconds() }),
+		func(m *metrics) float64 { return time.Duration(m.replicas.APCommitTime.Load()).Seconds() }),
 	telemetry.Counter("kv_node_ap_snapshots_sent_total", "Snapshots that were sent to peers behind the log.",
-		func(m *metrics) uint64 { return m.snapshotsSent.Load() }),
+		func(m *metrics) uint64 { return m.replicas.SnapshotsSent.Load() }),
 	telemetry.Counter("kv_node_ap_snapshots_merged_total", "Snapshots of peers that were merged.",
-		func(m *metrics) uint64 { return m.snapshotsMerged.Load() }),
+		func(m *metrics) uint64 { return m.replicas.SnapshotsMerged.Load() }),
 	telemetry.Counter("kv_node_scrubs_total", "Replicas that were digested for a scrub.",
-		func(m *metrics) uint64 { return m.scrubs.Load() }),
+		func(m *metrics) uint64 { return m.admin.Scrubs.Load() }),
 	telemetry.Counter("kv_node_scrub_unreadable_rows_total", "Rows that scrubs found not to read as they were written.",
-		func(m *metrics) uint64 { return m.unreadableRows.Load() }),
+		func(m *metrics) uint64 { return m.admin.UnreadableRows.Load() }),
 }
 
 // These metrics have labels of their own, or are not read from a single value.
@@ -162,29 +164,18 @@ var (
 // metrics are the metrics of a node, with the counts of what was reported to it.
 type metrics struct {
 	*telemetry.Metrics
-	requests   *telemetry.Requests
-	leaderless telemetry.Leaderless
-	limited    telemetry.Limited
-
-	panics                         atomic.Uint64
-	apCommits, apWrites            atomic.Uint64
-	apCommitting                   atomic.Int64 // nanoseconds
-	snapshotsSent, snapshotsMerged atomic.Uint64
-	scrubs, unreadableRows         atomic.Uint64
-}
-
-// committed is an ap.Events.Committed.
-func (m *metrics) committed(writes, _ int, took time.Duration) {
-	m.apCommits.Add(1)
-	m.apWrites.Add(uint64(writes))
-	m.apCommitting.Add(int64(took))
+	requests *telemetry.Requests
+	limited  telemetry.Limited
+	replicas replicas.Counters
+	admin    admin.Counters
+	panics   atomic.Uint64
 }
 
 // scrape is what the metrics of a node are read from.
 type scrape struct {
 	node         *Node
 	reasons      int // why the node is not ready
-	groups       []placedGroup
+	groups       []replicas.State
 	disk, memory engine.Figures
 }
 
@@ -217,9 +208,9 @@ func (n *Node) collect(out telemetry.Scrape) {
 }
 
 func (n *Node) collectState(out telemetry.Scrape) {
-	s := &scrape{node: n, reasons: len(n.Health().Reasons), groups: n.placed(), disk: n.engine.Figures(), memory: n.memory.figures()}
+	s := &scrape{node: n, reasons: len(n.Health().Reasons), groups: n.replicas.States(n.catalog.Topology()), disk: n.engine.Figures(), memory: n.replicas.MemoryFigures()}
 	out.Put(readyMetric, truth(s.reasons == 0))
-	out.Put(infoMetric, 1, n.cfg.Node, n.id.Cluster, n.cfg.Zone, Version())
+	out.Put(infoMetric, 1, n.cfg.Node, n.member.Identity().Cluster, n.cfg.Zone, Version())
 	telemetry.Read(out, nodeMetrics, s)
 	telemetry.Read(out, storageMetrics, s)
 	out.PutHistogram(fsyncsMetric, s.disk.Syncs.Count, s.disk.Syncs.Took.Seconds(), s.disk.Syncs.Within)
@@ -230,20 +221,20 @@ func (n *Node) collectState(out telemetry.Scrape) {
 	n.metrics.requests.Keep(func(name string) bool {
 		return slices.ContainsFunc(keyspaces, func(k shard.Keyspace) bool { return k.Name == name })
 	})
-	n.metrics.leaderless.Keep(func(id store.GroupID) bool {
-		return slices.ContainsFunc(s.groups, func(g placedGroup) bool { return g.status.Group == id })
+	n.metrics.replicas.Leaderless.Keep(func(id store.GroupID) bool {
+		return slices.ContainsFunc(s.groups, func(g replicas.State) bool { return g.Status.Group == id })
 	})
 }
 
-func (n *Node) collectGroup(out telemetry.Scrape, g placedGroup) {
-	replica, _ := n.find(g.status.Group)
-	labels := []string{g.keyspace, g.status.Group.String()}
+func (n *Node) collectGroup(out telemetry.Scrape, g replicas.State) {
+	replica, _ := n.replicas.Find(g.Status.Group)
+	labels := []string{g.Keyspace, g.Status.Group.String()}
 	switch r := replica.(type) {
-	case consensus:
-		telemetry.Read(out, cpMetrics, cpGroup{g.status, r.Figures()}, labels...)
-	case causal:
-		telemetry.Read(out, apMetrics, apGroup{g.status, r.Figures()}, labels...)
-		for peer, writes := range g.status.Backlog {
+	case replicas.CP:
+		telemetry.Read(out, cpMetrics, cpGroup{g.Status, r.Figures()}, labels...)
+	case replicas.AP:
+		telemetry.Read(out, apMetrics, apGroup{g.Status, r.Figures()}, labels...)
+		for peer, writes := range g.Status.Backlog {
 			out.Put(backlogMetric, float64(writes), append(labels, peer)...)
 		}
 	}

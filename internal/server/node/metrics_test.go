@@ -96,7 +96,7 @@ func TestMetricsSayWhatTheNodesDo(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for name, mode := range map[string]string{"orders": "cp", "carts": "ap"} {
-		if _, err := nodes[0].CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: name, Mode: mode}); err != nil {
+		if _, err := nodes[0].Admin().CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: name, Mode: mode}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -94,7 +94,7 @@ func allReturn(t *testing.T, at [3]string) {
 	<-first.Ready()
 	modes := map[string]string{"orders": "cp", "carts": "ap"}
 	for name, mode := range modes {
-		if _, err := first.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: name, Mode: mode, Replicas: 3}); err != nil {
+		if _, err := first.Admin().CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: name, Mode: mode, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := s.keyspace(t, name, "old1").Put(ctx, "k", []byte("kept")); err != nil {

@@ -279,7 +279,7 @@ func TestPageWithoutCertificatesIsOpen(t *testing.T) {
 	cfg.Network.Web = "127.0.0.1:0"
 	n, stop := run(t, cfg)
 	<-n.Ready()
-	page, err := n.OpenPage(t.Context(), &kvpb.OpenPageRequest{})
+	page, err := n.Admin().OpenPage(t.Context(), &kvpb.OpenPageRequest{})
 	if err != nil || page.GetUrl() != "http://"+n.WebAddr()+"/" || page.GetValidNs() != 0 {
 		t.Errorf("the link is %v, %v", page, err)
 	}
@@ -294,7 +294,7 @@ func TestPageWithoutCertificatesIsOpen(t *testing.T) {
 func TestNodeWithoutPageSaysSo(t *testing.T) {
 	n, stop := run(t, onDisk(t, "n1", t.TempDir()))
 	<-n.Ready()
-	_, err := n.OpenPage(t.Context(), &kvpb.OpenPageRequest{})
+	_, err := n.Admin().OpenPage(t.Context(), &kvpb.OpenPageRequest{})
 	refused(t, err, store.Unsupported, "serves no page")
 	if err := stop(); err != nil {
 		t.Error(err)

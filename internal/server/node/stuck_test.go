@@ -75,7 +75,7 @@ func TestNodeWhoseDiskDoesNotAnswerEnds(t *testing.T) {
 	}
 	disk.hangs.Store(true)
 	go func() { // whatever writes; it never hears how that ended
-		_, _ = n.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "k", Mode: "cp"})
+		_, _ = n.Admin().CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "k", Mode: "cp"})
 	}()
 	select {
 	case err := <-ended:

@@ -60,6 +60,7 @@ type Catalog struct {
 	local  Local
 	remote Store
 	view   atomic.Pointer[view]
+	synced chan struct{}
 }
 
 // view is one state of the catalog.
@@ -78,7 +79,7 @@ type view struct {
 
 // New returns a catalog over the node's own replica. Follow fills it.
 func New(local Local, remote Store) *Catalog {
-	c := &Catalog{local: local, remote: remote}
+	c := &Catalog{local: local, remote: remote, synced: make(chan struct{})}
 	c.view.Store(&view{next: make(chan struct{}), access: auth.NewTable(nil, nil), floor: newFloor(nil, nil, token.Deps{})})
 	return c
 }
@@ -259,4 +260,14 @@ func cannotAsk(name string, cause error) error {
 		Code: store.Unavailable, Keyspace: name, Cause: cause,
 		Msg: "this node does not know the keyspace " + name + " and cannot ask the catalog's majority",
 	}
+}
+
+// NodeNames returns the names of the nodes in t, sorted.
+func NodeNames(t shard.Topology) []string {
+	names := make([]string, len(t.Nodes))
+	for i, known := range t.Nodes {
+		names[i] = known.Name
+	}
+	slices.Sort(names)
+	return names
 }

@@ -267,3 +267,9 @@ func encodeRole(role auth.Role) ([]byte, error) {
 	}
 	return proto.Marshal(r)
 }
+
+// HasUsers reports whether the cluster has users, as far as this node knows. Then rights apply.
+func (c *Catalog) HasUsers() bool {
+	t := c.Access()
+	return t != nil && t.Enabled()
+}

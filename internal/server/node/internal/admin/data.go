@@ -1,0 +1,175 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"google.golang.org/grpc"
+
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// Dump returns this node's replica of a group as it is, without asking others.
+func (a *Server) Dump(ctx context.Context, r *kvpb.DumpRequest) (*kvpb.DumpResponse, error) {
+	id := store.GroupID{Keyspace: r.KeyspaceId, Shard: r.Shard}
+	held, ok := a.cfg.Replicas.Find(id)
+	if !ok {
+		return nil, &store.Error{Code: store.Unavailable, Op: "dump", Node: a.cfg.Node, Group: id, Msg: "this node holds no replica of the group"}
+	}
+	limit := int(r.Limit)
+	if limit == 0 {
+		limit = store.MaxPage
+	}
+	page, err := held.Read(ctx, store.Query{Page: r.From, Level: store.Eventual, Limit: limit, Siblings: true})
+	if err != nil {
+		return nil, err
+	}
+	full := protocol.ToPage(page)
+	return &kvpb.DumpResponse{
+		Items: full.Items, Next: page.Next, Mode: held.Status().Mode.String(),
+		Entry: page.Entry, Revision: page.Revision, Vector: page.Proof.Vector,
+	}, nil
+}
+
+// Digest returns the digests of this node's replica of an ap group.
+func (a *Server) Digest(ctx context.Context, r *kvpb.DigestRequest) (*kvpb.DigestResponse, error) {
+	id := store.GroupID{Keyspace: r.KeyspaceId, Shard: r.Shard}
+	held, ok := a.cfg.Replicas.Find(id)
+	if !ok {
+		return nil, &store.Error{Code: store.Unavailable, Op: "scrub", Node: a.cfg.Node, Group: id, Msg: "this node holds no replica of the group"}
+	}
+	replica, ok := held.(replicas.AP)
+	if !ok {
+		return nil, &store.Error{Code: store.Unsupported, Op: "scrub", Node: a.cfg.Node, Group: id, Msg: "a replica of a cp group is not digested", Try: "an ap keyspace"}
+	}
+	if !r.OfBucket {
+		d, err := replica.Digests(ctx, r.After)
+		if err == nil {
+			a.cfg.Counters.Scrubs.Add(1)
+			a.cfg.Counters.UnreadableRows.Add(d.Unreadable)
+		}
+		return &kvpb.DigestResponse{Entry: d.Entry, Vector: d.Vector, Rows: d.Rows[:], Sums: d.Sums[:]}, err
+	}
+	entry, keys, err := replica.BucketKeys(ctx, r.After, int(r.Bucket))
+	resp := &kvpb.DigestResponse{Entry: entry}
+	for _, key := range keys {
+		resp.Keys = append(resp.Keys, &kvpb.KeyDigest{Key: []byte(key.Key), Sum: key.Sum, Unreadable: key.Unreadable})
+	}
+	return resp, err
+}
+
+// chunkBytes is the size of the parts in which a snapshot is sent.
+const chunkBytes = 256 << 10
+
+// SaveSnapshot streams this node's replica of a group, at one revision.
+func (a *Server) SaveSnapshot(r *kvpb.SaveSnapshotRequest, stream grpc.ServerStreamingServer[kvpb.SnapshotChunk]) error {
+	id := store.GroupID{Keyspace: r.KeyspaceId, Shard: r.Shard}
+	replica, err := a.ofCP(id)
+	if err != nil {
+		return err
+	}
+	k, _ := a.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
+	return replica.Save(stream.Context(), cp.Origin{Cluster: a.cfg.Cluster, Keyspace: k.Name}, chunks{stream})
+}
+
+// ofCP returns this node's replica of a cp group, except for the catalog.
+func (a *Server) ofCP(id store.GroupID) (*cp.Replica, error) {
+	held, ok := a.cfg.Replicas.Find(id)
+	if !ok || id == store.CatalogGroup {
+		return nil, &store.Error{Code: store.Unavailable, Op: "snapshot", Node: a.cfg.Node, Group: id, Msg: "this node holds no replica of the group", Try: "one of its members"}
+	}
+	c, ok := held.(replicas.CP)
+	if !ok {
+		return nil, &store.Error{Code: store.Unsupported, Op: "snapshot", Node: a.cfg.Node, Group: id, Msg: "this release saves and restores cp keyspaces only"}
+	}
+	return c.Replica, nil
+}
+
+// chunks is a writer to a stream.
+type chunks struct {
+	stream grpc.ServerStreamingServer[kvpb.SnapshotChunk]
+}
+
+func (c chunks) Write(b []byte) (int, error) {
+	sent := 0
+	for len(b) > 0 {
+		part := b[:min(len(b), chunkBytes)]
+		if err := c.stream.Send(&kvpb.SnapshotChunk{Data: part}); err != nil {
+			return sent, err
+		}
+		sent += len(part)
+		b = b[len(part):]
+	}
+	return sent, nil
+}
+
+// RestoreSnapshot replaces a group by the snapshot from the stream.
+func (a *Server) RestoreSnapshot(stream grpc.ClientStreamingServer[kvpb.SnapshotChunk, kvpb.RestoreSnapshotResponse]) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	id := store.GroupID{Keyspace: first.KeyspaceId, Shard: first.Shard}
+	replica, err := a.ofCP(id)
+	if err != nil {
+		return err
+	}
+	check := func(h *logpb.SnapshotHeader) error { return a.fits(h, id, first.AnyCluster) }
+	out, err := replica.Restore(stream.Context(), check, &pieces{stream: stream})
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(&kvpb.RestoreSnapshotResponse{Epoch: out.Epoch, Revision: out.Revision, Keys: out.Keys})
+}
+
+// fits returns an error if the snapshot is of another group, because its keys would not be found,
+// or of another cluster or keyspace, unless anywhere is set.
+func (a *Server) fits(h *logpb.SnapshotHeader, id store.GroupID, anywhere bool) error {
+	k, _ := a.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
+	switch {
+	case h.Shard != id.Shard:
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of group %d, not %d", h.Shard, id.Shard)}
+	case anywhere:
+		return nil
+	case h.Cluster != a.cfg.Cluster:
+		return &store.Error{
+			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of cluster %.8s, this is %.8s", h.Cluster, a.cfg.Cluster),
+			Try: "client.FromAnywhere, if that is what you mean",
+		}
+	case h.Name != k.Name:
+		return &store.Error{
+			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of keyspace %s, not %s", h.Name, k.Name),
+			Try: "client.FromAnywhere, if that is what you mean",
+		}
+	}
+	return nil
+}
+
+// pieces is a reader from a stream.
+type pieces struct {
+	stream grpc.ClientStreamingServer[kvpb.SnapshotChunk, kvpb.RestoreSnapshotResponse]
+	rest   []byte
+}
+
+func (p *pieces) Read(b []byte) (int, error) {
+	for len(p.rest) == 0 {
+		chunk, err := p.stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return 0, io.EOF
+		}
+		if err != nil {
+			return 0, err
+		}
+		p.rest = chunk.Data
+	}
+	n := copy(b, p.rest)
+	p.rest = p.rest[n:]
+	return n, nil
+}

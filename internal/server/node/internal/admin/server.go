@@ -1,0 +1,244 @@
+// Package admin serves the admin API of a node: keyspaces and leaders (server.go), the removal of nodes
+// (remove.go), users and gossip keys (security.go), the data of single replicas (data.go), and injected
+// faults (faults.go). A handler checks its request, calls the part that owns the state, and waits for the
+// result.
+package admin
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/node/internal/gossipkeys"
+	"github.com/dialkv/dialkv/internal/server/node/internal/join"
+	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
+	"github.com/dialkv/dialkv/internal/server/node/internal/placement"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/server/node/internal/topology"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	serveWait  = 10 * time.Second       // for a new keyspace's groups to serve
+	servePause = 20 * time.Millisecond  // between looks at a member that is not there yet
+	retryPause = 200 * time.Millisecond // between two rounds of questions to all nodes
+	drainWait  = 30 * time.Second       // for a drain that nobody gave a deadline
+)
+
+// Config configures a Server.
+type Config struct {
+	Node, Cluster string
+	Encrypted     bool // the node has certificates
+	AllowFaults   bool
+
+	Catalog    *catalog.Catalog
+	Replicas   *replicas.Host
+	Topology   *topology.View
+	Placement  *placement.Controller
+	Member     *join.Member
+	GossipKeys *gossipkeys.Ring
+	Book       *peers.Book
+	Peers      peers.Client
+	Endpoint   *link.Endpoint
+	Faults     *Faults
+	OpenPage   func(context.Context, *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error)
+	Counters   *Counters
+	Logger     *slog.Logger
+}
+
+// Counters count administrative work, for the node's metrics.
+type Counters struct{ Scrubs, UnreadableRows atomic.Uint64 }
+
+// Server serves the admin API. Package rpc has checked the rights of the caller.
+type Server struct{ cfg Config }
+
+var _ rpc.Admin = (*Server)(nil)
+
+// New returns a server.
+func New(cfg Config) *Server { return &Server{cfg} }
+
+// Status returns the state of the node and its replicas. It asks nobody.
+func (a *Server) Status(context.Context, *kvpb.StatusRequest) (*kvpb.StatusResponse, error) {
+	return a.cfg.Peers.Local(), nil
+}
+
+// Join admits a node to the cluster. Only a caller with the certificate of a node gets the gossip keys.
+func (a *Server) Join(ctx context.Context, r *kvpb.JoinRequest) (*kvpb.JoinResponse, error) {
+	resp, err := a.cfg.Member.Admit(ctx, a.cfg.Catalog, r)
+	if err != nil {
+		return nil, err
+	}
+	if resp.Epoch = topology.Epoch; rpc.CallingNode(ctx) != "" {
+		resp.Gossip = toGossipKeys(a.cfg.GossipKeys.Used())
+	}
+	return resp, nil
+}
+
+// OpenPage returns a link to the page of this node.
+func (a *Server) OpenPage(ctx context.Context, r *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error) {
+	return a.cfg.OpenPage(ctx, r)
+}
+
+// Drain transfers all leaderships of this node: see [placement.Controller.Drain].
+func (a *Server) Drain(ctx context.Context, _ *kvpb.DrainRequest) (*kvpb.DrainResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, drainWait)
+	defer cancel()
+	moved, err := a.cfg.Placement.Drain(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &kvpb.DrainResponse{Moved: uint32(moved)}, nil
+}
+
+// TransferLeader transfers the leadership of a cp group to a voter. Only the leader can do that;
+// other nodes return NotLeader.
+func (a *Server) TransferLeader(ctx context.Context, r *kvpb.TransferLeaderRequest) (*kvpb.TransferLeaderResponse, error) {
+	k, err := a.groupOwner(ctx, r.KeyspaceId, r.Keyspace, r.Shard)
+	if err != nil {
+		return nil, err
+	}
+	id := store.GroupID{Keyspace: k.ID, Shard: r.Shard}
+	own, ok := a.cfg.Replicas.Leader(id)
+	if !ok {
+		return nil, &store.Error{Code: store.NotLeader, Op: "transfer", Keyspace: k.Name, Group: id, Node: a.cfg.Node, Leader: a.cfg.Topology.Get().Leaders[id]}
+	}
+	if s := a.cfg.Peers.Status(ctx, r.To); r.To != "" && s.GetDraining() {
+		return nil, &store.Error{
+			Code: store.Unavailable, Op: "transfer", Node: r.To, Keyspace: k.Name, Group: id, Msg: r.To + " is drained and leads nothing",
+			Try: "another node, or kvctl node restart " + r.To,
+		}
+	}
+	if err := own.Transfer(ctx, r.To); err != nil {
+		return nil, err
+	}
+	a.cfg.Topology.Refresh()
+	return &kvpb.TransferLeaderResponse{Leader: own.Status().Leader}, nil
+}
+
+func (a *Server) groupOwner(ctx context.Context, id uint64, name string, number uint32) (shard.Keyspace, error) {
+	if id == store.CatalogKeyspace || id == 0 && name == store.CatalogName {
+		return a.cfg.Topology.System(), nil
+	}
+	k, err := a.cfg.Catalog.Keyspace(ctx, id, name)
+	switch {
+	case err != nil:
+		return k, err
+	case k.Mode != store.CP:
+		return k, &store.Error{Code: store.Unsupported, Op: "transfer", Keyspace: k.Name, Msg: "an ap keyspace has no leader", Try: "a cp keyspace"}
+	case number >= k.Groups:
+		return k, &store.Error{
+			Code: store.Invalid, Op: "transfer", Keyspace: k.Name, Msg: fmt.Sprintf("%s has %d groups, there is no group %d", k.Name, k.Groups, number),
+			Try: fmt.Sprintf("--group 0 to %d", k.Groups-1),
+		}
+	}
+	return k, nil
+}
+
+// CreateKeyspace creates a keyspace and returns when its groups serve on every
+// member that can be reached.
+func (a *Server) CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceRequest) (*kvpb.CreateKeyspaceResponse, error) {
+	spec, err := specOf(r)
+	if err != nil {
+		return nil, err
+	}
+	k, err := a.cfg.Catalog.CreateKeyspace(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	a.awaitServing(ctx, k)
+	return &kvpb.CreateKeyspaceResponse{Keyspace: protocol.ToKeyspace(k)}, nil
+}
+
+func specOf(r *kvpb.CreateKeyspaceRequest) (catalog.Spec, error) {
+	s := catalog.Spec{Name: r.Name, Replicas: int(r.Replicas), Groups: int(r.Groups)}
+	var err error
+	if s.Mode, err = store.ParseMode(r.Mode); err != nil {
+		return s, err
+	}
+	if r.Conflict != "" {
+		if s.Policy, err = store.ParsePolicy(r.Conflict); err != nil {
+			return s, err
+		}
+	}
+	if s.W, err = store.ParseW(r.W); err != nil {
+		return s, err
+	}
+	if r.Durability != "" {
+		s.Durability, err = store.ParseDurability(r.Durability)
+	}
+	return s, err
+}
+
+// awaitServing waits until every member that answers serves all its groups of the keyspace. A node
+// opens them one after the other.
+func (a *Server) awaitServing(ctx context.Context, k shard.Keyspace) {
+	ctx, cancel := context.WithTimeout(ctx, serveWait)
+	defer cancel()
+	for i, members := range k.Placement {
+		id := store.GroupID{Keyspace: k.ID, Shard: uint32(i)}
+		for _, m := range members {
+			for ctx.Err() == nil && !a.serves(ctx, m, id) {
+				_ = sleep.For(ctx, servePause) // the loop checks ctx
+			}
+		}
+	}
+}
+
+// serves reports whether a member serves the group, or cannot be reached.
+func (a *Server) serves(ctx context.Context, member string, id store.GroupID) bool {
+	s := a.cfg.Peers.Call(ctx, member)
+	return s == nil || slices.ContainsFunc(s.GetReplicas(), func(r *kvpb.ReplicaStatus) bool {
+		return r.GetGroup() == id.String() && r.GetReady() && (r.GetMode() != store.CP.String() || r.GetLeader() != "")
+	})
+}
+
+// AlterKeyspace changes the number of replicas of a keyspace and returns when its groups have that
+// many. The change is completed even if the caller does not wait.
+func (a *Server) AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest) (*kvpb.AlterKeyspaceResponse, error) {
+	k, err := a.cfg.Catalog.AlterKeyspace(ctx, r.Name, int(r.Replicas))
+	if err != nil {
+		return nil, err
+	}
+	for {
+		next := a.cfg.Catalog.Next()
+		if now, ok := a.cfg.Catalog.Topology().KeyspaceByID(k.ID); ok && complete(now, int(r.Replicas)) {
+			return &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(now)}, nil
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return nil, &store.Error{
+				Code: store.Unknown, Op: "alter", Keyspace: k.Name, Cause: context.Cause(ctx),
+				Msg: fmt.Sprintf("%s shall have %d replicas and its groups go on moving", k.Name, r.Replicas), Try: "kvctl keyspace show " + k.Name,
+			}
+		}
+	}
+}
+
+// complete reports whether each group has its intended number of members.
+func complete(k shard.Keyspace, replicas int) bool {
+	for s := range k.Placement {
+		if !k.Move(uint32(s)).Settled() || len(k.Members(uint32(s))) != replicas {
+			return false
+		}
+	}
+	return k.Replicas == replicas
+}
+
+// DeleteKeyspace deletes a keyspace. The nodes drop their replicas when they learn of it.
+func (a *Server) DeleteKeyspace(ctx context.Context, r *kvpb.DeleteKeyspaceRequest) (*kvpb.DeleteKeyspaceResponse, error) {
+	if err := a.cfg.Catalog.DeleteKeyspace(ctx, r.Name); err != nil {
+		return nil, err
+	}
+	return &kvpb.DeleteKeyspaceResponse{}, nil
+}

@@ -1,0 +1,177 @@
+package frontends
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"slices"
+	"sync/atomic"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node/internal/admin"
+	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/store"
+)
+
+// ServePage serves the page until ctx ends. The node goes on if that fails.
+func (s *Servers) ServePage(ctx context.Context) error {
+	if s.web == nil {
+		return nil
+	}
+	p := webui.New(webui.Config{Cluster: view{&s.cfg, &s.backend}, From: s.cfg.Node, Judge: s.cfg.PageJudge, Cannot: s.missingFeatures(), Logins: s.logins})
+	running := stage.Start(ctx, nil, p.Run)
+	defer running.Stop()
+	if err := s.web.Serve(ctx, p.Handler(), slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError)); err != nil {
+		s.cfg.Logger.Error("the page is not served any more", "node", s.cfg.Node, "error", err)
+	}
+	return nil
+}
+
+// WebAddr returns the address of the page, or "".
+func (s *Servers) WebAddr() string {
+	if s.web == nil {
+		return ""
+	}
+	return s.web.Addr()
+}
+
+// missingFeatures returns what the page of a node does not offer, and why.
+func (s *Servers) missingFeatures() map[string]string {
+	const others = "a node cannot stop or start processes"
+	why := map[string]string{"kill": others, "restart": others, "pause": others, "resume": others}
+	if !s.cfg.AllowFaults {
+		const refused = "this node was started without --allow-faults"
+		why["links"], why["skew"] = refused, refused
+	}
+	if s.cfg.PageJudge == nil {
+		const absent = "this program does not contain the checkers; kvctl demo does"
+		why["verdict"], why["measure"] = absent, absent
+	}
+	return why
+}
+
+// view is the cluster as this node sees it, for the page.
+type view struct {
+	cfg     *Config
+	backend *atomic.Pointer[Backend]
+}
+
+var _ webui.Cluster = view{}
+
+func (v view) there() error {
+	if v.backend.Load() != nil {
+		return nil
+	}
+	return &store.Error{Code: store.Unavailable, Node: v.cfg.Node, Msg: "this node belongs to no cluster yet"}
+}
+
+// Nodes returns the nodes that this one knows; at first only itself.
+func (v view) Nodes() []string {
+	names := []string{v.cfg.Node}
+	if v.there() != nil {
+		return names
+	}
+	for _, other := range v.backend.Load().Catalog.Topology().Nodes {
+		if other.Name != v.cfg.Node {
+			names = append(names, other.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Admin connects to a node over the links between nodes, so fault rules apply.
+func (v view) Admin(name string) (kvpb.AdminClient, error) {
+	if err := v.there(); err != nil {
+		return nil, err
+	}
+	return v.backend.Load().Pool.Admin(name)
+}
+
+// KV connects to a node as Admin does.
+func (v view) KV(name string) (kvpb.KVClient, error) {
+	if err := v.there(); err != nil {
+		return nil, err
+	}
+	return v.backend.Load().Pool.KV(name)
+}
+
+// Client returns a client that enters at a node.
+func (v view) Client(ctx context.Context, at string) (*client.Client, error) {
+	if err := v.there(); err != nil {
+		return nil, err
+	}
+	self := v.cfg.Node
+	return client.Open(ctx, client.Config{
+		Seeds: []string{self}, Near: self, At: at,
+		Dial: func(ctx context.Context, name, _ string) (net.Conn, error) {
+			if name == "" {
+				name = self
+			}
+			return v.cfg.Endpoint.Dial(ctx, name, link.RPC)
+		},
+	})
+}
+
+// SetFaults changes the rules of this node's own links only. Rules on other nodes could not be
+// removed after a cut. It calls the admin API, which checks the rights of the user.
+func (v view) SetFaults(ctx context.Context, rules []link.Rule) error {
+	self, now := v.cfg.Node, v.cfg.Endpoint.Rules().List()
+	for _, r := range rules {
+		if r.From != self && r.To != self && !slices.Contains(now, r) {
+			return &store.Error{
+				Code: store.Unsupported, Op: "faults", Node: self,
+				Msg: "the page of " + self + " cuts the links of " + self + ", and not " + r.From + "->" + r.To, Try: "kvctl net, which tells every node",
+			}
+		}
+	}
+	own, err := v.Admin(self)
+	if err != nil {
+		return err
+	}
+	_, err = own.SetFaults(ctx, &kvpb.SetFaultsRequest{Rules: admin.ToLinkRules(rules)})
+	return protocol.FromStatus(err)
+}
+
+// OpenPage returns a link to the page of this node, which shows and does everything for the caller.
+// Without certificates the page is open to everybody who reaches it.
+func (s *Servers) OpenPage(ctx context.Context, _ *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error) {
+	if s.web == nil {
+		return nil, &store.Error{Code: store.Unsupported, Node: s.cfg.Node, Msg: "this node serves no page", Try: "a node that was started with --web HOST:PORT"}
+	}
+	url, err := s.pageURL(ctx)
+	if err != nil || s.logins == nil {
+		return &kvpb.OpenPageResponse{Url: url + "/"}, err
+	}
+	user := rpc.CallerOf(ctx)
+	if user == "" { // the page would act for the node, which may do everything
+		return nil, &store.Error{Code: store.Unauthenticated, Node: s.cfg.Node, Msg: "a page opens for a user, and nothing names one", Try: "--certs with a directory of kvctl cert client"}
+	}
+	path := s.logins.Link(user, s.cfg.RPC.Recheck(ctx, kvpb.Admin_OpenPage_FullMethodName))
+	return &kvpb.OpenPageResponse{Url: url + path, ValidNs: int64(webui.LinkLife)}, nil
+}
+
+// pageURL returns the URL of the page without a path. Its host is an IP address if the page has no logins,
+// because then it answers to no name but localhost.
+func (s *Servers) pageURL(ctx context.Context) (string, error) {
+	scheme := "http://"
+	if s.web.TLS != nil {
+		scheme = "https://"
+	}
+	host, port, err := net.SplitHostPort(s.reachable(s.web))
+	if err == nil && s.logins == nil && net.ParseIP(host) == nil {
+		var found []string
+		if found, err = net.DefaultResolver.LookupHost(ctx, host); err == nil {
+			host = found[0]
+		}
+	}
+	if err != nil {
+		return "", &store.Error{Code: store.Unavailable, Node: s.cfg.Node, Msg: "the address of the page is not known", Cause: err, Try: "--web with an IP address of the node"}
+	}
+	return scheme + net.JoinHostPort(host, port), nil
+}

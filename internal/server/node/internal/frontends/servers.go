@@ -1,0 +1,275 @@
+// Package frontends runs the servers of a node besides its main port: health and metrics, the page, the
+// HTTP API and the Redis protocol. It owns their listeners and their TLS. The protocols themselves are in
+// internal/frontend.
+package frontends
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/frontend/httpapi"
+	"github.com/dialkv/dialkv/internal/frontend/redis"
+	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Config configures Servers.
+type Config struct {
+	Node string
+	// Admin, Web, API and Redis are the addresses to listen at; "" is none.
+	Admin, Web, API, Redis string
+	RedisKeyspace          string // the default of Redis clients
+	PlainHTTP              bool   // no TLS, also where other machines can connect
+	AllowFaults            bool
+	PageJudge              webui.Judge // may be nil
+
+	Endpoint *link.Endpoint
+	Certs    *certs.Files // nil if nothing is encrypted
+	RPC      rpc.Config   // checks the rights of callers
+	Files    *link.ConnBudget
+	Buffers  *budget.Budget
+	Health   func() gateway.Health
+	Metrics  http.Handler
+	// Limited is called when a connection is closed or refused because of a limit.
+	Limited func(limit, remote string)
+	Logger  *slog.Logger
+}
+
+// Backend is the way into the cluster, which exists once the node has joined it.
+type Backend struct {
+	Client  *client.Client
+	Pool    *rpc.Pool
+	Catalog *catalog.Catalog
+}
+
+// Servers are the HTTP and Redis servers of a node. Each Serve method closes its listener when it returns.
+type Servers struct {
+	cfg                    Config
+	admin, web, api, redis *gateway.HTTP           // or nil
+	logins                 *webui.Logins           // of the page; nil: it is open to everybody
+	backend                atomic.Pointer[Backend] // nil until Attach
+}
+
+// Listen opens the listeners.
+func Listen(cfg Config) (s *Servers, err error) {
+	s = &Servers{cfg: cfg}
+	if cfg.Certs != nil {
+		s.logins = webui.NewLogins(cfg.Node)
+	}
+	listen := func(flag, addr string, shown tls.ClientAuthType) (h *gateway.HTTP) {
+		if addr != "" && err == nil {
+			h, err = s.listenHTTP(flag, addr, shown)
+		}
+		return h
+	}
+	s.admin = listen("--admin", cfg.Admin, tls.RequestClientCert)
+	s.web = listen("--web", cfg.Web, tls.NoClientCert)
+	s.api = listen("--api", cfg.API, tls.RequestClientCert)
+	s.redis = listen("--redis", cfg.Redis, tls.RequestClientCert)
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// Close closes the listeners of a node that does not run.
+func (s *Servers) Close() (err error) {
+	for _, h := range []*gateway.HTTP{s.admin, s.web, s.api, s.redis} {
+		if h != nil {
+			err = errors.Join(err, h.Close())
+		}
+	}
+	return err
+}
+
+// Attach makes the servers accept requests for data. Until then they answer Unavailable.
+func (s *Servers) Attach(b Backend) { s.backend.Store(&b) }
+
+// listenHTTP listens at the address of --admin, --web or --redis. Where other machines can reach it, a node with
+// certificates uses TLS. shown is whether clients may show a certificate; browsers would ask their users
+// for one.
+func (s *Servers) listenHTTP(flag, addr string, shown tls.ClientAuthType) (*gateway.HTTP, error) {
+	h, err := gateway.ListenHTTP(flag, addr)
+	if err != nil {
+		return nil, err
+	}
+	h.Limited = s.cfg.Limited
+	at, err := netip.ParseAddrPort(h.Addr())
+	if s.cfg.Certs == nil || s.cfg.PlainHTTP || err == nil && at.Addr().IsLoopback() {
+		return h, nil
+	}
+	h.TLS = func() *tls.Config {
+		cfg := s.cfg.Certs.Config().Clone()
+		cfg.ClientAuth, cfg.VerifyConnection = shown, nil // forCertified checks certificates
+		return cfg
+	}
+	host, _, _ := net.SplitHostPort(s.reachable(h)) // it has a port
+	if err := s.cfg.Certs.Config().Certificates[0].Leaf.VerifyHostname(host); err != nil {
+		s.cfg.Logger.Warn("clients will refuse the certificate, because it is not for the host of "+flag,
+			"node", s.cfg.Node, "host", host, "try", fmt.Sprintf("kvctl cert node %s --host %s", s.cfg.Node, host))
+	}
+	return h, nil
+}
+
+// reachable returns the HOST:PORT at which others reach an HTTP server. If it listens at every address of
+// the machine, that has the host at which others reach the node.
+func (s *Servers) reachable(h *gateway.HTTP) string {
+	at, err := netip.ParseAddrPort(h.Addr())
+	host, _, bad := net.SplitHostPort(s.cfg.Endpoint.Addr())
+	if err != nil || bad != nil || !at.Addr().IsUnspecified() {
+		return h.Addr()
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(at.Port())))
+}
+
+// AdminAddr returns the address for health and metrics, or "". It begins with https:// if the server
+// uses TLS.
+func (s *Servers) AdminAddr() string {
+	switch {
+	case s.admin == nil:
+		return ""
+	case s.admin.TLS != nil:
+		return "https://" + s.reachable(s.admin)
+	}
+	return s.reachable(s.admin)
+}
+
+// ServeAdmin serves health and metrics over HTTP until ctx ends. The node goes on if that fails.
+func (s *Servers) ServeAdmin(ctx context.Context) error {
+	if s.admin == nil {
+		return nil
+	}
+	w := gateway.Watched{Health: s.cfg.Health, Metrics: s.forCertified(s.cfg.Metrics)}
+	if err := s.admin.Serve(ctx, w.Handler(), slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError)); err != nil {
+		s.cfg.Logger.Error("the admin address is not served any more", "node", s.cfg.Node, "error", err)
+	}
+	return nil
+}
+
+// AnswerFull serves health over HTTP while the node waits for space in dir, until the returned function is
+// called.
+func (s *Servers) AnswerFull(dir string) (stop func()) {
+	if s.admin == nil {
+		return func() {}
+	}
+	h := gateway.Health{
+		Node: s.cfg.Node, Groups: []gateway.GroupHealth{},
+		Reasons: []string{"the disk is full: free space at " + dir + ", and the start goes on"},
+	}
+	return s.admin.Answer(gateway.Watched{Health: func() gateway.Health { return h }}.Handler())
+}
+
+// forCertified returns a handler that serves clients over TLS only if they have a certificate of the
+// cluster's CA.
+func (s *Servers) forCertified(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.TLS != nil && certs.VerifyClient(s.cfg.Certs.Config(), r.TLS) != nil {
+			http.Error(w, "metrics need a client certificate of the cluster's CA: kvctl cert client NAME", http.StatusUnauthorized)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// actFor returns a context in which the node's own client acts for the user of an HTTP or Redis
+// connection, who has a certificate or a token. A token is also accepted on loopback,
+// where nothing is encrypted. It must be called for each request, because rights may have changed.
+func (s *Servers) actFor(ctx context.Context, state *tls.ConnectionState, token string) (context.Context, error) {
+	var shown link.Identity
+	switch {
+	case state != nil && len(state.PeerCertificates) > 0:
+		if err := certs.VerifyClient(s.cfg.Certs.Config(), state); err != nil {
+			return ctx, &store.Error{Code: store.Unauthenticated, Node: s.cfg.Node, Msg: "the certificate is not accepted", Cause: err, Try: "one of kvctl cert client"}
+		}
+		shown.User = state.PeerCertificates[0].Subject.CommonName
+	case state == nil && token == "":
+		shown.Plain = true
+	}
+	return s.cfg.RPC.ActFor(ctx, shown, token)
+}
+
+const (
+	apiConns  = 1024
+	apiHeader = 32 << 10 // bytes: a key with escapes, a session and a context
+)
+
+// ServeAPI serves the HTTP API until ctx ends. The node goes on if that fails.
+func (s *Servers) ServeAPI(ctx context.Context) error {
+	if s.api == nil {
+		return nil
+	}
+	s.api.Conns, s.api.Header, s.api.Budget = min(apiConns, link.MaxFiles()/4), apiHeader, s.cfg.Files
+	scheme := "http://"
+	if s.api.TLS != nil {
+		scheme = "https://"
+	}
+	s.cfg.Logger.Info("serving the HTTP API", "node", s.cfg.Node, "url", scheme+s.reachable(s.api)+"/v1")
+	handler := httpapi.New(httpapi.Config{Enter: s.enterAPI, Open: s.cfg.Certs == nil, Memory: s.cfg.Buffers})
+	if err := s.api.Serve(ctx, handler, slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError)); err != nil {
+		s.cfg.Logger.Error("the HTTP API is not served any more", "node", s.cfg.Node, "error", err)
+	}
+	return nil
+}
+
+// enterAPI returns the node's own client, and a context in which it acts for the caller: see actFor.
+func (s *Servers) enterAPI(ctx context.Context, state *tls.ConnectionState, token string) (context.Context, *client.Client, error) {
+	b := s.backend.Load()
+	if b == nil {
+		return ctx, nil, &store.Error{Code: store.Unavailable, Node: s.cfg.Node, Msg: "this node belongs to no cluster yet", Try: "another node, or again in a moment", RetryAfter: time.Second}
+	}
+	ctx, err := s.actFor(ctx, state, token)
+	return ctx, b.Client, err
+}
+
+// APIAddr returns the address of the HTTP API, or "".
+func (s *Servers) APIAddr() string {
+	if s.api == nil {
+		return ""
+	}
+	return s.api.Addr()
+}
+
+// ServeRedis serves clients of Redis until ctx ends. The node goes on if that fails.
+func (s *Servers) ServeRedis(ctx context.Context) error {
+	if s.redis == nil {
+		return nil
+	}
+	server := redis.NewServer(redis.Config{
+		Node: s.cfg.Node, Keyspace: s.cfg.RedisKeyspace, Tokens: s.cfg.Certs != nil, Act: s.actFor, Memory: s.cfg.Buffers, Logger: s.cfg.Logger,
+		Client: func() *client.Client {
+			if b := s.backend.Load(); b != nil {
+				return b.Client
+			}
+			return nil
+		},
+	})
+	s.redis.Budget = s.cfg.Files
+	if err := server.Serve(ctx, s.redis.Listener(min(redis.MaxConns, link.MaxFiles()/8), redis.Spare)); err != nil {
+		s.cfg.Logger.Error("clients of Redis are not served any more", "node", s.cfg.Node, "error", err)
+	}
+	return nil
+}
+
+// RedisAddr returns the address for clients of Redis, or "".
+func (s *Servers) RedisAddr() string {
+	if s.redis == nil {
+		return ""
+	}
+	return s.reachable(s.redis)
+}

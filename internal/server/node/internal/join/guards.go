@@ -1,0 +1,217 @@
+package join
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
+	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/membership"
+	"github.com/dialkv/dialkv/store"
+)
+
+// introduce tells the link which process of which node this is. A member calls it when its
+// directory has the number of the start: see announceMember.
+func (m *Member) introduce() {
+	if m.id.Cluster != "" && !m.saved {
+		return
+	}
+	m.cfg.Endpoint.Introduce(link.Introduction{
+		Cluster: m.id.Cluster, Start: m.id.Start, Resolve: m.cfg.Book.Resolve,
+		Follows: m.follows, Remember: m.remember,
+		DuplicateNode: func(t link.DuplicateNode) {
+			m.cfg.Logger.Warn("two processes of one node were met, and the later one is refused",
+				"node", t.Node, "kept", t.KeptAddr, "refused", t.RefusedAddr)
+		},
+		OtherCluster: m.reportOtherCluster,
+	})
+}
+
+// announceMember announces the node as a member of its cluster. It first writes the number of the
+// start to the directory; otherwise, after a crash in between, others would take the directory for
+// an old copy. It returns an error if others refuse this process, or if its certificate is of another
+// cluster.
+func (m *Member) announceMember(ctx context.Context) error {
+	if m.cfg.Certs != nil {
+		if err := m.cfg.Certs.SetCluster(m.id.Cluster); err != nil {
+			return err
+		}
+	}
+	if err := m.id.Save(m.cfg.Engine); err != nil {
+		return err
+	}
+	m.saved = true
+	met, err := m.runs.List()
+	if err != nil {
+		return err
+	}
+	m.markSoleMember(met)
+	m.cfg.Endpoint.Recall(met)
+	m.introduce()
+	return m.contactKnownNodes(ctx, met)
+}
+
+const (
+	contactWait  = 500 * time.Millisecond // for half of the nodes that were met
+	contactGrace = 50 * time.Millisecond  // then, for the others
+	contactLimit = 3 * time.Second        // for one node
+)
+
+// contactKnownNodes connects once to every node that was met before. A node that knows a later
+// start of this one refuses the connection, which ends this process: see link.Endpoint.Expelled.
+// Replicas are opened only afterwards, so that an old copy does not vote. Nodes that do not answer
+// delay a start by contactWait at most. It returns an error if this process is refused.
+func (m *Member) contactKnownNodes(ctx context.Context, met map[string]link.Run) error {
+	var nodes []shard.Node
+	for name, run := range met {
+		nodes = append(nodes, shard.Node{Name: name, Addr: run.Addr})
+	}
+	m.cfg.Book.Learn(nodes)
+	answers := make(chan error, len(met))
+	for name := range met {
+		go func() {
+			ctx, cancel := context.WithTimeout(ctx, contactLimit)
+			defer cancel()
+			c, err := m.cfg.Endpoint.Dial(ctx, name, link.Calls)
+			if err == nil {
+				_ = c.Close()
+			}
+			answers <- err
+		}()
+	}
+	patience := time.NewTimer(contactWait)
+	defer patience.Stop()
+	answered := 0
+	for range met {
+		select {
+		case err := <-answers:
+			if err == nil {
+				answered++
+			}
+			if answered == (len(met)+1)/2 {
+				patience.Reset(contactGrace)
+			}
+		case <-patience.C:
+			return m.cfg.Endpoint.Err()
+		case <-m.cfg.Endpoint.Expelled():
+			return m.cfg.Endpoint.Err()
+		}
+	}
+	return m.cfg.Endpoint.Err()
+}
+
+// dateEvery is how often a running node dates its directory.
+const dateEvery = time.Minute
+
+// RenewStart writes a larger number to the directory every minute and tells the others. So they
+// also recognize copies that were made since the last start, except for the latest.
+func (m *Member) RenewStart(ctx context.Context, gossip *membership.Members) error {
+	id := m.id
+	for sleep.For(ctx, dateEvery) == nil {
+		id.Start = datadir.StartAfter(id.Start, m.cfg.Clock())
+		if err := id.Save(m.cfg.Engine); err != nil {
+			m.cfg.Logger.Warn("the data directory could not be dated", "node", m.cfg.Node, "error", err)
+			continue
+		}
+		if err := gossip.SetMeta(peers.Meta{Start: m.id.Start, Written: id.Start}.Encode()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A new cluster gets the ID that the certificate of its first node names. If the disk of that node is
+// not mounted later, the node starts the same cluster again, and has forgotten its votes. So until
+// another node joins, the first node reports 1 as its previous start. Nodes that have met a later start
+// refuse it, and it ends when a node connects that has not joined through it.
+
+// newCluster returns the ID for the cluster that this node starts: that of its certificate, or a
+// random one.
+func (m *Member) newCluster() string {
+	if m.cfg.Certs == nil || m.cfg.Certs.Cluster() == "" {
+		return certs.NewCluster()
+	}
+	m.id.Certified = true
+	return m.cfg.Certs.Cluster()
+}
+
+// markSoleMember notes whether the node is the first of its cluster, and has met no other yet.
+func (m *Member) markSoleMember(met map[string]link.Run) {
+	if m.id.Certified && len(met) == 0 {
+		m.alone.Store(true)
+		m.follows = 1
+	}
+}
+
+// remember stores the last process that was met of another node. If that node cannot be of the
+// cluster that this one has started, this one ends.
+func (m *Member) remember(name string, run link.Run) error {
+	if m.alone.Load() {
+		err := &store.Error{
+			Code: store.Denied, Op: "start", Node: m.cfg.Node,
+			Msg: fmt.Sprintf("cluster %s exists, and %s is a member of it; this node has started it again with an empty data directory", m.id.Cluster, name),
+			Try: "check that the data directory of " + m.cfg.Node + " is mounted, and start the node again; a new cluster needs a CA of its own",
+		}
+		m.cfg.Endpoint.Expel(err)
+		return err
+	}
+	return m.runs.Put(name, run)
+}
+
+// admitFirst records durably that a node joins the cluster, if it is the first to do so.
+func (m *Member) admitFirst(joiner shard.Node) error {
+	if !m.alone.Load() {
+		return nil
+	}
+	if err := m.runs.Put(joiner.Name, link.Run{Addr: joiner.Addr}); err != nil {
+		return err
+	}
+	m.alone.Store(false)
+	return nil
+}
+
+// reportOtherCluster logs that a process of another cluster was refused.
+func (m *Member) reportOtherCluster(other link.OtherCluster) {
+	why := other.Err(m.cfg.Node)
+	m.cfg.Logger.Warn("a connection with a node of another cluster is refused",
+		"node", m.cfg.Node, "peer", other.Node, "addr", other.Addr, "reason", why.Msg, "try", why.Try)
+}
+
+// Warnings returns which nodes of other clusters were refused lately, and what to do.
+func (m *Member) Warnings() []string {
+	var list []string
+	for _, other := range m.cfg.Endpoint.OtherClusters() {
+		why := other.Err(m.cfg.Node)
+		list = append(list, why.Msg+"; "+why.Try)
+	}
+	return list
+}
+
+// Misplaced reports whether this node has probably started with the wrong directory: it started a
+// new cluster without --new-cluster, is alone in it, and nodes of another cluster look for it.
+func (m *Member) Misplaced(c *catalog.Catalog) bool {
+	if !m.id.Founder || m.cfg.NewCluster || c.Recorded() > 1 {
+		return false
+	}
+	for _, other := range m.cfg.Endpoint.OtherClusters() {
+		if other.Called {
+			return true
+		}
+	}
+	return false
+}
+
+// refuseJoin returns the error for a node that wants to join a misplaced node.
+func (m *Member) refuseJoin() error {
+	return &store.Error{
+		Code: store.Unavailable, Op: "join", Node: m.cfg.Node,
+		Msg: "this node has started a new cluster, and nodes of another cluster look for it: its data directory may not be mounted",
+		Try: "stop " + m.cfg.Node + ", check that its data directory is mounted, and start it again; if the new cluster is intended, start it with --new-cluster",
+	}
+}

@@ -1,0 +1,127 @@
+// Package peers finds the other nodes of a cluster: [Book] holds their addresses, and [Client] asks for
+// their status.
+package peers
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/membership"
+)
+
+// Book is the address book of the nodes. What a node says of itself takes precedence over the
+// catalog. A wrong address costs only a dial, because a node refuses connections that are meant for
+// another.
+type Book struct {
+	// Met returns what the node said when it connected, as link.Endpoint.Met does.
+	Met func(name string) (addr string, start uint64, ok bool)
+
+	mu    sync.Mutex
+	addrs map[string]address
+}
+
+// address is where a node can be reached.
+type address struct {
+	addr, gossip string
+	said         bool   // the node says so itself
+	start        uint64 // at which it said so; 0 if that is not known
+}
+
+// NewBook returns an empty book.
+func NewBook() *Book {
+	return &Book{
+		addrs: make(map[string]address),
+		Met:   func(string) (string, uint64, bool) { return "", 0, false },
+	}
+}
+
+// Learn adds the addresses from the catalog for nodes that have not said any themselves.
+func (b *Book) Learn(nodes []shard.Node) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, n := range nodes {
+		if !b.addrs[n.Name].said {
+			b.addrs[n.Name] = address{addr: n.Addr, gossip: n.Gossip}
+		}
+	}
+}
+
+// Note notes the addresses that a node has sent, unless it has sent others at a later start.
+func (b *Book) Note(name, addr, gossip string, start uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if start >= b.addrs[name].start {
+		b.addrs[name] = address{addr: addr, gossip: gossip, said: true, start: start}
+	}
+}
+
+// NoteGossip notes the addresses from gossip, even if they are of an earlier start: the later process
+// may have been refused as a copy (see link.DuplicateNode).
+func (b *Book) NoteGossip(m membership.Member) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.addrs[m.Name] = address{addr: m.Addr, gossip: m.Gossip, said: true, start: DecodeMeta(m.Meta).Start}
+}
+
+// Forget removes nodes that have left the cluster.
+func (b *Book) Forget(out func(name string) bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.addrs, func(name string, _ address) bool { return out(name) })
+}
+
+// Resolve returns the newest addresses of a node.
+func (b *Book) Resolve(name string) (addr, gossip string, ok bool) {
+	met, start, connected := b.Met(name)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	a, ok := b.addrs[name]
+	if connected && start > a.start && (a.start > 0 || !a.said) {
+		return met, a.gossip, true
+	}
+	return a.addr, a.gossip, ok
+}
+
+// Correct returns the nodes with the addresses that this node uses.
+func (b *Book) Correct(nodes []shard.Node) []shard.Node {
+	nodes = slices.Clone(nodes)
+	for i := range nodes {
+		if addr, gossip, ok := b.Resolve(nodes[i].Name); ok {
+			nodes[i].Addr, nodes[i].Gossip = addr, gossip
+		}
+	}
+	return nodes
+}
+
+// Names returns the nodes in the book, in no order.
+func (b *Book) Names() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	names := make([]string, 0, len(b.addrs))
+	for name := range b.addrs {
+		names = append(names, name)
+	}
+	return names
+}
+
+// Meta is what gossip carries of a node besides its addresses.
+type Meta struct {
+	Start   uint64 // the number of its start
+	Written uint64 // the last number that it wrote to its directory
+}
+
+// Encode returns m as gossip carries it.
+func (m Meta) Encode() []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, m.Start), m.Written)
+}
+
+// DecodeMeta returns zeros if the data is missing.
+func DecodeMeta(b []byte) Meta {
+	if len(b) < 16 {
+		return Meta{}
+	}
+	return Meta{Start: binary.BigEndian.Uint64(b), Written: binary.BigEndian.Uint64(b[8:])}
+}

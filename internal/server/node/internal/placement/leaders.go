@@ -1,0 +1,188 @@
+package placement
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// balancePeriod is how often a node checks whether it leads too many groups. It hands over at most
+// one leadership each time.
+const balancePeriod = 10 * time.Second
+
+const transferWait = 5 * time.Second // for a leadership to change hands
+
+// otherVoters returns the voters of a group except for this node.
+func otherVoters(s store.Status) []string {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(name string) bool {
+		return name == s.Node || slices.Contains(s.NonVoters, name)
+	})
+}
+
+// transferLeadership transfers leadership to a voter that is not drained. If there is none, this
+// node keeps leading.
+func (c *Controller) transferLeadership(ctx context.Context, r *cp.Replica) error {
+	ctx, cancel := context.WithTimeout(ctx, transferWait)
+	defer cancel()
+	status := r.Status()
+	var best string
+	var furthest uint64
+	for name, s := range c.cfg.Peers.Statuses(ctx, otherVoters(status)) {
+		at := slices.IndexFunc(s.GetReplicas(), func(r *kvpb.ReplicaStatus) bool { return r.GetGroup() == status.Group.String() && r.GetReady() })
+		if s.GetDraining() || at < 0 {
+			continue
+		}
+		if applied := s.Replicas[at].Applied; best == "" || applied > furthest || applied == furthest && name < best {
+			best, furthest = name, applied
+		}
+	}
+	if best == "" {
+		return errLater
+	}
+	return r.Transfer(ctx, best)
+}
+
+// Balance spreads the leaders of a keyspace's groups over its nodes. It does nothing while links
+// are cut or slowed on purpose, so that experiments show only the effect of their faults.
+func (c *Controller) Balance(ctx context.Context) error {
+	tick := time.NewTicker(balancePeriod)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+		if c.draining.Load() || len(c.cfg.FaultRules()) > 0 {
+			continue
+		}
+		for _, k := range c.cfg.Catalog.Topology().Keyspaces {
+			if c.moveLeader(ctx, k) {
+				break
+			}
+		}
+	}
+}
+
+// moveLeader transfers one leadership of a keyspace to a voter that leads at least two groups
+// fewer. It reports whether it tried.
+func (c *Controller) moveLeader(ctx context.Context, k shard.Keyspace) bool {
+	ctx, cancel := context.WithTimeout(ctx, transferWait)
+	defer cancel()
+	led := make(map[string]int)
+	for id, leader := range c.cfg.Topology.Get().Leaders {
+		if id.Keyspace == k.ID {
+			led[leader]++
+		}
+	}
+	mine := led[c.cfg.Node]
+	for s := range k.Placement {
+		r, ok := c.cfg.Replicas.Leader(store.GroupID{Keyspace: k.ID, Shard: uint32(s)})
+		if !ok || !k.Move(uint32(s)).Settled() {
+			continue
+		}
+		for _, to := range otherVoters(r.Status()) {
+			// This node may know only few of the other's leaderships, so it asks.
+			if mine-led[to] >= 2 && mine-c.leadsOf(ctx, to, k.Name, r.Status()) >= 2 {
+				err := r.Transfer(ctx, to)
+				c.cfg.Logger.Info("leadership is spread", "node", c.cfg.Node, "keyspace", k.Name, "shard", s, "to", to, "error", err)
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// balanceLag is how many log entries a node may lag behind and still be given leadership.
+const balanceLag = 64
+
+// leadsOf asks a node how many groups of a keyspace it leads. For a node that is drained or lags
+// behind in the group it returns a very large number.
+func (c *Controller) leadsOf(ctx context.Context, node, keyspace string, group store.Status) int {
+	const many = 1 << 20
+	s := c.cfg.Peers.Status(ctx, node)
+	if s == nil || s.GetDraining() {
+		return many
+	}
+	led, fit := 0, false
+	for _, r := range s.GetReplicas() {
+		if r.GetKeyspace() == keyspace && r.GetRole() == "leader" {
+			led++
+		}
+		if r.GetGroup() == group.Group.String() && r.GetReady() && r.GetApplied()+balanceLag >= group.Applied {
+			fit = true
+		}
+	}
+	if !fit {
+		return many
+	}
+	return led
+}
+
+// Drain transfers all leaderships of this node, and returns when it leads nothing that another node
+// could lead. Until it restarts, the node transfers each new leadership at once.
+func (c *Controller) Drain(ctx context.Context) (moved int, err error) {
+	led := c.led()
+	c.BeginDrain()
+	for _, r := range led {
+		if err := awaitHandedOver(ctx, r); err != nil {
+			return 0, err
+		}
+	}
+	return len(led), nil
+}
+
+// BeginDrain is like Drain, but does not wait.
+func (c *Controller) BeginDrain() {
+	if c.draining.CompareAndSwap(false, true) {
+		close(c.drain)
+		c.cfg.Logger.Info("drained from now on", "node", c.cfg.Node)
+	}
+}
+
+// Draining reports whether the drain of the node has begun.
+func (c *Controller) Draining() bool { return c.draining.Load() }
+
+// drained returns a channel that is closed when the drain of the node begins, or nil if it has
+// begun.
+func (c *Controller) drained() <-chan struct{} {
+	if c.draining.Load() {
+		return nil
+	}
+	return c.drain
+}
+
+// led returns the replicas that lead a group which another voter could lead.
+func (c *Controller) led() []*cp.Replica {
+	var led []*cp.Replica
+	for _, id := range append([]store.GroupID{store.CatalogGroup}, c.cfg.Replicas.IDs()...) {
+		if r, ok := c.cfg.Replicas.Leader(id); ok && len(otherVoters(r.Status())) > 0 {
+			led = append(led, r)
+		}
+	}
+	return led
+}
+
+func awaitHandedOver(ctx context.Context, r *cp.Replica) error {
+	for {
+		changed := r.LeaderChanged()
+		s := r.Status()
+		if s.Role != "leader" {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return &store.Error{
+				Code: store.Unavailable, Op: "drain", Node: s.Node, Group: s.Group, Cause: context.Cause(ctx),
+				Msg: fmt.Sprintf("nobody has taken over group %v; the node goes on trying", s.Group), Try: "kvctl cluster status: another voter must be up, and not drained",
+			}
+		}
+	}
+}

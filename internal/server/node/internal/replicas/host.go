@@ -1,0 +1,287 @@
+// Package replicas runs the replicas that a node hosts. A [Host] opens and closes them as the catalog
+// places groups on the node, opens one again after it has failed, and deletes the data of groups that
+// have left. It does not change the members of a group: package placement does.
+package replicas
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
+	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// Config configures a Host.
+type Config struct {
+	Node string
+	// Founder is set on the node that has started the cluster. It is the first member of the catalog's group.
+	Founder bool
+	Engine  *engine.Engine
+	Mux     *cp.Mux
+	Pool    *rpc.Pool
+
+	OpenLog    func(store.GroupID) cp.LogFactory
+	Timing     cp.Timing
+	Compaction cp.Compaction
+	MemTable   uint64           // bytes, of the engine in memory
+	CausalLog  uint64           // bytes, of the log of an ap group
+	Clock      func() time.Time // for the stamps of ap writes
+
+	// Manage runs beside each open replica, except that of the catalog, until ctx ends.
+	Manage func(ctx context.Context, id store.GroupID, r Replica)
+	// Changed is called when a replica was opened, has become ready, or has another leader.
+	Changed  func()
+	Counters *Counters
+	Tap      *tap.Tap // may be nil
+	Logger   *slog.Logger
+}
+
+// Host runs the replicas of one node. Reconcile, Sweep and StopAll must not be called concurrently;
+// the other methods may be.
+type Host struct {
+	cfg    Config
+	system *cp.Replica // of the catalog's group
+	stored datadir.Groups
+	memory memory
+	stuck  stage.FirstError
+
+	mu   sync.Mutex
+	open map[store.GroupID]*group
+}
+
+// group is a replica that this node keeps open.
+type group struct {
+	id       store.GroupID
+	keyspace shard.Keyspace // as it was when the group was placed here
+	stage    *stage.Stage
+
+	running atomic.Pointer[Replica] // nil while it is not open
+	failed  atomic.Pointer[error]   // why not
+}
+
+// replica returns the open replica, if there is one.
+func (g *group) replica() (Replica, bool) {
+	if r := g.running.Load(); r != nil {
+		return *r, true
+	}
+	return nil, false
+}
+
+var errNotYet = errors.New("it is about to be opened")
+
+// Open opens the replica of the catalog's group. The caller must run it, because only its Run closes it.
+func Open(cfg Config) (h *Host, err error) {
+	h = &Host{cfg: cfg, stored: datadir.OpenGroups(cfg.Engine), memory: newMemory(), open: make(map[store.GroupID]*group)}
+	var founders []string
+	if cfg.Founder {
+		founders = []string{cfg.Node}
+	}
+	h.system, err = h.openCP(store.CatalogGroup, founders)
+	return h, err
+}
+
+// Close closes the engine in memory. StopAll must have returned.
+func (h *Host) Close() error { return h.memory.close() }
+
+// Stuck gets cp.ErrStuck when a replica cannot be stopped. The node cannot be stopped either then.
+func (h *Host) Stuck() *stage.FirstError { return &h.stuck }
+
+// Reconcile makes the open replicas those that the catalog places here. One that is
+// placed here no more is closed and its data is dropped: its keyspace is gone, or its
+// group's configuration has gone on without it.
+func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
+	wanted := PlacedOn(t, h.cfg.Node)
+	for _, id := range h.IDs() {
+		if _, ok := wanted[id]; !ok {
+			if err := h.drop(id); err != nil {
+				return err
+			}
+		}
+	}
+	var missing []store.GroupID
+	for id := range wanted {
+		if _, ok := h.get(id); !ok {
+			missing = append(missing, id)
+		}
+	}
+	for i, id := range openingOrder(missing, wanted, h.cfg.Node) {
+		if err := h.start(ctx, id, wanted[id], time.Duration(i)*h.openDelay()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// PlacedOn returns the groups of which a node has, or should have, a replica.
+func PlacedOn(t shard.Topology, node string) map[store.GroupID]shard.Keyspace {
+	wanted := make(map[store.GroupID]shard.Keyspace)
+	for _, k := range t.Keyspaces {
+		for s, members := range k.Placement {
+			if slices.Contains(members, node) {
+				wanted[store.GroupID{Keyspace: k.ID, Shard: uint32(s)}] = k
+			}
+		}
+	}
+	return wanted
+}
+
+// openingOrder orders groups that are opened together: first those that name this node
+// first, so that each group's first member tends to be the one who campaigns first,
+// and leaders are spread from the beginning.
+func openingOrder(ids []store.GroupID, in map[store.GroupID]shard.Keyspace, node string) []store.GroupID {
+	first := func(id store.GroupID) bool { return in[id].Members(id.Shard)[0] == node }
+	slices.SortFunc(ids, func(a, b store.GroupID) int {
+		if fa, fb := first(a), first(b); fa != fb {
+			if fa {
+				return -1
+			}
+			return 1
+		}
+		return CompareIDs(a, b)
+	})
+	return ids
+}
+
+// openDelay is the pause between groups that are opened together, so that they do not
+// all elect at the same instant.
+func (h *Host) openDelay() time.Duration {
+	if d := h.cfg.Timing.Heartbeat; d > 0 {
+		return d / 8
+	}
+	return 40 * time.Millisecond
+}
+
+// start keeps a replica open from now on, the first time after a delay.
+func (h *Host) start(ctx context.Context, id store.GroupID, k shard.Keyspace, delay time.Duration) error {
+	if err := h.stored.Add(id); err != nil {
+		return err
+	}
+	run := &group{id: id, keyspace: k}
+	run.failed.Store(&errNotYet)
+	h.mu.Lock()
+	h.open[id] = run
+	h.mu.Unlock()
+	run.stage = stage.Start(context.WithoutCancel(ctx), nil, func(ctx context.Context) error { return h.supervise(ctx, run, delay) })
+	return nil
+}
+
+// drop stops a replica and deletes what it kept.
+func (h *Host) drop(id store.GroupID) error {
+	h.mu.Lock()
+	run := h.open[id]
+	delete(h.open, id)
+	h.mu.Unlock()
+	run.stage.Stop()
+	return h.deleteData(id)
+}
+
+// StopAll stops all replicas except that of the catalog, and keeps their data.
+func (h *Host) StopAll() {
+	for _, run := range h.list() {
+		run.stage.Cancel()
+	}
+	for _, run := range h.list() {
+		run.stage.Stop()
+	}
+}
+
+// Waits before a replica that has failed is opened again. They double.
+const (
+	minReopenPause = 500 * time.Millisecond
+	maxReopenPause = 30 * time.Second
+)
+
+// supervise opens a replica, runs it, and opens it again after an error, until ctx ends. The node's
+// other replicas are not affected, but the node is not ready meanwhile.
+func (h *Host) supervise(ctx context.Context, g *group, delay time.Duration) error {
+	for pause := minReopenPause; ; pause = min(2*pause, maxReopenPause) {
+		if sleep.For(ctx, delay) != nil {
+			return nil
+		}
+		began := time.Now()
+		err := h.runOnce(ctx, g)
+		if errors.Is(err, cp.ErrStuck) {
+			h.stuck.Set(err)
+		}
+		if ctx.Err() != nil || h.cfg.Engine.Err() != nil || h.stuck.Err() != nil {
+			return err
+		}
+		if err == nil {
+			err = errors.New("it ended by itself")
+		}
+		g.failed.Store(&err)
+		h.cfg.Logger.Error("a replica stopped", "node", h.cfg.Node, "keyspace", g.keyspace.Name, "group", g.id.String(), "error", err)
+		if time.Since(began) > maxReopenPause {
+			pause = minReopenPause
+		}
+		delay = pause
+	}
+}
+
+// runOnce opens and runs a replica once, together with the goroutine that manages its members.
+func (h *Host) runOnce(ctx context.Context, g *group) error {
+	r, err := h.openReplica(g.id, g.keyspace)
+	if err != nil {
+		return err
+	}
+	g.running.Store(&r)
+	h.cfg.Changed()
+	side := stage.Start(ctx, nil, func(ctx context.Context) error {
+		h.cfg.Manage(ctx, g.id, r)
+		return nil
+	})
+	err = r.Run(ctx)
+	g.running.Store(nil)
+	side.Stop()
+	return err
+}
+
+// deleteData deletes the data of a group, whose replica must be closed.
+func (h *Host) deleteData(id store.GroupID) error {
+	// The engine comes first. Its sync also makes the catalog's record of the deletion durable, and
+	// a state without its log could not be opened again.
+	if err := h.cfg.Engine.Drop(id); err != nil {
+		return err
+	}
+	if err := h.memory.drop(id); err != nil {
+		return err
+	}
+	if err := cp.Remove(h.cfg.Engine, id); err != nil {
+		return err
+	}
+	return h.stored.Remove(id)
+}
+
+// Sweep deletes, once after each start, the data of groups that were deleted or moved while the
+// node was down. The copy of the catalog must be current: after a crash it may be older than the
+// data, and lack a new group.
+func (h *Host) Sweep(t shard.Topology) error {
+	ids, err := h.stored.List()
+	if err != nil {
+		return err
+	}
+	wanted := PlacedOn(t, h.cfg.Node)
+	for _, id := range ids {
+		_, open := h.get(id)
+		if _, ok := wanted[id]; ok || open {
+			continue
+		}
+		h.cfg.Logger.Info("data of a group that is not placed here any more is dropped", "node", h.cfg.Node, "group", id.String())
+		if err := h.deleteData(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,159 @@
+package replicas
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// System returns the replica of the catalog's group.
+func (h *Host) System() *cp.Replica { return h.system }
+
+// Find returns the replica of a group if it is open.
+func (h *Host) Find(id store.GroupID) (Replica, bool) {
+	if id == store.CatalogGroup {
+		return CP{h.system}, true
+	}
+	run, ok := h.get(id)
+	if !ok {
+		return nil, false
+	}
+	return run.replica()
+}
+
+// Leader returns the node's replica of a cp group if it is the leader.
+func (h *Host) Leader(id store.GroupID) (*cp.Replica, bool) {
+	found, _ := h.Find(id)
+	r, ok := found.(CP)
+	if !ok || r.Status().Role != "leader" {
+		return nil, false
+	}
+	return r.Replica, true
+}
+
+// IDs returns the groups that are placed here, open or not, except that of the catalog.
+func (h *Host) IDs() []store.GroupID { return slices.Collect(maps.Keys(h.list())) }
+
+// All yields the open replicas, except that of the catalog.
+func (h *Host) All() iter.Seq2[store.GroupID, Replica] {
+	return func(yield func(store.GroupID, Replica) bool) {
+		for id, run := range h.list() {
+			if r, ok := run.replica(); ok && !yield(id, r) {
+				return
+			}
+		}
+	}
+}
+
+func (h *Host) get(id store.GroupID) (*group, bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	run, ok := h.open[id]
+	return run, ok
+}
+
+func (h *Host) list() map[store.GroupID]*group {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return maps.Clone(h.open)
+}
+
+// MemoryFigures returns the figures of the engine in memory, or zeros if it is not open.
+func (h *Host) MemoryFigures() engine.Figures { return h.memory.figures() }
+
+// State describes a group of which the node has, or should have, a replica.
+type State struct {
+	Keyspace string
+	Status   store.Status
+	closed   string // why no replica is open; "" if one is
+	Unneeded bool   // nobody relies on this replica: it is on its way in, or out
+}
+
+// name returns the name of the keyspace and the number of the group.
+func (g State) name() string {
+	return fmt.Sprintf("%s group %v", strings.TrimPrefix(g.Keyspace, "_"), g.Status.Group)
+}
+
+// Problem returns why a replica does not serve; "" if it does.
+func (g State) Problem() string {
+	switch {
+	case g.closed != "":
+		return fmt.Sprintf("%s %s", g.name(), g.closed)
+	case !g.Status.Ready:
+		return fmt.Sprintf("%s: %s", g.name(), g.Status.Detail)
+	case g.Status.Mode == store.CP && g.Status.Leader == "":
+		return g.name() + " has no leader"
+	}
+	return ""
+}
+
+// Detail is Problem without the name of the group. For a replica that serves it returns its remarks.
+func (g State) Detail() string {
+	if g.closed != "" {
+		return g.closed
+	}
+	return g.Status.Detail
+}
+
+// States returns the catalog's group and the groups that t places on this node, in order.
+func (h *Host) States(t shard.Topology) []State {
+	all := []State{{Keyspace: store.CatalogName, Status: h.system.Status()}}
+	for id, k := range PlacedOn(t, h.cfg.Node) {
+		m := k.Move(id.Shard)
+		g := State{
+			Keyspace: k.Name, Status: store.Status{Group: id, Mode: k.Mode},
+			Unneeded: slices.Contains(m.Joining, h.cfg.Node) || slices.Contains(m.Leaving, h.cfg.Node),
+		}
+		if run, ok := h.get(id); !ok {
+			g.closed = "is not open yet"
+		} else if r, ok := run.replica(); ok {
+			g.Status = r.Status()
+		} else {
+			g.closed = fmt.Sprintf("is not open: %v", *run.failed.Load())
+		}
+		all = append(all, g)
+	}
+	slices.SortFunc(all, func(a, b State) int { return CompareIDs(a.Status.Group, b.Status.Group) })
+	return all
+}
+
+// Statuses returns the status of the open replicas, except that of the catalog.
+func (h *Host) Statuses() (list []*kvpb.ReplicaStatus) {
+	for _, run := range h.list() {
+		if r, ok := run.replica(); ok {
+			list = append(list, ToStatus(run.keyspace.Name, r.Status()))
+		}
+	}
+	return list
+}
+
+// ToStatus converts the status of a replica for the admin API.
+func ToStatus(keyspace string, s store.Status) *kvpb.ReplicaStatus {
+	return &kvpb.ReplicaStatus{
+		Group: s.Group.String(), Keyspace: keyspace, Mode: s.Mode.String(), Role: s.Role, Leader: s.Leader,
+		Term: s.Term, Applied: s.Applied, Revision: s.Revision, Vector: s.Vector, Members: s.Members,
+		Ready: s.Ready, Detail: s.Detail, NonVoters: s.NonVoters, Epoch: s.Epoch, Backlog: s.Backlog,
+		Emptied: s.Emptied, Lost: s.Lost, Actor: s.Actor,
+	}
+}
+
+// CompareIDs orders groups by keyspace and shard.
+func CompareIDs(a, b store.GroupID) int {
+	return cmp.Or(cmp.Compare(a.Keyspace, b.Keyspace), cmp.Compare(a.Shard, b.Shard))
+}
+
+// CompareNames is CompareIDs for groups in their text form.
+func CompareNames(a, b string) int {
+	ga, _ := store.ParseGroupID(a)
+	gb, _ := store.ParseGroupID(b)
+	return CompareIDs(ga, gb)
+}

@@ -1,0 +1,191 @@
+package replicas
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/observe/telemetry"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// Replica is a replica of either kind: a [CP] or an [AP].
+type Replica interface {
+	store.Replica
+	rpc.PeerReplica
+	Peek(key string) ([]store.Item, error)
+	// The rest is for dependencies between groups: see package sessions.
+	Holds(e store.Entry) bool
+	Holding(e store.Entry) (token.Holding, bool)
+	Deps() token.Deps
+	Replace(ctx context.Context, old, mark token.Deps) error
+	Settle(ctx context.Context, settled token.Deps) error
+}
+
+// CP is a cp replica as its peers see it: they call, and open no streams.
+type CP struct{ *cp.Replica }
+
+// ServeStream returns Unsupported.
+func (CP) ServeStream(context.Context, string, rpc.Stream) error {
+	return &store.Error{Code: store.Unsupported, Op: "peer", Msg: "replicas of a cp group open no streams"}
+}
+
+// AP is an ap replica as its peers see it.
+type AP struct{ *ap.Replica }
+
+// ServeStream serves a stream that a peer has opened.
+func (c AP) ServeStream(ctx context.Context, from string, s rpc.Stream) error {
+	return c.Replica.ServeStream(ctx, from, s)
+}
+
+// Counters count the events of all replicas of a node, for its metrics.
+type Counters struct {
+	Leaderless telemetry.Leaderless
+
+	APCommits, APWrites            atomic.Uint64
+	APCommitTime                   atomic.Int64 // nanoseconds
+	SnapshotsSent, SnapshotsMerged atomic.Uint64
+}
+
+// committed is an ap.Events.Committed.
+func (c *Counters) committed(writes, _ int, took time.Duration) {
+	c.APCommits.Add(1)
+	c.APWrites.Add(uint64(writes))
+	c.APCommitTime.Add(int64(took))
+}
+
+func (h *Host) openReplica(id store.GroupID, k shard.Keyspace) (Replica, error) {
+	if k.Mode == store.CP {
+		var founders []string
+		if k.Move(id.Shard).Changes == 0 {
+			founders = k.Members(id.Shard)
+		}
+		r, err := h.openCP(id, founders)
+		return CP{r}, err
+	}
+	cfg := ap.Config{
+		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard),
+		Policy: k.Policy, W: k.W, Durability: k.Durability,
+		Engine: h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id)}, Clock: h.cfg.Clock,
+		LogBytes: h.cfg.CausalLog, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
+	}
+	if k.Durability == store.Memory {
+		var err error
+		if cfg.Memory, err = h.memory.get(h.cfg.MemTable); err != nil {
+			return nil, err
+		}
+	}
+	r, err := ap.Open(cfg)
+	return AP{r}, err
+}
+
+func (h *Host) apEvents(id store.GroupID) ap.Events {
+	log := h.cfg.Logger.With("node", h.cfg.Node, "group", id.String())
+	return ap.Events{
+		Ready:     h.cfg.Changed,
+		Committed: h.cfg.Counters.committed,
+		Sent: func(peer string, rows int, took time.Duration) {
+			h.cfg.Counters.SnapshotsSent.Add(1)
+			log.Info("a peer that was behind the log was sent a snapshot", "peer", peer, "rows", rows, "took", took)
+		},
+		Installed: func(peer string, rows, changed int, took time.Duration) {
+			h.cfg.Counters.SnapshotsMerged.Add(1)
+			log.Info("a snapshot was merged", "peer", peer, "rows", rows, "changed", changed, "took", took)
+		},
+		Emptied: func(held uint64) {
+			log.Warn("a replica in memory was emptied by a restart, and is filled by its peers before it serves", "held", held)
+		},
+		Refilled: func(lost uint64) {
+			log.Warn("a replica in memory is filled again", "lost", lost)
+		},
+		Refused: func(peer string, err error) {
+			log.Warn("a peer's stream was refused", "peer", peer, "error", err)
+		},
+	}
+}
+
+func (h *Host) openCP(id store.GroupID, bootstrap []string) (*cp.Replica, error) {
+	return cp.Open(cp.Config{
+		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap,
+		Engine: h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
+		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction,
+		Events: cp.Events{Logger: telemetry.Raft(h.cfg.Logger, "node", h.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
+			h.cfg.Counters.Leaderless.Leader(group, leader)
+			h.cfg.Logger.Info("leader", "node", h.cfg.Node, "group", group.String(), "leader", leader, "term", term)
+			h.cfg.Changed()
+			h.cfg.Tap.Changed()
+		}},
+	})
+}
+
+// streams is ap.Peers for one group.
+type streams struct{ rpc.Peers }
+
+func (s streams) Stream(ctx context.Context, to string) (ap.Stream, error) {
+	return s.Peers.Stream(ctx, to)
+}
+
+// PlacementOf returns the members of an ap group as its replica needs them.
+func PlacementOf(k shard.Keyspace, s uint32) ap.Placement {
+	m := k.Move(s)
+	return ap.Placement{Epoch: m.Changes, Members: k.Members(s), Joining: m.Joining, Leaving: m.Leaving}
+}
+
+// memory holds the engine for keyspaces with durability memory, which is opened for the first of
+// them. The channel contains it, or nil, and is a lock that can be waited for in virtual time.
+type memory chan *engine.Engine
+
+func newMemory() memory {
+	m := make(memory, 1)
+	m <- nil
+	return m
+}
+
+// get returns the engine, and opens it first if necessary.
+func (m memory) get(memTable uint64) (*engine.Engine, error) {
+	e := <-m
+	defer func() { m <- e }()
+	if e != nil {
+		return e, nil
+	}
+	var err error
+	// All data is in memory, so a cache gains little.
+	e, err = engine.Open(engine.Config{Memory: true, MemTable: memTable, Cache: 1 << 20})
+	return e, err
+}
+
+// drop deletes the data of a group.
+func (m memory) drop(id store.GroupID) error {
+	e := <-m
+	defer func() { m <- e }()
+	if e == nil {
+		return nil
+	}
+	return e.Drop(id)
+}
+
+// figures returns the engine's figures; zero if it is not open.
+func (m memory) figures() engine.Figures {
+	e := <-m
+	defer func() { m <- e }()
+	if e == nil {
+		return engine.Figures{}
+	}
+	return e.Figures()
+}
+
+// close closes the engine. All its replicas must be closed.
+func (m memory) close() error {
+	e := <-m
+	defer func() { m <- nil }()
+	if e == nil {
+		return nil
+	}
+	return e.Close()
+}

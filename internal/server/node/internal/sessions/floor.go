@@ -1,0 +1,271 @@
+package sessions
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
+)
+
+// This file moves dependencies into the catalog's floor, and resolves the marks that stand for them.
+
+const (
+	// A group that would note more than this spills. The rest of its room is for concurrent writes, and
+	// for times without the catalog's majority.
+	spillGroups, spillBytes = 24, token.MaxBytes * 3 / 8
+	// spillWait is how long a request waits for the catalog if it can do without.
+	spillWait = 250 * time.Millisecond
+	// spillPause is how long such requests do without after a write to the floor has failed.
+	spillPause = time.Second
+	// floorWait limits a write to the floor.
+	floorWait = 2 * time.Second
+	// replicationWait is how long a spill waits for ap writes to reach a second member.
+	replicationWait = 30 * time.Millisecond
+	// maxRefusals is how often a write may find no room in its group. The pauses add up to half a second.
+	maxRefusals = 9
+	// mergeRecords is the number of new records from which on the catalog's leader merges them.
+	mergeRecords = 64
+	// tidyPeriod is the interval at which a node tidies up while the floor is in use.
+	tidyPeriod = 250 * time.Millisecond
+)
+
+var errNoFloor = &store.Error{Code: store.Unavailable, Msg: "the catalog has no leader, or a node is of an earlier release"}
+
+// awaitMark returns the floor once this node's catalog has reached the mark.
+func (s *Service) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floor, error) {
+	for {
+		floor := s.cfg.Catalog.Floor()
+		if floor.Reached(mark) {
+			return floor, nil
+		}
+		select {
+		case <-floor.Next():
+		case <-ctx.Done():
+			return nil, &store.Error{
+				Code: store.SessionUnreachable, Cause: context.Cause(ctx),
+				Msg: fmt.Sprintf("the session has seen revision %d of the catalog, and this node has revision %d", mark.Position().N, floor.Revision()),
+				Try: "a node that reaches a majority of the cluster",
+			}
+		}
+	}
+}
+
+// Floor returns the entry of a group that a mark stands for.
+func (s *Service) Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error) {
+	floor, err := s.awaitMark(ctx, mark)
+	if err != nil || !floor.Needs(mark) {
+		return nil, err
+	}
+	return floor.Deps.Of(group), nil
+}
+
+// withMark returns d with the floor's mark in place of what the floor covers.
+func withMark(d token.Deps, floor *catalog.Floor) token.Deps {
+	if d.Within(floor.Deps).Empty() {
+		return d
+	}
+	return d.Beyond(floor.Deps).Join(floor.Mark())
+}
+
+// Shorten returns the dependencies of an answer without those in the floor. Otherwise a session would
+// learn again what it has just dropped. It gives a mark to no session that can do without.
+func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
+	floor := s.cfg.Catalog.Floor()
+	if floor.Deps.Empty() {
+		return deps
+	}
+	d, err := token.DecodeDeps(deps)
+	if err != nil || !marked && d.Mark().Empty() && !d.Exceeds(spillGroups, spillBytes) {
+		return deps
+	}
+	return withMark(d, floor).Encode()
+}
+
+// Fit returns the dependencies that a write carries in place of the proved ones. If they would crowd
+// the group, it spills them together with those that the group has noted.
+func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error) {
+	if !proved.Mark().Empty() {
+		proved = withMark(proved, s.cfg.Catalog.Floor())
+	}
+	r, ok := s.cfg.Replicas.Find(group)
+	if refusals == 0 {
+		if ok && group != store.CatalogGroup && crowds(r.Deps(), proved) {
+			proved, _ = s.makeRoom(ctx, r, proved, false) // the group may have room without that
+		}
+		return proved, nil
+	}
+	s.deps.hurry()
+	var err error
+	if ok && sleep.For(ctx, time.Millisecond<<refusals/2) == nil {
+		if proved, err = s.makeRoom(ctx, r, proved, true); refusals < maxRefusals && ctx.Err() == nil {
+			return proved, nil
+		}
+	}
+	e := &store.Error{
+		Code: store.SessionUnreachable,
+		Msg:  fmt.Sprintf("group %v has no room for the session's dependencies, and they cannot be moved to the catalog", group),
+		Try:  "again when a majority of the nodes is reachable, or a new session",
+	}
+	if err != nil {
+		e.Msg += ": " + store.AsError(err).Msg
+	}
+	return proved, e
+}
+
+// crowds reports whether a write adds something to the noted dependencies that leaves little room.
+func crowds(noted, proved token.Deps) bool {
+	return noted.Join(proved).Exceeds(spillGroups, spillBytes) && !proved.Without(store.CatalogGroup).Beyond(noted).Empty()
+}
+
+// makeRoom replaces the dependencies of a replica and of a write by a mark, as far as it can, and returns
+// those of the write. Unless it must, it writes to the catalog only if the floor does not cover enough.
+func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token.Deps, must bool) (_ token.Deps, err error) {
+	floor := s.cfg.Catalog.Floor()
+	_, settled := s.deps.progress()
+	all := r.Deps().Join(proved).Without(store.CatalogGroup)
+	rest := all.Beyond(settled)
+	var mark token.Deps
+	if !rest.Within(floor.Deps).Empty() {
+		rest, mark = rest.Beyond(floor.Deps), floor.Mark()
+	}
+	if must || rest.Exceeds(spillGroups, spillBytes) {
+		wait := spillWait
+		if must {
+			wait = floorWait
+		}
+		var spilled, newer token.Deps
+		spilled, newer, err = s.spill(ctx, rest, wait)
+		rest, mark = rest.Beyond(spilled), mark.Join(newer)
+	}
+	covered := all.Beyond(rest)
+	if old := r.Deps().Within(covered); !old.Empty() {
+		if failed := r.Replace(ctx, old, mark); err == nil {
+			err = failed
+		}
+	}
+	return proved.Beyond(covered).Join(mark), err
+}
+
+// spill moves as much of d into the floor as it can. It returns that part, with the entries of deleted
+// keyspaces, and the mark that stands for it. They are valid also if there is an error. wait limits the
+// wait for the catalog.
+func (s *Service) spill(ctx context.Context, d token.Deps, wait time.Duration) (spilled, mark token.Deps, err error) {
+	floor := s.cfg.Catalog.Floor()
+	if spilled = d.Within(floor.Deps); !spilled.Empty() {
+		d, mark = d.Beyond(floor.Deps), floor.Mark()
+	}
+	failed := s.spillFailed.Load()
+	paused := wait < floorWait && failed != nil && time.Since(*failed) < spillPause
+	if paused || !s.cfg.Catalog.FloorUsable() || !s.cfg.Catalog.HasLeader() {
+		return spilled, mark, errNoFloor
+	}
+	safe, deleted := s.replicated(ctx, d)
+	if spilled = spilled.Join(deleted); safe.Empty() {
+		return spilled, mark, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	var newer token.Deps
+	done := make(chan error, 1)
+	s.spills.add(safe, func(mark token.Deps, err error) { newer = mark; done <- err })
+	select {
+	case err = <-done:
+		if err != nil {
+			return spilled, mark, err
+		}
+		return spilled.Join(safe), mark.Join(newer), nil
+	case <-ctx.Done():
+		return spilled, mark, store.Expired(ctx, "the catalog")
+	}
+}
+
+// replicated returns the part of d that the death of one node cannot make unreachable, and the part that
+// belongs to deleted keyspaces. Every holder of a mark waits for the floor, so nothing else may be in it.
+func (s *Service) replicated(ctx context.Context, d token.Deps) (safe, deleted token.Deps) {
+	down := s.downNodes()
+	isSafe := func(f *finding) bool {
+		lacks := func(node string) bool { return !slices.Contains(f.holders, node) && !slices.Contains(down, node) }
+		return f.isHeld() && (f.mode == store.CP || len(f.holders) > 1 || !slices.ContainsFunc(f.members, lacks))
+	}
+	for began, pause := time.Now(), time.Millisecond; ; pause *= 2 {
+		v := s.locate(ctx, d, locateWait)
+		s.ask(ctx, v, s.slowNodes(), isSafe)
+		safe, deleted = safe.Join(v.where(isSafe)), deleted.Join(v.deleted)
+		d = v.where(func(f *finding) bool { return f.isHeld() && !isSafe(f) })
+		if !d.Exceeds(fewGroups, fewBytes) || time.Since(began) >= replicationWait || sleep.For(ctx, pause) != nil {
+			return safe, deleted
+		}
+	}
+}
+
+// writeFloor adds d to the floor, and returns the mark.
+func (s *Service) writeFloor(ctx context.Context, d token.Deps) (token.Deps, error) {
+	limited, cancel := context.WithTimeout(ctx, floorWait)
+	defer cancel()
+	mark, err := s.cfg.Catalog.Spill(limited, d)
+	if err != nil {
+		now := time.Now()
+		s.spillFailed.Store(&now)
+		return mark, err
+	}
+	s.spillFailed.Store(nil)
+	s.announcements.add(token.Deps{}, func(token.Deps, error) {})
+	return mark, nil
+}
+
+// announce makes the catalog's followers apply the last spill. Without another entry in the log they would
+// learn of its commit only with the leader's next idle message, and requests with the mark would wait.
+func (s *Service) announce(ctx context.Context, _ token.Deps) (token.Deps, error) {
+	ctx, cancel := context.WithTimeout(ctx, floorWait)
+	defer cancel()
+	return token.Deps{}, s.cfg.Catalog.Touch(ctx)
+}
+
+// compactFloor merges the records that were created between two revisions, without what is settled.
+func (s *Service) compactFloor(ctx context.Context, after, upTo uint64, settled token.Deps) {
+	ctx, cancel := context.WithTimeout(ctx, floorWait)
+	defer cancel()
+	if err := s.cfg.Catalog.CompactFloor(ctx, after, upTo, settled); err != nil {
+		s.cfg.Logger.Debug("the floor is not compacted yet", "node", s.cfg.Node, "error", err)
+	}
+}
+
+// tidy runs until ctx ends. While the floor is in use, it merges new records on the catalog's leader,
+// and makes room in ap replicas, which collect dependencies from their peers without any limit.
+func (s *Service) tidy(ctx context.Context) error {
+	for {
+		if floor := s.cfg.Catalog.Floor(); floor.Deps.Empty() {
+			select {
+			case <-floor.Next():
+				continue
+			case <-ctx.Done():
+				return nil
+			}
+		}
+		if sleep.For(ctx, tidyPeriod) != nil {
+			return nil
+		}
+		if _, leads := s.cfg.Replicas.Leader(store.CatalogGroup); leads && s.cfg.Catalog.Floor().RecordsAfter(s.settling.Load()) >= mergeRecords {
+			s.compactFloor(ctx, s.settling.Load(), math.MaxUint64, token.Deps{})
+		}
+		crowded := slices.DeleteFunc(s.cfg.Replicas.IDs(), func(id store.GroupID) bool {
+			r, _ := s.cfg.Replicas.Find(id)
+			_, ap := r.(replicas.AP)
+			return !ap || r.Deps().Check() == nil
+		})
+		limited, cancel := context.WithTimeout(ctx, floorWait)
+		inParallel(limited, crowded, func(id store.GroupID) {
+			if r, ok := s.cfg.Replicas.Find(id); ok {
+				_, _ = s.makeRoom(limited, r, token.Deps{}, false) // the next round tries again
+			}
+		})
+		cancel()
+	}
+}

@@ -1,0 +1,199 @@
+package sessions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	// settlePeriod is the interval at which a node looks for dependencies to drop.
+	settlePeriod = 5 * time.Second
+	// settleSoon is that interval while a group has noted many. It is so much longer for every
+	// settleAtOnce groups that were asked last time.
+	settleSoon = 250 * time.Millisecond
+	settleWait = 2 * time.Second // for the members of one group
+	// settleAtOnce is how many groups are asked at the same time.
+	settleAtOnce = 32
+)
+
+// dropSettled drops dependencies that nobody needs to wait for, until ctx ends: from the groups of this
+// node and, on the catalog's leader, from the floor.
+func (s *Service) dropSettled(ctx context.Context) error {
+	tick := time.NewTicker(settlePeriod)
+	defer tick.Stop()
+	var was token.Deps // noted
+	var since time.Time
+	for {
+		select {
+		case <-tick.C:
+			s.deps.discardProofs()
+		case <-s.deps.crowded:
+			if sleep.For(ctx, min(settleSoon*time.Duration(1+was.Len()/settleAtOnce), settlePeriod)) != nil {
+				return nil
+			}
+		case <-ctx.Done():
+			return nil
+		}
+		var all []token.Deps
+		for _, r := range s.cfg.Replicas.All() {
+			all = append(all, r.Deps())
+		}
+		floor := s.cfg.Catalog.Floor()
+		_, leads := s.cfg.Replicas.Leader(store.CatalogGroup)
+		if leads {
+			all = append(all, floor.Deps)
+			s.settling.Store(floor.Revision())
+		}
+		noted := token.JoinAll(all)
+		if !noted.Empty() {
+			settled := s.findSettled(ctx, noted.Without(store.CatalogGroup), was, time.Since(since))
+			if leads {
+				s.compactFloor(ctx, 0, floor.Revision(), settled)
+			}
+			s.dropDependencies(ctx, settled)
+		}
+		was, since = noted, time.Now()
+	}
+}
+
+// inParallel calls do for each group, settleAtOnce at a time, and starts no more calls once ctx has ended.
+func inParallel(ctx context.Context, groups []store.GroupID, do func(store.GroupID)) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	slots := make(chan struct{}, settleAtOnce)
+	for _, group := range groups {
+		if slots <- struct{}{}; ctx.Err() != nil {
+			return
+		}
+		running.Go(func() {
+			defer func() { <-slots }()
+			do(group)
+		})
+	}
+}
+
+// findSettled returns the dependencies that nobody needs to wait for, among those noted just now
+// and those that were noted as long ago as ago. It returns what it has found after twice settleWait.
+func (s *Service) findSettled(ctx context.Context, noted, was token.Deps, ago time.Duration) token.Deps {
+	ctx, cancel := context.WithTimeout(ctx, 2*settleWait)
+	defer cancel()
+	began, down := time.Now(), s.downNodes()
+	_, settled := s.deps.progress()
+	placed := s.locate(ctx, noted.Beyond(settled), settleWait)
+	var mu sync.Mutex
+	var found []token.Deps
+	// The order is that of a map, so that silent groups do not delay the same others in every round.
+	inParallel(ctx, slices.Collect(maps.Keys(s.maySettle(ctx, placed, down))), func(group store.GroupID) {
+		entry, _ := s.settledOf(ctx, group, was.Of(group), ago+time.Since(began), down) // the next round asks again
+		if one, err := token.DepsOf(group, entry); err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			found = append(found, one)
+		}
+	})
+	t := s.cfg.Catalog.Topology()
+	return s.deps.addSettled(token.JoinAll(found), func(group store.GroupID) bool {
+		_, ok := t.KeyspaceByID(group.Keyspace)
+		return ok
+	}).Join(placed.deleted)
+}
+
+// maySettle returns the groups that are worth asking. The leader of a cp group waits for all members, so
+// while one is down the group is asked only if it was restored.
+func (s *Service) maySettle(ctx context.Context, placed *survey, down []string) map[store.GroupID]*finding {
+	groups, blocked := placed.groups, &survey{groups: make(map[store.GroupID]*finding)}
+	for group, f := range groups {
+		if f.mode == store.CP && slices.ContainsFunc(f.members, func(node string) bool { return slices.Contains(down, node) }) {
+			blocked.groups[group] = f
+		}
+	}
+	s.ask(ctx, blocked, down, func(f *finding) bool { return len(f.answered) > 0 })
+	maps.DeleteFunc(groups, func(group store.GroupID, f *finding) bool { return blocked.groups[group] != nil && !f.lost })
+	return groups
+}
+
+// downNodes returns the nodes of the catalog that gossip does not list as alive.
+func (s *Service) downNodes() []string {
+	down := catalog.NodeNames(s.cfg.Catalog.Topology())
+	for _, m := range s.cfg.Members.List() {
+		down = slices.DeleteFunc(down, func(name string) bool { return name == m.Name })
+	}
+	return down
+}
+
+// settledOf asks the members of a group one after the other, and all nodes that are no members: a
+// former member that does not know it has left would still serve what it has.
+func (s *Service) settledOf(ctx context.Context, group store.GroupID, was store.Entry, ago time.Duration, down []string) (store.Entry, error) {
+	ctx, cancel := context.WithTimeout(ctx, settleWait)
+	defer cancel()
+	began, t := time.Now(), s.cfg.Catalog.Topology()
+	k, _ := t.KeyspaceByID(group.Keyspace)
+	members := k.Members(group.Shard)
+	ask := func(node string) (store.Entry, error) {
+		ago := ago + time.Since(began)
+		switch r, here := s.cfg.Replicas.Find(group); {
+		case node == s.cfg.Node && here:
+			return r.Settled(ctx, was, ago)
+		case node == s.cfg.Node:
+			return nil, &store.Error{Code: store.NotFound}
+		case slices.Contains(down, node):
+			return nil, &store.Error{Code: store.Unavailable, Msg: node + " is down"}
+		}
+		return s.cfg.Pool.Settled(ctx, node, group, was, ago, t.Revision)
+	}
+	for _, other := range t.Nodes {
+		gone := other.State == shard.Dead || other.State == shard.Removed
+		if gone || slices.Contains(members, other.Name) {
+			continue
+		}
+		if _, err := ask(other.Name); !errors.Is(err, store.NotFound) {
+			return nil, fmt.Errorf("%s may still have a replica: %w", other.Name, err)
+		}
+	}
+	if i := slices.Index(members, s.cfg.Topology.Get().Leaders[group]); i > 0 {
+		members = slices.Concat(members[i:], members[:i])
+	}
+	var err error = &store.Error{Code: store.Unavailable, Msg: "no member knows"}
+	for _, member := range members {
+		var e store.Entry
+		if e, err = ask(member); err == nil && e != nil {
+			return e, nil
+		}
+	}
+	return nil, err
+}
+
+// dropDependencies tells the groups of this node to drop what is settled, and marks that stand for
+// nothing any more.
+func (s *Service) dropDependencies(ctx context.Context, settled token.Deps) {
+	ctx, cancel := context.WithTimeout(ctx, settleWait)
+	defer cancel()
+	inParallel(ctx, s.cfg.Replicas.IDs(), func(id store.GroupID) {
+		r, ok := s.cfg.Replicas.Find(id)
+		if !ok {
+			return
+		}
+		noted := r.Deps()
+		old := noted.Within(settled)
+		if !s.cfg.Catalog.Floor().Needs(noted) {
+			old = old.Join(noted.Mark())
+		}
+		if old.Empty() {
+			return
+		}
+		if err := r.Settle(ctx, old); err != nil {
+			s.cfg.Logger.Debug("what a group depends on elsewhere is not dropped yet", "node", s.cfg.Node, "group", id.String(), "error", err)
+		}
+	})
+}

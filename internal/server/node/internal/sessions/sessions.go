@@ -1,0 +1,165 @@
+// Package sessions keeps causal sessions correct across groups, and keeps them small (ADR 0013).
+//
+// A write carries the dependencies of its session on other groups. The [Service] proves that some member
+// holds each of them (prove.go), drops those that all members hold (prune.go), and moves the excess into
+// the catalog's floor, for which a short mark stands (floor.go). It also finds out which writes of a session
+// cannot be reached. For all of that it asks other nodes what their replicas hold (survey.go).
+package sessions
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
+	"github.com/dialkv/dialkv/internal/server/node/internal/topology"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/membership"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	// A session with no more than this needs no mark.
+	fewGroups, fewBytes = 8, token.MaxBytes / 4
+	// compactSettleWait is how long a compaction waits for groups to tell what is settled.
+	compactSettleWait = 50 * time.Millisecond
+	// compactSettleRate is how many groups compactions may ask that in a second, and at once. A cp group
+	// syncs the disks of all members for it, so beyond this rate the floor is cheaper.
+	compactSettleRate = 256
+	// checkWait limits the check of a session.
+	checkWait = 500 * time.Millisecond
+)
+
+// Config configures a Service.
+type Config struct {
+	Node, Cluster string
+	Catalog       *catalog.Catalog
+	Replicas      *replicas.Host
+	Topology      *topology.View
+	Members       *membership.Members
+	Pool          *rpc.Pool
+	Client        *client.Client // the node's own
+	Logger        *slog.Logger
+}
+
+// Service proves, stores and drops the dependencies of sessions on one node. It is safe for concurrent
+// use.
+type Service struct {
+	cfg           Config
+	deps          *tracker
+	jobs          jobs
+	spills        batcher       // of writes to the floor
+	announcements batcher       // of these writes to the catalog's followers
+	settleAsked   *rate.Limiter // by compactions
+	// settling is the revision of the floor that dropSettled has looked at last. Later records are not
+	// merged into earlier ones, so that old marks end even while new records arrive.
+	settling atomic.Uint64
+	// spillFailed is when a write to the floor has failed last, or nil if the last one has succeeded.
+	spillFailed atomic.Pointer[time.Time]
+
+	mu    sync.Mutex
+	peers map[string]*peerState
+}
+
+var _ rpc.Sessions = (*Service)(nil)
+
+// New returns a service. It asks other nodes only while Run is running.
+func New(cfg Config) *Service {
+	s := &Service{cfg: cfg, deps: newTracker(), peers: make(map[string]*peerState), settleAsked: rate.NewLimiter(compactSettleRate, compactSettleRate)}
+	s.spills.jobs, s.spills.do = &s.jobs, s.writeFloor
+	s.announcements.jobs, s.announcements.do = &s.jobs, s.announce
+	return s
+}
+
+// Run drops settled dependencies and compacts the floor until ctx ends.
+func (s *Service) Run(ctx context.Context) error {
+	defer stage.Start(ctx, nil, s.dropSettled, s.tidy).Stop()
+	return s.jobs.run(ctx)
+}
+
+// NoteKeyspaces notes which keyspaces exist, so that a keyspace that is missing later is known to be deleted.
+func (s *Service) NoteKeyspaces(t shard.Topology) { s.deps.setKeyspaces(t) }
+
+// Compact returns the part of seen that a session need not keep, if it adds the mark. It drops only
+// entries that a member holds, and those of deleted keyspaces: the session must learn of the others.
+func (s *Service) Compact(ctx context.Context, seen token.Deps) (drop, mark token.Deps) {
+	slow := s.slowNodes()
+	v := s.locate(ctx, seen.Without(store.CatalogGroup), locateWait)
+	s.ask(ctx, v, slow, (*finding).isHeld)
+	held := v.where((*finding).isHeld)
+	_, settled := s.deps.progress()
+	rest := held.Beyond(settled)
+	if drop = v.deleted; !s.cfg.Catalog.Floor().Needs(seen) {
+		drop = drop.Join(seen.Mark())
+		if rest.Exceeds(fewGroups, fewBytes) && len(slow) == 0 && s.settleAsked.AllowN(time.Now(), rest.Len()) {
+			limited, cancel := context.WithTimeout(ctx, compactSettleWait)
+			rest = rest.Beyond(s.findSettled(limited, rest, rest, 0))
+			cancel()
+		}
+	}
+	if drop = drop.Join(held.Beyond(rest)); !rest.Exceeds(fewGroups, fewBytes) {
+		return drop, mark
+	}
+	spilled, mark, _ := s.spill(ctx, rest, spillWait) // the session keeps what could not be spilled
+	return drop.Join(spilled), mark
+}
+
+// Missing returns the groups for which this node reaches no replica that holds the entry in seen. The
+// catalog's group is missing if the mark is, or anything in the floor that it stands for.
+func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb.MissingWrites) {
+	ctx, cancel := context.WithTimeout(ctx, checkWait)
+	defer cancel()
+	floor := s.cfg.Catalog.Floor()
+	var ofFloor *kvpb.MissingWrites
+	var asked sync.WaitGroup
+	if floor.Needs(seen) {
+		asked.Go(func() { ofFloor = s.missingOfFloor(ctx, floor.Deps) })
+	}
+	if floor.Reached(seen) {
+		seen = seen.Without(store.CatalogGroup)
+	}
+	v := s.locate(ctx, seen, locateWait)
+	s.ask(ctx, v, nil, (*finding).isHeld)
+	if asked.Wait(); ofFloor != nil {
+		missing, seen = append(missing, ofFloor), seen.Without(store.CatalogGroup)
+	}
+	for group := range seen.All() {
+		if f := v.groups[group]; f != nil && !f.isHeld() {
+			missing = append(missing, &kvpb.MissingWrites{
+				KeyspaceId: group.Keyspace, Shard: group.Shard, Held: f.held.Of(group), Lost: f.isLost(group), Nodes: f.unreachable(),
+			})
+		}
+	}
+	return missing
+}
+
+// missingOfFloor returns nil if reachable replicas hold everything in the floor.
+func (s *Service) missingOfFloor(ctx context.Context, floor token.Deps) *kvpb.MissingWrites {
+	// Nobody waits for the state of a cp group from before a restore.
+	reached := func(f *finding) bool { return f.isHeld() || f.lost && f.mode == store.CP }
+	v := s.locate(ctx, floor, locateWait)
+	s.ask(ctx, v, nil, reached)
+	var missing *kvpb.MissingWrites
+	for group, f := range v.groups {
+		if reached(f) {
+			continue
+		}
+		if missing == nil {
+			missing = &kvpb.MissingWrites{KeyspaceId: store.CatalogKeyspace, Lost: true}
+		}
+		missing.Lost = missing.Lost && f.isLost(group)
+		missing.Nodes = slices.Compact(slices.Sorted(slices.Values(append(missing.Nodes, f.unreachable()...))))
+	}
+	return missing
+}

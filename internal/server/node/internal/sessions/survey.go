@@ -1,0 +1,307 @@
+package sessions
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/store"
+)
+
+// This file asks the members of many groups what they hold, with one call to each node.
+
+const (
+	// holdingsWait is how long a node has to answer.
+	holdingsWait = 400 * time.Millisecond
+	// locateWait is how long a request waits for the catalog's majority to confirm that unknown
+	// keyspaces do not exist.
+	locateWait = 250 * time.Millisecond
+)
+
+// peerState is the state of this node's questions to another node.
+type peerState struct {
+	progress batcher     // of the questions for proofs
+	silent   atomic.Bool // it has not answered the last question in time
+}
+
+func (s *Service) peer(node string) *peerState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.peers[node]
+	if p == nil {
+		p = new(peerState)
+		p.progress.jobs = &s.jobs
+		p.progress.do = func(ctx context.Context, d token.Deps) (token.Deps, error) {
+			return token.Deps{}, s.learnProgress(ctx, node, d)
+		}
+		s.peers[node] = p
+	}
+	return p
+}
+
+// holdings compares the replicas of another node with d.
+func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.Holdings, error) {
+	ctx, cancel := context.WithTimeout(ctx, holdingsWait)
+	defer cancel()
+	held, err := s.cfg.Pool.Holdings(ctx, node, d)
+	if errors.Is(err, store.Unsupported) {
+		held, err = s.readHoldings(ctx, node, d)
+	}
+	s.peer(node).silent.Store(err != nil && ctx.Err() != nil)
+	return held, err
+}
+
+// readHoldings is holdings for a node of an earlier release. It reads from each replica.
+func (s *Service) readHoldings(ctx context.Context, node string, d token.Deps) (rpc.Holdings, error) {
+	kv, err := s.cfg.Pool.KV(node)
+	if err != nil {
+		return nil, err
+	}
+	held := make(rpc.Holdings)
+	for group := range d.All() {
+		r, err := kv.Read(ctx, &kvpb.ReadRequest{
+			KeyspaceId: group.Keyspace, Shard: group.Shard, Key: noKey, To: noKey + noKey, Limit: 1, Level: store.Eventual.String(),
+		})
+		if err != nil {
+			return held, protocol.FromStatus(err)
+		}
+		if current, err := token.DepsOf(group, r.GetEntry()); err == nil && r.GetError() == nil {
+			h := token.Holding{Current: r.GetEntry(), Lacks: d.Beyond(current).Of(group)}
+			if d.WithoutRestored(current).Of(group) == nil {
+				h.Lacks, h.Lost = d.Of(group), true
+			}
+			held[group] = h
+		}
+	}
+	return held, nil
+}
+
+// learnProgress notes as proved everything that a node holds of the groups in d. That usually includes
+// what the next writes depend on.
+func (s *Service) learnProgress(ctx context.Context, node string, d token.Deps) error {
+	if s.deps.nextProof(d) == nil {
+		return nil // an earlier answer has proved it
+	}
+	held, err := s.holdings(ctx, node, d)
+	all := make([]token.Deps, 0, len(held))
+	for group, h := range held {
+		if current, err := token.DepsOf(group, h.Current); err == nil {
+			all = append(all, current)
+		}
+	}
+	s.deps.prove(token.JoinAll(all))
+	return err
+}
+
+// nodeAnswer is the outcome of a question to a node.
+type nodeAnswer struct {
+	node string
+	held rpc.Holdings
+	err  error
+}
+
+// questions are the questions of one request to other nodes.
+type questions struct {
+	answers chan nodeAnswer // has room for all
+	pending []string
+	failed  []string
+}
+
+// note must be called with each answer that was received.
+func (q *questions) note(a nodeAnswer) {
+	q.pending = slices.DeleteFunc(q.pending, func(node string) bool { return node == a.node })
+	if a.err != nil {
+		q.failed = append(q.failed, a.node)
+	}
+}
+
+// silent returns the nodes that have not answered so far, in order.
+func (q *questions) silent() []string {
+	for len(q.answers) > 0 {
+		q.note(<-q.answers)
+	}
+	return slices.Sorted(slices.Values(slices.Concat(q.pending, q.failed)))
+}
+
+// askProgress asks the other members of the groups in d what they hold, together with concurrent requests.
+// An answer arrives after its contents were noted as proved.
+func (s *Service) askProgress(d token.Deps) *questions {
+	q, t := new(questions), s.cfg.Catalog.Topology()
+	for group := range d.All() {
+		k, _ := t.KeyspaceByID(group.Keyspace)
+		for _, node := range k.Members(group.Shard) {
+			if node != s.cfg.Node && !slices.Contains(q.pending, node) {
+				q.pending = append(q.pending, node)
+			}
+		}
+	}
+	q.answers = make(chan nodeAnswer, len(q.pending))
+	for _, node := range q.pending {
+		s.peer(node).progress.add(d, func(_ token.Deps, err error) { q.answers <- nodeAnswer{node: node, err: err} })
+	}
+	return q
+}
+
+// survey records how much of some entries the members of their groups hold.
+type survey struct {
+	groups  map[store.GroupID]*finding
+	deleted token.Deps // the entries of groups that do not exist
+}
+
+// finding is the part of a survey about one group. If the node does not know the keyspace and cannot ask
+// the catalog's majority, it has no members.
+type finding struct {
+	seen    token.Deps // the entry that is looked for
+	mode    store.Mode
+	members []string
+
+	answered []string   // members whose replica serves
+	holders  []string   // those of them that hold all of seen
+	held     token.Deps // the join of what they hold
+	lacking  token.Deps // the part of seen that none of them holds
+	lost     bool       // one of them knows that no replica will ever hold seen
+}
+
+func (f *finding) isHeld() bool { return len(f.holders) > 0 }
+
+// note adds the answer of a member.
+func (f *finding) note(group store.GroupID, node string, h token.Holding) {
+	current, err := token.DepsOf(group, h.Current)
+	lacks, invalid := token.DepsOf(group, h.Lacks)
+	if err != nil || invalid != nil {
+		return
+	}
+	f.answered, f.held, f.lacking = append(f.answered, node), f.held.Join(current), f.lacking.Within(lacks)
+	if f.lost = f.lost || h.Lost; lacks.Empty() {
+		f.holders = append(f.holders, node)
+	}
+}
+
+// unreachable returns the members that have not answered.
+func (f *finding) unreachable() []string {
+	return slices.DeleteFunc(slices.Clone(f.members), func(node string) bool { return slices.Contains(f.answered, node) })
+}
+
+// isLost reports whether no replica will ever hold the entry. A member of a cp group may have it in its
+// log and not in its state yet, and a member of an ap group may not have heard of a closure yet.
+func (f *finding) isLost(group store.GroupID) bool {
+	if f.lost || f.mode != store.AP || len(f.answered) < len(f.members) {
+		return f.lost
+	}
+	lacking, _ := token.DecodeEntry(f.lacking.Of(group)) // it was encoded just now
+	return len(lacking) > 0 && lacking[0].ID < token.ClosedSum
+}
+
+// where returns the entries of the groups for which keep returns true.
+func (v *survey) where(keep func(*finding) bool) token.Deps {
+	var all []token.Deps
+	for _, f := range v.groups {
+		if keep(f) {
+			all = append(all, f.seen)
+		}
+	}
+	return token.JoinAll(all)
+}
+
+// locate begins a survey with the members of each group. It asks the catalog's majority at most once,
+// for no longer than wait.
+func (s *Service) locate(ctx context.Context, seen token.Deps, wait time.Duration) *survey {
+	v := &survey{groups: make(map[store.GroupID]*finding)}
+	var deleted []token.Deps
+	asked, current := false, false
+	for group, entry := range seen.All() {
+		one, _ := token.DepsOf(group, entry) // it was encoded just now
+		knew := s.deps.knows(group.Keyspace) // before the look at what there is now
+		k, ok := s.cfg.Catalog.Topology().KeyspaceByID(group.Keyspace)
+		if group.Keyspace == store.CatalogKeyspace {
+			k, ok = s.cfg.Topology.System(), true
+		}
+		if !ok && !knew && !asked {
+			limited, cancel := context.WithTimeout(ctx, wait)
+			asked, current = true, s.cfg.Catalog.Sync(limited)
+			cancel()
+			k, ok = s.cfg.Catalog.Topology().KeyspaceByID(group.Keyspace)
+		}
+		if ok && group.Shard >= k.Groups || !ok && (knew || current) {
+			deleted = append(deleted, one)
+			continue
+		}
+		v.groups[group] = &finding{seen: one, mode: k.Mode, members: k.Members(group.Shard), lacking: one}
+	}
+	v.deleted = token.JoinAll(deleted)
+	return v
+}
+
+// ask completes a survey, first from this node's replicas. It returns when enough is true for all
+// groups, or when all members have answered or had holdingsWait to do so. Nodes in skip are asked, but
+// not waited for.
+func (s *Service) ask(ctx context.Context, v *survey, skip []string, enough func(*finding) bool) {
+	wanted := s.askOwnReplicas(v, enough)
+	answers, waiting := make(chan nodeAnswer, len(wanted)), 0
+	for node, parts := range wanted {
+		started := s.jobs.start(func(ctx context.Context) {
+			held, err := s.holdings(ctx, node, token.JoinAll(parts))
+			answers <- nodeAnswer{node, held, err}
+		})
+		if started && !slices.Contains(skip, node) {
+			waiting++
+		}
+	}
+	for waiting > 0 {
+		select {
+		case a := <-answers:
+			done := true
+			for group, f := range v.groups {
+				if h, ok := a.held[group]; ok {
+					f.note(group, a.node, h)
+				}
+				done = done && enough(f)
+			}
+			if done {
+				return
+			}
+			if !slices.Contains(skip, a.node) {
+				waiting--
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// askOwnReplicas adds this node's replicas to a survey, and returns the questions for each other node.
+func (s *Service) askOwnReplicas(v *survey, enough func(*finding) bool) map[string][]token.Deps {
+	self, wanted := s.cfg.Node, make(map[string][]token.Deps)
+	for group, f := range v.groups {
+		if r, ok := s.cfg.Replicas.Find(group); ok && slices.Contains(f.members, self) {
+			if h, serves := r.Holding(f.seen.Of(group)); serves {
+				f.note(group, self, h)
+			}
+		}
+		for _, node := range f.members {
+			if node != self && !enough(f) {
+				wanted[node] = append(wanted[node], f.seen)
+			}
+		}
+	}
+	return wanted
+}
+
+// slowNodes returns the nodes that are down, or have not answered the last question in time.
+func (s *Service) slowNodes() []string {
+	slow, t := s.downNodes(), s.cfg.Catalog.Topology()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for node, p := range s.peers {
+		if _, member := t.ByName(node); member && p.silent.Load() {
+			slow = append(slow, node)
+		}
+	}
+	return slow
+}

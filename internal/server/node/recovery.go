@@ -1,0 +1,221 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// Held describes the data that a node has of a cp group.
+type Held = cp.Held
+
+// Stock lists the cp groups in the directory of a stopped node, the catalog first.
+type Stock struct {
+	Node, Cluster string
+	Groups        []Held
+}
+
+// Inspect reads a node's directory. fsys is nil for the real disk.
+func Inspect(dir string, fsys vfs.FS) (Stock, error) { return takeStock(dir, fsys, cp.Inspect) }
+
+// Recover makes the node of a directory the only voter of every cp group that it has, including the
+// catalog, for a cluster that has lost its majority for good. See cp.Force for what is lost. All
+// groups are read before the first is changed. After an error it can be called again.
+//
+// The node must be stopped. When it starts, it leads its groups, and the lost nodes can be removed.
+// Groups without a replica there stay without a leader. Replicas that have never caught up are not
+// changed.
+func Recover(dir string, fsys vfs.FS) (Stock, error) {
+	if _, err := Inspect(dir, fsys); err != nil {
+		return Stock{}, err
+	}
+	return takeStock(dir, fsys, func(cfg cp.Config) (cp.Held, error) {
+		if h, err := cp.Inspect(cfg); err != nil || !h.CaughtUp {
+			return h, err
+		}
+		if err := datadir.RenewIdentity(cfg.Engine, time.Now()); err != nil {
+			return cp.Held{}, err
+		}
+		return cp.Force(cfg)
+	})
+}
+
+func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s Stock, err error) {
+	if fsys == nil {
+		fsys = vfs.Default
+	}
+	id, err := datadir.ReadIdentity(fsys, dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Stock{}, &store.Error{Code: store.Invalid, Msg: dir + " is not the directory of a node that belongs to a cluster", Try: "the --data directory of a node"}
+	}
+	if err != nil {
+		return Stock{}, err
+	}
+	e, err := engine.Open(engine.Config{Dir: dir, FS: fsys})
+	if err != nil {
+		return Stock{}, err
+	}
+	defer func() { err = errors.Join(err, e.Close()) }()
+	s = Stock{Node: id.Node, Cluster: id.Cluster}
+	groups, err := datadir.OpenGroups(e).List()
+	if err != nil {
+		return Stock{}, err
+	}
+	for _, group := range append([]store.GroupID{store.CatalogGroup}, groups...) {
+		consensus, err := cp.Holds(e, group)
+		if err != nil {
+			return Stock{}, err
+		}
+		if !consensus {
+			continue
+		}
+		h, err := of(cp.Config{Node: id.Node, Group: group, Engine: e})
+		if err != nil {
+			return Stock{}, err
+		}
+		s.Groups = append(s.Groups, h)
+	}
+	return s, nil
+}
+
+// GroupPlan says what the recovery of a cluster does with one cp group.
+type GroupPlan struct {
+	Group     store.GroupID
+	Voters    []string // as the most recent replica knows them
+	Survivors []string // the voters that are left
+	// Force is the node that becomes the only voter. It is "" if the group has a majority, or is Lost.
+	Force string
+	// Discard lists the nodes that delete their replicas, and get the group's data again from its leader.
+	Discard []string
+	// Lost reports that no remaining node has ever caught up with the group.
+	Lost bool
+}
+
+// survivor is a replica on a remaining node.
+type survivor struct {
+	Held
+	node string
+}
+
+// PlanRecovery decides, from what all remaining nodes hold, how each cp group goes on. A group that
+// still has a majority is left alone. Any other continues from the replica with the most recent log,
+// which has every acknowledged write that reached a remaining node. The plan does not depend on the
+// order of the stocks.
+func PlanRecovery(stocks []Stock) ([]GroupPlan, error) {
+	byGroup, seen := make(map[store.GroupID][]survivor), make(map[string]bool)
+	for _, s := range stocks {
+		if s.Cluster != stocks[0].Cluster {
+			return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%s and %s belong to different clusters", stocks[0].Node, s.Node), Try: "the nodes of one cluster"}
+		}
+		if seen[s.Node] {
+			return nil, &store.Error{Code: store.Invalid, Msg: "the node " + s.Node + " is given twice", Try: "each remaining node once"}
+		}
+		seen[s.Node] = true
+		for _, h := range s.Groups {
+			if h.Index > 0 {
+				byGroup[h.Group] = append(byGroup[h.Group], survivor{h, s.Node})
+			}
+		}
+	}
+	var plans []GroupPlan
+	for _, id := range slices.SortedFunc(maps.Keys(byGroup), replicas.CompareIDs) {
+		plans = append(plans, planGroup(id, byGroup[id]))
+	}
+	return plans, nil
+}
+
+func planGroup(id store.GroupID, all []survivor) GroupPlan {
+	plan := GroupPlan{Group: id}
+	usable := slices.DeleteFunc(slices.Clone(all), func(s survivor) bool { return !s.CaughtUp })
+	if len(usable) == 0 {
+		plan.Lost = true
+		return plan
+	}
+	// A replica that was forced before is preferred to those that it has left behind.
+	best := slices.MaxFunc(usable, func(a, b survivor) int {
+		return cmp.Or(cmp.Compare(a.Forcings, b.Forcings), cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(b.node, a.node))
+	})
+	plan.Voters = slices.Sorted(slices.Values(best.Members))
+	stopped := false // a replica refuses to run in this lineage, so the group needs a new one
+	for _, s := range all {
+		if s.Lineage != best.Lineage {
+			continue
+		}
+		stopped = stopped || s.Superseded || s.Forcing
+		if slices.Contains(best.Members, s.node) {
+			plan.Survivors = append(plan.Survivors, s.node)
+		}
+	}
+	if stopped || len(plan.Survivors) <= len(plan.Voters)/2 {
+		plan.Force = best.node
+	}
+	for _, s := range all {
+		if s.node != plan.Force && (plan.Force != "" || s.Lineage != best.Lineage) {
+			plan.Discard = append(plan.Discard, s.node)
+		}
+	}
+	slices.Sort(plan.Survivors)
+	slices.Sort(plan.Discard)
+	return plan
+}
+
+// ApplyRecovery does the part of a plan that concerns the stopped node of a directory. planned is the
+// stock of that node from which the plan was made. ApplyRecovery returns Conflict, and changes nothing,
+// if the node has run since. After another error it can be called again. fsys is nil for the real disk.
+func ApplyRecovery(dir string, fsys vfs.FS, planned Stock, plans []GroupPlan) error {
+	now, err := Inspect(dir, fsys)
+	if err != nil {
+		return err
+	}
+	steps := make(map[store.GroupID]func(cp.Config) (Held, error))
+	for _, plan := range plans {
+		was, is := planned.held(plan.Group), now.held(plan.Group)
+		force := plan.Force == now.Node
+		switch {
+		case !force && !slices.Contains(plan.Discard, now.Node):
+		case force && is.Forcing:
+			steps[plan.Group] = cp.Force
+		case force && is.Forcings > was.Forcings, !force && (is.Index == 0 || is.Lineage != was.Lineage): // done before
+		case is.Index != was.Index || is.Term != was.Term:
+			return &store.Error{
+				Code: store.Conflict, Node: now.Node, Group: plan.Group, Msg: now.Node + " has run since the plan was made; nothing was changed",
+				Try: "stop all remaining nodes, and collect what they hold again",
+			}
+		case force:
+			steps[plan.Group] = cp.Force
+		default:
+			steps[plan.Group] = func(cfg cp.Config) (Held, error) { return Held{}, cp.Discard(cfg.Engine, cfg.Group, was.Lineage) }
+		}
+	}
+	_, err = takeStock(dir, fsys, func(cfg cp.Config) (Held, error) {
+		step := steps[cfg.Group]
+		if step == nil {
+			return Held{}, nil
+		}
+		if err := datadir.RenewIdentity(cfg.Engine, time.Now()); err != nil {
+			return Held{}, err
+		}
+		return step(cfg)
+	})
+	return err
+}
+
+// held returns what the node has of a group, or the zero value.
+func (s Stock) held(id store.GroupID) Held {
+	if i := slices.IndexFunc(s.Groups, func(h Held) bool { return h.Group == id }); i >= 0 {
+		return s.Groups[i]
+	}
+	return Held{}
+}

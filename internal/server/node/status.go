@@ -1,0 +1,160 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"slices"
+	"sync"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Health returns the health of the node. It never waits.
+func (n *Node) Health() gateway.Health {
+	h := gateway.Health{Node: n.cfg.Node, Reasons: []string{}, Groups: []gateway.GroupHealth{}}
+	if !n.joined.Load() {
+		h.Reasons = append(h.Reasons, "this node belongs to no cluster yet")
+		return h
+	}
+	h.Cluster, h.Draining = n.member.Identity().Cluster, n.placement.Draining()
+	if n.ending.Load() {
+		h.Reasons = append(h.Reasons, "this node is stopping")
+	}
+	if n.engine.Err() != nil {
+		h.Reasons = append(h.Reasons, "the storage of this node has failed, and it ends")
+	}
+	h.Reasons = append(h.Reasons, n.reasons()...)
+	h.Ready = len(h.Reasons) == 0
+	h.Reasons = append(h.Reasons, n.member.Warnings()...) // a node serves beside them
+	h.Reasons = append(h.Reasons, n.certWarnings()...)
+	h.Reasons = append(h.Reasons, n.gossipKeys.Warnings()...)
+	h.Reasons = append(h.Reasons, n.rightsWarnings()...)
+	for _, g := range n.replicas.States(n.catalog.Topology()) {
+		h.Groups = append(h.Groups, gateway.GroupHealth{
+			Group: g.Status.Group.String(), Keyspace: g.Keyspace, Mode: g.Status.Mode.String(),
+			Ready: g.Problem() == "", Role: g.Status.Role, Leader: g.Status.Leader, Detail: g.Detail(),
+		})
+	}
+	return h
+}
+
+// reasons returns why the node is not ready; nothing if it is.
+func (n *Node) reasons() []string {
+	var why []string
+	if _, ok := n.catalog.Topology().ByName(n.cfg.Node); !ok {
+		why = append(why, "the catalog does not name this node yet")
+	}
+	if !n.member.Confirmed() {
+		why = append(why, "the catalog's majority has not confirmed this node yet")
+	}
+	if left, ok := n.certLeft(); ok && left <= 0 {
+		why = append(why, "the certificate has ended, so no client or node can connect")
+	}
+	if n.member.Misplaced(n.catalog) {
+		why = append(why, "this node has started a new cluster on an empty directory, and another cluster misses it")
+	}
+	if had := n.catalog.Recorded(); had < n.cfg.Expect {
+		why = append(why, fmt.Sprintf("the cluster has %d of %d nodes", had, n.cfg.Expect))
+	}
+	for _, g := range n.replicas.States(n.catalog.Topology()) {
+		if lacks := g.Problem(); lacks != "" && !g.Unneeded {
+			why = append(why, lacks)
+		}
+	}
+	slices.Sort(why)
+	return why
+}
+
+// checkReady closes ready when there is no reason left why the node is not ready.
+func (n *Node) checkReady() {
+	if !stage.IsClosed(n.ready) && len(n.reasons()) == 0 {
+		n.once.Do(func() { close(n.ready) })
+	}
+}
+
+// status returns the state of the node and its replicas. It asks nobody.
+func (n *Node) status() *kvpb.StatusResponse {
+	health := n.Health()
+	resp := &kvpb.StatusResponse{
+		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready, Reasons: health.Reasons,
+		Draining: n.placement.Draining(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
+		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: stage.IsClosed(n.ready),
+		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
+	}
+	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, n.replicas.System().Status()))
+	slices.SortFunc(resp.Replicas, func(a, b *kvpb.ReplicaStatus) int { return replicas.CompareNames(a.Group, b.Group) })
+	for _, m := range n.members.List() {
+		resp.Members = append(resp.Members, &kvpb.Member{Name: m.Name, Addr: m.Addr, State: "alive"})
+	}
+	return resp
+}
+
+// Replicas returns the state of the node's open replicas, except that of the catalog. It does not wait,
+// and may be called before the node has joined its cluster.
+func (n *Node) Replicas() []*kvpb.ReplicaStatus {
+	if !n.joined.Load() {
+		return nil
+	}
+	return n.replicas.Statuses()
+}
+
+// Peek returns the item of a key in the node's own replica. It returns none if the key has no value, or
+// if its group has no replica here. It returns Unavailable if the replica is not open yet. Peek does not
+// wait, and has no effect on the node.
+func (n *Node) Peek(keyspace, key string) ([]store.Item, error) {
+	k, known := n.Topology().Keyspace(keyspace)
+	if known {
+		if r, open := n.replicas.Find(k.Group(key)); open {
+			return r.Peek(key)
+		}
+	}
+	if !stage.IsClosed(n.ready) || known && slices.Contains(k.Members(k.Shard(key)), n.cfg.Node) {
+		return nil, &store.Error{Code: store.Unavailable, Node: n.cfg.Node, Keyspace: keyspace, Msg: "the replica is not open"}
+	}
+	return nil, nil
+}
+
+// circuits holds the open circuits of the node's own client, which routes calls that enter here.
+type circuits struct {
+	mu   sync.Mutex
+	open []string // nodes, sorted
+}
+
+// changed is a client.Observer.Breaker.
+func (c *circuits) changed(e client.BreakerEvent) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i, known := slices.BinarySearch(c.open, e.Node)
+	switch open := e.To != client.CircuitClosed; {
+	case open && !known:
+		c.open = slices.Insert(c.open, i, e.Node)
+	case !open && known:
+		c.open = slices.Delete(c.open, i, i+1)
+	}
+}
+
+func (c *circuits) list() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.open)
+}
+
+// release is the name of the build. Set it with go build -ldflags "-X
+// github.com/dialkv/dialkv/internal/server/node.release=NAME".
+var release string
+
+// Version returns the name of the build or, if it has none, the version that Go recorded.
+func Version() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		return cmp.Or(release, info.Main.Version, "devel")
+	}
+	return cmp.Or(release, "devel")
+}

@@ -1,0 +1,214 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/node/internal/admin"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/node/internal/gossipkeys"
+	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
+	"github.com/dialkv/dialkv/internal/server/node/internal/placement"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/server/node/internal/sessions"
+	"github.com/dialkv/dialkv/internal/server/node/internal/topology"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/membership"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// parts are the components that exist once the cluster of the node is known.
+type parts struct {
+	mux        *cp.Mux
+	pool       *rpc.Pool
+	server     *rpc.Server
+	own        *client.Client // the node's own way into the cluster, from where it stands
+	gossipKeys *gossipkeys.Ring
+	members    *membership.Members
+	replicas   *replicas.Host
+	catalog    *catalog.Catalog
+	topology   *topology.View
+	placement  *placement.Controller
+	sessions   *sessions.Service
+}
+
+// handlers lets the RPC server exist before the parts that it calls. They need the node's own client, and
+// that needs the server. The fields are set before the server serves.
+type handlers struct {
+	rpc.Admin
+	rpc.Sessions
+}
+
+// assemble creates the parts of the node without running them. The catalog's replica comes last,
+// because only its Run closes it.
+func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *parts, err error) {
+	id, port := n.member.Identity(), n.cfg.Tap.Port(n.cfg.Node)
+	p = &parts{mux: cp.NewMux(n.endpoint)}
+	dial := func(ctx context.Context, name string) (net.Conn, error) { return n.endpoint.Dial(ctx, name, link.RPC) }
+	calls := func(ctx context.Context, name string) (net.Conn, error) {
+		return n.endpoint.Dial(ctx, name, link.Calls)
+	}
+	p.pool = rpc.NewPool(ctx, rpc.Dials{Server: dial, Calls: calls}, n.cfg.Node, id.Cluster)
+	p.pool.Tap = port
+	p.server = rpc.NewServer(n.services())
+	local := p.server.Local(ctx, n.endpoint.Listener(link.RPC).Addr())
+	p.own, err = client.Open(tap.WithPort(protocol.WithLocal(ctx, local), port), client.Config{
+		Seeds: []string{n.cfg.Node}, Near: n.cfg.Node, Zone: n.cfg.Zone,
+		TracerProvider: tracing.OnlyBelow(n.tracing.Provider()), Observe: client.Observer{Breaker: n.circuits.changed},
+		Dial: func(ctx context.Context, name, _ string) (net.Conn, error) {
+			if name == "" {
+				name = n.cfg.Node
+			}
+			return dial(ctx, name)
+		},
+	})
+	if err != nil {
+		return nil, errors.Join(err, p.pool.Close())
+	}
+	defer func() {
+		if err != nil {
+			p, err = nil, errors.Join(err, p.own.Close(), p.pool.Close())
+		}
+	}()
+	p.gossipKeys = gossipkeys.New(gossipkeys.Config{
+		Node: n.cfg.Node, Certs: n.certs, Dir: n.cfg.Network.Certs, Founder: id.Founder, FirstStart: n.member.FirstStart(),
+		Book: n.book, Admin: p.pool.Admin, Logger: n.cfg.Logger,
+	}, seedKeys)
+	p.members, err = membership.Open(membership.Config{
+		Cluster: id.Cluster, Endpoint: n.endpoint, Peers: n.book.Names, Profile: n.cfg.Timing.Membership,
+		Keys: p.gossipKeys.Initial(), Plain: n.withoutTLS(),
+		Meta: peers.Meta{Start: id.Start, Written: id.Start}.Encode(), Events: membership.Events{Joined: n.member.NoteGossip},
+	})
+	if err != nil {
+		return p, err
+	}
+	p.replicas, err = replicas.Open(replicas.Config{
+		Node: n.cfg.Node, Founder: id.Founder, Engine: n.engine, Mux: p.mux, Pool: p.pool,
+		OpenLog: n.cfg.logFor, Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
+		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.faults.Clock(n.cfg.Clock),
+		Manage:  func(ctx context.Context, id store.GroupID, r replicas.Replica) { p.placement.Manage(ctx, id, r) },
+		Changed: n.refresh, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
+	})
+	if err != nil {
+		return p, err
+	}
+	n.assembleServices(p, id.Cluster)
+	return p, nil
+}
+
+// assembleServices creates the parts that work with the catalog. None of them opens anything.
+func (n *Node) assembleServices(p *parts, cluster string) {
+	self, log := n.cfg.Node, n.cfg.Logger
+	others := peers.Client{Node: self, Local: n.status, Admin: p.pool.Admin}
+	p.catalog = catalog.New(p.replicas.System(), majority{p.own, p.own.Keyspace(store.CatalogName)})
+	p.topology = topology.New(topology.Config{
+		Node: self, Cluster: cluster, Catalog: p.catalog, Replicas: p.replicas, Book: n.book, Refreshed: n.checkReady,
+	})
+	p.placement = placement.New(placement.Config{
+		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Peers: others,
+		FaultRules: n.endpoint.Rules().List, GossipChanged: p.members.Changed, Woken: n.checkReady, Logger: log,
+	})
+	p.sessions = sessions.New(sessions.Config{
+		Node: self, Cluster: cluster, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology,
+		Members: p.members, Pool: p.pool, Client: p.own, Logger: log,
+	})
+	n.handlers = handlers{Sessions: p.sessions, Admin: admin.New(admin.Config{
+		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults,
+		Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Placement: p.placement, Member: n.member,
+		GossipKeys: p.gossipKeys, Book: n.book, Peers: others, Endpoint: n.endpoint, Faults: &n.faults,
+		OpenPage: n.frontends.OpenPage, Counters: &n.metrics.admin, Logger: log,
+	})}
+	kvpb.RegisterFrontServer(p.server, gateway.New(p.own, n.tracing.Begin))
+}
+
+// refresh updates the topology for clients, once the node has one.
+func (n *Node) refresh() {
+	if n.joined.Load() {
+		n.topology.Refresh()
+	}
+}
+
+// services returns the configuration of the RPC servers.
+func (n *Node) services() rpc.Config {
+	return rpc.Config{
+		Node: n, Admin: &n.handlers, Sessions: &n.handlers, Traffic: &n.traffic, Limits: n.cfg.Limits, Memory: n.buffers, Access: n.rights(), Expelled: n.expelled,
+		AcceptPlain: n.cfg.Network.AcceptPlain != "", Audit: n.audit,
+		Served: func(s rpc.Served) {
+			n.metrics.requests.Served(s.Keyspace, s.Op, s.Level, s.Err, string(s.Limit), s.Took)
+		},
+		Begin: n.tracing.Begin, Tap: n.cfg.Tap.Port(n.cfg.Node),
+		Panicked: func(ctx context.Context, value any, stack []byte) {
+			n.metrics.panics.Add(1)
+			n.cfg.Logger.ErrorContext(ctx, "a handler panicked", "value", value, "stack", string(stack))
+		},
+	}
+}
+
+var _ rpc.Node = (*Node)(nil)
+
+// Topology returns what the node knows of the cluster.
+func (n *Node) Topology() shard.Topology {
+	if !n.joined.Load() {
+		return shard.Topology{Node: n.cfg.Node}
+	}
+	return n.topology.Get()
+}
+
+// Keyspace returns a keyspace by its ID or name.
+func (n *Node) Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error) {
+	return n.topology.Keyspace(ctx, id, name)
+}
+
+// Replica returns the node's own replica of a group.
+func (n *Node) Replica(id store.GroupID) (store.Replica, bool) { return n.replicas.Find(id) }
+
+// Peer returns the same replica for requests of its peers.
+func (n *Node) Peer(id store.GroupID) (rpc.PeerReplica, bool) { return n.replicas.Find(id) }
+
+// Prove returns the dependencies that a write to the group has to carry: see [sessions.Service.Prove].
+func (n *Node) Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error) {
+	return n.sessions.Prove(ctx, group, seen)
+}
+
+// majority is a catalog.Store that uses the node's own client.
+type majority struct {
+	own      *client.Client
+	keyspace *client.Keyspace
+}
+
+func (m majority) Get(ctx context.Context, key string) ([]byte, uint64, error) {
+	item, err := m.keyspace.Get(ctx, key, client.At(store.Strong))
+	if err != nil || !item.Found {
+		return nil, 0, err
+	}
+	return item.Value, item.Revision, nil
+}
+
+func (m majority) Put(ctx context.Context, key string, value []byte, cond store.Condition) error {
+	_, err := m.keyspace.Write(ctx, store.Command{Op: store.Put, Key: key, Value: value, If: cond})
+	return err
+}
+
+func (m majority) Delete(ctx context.Context, key string, revision uint64) error {
+	_, err := m.keyspace.Delete(ctx, key, client.IfRevision(revision))
+	return err
+}
+
+func (m majority) Write(ctx context.Context, c store.Command) (store.Result, error) {
+	session, err := m.own.ResumeSession("")
+	if err != nil {
+		return store.Result{}, err
+	}
+	return m.keyspace.Write(ctx, c, client.In(session))
+}
