@@ -2,6 +2,7 @@ package ap
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -9,6 +10,8 @@ import (
 
 // acks holds the last acknowledgement of each peer: the vector of the writes that it holds durably.
 type acks struct {
+	awaited atomic.Int64 // number of writes whose callers wait for acknowledgements
+
 	mu      sync.Mutex
 	peers   map[string]*confirmed
 	opened  uint64        // number of the newest stream of any peer
@@ -198,25 +201,23 @@ const sweepKeys = 4096
 // sweep removes what counters keep of settled deletes, and reports whether it changed anything. On
 // a keyspace without fsync nothing settles, because a member may lose writes that it has
 // acknowledged.
-func (r *Replica) sweep(g *group) (bool, error) {
-	if r.cfg.Policy != store.Counter || !r.syncs() {
+func (a *applier) sweep(g *group) (bool, error) {
+	if a.cfg.Policy != store.Counter || !a.syncs() {
 		return false, nil
 	}
-	epoch := r.placed.Load().Epoch
-	r.settled.advance(r.state.vector, func(peer string) causal.Vector { return r.acks.latest(peer, epoch) })
+	epoch := a.tracker.current().Epoch
+	a.settled.advance(a.state.vector, func(peer string) causal.Vector { return a.tracker.acks.latest(peer, epoch) })
 	if !g.idle {
 		return false, nil
 	}
-	return r.state.sweep(r.settled.has)
+	return a.state.sweep(a.settled.has)
 }
 
 // sweep visits the keys that keep remains of a delete, and removes those that are settled.
 func (s *state) sweep(settled func(causal.Dot) bool) (bool, error) {
-	view := s.space.View()
-	defer view.Close()
 	var failed error
 	left, swept := sweepKeys, false
-	for row := range view.Scan([]byte{rowGone}, []byte{rowGone + 1}, &failed) {
+	for row := range s.rows(rowGone, &failed) {
 		if left--; left < 0 {
 			break
 		}

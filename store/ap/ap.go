@@ -34,15 +34,16 @@
 package ap
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -66,36 +67,14 @@ const keepPart = 8
 
 // Replica is this node's copy of one ap group. It implements [store.Replica].
 type Replica struct {
-	cfg   Config
-	space *engine.Space
-	marks *engine.Space // on disk; nil unless space is in memory
-	actor atomic.Uint64 // see life
-	state *state        // owned by Run's goroutine, the applier
-
-	local  *groupcommit.Queue[*localWrite] // waiting for the applier
-	remote chan *remoteBatch               // at most one for each stream
-	task   chan *task                      // functions that the applier runs between commits
-
-	awaited atomic.Int64 // writes whose callers also wait for other members
-
-	views   *views
+	cfg     Config
+	applier *applier // changes the state
+	views   *views   // of the state, for readers
+	tracker *tracker // knows the members
+	peers   *endpoint
+	present presenter
 	pins    *engine.Pins[pinned] // views of scans between their pages
-	acks    *acks
-	settled settled // owned by the applier
-	placed  atomic.Pointer[placed]
-	fresh   *freshness
-	lives   *actors
-	clocks  *clocks
-	heard   atomic.Pointer[time.Time] // when the last frame of any peer arrived
 	running atomic.Bool
-
-	emptied bool                       // this replica started without the writes it held in its last life
-	held    atomic.Pointer[heldWrites] // nil unless space is in memory
-	whole   chan struct{}              // closed once this replica counts in majorities
-
-	departed bool // owned by the applier; set when Leave has succeeded
-
-	stopped chan struct{} // closed when the applier has ended
 }
 
 var _ store.Replica = (*Replica)(nil)
@@ -107,83 +86,103 @@ func Open(cfg Config) (*Replica, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	space := cfg.Engine.Space(cfg.Group, 'a')
-	var marks *engine.Space
-	if cfg.Durability == store.Memory {
-		marks, space = space, cfg.Memory.Space(cfg.Group, 'a')
-	}
-	state, err := load(space, cfg.LogBytes/cutsPerLog, graceOf(cfg))
+	on := cfg.Events
+	a, err := openApplier(applierConfig{
+		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability,
+		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Clock: cfg.Clock, Tap: cfg.Tap,
+		Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("ap: open group %s: %w", cfg.Group, err)
 	}
-	state.prune = mutant.M17 && cfg.Policy == store.LWW || mutant.M13 && cfg.Policy == store.Siblings
-	state.tie = mutant.M14 && cfg.Policy == store.LWW
-	r := &Replica{
-		cfg:     cfg,
-		space:   space,
-		lives:   newActors(state.lives),
-		marks:   marks,
-		state:   state,
-		local:   newWriteQueue(),
-		remote:  make(chan *remoteBatch),
-		task:    make(chan *task),
-		views:   newViews(),
-		pins:    engine.NewPins[pinned](),
-		acks:    newAcks(),
-		clocks:  newClocks(cfg.Clock),
-		stopped: make(chan struct{}),
-		whole:   make(chan struct{}),
-	}
-	if err := r.loadMembers(); err != nil {
-		return nil, fmt.Errorf("ap: open group %s: %w", cfg.Group, err)
-	}
-	return r, r.drawActor()
+	r := &Replica{cfg: cfg, applier: a, views: a.views, tracker: a.tracker, pins: engine.NewPins[pinned]()}
+	r.present = presenter{policy: cfg.Policy, now: a.tracker.clocks.now, wall: cfg.Clock}
+	r.peers = newEndpoint(a, endpointConfig{
+		Node: cfg.Node, Policy: cfg.Policy, Clock: cfg.Clock, Tap: cfg.Tap, Show: r.present.shown,
+		Dial:      func(ctx context.Context, to string) (frameStream, error) { return cfg.Peers.Stream(ctx, to) },
+		Call:      func(ctx context.Context, to string, b []byte) ([]byte, error) { return cfg.Peers.Call(ctx, to, b) },
+		Connected: on.Connected, Disconnected: on.Disconnected, Sent: on.Sent, Installed: on.Installed, Refused: on.Refused,
+	})
+	return r, nil
 }
 
-// currentActor returns the current actor of this replica.
-func (r *Replica) currentActor() causal.Actor { return causal.Actor(r.actor.Load()) }
-
-// drawActor gives the replica a new actor.
-func (r *Replica) drawActor() error {
-	a := newActor()
-	if mutant.M12 && len(r.state.lives) > 0 {
-		a = r.state.lives[0]
+// Run serves until ctx ends, and then returns nil. If the storage fails, it returns that error. It
+// owns all goroutines of the replica except those of ServeStream, which end with it. When it
+// returns, no view of the engine is open. It may be called once.
+func (r *Replica) Run(ctx context.Context) error {
+	if !r.running.CompareAndSwap(false, true) {
+		return errors.New("ap: run: called twice")
 	}
-	if err := r.state.storeActor(a); err != nil {
-		return fmt.Errorf("ap: open group %s: %w", r.cfg.Group, err)
+	if err := r.applier.Run(ctx, r.peers.pullAll, r.awaitComplete, r.keepPins, r.refill); err != nil {
+		return fmt.Errorf("ap: group %s: %w", r.cfg.Group, err)
 	}
-	r.lives.noteOwn(r.currentActor())
-	r.actor.Store(uint64(a))
-	r.state.own = a
 	return nil
 }
 
-// loadMembers completes Open with the stored placement of the group.
-func (r *Replica) loadMembers() error {
-	var placed *placed
-	var err error
-	opened := false
-	if r.marks == nil {
-		placed, err = loadPlaced(r.space, r.cfg.Node, r.cfg.Placement)
-	} else {
-		placed, opened, r.emptied, err = loadPlacedInMemory(r.space, r.marks, r.cfg.Node, r.cfg.Placement)
+// ServeStream sends the log of this replica to the member that has opened the stream, until the
+// stream fails, ctx ends, the peer is silent for too long, or the replica stops. It always returns
+// an error, with the reason.
+//
+// It may return while a Send or a Recv of s still blocks. The caller must then end the stream, so
+// that both return. A gRPC handler does that by returning.
+func (r *Replica) ServeStream(ctx context.Context, from string, s Stream) error {
+	number := r.tracker.acks.openStream()
+	if err := r.admit(ctx, "stream", from); err != nil {
+		return err
+	}
+	return fmt.Errorf("ap: stream for %s: %w", from, r.peers.serve(ctx, from, number, s))
+}
+
+// ServeCall answers a question of another member.
+func (r *Replica) ServeCall(ctx context.Context, from string, payload []byte) ([]byte, error) {
+	if err := r.admit(ctx, "peer", from); err != nil {
+		return nil, err
+	}
+	answer, err := r.peers.answer(ctx, from, payload)
+	return answer, r.annotate("peer", err)
+}
+
+// admit refuses a node that is not a peer, and otherwise waits until Run has begun.
+func (r *Replica) admit(ctx context.Context, op, from string) error {
+	if !r.tracker.current().isPeer(from) {
+		return r.fault(store.Denied, op, fmt.Sprintf("%q is not another member of the group", from), "")
+	}
+	_, err := r.await(ctx, op, need{})
+	return err
+}
+
+// drawActor gives the replica a new actor.
+func (a *applier) drawActor() error {
+	actor := newActor()
+	if mutant.M12 && len(a.state.lives) > 0 {
+		actor = a.state.lives[0]
+	}
+	// The actor is stored before its first write. So it can be closed even if a power cut leaves none of its writes.
+	if err := setSynced(a.space, numbered(rowLife, uint64(actor)), nil); err != nil {
+		return err
+	}
+	a.tracker.actors.setOwn(actor)
+	a.state.own = actor
+	return nil
+}
+
+// loadMembers reads the stored placement of the group, and creates the tracker.
+func (a *applier) loadMembers() (err error) {
+	var p *placed
+	var opened, emptied bool
+	if a.marks == nil {
+		p, err = loadPlaced(a.space, a.cfg.Node, a.cfg.Placement)
+	} else if p, opened, emptied, err = loadPlacedInMemory(a.space, a.marks, a.cfg.Node, a.cfg.Placement); err == nil {
+		err = a.loadHeld(emptied)
 	}
 	if err != nil {
 		return err
 	}
+	a.tracker = newTracker(p, a.cfg.Clock, a.state.lives, emptied)
 	if !opened {
-		close(r.whole)
+		a.tracker.markWhole()
 	}
-	if r.marks != nil {
-		h, err := loadHeld(r.marks, r.emptied)
-		if err != nil {
-			return err
-		}
-		r.held.Store(h)
-	}
-	r.settled, r.fresh = newSettled(placed.peers), newFreshness(placed)
-	r.placed.Store(placed)
-	r.state.closed = !placed.isMember()
+	a.settled, a.state.closed = newSettled(p.peers), !p.isMember()
 	return nil
 }
 
@@ -200,18 +199,9 @@ func newActor() causal.Actor {
 	}
 }
 
-func (r *Replica) hasStopped() bool {
-	select {
-	case <-r.stopped:
-		return true
-	default:
-		return false
-	}
-}
-
 // Status returns the state of the replica. It is cheap and asks no other node.
 func (r *Replica) Status() store.Status {
-	p := r.placed.Load()
+	p := r.tracker.current()
 	s := store.Status{
 		Group:   r.cfg.Group,
 		Mode:    store.AP,
@@ -230,15 +220,13 @@ func (r *Replica) Status() store.Status {
 	case v == nil:
 		s.Detail = "it has not started"
 	default:
-		s.Ready, s.Detail = true, r.clocks.detail()
+		s.Ready, s.Detail = true, r.tracker.clocks.detail()
 		if !p.serves() {
-			s.Ready, s.Detail = false, r.catchingUp()
+			s.Ready, s.Detail = false, r.tracker.catchingUp()
 		}
-		if h := r.held.Load(); h != nil {
-			s.Emptied, s.Lost = h.emptied, r.countLost()
-		}
-		s.Vector, s.Revision, s.Backlog = v.text(), v.vector.Sum(), r.acks.backlog(v.vector)
-		s.Actor = r.currentActor().String()
+		s.Emptied, s.Lost = r.applier.countLost()
+		s.Vector, s.Revision, s.Backlog = v.text(), v.vector.Sum(), r.tracker.acks.backlog(v.vector)
+		s.Actor = r.tracker.actors.Own().String()
 	}
 	return s
 }
@@ -276,12 +264,12 @@ type Figures struct {
 
 // Figures returns the current measurements. It is cheap, asks no other node, and never blocks.
 func (r *Replica) Figures() Figures {
-	f := Figures{Queued: r.local.Bytes()}
+	f := Figures{Queued: r.applier.Queued()}
 	vector, closures, _, err := r.views.seen()
 	if err != nil || vector == nil {
 		return f
 	}
 	f.Actors, f.Closed = len(vector), closures.Count()
-	f.Age, f.Proved = r.fresh.age(time.Now(), vector)
+	f.Age, f.Proved = r.tracker.fresh.age(time.Now(), vector)
 	return f
 }

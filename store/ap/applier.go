@@ -9,9 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -36,9 +38,9 @@ type localWrite struct {
 	fate    atomic.Int32    // waiting, then taken or abandoned
 
 	// The answer. The applier sets it before it closes done.
-	executed
-	err  error
-	done chan struct{}
+	result executed
+	err    error
+	done   chan struct{}
 }
 
 // The applier takes a localWrite and later closes done, or the caller abandons it first, and then
@@ -83,17 +85,17 @@ type storageError struct{ error }
 func (e storageError) Unwrap() error { return e.error }
 
 // run makes the applier run a function, and returns its error.
-func (r *Replica) run(do func() error) error {
+func (a *applier) run(do func() error) error {
 	e := &task{do: do, done: make(chan error, 1)}
 	select {
-	case r.task <- e:
+	case a.task <- e:
 		return <-e.done // the applier answers each request that it has taken
-	case <-r.stopped:
+	case <-a.stopped:
 		return errStopped
 	}
 }
 
-func (r *Replica) syncs() bool { return r.cfg.Durability == store.Fsync }
+func (a *applier) syncs() bool { return a.cfg.Durability == store.Fsync }
 
 // group is the work of one commit, with the callers that wait for it.
 type group struct {
@@ -124,61 +126,132 @@ func (g *group) answer(err error) {
 	}
 }
 
-// Run serves until ctx ends, and then returns nil. If the storage fails, it returns that error. It
-// owns all goroutines of the replica except those of ServeStream, which end with it. When it
-// returns, no view of the engine is open. It may be called once.
-func (r *Replica) Run(ctx context.Context) error {
-	if !r.running.CompareAndSwap(false, true) {
-		return errors.New("ap: run: called twice")
+// applierConfig configures an applier. Each field means the same as in the Config or the Events of package
+// ap, and none has a default.
+type applierConfig struct {
+	Node           string
+	Group          store.GroupID
+	Placement      Placement
+	Policy         store.Policy
+	Durability     store.Durability
+	LogBytes       uint64
+	Engine, Memory *engine.Engine
+	Clock          func() time.Time
+	Tap            tap.Port
+
+	Ready             func()
+	Committed         func(writes, local int, took time.Duration)
+	Emptied, Refilled func(writes uint64)
+}
+
+// applier owns the state of a replica. The goroutine of Run makes all changes. The other methods pass their
+// work to it, and may be called from any goroutine.
+type applier struct {
+	views   *views   // gets a view after each commit
+	tracker *tracker // gets each placement once it is durable
+
+	cfg   applierConfig
+	space *engine.Space
+	marks *engine.Space              // on disk; nil unless space is in memory
+	held  atomic.Pointer[heldWrites] // nil unless space is in memory
+
+	local   *groupcommit.Queue[*localWrite]
+	remote  chan *remoteBatch // at most one for each stream
+	task    chan *task        // functions that run between commits
+	stopped chan struct{}     // closed when no more work is taken
+
+	// Only the goroutine of Run uses these.
+	state    *state
+	settled  settled
+	departed bool // the replica has left
+}
+
+// openApplier reads the state and the placement of a replica, and draws its actor.
+func openApplier(cfg applierConfig) (_ *applier, err error) {
+	a := &applier{
+		cfg: cfg, space: cfg.Engine.Space(cfg.Group, 'a'), views: newViews(),
+		local: newWriteQueue(), remote: make(chan *remoteBatch), task: make(chan *task), stopped: make(chan struct{}),
 	}
+	if cfg.Durability == store.Memory {
+		a.marks, a.space = a.space, cfg.Memory.Space(cfg.Group, 'a')
+	}
+	if a.state, err = load(a.space, cfg.LogBytes/cutsPerLog, graceOf(cfg)); err != nil {
+		return nil, err
+	}
+	a.state.prune = mutant.M17 && cfg.Policy == store.LWW || mutant.M13 && cfg.Policy == store.Siblings
+	a.state.tie = mutant.M14 && cfg.Policy == store.LWW
+	if err := a.loadMembers(); err != nil {
+		return nil, err
+	}
+	return a, a.drawActor()
+}
+
+// Run publishes the first view, starts each of the parts in a goroutine, and applies writes. It returns nil
+// when ctx ends, and an error when the storage has failed. By then the parts have ended, and all views are
+// closed.
+func (a *applier) Run(ctx context.Context, parts ...func(context.Context)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var parts sync.WaitGroup
-	r.publish()
-	if r.emptied {
-		r.cfg.Events.Emptied(r.held.Load().vector.Sum())
+	a.publish()
+	if a.tracker.emptied {
+		a.cfg.Emptied(a.held.Load().vector.Sum())
 	}
-	if r.placed.Load().serves() {
-		r.cfg.Events.Ready()
+	if a.tracker.current().serves() {
+		a.cfg.Ready()
 	}
-	parts.Go(func() { r.pullAll(ctx) })
-	parts.Go(func() { r.awaitComplete(ctx) })
-	parts.Go(func() { r.pins.Run(ctx) })
-	if r.marks != nil {
-		parts.Go(func() { r.noteHeld(ctx) })
-		parts.Go(func() { r.refill(ctx) })
+	var running sync.WaitGroup
+	for _, part := range parts {
+		running.Go(func() { part(ctx) })
 	}
-	err := r.apply(ctx)
+	if a.marks != nil {
+		running.Go(func() { a.noteHeld(ctx) })
+	}
+	err := a.apply(ctx)
 	cancel()
-	close(r.stopped)
-	parts.Wait()
-	if r.marks != nil {
-		_ = r.note(r.state.vector) // the last note is kept if the engine has failed
+	close(a.stopped)
+	running.Wait()
+	if a.marks != nil {
+		_ = a.note(a.state.vector) // the last note is kept if the engine has failed
 	}
-	r.pins.Close()
-	r.views.close()
-	if err != nil {
-		return fmt.Errorf("ap: group %s: %w", r.cfg.Group, err)
+	a.views.close()
+	return err
+}
+
+// Stopped returns a channel that is closed when the applier takes no more work.
+func (a *applier) Stopped() <-chan struct{} { return a.stopped }
+
+// Queued returns the bytes of the clients' writes that wait for the applier.
+func (a *applier) Queued() int64 { return a.local.Bytes() }
+
+// Replicate applies the entries of a peer, in their order, and returns when they are committed. It skips
+// entries that have arrived from other peers.
+func (a *applier) Replicate(peer string, entries []entry) error {
+	b := &remoteBatch{peer: peer, entries: entries, done: make(chan struct{})}
+	select {
+	case a.remote <- b:
+		<-b.done // the applier answers each batch that it has taken
+		return b.err
+	case <-a.stopped:
+		return errStopped
 	}
-	return nil
 }
 
 // apply is the loop of the applier. It gathers the queued writes, commits them, publishes the new
 // view, and then answers the callers. It returns nil when ctx ends, and an error when the storage
 // has failed.
-func (r *Replica) apply(ctx context.Context) error {
+func (a *applier) apply(ctx context.Context) error {
 	refresh := time.NewTicker(viewAge)
 	defer refresh.Stop()
 	due := time.NewTimer(0)
 	defer due.Stop()
 	for {
-		g, err := r.next(ctx, refresh.C, due)
+		g, err := a.next(ctx, refresh.C, due)
 		if g == nil {
 			return err
 		}
-		r.state.begin()
-		if changed, err := r.gather(g); err != nil || !changed {
-			r.state.drop()
+		a.state.begin()
+		if changed, err := a.gather(g); err != nil || !changed {
+			a.state.drop()
 			if err != nil {
 				g.answer(&store.Error{Code: store.Unavailable, Msg: "the storage failed", Cause: err})
 				return err
@@ -187,15 +260,15 @@ func (r *Replica) apply(ctx context.Context) error {
 			continue
 		}
 		began := time.Now()
-		if err := r.state.batch.Commit(r.syncs() && g.applied > 0); err != nil {
+		if err := a.state.batch.Commit(a.syncs() && g.applied > 0); err != nil {
 			g.answer(&store.Error{Code: store.Unknown, Msg: "the storage failed while the write was on its way to it", Cause: err})
 			return err
 		}
-		r.state.remember()
-		r.publish()
-		r.cfg.Events.Committed(g.applied, g.local, time.Since(began))
+		a.state.remember()
+		a.publish()
+		a.cfg.Committed(g.applied, g.local, time.Since(began))
 		if g.local > 0 {
-			r.expect(g.local, time.Since(began))
+			a.expect(g.local, time.Since(began))
 		}
 		g.answer(nil)
 	}
@@ -203,11 +276,11 @@ func (r *Replica) apply(ctx context.Context) error {
 
 // next waits for the first work of a group, and runs tasks meanwhile. It returns no group when
 // ctx ends, and an error when the storage has failed.
-func (r *Replica) next(ctx context.Context, refresh <-chan time.Time, due *time.Timer) (*group, error) {
+func (a *applier) next(ctx context.Context, refresh <-chan time.Time, due *time.Timer) (*group, error) {
 	for {
-		due.Reset(r.untilDue())
+		due.Reset(a.untilDue())
 		select {
-		case e := <-r.task:
+		case e := <-a.task:
 			err := e.do()
 			e.done <- err
 			if errors.As(err, new(storageError)) {
@@ -215,18 +288,18 @@ func (r *Replica) next(ctx context.Context, refresh <-chan time.Time, due *time.
 			}
 		case <-ctx.Done():
 			return nil, nil
-		case <-r.cfg.Engine.Failed():
-			return nil, r.cfg.Engine.Err()
+		case <-a.cfg.Engine.Failed():
+			return nil, a.cfg.Engine.Err()
 		case <-refresh:
-			r.state.forget()
-			r.publish()
+			a.state.forget()
+			a.publish()
 			return &group{idle: true}, nil
 		case <-due.C:
 			return &group{due: true}, nil
-		case <-r.local.Ready():
+		case <-a.local.Ready():
 			runtime.Gosched() // lets the other writes of the same message queue up
 			return new(group), nil
-		case b := <-r.fromPeers():
+		case b := <-a.fromPeers():
 			return &group{batches: []*remoteBatch{b}}, nil
 		}
 	}
@@ -234,37 +307,37 @@ func (r *Replica) next(ctx context.Context, refresh <-chan time.Time, due *time.
 
 // fromPeers returns the queue of remote writes. It returns nil while a snapshot is merged and when
 // the replica is about to leave, because no writes of peers are applied then.
-func (r *Replica) fromPeers() <-chan *remoteBatch {
-	if r.state.merging || r.state.closed {
+func (a *applier) fromPeers() <-chan *remoteBatch {
+	if a.state.merging || a.state.closed {
 		return nil
 	}
-	return r.remote
+	return a.remote
 }
 
 // trim cuts the log if this commit has passed a place for a cut, or if there may be new
 // acknowledgements.
-func (r *Replica) trim(g *group) (bool, error) {
-	if len(r.state.cuts) == 0 || !g.idle && r.state.last().position+uint64(g.applied) <= r.state.position {
+func (a *applier) trim(g *group) (bool, error) {
+	if len(a.state.cuts) == 0 || !g.idle && a.state.last().position+uint64(g.applied) <= a.state.position {
 		return false, nil
 	}
-	peers := r.placed.Load().peers
-	return r.state.trim(r.cfg.LogBytes/keepPart, r.cfg.LogBytes, func(v causal.Vector) bool { return r.acks.includeAll(peers, v) })
+	peers := a.tracker.current().peers
+	return a.state.trim(a.cfg.LogBytes/keepPart, a.cfg.LogBytes, func(v causal.Vector) bool { return a.tracker.acks.includeAll(peers, v) })
 }
 
-func (r *Replica) publish() {
-	r.views.publish(newView(r.space.View(), r.state))
-	r.cfg.Tap.Applied()
+func (a *applier) publish() {
+	a.views.publish(newView(a.space.View(), a.state))
+	a.cfg.Tap.Applied()
 }
 
 // applyLocal executes a write, unless its caller has abandoned it. It returns only storage errors.
 // All other errors go to the caller of the write.
-func (r *Replica) applyLocal(g *group, w *localWrite) error {
+func (a *applier) applyLocal(g *group, w *localWrite) error {
 	if !w.fate.CompareAndSwap(waiting, taken) {
 		return nil
 	}
 	g.writes = append(g.writes, w)
 	var refused *store.Error
-	w.executed, w.err = r.execute(g, w)
+	w.result, w.err = a.execute(g, w)
 	if w.err != nil && !errors.As(w.err, &refused) || refused != nil && refused.Code == store.Corrupt {
 		return w.err
 	}
@@ -273,51 +346,50 @@ func (r *Replica) applyLocal(g *group, w *localWrite) error {
 
 // execute applies a write under the next dot. If the request was executed before, it only returns
 // the earlier answer.
-func (r *Replica) execute(g *group, w *localWrite) (executed, error) {
+func (a *applier) execute(g *group, w *localWrite) (executed, error) {
 	if w.cmd.Request.Retry {
-		if err := r.state.recall(); err != nil {
+		if err := a.state.recall(); err != nil {
 			return executed{}, err
 		}
 	}
 	if w.cmd.Request.Named() {
-		did, found, err := r.state.requests.find(w.cmd.Request)
+		did, found, err := a.state.requests.find(w.cmd.Request)
 		if found || err != nil {
 			return did, err
 		}
 	}
-	if !r.placed.Load().takes() {
+	if !a.tracker.current().takes() {
 		return executed{}, notTaken()
 	}
-	deps, err := r.newDependencies(w)
+	deps, err := a.newDependencies(w)
 	if err != nil {
 		return executed{}, err
 	}
-	siblings, _, err := r.state.names(w.cmd.Key)
+	siblings, _, err := a.state.names(w.cmd.Key)
 	if err != nil {
 		return executed{}, err
 	}
-	write, did, err := r.decide(w, siblings)
+	write, did, err := a.decide(w, siblings)
 	if err != nil {
 		return did, err
 	}
-	did.dot = r.nextDot()
-	write.Dot, write.Stamp = did.dot, r.state.clock.Next(g.now)
+	did.dot = a.nextDot()
+	write.Dot, write.Stamp = did.dot, a.state.clock.Next(g.now)
 	write.Deadline = deadlineOf(g.now, w.cmd.TTL)
 	e := &entry{key: w.cmd.Key, request: w.cmd.Request, deps: deps, Write: write}
 	e.encode()
 	if w.origin != nil {
-		r.cfg.Tap.Append(tap.Entry{ID: writeID(did.dot), Write: true, Acked: w.awaited}, w.origin)
+		a.cfg.Tap.Append(tap.Entry{ID: writeID(did.dot), Write: true, Acked: w.awaited}, w.origin)
 	}
 	g.local++
-	if err := r.applyEntry(g, e); err != nil || !w.cmd.Request.Named() {
+	if err := a.applyEntry(g, e); err != nil || !w.cmd.Request.Named() {
 		return did, err
 	}
-	return did, r.state.record(e, did)
+	return did, a.state.record(e, did)
 }
 
-func (r *Replica) nextDot() causal.Dot {
-	a := r.currentActor()
-	return causal.Dot{Actor: a, N: r.state.vector[a] + 1}
+func (a *applier) nextDot() causal.Dot {
+	return causal.Dot{Actor: a.state.own, N: a.state.vector[a.state.own] + 1}
 }
 
 func notTaken() error {
@@ -332,14 +404,14 @@ var errStranger = errors.New("the peer is not a member of the group any more")
 
 // applyRemote applies the writes of a peer's batch. It skips the writes that have already arrived
 // from other peers.
-func (r *Replica) applyRemote(g *group, b *remoteBatch) error {
-	if !r.placed.Load().isPeer(b.peer) {
+func (a *applier) applyRemote(g *group, b *remoteBatch) error {
+	if !a.tracker.current().isPeer(b.peer) {
 		b.err = errStranger
 		return nil
 	}
 	for i := range b.entries {
 		e := &b.entries[i]
-		have := r.state.vector[e.Dot.Actor]
+		have := a.state.vector[e.Dot.Actor]
 		if e.Dot.N <= have {
 			continue
 		}
@@ -347,16 +419,16 @@ func (r *Replica) applyRemote(g *group, b *remoteBatch) error {
 			b.err = errGap{e.Dot, have}
 			return nil
 		}
-		if end, closed := r.state.closures.End(e.Dot.Actor); closed && e.Dot.N > end {
+		if end, closed := a.state.closures.End(e.Dot.Actor); closed && e.Dot.N > end {
 			b.err = garbage("the write %s is of an actor that was closed at %d", e.Dot, end)
 			return nil
 		}
-		if err := r.applyEntry(g, e); err != nil {
+		if err := a.applyEntry(g, e); err != nil {
 			return err
 		}
-		r.state.remote++
+		a.state.remote++
 		if mutant.M29 {
-			if err := r.writeAgain(g, e); err != nil {
+			if err := a.writeAgain(g, e); err != nil {
 				return err
 			}
 		}
@@ -366,19 +438,19 @@ func (r *Replica) applyRemote(g *group, b *remoteBatch) error {
 
 // writeAgain is planted bug M29: a value that arrives more than a second late is written again,
 // under a new dot.
-func (r *Replica) writeAgain(g *group, old *entry) error {
+func (a *applier) writeAgain(g *group, old *entry) error {
 	if old.Delete || old.Count != nil || g.now.Sub(old.Stamp.Time()) < time.Second {
 		return nil
 	}
 	e := &entry{key: old.key, Write: old.Write}
-	e.Dot = r.nextDot()
-	e.Stamp, e.Supersedes = r.state.clock.Next(g.now), []causal.Dot{old.Dot}
+	e.Dot = a.nextDot()
+	e.Stamp, e.Supersedes = a.state.clock.Next(g.now), []causal.Dot{old.Dot}
 	e.encode()
-	return r.applyEntry(g, e)
+	return a.applyEntry(g, e)
 }
 
-func (r *Replica) applyEntry(g *group, e *entry) error {
+func (a *applier) applyEntry(g *group, e *entry) error {
 	g.applied++
 	g.bytes += int64(len(e.raw))
-	return r.state.apply(e)
+	return a.state.apply(e)
 }

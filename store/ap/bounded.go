@@ -36,8 +36,8 @@ func (r *Replica) bounded(ctx context.Context, began time.Time, bound time.Durat
 		if err != nil {
 			return 0, err
 		}
-		heard := r.fresh.request(began, bound)
-		if age, ok := r.fresh.age(began, vector); ok && age <= bound {
+		heard := r.tracker.fresh.request(began, bound)
+		if age, ok := r.tracker.fresh.age(began, vector); ok && age <= bound {
 			return waited, nil
 		}
 		select {
@@ -53,12 +53,12 @@ func (r *Replica) bounded(ctx context.Context, began time.Time, bound time.Durat
 // counted is mutant M33: it treats an acknowledgement of a member as proof of all writes that the
 // member has accepted, but compares only the writes of its current actor. Writes that the member
 // accepted before a restart are ignored.
-func (r *Replica) counted(peer string, actor causal.Actor, held causal.Vector) {
-	have, _, err := r.views.peek()
+func (e *endpoint) counted(peer string, actor causal.Actor, held causal.Vector) {
+	have, _, err := e.views.peek()
 	if err != nil {
 		return
 	}
-	r.fresh.answered(peer, report{asked: time.Now(), held: causal.VectorOf(causal.Dot{Actor: actor, N: held[actor]})}, have)
+	e.tracker.fresh.answered(peer, report{asked: time.Now(), held: causal.VectorOf(causal.Dot{Actor: actor, N: held[actor]})}, have)
 }
 
 // tooStale returns the error of a bounded read that could not be proved. It names the member that
@@ -72,7 +72,7 @@ func (r *Replica) tooStale(ctx context.Context, began time.Time, bound time.Dura
 		Code: store.TooStale, Cause: context.Cause(ctx),
 		Try: "a larger bound, or --level causal; while a member is away, no replica can prove more",
 	}
-	peer, age, ok := r.fresh.oldest(began, vector)
+	peer, age, ok := r.tracker.fresh.oldest(began, vector)
 	if ok {
 		e.Msg = fmt.Sprintf("member %s was last heard %v before the read began, the bound is %v", peer, age.Round(time.Millisecond), bound)
 	} else {

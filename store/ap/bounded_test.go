@@ -80,7 +80,7 @@ func TestBoundedReadAsksAnewAfterASuspend(t *testing.T) {
 		time.Sleep(time.Second)
 		w.cut([]string{"n1"}, []string{"n2", "n3"})
 		w.put("n2", "k", "new")
-		f := w.at("n1").fresh
+		f := w.at("n1").tracker.fresh
 		f.mu.Lock()
 		for _, p := range f.peers {
 			p.proved, p.sent = linktest.Suspended(p.proved, time.Hour), linktest.Suspended(p.sent, time.Hour)
@@ -247,7 +247,10 @@ func TestAnswersThatWaitAreBounded(t *testing.T) {
 	if age, ok := f.age(began.Add(mostOpen-1), ahead); !ok || age != 0 {
 		t.Errorf("age %v, %v", age, ok)
 	}
-	p := newProbes()
+}
+
+func TestProbesThatWaitAreBounded(t *testing.T) {
+	p, began := newProbes(), time.Now()
 	for range mostProbes {
 		if p.add(began) == 0 {
 			t.Fatal("a probe may not leave")

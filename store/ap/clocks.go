@@ -79,7 +79,6 @@ func (c *clocks) now() time.Time {
 func (c *clocks) read() (t time.Time, ahead time.Duration) {
 	own, now := c.own(), time.Now()
 	offsets := c.offsets(own, now)
-	slices.Sort(offsets)
 	low, high := offsets[(len(offsets)-1)/2], offsets[len(offsets)/2] // of an even number, two are in the middle
 	median := low
 	if high.Abs() < low.Abs() {
@@ -100,14 +99,13 @@ func (c *clocks) forExpiry(hasPeers bool) (t time.Time, ok bool) {
 		return own, true
 	}
 	offsets := c.offsets(own, now)
-	slices.Sort(offsets)
 	if offset := offsets[(len(offsets)-1)/2]; offset.Abs() > clockLimit {
 		return own.Add(offset), true
 	}
 	return own, len(offsets) > 1 || !hasPeers || now.Sub(c.began) >= clockWait
 }
 
-// offsets returns how far each known clock is ahead of the own clock.
+// offsets returns how far each known clock is ahead of the own clock, in ascending order.
 func (c *clocks) offsets(own, now time.Time) []time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,6 +116,7 @@ func (c *clocks) offsets(own, now time.Time) []time.Duration {
 			offsets = append(offsets, r.shown.Add(since).Sub(own))
 		}
 	}
+	slices.Sort(offsets)
 	return offsets
 }
 

@@ -45,7 +45,7 @@ func TestNodeWithAWrongClockStampsWithTheGroups(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				for i, node := range w.names {
 					r := w.at(node)
-					if d := time.Until(r.clocks.now()); !near(d, c.want[i]) {
+					if d := time.Until(r.tracker.clocks.now()); !near(d, c.want[i]) {
 						t.Errorf("%s, whose clock is %v ahead, takes stamps %v ahead", node, c.ahead[i], d)
 					}
 					wrong := c.ahead[i] != c.want[i]
@@ -72,11 +72,11 @@ func TestMedianIsCarriedOnThroughACutAndAJump(t *testing.T) {
 			t.Errorf("cut off, it stamps %v ahead", d)
 		}
 		w.skew("n1", -time.Hour)
-		if d := time.Until(w.at("n1").clocks.now()); !near(d, 0) {
+		if d := time.Until(w.at("n1").tracker.clocks.now()); !near(d, 0) {
 			t.Errorf("after a jump, it takes stamps %v ahead", d)
 		}
 		time.Sleep(clockMemory)
-		if d := time.Until(w.at("n1").clocks.now()); !near(d, -time.Hour) {
+		if d := time.Until(w.at("n1").tracker.clocks.now()); !near(d, -time.Hour) {
 			t.Errorf("alone for long, it takes stamps %v ahead", d)
 		}
 		w.skew("n1", 0)

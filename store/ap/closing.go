@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -41,11 +42,11 @@ type Closing struct {
 // actors at present. Replicas in memory never close actors, because a member may lose writes at a
 // restart.
 func (r *Replica) Closing() (Closing, bool) {
-	p, hears := r.placed.Load(), r.lives.received()
-	if r.marks != nil || len(p.counted) == 0 || p.counted[0] != r.cfg.Node {
+	p, hears := r.tracker.current(), r.tracker.actors.received()
+	if r.cfg.Durability == store.Memory || len(p.counted) == 0 || p.counted[0] != r.cfg.Node {
 		return Closing{}, false
 	}
-	running := []causal.Actor{r.currentActor()}
+	running := []causal.Actor{r.tracker.actors.Own()}
 	for _, peer := range p.peers {
 		a, ok := hears[peer]
 		if !ok {
@@ -57,10 +58,7 @@ func (r *Replica) Closing() (Closing, bool) {
 	if err != nil || vector == nil {
 		return Closing{}, false
 	}
-	c := Closing{Epoch: p.Epoch, placed: p, known: known, actors: r.lives.all()}
-	for a := range vector {
-		c.actors = append(c.actors, a)
-	}
+	c := Closing{Epoch: p.Epoch, placed: p, known: known, actors: slices.AppendSeq(r.tracker.actors.all(), maps.Keys(vector))}
 	slices.Sort(c.actors)
 	c.actors = slices.DeleteFunc(slices.Compact(c.actors), func(a causal.Actor) bool {
 		_, closed := known.End(a)
@@ -74,20 +72,8 @@ func (r *Replica) Closing() (Closing, bool) {
 // that it follows, or nil if no actor can be closed. The closure takes effect only when it is
 // recorded under the next number. Ended fails if any member does not answer.
 func (r *Replica) Ended(ctx context.Context, c Closing) (after uint64, closure []byte, err error) {
-	reports := make([]causal.Report, len(c.placed.Members))
-	errs := make([]error, len(reports))
-	var asked sync.WaitGroup
-	for i, node := range c.placed.Members {
-		asked.Go(func() {
-			if node == r.cfg.Node {
-				reports[i], errs[i] = r.report()
-			} else {
-				reports[i], errs[i] = r.askReport(ctx, node)
-			}
-		})
-	}
-	asked.Wait()
-	if err := errors.Join(errs...); err != nil {
+	reports, err := r.peers.reports(ctx, c.placed.Members)
+	if err != nil {
 		return 0, nil, r.annotate("close", err)
 	}
 	for _, said := range reports {
@@ -106,6 +92,17 @@ func (r *Replica) Ended(ctx context.Context, c Closing) (after uint64, closure [
 	return c.known.Number(), closure, err
 }
 
+// reports asks the members, including this one, for their reports. It fails if any of them does not answer.
+func (e *endpoint) reports(ctx context.Context, members []string) ([]causal.Report, error) {
+	reports, errs := make([]causal.Report, len(members)), make([]error, len(members))
+	var asked sync.WaitGroup
+	for i, node := range members {
+		asked.Go(func() { reports[i], errs[i] = e.askReport(ctx, node) })
+	}
+	asked.Wait()
+	return reports, errors.Join(errs...)
+}
+
 // uncovered is mutant M45: it assumes that all members hold what the first one holds.
 func uncovered(reports []causal.Report) {
 	for i := range reports {
@@ -115,25 +112,25 @@ func uncovered(reports []causal.Report) {
 
 // report returns this replica's own report. It is taken between two commits, and all writes in it
 // are on disk, whatever the keyspace's durability.
-func (r *Replica) report() (said causal.Report, err error) {
-	err = r.run(func() error {
-		if !r.syncs() {
-			r.state.begin()
-			if err := r.state.commit(true); err != nil {
+func (a *applier) report() (said causal.Report, err error) {
+	err = a.run(func() error {
+		if !a.syncs() {
+			a.state.begin()
+			if err := a.state.commit(true); err != nil {
 				return storageError{err}
 			}
 		}
 		said = causal.Report{
-			Node: r.cfg.Node, Epoch: r.placed.Load().Epoch, Actor: r.currentActor(),
-			Holds: r.state.vector.Clone(), Hears: r.lives.received(), Known: r.state.closures.Number(),
+			Node: a.cfg.Node, Epoch: a.tracker.current().Epoch, Actor: a.tracker.actors.Own(),
+			Holds: a.state.vector.Clone(), Hears: a.tracker.actors.received(), Known: a.state.closures.Number(),
 		}
 		return nil
 	})
 	return said, err
 }
 
-func (r *Replica) serveReport() (*logpb.APReportResponse, error) {
-	said, err := r.report()
+func (e *endpoint) serveReport() (*logpb.APReportResponse, error) {
+	said, err := e.applier.report()
 	if err != nil {
 		return nil, err
 	}
@@ -144,8 +141,11 @@ func (r *Replica) serveReport() (*logpb.APReportResponse, error) {
 	return pb, nil
 }
 
-func (r *Replica) askReport(ctx context.Context, node string) (causal.Report, error) {
-	pb, err := r.ask(ctx, node, &logpb.APRequest{Kind: &logpb.APRequest_Report{Report: &logpb.APReportRequest{}}})
+func (e *endpoint) askReport(ctx context.Context, node string) (causal.Report, error) {
+	if node == e.cfg.Node {
+		return e.applier.report()
+	}
+	pb, err := e.ask(ctx, node, &logpb.APRequest{Kind: &logpb.APRequest_Report{Report: &logpb.APReportRequest{}}})
 	if err != nil {
 		return causal.Report{}, err
 	}
@@ -176,7 +176,7 @@ func (r *Replica) Closed(after uint64) []uint64 {
 // Closure returns a closure that this replica has learned, in the encoding of Ended. It returns
 // NotFound if there is none with that number.
 func (r *Replica) Closure(number uint64) ([]byte, error) {
-	closure, found, err := r.space.Get(numbered(rowClosure, number))
+	closure, found, err := r.applier.Closure(number)
 	if err == nil && !found {
 		err = &store.Error{Code: store.NotFound, Msg: fmt.Sprintf("there is no closure %d", number)}
 	}
@@ -187,37 +187,48 @@ func (r *Replica) Closure(number uint64) ([]byte, error) {
 // that is already known, and returns Invalid if closures before it are missing. The replica stops
 // if its own state contradicts the closure, because then its disk is an old copy.
 func (r *Replica) Learn(number uint64, closure []byte) error {
+	return r.annotate("close", r.applier.Learn(number, closure))
+}
+
+// Learn stores a closure under its number, unless it is known. Run ends if the state contradicts the closure.
+func (a *applier) Learn(number uint64, closure []byte) error {
 	ends, after, err := decodeClosure(closure)
 	if err != nil {
-		return r.annotate("close", err)
+		return err
 	}
-	return r.annotate("close", r.run(func() error {
-		known := r.state.closures.Number()
+	return a.run(func() error {
+		s := a.state
+		known := s.closures.Number()
 		if number <= known {
 			return nil
 		}
 		if after != known {
 			return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the closure %d comes behind %d, and this replica knows %d", number, after, known)}
 		}
-		r.state.begin()
-		r.state.batch.Set(numbered(rowClosure, number), closure)
-		for a := range ends {
-			r.state.batch.Delete(numbered(rowLife, uint64(a)))
+		s.begin()
+		s.batch.Set(numbered(rowClosure, number), closure)
+		for actor := range ends {
+			s.batch.Delete(numbered(rowLife, uint64(actor)))
 		}
-		r.state.closures = r.state.closures.With(number, ends)
-		if err := r.state.commit(false); err != nil {
+		s.closures = s.closures.With(number, ends)
+		if err := s.commit(false); err != nil {
 			return storageError{err}
 		}
-		if _, closed := ends[r.currentActor()]; closed {
-			return storageError{fmt.Errorf("ap: the actor %s was closed, and this replica runs as it", r.currentActor())}
+		if _, closed := ends[s.own]; closed {
+			return storageError{fmt.Errorf("ap: the actor %s was closed, and this replica runs as it", s.own)}
 		}
-		if err := r.state.checkClosed(); err != nil {
+		if err := s.checkClosed(); err != nil {
 			return storageError{err}
 		}
-		r.lives.forget(ends)
-		r.publish()
+		a.tracker.actors.forget(ends)
+		a.publish()
 		return nil
-	}))
+	})
+}
+
+// Closure returns the stored closure with this number.
+func (a *applier) Closure(number uint64) (closure []byte, found bool, err error) {
+	return a.space.Get(numbered(rowClosure, number))
 }
 
 // checkClosed returns an error if this state holds writes beyond the end of a closed actor. Such a
@@ -244,10 +255,8 @@ func (s *state) checkVector(theirs causal.Vector) error {
 
 // loadClosures reads the closures and the earlier actors of this replica.
 func (s *state) loadClosures() error {
-	view := s.space.View()
-	defer view.Close()
 	var failed error
-	for key, value := range view.Scan([]byte{rowClosure}, []byte{rowClosure + 1}, &failed) {
+	for key, value := range s.rows(rowClosure, &failed) {
 		ends, after, err := decodeClosure(value)
 		if err == nil && (len(key) != 9 || after != s.closures.Number()) {
 			err = fmt.Errorf("it has the key %x and comes behind %d", key, after)
@@ -257,7 +266,7 @@ func (s *state) loadClosures() error {
 		}
 		s.closures = s.closures.With(binary.BigEndian.Uint64(key[1:]), ends)
 	}
-	for key := range view.Scan([]byte{rowLife}, []byte{rowLife + 1}, &failed) {
+	for key := range s.rows(rowLife, &failed) {
 		if len(key) != 9 {
 			return corrupt("an earlier life", fmt.Errorf("its key is %x", key))
 		}
@@ -266,22 +275,9 @@ func (s *state) loadClosures() error {
 	return failed
 }
 
-// storeActor stores the replica's actor before its first write. So the actor can be closed even if a
-// power cut leaves none of its writes.
-func (s *state) storeActor(a causal.Actor) error {
-	b := s.space.Batch()
-	b.Set(numbered(rowLife, uint64(a)), nil)
-	return b.Commit(true)
-}
-
 func encodeClosure(ends causal.Vector, after uint64) ([]byte, error) {
 	pb := &logpb.Closure{After: after}
-	actors := make([]causal.Actor, 0, len(ends))
-	for a := range ends {
-		actors = append(actors, a)
-	}
-	slices.Sort(actors)
-	for _, a := range actors {
+	for _, a := range slices.Sorted(maps.Keys(ends)) {
 		pb.Actors, pb.Ends = append(pb.Actors, uint64(a)), append(pb.Ends, ends[a])
 	}
 	return proto.Marshal(pb)

@@ -291,7 +291,7 @@ func TestWhoComesBackIsAnotherActor(t *testing.T) {
 		c := &closed{world: w}
 		w.put("n3", "k", "v1")
 		time.Sleep(time.Second)
-		was := w.at("n3").currentActor()
+		was := w.at("n3").tracker.actors.Own()
 		w.next(leaves("n3"))
 		w.tell(w.names...)
 		if err := w.leave("n3"); err != nil {
@@ -313,7 +313,7 @@ func TestWhoComesBackIsAnotherActor(t *testing.T) {
 		w.tell(w.names...)
 		time.Sleep(3 * time.Second)
 		w.put("n3", "k", "v2")
-		if is := w.at("n3").currentActor(); is == was {
+		if is := w.at("n3").tracker.actors.Own(); is == was {
 			t.Errorf("it is %s still", is)
 		}
 		time.Sleep(3 * time.Second)

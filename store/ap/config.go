@@ -1,8 +1,10 @@
 package ap
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -94,55 +96,32 @@ type Events struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Policy == 0 {
-		c.Policy = store.LWW
-	}
-	if c.W == store.WDefault {
-		c.W = store.WLocal
-	}
-	if c.Durability == 0 {
-		c.Durability = store.Fsync
-	}
-	if c.LogBytes == 0 {
-		c.LogBytes = 64 << 20
-	}
-	if c.Clock == nil {
-		c.Clock = time.Now
-	}
+	c.Policy, c.W, c.Durability = cmp.Or(c.Policy, store.LWW), cmp.Or(c.W, store.WLocal), cmp.Or(c.Durability, store.Fsync)
+	c.LogBytes = cmp.Or(c.LogBytes, 64<<20)
+	setIfNil(&c.Clock, time.Now)
 	c.Events = c.Events.withDefaults()
-	c.Placement = c.Placement.clone()
+	c.Placement = sortedPlacement(c.Placement)
 	return c
 }
 
 func (e Events) withDefaults() Events {
-	if e.Ready == nil {
-		e.Ready = func() {}
-	}
-	if e.Committed == nil {
-		e.Committed = func(int, int, time.Duration) {}
-	}
-	if e.Connected == nil {
-		e.Connected = func(string) {}
-	}
-	if e.Disconnected == nil {
-		e.Disconnected = func(string, error) {}
-	}
-	if e.Sent == nil {
-		e.Sent = func(string, int, time.Duration) {}
-	}
-	if e.Installed == nil {
-		e.Installed = func(string, int, int, time.Duration) {}
-	}
-	if e.Emptied == nil {
-		e.Emptied = func(uint64) {}
-	}
-	if e.Refilled == nil {
-		e.Refilled = func(uint64) {}
-	}
-	if e.Refused == nil {
-		e.Refused = func(string, error) {}
-	}
+	setIfNil(&e.Ready, func() {})
+	setIfNil(&e.Committed, func(int, int, time.Duration) {})
+	setIfNil(&e.Connected, func(string) {})
+	setIfNil(&e.Disconnected, func(string, error) {})
+	setIfNil(&e.Sent, func(string, int, time.Duration) {})
+	setIfNil(&e.Installed, func(string, int, int, time.Duration) {})
+	setIfNil(&e.Emptied, func(uint64) {})
+	setIfNil(&e.Refilled, func(uint64) {})
+	setIfNil(&e.Refused, func(string, error) {})
 	return e
+}
+
+// setIfNil gives a function its default.
+func setIfNil[F any](f *F, def F) {
+	if reflect.ValueOf(*f).IsNil() {
+		*f = def
+	}
 }
 
 func (c Config) validate() error {

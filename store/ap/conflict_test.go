@@ -11,7 +11,7 @@ import (
 
 // rows counts what the engine keeps under a letter.
 func (w *world) rows(node string, row byte) int {
-	view := w.at(node).space.View()
+	view := w.space(node).View()
 	defer view.Close()
 	var failed error
 	n := 0
@@ -306,7 +306,7 @@ func TestRequestsBelowTheLowestOpenOneAreForgotten(t *testing.T) {
 			w.write("n1", c)
 		}
 		remembered := 0
-		_ = w.at("n1").run(func() error { remembered = w.at("n1").state.requests.count; return nil })
+		_ = w.at("n1").applier.run(func() error { remembered = w.at("n1").applier.state.requests.count; return nil })
 		if n := w.rows("n1", rowRequest); remembered != 1 || n != 0 {
 			t.Errorf("%d requests are remembered, and %d rows", remembered, n)
 		}

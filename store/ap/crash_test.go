@@ -22,7 +22,7 @@ func TestEveryLifeHasAnActorOfItsOwn(t *testing.T) {
 	run(t, 1, Config{Durability: store.OS}, func(w *world) {
 		actors := map[causal.Actor]bool{}
 		for i := range 10 {
-			actors[w.at("n1").currentActor()] = true
+			actors[w.at("n1").tracker.actors.Own()] = true
 			w.put("n1", "k", fmt.Sprint(i))
 			w.crash("n1")
 			w.start("n1")
@@ -158,7 +158,7 @@ func TestCursorBeginsNearWhatThePeerLacks(t *testing.T) {
 			2*milestone + 17: 2 * milestone,
 			3*milestone + 10: 3*milestone + 10,
 		} {
-			got, err := cursorOf(v, causal.Vector{r.currentActor(): have})
+			got, err := v.cursorOf(causal.Vector{r.tracker.actors.Own(): have})
 			if err != nil || got != want {
 				t.Errorf("with %d the cursor begins behind %d, want %d (%v)", have, got, want, err)
 			}
@@ -284,10 +284,10 @@ func TestCatchUpSendsWhatIsMissingAndLittleElse(t *testing.T) {
 				time.Sleep(5 * time.Second)
 			}
 			w.stop("n3")
-			before := w.at("n1").state.bytes
+			before := w.logged("n1", rowSelf)
 			w.load("n1", 0, 100)
 			time.Sleep(5 * time.Second)
-			missing := w.at("n1").state.bytes - before
+			missing := w.logged("n1", rowSelf) - before
 			since := w.sentTo("n3")
 			w.start("n3")
 			time.Sleep(2 * time.Second)

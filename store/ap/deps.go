@@ -23,14 +23,14 @@ import (
 //
 // A mark is always accepted, because it takes the place of other dependencies. It is also always
 // sent, because Replace may have recorded it at this replica only.
-func (r *Replica) newDependencies(w *localWrite) (token.Deps, error) {
+func (a *applier) newDependencies(w *localWrite) (token.Deps, error) {
 	mark := w.deps.Mark()
-	news := w.deps.Without(r.cfg.Group).Without(store.CatalogGroup).Beyond(r.state.deps)
+	news := w.deps.Without(a.cfg.Group).Without(store.CatalogGroup).Beyond(a.state.deps)
 	if news.Empty() {
 		return mark, nil
 	}
 	news = news.Join(mark)
-	return news, r.state.deps.Join(news).Check()
+	return news, a.state.deps.Join(news).Check()
 }
 
 // sign adds to an answer from the view what the session must remember, about this group and others.
@@ -54,7 +54,7 @@ func (r *Replica) Deps() token.Deps {
 // Holds reports whether this replica serves and has applied all writes in the entry.
 func (r *Replica) Holds(e store.Entry) bool {
 	components, err := token.DecodeEntry(e)
-	if err != nil || !r.placed.Load().serves() {
+	if err != nil || !r.tracker.current().serves() {
 		return false
 	}
 	v, _, err := r.views.latest()
@@ -94,7 +94,7 @@ func (r *Replica) Await(ctx context.Context, e store.Entry) error {
 func (r *Replica) Holding(e store.Entry) (token.Holding, bool) {
 	v, _, err := r.views.latest()
 	components, invalid := token.DecodeEntry(e)
-	if err != nil || invalid != nil || v == nil || !r.placed.Load().serves() {
+	if err != nil || invalid != nil || v == nil || !r.tracker.current().serves() {
 		return token.Holding{}, false
 	}
 	h := token.Holding{Current: v.entry()}
@@ -114,20 +114,20 @@ func (r *Replica) Settle(ctx context.Context, settled token.Deps) error {
 }
 
 // Replace removes the dependencies in old and adds the mark that stands for them, at this replica only.
-func (r *Replica) Replace(_ context.Context, old, mark token.Deps) error {
-	return r.annotate("settle", r.run(func() error {
-		rest := r.state.deps.Beyond(old).Join(mark)
-		if bytes.Equal(rest.Encode(), r.state.deps.Encode()) {
+func (a *applier) Replace(old, mark token.Deps) error {
+	return a.run(func() error {
+		rest := a.state.deps.Beyond(old).Join(mark)
+		if bytes.Equal(rest.Encode(), a.state.deps.Encode()) {
 			return nil
 		}
-		r.state.begin()
-		r.state.deps = rest
-		if err := r.state.commit(false); err != nil {
+		a.state.begin()
+		a.state.deps = rest
+		if err := a.state.commit(false); err != nil {
 			return storageError{err}
 		}
-		r.publish()
+		a.publish()
 		return nil
-	}))
+	})
 }
 
 // Settled returns the part of this group's writes for which nobody needs to wait. It has two parts.
@@ -152,11 +152,11 @@ func (r *Replica) Settled(_ context.Context, noted store.Entry, ago time.Duratio
 		return nil, r.annotate("settled", err)
 	}
 	all := causal.Vector{}
-	if r.syncs() {
+	if r.cfg.Durability == store.Fsync {
 		all = here.Clone()
-		p := r.placed.Load()
+		p := r.tracker.current()
 		for _, peer := range p.peers {
-			all.Meet(r.acks.latestAt(peer, p.Epoch))
+			all.Meet(r.tracker.acks.latestAt(peer, p.Epoch))
 		}
 	}
 	settled := shortened(all, known, known.Covered(all, 0))
@@ -166,11 +166,16 @@ func (r *Replica) Settled(_ context.Context, noted store.Entry, ago time.Duratio
 		}
 	}
 	lost := known.Beyond(n.Vector)
-	if age, fresh := r.fresh.age(now, here); fresh && age < ago && r.placed.Load().serves() {
+	if age, fresh := r.tracker.fresh.age(now, here); fresh && age < ago && r.tracker.current().serves() {
 		lost = here.Missing(n.Vector)
 	}
 	for _, d := range lost {
 		settled.Vector[d.Actor] = d.N
 	}
 	return encodeDots(settled.dots(known)), nil
+}
+
+// Replace removes the dependencies in old and adds the mark that stands for them, at this replica only.
+func (r *Replica) Replace(_ context.Context, old, mark token.Deps) error {
+	return r.annotate("settle", r.applier.Replace(old, mark))
 }

@@ -25,8 +25,6 @@ const (
 	// expiryLook is the longest time between two readings of the wall clock while there is a
 	// deadline, because the wall clock may jump.
 	expiryLook = time.Second
-	// maxDeadline limits the deadlines that are accepted from peers, so that sums do not overflow.
-	maxDeadline = 1 << 53
 )
 
 // deadlines is the applier's index of the values with a TTL. Each value has a row, sorted by the
@@ -39,7 +37,7 @@ type deadlines struct {
 
 // graceOf returns how long after the deadline this member deletes a value that another node
 // accepted.
-func graceOf(c Config) uint64 {
+func graceOf(c applierConfig) uint64 {
 	rank := slices.Index(c.Placement.Members, c.Node)
 	return uint64((expiryGrace + time.Duration(rank)*expiryStep).Milliseconds())
 }
@@ -79,6 +77,9 @@ func lastDeadline(siblings []causal.Sibling) (last uint64) {
 	}
 	return last
 }
+
+// maxDeadline limits the deadlines that are accepted from peers, so that sums do not overflow.
+const maxDeadline = 1 << 53
 
 func checkDeadline(d causal.Dot, deadline uint64) error {
 	if deadline > maxDeadline {
@@ -129,12 +130,10 @@ type overdue struct {
 
 // overdue returns up to most values that are due, earliest first, and sets next.
 func (s *state) overdue(now uint64, most int) ([]overdue, error) {
-	view := s.space.View()
-	defer view.Close()
 	var list []overdue
 	var failed error
 	s.next = 0
-	for row, key := range view.Scan([]byte{rowDeadline}, []byte{rowDeadline + 1}, &failed) {
+	for row, key := range s.rows(rowDeadline, &failed) {
 		if len(row) != 25 {
 			return nil, corrupt(fmt.Sprintf("the deadline %x", row), nil)
 		}
@@ -150,39 +149,39 @@ func (s *state) overdue(now uint64, most int) ([]overdue, error) {
 }
 
 // untilDue returns how long the applier may wait before it checks the deadlines again.
-func (r *Replica) untilDue() time.Duration {
-	if r.state.next == 0 || !r.placed.Load().takes() {
+func (a *applier) untilDue() time.Duration {
+	if a.state.next == 0 || !a.tracker.current().takes() {
 		return time.Hour // a new deadline, or a placement that allows writes, wakes the applier earlier
 	}
-	now, ok := r.expiryTime()
+	now, ok := a.expiryTime()
 	if !ok {
 		return expiryLook / 10
 	}
-	return min(max(time.UnixMilli(int64(r.state.next)).Sub(now), 0), expiryLook)
+	return min(max(time.UnixMilli(int64(a.state.next)).Sub(now), 0), expiryLook)
 }
 
-func (r *Replica) expiryTime() (time.Time, bool) {
-	return r.clocks.forExpiry(len(r.placed.Load().Members) > 1)
+func (a *applier) expiryTime() (time.Time, bool) {
+	return a.tracker.clocks.forExpiry(len(a.tracker.current().Members) > 1)
 }
 
 // expire deletes the values that are due by the clocks of the group.
-func (r *Replica) expire(g *group) error {
-	if r.state.next == 0 || !r.placed.Load().takes() {
+func (a *applier) expire(g *group) error {
+	if a.state.next == 0 || !a.tracker.current().takes() {
 		return nil
 	}
-	at, ok := r.expiryTime()
+	at, ok := a.expiryTime()
 	now := uint64(max(0, at.UnixMilli()))
-	if !ok || r.state.next > now {
+	if !ok || a.state.next > now {
 		return nil
 	}
-	list, err := r.state.overdue(now, expiryBatch)
+	list, err := a.state.overdue(now, expiryBatch)
 	if err != nil {
 		return err
 	}
 	for _, o := range list {
 		g.swept++
-		r.state.batch.Delete(o.row)
-		siblings, err := r.state.siblings(o.key)
+		a.state.batch.Delete(o.row)
+		siblings, err := a.state.siblings(o.key)
 		if err != nil {
 			return err
 		}
@@ -193,7 +192,7 @@ func (r *Replica) expire(g *group) error {
 		if !slices.ContainsFunc(siblings, func(s causal.Sibling) bool { return s.Dot == o.dot }) && (!mutant.M40 || len(ends) == 0) {
 			continue // a stale row, written with a different grace
 		}
-		if err := r.logExpiry(g, o.key, ends); err != nil {
+		if err := a.logExpiry(g, o.key, ends); err != nil {
 			return err
 		}
 	}
@@ -201,16 +200,16 @@ func (r *Replica) expire(g *group) error {
 }
 
 // logExpiry logs a delete of exactly the given values. A value that was written meanwhile stays.
-func (r *Replica) logExpiry(g *group, key string, value []causal.Dot) error {
+func (a *applier) logExpiry(g *group, key string, value []causal.Dot) error {
 	e := &entry{key: key, expired: true, Write: causal.Write{
-		Dot:        r.nextDot(),
-		Stamp:      r.state.clock.Next(r.clocks.now()),
+		Dot:        a.nextDot(),
+		Stamp:      a.state.clock.Next(a.tracker.clocks.now()),
 		Supersedes: value,
 		Delete:     true,
 	}}
 	e.encode()
 	g.local++
-	return r.applyEntry(g, e)
+	return a.applyEntry(g, e)
 }
 
 // dotsOf returns the dots of the siblings. The planted bug M40 deletes all values of the key with
@@ -224,12 +223,12 @@ func dotsOf(siblings []causal.Sibling) (dots []causal.Dot) {
 
 // alive returns the siblings that are shown. The planted bug M41 hides values whose TTL has passed
 // by this node's clock, and never deletes them.
-func (r *Replica) alive(siblings []causal.Sibling) []causal.Sibling {
+func (p presenter) alive(siblings []causal.Sibling) []causal.Sibling {
 	alive := causal.Alive(siblings)
 	if !mutant.M41 {
 		return alive
 	}
-	now := uint64(max(0, r.cfg.Clock().UnixMilli()))
+	now := uint64(max(0, p.wall().UnixMilli()))
 	return slices.DeleteFunc(slices.Clone(alive), func(s causal.Sibling) bool { return s.Deadline > 0 && s.Deadline <= now })
 }
 

@@ -173,8 +173,7 @@ func (f *freshness) oldest(now time.Time, have causal.Vector) (peer string, age 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range f.members.others {
-		p := f.of(name)
-		p.settle(have, f.members.Epoch)
+		p := f.settled(name, have)
 		a, known := store.Age(p.proved, now)
 		if p.proved.IsZero() || !known {
 			return name, 0, false
@@ -193,8 +192,7 @@ func (f *freshness) caughtUp(members *placed, have causal.Vector, known uint64) 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range members.others {
-		p := f.of(name)
-		p.settle(have, f.members.Epoch)
+		p := f.settled(name, have)
 		done = done || p.served && p.serves >= members.Epoch && p.closed <= known
 	}
 	return done, f.heard
@@ -241,4 +239,11 @@ func (f *freshness) holders(writes []causal.Dot, now time.Time) (authors, silent
 		}
 	}
 	return authors, silent
+}
+
+// settled returns the proofs of a peer, updated with the answers that have covers. The caller holds mu.
+func (f *freshness) settled(peer string, have causal.Vector) *proofs {
+	p := f.of(peer)
+	p.settle(have, f.members.Epoch)
+	return p
 }

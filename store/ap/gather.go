@@ -9,38 +9,38 @@ import (
 // gather puts all queued writes into one batch, and reports whether there is something to commit.
 // Local writes come first: a stream sends everything before a local write in the log along with it,
 // and the writes of peers are on their way to the other members already.
-func (r *Replica) gather(g *group) (changed bool, err error) {
-	g.now = r.clocks.now()
+func (a *applier) gather(g *group) (changed bool, err error) {
+	g.now = a.tracker.clocks.now()
 	if g.due {
-		if err := r.expire(g); err != nil {
+		if err := a.expire(g); err != nil {
 			return false, err
 		}
 	}
-	if err := r.gatherLocal(g); err != nil {
+	if err := a.gatherLocal(g); err != nil {
 		return false, err
 	}
-	if err := r.gatherRemote(g); err != nil {
+	if err := a.gatherRemote(g); err != nil {
 		return false, err
 	}
-	trimmed, err := r.trim(g)
+	trimmed, err := a.trim(g)
 	if err != nil {
 		return false, err
 	}
-	swept, err := r.sweep(g)
+	swept, err := a.sweep(g)
 	if err != nil || g.applied+g.swept == 0 && !trimmed && !swept {
 		return false, err
 	}
-	return true, r.state.seal()
+	return true, a.state.seal()
 }
 
 // gatherLocal executes queued writes of clients.
-func (r *Replica) gatherLocal(g *group) error {
+func (a *applier) gatherLocal(g *group) error {
 	for g.bytes < batchBytes {
-		w := r.nextLocal(g)
+		w := a.nextLocal(g)
 		if w == nil {
 			return nil
 		}
-		if err := r.applyLocal(g, w); err != nil {
+		if err := a.applyLocal(g, w); err != nil {
 			return err
 		}
 	}
@@ -48,11 +48,11 @@ func (r *Replica) gatherLocal(g *group) error {
 }
 
 // gatherRemote applies queued batches of peers.
-func (r *Replica) gatherRemote(g *group) error {
+func (a *applier) gatherRemote(g *group) error {
 	for i := 0; ; i++ {
 		if i == len(g.batches) && g.bytes < batchBytes {
 			select {
-			case b := <-r.fromPeers():
+			case b := <-a.fromPeers():
 				g.batches = append(g.batches, b)
 			default:
 			}
@@ -60,7 +60,7 @@ func (r *Replica) gatherRemote(g *group) error {
 		if i == len(g.batches) {
 			return nil
 		}
-		if err := r.applyRemote(g, g.batches[i]); err != nil {
+		if err := a.applyRemote(g, g.batches[i]); err != nil {
 			return err
 		}
 	}
@@ -74,21 +74,21 @@ func newWriteQueue() *groupcommit.Queue[*localWrite] {
 // expect makes the next commit wait for the callers that are about to be answered. Callers who then
 // wait for other members do not return soon. A caller who misses a commit waits for it and for the
 // next one.
-func (r *Replica) expect(answered int, took time.Duration) {
-	if r.awaited.Load() > 0 {
+func (a *applier) expect(answered int, took time.Duration) {
+	if a.tracker.acks.awaited.Load() > 0 {
 		answered = 0
 	}
-	r.local.Committed(answered, 2*took)
+	a.local.Committed(answered, 2*took)
 }
 
 // nextLocal returns the next write of a client for the group, or nil if none is queued or expected.
-func (r *Replica) nextLocal(g *group) *localWrite {
-	if w := r.local.Take(); w != nil {
+func (a *applier) nextLocal(g *group) *localWrite {
+	if w := a.local.Take(); w != nil {
 		return w
 	}
-	w := r.local.Next(len(g.writes))
+	w := a.local.Next(len(g.writes))
 	if w != nil {
-		g.now = r.clocks.now() // a stamp must not be older than its write
+		g.now = a.tracker.clocks.now() // a stamp must not be older than its write
 	}
 	return w
 }

@@ -21,20 +21,19 @@ func TestCommitWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 		"callers wait for others": {answered: 16, took: ms, come: 16, awaited: true},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
-			r := new(Replica)
-			r.local, r.clocks = newWriteQueue(), newClocks(time.Now)
+			a := &applier{local: newWriteQueue(), tracker: newTracker(newPlaced(Placement{}, "n1", true), time.Now, nil, false)}
 			if c.awaited {
-				r.awaited.Add(1)
+				a.tracker.acks.awaited.Add(1)
 			}
 			began := time.Now()
 			g := &group{now: began}
-			r.expect(c.answered, c.took)
+			a.expect(c.answered, c.took)
 			time.AfterFunc(ms, func() {
 				for range c.come {
-					r.local.Put(new(localWrite))
+					a.local.Put(new(localWrite))
 				}
 			})
-			for w := r.nextLocal(g); w != nil; w = r.nextLocal(g) {
+			for w := a.nextLocal(g); w != nil; w = a.nextLocal(g) {
 				g.writes = append(g.writes, w)
 			}
 			if len(g.writes) != c.gathered || time.Since(began) != c.wait {

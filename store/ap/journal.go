@@ -66,9 +66,6 @@ func (s *state) writeLog() {
 // forget drops the end of the log from memory. An idle group keeps none.
 func (j *journal) forget() { j.recent, j.held = nil, 0 }
 
-// size returns the size of the entries in the log, in bytes.
-func (j *journal) size() uint64 { return j.bytes - j.base.bytes }
-
 // last returns the newest place where the log can be cut, or its beginning if there is none.
 func (j *journal) last() cut {
 	if n := len(j.cuts); n > 0 {
@@ -104,10 +101,8 @@ func (s *state) loadCuts() error {
 			return corrupt("where the log begins", err)
 		}
 	}
-	view := s.space.View()
-	defer view.Close()
 	var failed error
-	for key, row := range view.Scan([]byte{rowCut}, []byte{rowCut + 1}, &failed) {
+	for key, row := range s.rows(rowCut, &failed) {
 		c, err := decodeCut(row)
 		if err != nil {
 			return corrupt(fmt.Sprintf("the place %x of the log", key), err)
@@ -227,8 +222,8 @@ func (s *state) milestone(d causal.Dot) {
 // milestone before the first missing write of each actor, and returns the earliest of these
 // positions. If a milestone is missing, that write came with a snapshot, and cursorOf returns the
 // beginning of the log. It returns 0 if have lacks writes that were cut off.
-func cursorOf(v *view, have causal.Vector) (uint64, error) {
-	if !have.Covers(v.base.vector) {
+func (v *view) cursorOf(have causal.Vector) (uint64, error) {
+	if !v.reaches(have) {
 		return 0, nil
 	}
 	cursor := v.position
@@ -262,7 +257,7 @@ func siblingsRow(e *entry, after []causal.Sibling) []byte {
 }
 
 // siblingsAfter returns the siblings of the entry's key right after the entry at this position.
-func siblingsAfter(v *view, position uint64, e *entry) ([]causal.Sibling, error) {
+func (v *view) siblingsAfter(position uint64, e *entry) ([]causal.Sibling, error) {
 	row, err := v.siblingsRow(position)
 	switch {
 	case err != nil:

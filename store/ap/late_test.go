@@ -66,7 +66,7 @@ func TestLateFrameOfAnEarlierLifeAcknowledgesNothing(t *testing.T) {
 				if _, err := r.Write(t.Context(), put("k", "v")); err != nil {
 					t.Fatal(err)
 				}
-				all := causal.Vector{r.currentActor(): 1}
+				all := causal.Vector{r.tracker.actors.Own(): 1}
 				old, oldEnded := openTo(t, r)
 				frame := helloOf(t, 1, all)
 				if late == "acknowledgement" {
@@ -78,14 +78,14 @@ func TestLateFrameOfAnEarlierLifeAcknowledgesNothing(t *testing.T) {
 				current.deliver(helloOf(t, 2, nil))
 
 				old.deliver(frame)
-				if r.acks.includeAll([]string{"n2"}, all) {
+				if r.tracker.acks.includeAll([]string{"n2"}, all) {
 					t.Error("the peer counts as a holder of the write that it has lost")
 				}
 				if err := <-oldEnded; !errors.Is(err, errSuperseded) {
 					t.Errorf("the old stream ends with %v", err)
 				}
 				current.deliver(ackOf(t, all))
-				if !r.acks.includeAll([]string{"n2"}, all) {
+				if !r.tracker.acks.includeAll([]string{"n2"}, all) {
 					t.Error("the acknowledgement on the current stream does not count")
 				}
 			})
@@ -103,7 +103,7 @@ func TestStreamThatOpensLateDoesNotEndTheCurrentOne(t *testing.T) {
 		_, lateEnded := openTo(t, r)
 		held := causal.Vector{2: 1}
 		current.deliver(ackOf(t, held))
-		if !r.acks.includeAll([]string{"n2"}, held) {
+		if !r.tracker.acks.includeAll([]string{"n2"}, held) {
 			t.Error("the acknowledgement on the current stream does not count")
 		}
 		if err := <-lateEnded; !errors.Is(err, errSilent) {
@@ -115,7 +115,7 @@ func TestStreamThatOpensLateDoesNotEndTheCurrentOne(t *testing.T) {
 // snapshotFrames returns the frames of a snapshot of the replica's state.
 func snapshotFrames(t *testing.T, r *Replica) [][]byte {
 	var out recorder
-	if _, err := (&source{r: r, stream: &out}).snapshot(t.Context()); err != nil {
+	if _, err := (&source{e: r.peers, stream: &out}).snapshot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return out.frames
@@ -129,7 +129,7 @@ func (w *world) pullFrom(node, peer string, frames [][]byte) error {
 	quiet := time.AfterFunc(silence, func() { cancel(errSilent) })
 	defer quiet.Stop()
 	stream := &fakePeer{frames: slices.Concat(framesOf(w.t), frames), ctx: ctx}
-	p := &puller{r: w.at(node), ctx: ctx, peer: peer, stream: stream, quiet: quiet, probes: newProbes()}
+	p := &puller{e: w.at(node).peers, ctx: ctx, peer: peer, stream: stream, quiet: quiet, probes: newProbes()}
 	err := p.receive()
 	p.dropSnapshot()
 	p.ended()
@@ -184,7 +184,7 @@ func TestPeerThatFallsSilentInASnapshotIsGivenUp(t *testing.T) {
 func TestSlowSnapshotIsNotSilent(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		var out recorder
-		p := &pieces{s: &source{stream: &out}, sum: newChecksum(), piece: &logpb.Snapshot{}, sent: time.Now()}
+		p := &pieces{stream: &out, sum: newChecksum(), piece: &logpb.Snapshot{}, sent: time.Now()}
 		for range 10 {
 			time.Sleep(heartbeat / 2) // for the disk
 			if err := p.add(&logpb.SnapshotRow{Key: "k"}); err != nil {

@@ -127,8 +127,8 @@ func TestWriterIsToldWhenTooManyWait(t *testing.T) {
 		if err := e.Close(); err != nil {
 			t.Error(err)
 		}
-		if r.local.Bytes() != 0 {
-			t.Errorf("%d bytes are queued", r.local.Bytes())
+		if r.Figures().Queued != 0 {
+			t.Errorf("%d bytes are queued", r.Figures().Queued)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -15,6 +16,8 @@ const mostLives = 4096
 
 // actors records the current and earlier actors of the members.
 type actors struct {
+	own atomic.Uint64
+
 	mu      sync.Mutex
 	known   map[causal.Actor]bool           // actors named by peers, and earlier actors of this replica
 	streams map[string]map[int]causal.Actor // by peer: the streams from which frames may still arrive
@@ -30,28 +33,34 @@ func newActors(own []causal.Actor) *actors {
 }
 
 // noteActors records the actors in a peer's hello, including the peer's own.
-func (r *Replica) noteActors(hello *logpb.Hello) {
-	_, known, _, err := r.views.seen()
-	if err != nil {
-		return
+func (e *endpoint) noteActors(hello *logpb.Hello) {
+	if _, known, _, err := e.views.seen(); err == nil {
+		e.tracker.actors.noteNamed(append(hello.Lives, hello.Actor), known)
 	}
-	r.lives.mu.Lock()
-	defer r.lives.mu.Unlock()
-	for _, a := range append(hello.Lives, hello.Actor) {
+}
+
+// noteNamed records the actors that a peer has named, except those that are closed.
+func (l *actors) noteNamed(named []uint64, known *causal.Closures) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, a := range named {
 		if _, closed := known.End(causal.Actor(a)); !closed {
-			r.lives.noteActors(causal.Actor(a))
+			l.note(causal.Actor(a))
 		}
 	}
 }
 
-// noteOwn records an actor of this replica.
-func (l *actors) noteOwn(a causal.Actor) {
+// Own returns the current actor of this replica.
+func (l *actors) Own() causal.Actor { return causal.Actor(l.own.Load()) }
+
+// setOwn changes the actor of this replica. The old one stays known until it is closed.
+func (l *actors) setOwn(a causal.Actor) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.noteActors(a)
+	l.note(causal.Actor(l.own.Swap(uint64(a))))
 }
 
-func (l *actors) noteActors(a causal.Actor) {
+func (l *actors) note(a causal.Actor) {
 	if a != 0 && len(l.known) < mostLives {
 		l.known[a] = true
 	}
@@ -62,7 +71,7 @@ func (l *actors) noteActors(a causal.Actor) {
 func (l *actors) beginReceiving(peer string, a causal.Actor) (end func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.noteActors(a)
+	l.note(a)
 	l.opened++
 	name := l.opened
 	if l.streams[peer] == nil {

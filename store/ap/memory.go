@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
@@ -35,27 +36,28 @@ type heldWrites struct {
 }
 
 // loadHeld reads the record. If the replica was emptied by a restart, it counts that on disk first.
-func loadHeld(marks *engine.Space, emptied bool) (*heldWrites, error) {
-	row, found, err := marks.Get([]byte{rowHeld})
+func (a *applier) loadHeld(emptied bool) error {
+	row, found, err := a.marks.Get([]byte{rowHeld})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	h := &heldWrites{vector: causal.Vector{}}
 	if found {
 		var pb logpb.Held
 		if err := proto.Unmarshal(row, &pb); err != nil {
-			return nil, corrupt("what the replica held", err)
+			return corrupt("what the replica held", err)
 		}
 		if h.vector, err = vectorOf(pb.Vector); err != nil {
-			return nil, corrupt("what the replica held", err)
+			return corrupt("what the replica held", err)
 		}
 		h.emptied = pb.Emptied
 	}
+	a.held.Store(h)
 	if !emptied {
-		return h, nil
+		return nil
 	}
 	h.emptied++
-	return h, h.keep(marks)
+	return h.keep(a.marks)
 }
 
 func (h *heldWrites) keep(marks *engine.Space) error {
@@ -63,9 +65,7 @@ func (h *heldWrites) keep(marks *engine.Space) error {
 	if err != nil {
 		return fmt.Errorf("encode what the replica held: %w", err)
 	}
-	b := marks.Batch()
-	b.Set([]byte{rowHeld}, row)
-	return b.Commit(true)
+	return setSynced(marks, []byte{rowHeld}, row)
 }
 
 // notePeriod is the interval at which the record is written.
@@ -73,7 +73,7 @@ const notePeriod = time.Second
 
 // noteHeld writes the record periodically. It runs next to the applier, so that no write waits for
 // a disk.
-func (r *Replica) noteHeld(ctx context.Context) {
+func (a *applier) noteHeld(ctx context.Context) {
 	tick := time.NewTicker(notePeriod)
 	defer tick.Stop()
 	for {
@@ -82,36 +82,42 @@ func (r *Replica) noteHeld(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		have, _, err := r.views.peek()
-		if err != nil || r.note(have) != nil {
+		have, _, err := a.views.peek()
+		if err != nil || a.note(have) != nil {
 			return // the engine has failed, which the applier reports
 		}
 	}
 }
 
-func (r *Replica) note(have causal.Vector) error {
-	was := r.held.Load()
+func (a *applier) note(have causal.Vector) error {
+	was := a.held.Load()
 	if was.vector.Covers(have) {
 		return nil
 	}
 	h := &heldWrites{was.vector.Clone(), was.emptied}
 	h.vector.Join(have)
-	if err := h.keep(r.marks); err != nil {
+	if err := h.keep(a.marks); err != nil {
 		return err
 	}
-	r.held.Store(h)
+	a.held.Store(h)
 	return nil
 }
 
-// countLost returns how many of the writes that this replica once held are missing from its state.
-func (r *Replica) countLost() uint64 {
-	have, _, err := r.views.peek()
-	h := r.held.Load()
-	if err != nil || h == nil || !r.placed.Load().serves() {
-		return 0
+// countLost returns how often a replica in memory was emptied, and how many of the writes that it once held
+// are missing from its state. Both are zero for a replica on disk.
+func (a *applier) countLost() (emptied, lost uint64) {
+	h := a.held.Load()
+	if h == nil {
+		return 0, 0
 	}
-	return h.vector.Beyond(have)
+	if have, _, err := a.views.peek(); err == nil && a.tracker.current().serves() {
+		lost = h.vector.Beyond(have)
+	}
+	return h.emptied, lost
 }
+
+// OnceHeld reports whether a replica in memory has recorded a write of the actor, in any of its lives.
+func (a *applier) OnceHeld(actor causal.Actor) bool { return a.held.Load().vector[actor] > 0 }
 
 // gone reports whether a write that a session has seen is lost. That is so if the actor of the
 // write has ended, and if this replica has asked each member after the session began to wait and
@@ -119,10 +125,10 @@ func (r *Replica) countLost() uint64 {
 // disk may return with its node. The channel is closed at the next answer of a member.
 func (r *Replica) gone(since time.Time, need causal.Vector) (yes bool, heard <-chan struct{}) {
 	have, _, err := r.views.peek()
-	if r.marks == nil || err != nil || have == nil || !r.placed.Load().serves() {
+	if r.cfg.Durability != store.Memory || err != nil || have == nil || !r.tracker.current().serves() {
 		return false, nil
 	}
-	proved, heard := r.fresh.provedSince(since, have)
+	proved, heard := r.tracker.fresh.provedSince(since, have)
 	if !proved {
 		return false, heard
 	}
@@ -141,21 +147,21 @@ func (r *Replica) gone(since time.Time, need causal.Vector) (yes bool, heard <-c
 // ended reports whether an actor is known and is not the current actor of any member. It returns
 // false for unknown actors, because a client can invent them.
 func (r *Replica) ended(a causal.Actor, have causal.Vector) bool {
-	known := have[a] > 0 || r.held.Load().vector[a] > 0
-	return known && a != r.currentActor() && !r.fresh.alive(a)
+	known := have[a] > 0 || r.applier.OnceHeld(a)
+	return known && a != r.tracker.actors.Own() && !r.tracker.fresh.alive(a)
 }
 
-// refill waits until this replica may count in majorities again.
+// refill waits until this replica may count in majorities again. Only a replica in memory has to wait.
 func (r *Replica) refill(ctx context.Context) {
-	for !r.countsInMajority() {
-		p := r.placed.Load()
+	for !r.tracker.countsInMajority() && ctx.Err() == nil {
+		p := r.tracker.current()
 		have, changed, err := r.views.peek()
 		if err != nil {
 			return
 		}
-		done, heard := r.fresh.coversEnough(p, have)
+		done, heard := r.tracker.fresh.coversEnough(p, have)
 		if done && p.serves() {
-			close(r.whole)
+			r.tracker.markWhole()
 			return
 		}
 		select {
@@ -164,27 +170,13 @@ func (r *Replica) refill(ctx context.Context) {
 		case <-p.next:
 		case <-ctx.Done():
 		}
-		if ctx.Err() != nil {
-			return
-		}
 	}
 }
 
-// countsInMajority reports whether this replica counts in majorities.
-func (r *Replica) countsInMajority() bool {
-	select {
-	case <-r.whole:
-		return true
-	default:
-		return false
-	}
-}
+const lostText = "the session has seen writes that no member has any more: they were in memory only, and went with nodes that were started again"
 
-const (
-	emptiedText = "this replica is in memory, was emptied by a restart and has not been filled again"
-	lostText    = "the session has seen writes that no member has any more: they were in memory only, and went with nodes that were started again"
-	partText    = "this replica is in memory and was emptied by a restart; it does not count in a majority before it has heard more members"
-)
+// partText is the reason why a replica does not count in majorities.
+const partText = "this replica is in memory and was emptied by a restart; it does not count in a majority before it has heard more members"
 
 // coversEnough reports whether a view with this vector has the states of enough counting members, so
 // that each majority that includes this replica includes one of them, or the states of all other
@@ -194,8 +186,7 @@ func (f *freshness) coversEnough(members *placed, have causal.Vector) (done bool
 	defer f.mu.Unlock()
 	vouched, known := 0, 0
 	for _, name := range members.others {
-		p := f.of(name)
-		p.settle(have, f.members.Epoch)
+		p := f.settled(name, have)
 		if p.whole {
 			vouched++
 		}
@@ -225,8 +216,7 @@ func (f *freshness) provedSince(moment time.Time, have causal.Vector) (all bool,
 	defer f.mu.Unlock()
 	all = true
 	for _, name := range f.members.others {
-		p := f.of(name)
-		p.settle(have, f.members.Epoch)
+		p := f.settled(name, have)
 		all = all && !p.proved.Before(moment)
 	}
 	return all, f.heard
@@ -239,8 +229,7 @@ func (f *freshness) isLastState(members *placed, have causal.Vector) bool {
 	defer f.mu.Unlock()
 	var instant time.Time // the latest start of the periods without service
 	for _, name := range members.others {
-		p := f.of(name)
-		p.settle(have, f.members.Epoch)
+		p := f.settled(name, have)
 		if p.idleFrom.IsZero() {
 			return false
 		}

@@ -44,7 +44,7 @@ func (w *world) isEmpty(name string) {
 	retry.Request = store.Request{Session: 9, Number: 1, Retry: true}
 	_, err = w.writeErr(name, retry)
 	w.fails(err, store.Unknown)
-	if s := w.at(name).Status(); s.Ready || s.Detail != emptiedText || s.Emptied == 0 || s.Lost != 0 {
+	if s := w.at(name).Status(); s.Ready || s.Detail != "this replica is in memory, was emptied by a restart and has not been filled again" || s.Emptied == 0 || s.Lost != 0 {
 		w.t.Errorf("%s says %+v", name, s)
 	}
 	if r := w.at(name); r.Holds(encodeDots(nil)) {
@@ -283,7 +283,7 @@ func TestReplicaInMemoryKeepsOnlyItsNoteOnDisk(t *testing.T) {
 	run(t, 1, inMemory, func(w *world) {
 		w.putAll("n1", "a", 100, store.WAll)
 		time.Sleep(2 * notePeriod)
-		view := w.at("n1").marks.View()
+		view := w.member["n1"].engine.Space(w.at("n1").cfg.Group, 'a').View()
 		defer view.Close()
 		var err error
 		var rows []byte
@@ -321,7 +321,7 @@ func TestWritesOfAMajoritySurviveRestartsInTurn(t *testing.T) {
 			} else {
 				w.again(victim)
 			}
-			for !w.at(victim).countsInMajority() {
+			for !w.at(victim).tracker.countsInMajority() {
 				time.Sleep(10 * time.Millisecond)
 			}
 		}

@@ -26,7 +26,7 @@ const installBytes = 4 << 20
 // write, so the merge keeps it. It also keeps out the siblings that the write has superseded,
 // because this replica's vector covers them.
 type merger struct {
-	r *Replica
+	a *applier
 	peerSummary
 	ours   *view // the view when the merge began
 	next   func() ([]byte, []byte, bool)
@@ -37,8 +37,7 @@ type merger struct {
 	more   bool // key and local hold the next row of ours
 
 	batch  *engine.Batch // staged rows that are not written yet
-	rows   int           // rows received from the peer
-	staged int
+	staged int           // number of rows in which the states differ
 }
 
 // peerSummary is the part of a peer's state that is not in rows.
@@ -49,9 +48,9 @@ type peerSummary struct {
 }
 
 // merge starts a merge. It returns errMerging if another one is in progress.
-func (r *Replica) merge(of peerSummary) (*merger, error) {
-	m := &merger{r: r, peerSummary: of}
-	if err := r.run(func() error { return r.beginMerge(m) }); err != nil {
+func (a *applier) merge(of peerSummary) (*merger, error) {
+	m := &merger{a: a, peerSummary: of}
+	if err := a.run(func() error { return a.beginMerge(m) }); err != nil {
 		return nil, err
 	}
 	m.next, m.stop = iter.Pull2(m.ours.snap.Scan([]byte{rowKey}, []byte{rowKey + 1}, &m.failed))
@@ -64,19 +63,19 @@ var (
 )
 
 // beginMerge runs on the applier.
-func (r *Replica) beginMerge(m *merger) error {
-	if r.state.merging {
+func (a *applier) beginMerge(m *merger) error {
+	if a.state.merging {
 		return errMerging
 	}
-	if err := r.state.checkVector(m.theirs); err != nil {
+	if err := a.state.checkVector(m.theirs); err != nil {
 		return err
 	}
-	ours, _, err := r.views.acquire()
+	ours, _, err := a.views.acquire()
 	if err != nil {
 		return err
 	}
-	r.state.merging, m.ours = true, ours
-	m.batch = r.space.Batch()
+	a.state.merging, m.ours = true, ours
+	m.batch = a.space.Batch()
 	return nil
 }
 
@@ -85,10 +84,10 @@ func (r *Replica) beginMerge(m *merger) error {
 func (m *merger) end() {
 	m.stop()
 	m.batch.Close()
-	m.r.views.release(m.ours)
-	_ = m.r.run(func() error { // if the applier has stopped, there is nothing to end
-		m.r.state.merging = false
-		return m.r.state.unstage()
+	m.a.views.release(m.ours)
+	_ = m.a.run(func() error { // if the applier has stopped, there is nothing to end
+		m.a.state.merging = false
+		return m.a.state.unstage()
 	})
 }
 
@@ -105,7 +104,6 @@ func (m *merger) advance() error {
 
 // row compares the peer's next row. Rows must come in key order.
 func (m *merger) row(key string, remote []causal.Sibling) error {
-	m.rows++
 	for m.more && m.key < key {
 		if err := m.compare(m.key, m.local, nil); err != nil {
 			return err
@@ -153,29 +151,32 @@ func (m *merger) stage(key string, local, remote []causal.Sibling) error {
 // flush writes the staged rows. They need no sync, because the install that follows is synced.
 func (m *merger) flush() error {
 	err := m.batch.Commit(false)
-	m.batch = m.r.space.Batch()
+	m.batch = m.a.space.Batch()
 	return err
 }
 
-// install merges the staged rows and publishes the result.
+// install merges the staged rows after the last row of the peer, and publishes the result.
 func (m *merger) install(peer string) error {
+	if err := m.rest(); err != nil {
+		return err
+	}
 	if err := m.flush(); err != nil {
 		return err
 	}
-	return m.r.run(func() error {
+	return m.a.run(func() error {
 		switch {
-		case m.r.state.closed:
+		case m.a.state.closed:
 			return errLeaving
-		case !m.r.placed.Load().isPeer(peer):
+		case !m.a.tracker.current().isPeer(peer):
 			return errStranger
 		}
-		if err := m.r.state.checkVector(m.theirs); err != nil {
+		if err := m.a.state.checkVector(m.theirs); err != nil {
 			return err
 		}
-		if err := m.r.state.install(m.peerSummary, m.r.syncs()); err != nil {
+		if err := m.a.state.install(m.peerSummary, m.a.syncs()); err != nil {
 			return storageError{err}
 		}
-		m.r.publish()
+		m.a.publish()
 		return nil
 	})
 }
@@ -185,8 +186,6 @@ func (m *merger) install(peer string) error {
 // stores the vector. Between them the rows do not form a consistent state, and no view of them may
 // be published.
 func (s *state) install(of peerSummary, sync bool) error {
-	view := s.space.View()
-	defer view.Close()
 	pb := protoVector(of.theirs)
 	pb.Stamp = uint64(of.stamp)
 	pb.Deps = of.deps.Encode()
@@ -197,7 +196,7 @@ func (s *state) install(of peerSummary, sync bool) error {
 	s.begin()
 	s.batch.Set([]byte{rowInstall}, note)
 	var failed error
-	for key, row := range view.Scan([]byte{rowStaged}, []byte{rowStaged + 1}, &failed) {
+	for key, row := range s.rows(rowStaged, &failed) {
 		if err := s.mergeRow(string(key[1:]), row, of.theirs); err != nil {
 			s.drop()
 			return err
@@ -275,19 +274,14 @@ func (s *state) resume() error {
 }
 
 // unstage drops all staged rows.
-func (s *state) unstage() error {
-	view := s.space.View()
-	var failed error
-	some := false
-	for range view.Scan([]byte{rowStaged}, []byte{rowStaged + 1}, &failed) {
-		some = true
-		break
+func (s *state) unstage() (failed error) {
+	for range s.rows(rowStaged, &failed) { // if there is any
+		b := s.space.Batch()
+		b.DeleteRange([]byte{rowStaged}, []byte{rowStaged + 1})
+		return b.Commit(false)
 	}
-	view.Close()
-	if failed != nil || !some {
-		return failed
-	}
-	b := s.space.Batch()
-	b.DeleteRange([]byte{rowStaged}, []byte{rowStaged + 1})
-	return b.Commit(false)
+	return failed
 }
+
+// Had reports whether this replica had applied the write when the merge began.
+func (m *merger) Had(d causal.Dot) bool { return m.ours.vector.Has(d) }

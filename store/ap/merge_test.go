@@ -50,7 +50,7 @@ func TestLogIsCutBehindWhatEveryMemberHolds(t *testing.T) {
 		w.fill("n1", "k", 2000)
 		time.Sleep(30 * time.Second)
 		for _, name := range w.names {
-			if size := w.at(name).state.size(); size > cfg.LogBytes/4 {
+			if size := w.logSize(name); size > cfg.LogBytes/4 {
 				t.Errorf("the log of %s has %d bytes, all of them held by everybody", name, size)
 			}
 			if n := w.rows(name, rowCut); n > cutsPerLog {
@@ -69,7 +69,7 @@ func TestLogIsBoundedWhileAMemberIsAway(t *testing.T) {
 	run(t, 3, cfg, func(w *world) {
 		w.stop("n3")
 		w.fill("n1", "k", 2000)
-		if size := w.at("n1").state.size(); size > cfg.LogBytes+1024 {
+		if size := w.logSize("n1"); size > cfg.LogBytes+1024 {
 			t.Errorf("the log has %d bytes, the limit is %d", size, cfg.LogBytes)
 		}
 	})
@@ -128,11 +128,12 @@ func TestStampsGoOnAboveWhatASnapshotDoesNotShow(t *testing.T) {
 		for i := range 300 {
 			w.delete("n1", fmt.Sprintf("k%04d", i))
 		}
-		last := func(name string) (is causal.Stamp) {
-			if err := w.at(name).run(func() error { is = w.at(name).state.clock.Last(); return nil }); err != nil {
+		last := func(name string) causal.Stamp {
+			v, _, err := w.at(name).views.latest()
+			if err != nil {
 				t.Fatal(err)
 			}
-			return is
+			return v.stamp
 		}
 		deleted := last("n1")
 		w.skew("n1", 0)

@@ -153,7 +153,7 @@ func (r *Replica) unreachable(ctx context.Context, op string, v *view, n need) *
 
 // holdersOf returns the beginning of a sentence that names the members with these writes, such as "n1 has".
 func (r *Replica) holdersOf(writes []causal.Dot) string {
-	switch authors, silent := r.fresh.holders(writes, time.Now()); {
+	switch authors, silent := r.tracker.fresh.holders(writes, time.Now()); {
 	case len(authors) == 1:
 		return authors[0] + " has"
 	case len(authors) > 1:

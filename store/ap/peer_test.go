@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
@@ -53,16 +54,11 @@ func (r *recorder) Recv() ([]byte, error) { return nil, errors.New("nothing") }
 
 // framesOf encodes a hello and then frames.
 func framesOf(t *testing.T, frames ...*logpb.Frame) [][]byte {
-	var r recorder
-	if err := sendHello(&r, 1, 0, nil, nil); err != nil {
-		t.Fatal(err)
-	}
+	all := [][]byte{helloOf(t, 1, nil)}
 	for _, f := range frames {
-		if err := send(&r, f); err != nil {
-			t.Fatal(err)
-		}
+		all = append(all, encoded(t, f))
 	}
-	return r.frames
+	return all
 }
 
 func entriesOf(t *testing.T, entries ...*entry) *logpb.Frame {
@@ -84,11 +80,11 @@ func encodedSibling(t *testing.T, actor, n uint64) []byte {
 }
 
 func encoded(t *testing.T, f *logpb.Frame) []byte {
-	var r recorder
-	if err := send(&r, f); err != nil {
+	b, err := proto.Marshal(f)
+	if err != nil {
 		t.Fatal(err)
 	}
-	return r.frames[0]
+	return b
 }
 
 func named(actor, n uint64, key string) *entry {

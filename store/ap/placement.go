@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -27,7 +29,8 @@ type Placement struct {
 	Leaving []string // members that accept no more writes, but count until they are removed
 }
 
-func (p Placement) clone() Placement {
+// sortedPlacement returns a copy of p with sorted lists.
+func sortedPlacement(p Placement) Placement {
 	sorted := func(names []string) []string { return slices.Sorted(slices.Values(names)) }
 	return Placement{p.Epoch, sorted(p.Members), sorted(p.Joining), sorted(p.Leaving)}
 }
@@ -46,7 +49,7 @@ type placed struct {
 }
 
 func newPlaced(p Placement, node string, complete bool) *placed {
-	p = p.clone()
+	p = sortedPlacement(p)
 	own, counted := []string{node}, without(p.Members, p.Joining)
 	return &placed{
 		Placement: p, node: node, complete: complete && !slices.Contains(p.Joining, node), next: make(chan struct{}),
@@ -74,14 +77,19 @@ func without(list, out []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(out, name) })
 }
 
-// keep stores the placement durably. A placement that was confirmed to a peer must survive a crash.
-func (p *placed) keep(space *engine.Space) error {
+// keepPlaced stores the placement durably. A placement that was confirmed to a peer must survive a crash.
+func keepPlaced(space *engine.Space, p *placed) error {
 	row, err := proto.Marshal(&logpb.Placement{Epoch: p.Epoch, Members: p.Members, Joining: p.Joining, Leaving: p.Leaving, Complete: p.complete})
 	if err != nil {
 		return fmt.Errorf("encode a placement: %w", err)
 	}
+	return setSynced(space, []byte{rowPlacement}, row)
+}
+
+// setSynced writes one row in a batch of its own, and waits for the disk.
+func setSynced(space *engine.Space, key, row []byte) error {
 	b := space.Batch()
-	b.Set([]byte{rowPlacement}, row)
+	b.Set(key, row)
 	return b.Commit(true)
 }
 
@@ -96,7 +104,7 @@ func loadPlaced(space *engine.Space, node string, told Placement) (*placed, erro
 	if had != nil && p.Epoch == had.Epoch || p.Epoch == 0 {
 		return p, nil // unchanged, or the first placement of the group
 	}
-	return p, p.keep(space)
+	return p, keepPlaced(space, p)
 }
 
 // loadPlacedInMemory is loadPlaced for a replica in memory. marks is its space on disk. opened
@@ -116,7 +124,7 @@ func loadPlacedInMemory(space, marks *engine.Space, node string, told Placement)
 		had.Complete = inMemory.GetComplete()
 	}
 	p = newerPlaced(had, node, told)
-	return p, opened, emptied, errors.Join(p.keep(marks), p.keep(space))
+	return p, opened, emptied, errors.Join(keepPlaced(marks, p), keepPlaced(space, p))
 }
 
 // readPlaced returns the stored placement, or nil if there is none.
@@ -141,48 +149,45 @@ func newerPlaced(had *logpb.Placement, node string, told Placement) *placed {
 	case had.Epoch < told.Epoch:
 		return newPlaced(told, node, had.Complete)
 	}
-	return newPlaced(Placement{had.Epoch, had.Members, had.Joining, had.Leaving}, node, had.Complete)
+	return newPlaced(Placement{Epoch: had.Epoch, Members: had.Members, Joining: had.Joining, Leaving: had.Leaving}, node, had.Complete)
 }
 
 // Adopt puts a newer placement in force, and returns when it is durable. It ignores a placement
 // that is not newer.
-func (r *Replica) Adopt(p Placement) error {
-	if p.Epoch <= r.placed.Load().Epoch {
+func (a *applier) Adopt(p Placement) error {
+	if p.Epoch <= a.tracker.current().Epoch {
 		return nil
 	}
-	return r.run(func() error {
-		if p.Epoch <= r.placed.Load().Epoch {
+	return a.run(func() error {
+		if p.Epoch <= a.tracker.current().Epoch {
 			return nil
 		}
-		return r.place(newPlaced(p, r.cfg.Node, r.placed.Load().complete))
+		return a.place(newPlaced(p, a.cfg.Node, a.tracker.current().complete))
 	})
 }
 
 // place puts a placement in force. It runs on the applier, so that no write is accepted or applied
 // while the old and the new placement are mixed.
-func (r *Replica) place(p *placed) error {
-	if r.marks != nil {
-		if err := p.keep(r.marks); err != nil {
+func (a *applier) place(p *placed) error {
+	if a.marks != nil {
+		if err := keepPlaced(a.marks, p); err != nil {
 			return storageError{err}
 		}
 	}
-	if err := p.keep(r.space); err != nil {
+	if err := keepPlaced(a.space, p); err != nil {
 		return storageError{err}
 	}
 	// The actor of a node that was no member may have been closed, so a node that joins again needs
 	// a new one.
-	comes := slices.Contains(p.Joining, p.node) && !slices.Contains(r.placed.Load().Joining, p.node)
+	comes := slices.Contains(p.Joining, a.cfg.Node) && !slices.Contains(a.tracker.current().Joining, a.cfg.Node)
 	if comes {
-		if err := r.drawActor(); err != nil {
+		if err := a.drawActor(); err != nil {
 			return storageError{err}
 		}
 	}
-	r.state.closed, r.departed = !p.isMember(), false
-	r.settled = newSettled(p.peers)
-	r.acks.place(p)
-	r.fresh.place(p)
-	r.clocks.place(p)
-	close(r.placed.Swap(p).next)
+	a.state.closed, a.departed = !p.isMember(), false
+	a.settled = newSettled(p.peers)
+	a.tracker.place(p)
 	return nil
 }
 
@@ -190,7 +195,7 @@ func (r *Replica) place(p *placed) error {
 // member had confirmed the current placement. That includes the member's closures. Without them,
 // the answers of this replica would name every actor that ever existed.
 func (r *Replica) CatchUp(ctx context.Context) error {
-	_, err := r.caughtUp(ctx, r.placed.Load())
+	_, err := r.caughtUp(ctx, r.tracker.current())
 	return err
 }
 
@@ -201,8 +206,8 @@ func (r *Replica) caughtUp(ctx context.Context, p *placed) (bool, error) {
 		if err != nil {
 			return false, r.annotate("join", err)
 		}
-		done, heard := r.fresh.caughtUp(p, have, closures.Number())
-		if done || r.emptied && slices.Contains(p.counted, p.node) && r.fresh.isLastState(p, have) {
+		done, heard := r.tracker.fresh.caughtUp(p, have, closures.Number())
+		if done || r.tracker.emptied && slices.Contains(p.counted, r.cfg.Node) && r.tracker.fresh.isLastState(p, have) {
 			return true, nil
 		}
 		select {
@@ -222,7 +227,7 @@ func (r *Replica) caughtUp(ctx context.Context, p *placed) (bool, error) {
 // also knows that it must ask this replica.
 func (r *Replica) awaitComplete(ctx context.Context) {
 	for {
-		p := r.placed.Load()
+		p := r.tracker.current()
 		if p.complete || slices.Contains(p.Joining, r.cfg.Node) {
 			select {
 			case <-p.next:
@@ -235,24 +240,28 @@ func (r *Replica) awaitComplete(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		if done && r.run(func() error { return r.complete(p) }) != nil {
+		if done && r.applier.complete(p) != nil {
 			return
 		}
 	}
 }
 
-func (r *Replica) complete(p *placed) error {
-	if r.placed.Load() != p {
+// complete records that the replica has caught up under p. It does nothing if p is no longer in force.
+func (a *applier) complete(p *placed) error {
+	return a.run(func() error {
+		if a.tracker.current() != p {
+			return nil
+		}
+		if err := a.place(newPlaced(p.Placement, a.cfg.Node, true)); err != nil {
+			return err
+		}
+		if a.tracker.emptied {
+			_, lost := a.countLost()
+			a.cfg.Refilled(lost)
+		}
+		a.cfg.Ready()
 		return nil
-	}
-	if err := r.place(newPlaced(p.Placement, r.cfg.Node, true)); err != nil {
-		return err
-	}
-	if r.emptied {
-		r.cfg.Events.Refilled(r.countLost())
-	}
-	r.cfg.Events.Ready()
-	return nil
+	})
 }
 
 // Leave returns when all members that stay serve and durably hold everything that this replica
@@ -262,91 +271,151 @@ func (r *Replica) Leave(ctx context.Context) error {
 	if mutant.M39 {
 		return nil
 	}
-	p := r.placed.Load()
+	p := r.tracker.current()
 	last, _, err := r.views.peek()
 	if err == nil {
-		err = r.awaitSuccessors(ctx, p)
+		// A new member needs the answer of a serving member to become complete, and this replica may be
+		// the last one that serves.
+		err = r.awaitHeirs(ctx, p, "the members that stay to serve", func() (bool, <-chan struct{}) { return r.tracker.fresh.serving(p.heirs) })
 	}
 	if err == nil {
 		err = r.awaitInherited(ctx, p, last) // wait for most writes first, while this replica still applies new ones
 	}
-	if err != nil {
-		return r.annotate("leave", err)
+	if err == nil {
+		p, last, err = r.applier.BeginLeave()
 	}
-	err = r.run(func() error {
-		p = r.placed.Load()
-		if !slices.Contains(p.Leaving, p.node) || len(p.heirs) == 0 {
-			return r.fault(store.Invalid, "leave", "this replica is not to leave, or nobody stays", "")
-		}
-		r.state.closed, last = true, r.state.vector.Clone()
-		return nil
-	})
-	if err != nil {
-		return err
+	if err == nil {
+		err = r.awaitInherited(ctx, p, last)
+		err = cmp.Or(err, r.applier.EndLeave(p, err == nil))
 	}
-	err = r.awaitInherited(ctx, p, last)
-	return cmp.Or(err, r.run(func() error {
-		if r.placed.Load() == p {
-			r.departed = r.departed || err == nil
-			r.state.closed = r.departed
-		}
-		return nil
-	}))
+	return r.annotate("leave", err)
 }
 
-// awaitSuccessors waits until the members that stay serve. A new member needs the answer of a serving
-// member to become complete, and this replica may be the last one that serves.
-func (r *Replica) awaitSuccessors(ctx context.Context, p *placed) error {
+// BeginLeave stops applying the writes of peers. It returns the placement and the last vector of the replica.
+func (a *applier) BeginLeave() (p *placed, last causal.Vector, err error) {
+	err = a.run(func() error {
+		p = a.tracker.current()
+		if !slices.Contains(p.Leaving, a.cfg.Node) || len(p.heirs) == 0 {
+			return &store.Error{Code: store.Invalid, Msg: "this replica is not to leave, or nobody stays"}
+		}
+		a.state.closed, last = true, a.state.vector.Clone()
+		return nil
+	})
+	return p, last, err
+}
+
+// EndLeave ends an attempt of BeginLeave. The writes of peers are applied again, unless an attempt under the
+// same placement has succeeded.
+func (a *applier) EndLeave(p *placed, succeeded bool) error {
+	return a.run(func() error {
+		if a.tracker.current() == p {
+			a.departed = a.departed || succeeded
+			a.state.closed = a.departed
+		}
+		return nil
+	})
+}
+
+// awaitHeirs waits until check is true of the members that stay. It calls check again when the channel from
+// check is closed. what names the condition in the error at the deadline.
+func (r *Replica) awaitHeirs(ctx context.Context, p *placed, what string, check func() (bool, <-chan struct{})) error {
 	for {
-		all, heard := r.fresh.serving(p.heirs)
-		if all {
+		done, changed := check()
+		if done {
 			return nil
 		}
 		select {
-		case <-heard:
+		case <-changed:
 		case <-p.next:
-			return r.fault(store.Unavailable, "leave", "the group's members changed at the same moment", "again")
-		case <-r.stopped:
+			return &store.Error{Code: store.Unavailable, Msg: "the group's members changed at the same moment", Try: "again"}
+		case <-r.applier.Stopped():
 			return errStopped
 		case <-ctx.Done():
-			return store.Expired(ctx, "the members that stay to serve")
+			return store.Expired(ctx, what)
 		}
 	}
 }
 
 // awaitInherited waits until the members that stay hold all writes in the vector.
 func (r *Replica) awaitInherited(ctx context.Context, p *placed, last causal.Vector) error {
-	for {
-		changed := r.acks.nextChange()
-		if r.acks.includeAll(p.heirs, last) {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-p.next:
-			return r.fault(store.Unavailable, "leave", "the group's members changed at the same moment", "again")
-		case <-r.stopped:
-			return r.annotate("leave", errStopped)
-		case <-ctx.Done():
-			return r.annotate("leave", store.Expired(ctx, "the other members to hold all that this one holds"))
-		}
-	}
+	return r.awaitHeirs(ctx, p, "the other members to hold all that this one holds", func() (bool, <-chan struct{}) {
+		changed := r.tracker.acks.nextChange()
+		return r.tracker.acks.includeAll(p.heirs, last), changed
+	})
 }
 
-// checkServing returns an error if this replica does not serve.
-func (r *Replica) checkServing(op string) error {
-	if r.placed.Load().serves() {
+// tracker holds what a replica knows about the members of its group. It is safe for concurrent use.
+type tracker struct {
+	acks    *acks
+	fresh   *freshness
+	clocks  *clocks
+	actors  *actors
+	emptied bool // this replica started without the writes that it held in its last life
+
+	placed atomic.Pointer[placed]
+	whole  chan struct{}             // closed once this replica counts in majorities
+	heard  atomic.Pointer[time.Time] // when the last frame of any peer arrived
+}
+
+// newTracker returns a tracker that has heard of no peer. earlier are the actors of this replica's earlier lives.
+func newTracker(p *placed, clock func() time.Time, earlier []causal.Actor, emptied bool) *tracker {
+	t := &tracker{acks: newAcks(), fresh: newFreshness(p), clocks: newClocks(clock), actors: newActors(earlier), emptied: emptied, whole: make(chan struct{})}
+	t.placed.Store(p)
+	return t
+}
+
+// current returns the placement that is in force.
+func (t *tracker) current() *placed { return t.placed.Load() }
+
+// place puts a placement in force, and forgets the nodes that are no longer members.
+func (t *tracker) place(p *placed) {
+	t.acks.place(p)
+	t.fresh.place(p)
+	t.clocks.place(p)
+	close(t.placed.Swap(p).next)
+}
+
+// checkServing returns Unavailable if this replica does not serve.
+func (t *tracker) checkServing() error {
+	if t.current().serves() {
 		return nil
 	}
-	return r.fault(store.Unavailable, op, r.catchingUp(), "another replica")
+	return &store.Error{Code: store.Unavailable, Msg: t.catchingUp(), Try: "another replica"}
 }
 
 // catchingUp returns the reason why this replica does not serve.
-func (r *Replica) catchingUp() string {
-	if r.emptied {
-		return emptiedText
+func (t *tracker) catchingUp() string {
+	if t.emptied {
+		return "this replica is in memory, was emptied by a restart and has not been filled again"
 	}
-	return catchingUp
+	return "this replica has not caught up since it joined"
 }
 
-const catchingUp = "this replica has not caught up since it joined"
+// markWhole makes this replica count in majorities. It may be called once.
+func (t *tracker) markWhole() { close(t.whole) }
+
+// Whole returns a channel that is closed once this replica counts in majorities.
+func (t *tracker) Whole() <-chan struct{} { return t.whole }
+
+// countsInMajority reports whether this replica counts in majorities.
+func (t *tracker) countsInMajority() bool {
+	select {
+	case <-t.whole:
+		return true
+	default:
+		return false
+	}
+}
+
+// noteFrame records that a frame of a peer has arrived.
+func (t *tracker) noteFrame(at time.Time) { t.heard.Store(&at) }
+
+// isolatedFor reports whether this replica has peers, and has received nothing from them for longer than d.
+func (t *tracker) isolatedFor(d time.Duration) bool {
+	heard := t.heard.Load()
+	return len(t.current().peers) > 0 && (heard == nil || time.Since(*heard) > d)
+}
+
+// Adopt puts a newer placement in force, and returns when it is durable. It ignores a placement
+// that is not newer.
+func (r *Replica) Adopt(p Placement) error { return r.applier.Adopt(p) }

@@ -16,7 +16,7 @@ import (
 func (w *world) next(change func(p *Placement)) Placement {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p := w.placed.clone()
+	p := sortedPlacement(w.placed)
 	p.Epoch++
 	change(&p)
 	w.placed = p

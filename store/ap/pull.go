@@ -21,17 +21,17 @@ const (
 )
 
 // pullAll keeps a stream to every peer until ctx ends.
-func (r *Replica) pullAll(ctx context.Context) {
+func (e *endpoint) pullAll(ctx context.Context) {
 	var streams sync.WaitGroup
 	defer streams.Wait()
 	ends := map[string]context.CancelFunc{}
 	for ctx.Err() == nil {
-		members := r.placed.Load()
+		members := e.tracker.current()
 		for _, peer := range members.peers {
 			if ends[peer] == nil {
 				own, end := context.WithCancel(ctx)
 				ends[peer] = end
-				streams.Go(func() { r.pull(own, peer) })
+				streams.Go(func() { e.pull(own, peer) })
 			}
 		}
 		for peer, end := range ends {
@@ -51,28 +51,28 @@ func (r *Replica) pullAll(ctx context.Context) {
 }
 
 // pull keeps a stream to the peer until ctx ends.
-func (r *Replica) pull(ctx context.Context, peer string) {
+func (e *endpoint) pull(ctx context.Context, peer string) {
 	pause := leastPause
 	for {
 		began := time.Now()
-		err := r.pullOnce(ctx, peer)
+		err := e.pullOnce(ctx, peer)
 		if ctx.Err() != nil {
 			return
 		}
-		r.cfg.Events.Disconnected(peer, err)
+		e.cfg.Disconnected(peer, err)
 		if time.Since(began) > mostPause {
 			pause = leastPause
 		}
 		// Jitter, so that nodes that lost their connection at the same time do not retry at the
 		// same time.
-		r.pauseStream(ctx, peer, pause/2+rand.N(pause/2))
+		e.pauseStream(ctx, peer, pause/2+rand.N(pause/2))
 		pause = min(2*pause, mostPause)
 	}
 }
 
 // pauseStream waits for the pause. It returns early if a reader needs the stream, but not at once:
 // otherwise each such read would dial an unreachable peer.
-func (r *Replica) pauseStream(ctx context.Context, peer string, pause time.Duration) {
+func (e *endpoint) pauseStream(ctx context.Context, peer string, pause time.Duration) {
 	least := min(pause, leastPause)
 	select {
 	case <-time.After(least):
@@ -81,7 +81,7 @@ func (r *Replica) pauseStream(ctx context.Context, peer string, pause time.Durat
 	}
 	select {
 	case <-time.After(pause - least):
-	case <-r.fresh.urgent(peer):
+	case <-e.tracker.fresh.urgent(peer):
 	case <-ctx.Done():
 	}
 }
@@ -89,10 +89,10 @@ func (r *Replica) pauseStream(ctx context.Context, peer string, pause time.Durat
 // puller is the receiving end of one stream. One goroutine receives frames, another sends
 // acknowledgements.
 type puller struct {
-	r      *Replica
+	e      *endpoint
 	ctx    context.Context // ends with the stream
 	peer   string
-	stream Stream
+	stream frameStream
 	quiet  *time.Timer // ends the stream when the peer is silent for too long
 	probes *probes
 	life   causal.Actor // of the peer
@@ -105,17 +105,17 @@ type puller struct {
 
 // pullOnce runs one stream until it ends, and returns the reason. Both goroutines have ended by
 // then.
-func (r *Replica) pullOnce(ctx context.Context, peer string) error {
+func (e *endpoint) pullOnce(ctx context.Context, peer string) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	quiet := time.AfterFunc(silence, func() { cancel(errSilent) })
 	defer quiet.Stop()
 	ends, ctx := errgroup.WithContext(ctx)
-	stream, err := r.cfg.Peers.Stream(ctx, peer)
+	stream, err := e.cfg.Dial(ctx, peer)
 	if err != nil {
 		return errors.Join(context.Cause(ctx), err)
 	}
-	p := &puller{r: r, ctx: ctx, peer: peer, stream: stream, quiet: quiet, probes: newProbes()}
+	p := &puller{e: e, ctx: ctx, peer: peer, stream: stream, quiet: quiet, probes: newProbes()}
 	ends.Go(p.receive)
 	ends.Go(p.acknowledge)
 	err = ends.Wait()
@@ -124,7 +124,7 @@ func (r *Replica) pullOnce(ctx context.Context, peer string) error {
 		p.ended()
 	}
 	if errors.As(err, new(errGarbage)) {
-		r.cfg.Events.Refused(peer, err)
+		e.cfg.Refused(peer, err)
 	}
 	return context.Cause(ctx)
 }

@@ -40,12 +40,12 @@ func (r *Replica) quorumPage(ctx context.Context, v *view, q store.Query, proof 
 	}
 	began := time.Now()
 	inner, traced := tracing.Below(ctx, "kv.quorum", trace.SpanKindInternal)
-	saw, err := r.quorum(inner, q.Key, sight{v.vector, siblings, v.deps})
+	saw, err := r.peers.quorum(inner, q.Key, sight{vector: v.vector, siblings: siblings, deps: v.deps})
 	tracing.End(traced, err)
 	if err != nil {
 		return store.Page{}, err
 	}
-	if len(r.placed.Load().counted) > 1 {
+	if len(r.tracker.current().counted) > 1 {
 		proof.Waited += time.Since(began)
 		proof.WaitedFor = "a majority"
 	}
@@ -53,7 +53,7 @@ func (r *Replica) quorumPage(ctx context.Context, v *view, q store.Query, proof 
 	proof.Vector = seen.text()
 	page := store.Page{Entry: encodeDots(seen.dots(v.closures)), Context: encodeContext(seen, v.closures), Deps: saw.deps.Encode()}
 	if alive := causal.Alive(saw.siblings); len(alive) > 0 {
-		page.Items = []store.Item{r.shown(q.Key, alive, q.Siblings)}
+		page.Items = []store.Item{r.present.shown(q.Key, alive, q.Siblings)}
 	}
 	return page, nil
 }
@@ -64,12 +64,12 @@ func (r *Replica) quorumPage(ctx context.Context, v *view, q store.Query, proof 
 //
 // It does not store the result: a key that is written outside the stream would arrive without its
 // dependencies. A replica that lags catches up through its stream, which quorum speeds up.
-func (r *Replica) quorum(ctx context.Context, key string, own sight) (sight, error) {
-	members := r.placed.Load()
+func (e *endpoint) quorum(ctx context.Context, key string, own sight) (sight, error) {
+	members := e.tracker.current()
 	need := len(members.counted) / 2 // besides this one
 	select {
-	case <-r.whole:
-	case <-r.stopped:
+	case <-e.tracker.Whole():
+	case <-e.applier.Stopped():
 		return sight{}, errStopped
 	case <-ctx.Done():
 		return sight{}, &store.Error{Code: store.Unavailable, Msg: partText, Try: "another replica", Cause: context.Cause(ctx)}
@@ -77,13 +77,13 @@ func (r *Replica) quorum(ctx context.Context, key string, own sight) (sight, err
 	if need == 0 {
 		return own, nil
 	}
-	ctx, cancel := context.WithCancel(r.cfg.Tap.Round(ctx, tracing.From(ctx)))
+	ctx, cancel := context.WithCancel(e.cfg.Tap.Round(ctx, tracing.From(ctx)))
 	defer cancel()
 	peers := members.others
 	replies := make(chan reply, len(peers))
 	question := &logpb.APGetRequest{Key: key, Vector: protoVector(own.vector)}
 	for _, peer := range peers {
-		go func() { replies <- r.askUntil(ctx, peer, question) }()
+		go func() { replies <- e.askUntil(ctx, peer, question) }()
 	}
 	merged := sight{own.vector.Clone(), own.siblings, own.deps}
 	silent := slices.Clone(peers)
@@ -91,14 +91,14 @@ func (r *Replica) quorum(ctx context.Context, key string, own sight) (sight, err
 		var got reply
 		select {
 		case got = <-replies:
-		case <-r.stopped:
+		case <-e.applier.Stopped():
 			return sight{}, errStopped
 		}
 		if got.err != nil {
-			return sight{}, r.noMajority(ctx, silent, len(peers)-len(silent)+1, need+1, got.err)
+			return sight{}, noMajority(ctx, silent, len(peers)-len(silent)+1, need+1, got.err)
 		}
 		if !own.vector.Covers(got.vector) {
-			r.fresh.askNow(got.peer)
+			e.tracker.fresh.askNow(got.peer)
 		}
 		merged.siblings = causal.Merge(merged.siblings, merged.vector, got.siblings, got.vector)
 		merged.vector.Join(got.vector)
@@ -111,7 +111,7 @@ func (r *Replica) quorum(ctx context.Context, key string, own sight) (sight, err
 	return merged, nil
 }
 
-func (r *Replica) noMajority(ctx context.Context, silent []string, heard, needed int, last error) error {
+func noMajority(ctx context.Context, silent []string, heard, needed int, last error) error {
 	e := store.Expired(ctx, "a majority of the members")
 	e.Msg = fmt.Sprintf("%d of the %d members that make a majority have answered; not heard: %s", heard, needed, strings.Join(silent, ", "))
 	e.Cause, e.Try = last, "a node on the majority side, a longer --timeout, or --level causal"
@@ -122,9 +122,9 @@ func (r *Replica) noMajority(ctx context.Context, silent []string, heard, needed
 const askPause = 50 * time.Millisecond
 
 // askUntil repeats a question until the peer has answered or ctx ends.
-func (r *Replica) askUntil(ctx context.Context, peer string, question *logpb.APGetRequest) reply {
+func (e *endpoint) askUntil(ctx context.Context, peer string, question *logpb.APGetRequest) reply {
 	for {
-		saw, err := r.askGet(ctx, peer, question)
+		saw, err := e.askGet(ctx, peer, question)
 		if err == nil {
 			return reply{peer, saw, nil}
 		}
@@ -137,12 +137,12 @@ func (r *Replica) askUntil(ctx context.Context, peer string, question *logpb.APG
 }
 
 // ask sends a question to another member and returns the answer.
-func (r *Replica) ask(ctx context.Context, peer string, question *logpb.APRequest) (*logpb.APResponse, error) {
+func (e *endpoint) ask(ctx context.Context, peer string, question *logpb.APRequest) (*logpb.APResponse, error) {
 	b, err := proto.Marshal(question)
 	if err != nil {
 		return nil, fmt.Errorf("encode a question: %w", err)
 	}
-	if b, err = r.cfg.Peers.Call(ctx, peer, b); err != nil {
+	if b, err = e.cfg.Call(ctx, peer, b); err != nil {
 		return nil, err
 	}
 	var pb logpb.APResponse
@@ -152,8 +152,8 @@ func (r *Replica) ask(ctx context.Context, peer string, question *logpb.APReques
 	return &pb, nil
 }
 
-func (r *Replica) askGet(ctx context.Context, peer string, question *logpb.APGetRequest) (sight, error) {
-	pb, err := r.ask(ctx, peer, &logpb.APRequest{Kind: &logpb.APRequest_Get{Get: question}})
+func (e *endpoint) askGet(ctx context.Context, peer string, question *logpb.APGetRequest) (sight, error) {
+	pb, err := e.ask(ctx, peer, &logpb.APRequest{Kind: &logpb.APRequest_Get{Get: question}})
 	if err != nil {
 		return sight{}, err
 	}
@@ -164,15 +164,15 @@ func (r *Replica) askGet(ctx context.Context, peer string, question *logpb.APGet
 	if err != nil {
 		return sight{}, err
 	}
-	if _, known, _, err := r.views.seen(); err == nil && len(known.Beyond(vector)) > 0 {
+	if _, known, _, err := e.views.seen(); err == nil && len(known.Beyond(vector)) > 0 {
 		return sight{}, garbage("the answer to a quorum read includes %s, of an actor that was closed before", known.Beyond(vector)[0])
 	}
 	siblings, err := siblingsOf(pb.GetGet().Siblings)
 	if err != nil {
 		return sight{}, errGarbage{err}
 	}
-	if !r.cfg.fits(siblings) {
-		return sight{}, garbage("the answer to a quorum read is not of a %v", r.cfg.Policy)
+	if !fits(e.cfg.Policy, siblings) {
+		return sight{}, garbage("the answer to a quorum read is not of a %v", e.cfg.Policy)
 	}
 	for _, s := range siblings {
 		if !vector.Has(s.Dot) {
@@ -186,62 +186,55 @@ func (r *Replica) askGet(ctx context.Context, peer string, question *logpb.APGet
 	return sight{vector, siblings, deps}, nil
 }
 
-// ServeCall answers a question of another member.
-func (r *Replica) ServeCall(ctx context.Context, from string, payload []byte) ([]byte, error) {
-	if !r.placed.Load().isPeer(from) {
-		return nil, r.fault(store.Denied, "peer", fmt.Sprintf("%q is not another member of the group", from), "")
-	}
+// answer serves a question of a peer. The applier must have published a view.
+func (e *endpoint) answer(ctx context.Context, from string, payload []byte) (_ []byte, err error) {
 	var request logpb.APRequest
 	if err := proto.Unmarshal(payload, &request); err != nil || request.Kind == nil {
-		return nil, r.fault(store.Invalid, "peer", "a call from "+from+" asks nothing this release knows", "")
+		return nil, &store.Error{Code: store.Invalid, Msg: "a call from " + from + " asks nothing this release knows"}
 	}
-	if _, err := r.await(ctx, "peer", need{}); err != nil {
-		return nil, err
-	}
-	answer, err := &logpb.APResponse{}, error(nil)
+	var answer logpb.APResponse
 	if request.GetReport() != nil {
 		var said *logpb.APReportResponse
-		said, err = r.serveReport()
+		said, err = e.serveReport()
 		answer.Kind = &logpb.APResponse_Report{Report: said}
 	} else {
 		var got *logpb.APGetResponse
-		got, err = r.serveGet(ctx, from, request.GetGet())
+		got, err = e.serveGet(ctx, from, request.GetGet())
 		answer.Kind = &logpb.APResponse_Get{Get: got}
 	}
 	if err != nil {
-		return nil, r.annotate("peer", err)
+		return nil, err
 	}
-	b, err := proto.Marshal(answer)
-	return b, r.annotate("peer", err)
+	return proto.Marshal(&answer)
 }
 
 // serveGet returns the state of a key in this replica's view. It omits values of writes that the
 // asker's vector covers, because the asker has them or has superseded them. If the asker knows
 // writes that this replica lacks, this replica requests them at once.
-func (r *Replica) serveGet(ctx context.Context, from string, question *logpb.APGetRequest) (*logpb.APGetResponse, error) {
+func (e *endpoint) serveGet(ctx context.Context, from string, question *logpb.APGetRequest) (*logpb.APGetResponse, error) {
 	theirs, err := vectorOf(question.Vector)
 	if err != nil {
-		return nil, r.fault(store.Invalid, "peer", "a call from "+from+": "+err.Error(), "")
+		return nil, &store.Error{Code: store.Invalid, Msg: "a call from " + from + ": " + err.Error()}
 	}
-	if err := r.checkServing("peer"); err != nil {
+	if err := e.tracker.checkServing(); err != nil {
 		return nil, err
 	}
-	if !r.countsInMajority() {
-		return nil, r.fault(store.Unavailable, "peer", partText, "another replica")
+	if !e.tracker.countsInMajority() {
+		return nil, &store.Error{Code: store.Unavailable, Msg: partText, Try: "another replica"}
 	}
-	v, _, err := r.views.acquire()
+	v, _, err := e.views.acquire()
 	if err != nil {
 		return nil, err
 	}
-	defer r.views.release(v)
+	defer e.views.release(v)
 	if !v.vector.Covers(theirs) {
-		r.fresh.askNow(from)
+		e.tracker.fresh.askNow(from)
 	}
 	siblings, err := v.siblings(question.Key)
 	if err != nil {
 		return nil, unreadable(err)
 	}
-	r.tapAnswer(ctx, question.Key, siblings)
+	e.tapAnswer(ctx, question.Key, siblings)
 	for i := range siblings {
 		if theirs.Has(siblings[i].Dot) {
 			siblings[i].Value = nil

@@ -31,7 +31,7 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (store.Page, error) {
 	}
 	taken := time.Now()
 	needed, err := r.needs(q)
-	if err = cmp.Or(err, r.checkServing(op)); err != nil {
+	if err = cmp.Or(err, r.tracker.checkServing()); err != nil {
 		return store.Page{}, r.annotate(op, err)
 	}
 	if q.Page != "" {
@@ -53,7 +53,7 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (store.Page, error) {
 	}
 	// The proof takes the vector before the view is acquired, which may be newer.
 	if vector, _, err := r.views.peek(); err == nil {
-		proof.Staleness, proof.Fresh = r.fresh.age(taken, vector)
+		proof.Staleness, proof.Fresh = r.tracker.fresh.age(taken, vector)
 	}
 	v, _, err := r.views.acquire()
 	if err != nil {
@@ -154,28 +154,28 @@ func (r *Replica) page(ctx context.Context, v *view, q store.Query) (page store.
 		return store.Page{}, "", err
 	}
 	page.KeyEntry = v.keyEntry(siblings)
-	if siblings = r.alive(siblings); len(siblings) > 0 {
-		page.Items = []store.Item{r.shown(q.Key, siblings, q.Siblings)}
+	if siblings = r.present.alive(siblings); len(siblings) > 0 {
+		page.Items = []store.Item{r.present.shown(q.Key, siblings, q.Siblings)}
 	}
 	return page, "", nil
 }
 
 // item decodes a row of the view. A deleted counter counts as not found.
-func (r *Replica) item(key string, row []byte, dots bool) (item store.Item, found bool, err error) {
+func (p presenter) item(key string, row []byte, dots bool) (item store.Item, found bool, err error) {
 	siblings, err := decodeSiblings(row)
 	if err != nil {
 		return store.Item{}, false, fmt.Errorf("key %q: %w", key, err)
 	}
-	siblings = r.alive(siblings)
-	return r.shown(key, siblings, dots), len(siblings) > 0, nil
+	siblings = p.alive(siblings)
+	return p.shown(key, siblings, dots), len(siblings) > 0, nil
 }
 
 // shown presents the siblings of a key according to the conflict policy. At least one of them must
 // be alive.
-func (r *Replica) shown(key string, siblings []causal.Sibling, dots bool) store.Item {
+func (p presenter) shown(key string, siblings []causal.Sibling, dots bool) store.Item {
 	item := store.Item{Key: key}
 	var deadlines []uint64 // of Values; 0 for a value without a TTL
-	switch r.cfg.Policy {
+	switch p.policy {
 	case store.LWW:
 		if winner, ok := causal.Winner(siblings); ok {
 			item.Values, deadlines = [][]byte{winner.Value}, []uint64{winner.Deadline}
@@ -197,7 +197,7 @@ func (r *Replica) shown(key string, siblings []causal.Sibling, dots bool) store.
 			deadlines = append(deadlines, winner.Deadline)
 		}
 	}
-	item.Remaining = remaining(r.clocks.now, deadlines)
+	item.Remaining = remaining(p.now, deadlines)
 	if dots {
 		item.Siblings = dotted(siblings)
 	}
@@ -229,4 +229,11 @@ func byField(siblings []causal.Sibling) [][]causal.Sibling {
 		*last = append(*last, s)
 	}
 	return fields
+}
+
+// presenter turns the siblings of a key into what clients see.
+type presenter struct {
+	policy store.Policy
+	now    func() time.Time // the clock of stamps and deadlines
+	wall   func() time.Time // this node's own clock
 }

@@ -1,6 +1,7 @@
 package ap
 
 import (
+	"cmp"
 	"container/list"
 	"encoding/binary"
 	"errors"
@@ -128,23 +129,13 @@ func (q *requests) drop(s *session, n int, forget func(session, number uint64)) 
 }
 
 func (s *session) search(number uint64) (int, bool) {
-	return slices.BinarySearchFunc(s.answers, number, func(a answer, n uint64) int {
-		switch {
-		case a.number < n:
-			return -1
-		case a.number > n:
-			return 1
-		}
-		return 0
-	})
+	return slices.BinarySearchFunc(s.answers, number, func(a answer, n uint64) int { return cmp.Compare(a.number, n) })
 }
 
 // loadRequests reads the rows of executed requests.
 func (s *state) loadRequests() error {
-	view := s.space.View()
-	defer view.Close()
 	var failed error
-	for key, value := range view.Scan([]byte{rowRequest}, []byte{rowRequest + 1}, &failed) {
+	for key, value := range s.rows(rowRequest, &failed) {
 		var row logpb.Executed
 		if err := proto.Unmarshal(value, &row); err != nil || len(key) != 17 {
 			return corrupt("an executed request", errors.Join(err, fmt.Errorf("its key is %x", key)))

@@ -54,7 +54,7 @@ func (r *Replica) scan(ctx context.Context, v *view, q store.Query, keys scan.Ra
 		var exists func(key string, row []byte) (bool, error)
 		if r.cfg.Policy == store.Counter { // the row of a deleted counter may still exist
 			exists = func(key string, row []byte) (bool, error) {
-				_, found, err := r.item(key, row, false)
+				_, found, err := r.present.item(key, row, false)
 				return found, err
 			}
 		}
@@ -62,7 +62,7 @@ func (r *Replica) scan(ctx context.Context, v *view, q store.Query, keys scan.Ra
 		return page, "", err
 	}
 	return scan.Page(q, v.rowsOf(keys), func(page *store.Page, key string, row []byte) error {
-		item, found, err := r.item(key, row, q.Siblings)
+		item, found, err := r.present.item(key, row, q.Siblings)
 		if err != nil || !found {
 			return err
 		}
@@ -90,10 +90,12 @@ func (r *Replica) nextPage(ctx context.Context, q store.Query, taken time.Time) 
 	}
 	p, kept := r.pins.Take(at.View)
 	if !kept {
-		if r.hasStopped() {
+		select {
+		case <-r.applier.Stopped():
 			return store.Page{}, errStopped
+		default:
+			return store.Page{}, at.Gone(engine.MaxPins, engine.PinIdle)
 		}
-		return store.Page{}, at.Gone(engine.MaxPins, engine.PinIdle)
 	}
 	defer func() { p.Close() }()
 	if mutant.M18 {
@@ -116,4 +118,11 @@ func (r *Replica) nextPage(ctx context.Context, q store.Query, taken time.Time) 
 		page.Proof.Staleness += store.Elapsed(p.taken, taken)
 	}
 	return page, nil
+}
+
+// keepPins releases the views of idle scans until ctx ends, and all views once the applier has stopped.
+func (r *Replica) keepPins(ctx context.Context) {
+	r.pins.Run(ctx)
+	<-r.applier.Stopped()
+	r.pins.Close()
 }

@@ -82,7 +82,7 @@ func (r *Replica) BucketKeys(ctx context.Context, after store.Entry, bucket int)
 func (r *Replica) scrub(ctx context.Context, after store.Entry, visit func(v *view, bucket int, key KeyDigest) bool, of func(*view)) error {
 	need, err := decodeNeed(after)
 	if err == nil {
-		err = r.checkServing("scrub")
+		err = r.tracker.checkServing()
 	}
 	if err == nil {
 		_, err = r.await(ctx, "scrub", need)
@@ -98,11 +98,10 @@ func (r *Replica) scrub(ctx context.Context, after store.Entry, visit func(v *vi
 	of(v)
 	var failed error
 	seen := 0
-	for row, value := range v.snap.Scan([]byte{rowKey}, []byte{rowKey + 1}, &failed) {
+	for key, value := range v.rowsOf(scan.Range{})(&failed) {
 		if seen++; seen%scan.Stride == 0 && ctx.Err() != nil {
 			return r.annotate("scrub", store.Expired(ctx, "all rows to be read"))
 		}
-		key := row[1:]
 		d, there := digest(key, value)
 		if there && !visit(v, bucketOf(key), d) {
 			break

@@ -80,7 +80,7 @@ func TestDamagedRowsAreFound(t *testing.T) {
 			want = append(want, bucketOf([]byte(key)))
 		}
 		slices.Sort(want)
-		space := w.at("n2").space
+		space := w.space("n2")
 		row, _, err := space.Get(keyRow("k7"))
 		if err != nil {
 			t.Fatal(err)

@@ -88,7 +88,7 @@ func TestTokensStayShortThroughManyRestarts(t *testing.T) {
 		if after > before/5 {
 			t.Errorf("in ten idle seconds %d bytes were sent before actors were closed, and %d after", before, after)
 		}
-		if row, _, err := w.at("n2").space.Get([]byte{rowSelf}); err != nil || len(row) > 256 {
+		if row, _, err := w.space("n2").Get([]byte{rowSelf}); err != nil || len(row) > 256 {
 			t.Errorf("what n2 keeps of itself are %d bytes, %v", len(row), err)
 		}
 		w.anew("n1") // what was learned is on its disk

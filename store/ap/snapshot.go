@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -25,17 +26,17 @@ func newChecksum() hash.Hash64 { return crc64.New(crc64.MakeTable(crc64.ECMA)) }
 // snapshot sends the whole state to the peer, and returns the log position from which entries
 // continue. For siblings that the peer has already seen, it sends only the names and no values.
 func (s *source) snapshot(ctx context.Context) (uint64, error) {
-	v, _, err := s.r.views.acquire()
+	v, _, err := s.e.views.acquire()
 	if err != nil {
 		return 0, err
 	}
-	defer s.r.views.release(v)
+	defer s.e.views.release(v)
 	first := &logpb.Snapshot{Vector: protoVector(v.vector), Deps: v.others()}
 	first.Vector.Stamp = uint64(v.stamp)
-	began, out := time.Now(), &pieces{s: s, sum: newChecksum(), piece: first, sent: time.Now()}
+	began, out := time.Now(), &pieces{stream: s.stream, sum: newChecksum(), piece: first, sent: time.Now()}
 	have := s.confirmed()
 	var failed error
-	for key, row := range v.snap.Scan([]byte{rowKey}, []byte{rowKey + 1}, &failed) {
+	for key, row := range v.rowsOf(scan.Range{})(&failed) {
 		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}
@@ -43,7 +44,7 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if err := out.add(snapshotRow(string(key[1:]), row, siblings, have)); err != nil {
+		if err := out.add(snapshotRow(string(key), row, siblings, have)); err != nil {
 			return 0, err
 		}
 	}
@@ -53,7 +54,7 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 	if err := out.end(); err != nil {
 		return 0, err
 	}
-	s.r.cfg.Events.Sent(s.peer, out.count, time.Since(began))
+	s.e.cfg.Sent(s.peer, out.count, time.Since(began))
 	return v.position, nil
 }
 
@@ -71,12 +72,12 @@ func snapshotRow(key string, row []byte, siblings []causal.Sibling, have causal.
 // pieces sends rows in frames of limited size, and at least one frame per heartbeat. Rows whose values the
 // peer has are small to send and slow to read, so the peer might give up before a frame is full.
 type pieces struct {
-	s     *source
-	sum   hash.Hash64
-	piece *logpb.Snapshot
-	size  int
-	count int
-	sent  time.Time // when the last frame was sent
+	stream frameStream
+	sum    hash.Hash64
+	piece  *logpb.Snapshot
+	size   int
+	count  int
+	sent   time.Time // when the last frame was sent
 }
 
 func (p *pieces) add(row *logpb.SnapshotRow) error {
@@ -94,7 +95,7 @@ func (p *pieces) add(row *logpb.SnapshotRow) error {
 }
 
 func (p *pieces) send() error {
-	err := send(p.s.stream, &logpb.Frame{Kind: &logpb.Frame_Snapshot{Snapshot: p.piece}})
+	err := send(p.stream, &logpb.Frame{Kind: &logpb.Frame_Snapshot{Snapshot: p.piece}})
 	p.piece, p.size, p.sent = &logpb.Snapshot{}, 0, time.Now()
 	return err
 }
@@ -106,11 +107,13 @@ func (p *pieces) end() error {
 
 // incoming is a snapshot that is arriving from a peer.
 type incoming struct {
-	*merger
-	sum   hash.Hash64
-	count uint64
-	last  string // the last key received
-	began time.Time
+	merger *merger
+	theirs causal.Vector
+	policy store.Policy
+	sum    hash.Hash64
+	count  uint64
+	last   string // the last key received
+	began  time.Time
 }
 
 // takeSnapshot merges a piece of a peer's state. The state of this replica does not change before
@@ -125,11 +128,11 @@ func (p *puller) takeSnapshot(piece *logpb.Snapshot) error {
 		if of.deps, err = token.DecodeDeps(piece.Deps); err != nil {
 			return errGarbage{err}
 		}
-		m, err := p.r.merge(of)
+		m, err := p.e.applier.merge(of)
 		if err != nil {
 			return err
 		}
-		p.incoming = &incoming{merger: m, sum: newChecksum(), began: time.Now()}
+		p.incoming = &incoming{merger: m, theirs: of.theirs, policy: p.e.cfg.Policy, sum: newChecksum(), began: time.Now()}
 	}
 	in := p.incoming
 	for _, row := range piece.Rows {
@@ -143,26 +146,18 @@ func (p *puller) takeSnapshot(piece *logpb.Snapshot) error {
 	if piece.Count != in.count || piece.Checksum != in.sum.Sum64() {
 		return garbage("a snapshot ends after %d rows with the sum %x; it says %d and %x", in.count, in.sum.Sum64(), piece.Count, piece.Checksum)
 	}
-	return p.installSnapshot()
-}
-
-func (p *puller) installSnapshot() error {
-	in := p.incoming
-	if err := in.rest(); err != nil {
-		return err
-	}
-	if err := in.install(p.peer); err != nil {
+	if err := in.merger.install(p.peer); err != nil {
 		return err
 	}
 	p.dropSnapshot()
-	p.r.cfg.Events.Installed(p.peer, in.rows, in.staged, time.Since(in.began))
+	p.e.cfg.Installed(p.peer, int(in.count), in.merger.staged, time.Since(in.began))
 	return nil
 }
 
 // dropSnapshot abandons the snapshot that is arriving, if there is one.
 func (p *puller) dropSnapshot() {
 	if p.incoming != nil {
-		p.incoming.end()
+		p.incoming.merger.end()
 		p.incoming = nil
 	}
 }
@@ -185,7 +180,7 @@ func (in *incoming) take(row *logpb.SnapshotRow) error {
 	if err != nil {
 		return err
 	}
-	return in.row(row.Key, siblings)
+	return in.merger.row(row.Key, siblings)
 }
 
 func (in *incoming) siblings(row *logpb.SnapshotRow) ([]causal.Sibling, error) {
@@ -195,13 +190,13 @@ func (in *incoming) siblings(row *logpb.SnapshotRow) ([]causal.Sibling, error) {
 	}
 	for _, d := range row.Held {
 		dot := causal.Dot{Actor: causal.Actor(d.GetActor()), N: d.GetNumber()}
-		if !in.ours.vector.Has(dot) {
+		if !in.merger.Had(dot) {
 			return nil, garbage("a snapshot names %s without its value, which this replica never had", dot)
 		}
 		siblings = append(siblings, causal.Sibling{Dot: dot})
 	}
-	if !in.r.cfg.fits(siblings) {
-		return nil, garbage("a row of a snapshot is not of a %v", in.r.cfg.Policy)
+	if !fits(in.policy, siblings) {
+		return nil, garbage("a row of a snapshot is not of a %v", in.policy)
 	}
 	for i, sibling := range siblings {
 		if !in.theirs.Has(sibling.Dot) || i > 0 && siblings[i-1].Dot.Compare(sibling.Dot) >= 0 {

@@ -12,17 +12,16 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
 // source is the sending end of one stream. It has no queue, only a cursor into the log.
 type source struct {
-	r      *Replica
+	e      *endpoint
 	ctx    context.Context // ends with the stream
 	life   causal.Actor    // of this replica when the stream began
 	peer   string
-	stream Stream
+	stream frameStream
 	number uint64        // of the stream: see acks.openStream
 	quiet  *time.Timer   // ends the stream when the peer is silent for too long
 	news   chan struct{} // has room for one; gets a value when the fields below have changed
@@ -36,50 +35,39 @@ type source struct {
 	probe  uint64        // newest probe without an answer, or 0
 }
 
-// ServeStream sends the log of this replica to the member that has opened the stream, until the
-// stream fails, ctx ends, the peer is silent for too long, or the replica stops. It always returns
-// an error, with the reason.
-//
-// It may return while a Send or a Recv of s still blocks. The caller must then end the stream, so
-// that both return. A gRPC handler does that by returning.
-func (r *Replica) ServeStream(ctx context.Context, from string, s Stream) error {
-	if !r.placed.Load().isPeer(from) {
-		return r.fault(store.Denied, "stream", fmt.Sprintf("%q is not another member of the group", from), "")
-	}
-	number := r.acks.openStream()
-	if _, err := r.await(ctx, "stream", need{}); err != nil {
-		return err
-	}
+// serve sends the log to the peer that has opened the stream, and returns why the stream has ended. The
+// number of the stream is from acks.openStream. The applier must have published a view.
+func (e *endpoint) serve(ctx context.Context, from string, number uint64, s frameStream) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	quiet := time.AfterFunc(silence, func() { cancel(errSilent) })
 	defer quiet.Stop()
 	ends, ctx := errgroup.WithContext(ctx)
-	src := &source{r: r, ctx: ctx, life: r.currentActor(), peer: from, stream: s, number: number, quiet: quiet, news: make(chan struct{}, 1)}
+	src := &source{e: e, ctx: ctx, life: e.tracker.actors.Own(), peer: from, stream: s, number: number, quiet: quiet, news: make(chan struct{}, 1)}
 	ends.Go(src.receive)
 	ends.Go(src.send)
 	err := src.watch()
 	if errors.As(err, new(errGarbage)) {
-		r.cfg.Events.Refused(from, err)
+		e.cfg.Refused(from, err)
 	}
-	return fmt.Errorf("ap: stream for %s: %w", from, err)
+	return err
 }
 
 // watch returns why the stream ends.
 func (s *source) watch() error {
 	for {
-		members := s.r.placed.Load()
+		members := s.e.tracker.current()
 		if !members.isPeer(s.peer) {
 			return errStranger
 		}
-		if s.life != s.r.currentActor() {
+		if s.life != s.e.tracker.actors.Own() {
 			return errAnother
 		}
 		select {
 		case <-members.next:
 		case <-s.ctx.Done():
 			return context.Cause(s.ctx)
-		case <-s.r.stopped:
+		case <-s.e.applier.Stopped():
 			return errStopped
 		}
 	}
@@ -123,16 +111,16 @@ func (s *source) takeProbe() (probe, known uint64) {
 // begin answers the hello. It returns a log position after which all writes lie that the peer
 // lacks.
 func (s *source) begin() (uint64, error) {
-	v, _, err := s.r.views.acquire()
+	v, _, err := s.e.views.acquire()
 	if err != nil {
 		return 0, err
 	}
-	cursor, err := cursorOf(v, s.confirmed())
-	s.r.views.release(v)
+	cursor, err := v.cursorOf(s.confirmed())
+	s.e.views.release(v)
 	if err != nil {
 		return 0, err
 	}
-	return cursor, sendHello(s.stream, s.life, s.r.placed.Load().Epoch, v, nil)
+	return cursor, sendHello(s.stream, s.life, s.e.tracker.current().Epoch, v, nil)
 }
 
 // look is the result of reading the log after the cursor.
@@ -156,13 +144,13 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 	// The probe is taken before the placement and the view: the answer must hold
 	// everything that was confirmed and acknowledged here before the probe left.
 	probe, known := s.takeProbe()
-	members := s.r.placed.Load()
-	v, changed, err := s.r.views.acquire()
+	members := s.e.tracker.current()
+	v, changed, err := s.e.views.acquire()
 	if err != nil {
 		return look{}, err
 	}
-	defer s.r.views.release(v)
-	if wait := time.Until(s.pace.next); wait > 0 && probe == 0 && s.r.awaited.Load() == 0 {
+	defer s.e.views.release(v)
+	if wait := time.Until(s.pace.next); wait > 0 && probe == 0 && s.e.tracker.acks.awaited.Load() == 0 {
 		return look{next: cursor, changed: changed, later: time.After(wait)}, nil
 	}
 	l := look{next: cursor, changed: changed, frame: &logpb.Entries{}}
@@ -186,10 +174,10 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 	}
 	switch {
 	case probe != 0:
-		l.frame.Probe, l.frame.Vector, l.frame.ClockMs = probe, v.shared(known), s.r.cfg.Clock().UnixMilli()
+		l.frame.Probe, l.frame.Vector, l.frame.ClockMs = probe, v.shared(known), s.e.cfg.Clock().UnixMilli()
 		l.frame.Closed = v.closures.Number()
 		l.frame.Epoch, l.frame.Serves = members.Epoch, members.serves()
-		l.frame.Whole = l.frame.Serves && s.r.countsInMajority()
+		l.frame.Whole = l.frame.Serves && s.e.tracker.countsInMajority()
 	case len(l.frame.Writes) == 0:
 		l.frame = nil
 	}
@@ -200,13 +188,8 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 // the beginning of the log if the peer lacks writes from before it.
 func (s *source) collect(l *look, v *view) error {
 	have, size := s.confirmed(), 0
-	if l.next < v.base.position {
-		if l.behind = !have.Covers(v.base.vector); l.behind {
-			return nil
-		}
-		l.next = v.base.position
-	}
-	if l.next == v.position {
+	next, ok := v.skipCut(l.next, have)
+	if l.next, l.behind = next, !ok; l.behind || l.next == v.position {
 		return nil
 	}
 	var failed error
@@ -219,7 +202,7 @@ func (s *source) collect(l *look, v *view) error {
 			l.behind = true
 			break
 		}
-		skip := merged != nil || s.has(have, d) || mutant.M9 && d.Actor != s.r.currentActor()
+		skip := merged != nil || s.has(have, d) || mutant.M9 && d.Actor != s.e.tracker.actors.Own()
 		if !skip && len(l.frame.Writes) > 0 && size+len(raw) > frameBytes {
 			break
 		}
@@ -263,14 +246,14 @@ type turn struct {
 func (s *source) turn() *turn {
 	t := &turn{}
 	have := s.confirmed()
-	vector, _, err := s.r.views.peek()
+	vector, _, err := s.e.views.peek()
 	if err != nil || vector.Beyond(have) <= turnFew {
 		return t
 	}
-	names := append(slices.Clone(s.r.placed.Load().peers), s.r.cfg.Node)
+	names := append(slices.Clone(s.e.tracker.current().peers), s.e.cfg.Node)
 	slices.Sort(names)
 	names = slices.DeleteFunc(names, func(name string) bool { return name == s.peer })
-	if t.wait = time.Duration(slices.Index(names, s.r.cfg.Node)) * turnWait; t.wait > 0 {
+	if t.wait = time.Duration(slices.Index(names, s.e.cfg.Node)) * turnWait; t.wait > 0 {
 		t.had, t.timer = have.Sum(), time.After(t.wait)
 	}
 	return t

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -275,4 +276,14 @@ func (s *state) seal() error {
 	s.batch.Set([]byte{rowSelf}, row)
 	s.writeLog()
 	return nil
+}
+
+// rows yields the committed rows of one type, as they are when the loop begins. An error ends the sequence
+// and is stored in *failed.
+func (s *state) rows(row byte, failed *error) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		view := s.space.View()
+		defer view.Close()
+		view.Scan([]byte{row}, []byte{row + 1}, failed)(yield)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -58,9 +59,9 @@ func (s *source) receive() error {
 	if err != nil {
 		return err
 	}
-	s.r.noteActors(hello)
+	s.e.noteActors(hello)
 	s.tapReceived(durable, 0)
-	if !s.r.acks.confirm(s.peer, s.number, durable, hello.Epoch) {
+	if !s.e.tracker.acks.confirm(s.peer, s.number, durable, hello.Epoch) {
 		return errSuperseded
 	}
 	s.mu.Lock()
@@ -76,16 +77,16 @@ func (s *source) receive() error {
 		if ack == nil {
 			return garbage("a puller sends acknowledgements, not %T", f.GetKind())
 		}
-		durable, err := s.r.recvShared(ack.Durable)
+		durable, err := s.e.recvShared(ack.Durable)
 		if err != nil {
 			return err
 		}
 		s.tapReceived(durable, ack.Probe)
-		if !s.r.acks.confirm(s.peer, s.number, durable, ack.Epoch) {
+		if !s.e.tracker.acks.confirm(s.peer, s.number, durable, ack.Epoch) {
 			return errSuperseded
 		}
 		if mutant.M33 {
-			s.r.counted(s.peer, causal.Actor(hello.Actor), durable)
+			s.e.counted(s.peer, causal.Actor(hello.Actor), durable)
 		}
 		s.heard(durable, ack.Closed, ack.Probe)
 	}
@@ -155,10 +156,10 @@ func (p *puller) receive() error {
 		return err
 	}
 	p.life = causal.Actor(hello.Actor)
-	p.ended = p.r.lives.beginReceiving(p.peer, p.life)
+	p.ended = p.e.tracker.actors.beginReceiving(p.peer, p.life)
 	p.known.Store(hello.Closed)
-	p.r.fresh.streamReopened(p.peer)
-	p.r.cfg.Events.Connected(p.peer)
+	p.e.tracker.fresh.streamReopened(p.peer)
+	p.e.cfg.Connected(p.peer)
 	for {
 		p.quiet.Reset(silence)
 		f, err := recv(p.stream)
@@ -167,7 +168,7 @@ func (p *puller) receive() error {
 		}
 		p.quiet.Stop()
 		came := time.Now()
-		p.r.heard.Store(&came)
+		p.e.tracker.noteFrame(came)
 		if piece := f.GetSnapshot(); piece != nil {
 			if err := p.takeSnapshot(piece); err != nil {
 				return err
@@ -175,21 +176,13 @@ func (p *puller) receive() error {
 			continue
 		}
 		p.tapReceived(f.GetEntries())
-		batch, err := p.decode(f)
+		entries, err := p.decode(f)
+		if err == nil && len(entries) > 0 {
+			err = p.e.applier.Replicate(p.peer, entries)
+		}
+		clear(entries) // their values refer to the frame
 		if err != nil {
 			return err
-		}
-		if len(batch.entries) > 0 {
-			select {
-			case p.r.remote <- batch:
-				<-batch.done // the applier answers each batch that it has taken
-			case <-p.r.stopped:
-				return errStopped
-			}
-		}
-		clear(batch.entries) // their values refer to the frame
-		if batch.err != nil {
-			return batch.err
 		}
 		if err := p.answered(f.GetEntries(), came); err != nil {
 			return err
@@ -199,7 +192,7 @@ func (p *puller) receive() error {
 
 // decode returns the entries of a frame that this replica lacks. It returns an error if any entry
 // of the frame is invalid.
-func (p *puller) decode(f *logpb.Frame) (*remoteBatch, error) {
+func (p *puller) decode(f *logpb.Frame) ([]entry, error) {
 	frame := f.GetEntries()
 	if frame == nil || p.incoming != nil {
 		return nil, garbage("a source sends entries, or a snapshot to its end, not %T", f.GetKind())
@@ -207,11 +200,11 @@ func (p *puller) decode(f *logpb.Frame) (*remoteBatch, error) {
 	if len(frame.Writes) > frameEntries {
 		return nil, garbage("a frame has %d entries, the limit is %d", len(frame.Writes), frameEntries)
 	}
-	known, _, err := p.r.views.peek()
+	known, _, err := p.e.views.peek()
 	if err != nil {
 		return nil, err
 	}
-	batch := &remoteBatch{peer: p.peer, entries: p.entries[:0], done: make(chan struct{})}
+	entries := p.entries[:0]
 	for _, raw := range frame.Writes {
 		if d, err := dotOf(raw); err == nil && known.Has(d) {
 			continue // already received from another member
@@ -220,18 +213,18 @@ func (p *puller) decode(f *logpb.Frame) (*remoteBatch, error) {
 		if err != nil {
 			return nil, errGarbage{err}
 		}
-		if (e.Count != nil) != (p.r.cfg.Policy == store.Counter) {
-			return nil, garbage("the write %s is not of a %v", e.Dot, p.r.cfg.Policy)
+		if (e.Count != nil) != (p.e.cfg.Policy == store.Counter) {
+			return nil, garbage("the write %s is not of a %v", e.Dot, p.e.cfg.Policy)
 		}
-		batch.entries = append(batch.entries, e)
+		entries = append(entries, e)
 	}
-	p.entries = batch.entries
-	if len(batch.entries) < len(frame.Writes) { // so that a few entries do not keep a large frame in memory
-		for i := range batch.entries {
-			batch.entries[i].raw = bytes.Clone(batch.entries[i].raw)
+	p.entries = entries
+	if len(entries) < len(frame.Writes) { // so that a few entries do not keep a large frame in memory
+		for i := range entries {
+			entries[i].raw = bytes.Clone(entries[i].raw)
 		}
 	}
-	return batch, nil
+	return entries, nil
 }
 
 // answered uses the answer to a probe, if the frame has one.
@@ -239,7 +232,7 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 	if frame.Probe == 0 {
 		return nil
 	}
-	held, err := p.r.recvShared(frame.Vector)
+	held, err := p.e.recvShared(frame.Vector)
 	if err != nil {
 		return err
 	}
@@ -248,12 +241,12 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 	if !ok {
 		return garbage("an answer names the probe %d, which was not sent or is answered", frame.Probe)
 	}
-	p.r.clocks.noteReading(p.peer, frame.ClockMs, asked, came)
-	have, _, err := p.r.views.peek()
+	p.e.tracker.clocks.noteReading(p.peer, frame.ClockMs, asked, came)
+	have, _, err := p.e.views.peek()
 	if err != nil {
 		return err
 	}
-	p.r.fresh.answered(p.peer, report{
+	p.e.tracker.fresh.answered(p.peer, report{
 		asked: asked, held: held, epoch: frame.Epoch, serves: frame.Serves, whole: frame.Whole, closed: frame.Closed, life: p.life, came: came,
 	}, have)
 	return nil
@@ -262,24 +255,24 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 // acknowledge sends the vector of this replica: after every commit of entries from peers, and with
 // a probe at every heartbeat.
 func (p *puller) acknowledge() error {
-	epoch := p.r.placed.Load().Epoch
-	held, _, err := p.r.views.latest()
+	epoch := p.e.tracker.current().Epoch
+	held, _, err := p.e.views.latest()
 	if err != nil {
 		return err
 	}
 	p.tapSent(held, 0)
-	if err := sendHello(p.stream, p.r.currentActor(), epoch, held, p.r.lives.all()); err != nil {
+	if err := sendHello(p.stream, p.e.tracker.actors.Own(), epoch, held, p.e.tracker.actors.all()); err != nil {
 		return err
 	}
 	beat := time.NewTicker(heartbeat)
 	defer beat.Stop()
-	wanted := p.r.fresh.urgent(p.peer)
+	wanted := p.e.tracker.fresh.urgent(p.peer)
 	said, probe := uint64(0), true
 	for {
 		// The epoch is read before the view, so that the view holds everything that was applied
 		// when the epoch was confirmed.
-		epoch := p.r.placed.Load().Epoch
-		v, changed, err := p.r.views.latest()
+		epoch := p.e.tracker.current().Epoch
+		v, changed, err := p.e.views.latest()
 		if err != nil {
 			return err
 		}
@@ -308,7 +301,7 @@ func (p *puller) ack(held *view, epoch uint64, probe bool) error {
 	if probe {
 		now := time.Now()
 		if ack.Probe = p.probes.add(now); ack.Probe != 0 {
-			p.r.fresh.asking(p.peer, now)
+			p.e.tracker.fresh.asking(p.peer, now)
 		}
 	}
 	p.tapSent(held, ack.Probe)
@@ -318,7 +311,7 @@ func (p *puller) ack(held *view, epoch uint64, probe bool) error {
 // buffers holds buffers for the encoding of frames. No stream keeps a frame after Send.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-func send(s Stream, f *logpb.Frame) error {
+func send(s frameStream, f *logpb.Frame) error {
 	buffer := buffers.Get().(*[]byte)
 	defer buffers.Put(buffer)
 	b, err := proto.MarshalOptions{}.MarshalAppend((*buffer)[:0], f)
@@ -329,7 +322,7 @@ func send(s Stream, f *logpb.Frame) error {
 	return s.Send(b)
 }
 
-func recv(s Stream) (*logpb.Frame, error) {
+func recv(s frameStream) (*logpb.Frame, error) {
 	b, err := s.Recv()
 	if err != nil {
 		return nil, err
@@ -368,7 +361,7 @@ func decodeFrame(b []byte) (*logpb.Frame, error) {
 	return &f, nil
 }
 
-func sendHello(s Stream, actor causal.Actor, epoch uint64, held *view, lives []causal.Actor) error {
+func sendHello(s frameStream, actor causal.Actor, epoch uint64, held *view, lives []causal.Actor) error {
 	hello := &logpb.Hello{Version: wireVersion, Actor: uint64(actor), Epoch: epoch}
 	if held != nil {
 		hello.Vector, hello.Closed = protoVector(held.vector), held.closures.Number()
@@ -380,7 +373,7 @@ func sendHello(s Stream, actor causal.Actor, epoch uint64, held *view, lives []c
 }
 
 // recvHello receives the hello of the other side and the vector in it.
-func recvHello(s Stream) (*logpb.Hello, causal.Vector, error) {
+func recvHello(s frameStream) (*logpb.Hello, causal.Vector, error) {
 	f, err := recv(s)
 	if err != nil {
 		return nil, nil, err
@@ -412,12 +405,12 @@ func (v *view) shared(known uint64) *logpb.Vector {
 }
 
 // recvShared decodes a peer's vector in the form of shared.
-func (r *Replica) recvShared(pb *logpb.Vector) (causal.Vector, error) {
+func (e *endpoint) recvShared(pb *logpb.Vector) (causal.Vector, error) {
 	v, err := recvVector(pb)
 	if err != nil || pb.GetClosed() == 0 {
 		return v, err
 	}
-	_, closures, _, err := r.views.seen()
+	_, closures, _, err := e.views.seen()
 	if err != nil {
 		return nil, err
 	}
@@ -435,4 +428,42 @@ func recvVector(pb *logpb.Vector) (causal.Vector, error) {
 		return nil, errGarbage{err}
 	}
 	return v, nil
+}
+
+// frameStream carries frames in order, or fails. It has the contract of Stream in package ap.
+type frameStream interface {
+	Send(frame []byte) error
+	Recv() (frame []byte, err error)
+}
+
+// endpointConfig configures an endpoint. Each field means the same as in the Config, the Peers or the Events of
+// package ap, and none has a default.
+type endpointConfig struct {
+	Node   string
+	Policy store.Policy
+	Clock  func() time.Time
+	Tap    tap.Port
+	// Show presents the siblings of a key, for Tap.
+	Show func(key string, siblings []causal.Sibling, dots bool) store.Item
+
+	Dial func(ctx context.Context, to string) (frameStream, error)
+	Call func(ctx context.Context, to string, payload []byte) ([]byte, error)
+
+	Connected             func(peer string)
+	Disconnected, Refused func(peer string, err error)
+	Sent                  func(peer string, rows int, took time.Duration)
+	Installed             func(peer string, rows, changed int, took time.Duration)
+}
+
+// endpoint is one replica's end of the protocol. Each stream has its own state, in a source or a puller.
+type endpoint struct {
+	cfg     endpointConfig
+	applier *applier
+	views   *views
+	tracker *tracker
+}
+
+// newEndpoint returns the endpoint of the replica whose state a owns.
+func newEndpoint(a *applier, cfg endpointConfig) *endpoint {
+	return &endpoint{cfg: cfg, applier: a, views: a.views, tracker: a.tracker}
 }

@@ -21,10 +21,10 @@ func (r *Replica) Peek(key string) ([]store.Item, error) {
 	}
 	defer r.views.release(v)
 	siblings, err := v.siblings(key)
-	if siblings = r.alive(siblings); err != nil || len(siblings) == 0 {
+	if siblings = r.present.alive(siblings); err != nil || len(siblings) == 0 {
 		return nil, err
 	}
-	return []store.Item{r.shown(key, siblings, false)}, nil
+	return []store.Item{r.present.shown(key, siblings, false)}, nil
 }
 
 func writeID(d causal.Dot) tap.WriteID { return tap.WriteID{Actor: uint64(d.Actor), Number: d.N} }
@@ -46,7 +46,7 @@ func heldIn(v causal.Vector) func(tap.WriteID) bool {
 
 // tapSent reports a frame that is sent to the peer.
 func (s *source) tapSent(frame *logpb.Entries) {
-	if port := s.r.cfg.Tap; port.Active() {
+	if port := s.e.cfg.Tap; port.Active() {
 		port.SendEntries(s.peer, writeIDs(frame))
 		port.AnswerProbe(s.peer, frame.GetProbe())
 	}
@@ -54,7 +54,7 @@ func (s *source) tapSent(frame *logpb.Entries) {
 
 // tapReceived reports a frame that has arrived from the peer.
 func (p *puller) tapReceived(frame *logpb.Entries) {
-	if port := p.r.cfg.Tap; port.Active() {
+	if port := p.e.cfg.Tap; port.Active() {
 		port.ReceiveEntries(p.peer, writeIDs(frame))
 		port.ReceiveProbeAnswer(p.peer, frame.GetProbe())
 	}
@@ -62,7 +62,7 @@ func (p *puller) tapReceived(frame *logpb.Entries) {
 
 // tapSent reports a hello or an acknowledgement that is sent to the peer.
 func (p *puller) tapSent(held *view, probe uint64) {
-	if port := p.r.cfg.Tap; port.Active() && held != nil {
+	if port := p.e.cfg.Tap; port.Active() && held != nil {
 		port.SendAck(p.peer, heldIn(held.vector))
 		port.SendProbe(p.peer, probe)
 	}
@@ -70,18 +70,18 @@ func (p *puller) tapSent(held *view, probe uint64) {
 
 // tapReceived reports a hello or an acknowledgement that has arrived from the peer.
 func (s *source) tapReceived(held causal.Vector, probe uint64) {
-	if port := s.r.cfg.Tap; port.Active() {
+	if port := s.e.cfg.Tap; port.Active() {
 		port.ReceiveAck(s.peer, heldIn(held))
 		port.ReceiveProbe(s.peer, probe)
 	}
 }
 
 // tapAnswer reports the siblings with which the replica answers a quorum read.
-func (r *Replica) tapAnswer(ctx context.Context, key string, siblings []causal.Sibling) {
-	if !r.cfg.Tap.Active() {
+func (e *endpoint) tapAnswer(ctx context.Context, key string, siblings []causal.Sibling) {
+	if !e.cfg.Tap.Active() {
 		return
 	}
 	if alive := causal.Alive(siblings); len(alive) > 0 {
-		r.cfg.Tap.SetAnswer(ctx, r.shown(key, alive, false))
+		e.cfg.Tap.SetAnswer(ctx, e.cfg.Show(key, alive, false))
 	}
 }

@@ -40,18 +40,18 @@ func suits(p store.Policy, c store.Command) error {
 
 // decide returns the change that w makes to its key, given the key's siblings, or an error if the
 // write is refused. The applier calls it.
-func (r *Replica) decide(w *localWrite, siblings []causal.Sibling) (causal.Write, executed, error) {
-	if r.cfg.Policy == store.Counter {
-		return r.count(w, siblings)
+func (a *applier) decide(w *localWrite, siblings []causal.Sibling) (causal.Write, executed, error) {
+	if a.cfg.Policy == store.Counter {
+		return a.count(w, siblings)
 	}
 	own := siblings
 	if w.cmd.Field != "" {
 		own = slices.DeleteFunc(slices.Clone(siblings), func(s causal.Sibling) bool { return s.Field != w.cmd.Field })
 	}
 	did := executed{found: len(own) > 0}
-	supersedes, err := r.superseded(w, own)
+	supersedes, err := a.superseded(w, own)
 	if err == nil && w.cmd.Op == store.Put {
-		err = r.room(w, siblings, supersedes)
+		err = a.room(w, siblings, supersedes)
 	}
 	return causal.Write{
 		Supersedes: supersedes,
@@ -62,8 +62,8 @@ func (r *Replica) decide(w *localWrite, siblings []causal.Sibling) (causal.Write
 }
 
 // room returns an error if a put would leave too many values under the key.
-func (r *Replica) room(w *localWrite, siblings []causal.Sibling, supersedes []causal.Dot) error {
-	if !r.cfg.Policy.Fields() {
+func (a *applier) room(w *localWrite, siblings []causal.Sibling, supersedes []causal.Dot) error {
+	if !a.cfg.Policy.Fields() {
 		if len(siblings)-len(supersedes) < maxSiblings {
 			return nil
 		}
@@ -85,14 +85,14 @@ func (r *Replica) room(w *localWrite, siblings []causal.Sibling, supersedes []ca
 	return &store.Error{
 		Code: store.TooLarge,
 		Msg: fmt.Sprintf("the %v would have %d members or fields of %d bytes, the limits are %d and %d",
-			r.cfg.Policy, count, size, store.MaxFields, store.MaxValue),
+			a.cfg.Policy, count, size, store.MaxFields, store.MaxValue),
 		Try: "several keys, or a key for each and a scan of their prefix",
 	}
 }
 
 // count decides the effect of a write to a counter. The context of a write only delays it. A delete
 // removes everything that this replica has applied, because a part of a sum cannot be removed.
-func (r *Replica) count(w *localWrite, siblings []causal.Sibling) (causal.Write, executed, error) {
+func (a *applier) count(w *localWrite, siblings []causal.Sibling) (causal.Write, executed, error) {
 	alive := causal.Alive(siblings)
 	did := executed{found: len(alive) > 0}
 	c := &causal.Count{Delta: w.cmd.Delta}
@@ -103,7 +103,7 @@ func (r *Replica) count(w *localWrite, siblings []causal.Sibling) (causal.Write,
 		}
 		return write, did, nil
 	}
-	write.Supersedes, c.Totals = causal.Counted(siblings, r.currentActor())
+	write.Supersedes, c.Totals = causal.Counted(siblings, a.state.own)
 	if len(write.Supersedes) == 0 && len(siblings) >= maxCounting {
 		return write, did, &store.Error{
 			Code: store.TooManySiblings,
@@ -130,10 +130,10 @@ func (r *Replica) count(w *localWrite, siblings []causal.Sibling) (causal.Write,
 
 // fits reports whether siblings from a peer match the keyspace's policy. A counter has at most one
 // sibling per actor.
-func (c Config) fits(siblings []causal.Sibling) bool {
+func fits(policy store.Policy, siblings []causal.Sibling) bool {
 	for i, s := range siblings {
 		twice := i > 0 && siblings[i-1].Dot.Actor == s.Dot.Actor
-		if (s.Sum != nil) != (c.Policy == store.Counter) || s.Sum != nil && (twice || s.Sum.Base > s.Dot.N) {
+		if (s.Sum != nil) != (policy == store.Counter) || s.Sum != nil && (twice || s.Sum.Base > s.Dot.N) {
 			return false
 		}
 	}

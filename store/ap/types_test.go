@@ -369,10 +369,10 @@ func TestSiblingsOfAnotherPolicyAreRefused(t *testing.T) {
 	sum := []causal.Sibling{{Dot: causal.Dot{Actor: 1, N: 1}, Sum: &causal.Sum{Total: 1}}}
 	twice := []causal.Sibling{sum[0], {Dot: causal.Dot{Actor: 1, N: 2}, Sum: &causal.Sum{Total: 1}}}
 	ahead := []causal.Sibling{{Dot: causal.Dot{Actor: 1, N: 1}, Sum: &causal.Sum{Base: 2}}}
-	counter, set := Config{Policy: store.Counter}, Config{Policy: store.Set}
+	counter, set := store.Counter, store.Set
 	for what, ok := range map[string]bool{
-		"a sum": counter.fits(sum), "a member": set.fits(plain), "nothing": counter.fits(nil),
-		"no sum": !counter.fits(plain), "a sum in a set": !set.fits(sum), "two sums of an actor": !counter.fits(twice), "a base ahead": !counter.fits(ahead),
+		"a sum": fits(counter, sum), "a member": fits(set, plain), "nothing": fits(counter, nil),
+		"no sum": !fits(counter, plain), "a sum in a set": !fits(set, sum), "two sums of an actor": !fits(counter, twice), "a base ahead": !fits(counter, ahead),
 	} {
 		if !ok {
 			t.Errorf("%s was judged wrongly", what)

@@ -100,15 +100,8 @@ var errStopped = &store.Error{Code: store.Unavailable, Msg: "the replica has sto
 // peek returns the current vector, which must not be changed, and a channel that is closed when
 // there is a newer one. The vector is nil before the first publish.
 func (vs *views) peek() (causal.Vector, <-chan struct{}, error) {
-	vs.mu.Lock()
-	defer vs.mu.Unlock()
-	if vs.closed {
-		return nil, nil, errStopped
-	}
-	if vs.current == nil {
-		return nil, vs.changed, nil
-	}
-	return vs.current.vector, vs.changed, nil
+	vector, _, changed, err := vs.seen()
+	return vector, changed, err
 }
 
 // seen returns the same as peek, and the closures of the view.

@@ -17,9 +17,11 @@ const (
 	watchBatch    = 256             // changes that are queued for the client
 	watchBytes    = 1 << 20         // size of the log entries read at a time; a single one may be larger
 	watchProgress = time.Second     // without a change, until Next reports progress
-	watchOpen     = 5 * time.Second // wait for this replica to cover the start of the watch
 	watchDeaf     = 5 * time.Second // a watch ends if no peer was heard for this time
 )
+
+// watchOpen limits the wait for this replica to cover the start of a watch.
+const watchOpen = 5 * time.Second
 
 // Watch follows the writes to a key or a range, in the order in which this replica applied them,
 // each once. A write is returned after all matching writes that it depends on.
@@ -41,7 +43,7 @@ func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 }
 
 func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*changes, error) {
-	if err := cmp.Or(q.Check(), r.checkServing("watch")); err != nil {
+	if err := cmp.Or(q.Check(), r.tracker.checkServing()); err != nil {
 		return nil, err
 	}
 	since, given, err := sinceOf(q)
@@ -58,12 +60,18 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*changes, erro
 	if _, err := r.await(ctx, "watch", needed); err != nil {
 		return nil, err
 	}
-	v, _, err := r.views.acquire()
+	return openWatch(watchConfig{Views: r.views, Tracker: r.tracker, Show: r.present.shown, Annotate: r.annotate}, q, since, given)
+}
+
+// openWatch starts a watch after since, which the current view must cover, or at the present if since is not
+// given. It returns Compacted if the log lacks writes after since.
+func openWatch(cfg watchConfig, q store.WatchQuery, since need, given bool) (*changes, error) {
+	v, _, err := cfg.Views.acquire()
 	if err != nil {
 		return nil, err
 	}
-	defer r.views.release(v)
-	w := &changes{r: r, q: q, opened: time.Now()}
+	defer cfg.Views.release(v)
+	w := &changes{cfg: cfg, q: q, opened: time.Now()}
 	if given {
 		all, _ := v.closures.Up(since.closed)
 		all.Join(since.Vector)
@@ -90,9 +98,19 @@ func sinceOf(q store.WatchQuery) (since need, given bool, err error) {
 	return since, q.From == 1, nil
 }
 
-// changes is one watch.
+// watchConfig is what a watch needs of its replica.
+type watchConfig struct {
+	Views   *views
+	Tracker *tracker
+	// Show presents the siblings of a key.
+	Show func(key string, siblings []causal.Sibling, dots bool) store.Item
+	// Annotate adds the operation and the names of the replica to an error. It returns nil for nil.
+	Annotate func(op string, err error) error
+}
+
+// changes is one watch. One goroutine at a time may use it.
 type changes struct {
-	r      *Replica
+	cfg    watchConfig
 	q      store.WatchQuery
 	seen   causal.Vector // all writes that were returned or skipped, and those before the start
 	count  uint64        // number of writes in seen
@@ -118,17 +136,17 @@ func (w *changes) Next(ctx context.Context) (store.Change, error) {
 			w.queue = w.queue[1:]
 			return c, nil
 		}
-		v, changed, err := w.r.views.acquire()
+		v, changed, err := w.cfg.Views.acquire()
 		if err != nil {
-			return store.Change{}, w.r.annotate("watch", err)
+			return store.Change{}, w.cfg.Annotate("watch", err)
 		}
 		more := v.position > w.cursor
 		if more {
 			err = w.look(v)
 		}
-		w.r.views.release(v)
+		w.cfg.Views.release(v)
 		if err != nil {
-			return store.Change{}, w.r.annotate("watch", unreadable(err))
+			return store.Change{}, w.cfg.Annotate("watch", unreadable(err))
 		}
 		if more {
 			continue
@@ -138,7 +156,7 @@ func (w *changes) Next(ctx context.Context) (store.Change, error) {
 		case <-silent.C:
 			return w.progress()
 		case <-ctx.Done():
-			return store.Change{}, w.r.annotate("watch", store.Expired(ctx, "a change"))
+			return store.Change{}, w.cfg.Annotate("watch", store.Expired(ctx, "a change"))
 		}
 	}
 }
@@ -146,18 +164,14 @@ func (w *changes) Next(ctx context.Context) (store.Change, error) {
 // progress returns a change without events, with the current entry of the watch. It returns
 // Unavailable if no peer was heard for too long.
 func (w *changes) progress() (store.Change, error) {
-	since := w.opened
-	if heard := w.r.heard.Load(); heard != nil && heard.After(since) {
-		since = *heard
-	}
-	if len(w.r.placed.Load().peers) > 0 && time.Since(since) > watchDeaf {
-		return store.Change{}, w.r.annotate("watch", &store.Error{
+	if time.Since(w.opened) > watchDeaf && w.cfg.Tracker.isolatedFor(watchDeaf) {
+		return store.Change{}, w.cfg.Annotate("watch", &store.Error{
 			Code: store.Unavailable, Msg: fmt.Sprintf("this replica has heard of none of the others for %v", watchDeaf), Try: "another node, or this one again",
 		})
 	}
-	v, _, err := w.r.views.latest()
+	v, _, err := w.cfg.Views.latest()
 	if err != nil {
-		return store.Change{}, w.r.annotate("watch", err)
+		return store.Change{}, w.cfg.Annotate("watch", err)
 	}
 	w.updateClosures(v) // closures arrive without a log entry
 	return w.change(nil), nil
@@ -177,17 +191,12 @@ func (w *changes) updateClosures(v *view) {
 // Passed returns the number of writes that the watch has passed, including those before its start.
 func (w *changes) Passed() uint64 { return w.count }
 
-// lacks reports whether the log of v no longer has all writes that seen does not include.
-func lacks(v *view, seen causal.Vector) bool { return !seen.Covers(v.base.vector) }
-
 // look reads the next part of the log after the cursor and queues its changes.
 func (w *changes) look(v *view) error {
 	w.updateClosures(v)
-	if w.cursor < v.base.position {
-		if lacks(v, w.seen) {
-			return compacted(v)
-		}
-		w.cursor = v.base.position
+	var ok bool
+	if w.cursor, ok = v.skipCut(w.cursor, w.seen); !ok {
+		return compacted(v)
 	}
 	size := 0
 	var failed error
@@ -225,7 +234,7 @@ func (w *changes) take(v *view, position uint64, raw []byte) error {
 		return nil // a delete without siblings changes nothing at any replica
 	}
 	e.Value = bytes.Clone(e.Value) // the caller owns the event, and raw is shared
-	siblings, err := siblingsAfter(v, position, &e)
+	siblings, err := v.siblingsAfter(position, &e)
 	if err != nil {
 		return err
 	}
@@ -234,7 +243,7 @@ func (w *changes) take(v *view, position uint64, raw []byte) error {
 	}
 	event := store.Event{Key: e.key, Dot: e.Dot.String(), Deleted: true, Expired: e.expired}
 	if alive := causal.Alive(siblings); len(alive) > 0 {
-		item := w.r.shown(e.key, alive, false)
+		item := w.cfg.Show(e.key, alive, false)
 		event.Deleted, event.Values, event.Fields = false, item.Values, item.Fields
 	}
 	if len(event.Values) == 1 {
@@ -279,7 +288,7 @@ func (b *bridge) over(v *view, position uint64, key string, siblings []causal.Si
 		if p < position {
 			continue
 		}
-		row, found, err := v.snap.Get(numbered(rowLog, p))
+		row, found, err := v.entryAt(p)
 		if err != nil {
 			return nil, err
 		}
@@ -298,12 +307,15 @@ func (b *bridge) over(v *view, position uint64, key string, siblings []causal.Si
 // resume sets the cursor so that all writes that since lacks lie after it. The view must cover
 // since.
 func (w *changes) resume(v *view, since causal.Vector) error {
-	place, err := placeOf(v, since)
+	if !v.reaches(since) {
+		return compacted(v)
+	}
+	at, had, err := v.cutBefore(since)
 	if err != nil {
 		return err
 	}
-	w.seen, w.count, w.cursor = since.Clone(), since.Sum(), place.position
-	have, at, n := place.vector.Clone(), place.position, 0
+	w.seen, w.count, w.cursor = since.Clone(), since.Sum(), at
+	have, n := had.Clone(), 0
 	unseen := false // the log had a write that the watch has not seen
 	var failed error
 	for position, raw := range v.entries(at+1, &failed) {
@@ -340,25 +352,40 @@ func (w *changes) resume(v *view, since causal.Vector) error {
 	return failed
 }
 
-// placeOf returns the last place in the log, among those where it can be cut, that since covers.
-func placeOf(v *view, since causal.Vector) (cut, error) {
-	if lacks(v, since) {
-		return cut{}, compacted(v)
-	}
+// cutBefore returns the position and the vector of the last place in the log, among those where it can be cut,
+// that since covers. since must cover the beginning of the log.
+func (v *view) cutBefore(since causal.Vector) (uint64, causal.Vector, error) {
 	place := v.base
 	var failed error
 	for key, row := range v.snap.Scan([]byte{rowCut}, []byte{rowCut + 1}, &failed) {
 		c, err := decodeCut(row)
 		if err != nil {
-			return cut{}, corrupt(fmt.Sprintf("the place %x of the log", key), err)
+			return 0, nil, corrupt(fmt.Sprintf("the place %x of the log", key), err)
 		}
 		if !since.Covers(c.vector) {
 			break
 		}
 		place = c
 	}
-	return place, failed
+	return place.position, place.vector, failed
 }
+
+// entryAt returns the encoded entry at a position of the log.
+func (v *view) entryAt(position uint64) (raw []byte, found bool, err error) {
+	return v.snap.Get(numbered(rowLog, position))
+}
+
+// skipCut returns the cursor from which a reader that has the writes in have continues: the given one, or the
+// beginning of the log if that is later. It returns false if the reader lacks writes that were cut off.
+func (v *view) skipCut(cursor uint64, have causal.Vector) (uint64, bool) {
+	if cursor < v.base.position && !v.reaches(have) {
+		return cursor, false
+	}
+	return max(cursor, v.base.position), true
+}
+
+// reaches reports whether the log has all writes of the view that have lacks, apart from those of snapshots.
+func (v *view) reaches(have causal.Vector) bool { return have.Covers(v.base.vector) }
 
 // remember records the position of a write that the watch has seen and that comes after unseen
 // ones.

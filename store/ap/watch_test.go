@@ -144,7 +144,7 @@ func TestWatchThatMovesShowsWhatItHasSeenBesideWhatIsNew(t *testing.T) {
 type oracle map[causal.Dot]entry
 
 func (w *world) oracle(node string) oracle {
-	view, all := w.at(node).space.View(), oracle{}
+	view, all := w.space(node).View(), oracle{}
 	defer view.Close()
 	var failed error
 	for _, raw := range view.Scan([]byte{rowLog}, []byte{rowLog + 1}, &failed) {
@@ -270,7 +270,7 @@ func (o oracle) judge(t *testing.T, r *Replica, list []store.Change) {
 			t.Errorf("the write %s came twice", e.Dot)
 		}
 		once[e.Dot] = true
-		want := r.shown(e.Key, o.siblings(e.Key, causal.VectorOf(dots...)), false).Values
+		want := r.present.shown(e.Key, o.siblings(e.Key, causal.VectorOf(dots...)), false).Values
 		if fmt.Sprintf("%q", want) != fmt.Sprintf("%q", e.Values) {
 			t.Fatalf("after %s the watch shows %q, want %q", e.Dot, e.Values, want)
 		}

@@ -1,6 +1,7 @@
 package ap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,9 +12,11 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -88,6 +91,25 @@ func run(t *testing.T, n int, cfg Config, f func(w *world)) {
 }
 
 func (w *world) at(name string) *Replica { return w.member[name].replica }
+
+// space returns the rows of a member's state.
+func (w *world) space(name string) *engine.Space {
+	m := w.member[name]
+	return cmp.Or(m.memory, m.engine).Space(m.replica.cfg.Group, 'a')
+}
+
+// logged returns how many bytes a member had ever logged at the place that rowSelf or rowBase describes.
+func (w *world) logged(name string, row byte) uint64 {
+	var place logpb.Vector
+	b, _, err := w.space(name).Get([]byte{row})
+	if err := errors.Join(err, proto.Unmarshal(b, &place)); err != nil {
+		w.t.Fatal(err)
+	}
+	return place.Bytes
+}
+
+// logSize returns the size of the entries in a member's log.
+func (w *world) logSize(name string) uint64 { return w.logged(name, rowSelf) - w.logged(name, rowBase) }
 
 func (w *world) start(name string) {
 	m := w.member[name]

@@ -1,6 +1,7 @@
 package ap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,26 +44,13 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (store.Result, err
 	if !needed.empty() {
 		from.Note("applied what the session has seen")
 	}
-	wanted := c.W
-	if wanted == store.WDefault {
-		wanted = r.cfg.W
-	}
+	wanted := cmp.Or(c.W, r.cfg.W)
 	w.origin, w.awaited = from, wanted != store.WLocal
 	if w.awaited {
-		r.awaited.Add(1)
-		defer r.awaited.Add(-1)
+		r.tracker.acks.awaited.Add(1)
+		defer r.tracker.acks.awaited.Add(-1)
 	}
-	var did executed
-	if err = r.enqueue(ctx, w); err == nil {
-		select {
-		case <-w.done:
-			did, err = w.executed, w.err
-		case <-r.stopped:
-			did, err = w.withdraw(ctx, errStopped)
-		case <-ctx.Done():
-			did, err = w.withdraw(ctx, store.Expired(ctx, "its turn"))
-		}
-	}
+	did, err := r.applier.Write(ctx, w)
 	if err != nil {
 		return r.refusedResult(did, err), r.annotate(op, err)
 	}
@@ -110,9 +98,8 @@ func (r *Replica) refusedResult(did executed, err error) store.Result {
 	if !errors.Is(err, store.Conflict) {
 		return result
 	}
-	if v, _, err := r.views.acquire(); err == nil {
+	if v, _, err := r.views.latest(); err == nil {
 		result.Entry, result.Deps = v.entry(), v.others()
-		r.views.release(v)
 	}
 	return result
 }
@@ -123,7 +110,7 @@ func (r *Replica) prepare(c store.Command) (*localWrite, need, error) {
 	if err := r.check(c); err != nil {
 		return nil, need{}, err
 	}
-	w := &localWrite{cmd: c, done: make(chan struct{})}
+	w := &localWrite{cmd: c}
 	var err error
 	if w.deps, err = token.DecodeDeps(c.Deps); err != nil {
 		return nil, need{}, err
@@ -195,18 +182,30 @@ func (r *Replica) check(c store.Command) error {
 	return suits(r.cfg.Policy, c)
 }
 
-// enqueue passes the write to the applier.
-func (r *Replica) enqueue(ctx context.Context, w *localWrite) error {
+// Write executes a write, and returns when it is as durable as the keyspace demands. The error is Unknown if
+// ctx ends or the storage fails while the write is on its way to the disk. After any other error, the write
+// is not applied.
+func (a *applier) Write(ctx context.Context, w *localWrite) (executed, error) {
 	if ctx.Err() != nil {
-		return store.Expired(ctx, "its turn")
+		return executed{}, store.Expired(ctx, "its turn")
 	}
-	if err := r.space.Engine().Admit(); err != nil {
-		return err
+	if err := a.space.Engine().Admit(); err != nil {
+		return executed{}, err
 	}
-	if !r.local.Put(w) {
-		return overloaded()
+	if w.done = make(chan struct{}); !a.local.Put(w) {
+		return executed{}, &store.Error{
+			Code: store.Overloaded, RetryAfter: 50 * time.Millisecond,
+			Msg: fmt.Sprintf("%d writes or %d bytes wait already", queueLen, queueBytes),
+		}
 	}
-	return nil
+	select {
+	case <-w.done:
+		return w.result, w.err
+	case <-a.stopped:
+		return w.withdraw(ctx, errStopped)
+	case <-ctx.Done():
+		return w.withdraw(ctx, store.Expired(ctx, "its turn"))
+	}
 }
 
 // withdraw stops waiting for an enqueued write. It returns why if the applier has not taken the
@@ -217,28 +216,21 @@ func (w *localWrite) withdraw(ctx context.Context, why error) (executed, error) 
 	}
 	select {
 	case <-w.done: // a replica that stops still answers the writes that it has taken
-		return w.executed, w.err
+		return w.result, w.err
 	default:
 		return executed{}, &store.Error{Code: store.Unknown, Msg: "the deadline came while the write was on its way to the disk", Cause: context.Cause(ctx)}
 	}
 }
 
-func overloaded() error {
-	return &store.Error{
-		Code: store.Overloaded, RetryAfter: 50 * time.Millisecond,
-		Msg: fmt.Sprintf("%d writes or %d bytes wait already", queueLen, queueBytes),
-	}
-}
-
 // superseded returns the dots of the siblings that the write supersedes.
-func (r *Replica) superseded(w *localWrite, siblings []causal.Sibling) ([]causal.Dot, error) {
+func (a *applier) superseded(w *localWrite, siblings []causal.Sibling) ([]causal.Dot, error) {
 	switch {
 	case w.context != nil:
 		return w.context.Supersedes(siblings), nil
 	case w.cmd.Blind || len(siblings) == 0:
 		return nil, nil
-	case r.cfg.Policy != store.Siblings:
-		return causal.Context{Seen: r.state.vector}.Supersedes(siblings), nil
+	case a.cfg.Policy != store.Siblings:
+		return causal.Context{Seen: a.state.vector}.Supersedes(siblings), nil
 	}
 	return nil, &store.Error{
 		Code: store.Conflict, Msg: "the key has a value, and the write says neither what it has read nor that it is blind",
@@ -251,8 +243,8 @@ func (r *Replica) superseded(w *localWrite, siblings []causal.Sibling) ([]causal
 func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w store.W, result *store.Result) error {
 	began := time.Now()
 	for {
-		members := r.placed.Load()
-		holders, changed := r.acks.holders(members.others, d)
+		members := r.tracker.current()
+		holders, changed := r.tracker.acks.holders(members.others, d)
 		result.Wanted, result.Acked = w.Of(len(members.counted)), len(holders)
 		if members.isMember() {
 			result.Acked++ // counts current members only
@@ -271,7 +263,7 @@ func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w sto
 			continue
 		case <-ctx.Done():
 			cause = context.Cause(ctx)
-		case <-r.stopped:
+		case <-r.applier.Stopped():
 			cause = errStopped
 		}
 		e := r.fault(store.NotReplicated, op, fmt.Sprintf("the write %s is held by %d of the %d members asked for (here%s); it will spread when the others are reached",
