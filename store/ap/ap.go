@@ -35,8 +35,6 @@ package ap
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -44,34 +42,20 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
-	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/replication"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
+	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
-
-// queueLen and queueBytes limit the writes that wait for the applier. Beyond either, a write fails
-// with Overloaded. A thousand small writes need only a few commits. A cp group holds as many bytes.
-const (
-	queueLen   = 1024
-	queueBytes = 64 << 20
-)
-
-// cutsPerLog is the number of places at which the log can be cut. The log exceeds its limit by at
-// most one part between two such places. Each place costs a vector.
-const cutsPerLog = 64
-
-// keepPart is the divisor for the part of the log that is kept even if every member holds it. A
-// member may lose its last writes in a crash and ask for them again, and a new stream starts
-// reading a little earlier than necessary.
-const keepPart = 8
 
 // Replica is this node's copy of one ap group. It implements [store.Replica].
 type Replica struct {
 	cfg     Config
-	applier *applier // changes the state
-	views   *views   // of the state, for readers
-	tracker *tracker // knows the members
-	peers   *endpoint
+	applier *state.Applier   // changes the state
+	views   *state.Views     // of the state, for readers
+	tracker *tracker.Tracker // knows the members
+	peers   *replication.Endpoint
 	present presenter
 	pins    *engine.Pins[pinned] // views of scans between their pages
 	running atomic.Bool
@@ -87,7 +71,7 @@ func Open(cfg Config) (*Replica, error) {
 		return nil, err
 	}
 	on := cfg.Events
-	a, err := openApplier(applierConfig{
+	a, err := state.Open(state.Config{
 		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability,
 		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Clock: cfg.Clock, Tap: cfg.Tap,
 		Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
@@ -95,11 +79,11 @@ func Open(cfg Config) (*Replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ap: open group %s: %w", cfg.Group, err)
 	}
-	r := &Replica{cfg: cfg, applier: a, views: a.views, tracker: a.tracker, pins: engine.NewPins[pinned]()}
-	r.present = presenter{policy: cfg.Policy, now: a.tracker.clocks.now, wall: cfg.Clock}
-	r.peers = newEndpoint(a, endpointConfig{
+	r := &Replica{cfg: cfg, applier: a, views: a.Views, tracker: a.Tracker, pins: engine.NewPins[pinned]()}
+	r.present = presenter{policy: cfg.Policy, now: a.Tracker.Clocks.Now, wall: cfg.Clock}
+	r.peers = replication.New(a, replication.Config{
 		Node: cfg.Node, Policy: cfg.Policy, Clock: cfg.Clock, Tap: cfg.Tap, Show: r.present.shown,
-		Dial:      func(ctx context.Context, to string) (frameStream, error) { return cfg.Peers.Stream(ctx, to) },
+		Dial:      func(ctx context.Context, to string) (replication.Stream, error) { return cfg.Peers.Stream(ctx, to) },
 		Call:      func(ctx context.Context, to string, b []byte) ([]byte, error) { return cfg.Peers.Call(ctx, to, b) },
 		Connected: on.Connected, Disconnected: on.Disconnected, Sent: on.Sent, Installed: on.Installed, Refused: on.Refused,
 	})
@@ -113,7 +97,7 @@ func (r *Replica) Run(ctx context.Context) error {
 	if !r.running.CompareAndSwap(false, true) {
 		return errors.New("ap: run: called twice")
 	}
-	if err := r.applier.Run(ctx, r.peers.pullAll, r.awaitComplete, r.keepPins, r.refill); err != nil {
+	if err := r.applier.Run(ctx, r.peers.Run, r.awaitComplete, r.keepPins, r.refill); err != nil {
 		return fmt.Errorf("ap: group %s: %w", r.cfg.Group, err)
 	}
 	return nil
@@ -126,11 +110,11 @@ func (r *Replica) Run(ctx context.Context) error {
 // It may return while a Send or a Recv of s still blocks. The caller must then end the stream, so
 // that both return. A gRPC handler does that by returning.
 func (r *Replica) ServeStream(ctx context.Context, from string, s Stream) error {
-	number := r.tracker.acks.openStream()
+	number := r.tracker.Acks.OpenStream()
 	if err := r.admit(ctx, "stream", from); err != nil {
 		return err
 	}
-	return fmt.Errorf("ap: stream for %s: %w", from, r.peers.serve(ctx, from, number, s))
+	return fmt.Errorf("ap: stream for %s: %w", from, r.peers.ServeStream(ctx, from, number, s))
 }
 
 // ServeCall answers a question of another member.
@@ -138,70 +122,22 @@ func (r *Replica) ServeCall(ctx context.Context, from string, payload []byte) ([
 	if err := r.admit(ctx, "peer", from); err != nil {
 		return nil, err
 	}
-	answer, err := r.peers.answer(ctx, from, payload)
+	answer, err := r.peers.ServeCall(ctx, from, payload)
 	return answer, r.annotate("peer", err)
 }
 
 // admit refuses a node that is not a peer, and otherwise waits until Run has begun.
 func (r *Replica) admit(ctx context.Context, op, from string) error {
-	if !r.tracker.current().isPeer(from) {
+	if !r.tracker.Current().IsPeer(from) {
 		return r.fault(store.Denied, op, fmt.Sprintf("%q is not another member of the group", from), "")
 	}
-	_, err := r.await(ctx, op, need{})
+	_, err := r.await(ctx, op, codec.Need{})
 	return err
-}
-
-// drawActor gives the replica a new actor.
-func (a *applier) drawActor() error {
-	actor := newActor()
-	if mutant.M12 && len(a.state.lives) > 0 {
-		actor = a.state.lives[0]
-	}
-	// The actor is stored before its first write. So it can be closed even if a power cut leaves none of its writes.
-	if err := setSynced(a.space, numbered(rowLife, uint64(actor)), nil); err != nil {
-		return err
-	}
-	a.tracker.actors.setOwn(actor)
-	a.state.own = actor
-	return nil
-}
-
-// loadMembers reads the stored placement of the group, and creates the tracker.
-func (a *applier) loadMembers() (err error) {
-	var p *placed
-	var opened, emptied bool
-	if a.marks == nil {
-		p, err = loadPlaced(a.space, a.cfg.Node, a.cfg.Placement)
-	} else if p, opened, emptied, err = loadPlacedInMemory(a.space, a.marks, a.cfg.Node, a.cfg.Placement); err == nil {
-		err = a.loadHeld(emptied)
-	}
-	if err != nil {
-		return err
-	}
-	a.tracker = newTracker(p, a.cfg.Clock, a.state.lives, emptied)
-	if !opened {
-		a.tracker.markWhole()
-	}
-	a.settled, a.state.closed = newSettled(p.peers), !p.isMember()
-	return nil
-}
-
-// newActor draws a random actor for a new life. It is never read from the disk. A replica that lost
-// its last writes and continued to count under the old actor would give their dots to other writes,
-// and its peers would drop those as known (riak_kv #679).
-func newActor() causal.Actor {
-	var b [8]byte
-	for {
-		_, _ = rand.Read(b[:]) // never fails
-		if a := causal.Actor(binary.BigEndian.Uint64(b[:])); a != 0 && a < closedSum {
-			return a
-		}
-	}
 }
 
 // Status returns the state of the replica. It is cheap and asks no other node.
 func (r *Replica) Status() store.Status {
-	p := r.tracker.current()
+	p := r.tracker.Current()
 	s := store.Status{
 		Group:   r.cfg.Group,
 		Mode:    store.AP,
@@ -213,20 +149,20 @@ func (r *Replica) Status() store.Status {
 	if len(p.Joining) > 0 {
 		s.NonVoters = slices.Clone(p.Joining)
 	}
-	v, _, err := r.views.latest()
+	v, _, err := r.views.Latest()
 	switch {
 	case err != nil:
 		s.Detail = "it has stopped"
 	case v == nil:
 		s.Detail = "it has not started"
 	default:
-		s.Ready, s.Detail = true, r.tracker.clocks.detail()
-		if !p.serves() {
-			s.Ready, s.Detail = false, r.tracker.catchingUp()
+		s.Ready, s.Detail = true, r.tracker.Clocks.Detail()
+		if !p.Serves() {
+			s.Ready, s.Detail = false, r.tracker.CatchingUp()
 		}
-		s.Emptied, s.Lost = r.applier.countLost()
-		s.Vector, s.Revision, s.Backlog = v.text(), v.vector.Sum(), r.tracker.acks.backlog(v.vector)
-		s.Actor = r.tracker.actors.Own().String()
+		s.Emptied, s.Lost = r.applier.Lost()
+		s.Vector, s.Revision, s.Backlog = v.Text(), v.Vector.Sum(), r.tracker.Acks.Backlog(v.Vector)
+		s.Actor = r.tracker.Actors.Own().String()
 	}
 	return s
 }
@@ -265,11 +201,11 @@ type Figures struct {
 // Figures returns the current measurements. It is cheap, asks no other node, and never blocks.
 func (r *Replica) Figures() Figures {
 	f := Figures{Queued: r.applier.Queued()}
-	vector, closures, _, err := r.views.seen()
+	vector, closures, _, err := r.views.Seen()
 	if err != nil || vector == nil {
 		return f
 	}
 	f.Actors, f.Closed = len(vector), closures.Count()
-	f.Age, f.Proved = r.tracker.fresh.age(time.Now(), vector)
+	f.Age, f.Proved = r.tracker.Fresh.Age(time.Now(), vector)
 	return f
 }

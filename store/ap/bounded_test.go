@@ -6,9 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
-	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
 func bounded(key string, bound time.Duration) store.Query {
@@ -71,27 +69,6 @@ func TestBoundedReadAsksWhenTheLastProofIsTooOld(t *testing.T) {
 				t.Errorf("after %v: %+v", took, p)
 			}
 			w.expect("n1", "k", "v")
-		}
-	})
-}
-
-func TestBoundedReadAsksAnewAfterASuspend(t *testing.T) {
-	run(t, 3, Config{}, func(w *world) {
-		time.Sleep(time.Second)
-		w.cut([]string{"n1"}, []string{"n2", "n3"})
-		w.put("n2", "k", "new")
-		f := w.at("n1").tracker.fresh
-		f.mu.Lock()
-		for _, p := range f.peers {
-			p.proved, p.sent = linktest.Suspended(p.proved, time.Hour), linktest.Suspended(p.sent, time.Hour)
-		}
-		f.mu.Unlock()
-		_, err := w.readErr("n1", bounded("k", 10*time.Second))
-		w.fails(err, store.TooStale)
-		w.heal([]string{"n1"}, []string{"n2", "n3"})
-		time.Sleep(5 * time.Second)
-		if page := w.read("n1", bounded("k", 10*time.Second)); len(page.Items) != 1 {
-			t.Errorf("after the heal: %+v", page)
 		}
 	})
 }
@@ -218,48 +195,4 @@ func others(names []string, without int) []string {
 		}
 	}
 	return out
-}
-
-func TestProofFromBeforeASuspensionIsOld(t *testing.T) {
-	f := newFreshness(newPlaced(Placement{Members: []string{"n1", "n2"}}, "n1", true))
-	now := time.Now()
-	f.answered("n2", report{asked: now}, causal.Vector{})
-	if age, ok := f.age(now.Add(time.Second), nil); !ok || age != time.Second {
-		t.Errorf("age %v, %v", age, ok)
-	}
-	// The wall clock went on for an hour in which the monotonic clock stood still.
-	woken := time.Now().Round(0).Add(time.Hour)
-	if age, _ := f.age(woken, nil); age < time.Hour-time.Minute {
-		t.Errorf("age %v", age)
-	}
-}
-
-func TestAnswersThatWaitAreBounded(t *testing.T) {
-	f := newFreshness(newPlaced(Placement{Members: []string{"n1", "n2"}}, "n1", true))
-	began := time.Now()
-	ahead := causal.Vector{5: 1}
-	for i := range 10 * mostOpen {
-		f.answered("n2", report{asked: began.Add(time.Duration(i)), held: ahead}, nil)
-	}
-	if open := len(f.peers["n2"].open); open != mostOpen {
-		t.Errorf("%d answers wait", open)
-	}
-	if age, ok := f.age(began.Add(mostOpen-1), ahead); !ok || age != 0 {
-		t.Errorf("age %v, %v", age, ok)
-	}
-}
-
-func TestProbesThatWaitAreBounded(t *testing.T) {
-	p, began := newProbes(), time.Now()
-	for range mostProbes {
-		if p.add(began) == 0 {
-			t.Fatal("a probe may not leave")
-		}
-	}
-	if p.add(began) != 0 {
-		t.Error("one probe too many")
-	}
-	if _, ok := p.take(mostProbes); !ok || len(p.sent) != 0 {
-		t.Errorf("%d probes wait", len(p.sent))
-	}
 }

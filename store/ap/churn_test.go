@@ -109,7 +109,7 @@ func (c *churn) replace(name string) {
 	}
 	c.next(entered(name))
 	c.next(leaves(goes))
-	for !slices.Contains(c.at(goes).tracker.current().Leaving, goes) || c.leave(goes) != nil {
+	for !slices.Contains(c.at(goes).tracker.Current().Leaving, goes) || c.leave(goes) != nil {
 		c.split(goes)
 		time.Sleep(time.Second)
 	}

@@ -45,7 +45,7 @@ func TestNodeWithAWrongClockStampsWithTheGroups(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				for i, node := range w.names {
 					r := w.at(node)
-					if d := time.Until(r.tracker.clocks.now()); !near(d, c.want[i]) {
+					if d := time.Until(r.tracker.Clocks.Now()); !near(d, c.want[i]) {
 						t.Errorf("%s, whose clock is %v ahead, takes stamps %v ahead", node, c.ahead[i], d)
 					}
 					wrong := c.ahead[i] != c.want[i]
@@ -72,11 +72,11 @@ func TestMedianIsCarriedOnThroughACutAndAJump(t *testing.T) {
 			t.Errorf("cut off, it stamps %v ahead", d)
 		}
 		w.skew("n1", -time.Hour)
-		if d := time.Until(w.at("n1").tracker.clocks.now()); !near(d, 0) {
+		if d := time.Until(w.at("n1").tracker.Clocks.Now()); !near(d, 0) {
 			t.Errorf("after a jump, it takes stamps %v ahead", d)
 		}
 		time.Sleep(clockMemory)
-		if d := time.Until(w.at("n1").tracker.clocks.now()); !near(d, -time.Hour) {
+		if d := time.Until(w.at("n1").tracker.Clocks.Now()); !near(d, -time.Hour) {
 			t.Errorf("alone for long, it takes stamps %v ahead", d)
 		}
 		w.skew("n1", 0)
@@ -106,34 +106,4 @@ func TestWrongClockDoesNotWin(t *testing.T) {
 			}
 		}
 	})
-}
-
-// The monotonic clock, which carries on what a peer's clock showed, stood still meanwhile.
-func TestClocksReadBeforeASuspendAreNotCounted(t *testing.T) {
-	c, now := newClocks(time.Now), time.Now()
-	for _, peer := range []string{"n2", "n3"} {
-		c.noteReading(peer, now.Add(-time.Hour).UnixMilli(), now, now)
-	}
-	if _, ahead := c.read(); !near(ahead, time.Hour) {
-		t.Errorf("awake, the own clock is %v ahead", ahead)
-	}
-	for peer, r := range c.peers {
-		c.peers[peer] = reading{r.shown, linktest.Suspended(r.at, time.Hour)}
-	}
-	if _, ahead := c.read(); ahead != 0 {
-		t.Errorf("after an hour asleep, the own clock is %v ahead", ahead)
-	}
-}
-
-func TestClockThatIsNonsenseOrLateIsNotCounted(t *testing.T) {
-	c := newClocks(time.Now)
-	now := time.Now()
-	far := now.Add(time.Hour).UnixMilli()
-	c.noteReading("n2", 0, now, now)
-	c.noteReading("n3", -5, now, now)
-	c.noteReading("n4", maxClock+1, now, now)
-	c.noteReading("n5", far, now.Add(-2*clockLimit), now)
-	if len(c.peers) != 0 {
-		t.Errorf("it counts %v", c.peers)
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
 )
 
 // closed is the part of the catalog that the tests play: the closures, by number.
@@ -40,7 +41,7 @@ func (c *closed) close() int {
 		if err != nil || closure == nil || after != c.last() {
 			continue
 		}
-		ends, _, err := decodeClosure(closure)
+		ends, _, err := codec.DecodeClosure(closure)
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -142,7 +143,7 @@ func TestSessionIsToldThatItsWritesAreLost(t *testing.T) {
 		}
 		w.read("n2", causally("k", kept))
 		w.read("n3", causally("other", other))
-		made := encodeDots([]causal.Dot{{Actor: 42, N: 1}})
+		made := codec.EncodeDots([]causal.Dot{{Actor: 42, N: 1}})
 		_, err = w.readErr("n2", causally("k", made))
 		w.fails(err, store.SessionUnreachable) // such an actor may be about to be heard of
 		w.expect("n2", "k", "kept")
@@ -291,7 +292,7 @@ func TestWhoComesBackIsAnotherActor(t *testing.T) {
 		c := &closed{world: w}
 		w.put("n3", "k", "v1")
 		time.Sleep(time.Second)
-		was := w.at("n3").tracker.actors.Own()
+		was := w.at("n3").tracker.Actors.Own()
 		w.next(leaves("n3"))
 		w.tell(w.names...)
 		if err := w.leave("n3"); err != nil {
@@ -313,7 +314,7 @@ func TestWhoComesBackIsAnotherActor(t *testing.T) {
 		w.tell(w.names...)
 		time.Sleep(3 * time.Second)
 		w.put("n3", "k", "v2")
-		if is := w.at("n3").tracker.actors.Own(); is == was {
+		if is := w.at("n3").tracker.Actors.Own(); is == was {
 			t.Errorf("it is %s still", is)
 		}
 		time.Sleep(3 * time.Second)

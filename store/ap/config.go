@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
 
 // Config configures a replica.
@@ -48,6 +49,14 @@ type Config struct {
 	// Tap takes reports about messages and values. It is optional.
 	Tap tap.Port
 }
+
+// Placement is the set of nodes that hold a group, as of an Epoch. A larger epoch is newer. Members are all
+// nodes that may have a replica. Of these, the Joining catch up, and neither serve nor count yet. The Leaving
+// accept no more writes, but count until they are removed.
+//
+// From one epoch to the next, at most one member starts or stops counting in majorities, unless
+// members are removed as lost. So any two majorities of consecutive epochs have a common member.
+type Placement = tracker.Placement
 
 // Peers connects to the other members of the group. It must ensure that the node which answers is
 // the named member.
@@ -100,7 +109,7 @@ func (c Config) withDefaults() Config {
 	c.LogBytes = cmp.Or(c.LogBytes, 64<<20)
 	setIfNil(&c.Clock, time.Now)
 	c.Events = c.Events.withDefaults()
-	c.Placement = sortedPlacement(c.Placement)
+	c.Placement = tracker.Sorted(c.Placement)
 	return c
 }
 

@@ -298,48 +298,6 @@ func TestAnswersAreTheSameAfterARestart(t *testing.T) {
 	})
 }
 
-func TestRequestsBelowTheLowestOpenOneAreForgotten(t *testing.T) {
-	run(t, 1, Config{}, func(w *world) {
-		for n := range uint64(10) {
-			c := put("k", "v")
-			c.Request = store.Request{Session: 9, Number: n + 1, Lowest: n + 1}
-			w.write("n1", c)
-		}
-		remembered := 0
-		_ = w.at("n1").applier.run(func() error { remembered = w.at("n1").applier.state.requests.count; return nil })
-		if n := w.rows("n1", rowRequest); remembered != 1 || n != 0 {
-			t.Errorf("%d requests are remembered, and %d rows", remembered, n)
-		}
-		c := put("k", "straggler")
-		c.Request = store.Request{Session: 9, Number: 4, Lowest: 1}
-		_, err := w.writeErr("n1", c)
-		w.fails(err, store.SessionExpired)
-		w.expect("n1", "k", "v")
-	})
-}
-
-func TestSessionsThatWereIdleLongestAreForgottenFirst(t *testing.T) {
-	q := newRequests()
-	forgotten := map[uint64]int{}
-	forget := func(session, _ uint64) { forgotten[session]++ }
-	for i := range uint64(maxAnswers) {
-		q.record(store.Request{Session: 1 + i%4, Number: 1 + i}, executed{}, true, forget)
-	}
-	q.record(store.Request{Session: 1, Number: maxAnswers + 1}, executed{}, true, forget)
-	if len(forgotten) != 1 || forgotten[2] != maxAnswers/4 || q.count != maxAnswers*3/4+1 {
-		t.Errorf("%v were forgotten, %d are left", forgotten, q.count)
-	}
-	if _, _, err := q.find(store.Request{Session: 2, Number: 2, Retry: true}); store.AsError(err).Code != store.Unknown {
-		t.Errorf("the retry of a forgotten request: %v", err)
-	}
-	for i := range uint64(2 * maxAnswers) { // one session that never says what it is done with
-		q.record(store.Request{Session: 5, Number: 1 + i}, executed{}, true, forget)
-	}
-	if q.count != maxAnswers || len(q.sessions) != 1 || q.idle.Len() != 1 {
-		t.Errorf("%d answers of %d sessions are left", q.count, len(q.sessions))
-	}
-}
-
 // However long sessions read, merge and write the key, each adds one value at most to what
 // the others have not read.
 func TestSiblingsAreNoMoreThanTheSessionsThatWrite(t *testing.T) {

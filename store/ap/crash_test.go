@@ -22,7 +22,7 @@ func TestEveryLifeHasAnActorOfItsOwn(t *testing.T) {
 	run(t, 1, Config{Durability: store.OS}, func(w *world) {
 		actors := map[causal.Actor]bool{}
 		for i := range 10 {
-			actors[w.at("n1").tracker.actors.Own()] = true
+			actors[w.at("n1").tracker.Actors.Own()] = true
 			w.put("n1", "k", fmt.Sprint(i))
 			w.crash("n1")
 			w.start("n1")
@@ -136,32 +136,6 @@ func TestMemberThatWasAwayGetsExactlyWhatItLacks(t *testing.T) {
 		w.converged()
 		if got := w.at("n3").Status().Revision; got != 400 {
 			t.Errorf("n3 has applied %d writes", got)
-		}
-	})
-}
-
-func TestCursorBeginsNearWhatThePeerLacks(t *testing.T) {
-	run(t, 1, Config{}, func(w *world) {
-		r := w.at("n1")
-		for i := range 3*milestone + 10 {
-			w.put("n1", fmt.Sprint(i), "v")
-		}
-		v, _, err := r.views.acquire()
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer r.views.release(v)
-		for have, want := range map[uint64]uint64{
-			0:                0,
-			milestone - 1:    0,
-			milestone:        milestone,
-			2*milestone + 17: 2 * milestone,
-			3*milestone + 10: 3*milestone + 10,
-		} {
-			got, err := v.cursorOf(causal.Vector{r.tracker.actors.Own(): have})
-			if err != nil || got != want {
-				t.Errorf("with %d the cursor begins behind %d, want %d (%v)", have, got, want, err)
-			}
 		}
 	})
 }

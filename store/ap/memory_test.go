@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
 )
 
 var inMemory = Config{Durability: store.Memory, Policy: store.Siblings}
@@ -47,7 +48,7 @@ func (w *world) isEmpty(name string) {
 	if s := w.at(name).Status(); s.Ready || s.Detail != "this replica is in memory, was emptied by a restart and has not been filled again" || s.Emptied == 0 || s.Lost != 0 {
 		w.t.Errorf("%s says %+v", name, s)
 	}
-	if r := w.at(name); r.Holds(encodeDots(nil)) {
+	if r := w.at(name); r.Holds(codec.EncodeDots(nil)) {
 		w.t.Errorf("%s vouches for what others depend on", name)
 	}
 }
@@ -321,7 +322,7 @@ func TestWritesOfAMajoritySurviveRestartsInTurn(t *testing.T) {
 			} else {
 				w.again(victim)
 			}
-			for !w.at(victim).tracker.countsInMajority() {
+			for !w.at(victim).tracker.CountsInMajority() {
 				time.Sleep(10 * time.Millisecond)
 			}
 		}

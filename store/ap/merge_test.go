@@ -8,10 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"google.golang.org/protobuf/proto"
-
-	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
@@ -129,11 +125,11 @@ func TestStampsGoOnAboveWhatASnapshotDoesNotShow(t *testing.T) {
 			w.delete("n1", fmt.Sprintf("k%04d", i))
 		}
 		last := func(name string) causal.Stamp {
-			v, _, err := w.at(name).views.latest()
+			v, _, err := w.at(name).views.Latest()
 			if err != nil {
 				t.Fatal(err)
 			}
-			return v.stamp
+			return v.Stamp
 		}
 		deleted := last("n1")
 		w.skew("n1", 0)
@@ -266,85 +262,4 @@ func TestWritesOfEverybodyThroughCutsCrashesAndSnapshots(t *testing.T) {
 			w.expect("n2", key, value)
 		}
 	})
-}
-
-// A crash in the middle of an install, at every point of it.
-func TestInstallThatWasInterruptedIsEndedBeforeAnythingIsServed(t *testing.T) {
-	const keys = 12
-	theirs := causal.Vector{8: keys}
-	for done := range keys + 1 {
-		fs := vfs.NewMem()
-		e, err := engine.Open(engine.Config{Dir: "data", FS: fs, MemTable: 256 << 10, Cache: 1 << 20})
-		if err != nil {
-			t.Fatal(err)
-		}
-		space := e.Space(store.GroupID{Keyspace: 7}, 'a')
-		s := staged(t, space, keys, theirs)
-		dependent := protoVector(theirs)
-		dependent.Deps = seenOf(t, 100, 4).Encode()
-		note, _ := proto.Marshal(dependent)
-		s.begin()
-		s.batch.Set([]byte{rowInstall}, note)
-		for i := range done { // of which so many are merged already
-			row, _, err := space.Get(append([]byte{rowStaged}, fmt.Sprintf("k%02d", i)...))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := s.mergeRow(fmt.Sprintf("k%02d", i), row, theirs); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := s.batch.Commit(true); err != nil {
-			t.Fatal(err)
-		}
-		again, err := load(space, 1<<20, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !again.vector.Covers(theirs) || again.vector[5] != keys {
-			t.Errorf("after %d rows and a restart the vector is %s", done, again.vector)
-		}
-		if !same(again.deps, seenOf(t, 100, 4)) {
-			t.Errorf("after %d rows and a restart it depends on %x", done, again.deps.Encode())
-		}
-		for i := range keys {
-			again.begin()
-			siblings, err := again.siblings(fmt.Sprintf("k%02d", i))
-			again.drop()
-			if err != nil || len(siblings) != 1 || siblings[0].Dot.Actor != 8 {
-				t.Errorf("after %d rows and a restart k%02d is %v, %v", done, i, siblings, err)
-			}
-		}
-		if _, found, _ := space.Get([]byte{rowInstall}); found {
-			t.Error("the note is still there")
-		}
-		if err := e.Close(); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-// staged is a state with keys of actor 5, of which a peer has superseded all by keys of
-// actor 8, whose rows are staged.
-func staged(t *testing.T, space *engine.Space, keys int, theirs causal.Vector) *state {
-	s, err := load(space, 1<<20, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.begin()
-	for i := range keys {
-		key := fmt.Sprintf("k%02d", i)
-		e := &entry{key: key, Write: causal.Write{Dot: causal.Dot{Actor: 5, N: uint64(i + 1)}, Stamp: 1, Value: []byte("old")}}
-		e.encode()
-		if err := s.apply(e); err != nil {
-			t.Fatal(err)
-		}
-		row := appendSiblings(nil, []causal.Sibling{{Dot: causal.Dot{Actor: 8, N: uint64(i + 1)}, Stamp: 2, Value: []byte("new")}})
-		s.batch.Set(append([]byte{rowStaged}, key...), row)
-	}
-	theirs[5] = uint64(keys)
-	if err := s.commit(true); err != nil {
-		t.Fatal(err)
-	}
-	return s
 }

@@ -3,7 +3,6 @@ package ap
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +15,9 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/replication"
+	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
 
 // fakePeer is a source that says what it is told to.
@@ -44,14 +46,6 @@ func (f *fakePeer) Recv() ([]byte, error) {
 	return frame, nil
 }
 
-type recorder struct{ frames [][]byte }
-
-func (r *recorder) Send(b []byte) error {
-	r.frames = append(r.frames, slices.Clone(b))
-	return nil
-}
-func (r *recorder) Recv() ([]byte, error) { return nil, errors.New("nothing") }
-
 // framesOf encodes a hello and then frames.
 func framesOf(t *testing.T, frames ...*logpb.Frame) [][]byte {
 	all := [][]byte{helloOf(t, 1, nil)}
@@ -61,11 +55,11 @@ func framesOf(t *testing.T, frames ...*logpb.Frame) [][]byte {
 	return all
 }
 
-func entriesOf(t *testing.T, entries ...*entry) *logpb.Frame {
+func entriesOf(t *testing.T, entries ...*codec.Entry) *logpb.Frame {
 	f := &logpb.Entries{}
 	for _, e := range entries {
-		e.encode()
-		f.Writes = append(f.Writes, e.raw)
+		e.Encode()
+		f.Writes = append(f.Writes, e.Raw)
 	}
 	return &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: f}}
 }
@@ -75,7 +69,7 @@ func snapshotOf(piece *logpb.Snapshot) *logpb.Frame {
 }
 
 func encodedSibling(t *testing.T, actor, n uint64) []byte {
-	row := appendSiblings(nil, []causal.Sibling{{Dot: causal.Dot{Actor: causal.Actor(actor), N: n}}})
+	row := codec.AppendSiblings(nil, []causal.Sibling{{Dot: causal.Dot{Actor: causal.Actor(actor), N: n}}})
 	return row
 }
 
@@ -87,8 +81,8 @@ func encoded(t *testing.T, f *logpb.Frame) []byte {
 	return b
 }
 
-func named(actor, n uint64, key string) *entry {
-	return &entry{key: key, Write: causal.Write{Dot: causal.Dot{Actor: causal.Actor(actor), N: n}}}
+func named(actor, n uint64, key string) *codec.Entry {
+	return &codec.Entry{Key: key, Write: causal.Write{Dot: causal.Dot{Actor: causal.Actor(actor), N: n}}}
 }
 
 func TestGarbageFromAPeerIsReportedAndNotApplied(t *testing.T) {
@@ -102,23 +96,23 @@ func TestGarbageFromAPeerIsReportedAndNotApplied(t *testing.T) {
 		"a key too long":        framesOf(t, entriesOf(t, named(5, 1, "k"), tooLong)),
 		"a snapshot of nothing": framesOf(t, snapshotOf(&logpb.Snapshot{Last: true})),
 		"a snapshot with a hole": framesOf(t, snapshotOf(&logpb.Snapshot{
-			Vector: protoVector(causal.Vector{5: 1}), Last: true, Count: 2,
+			Vector: codec.ProtoVector(causal.Vector{5: 1}), Last: true, Count: 2,
 		})),
 		"a snapshot out of order": framesOf(t, snapshotOf(&logpb.Snapshot{
-			Vector: protoVector(causal.Vector{5: 1}), Rows: []*logpb.SnapshotRow{{Key: "b"}, {Key: "a"}},
+			Vector: codec.ProtoVector(causal.Vector{5: 1}), Rows: []*logpb.SnapshotRow{{Key: "b"}, {Key: "a"}},
 		})),
 		"a snapshot with more than it says": framesOf(t, snapshotOf(&logpb.Snapshot{
-			Vector: protoVector(causal.Vector{5: 1}), Rows: []*logpb.SnapshotRow{{Key: "a", Siblings: encodedSibling(t, 5, 2)}},
+			Vector: codec.ProtoVector(causal.Vector{5: 1}), Rows: []*logpb.SnapshotRow{{Key: "a", Siblings: encodedSibling(t, 5, 2)}},
 		})),
 		"a name that nobody had": framesOf(t, snapshotOf(&logpb.Snapshot{
-			Vector: protoVector(causal.Vector{5: 1}), Rows: []*logpb.SnapshotRow{{Key: "a", Held: []*logpb.Dot{{Actor: 5, Number: 1}}}},
+			Vector: codec.ProtoVector(causal.Vector{5: 1}), Rows: []*logpb.SnapshotRow{{Key: "a", Held: []*logpb.Dot{{Actor: 5, Number: 1}}}},
 		})),
-		"entries inside a snapshot": framesOf(t, snapshotOf(&logpb.Snapshot{Vector: protoVector(causal.Vector{5: 1})}), entriesOf(t, named(5, 1, "k"))),
+		"entries inside a snapshot": framesOf(t, snapshotOf(&logpb.Snapshot{Vector: codec.ProtoVector(causal.Vector{5: 1})}), entriesOf(t, named(5, 1, "k"))),
 		"a probe of nobody":         framesOf(t, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: &logpb.Entries{Probe: 1 << 60, Vector: &logpb.Vector{}}}}),
 		"a number that was not named": framesOf(t, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: &logpb.Entries{
 			Probe: 1, Vector: &logpb.Vector{Closed: 5},
 		}}}),
-		"too many lives": {encoded(t, &logpb.Frame{Kind: &logpb.Frame_Hello{Hello: &logpb.Hello{Version: wireVersion, Lives: make([]uint64, mostLives+1)}}})},
+		"too many lives": {encoded(t, &logpb.Frame{Kind: &logpb.Frame_Hello{Hello: &logpb.Hello{Version: wireVersion, Lives: make([]uint64, tracker.MaxActors+1)}}})},
 		"a crooked vector": framesOf(t, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: &logpb.Entries{
 			Probe: 1, Vector: &logpb.Vector{Actors: []uint64{2, 1}, Numbers: []uint64{1, 1}},
 		}}}),
@@ -207,7 +201,7 @@ func TestSilentPeerIsGivenUp(t *testing.T) {
 		}})
 		time.Sleep(20 * time.Second)
 		stop()
-		if len(why) < 4 || !errors.Is(why[0], errSilent) || after > silence+mostPause {
+		if len(why) < 4 || !errors.Is(why[0], replication.ErrSilent) || after > silence+mostPause {
 			t.Errorf("after %s: %v", after, why)
 		}
 	})
@@ -215,9 +209,9 @@ func TestSilentPeerIsGivenUp(t *testing.T) {
 
 func TestStreamOfAStrangerIsDenied(t *testing.T) {
 	run(t, 2, Config{}, func(w *world) {
-		err := w.at("n1").ServeStream(w.t.Context(), "stranger", &recorder{})
+		err := w.at("n1").ServeStream(w.t.Context(), "stranger", newScripted(t.Context()))
 		w.fails(err, store.Denied)
-		err = w.at("n1").ServeStream(w.t.Context(), "n1", &recorder{})
+		err = w.at("n1").ServeStream(w.t.Context(), "n1", newScripted(t.Context()))
 		w.fails(err, store.Denied)
 	})
 }

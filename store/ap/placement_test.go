@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
 
 // The tests play the catalog: they draw up placements and choose who hears of them.
@@ -16,7 +17,7 @@ import (
 func (w *world) next(change func(p *Placement)) Placement {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p := sortedPlacement(w.placed)
+	p := tracker.Sorted(w.placed)
 	p.Epoch++
 	change(&p)
 	w.placed = p

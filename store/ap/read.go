@@ -4,14 +4,19 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
+
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/replication"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
+	"github.com/dialkv/dialkv/store/ap/internal/watch"
 )
 
 // Read serves q from one view, which covers q.After unless the level is eventual:
@@ -31,40 +36,40 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (store.Page, error) {
 	}
 	taken := time.Now()
 	needed, err := r.needs(q)
-	if err = cmp.Or(err, r.tracker.checkServing()); err != nil {
+	if err = cmp.Or(err, r.tracker.CheckServing()); err != nil {
 		return store.Page{}, r.annotate(op, err)
 	}
 	if q.Page != "" {
 		page, err := r.nextPage(ctx, q, taken)
-		return page, r.annotate(op, unreadable(err))
+		return page, r.annotate(op, codec.Unreadable(err))
 	}
 	waited, err := r.await(ctx, op, needed)
 	if err != nil {
 		return store.Page{}, err
 	}
-	if !needed.empty() {
+	if !needed.Empty() {
 		tracing.From(ctx).Note("applied what the session has seen")
 	}
-	proof := r.proof("", waited, !needed.empty())
+	proof := r.proof("", waited, !needed.Empty())
 	if q.Level == store.Bounded {
 		if err := r.provedWithin(ctx, taken, q.Bound, &proof); err != nil {
 			return store.Page{}, r.annotate(op, err)
 		}
 	}
 	// The proof takes the vector before the view is acquired, which may be newer.
-	if vector, _, err := r.views.peek(); err == nil {
-		proof.Staleness, proof.Fresh = r.tracker.fresh.age(taken, vector)
+	if vector, _, err := r.views.Peek(); err == nil {
+		proof.Staleness, proof.Fresh = r.tracker.Fresh.Age(taken, vector)
 	}
-	v, _, err := r.views.acquire()
+	v, _, err := r.views.Acquire()
 	if err != nil {
 		return store.Page{}, r.annotate(op, err)
 	}
-	defer r.views.release(v)
-	proof.Vector, proof.Asked = v.text(), q.Level.Or(store.AP)
+	defer r.views.Release(v)
+	proof.Vector, proof.Asked = v.Text(), q.Level.Or(store.AP)
 	proof.Served = proof.Asked
 	page, more, err := r.answer(ctx, v, q, &proof)
 	if err != nil {
-		return store.Page{}, r.annotate(op, unreadable(err))
+		return store.Page{}, r.annotate(op, codec.Unreadable(err))
 	}
 	page.Proof = proof
 	if more != "" {
@@ -73,38 +78,56 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (store.Page, error) {
 	return page, nil
 }
 
+// Peek returns the item of a key in the view of the last commit, or none. Unlike an eventual read it does
+// not wait, and also works while the replica does not serve.
+func (r *Replica) Peek(key string) ([]store.Item, error) {
+	if v, _, _ := r.views.Latest(); v == nil {
+		return nil, r.fault(store.Unavailable, "get", "the replica has not started", "")
+	}
+	v, _, err := r.views.Acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer r.views.Release(v)
+	siblings, err := v.Siblings(key)
+	if siblings = r.present.alive(siblings); err != nil || len(siblings) == 0 {
+		return nil, err
+	}
+	return []store.Item{r.present.shown(key, siblings, false)}, nil
+}
+
 // answer reads the result of q from the view and, for quorum, from peers. more is the key at which
 // the next page of a scan starts, or "" if there is none.
-func (r *Replica) answer(ctx context.Context, v *view, q store.Query, proof *store.Proof) (page store.Page, more string, err error) {
+func (r *Replica) answer(ctx context.Context, v *state.View, q store.Query, proof *store.Proof) (page store.Page, more string, err error) {
 	if q.Level == store.Quorum {
 		page, err = r.quorumPage(ctx, v, q, proof)
 		return page, "", err
 	}
 	page, more, err = r.page(ctx, v, q)
-	v.sign(&page, len(page.Items) > 0 || q.Scan())
+	v.Sign(&page, len(page.Items) > 0 || q.Scan())
 	if mutant.M35 && r.cfg.Policy == store.LWW && !q.Scan() {
-		siblings, _ := v.siblings(q.Key)
+		siblings, _ := v.Siblings(q.Key)
 		if winner, ok := causal.Winner(siblings); ok {
-			page.Context = encodeDots(causal.Wrote(winner.Dot))
+			page.Context = codec.EncodeDots(causal.Wrote(winner.Dot))
 		}
 	}
 	return page, more, err
 }
 
 // needs returns the state that the view must cover to serve q, or an error if q is not valid.
-func (r *Replica) needs(q store.Query) (need, error) {
+func (r *Replica) needs(q store.Query) (codec.Need, error) {
 	if err := q.Check(); err != nil {
-		return need{}, err
+		return codec.Need{}, err
 	}
 	if q.Leases {
-		return need{}, noLease()
+		return codec.Need{}, noLease()
 	}
 	switch q.Level.Or(store.AP) {
 	case store.Eventual:
-		return need{}, nil
+		return codec.Need{}, nil
 	case store.Quorum:
 		if q.Scan() {
-			return need{}, &store.Error{
+			return codec.Need{}, &store.Error{
 				Code: store.LevelUnsupported, Msg: "an ap keyspace is not scanned at level quorum: replicas at different vectors have no page in common",
 				Try: "a get, or a scan with --level bounded:2s or causal",
 			}
@@ -112,27 +135,16 @@ func (r *Replica) needs(q store.Query) (need, error) {
 		fallthrough
 	case store.Bounded, store.Monotonic, store.ReadYourWrites, store.Causal:
 		if mutant.M10 {
-			return need{}, nil
+			return codec.Need{}, nil
 		}
-		return decodeNeed(q.After)
+		return codec.DecodeNeed(q.After)
 	case store.Strong:
-		return need{}, &store.Error{
+		return codec.Need{}, &store.Error{
 			Code: store.LevelUnsupported, Msg: "an ap keyspace has no strong reads: every side of a cut takes writes",
 			Try: "--level causal, or a cp keyspace",
 		}
 	}
-	return need{}, &store.Error{Code: store.Invalid, Msg: q.Level.String() + " is not known", Try: "eventual, bounded, monotonic, read-your-writes, causal or quorum"}
-}
-
-// unreadable converts an error from reading a view into a store error.
-func unreadable(err error) error {
-	if err == nil {
-		return nil
-	}
-	if e := store.AsError(err); e.Code != store.Unknown {
-		return e
-	}
-	return &store.Error{Code: store.Unavailable, Msg: "the storage cannot be read", Cause: err}
+	return codec.Need{}, &store.Error{Code: store.Invalid, Msg: q.Level.String() + " is not known", Try: "eventual, bounded, monotonic, read-your-writes, causal or quorum"}
 }
 
 // proof returns the guarantees of an answer from this replica, without its freshness.
@@ -145,95 +157,163 @@ func (r *Replica) proof(vector string, waited time.Duration, session bool) store
 }
 
 // page returns the first page of a scan, or the single key of a get.
-func (r *Replica) page(ctx context.Context, v *view, q store.Query) (page store.Page, more string, err error) {
+func (r *Replica) page(ctx context.Context, v *state.View, q store.Query) (page store.Page, more string, err error) {
 	if q.Scan() {
 		return r.scan(ctx, v, q, scan.RangeOf(q))
 	}
-	siblings, err := v.siblings(q.Key)
+	siblings, err := v.Siblings(q.Key)
 	if err != nil {
 		return store.Page{}, "", err
 	}
-	page.KeyEntry = v.keyEntry(siblings)
+	page.KeyEntry = v.KeyEntry(siblings)
 	if siblings = r.present.alive(siblings); len(siblings) > 0 {
 		page.Items = []store.Item{r.present.shown(q.Key, siblings, q.Siblings)}
 	}
 	return page, "", nil
 }
 
-// item decodes a row of the view. A deleted counter counts as not found.
-func (p presenter) item(key string, row []byte, dots bool) (item store.Item, found bool, err error) {
-	siblings, err := decodeSiblings(row)
+// quorumPage serves a get with level quorum. The entry for the session and the context describe the
+// merged state, which may not exist at any single replica yet.
+func (r *Replica) quorumPage(ctx context.Context, v *state.View, q store.Query, proof *store.Proof) (store.Page, error) {
+	siblings, err := v.Siblings(q.Key)
 	if err != nil {
-		return store.Item{}, false, fmt.Errorf("key %q: %w", key, err)
+		return store.Page{}, err
 	}
-	siblings = p.alive(siblings)
-	return p.shown(key, siblings, dots), len(siblings) > 0, nil
+	began := time.Now()
+	inner, traced := tracing.Below(ctx, "kv.quorum", trace.SpanKindInternal)
+	saw, err := r.peers.Quorum(inner, q.Key, replication.KeyState{Vector: v.Vector, Siblings: siblings, Deps: v.Deps})
+	tracing.End(traced, err)
+	if err != nil {
+		return store.Page{}, err
+	}
+	if len(r.tracker.Current().Counted) > 1 {
+		proof.Waited += time.Since(began)
+		proof.WaitedFor = "a majority"
+	}
+	seen := codec.Shortened(saw.Vector, v.Closures, v.Covered) // the join below covers everything that v covers
+	proof.Vector = seen.Text()
+	page := store.Page{Entry: codec.EncodeDots(seen.EntryDots(v.Closures)), Context: codec.EncodeContext(seen, v.Closures), Deps: saw.Deps.Encode()}
+	if alive := causal.Alive(saw.Siblings); len(alive) > 0 {
+		page.Items = []store.Item{r.present.shown(q.Key, alive, q.Siblings)}
+	}
+	return page, nil
 }
 
-// shown presents the siblings of a key according to the conflict policy. At least one of them must
-// be alive.
-func (p presenter) shown(key string, siblings []causal.Sibling, dots bool) store.Item {
-	item := store.Item{Key: key}
-	var deadlines []uint64 // of Values; 0 for a value without a TTL
-	switch p.policy {
-	case store.LWW:
-		if winner, ok := causal.Winner(siblings); ok {
-			item.Values, deadlines = [][]byte{winner.Value}, []uint64{winner.Deadline}
-		}
-	case store.Siblings:
-		for _, s := range siblings {
-			item.Values, deadlines = append(item.Values, s.Value), append(deadlines, s.Deadline)
-		}
-	case store.Counter:
-		item.Values = [][]byte{[]byte(causal.Total(siblings).String())}
-	case store.Set:
-		for _, of := range byField(siblings) {
-			item.Values, deadlines = append(item.Values, []byte(of[0].Field)), append(deadlines, lastDeadline(of))
-		}
-	case store.Map:
-		for _, of := range byField(siblings) {
-			winner, _ := causal.Winner(of)
-			item.Fields, item.Values = append(item.Fields, winner.Field), append(item.Values, winner.Value)
-			deadlines = append(deadlines, winner.Deadline)
-		}
+// provedWithin calls bounded, and records the wait in the proof.
+func (r *Replica) provedWithin(ctx context.Context, began time.Time, bound time.Duration, proof *store.Proof) error {
+	defer r.cfg.Tap.AwaitProbes(ctx)()
+	waited, err := r.bounded(ctx, began, bound)
+	if waited > 0 {
+		proof.Waited += waited
+		proof.WaitedFor = "a proof of freshness"
+		tracing.From(ctx).Note("proved to be fresh")
 	}
-	item.Remaining = remaining(p.now, deadlines)
-	if dots {
-		item.Siblings = dotted(siblings)
-	}
-	return item
+	return err
 }
 
-// dotted returns all siblings with their dots.
-func dotted(siblings []causal.Sibling) []store.Sibling {
-	out := make([]store.Sibling, len(siblings))
-	for i, s := range siblings {
-		out[i] = store.Sibling{Dot: s.Dot.String(), Stamp: uint64(s.Stamp), Field: s.Field, Value: s.Value}
-		if s.Sum != nil {
-			out[i].Value = []byte(s.Sum.Value().String())
+// bounded waits until the published view is proved to hold every write that was acknowledged more
+// than bound before began. It returns at once if the last proof is recent enough. Otherwise it asks
+// all members in parallel, and waits for their answers and then for the writes that the answers
+// include. It returns TooStale when ctx ends first.
+//
+// An unreachable member may accept writes that no other member knows. So once bound has passed
+// since its last answer, no replica can serve bounded reads.
+func (r *Replica) bounded(ctx context.Context, began time.Time, bound time.Duration) (waited time.Duration, err error) {
+	asked := time.Now()
+	for {
+		vector, changed, err := r.views.Peek()
+		if err != nil {
+			return 0, err
 		}
+		heard := r.tracker.Fresh.Request(began, bound)
+		if age, ok := r.tracker.Fresh.Age(began, vector); ok && age <= bound {
+			return waited, nil
+		}
+		select {
+		case <-changed:
+		case <-heard:
+		case <-ctx.Done():
+			return 0, r.tooStale(ctx, began, bound)
+		}
+		waited = time.Since(asked)
 	}
-	return out
 }
 
-// byField groups the siblings by field or member, in byte order.
-func byField(siblings []causal.Sibling) [][]causal.Sibling {
-	siblings = slices.Clone(siblings)
-	slices.SortStableFunc(siblings, func(a, b causal.Sibling) int { return cmp.Compare(a.Field, b.Field) })
-	var fields [][]causal.Sibling
-	for i, s := range siblings {
-		if i == 0 || siblings[i-1].Field != s.Field {
-			fields = append(fields, nil)
-		}
-		last := &fields[len(fields)-1]
-		*last = append(*last, s)
+// tooStale returns the error of a bounded read that could not be proved. It names the member that
+// did not answer, and the age of the view when the read began.
+func (r *Replica) tooStale(ctx context.Context, began time.Time, bound time.Duration) error {
+	vector, _, err := r.views.Peek()
+	if err != nil {
+		return err
 	}
-	return fields
+	e := &store.Error{
+		Code: store.TooStale, Cause: context.Cause(ctx),
+		Try: "a larger bound, or --level causal; while a member is away, no replica can prove more",
+	}
+	peer, age, ok := r.tracker.Fresh.Oldest(began, vector)
+	if ok {
+		e.Msg = fmt.Sprintf("member %s was last heard %v before the read began, the bound is %v", peer, age.Round(time.Millisecond), bound)
+	} else {
+		e.Msg = fmt.Sprintf("member %s was not heard since this replica started or this node's clock was set back, and the bound is %v", peer, bound)
+	}
+	return e
 }
 
-// presenter turns the siblings of a key into what clients see.
-type presenter struct {
-	policy store.Policy
-	now    func() time.Time // the clock of stamps and deadlines
-	wall   func() time.Time // this node's own clock
+// watchOpen limits the wait for this replica to cover the start of a watch.
+const watchOpen = 5 * time.Second
+
+// Watch follows the writes to a key or a range, in the order in which this replica applied them,
+// each once. A write is returned after all matching writes that it depends on.
+//
+// A watch can be continued at any member, after the entry of the last change that was returned. If
+// that member does not cover the entry within some seconds, Watch returns SessionUnreachable. It
+// returns Compacted if the log of this replica lacks writes after the entry, because the log was
+// cut or they came with a snapshot.
+//
+// If a replica has received nothing from any peer for some seconds, it ends the watch with
+// Unavailable, so that the client tries another node. It accepts the watch again if the client
+// returns.
+func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
+	w, err := r.watch(ctx, q)
+	if err != nil {
+		return nil, r.annotate("watch", err)
+	}
+	return w, nil
+}
+
+func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*watch.Changes, error) {
+	if err := cmp.Or(q.Check(), r.tracker.CheckServing()); err != nil {
+		return nil, err
+	}
+	since, given, err := sinceOf(q)
+	if err != nil {
+		return nil, err
+	}
+	needed, err := codec.DecodeNeed(q.After)
+	if err != nil {
+		return nil, err
+	}
+	needed.Add(since)
+	ctx, cancel := context.WithTimeout(ctx, watchOpen)
+	defer cancel()
+	if _, err := r.await(ctx, "watch", needed); err != nil {
+		return nil, err
+	}
+	return watch.Open(watch.Config{Views: r.views, Tracker: r.tracker, Show: r.present.shown, Annotate: r.annotate}, q, since, given)
+}
+
+// sinceOf returns the state after which a watch starts. given is false if the watch starts at the
+// present.
+func sinceOf(q store.WatchQuery) (since codec.Need, given bool, err error) {
+	switch {
+	case q.Since != nil:
+		since, err := codec.DecodeNeed(q.Since)
+		return since, true, err
+	case q.From > 1:
+		return since, false, &store.Error{
+			Code: store.Invalid, Msg: fmt.Sprintf("the watch begins at revision %d, and an ap keyspace has no revisions", q.From),
+			Try: "behind an entry that was read or watched, or from 1: all that the log holds",
+		}
+	}
+	return since, q.From == 1, nil
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
 )
 
 // Replicas with equal vectors hold equal data, because the state of a key is a function of the
@@ -46,14 +48,14 @@ type KeyDigest struct {
 // Digests reads all rows of a view that covers after.
 func (r *Replica) Digests(ctx context.Context, after store.Entry) (Digests, error) {
 	d := Digests{}
-	err := r.scrub(ctx, after, func(v *view, bucket int, key KeyDigest) bool {
+	err := r.scrub(ctx, after, func(v *state.View, bucket int, key KeyDigest) bool {
 		d.Rows[bucket]++
 		d.Sums[bucket] += key.Sum
 		if key.Unreadable {
 			d.Unreadable++
 		}
 		return true
-	}, func(v *view) { d.Entry, d.Vector = v.entry(), v.text() })
+	}, func(v *state.View) { d.Entry, d.Vector = v.Entry(), v.Text() })
 	return d, err
 }
 
@@ -66,12 +68,12 @@ func (r *Replica) BucketKeys(ctx context.Context, after store.Entry, bucket int)
 	var keys []KeyDigest
 	var entry store.Entry
 	size := 0
-	err := r.scrub(ctx, after, func(_ *view, in int, key KeyDigest) bool {
+	err := r.scrub(ctx, after, func(_ *state.View, in int, key KeyDigest) bool {
 		if in == bucket {
 			keys, size = append(keys, key), size+len(key.Key)
 		}
 		return len(keys) <= maxBucketKeys && size <= maxBucketBytes
-	}, func(v *view) { entry = v.entry() })
+	}, func(v *state.View) { entry = v.Entry() })
 	if err == nil && (len(keys) > maxBucketKeys || size > maxBucketBytes) {
 		err = r.fault(store.TooLarge, "scrub", fmt.Sprintf("the bucket has more than %d keys or %d bytes of keys", maxBucketKeys, maxBucketBytes), "")
 	}
@@ -79,10 +81,10 @@ func (r *Replica) BucketKeys(ctx context.Context, after store.Entry, bucket int)
 }
 
 // scrub calls visit for the keys of a view, until visit returns false.
-func (r *Replica) scrub(ctx context.Context, after store.Entry, visit func(v *view, bucket int, key KeyDigest) bool, of func(*view)) error {
-	need, err := decodeNeed(after)
+func (r *Replica) scrub(ctx context.Context, after store.Entry, visit func(v *state.View, bucket int, key KeyDigest) bool, of func(*state.View)) error {
+	need, err := codec.DecodeNeed(after)
 	if err == nil {
-		err = r.tracker.checkServing()
+		err = r.tracker.CheckServing()
 	}
 	if err == nil {
 		_, err = r.await(ctx, "scrub", need)
@@ -90,15 +92,15 @@ func (r *Replica) scrub(ctx context.Context, after store.Entry, visit func(v *vi
 	if err != nil {
 		return r.annotate("scrub", err)
 	}
-	v, _, err := r.views.acquire()
+	v, _, err := r.views.Acquire()
 	if err != nil {
 		return r.annotate("scrub", err)
 	}
-	defer r.views.release(v)
+	defer r.views.Release(v)
 	of(v)
 	var failed error
 	seen := 0
-	for key, value := range v.rowsOf(scan.Range{})(&failed) {
+	for key, value := range v.Rows(scan.Range{})(&failed) {
 		if seen++; seen%scan.Stride == 0 && ctx.Err() != nil {
 			return r.annotate("scrub", store.Expired(ctx, "all rows to be read"))
 		}
@@ -107,7 +109,7 @@ func (r *Replica) scrub(ctx context.Context, after store.Entry, visit func(v *vi
 			break
 		}
 	}
-	return r.annotate("scrub", unreadable(failed))
+	return r.annotate("scrub", codec.Unreadable(failed))
 }
 
 func bucketOf(key []byte) int {
@@ -120,7 +122,7 @@ func bucketOf(key []byte) int {
 // does not count as present. For a row that cannot be decoded, it uses the raw bytes.
 func digest(key, row []byte) (d KeyDigest, there bool) {
 	d.Key = string(key)
-	siblings, err := decodeSiblings(row)
+	siblings, err := codec.DecodeSiblings(row)
 	if err != nil {
 		d.Unreadable, d.Sum = true, sum64(key, row)
 		return d, true

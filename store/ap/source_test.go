@@ -63,40 +63,6 @@ func TestWriteComesByAnotherMemberWhereItsAuthorIsCutOff(t *testing.T) {
 	})
 }
 
-func TestBacklogOfOthersWritesWaitsOnce(t *testing.T) {
-	var p pace
-	now := time.Now()
-	if wait := p.delay(1, now); wait != forwardDelay {
-		t.Errorf("the first frame waits %v", wait)
-	}
-	now = now.Add(forwardDelay)
-	for position := uint64(1); position < 5*frameEntries; position += frameEntries {
-		if wait := p.delay(position, now); wait > 0 {
-			t.Errorf("the frame from %d on waits %v more", position, wait)
-		}
-	}
-	p.due = false
-	if wait := p.delay(5*frameEntries, now); wait != forwardDelay {
-		t.Errorf("what comes later waits %v", wait)
-	}
-}
-
-func TestOnlyManyWritesDelayTheNext(t *testing.T) {
-	var p pace
-	now := time.Now()
-	p.sent(manyWrites-1, now)
-	if p.next.After(now) {
-		t.Errorf("a frame waits until %v behind a few writes", p.next)
-	}
-	for range 20 {
-		p.sent(manyWrites, now)
-		if wait := p.next.Sub(now); wait <= 0 || wait > batchDelay || p.next.UnixNano()%int64(batchDelay) != 0 {
-			t.Errorf("a frame waits %v, until %v", wait, p.next)
-		}
-		now = now.Add(1700 * time.Microsecond)
-	}
-}
-
 func TestManyWritesAreNotDelayedForWhoWaitsForMembers(t *testing.T) {
 	run(t, 3, Config{}, func(w *world) {
 		began := time.Now()

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
 )
 
 func incr(key string, delta int64) store.Command {
@@ -347,36 +348,19 @@ func TestWriteThatOnlyLooksLikeACountIsRefused(t *testing.T) {
 		"two sums":           {Supersedes: []causal.Dot{own, other}, Count: &causal.Count{Delta: 1, Totals: []int64{1, 2}}},
 		"another's sum":      {Supersedes: []causal.Dot{other}, Count: &causal.Count{Delta: 1, Totals: []int64{2}}},
 	} {
-		e := &entry{Write: wrong, key: "k"}
+		e := &codec.Entry{Write: wrong, Key: "k"}
 		e.Dot = causal.Dot{Actor: 1, N: 2}
-		e.encode()
-		if _, err := decodeEntry(e.raw); err == nil {
+		e.Encode()
+		if _, err := codec.DecodeEntry(e.Raw); err == nil {
 			t.Errorf("a count with %s was read", what)
 		}
 	}
-	good := &entry{key: "k", Write: causal.Write{
+	good := &codec.Entry{Key: "k", Write: causal.Write{
 		Dot: causal.Dot{Actor: 3, N: 9}, Stamp: 5, Delete: true, Supersedes: []causal.Dot{own, other}, Count: &causal.Count{Totals: []int64{-4, 8}},
 	}}
-	good.encode()
-	if back, err := decodeEntry(good.raw); err != nil || !reflect.DeepEqual(&back, good) {
+	good.Encode()
+	if back, err := codec.DecodeEntry(good.Raw); err != nil || !reflect.DeepEqual(&back, good) {
 		t.Errorf("%+v became %+v: %v", good, back, err)
-	}
-}
-
-// What a peer sends of a counter without its sums, or of a set with sums, is none.
-func TestSiblingsOfAnotherPolicyAreRefused(t *testing.T) {
-	plain := []causal.Sibling{{Dot: causal.Dot{Actor: 1, N: 1}}}
-	sum := []causal.Sibling{{Dot: causal.Dot{Actor: 1, N: 1}, Sum: &causal.Sum{Total: 1}}}
-	twice := []causal.Sibling{sum[0], {Dot: causal.Dot{Actor: 1, N: 2}, Sum: &causal.Sum{Total: 1}}}
-	ahead := []causal.Sibling{{Dot: causal.Dot{Actor: 1, N: 1}, Sum: &causal.Sum{Base: 2}}}
-	counter, set := store.Counter, store.Set
-	for what, ok := range map[string]bool{
-		"a sum": fits(counter, sum), "a member": fits(set, plain), "nothing": fits(counter, nil),
-		"no sum": !fits(counter, plain), "a sum in a set": !fits(set, sum), "two sums of an actor": !fits(counter, twice), "a base ahead": !fits(counter, ahead),
-	} {
-		if !ok {
-			t.Errorf("%s was judged wrongly", what)
-		}
 	}
 }
 

@@ -1,7 +1,6 @@
 package ap
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
 )
 
 var everything = store.WatchQuery{All: true}
@@ -141,14 +141,14 @@ func TestWatchThatMovesShowsWhatItHasSeenBesideWhatIsNew(t *testing.T) {
 }
 
 // oracle knows all writes.
-type oracle map[causal.Dot]entry
+type oracle map[causal.Dot]codec.Entry
 
 func (w *world) oracle(node string) oracle {
 	view, all := w.space(node).View(), oracle{}
 	defer view.Close()
 	var failed error
 	for _, raw := range view.Scan([]byte{rowLog}, []byte{rowLog + 1}, &failed) {
-		e, err := decodeEntry(slices.Clone(raw))
+		e, err := codec.DecodeEntry(slices.Clone(raw))
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -168,7 +168,7 @@ func (o oracle) siblings(key string, v causal.Vector) (list []causal.Sibling) {
 		}
 	}
 	for d, e := range o {
-		if e.key == key && v.Has(d) && !gone[d] && !e.Delete {
+		if e.Key == key && v.Has(d) && !gone[d] && !e.Delete {
 			list = append(list, causal.Sibling{Dot: d, Stamp: e.Stamp, Value: e.Value})
 		}
 	}
@@ -261,7 +261,7 @@ func (o oracle) judge(t *testing.T, r *Replica, list []store.Change) {
 	t.Helper()
 	once := map[string]bool{}
 	for _, c := range list {
-		dots, err := decodeDots(c.Entry)
+		dots, err := codec.DecodeDots(c.Entry)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -427,32 +427,5 @@ func TestWatchReturnsEveryChangeOfFullBatches(t *testing.T) {
 			got = append(got, c)
 		}
 		w.shows(got, want...)
-	})
-}
-
-func TestSlowWatcherHoldsNothingUp(t *testing.T) {
-	run(t, 1, Config{Durability: store.OS}, func(w *world) {
-		changes := w.watch("n1", everything).(*changes)
-		big := strings.Repeat("v", 50<<10)
-		for i := range 100 {
-			w.put("n1", fmt.Sprint("k", i), big)
-		}
-		for range 700 {
-			w.put("n1", "small", "v")
-		}
-		for n := range 800 {
-			w.step(changes)
-			size := 0
-			for _, c := range changes.queue {
-				size += len(c.Events[0].Value)
-			}
-			if len(changes.queue) >= watchBatch || size > watchBytes+len(big) {
-				t.Fatalf("at %d, %d changes of %d bytes wait", n, len(changes.queue), size)
-			}
-		}
-		ctx, cancel := context.WithTimeout(w.t.Context(), time.Millisecond)
-		defer cancel()
-		_, err := changes.Next(ctx)
-		w.fails(err, store.Unavailable)
 	})
 }

@@ -220,7 +220,8 @@ func (w *world) set(left, right []string, change func(*link)) {
 	w.changed = make(chan struct{})
 }
 
-func (w *world) cut(left, right []string)  { w.set(left, right, func(l *link) { l.cut = true }) }
+func (w *world) cut(left, right []string) { w.set(left, right, func(l *link) { l.cut = true }) }
+
 func (w *world) heal(left, right []string) { w.set(left, right, func(l *link) { l.cut = false }) }
 
 func (w *world) link(from, to string) (link, <-chan struct{}) {

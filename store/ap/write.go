@@ -13,12 +13,9 @@ import (
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
 )
-
-// maxSiblings limits the concurrent values of a key. A replica refuses to add another one. Replicas
-// on different sides of a partition may exceed it together, because writes of other replicas are
-// always applied.
-const maxSiblings = 64
 
 // Write executes a put, a delete or an increment. First it waits until this replica covers c.After
 // and c.Context, so that the write is ordered after them at every replica. Then it waits until the
@@ -41,14 +38,14 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (store.Result, err
 		return store.Result{}, err
 	}
 	from := tracing.From(ctx)
-	if !needed.empty() {
+	if !needed.Empty() {
 		from.Note("applied what the session has seen")
 	}
 	wanted := cmp.Or(c.W, r.cfg.W)
-	w.origin, w.awaited = from, wanted != store.WLocal
-	if w.awaited {
-		r.tracker.acks.awaited.Add(1)
-		defer r.tracker.acks.awaited.Add(-1)
+	w.Origin, w.Awaited = from, wanted != store.WLocal
+	if w.Awaited {
+		r.tracker.Acks.Awaited.Add(1)
+		defer r.tracker.Acks.Awaited.Add(-1)
 	}
 	did, err := r.applier.Write(ctx, w)
 	if err != nil {
@@ -56,8 +53,8 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (store.Result, err
 	}
 	from.Note("held by the node that took it")
 	result := r.result(c.After, did)
-	result.Proof = r.proof(result.Proof.Vector, waited, !needed.empty())
-	err = r.replicated(ctx, op, did.dot, wanted, &result)
+	result.Proof = r.proof(result.Proof.Vector, waited, !needed.Empty())
+	err = r.replicated(ctx, op, did.Dot, wanted, &result)
 	if from != nil && result.Wanted > 1 {
 		from.Note("acknowledged", tracing.Acked.Int(result.Acked), tracing.Wanted.Int(result.Wanted))
 	}
@@ -68,86 +65,86 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (store.Result, err
 // dot of the write is enough, because a replica that has it has everything that this replica had.
 // If this replica has closures, the entry includes their number, and also the rest of what the
 // session had seen. Then the session may forget all actors that are not named.
-func (r *Replica) result(after store.Entry, did executed) store.Result {
+func (r *Replica) result(after store.Entry, did state.Result) store.Result {
 	result := store.Result{
-		Found:   did.found,
-		Value:   did.value,
-		Context: encodeDots(causal.Wrote(did.dot)),
-		Entry:   encodeDots([]causal.Dot{did.dot}),
+		Found:   did.Found,
+		Value:   did.Value,
+		Context: codec.EncodeDots(causal.Wrote(did.Dot)),
+		Entry:   codec.EncodeDots([]causal.Dot{did.Dot}),
 	}
-	v, _, err := r.views.latest()
+	v, _, err := r.views.Latest()
 	if err != nil {
 		return result
 	}
-	result.Deps, result.Proof.Vector = v.others(), v.text()
-	if v.covered == 0 {
+	result.Deps, result.Proof.Vector = v.EncodedDeps(), v.Text()
+	if v.Covered == 0 {
 		return result
 	}
-	seen := need{Vector: causal.VectorOf(did.dot), closed: v.covered}
-	if had, err := decodeNeed(after); err == nil {
-		seen.Vector.Join(v.closures.Open(had.Vector, v.covered))
+	seen := codec.Need{Vector: causal.VectorOf(did.Dot), Closed: v.Covered}
+	if had, err := codec.DecodeNeed(after); err == nil {
+		seen.Vector.Join(v.Closures.Open(had.Vector, v.Covered))
 	}
-	result.Entry = encodeDots(seen.dots(v.closures))
+	result.Entry = codec.EncodeDots(seen.EntryDots(v.Closures))
 	return result
 }
 
 // refusedResult returns the result of a refused write. A Conflict reveals that there is a value, so
 // the session must remember the state that was read.
-func (r *Replica) refusedResult(did executed, err error) store.Result {
-	result := store.Result{Found: did.found}
+func (r *Replica) refusedResult(did state.Result, err error) store.Result {
+	result := store.Result{Found: did.Found}
 	if !errors.Is(err, store.Conflict) {
 		return result
 	}
-	if v, _, err := r.views.latest(); err == nil {
-		result.Entry, result.Deps = v.entry(), v.others()
+	if v, _, err := r.views.Latest(); err == nil {
+		result.Entry, result.Deps = v.Entry(), v.EncodedDeps()
 	}
 	return result
 }
 
 // prepare checks a command as far as possible without the state, and returns the need that the
 // replica must cover first.
-func (r *Replica) prepare(c store.Command) (*localWrite, need, error) {
+func (r *Replica) prepare(c store.Command) (*state.Write, codec.Need, error) {
 	if err := r.check(c); err != nil {
-		return nil, need{}, err
+		return nil, codec.Need{}, err
 	}
-	w := &localWrite{cmd: c}
+	w := &state.Write{Cmd: c}
 	var err error
-	if w.deps, err = token.DecodeDeps(c.Deps); err != nil {
-		return nil, need{}, err
+	if w.Deps, err = token.DecodeDeps(c.Deps); err != nil {
+		return nil, codec.Need{}, err
 	}
-	needed, err := decodeNeed(c.After)
+	needed, err := codec.DecodeNeed(c.After)
 	if err != nil {
-		return nil, need{}, err
+		return nil, codec.Need{}, err
 	}
 	if mutant.M32 {
-		needed = need{}
+		needed = codec.Need{}
 	}
 	if len(c.Context) > 0 {
-		dots, err := decodeDots(c.Context)
+		dots, err := codec.DecodeDots(c.Context)
 		if err != nil {
-			return nil, need{}, err
+			return nil, codec.Need{}, err
 		}
 		read := causal.ContextOf(dots)
-		seen := needOf(read.Seen.Dots())
-		read.Seen, w.closed = seen.Vector, seen.closed
-		w.context = &read
-		needed.join(seen)
+		seen := codec.NeedOf(read.Seen.Dots())
+		read.Seen, w.Closed = seen.Vector, seen.Closed
+		w.Context = &read
+		needed.Add(seen)
 	}
 	return w, needed, nil
 }
 
 // expandClosures replaces the closure number in the context by the writes that it stands for. The
 // replica must cover them already.
-func (r *Replica) expandClosures(w *localWrite) error {
-	if w.closed == 0 {
+func (r *Replica) expandClosures(w *state.Write) error {
+	if w.Closed == 0 {
 		return nil
 	}
-	v, _, err := r.views.latest()
+	v, _, err := r.views.Latest()
 	if err != nil {
 		return err
 	}
-	all, _ := v.closures.Up(w.closed)
-	w.context.Seen.Join(all)
+	all, _ := v.Closures.Up(w.Closed)
+	w.Context.Seen.Join(all)
 	return nil
 }
 
@@ -182,71 +179,15 @@ func (r *Replica) check(c store.Command) error {
 	return suits(r.cfg.Policy, c)
 }
 
-// Write executes a write, and returns when it is as durable as the keyspace demands. The error is Unknown if
-// ctx ends or the storage fails while the write is on its way to the disk. After any other error, the write
-// is not applied.
-func (a *applier) Write(ctx context.Context, w *localWrite) (executed, error) {
-	if ctx.Err() != nil {
-		return executed{}, store.Expired(ctx, "its turn")
-	}
-	if err := a.space.Engine().Admit(); err != nil {
-		return executed{}, err
-	}
-	if w.done = make(chan struct{}); !a.local.Put(w) {
-		return executed{}, &store.Error{
-			Code: store.Overloaded, RetryAfter: 50 * time.Millisecond,
-			Msg: fmt.Sprintf("%d writes or %d bytes wait already", queueLen, queueBytes),
-		}
-	}
-	select {
-	case <-w.done:
-		return w.result, w.err
-	case <-a.stopped:
-		return w.withdraw(ctx, errStopped)
-	case <-ctx.Done():
-		return w.withdraw(ctx, store.Expired(ctx, "its turn"))
-	}
-}
-
-// withdraw stops waiting for an enqueued write. It returns why if the applier has not taken the
-// write, which is then never applied.
-func (w *localWrite) withdraw(ctx context.Context, why error) (executed, error) {
-	if w.fate.CompareAndSwap(waiting, abandoned) {
-		return executed{}, why
-	}
-	select {
-	case <-w.done: // a replica that stops still answers the writes that it has taken
-		return w.result, w.err
-	default:
-		return executed{}, &store.Error{Code: store.Unknown, Msg: "the deadline came while the write was on its way to the disk", Cause: context.Cause(ctx)}
-	}
-}
-
-// superseded returns the dots of the siblings that the write supersedes.
-func (a *applier) superseded(w *localWrite, siblings []causal.Sibling) ([]causal.Dot, error) {
-	switch {
-	case w.context != nil:
-		return w.context.Supersedes(siblings), nil
-	case w.cmd.Blind || len(siblings) == 0:
-		return nil, nil
-	case a.cfg.Policy != store.Siblings:
-		return causal.Context{Seen: a.state.vector}.Supersedes(siblings), nil
-	}
-	return nil, &store.Error{
-		Code: store.Conflict, Msg: "the key has a value, and the write says neither what it has read nor that it is blind",
-		Try: "--context with that of a read, or --blind",
-	}
-}
-
 // replicated waits until d is held by as many of the current members as w demands. It sets both
 // numbers in the result.
 func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w store.W, result *store.Result) error {
 	began := time.Now()
 	for {
-		members := r.tracker.current()
-		holders, changed := r.tracker.acks.holders(members.others, d)
-		result.Wanted, result.Acked = w.Of(len(members.counted)), len(holders)
-		if members.isMember() {
+		members := r.tracker.Current()
+		holders, changed := r.tracker.Acks.Holders(members.Others, d)
+		result.Wanted, result.Acked = w.Of(len(members.Counted)), len(holders)
+		if members.IsMember() {
 			result.Acked++ // counts current members only
 			if mutant.M28 {
 				result.Acked++
@@ -259,12 +200,12 @@ func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w sto
 		select {
 		case <-changed:
 			continue
-		case <-members.next:
+		case <-members.Replaced:
 			continue
 		case <-ctx.Done():
 			cause = context.Cause(ctx)
 		case <-r.applier.Stopped():
-			cause = errStopped
+			cause = state.ErrStopped
 		}
 		e := r.fault(store.NotReplicated, op, fmt.Sprintf("the write %s is held by %d of the %d members asked for (here%s); it will spread when the others are reached",
 			d, result.Acked, result.Wanted, strings.Join(append([]string{""}, holders...), ", ")), "nothing, or read it back later")
@@ -276,4 +217,35 @@ func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w sto
 		result.Proof.WaitedFor = "acknowledgements"
 	}
 	return nil
+}
+
+// suits returns an error if the conflict policy does not support the command.
+func suits(p store.Policy, c store.Command) error {
+	unsupported := func(msg, try string) error {
+		return &store.Error{Code: store.Unsupported, Msg: msg, Try: try}
+	}
+	switch {
+	case c.Op == store.Increment && p != store.Counter:
+		return unsupported("a keyspace with the policy "+p.String()+" has no increments", "a keyspace with --conflict counter, or a cp keyspace")
+	case c.Op == store.Put && p == store.Counter:
+		return unsupported("a counter is not put: a put would undo increments that nobody has seen", "an increment, also a negative one; or a delete, then an increment")
+	case c.Field != "" && !p.Fields():
+		return unsupported("a keyspace with the policy "+p.String()+" has no members or fields", "a keyspace with --conflict set or --conflict map")
+	case c.Op == store.Put && c.Field == "" && p == store.Set:
+		return unsupported("a set has no value of its own", "kvctl set add: put a member")
+	case c.Op == store.Put && c.Field == "" && p == store.Map:
+		return unsupported("a map has no value of its own", "kvctl map put: put a field")
+	case c.Blind && (p.Fields() || p == store.Counter):
+		return unsupported("a keyspace with the policy "+p.String()+" has no blind writes: nothing in it is overwritten unseen", "the write without it")
+	case p == store.Set && len(c.Value) > 0:
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("a member of a set has no value, and %d bytes are given", len(c.Value)), Try: "a keyspace with --conflict map"}
+	}
+	return nil
+}
+
+// noLease returns the error for a lease, which would let several keys expire together.
+func noLease() error {
+	return &store.Error{
+		Code: store.Unsupported, Msg: "an ap keyspace has no leases: a TTL belongs to one value", Try: "a put with a TTL, or a cp keyspace",
+	}
 }

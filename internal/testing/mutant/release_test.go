@@ -13,7 +13,7 @@ import (
 
 // onlyPlanted lists functions that only planted bugs call, and functions that this package has only
 // in a build with the tag.
-var onlyPlanted = []string{"store/ap.(*applier).writeAgain", "internal/testing/mutant.pick", "internal/testing/mutant.M1", "internal/testing/mutant.name"}
+var onlyPlanted = []string{"store/ap/internal/state.(*Applier).writeAgain", "internal/testing/mutant.pick", "internal/testing/mutant.M1", "internal/testing/mutant.name"}
 
 // A release contains neither the name of the switch's variable nor code that only planted bugs run.
 func TestReleasesHoldNoPlantedBug(t *testing.T) {

@@ -1,0 +1,277 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
+	"github.com/dialkv/dialkv/store/ap/internal/tracker"
+)
+
+// KeyState is the state of one key at one replica.
+type KeyState struct {
+	Vector   causal.Vector
+	Siblings []causal.Sibling
+	Deps     token.Deps // dependencies in other groups of the writes that it includes
+}
+
+// reply is a peer's answer to a quorum read.
+type reply struct {
+	peer string
+	KeyState
+	err error
+}
+
+// Quorum merges this replica's state of a key with that of enough peers for a majority of the
+// members. The peers are asked after the read began. So one of them holds every write that a
+// majority acknowledged before.
+//
+// It does not store the result: a key that is written outside the stream would arrive without its
+// dependencies. A replica that lags catches up through its stream, which Quorum speeds up.
+func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeyState, error) {
+	members := e.tracker.Current()
+	need := len(members.Counted) / 2 // besides this one
+	select {
+	case <-e.tracker.Whole():
+	case <-e.applier.Stopped():
+		return KeyState{}, state.ErrStopped
+	case <-ctx.Done():
+		return KeyState{}, &store.Error{Code: store.Unavailable, Msg: tracker.NotWholeText, Try: "another replica", Cause: context.Cause(ctx)}
+	}
+	if need == 0 {
+		return own, nil
+	}
+	ctx, cancel := context.WithCancel(e.cfg.Tap.Round(ctx, tracing.From(ctx)))
+	defer cancel()
+	peers := members.Others
+	replies := make(chan reply, len(peers))
+	question := &logpb.APGetRequest{Key: key, Vector: codec.ProtoVector(own.Vector)}
+	for _, peer := range peers {
+		go func() { replies <- e.askUntil(ctx, peer, question) }()
+	}
+	merged := KeyState{own.Vector.Clone(), own.Siblings, own.Deps}
+	silent := slices.Clone(peers)
+	for range peers {
+		var got reply
+		select {
+		case got = <-replies:
+		case <-e.applier.Stopped():
+			return KeyState{}, state.ErrStopped
+		}
+		if got.err != nil {
+			return KeyState{}, noMajority(ctx, silent, len(peers)-len(silent)+1, need+1, got.err)
+		}
+		if !own.Vector.Covers(got.Vector) {
+			e.tracker.Fresh.AskNow(got.peer)
+		}
+		merged.Siblings = causal.Merge(merged.Siblings, merged.Vector, got.Siblings, got.Vector)
+		merged.Vector.Join(got.Vector)
+		merged.Deps = merged.Deps.Join(got.Deps)
+		silent = slices.DeleteFunc(silent, func(p string) bool { return p == got.peer })
+		if need--; need == 0 {
+			break
+		}
+	}
+	return merged, nil
+}
+
+func noMajority(ctx context.Context, silent []string, heard, needed int, last error) error {
+	e := store.Expired(ctx, "a majority of the members")
+	e.Msg = fmt.Sprintf("%d of the %d members that make a majority have answered; not heard: %s", heard, needed, strings.Join(silent, ", "))
+	e.Cause, e.Try = last, "a node on the majority side, a longer --timeout, or --level causal"
+	return e
+}
+
+// askPause is the pause before a peer that could not answer is asked again.
+const askPause = 50 * time.Millisecond
+
+// askUntil repeats a question until the peer has answered or ctx ends.
+func (e *Endpoint) askUntil(ctx context.Context, peer string, question *logpb.APGetRequest) reply {
+	for {
+		saw, err := e.askGet(ctx, peer, question)
+		if err == nil {
+			return reply{peer, saw, nil}
+		}
+		select {
+		case <-time.After(askPause):
+		case <-ctx.Done():
+			return reply{peer, KeyState{}, fmt.Errorf("%s: %w", peer, err)}
+		}
+	}
+}
+
+// ask sends a question to another member and returns the answer.
+func (e *Endpoint) ask(ctx context.Context, peer string, question *logpb.APRequest) (*logpb.APResponse, error) {
+	b, err := proto.Marshal(question)
+	if err != nil {
+		return nil, fmt.Errorf("encode a question: %w", err)
+	}
+	if b, err = e.cfg.Call(ctx, peer, b); err != nil {
+		return nil, err
+	}
+	var pb logpb.APResponse
+	if err := proto.Unmarshal(b, &pb); err != nil {
+		return nil, codec.Garbage("the answer to a question: %w", err)
+	}
+	return &pb, nil
+}
+
+func (e *Endpoint) askGet(ctx context.Context, peer string, question *logpb.APGetRequest) (KeyState, error) {
+	pb, err := e.ask(ctx, peer, &logpb.APRequest{Kind: &logpb.APRequest_Get{Get: question}})
+	if err != nil {
+		return KeyState{}, err
+	}
+	if pb.GetGet() == nil {
+		return KeyState{}, codec.Garbage("the answer to a quorum read is something else")
+	}
+	vector, err := recvVector(pb.GetGet().Vector)
+	if err != nil {
+		return KeyState{}, err
+	}
+	if _, known, _, err := e.views.Seen(); err == nil && len(known.Beyond(vector)) > 0 {
+		return KeyState{}, codec.Garbage("the answer to a quorum read includes %s, of an actor that was closed before", known.Beyond(vector)[0])
+	}
+	siblings, err := codec.SiblingsOf(pb.GetGet().Siblings)
+	if err != nil {
+		return KeyState{}, codec.GarbageError{Cause: err}
+	}
+	if !fits(e.cfg.Policy, siblings) {
+		return KeyState{}, codec.Garbage("the answer to a quorum read is not of a %v", e.cfg.Policy)
+	}
+	for _, s := range siblings {
+		if !vector.Has(s.Dot) {
+			return KeyState{}, codec.Garbage("the answer to a quorum read shows %s, which its vector has not", s.Dot)
+		}
+	}
+	deps, err := token.DecodeDeps(pb.GetGet().Deps)
+	if err != nil {
+		return KeyState{}, codec.GarbageError{Cause: err}
+	}
+	return KeyState{vector, siblings, deps}, nil
+}
+
+// Reports asks the members, including this one, for their reports. It fails if any of them does not answer.
+func (e *Endpoint) Reports(ctx context.Context, members []string) ([]causal.Report, error) {
+	reports, errs := make([]causal.Report, len(members)), make([]error, len(members))
+	var asked sync.WaitGroup
+	for i, node := range members {
+		asked.Go(func() { reports[i], errs[i] = e.askReport(ctx, node) })
+	}
+	asked.Wait()
+	return reports, errors.Join(errs...)
+}
+
+func (e *Endpoint) askReport(ctx context.Context, node string) (causal.Report, error) {
+	if node == e.cfg.Node {
+		return e.applier.Report()
+	}
+	pb, err := e.ask(ctx, node, &logpb.APRequest{Kind: &logpb.APRequest_Report{Report: &logpb.APReportRequest{}}})
+	if err != nil {
+		return causal.Report{}, err
+	}
+	said := pb.GetReport()
+	if said == nil || len(said.Peers) != len(said.Lives) {
+		return causal.Report{}, codec.Garbage("the answer of %s is no report", node)
+	}
+	holds, err := recvVector(said.Holds)
+	if err != nil {
+		return causal.Report{}, err
+	}
+	report := causal.Report{Node: node, Epoch: said.Epoch, Actor: causal.Actor(said.Actor), Holds: holds, Hears: map[string]causal.Actor{}, Known: said.Closed}
+	for i, peer := range said.Peers {
+		report.Hears[peer] = causal.Actor(said.Lives[i])
+	}
+	return report, nil
+}
+
+// ServeCall serves a question of a peer. The applier must have published a view.
+func (e *Endpoint) ServeCall(ctx context.Context, from string, payload []byte) (_ []byte, err error) {
+	var request logpb.APRequest
+	if err := proto.Unmarshal(payload, &request); err != nil || request.Kind == nil {
+		return nil, &store.Error{Code: store.Invalid, Msg: "a call from " + from + " asks nothing this release knows"}
+	}
+	var answer logpb.APResponse
+	if request.GetReport() != nil {
+		var said *logpb.APReportResponse
+		said, err = e.serveReport()
+		answer.Kind = &logpb.APResponse_Report{Report: said}
+	} else {
+		var got *logpb.APGetResponse
+		got, err = e.serveGet(ctx, from, request.GetGet())
+		answer.Kind = &logpb.APResponse_Get{Get: got}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return proto.Marshal(&answer)
+}
+
+// serveGet returns the state of a key in this replica's view. It omits values of writes that the
+// asker's vector covers, because the asker has them or has superseded them. If the asker knows
+// writes that this replica lacks, this replica requests them at once.
+func (e *Endpoint) serveGet(ctx context.Context, from string, question *logpb.APGetRequest) (*logpb.APGetResponse, error) {
+	theirs, err := codec.VectorOf(question.Vector)
+	if err != nil {
+		return nil, &store.Error{Code: store.Invalid, Msg: "a call from " + from + ": " + err.Error()}
+	}
+	if err := e.tracker.CheckServing(); err != nil {
+		return nil, err
+	}
+	if !e.tracker.CountsInMajority() {
+		return nil, &store.Error{Code: store.Unavailable, Msg: tracker.NotWholeText, Try: "another replica"}
+	}
+	v, _, err := e.views.Acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer e.views.Release(v)
+	if !v.Vector.Covers(theirs) {
+		e.tracker.Fresh.AskNow(from)
+	}
+	siblings, err := v.Siblings(question.Key)
+	if err != nil {
+		return nil, codec.Unreadable(err)
+	}
+	e.tapAnswer(ctx, question.Key, siblings)
+	for i := range siblings {
+		if theirs.Has(siblings[i].Dot) {
+			siblings[i].Value = nil
+		}
+	}
+	return &logpb.APGetResponse{Vector: codec.ProtoVector(v.Vector), Siblings: codec.ProtoSiblings(siblings), Deps: v.EncodedDeps()}, nil
+}
+
+func (e *Endpoint) serveReport() (*logpb.APReportResponse, error) {
+	said, err := e.applier.Report()
+	if err != nil {
+		return nil, err
+	}
+	pb := &logpb.APReportResponse{Epoch: said.Epoch, Actor: uint64(said.Actor), Holds: codec.ProtoVector(said.Holds), Closed: said.Known}
+	for peer, a := range said.Hears {
+		pb.Peers, pb.Lives = append(pb.Peers, peer), append(pb.Lives, uint64(a))
+	}
+	return pb, nil
+}
+
+// tapAnswer reports the siblings with which the replica answers a quorum read.
+func (e *Endpoint) tapAnswer(ctx context.Context, key string, siblings []causal.Sibling) {
+	if !e.cfg.Tap.Active() {
+		return
+	}
+	if alive := causal.Alive(siblings); len(alive) > 0 {
+		e.cfg.Tap.SetAnswer(ctx, e.cfg.Show(key, alive, false))
+	}
+}

@@ -1,0 +1,244 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
+	"github.com/dialkv/dialkv/store/ap/internal/tracker"
+)
+
+type recorder struct{ frames [][]byte }
+
+func (r *recorder) Send(b []byte) error {
+	r.frames = append(r.frames, slices.Clone(b))
+	return nil
+}
+
+func (r *recorder) Recv() ([]byte, error) { return nil, errors.New("nothing") }
+
+func FuzzFrames(f *testing.F) {
+	entries := &logpb.Entries{Writes: [][]byte{[]byte("one"), nil, []byte("two")}, Probe: 7, ClockMs: 9}
+	for _, frame := range []*logpb.Frame{
+		{Kind: &logpb.Frame_Entries{Entries: entries}},
+		{Kind: &logpb.Frame_Entries{Entries: &logpb.Entries{}}},
+		{Kind: &logpb.Frame_Ack{Ack: &logpb.Ack{Probe: 1}}},
+	} {
+		b, err := proto.Marshal(frame)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(b)
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var want logpb.Frame
+		got, err := decodeFrame(b)
+		if err != nil {
+			return
+		}
+		if err := proto.Unmarshal(b, &want); err != nil || !proto.Equal(got, &want) {
+			t.Errorf("%x reads as %v, not %v: %v", b, got, &want, err)
+		}
+	})
+}
+
+// What a peer sends of a counter without its sums, or of a set with sums, is none.
+func TestSiblingsOfAnotherPolicyAreRefused(t *testing.T) {
+	plain := []causal.Sibling{{Dot: causal.Dot{Actor: 1, N: 1}}}
+	sum := []causal.Sibling{{Dot: causal.Dot{Actor: 1, N: 1}, Sum: &causal.Sum{Total: 1}}}
+	twice := []causal.Sibling{sum[0], {Dot: causal.Dot{Actor: 1, N: 2}, Sum: &causal.Sum{Total: 1}}}
+	ahead := []causal.Sibling{{Dot: causal.Dot{Actor: 1, N: 1}, Sum: &causal.Sum{Base: 2}}}
+	counter, set := store.Counter, store.Set
+	for what, ok := range map[string]bool{
+		"a sum": fits(counter, sum), "a member": fits(set, plain), "nothing": fits(counter, nil),
+		"no sum": !fits(counter, plain), "a sum in a set": !fits(set, sum), "two sums of an actor": !fits(counter, twice), "a base ahead": !fits(counter, ahead),
+	} {
+		if !ok {
+			t.Errorf("%s was judged wrongly", what)
+		}
+	}
+}
+
+func TestBacklogOfOthersWritesWaitsOnce(t *testing.T) {
+	var p pace
+	now := time.Now()
+	if wait := p.delay(1, now); wait != forwardDelay {
+		t.Errorf("the first frame waits %v", wait)
+	}
+	now = now.Add(forwardDelay)
+	for position := uint64(1); position < 5*frameEntries; position += frameEntries {
+		if wait := p.delay(position, now); wait > 0 {
+			t.Errorf("the frame from %d on waits %v more", position, wait)
+		}
+	}
+	p.due = false
+	if wait := p.delay(5*frameEntries, now); wait != forwardDelay {
+		t.Errorf("what comes later waits %v", wait)
+	}
+}
+
+func TestOnlyManyWritesDelayTheNext(t *testing.T) {
+	var p pace
+	now := time.Now()
+	p.sent(manyWrites-1, now)
+	if p.next.After(now) {
+		t.Errorf("a frame waits until %v behind a few writes", p.next)
+	}
+	for range 20 {
+		p.sent(manyWrites, now)
+		if wait := p.next.Sub(now); wait <= 0 || wait > batchDelay || p.next.UnixNano()%int64(batchDelay) != 0 {
+			t.Errorf("a frame waits %v, until %v", wait, p.next)
+		}
+		now = now.Add(1700 * time.Microsecond)
+	}
+}
+
+func TestProbesThatWaitAreBounded(t *testing.T) {
+	p, began := newProbes(), time.Now()
+	for range mostProbes {
+		if p.add(began) == 0 {
+			t.Fatal("a probe may not leave")
+		}
+	}
+	if p.add(began) != 0 {
+		t.Error("one probe too many")
+	}
+	if _, ok := p.take(mostProbes); !ok || len(p.sent) != 0 {
+		t.Errorf("%d probes wait", len(p.sent))
+	}
+}
+
+// player is a stream that delivers recorded frames, and then is silent.
+type player struct {
+	ctx    context.Context
+	frames [][]byte
+}
+
+func (p *player) Send([]byte) error { return nil }
+
+func (p *player) Recv() ([]byte, error) {
+	if len(p.frames) == 0 {
+		<-p.ctx.Done()
+		return nil, p.ctx.Err()
+	}
+	frame := p.frames[0]
+	p.frames = p.frames[1:]
+	return frame, nil
+}
+
+func TestLateSnapshotOfAnEarlierLifeUndoesNothing(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		n1, n2 := start(t, "n1", "n1", "n2"), start(t, "n2", "n1", "n2")
+		deleted, replaced := put(t, n1, "deleted", "old"), put(t, n1, "replaced", "old")
+		var late recorder
+		sender := &source{e: New(n1, Config{Sent: func(string, int, time.Duration) {}}), stream: &late}
+		if err := sendHello(&late, deleted.Actor, 0, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := sender.snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		// The log of n1 arrives, with two writes of its next life.
+		log := []codec.Entry{
+			{Key: "deleted", Write: causal.Write{Dot: deleted, Value: []byte("old")}},
+			{Key: "replaced", Write: causal.Write{Dot: replaced, Value: []byte("old")}},
+			{Key: "deleted", Write: causal.Write{Dot: causal.Dot{Actor: 5, N: 1}, Supersedes: []causal.Dot{deleted}, Delete: true}},
+			{Key: "replaced", Write: causal.Write{Dot: causal.Dot{Actor: 5, N: 2}, Supersedes: []causal.Dot{replaced}, Value: []byte("new")}},
+		}
+		for i := range log {
+			log[i].Encode()
+		}
+		if err := n2.Replicate("n1", log); err != nil {
+			t.Fatal(err)
+		}
+		want := causal.VectorOf(replaced, log[3].Dot, put(t, n2, "added", "new"))
+
+		merged := 0
+		err := New(n2, Config{
+			Dial:      func(ctx context.Context, _ string) (Stream, error) { return &player{ctx, late.frames}, nil },
+			Connected: func(string) {},
+			Installed: func(string, int, int, time.Duration) { merged++ },
+		}).pullOnce(t.Context(), "n1")
+		if !errors.Is(err, ErrSilent) || merged != 1 {
+			t.Fatalf("%d snapshots were merged: %v", merged, err)
+		}
+		v, _, err := n2.Views.Acquire()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n2.Views.Release(v)
+		if !maps.Equal(v.Vector, want) {
+			t.Errorf("the vector is %s, want %s", v.Vector, want)
+		}
+		for key, n := range map[string]int{"deleted": 0, "replaced": 1, "added": 1} {
+			if got, err := v.Siblings(key); err != nil || len(got) != n || n > 0 && string(got[0].Value) != "new" {
+				t.Errorf("%s holds %v: %v", key, got, err)
+			}
+		}
+	})
+}
+
+func TestSlowSnapshotIsNotSilent(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		var out recorder
+		p := &pieces{stream: &out, sum: newChecksum(), piece: &logpb.Snapshot{}, sent: time.Now()}
+		for range 10 {
+			time.Sleep(heartbeat / 2) // for the disk
+			if err := p.add(&logpb.SnapshotRow{Key: "k"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if len(out.frames) != 5 {
+			t.Errorf("%d frames were sent in five heartbeats", len(out.frames))
+		}
+	})
+}
+
+// start runs the applier of a node until the test ends. The test must be in a bubble.
+func start(t *testing.T, node string, members ...string) *state.Applier {
+	e, err := engine.Open(engine.Config{Dir: "data", FS: vfs.NewMem(), MemTable: 256 << 10, Cache: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, err := state.Open(state.Config{
+		Node: node, Placement: tracker.Placement{Members: members}, Policy: store.LWW, Durability: store.OS, LogBytes: 64 << 20,
+		Engine: e, Clock: time.Now, Ready: func() {}, Committed: func(int, int, time.Duration) {},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- a.Run(t.Context()) }()
+	t.Cleanup(func() {
+		if err := errors.Join(<-ended, e.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+	synctest.Wait()
+	return a
+}
+
+// put writes a value, and returns the dot of the write.
+func put(t *testing.T, a *state.Applier, key, value string) causal.Dot {
+	t.Helper()
+	did, err := a.Write(t.Context(), &state.Write{Cmd: store.Command{Op: store.Put, Key: key, Value: []byte(value)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return did.Dot
+}

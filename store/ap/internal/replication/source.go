@@ -1,0 +1,423 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
+	"github.com/dialkv/dialkv/store/ap/internal/tracker"
+)
+
+// source is the sending end of one stream. It has no queue, only a cursor into the log.
+type source struct {
+	e      *Endpoint
+	ctx    context.Context // ends with the stream
+	life   causal.Actor    // of this replica when the stream began
+	peer   string
+	stream Stream
+	number uint64        // of the stream: see Acks.OpenStream
+	quiet  *time.Timer   // ends the stream when the peer is silent for too long
+	news   chan struct{} // has room for one; gets a value when the fields below have changed
+
+	pace pace // only used by send
+
+	mu     sync.Mutex
+	have   causal.Vector // writes that the peer has confirmed
+	author causal.Actor  // the peer's actor
+	known  uint64        // number of the newest closure that the peer has learned
+	probe  uint64        // newest probe without an answer, or 0
+}
+
+// ServeStream sends the log to the peer that has opened the stream, and returns why the stream has ended. The
+// number of the stream is from Acks.OpenStream. The applier must have published a view.
+func (e *Endpoint) ServeStream(ctx context.Context, from string, number uint64, s Stream) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	quiet := time.AfterFunc(silence, func() { cancel(ErrSilent) })
+	defer quiet.Stop()
+	ends, ctx := errgroup.WithContext(ctx)
+	src := &source{e: e, ctx: ctx, life: e.tracker.Actors.Own(), peer: from, stream: s, number: number, quiet: quiet, news: make(chan struct{}, 1)}
+	ends.Go(src.receive)
+	ends.Go(src.send)
+	err := src.watch()
+	if errors.As(err, new(codec.GarbageError)) {
+		e.cfg.Refused(from, err)
+	}
+	return err
+}
+
+// watch returns why the stream ends.
+func (s *source) watch() error {
+	for {
+		members := s.e.tracker.Current()
+		if !members.IsPeer(s.peer) {
+			return tracker.ErrStranger
+		}
+		if s.life != s.e.tracker.Actors.Own() {
+			return errAnother
+		}
+		select {
+		case <-members.Replaced:
+		case <-s.ctx.Done():
+			return context.Cause(s.ctx)
+		case <-s.e.applier.Stopped():
+			return state.ErrStopped
+		}
+	}
+}
+
+// receive receives the hello, and then acknowledgements and probes.
+func (s *source) receive() error {
+	hello, durable, err := recvHello(s.stream)
+	if err != nil {
+		return err
+	}
+	s.e.noteActors(hello)
+	s.tapReceived(durable, 0)
+	if !s.e.tracker.Acks.Confirm(s.peer, s.number, durable, hello.Epoch) {
+		return ErrSuperseded
+	}
+	s.mu.Lock()
+	s.author = causal.Actor(hello.Actor)
+	s.mu.Unlock()
+	s.heard(durable, hello.Closed, 0)
+	for {
+		f, err := recv(s.stream)
+		if err != nil {
+			return err
+		}
+		ack := f.GetAck()
+		if ack == nil {
+			return codec.Garbage("a puller sends acknowledgements, not %T", f.GetKind())
+		}
+		durable, err := s.e.recvShared(ack.Durable)
+		if err != nil {
+			return err
+		}
+		s.tapReceived(durable, ack.Probe)
+		if !s.e.tracker.Acks.Confirm(s.peer, s.number, durable, ack.Epoch) {
+			return ErrSuperseded
+		}
+		if mutant.M33 {
+			s.e.counted(s.peer, causal.Actor(hello.Actor), durable)
+		}
+		s.heard(durable, ack.Closed, ack.Probe)
+	}
+}
+
+// send sends all messages of the stream.
+func (s *source) send() error {
+	ctx := s.ctx
+	select {
+	case <-s.news: // the hello
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	cursor, err := s.begin()
+	if err != nil {
+		return err
+	}
+	turn := s.turn()
+	var lost <-chan time.Time // fires when it is time to send a snapshot
+	for ctx.Err() == nil {
+		l, err := s.look(cursor, turn.held())
+		if err != nil {
+			return err
+		}
+		if l.frame != nil {
+			s.tapSent(l.frame)
+			if err := send(s.stream, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: l.frame}}); err != nil {
+				return err
+			}
+			if !l.full {
+				s.pace.sent(len(l.frame.Writes), time.Now())
+			}
+		}
+		switch {
+		case !l.behind:
+			lost = nil
+		case lost == nil:
+			lost = time.After(patience)
+		}
+		if l.frame != nil || l.next != cursor {
+			cursor = l.next
+			continue
+		}
+		select {
+		case <-l.changed:
+		case <-s.news:
+			turn.progressed(s.confirmed())
+		case <-turn.timer:
+			turn.timer = nil
+		case <-l.later:
+		case <-lost:
+			if cursor, err = s.snapshot(ctx); err != nil {
+				return err
+			}
+			lost = nil
+		case <-ctx.Done():
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (s *source) heard(durable causal.Vector, known, probe uint64) {
+	s.mu.Lock()
+	s.have, s.known = durable, known
+	if probe != 0 {
+		s.probe = probe
+	}
+	s.mu.Unlock()
+	s.quiet.Reset(silence)
+	select {
+	case s.news <- struct{}{}:
+	default:
+	}
+}
+
+func (s *source) confirmed() causal.Vector {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.have
+}
+
+// has reports whether the peer has a write: the peer has confirmed it, or has written it itself.
+func (s *source) has(have causal.Vector, d causal.Dot) bool {
+	return d.Actor == s.author || have.Has(d)
+}
+
+// takeProbe returns the newest probe without an answer, or 0, and the newest closure that the peer
+// knows.
+func (s *source) takeProbe() (probe, known uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	probe = s.probe
+	s.probe = 0
+	return probe, s.known
+}
+
+// begin answers the hello. It returns a log position after which all writes lie that the peer
+// lacks.
+func (s *source) begin() (uint64, error) {
+	v, _, err := s.e.views.Acquire()
+	if err != nil {
+		return 0, err
+	}
+	cursor, err := v.CursorOf(s.confirmed())
+	s.e.views.Release(v)
+	if err != nil {
+		return 0, err
+	}
+	return cursor, sendHello(s.stream, s.life, s.e.tracker.Current().Epoch, v, nil)
+}
+
+// look is the result of reading the log after the cursor.
+type look struct {
+	frame   *logpb.Entries   // to be sent; nil if there is nothing to send
+	next    uint64           // the new cursor
+	first   uint64           // position of the frame's first write
+	own     uint64           // position of the last write in the frame that this replica accepted, 0 if there is none
+	upToOwn int              // number of writes in the frame up to own
+	full    bool             // the log has more entries than fit in the frame
+	behind  bool             // the peer lacks writes that are not in the log
+	later   <-chan time.Time // fires when delayed writes are due; nil if there are none
+	changed <-chan struct{}  // closed when there is more to look at
+}
+
+// look collects the writes after the cursor that the peer has not confirmed. It keeps the order of
+// the log, so that a write reaches the peer after all writes that it depends on.
+//
+// If held is set, other members send first, and look collects no writes. It still answers probes.
+func (s *source) look(cursor uint64, held bool) (look, error) {
+	// The probe is taken before the placement and the view: the answer must hold
+	// everything that was confirmed and acknowledged here before the probe left.
+	probe, known := s.takeProbe()
+	members := s.e.tracker.Current()
+	v, changed, err := s.e.views.Acquire()
+	if err != nil {
+		return look{}, err
+	}
+	defer s.e.views.Release(v)
+	if wait := time.Until(s.pace.next); wait > 0 && probe == 0 && s.e.tracker.Acks.Awaited.Load() == 0 {
+		return look{next: cursor, changed: changed, later: time.After(wait)}, nil
+	}
+	l := look{next: cursor, changed: changed, frame: &logpb.Entries{}}
+	if !held {
+		if err := s.collect(&l, v); err != nil {
+			return look{}, err
+		}
+	}
+	l.full = l.next < v.Position
+	if l.own > 0 && !l.full && !s.pace.due { // delay the later writes of other members
+		l.frame.Writes, l.next = l.frame.Writes[:l.upToOwn], l.own
+	}
+	switch {
+	case len(l.frame.Writes) == 0:
+		s.pace.due = false
+	case probe != 0, l.own > 0:
+	default:
+		if wait := s.pace.delay(l.first, time.Now()); wait > 0 {
+			l.frame.Writes, l.next, l.later = nil, l.first-1, time.After(wait)
+		}
+	}
+	switch {
+	case probe != 0:
+		l.frame.Probe, l.frame.Vector, l.frame.ClockMs = probe, v.Shared(known), s.e.cfg.Clock().UnixMilli()
+		l.frame.Closed = v.Closures.Number()
+		l.frame.Epoch, l.frame.Serves = members.Epoch, members.Serves()
+		l.frame.Whole = l.frame.Serves && s.e.tracker.CountsInMajority()
+	case len(l.frame.Writes) == 0:
+		l.frame = nil
+	}
+	return l, nil
+}
+
+// collect adds log entries to the frame. It stops, and sets behind, at the mark of a snapshot or at
+// the beginning of the log if the peer lacks writes from before it.
+func (s *source) collect(l *look, v *state.View) error {
+	have, size := s.confirmed(), 0
+	next, ok := v.SkipCut(l.next, have)
+	if l.next, l.behind = next, !ok; l.behind || l.next == v.Position {
+		return nil
+	}
+	var failed error
+	for position, raw := range v.Entries(l.next+1, &failed) {
+		d, merged, err := codec.NameOf(raw)
+		if err != nil {
+			return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
+		}
+		if merged != nil && !have.Covers(merged) {
+			l.behind = true
+			break
+		}
+		skip := merged != nil || s.has(have, d) || mutant.M9 && d.Actor != s.e.tracker.Actors.Own()
+		if !skip && len(l.frame.Writes) > 0 && size+len(raw) > frameBytes {
+			break
+		}
+		l.next++
+		if skip {
+			// The peer receives writes from their author, or from another member.
+			s.pace.due = s.pace.due && (merged != nil || d.Actor == s.author)
+			continue
+		}
+		if len(l.frame.Writes) == 0 {
+			l.first = l.next
+		}
+		size += len(raw)
+		l.frame.Writes = append(l.frame.Writes, raw)
+		if d.Actor == s.life {
+			l.own, l.upToOwn = l.next, len(l.frame.Writes)
+		}
+		if len(l.frame.Writes) == frameEntries {
+			break
+		}
+	}
+	return failed
+}
+
+// A peer that returns asks all members at once for the same missing writes. So the members take
+// turns, in the order of their names. Each waits for those before it, and waits longer while the
+// peer makes progress. If only a few writes are missing, all members send them at once.
+const (
+	turnWait = 300 * time.Millisecond
+	turnFew  = 16 // writes
+)
+
+// turn is the time for which a source sends no writes, so that other members send them.
+type turn struct {
+	wait  time.Duration
+	had   uint64           // number of writes that the peer has
+	timer <-chan time.Time // nil once it is this source's turn
+}
+
+// turn returns the turn of a new stream.
+func (s *source) turn() *turn {
+	t := &turn{}
+	have := s.confirmed()
+	vector, _, err := s.e.views.Peek()
+	if err != nil || vector.Beyond(have) <= turnFew {
+		return t
+	}
+	names := append(slices.Clone(s.e.tracker.Current().Peers), s.e.cfg.Node)
+	slices.Sort(names)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == s.peer })
+	if t.wait = time.Duration(slices.Index(names, s.e.cfg.Node)) * turnWait; t.wait > 0 {
+		t.had, t.timer = have.Sum(), time.After(t.wait)
+	}
+	return t
+}
+
+func (t *turn) held() bool { return t.timer != nil }
+
+// progressed restarts the wait if the peer has received more writes since.
+func (t *turn) progressed(have causal.Vector) {
+	if sum := have.Sum(); t.held() && sum > t.had {
+		t.had, t.timer = sum, time.After(t.wait)
+	}
+}
+
+const (
+	// forwardDelay is how long a source waits before it sends writes of other members, which
+	// usually send them themselves.
+	forwardDelay = 40 * time.Millisecond
+	// After a frame with at least manyWrites writes, the next frame is sent when the clock is at a
+	// multiple of batchDelay. For the peer, a group of writes that it receives, commits and
+	// acknowledges together costs little more than one write. The same holds for frames that two
+	// members send at the same time.
+	batchDelay = 10 * time.Millisecond
+	manyWrites = 4
+)
+
+// pace delays the writes on a stream.
+type pace struct {
+	next  time.Time // earliest time for the next frame after one with many writes
+	first uint64    // position of the first delayed write of another member
+	since time.Time
+	due   bool // no other member sends the delayed writes, so they are sent without delay until none are left
+}
+
+// sent records a frame with this number of writes. After many writes, it delays the next frame.
+func (p *pace) sent(writes int, now time.Time) {
+	if writes >= manyWrites {
+		p.next = now.Add(batchDelay - time.Duration(now.UnixNano())%batchDelay)
+	}
+}
+
+// delay returns how long to wait before sending collected writes of other members. first is the
+// position of the first of them.
+//
+// Their authors usually send them to the peer at once. So the source waits a little for the peer to
+// confirm them. Otherwise each member would receive each write from every other member. A write of
+// this replica is sent at once, together with all entries before it in the log.
+func (p *pace) delay(first uint64, now time.Time) time.Duration {
+	switch {
+	case p.due:
+		return 0
+	case first != p.first:
+		p.first, p.since = first, now
+	}
+	left := forwardDelay - now.Sub(p.since)
+	p.due = left <= 0
+	return left
+}
+
+// counted is mutant M33: it treats an acknowledgement of a member as proof of all writes that the
+// member has accepted, but compares only the writes of its current actor. Writes that the member
+// accepted before a restart are ignored.
+func (e *Endpoint) counted(peer string, actor causal.Actor, held causal.Vector) {
+	have, _, err := e.views.Peek()
+	if err != nil {
+		return
+	}
+	e.tracker.Fresh.Answered(peer, tracker.Answer{Asked: time.Now(), Held: causal.VectorOf(causal.Dot{Actor: actor, N: held[actor]})}, have)
+}

@@ -1,0 +1,144 @@
+package state
+
+import (
+	"crypto/rand"
+	"encoding/binary"
+	"fmt"
+
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+)
+
+// newActor draws a random actor for a new life. It is never read from the disk. A replica that lost
+// its last writes and continued to count under the old actor would give their dots to other writes,
+// and its peers would drop those as known (riak_kv #679).
+func newActor() causal.Actor {
+	var b [8]byte
+	for {
+		_, _ = rand.Read(b[:]) // never fails
+		if a := causal.Actor(binary.BigEndian.Uint64(b[:])); a != 0 && a < codec.ClosedSum {
+			return a
+		}
+	}
+}
+
+// drawActor gives the replica a new actor.
+func (a *Applier) drawActor() error {
+	actor := newActor()
+	if mutant.M12 && len(a.state.lives) > 0 {
+		actor = a.state.lives[0]
+	}
+	// The actor is stored before its first write. So it can be closed even if a power cut leaves none of its writes.
+	if err := setSynced(a.space, numbered(rowLife, uint64(actor)), nil); err != nil {
+		return err
+	}
+	a.Tracker.Actors.SetOwn(actor)
+	a.state.own = actor
+	return nil
+}
+
+// Report returns this replica's own report. It is taken between two commits, and all writes in it
+// are on disk, whatever the keyspace's durability.
+func (a *Applier) Report() (said causal.Report, err error) {
+	err = a.run(func() error {
+		if !a.syncs() {
+			a.state.begin()
+			if err := a.state.commit(true); err != nil {
+				return storageError{err}
+			}
+		}
+		said = causal.Report{
+			Node: a.cfg.Node, Epoch: a.Tracker.Current().Epoch, Actor: a.Tracker.Actors.Own(),
+			Holds: a.state.vector.Clone(), Hears: a.Tracker.Actors.Received(), Known: a.state.closures.Number(),
+		}
+		return nil
+	})
+	return said, err
+}
+
+// Learn stores a closure under its number, unless it is known. Run ends if the state contradicts the closure.
+func (a *Applier) Learn(number uint64, closure []byte) error {
+	ends, after, err := codec.DecodeClosure(closure)
+	if err != nil {
+		return err
+	}
+	return a.run(func() error {
+		s := a.state
+		known := s.closures.Number()
+		if number <= known {
+			return nil
+		}
+		if after != known {
+			return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the closure %d comes behind %d, and this replica knows %d", number, after, known)}
+		}
+		s.begin()
+		s.batch.Set(numbered(rowClosure, number), closure)
+		for actor := range ends {
+			s.batch.Delete(numbered(rowLife, uint64(actor)))
+		}
+		s.closures = s.closures.With(number, ends)
+		if err := s.commit(false); err != nil {
+			return storageError{err}
+		}
+		if _, closed := ends[s.own]; closed {
+			return storageError{fmt.Errorf("ap: the actor %s was closed, and this replica runs as it", s.own)}
+		}
+		if err := s.checkClosed(); err != nil {
+			return storageError{err}
+		}
+		a.Tracker.Actors.Forget(ends)
+		a.publish()
+		return nil
+	})
+}
+
+// Closure returns the stored closure with this number.
+func (a *Applier) Closure(number uint64) (closure []byte, found bool, err error) {
+	return a.space.Get(numbered(rowClosure, number))
+}
+
+// checkClosed returns an error if this state holds writes beyond the end of a closed actor. Such a
+// state is never shown or sent.
+func (s *state) checkClosed() error {
+	dots := s.closures.Beyond(s.vector)
+	if len(dots) == 0 {
+		return nil
+	}
+	return &store.Error{
+		Code: store.Corrupt,
+		Msg:  fmt.Sprintf("this disk holds %s, which was given up for lost when all members were heard: it is of another time", dots[0]),
+		Try:  "kvctl cluster remove NODE --dead, and a new node with an empty --data directory",
+	}
+}
+
+// checkVector returns an error if a peer's vector includes writes beyond the end of a closed actor.
+func (s *state) checkVector(theirs causal.Vector) error {
+	if dots := s.closures.Beyond(theirs); len(dots) > 0 {
+		return codec.Garbage("the peer's state includes %s, of an actor that was closed before", dots[0])
+	}
+	return nil
+}
+
+// loadClosures reads the closures and the earlier actors of this replica.
+func (s *state) loadClosures() error {
+	var failed error
+	for key, value := range s.rows(rowClosure, &failed) {
+		ends, after, err := codec.DecodeClosure(value)
+		if err == nil && (len(key) != 9 || after != s.closures.Number()) {
+			err = fmt.Errorf("it has the key %x and comes behind %d", key, after)
+		}
+		if err != nil {
+			return codec.Corrupt("a closure", err)
+		}
+		s.closures = s.closures.With(binary.BigEndian.Uint64(key[1:]), ends)
+	}
+	for key := range s.rows(rowLife, &failed) {
+		if len(key) != 9 {
+			return codec.Corrupt("an earlier life", fmt.Errorf("its key is %x", key))
+		}
+		s.lives = append(s.lives, causal.Actor(binary.BigEndian.Uint64(key[1:])))
+	}
+	return failed
+}

@@ -1,0 +1,355 @@
+package state
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/recent"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+)
+
+// The row types of the space. Numbers in keys are big-endian, so that they sort.
+const (
+	rowSiblings  = 'a' // position → Siblings of the key after that write, if the entry does not imply them
+	rowBase      = 'b' // → Vector: where the log begins
+	rowCut       = 'c' // position → Vector: where the log can be cut
+	rowDeadline  = 'd' // time, actor, number → key of a value with a TTL
+	rowClosure   = 'e' // number → Closure
+	rowHeld      = 'h' // → Held: on disk, for a replica in memory
+	rowGone      = 'g' // key → nothing: the key keeps remains of a delete
+	rowInstall   = 'i' // → Vector of a snapshot whose staged rows are being merged
+	rowKey       = 'k' // key → Siblings; no row for a key without any
+	rowLog       = 'l' // position → Write
+	rowSelf      = 'm' // → Vector of the replica
+	rowLife      = 'o' // actor → nothing: an earlier actor of this replica that is not closed
+	rowMilestone = 'p' // actor, number → position of that write in the log
+	rowPlacement = 'n' // → Placement
+	rowRequest   = 'r' // session, number → Executed
+	rowStaged    = 's' // key → Siblings of a snapshot
+)
+
+func numbered(row byte, numbers ...uint64) []byte {
+	key := append(make([]byte, 0, 1+8*len(numbers)), row)
+	for _, n := range numbers {
+		key = binary.BigEndian.AppendUint64(key, n)
+	}
+	return key
+}
+
+func keyRow(key string) []byte { return append(append(make([]byte, 0, 64), rowKey), key...) }
+
+func goneRow(key string) []byte { return append([]byte{rowGone}, key...) }
+
+// setSynced writes one row in a batch of its own, and waits for the disk.
+func setSynced(space *engine.Space, key, row []byte) error {
+	b := space.Batch()
+	b.Set(key, row)
+	return b.Commit(true)
+}
+
+// formatVersion is the version of the row format. A replica with another version does not open.
+const formatVersion = 1
+
+// milestone is the distance between two writes of an actor whose log positions are stored. A peer
+// that returns is served from the last milestone before the first missing write. So the source
+// skips at most this many writes of each actor, at the cost of one row per milestone.
+const milestone = 64
+
+// state is everything that a replica has applied. Between commits, it is ahead of the engine by the
+// current batch, whose keys are in pending. Only one goroutine uses it.
+type state struct {
+	space  *engine.Space
+	vector causal.Vector
+	// removed covers every write that has left no sibling of its own, such as a delete. If removedShared
+	// is set, a view refers to it, and it must be copied before a change.
+	removed       causal.Vector
+	removedShared bool
+	journal
+	deadlines
+	cutEvery uint64 // bytes of log between the places where it can be cut
+	remote   uint64 // number of entries applied from peers in this life
+	clock    causal.Clock
+	requests *requests
+	prune    bool             // planted bugs M13 and M17: keep only the winner of a key
+	tie      bool             // planted bug M14: of equal stamps, keep the one that arrived last
+	merging  bool             // a snapshot is being merged, and no other writes of peers are applied
+	deps     token.Deps       // dependencies of the writes in other groups
+	lives    []causal.Actor   // earlier actors of this replica that are not closed
+	closures *causal.Closures // learned so far
+	covered  uint64           // vector includes all closures up to this number
+	closed   bool             // no writes of peers are applied: the replica is about to leave, or has left
+
+	batch    *engine.Batch
+	pending  map[string][]causal.Sibling // keys that the batch has read or changed
+	cache    recent.Map[cached]          // of committed keys
+	wasEmpty bool                        // no key had siblings when the replica was opened
+	row      []byte                      // reused to encode rows
+}
+
+// cached holds the siblings of a key after its last write. A single value is omitted, because most
+// writes replace it and need only its name.
+type cached struct {
+	siblings []causal.Sibling
+	partial  bool
+}
+
+// load reads the state as of the last commit, and completes a merge that a crash interrupted.
+func load(space *engine.Space, cutEvery, grace uint64) (*state, error) {
+	s := &state{
+		space: space, vector: causal.Vector{}, cutEvery: cutEvery, requests: newRequests(),
+		pending: map[string][]causal.Sibling{},
+	}
+	s.base.vector, s.grace = causal.Vector{}, grace
+	self, found, err := space.Get([]byte{rowSelf})
+	if err != nil {
+		return nil, err
+	}
+	if err := s.loadClosures(); err != nil {
+		return nil, err
+	}
+	if found {
+		err = s.loadSelf(self)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.removed = s.vector.Clone()
+	s.next = 1 // unknown until the rows are read
+	view := space.View()
+	defer view.Close()
+	last, _, _, err := view.Last([]byte{rowKey + 1})
+	s.wasEmpty = err == nil && !bytes.HasPrefix(last, []byte{rowKey})
+	return s, errors.Join(err, s.resume(), s.checkClosed())
+}
+
+func (s *state) loadSelf(self []byte) (err error) {
+	var pb logpb.Vector
+	if err := proto.Unmarshal(self, &pb); err != nil {
+		return codec.Corrupt("the replica's own row", err)
+	}
+	if pb.Version != formatVersion {
+		return codec.Corrupt("the replica's own row", fmt.Errorf("it has format %d, this program knows %d", pb.Version, formatVersion))
+	}
+	if s.vector, err = codec.VectorOf(&pb); err != nil {
+		return codec.Corrupt("the replica's own row", err)
+	}
+	all, known := s.closures.Up(pb.Closed)
+	if !known {
+		return codec.Corrupt("the replica's own row", fmt.Errorf("it stands on the closure %d, which is not there", pb.Closed))
+	}
+	s.vector.Join(all)
+	s.covered = pb.Closed
+	if s.deps, err = token.DecodeDeps(pb.Deps); err != nil {
+		return codec.Corrupt("the replica's own row", err)
+	}
+	s.position, s.bytes = pb.Position, pb.Bytes
+	if !mutant.M15 {
+		s.clock.Observe(causal.Stamp(pb.Stamp))
+	}
+	return errors.Join(s.loadCuts(), s.loadRequests())
+}
+
+// begin starts a batch. It ends with commit or drop.
+func (s *state) begin() { s.batch = s.space.Batch() }
+
+func (s *state) drop() {
+	s.batch.Close()
+	clear(s.pending)
+}
+
+// siblings returns the siblings of a key, including the changes of the current batch.
+func (s *state) siblings(key string) ([]causal.Sibling, error) {
+	siblings, partial, err := s.names(key)
+	if err != nil || !partial {
+		return siblings, err
+	}
+	return s.read(key)
+}
+
+// names returns the same as siblings, but may omit a value. partial reports whether it did.
+func (s *state) names(key string) (siblings []causal.Sibling, partial bool, err error) {
+	if siblings, ok := s.pending[key]; ok {
+		return siblings, false, nil
+	}
+	if c, ok := s.cache.Get(key); ok {
+		return c.siblings, c.partial, nil
+	}
+	if s.wasEmpty && s.cache.Complete() {
+		return nil, false, nil
+	}
+	siblings, err = s.read(key)
+	return siblings, false, err
+}
+
+// read returns the siblings of a key from the engine. The batch must not have changed the key.
+func (s *state) read(key string) (siblings []causal.Sibling, err error) {
+	row, found, err := s.space.Get(keyRow(key))
+	if err == nil && found {
+		siblings, err = codec.DecodeSiblings(row)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.pending[key] = siblings
+	return siblings, nil
+}
+
+// remember moves the siblings of all keys in a committed batch to the cache.
+func (s *state) remember() {
+	for key, siblings := range s.pending {
+		sole := len(siblings) == 1 && siblings[0].Field == "" && siblings[0].Sum == nil
+		size := 0
+		for i := range siblings {
+			one := &siblings[i]
+			if sole {
+				one.Value = nil
+			} else {
+				one.Value = bytes.Clone(one.Value) // the value may be part of a larger buffer
+			}
+			size += siblingCost + len(one.Value) + len(one.Field)
+		}
+		s.cache.Put(key, cached{siblings, sole}, size)
+	}
+	clear(s.pending)
+}
+
+// siblingCost is the approximate size of a sibling without its value, in bytes.
+const siblingCost = 100
+
+// apply adds an entry to the batch. It must be the next one of its actor, and all its dependencies
+// must have been applied.
+func (s *state) apply(e *codec.Entry) error {
+	before, partial, err := s.names(e.Key)
+	if err == nil && partial && !slices.Contains(e.Supersedes, before[0].Dot) {
+		before, err = s.read(e.Key) // the value stays, so it must be complete
+	}
+	if err != nil {
+		return err
+	}
+	foldAtOnce(before, &e.Write)
+	removeByName(before, &e.Write)
+	after := s.pruned(causal.Apply(before, e.Write), e.Dot)
+	s.store(e.Key, before, after)
+	s.vector[e.Dot.Actor] = e.Dot.N
+	if !slices.ContainsFunc(after, func(is causal.Sibling) bool { return is.Dot == e.Dot }) {
+		if s.removedShared {
+			s.removed, s.removedShared = s.removed.Clone(), false
+		}
+		s.removed[e.Dot.Actor] = e.Dot.N
+	}
+	s.deps = s.deps.Join(e.Deps)
+	s.clock.Observe(e.Stamp)
+	if err := s.append(e.Raw, siblingsRow(e, after)); err != nil {
+		return err
+	}
+	s.milestone(e.Dot)
+	return nil
+}
+
+// pruned returns the siblings that the planted bugs keep after a write.
+func (s *state) pruned(siblings []causal.Sibling, wrote causal.Dot) []causal.Sibling {
+	winner, ok := causal.Winner(siblings)
+	switch {
+	case ok && s.prune:
+		return []causal.Sibling{winner}
+	case s.tie:
+		came := slices.IndexFunc(siblings, func(is causal.Sibling) bool { return is.Dot == wrote })
+		return slices.DeleteFunc(slices.Clone(siblings), func(is causal.Sibling) bool {
+			return came >= 0 && is.Stamp == siblings[came].Stamp && is.Dot != wrote
+		})
+	}
+	return siblings
+}
+
+// store replaces the siblings of a key.
+func (s *state) store(key string, before, siblings []causal.Sibling) {
+	s.pending[key] = siblings
+	s.schedule(key, before, siblings)
+	if len(siblings) == 0 {
+		if len(before) > 0 {
+			s.batch.Delete(keyRow(key))
+		}
+		return
+	}
+	s.row = codec.AppendSiblings(s.row[:0], siblings)
+	name, value := s.batch.Row(1+len(key), len(s.row))
+	name[0] = rowKey
+	copy(name[1:], key)
+	copy(value, s.row)
+	if slices.ContainsFunc(siblings, causal.Sibling.Gone) {
+		s.batch.Set(goneRow(key), nil)
+	}
+}
+
+// commit writes the batch to the engine. If it returns an error, the engine has failed.
+func (s *state) commit(sync bool) error {
+	if err := s.seal(); err != nil {
+		return err
+	}
+	if err := s.batch.Commit(sync); err != nil {
+		return err
+	}
+	s.remember()
+	return nil
+}
+
+// seal completes the batch with the log entries and the replica's own row.
+func (s *state) seal() error {
+	self := codec.ProtoVector(codec.Shortened(s.vector, s.closures, s.covered).Vector)
+	self.Closed = s.covered
+	self.Version, self.Position, self.Bytes, self.Stamp = formatVersion, s.position, s.bytes, uint64(s.clock.Last())
+	self.Deps = s.deps.Encode()
+	row, err := proto.Marshal(self)
+	if err != nil {
+		return fmt.Errorf("encode the replica's own row: %w", err)
+	}
+	s.batch.Set([]byte{rowSelf}, row)
+	s.writeLog()
+	return nil
+}
+
+// rows yields the committed rows of one type, as they are when the loop begins. An error ends the sequence
+// and is stored in *failed.
+func (s *state) rows(row byte, failed *error) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		view := s.space.View()
+		defer view.Close()
+		view.Scan([]byte{row}, []byte{row + 1}, failed)(yield)
+	}
+}
+
+// foldAtOnce is the planted bug M36: it treats an actor's sum as one value. A delete removes it
+// only at replicas that hold exactly that value.
+func foldAtOnce(siblings []causal.Sibling, w *causal.Write) {
+	if !mutant.M36 || w.Count == nil || !w.Delete {
+		return
+	}
+	var left causal.Write
+	left.Count = &causal.Count{}
+	for i, d := range w.Supersedes {
+		if slices.ContainsFunc(siblings, func(s causal.Sibling) bool { return s.Dot == d }) {
+			left.Supersedes, left.Count.Totals = append(left.Supersedes, d), append(left.Count.Totals, w.Count.Totals[i])
+		}
+	}
+	w.Supersedes, w.Count = left.Supersedes, left.Count
+}
+
+// removeByName is the planted bug M43: a remove deletes the current value of its member or field at
+// each replica, and not the value that its coordinator had.
+func removeByName(siblings []causal.Sibling, w *causal.Write) {
+	if !mutant.M43 || !w.Delete || w.Field == "" {
+		return
+	}
+	w.Supersedes = dotsOf(slices.DeleteFunc(slices.Clone(siblings), func(s causal.Sibling) bool { return s.Field != w.Field }))
+}

@@ -1,0 +1,366 @@
+package state
+
+import (
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+	"sync"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/scan"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+)
+
+// View is the state as of one commit. It is immutable.
+type View struct {
+	snap     *engine.View
+	Vector   causal.Vector
+	Position uint64       // of the last entry in the log
+	base     cut          // where the log begins
+	Remote   uint64       // number of writes from peers since Run began
+	recent   []logged     // the end of the log, for peers and watches that keep up
+	Deps     token.Deps   // dependencies of its writes in other groups
+	Stamp    causal.Stamp // not below the stamp of any write in the view
+	Closures *causal.Closures
+	Covered  uint64 // Vector includes all closures up to this number
+
+	// The vector in the forms that answers need. Each is computed once and shared, and must not be
+	// changed.
+	Entry       func() store.Entry // for sessions
+	EncodedDeps func() store.Deps  // dependencies in other groups, for sessions
+	context     func() store.Entry // context of a reader of this view
+	Text        func() string      // in readable form
+
+	removals func() []causal.Dot // state.removed, as the dots of an entry
+
+	holders int // guarded by views.mu
+}
+
+func newView(snap *engine.View, s *state) *View {
+	s.covered = s.closures.Covered(s.vector, s.covered)
+	v := &View{
+		snap: snap, Vector: s.vector.Clone(), Position: s.position, base: s.base, Remote: s.remote, recent: s.recent,
+		Deps: s.deps, Stamp: s.clock.Last(), Closures: s.closures, Covered: s.covered, holders: 1,
+	}
+	seen := sync.OnceValue(func() codec.Need { return codec.Shortened(v.Vector, v.Closures, v.Covered) })
+	v.Entry = sync.OnceValue(func() store.Entry { return codec.EncodeDots(seen().EntryDots(v.Closures)) })
+	v.context = sync.OnceValue(func() store.Entry { return codec.EncodeContext(seen(), v.Closures) })
+	v.EncodedDeps = sync.OnceValue(v.Deps.Encode)
+	removed := s.removed
+	s.removedShared = true
+	v.removals = sync.OnceValue(func() []causal.Dot { return codec.Shortened(removed, v.Closures, v.Covered).EntryDots(v.Closures) })
+	v.Text = sync.OnceValue(func() string { return seen().Text() })
+	return v
+}
+
+// Siblings returns the siblings of the key, in dot order.
+func (v *View) Siblings(key string) (siblings []causal.Sibling, err error) {
+	_, err = v.snap.Decode(keyRow(key), func(row []byte) (err error) {
+		if siblings, err = codec.DecodeSiblings(row); err != nil {
+			return fmt.Errorf("key %q: %w", key, err)
+		}
+		return nil
+	})
+	return siblings, err
+}
+
+// Rows returns the rows of the keys in a range.
+func (v *View) Rows(keys scan.Range) scan.Rows {
+	lo, hi := keyRow(keys.From), keyRow(keys.To)
+	if keys.To == "" {
+		hi = []byte{rowKey + 1}
+	}
+	ordered := v.snap.Scan
+	if keys.Reverse {
+		ordered = v.snap.ScanBack
+	}
+	return func(failed *error) iter.Seq2[[]byte, []byte] {
+		return func(yield func(key, row []byte) bool) {
+			for key, row := range ordered(lo, hi, failed) {
+				if !yield(key[1:], row) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// KeyEntry returns the entry that covers the state of a key with these siblings. A replica that has
+// applied them has applied all that they superseded. A delete leaves no trace at its key, so the entry
+// covers the deletes of all keys.
+func (v *View) KeyEntry(siblings []causal.Sibling) store.Entry {
+	components := make([]token.Component, 0, 8)
+	for _, d := range v.removals() {
+		components = append(components, token.Component{ID: uint64(d.Actor), N: d.N})
+	}
+	for _, s := range siblings {
+		components = append(components, token.Component{ID: uint64(s.Dot.Actor), N: s.Dot.N})
+	}
+	if len(components) == 0 {
+		return token.None()
+	}
+	return token.EncodeEntry(components)
+}
+
+// Sign adds to an answer from the view what the session must remember, about this group and others.
+func (v *View) Sign(page *store.Page, found bool) {
+	page.Entry, page.Context, page.Deps = v.Entry(), v.context(), v.EncodedDeps()
+	if mutant.M37 && !found {
+		page.Deps = nil // as if each value kept its own dependencies
+	}
+}
+
+// Covers reports whether a view covers n.
+func (v *View) Covers(n codec.Need) bool {
+	return n.Closed <= v.Covered && v.Closures.Knows(n.Closed) && v.Vector.Covers(n.Vector)
+}
+
+// Includes reports whether the view covers one component of an entry.
+func (v *View) Includes(c token.Component) bool {
+	switch c.ID {
+	case token.ClosedID:
+		return c.N <= v.Covered && v.Closures.Knows(c.N)
+	case token.ClosedSum:
+		return c.N <= v.Closures.Sum(v.Covered)
+	}
+	return c.N <= v.Vector[causal.Actor(c.ID)]
+}
+
+// Shared returns the view's vector in the form for a peer that knows the closures up to known. If
+// this replica covers these closures, their number replaces their actors. So the size of frequent
+// messages does not grow with every start of a node.
+func (v *View) Shared(known uint64) *logpb.Vector {
+	if known == 0 || known > v.Covered || !v.Closures.Knows(known) {
+		return codec.ProtoVector(v.Vector)
+	}
+	pb := codec.ProtoVector(codec.Shortened(v.Vector, v.Closures, known).Vector)
+	pb.Closed = known
+	return pb
+}
+
+// Reaches reports whether the log has all writes of the view that have lacks, apart from those of snapshots.
+func (v *View) Reaches(have causal.Vector) bool { return have.Covers(v.base.vector) }
+
+// SkipCut returns the cursor from which a reader that has the writes in have continues: the given one, or the
+// beginning of the log if that is later. It returns false if the reader lacks writes that were cut off.
+func (v *View) SkipCut(cursor uint64, have causal.Vector) (uint64, bool) {
+	if cursor < v.base.position && !v.Reaches(have) {
+		return cursor, false
+	}
+	return max(cursor, v.base.position), true
+}
+
+// CursorOf returns a log position after which all writes lie that have lacks. It looks up the last
+// milestone before the first missing write of each actor, and returns the earliest of these
+// positions. If a milestone is missing, that write came with a snapshot, and CursorOf returns the
+// beginning of the log. It returns 0 if have lacks writes that were cut off.
+func (v *View) CursorOf(have causal.Vector) (uint64, error) {
+	if !v.Reaches(have) {
+		return 0, nil
+	}
+	cursor := v.Position
+	for _, last := range have.Missing(v.Vector) {
+		n := have[last.Actor]/milestone*milestone + 1
+		row, found, err := v.snap.Get(numbered(rowMilestone, uint64(last.Actor), n))
+		switch {
+		case err != nil:
+			return 0, err
+		case !found:
+			return v.base.position, nil
+		case len(row) != 8:
+			return 0, codec.Corrupt(fmt.Sprintf("the position of %s", causal.Dot{Actor: last.Actor, N: n}), nil)
+		}
+		cursor = min(cursor, binary.BigEndian.Uint64(row)-1)
+	}
+	return max(cursor, v.base.position), nil
+}
+
+// CutBefore returns the position and the vector of the last place in the log, among those where it can be cut,
+// that since covers. since must cover the beginning of the log.
+func (v *View) CutBefore(since causal.Vector) (uint64, causal.Vector, error) {
+	place := v.base
+	var failed error
+	for key, row := range v.snap.Scan([]byte{rowCut}, []byte{rowCut + 1}, &failed) {
+		c, err := decodeCut(row)
+		if err != nil {
+			return 0, nil, codec.Corrupt(fmt.Sprintf("the place %x of the log", key), err)
+		}
+		if !since.Covers(c.vector) {
+			break
+		}
+		place = c
+	}
+	return place.position, place.vector, failed
+}
+
+// SiblingsAfter returns the siblings of the entry's key right after the entry at this position.
+func (v *View) SiblingsAfter(position uint64, e *codec.Entry) ([]causal.Sibling, error) {
+	row, err := v.siblingsRow(position)
+	switch {
+	case err != nil:
+		return nil, err
+	case row != nil:
+		return codec.DecodeSiblings(row)
+	}
+	return causal.Apply(nil, e.Write), nil
+}
+
+// recently returns the log from a position on. It returns false if that part is not in memory.
+func (v *View) recently(position uint64) ([]logged, bool) {
+	if len(v.recent) == 0 || position < v.recent[0].position {
+		return nil, false
+	}
+	return v.recent[min(position-v.recent[0].position, uint64(len(v.recent))):], true
+}
+
+// Entries yields the log from a position on. The caller must not change the bytes. An error ends
+// the sequence and is stored in *failed.
+func (v *View) Entries(from uint64, failed *error) iter.Seq2[uint64, []byte] {
+	return func(yield func(uint64, []byte) bool) {
+		if recent, all := v.recently(from); all {
+			for _, l := range recent {
+				if !yield(l.position, l.raw) {
+					return
+				}
+			}
+			return
+		}
+		for key, raw := range v.snap.Scan(numbered(rowLog, from), []byte{rowLog + 1}, failed) {
+			if !yield(binary.BigEndian.Uint64(key[1:]), slices.Clone(raw)) {
+				return
+			}
+		}
+	}
+}
+
+// siblingsRow returns the siblings row of the entry at a position, or nil if there is none.
+func (v *View) siblingsRow(position uint64) ([]byte, error) {
+	if recent, all := v.recently(position); all && len(recent) > 0 {
+		return recent[0].siblingsRow, nil
+	}
+	row, _, err := v.snap.Get(numbered(rowSiblings, position))
+	return row, err
+}
+
+// EntryAt returns the encoded entry at a position of the log.
+func (v *View) EntryAt(position uint64) (raw []byte, found bool, err error) {
+	return v.snap.Get(numbered(rowLog, position))
+}
+
+// Views holds the current view, and closes each view when its last holder releases it. The mutex
+// guards only counters and pointers, and is never held while waiting.
+type Views struct {
+	mu      sync.Mutex
+	current *View         // nil before the first publish and after close
+	changed chan struct{} // closed at the next publish, or at close
+	open    int           // number of views that are not closed yet
+	closed  bool
+	drained chan struct{} // closed when closed is set and open is zero
+}
+
+func newViews() *Views {
+	return &Views{changed: make(chan struct{}), drained: make(chan struct{})}
+}
+
+// ErrStopped is the error of all calls after Run has ended.
+var ErrStopped = &store.Error{Code: store.Unavailable, Msg: "the replica has stopped", Try: "another replica"}
+
+// Peek returns the current vector, which must not be changed, and a channel that is closed when
+// there is a newer one. The vector is nil before the first publish.
+func (vs *Views) Peek() (causal.Vector, <-chan struct{}, error) {
+	vector, _, changed, err := vs.Seen()
+	return vector, changed, err
+}
+
+// Seen returns the same as Peek, and the closures of the view.
+func (vs *Views) Seen() (causal.Vector, *causal.Closures, <-chan struct{}, error) {
+	v, changed, err := vs.Latest()
+	if v == nil {
+		return nil, nil, changed, err
+	}
+	return v.Vector, v.Closures, changed, nil
+}
+
+// Latest returns the current view without holding it, for callers that use only its fields and not
+// the engine. It is nil before the first publish.
+func (vs *Views) Latest() (*View, <-chan struct{}, error) {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	if vs.closed {
+		return nil, nil, ErrStopped
+	}
+	return vs.current, vs.changed, nil
+}
+
+// Acquire returns the current view, which the caller must release, and a channel
+// that is closed when there is a newer one. It must not be called before the
+// first publish.
+func (vs *Views) Acquire() (*View, <-chan struct{}, error) {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	if vs.closed {
+		return nil, nil, ErrStopped
+	}
+	vs.current.holders++
+	return vs.current, vs.changed, nil
+}
+
+func (vs *Views) publish(v *View) {
+	vs.mu.Lock()
+	old := vs.current
+	vs.current = v
+	vs.open++
+	close(vs.changed)
+	vs.changed = make(chan struct{})
+	vs.mu.Unlock()
+	if old != nil {
+		vs.Release(old)
+	}
+}
+
+// Retain adds a holder to a view. It returns false if the view is closed already.
+func (vs *Views) Retain(v *View) bool {
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	if v.holders == 0 {
+		return false
+	}
+	v.holders++
+	return true
+}
+
+// Release ends a hold from Acquire or Retain.
+func (vs *Views) Release(v *View) {
+	vs.mu.Lock()
+	v.holders--
+	last := v.holders == 0
+	vs.mu.Unlock()
+	if !last {
+		return
+	}
+	v.snap.Close()
+	vs.mu.Lock()
+	defer vs.mu.Unlock()
+	vs.open--
+	if vs.closed && vs.open == 0 {
+		close(vs.drained)
+	}
+}
+
+// close stops handing out views, wakes all waiters, and returns when the last holder has released
+// its view.
+func (vs *Views) close() {
+	vs.mu.Lock()
+	last := vs.current
+	vs.current, vs.closed = nil, true
+	close(vs.changed)
+	vs.mu.Unlock()
+	vs.Release(last)
+	<-vs.drained
+}

@@ -1,0 +1,233 @@
+package ap
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+	"github.com/dialkv/dialkv/store/ap/internal/state"
+)
+
+// await waits until the published view covers the need. It returns SessionUnreachable when ctx ends
+// first, and WritesLost as soon as it is known that a needed write is lost.
+func (r *Replica) await(ctx context.Context, op string, n codec.Need) (waited time.Duration, err error) {
+	began := time.Now()
+	for {
+		v, changed, err := r.views.Latest()
+		if err != nil {
+			return 0, r.annotate(op, err)
+		}
+		if v != nil {
+			if lost := v.Closures.Beyond(n.Vector); len(lost) > 0 {
+				return 0, r.lost(op, lost)
+			}
+			if v.Covers(n) {
+				return time.Since(began), nil
+			}
+		}
+		gone, heard := r.gone(began, n.Vector)
+		if gone {
+			return 0, r.fault(store.WritesLost, op, lostText, "a new session")
+		}
+		select {
+		case <-changed:
+		case <-heard:
+		case <-ctx.Done():
+			return 0, r.unreachable(ctx, op, v, n)
+		}
+	}
+}
+
+const mostNamed = 4 // dots in a message
+
+func (r *Replica) lost(op string, lost []causal.Dot) *store.Error {
+	return r.fault(store.WritesLost, op,
+		fmt.Sprintf("writes that the session has seen are lost: no member has them (up to %s)", lost[:min(mostNamed, len(lost))]),
+		"to drop the token, or the --session file, and to read again what it was about")
+}
+
+func (r *Replica) unreachable(ctx context.Context, op string, v *state.View, n codec.Need) *store.Error {
+	const elsewhere = "again when that node is reachable, a new session, or --level eventual if older is acceptable"
+	var e *store.Error
+	switch {
+	case v == nil:
+		e = r.fault(store.Unavailable, op, "the replica has not started", "another replica")
+	case !v.Closures.Knows(n.Closed):
+		e = r.fault(store.SessionUnreachable, op,
+			fmt.Sprintf("this replica has heard of closures of actors up to number %d, the session names %d", v.Closures.Number(), n.Closed), elsewhere)
+	default:
+		all, _ := v.Closures.Up(n.Closed)
+		all.Join(n.Vector)
+		n.Vector = all
+		missing := v.Vector.Missing(n.Vector)
+		e = r.fault(store.SessionUnreachable, op,
+			fmt.Sprintf("%s writes of this session that this replica lacks (up to %s)", r.holdersOf(missing), missing[:min(mostNamed, len(missing))]),
+			elsewhere)
+	}
+	e.Cause = context.Cause(ctx)
+	return e
+}
+
+// holdersOf returns the beginning of a sentence that names the members with these writes, such as "n1 has".
+func (r *Replica) holdersOf(writes []causal.Dot) string {
+	switch authors, silent := r.tracker.Fresh.Holders(writes, time.Now()); {
+	case len(authors) == 1:
+		return authors[0] + " has"
+	case len(authors) > 1:
+		return strings.Join(authors, " and ") + " have"
+	case len(silent) > 0:
+		return strings.Join(silent, " or ") + " may have"
+	}
+	return "another replica may have"
+}
+
+const lostText = "the session has seen writes that no member has any more: they were in memory only, and went with nodes that were started again"
+
+// gone reports whether a write that a session has seen is lost. That is so if the actor of the
+// write has ended, and if this replica has asked each member after the session began to wait and
+// now holds all that they had, but not the write. It applies only to replicas in memory: a write on
+// disk may return with its node. The channel is closed at the next answer of a member.
+func (r *Replica) gone(since time.Time, need causal.Vector) (yes bool, heard <-chan struct{}) {
+	have, _, err := r.views.Peek()
+	if r.cfg.Durability != store.Memory || err != nil || have == nil || !r.tracker.Current().Serves() {
+		return false, nil
+	}
+	proved, heard := r.tracker.Fresh.ProvedSince(since, have)
+	if !proved {
+		return false, heard
+	}
+	have, _, err = r.views.Peek() // the proof may belong to a newer view
+	if err != nil {
+		return false, heard
+	}
+	for _, d := range have.Missing(need) {
+		if r.ended(d.Actor, have) {
+			return true, heard
+		}
+	}
+	return false, heard
+}
+
+// ended reports whether an actor is known and is not the current actor of any member. It returns
+// false for unknown actors, because a client can invent them.
+func (r *Replica) ended(a causal.Actor, have causal.Vector) bool {
+	known := have[a] > 0 || r.applier.OnceHeld(a)
+	return known && a != r.tracker.Actors.Own() && !r.tracker.Fresh.IsRunning(a)
+}
+
+// Deps returns the known dependencies of this group's writes in other groups. They are empty before
+// Run.
+func (r *Replica) Deps() token.Deps {
+	v, _, err := r.views.Latest()
+	if err != nil || v == nil {
+		return token.Deps{}
+	}
+	return v.Deps
+}
+
+// Holds reports whether this replica serves and has applied all writes in the entry.
+func (r *Replica) Holds(e store.Entry) bool {
+	components, err := token.DecodeEntry(e)
+	if err != nil || !r.tracker.Current().Serves() {
+		return false
+	}
+	v, _, err := r.views.Latest()
+	if err != nil || v == nil {
+		return false
+	}
+	for _, c := range components {
+		if !v.Includes(c) {
+			return false
+		}
+	}
+	return true
+}
+
+// Await waits until this replica has applied all writes in the entry. It returns SessionUnreachable if
+// ctx ends first, and WritesLost if one of them is known to be lost.
+func (r *Replica) Await(ctx context.Context, e store.Entry) error {
+	n, err := codec.DecodeNeed(e)
+	if err == nil {
+		_, err = r.await(ctx, "", n)
+	}
+	return err
+}
+
+// Holding compares the state with an entry. It returns false if the replica does not serve.
+func (r *Replica) Holding(e store.Entry) (token.Holding, bool) {
+	v, _, err := r.views.Latest()
+	components, invalid := token.DecodeEntry(e)
+	if err != nil || invalid != nil || v == nil || !r.tracker.Current().Serves() {
+		return token.Holding{}, false
+	}
+	h := token.Holding{Current: v.Entry()}
+	lacks := slices.DeleteFunc(components, v.Includes)
+	for _, c := range lacks {
+		end, closed := v.Closures.End(causal.Actor(c.ID))
+		h.Lost = h.Lost || closed && c.N > end
+	}
+	h.Lacks = token.EncodeEntry(lacks)
+	return h, true
+}
+
+// Settle drops the dependencies on writes that are settled in their own groups: all members hold
+// them, or no member ever will.
+func (r *Replica) Settle(ctx context.Context, settled token.Deps) error {
+	return r.Replace(ctx, settled, token.Deps{})
+}
+
+// Settled returns the part of this group's writes for which nobody needs to wait. It has two parts.
+//
+// The first is what every member has on disk, including members that join or leave. So each of them
+// shows these writes to any later reader. All members must have confirmed exactly this replica's
+// placement. A member that joins later shows nothing before it has caught up with one of them. On a
+// keyspace without fsync this part is empty, because a member may lose writes that it has
+// acknowledged.
+//
+// The second is the lost part of noted. Some member held all of noted at least ago before now. If
+// the view is proved to be fresher than that, it has everything that the members held then. So the
+// missing writes were lost with a removed member or with the data of a node.
+func (r *Replica) Settled(_ context.Context, noted store.Entry, ago time.Duration) (store.Entry, error) {
+	now := time.Now()
+	here, known, _, err := r.views.Seen()
+	if err != nil {
+		return nil, r.annotate("settled", err)
+	}
+	n, err := codec.DecodeNeed(noted)
+	if err != nil {
+		return nil, r.annotate("settled", err)
+	}
+	all := causal.Vector{}
+	if r.cfg.Durability == store.Fsync {
+		all = here.Clone()
+		p := r.tracker.Current()
+		for _, peer := range p.Peers {
+			all.Meet(r.tracker.Acks.LatestAt(peer, p.Epoch))
+		}
+	}
+	settled := codec.Shortened(all, known, known.Covered(all, 0))
+	for a := range n.Vector { // noted may name an actor that was closed since
+		if all[a] > 0 {
+			settled.Vector[a] = all[a]
+		}
+	}
+	lost := known.Beyond(n.Vector)
+	if age, fresh := r.tracker.Fresh.Age(now, here); fresh && age < ago && r.tracker.Current().Serves() {
+		lost = here.Missing(n.Vector)
+	}
+	for _, d := range lost {
+		settled.Vector[d.Actor] = d.N
+	}
+	return codec.EncodeDots(settled.EntryDots(known)), nil
+}
+
+// Replace removes the dependencies in old and adds the mark that stands for them, at this replica only.
+func (r *Replica) Replace(_ context.Context, old, mark token.Deps) error {
+	return r.annotate("settle", r.applier.Replace(old, mark))
+}
