@@ -1,14 +1,17 @@
 package cp
 
 import (
+	"context"
 	"fmt"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
 
 // Config opens a replica of one cp group.
@@ -32,6 +35,23 @@ type Config struct {
 	DiskLatency func() time.Duration
 
 	anyTrailing bool // for tests of the failure that validate prevents
+}
+
+// Mux provides the connections of every group of a node, over the node's one link.Endpoint, and sends
+// and receives the heartbeats that these groups share. They can communicate only while its method
+//
+//	Run(ctx context.Context) error
+//
+// runs, which returns when ctx ends.
+type Mux = raftgroup.Mux
+
+// NewMux returns the mux of a node.
+func NewMux(ep *link.Endpoint) *Mux { return raftgroup.NewMux(ep) }
+
+// Peers carries a call to another replica of the same group. It returns an error
+// unless the very node that was asked answered, as a member of the same cluster.
+type Peers interface {
+	Call(ctx context.Context, to string, payload []byte) ([]byte, error)
 }
 
 // Compaction configures how much of the log and of the history is kept.
@@ -112,16 +132,6 @@ type Events struct {
 	Logger       hclog.Logger // Raft's own log; nil drops it
 }
 
-const (
-	// trailingSlack is the smallest difference between Trailing and Threshold. Two entries are in
-	// flight at a time; the rest is for configuration changes and no-ops.
-	trailingSlack = 16
-	// A batch is closed when it reaches one of these limits. An entry thus stays well below the
-	// size that a follower accepts in one request.
-	batchCommands = 1024
-	batchBytes    = 1 << 20
-)
-
 func (c Config) withDefaults() Config {
 	t := &c.Timing
 	def := func(d *time.Duration, v time.Duration) {
@@ -138,10 +148,10 @@ func (c Config) withDefaults() Config {
 		c.Compaction.Threshold = 8192
 	}
 	if c.Compaction.Bytes == 0 {
-		c.Compaction.Bytes = logBytes
+		c.Compaction.Bytes = 64 << 20
 	}
 	if c.Compaction.History == 0 {
-		c.Compaction.History = historyBytes
+		c.Compaction.History = 64 << 20
 	}
 	if c.Compaction.Trailing == 0 {
 		c.Compaction.Trailing = c.Compaction.Threshold + 2048
@@ -162,11 +172,11 @@ func (c Config) validate() error {
 	switch {
 	case c.Node == "" || c.Engine == nil:
 		return &store.Error{Code: store.Invalid, Msg: "cp needs a node name and an engine"}
-	case c.Compaction.Trailing < c.Compaction.Threshold+trailingSlack && !c.anyTrailing:
+	case c.Compaction.Trailing < c.Compaction.Threshold+raftgroup.TrailingSlack && !c.anyTrailing:
 		return &store.Error{
 			Code: store.Invalid,
 			Msg:  fmt.Sprintf("%d log entries behind a snapshot every %d are too few", c.Compaction.Trailing, c.Compaction.Threshold),
-			Try:  fmt.Sprintf("at least %d", c.Compaction.Threshold+trailingSlack),
+			Try:  fmt.Sprintf("at least %d", c.Compaction.Threshold+raftgroup.TrailingSlack),
 		}
 	case c.Timing.Lease >= c.Timing.Heartbeat:
 		return &store.Error{

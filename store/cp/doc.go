@@ -11,4 +11,7 @@
 //
 // No write that Write has acknowledged is lost. The outcome of a Write is unknown if, after it was
 // proposed, its leader lost leadership or its context ended.
+//
+// This package serves requests. The replicated log is in internal/raftgroup and the state machine in
+// internal/kvstate. DESIGN.md follows a write and a strong read through them.
 package cp

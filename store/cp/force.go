@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
+	"io"
 
-	"github.com/hashicorp/raft"
-
-	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
@@ -36,47 +34,35 @@ type Held struct {
 	Superseded bool   // a forced group has told it that it was left behind
 }
 
-// openStopped opens a stopped member without running it, with the kind of log that it has.
-func openStopped(cfg Config) (*Replica, error) {
+// withStopped opens a stopped member with the kind of log that it has, calls do, and closes it.
+func withStopped(cfg Config, do func(*Replica) (Held, error)) (Held, error) {
 	open, err := raftlog.Existing(cfg.Engine, cfg.Group)
 	if err != nil {
-		return nil, err
+		return Held{}, err
 	}
 	cfg.OpenLog = LogFactory(open)
-	return load(cfg)
+	r, err := load(cfg)
+	if err != nil {
+		return Held{}, err
+	}
+	h, err := do(r)
+	return h, errors.Join(err, r.group.Close())
 }
 
 // Inspect returns what a stopped member has. Nothing else may have the member open. Of cfg, Inspect
 // uses the node, the group and the engine. It returns the same errors as Open.
-func Inspect(cfg Config) (Held, error) {
-	r, err := openStopped(cfg)
-	if err != nil {
-		return Held{}, err
-	}
-	h, err := r.inspect()
-	return h, errors.Join(err, r.logFile.Close())
-}
+func Inspect(cfg Config) (Held, error) { return withStopped(cfg, (*Replica).inspect) }
 
 func (r *Replica) inspect() (Held, error) {
-	m := r.machine.state.meta
-	h := Held{Group: r.cfg.Group, Index: m.AppliedIndex, Term: m.AppliedTerm, Applied: m.AppliedIndex, Revision: m.Revision, Epoch: m.Epoch, CaughtUp: r.caughtUp.happened()}
-	h.Lineage, h.Forcings = m.Lineage, len(formerLineages(m))
-	_, superseded, err1 := r.machine.state.space.Get([]byte(keySuperseded))
-	_, forcing, err2 := r.machine.state.space.Get([]byte(keyForcing))
-	last, err3 := r.log.LastIndex()
-	h.Superseded, h.Forcing = superseded, forcing
-	err := errors.Join(err1, err2, err3)
-	if err == nil && last > h.Index {
-		var entry raft.Log
-		err = r.log.GetLog(last, &entry)
-		h.Index, h.Term = last, entry.Term
-	}
-	for _, s := range r.confs.latest().servers {
-		if s.Suffrage == raft.Voter {
-			h.Members = append(h.Members, string(s.ID))
-		}
-	}
-	return h, err
+	m := r.machine.Meta()
+	h := Held{Group: r.cfg.Group, Applied: m.AppliedIndex, Revision: m.Revision, Epoch: m.Epoch, CaughtUp: r.fresh.ready()}
+	h.Lineage, h.Forcings = m.Lineage, len(kvstate.FormerLineages(m))
+	_, h.Members = r.group.Members()
+	var errs [3]error
+	h.Superseded, errs[0] = r.machine.Marked(kvstate.Superseded)
+	h.Forcing, errs[1] = r.machine.Marked(kvstate.Forcing)
+	h.Index, h.Term, errs[2] = r.group.Last()
+	return h, errors.Join(errs[:]...)
 }
 
 // Force makes this member the only voter of its group. It applies every entry of the member's log,
@@ -87,14 +73,7 @@ func (r *Replica) inspect() (Held, error) {
 // Force returns Unavailable for a member that has never caught up. After a crash during the call,
 // or an error, the group is unchanged or forced, or the replica cannot be opened until it is forced
 // again.
-func Force(cfg Config) (Held, error) {
-	r, err := openStopped(cfg)
-	if err != nil {
-		return Held{}, err
-	}
-	h, err := r.force()
-	return h, errors.Join(err, r.logFile.Close())
-}
+func Force(cfg Config) (Held, error) { return withStopped(cfg, (*Replica).force) }
 
 func (r *Replica) force() (Held, error) {
 	before, err := r.inspect()
@@ -109,70 +88,29 @@ func (r *Replica) force() (Held, error) {
 	}
 	// From here on, the state may hold entries that were never committed. Until forcing is
 	// complete, the replica must not run as a member of the old group.
-	if err := r.mark(keyForcing); err != nil {
+	if err := r.machine.SetMark(kvstate.Forcing, true); err != nil {
 		return Held{}, err
 	}
-	if err := r.replay(before.Index); err != nil {
+	members, _ := r.group.Members()
+	write := func(out io.Writer, index, term uint64) error {
+		return r.machine.WriteForced(out, index, term, randomID(), members)
+	}
+	if err := r.group.Force(write); err != nil {
 		return Held{}, err
 	}
-	if err := r.writeForced(before.Index+1, before.Term); err != nil {
-		return Held{}, err
-	}
-	if err := r.recover(); err != nil {
-		return Held{}, err
-	}
-	if err := cmp.Or(r.unmark(keySuperseded), r.unmark(keyForcing)); err != nil {
+	if err := cmp.Or(r.machine.SetMark(kvstate.Superseded, false), r.machine.SetMark(kvstate.Forcing, false)); err != nil {
 		return Held{}, err
 	}
 	return r.inspect()
 }
 
-// writeForced writes the forced group into a snapshot whose index is behind the end of the log.
-// From then on the group is forced: recover restores this snapshot and drops the log, whose
-// configurations and sessions belong to the old lineage.
-func (r *Replica) writeForced(index, term uint64) error {
-	s := r.machine.state
-	meta := s.forced(index, term)
-	for _, member := range r.confs.latest().servers {
-		if !slices.Contains(meta.FormerMembers, string(member.ID)) {
-			meta.FormerMembers = append(meta.FormerMembers, string(member.ID))
-		}
-	}
-	conf := raft.Configuration{Servers: []raft.Server{
-		{Suffrage: raft.Voter, ID: raft.ServerID(r.cfg.Node), Address: raft.ServerAddress(r.cfg.Node)},
-	}}
-	out, err := r.snaps.Create(raft.SnapshotVersionMax, index, term, conf, index, nil)
-	if err != nil {
-		return err
-	}
-	c := &capture{view: s.view(), engine: r.cfg.Engine, meta: meta, group: r.cfg.Group}
-	defer c.Release()
-	if err := c.write(out, c.header(), func(kind byte) bool { return kept[kind] }); err != nil {
-		return errors.Join(err, out.Cancel())
-	}
-	return out.Close()
-}
-
-// mark sets a key that belongs to no generation of the state. The key is on disk when mark returns.
-func (r *Replica) mark(key string) error {
-	b := r.machine.state.space.Batch()
-	b.Set([]byte(key), nil)
-	return b.Commit(true)
-}
-
-func (r *Replica) unmark(key string) error {
-	b := r.machine.state.space.Batch()
-	b.Delete([]byte(key))
-	return b.Commit(true)
-}
-
 // checkForced returns an error if a forcing of this replica was begun and not completed, or if the
 // group was forced to go on without it.
 func (r *Replica) checkForced() error {
-	if _, superseded, err := r.machine.state.space.Get([]byte(keySuperseded)); superseded || err != nil {
+	if superseded, err := r.machine.Marked(kvstate.Superseded); superseded || err != nil {
 		return cmp.Or(err, r.superseded())
 	}
-	_, forcing, err := r.machine.state.space.Get([]byte(keyForcing))
+	forcing, err := r.machine.Marked(kvstate.Forcing)
 	if forcing {
 		err = &store.Error{
 			Code: store.Invalid, Group: r.cfg.Group, Msg: "the group was being forced to go on with this member alone, and that was not completed",
@@ -180,41 +118,4 @@ func (r *Replica) checkForced() error {
 		}
 	}
 	return err
-}
-
-// replay applies the log entries up to last that the state does not include yet.
-func (r *Replica) replay(last uint64) error {
-	r.machine.publish(r.machine.state.view())
-	defer r.machine.close()
-	for i := r.machine.state.meta.AppliedIndex + 1; i <= last; i++ {
-		entry := new(raft.Log)
-		if err := r.log.GetLog(i, entry); err != nil {
-			return r.corrupt(fmt.Sprintf("log entry %d cannot be read", i), err)
-		}
-		r.machine.ApplyBatch([]*raft.Log{entry})
-		if r.machine.broken != nil {
-			return r.machine.broken
-		}
-	}
-	return nil
-}
-
-// formerLineages returns a copy of the lineages that the state has superseded. A forcing by an earlier
-// release has left no list.
-func formerLineages(m *logpb.State) []uint64 {
-	if m.Lineage != 0 && len(m.FormerLineages) == 0 {
-		return []uint64{0}
-	}
-	return slices.Clone(m.FormerLineages)
-}
-
-// forced returns the state's metadata for a new epoch and lineage.
-func (s *state) forced(index, term uint64) *logpb.State {
-	m := s.meta
-	return &logpb.State{
-		Version: formatVersion, AppliedIndex: index, AppliedTerm: term, LeaderMs: m.LeaderMs,
-		Revision: m.Revision + 1, Epoch: m.Epoch + 1, Lineage: randomID(), History: m.Revision + 2,
-		Total: m.Total, Leases: m.Leases, Deps: m.Deps, LeaseClockMs: m.LeaseClockMs,
-		FormerLineages: append(formerLineages(m), m.Lineage), FormerMembers: slices.Clone(m.FormerMembers),
-	}
 }

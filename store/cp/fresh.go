@@ -3,10 +3,14 @@ package cp
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // A proof of freshness is the time at which a read index was requested that this replica's state
@@ -25,114 +29,116 @@ func proofAge(proof *time.Time, began time.Time) (age time.Duration, known bool)
 	return max(0, age), known // the proof may be younger than the read
 }
 
-// proofTime holds the time at which the last proof of freshness was requested.
-type proofTime struct {
-	atomic.Pointer[time.Time]
+// freshness holds a replica's last proof of freshness, and whether the replica has ever caught up.
+type freshness struct {
+	group   *raftgroup.Group
+	machine *kvstate.Machine
+	every   time.Duration // between two proofs while readers use them
+
+	asked  atomic.Pointer[time.Time] // when the last proof was requested
 	used   atomic.Bool
-	wanted chan struct{} // has room for one; filled by the first Load after used was reset
+	wanted chan struct{} // has room for one; filled by the first reader after used was reset
+
+	caughtUp chan struct{} // closed when the replica may serve reads
+	once     sync.Once     // closes it
+}
+
+func loadFreshness(group *raftgroup.Group, machine *kvstate.Machine, every time.Duration) (*freshness, error) {
+	f := &freshness{group: group, machine: machine, every: every, wanted: make(chan struct{}, 1), caughtUp: make(chan struct{})}
+	caughtUp, err := machine.Marked(kvstate.CaughtUp)
+	if caughtUp {
+		close(f.caughtUp)
+	}
+	return f, err
+}
+
+// ready reports whether the replica may serve reads.
+func (f *freshness) ready() bool { return closed(f.caughtUp) }
+
+// markCaughtUp records on disk that the replica may serve reads.
+func (f *freshness) markCaughtUp() error {
+	if f.ready() {
+		return nil
+	}
+	if err := f.machine.SetMark(kvstate.CaughtUp, true); err != nil {
+		return err
+	}
+	f.once.Do(func() { close(f.caughtUp) })
+	return nil
+}
+
+// proof returns the last proof for a reader, or nil, and makes sure that the next one follows soon.
+func (f *freshness) proof() *time.Time {
+	if !f.used.Load() && f.used.CompareAndSwap(false, true) {
+		wake.Notify(f.wanted)
+	}
+	return f.asked.Load()
+}
+
+// tooStale returns the error for a read whose bound is exceeded. It contains the age that the last
+// proof had when the read began.
+func (f *freshness) tooStale(bound time.Duration, began time.Time, cause error) *store.Error {
+	e := &store.Error{
+		Code: store.TooStale, Cause: cause,
+		Msg: fmt.Sprintf("nothing proves how fresh this replica is, and the bound is %v", bound),
+		Try: "a node on the majority side, a larger bound, or --level eventual",
+	}
+	if age, known := proofAge(f.proof(), began); known {
+		e.Msg = fmt.Sprintf("this replica's last proof of freshness was %v old when the read began, the bound is %v", age.Round(time.Millisecond), bound)
+	}
+	return e
 }
 
 // quietProofs is the factor by which the time between two proofs of freshness grows while no reader
 // uses them.
 const quietProofs = 30
 
-// Load returns the time for a reader, and makes sure that the next proof follows soon.
-func (p *proofTime) Load() *time.Time {
-	if !p.used.Load() && p.used.CompareAndSwap(false, true) {
-		select {
-		case p.wanted <- struct{}{}:
-		default:
-		}
-	}
-	return p.Pointer.Load()
-}
-
-// tooStale returns the error for a read whose bound is exceeded. It contains the age that the last
-// proof had when the read began.
-func (r *Replica) tooStale(bound time.Duration, began time.Time, cause error) *store.Error {
-	e := &store.Error{
-		Code: store.TooStale, Cause: cause,
-		Msg: fmt.Sprintf("nothing proves how fresh this replica is, and the bound is %v", bound),
-		Try: "a node on the majority side, a larger bound, or --level eventual",
-	}
-	if age, known := proofAge(r.proof.Load(), began); known {
-		e.Msg = fmt.Sprintf("this replica's last proof of freshness was %v old when the read began, the bound is %v", age.Round(time.Millisecond), bound)
-	}
-	return e
-}
-
-// prove renews the proof of freshness when no strong read does so. While nobody uses the proof, it
+// run renews the proof of freshness when no strong read does so. While nobody uses the proof, it
 // is renewed less often. The first reader who uses it again triggers a new one.
-func (r *Replica) prove(ctx context.Context) {
+func (f *freshness) run(ctx context.Context) {
 	for {
-		changed := r.changed.next()
-		age, known := proofAge(r.proof.Pointer.Load(), time.Now())
-		if !known || age >= r.cfg.Timing.Proof/2 {
-			if out, err := r.readIndex(ctx, false); err == nil {
-				r.noteProof(ctx, out)
+		changed := f.group.LeaderChanged()
+		age, known := proofAge(f.asked.Load(), time.Now())
+		if !known || age >= f.every/2 {
+			if out, err := f.group.ReadIndex(ctx, false); err == nil {
+				f.noteProof(ctx, out)
 				known = true
 			}
 		}
-		pause, wanted := r.cfg.Timing.Proof, r.proof.wanted
-		if r.proof.used.Swap(false) || !known {
+		pause, wanted := f.every, f.wanted
+		if f.used.Swap(false) || !known {
 			wanted = nil // the next proof follows soon anyway
 		} else {
 			pause *= quietProofs
 		}
-		next := time.NewTimer(pause)
 		select {
 		case <-changed: // a new leader can be asked at once
 		case <-wanted:
-		case <-next.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
-			next.Stop()
 			return
 		}
-		next.Stop()
 	}
 }
 
 // noteProof waits until the state has applied the round's index, and then records the time at which
 // the round began as a proof of freshness. With its first proof, a replica that joined has caught
 // up.
-func (r *Replica) noteProof(ctx context.Context, out *round) {
-	v, err := r.wait(ctx, func(v *view) bool { return v.index >= out.Index })
-	if err != nil {
-		return
+func (f *freshness) noteProof(ctx context.Context, out *store.ReadIndex) {
+	if _, err := f.machine.Await(ctx, func(v *kvstate.View) bool { return v.Index >= out.Index }); err == nil {
+		f.setProof(&out.AskedAt)
 	}
-	v.Close()
-	r.setProof(&out.AskedAt)
 }
 
 // setProof records a proof of freshness, unless a younger one is recorded whose age is known.
-func (r *Replica) setProof(asked *time.Time) {
+func (f *freshness) setProof(asked *time.Time) {
 	for {
-		at := r.proof.Pointer.Load()
-		if _, known := proofAge(at, *asked); known && !at.Before(*asked) || r.proof.CompareAndSwap(at, asked) {
+		at := f.asked.Load()
+		if _, known := proofAge(at, *asked); known && !at.Before(*asked) || f.asked.CompareAndSwap(at, asked) {
 			break
 		}
 	}
-	if err := r.markCaughtUp(); err != nil {
-		r.fail(err)
+	if err := f.markCaughtUp(); err != nil {
+		f.group.Fail(err)
 	}
-}
-
-func (r *Replica) loadCaughtUp() error {
-	_, ok, err := r.machine.state.space.Get([]byte(keyCaughtUp))
-	if ok {
-		r.caughtUp.happen()
-	}
-	return err
-}
-
-// markCaughtUp records on disk that the replica may serve reads.
-func (r *Replica) markCaughtUp() error {
-	if r.caughtUp.happened() {
-		return nil
-	}
-	if err := r.mark(keyCaughtUp); err != nil {
-		return err
-	}
-	r.caughtUp.happen()
-	return nil
 }

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // The members that a forced group has left behind may be a majority among themselves, and would elect
@@ -23,28 +25,34 @@ import (
 // lineage provides the lineage of a replica's state. This is a random number that each forcing
 // draws, so that members which were forced separately do not communicate either. It is 0 before the
 // first forcing. Every Raft connection begins with it, and every call contains it.
-type lineage struct{ of *machine }
+type lineage struct {
+	node      string
+	machine   *kvstate.Machine
+	discarded *uint64       // the lineage whose data this replica has deleted; nil: none
+	stranger  chan struct{} // has room for one; filled when a member of another lineage sends something
+}
 
-func (l lineage) own() uint64 {
-	if v := l.of.views.Load(); v != nil {
-		return v.lineage
+// Own returns the lineage of the state.
+func (l *lineage) Own() uint64 {
+	if v := l.machine.Current(); v != nil {
+		return v.Lineage
 	}
 	return 0
 }
 
-// admits reports whether this replica accepts messages from a member of another lineage. A replica
+// Admits reports whether this replica accepts messages from a member of another lineage. A replica
 // without data accepts any lineage but the one whose data it has discarded.
-func (l lineage) admits(other uint64) bool {
-	v := l.of.views.Load()
+func (l *lineage) Admits(other uint64) bool {
+	v := l.machine.Current()
 	switch {
 	case v == nil:
 		return false
-	case v.index == 0:
-		return l.of.discarded == nil || *l.of.discarded != other
-	case v.lineage != other:
-		notify(l.of.stranger)
+	case v.Index == 0:
+		return l.discarded == nil || *l.discarded != other
+	case v.Lineage != other:
+		wake.Notify(l.stranger)
 	}
-	return v.lineage == other
+	return v.Lineage == other
 }
 
 // These limit the pause between two attempts to reach the former members.
@@ -53,24 +61,24 @@ const (
 	maxAnnouncePause = 5 * time.Second
 )
 
-// announceLineage tells each former member of a forced group which lineages are superseded, until ctx
+// announce tells each former member of a forced group which lineages are superseded, until ctx
 // ends. It begins again whenever a member of another lineage sends something.
-func (r *Replica) announceLineage(ctx context.Context) {
+func (l *lineage) announce(ctx context.Context, group *raftgroup.Group) {
 	for !mutant.KeepOldLineage {
-		pending, superseded := r.formerMembers(ctx)
+		pending, superseded := l.formerMembers(ctx, group)
 		for pause := minAnnouncePause; len(pending) > 0; pause = min(2*pause, maxAnnouncePause) {
-			if pending = r.announceTo(ctx, pending, superseded); sleep.For(ctx, minAnnouncePause) != nil {
+			if pending = announceTo(ctx, group, pending, superseded); sleep.For(ctx, minAnnouncePause) != nil {
 				return
 			}
 			select {
 			case <-time.After(pause):
-			case <-r.machine.stranger:
-				pending, superseded = r.formerMembers(ctx)
+			case <-l.stranger:
+				pending, superseded = l.formerMembers(ctx, group)
 			case <-ctx.Done():
 			}
 		}
 		select {
-		case <-r.machine.stranger:
+		case <-l.stranger:
 		case <-ctx.Done():
 			return
 		}
@@ -78,27 +86,26 @@ func (r *Replica) announceLineage(ctx context.Context) {
 }
 
 // formerMembers returns the other members that the group had when it was forced, and their lineages.
-func (r *Replica) formerMembers(ctx context.Context) (members []string, lineages []uint64) {
-	v, err := r.wait(ctx, func(*view) bool { return true })
+func (l *lineage) formerMembers(ctx context.Context, group *raftgroup.Group) (members []string, lineages []uint64) {
+	v, err := l.machine.Latest(ctx)
 	if err != nil {
 		return nil, nil
 	}
 	defer v.Close()
-	meta, err := v.state()
+	meta, err := v.Meta()
 	if err != nil {
-		r.fail(err)
+		group.Fail(err)
+		return nil, nil
 	}
-	return slices.DeleteFunc(meta.GetFormerMembers(), func(name string) bool { return name == r.cfg.Node }), meta.GetFormerLineages()
+	return slices.DeleteFunc(meta.GetFormerMembers(), func(name string) bool { return name == l.node }), meta.GetFormerLineages()
 }
 
 // announceTo calls the members, and returns those that have not confirmed.
-func (r *Replica) announceTo(ctx context.Context, members []string, superseded []uint64) (failed []string) {
-	ctx, cancel := context.WithTimeout(ctx, transportTimeout)
-	defer cancel()
+func announceTo(ctx context.Context, group *raftgroup.Group, members []string, superseded []uint64) (failed []string) {
 	errs := make([]error, len(members))
 	var calls sync.WaitGroup
 	for i, name := range members {
-		calls.Go(func() { _, errs[i] = r.call(ctx, name, &logpb.CPRequest{Superseded: superseded}) })
+		calls.Go(func() { errs[i] = group.Supersede(ctx, name, superseded) })
 	}
 	calls.Wait()
 	for i, name := range members {
@@ -111,11 +118,11 @@ func (r *Replica) announceTo(ctx context.Context, members []string, superseded [
 
 // supersede ends the replica for good if its lineage is one of those given.
 func (r *Replica) supersede(lineages []uint64) error {
-	if v := r.machine.views.Load(); v == nil || v.index == 0 || !slices.Contains(lineages, v.lineage) {
+	if v := r.machine.Current(); v == nil || v.Index == 0 || !slices.Contains(lineages, v.Lineage) {
 		return nil
 	}
-	err := r.mark(keySuperseded)
-	r.fail(r.superseded())
+	err := r.machine.SetMark(kvstate.Superseded, true)
+	r.group.Fail(r.superseded())
 	return err
 }
 
@@ -135,7 +142,7 @@ const spaceDiscarded = 'd'
 // starts empty the next time. It then follows any leader but one of the given lineage, and ignores
 // Config.Bootstrap. If Discard is interrupted, the next Open completes it.
 func Discard(e *engine.Engine, group store.GroupID, lineage uint64) error {
-	if err := markDiscarded(e, group, append(numberKey(lineage), 1)); err != nil {
+	if err := markDiscarded(e, group, append(binary.BigEndian.AppendUint64(nil, lineage), 1)); err != nil {
 		return err
 	}
 	_, err := discardedLineage(e, group)

@@ -499,3 +499,19 @@ func TestNodeThatIsCutOffDoesNotMakeItselfAGroupOfOne(t *testing.T) {
 		}
 	})
 }
+
+// Raft's own lease is a hundred times as long while the group shares heartbeats.
+func TestLeaderWithoutAMajorityStepsDownAtOnce(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.put("k", "v")
+		leader := c.leader()
+		rest := c.others(leader)
+		<-time.After(5 * time.Second)
+		c.cut(leader.name + "|" + rest[0].name + "," + rest[1].name)
+		<-time.After(3 * cp.Classroom.Heartbeat)
+		if s := leader.replica.Status(); s.Role == "leader" {
+			t.Error("it still leads")
+		}
+	})
+}

@@ -24,7 +24,7 @@ func TestQueueForTheLogIsBoundedByCountAndByBytes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
-				r := &Replica{queue: newQueue(), lifecycle: lifecycle{down: make(chan struct{})}}
+				r := &proposer{queue: newQueue()}
 				command := &logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Value: limit.value}
 				refused := func() bool {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -83,8 +83,7 @@ func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 		"the entry is full":   {last: 64, come: 2, size: batchBytes},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
-			r := &Replica{queue: newQueue(), lifecycle: lifecycle{down: make(chan struct{})}}
-			p := &proposer{r: r}
+			r := &proposer{queue: newQueue()}
 			r.queue.Committed(c.last, took)
 			first := time.Now().Add(c.after + time.Millisecond)
 			time.AfterFunc(time.Until(first), func() {
@@ -92,9 +91,42 @@ func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 					r.queue.Put(&pending{size: c.size})
 				}
 			})
-			if p.nextBatch(); time.Since(first) != c.wait {
+			if r.nextBatch(); time.Since(first) != c.wait {
 				t.Errorf("%s: waited for %v, want %v", name, time.Since(first), c.wait)
 			}
 		})
 	}
+}
+
+func TestLeaderClockGoesOnAtTheMonotonicPace(t *testing.T) {
+	wall, mono := time.UnixMilli(1_000_000), time.Duration(0)
+	clock := func() *leaderClock {
+		return &leaderClock{wall: func() time.Time { return wall }, mono: func() time.Duration { return mono }}
+	}
+	c := clock()
+	want := func(state, ms int64) {
+		t.Helper()
+		if got := c.now(state); got != ms {
+			t.Errorf("on a state of %d: %d, want %d", state, got, ms)
+		}
+	}
+	want(0, 1_000_000) // the first entry of all
+	mono += 5 * time.Millisecond
+	want(1_000_000, 1_000_005)
+	wall = wall.Add(time.Hour)
+	mono += 5 * time.Millisecond
+	want(1_000_005, 1_000_010)
+	wall = wall.Add(-3 * time.Hour)
+	want(1_000_005, 1_000_010) // the last was not committed
+	mono += 1500 * time.Microsecond
+	want(1_000_010, 1_000_011)
+	mono += 500 * time.Microsecond
+	want(1_000_011, 1_000_012) // parts of a millisecond are not lost
+	want(2_000_000, 2_000_000) // others led meanwhile
+	mono += time.Millisecond
+	want(2_000_000, 2_000_001)
+	c = clock() // a new leader, whose wall clock is hours off
+	want(2_000_001, 2_000_001)
+	mono += time.Second
+	want(2_000_001, 2_001_001)
 }

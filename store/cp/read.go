@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
-	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 )
 
 // Read serves q from one consistent view of the state. The level determines the view:
@@ -41,14 +41,10 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	if err := q.Check(); err != nil {
 		return page, err
 	}
-	ra, err := r.awaitRaft(ctx)
-	if err != nil {
+	if err := r.enter(ctx); err != nil {
 		return page, err
 	}
-	if !r.readers.enter() {
-		return page, r.stopping()
-	}
-	defer r.readers.leave()
+	defer r.machine.Leave()
 
 	began := time.Now()
 	var v readView
@@ -56,7 +52,7 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	if q.Page == "" {
 		v, err = r.acquireView(ctx, q, began)
 	} else {
-		v, from, err = r.pinnedView(ctx, q)
+		v, from, err = r.scans.pinnedView(ctx, q)
 	}
 	if err != nil {
 		return page, err
@@ -64,43 +60,35 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	defer v.Close()
 
 	if q.Scan() {
-		page, err = r.scan(ctx, q, v, from)
+		page, err = r.scans.page(ctx, q, v, from)
+		if len(page.Leases) > 0 && r.group.TermOpen() {
+			for i, lease := range page.Leases {
+				page.Leases[i].Remaining = r.machine.Expiry().Remaining(lease.ID)
+			}
+		}
 	} else {
-		page.Items, err = v.get(q)
+		page.Items, err = v.Items(q)
 	}
 	if err != nil {
 		return page, err
 	}
-	page.Revision, page.Entry = v.revision, slices.Clone(v.entry)
-	page.Deps = v.encoded
+	page.Revision, page.Entry = v.Revision, slices.Clone(v.Entry)
+	page.Deps = v.EncodedDeps
 	if mutant.M37 && len(page.Items) == 0 && !q.Scan() {
 		page.Deps = nil // as if dependencies were stored with each value
 	}
-	page.Proof = r.proofOf(ra)
+	page.Proof = r.proof()
 	v.describe(&page.Proof, began)
 	return page, nil
 }
 
 // readView is the view that a read is served from, and what the read may say of it.
 type readView struct {
-	*view
+	*kvstate.View
 	asked, served store.Level
 	waited        time.Duration
 	waitedFor     string     // "" if for nothing
 	provedAt      *time.Time // when the proof that the view is fresh was asked for; nil: there is none
-}
-
-// get returns the item of one key, or none.
-func (v *view) get(q store.Query) ([]store.Item, error) {
-	var rec *logpb.Record
-	found, err := v.Decode(appendKey(make([]byte, 0, 128), v.gen, keyRecord, q.Key), func(row []byte) (err error) {
-		rec, err = decodeRecord(row)
-		return err
-	})
-	if err != nil || !found {
-		return nil, err
-	}
-	return []store.Item{itemOf(q, q.Key, rec)}, nil
 }
 
 // describe adds the level, the wait and the staleness of the view to the proof of a read that began
@@ -118,7 +106,7 @@ func (v *readView) describe(p *store.Proof, began time.Time) {
 func (r *Replica) acquireView(ctx context.Context, q store.Query, began time.Time) (v readView, err error) {
 	level := q.Level.Or(store.CP)
 	// The proof is loaded before the view, because a later proof may belong to a later view.
-	v = readView{asked: level, served: level, provedAt: r.proof.Load()}
+	v = readView{asked: level, served: level, provedAt: r.fresh.proof()}
 	if level == store.Quorum {
 		v.served = store.Strong
 	}
@@ -150,23 +138,40 @@ func (r *Replica) acquireView(ctx context.Context, q store.Query, began time.Tim
 	} else if after.revision > 0 {
 		v.waitedFor, applied = "session", "applied what the session has seen"
 	}
-	v.view, err = r.wait(ctx, func(v *view) bool { return (v.index >= index || mutant.M3) && after.reachedBy(v) })
+	v.View, err = r.machine.Wait(ctx, func(v *kvstate.View) bool { return (v.Index >= index || mutant.M3) && after.reachedBy(v) })
 	if err != nil {
 		return v, r.applyError(ctx, q, began, index, after, err)
 	}
 	if needsIndex {
-		r.setProof(v.provedAt)
+		r.fresh.setProof(v.provedAt)
 	}
 
 	if v.waitedFor != "" {
 		v.waited = time.Since(began)
 		tracing.From(ctx).Note(applied)
 	}
-	if err := after.check(v.view); err != nil {
+	if err := after.check(v.View); err != nil {
 		v.Close()
 		return v, err
 	}
 	return v, nil
+}
+
+// sharedReadIndex returns a read index for a read of the batch, which may be nil. Only the first
+// read of a batch waits for a round.
+//
+// Sharing is linearizable because all reads of a batch had arrived before the first one asked. The
+// round thus began after each of them was invoked, and its index covers every write that was
+// acknowledged before any of them.
+func (r *Replica) sharedReadIndex(ctx context.Context, batch *store.ReadBatch) (*store.ReadIndex, error) {
+	if shared := batch.Index(r); shared != nil {
+		return shared, nil
+	}
+	result, err := r.group.ReadIndex(ctx, true)
+	if err == nil {
+		batch.SetIndex(r, result)
+	}
+	return result, err
 }
 
 // needsReadIndex reports whether a read must ask for a read index. A bounded read needs none if the
@@ -178,7 +183,7 @@ func (r *Replica) needsReadIndex(level store.Level, bound time.Duration, proof *
 	case level == store.Bounded:
 		age, known := proofAge(proof, began)
 		return !known || age > bound, nil
-	case !r.caughtUp.happened():
+	case !r.fresh.ready():
 		return false, &store.Error{Code: store.Unavailable, Msg: "this replica has not caught up since it joined"}
 	}
 	return false, nil
@@ -188,7 +193,7 @@ func (r *Replica) needsReadIndex(level store.Level, bound time.Duration, proof *
 // read whose deadline came is TooStale.
 func (r *Replica) indexError(ctx context.Context, q store.Query, began time.Time, err error) error {
 	if q.Level == store.Bounded && ctx.Err() != nil {
-		return r.tooStale(q.Bound, began, err)
+		return r.fresh.tooStale(q.Bound, began, err)
 	}
 	return err
 }
@@ -209,48 +214,88 @@ func (r *Replica) applyError(ctx context.Context, q store.Query, began time.Time
 	}
 }
 
-// wait returns the first view that is good enough, retained for the caller.
-func (r *Replica) wait(ctx context.Context, good func(*view) bool) (*view, error) {
-	for {
-		v := r.machine.views.Load()
-		if v == nil {
-			return nil, r.stopping()
-		}
-		if good(v) {
-			if v.Retain() {
-				return v, nil
-			}
-			continue // replaced meanwhile
-		}
-		select {
-		case <-v.next:
-		case <-ctx.Done():
-			return nil, store.Expired(ctx, "the state")
-		}
-	}
-}
-
 // Changed waits until the revision of the state is above since and the replica has caught up, and
 // returns the revision. A node uses it to follow its own copy of the catalog.
 func (r *Replica) Changed(ctx context.Context, since uint64) (uint64, error) {
-	if _, err := r.awaitRaft(ctx); err != nil {
+	if err := r.enter(ctx); err != nil {
 		return 0, r.opError(err, "watch")
 	}
-	if !r.readers.enter() {
-		return 0, r.opError(r.stopping(), "watch")
-	}
-	defer r.readers.leave()
+	defer r.machine.Leave()
 	select {
-	case <-r.caughtUp.ch:
-	case <-r.down:
+	case <-r.fresh.caughtUp:
+	case <-r.group.Done():
 		return 0, r.opError(r.stopping(), "watch")
 	case <-ctx.Done():
 		return 0, r.opError(store.Expired(ctx, "the replica to catch up"), "watch")
 	}
-	v, err := r.wait(ctx, func(v *view) bool { return v.revision > since })
+	v, err := r.machine.Await(ctx, func(v *kvstate.View) bool { return v.Revision > since })
 	if err != nil {
 		return 0, r.opError(err, "watch")
 	}
+	return v.Revision, nil
+}
+
+// Peek returns the item of a key in the latest state, or none. Unlike an eventual read it does not wait,
+// and does not make the replica renew its proof of freshness.
+func (r *Replica) Peek(key string) ([]store.Item, error) {
+	if err := r.machine.Enter(); err != nil {
+		return nil, err
+	}
+	defer r.machine.Leave()
+	v, err := r.machine.Latest(context.Background())
+	if err != nil {
+		return nil, err
+	}
 	defer v.Close()
-	return v.revision, nil
+	return v.Items(store.Query{Key: key})
+}
+
+// seen is the latest state of the group that a session has seen: a revision of an epoch. The zero
+// value means that it has seen nothing.
+type seen struct{ epoch, revision uint64 }
+
+// seenIn decodes a session's entry. If the session has seen two epochs, the older one counts.
+func seenIn(e store.Entry) (seen, error) {
+	components, err := token.DecodeEntry(e)
+	if err != nil || len(components) == 0 {
+		return seen{}, err
+	}
+	for _, c := range components {
+		if c.ID >= token.MaxEpoch {
+			return seen{}, &store.Error{Code: store.TokenMismatch, Msg: "the session's entry for this group is not of a cp keyspace", Try: "a new session"}
+		}
+	}
+	if len(components) > 1 {
+		return seen{}, anotherEpoch(components[0].ID, components[len(components)-1].ID)
+	}
+	return seen{components[0].ID, components[0].N}, nil
+}
+
+func anotherEpoch(from, to uint64) *store.Error {
+	return &store.Error{
+		Code: store.TokenMismatch,
+		Msg:  fmt.Sprintf("the group was restored since the session saw it: the session is of epoch %d, the group in %d", from, to),
+		Try:  "a new session",
+	}
+}
+
+// reachedBy reports whether the read can stop waiting, because the view includes everything that
+// was seen or never will.
+func (s seen) reachedBy(v *kvstate.View) bool {
+	return s.revision == 0 || v.Epoch > s.epoch || v.Epoch == s.epoch && v.Revision >= s.revision
+}
+
+// check returns an error if s was seen before the group was restored.
+func (s seen) check(v *kvstate.View) error {
+	if s.revision > 0 && v.Epoch > s.epoch {
+		return anotherEpoch(s.epoch, v.Epoch)
+	}
+	return nil
+}
+
+func (s seen) String() string {
+	if s.epoch == 0 {
+		return fmt.Sprintf("revision %d", s.revision)
+	}
+	return fmt.Sprintf("revision %d of epoch %d", s.revision, s.epoch)
 }

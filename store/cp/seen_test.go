@@ -6,6 +6,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 )
 
 func TestSessionIsOfOneEpoch(t *testing.T) {
@@ -29,18 +30,18 @@ func TestSessionIsOfOneEpoch(t *testing.T) {
 	}
 	// A view of an earlier epoch may still come to what was seen; one of a later never.
 	for _, c := range []struct {
-		view    view
+		view    kvstate.View
 		met, ok bool
 	}{
-		{view{epoch: 2, revision: 4}, false, true},
-		{view{epoch: 2, revision: 5}, true, true},
-		{view{epoch: 1, revision: 9}, false, true},
-		{view{epoch: 3, revision: 1}, true, false},
-		{view{epoch: 3, revision: 9}, true, false},
+		{kvstate.View{Epoch: 2, Revision: 4}, false, true},
+		{kvstate.View{Epoch: 2, Revision: 5}, true, true},
+		{kvstate.View{Epoch: 1, Revision: 9}, false, true},
+		{kvstate.View{Epoch: 3, Revision: 1}, true, false},
+		{kvstate.View{Epoch: 3, Revision: 9}, true, false},
 	} {
 		s := seen{2, 5}
 		if met, err := s.reachedBy(&c.view), s.check(&c.view); met != c.met || (err == nil) != c.ok || err != nil && !errors.Is(err, store.TokenMismatch) {
-			t.Errorf("at revision %d of epoch %d: %v, %v", c.view.revision, c.view.epoch, met, err)
+			t.Errorf("at revision %d of epoch %d: %v, %v", c.view.Revision, c.view.Epoch, met, err)
 		}
 	}
 }

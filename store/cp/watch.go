@@ -10,6 +10,8 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
 
 const (
@@ -26,13 +28,10 @@ const (
 // node.
 func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
 	w, err := r.watch(ctx, q)
-	if err != nil {
-		return nil, r.opError(err, "watch")
-	}
-	return w, nil
+	return w, r.opError(err, "watch")
 }
 
-func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*changes, error) {
+func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes, error) {
 	if err := q.Check(); err != nil {
 		return nil, err
 	}
@@ -41,22 +40,19 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*changes, erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, watchOpen)
 	defer cancel()
-	if _, err := r.awaitRaft(ctx); err != nil {
+	if err := r.enter(ctx); err != nil {
 		return nil, err
 	}
-	if !r.readers.enter() {
-		return nil, r.stopping()
-	}
-	defer r.readers.leave()
+	defer r.machine.Leave()
 	// A replica without connections receives no changes. This must not look as if there were none.
-	v, err := r.acquireView(ctx, store.Query{Level: store.Bounded, Bound: r.watchLimit(), After: q.After}, time.Now())
+	v, err := r.acquireView(ctx, store.Query{Level: store.Bounded, Bound: r.fresh.watchLimit(), After: q.After}, time.Now())
 	if errors.Is(err, store.TooStale) {
-		return nil, r.noProof()
+		return nil, r.fresh.noProof()
 	}
 	if err != nil {
 		return nil, err
 	}
-	if q.From > v.revision+1 {
+	if q.From > v.Revision+1 {
 		// This replica may lag. Only a strong read shows whether the group has reached the
 		// revision.
 		v.Close()
@@ -65,17 +61,17 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*changes, erro
 		}
 	}
 	defer v.Close()
-	w := &changes{r: r, q: q, next: q.From, epoch: v.epoch}
+	w := &changes{group: r.group, machine: r.machine, fresh: r.fresh, opError: r.opError, stopping: r.stopping(), q: q, next: q.From, epoch: v.Epoch}
 	switch {
 	case q.From == 0:
-		w.next = v.revision + 1
-	case q.From > v.revision+1:
+		w.next = v.Revision + 1
+	case q.From > v.Revision+1:
 		return nil, &store.Error{
-			Code: store.Invalid, Msg: fmt.Sprintf("the watch begins at revision %d, the group is at %d", q.From, v.revision),
+			Code: store.Invalid, Msg: fmt.Sprintf("the watch begins at revision %d, the group is at %d", q.From, v.Revision),
 			Try: "a revision that was read or watched before, plus one",
 		}
-	case q.From < v.history:
-		return nil, compacted(q.From, v.history)
+	case q.From < v.History:
+		return nil, compacted(q.From, v.History)
 	}
 	return w, nil
 }
@@ -88,34 +84,34 @@ func (r *Replica) ChangesAfter(ctx context.Context, e store.Entry) (list []store
 	if err != nil {
 		return nil, nil, err
 	}
-	if !r.readers.enter() {
-		return nil, nil, r.stopping()
+	if err := r.machine.Enter(); err != nil {
+		return nil, nil, err
 	}
-	defer r.readers.leave()
-	v, err := r.wait(ctx, func(*view) bool { return true })
+	defer r.machine.Leave()
+	v, err := r.machine.Latest(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer v.Close()
-	if after.epoch != v.epoch || after.revision+1 < v.history || v.revision-after.revision > watchBatch {
-		return nil, nil, compacted(after.revision+1, v.history)
+	if after.epoch != v.Epoch || after.revision+1 < v.History || v.Revision-after.revision > watchBatch {
+		return nil, nil, compacted(after.revision+1, v.History)
 	}
 	w := changes{q: store.WatchQuery{All: true}, next: after.revision + 1}
-	for c, err := range v.changesFrom(w.next) {
+	for c, err := range v.ChangesFrom(w.next) {
 		if err != nil {
 			return nil, nil, err
 		}
 		w.take(v, c)
 	}
-	return w.queue, v.entry, nil
+	return w.queue, v.Entry, nil
 }
 
 // watchLimit returns how old the proof of freshness of a replica with watches may be.
-func (r *Replica) watchLimit() time.Duration { return watchProofs * r.cfg.Timing.Proof }
+func (f *freshness) watchLimit() time.Duration { return watchProofs * f.every }
 
-func (r *Replica) noProof() *store.Error {
+func (f *freshness) noProof() *store.Error {
 	return &store.Error{
-		Code: store.Unavailable, Msg: fmt.Sprintf("this replica has had no proof for %v that it hears of changes", r.watchLimit()), Try: "another node",
+		Code: store.Unavailable, Msg: fmt.Sprintf("this replica has had no proof for %v that it hears of changes", f.watchLimit()), Try: "another node",
 	}
 }
 
@@ -128,7 +124,12 @@ func compacted(from, oldest uint64) error {
 
 // changes is one watch.
 type changes struct {
-	r     *Replica
+	group    *raftgroup.Group
+	machine  *kvstate.Machine
+	fresh    *freshness
+	opError  func(err error, op string) error
+	stopping error
+
 	q     store.WatchQuery
 	next  uint64 // the first revision not looked at yet
 	epoch uint64
@@ -150,75 +151,75 @@ func (w *changes) Next(ctx context.Context) (store.Change, error) {
 			w.queue = w.queue[1:]
 			return c, nil
 		}
-		v := w.r.machine.views.Load()
+		v := w.machine.Current()
 		if v == nil {
-			return store.Change{}, w.r.opError(w.r.stopping(), "watch")
+			return store.Change{}, w.opError(w.stopping, "watch")
 		}
-		if v.epoch != w.epoch || v.revision >= w.next {
+		if v.Epoch != w.epoch || v.Revision >= w.next {
 			if err := w.look(v); err != nil {
-				return store.Change{}, w.r.opError(err, "watch")
+				return store.Change{}, w.opError(err, "watch")
 			}
 			continue
 		}
 		select {
-		case <-v.next:
+		case <-v.Next:
 		case <-silence.C:
 			return w.progress(v)
 		case <-ctx.Done():
-			return store.Change{}, w.r.opError(store.Expired(ctx, "a change"), "watch")
+			return store.Change{}, w.opError(store.Expired(ctx, "a change"), "watch")
 		}
 	}
 }
 
 // progress returns the revision up to which the watch has seen all changes. It returns an error if
 // this replica has no recent proof of freshness.
-func (w *changes) progress(v *view) (store.Change, error) {
-	if proof := w.r.proof.Load(); proof == nil || time.Since(*proof) > w.r.watchLimit() {
-		return store.Change{}, w.r.opError(w.r.noProof(), "watch")
+func (w *changes) progress(v *kvstate.View) (store.Change, error) {
+	if proof := w.fresh.proof(); proof == nil || time.Since(*proof) > w.fresh.watchLimit() {
+		return store.Change{}, w.opError(w.fresh.noProof(), "watch")
 	}
-	return store.Change{Revision: w.next - 1, Entry: entryOf(v.epoch, w.next-1)}, nil
+	return store.Change{Revision: w.next - 1, Entry: kvstate.EntryOf(v.Epoch, w.next-1)}, nil
 }
 
 // look queues the changes in a view that the watch has not seen yet.
-func (w *changes) look(v *view) error {
-	if !w.r.readers.enter() {
-		return w.r.stopping()
+func (w *changes) look(v *kvstate.View) error {
+	if err := w.machine.Enter(); err != nil {
+		return err
 	}
-	defer w.r.readers.leave()
+	defer w.machine.Leave()
 	if !v.Retain() {
 		return nil // replaced meanwhile
 	}
 	defer v.Close()
 	switch {
-	case v.epoch != w.epoch:
+	case v.Epoch != w.epoch:
 		return &store.Error{Code: store.Compacted, Msg: "the group was restored from a snapshot", Try: "read what there is now, and watch from behind its revision"}
-	case w.next < v.history:
-		return compacted(w.next, v.history)
-	case w.next > v.since:
-		for _, c := range v.changes {
+	case w.next < v.History:
+		return compacted(w.next, v.History)
+	case w.next > v.Since:
+		for _, c := range v.Recent {
 			w.take(v, c)
 		}
 	default:
 		n := 0
-		for c, err := range v.changesFrom(w.next) {
+		for c, err := range v.ChangesFrom(w.next) {
 			if err != nil {
-				w.r.fail(err)
+				w.group.Fail(err)
 				return err
 			}
 			w.take(v, c)
-			w.next = c.revision + 1
+			w.next = c.Revision + 1
 			if n++; n == watchBatch {
 				return nil
 			}
 		}
 	}
-	w.next = v.revision + 1
+	w.next = v.Revision + 1
 	return nil
 }
 
 // take queues those parts of a change that match the watch.
-func (w *changes) take(v *view, c change) {
-	if c.revision < w.next {
+func (w *changes) take(v *kvstate.View, c kvstate.Change) {
+	if c.Revision < w.next {
 		return
 	}
 	var events []store.Event
@@ -228,8 +229,8 @@ func (w *changes) take(v *view, c change) {
 		}
 	}
 	if events != nil {
-		change := store.Change{Revision: c.revision, Events: events, Entry: entryOf(v.epoch, c.revision)}
-		if news := v.deps.Beyond(w.told); !news.Empty() {
+		change := store.Change{Revision: c.Revision, Events: events, Entry: kvstate.EntryOf(v.Epoch, c.Revision)}
+		if news := v.Deps.Beyond(w.told); !news.Empty() {
 			change.Deps, w.told = news.Encode(), w.told.Join(news)
 		}
 		w.queue = append(w.queue, change)

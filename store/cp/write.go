@@ -2,16 +2,12 @@ package cp
 
 import (
 	"context"
-	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"google.golang.org/protobuf/proto"
-
-	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 )
 
 // Write replicates c through the leader, which must be this replica, and returns when a majority
@@ -26,26 +22,25 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 			err = r.opError(err, c.Name())
 		}
 	}()
-	ra, err := r.admit(ctx, c)
-	if err != nil {
+	if err := r.admit(ctx, c); err != nil {
 		return result, err
 	}
 	began := time.Now()
 	p := newPending(ctx, commandOf(c))
 	if len(c.Deps) > 0 {
-		if err := r.reserve(ctx, ra, p, token.Deps{}); err != nil {
+		if err := r.reserve(ctx, p, token.Deps{}); err != nil {
 			return result, err
 		}
 	}
-	answer, err := r.await(ctx, p)
+	answer, err := r.proposer.await(ctx, p)
 	if err != nil {
 		return result, err
 	}
 	result = resultOf(answer)
-	if v := r.machine.views.Load(); v != nil {
-		result.Deps = v.encoded
+	if v := r.machine.Current(); v != nil {
+		result.Deps = v.EncodedDeps
 	}
-	result.Proof = r.proofOf(ra)
+	result.Proof = r.proof()
 	result.Proof.Waited, result.Proof.WaitedFor = time.Since(began), "commit"
 	if answer.Code != "" {
 		code := store.Code(answer.Code)
@@ -55,32 +50,31 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 }
 
 // admit returns an error if this replica cannot write c now. Then nothing was done.
-func (r *Replica) admit(ctx context.Context, c store.Command) (*raft.Raft, error) {
+func (r *Replica) admit(ctx context.Context, c store.Command) error {
 	if err := checkCommand(c); err != nil {
-		return nil, err
+		return err
 	}
-	ra, err := r.leading(ctx)
-	if err != nil {
-		return nil, err
+	if err := r.group.CheckLeader(ctx); err != nil {
+		return err
 	}
 	// The session may have seen the group before it was restored. A leader has everything else that
 	// a session can have seen, or it cannot commit the command.
 	after, err := seenIn(c.After)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if after.revision > 0 && after.epoch < r.machine.epoch() {
-		return nil, anotherEpoch(after.epoch, r.machine.epoch())
+	if after.revision > 0 && after.epoch < r.machine.Epoch() {
+		return anotherEpoch(after.epoch, r.machine.Epoch())
 	}
 	if c.Op == store.OpenSession {
-		if err := r.machine.state.owners.admit(c.Owner); err != nil {
-			return nil, err
+		if err := r.machine.AdmitSession(c.Owner); err != nil {
+			return err
 		}
 	}
 	if c.Op == store.KeepAlive { // a lease must not end because others write too much
-		return ra, nil
+		return nil
 	}
-	return ra, r.cfg.Engine.Admit()
+	return r.cfg.Engine.Admit()
 }
 
 // checkCommand returns an error if c is invalid, or has options of ap keyspaces.
@@ -98,49 +92,6 @@ func checkCommand(c store.Command) error {
 		}
 	}
 	return c.Check()
-}
-
-// submit queues a command for the proposer and waits for its result, or until ctx ends.
-func (r *Replica) submit(ctx context.Context, c *logpb.Command) (*logpb.Answer, error) {
-	return r.await(ctx, newPending(ctx, c))
-}
-
-func newPending(ctx context.Context, c *logpb.Command) *pending {
-	return &pending{command: c, size: proto.Size(c), done: make(chan outcome, 1), ownEntry: c.Restore != nil, origin: tracing.From(ctx)}
-}
-
-// await queues p and waits for its result, or until ctx ends.
-func (r *Replica) await(ctx context.Context, p *pending) (*logpb.Answer, error) {
-	if r.ending() {
-		p.stage.Store(abandoned)
-		return nil, r.stopping()
-	}
-	if !r.queue.Put(p) {
-		p.stage.Store(abandoned)
-		return nil, &store.Error{
-			Code: store.Overloaded, RetryAfter: 50 * time.Millisecond,
-			Msg: fmt.Sprintf("the log is behind: at most %d commands or %d bytes may wait for it", queueLimit, queueBytes),
-		}
-	}
-	select {
-	case out := <-p.done:
-		return out.answer, out.err
-	case <-r.down:
-		// The proposer refuses queued commands, except for those that arrive after it has ended.
-		if p.stage.CompareAndSwap(queued, abandoned) {
-			return nil, r.stopping()
-		}
-		select {
-		case out := <-p.done:
-			return out.answer, out.err
-		case <-ctx.Done():
-		}
-	case <-ctx.Done():
-	}
-	if p.stage.CompareAndSwap(queued, abandoned) {
-		return nil, store.Expired(ctx, "the log to take the command")
-	}
-	return nil, &store.Error{Code: store.Unknown, Msg: "the deadline came while the command was in the log but not known to be committed", Cause: context.Cause(ctx)}
 }
 
 // These tables translate the constants of package store into those of the log. Commands are checked
@@ -215,11 +166,29 @@ func stepsOf(steps []store.Step) []*logpb.Step {
 func resultOf(a *logpb.Answer) store.Result {
 	r := store.Result{
 		Revision: a.Revision, Replaced: a.Replaced, Found: a.Found, Value: a.Value,
-		Entry: entryOf(a.Epoch, a.Revision),
+		Entry: kvstate.EntryOf(a.Epoch, a.Revision),
 		Lease: a.Lease, TTL: time.Duration(a.TtlMs) * time.Millisecond, Held: a.Held,
 	}
 	for _, s := range a.Steps {
 		r.Steps = append(r.Steps, store.StepResult{Found: s.Found, Value: s.Value, Revision: s.Revision, Replaced: s.Replaced})
 	}
 	return r
+}
+
+// leaseAdvice returns what to try after the group has refused c because of a lease, or "". Refusals
+// for other reasons have other codes.
+func leaseAdvice(c store.Command, code store.Code) string {
+	switch {
+	case code == store.NotFound && c.Op == store.KeepAlive:
+		return "a new lease, and its keys put again"
+	case code == store.NotFound && c.Op == store.Revoke:
+		return "nothing, if it was granted in this group: it has ended"
+	case code == store.NotFound:
+		return "a new lease, granted in the group of the key"
+	case code == store.QuotaExceeded && (c.Op == store.Grant || c.TTL > 0):
+		return "one lease for several keys, or a revoke of those that nobody needs"
+	case code == store.QuotaExceeded:
+		return "a second lease for the other keys"
+	}
+	return ""
 }

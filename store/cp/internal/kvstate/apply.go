@@ -1,0 +1,314 @@
+package kvstate
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+)
+
+// maxLeaderMS is the greatest proposed time that is accepted.
+const maxLeaderMS = int64(1)<<62 - 1
+
+// tx applies the commands of several log entries and collects their changes, which are written in
+// one batch. Each command sees the changes of those before it.
+type tx struct {
+	s        *state
+	records  map[string]*logpb.Record // nil: deleted
+	sessions map[uint64]bool          // that have changed; one that state.sessions lacks was deleted
+	answers  map[answerRow]bool       // rows that have changed
+	leases   map[uint64]bool          // that have changed; one that state.leases lacks was deleted
+	attached map[attachment]bool
+	empty    []uint64 // leases of puts with a TTL that this command may have left without a key
+	changes  []Change // in the order of their revisions
+	trim     uint64   // the history below this revision is deleted
+	err      error    // the commands cannot be applied
+}
+
+func (s *state) begin() *tx {
+	return &tx{
+		s: s, records: make(map[string]*logpb.Record),
+		sessions: make(map[uint64]bool), answers: make(map[answerRow]bool),
+		leases: make(map[uint64]bool), attached: make(map[attachment]bool),
+	}
+}
+
+// commit writes the changes. It does not sync, because the log is on disk. The rows are in the
+// order of their keys, which the engine inserts fastest.
+func (t *tx) commit() error {
+	b := t.s.space.Batch()
+	for _, key := range slices.Sorted(maps.Keys(t.records)) {
+		if rec := t.records[key]; rec == nil {
+			b.Delete(t.s.key(keyRecord, []byte(key)))
+		} else {
+			t.s.setRow(b, keyRecord, key, rec)
+		}
+	}
+	t.commitSessions(b)
+	t.commitLeases(b)
+	t.commitChanges(b)
+	t.s.setRow(b, keyState, "", t.s.meta)
+	if err := b.Commit(false); err != nil {
+		return err
+	}
+	for key, rec := range t.records {
+		t.s.recent.Put(key, metaOf(rec), 0)
+	}
+	return nil
+}
+
+// apply applies the commands of an entry and returns their answers.
+func (t *tx) apply(batch *logpb.Batch) []*logpb.Answer {
+	if ms := batch.GetLeaderMs(); ms > t.s.meta.LeaderMs && ms < maxLeaderMS {
+		t.s.meta.LeaderMs = ms
+	}
+	n := len(batch.GetCommands())
+	if len(t.records) == 0 {
+		t.records, t.changes = make(map[string]*logpb.Record, n), slices.Grow(t.changes, n)
+	}
+	answers := make([]*logpb.Answer, n)
+	for i, c := range batch.GetCommands() {
+		a := t.command(c)
+		if a.Epoch != t.s.meta.Epoch { // a kept answer has the epoch, and must not be written while others read it
+			a.Epoch = t.s.meta.Epoch
+		}
+		answers[i] = a
+	}
+	return answers
+}
+
+// effects holds the functions for the commands of clients.
+var effects = map[logpb.Command_Op]func(*tx, *logpb.Command) *logpb.Answer{
+	logpb.Command_OP_PUT:        (*tx).put,
+	logpb.Command_OP_DELETE:     (*tx).delete,
+	logpb.Command_OP_INCREMENT:  (*tx).increment,
+	logpb.Command_OP_TRANSACT:   (*tx).transact,
+	logpb.Command_OP_GRANT:      (*tx).grant,
+	logpb.Command_OP_KEEP_ALIVE: (*tx).keepAlive,
+	logpb.Command_OP_REVOKE:     (*tx).revoke,
+}
+
+// command applies a command, unless it is refused, and returns its answer. A numbered command is
+// applied at most once: a repeated one gets the answer that its session has kept.
+func (t *tx) command(c *logpb.Command) *logpb.Answer {
+	effect := effects[c.Op]
+	if effect == nil {
+		return t.maintain(c)
+	}
+	session, kept := t.sessionOf(c)
+	if kept != nil {
+		return kept
+	}
+	answer := t.checkCondition(c)
+	var deps token.Deps // of the state, once the command is applied
+	if answer == nil && len(c.Deps) > 0 {
+		deps, answer = t.joinDeps(c)
+	}
+	if answer == nil {
+		answer = effect(t, c)
+		t.dropEmpty()
+		if len(c.Deps) > 0 && answer.Code == "" {
+			t.s.setDeps(deps)
+		}
+	}
+	if session != nil {
+		t.keepAnswer(session, c.Number, answer)
+	}
+	return answer
+}
+
+// maintain applies a command that has no number in a client's session.
+func (t *tx) maintain(c *logpb.Command) *logpb.Answer {
+	switch c.Op {
+	case logpb.Command_OP_OPEN_TERM:
+		return &logpb.Answer{}
+	case logpb.Command_OP_OPEN_SESSION:
+		return t.openSession(c.Owner)
+	case logpb.Command_OP_CLOSE_SESSION:
+		return t.closeSession(c.Session)
+	case logpb.Command_OP_EXPIRE:
+		return t.expire(c)
+	case logpb.Command_OP_TRIM:
+		return t.trimHistory(c.ExpectRevision)
+	case logpb.Command_OP_SETTLE:
+		return t.settle(c)
+	}
+	t.err = fmt.Errorf("cp: the log holds operation %v, which this release does not know", c.Op)
+	return &logpb.Answer{}
+}
+
+// checkCondition returns nil if the condition of a command holds, and otherwise the answer, which
+// has the current value.
+func (t *tx) checkCondition(c *logpb.Command) *logpb.Answer {
+	if c.Condition == logpb.Command_CONDITION_ALWAYS {
+		return nil
+	}
+	rec := t.record(c.Key)
+	if mutant.M8 {
+		rec = t.committed(c.Key)
+	}
+	if conditionHolds(c, rec) {
+		return nil
+	}
+	return conflictAnswer(c, rec, t.s.meta.Revision)
+}
+
+// nextRevision returns the revision for a command that will be applied.
+func (t *tx) nextRevision() uint64 {
+	t.s.meta.Revision++
+	return t.s.meta.Revision
+}
+
+func (t *tx) put(c *logpb.Command) *logpb.Answer {
+	switch {
+	case c.TtlMs > 0:
+		return t.putWithTTL(c)
+	case c.Lease != 0 && t.s.leases[c.Lease] == nil:
+		return noLease(c.Lease)
+	case c.Lease != 0 && t.full(c.Lease, c.Key):
+		return fullLease(c.Lease)
+	}
+	return answerOf(t.set(c.Key, c.Value, c.Lease, t.nextRevision()))
+}
+
+func (t *tx) delete(c *logpb.Command) *logpb.Answer {
+	revision := t.nextRevision()
+	answer := answerOf(t.remove(c.Key, revision, false))
+	answer.Revision = revision
+	return answer
+}
+
+func (t *tx) increment(c *logpb.Command) *logpb.Answer {
+	rec := t.record(c.Key)
+	value, refused := sum(rec, c.Delta)
+	if refused != nil {
+		return refused
+	}
+	answer := answerOf(t.set(c.Key, value, rec.GetLease(), t.nextRevision()))
+	answer.Value = value
+	return answer
+}
+
+// answerOf returns the answer to a command that is a single step.
+func answerOf(step *logpb.StepAnswer) *logpb.Answer {
+	return &logpb.Answer{Revision: step.Revision, Replaced: step.Replaced, Found: step.Found}
+}
+
+// set writes a key at a revision.
+func (t *tx) set(key string, value []byte, lease, revision uint64) *logpb.StepAnswer {
+	was := t.recordMeta(key)
+	next := &logpb.Record{Value: value, CreateRevision: revision, ModifyRevision: revision, Version: was.version + 1, Lease: lease}
+	if was.exists() {
+		next.CreateRevision = was.created
+	}
+	if was.lease != lease {
+		t.detach(was.lease, key)
+		t.attach(lease, key)
+	}
+	t.records[key] = next
+	t.changed(revision, &logpb.ChangeEvent{Key: key, Value: value, Replaced: was.modified, Version: next.Version, Lease: lease})
+	return &logpb.StepAnswer{Found: was.exists(), Revision: revision, Replaced: was.modified}
+}
+
+// remove deletes a key at a revision. If the key does not exist, it changes nothing.
+func (t *tx) remove(key string, revision uint64, expired bool) *logpb.StepAnswer {
+	was := t.recordMeta(key)
+	if !was.exists() {
+		return &logpb.StepAnswer{Revision: revision}
+	}
+	t.detach(was.lease, key)
+	t.records[key] = nil
+	t.changed(revision, &logpb.ChangeEvent{Key: key, Deleted: true, Expired: expired, Replaced: was.modified})
+	return &logpb.StepAnswer{Found: true, Revision: revision, Replaced: was.modified}
+}
+
+// sum adds delta to the decimal integer of a record. A value with a plus, spaces or leading zeros
+// is no integer.
+func sum(rec *logpb.Record, delta int64) ([]byte, *logpb.Answer) {
+	var n int64
+	if rec != nil {
+		var err error
+		n, err = strconv.ParseInt(string(rec.Value), 10, 64)
+		if err != nil || strconv.FormatInt(n, 10) != string(rec.Value) {
+			return nil, &logpb.Answer{Code: string(store.Invalid), Revision: rec.ModifyRevision, Msg: fmt.Sprintf("the key holds %d bytes that are no decimal integer", len(rec.Value))}
+		}
+	}
+	if delta > 0 && n > math.MaxInt64-delta || delta < 0 && n < math.MinInt64-delta {
+		return nil, &logpb.Answer{Code: string(store.Invalid), Revision: rec.GetModifyRevision(), Msg: fmt.Sprintf("%d and %d make more than 64 bits hold", n, delta)}
+	}
+	return strconv.AppendInt(nil, n+delta, 10), nil
+}
+
+func conditionHolds(c *logpb.Command, rec *logpb.Record) bool {
+	switch c.Condition {
+	case logpb.Command_CONDITION_VALUE:
+		return rec != nil && bytes.Equal(rec.Value, c.ExpectValue)
+	case logpb.Command_CONDITION_REVISION:
+		return rec != nil && rec.ModifyRevision == c.ExpectRevision
+	case logpb.Command_CONDITION_ABSENT:
+		return rec == nil
+	}
+	return true
+}
+
+func conflictAnswer(c *logpb.Command, rec *logpb.Record, revision uint64) *logpb.Answer {
+	answer := &logpb.Answer{Code: string(store.Conflict), Revision: revision}
+	if rec == nil {
+		answer.Msg = "the key is not there"
+		return answer
+	}
+	answer.Found, answer.Value, answer.Revision = true, bytes.Clone(rec.Value), rec.ModifyRevision
+	answer.Msg = fmt.Sprintf("the key is at revision %d", rec.ModifyRevision)
+	if c.Condition == logpb.Command_CONDITION_VALUE {
+		answer.Msg = fmt.Sprintf("the key holds another value, at revision %d", rec.ModifyRevision)
+	}
+	return answer
+}
+
+// record returns the record of the key with the changes of earlier commands, or nil.
+func (t *tx) record(key string) *logpb.Record {
+	if rec, ok := t.records[key]; ok {
+		return rec
+	}
+	return t.committed(key)
+}
+
+// recordMeta returns the metadata of the record that the method record would return.
+func (t *tx) recordMeta(key string) recordMeta {
+	if rec, ok := t.records[key]; ok {
+		return metaOf(rec)
+	}
+	if m, ok := t.s.recent.Get(key); ok {
+		return m
+	}
+	return metaOf(t.committed(key))
+}
+
+// committed returns the record of the key before this transaction, or nil.
+func (t *tx) committed(key string) (rec *logpb.Record) {
+	b, ok, err := t.s.space.Get(t.s.key(keyRecord, []byte(key)))
+	if err == nil && ok {
+		rec, err = decodeRecord(b)
+	}
+	if err != nil {
+		t.err = err
+	}
+	return rec
+}
+
+// recordMeta describes the value that a write to a key replaces. The zero value means that the key
+// does not exist.
+type recordMeta struct{ created, modified, version, lease uint64 }
+
+func metaOf(rec *logpb.Record) recordMeta {
+	return recordMeta{rec.GetCreateRevision(), rec.GetModifyRevision(), rec.GetVersion(), rec.GetLease()}
+}
+
+func (m recordMeta) exists() bool { return m.version > 0 }

@@ -1,0 +1,112 @@
+package kvstate
+
+import (
+	"encoding/binary"
+	"iter"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+)
+
+// The replicated state has a history of changes for watches, with a row for each revision that has
+// changed keys. So every replica can serve a watch, also after it has received a snapshot. When the
+// history is too large or too old, the leader cuts its oldest part with a command.
+const historyAge = 60 * 60 * 1000 // in milliseconds of leader-proposed time
+
+// Change holds the changes of one revision.
+type Change struct {
+	Revision uint64
+	*logpb.Change
+}
+
+// changed adds an event to a revision, which must be the last one or a new one.
+func (t *tx) changed(revision uint64, e *logpb.ChangeEvent) {
+	if n := len(t.changes); n == 0 || t.changes[n-1].Revision != revision {
+		t.changes = append(t.changes, Change{revision, &logpb.Change{LeaderMs: t.s.meta.LeaderMs}})
+	}
+	c := t.changes[len(t.changes)-1]
+	c.Events = append(c.Events, e)
+	t.s.meta.Total += uint64(len(e.Key) + len(e.Value) + eventOverhead)
+	c.Total = t.s.meta.Total
+}
+
+// eventOverhead is about how many bytes a row has beside its key and value.
+const eventOverhead = 32
+
+// trimHistory deletes the changes below a revision.
+func (t *tx) trimHistory(below uint64) *logpb.Answer {
+	below = min(below, t.s.meta.Revision+1)
+	if below > t.s.meta.History {
+		t.s.meta.History, t.trim = below, below
+	}
+	return &logpb.Answer{Revision: t.s.meta.Revision}
+}
+
+func (t *tx) commitChanges(b *engine.Batch) {
+	before := b.Len()
+	for _, c := range t.changes {
+		t.s.setRow(b, keyChange, string(numberKey(c.Revision)), c.Change)
+	}
+	t.s.space.Appended(t.s.key(keyChange, nil), b.Len()-before)
+	if t.trim > 0 {
+		b.DeleteRange(t.s.key(keyChange, nil), t.s.key(keyChange, numberKey(t.trim)))
+	}
+}
+
+// Excess returns the revision below which the history should be cut, or 0. It cuts a quarter at a
+// time, so that the next cut is not due at once.
+func (v *View) Excess(limit uint64) (uint64, error) {
+	oldest, ok, err := v.changeFrom(v.History)
+	if err != nil || !ok {
+		return 0, err
+	}
+	due := func(c Change, most uint64, age int64) bool {
+		return v.total-c.Total > most || v.LeaderMS-c.LeaderMs > age
+	}
+	if !due(oldest, limit, historyAge) {
+		return 0, nil
+	}
+	lo, hi := oldest.Revision, v.Revision+1 // lo must be cut, hi must remain
+	for lo+1 < hi {
+		mid := lo + (hi-lo)/2
+		c, ok, err := v.changeFrom(mid)
+		if err != nil {
+			return 0, err
+		}
+		if ok && due(c, limit*3/4, historyAge*3/4) {
+			lo = c.Revision
+		} else {
+			hi = mid
+		}
+	}
+	return hi, nil
+}
+
+// changeFrom returns the first change at or above a revision.
+func (v *View) changeFrom(revision uint64) (c Change, ok bool, err error) {
+	for c, err := range v.ChangesFrom(revision) {
+		return c, err == nil, err
+	}
+	return c, false, nil
+}
+
+// ChangesFrom yields the changes at and above a revision, in order. An error is the last element.
+func (v *View) ChangesFrom(revision uint64) iter.Seq2[Change, error] {
+	return func(yield func(Change, error) bool) {
+		var failed error
+		prefix := len(v.key(keyChange, ""))
+		for key, b := range v.Scan(v.key(keyChange, string(numberKey(revision))), v.key(keyChange+1, ""), &failed) {
+			c := Change{binary.BigEndian.Uint64(key[prefix:]), new(logpb.Change)}
+			if err := decodeRow("change", b, c.Change); err != nil {
+				yield(Change{}, err)
+				return
+			}
+			if !yield(c, nil) {
+				return
+			}
+		}
+		if failed != nil {
+			yield(Change{}, failed)
+		}
+	}
+}

@@ -1,0 +1,236 @@
+package kvstate
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	maxLeases    = 1 << 20 // in one group, including those of puts with a TTL
+	maxLeaseKeys = 4096    // attached to one lease, since they are deleted together
+)
+
+// attachment is a row of the index from leases to keys.
+type attachment struct {
+	lease uint64
+	key   string
+}
+
+func (a attachment) bytes() []byte {
+	return append(binary.BigEndian.AppendUint64(nil, a.lease), a.key...)
+}
+
+func (t *tx) commitLeases(b *engine.Batch) {
+	for id := range t.leases {
+		if l := t.s.leases[id]; l == nil {
+			b.Delete(t.s.key(keyLease, numberKey(id)))
+		} else {
+			t.s.setRow(b, keyLease, string(numberKey(id)), l)
+		}
+	}
+	for a, on := range t.attached {
+		if on {
+			b.Set(t.s.key(keyAttached, a.bytes()), nil)
+		} else {
+			b.Delete(t.s.key(keyAttached, a.bytes()))
+		}
+	}
+}
+
+func noLease(id uint64) *logpb.Answer {
+	return &logpb.Answer{Code: string(store.NotFound), Msg: fmt.Sprintf("the group has no lease %d: it has ended and its keys are gone, or it was never granted here", id)}
+}
+
+func fullLease(id uint64) *logpb.Answer {
+	return &logpb.Answer{Code: string(store.QuotaExceeded), Msg: fmt.Sprintf("lease %d has %d keys, which is the limit", id, maxLeaseKeys)}
+}
+
+func (t *tx) tooManyLeases() *logpb.Answer {
+	if len(t.s.leases) < maxLeases {
+		return nil
+	}
+	return &logpb.Answer{Code: string(store.QuotaExceeded), Msg: fmt.Sprintf("the group has %d leases, which is the limit", maxLeases)}
+}
+
+// full reports whether the lease has too many keys to attach this one.
+func (t *tx) full(id uint64, key string) bool {
+	return t.s.leases[id].Keys >= maxLeaseKeys && t.record(key).GetLease() != id
+}
+
+func (t *tx) grant(c *logpb.Command) *logpb.Answer {
+	if refused := t.tooManyLeases(); refused != nil {
+		return refused
+	}
+	l := t.newLease(t.nextRevision(), c)
+	return &logpb.Answer{Revision: l.Id, Lease: l.Id, TtlMs: l.TtlMs}
+}
+
+// putWithTTL writes a key with a lease that is made for it. That lease ends as soon as it has no
+// key.
+func (t *tx) putWithTTL(c *logpb.Command) *logpb.Answer {
+	if refused := t.tooManyLeases(); refused != nil {
+		return refused
+	}
+	l := t.newLease(t.nextRevision(), c)
+	l.Own = true
+	answer := answerOf(t.set(c.Key, c.Value, l.Id, l.Id))
+	answer.Lease, answer.TtlMs = l.Id, l.TtlMs
+	return answer
+}
+
+func (t *tx) newLease(id uint64, c *logpb.Command) *logpb.Lease {
+	l := &logpb.Lease{Id: id, TtlMs: c.TtlMs, Owner: c.Owner, RenewedMs: t.s.meta.LeaseClockMs}
+	t.s.leases[id] = l
+	t.leases[id] = true
+	t.s.meta.Leases = uint64(len(t.s.leases))
+	return l
+}
+
+// keepAlive renews a lease. Each replica counts the TTL again from the moment at which it applies
+// this command. No key changes, so the revision stays the same.
+func (t *tx) keepAlive(c *logpb.Command) *logpb.Answer {
+	l := t.s.leases[c.Lease]
+	if l == nil {
+		return noLease(c.Lease)
+	}
+	l.Renewals++
+	l.RenewedMs = t.s.meta.LeaseClockMs
+	t.leases[l.Id] = true
+	return &logpb.Answer{Revision: t.s.meta.Revision, Lease: l.Id, TtlMs: l.TtlMs}
+}
+
+func (t *tx) revoke(c *logpb.Command) *logpb.Answer {
+	l := t.s.leases[c.Lease]
+	if l == nil {
+		return noLease(c.Lease)
+	}
+	revision := t.nextRevision()
+	t.end(l, revision, false)
+	return &logpb.Answer{Revision: revision}
+}
+
+// expire ends a lease that the leader found due. It does nothing if the lease was renewed or the
+// group was restored since the leader looked. A restored lease has the same ID, and its TTL begins
+// again.
+func (t *tx) expire(c *logpb.Command) *logpb.Answer {
+	l := t.s.leases[c.Lease]
+	if l == nil || l.Renewals != c.Renewals || c.Epoch != t.s.meta.Epoch {
+		return &logpb.Answer{Revision: t.s.meta.Revision}
+	}
+	revision := t.nextRevision()
+	t.end(l, revision, true)
+	return &logpb.Answer{Revision: revision}
+}
+
+// end deletes a lease and its keys.
+func (t *tx) end(l *logpb.Lease, revision uint64, expired bool) {
+	for _, key := range t.keysOf(l.Id) {
+		t.remove(key, revision, expired)
+	}
+	t.drop(l.Id)
+}
+
+// dropEmpty deletes leases that were made for a put with a TTL and that the command has left
+// without a key.
+func (t *tx) dropEmpty() {
+	for _, id := range t.empty {
+		if l := t.s.leases[id]; l != nil && l.Keys == 0 {
+			t.drop(id)
+		}
+	}
+	t.empty = t.empty[:0]
+}
+
+func (t *tx) drop(id uint64) {
+	delete(t.s.leases, id)
+	t.leases[id] = true
+	t.s.meta.Leases = uint64(len(t.s.leases))
+}
+
+// keysOf lists the keys attached to a lease, in order.
+func (t *tx) keysOf(id uint64) []string {
+	view := t.s.space.View()
+	defer view.Close()
+	var keys []string
+	prefix := t.s.key(keyAttached, numberKey(id))
+	for key := range view.Scan(prefix, t.s.key(keyAttached, numberKey(id+1)), &t.err) {
+		if name := string(key[len(prefix):]); t.stillAttached(attachment{id, name}) {
+			keys = append(keys, name)
+		}
+	}
+	for a, on := range t.attached {
+		if a.lease == id && on && !slices.Contains(keys, a.key) {
+			keys = append(keys, a.key)
+		}
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+func (t *tx) stillAttached(a attachment) bool {
+	on, changed := t.attached[a]
+	return on || !changed
+}
+
+func (t *tx) attach(lease uint64, key string) {
+	if lease == 0 {
+		return
+	}
+	t.attached[attachment{lease, key}] = true
+	t.s.leases[lease].Keys++
+	t.leases[lease] = true
+}
+
+// detach removes a key from its lease. If the lease was made for a put with a TTL and has no other
+// key, dropEmpty will delete it.
+func (t *tx) detach(lease uint64, key string) {
+	l := t.s.leases[lease]
+	if l == nil {
+		return
+	}
+	t.attached[attachment{lease, key}] = false
+	l.Keys--
+	t.leases[lease] = true
+	if l.Own && l.Keys == 0 {
+		t.empty = append(t.empty, lease)
+	}
+}
+
+// loadLeases reads the leases of the current generation.
+func (s *state) loadLeases(view *engine.View) error {
+	s.leases = make(map[uint64]*logpb.Lease)
+	var failed error
+	for _, b := range view.Scan(s.key(keyLease, nil), s.key(keyLease+1, nil), &failed) {
+		l := new(logpb.Lease)
+		if err := decodeRow("lease", b, l); err != nil {
+			return err
+		}
+		s.leases[l.Id] = l
+	}
+	return failed
+}
+
+// NoLease returns the error for a lease that the group does not have.
+func NoLease(id uint64) error { return &store.Error{Code: store.NotFound, Msg: noLease(id).Msg} }
+
+// Lease returns the owner of a lease and its keys. Both are empty if there is no such lease.
+func (v *View) Lease(id uint64) (owner string, keys []string, err error) {
+	b, ok, err := v.Get(v.key(keyLease, string(numberKey(id))))
+	if err != nil || !ok {
+		return "", nil, err
+	}
+	l := new(logpb.Lease)
+	if err := decodeRow("lease", b, l); err != nil {
+		return "", nil, err
+	}
+	prefix := v.key(keyAttached, string(numberKey(id)))
+	for key := range v.Scan(prefix, v.key(keyAttached, string(numberKey(id+1))), &err) {
+		keys = append(keys, string(key[len(prefix):]))
+	}
+	return l.Owner, keys, err
+}

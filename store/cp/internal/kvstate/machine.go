@@ -1,0 +1,300 @@
+// Package kvstate is the replicated state of a cp group: keys, transactions, leases, exactly-once
+// sessions, the history of changes and the dependencies on other groups.
+//
+// A [Machine] applies the commands of committed log entries to rows in the engine. After each batch
+// it publishes an immutable [View], from which all reads are served. The package proposes nothing
+// and does not know who leads, so equal entries give equal states on every replica. Only the
+// deadlines in [Expiry] and the flags of type [Mark] belong to one replica.
+package kvstate
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+	"github.com/dialkv/dialkv/store/cp/internal/wake"
+)
+
+// Config opens the state of one replica.
+type Config struct {
+	Node   string
+	Group  store.GroupID
+	Engine *engine.Engine
+	Tap    tap.Port // is told when entries were applied; optional
+}
+
+// Machine is the replicated state machine. The log calls Apply, Snapshot and Restore from one
+// goroutine. They must be deterministic: they use no clock, no random numbers and no order of maps.
+// Any goroutine may use the views, between Start and Close.
+type Machine struct {
+	cfg     Config
+	state   *state
+	expiry  *Expiry
+	views   atomic.Pointer[View] // the latest state, for readers
+	readers readers
+}
+
+var _ raftgroup.StateMachine = (*Machine)(nil)
+
+// Open loads the state of a group from the engine.
+func Open(cfg Config) (*Machine, error) {
+	s, err := loadState(cfg.Engine, cfg.Group)
+	if err != nil {
+		return nil, err
+	}
+	return &Machine{cfg: cfg, state: s, expiry: newExpiry(s)}, nil
+}
+
+// Start publishes the first view. Until then there is none, and the machine needs no Close.
+func (m *Machine) Start() { m.publish(m.state.view()) }
+
+// Close removes the last view, and waits until every call that has entered has left. Nothing may be
+// applied during or after the call.
+func (m *Machine) Close() {
+	if old := m.views.Swap(nil); old != nil {
+		close(old.Next)
+		old.Close()
+	}
+	m.readers.drain()
+}
+
+// Apply applies entries in one engine batch and publishes the new state. The result of a proposed
+// entry is a []*logpb.Answer. Entries that are in the state already are skipped.
+func (m *Machine) Apply(entries []raftgroup.Entry) ([]any, error) {
+	s := m.state
+	answers := make([]any, len(entries))
+	tx, since, term := s.begin(), s.meta.Revision, s.meta.AppliedTerm
+	var changes []Change
+	for i, entry := range entries {
+		if entry.Index <= s.meta.AppliedIndex {
+			continue
+		}
+		batch, err := decode(entry)
+		if err != nil {
+			return nil, err
+		}
+		if c := batch.GetCommands(); len(c) == 1 && c[0].Restore != nil {
+			// A piece of a restore has an entry of its own. It may replace the whole state, so the
+			// earlier entries are committed first.
+			changes = append(changes, tx.changes...)
+			if err := m.commit(tx); err != nil {
+				return nil, err
+			}
+			epoch := s.meta.Epoch
+			s.advance(entry)
+			answer, err := s.stage(c[0].Restore)
+			if err != nil {
+				return nil, err
+			}
+			if s.meta.Epoch != epoch {
+				m.expiry.reset(s)
+				since, changes = s.meta.Revision, nil
+			}
+			answers[i], tx = []*logpb.Answer{answer}, s.begin()
+			continue
+		}
+		s.advance(entry)
+		s.advanceLeaseClock(batch, entry)
+		if answers[i] = tx.apply(batch); tx.err != nil {
+			return nil, tx.err
+		}
+	}
+	if err := m.commit(tx); err != nil {
+		return nil, err
+	}
+	if s.meta.AppliedTerm != term {
+		m.expiry.shorten(s)
+	}
+	if m.Current() != nil {
+		v := s.view()
+		v.Since, v.Recent = since, append(changes, tx.changes...)
+		m.publish(v)
+	}
+	return answers, nil
+}
+
+func (m *Machine) commit(tx *tx) error {
+	err := tx.commit()
+	if len(tx.leases) > 0 {
+		m.expiry.update(m.state, tx.leases)
+	}
+	return err
+}
+
+// decode returns the commands of an entry, or nil if there are none. Their values refer to the entry,
+// so they must be copied before they are kept or leave the replica.
+func decode(entry raftgroup.Entry) (*logpb.Batch, error) {
+	if !entry.Proposed {
+		return nil, nil
+	}
+	batch := new(logpb.Batch)
+	if err := logcodec.ParseBatch(entry.Data, batch); err != nil {
+		return nil, fmt.Errorf("cp: log entry %d cannot be decoded: %w", entry.Index, err)
+	}
+	if batch.Version != formatVersion {
+		return nil, fmt.Errorf("cp: log entry %d has format %d, this release knows %d", entry.Index, batch.Version, formatVersion)
+	}
+	return batch, nil
+}
+
+// publish makes a view of the state visible to readers.
+func (m *Machine) publish(v *View) {
+	if old := m.views.Swap(v); old != nil {
+		close(old.Next)
+		old.Close()
+		if old.Leases == 0 && v.Leases > 0 {
+			wake.Notify(m.expiry.granted)
+		}
+	}
+	m.cfg.Tap.Applied()
+}
+
+// Current returns the latest view, or nil before Start and after Close. Its fields may be read, but
+// its rows only after Enter and Retain.
+func (m *Machine) Current() *View { return m.views.Load() }
+
+// Epoch returns the epoch of the latest view, or 0.
+func (m *Machine) Epoch() uint64 {
+	if v := m.Current(); v != nil {
+		return v.Epoch
+	}
+	return 0
+}
+
+// Wait returns the first view that is good enough, which the caller must close.
+func (m *Machine) Wait(ctx context.Context, good func(*View) bool) (*View, error) {
+	for {
+		v := m.views.Load()
+		if v == nil {
+			return nil, m.stopping()
+		}
+		if good(v) {
+			if v.Retain() {
+				return v, nil
+			}
+			continue // replaced meanwhile
+		}
+		select {
+		case <-v.Next:
+		case <-ctx.Done():
+			return nil, store.Expired(ctx, "the state")
+		}
+	}
+}
+
+// Latest returns the latest view, which the caller must close. It does not wait.
+func (m *Machine) Latest(ctx context.Context) (*View, error) {
+	return m.Wait(ctx, func(*View) bool { return true })
+}
+
+// Await waits until a view is good enough, and returns it like Current.
+func (m *Machine) Await(ctx context.Context, good func(*View) bool) (*View, error) {
+	v, err := m.Wait(ctx, good)
+	if err == nil {
+		v.Close()
+	}
+	return v, err
+}
+
+// Applied returns the last entry that the state includes.
+func (m *Machine) Applied() (index, term uint64) {
+	if v := m.Current(); v != nil {
+		return v.Index, v.Term
+	}
+	return m.state.meta.AppliedIndex, m.state.meta.AppliedTerm // nothing is applied concurrently
+}
+
+// AwaitApplied waits until reached is true for the last applied entry, and returns its index.
+func (m *Machine) AwaitApplied(ctx context.Context, reached func(index, term uint64) bool) (uint64, error) {
+	v, err := m.Await(ctx, func(v *View) bool { return reached(v.Index, v.Term) })
+	if err != nil {
+		return 0, err
+	}
+	return v.Index, nil
+}
+
+// Meta returns the metadata of a machine that was not started. It must not be changed.
+func (m *Machine) Meta() *logpb.State { return m.state.meta }
+
+// Expiry returns the deadlines of the state's leases.
+func (m *Machine) Expiry() *Expiry { return m.expiry }
+
+func (m *Machine) stopping() error { return raftgroup.Stopping(m.cfg.Group, m.cfg.Node) }
+
+// Mark is a flag of one replica. It belongs to no generation of the state, so no snapshot has it.
+type Mark string
+
+// These are the marks.
+const (
+	CaughtUp   Mark = "r" // the replica may serve
+	Forcing    Mark = "f" // a forced recovery is not complete
+	Superseded Mark = "u" // the group was forced to go on without this replica
+)
+
+// Marked reports whether a mark is set.
+func (m *Machine) Marked(mark Mark) (bool, error) {
+	_, set, err := m.state.space.Get([]byte(mark))
+	return set, err
+}
+
+// SetMark sets or clears a mark. The change is on disk when SetMark returns.
+func (m *Machine) SetMark(mark Mark, set bool) error {
+	b := m.state.space.Batch()
+	if set {
+		b.Set([]byte(mark), nil)
+	} else {
+		b.Delete([]byte(mark))
+	}
+	return b.Commit(true)
+}
+
+// readers counts the calls that may hold a view, so that the engine is not closed before they end.
+type readers struct {
+	mu    sync.Mutex
+	n     int
+	ended bool
+	gone  chan struct{} // closed when the replica has ended and the last call has left
+}
+
+// Enter registers a call that may use the engine, so that Close waits for it. Unless Enter returns
+// Unavailable because the machine is closed, the call must end with Leave.
+func (m *Machine) Enter() error {
+	r := &m.readers
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended {
+		return m.stopping()
+	}
+	r.n++
+	return nil
+}
+
+// Leave ends what Enter has begun.
+func (m *Machine) Leave() {
+	r := &m.readers
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.n--; r.ended && r.n == 0 {
+		close(r.gone)
+	}
+}
+
+// drain lets no further call enter and waits until the last one has left. The replica has taken its
+// views away before, so no call waits for a newer state any more: at most they finish reading a
+// page.
+func (r *readers) drain() {
+	r.mu.Lock()
+	r.ended, r.gone = true, make(chan struct{})
+	if r.n == 0 {
+		close(r.gone)
+	}
+	r.mu.Unlock()
+	<-r.gone
+}

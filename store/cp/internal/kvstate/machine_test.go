@@ -1,0 +1,105 @@
+package kvstate
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+)
+
+func TestRenewalRestartsTheTTLOfALease(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := &state{meta: &logpb.State{}, leases: map[uint64]*logpb.Lease{1: {Id: 1, TtlMs: 1000}}}
+		expiry := newExpiry(s)
+		wantRemaining := func(want time.Duration, due int) {
+			t.Helper()
+			list, _ := expiry.Due(256)
+			if got := expiry.Remaining(1); got != want || len(list) != due {
+				t.Errorf("%v remain and %d leases are due, want %v and %d", got, len(list), want, due)
+			}
+		}
+		<-time.After(700 * time.Millisecond)
+		wantRemaining(300*time.Millisecond, 0)
+
+		renewal := s.begin()
+		renewal.keepAlive(&logpb.Command{Lease: 1})
+		expiry.update(s, renewal.leases)
+		wantRemaining(time.Second, 0)
+		<-time.After(999 * time.Millisecond)
+		wantRemaining(time.Millisecond, 0)
+		<-time.After(time.Millisecond)
+		wantRemaining(0, 1)
+	})
+}
+
+func started(t *testing.T) *Machine {
+	t.Helper()
+	e, err := engine.Open(engine.Config{Memory: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := Open(Config{Node: "n1", Group: store.GroupID{Keyspace: 7}, Engine: e})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Start()
+	t.Cleanup(func() {
+		m.Close()
+		if err := e.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return m
+}
+
+// increment returns an entry that adds one to the key k.
+func increment(index uint64) raftgroup.Entry {
+	batch := &logpb.Batch{Version: formatVersion, Commands: []*logpb.Command{{Op: logpb.Command_OP_INCREMENT, Key: "k", Delta: 1}}}
+	return raftgroup.Entry{Index: index, Term: 2, Proposed: true, Data: encode(batch)}
+}
+
+func applyAndWant(t *testing.T, m *Machine, want string, entries ...raftgroup.Entry) {
+	t.Helper()
+	if _, err := m.Apply(entries); err != nil {
+		t.Fatal(err)
+	}
+	if items, err := m.Current().Items(store.Query{Key: "k"}); err != nil || len(items) != 1 || string(items[0].Values[0]) != want {
+		t.Errorf("the key has %v, %v; want %s", items, err, want)
+	}
+}
+
+func TestReplayedEntriesAreSkipped(t *testing.T) {
+	m := started(t)
+	applyAndWant(t, m, "2", increment(1), increment(2))
+	applyAndWant(t, m, "3", increment(2), increment(3))
+}
+
+func TestSnapshotHasTheStateOfItsCapture(t *testing.T) {
+	from, to := started(t), started(t)
+	applyAndWant(t, from, "1", increment(1))
+	snapshot, err := from.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer snapshot.Release()
+	applyAndWant(t, from, "2", increment(3))
+	var b bytes.Buffer
+	if err := errors.Join(snapshot.Write(&b, 2, 2), to.Restore(&b)); err != nil {
+		t.Fatal(err)
+	}
+	applyAndWant(t, to, "2", increment(2), increment(3))
+}
+
+func TestEntryOfAnotherFormatIsNotApplied(t *testing.T) {
+	m := started(t)
+	_, err := m.Apply([]raftgroup.Entry{increment(1), {Index: 2, Term: 2, Proposed: true, Data: encode(&logpb.Batch{Version: formatVersion + 1})}})
+	if index, _ := m.Applied(); err == nil || index != 0 {
+		t.Errorf("Apply returns %v, and readers see entry %d", err, index)
+	}
+}

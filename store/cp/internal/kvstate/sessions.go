@@ -1,0 +1,324 @@
+package kvstate
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	maxSessions  = 64 << 10       // in one group
+	maxKept      = 1024           // answers that the group keeps for a session
+	maxKeptValue = 4 << 10        // bytes of values in a kept answer
+	answersInRow = 16             // how many consecutive numbers share a row
+	sessionIdle  = 60 * 60 * 1000 // milliseconds of leader-proposed time before a session may be evicted
+)
+
+// session is the exactly-once session of a client, with the answers to requests that it may repeat
+// (Ongaro, "Consensus: Bridging Theory and Practice", 6.3).
+type session struct {
+	*logpb.Session
+	answers map[uint64]*logpb.Answer // by number
+}
+
+// answerRow identifies a row of kept answers. The requests that a client has in progress have
+// neighbouring numbers, so they change few rows.
+type answerRow struct{ session, row uint64 }
+
+func rowOf(session, number uint64) answerRow { return answerRow{session, number / answersInRow} }
+
+func (k answerRow) bytes() []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, k.session), k.row)
+}
+
+func (k answerRow) compare(other answerRow) int {
+	return cmp.Or(cmp.Compare(k.session, other.session), cmp.Compare(k.row, other.row))
+}
+
+// in returns the answers of a session in the row, or nil if there are none.
+func (k answerRow) in(s *session) *logpb.Answers {
+	row := logpb.Answers{Answers: make([]*logpb.Answer, 0, answersInRow)}
+	for i := range uint64(answersInRow) {
+		if a := s.answers[k.row*answersInRow+i]; a != nil {
+			row.Answers = append(row.Answers, a)
+		}
+	}
+	if len(row.Answers) == 0 {
+		return nil
+	}
+	return &row
+}
+
+func (t *tx) commitSessions(b *engine.Batch) {
+	for id := range t.sessions {
+		if s := t.s.sessions[id]; s == nil {
+			b.Delete(t.s.key(keySession, numberKey(id)))
+		} else {
+			t.s.setRow(b, keySession, string(numberKey(id)), s.Session)
+		}
+	}
+	for _, k := range slices.SortedFunc(maps.Keys(t.answers), answerRow.compare) {
+		var row *logpb.Answers
+		if s := t.s.sessions[k.session]; s != nil {
+			row = k.in(s)
+		}
+		if row == nil {
+			b.Delete(t.s.key(keyAnswer, k.bytes()))
+		} else {
+			t.s.setRow(b, keyAnswer, string(k.bytes()), row)
+		}
+	}
+}
+
+// openSession adds a session, whose ID is its revision. If there are too many, it evicts the one
+// that was idle longest, but only after sessionIdle.
+func (t *tx) openSession(owner string) *logpb.Answer {
+	if len(t.s.sessions) >= maxSessions {
+		oldest := t.longestIdle()
+		if t.s.meta.LeaderMs-oldest.LastMs < sessionIdle {
+			return &logpb.Answer{Code: string(store.Overloaded), Msg: fmt.Sprintf("the group has %d sessions, none idle for an hour", maxSessions)}
+		}
+		t.evict(oldest)
+	}
+	id := t.nextRevision()
+	t.s.sessions[id] = &session{Session: &logpb.Session{Id: id, LastMs: t.s.meta.LeaderMs, Owner: owner}, answers: make(map[uint64]*logpb.Answer)}
+	t.sessions[id] = true
+	t.s.owners.add(id, owner)
+	t.s.meta.Sessions = uint64(len(t.s.sessions))
+	return &logpb.Answer{Revision: id}
+}
+
+// closeSession removes a session. Later requests in it are refused, as after an eviction.
+func (t *tx) closeSession(id uint64) *logpb.Answer {
+	if s := t.s.sessions[id]; s != nil {
+		t.evict(s)
+		t.s.meta.Sessions = uint64(len(t.s.sessions))
+	}
+	return &logpb.Answer{Revision: t.s.meta.Revision}
+}
+
+func (t *tx) evict(s *session) {
+	for number := range s.answers {
+		t.answers[rowOf(s.Id, number)] = true
+	}
+	delete(t.s.sessions, s.Id)
+	t.s.owners.remove(s.Id, s.Owner)
+	t.sessions[s.Id] = true
+}
+
+func (t *tx) longestIdle() *session {
+	var oldest *session
+	for _, s := range t.s.sessions {
+		if oldest == nil || s.LastMs < oldest.LastMs || s.LastMs == oldest.LastMs && s.Id < oldest.Id {
+			oldest = s
+		}
+	}
+	return oldest
+}
+
+// sessionOf returns the session that must keep the answer to a command, or nil if the command has
+// no number. For a command that must not be applied it returns the answer instead: a repeated one
+// gets the same answer again. A number that the client has finished with is refused, so that a
+// delayed request is never applied after later ones.
+func (t *tx) sessionOf(c *logpb.Command) (*session, *logpb.Answer) {
+	s := t.s.sessions[c.Session]
+	switch {
+	case c.Number == 0 || s == nil && mutant.M34:
+		return nil, nil
+	case s == nil:
+		return nil, &logpb.Answer{Code: string(store.SessionExpired), Msg: fmt.Sprintf("the group has no session %d", c.Session)}
+	case c.Number < s.Lowest:
+		return nil, &logpb.Answer{Code: string(store.SessionExpired), Msg: fmt.Sprintf("request %d is below %d, the lowest the session has open", c.Number, s.Lowest)}
+	}
+	if kept := s.answers[c.Number]; kept != nil && !mutant.M6 {
+		return nil, kept
+	}
+	t.sessions[s.Id] = true
+	s.LastMs = t.s.meta.LeaderMs
+	t.forget(s, c.Lowest)
+	if len(s.answers) >= maxKept {
+		return nil, &logpb.Answer{Code: string(store.Overloaded), Msg: fmt.Sprintf("the group keeps %d answers for the session, from number %d on", maxKept, s.Lowest)}
+	}
+	return s, nil
+}
+
+// keepAnswer stores the answer to a numbered command for repeated requests.
+func (t *tx) keepAnswer(s *session, number uint64, answer *logpb.Answer) {
+	answer.Number, answer.Epoch = number, t.s.meta.Epoch
+	s.answers[number] = withoutLargeValues(answer)
+	t.answers[rowOf(s.Id, number)] = true
+}
+
+// withoutLargeValues returns the answer for repeated requests. After a failed
+// condition the revision is enough to find the value. The answer to a transaction is useless
+// without them, so a repetition gets an error that says that the transaction was applied.
+func withoutLargeValues(answer *logpb.Answer) *logpb.Answer {
+	size := len(answer.Value)
+	for _, s := range answer.Steps {
+		size += len(s.Value)
+	}
+	switch {
+	case size <= maxKeptValue:
+		return answer
+	case len(answer.Steps) > 0:
+		return &logpb.Answer{
+			Number: answer.Number, Epoch: answer.Epoch, Code: string(store.Unknown), Revision: answer.Revision,
+			Msg: fmt.Sprintf("the transaction was done at revision %d; the %d bytes it read are not kept for a repeated request", answer.Revision, size),
+		}
+	}
+	return &logpb.Answer{
+		Number: answer.Number, Epoch: answer.Epoch, Code: answer.Code, Revision: answer.Revision, Found: answer.Found,
+		Msg: fmt.Sprintf("%s; its %d bytes are not kept for a repeated request", answer.Msg, size),
+	}
+}
+
+// forget deletes the answers below lowest, because the client will not repeat these requests.
+func (t *tx) forget(s *session, lowest uint64) {
+	if lowest <= s.Lowest {
+		return
+	}
+	from := s.Lowest
+	s.Lowest = lowest
+	drop := func(number uint64) {
+		if s.answers[number] != nil {
+			delete(s.answers, number)
+			t.answers[rowOf(s.Id, number)] = true
+		}
+	}
+	if lowest-from <= uint64(len(s.answers)) {
+		for ; from < lowest; from++ {
+			drop(from)
+		}
+		return
+	}
+	for number := range s.answers {
+		if number < lowest {
+			drop(number)
+		}
+	}
+}
+
+// loadSessions reads the sessions of the current generation.
+func (s *state) loadSessions(view *engine.View) error {
+	s.sessions = make(map[uint64]*session)
+	s.owners.clear()
+	var failed error
+	for _, b := range view.Scan(s.key(keySession, nil), s.key(keySession+1, nil), &failed) {
+		row := &session{Session: new(logpb.Session), answers: make(map[uint64]*logpb.Answer)}
+		if err := decodeRow("session", b, row.Session); err != nil {
+			return err
+		}
+		s.sessions[row.Id] = row
+		s.owners.add(row.Id, row.Owner)
+	}
+	prefix := len(s.key(keyAnswer, nil))
+	for key, b := range view.Scan(s.key(keyAnswer, nil), s.key(keyAnswer+1, nil), &failed) {
+		answers := new(logpb.Answers)
+		if err := proto.Unmarshal(b, answers); err != nil || len(key) != prefix+16 {
+			return fmt.Errorf("%w: cp answer: %w", engine.ErrCorrupt, err)
+		}
+		if row := s.sessions[binary.BigEndian.Uint64(key[prefix:])]; row != nil {
+			for _, a := range answers.Answers {
+				row.answers[a.Number] = a
+			}
+		}
+	}
+	return failed
+}
+
+const (
+	// A client of an earlier release keeps an idle session, and its next write fails if the session has
+	// ended. So sessionLife takes the place of sessionIdle while a group has at most fewSessions.
+	sessionLife = 7 * 24 * sessionIdle
+	fewSessions = maxSessions / 16
+)
+
+// IdleSessions returns the sessions that were idle for so long that the leader should close them.
+func (v *View) IdleSessions() (ids []uint64, err error) {
+	limit := int64(sessionIdle)
+	if v.Sessions <= fewSessions {
+		limit = sessionLife
+	}
+	for _, row := range v.Scan(v.key(keySession, ""), v.key(keySession+1, ""), &err) {
+		s := new(logpb.Session)
+		if err := decodeRow("session", row, s); err != nil {
+			return nil, err
+		}
+		if v.LeaderMS-s.LastMs >= limit {
+			ids = append(ids, s.Id)
+		}
+	}
+	return ids, err
+}
+
+// sessionOwners has the owners of the exactly-once sessions, for readers beside the state machine.
+type sessionOwners struct {
+	byID sync.Map
+
+	mu     sync.Mutex
+	counts map[string]int // by owner
+	total  int
+}
+
+func (o *sessionOwners) add(id uint64, owner string) {
+	o.byID.Store(id, owner)
+	o.count(owner, 1)
+}
+
+func (o *sessionOwners) remove(id uint64, owner string) {
+	o.byID.Delete(id)
+	o.count(owner, -1)
+}
+
+func (o *sessionOwners) count(owner string, change int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.counts == nil {
+		o.counts = make(map[string]int)
+	}
+	o.total += change
+	if o.counts[owner] += change; o.counts[owner] == 0 {
+		delete(o.counts, owner)
+	}
+}
+
+func (o *sessionOwners) clear() {
+	o.byID.Clear()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.counts, o.total = nil, 0
+}
+
+// AdmitSession returns Overloaded if the owner has as many sessions as the group has left. So one owner gets
+// at most half of them, and there are always some for the next.
+func (m *Machine) AdmitSession(owner string) error {
+	o := &m.state.owners
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if own := o.counts[owner]; owner != "" && own > 0 && own >= maxSessions-o.total {
+		return &store.Error{
+			Code: store.Overloaded, RetryAfter: time.Second,
+			Msg: fmt.Sprintf("%s has %d write sessions in the group, and the other %d are kept for other users", owner, own, maxSessions-o.total),
+			Try: "fewer clients, and close each after use; these sessions end after an hour without writes",
+		}
+	}
+	return nil
+}
+
+// SessionOwner returns to whom a session belongs, and whether the state has it.
+func (m *Machine) SessionOwner(id uint64) (owner string, ok bool) {
+	value, ok := m.state.owners.byID.Load(id)
+	owner, _ = value.(string)
+	return owner, ok
+}

@@ -1,0 +1,197 @@
+package kvstate
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+)
+
+// A snapshot is a stream of package backup: a SnapshotHeader, then the key and the value of every
+// row in the generation. The keys lack the prefix of the generation.
+
+// batchBytes is about how much of a snapshot is written to the engine at a time.
+const batchBytes = 1 << 20
+
+// capture is the state at one moment. It can be written while further entries are applied.
+type capture struct {
+	view  *View
+	meta  *logpb.State
+	group store.GroupID
+}
+
+// Snapshot captures the state.
+func (m *Machine) Snapshot() (raftgroup.Snapshot, error) {
+	if m.state.meta.Restoring != 0 {
+		return nil, errRestoring
+	}
+	return &capture{m.state.view(), proto.CloneOf(m.state.meta), m.cfg.Group}, nil
+}
+
+// Write writes all rows as the state after the given entry.
+func (c *capture) Write(out io.Writer, index, term uint64) error {
+	c.meta.AppliedIndex, c.meta.AppliedTerm, c.meta.LeaseClockIndex = index, term, index
+	return c.write(out, c.header(), func(kind byte) bool { return !mutant.M7 || kind != keySession && kind != keyAnswer })
+}
+
+func (c *capture) header() *logpb.SnapshotHeader {
+	return &logpb.SnapshotHeader{Version: formatVersion, Keyspace: c.group.Keyspace, Shard: c.group.Shard, State: c.meta}
+}
+
+func (c *capture) write(out io.Writer, header *logpb.SnapshotHeader, wanted func(kind byte) bool) error {
+	w := backup.NewWriter(out)
+	w.Part(encode(header))
+	prefix := c.view.key(keyRecord, "")
+	prefix = prefix[:len(prefix)-1]
+	var failed error
+	for key, value := range c.view.Scan(prefix, binary.BigEndian.AppendUint64([]byte{generations}, c.view.Generation+1), &failed) {
+		if kind := key[len(prefix)]; kind == keyState || !wanted(kind) {
+			continue // the header has the state
+		}
+		w.Part(key[len(prefix):])
+		w.Part(value)
+		if w.Err() != nil {
+			break
+		}
+	}
+	return errors.Join(failed, w.Close())
+}
+
+// Release closes the view.
+func (c *capture) Release() { c.view.Close() }
+
+// WriteForced writes a snapshot that begins a new epoch and lineage at the given entry. It has the
+// keys and leases of the state, and records the members that are left behind.
+func (m *Machine) WriteForced(out io.Writer, index, term, lineage uint64, members []string) error {
+	was := m.state.meta
+	meta := &logpb.State{
+		Version: formatVersion, AppliedIndex: index, AppliedTerm: term, LeaderMs: was.LeaderMs,
+		Revision: was.Revision + 1, Epoch: was.Epoch + 1, Lineage: lineage, History: was.Revision + 2,
+		Total: was.Total, Leases: was.Leases, Deps: was.Deps, LeaseClockMs: was.LeaseClockMs,
+		FormerLineages: append(FormerLineages(was), was.Lineage), FormerMembers: slices.Clone(was.FormerMembers),
+	}
+	for _, member := range members {
+		if !slices.Contains(meta.FormerMembers, member) {
+			meta.FormerMembers = append(meta.FormerMembers, member)
+		}
+	}
+	c := &capture{m.state.view(), meta, m.cfg.Group}
+	defer c.Release()
+	return c.write(out, c.header(), kept)
+}
+
+// FormerLineages returns a copy of the lineages that the state has superseded. A forcing by an earlier
+// release has left no list.
+func FormerLineages(m *logpb.State) []uint64 {
+	if m.Lineage != 0 && len(m.FormerLineages) == 0 {
+		return []uint64{0}
+	}
+	return slices.Clone(m.FormerLineages)
+}
+
+// Restore replaces the state by a snapshot, atomically. After an error the state in memory may not
+// match the rows.
+func (m *Machine) Restore(source io.Reader) error {
+	if err := m.state.restore(source); err != nil {
+		return err
+	}
+	m.expiry.reset(m.state)
+	if m.Current() != nil {
+		m.publish(m.state.view())
+	}
+	return nil
+}
+
+// restore writes a snapshot into the next generation, and then makes that generation the current
+// one with a single synced write. Until then, readers see no change.
+func (s *state) restore(source io.Reader) error {
+	r := backup.NewReader(source)
+	header, err := readHeader(r)
+	if err != nil {
+		return err
+	}
+	if from := (store.GroupID{Keyspace: header.Keyspace, Shard: header.Shard}); from != s.group {
+		return fmt.Errorf("cp: the snapshot is of group %v, not %v", from, s.group)
+	}
+	next := &state{group: s.group, space: s.space, gen: s.gen + 1}
+	if err := next.fill(r); err != nil {
+		return fmt.Errorf("cp: restore: %w", err)
+	}
+	flip := s.space.Batch()
+	flip.Set(next.key(keyState, nil), encode(header.State))
+	flip.Set([]byte(keyGeneration), binary.BigEndian.AppendUint64(nil, next.gen))
+	flip.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+1))
+	if err := flip.Commit(true); err != nil {
+		return err
+	}
+	s.gen = next.gen
+	return s.load()
+}
+
+// fill replaces the rows of this generation by those of a snapshot, about a megabyte at a time.
+func (s *state) fill(r *backup.Reader) error {
+	clear := s.space.Batch()
+	clear.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+1))
+	if err := clear.Commit(false); err != nil {
+		return err
+	}
+	b := s.space.Batch()
+	defer func() { b.Close() }()
+	for {
+		key, value, err := readPair(r)
+		if err == io.EOF {
+			return b.Commit(false)
+		}
+		if err != nil {
+			return err
+		}
+		b.Set(append(s.prefix(s.gen), key...), value)
+		if b.Len() > batchBytes {
+			if err := b.Commit(false); err != nil {
+				return err
+			}
+			b = s.space.Batch()
+		}
+	}
+}
+
+// readHeader reads the header. It returns an error if this release does not know the snapshot's
+// format.
+func readHeader(r *backup.Reader) (*logpb.SnapshotHeader, error) {
+	b, err := r.Part()
+	if err != nil {
+		return nil, fmt.Errorf("cp: snapshot header: %w", err)
+	}
+	header := new(logpb.SnapshotHeader)
+	if err := proto.Unmarshal(b, header); err != nil {
+		return nil, fmt.Errorf("%w: cp snapshot header: %w", engine.ErrCorrupt, err)
+	}
+	if header.Version != formatVersion || header.State == nil {
+		return nil, fmt.Errorf("cp: the snapshot has format %d, this release knows %d", header.Version, formatVersion)
+	}
+	return header, nil
+}
+
+// readPair reads the key and value of a row. It returns io.EOF at the end of an intact snapshot.
+func readPair(in *backup.Reader) (key, value []byte, err error) {
+	if key, err = in.Part(); err != nil {
+		return nil, nil, err
+	}
+	if len(key) == 0 {
+		return nil, nil, fmt.Errorf("%w: a row without a key", backup.ErrDamaged)
+	}
+	if value, err = in.Part(); err == io.EOF {
+		err = fmt.Errorf("%w: a key without a value", backup.ErrDamaged)
+	}
+	return key, value, err
+}

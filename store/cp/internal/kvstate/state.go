@@ -1,0 +1,190 @@
+package kvstate
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/recent"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+)
+
+// The state is in the rows of one generation, whose number is in keyGeneration. A snapshot is
+// restored into the next generation, which a single write then makes the current one.
+const (
+	keyGeneration = "g" // → eight bytes
+	keyState      = 's' // generation, 's' → logpb.State
+	keyRecord     = 'k' // generation, 'k', key → logpb.Record
+	keySession    = 'x' // generation, 'x', id → logpb.Session
+	keyAnswer     = 'y' // generation, 'y', session's id, number / 16 → logpb.Answers
+	keyLease      = 'L' // generation, 'L', id → logpb.Lease
+	keyAttached   = 'a' // generation, 'a', lease's id, key → nothing
+	keyChange     = 'e' // generation, 'e', revision → logpb.Change
+	generations   = 'n' // the first byte of all rows with a generation
+)
+
+// spaceState is the kind of the engine.Space that holds the state.
+const spaceState = 's'
+
+// formatVersion is the version of state, log entries and snapshots in this release.
+const formatVersion = backup.Format
+
+// state is the replicated state. Only the goroutine that applies entries uses it; readers use
+// views.
+type state struct {
+	group    store.GroupID
+	space    *engine.Space
+	gen      uint64
+	meta     *logpb.State
+	sessions map[uint64]*session
+	owners   sessionOwners
+	leases   map[uint64]*logpb.Lease
+	deps     token.Deps             // meta.Deps, decoded
+	recent   recent.Map[recordMeta] // cache: to read it from the engine costs more than to write a value
+}
+
+// loadState reads the current generation, and deletes the others, which an interrupted restore may
+// have left.
+func loadState(e *engine.Engine, group store.GroupID) (*state, error) {
+	space := e.Space(group, spaceState)
+	s := &state{group: group, space: space}
+	b, _, err := space.Get([]byte(keyGeneration))
+	if err != nil {
+		return nil, err
+	}
+	if len(b) == 8 {
+		s.gen = binary.BigEndian.Uint64(b)
+	}
+	if err := s.load(); err != nil {
+		return nil, err
+	}
+	sweep := space.Batch()
+	sweep.DeleteRange([]byte{generations}, s.prefix(s.gen))
+	if s.meta.Restoring == 0 { // otherwise entries of the log are filling the next generation
+		sweep.DeleteRange(s.prefix(s.gen+1), []byte{generations + 1})
+	}
+	return s, sweep.Commit(false)
+}
+
+func (s *state) prefix(gen uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{generations}, gen)
+}
+
+func (s *state) key(kind byte, key []byte) []byte {
+	return appendKey(make([]byte, 0, 10+len(key)), s.gen, kind, string(key))
+}
+
+// numberKey returns the key of a row that has a number instead of a name.
+func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+
+// setRow stores a message in the current generation.
+func (s *state) setRow(b *engine.Batch, kind byte, key string, m proto.Message) {
+	buffer := rowBuffers.Get().(*[]byte)
+	defer rowBuffers.Put(buffer)
+	row := appendKey((*buffer)[:0], s.gen, kind, key)
+	*buffer = logcodec.Append(row, m)
+	b.Set(row, (*buffer)[len(row):])
+}
+
+var rowBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// appendKey appends the key of a row of a generation.
+func appendKey(b []byte, gen uint64, kind byte, key string) []byte {
+	return append(append(binary.BigEndian.AppendUint64(append(b, generations), gen), kind), key...)
+}
+
+// load reads the meta data, the sessions and the leases of the current generation.
+func (s *state) load() error {
+	view := s.space.View()
+	defer view.Close()
+	meta, err := (&View{View: view, Generation: s.gen}).Meta()
+	if err != nil {
+		return err
+	}
+	s.meta, s.recent = meta, recent.Map[recordMeta]{}
+	if s.meta.Version != formatVersion {
+		return fmt.Errorf("cp: the state has format %d, this release knows %d", s.meta.Version, formatVersion)
+	}
+	if s.deps, err = token.DecodeDeps(s.meta.Deps); err != nil {
+		return fmt.Errorf("%w: cp state: %w", engine.ErrCorrupt, err)
+	}
+	s.checkLeaseClock()
+	return errors.Join(s.loadSessions(view), s.loadLeases(view))
+}
+
+// advance records which entry the state has reached. All pieces of a restore must be of one term.
+// If their leader lost its leadership, it might never continue, and Raft could take no snapshots
+// because of the staged rows. So the first entry of another term ends the restore, whatever the
+// entry contains. Commands that open the current term again do not.
+func (s *state) advance(entry raftgroup.Entry) {
+	if entry.Term != s.meta.AppliedTerm {
+		s.meta.Restoring, s.meta.RestoredPieces = 0, 0
+	}
+	s.meta.AppliedIndex, s.meta.AppliedTerm = entry.Index, entry.Term
+	s.meta.LeaseClockIndex = entry.Index
+}
+
+// decodeRecord decodes the record of a key.
+func decodeRecord(b []byte) (*logpb.Record, error) {
+	rec := new(logpb.Record)
+	if err := logcodec.ParseRecord(b, rec); err != nil {
+		return nil, fmt.Errorf("%w: cp record: %w", engine.ErrCorrupt, err)
+	}
+	return rec, nil
+}
+
+// encode marshals a message of this package, which cannot fail.
+func encode(m proto.Message) []byte { return logcodec.Append(nil, m) }
+
+// The state records on which entries of other groups the group's writes depend, and every answer
+// contains these dependencies. They change only by log entries, so they are the same on all
+// replicas, and Raft's snapshots include them. They are empty after a restore, because the saved
+// snapshot may be from another cluster with other groups.
+
+// setDeps sets the dependencies of the state's writes to d.
+func (s *state) setDeps(d token.Deps) {
+	s.deps, s.meta.Deps = d, d.Encode()
+}
+
+// joinDeps returns the state's dependencies with those of a command, or the answer to a command
+// that must not be applied.
+func (t *tx) joinDeps(c *logpb.Command) (token.Deps, *logpb.Answer) {
+	d, err := token.DecodeDeps(c.Deps)
+	if err != nil {
+		t.err = fmt.Errorf("cp: the dependencies of a command: %w", err)
+		return t.s.deps, &logpb.Answer{}
+	}
+	joined := t.s.deps.Join(d.Without(t.s.group))
+	if err := joined.Check(); err != nil {
+		e := store.AsError(err)
+		return t.s.deps, &logpb.Answer{Code: string(e.Code), Msg: e.Msg, Revision: t.s.meta.Revision}
+	}
+	return joined, nil
+}
+
+// settle removes dependencies that no reader needs to wait for any more.
+func (t *tx) settle(c *logpb.Command) *logpb.Answer {
+	d, err := token.DecodeDeps(c.Deps)
+	if err != nil {
+		t.err = fmt.Errorf("cp: the dependencies that are settled: %w", err)
+	}
+	t.s.setDeps(t.s.deps.Beyond(d))
+	return &logpb.Answer{Revision: t.s.meta.Revision}
+}
+
+// decodeRow decodes a row of the named kind into m.
+func decodeRow(kind string, row []byte, m proto.Message) error {
+	if err := proto.Unmarshal(row, m); err != nil {
+		return fmt.Errorf("%w: cp %s: %w", engine.ErrCorrupt, kind, err)
+	}
+	return nil
+}

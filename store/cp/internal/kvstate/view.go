@@ -1,0 +1,150 @@
+package kvstate
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/scan"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/store"
+)
+
+// View is an immutable snapshot of the state after a log entry.
+type View struct {
+	*engine.View
+	Generation       uint64 // of the rows; it grows when a snapshot replaces them
+	Index, Term      uint64 // of the log entry
+	Revision         uint64
+	Epoch            uint64 // number of restores and forcings
+	Lineage          uint64 // drawn by the last forcing; 0 if there was none
+	LeaderMS         int64  // leader-proposed time
+	Sessions, Leases uint64 // how many there are
+	Deps             token.Deps
+	EncodedDeps      store.Deps
+	Entry            store.Entry // of a session that has read the view
+
+	History uint64 // the first revision whose change is kept
+	total   uint64 // bytes of all changes ever kept
+	// Recent holds all changes after the revision Since, so that watches need not read them from
+	// the engine.
+	Since  uint64
+	Recent []Change
+
+	Next chan struct{} // closed when there is a newer view, or none
+}
+
+func (s *state) view() *View {
+	m := s.meta
+	return &View{
+		View: s.space.View(), Generation: s.gen, Index: m.AppliedIndex, Term: m.AppliedTerm, Revision: m.Revision,
+		Epoch: m.Epoch, Lineage: m.Lineage, LeaderMS: m.LeaderMs, Sessions: m.Sessions, Leases: m.Leases,
+		Deps: s.deps, EncodedDeps: m.Deps, Entry: EntryOf(m.Epoch, m.Revision),
+		History: m.History, total: m.Total, Since: m.Revision, Next: make(chan struct{}),
+	}
+}
+
+// EntryOf returns the session's entry for a revision in an epoch of the group.
+func EntryOf(epoch, revision uint64) store.Entry {
+	return token.EncodeEntry([]token.Component{{ID: epoch, N: revision}})
+}
+
+func (v *View) key(kind byte, key string) []byte { return appendKey(nil, v.Generation, kind, key) }
+
+// Meta returns the metadata of the state.
+func (v *View) Meta() (*logpb.State, error) {
+	meta := &logpb.State{Version: formatVersion}
+	b, ok, err := v.Get(v.key(keyState, ""))
+	if err == nil && ok {
+		err = decodeRow("state", b, meta)
+	}
+	return meta, err
+}
+
+// Items returns the item of one key, or none.
+func (v *View) Items(q store.Query) ([]store.Item, error) {
+	var rec *logpb.Record
+	found, err := v.Decode(appendKey(make([]byte, 0, 128), v.Generation, keyRecord, q.Key), func(row []byte) (err error) {
+		rec, err = decodeRecord(row)
+		return err
+	})
+	if err != nil || !found {
+		return nil, err
+	}
+	return []store.Item{itemOf(q, q.Key, rec)}, nil
+}
+
+func itemOf(q store.Query, key string, rec *logpb.Record) store.Item {
+	item := store.Item{Key: key, Revision: rec.ModifyRevision, Created: rec.CreateRevision, Version: rec.Version, Lease: rec.Lease}
+	if !q.KeysOnly {
+		item.Values = [][]byte{rec.Value}
+	}
+	return item
+}
+
+// Page returns one page of the keys or the leases that q asks for, and the name after which the next
+// page begins, or "". If q has a page token, after is that name from the page before. The leases
+// lack their remaining time.
+func (v *View) Page(ctx context.Context, q store.Query, after string) (page store.Page, more string, err error) {
+	left := rows{scan.RangeOf(q), v, keyRecord}
+	if q.Leases {
+		left = rows{scan.Range{Reverse: q.Reverse}, v, keyLease}
+	}
+	if q.Page != "" {
+		left.Range = left.Rest(after)
+	}
+	switch {
+	case q.Count:
+		page.Count, err = scan.Count(ctx, left.all, nil)
+		return page, "", err
+	case q.Leases:
+		return scan.Page(q, left.all, addLease)
+	}
+	return scan.Page(q, left.all, func(page *store.Page, name string, value []byte) error {
+		rec, err := decodeRecord(value)
+		if err == nil {
+			page.Items = append(page.Items, itemOf(q, name, rec))
+		}
+		return err
+	})
+}
+
+func addLease(page *store.Page, _ string, value []byte) error {
+	l := new(logpb.Lease)
+	err := decodeRow("lease", value, l)
+	if err == nil {
+		page.Leases = append(page.Leases, store.Lease{ID: l.Id, TTL: time.Duration(l.TtlMs) * time.Millisecond, Keys: l.Keys})
+	}
+	return err
+}
+
+// rows is the range of a view that a query reads: the rows of one kind. Without an upper limit, the
+// range ends with the kind.
+type rows struct {
+	scan.Range
+	view *View
+	kind byte
+}
+
+// all yields the names and values of the rows, which are valid until the next step. An error ends
+// the sequence and is stored in *failed.
+func (s rows) all(failed *error) iter.Seq2[[]byte, []byte] {
+	lo, hi := s.view.key(s.kind, s.From), s.view.key(s.kind, s.To)
+	if s.To == "" {
+		hi = s.view.key(s.kind+1, "")
+	}
+	ordered := s.view.Scan
+	if s.Reverse {
+		ordered = s.view.ScanBack
+	}
+	skip := len(s.view.key(s.kind, ""))
+	return func(yield func(name, value []byte) bool) {
+		for key, value := range ordered(lo, hi, failed) {
+			if !yield(key[skip:], value) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,171 @@
+// Package raftgroup is a replicated log: one node's member of a Raft group, built on hashicorp/raft.
+// It knows nothing of keys. Entries are bytes, and a [StateMachine] gives them their meaning.
+//
+// [Open] recovers a member from disk, and [Group.Run] runs it together with the [Service] of its user.
+// The operations are:
+//
+//	propose     Propose, Result
+//	read index  ReadIndex
+//	members     Join, Demote, Remove, Members, Force
+//	transfer    Transfer, Drain
+//	snapshot    Snapshot
+//	status      Status, Figures, Leads, TermOpen, LeaderChanged
+//
+// Only this package calls Raft. Package raftlog implements its stores and package raftnet its transport.
+// "Ongaro" is "Consensus: Bridging Theory and Practice" (2014).
+//
+// # Deviations from the library
+//
+// The following sections list where a member does not behave as hashicorp/raft would with its own
+// stores and transport. Each item gives the place, the reason, the invariant and the test. Tests are in
+// this package, in raftnet or in store/cp. All items but the lease use only the library's public API.
+// Check each of them when the library is upgraded.
+//
+// # Disks
+//
+// A leader's StoreLogs returns before the disk has the entry (storage.StoreLogs). Raft syncs an entry
+// before it sends it, so a write would wait for two disks in turn (Ongaro, 10.2.1). Invariant: nothing
+// is applied before this member's disk has it. Terms, votes, changes of members and a follower's
+// entries are stored only after all earlier entries, and are synced at once. So a crash of the leader
+// removes only entries of which nobody was told. A bbolt log always syncs first. Tests:
+// TestDisksOfAGroupWriteAtTheSameTime, TestCrashOfALeaderWithEntriesThatAreNotOnItsDisk.
+//
+// The commit index of an outgoing append is lowered (raftnet.Transport.AppendEntries), because Raft
+// counts the leader's copy too early. Invariant: no follower learns of a commit that the leader's disk
+// lacks. Test: TestNothingIsToldOfAnEntryBeforeTheLeadersDiskHasIt.
+//
+// A failed write ends the member (storage.checked). If an entry cannot be read or a term cannot be
+// written, runtime.Goexit also ends Raft's calling goroutine (storage.GetLog, storage.SetUint64). Raft
+// would retry a file whose content is unknown, or panic and end all groups of the node. Invariant: Run
+// returns the error. Tests: TestEntryThatCannotBeReadEndsTheReplicaAndNotTheProcess,
+// TestTermThatCannotBeWrittenEndsTheReplicaAndNotTheProcess.
+//
+// A disk that hangs ends the member (watchdog). Raft's leader would send heartbeats and commit nothing
+// (hashicorp/raft#503). Invariant: a disk that completes anything within ten seconds ends nothing. Tests:
+// TestLeaderWhoseDiskDoesNotAnswerEnds, TestSlowDiskEndsNoReplica.
+//
+// An incoming append waits in front of Raft while the engine accepts no writes (inbox.awaitDisk). It
+// would block the heartbeats behind it. Invariant: it waits for less time than its sender. Test:
+// TestSlowDisksChangeNoLeader.
+//
+// The first entry is written without BootstrapCluster (storage.bootstrap), which cannot continue after
+// a crash. Invariant: all first members write the same entry, of term 1. Test:
+// TestInterruptedBootstrapIsCompleted.
+//
+// Raft restores no snapshot at its start (storage.recover), because the state is on disk. Invariant:
+// the state reaches the beginning of the log, all entries are readable, and no snapshot has an index
+// below its content. Tests: TestHoleInTheLogIsRefused, TestLogThatEndsBeforeTheSnapshotIsEmptied,
+// TestNoSnapshotIsTakenWhileTheLogIsReplayed.
+//
+// Snapshots are also taken by the size of the log (Group.limitLog), because Raft counts only entries.
+// Invariant: the log may grow by at least twice the size of the last snapshot. Test:
+// TestLogOfLargeValuesIsCut.
+//
+// # Heartbeats and time-outs
+//
+// Raft sends about twenty heartbeats a second to each follower of each group, and its time-outs are
+// constants. With 48 idle groups on a busy machine leaders would change all the time, and with a round
+// trip of 200 ms none could keep its lease. Longer time-outs for all groups would notice dead leaders
+// later, a fork of the library would have to be maintained, and sleeping groups would need a way to
+// wake up in every state of Raft. So nodes share heartbeats. No read relies on anything in this section.
+//
+// The transport answers heartbeats and empty appends itself (raftnet's follower). Invariant: it
+// reports success only for a follower that has recently confirmed this term, or has acknowledged this
+// position. So no entry is committed by an invented answer. All else is sent, for example to nodes of
+// an earlier release. Tests: TestIdleGroupKeepsItsLeaderAndNoConnections,
+// TestOnlyAnAppendWithoutNewsIsAnsweredLocally.
+//
+// A follower turns a shared heartbeat into an empty append (timers.Heartbeat), so that Raft learns the
+// commit index and does not campaign. Invariant: the append is from Raft's current leader and term, and
+// commits only entries that the follower has acknowledged. Test:
+// TestSharedHeartbeatCommitsOnlyAcknowledgedEntries.
+//
+// Time-outs are a hundred times as long while shared heartbeats arrive, so that idle groups rarely
+// wake up, and they grow with the round trip (timers.setTimeouts). Invariant: they are short again as
+// soon as the leader is silent, and during a transfer. Tests:
+// TestWritesGoOnWithinASecondOfTheLeadersDeath, TestDistantSitesElectALeaderAndReplaceIt.
+//
+// The leader's lease is written to a private field, with package unsafe. It must grow with the
+// time-outs, and the library has no way to change it: see setLease. Invariant: the lease never exceeds
+// the heartbeat time-out. Tests: TestLeaseIsSetWhereRaftReadsIt,
+// TestRaftKeepsALeaderForTheLeaseThatWasSet.
+//
+// The transport answers a heartbeat with a failure to make a leader step down (timers.stepDown), which
+// would otherwise wait for its long lease. Invariant: it does so only if no majority has answered for
+// the configured lease. Test: TestLeaderWithoutAMajorityStepsDownAtOnce.
+//
+// Heartbeats have no fast path (raftnet.Transport.SetHeartbeatHandler), on which they race with appends
+// and can make logs diverge (hashicorp/raft#695). Invariant: only Raft's main goroutine changes the
+// term. Test: TestHeartbeatsWaitBehindTheFollowersWrites.
+//
+// # Sending
+//
+// The library's NetworkTransport is not used, because it allocates 256 KiB at each end of a connection.
+// Invariant: the protocol is the same. Tests: TestEarlierReleasesUnderstandRequests,
+// TestRequestsOfEarlierReleasesAreUnderstood.
+//
+// Appends are not pipelined, because a pipeline can hang when its connection ends (hashicorp/raft#612).
+// Invariant: a follower has one append with entries in flight. Test: TestPipelineIsRefused.
+//
+// An outgoing append is cut to about a megabyte, because Raft limits only the number of entries.
+// Invariant: it keeps at least one, and Raft counts only those that remain. Test:
+// TestAppendIsCutByBytesAndKeepsOneEntry.
+//
+// The transport repeats a failed request and hides the error, after which Raft would pause for up to
+// ten seconds. Invariant: it stops when the term or the membership ends. Test:
+// TestMemberThatWasAwayIsReachedWithinASecondOfItsReturn.
+//
+// Snapshots for a member that takes no entries are slowed down, where Raft would repeat them at full
+// speed. Invariant: one accepted append ends the pauses. Test:
+// TestSnapshotsThatHelpNothingAreReportedAndSlowedDown.
+//
+// # Receiving
+//
+// An incoming append is trimmed (trimAppend). Raft would commit entries that the append does not
+// confirm, and cannot match entries that are in a snapshot. Invariant: only committed entries are
+// removed. Test: TestAppendIsTrimmedToWhatItProves.
+//
+// A snapshot whose last entry the follower has is acknowledged without being installed
+// (inbox.receiveSnapshot), because Raft would empty the log. Invariant: a follower keeps the entries
+// that it has acknowledged to this leader. Test: TestLateSnapshotTakesNoAcknowledgedEntries.
+//
+// Before any other snapshot, an invented append removes the entries from its index on (inbox.dropTail).
+// Raft remembers its last entry after it has emptied the log (hashicorp/raft#697). Invariant: that entry
+// precedes the snapshot, and the invented entries are never stored. Tests:
+// TestTailIsDroppedBeforeASnapshot, TestMemberWhoseTailPassesTheSnapshotTakesEntriesAfterIt.
+//
+// A sender that is silent for four seconds within a request is given up, because Raft reads a snapshot
+// on its main goroutine. Invariant: the member can then vote again. Test:
+// TestLeaderThatFallsSilentDuringASnapshotIsReplaced.
+//
+// The member ends if a leader replaces applied entries (storage.checkRemoval), or if a stored snapshot
+// is not restored (inbox.installSnapshot). Raft would go on. Invariant: a running member's state agrees
+// with its log. Tests: TestReplicaStopsIfTheLeaderReplacesAppliedEntries,
+// TestSnapshotThatIsStoredAndNotRestoredEndsTheReplica.
+//
+// TimeoutNow is refused if another leader is known (inbox.dispatch), because the request has no term.
+// Invariant: a late request does not depose the next leader. Test: TestOnlyTheLeaderMayStartAnElection.
+//
+// # Reads, members and transfers
+//
+// The read index does not use VerifyLeader (rounds.confirmLeader), which counts non-voters and replies
+// to earlier requests. Invariant: a majority of voters was at no later term after the index was noted.
+// Tests: TestStrongReadIsNotServedByPausedLeader, TestNonVoterIsNotCountedInAReadIndex.
+//
+// A leader has its service propose an entry in each term (Group.watchLeadership), because Raft hides
+// its no-ops from the state machine. Invariant: no read index is given out before it is applied. Test:
+// TestNewLeaderServesNoStrongReadBeforeAnEntryOfItsTerm.
+//
+// Configurations are read from the log (configurations), because Raft does not report their index.
+// Invariant: a change of members applies only to the configuration on which it was decided. Test:
+// TestTwoChangesThatWereDecidedOnTheSameMembersDoNotBothHappen.
+//
+// Leadership is transferred only to a voter that answers (Group.transfer), and a leader whose transfer
+// never ends is stopped (Group.noteProposal). Raft's transfer flag can remain set forever
+// (hashicorp/raft#696). Invariant: no leader refuses proposals for longer than a transfer takes. Tests:
+// TestTransferToADeadMemberLeavesTheLeaderAtWork, TestLeaderWhoseTransferFlagIsStuckEnds.
+//
+// A group is forced without RecoverCluster (Group.Force), because its snapshot must also begin a new
+// lineage. Invariant: one snapshot file makes the whole change. Test:
+// TestForceIsWholeOrNothingAtEveryCrash.
+package raftgroup

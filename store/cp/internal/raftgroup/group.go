@@ -1,0 +1,276 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
+	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
+)
+
+// Config opens this node's member of a group. All fields but Bootstrap, Tap, DiskLatency and the
+// functions of Events must be set. A member that is not run needs no Mux and no Peers.
+type Config struct {
+	Node        string
+	Group       store.GroupID
+	Bootstrap   []string // the first members; ignored once there is a log
+	Engine      *engine.Engine
+	OpenLog     raftlog.Factory
+	Mux         *Mux
+	Peers       Peers
+	Machine     StateMachine
+	Lineage     raftnet.Lineage
+	Timing      Timing
+	Compaction  Compaction
+	Events      Events
+	Tap         tap.Port
+	DiskLatency func() time.Duration // measures the disk at start in place of a few small writes
+}
+
+// Timing has Raft's time-outs for nodes that are close to each other: see cp.Timing.
+type Timing struct {
+	Heartbeat, Election, Lease, Commit time.Duration
+	Fixed                              bool // long round trips do not extend them
+}
+
+// Compaction determines when snapshots are taken and how much of the log is kept: see cp.Compaction.
+type Compaction struct {
+	Threshold, Trailing, Bytes uint64
+	Interval                   time.Duration
+}
+
+// Events are functions that a member calls when something has happened: see cp.Events.
+type Events struct {
+	Leader       func(group store.GroupID, leader string, term uint64)
+	SlowDisk     func(group store.GroupID, measured, heartbeat time.Duration)
+	SnapshotLoop func(group store.GroupID, member string, count int)
+	Logger       hclog.Logger
+}
+
+// Service is the work of the log's user. Run starts and stops it in step with Raft.
+type Service struct {
+	// Propose is the only caller of Group.Propose. It must return once Done is closed and none of its
+	// entries is in flight, because Raft may not answer after its shutdown.
+	Propose func()
+	// Tasks run until the member ends, and LeaderTasks each time and as long as it leads.
+	Tasks, LeaderTasks []func(context.Context)
+	// Release is called when nothing is applied any more, also if Raft has not started.
+	Release func()
+
+	// OpenTerm asks Propose for an entry, which need not change anything. It must not block.
+	OpenTerm func()
+	// Ready reports whether the service serves reads. A change is reported through Events.Leader.
+	Ready func() bool
+	// Bootstrapped is called when this member has written the first entry of a new group.
+	Bootstrapped func() error
+	// Superseded is called with the lineages that another member has passed to Supersede.
+	Superseded func(lineages []uint64) error
+}
+
+// Mux is what the groups of a node share: their connections and heartbeats, and the clock of their
+// watchdogs.
+type Mux struct {
+	net  *raftnet.Mux
+	dogs watchdogs
+}
+
+// NewMux returns the mux of a node. The groups can communicate only while Run runs.
+func NewMux(ep *link.Endpoint) *Mux { return &Mux{net: raftnet.NewMux(ep)} }
+
+// Run passes incoming connections to their groups, and sends shared heartbeats, until ctx ends.
+func (m *Mux) Run(ctx context.Context) error { return m.net.Run(ctx) }
+
+// Group is this node's member of one Raft group. It is safe for concurrent use. Methods with a
+// context wait until Run has started Raft, and return Unavailable once the member is ending.
+type Group struct {
+	cfg     Config
+	service Service // set before inst.running is closed
+	inst    *instance
+	dog     *watchdog
+	log     *storage
+	fsm     *fsm
+	timers  *timers
+	calls   *caller
+	rounds  *rounds
+
+	refused      chan struct{} // has room for one; filled when a transfer has caused a proposal to be refused
+	refusedSince atomic.Int64  // the time on the watchdog's clock when this first happened; 0 if the last proposal was not refused
+}
+
+// Open opens the member's log and snapshots and verifies them. It restores the state machine from a
+// snapshot if the log does not reach back to it. The caller must call either Run or Close.
+func Open(cfg Config) (g *Group, err error) {
+	inst := newInstance(cfg.Group, cfg.Node)
+	g = &Group{cfg: cfg, inst: inst, refused: make(chan struct{}, 1)}
+	g.dog = &watchdog{fail: inst.fail, progress: cfg.Engine.Progress}
+	g.log = &storage{inst: inst, dog: g.dog, machine: cfg.Machine}
+	g.fsm = &fsm{machine: cfg.Machine, inst: inst, dog: g.dog, log: g.log, engine: cfg.Engine, size: logSize{exceeded: make(chan struct{}, 1)}}
+	g.fsm.size.limit.Store(cfg.Compaction.Bytes)
+	g.timers = &timers{timing: cfg.Timing, inst: inst, log: g.log, mux: cfg.Mux, logger: cfg.Events.Logger}
+	g.calls = &caller{peers: cfg.Peers, lineage: cfg.Lineage}
+	g.rounds = &rounds{inst: inst, machine: cfg.Machine, calls: g.calls, timers: g.timers, tap: cfg.Tap, requests: make(chan *indexRequest)}
+	completed := func(meta *raft.SnapshotMeta) {
+		g.log.confs.snapshot(meta)
+		g.fsm.size.cover()
+	}
+	if g.log.snaps, err = raftlog.OpenSnapshots(cfg.Engine, cfg.Group, completed, inst.fail); err != nil {
+		return nil, err
+	}
+	if g.log.Log, g.log.file, err = cfg.OpenLog(cfg.Engine, cfg.Group); err != nil {
+		return nil, err
+	}
+	g.log.async, _ = g.log.Log.(raftlog.Async)
+	if err := g.log.recover(); err != nil {
+		return nil, errors.Join(openError(cfg.Group, err), g.Close())
+	}
+	return g, nil
+}
+
+// openError adds the group to an error. The text of a typed error still begins with its code, which
+// is how kvctl reads it from a node's log.
+func openError(group store.GroupID, err error) error {
+	if typed, ok := errors.AsType[*store.Error](err); ok {
+		named := *typed
+		named.Msg = fmt.Sprintf("group %v: %s", group, typed.Msg)
+		return &named
+	}
+	return fmt.Errorf("cp: open %v: %w", group, err)
+}
+
+// Close closes a member that is not run.
+func (g *Group) Close() error { return g.log.file.Close() }
+
+// Run runs Raft and the service until ctx ends, and then returns nil, or until the member can no
+// longer be trusted, and then returns the reason. It closes the member.
+func (g *Group) Run(ctx context.Context, service Service) error {
+	// Requests in flight when ctx ends are still completed, so the parts of the member have a
+	// context of their own.
+	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	g.service = service
+	ra, err := g.start(life)
+	if err != nil {
+		close(g.inst.down)
+		service.Release()
+		return errors.Join(err, g.Close())
+	}
+	defer g.cfg.Mux.dogs.keep(g.dog)() // until Run returns, because what it waits for at the end may hang, too
+	observations, unobserve := observe(ra)
+	g.inst.raft.Store(ra)
+	close(g.inst.running)
+
+	var tasks sync.WaitGroup
+	drained := make(chan struct{})
+	go func() { defer close(drained); service.Propose() }()
+	tasks.Go(func() { g.watchLeadership(life, ra, observations) })
+	for _, task := range slices.Concat([]func(context.Context){g.rounds.run, g.checkDisk, g.limitLog}, service.Tasks) {
+		tasks.Go(func() { task(life) })
+	}
+	for _, task := range service.LeaderTasks {
+		tasks.Go(func() { g.inst.whileLeading(life, task) })
+	}
+
+	select {
+	case <-ctx.Done():
+	case err = <-g.inst.broken:
+	case <-g.cfg.Engine.Failed():
+		err = g.cfg.Engine.Err()
+	}
+	close(g.inst.down)
+	select { // after its shutdown Raft may never answer the entry in flight
+	case <-drained:
+	case <-time.After(drainTimeout):
+	}
+	if err == nil {
+		g.handOver(life, ra)
+	}
+	cancel()
+	unobserve()
+	return g.inst.endOrAbandon(err, func() error {
+		tasks.Wait()
+		err := errors.Join(g.timers.net.Close(), ra.Shutdown().Error())
+		service.Release()
+		return errors.Join(err, g.Close())
+	})
+}
+
+// drainTimeout limits the wait for the entry in flight when the member ends. A leader without
+// connections gets a result within its lease; the limit is for a disk that hangs.
+const drainTimeout = 5 * time.Second
+
+// start opens the transport, which works until life ends, and starts Raft.
+func (g *Group) start(life context.Context) (*raft.Raft, error) {
+	in := newInbox(g.inst, g.log, g.cfg.Engine, life.Done())
+	trans, err := g.cfg.Mux.net.Open(life, raftnet.Config{
+		Node: g.cfg.Node, Group: g.cfg.Group, Beat: g.timers.beatEvery(), Lineage: g.cfg.Lineage, Member: g.timers, Log: g.log,
+		Tap: g.cfg.Tap, Process: in.process, Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
+	})
+	if err != nil {
+		return nil, err
+	}
+	g.timers.net, g.timers.inbox = trans, in
+	ra, err := g.newRaft(raftnet.Planted(trans))
+	if err != nil {
+		return nil, errors.Join(err, trans.Close())
+	}
+	return ra, nil
+}
+func (g *Group) newRaft(trans raft.Transport) (*raft.Raft, error) {
+	conf := raft.DefaultConfig()
+	conf.LocalID = raft.ServerID(g.cfg.Node)
+	conf.HeartbeatTimeout = g.cfg.Timing.Heartbeat
+	conf.ElectionTimeout = g.cfg.Timing.Election
+	conf.LeaderLeaseTimeout = g.cfg.Timing.Lease
+	conf.CommitTimeout = g.cfg.Timing.Commit
+	conf.TrailingLogs = g.cfg.Compaction.Trailing
+	conf.SnapshotThreshold = g.cfg.Compaction.Threshold
+	conf.SnapshotInterval = g.cfg.Compaction.Interval
+	conf.NoSnapshotRestoreOnStart = true
+	conf.NoLegacyTelemetry = true
+	conf.ShutdownOnRemove = false // Run would not notice
+	conf.Logger = g.cfg.Events.Logger
+	if err := g.log.bootstrap(g.cfg.Bootstrap, g.service.Bootstrapped); err != nil {
+		return nil, err
+	}
+	// NewRaft panics if the log fails. It gets a goroutine of its own, which the log ends instead.
+	var ra *raft.Raft
+	var err error
+	done := make(chan struct{})
+	g.inst.starting.Store(true)
+	go func() {
+		defer close(done)
+		ra, err = raft.NewRaft(conf, g.fsm, g.log, g.log, g.log.snaps, trans)
+	}()
+	if <-done; ra == nil && err == nil {
+		err = <-g.inst.broken
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cp: start %v: %w", g.cfg.Group, err)
+	}
+	return ra, nil
+}
+
+// Fail ends the member because of an error after which it cannot be trusted. Run returns the first
+// such error.
+func (g *Group) Fail(err error) { g.inst.fail(err) }
+
+// Done returns a channel that is closed when the member is ending. It then accepts nothing new.
+func (g *Group) Done() <-chan struct{} { return g.inst.down }
+
+// AwaitStart waits until Raft runs.
+func (g *Group) AwaitStart(ctx context.Context) error {
+	_, err := g.inst.awaitRaft(ctx)
+	return err
+}

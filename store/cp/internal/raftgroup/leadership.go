@@ -1,0 +1,245 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// observe returns a channel that receives a value when the leader or this replica's role changes,
+// and a function that ends this.
+func observe(ra *raft.Raft) (<-chan raft.Observation, func()) {
+	observations := make(chan raft.Observation, 16)
+	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
+		switch o.Data.(type) {
+		case raft.LeaderObservation, raft.RaftState:
+			return true
+		}
+		return false
+	})
+	ra.RegisterObserver(observer)
+	return observations, func() { ra.DeregisterObserver(observer) }
+}
+
+// LeaderChanged returns a channel that is closed at the next change of the leader or of this
+// replica's role. Call it before Status.
+func (g *Group) LeaderChanged() <-chan struct{} { return g.inst.changed.Next() }
+
+// watchLeadership reports changes of leadership, and proposes the first entry of each term in which
+// this replica leads. It does not rely on the observations, but checks the current state, because
+// the leader may have been known before Raft was observed.
+func (g *Group) watchLeadership(ctx context.Context, ra *raft.Raft, observations <-chan raft.Observation) {
+	var told observedLeader
+	for {
+		told = g.reportLeader(ra, told)
+		wait := leaderCheck
+		if !told.serves || told.leader == "" {
+			wait = g.cfg.Timing.Election
+		}
+		switch {
+		case ra.State() != raft.Leader:
+			g.refusedSince.Store(0)
+		case !g.TermOpen() || g.refusedSince.Load() != 0:
+			// A leader knows its commit index only when an entry of its own term is committed
+			// (Ongaro, "Consensus: Bridging Theory and Practice", 6.4). Raft's own no-ops do not
+			// reach the state machine. During a transfer the command finds out whether it has
+			// ended. If the queue is full, another command does the same.
+			g.service.OpenTerm()
+			wait = g.cfg.Timing.Election
+		}
+		select {
+		case <-observations:
+			g.inst.changed.All()
+			if cancel := g.rounds.cancelRound.Load(); cancel != nil {
+				(*cancel)()
+			}
+		case <-g.refused:
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// leaderCheck is how often watchLeadership checks who leads if the replica serves, knows a leader
+// and gets no observation from Raft.
+const leaderCheck = 30 * time.Second
+
+// observedLeader is the leader with its term, and whether this replica serves reads.
+type observedLeader struct {
+	leader string
+	term   uint64
+	serves bool
+}
+
+// reportLeader calls Events.Leader if the leader has changed since the last call, which returned
+// told.
+func (g *Group) reportLeader(ra *raft.Raft, told observedLeader) observedLeader {
+	now := observedLeader{leader: leaderOf(ra), serves: g.service.Ready()}
+	if now.leader != "" {
+		now.term = ra.CurrentTerm()
+	}
+	if now != told && g.cfg.Events.Leader != nil {
+		g.cfg.Events.Leader(g.cfg.Group, now.leader, ra.CurrentTerm())
+	}
+	return now
+}
+
+// Leads reports whether this member is the leader.
+func (g *Group) Leads() bool { return g.inst.leads() }
+
+// TermOpen reports whether this member leads and has applied an entry of its term. Its state then
+// includes everything that earlier leaders have committed.
+func (g *Group) TermOpen() bool {
+	_, applied := g.cfg.Machine.Applied()
+	return g.Leads() && applied == g.Term()
+}
+
+// CheckLeader returns NotLeader, with the leader if one is known, unless this member leads.
+func (g *Group) CheckLeader(ctx context.Context) error {
+	_, err := g.inst.leading(ctx)
+	return err
+}
+
+// Transfer transfers leadership to the voter to. If to is "", it chooses the voter with the most
+// log entries applied, of those that answer. It returns when this replica sees that voter lead.
+// Proposals are refused meanwhile. See cp.Replica.Transfer for the errors.
+func (g *Group) Transfer(ctx context.Context, to string) error {
+	ra, err := g.inst.awaitRaft(ctx)
+	if err != nil {
+		return err
+	}
+	if to != "" && leaderOf(ra) == to {
+		return nil
+	}
+	if ra.State() != raft.Leader {
+		return &store.Error{Code: store.NotLeader, Leader: leaderOf(ra)}
+	}
+	return g.transfer(ctx, ra, to)
+}
+
+// Drain transfers leadership to another voter if this replica leads, so that the group need not
+// wait for an election time-out when the node stops. If there is no other voter, it does nothing.
+func (g *Group) Drain(ctx context.Context) error {
+	ra, err := g.inst.awaitRaft(ctx)
+	if err != nil {
+		return err
+	}
+	if ra.State() != raft.Leader || len(g.log.confs.latest().voters()) < 2 {
+		return nil
+	}
+	if err := g.transfer(ctx, ra, ""); err != nil && !errors.Is(err, store.NotLeader) {
+		return err
+	}
+	return nil
+}
+
+// transfer transfers leadership to a voter that answers now. If Raft waits for one that does not
+// answer, its transfer flag can remain set forever (hashicorp/raft#696).
+func (g *Group) transfer(ctx context.Context, ra *raft.Raft, to string) error {
+	to, err := g.successor(ctx, to)
+	if err != nil {
+		return err
+	}
+	defer g.timers.useFastTimers(ra)() // a failed transfer lasts for Raft's election time-out
+	done := make(chan error, 1)
+	go func() {
+		done <- ra.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)).Error()
+	}()
+	select {
+	case err := <-done:
+		switch {
+		case errors.Is(err, raft.ErrNotLeader):
+			return &store.Error{Code: store.NotLeader, Leader: leaderOf(ra)}
+		case err != nil:
+			return &store.Error{Code: store.Unavailable, Msg: "leadership did not go to " + to, Cause: err}
+		}
+	case <-ctx.Done():
+		return store.Expired(ctx, "leadership to go to "+to)
+	}
+	return g.awaitLeader(ctx, ra, to)
+}
+
+// successor returns to if it is a voter that answers. If to is "", it returns the voter with the
+// most log entries applied, of those that answer. It asks all of them at once and waits for one
+// heartbeat time-out.
+func (g *Group) successor(ctx context.Context, to string) (string, error) {
+	others := slices.DeleteFunc(g.log.confs.latest().voters(), func(v string) bool { return v == g.cfg.Node })
+	switch {
+	case to != "" && !slices.Contains(others, to):
+		return "", &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%q is no voter of the group", to), Try: "one of its other voters"}
+	case to != "":
+		others = []string{to}
+	case len(others) == 0:
+		return "", &store.Error{Code: store.Invalid, Msg: "the group has no other voter", Try: "let another node join first"}
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.timers.heartbeatTimeout())
+	defer cancel()
+	type reply struct {
+		voter   string
+		applied uint64
+		err     error
+	}
+	replies := make(chan reply, len(others))
+	for _, v := range others {
+		go func() {
+			applied, err := g.calls.askApplied(ctx, v, 0)
+			replies <- reply{v, applied, err}
+		}()
+	}
+	var best, got reply
+	for range others {
+		if got = <-replies; got.err != nil {
+			continue
+		}
+		if best.voter == "" || got.applied > best.applied || got.applied == best.applied && got.voter < best.voter {
+			best = got
+		}
+	}
+	if best.voter == "" {
+		return "", &store.Error{Code: store.Unavailable, Cause: got.err, Msg: "no voter that could take over answers"}
+	}
+	return best.voter, nil
+}
+
+// awaitLeader waits until this replica sees that to leads.
+func (g *Group) awaitLeader(ctx context.Context, ra *raft.Raft, to string) error {
+	look := time.NewTicker(g.timers.electionTimeout())
+	defer look.Stop()
+	for {
+		changed := g.inst.changed.Next()
+		switch leader := leaderOf(ra); {
+		case leader == to:
+			return nil
+		case ra.State() == raft.Shutdown:
+			return g.inst.stopping()
+		case leader != "" && leader != g.cfg.Node:
+			return &store.Error{Code: store.Unavailable, Msg: leader + " leads instead of " + to}
+		case ra.State() == raft.Leader:
+			return &store.Error{Code: store.Unavailable, Msg: to + " did not win the election; " + g.cfg.Node + " leads again"}
+		}
+		select {
+		case <-changed:
+		case <-look.C:
+		case <-ctx.Done():
+			return store.Expired(ctx, to+" to lead")
+		}
+	}
+}
+
+// handOver transfers leadership before the replica stops. Clients then wait only for one election,
+// and not also for the followers to notice that there is no leader.
+func (g *Group) handOver(life context.Context, ra *raft.Raft) {
+	if ra.State() != raft.Leader || len(g.log.confs.latest().voters()) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(life, 2*g.timers.electionTimeout())
+	defer cancel()
+	_ = g.transfer(ctx, ra, "") // without it the others elect a leader by themselves
+}

@@ -1,0 +1,361 @@
+package raftgroup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+)
+
+// rounds runs the read-index rounds of a member (Ongaro, "Consensus: Bridging Theory and Practice",
+// 6.4), one at a time.
+type rounds struct {
+	inst    *instance
+	machine StateMachine
+	calls   *caller
+	timers  *timers
+	tap     tap.Port
+
+	requests    chan *indexRequest                 // for the next round
+	poll        voterPoll                          // only for the goroutine that runs the rounds
+	cancelRound atomic.Pointer[context.CancelFunc] // ends the current round
+
+	count, reads, failed atomic.Uint64 // for Figures
+}
+
+// indexRequest waits for the next read-index round.
+type indexRequest struct {
+	done   chan *round     // has room for one, so that the round never waits
+	origin *tracing.Origin // nil: it is not traced
+}
+
+// round is the result of a read-index round.
+type round struct {
+	store.ReadIndex
+	err error
+}
+
+// ReadIndex waits for a round that begins after the call. A state that has applied the returned index
+// holds every write acknowledged before the call. Any member can ask. If the round fails and retry is
+// set, ReadIndex waits for further ones until ctx ends. The result is shared and must not be changed.
+func (g *Group) ReadIndex(ctx context.Context, retry bool) (*store.ReadIndex, error) {
+	return g.rounds.readIndex(ctx, retry)
+}
+
+func (r *rounds) readIndex(ctx context.Context, retry bool) (*store.ReadIndex, error) {
+	for {
+		changed := r.inst.changed.Next()
+		own := &indexRequest{done: make(chan *round, 1), origin: tracing.From(ctx)}
+		select {
+		case r.requests <- own:
+		case <-ctx.Done():
+		}
+		var failed error
+		select {
+		case result := <-own.done:
+			if result.err == nil {
+				return &result.ReadIndex, nil
+			}
+			failed = result.err
+		case <-r.inst.down:
+			return nil, r.inst.stopping()
+		case <-ctx.Done():
+			failed = store.Expired(ctx, "a read-index round")
+		}
+		if !retry {
+			return nil, failed
+		}
+		if err := r.awaitRetry(ctx, changed, failed); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// awaitRetry waits until another round may succeed after one has failed with last: the leader has
+// changed, or a part of the heartbeat timeout has passed. It returns an error if the read must end.
+func (r *rounds) awaitRetry(ctx context.Context, changed <-chan struct{}, last error) error {
+	select {
+	case <-changed:
+		return nil
+	case <-time.After(r.timers.heartbeatTimeout() / 3):
+		return nil
+	case <-r.inst.down:
+		return r.inst.stopping()
+	case <-ctx.Done():
+	}
+	e := store.Expired(ctx, "a majority to confirm the leader")
+	if !errors.Is(last, context.DeadlineExceeded) && !errors.Is(last, context.Canceled) {
+		e.Cause = last
+	}
+	e.Try = "a node on the majority side, a longer --timeout, or --level eventual"
+	return e
+}
+
+// run runs read-index rounds until ctx ends. Each serves all reads that wait when it begins.
+func (r *rounds) run(ctx context.Context) {
+	for {
+		requests := r.nextRequests(ctx)
+		if requests == nil {
+			return
+		}
+		result := r.runRound(ctx, requests)
+		for _, request := range requests {
+			request.done <- result
+		}
+	}
+}
+
+// nextRequests returns the reads for the next round, or nil when ctx has ended.
+func (r *rounds) nextRequests(ctx context.Context) (requests []*indexRequest) {
+	select {
+	case first := <-r.requests:
+		requests = append(requests, first)
+	case <-ctx.Done():
+		return nil
+	}
+	runtime.Gosched() // lets reads that are about to ask join, if they wait for a processor
+	for {
+		select {
+		case next := <-r.requests:
+			requests = append(requests, next)
+		default:
+			return requests
+		}
+	}
+}
+
+// runRound gets a read index for the requests: a leader from the voters, any other replica from its
+// leader. It fails when the leader changes, because then another node must be asked: see
+// watchLeadership.
+func (r *rounds) runRound(ctx context.Context, requests []*indexRequest) *round {
+	ctx, cancel := context.WithTimeout(ctx, 4*r.timers.electionTimeout())
+	defer cancel()
+	r.cancelRound.Store(&cancel)
+	ctx, span := traceRound(ctx, requests)
+	ctx = r.tapRound(ctx, requests)
+	result := &round{ReadIndex: store.ReadIndex{AskedAt: time.Now()}}
+	ra := r.inst.raft.Load()
+	if ra.State() == raft.Leader {
+		result.Index, result.err = r.confirmLeader(ctx, ra)
+	} else {
+		result.Index, result.err = r.askLeader(ctx, ra)
+	}
+	if span != nil {
+		span.SetAttributes(tracing.Group.String(r.inst.group.String()), tracing.Readers.Int(len(requests)), tracing.Role.String(roleOf(ra)))
+	}
+	tracing.End(span, result.err)
+	r.count.Add(1)
+	r.reads.Add(uint64(len(requests)))
+	if result.err != nil {
+		r.failed.Add(1)
+	}
+	return result
+}
+
+// traceRound begins the span of a round, below the first read that is traced and with links to the
+// others. It returns nil if no read is traced.
+func traceRound(ctx context.Context, requests []*indexRequest) (context.Context, trace.Span) {
+	var first *tracing.Origin
+	var links []trace.Link
+	for _, request := range requests {
+		if first == nil {
+			first = request.origin
+		} else if request.origin != nil {
+			links = append(links, request.origin.Link())
+		}
+	}
+	if first == nil {
+		return ctx, nil
+	}
+	return tracing.Below(first.Into(ctx), "kv.readindex", trace.SpanKindInternal, links...)
+}
+
+// askLeader returns the read index that the leader has confirmed.
+func (r *rounds) askLeader(ctx context.Context, ra *raft.Raft) (uint64, error) {
+	leader := leaderOf(ra)
+	if leader == "" || leader == r.inst.node {
+		return 0, &store.Error{Code: store.Unavailable, Msg: "no leader is known"}
+	}
+	resp, err := r.calls.call(ctx, leader, &logpb.CPRequest{Kind: &logpb.CPRequest_ReadIndex{ReadIndex: &logpb.ReadIndexRequest{}}})
+	if err != nil {
+		return 0, err
+	}
+	if resp.GetReadIndex() == nil {
+		return 0, fmt.Errorf("cp: %s answered a read-index question with something else", leader)
+	}
+	return resp.GetReadIndex().Index, nil
+}
+
+// confirmLeader returns the commit index once a majority of voters has said that it is at no later
+// term. Because the index is noted first, it covers every write acknowledged before the call.
+//
+// A voter raises its term on disk before it votes, so a later leader's majority would share a voter
+// with this one. Replies to earlier requests and votes of non-voters prove nothing and are not
+// counted. Raft's VerifyLeader counts both.
+func (r *rounds) confirmLeader(ctx context.Context, ra *raft.Raft) (uint64, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	term := ra.CurrentTerm()
+	// A leader knows its commit index only once an entry of its own term is committed: see
+	// watchLeadership.
+	opened := func(_, applied uint64) bool { return applied == term || ra.CurrentTerm() != term || mutant.M31 }
+	if _, err := r.machine.AwaitApplied(ctx, opened); err != nil {
+		return 0, err
+	}
+	index := ra.CommitIndex()
+	if mutant.M2 || mutant.M24 {
+		return index, r.plantedCheck(ctx, ra)
+	}
+
+	members := ra.GetConfiguration().Configuration().Servers
+	if err := r.askVoters(ctx, members, term); err != nil {
+		return 0, err
+	}
+	if ra.State() != raft.Leader || ra.CurrentTerm() != term || !slices.Equal(ra.GetConfiguration().Configuration().Servers, members) {
+		return 0, &store.Error{Code: store.Unavailable, Msg: "leadership or membership changed during the round"}
+	}
+	return index, nil
+}
+
+const (
+	// surveyEvery is the number of rounds after which one asks all voters, to see who is fast now.
+	surveyEvery = 64
+	// leastPatience is how long the voters that are asked first have at least.
+	leastPatience = time.Millisecond
+)
+
+// voterPoll chooses the voters that a round asks first: those whose answers decided the last round in
+// which all were asked. Any majority proves as much as all voters, and each question costs a voter
+// processor time.
+type voterPoll struct {
+	fastest  []string
+	patience time.Duration // after which the others are asked, too: twice what a round with all takes
+}
+
+// split returns which of the other voters a round asks first, and which only if it must.
+func (p *voterPoll) split(others []string, needed int, round uint64) (first, rest []string) {
+	for _, voter := range others {
+		if slices.Contains(p.fastest, voter) && len(first) < needed {
+			first = append(first, voter)
+		} else {
+			rest = append(rest, voter)
+		}
+	}
+	if len(first) < needed || round%surveyEvery == 0 {
+		return others, nil
+	}
+	return first, rest
+}
+
+// askVoters returns nil once a majority of the voters has said that it is at no later term. It first
+// asks as many as it needs, and the others if one of these refuses or is late.
+func (r *rounds) askVoters(ctx context.Context, members []raft.Server, term uint64) error {
+	others, confirmed, voters := r.electorate(members)
+	question := &logpb.TermRequest{Round: r.calls.roundNumber.Add(1)}
+	type reply struct {
+		voter string
+		err   error
+	}
+	replies := make(chan reply, len(others))
+	ask := func(voters []string) {
+		for _, voter := range voters {
+			go func() {
+				later, err := r.calls.askTerm(ctx, voter, question)
+				if err == nil && later > term {
+					err = &store.Error{Code: store.NotLeader, Msg: fmt.Sprintf("%s is at term %d, this leader at %d", voter, later, term)}
+				}
+				replies <- reply{voter, err}
+			}()
+		}
+	}
+	began := time.Now()
+	first, rest := r.poll.split(others, voters/2+1-confirmed, question.Round)
+	askedAll := len(rest) == 0
+	ask(first)
+	late := time.NewTimer(r.poll.patience)
+	defer late.Stop()
+	var agreed []string
+	var last error
+	for waiting := len(first); confirmed+len(agreed) <= voters/2; {
+		if waiting == 0 && len(rest) == 0 {
+			return &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("%d of %d voters confirmed the leader", confirmed+len(agreed), voters), Cause: last}
+		}
+		select {
+		case reply := <-replies:
+			waiting--
+			if reply.err == nil {
+				agreed = append(agreed, reply.voter)
+				continue
+			}
+			last = reply.err
+		case <-late.C:
+		}
+		ask(rest)
+		waiting, rest = waiting+len(rest), nil
+	}
+	if len(rest) == 0 {
+		r.poll.fastest = agreed
+	}
+	if askedAll {
+		r.poll.patience = min(max(2*time.Since(began), leastPatience), r.timers.heartbeatTimeout()/2)
+	}
+	return nil
+}
+
+// electorate returns the other voters, how many votes this replica has, and how many voters there
+// are.
+func (r *rounds) electorate(members []raft.Server) (others []string, own, voters int) {
+	for _, s := range members {
+		if s.Suffrage == raft.Voter {
+			voters++
+		} else if !mutant.M23 {
+			continue
+		}
+		if string(s.ID) == r.inst.node {
+			own++
+		} else {
+			others = append(others, string(s.ID))
+		}
+	}
+	return others, own, voters
+}
+
+// plantedCheck replaces the question to the voters. Mutant M2 asks nobody. M24 is Raft's own check,
+// which also counts the replies to requests that it had sent before.
+func (r *rounds) plantedCheck(ctx context.Context, ra *raft.Raft) error {
+	if mutant.M2 {
+		return nil
+	}
+	verified := make(chan error, 1)
+	go func() { verified <- ra.VerifyLeader().Error() }()
+	select {
+	case err := <-verified:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// tapRound returns the context of a read-index round for the requests.
+func (r *rounds) tapRound(ctx context.Context, requests []*indexRequest) context.Context {
+	if !r.tap.Active() {
+		return ctx
+	}
+	var origins []*tracing.Origin
+	for _, request := range requests {
+		origins = append(origins, request.origin)
+	}
+	return r.tap.Round(ctx, origins...)
+}

@@ -1,0 +1,216 @@
+package raftgroup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
+)
+
+// recover brings the state up to the entry before the log begins, if necessary from a snapshot.
+// Raft then replays the log, and the state machine skips entries that the state includes already.
+func (s *storage) recover() error {
+	metas, err := s.snaps.List()
+	if err != nil {
+		return err
+	}
+	first, last, err := s.bounds()
+	if err != nil {
+		return err
+	}
+	applied, _ := s.machine.Applied()
+	if err := s.checkBounds(applied, first, last, metas); err != nil {
+		return err
+	}
+	if len(metas) > 0 {
+		if err := s.openSnapshot(metas[0], applied < metas[0].Index || first > applied+1); err != nil {
+			return err
+		}
+		if err := s.dropDivergentLog(metas[0]); err != nil {
+			return err
+		}
+	}
+	return s.readLog()
+}
+
+// bounds returns the first and the last index of the log, which are 0 if it is empty.
+func (s *storage) bounds() (first, last uint64, err error) {
+	first, err1 := s.FirstIndex()
+	last, err2 := s.LastIndex()
+	return first, last, errors.Join(err1, err2)
+}
+
+// openSnapshot verifies the newest snapshot, and restores the state from it if needed is true. It
+// verifies the snapshot in any case: the log before it was removed, so a replica that cannot send
+// it to other members should not lead.
+func (s *storage) openSnapshot(meta *raft.SnapshotMeta, needed bool) error {
+	_, source, err := s.snaps.Open(meta.ID)
+	if errors.Is(err, engine.ErrCorrupt) {
+		return s.inst.corrupt("a snapshot does not read as it was written", err)
+	}
+	if err != nil {
+		return err
+	}
+	if needed {
+		err = s.machine.Restore(source)
+	}
+	if err := errors.Join(err, source.Close()); err != nil {
+		return err
+	}
+	s.snaps.NoteCompleted(meta.Index)
+	s.confs.snapshot(meta)
+	return nil
+}
+
+// readLog verifies that every entry can be read and that none is missing. This comes before Raft
+// reads the log, because Raft ends the process if it cannot read an entry. A leader stores its term
+// before any entry of that term, so if the term on disk is below that of the last entry, or of the
+// state, a term was lost.
+func (s *storage) readLog() error {
+	first, last, err1 := s.bounds()
+	term, err2 := raftlog.Term(s.Log)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	var entry raft.Log
+	for i := max(first, 1); i <= last; i++ {
+		if err := s.GetLog(i, &entry); err != nil {
+			return s.inst.corrupt(fmt.Sprintf("log entry %d of %d to %d cannot be read", i, first, last), err)
+		}
+		s.confs.stored([]*raft.Log{&entry})
+	}
+	_, appliedTerm := s.machine.Applied()
+	if reached := max(entry.Term, appliedTerm); reached > term {
+		return s.inst.corrupt(fmt.Sprintf("the log ends in term %d, and the term on disk is %d", reached, term), nil)
+	}
+	return nil
+}
+
+// checkBounds returns an error if the state does not fit the log and the snapshots. The log is
+// synced before any of its entries is applied, so the state never ends after the log and its
+// snapshots. And entries are removed from the beginning of the log only after a snapshot. If this
+// is not so, a file was lost or another kind of log was chosen, and the replica's term and vote are
+// missing, too. If it continued, acknowledged writes could be lost.
+func (s *storage) checkBounds(applied, first, last uint64, metas []*raft.SnapshotMeta) error {
+	end := last
+	if len(metas) > 0 {
+		end = max(end, metas[0].Index)
+	}
+	switch {
+	case applied > end:
+		return &store.Error{
+			Code: store.Corrupt, Group: s.inst.group,
+			Msg: fmt.Sprintf("the state ends at entry %d, log and snapshots at %d: the Raft log is missing, or is another one", applied, end),
+			Try: "start with the same --raft-log as before, or bring this node back empty under a new name",
+		}
+	case len(metas) == 0 && first > 1:
+		return s.inst.corrupt(fmt.Sprintf("the log begins at entry %d and there is no snapshot", first), nil)
+	}
+	return nil
+}
+
+// dropDivergentLog empties the log if its entry at the snapshot's index has another term, or if the
+// log ends before the snapshot. This is the result of a crash after a snapshot was installed and
+// before the log was emptied. Further entries would be refused, or would follow a
+// gap.
+func (s *storage) dropDivergentLog(meta *raft.SnapshotMeta) error {
+	first, last, err := s.bounds()
+	if err != nil || last == 0 {
+		return err
+	}
+	if last >= meta.Index {
+		var entry raft.Log
+		err := s.GetLog(meta.Index, &entry)
+		if errors.Is(err, raft.ErrLogNotFound) && first > meta.Index || err == nil && entry.Term == meta.Term {
+			return nil
+		}
+		if err != nil {
+			return s.inst.corrupt(fmt.Sprintf("log entry %d cannot be read", meta.Index), err)
+		}
+	}
+	return s.DeleteRange(first, last)
+}
+
+// bootstrap writes the first configuration of a new group as the first entry of its log. Every
+// member writes the same entry. If a crash interrupts it, the next start completes it.
+// raft.BootstrapCluster does not: once it has written anything, it refuses to begin again.
+// bootstrap calls written if it has written the entry.
+func (s *storage) bootstrap(members []string, written func() error) error {
+	last, err := s.LastIndex()
+	if err != nil {
+		return err
+	}
+	metas, err := s.snaps.List()
+	if err != nil || last > 0 || len(metas) > 0 || len(members) == 0 {
+		return err
+	}
+	// The first leader has term 2, so this entry, of term 1, does not count as the beginning of a
+	// leader's term.
+	if term, err := raftlog.Term(s.Log); err != nil {
+		return err
+	} else if term == 0 {
+		if err := s.SetUint64(raftlog.TermKey, 1); err != nil {
+			return fmt.Errorf("cp: bootstrap %v: %w", s.inst.group, err)
+		}
+	}
+	var first raft.Configuration
+	for _, name := range members {
+		first.Servers = append(first.Servers, raft.Server{ID: raft.ServerID(name), Address: raft.ServerAddress(name)})
+	}
+	entry := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first), AppendedAt: time.Now()}
+	if err := s.StoreLog(entry); err != nil {
+		return fmt.Errorf("cp: bootstrap %v: %w", s.inst.group, err)
+	}
+	return written()
+}
+
+// Last returns the index and the term of the last entry that a member which is not run has in its
+// log or its state, committed or not.
+func (g *Group) Last() (index, term uint64, err error) {
+	index, term = g.cfg.Machine.Applied()
+	last, err := g.log.LastIndex()
+	if err != nil || last <= index {
+		return index, term, err
+	}
+	var entry raft.Log
+	err = g.log.GetLog(last, &entry)
+	return last, entry.Term, err
+}
+
+// Force makes a member that is not run the only voter of its group. It applies every entry of the
+// log, committed or not. Then it calls write for the content of a snapshot whose index is behind the
+// end of the log. Once that is on disk the group is forced: recovery restores the snapshot and drops
+// the log with the old configurations.
+func (g *Group) Force(write func(out io.Writer, index, term uint64) error) error {
+	last, term, err := g.Last()
+	if err != nil {
+		return err
+	}
+	for applied, _ := g.cfg.Machine.Applied(); applied < last; applied++ {
+		entry := new(raft.Log)
+		if err := g.log.GetLog(applied+1, entry); err != nil {
+			return g.inst.corrupt(fmt.Sprintf("log entry %d cannot be read", applied+1), err)
+		}
+		if g.fsm.Apply(entry); g.fsm.broken != nil {
+			return g.fsm.broken
+		}
+	}
+	conf := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(g.cfg.Node), Address: raft.ServerAddress(g.cfg.Node)}}}
+	out, err := g.log.snaps.Create(raft.SnapshotVersionMax, last+1, term, conf, last+1, nil)
+	if err != nil {
+		return err
+	}
+	if err := write(out, last+1, term); err != nil {
+		return errors.Join(err, out.Cancel())
+	}
+	if err := out.Close(); err != nil {
+		return err
+	}
+	return g.log.recover()
+}

@@ -1,0 +1,292 @@
+package raftnet
+
+import (
+	"context"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	// RequestTimeout limits the time for one Raft request over the network.
+	RequestTimeout = 2 * time.Second
+	// BeatsPerTimeout is how many shared heartbeats there are in a heartbeat time-out.
+	BeatsPerTimeout = 3
+	// Relaxed is the factor by which a member may extend Raft's time-outs while shared heartbeats
+	// arrive.
+	Relaxed = 100
+
+	maxAppendBytes = 1 << 20 // of the entries in one request, unless it has only one
+)
+
+// Config opens the transport of one member of a group.
+type Config struct {
+	Node    string
+	Group   store.GroupID
+	Beat    time.Duration // the longest time that the group allows between two shared heartbeats
+	Lineage Lineage
+	Member  Member
+	Log     Log
+	Tap     tap.Port
+	// Process answers a request of another member. It returns false if the member is ending.
+	Process func(raft.RPC) (raft.RPCResponse, bool)
+	// Requests is the channel from which Raft takes what Process has let through.
+	Requests <-chan raft.RPC
+	// SnapshotLoop, if not nil, is told of a member that has taken count snapshots and no entry.
+	SnapshotLoop func(group store.GroupID, member string, count int)
+}
+
+// Lineage separates the members of a group that do not share one history. Every connection and
+// every shared heartbeat names the lineage of its sender.
+type Lineage interface {
+	// Own returns the lineage of this member.
+	Own() uint64
+	// Admits reports whether this member accepts messages from a member of that lineage.
+	Admits(other uint64) bool
+}
+
+// Member is what a transport needs to know of the Raft that uses it.
+type Member interface {
+	// Peers returns the names of the group's other members.
+	Peers() []string
+	// LeadsIn returns the term in which the member leads, or 0 if it does not lead.
+	LeadsIn() (term uint64)
+	// Committed returns the leader's commit index, as far as followers may know it.
+	Committed() uint64
+	// Stale reports whether a request to a peer is no longer needed, because the member does not
+	// lead in that term any more or the peer was removed.
+	Stale(term uint64, peer string) bool
+	// LostMajority reports whether the member leads and a majority no longer answers it.
+	LostMajority() bool
+	// Heartbeat processes a shared heartbeat. pause is the longest recent pause between two of them.
+	// It returns false if the member does not follow that leader in that term.
+	Heartbeat(leader string, term uint64, match Position, pause time.Duration) bool
+	// CheckTimeouts adjusts Raft's time-outs, so that the member campaigns if its leader has been
+	// silent for too long. It returns after which time to call it again.
+	CheckTimeouts() time.Duration
+}
+
+// Log is what a leader's transport needs to know of its log.
+type Log interface {
+	// Persisted returns that part of a commit index which is on this member's disk.
+	Persisted(commit uint64) uint64
+	// Grown returns a channel that is closed when entries are stored, and the index of the newest
+	// entry that was stored since the member began.
+	Grown() (next <-chan struct{}, last uint64)
+}
+
+// Transport is how Raft reaches the other members of its group.
+//
+// Heartbeats are processed in turn with all other messages. Raft's fast path for them would process
+// them on the connection's own goroutine, where they race with appends and can make logs diverge
+// (hashicorp/raft#695). The read index also needs terms that never decrease.
+//
+// If a member cannot be reached, an append is repeated here, at least twice a second, and Raft gets
+// no error. After each error Raft would wait longer, up to ten seconds, and a member that is back
+// would have to wait as long. A snapshot is repeated in the same way as long as no part of it was
+// sent.
+//
+// Members that are sent useless snapshots are detected, and their snapshots slowed down: see
+// snapshotLoops.
+type Transport struct {
+	*network
+	cfg       Config
+	mux       *Mux
+	loops     snapshotLoops
+	followers followers // as this node knows them when it leads
+	// Raft's requests have no context, so the transport has its own.
+	ctx    context.Context
+	cancel context.CancelFunc
+
+	busy atomic.Bool // something was written since busy was last reset
+	// Only Mux.watchLeaders accesses these.
+	checkAt time.Time // when to call Member.CheckTimeouts again
+	usedAt  time.Time // last use of the connections
+
+	mu     sync.Mutex
+	closed bool
+	conns  map[*trackedConn]struct{}
+}
+
+var _ raft.WithPreVote = (*Transport)(nil)
+
+// SetHeartbeatHandler does nothing, so that heartbeats are processed like all other messages.
+func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
+
+// Consumer returns the channel of requests that Raft has to process.
+func (t *Transport) Consumer() <-chan raft.RPC { return t.cfg.Requests }
+
+const (
+	firstRetry = 5 * time.Millisecond // a connection that was idle may have been closed
+	lastRetry  = 500 * time.Millisecond
+)
+
+// IsHeartbeat reports whether an append says nothing about the log.
+func IsHeartbeat(args *raft.AppendEntriesRequest) bool {
+	return len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0
+}
+
+// AppendEntries sends args to a follower, and repeats this until it is answered or no longer
+// needed. If the answer is known already, it sends nothing.
+func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	f := t.followers.get(string(id))
+	if IsHeartbeat(args) {
+		return t.heartbeat(f, id, target, args, resp)
+	}
+	args.Entries = limitBytes(args.Entries)
+	args.LeaderCommitIndex = t.cfg.Log.Persisted(args.LeaderCommitIndex)
+	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
+		process, changed := f.beginAppend(args)
+		if changed != nil {
+			t.awaitEntries(args.PrevLogEntry, changed)
+			*resp = raft.AppendEntriesResponse{Term: args.Term, LastLog: args.PrevLogEntry, Success: true}
+			return nil
+		}
+		err := t.sendAppend(id, target, args, resp)
+		if err == nil && resp.Success {
+			t.loops.appended(id)
+			f.acknowledged(args, process)
+		}
+		if err == nil || t.cfg.Member.Stale(args.Term, string(id)) || sleep.For(t.ctx, wait) != nil {
+			return err
+		}
+	}
+}
+
+// maxIdle is the longest time for which awaitEntries keeps Raft from checking again whether there
+// is something to send.
+const maxIdle = 10 * time.Second
+
+// awaitEntries returns when the log has entries after last, when changed is closed, or after
+// maxIdle.
+func (t *Transport) awaitEntries(last uint64, changed <-chan struct{}) {
+	over := time.NewTimer(maxIdle)
+	defer over.Stop()
+	for {
+		grown, stored := t.cfg.Log.Grown()
+		if stored > last {
+			return
+		}
+		select {
+		case <-grown:
+		case <-changed:
+			return
+		case <-over.C:
+			return
+		case <-t.ctx.Done():
+			return
+		}
+	}
+}
+
+// InstallSnapshot sends a snapshot to a member as soon as the member can be reached. If the
+// transfer is interrupted, Raft repeats it after a pause of at most ten seconds.
+func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if wait := t.loops.wait(id); wait > 0 && sleep.For(t.ctx, wait) != nil {
+		return raft.ErrTransportShutdown
+	}
+	content := &readTracker{Reader: data}
+	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
+		err := t.network.InstallSnapshot(id, target, args, resp, content)
+		if err == nil && resp.Success {
+			t.loops.installed(id)
+		}
+		if err == nil || content.started || t.cfg.Member.Stale(args.Term, string(id)) || sleep.For(t.ctx, wait) != nil {
+			return err
+		}
+	}
+}
+
+// readTracker records whether anything was read.
+type readTracker struct {
+	io.Reader
+	started bool
+}
+
+func (b *readTracker) Read(p []byte) (int, error) {
+	b.started = true
+	return b.Reader.Read(p)
+}
+
+// limitBytes returns the first of the entries, as many as fit into a request of limited size, but
+// at least one. Raft limits the number of entries and not their size. It sends the others
+// afterwards.
+func limitBytes(entries []*raft.Log) []*raft.Log {
+	size := 0
+	for i, e := range entries {
+		if size += len(e.Data); size > maxAppendBytes && i > 0 {
+			return entries[:i]
+		}
+	}
+	return entries
+}
+
+const (
+	// loopLimit is how many snapshots in a row may be installed at a member that takes no log entry
+	// after any of them.
+	loopLimit = 8
+	// From that number on, there is a pause before each further snapshot, twice as long as the one
+	// before.
+	firstLoopWait = time.Second
+	lastLoopWait  = time.Minute
+)
+
+// snapshotLoops detects members that are sent one snapshot after the other and take no log entry.
+// Either entries are removed from the log faster than a snapshot can be sent, or the member runs a
+// release that refuses entries after a snapshot (hashicorp/raft#697). Raft would
+// continue at full speed, so such a loop is reported and slowed down.
+type snapshotLoops struct {
+	group  store.GroupID
+	report func(group store.GroupID, member string, count int)
+
+	mu      sync.Mutex
+	members map[raft.ServerID]*snapshotRun
+}
+
+// snapshotRun describes the snapshots that were installed at a member since it last took a log
+// entry.
+type snapshotRun struct {
+	count int
+	wait  time.Duration // before the next snapshot
+}
+
+func (l *snapshotLoops) installed(id raft.ServerID) {
+	l.mu.Lock()
+	run := l.members[id]
+	if run == nil {
+		run = new(snapshotRun)
+		l.members[id] = run
+	}
+	run.count++
+	count := run.count
+	if count >= loopLimit {
+		run.wait = min(max(2*run.wait, firstLoopWait), lastLoopWait)
+	}
+	l.mu.Unlock()
+	if count >= loopLimit && l.report != nil {
+		l.report(l.group, string(id), count)
+	}
+}
+
+// appended records that a member has taken an append, which ends its run.
+func (l *snapshotLoops) appended(id raft.ServerID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.members, id)
+}
+
+func (l *snapshotLoops) wait(id raft.ServerID) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if run := l.members[id]; run != nil {
+		return run.wait
+	}
+	return 0
+}

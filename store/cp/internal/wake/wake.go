@@ -1,0 +1,33 @@
+// Package wake wakes goroutines that wait for a change, without blocking the one that made it.
+package wake
+
+import "sync/atomic"
+
+// Broadcast wakes all goroutines that wait for a change. The zero value is ready to use.
+type Broadcast struct{ ch atomic.Pointer[chan struct{}] }
+
+// Next returns a channel that is closed at the next call of All. Call Next before you check whether
+// there is a change.
+func (b *Broadcast) Next() <-chan struct{} {
+	for {
+		if ch := b.ch.Load(); ch != nil {
+			return *ch
+		}
+		b.ch.CompareAndSwap(nil, new(make(chan struct{})))
+	}
+}
+
+// All wakes the goroutines that wait.
+func (b *Broadcast) All() {
+	if ch := b.ch.Swap(nil); ch != nil {
+		close(*ch)
+	}
+}
+
+// Notify fills a channel that has room for one, unless it is full.
+func Notify(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
