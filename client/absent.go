@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -19,8 +20,9 @@ const absentSlots = 8192
 // client sends the condition "the key is absent" instead. If the read is forgotten, the write gets
 // Conflict, and the caller reads again.
 type absentReads struct {
-	seed  maphash.Seed
-	slots func() *[absentSlots]atomic.Uint64 // hashes of absentRead; allocated on first use
+	router *route.Router
+	seed   maphash.Seed
+	slots  func() *[absentSlots]atomic.Uint64 // hashes of absentRead; allocated on first use
 }
 
 type absentRead struct {
@@ -29,46 +31,46 @@ type absentRead struct {
 	revision      uint64
 }
 
-func newAbsentReads() absentReads {
+func newAbsentReads(router *route.Router) absentReads {
 	return absentReads{
-		seed:  maphash.MakeSeed(),
-		slots: sync.OnceValue(func() *[absentSlots]atomic.Uint64 { return new([absentSlots]atomic.Uint64) }),
+		router: router,
+		seed:   maphash.MakeSeed(),
+		slots:  sync.OnceValue(func() *[absentSlots]atomic.Uint64 { return new([absentSlots]atomic.Uint64) }),
 	}
 }
 
-// absentSlot returns the hash of a read, and the slot for it.
-func (k *Keyspace) absentSlot(key string, revision uint64) (*atomic.Uint64, uint64) {
-	t, _ := k.c.router.currentTopology()
-	ks, _ := t.Keyspace(k.name)
-	hash := maphash.Comparable(k.c.absent.seed, absentRead{ks.ID, k.name, key, revision})
-	return &k.c.absent.slots()[hash%absentSlots], hash
+// slot returns the hash of a read, and the slot for it.
+func (a *absentReads) slot(keyspace, key string, revision uint64) (*atomic.Uint64, uint64) {
+	ks, _ := a.router.Topology().Keyspace(keyspace)
+	hash := maphash.Comparable(a.seed, absentRead{ks.ID, keyspace, key, revision})
+	return &a.slots()[hash%absentSlots], hash
 }
 
 // noteIfAbsent remembers a Get that found no key in a cp keyspace.
-func (k *Keyspace) noteIfAbsent(item *Item) {
+func (a *absentReads) noteIfAbsent(keyspace string, item *Item) {
 	if !item.Found && item.Revision > 0 {
-		slot, hash := k.absentSlot(item.Key, item.Revision)
+		slot, hash := a.slot(keyspace, item.Key, item.Revision)
 		slot.Store(hash)
 	}
 }
 
 // wasAbsent reports whether a remembered Get found no key at the revision.
-func (k *Keyspace) wasAbsent(key string, revision uint64) bool {
-	slot, hash := k.absentSlot(key, revision)
+func (a *absentReads) wasAbsent(keyspace, key string, revision uint64) bool {
+	slot, hash := a.slot(keyspace, key, revision)
 	return slot.Load() == hash
 }
 
-// expectAbsent rewrites the conditions of c that name a revision at which their key was absent. It
+// rewrite changes the conditions of c that name a revision at which their key was absent. It
 // does not change the Txn that c pointed to.
-func (k *Keyspace) expectAbsent(c *store.Command) {
-	if c.If.Kind == store.IfRevision && k.wasAbsent(c.Key, c.If.Revision) {
+func (a *absentReads) rewrite(keyspace string, c *store.Command) {
+	if c.If.Kind == store.IfRevision && a.wasAbsent(keyspace, c.Key, c.If.Revision) {
 		c.If = store.Condition{Kind: store.IfAbsent}
 	}
 	if c.Txn == nil {
 		return
 	}
 	for i, x := range c.Txn.If {
-		if x.Target == store.TargetChanged && x.Relation == store.Equal && k.wasAbsent(x.Key, x.Number) {
+		if x.Target == store.TargetChanged && x.Relation == store.Equal && a.wasAbsent(keyspace, x.Key, x.Number) {
 			t := *c.Txn
 			t.If = slices.Clone(t.If)
 			t.If[i].Number = 0

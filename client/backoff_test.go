@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -14,7 +15,7 @@ const least, most = 10 * time.Millisecond, 640 * time.Millisecond
 // waits draws the first waits of many calls, each in order of size.
 func waits(t *testing.T, b Backoff, calls, attempts int) [][]time.Duration {
 	t.Helper()
-	c := &Client{cfg: Config{Attempts: 4, Resilience: Resilience{Backoff: b}.withDefaults()}, budget: newBudget(1), conns: newConns(nil, nil)}
+	c := &Client{cfg: Config{Attempts: 4, Resilience: Resilience{Backoff: b}.withDefaults()}, pool: transport.NewPool(transport.Config{})}
 	if err := c.cfg.Resilience.validate(); err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +116,7 @@ func TestBackoffRefusesWhatMakesNoSense(t *testing.T) {
 }
 
 func TestNoWaitOutlivesItsCall(t *testing.T) {
-	c := &Client{cfg: Config{Attempts: 4}.withDefaults(), budget: newBudget(1), conns: newConns(nil, nil)}
+	c := &Client{cfg: Config{Attempts: 4}.withDefaults(), pool: transport.NewPool(transport.Config{})}
 	k := &call{operation: operation{c: c}, progress: progress{last: &store.Error{Code: store.Overloaded, RetryAfter: time.Hour}}}
 	ctx, cancel := k.c.bounded(t.Context(), time.Second)
 	defer cancel()

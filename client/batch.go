@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -71,7 +72,7 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 			got[i].Item, err = k.Get(ctx, keys[i], append(slices.Clone(opts), in)...)
 			return err
 		})
-		got[i].Key, got[i].Err = keys[i], k.explain(asRead(store.AsError(err)))
+		got[i].Key, got[i].Err = keys[i], k.explain(transport.AsRead(err))
 		for _, v := range got[i].Values {
 			bytes.Add(int64(len(v)))
 		}
@@ -124,7 +125,7 @@ func (k *Keyspace) spread(ctx context.Context, n int, s *Session, key func(i int
 	// Each call finds its group itself. This fetches the topology once for all, and gives the groups.
 	ks, err := k.c.resolve(ctx, k.name)
 	if err != nil {
-		return k.explain(asRead(store.AsError(err)))
+		return k.explain(transport.AsRead(err))
 	}
 	groups := byGroup(ks, n, key)
 	share := max(1, batchInFlight/len(groups))

@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"github.com/failsafe-go/failsafe-go/bulkhead"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/route"
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -19,7 +21,7 @@ import (
 // another cannot help. It belongs to the goroutine that runs it.
 //
 // Each attempt has three steps: choose selects a node (route.go), ask sends the request and waits for
-// the answer (exchange.go), and next decides whether, where and when to try again (retry.go).
+// the answer (wait.go), and next decides whether, where and when to try again (retry.go).
 type call struct {
 	operation
 	attempt
@@ -38,21 +40,10 @@ type operation struct {
 	needsLeader   bool        // only the leader serves it
 	repeatable    repeatable
 	pick          func(route []string) []string // changes the order of the members, or leaves some out; nil: no change
-	hosts         *hosts                        // nodes that have served such calls where others could not; nil: every node can
+	hosts         *route.Hosts                  // nodes that have served such calls where others could not; nil: every node can
 	sessionWait   time.Duration                 // limits the wait for what the session has seen, at all nodes together; 0: no limit
 	hedge         bool                          // another call does the same: this one makes one attempt
-	// A call has either a request, whose answer is decoded into response, or send, for operations
-	// with a stream of their own. send returns the node's error only if it also returns answered.
-	request  proto.Message // a kvpb.ReadRequest or a kvpb.WriteRequest
-	response response
-	send     func(ctx context.Context, cc *conn) (reach, error)
-	end      func(error) // called with the outcome, also if an Observer panics; nil: nothing
-}
-
-// response is the answer to a request.
-type response interface {
-	GetError() *kvpb.Error
-	GetSpans() []*kvpb.Span
+	end           func(error)                   // called with the outcome, also if an Observer panics; nil: nothing
 }
 
 // repeatable says where an operation may be repeated after an attempt that may have been applied.
@@ -67,13 +58,13 @@ const (
 
 // attempt is the current attempt of a call, or the last one.
 type attempt struct {
-	node   string
-	conn   *conn                  // nil before there is one, and for the node in this process
+	transport.Exchange // its request is the same in all attempts
+
 	permit health.Permit          // of its circuit breaker
 	places bulkhead.Bulkhead[any] // of the node and the keyspace; nil: there is no limit
 	began  time.Time
-	wait   wait // for the answer
-	reach  reach
+	since  time.Time // the beginning of the wait, or its last extension
+	moved  int64     // bytes that the connection had transferred then: see transfers
 	tapped *tap.Call // nil unless this is the client of a node and the call is observed
 }
 
@@ -102,7 +93,7 @@ func (k *call) run(ctx context.Context) (err error) {
 	}
 	k.last = noAttempt
 	if !k.hedge {
-		k.c.budget.calls.Add(1)
+		k.c.budget.RecordCall()
 	}
 	for {
 		next := k.try(ctx)
@@ -112,7 +103,7 @@ func (k *call) run(ctx context.Context) (err error) {
 	}
 	switch k.last {
 	case nil:
-		k.c.budget.recordSuccess()
+		k.c.budget.RecordSuccess()
 	case noAttempt:
 		k.last = store.Expired(ctx, "a first attempt")
 	}
@@ -134,7 +125,10 @@ func (k *call) try(ctx context.Context) retry {
 	k.attempts++
 	inner, span := k.traceAttempt(ctx)
 	k.began = time.Now()
-	k.wait, k.conn = wait{call: k, since: k.began, until: shareOf(ctx, k.began)}, nil
+	k.since, k.moved, k.Conn, k.Reach = k.began, 0, nil, transport.Unsent
+	// A write of a cp group may use all of the call's time at the node, because the caller waits on while
+	// the node answers others.
+	k.Wait = transport.Wait{Policy: k, Until: health.AttemptDeadline(ctx, k.began), NodeIgnoresUntil: k.repeatable == inGroup}
 	err := k.ask(inner)
 	tracing.End(span, err)
 	if err == nil && k.servedLocally() {
@@ -142,38 +136,47 @@ func (k *call) try(ctx context.Context) retry {
 	}
 	k.permit.Done(k.verdict(err))
 	if told := k.c.cfg.Observe.Attempt; told != nil {
-		told(AttemptEvent{k.op, k.keyspace.Name, k.node, k.failureOf(err), time.Since(k.began)})
+		told(AttemptEvent{k.op, k.keyspace.Name, k.Node, k.failureOf(err), time.Since(k.began)})
 	}
 	if err != nil {
 		return k.next(ctx, store.AsError(err))
 	}
 	k.last = nil
-	if k.prefersLeader && (k.searching || k.node != k.first) {
-		k.c.router.leaderFound(k.group, k.node, k.needsLeader) // ends the search for calls that wait
+	if k.prefersLeader && (k.searching || k.Node != k.first) {
+		k.c.router.LeaderFound(k.group, k.Node, k.needsLeader) // ends the search for calls that wait
 	}
 	if k.refusal != nil && k.hosts != nil {
-		k.hosts.served(k.group, k.node)
+		k.hosts.Served(k.group, k.Node)
 	}
 	return retry{}
 }
 
-// An attempt may take at least leastShare, so that a slow node can answer, and at most mostShare, so
-// that time is left for another node if this one is silent.
-const (
-	leastShare = health.MinWait
-	mostShare  = 700 * time.Millisecond
-)
-
-// shareOf returns when an attempt that begins now must end: after half of the call's remaining
-// time, but not before leastShare or after mostShare.
-func shareOf(ctx context.Context, now time.Time) time.Time {
-	part := mostShare
-	if deadline, ok := ctx.Deadline(); ok {
-		part = min(mostShare, max(deadline.Sub(now)/2, leastShare))
+// ask sends the request to the node of the attempt and decodes the answer. It sets Reach and, if the
+// wait has ended without an answer, Wait.Err.
+func (k *call) ask(ctx context.Context) error {
+	ctx, k.tapped = k.c.tap.Call(ctx, k.Node, k.writesKey())
+	switch r := k.Request.(type) {
+	case *kvpb.ReadRequest:
+		r.Trace, r.User = k.c.traceContext(ctx), protocol.UserOf(ctx)
+	case *kvpb.WriteRequest:
+		r.Trace, r.User, r.Retry = k.c.traceContext(ctx), protocol.UserOf(ctx), k.maybeApplied
 	}
-	return now.Add(part)
+	err := k.c.transport.RoundTrip(ctx, &k.Exchange)
+	if k.Reach == transport.Answered {
+		k.tapped.ReceiveReply()
+	}
+	if err != nil || k.Response == nil {
+		return err
+	}
+	protocol.FromSpans(ctx, k.Response.GetSpans())
+	if refused := protocol.FromError(k.Response.GetError()); refused != nil {
+		return refused
+	}
+	return nil
 }
 
-func share(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithDeadline(ctx, shareOf(ctx, time.Now()))
+// writesKey reports whether the request is a write of the application, and not one that opens a session.
+func (k *call) writesKey() bool {
+	r, ok := k.Request.(*kvpb.WriteRequest)
+	return ok && (r.GetKey() != "" || r.GetTxn() != nil)
 }

@@ -1,5 +1,3 @@
-//go:build unix
-
 package client
 
 import (
@@ -7,27 +5,24 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
 // What a call costs beside the request itself: the node answers at once.
 func BenchmarkCall(b *testing.B) {
-	cc := overTCP(b)
 	c, err := Open(b.Context(), Config{Seeds: []string{"127.0.0.1:7400"}})
 	if err != nil {
 		b.Fatal(err)
 	}
-	c.refresher.Stop()
+	c.discovery.Stop()
+	c.transport = answersAtOnce{}
 	ks := shard.Keyspace{ID: 7, Name: "ks", Mode: store.CP, Groups: 1, Placement: [][]string{{"n1", "n2", "n3"}}}
-	for _, node := range ks.Placement[0] {
-		c.conns.open[endpoint{node: node}] = cc
-	}
 	one := func() {
 		ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
 		defer cancel()
 		k := &call{operation: operation{c: c, op: "get", keyspace: ks, group: store.GroupID{Keyspace: 7}, prefersLeader: true}}
-		k.send = func(context.Context, *conn) (reach, error) { return answered, nil }
 		if err := k.run(ctx); err != nil {
 			b.Error(err)
 		}
@@ -46,4 +41,12 @@ func BenchmarkCall(b *testing.B) {
 			}
 		})
 	})
+}
+
+type answersAtOnce struct{}
+
+func (answersAtOnce) RoundTrip(ctx context.Context, x *transport.Exchange) error {
+	x.Wait.Policy.Begin(ctx)
+	x.Reach = transport.Answered
+	return nil
 }

@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -146,26 +148,25 @@ func (c *Client) changeCatalog(ctx context.Context, op, keyspace, method string,
 	if err := c.contact(ctx, ""); err != nil {
 		return "", c.Keyspace(keyspace).explain(err)
 	}
-	t, _ := c.router.currentTopology()
-	catalog, _ := t.KeyspaceByID(store.CatalogKeyspace)
+	catalog, _ := c.router.Topology().KeyspaceByID(store.CatalogKeyspace)
 	k := &call{operation: operation{c: c, op: op, keyspace: catalog, group: store.CatalogGroup, prefersLeader: true, needsLeader: true, repeatable: nowhere}}
 	if c.cfg.At != "" {
 		k.pick = func([]string) []string { return []string{c.cfg.At} }
 	}
-	k.send = func(ctx context.Context, cc *conn) (reach, error) {
+	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		if c.cfg.At == "" {
-			if came, err := cc.leadsCatalog(ctx, k.node); err != nil {
+			if came, err := leadsCatalog(ctx, cc, k.Node); err != nil {
 				return came, err
 			}
 		}
-		came, err := cc.invoke(ctx, method, request, response)
-		if came == unanswered && !store.AsError(err).MaybeApplied() {
-			came = answered
+		came, err := cc.Unary(ctx, method, request, response)
+		if came == transport.Unanswered && !store.AsError(err).MaybeApplied() {
+			came = transport.Answered
 		}
 		return came, err
 	}
 	if err = k.run(ctx); err == nil {
-		return k.node, nil
+		return k.Node, nil
 	}
 	e := *store.AsError(err)
 	e.Keyspace, e.Group = keyspace, store.GroupID{} // not the catalog's
@@ -174,29 +175,29 @@ func (c *Client) changeCatalog(ctx context.Context, op, keyspace, method string,
 
 // leadsCatalog returns NotLeader if the node does not lead the catalog. A node that is
 // disconnected from the majority also accepts changes of the catalog, and retries them until the deadline.
-func (cc *conn) leadsCatalog(ctx context.Context, node string) (reach, error) {
-	ctx, cancel := share(ctx)
+func leadsCatalog(ctx context.Context, cc *transport.Conn, node string) (transport.Reach, error) {
+	ctx, cancel := health.WithAttemptDeadline(ctx)
 	defer cancel()
 	s := new(kvpb.StatusResponse)
-	if _, err := cc.invoke(ctx, kvpb.Admin_Status_FullMethodName, new(kvpb.StatusRequest), s); err != nil {
-		return unsent, asRead(store.AsError(err))
+	if _, err := cc.Unary(ctx, kvpb.Admin_Status_FullMethodName, new(kvpb.StatusRequest), s); err != nil {
+		return transport.Unsent, transport.AsRead(err)
 	}
 	for _, r := range s.GetReplicas() {
 		if r.GetGroup() == store.CatalogGroup.String() && r.GetLeader() != node {
-			return answered, &store.Error{Code: store.NotLeader, Node: node, Leader: r.GetLeader()}
+			return transport.Answered, &store.Error{Code: store.NotLeader, Node: node, Leader: r.GetLeader()}
 		}
 	}
-	return answered, nil
+	return transport.Answered, nil
 }
 
 // learnChange fetches the topology from the node that has made a change until done returns true for
 // it, so that later calls of this client see the change. It gives up if the node does not answer.
 func (c *Client) learnChange(ctx context.Context, node string, done func(shard.Topology) bool) {
-	ctx, cancel := share(ctx)
+	ctx, cancel := health.WithAttemptDeadline(ctx)
 	defer cancel()
 	for {
-		_, err := c.ask(ctx, endpoint{node: node}, "")
-		if t, _ := c.router.currentTopology(); err != nil || done(t) || c.pause(ctx, 20*time.Millisecond) != nil {
+		_, err := c.discovery.Ask(ctx, transport.Endpoint{Node: node}, "")
+		if err != nil || done(c.router.Topology()) || c.pause(ctx, 20*time.Millisecond) != nil {
 			return
 		}
 	}

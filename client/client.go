@@ -28,7 +28,9 @@ package client
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -37,10 +39,14 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/failsafe-go/failsafe-go"
+	"github.com/failsafe-go/failsafe-go/circuitbreaker"
 	"go.opentelemetry.io/otel/trace"
-	"golang.org/x/sync/errgroup"
 
+	"github.com/dialkv/dialkv/client/internal/background"
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/retrybudget"
+	"github.com/dialkv/dialkv/client/internal/route"
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -153,41 +159,31 @@ func (c Config) validate() error {
 
 // Client is a handle on a cluster. It is safe for concurrent use.
 type Client struct {
-	cfg        Config
-	tracer     trace.Tracer // nil: nobody traces
-	tap        tap.Port     // of the node whose own client this is
-	conns      *conns
-	local      protocol.Local // the node whose own client this is, or nil
-	readers    readers        // from it
-	router     *router
-	session    atomic.Pointer[Session] // of calls that name no other
-	budget     *budget
-	seen       seen // for LastSeen
-	flights    flights
-	hedges     map[store.Level]failsafe.Executor[raced] // nil: there are none
-	refresh    chan struct{}                            // held by whoever fetches the topology
-	unanswered failedFetch                              // the last one; guarded by refresh
-	absent     absentReads
-	life       context.Context // ends when Close begins
-	end        context.CancelFunc
-	close      sync.Once
+	cfg    Config
+	tracer trace.Tracer   // nil: nobody traces
+	tap    tap.Port       // of the node whose own client this is
+	local  protocol.Local // the node whose own client this is, or nil
 
-	renewing atomic.Bool // somebody does so beside the calls
+	dispatch  dispatcher
+	transport transport.Transport
+	pool      *transport.Pool
+	router    *route.Router
+	discovery *route.Discovery
+	budget    *retrybudget.Budget
+	tasks     *background.Group // closed when Close begins
+	close     sync.Once
 
-	mu         sync.Mutex
-	groups     map[store.GroupID]*numbers
-	opened     map[store.GroupID]func() // closes the exactly-once session of a cp group
-	background errgroup.Group           // gets no more tasks once the client is closed
-	running    sync.WaitGroup           // the goroutines of watches and locks, which end with life
-	refresher  *time.Timer              // of the next refreshTopology
+	session      atomic.Pointer[Session] // of calls that name no other
+	seen         seen                    // for LastSeen
+	absent       absentReads
+	ownRefusedAt atomic.Pointer[time.Time] // when local last refused a read that needs no quorum; nil: never
 }
 
 // Open returns a client. It does not wait: the first call contacts the seeds. Until Close the client
 // fetches the topology every few seconds, so that it follows a cluster whose nodes are replaced.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	cfg = cfg.withDefaults()
-	err := cfg.validate()
-	if err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	if ctx.Err() != nil {
@@ -201,33 +197,47 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if cfg.TracerProvider == nil {
 		cfg.TracerProvider = tracing.ProviderOf(ctx)
 	}
-	router := newRouter(cfg)
-	c := &Client{
-		cfg:     cfg,
-		tracer:  newTracer(cfg.TracerProvider),
-		conns:   newConns(cfg.Dial, router.addr),
-		local:   protocol.LocalOf(ctx),
-		router:  router,
-		budget:  newBudget(cfg.Resilience.Budget),
-		hedges:  newHedges(cfg.Resilience.Hedge),
-		refresh: make(chan struct{}, 1),
-		absent:  newAbsentReads(),
-		groups:  make(map[store.GroupID]*numbers),
-		opened:  make(map[store.GroupID]func()),
-	}
-	c.background.SetLimit(maxBackground)
-	c.conns.token = cfg.Token
-	if c.conns.tls, err = cfg.secure(); err != nil {
+	secure, err := cfg.secure()
+	if err != nil {
 		return nil, err
 	}
+	c := &Client{
+		cfg:    cfg,
+		tracer: newTracer(cfg.TracerProvider),
+		tap:    tap.PortOf(ctx),
+		local:  protocol.LocalOf(ctx),
+		router: route.New(cfg.routing()),
+		budget: retrybudget.New(cfg.Resilience.Budget),
+		tasks:  background.New(tracing.Apart(context.WithoutCancel(ctx))),
+	}
+	c.pool = transport.NewPool(transport.Config{Dial: cfg.Dial, Addr: c.router.Addr, TLS: secure, Token: cfg.Token, ErrClosed: errClientClosed})
+	c.discovery = route.NewDiscovery(c.router, c.pool, c.tasks, cfg.Seeds, c.tracer != nil)
+	c.absent = newAbsentReads(c.router)
 	c.session.Store(c.newOwnSession())
-	c.tap = tap.PortOf(ctx)
-	c.life, c.end = context.WithCancel(tracing.Apart(context.WithoutCancel(ctx)))
-	c.readers = readers{next: make(chan func()), closed: c.life.Done()}
+	switch {
+	case cfg.At != "":
+		c.dispatch, c.transport = pinned{c, cfg.At}, transport.Front{Pool: c.pool}
+	case c.local != nil:
+		c.dispatch, c.transport = newDirect(c), transport.NewLocal(c.local, c.pool, c.tasks.Context().Done())
+	default:
+		c.dispatch, c.transport = newDirect(c), c.pool
+	}
 	if c.local == nil { // a node's own client can always ask that node
-		c.scheduleRefresh()
+		c.discovery.ScheduleRefresh()
 	}
 	return c, nil
+}
+
+// routing returns the configuration of the router.
+func (c Config) routing() route.Config {
+	r := route.Config{Cluster: c.Cluster, Near: c.Near, Zone: c.Zone, Breaker: health.Breaker(c.Resilience.Breaker)}
+	r.OnBreaker = func(node string, from, to circuitbreaker.State) {
+		notify(c.Observe.Breaker, BreakerEvent{node, CircuitState(from.String()), CircuitState(to.String())})
+	}
+	if !c.Resilience.Bulkhead.Off {
+		r.Bulkhead = c.Resilience.Bulkhead.Calls
+	}
+	return r
 }
 
 // secure returns a function for the settings of each connection, or nil for plain ones.
@@ -250,44 +260,15 @@ func (c Config) secure() (func() *tls.Config, error) {
 // leaderships are reported as lost at once. Others can take them when their leases end.
 func (c *Client) Close() error {
 	c.close.Do(func() {
-		c.mu.Lock()
-		c.end()
-		if c.refresher != nil {
-			c.refresher.Stop()
-		}
-		c.mu.Unlock()
-		c.await(func() { _ = c.background.Wait() }) // the tasks may still write, and need their sessions for that
-		c.closeWriteSessions()
-		c.conns.close()
-		c.await(func() { _ = c.background.Wait(); c.running.Wait() })
+		c.tasks.Close()
+		c.discovery.Stop()
+		c.await(c.tasks.WaitTasks) // the tasks may still write, and need their sessions for that
+		c.dispatch.close()
+		c.pool.Close()
+		c.await(c.tasks.WaitAll)
 	})
 	return nil
 }
-
-// spawn runs f in a goroutine that both group and Close wait for. f must return soon after life has
-// ended. If the client is closed, f is not run.
-func (c *Client) spawn(group *sync.WaitGroup, f func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.isClosed() {
-		group.Add(1)
-		c.running.Go(func() { defer group.Done(); f() })
-	}
-}
-
-// maxBackground limits how many tasks run in the background after their callers have left, such as
-// leaving a queue. Beyond that, places in queues end with their leases.
-const maxBackground = 1024
-
-// inBackground runs a task in the background, and keeps Close from closing the connections meanwhile.
-// It returns false if the client is closed or too many tasks are running.
-func (c *Client) inBackground(task func()) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !c.isClosed() && c.background.TryGo(func() error { task(); return nil })
-}
-
-func (c *Client) isClosed() bool { return c.life.Err() != nil }
 
 // await waits until wait returns, for the time of a call at most: an Observer may be calling Close
 // from one of the goroutines that wait waits for.
@@ -316,8 +297,7 @@ func (c *Client) Topology(ctx context.Context) (shard.Topology, error) {
 	if err := c.contact(ctx, ""); err != nil {
 		return shard.Topology{}, err
 	}
-	t, _ := c.router.currentTopology()
-	return cloneTopology(t), nil
+	return cloneTopology(c.router.Topology()), nil
 }
 
 // limited returns a context with the deadline of a call: its own timeout, or the usual one if the
@@ -343,29 +323,49 @@ func (c *Client) bounded(ctx context.Context, timeout time.Duration) (context.Co
 	return limited(ctx, timeout, c.cfg.Timeout)
 }
 
-// acquire takes one of the places in a channel, and reports whether there was one before ctx ended. If
-// one is free, ctx need not start its timer.
-func acquire(ctx context.Context, places chan<- struct{}) bool {
-	select {
-	case places <- struct{}{}:
-		return true
-	default:
+// cloneTopology returns a copy that shares no memory with t.
+func cloneTopology(t shard.Topology) shard.Topology {
+	t.Nodes, t.Keyspaces, t.Leaders = slices.Clone(t.Nodes), slices.Clone(t.Keyspaces), maps.Clone(t.Leaders)
+	for i := range t.Keyspaces {
+		k := &t.Keyspaces[i]
+		k.Placement = slices.Clone(k.Placement)
+		for n, members := range k.Placement {
+			k.Placement[n] = slices.Clone(members)
+		}
 	}
-	select {
-	case places <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return t
 }
 
-func (c *Client) numbers(group store.GroupID) *numbers {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	n := c.groups[group]
-	if n == nil {
-		n = newNumbers()
-		c.groups[group] = n
+// resolve returns the keyspace with the name. If it is unknown here, a node is asked: it may have
+// been created since the topology was fetched.
+func (c *Client) resolve(ctx context.Context, name string) (shard.Keyspace, error) {
+	if k, ok := c.router.Topology().Keyspace(name); ok {
+		return k, nil
 	}
-	return n
+	return c.lookUp(ctx, name)
+}
+
+func (c *Client) lookUp(ctx context.Context, name string) (shard.Keyspace, error) {
+	if err := c.contact(ctx, name); err != nil {
+		return shard.Keyspace{}, err
+	}
+	if k, ok := c.router.Topology().Keyspace(name); ok {
+		return k, nil
+	}
+	return shard.Keyspace{}, &store.Error{Code: store.Unavailable, Keyspace: name, Msg: "the node that answered knows the keyspace, but lags behind"}
+}
+
+// contact fetches the topology for a call that cannot go on without it. While no node answers,
+// it tries again until ctx ends.
+func (c *Client) contact(ctx context.Context, keyspace string) error {
+	for wait := time.Duration(0); ; {
+		err := c.discovery.Fetch(ctx, keyspace)
+		if err == nil || store.AsError(err).Code != store.Unavailable || errors.As(err, new(route.OtherClusterError)) {
+			return c.forCaller(ctx, err)
+		}
+		wait = backoff(wait)
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= wait || c.pause(ctx, wait) != nil {
+			return c.forCaller(ctx, err)
+		}
+	}
 }

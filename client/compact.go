@@ -48,7 +48,7 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 		return
 	}
 	// Nobody takes the token of the client's own session, so no caller needs to wait for it.
-	if s.own == nil || !c.inBackground(func() {
+	if s.own == nil || !c.tasks.TryGo(func() {
 		ctx, cancel := c.backgroundContext()
 		defer cancel()
 		_ = c.compact(ctx, s, 0)
@@ -123,5 +123,5 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 
 // backgroundContext returns the context of a call that no caller waits for.
 func (c *Client) backgroundContext() (context.Context, context.CancelFunc) {
-	return c.bounded(c.life, 0)
+	return c.bounded(c.tasks.Context(), 0)
 }

@@ -30,7 +30,7 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 	e.Try = hint.ForGo(e.Try)
 	var cause error
 	switch {
-	case c.isClosed() && (e.Retryable() || e.Code == store.SessionExpired): // Close ends the sessions of writes
+	case c.tasks.Closed() && (e.Retryable() || e.Code == store.SessionExpired): // Close ends the sessions of writes
 		cause = errClientClosed
 	case errors.Is(ctx.Err(), context.Canceled) && e.Retryable():
 		cause = causeOf(ctx)
@@ -68,7 +68,7 @@ func expired(ctx context.Context, waitedFor string) *store.Error {
 // whileOpen returns a context that also ends when the client is closed. The caller must call cancel.
 func (c *Client) whileOpen(ctx context.Context) (_ context.Context, cancel context.CancelFunc) {
 	ctx, end := context.WithCancel(ctx)
-	stop := context.AfterFunc(c.life, end)
+	stop := context.AfterFunc(c.tasks.Context(), end)
 	context.AfterFunc(ctx, func() { stop() })
 	return ctx, end
 }

@@ -49,10 +49,13 @@ func ExampleClient_AdmitSession() {
 	// true
 }
 
-// goFiles parses the Go files below this folder.
+// goFiles parses the Go files of the packages below this folder that applications can import.
 func goFiles(t *testing.T, each func(dir string, tests bool, f *ast.File)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		if path == "internal" {
+			return fs.SkipDir
+		}
 		if err != nil || !strings.HasSuffix(path, ".go") {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -119,7 +120,7 @@ func (k *Keyspace) prefer(ctx context.Context, key string, o options) (item Item
 				return item, err
 			}
 		case FallbackLast:
-			item, ok = k.c.seen.last(k.c, k.name, key, s.age)
+			item, ok = k.c.seen.last(k.c.router, k.name, key, s.age)
 		case FallbackStatic:
 			item, ok = known(key, s.value), true
 		case FallbackFunction:
@@ -268,7 +269,7 @@ func (s *seen) drop(e *list.Element) {
 
 // last returns the last answer for a key, unless it is older than age, or from an earlier keyspace
 // with the name.
-func (s *seen) last(c *Client, keyspace, key string, age time.Duration) (Item, bool) {
+func (s *seen) last(router *route.Router, keyspace, key string, age time.Duration) (Item, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.items[seenKey{keyspace, key}]
@@ -276,7 +277,7 @@ func (s *seen) last(c *Client, keyspace, key string, age time.Duration) (Item, b
 		return Item{}, false
 	}
 	x := e.Value.(*seenItem)
-	if t, _ := c.router.currentTopology(); t.Cluster != "" {
+	if t := router.Topology(); t.Cluster != "" {
 		if ks, ok := t.Keyspace(keyspace); !ok || ks.ID != x.item.Proof.Group.Keyspace {
 			s.drop(e)
 			return Item{}, false

@@ -28,15 +28,15 @@ func fenced(f Fence, c store.Command) (store.Command, error) {
 	return out, out.Check()
 }
 
-// unfence converts the result of that transaction to one of the command.
-func (k *Keyspace) unfence(f Fence, c store.Command, r store.Result, err error) (store.Result, error) {
+// result converts the result of that transaction to one of the command.
+func (f Fence) result(keyspace string, c store.Command, r store.Result, err error) (store.Result, error) {
 	switch {
 	case err != nil:
 		return store.Result{}, err
 	case c.Op == store.Transact:
-		return k.fencedTxn(f, r)
+		return f.txnResult(keyspace, r)
 	}
-	return k.fencedWrite(f, c, r)
+	return f.writeResult(keyspace, c, r)
 }
 
 // fencedTxnOf adds the check of the fence to the comparisons. The Else branch shows whether the
@@ -80,23 +80,23 @@ func compares(c store.Command) []store.Compare {
 	}
 }
 
-func (k *Keyspace) fencedTxn(f Fence, r store.Result) (store.Result, error) {
+func (f Fence) txnResult(keyspace string, r store.Result) (store.Result, error) {
 	if r.Held {
 		return r, nil
 	}
 	last := len(r.Steps) - 1
 	if last < 0 || !r.Steps[last].Found {
-		return store.Result{Revision: r.Revision, Entry: r.Entry, Proof: r.Proof}, k.superseded(f, r)
+		return store.Result{Revision: r.Revision, Entry: r.Entry, Proof: r.Proof}, f.superseded(keyspace, r)
 	}
 	r.Steps = r.Steps[:last]
 	return r, nil
 }
 
-// fencedWrite returns the result of the transaction as that of a plain write.
-func (k *Keyspace) fencedWrite(f Fence, c store.Command, r store.Result) (store.Result, error) {
+// writeResult returns the result of the transaction as that of a plain write.
+func (f Fence) writeResult(keyspace string, c store.Command, r store.Result) (store.Result, error) {
 	out := store.Result{Revision: r.Revision, Entry: r.Entry, Proof: r.Proof}
 	if len(r.Steps) == 0 {
-		return out, &store.Error{Code: store.Unknown, Op: c.Name(), Keyspace: k.name, Msg: "the answer has no steps"}
+		return out, &store.Error{Code: store.Unknown, Op: c.Name(), Keyspace: keyspace, Msg: "the answer has no steps"}
 	}
 	step := r.Steps[0]
 	out.Found, out.Value, out.Replaced = step.Found, step.Value, step.Replaced
@@ -107,10 +107,10 @@ func (k *Keyspace) fencedWrite(f Fence, c store.Command, r store.Result) (store.
 		out.Revision = step.Revision
 	}
 	if len(r.Steps) < 2 || !r.Steps[1].Found {
-		return out, k.superseded(f, r)
+		return out, f.superseded(keyspace, r)
 	}
 	return out, &store.Error{
-		Code: store.Conflict, Op: c.Name(), Keyspace: k.name, Group: r.Proof.Group, Node: r.Proof.Node,
+		Code: store.Conflict, Op: c.Name(), Keyspace: keyspace, Group: r.Proof.Group, Node: r.Proof.Node,
 		Msg: "the fence is current, but the condition on the key does not hold",
 	}
 }
@@ -118,9 +118,9 @@ func (k *Keyspace) fencedWrite(f Fence, c store.Command, r store.Result) (store.
 // fencedWrite is the Op of the Conflict that a lost fence causes.
 const fencedWrite = "fenced write"
 
-func (k *Keyspace) superseded(f Fence, r store.Result) error {
+func (f Fence) superseded(keyspace string, r store.Result) error {
 	return &store.Error{
-		Code: store.Conflict, Op: fencedWrite, Keyspace: k.name, Group: r.Proof.Group, Node: r.Proof.Node,
+		Code: store.Conflict, Op: fencedWrite, Keyspace: keyspace, Group: r.Proof.Group, Node: r.Proof.Node,
 		Msg: fmt.Sprintf("fence %d is not current any more: %s is gone, and another may hold the name", f.Revision, f.Key),
 		Try: "stop, and acquire it again",
 	}

@@ -74,8 +74,8 @@ func (r *groupRead) join(ctx context.Context, s *Session) (err error) {
 	}
 	key := s.flightKey(r.group, r.query, r.token)
 	key.user = protocol.UserOf(ctx)
-	f, mine := r.c.flights.join(key, began)
-	for ; !mine; f, mine = r.c.flights.join(key, began) {
+	f, mine := r.direct.flights.join(key, began)
+	for ; !mine; f, mine = r.direct.flights.join(key, began) {
 		select {
 		case <-f.done:
 		case <-ctx.Done():
@@ -83,8 +83,8 @@ func (r *groupRead) join(ctx context.Context, s *Session) (err error) {
 		}
 		switch {
 		case f.err == nil && f.covers(began, r.query):
-			notify(r.c.cfg.Observe.Joined, r.keyspace.Name)
-			r.c.note(ctx, "joined", tracing.Kind.String("an identical read"))
+			notify(r.direct.c.cfg.Observe.Joined, r.keyspace.Name)
+			r.direct.c.note(ctx, "joined", tracing.Kind.String("an identical read"))
 			r.page = cloned(*f.page)
 			return nil
 		case f.err == nil || !store.AsError(f.err).Retryable() && !errors.Is(f.err, store.Canceled):
@@ -94,7 +94,7 @@ func (r *groupRead) join(ctx context.Context, s *Session) (err error) {
 		// tries again.
 	}
 	err = store.Unavailable // for joined reads, if an Observer panics
-	defer func() { r.c.flights.finish(key, f, &r.page, err) }()
+	defer func() { r.direct.flights.finish(key, f, &r.page, err) }()
 	return r.run(ctx)
 }
 

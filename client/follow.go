@@ -3,32 +3,23 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/client/internal/needs"
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol"
-	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
-// watchSilence is how long a stream may be silent before the follower changes to another node. A
-// node without changes sends a progress notice every second.
-const watchSilence = 5 * time.Second
-
 // watchOutage is how long a follower may be without a working stream before Next says so. Elections
 // and restarts take less time.
 const watchOutage = 10 * time.Second
-
-var watchDesc = grpc.StreamDesc{StreamName: "Watch", ServerStreams: true}
 
 // follower receives the changes of one group, from one node after the other, and passes on each
 // change exactly once. It belongs to one goroutine.
@@ -43,7 +34,7 @@ type follower struct {
 	next   uint64   // the first revision that was not passed on
 	since  *Session // ap: covers all changes of the group that were passed on or skipped
 	node   string   // of the current stream, or of the last
-	stream *changeStream
+	stream *transport.WatchStream
 	wait   time.Duration // before the next attempt to connect; 0 after a stream has worked
 
 	outages   chan error // of the Watch
@@ -56,9 +47,9 @@ func (k *Keyspace) follow(life, ctx context.Context, ks shard.Keyspace, n uint32
 		return nil, invalid("a watch of a cp keyspace goes on at a revision", "the one behind the last that was seen, as From")
 	}
 	f := &follower{k: k, ks: ks, group: store.GroupID{Keyspace: ks.ID, Shard: n}, q: q, next: q.From}
-	a := access{group: f.group, keys: []span{spanOf(position(q))}, level: store.Causal}
+	a := access{group: f.group, keys: []needs.Span{needs.SpanOf(position(q))}, level: store.Causal}
 	if q.Key != "" {
-		a.keys[0] = span{from: q.Key}
+		a.keys[0] = needs.Span{From: q.Key}
 	}
 	var page store.Page
 	_, err := k.withSession(ctx, o.session, a, func(s *Session, wait time.Duration) (err error) {
@@ -182,11 +173,11 @@ func (c *Client) pause(ctx context.Context, d time.Duration) error {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-c.life.Done():
+	case <-c.tasks.Context().Done():
 	case <-ctx.Done():
 		return store.Expired(ctx, "another attempt")
 	}
-	if c.isClosed() {
+	if c.tasks.Closed() {
 		return &store.Error{Code: store.Canceled, Cause: errClientClosed}
 	}
 	return nil
@@ -194,11 +185,11 @@ func (c *Client) pause(ctx context.Context, d time.Duration) error {
 
 // relay passes on the changes of the stream until that ends.
 func (f *follower) relay(life context.Context, out chan<- update) error {
-	defer f.stream.end()
+	defer f.stream.Close()
 	for {
-		r, err := f.stream.receive()
+		r, err := f.stream.Receive()
 		if err != nil {
-			return asRead(store.AsError(err))
+			return transport.AsRead(err)
 		}
 		c, err := protocol.FromChange(r)
 		if err != nil {
@@ -238,44 +229,16 @@ func (f *follower) hand(life context.Context, out chan<- update, u update) error
 
 // connect opens a stream that begins at f.next.
 func (f *follower) connect(life, ctx context.Context) error {
-	if f.k.c.cfg.At != "" {
-		return f.enter(life, ctx)
-	}
 	tok, err := f.seen.encodeFor(f.group)
-	if err != nil {
-		return err
-	}
-	r := f.request(tok)
-	k := &call{operation: operation{c: f.k.c, op: "watch", keyspace: f.k.c.current(f.ks), group: f.group, pick: f.others}}
-	k.send = func(ctx context.Context, cc *conn) (came reach, err error) {
-		limit := deadline.With(ctx, k.wait.until)
-		defer limit.Free()
-		f.stream, came, err = openWatch(k.c.withTraceContext(life, ctx), limit, cc, kvpb.KV_Watch_FullMethodName, r)
-		return came, err
-	}
-	err = k.run(ctx)
-	f.node = k.node
-	return err
-}
-
-// enter opens a stream at the node of Config.At.
-func (f *follower) enter(life, ctx context.Context) error {
-	tok, err := f.seen.encodeFor(f.group)
-	if err != nil {
-		return err
-	}
-	c := f.k.c
-	cc, err := c.connectAt(ctx)
 	if err == nil {
-		f.stream, _, err = openWatch(life, ctx, cc, kvpb.Front_Watch_FullMethodName, f.request(tok))
+		f.stream, f.node, err = f.k.c.dispatch.watch(life, ctx, f.ks, f.request(tok), f.node)
 	}
-	f.node = c.cfg.At
-	return f.k.explainAt("watch", asRead(store.AsError(err)))
+	return err
 }
 
 func (f *follower) request(tok []byte) *kvpb.WatchRequest {
 	r := protocol.ToWatch(f.q)
-	r.Cluster, r.Keyspace, r.KeyspaceId, r.Shard, r.Token = f.k.c.router.cluster(), f.ks.Name, f.group.Keyspace, f.group.Shard, tok
+	r.Cluster, r.Keyspace, r.KeyspaceId, r.Shard, r.Token = f.k.c.router.Cluster(), f.ks.Name, f.group.Keyspace, f.group.Shard, tok
 	r.From = f.next
 	if f.since != nil {
 		r.From, r.Since = 0, proto.String(f.since.Token())
@@ -284,74 +247,6 @@ func (f *follower) request(tok []byte) *kvpb.WatchRequest {
 		r.From, r.Since = 0, nil
 	}
 	return r
-}
-
-// others moves the node whose stream has just ended to the end of the route.
-func (f *follower) others(route []string) []string {
-	if i := slices.Index(route, f.node); i >= 0 {
-		route = append(slices.Delete(route, i, i+1), f.node)
-	}
-	return route
-}
-
-// changeStream is the stream of one watch from a node.
-type changeStream struct {
-	grpc.ClientStream
-	end   context.CancelFunc
-	quiet *time.Timer
-}
-
-// openWatch opens a stream and waits until the watch is established. ctx limits that, and life the
-// duration of the stream.
-func openWatch(life, ctx context.Context, cc *conn, method string, r *kvpb.WatchRequest) (*changeStream, reach, error) {
-	r.User = protocol.UserOf(life)
-	life, end := context.WithCancel(life)
-	inTime := context.AfterFunc(ctx, end)
-	raw, err := cc.NewStream(life, &watchDesc, method)
-	if err != nil {
-		end()
-		return nil, unsent, cc.unreachable(err)
-	}
-	s := &changeStream{ClientStream: raw, end: end, quiet: time.AfterFunc(watchSilence, end)}
-	came, err := s.begin(r)
-	if !inTime() && err == nil {
-		err = store.Expired(ctx, "the watch to begin")
-	}
-	if err != nil {
-		end()
-		return nil, came, err
-	}
-	return s, came, nil
-}
-
-// begin sends the request and waits for the first message, which has no events.
-func (s *changeStream) begin(r *kvpb.WatchRequest) (reach, error) {
-	if err := s.SendMsg(r); err != nil && !errors.Is(err, io.EOF) {
-		return unanswered, protocol.FromStatus(err)
-	}
-	_ = s.CloseSend() // never fails: RecvMsg returns the reason
-	first, err := s.receive()
-	if err != nil {
-		return unanswered, err
-	}
-	if _, err = protocol.FromChange(first); err == nil && first.GetKeyspaceId() != r.GetKeyspaceId() {
-		// A node that serves calls of clients with Config.At finds the keyspace by its name.
-		err = &store.Error{Code: store.NoSuchKeyspace, Op: "watch", Keyspace: r.GetKeyspace(), Msg: "the keyspace was deleted, and another has its name now"}
-	}
-	return answered, err
-}
-
-func (s *changeStream) receive() (*kvpb.WatchResponse, error) {
-	s.quiet.Reset(watchSilence)
-	defer s.quiet.Stop()
-	r := new(kvpb.WatchResponse)
-	switch err := s.RecvMsg(r); {
-	case errors.Is(err, io.EOF):
-		return nil, &store.Error{Code: store.Unavailable, Op: "watch", Msg: "the node ended the watch without a word"}
-	case err != nil:
-		return nil, protocol.FromStatus(err)
-	}
-	return r, nil
 }
 
 // passed adds a change to what the watch has passed, which covers everything that it has read of the
@@ -364,20 +259,18 @@ func (s *Session) passed(c *Client, u update) error {
 	if err != nil {
 		return err
 	}
-	t, _ := c.router.currentTopology()
-	return s.read(t, answer{group: u.Group, entry: u.entry, token: before})
+	return s.read(c.router.Topology(), answer{group: u.Group, entry: u.entry, token: before})
 }
 
 // saw adds a change to the session.
 func (s *Session) saw(c *Client, u update) error {
 	if s.own != nil {
 		for _, e := range u.Events {
-			s.own.note(u.Group, []span{{from: e.Key}}, need{read: u.entry})
+			s.own.note(u.Group, []needs.Span{{From: e.Key}}, needs.Need{Read: u.entry})
 		}
 	}
 	if len(u.token) > 0 {
 		return s.merge(u.token, nil)
 	}
-	t, _ := c.router.currentTopology()
-	return s.read(t, answer{group: u.Group, entry: u.entry, deps: u.deps})
+	return s.read(c.router.Topology(), answer{group: u.Group, entry: u.entry, deps: u.deps})
 }

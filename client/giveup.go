@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -76,7 +77,7 @@ func (c *Client) checkSession(ctx context.Context, s *Session, preferred string)
 		if err := c.askAboutSession(ctx, "check session", kvpb.KV_CheckSession_FullMethodName, &tok, part, preferred, response); err != nil {
 			return checked, nil, err
 		}
-		t, _ := c.router.currentTopology()
+		t := c.router.Topology()
 		for _, m := range response.GetMissing() {
 			ks, _ := t.KeyspaceByID(m.GetKeyspaceId())
 			group := store.GroupID{Keyspace: m.GetKeyspaceId(), Shard: m.GetShard()}
@@ -93,13 +94,12 @@ type sessionResponse interface {
 
 // askAboutSession sends entries of a token to the node of Config.At, to the preferred node, or to any other.
 func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *token.Token, entries token.Deps, preferred string, response sessionResponse) error {
-	if c.router.cluster() == "" {
+	if c.router.Cluster() == "" {
 		if err := c.contact(ctx, ""); err != nil {
 			return err
 		}
 	}
-	t, _ := c.router.currentTopology()
-	catalog, ok := t.KeyspaceByID(store.CatalogKeyspace) // every node is a member
+	catalog, ok := c.router.Topology().KeyspaceByID(store.CatalogKeyspace) // every node is a member
 	if !ok {
 		return &store.Error{Code: store.Unsupported, Op: op, Msg: "the cluster has no catalog"}
 	}
@@ -110,20 +110,20 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 		if c.cfg.At != "" {
 			return []string{c.cfg.At}
 		}
-		if i := slices.Index(route, preferred); i > 0 && !c.router.node(preferred).Silent() {
+		if i := slices.Index(route, preferred); i > 0 && !c.router.Node(preferred).Silent() {
 			return slices.Insert(slices.Delete(route, i, i+1), 0, preferred)
 		}
 		return route
 	}
-	k.send = func(ctx context.Context, cc *conn) (reach, error) {
-		limit := deadline.With(ctx, k.wait.until)
+	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
+		limit := deadline.With(ctx, k.Wait.Until)
 		defer limit.Free()
-		came, err := cc.invoke(limit, method, request, response)
+		came, err := cc.Unary(limit, method, request, response)
 		if err != nil && store.AsError(err).Code == store.Unsupported {
-			return answered, err
+			return transport.Answered, err
 		}
 		if refused := protocol.FromError(response.GetError()); err == nil && refused != nil {
-			return answered, refused
+			return transport.Answered, refused
 		}
 		return came, err
 	}

@@ -52,16 +52,16 @@ func newHedges(h Hedge) map[store.Level]failsafe.Executor[raced] {
 
 // runHedged runs the read, and a second time at another node if the first answer is late.
 func (r *groupRead) runHedged(ctx context.Context) error {
-	c, unhedged := r.c, *r
+	c, unhedged := r.direct.c, *r
 	unhedged.mayHedge = false
 	var sent atomic.Bool
-	first, err := c.hedges[r.query.Level.Or(r.keyspace.Mode)].WithContext(ctx).GetWithExecution(func(e failsafe.Execution[raced]) (raced, error) {
+	first, err := r.direct.hedges[r.query.Level.Or(r.keyspace.Mode)].WithContext(ctx).GetWithExecution(func(e failsafe.Execution[raced]) (raced, error) {
 		own := unhedged // the slower read outlives this function
 		if own.hedge = e.IsHedge(); !own.hedge {
 			err := own.run(e.Context())
 			return raced{page: own.page, err: err}, nil
 		}
-		if !c.budget.takeRetry(true) {
+		if !c.budget.TakeRetry(true) {
 			return raced{err: store.Overloaded, second: true}, nil
 		}
 		sent.Store(true)

@@ -2,56 +2,12 @@ package client
 
 import (
 	"bytes"
-	"context"
 	"testing"
-	"testing/synctest"
 
-	"github.com/dialkv/dialkv/client/internal/health"
-	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
-
-// A group keeps the answers of all numbers from the lowest open one on, and refuses
-// more than a window of them. One slow write must not let the others run into that.
-func TestNumbersDoNotRunAheadOfTheLowestOpenByMoreThanTheWindow(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		n := newNumbers()
-		open := func(context.Context) (uint64, error) { return 7, nil }
-		_, endSlow, err := n.begin(t.Context(), open)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i := range window - 1 {
-			r, end, err := n.begin(t.Context(), open)
-			if err != nil || r.Number-r.Lowest >= window {
-				t.Fatalf("write %d: %+v, %v", i, r, err)
-			}
-			end(nil)
-		}
-		got := make(chan store.Request)
-		go func() {
-			r, end, err := n.begin(t.Context(), open)
-			if err != nil {
-				t.Error(err)
-			} else {
-				end(nil)
-			}
-			got <- r
-		}()
-		synctest.Wait()
-		select {
-		case r := <-got:
-			t.Fatalf("%+v while number 1 is open", r)
-		default:
-		}
-		endSlow(nil)
-		if r := <-got; r.Number != window+1 || r.Lowest != window+1 {
-			t.Errorf("%+v after the slow write ended", r)
-		}
-	})
-}
 
 // What a node's own client has forgotten, because a number stands for it, is forgotten here
 // too; but not what the session has seen meanwhile, and nothing because no token came.
@@ -112,37 +68,5 @@ func TestSessionForgetsClosedActorsThatAnAnswerCovers(t *testing.T) {
 		if got := s.tok.For(group, store.LevelDefault); bytes.Equal(got, closed) != covered {
 			t.Errorf("covered %t: it has %v", covered, got)
 		}
-	}
-}
-
-// The catalog of a restored cluster has a new epoch, and may have an earlier revision.
-func TestRouterIgnoresAnOlderTopology(t *testing.T) {
-	r := newRouter(Config{})
-	for _, c := range []struct {
-		epoch, revision uint64
-		want            bool
-	}{{1, 5, true}, {1, 4, false}, {1, 6, true}, {2, 1, true}, {1, 9, false}, {2, 2, true}} {
-		if err := r.learn(shard.Topology{Cluster: "c", Epoch: c.epoch, Revision: c.revision}); err != nil {
-			t.Fatal(err)
-		}
-		if now, _ := r.currentTopology(); (now.Epoch == c.epoch && now.Revision == c.revision) != c.want {
-			t.Errorf("after revision %d of epoch %d it has revision %d of epoch %d", c.revision, c.epoch, now.Revision, now.Epoch)
-		}
-	}
-}
-
-func TestTheNearNodeComesAfterTheLeaderAndBeforeTheOthers(t *testing.T) {
-	r := newRouter(Config{Near: "n4"}.withDefaults())
-	nodes := []string{"n1", "n2", "n3", "n4", "n5"}
-	if got, _, _ := r.order(nil, store.CP, nodes, "n2"); got[0] != "n2" || got[1] != "n4" {
-		t.Errorf("with a leader: %v", got)
-	}
-	if got, _, _ := r.order(nil, store.CP, nodes, ""); got[0] != "n4" {
-		t.Errorf("without: %v", got)
-	}
-	leave, _ := r.node("n4").Admit()
-	leave.Done(health.TimedOutEarly)
-	if got, _, _ := r.order(nil, store.CP, nodes, ""); got[4] != "n4" {
-		t.Errorf("after it was silent: %v", got)
 	}
 }

@@ -118,7 +118,7 @@ func (l *Lease) KeepAlive(ctx context.Context, opts ...Option) error {
 //
 // If the lease is not known to be alive, AutoRenew first calls KeepAlive and returns its error.
 func (l *Lease) AutoRenew(ctx context.Context) (lost <-chan struct{}, err error) {
-	if l.Remaining() == 0 || ctx.Err() != nil || l.k.c.isClosed() { // KeepAlive also reports these endings
+	if l.Remaining() == 0 || ctx.Err() != nil || l.k.c.tasks.Closed() { // KeepAlive also reports these endings
 		if err := l.KeepAlive(ctx, In(l.k.c.NewSession())); err != nil {
 			return nil, err
 		}

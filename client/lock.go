@@ -195,7 +195,7 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 		return nil, err
 	}
 	for _, f := range []func(){s.keepAlive, s.endInTime, s.keepWatch} {
-		q.k.c.spawn(&s.running, f)
+		q.k.c.tasks.GoLoop(&s.running, f)
 	}
 	return s, nil
 }
@@ -330,7 +330,7 @@ func (s *queuePlace) release(ctx context.Context) error {
 // the place remains until its lease ends.
 func (s *queuePlace) abandon(ctx context.Context) {
 	gone := make(chan struct{})
-	if !s.k.c.inBackground(func() {
+	if !s.k.c.tasks.TryGo(func() {
 		defer close(gone)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(s.lease.TTL(), s.k.c.cfg.Timeout))
 		defer cancel()

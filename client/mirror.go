@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/needs"
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -20,8 +22,8 @@ import (
 
 const (
 	defaultMirrorBytes = 64 << 20
-	mirrorKeyOverhead  = 256              // bytes that a key costs beside its name and values
-	mirrorSilence      = 3 * watchSilence // without a progress notice, until a group is scanned again
+	mirrorKeyOverhead  = 256                        // bytes that a key costs beside its name and values
+	mirrorSilence      = 3 * transport.WatchSilence // without a progress notice, until a group is scanned again
 )
 
 // MirrorConfig configures a Mirror. The zero value copies a whole keyspace of up to 64 MiB.
@@ -86,7 +88,7 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 			m.groups[n] = &mirrorGroup{}
 		}
 		return parallel(len(list), func(i int) error {
-			a := access{group: m.groupID(list[i]), keys: []span{spanOf(store.Query{Prefix: cfg.Prefix, Limit: 1})}}
+			a := access{group: m.groupID(list[i]), keys: []needs.Span{needs.SpanOf(store.Query{Prefix: cfg.Prefix, Limit: 1})}}
 			_, err := k.withSession(timed, k.c.sessionIn(ctx), a, func(s *Session, wait time.Duration) error {
 				return m.load(protocol.WithSessionWait(ctx, wait), list[i], s.branchFor(a.group))
 			})

@@ -169,7 +169,7 @@ func (c *Client) checkLease(l *Lease) error {
 	if l == nil || l.id == 0 {
 		return invalid("the lease is nil or has no ID", "a lease that Keyspace.Grant has returned without an error")
 	}
-	if own, its := c.router.cluster(), l.k.c.router.cluster(); own != "" && its != "" && own != its {
+	if own, its := c.router.Cluster(), l.k.c.router.Cluster(); own != "" && its != "" && own != its {
 		return invalid(fmt.Sprintf("the lease is of cluster %.8s, not of %.8s", its, own), "a lease of the key's keyspace")
 	}
 	return nil

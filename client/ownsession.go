@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -41,10 +41,10 @@ type ownSession struct {
 	c         *Client
 	session   *Session
 	unordered atomic.Bool // changed under mu
-	suspects  atomic.Bool // needs.suspect is not empty; changed under mu
+	suspects  atomic.Bool // needs.HasSuspects; changed under mu
 
 	mu      sync.Mutex
-	needs   keyNeeds
+	needs   needs.Set
 	refuser string                        // the node whose refusal ended the order
 	held    map[store.GroupID]store.Entry // by reachable replicas, of groups with missing writes; nil before the first check
 }
@@ -54,6 +54,7 @@ func (c *Client) newOwnSession() *Session {
 	s := &Session{}
 	if !c.cfg.Resilience.StrictOrder && c.local == nil && !mutant.WaitForOtherKeys {
 		s.own = &ownSession{c: c, session: s}
+		s.own.needs = needs.Set{Reachable: s.own.reachable, Trim: s.own.trim}
 	}
 	return s
 }
@@ -61,7 +62,7 @@ func (c *Client) newOwnSession() *Session {
 // access describes which keys a call uses.
 type access struct {
 	group store.GroupID // zero if the node of Config.At finds it
-	keys  []span
+	keys  []needs.Span
 	write bool
 	level store.Level // of a read
 }
@@ -82,7 +83,7 @@ func (k *Keyspace) withSession(ctx context.Context, s *Session, a access, send s
 		if err != nil {
 			return false, err
 		}
-		if !depends && k.c.cfg.At != "" { // readAt sends the whole token, which may be too large
+		if !depends && k.c.dispatch.findsGroups() { // it sends the whole token, which may be too large
 			branch := s.branchFor(a.group)
 			return false, s.absorb(branch, send(branch, 0))
 		}
@@ -112,7 +113,7 @@ func (k *Keyspace) locate(ctx context.Context, a *access) (depends bool, err err
 		return false, k.explain(err)
 	}
 	if a.group == (store.GroupID{}) {
-		a.group = ks.Group(a.keys[0].from)
+		a.group = ks.Group(a.keys[0].From)
 	}
 	level := a.level.Or(ks.Mode)
 	return a.write || level != store.Eventual && !ledBest(level, ks.Mode), nil
@@ -130,13 +131,13 @@ func briefWait(ctx context.Context) time.Duration {
 // session, and was not applied.
 func (o *ownSession) sendOrdered(ctx context.Context, s *Session, a access, send sendFunc) (final bool, err error) {
 	wait := briefWait(ctx)
-	var suspect need
+	var suspect needs.Need
 	if o.suspects.Load() {
 		o.mu.Lock()
-		suspect = needOf(a.group, a.keys, &o.needs.suspect)
+		suspect = o.needs.Suspect(a.group, a.keys)
 		o.mu.Unlock()
 	}
-	if suspect.read == nil && suspect.wrote == nil {
+	if suspect.Read == nil && suspect.Wrote == nil {
 		err = send(s, wait)
 		return !stopsOrder(s, err), err
 	}
@@ -157,9 +158,8 @@ func stopsOrder(s *Session, err error) bool {
 // sendUnordered makes the call in a session that has seen only what its keys need.
 func (o *ownSession) sendUnordered(ctx context.Context, s *Session, a access, send sendFunc) error {
 	o.mu.Lock()
-	n, base := needOf(a.group, a.keys, o.needs.tables()...), o.needs.base[a.group]
+	n := o.needs.Of(a.group, a.keys)
 	o.mu.Unlock()
-	n = n.join(need{base, base})
 	// An ap write would use all its time at the first replica, although another may have what it needs.
 	_, err := o.sendWith(ctx, s, s.emptyBranch(), n, a, briefWait(ctx), send)
 	if errors.Is(err, store.SessionUnreachable) && ctx.Err() == nil {
@@ -170,14 +170,14 @@ func (o *ownSession) sendUnordered(ctx context.Context, s *Session, a access, se
 
 // sendWith makes the call in a branch of s to which it adds a need. If writes of the call's keys are lost,
 // it returns true and WritesLost, once for each key.
-func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n need, a access, wait time.Duration, send sendFunc) (lost bool, err error) {
+func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n needs.Need, a access, wait time.Duration, send sendFunc) (lost bool, err error) {
 	switch a.level { // a replica does not check the other part, so the session must not learn it
 	case store.Monotonic:
-		n.wrote = nil
+		n.Wrote = nil
 	case store.ReadYourWrites:
-		n.read = nil
+		n.Read = nil
 	}
-	if err := cmp.Or(branch.tok.Read(a.group, n.read), branch.tok.Wrote(a.group, n.wrote)); err != nil {
+	if err := cmp.Or(branch.tok.Read(a.group, n.Read), branch.tok.Wrote(a.group, n.Wrote)); err != nil {
 		return false, err
 	}
 	sent := branch.tok.All()
@@ -191,11 +191,11 @@ func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n need, a
 	covered := err == nil && a.level != store.Monotonic && a.level != store.ReadYourWrites
 	o.mu.Lock()
 	if lost {
-		forgetNeeds(a.group, a.keys, o.needs.tables()...)
+		o.needs.Forget(a.group, a.keys)
 	} else if covered {
-		o.clearSuspects(a)
+		o.needs.ClearSuspects(a.group, a.keys)
 	}
-	o.suspects.Store(o.needs.suspect.bytes > 0)
+	o.suspects.Store(o.needs.HasSuspects())
 	o.mu.Unlock()
 	if err != nil && !isDefinite(err) {
 		branch.tok.Drop(sent) // s must not get lost writes back
@@ -207,9 +207,9 @@ func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n need, a
 // that if it has never had a write of the same actor.
 func (o *ownSession) suspectIsLost(ctx context.Context, s *Session, a access) bool {
 	o.mu.Lock()
-	n := needOf(a.group, a.keys, &o.needs.suspect)
+	n := o.needs.Suspect(a.group, a.keys)
 	o.mu.Unlock()
-	entry, probe := joinEntries(n.read, n.wrote), s.emptyBranch()
+	entry, probe := n.Entry(), s.emptyBranch()
 	if entry == nil || probe.tok.Read(a.group, entry) != nil {
 		return false
 	}
@@ -217,48 +217,32 @@ func (o *ownSession) suspectIsLost(ctx context.Context, s *Session, a access) bo
 	return err == nil && len(missing) > 0 && missing[0].Lost
 }
 
-// clearSuspects records that a replica covers the suspect needs of the keys. The caller holds mu.
-func (o *ownSession) clearSuspects(a access) {
-	for _, key := range a.keys {
-		for s, n := range o.needs.suspect.overlapping(scope{a.group, key}) {
-			o.needs.suspect.remove(s)
-			o.record(s, n)
-		}
-	}
-}
-
 // note records the need of an answer for its keys. It does nothing if o is nil.
-func (o *ownSession) note(group store.GroupID, keys []span, n need) {
-	if o == nil || n.read == nil && n.wrote == nil {
+func (o *ownSession) note(group store.GroupID, keys []needs.Span, n needs.Need) {
+	if o == nil || n.Read == nil && n.Wrote == nil {
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, key := range keys {
-		o.record(scope{group, key}, n)
-	}
+	o.needs.Note(group, keys, n)
 }
 
-// record adds a need, and evicts old ones. The caller holds mu.
-func (o *ownSession) record(s scope, n need) {
-	evicted := o.needs.note(s, n)
-	if evicted.bytes == 0 {
-		return
-	}
-	o.needs.evict(evicted, o.reachable)
-	t, _ := o.c.router.currentTopology()
-	maps.DeleteFunc(o.needs.base, func(group store.GroupID, _ store.Entry) bool { return !listed(t, group.Keyspace) })
-	for group, entry := range o.needs.base {
-		if len(entry) > longEntry && !o.unordered.Load() {
-			o.needs.base[group] = o.session.entryOr(group, entry)
+// trim deletes the needs of groups that are gone, and shortens long ones. The caller holds mu.
+func (o *ownSession) trim(base map[store.GroupID]store.Entry) {
+	t := o.c.router.Topology()
+	for group, entry := range base {
+		if !listed(t, group.Keyspace) {
+			delete(base, group)
+		} else if len(entry) > longEntry && !o.unordered.Load() {
+			base[group] = o.session.entryOr(group, entry)
 		}
 	}
 }
 
 // reachable reports whether a need is known to be reachable. The caller holds mu.
-func (o *ownSession) reachable(group store.GroupID, n need) bool {
+func (o *ownSession) reachable(group store.GroupID, n needs.Need) bool {
 	held, missing := o.held[group]
-	return !o.unordered.Load() || o.held != nil && (!missing || n.coveredBy(held))
+	return !o.unordered.Load() || o.held != nil && (!missing || n.CoveredBy(held))
 }
 
 // giveUpOrder makes the session unordered, after a node has refused it.
@@ -274,10 +258,10 @@ func (o *ownSession) giveUpOrder(node string) {
 // checkAfter checks the session after d, and then again until it is ordered or no longer in use.
 func (o *ownSession) checkAfter(d time.Duration) {
 	time.AfterFunc(d, func() {
-		if o.c.isClosed() || o.c.session.Load() != o.session {
+		if o.c.tasks.Closed() || o.c.session.Load() != o.session {
 			return
 		}
-		started := o.c.inBackground(func() {
+		started := o.c.tasks.TryGo(func() {
 			if !o.check() {
 				o.checkAfter(recheckEvery)
 			}
@@ -321,9 +305,7 @@ func (o *ownSession) check() (ordered bool) {
 	defer o.mu.Unlock()
 	o.held = held
 	o.unordered.Store(!ordered)
-	stranded := o.needs.stranded
-	o.needs.stranded = needTable{}
-	o.needs.evict(stranded, o.reachable)
+	o.needs.EvictStranded()
 	return ordered
 }
 
@@ -332,7 +314,7 @@ func (o *ownSession) check() (ordered bool) {
 func (o *ownSession) recallNeeds() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	all := o.needs.all()
+	all := o.needs.All()
 	o.session.mu.Lock()
 	defer o.session.mu.Unlock()
 	o.session.tok.Learn(store.GroupID{}, all)
@@ -345,20 +327,20 @@ func (o *ownSession) lose(checked token.Deps, m missingWrites) bool {
 	if o.session.giveUp(checked, m) != nil {
 		return false
 	}
-	o.needs.lose(m.Group, m.held)
-	o.suspects.Store(o.needs.suspect.bytes > 0)
+	o.needs.Lose(m.Group, m.held)
+	o.suspects.Store(o.needs.HasSuspects())
 	return true
 }
 
 // readNeed returns the need that a replica must cover to show the keys of a page in the same state or a later one.
-func readNeed(q store.Query, p *store.Page) need {
+func readNeed(q store.Query, p *store.Page) needs.Need {
 	switch {
 	case p.KeyEntry != nil:
-		return need{read: p.KeyEntry}
+		return needs.Need{Read: p.KeyEntry}
 	case !q.Scan() && len(p.Items) == 1 && p.Items[0].Revision > 0:
 		if components, err := token.DecodeEntry(p.Entry); err == nil && len(components) == 1 {
-			return need{read: token.EncodeEntry([]token.Component{{ID: components[0].ID, N: p.Items[0].Revision}})}
+			return needs.Need{Read: token.EncodeEntry([]token.Component{{ID: components[0].ID, N: p.Items[0].Revision}})}
 		}
 	}
-	return need{read: p.Entry}
+	return needs.Need{Read: p.Entry}
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
-
-	"github.com/failsafe-go/failsafe-go/circuitbreaker"
 )
 
 // Resilience configures how a client handles failures. A zero field has its default.
@@ -108,8 +106,6 @@ const (
 	CircuitOpen     CircuitState = "open"
 	CircuitHalfOpen CircuitState = "half-open"
 )
-
-func stateOf(s circuitbreaker.State) CircuitState { return CircuitState(s.String()) }
 
 // Backoff configures the waits between the attempts of a call.
 type Backoff struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -27,10 +28,10 @@ type retry struct {
 func (k *call) next(ctx context.Context, err *store.Error) retry {
 	// An ap node answers a repetition with Unknown if it does not know the first attempt, which may
 	// still arrive.
-	lost := k.reach == answered && err.Code == store.Unknown && k.onlySameNode() // before this attempt counts
+	lost := k.Reach == transport.Answered && err.Code == store.Unknown && k.onlySameNode() // before this attempt counts
 	k.last = err
-	k.maybeApplied = k.maybeApplied || k.repeatable != anywhere && (k.reach == unanswered || k.reach == answered && err.MaybeApplied())
-	received := k.reach != unsent && err.Code != store.NotLeader
+	k.maybeApplied = k.maybeApplied || k.repeatable != anywhere && (k.Reach == transport.Unanswered || k.Reach == transport.Answered && err.MaybeApplied())
+	received := k.Reach != transport.Unsent && err.Code != store.NotLeader
 	if received {
 		k.received++
 	}
@@ -39,21 +40,21 @@ func (k *call) next(ctx context.Context, err *store.Error) retry {
 	}
 	atOnce := false
 	switch {
-	case k.slowLeader(), k.reach == answered && err.Code == store.Overloaded && k.needsLeader:
-		k.goTo(k.node) // the others would only redirect to it
-	case k.reach != answered:
+	case k.slowLeader(), k.Reach == transport.Answered && err.Code == store.Overloaded && k.needsLeader:
+		k.goTo(k.Node) // the others would only redirect to it
+	case k.Reach != transport.Answered:
 		k.forgetLeader()
 		atOnce = k.othersLeft()
 	case err.Code == store.NotLeader:
-		k.c.renewSoon(ctx)
+		k.c.discovery.RenewSoon(ctx)
 		known := k.redirect(err.Leader)
 		k.leaderUnknown = k.leaderUnknown || !known
-		atOnce = known || k.c.router.leader(k.group) == "" // a call that looks for the leader waits for its turn
+		atOnce = known || k.c.router.Leader(k.group) == "" // a call that looks for the leader waits for its turn
 	case err.Code == store.NotReplicated || lost:
 		return retry{} // the write exists or may still arrive, and another attempt does not replicate it
 	case err.Code == store.Unavailable:
 		k.noteUnavailable()
-		k.c.renewSoon(ctx)
+		k.c.discovery.RenewSoon(ctx)
 	case refusesLevel(err):
 		k.refusal = err
 	}
@@ -74,7 +75,7 @@ func (k *call) afterSessionRefusal(err *store.Error) retry {
 	if err.Code == store.SessionUnreachable {
 		k.refusal = err
 	}
-	rest := slices.DeleteFunc(k.route[k.tried:], func(node string) bool { return k.c.router.node(node).Silent() })
+	rest := slices.DeleteFunc(k.route[k.tried:], func(node string) bool { return k.c.router.Node(node).Silent() })
 	k.route = k.route[:k.tried+len(rest)]
 	return retry{again: k.othersLeft() && err.Retryable() && !k.needsLeader && !k.hedge}
 }
@@ -96,53 +97,41 @@ func refusesLevel(e *store.Error) bool {
 // verdict returns what the attempt says about the node. It says little if our own caller did not
 // wait, and nothing if the request could not be sent.
 func (k *call) verdict(err error) health.Verdict {
-	came, ended := k.reach, k.wait.err
+	came, ended := k.Reach, k.Wait.Err
 	switch {
-	case came == answered && err != nil && store.AsError(err).Code == store.Unavailable:
+	case came == transport.Answered && err != nil && store.AsError(err).Code == store.Unavailable:
 		// The node is alive, but each call that begins there needs a retry.
 		if k.keyspace.Mode == store.CP {
 			return health.NoQuorum
 		}
 		return health.TimedOutEarly
-	case came == answered:
+	case came == transport.Answered:
 		return health.Answered
 	case ended == errSilent && k.hosts == nil:
 		return health.TimedOut
 	case ended == errSilent:
 		return health.TimedOutEarly // it may be waiting for what the session has seen
-	case came == unanswered && errors.Is(ended, context.Canceled):
+	case came == transport.Unanswered && errors.Is(ended, context.Canceled):
 		return health.CallerLeft
-	case errors.Is(ended, context.Canceled) || came == unsent && !store.AsError(err).Retryable():
+	case errors.Is(ended, context.Canceled) || came == transport.Unsent && !store.AsError(err).Retryable():
 		return health.None
 	case k.slowLeader():
 		return health.None
 	}
-	return verdictOf(ended, k.began)
-}
-
-// verdictOf returns the verdict on a node that has not answered since began. ended is the reason
-// why the wait ended. After a short wait the node need not be at fault.
-func verdictOf(ended error, began time.Time) health.Verdict {
-	switch {
-	case errors.Is(ended, context.Canceled):
-		return health.None
-	case ended != nil && time.Since(began) < leastShare:
-		return health.TimedOutEarly
-	}
-	return health.TimedOut
+	return health.VerdictOf(ended, k.began)
 }
 
 // slowLeader reports whether an attempt without an answer went to a leader that has answered other
 // calls since. Such a leader is overloaded and not broken, and still leads, or it would have
 // redirected the call.
 func (k *call) slowLeader() bool {
-	return k.reach == unanswered && k.needsLeader && k.permit.Node != nil && k.permit.Node.AnsweredSince(k.wait.since)
+	return k.Reach == transport.Unanswered && k.needsLeader && k.permit.Node != nil && k.permit.Node.AnsweredSince(k.since)
 }
 
 // retry returns whether the limits of the call leave room for another attempt, and when it is made.
 func (k *call) retry(ctx context.Context, atOnce bool) retry {
 	switch {
-	case ctx.Err() != nil || k.c.conns.isClosed(),
+	case ctx.Err() != nil || k.c.pool.Closed(),
 		k.hedge,
 		!k.last.Retryable(),
 		k.received >= k.c.cfg.Attempts,
@@ -168,9 +157,9 @@ func (k *call) retry(ctx context.Context, atOnce bool) retry {
 }
 
 // allowed takes a retry from the budget of the client. A request that no node has received needs none,
-// and one to a silent node has taken it already: see wait.Check.
+// and one to a silent node has taken it already: see isSilent.
 func (k *call) allowed(delay time.Duration) bool {
-	allowed := k.wait.err == errSilent || k.c.budget.takeRetry(refusesLevel(k.last) || k.last.Code == store.Overloaded)
+	allowed := k.Wait.Err == errSilent || k.c.budget.TakeRetry(refusesLevel(k.last) || k.last.Code == store.Overloaded)
 	notify(k.c.cfg.Observe.Retry, RetryEvent{k.op, k.keyspace.Name, delay, !allowed})
 	return allowed
 }
@@ -181,9 +170,9 @@ func (k *call) afterFullBulkhead(ctx context.Context, err *store.Error) retry {
 	k.permit.Done(health.None)
 	if err.Code == store.Overloaded {
 		if told := k.c.cfg.Observe.Rejected; told != nil {
-			told(k.node, k.keyspace.Name)
+			told(k.Node, k.keyspace.Name)
 		}
-		k.c.note(ctx, "bulkhead full", tracing.Node.String(k.node))
+		k.c.note(ctx, "bulkhead full", tracing.Node.String(k.Node))
 	}
 	k.last = err
 	return retry{again: k.othersLeft() && k.repeatable != inGroup}
@@ -216,9 +205,9 @@ func (k *call) outcome() error {
 		// A replica that refused has given the reason, which says more than that others were silent.
 		e = k.refusal
 	}
-	e = e.WithCall(k.op, k.keyspace.Name, k.group, k.node)
+	e = e.WithCall(k.op, k.keyspace.Name, k.group, k.Node)
 	if k.repeatable == anywhere {
-		return asRead(asUnavailable(e))
+		return transport.AsRead(asUnavailable(e))
 	}
 	// A failed condition or a missing lease is the group's answer to this request number, whichever
 	// attempt has arrived.
@@ -245,21 +234,4 @@ func asUnavailable(e *store.Error) *store.Error {
 		Msg: "no leader was found in time", Cause: errors.New(e.Error()),
 		Try: "the majority side of a cut (client.Config.At), or a later deadline or a longer client.WithTimeout",
 	}
-}
-
-// asRead replaces Unknown by Unavailable, or by the Canceled that caused it, because a read without an
-// answer has changed nothing.
-func asRead(e *store.Error) error {
-	if e == nil {
-		return nil
-	}
-	if e.Code != store.Unknown {
-		return e
-	}
-	if cause := store.AsError(e.Cause); cause != nil && cause.Code == store.Canceled {
-		return cause.WithCall(e.Op, e.Keyspace, e.Group, "")
-	}
-	out := *e
-	out.Code = store.Unavailable
-	return &out
 }

@@ -39,7 +39,7 @@ func (k *call) choose(ctx context.Context) (next retry, ok bool) {
 		}
 	}
 	if k.onlySameNode() {
-		k.route, k.tried = append(k.route[:0], k.node), 0
+		k.route, k.tried = append(k.route[:0], k.Node), 0
 	} else if k.tried == len(k.route) {
 		k.plan(ctx)
 	}
@@ -50,8 +50,8 @@ func (k *call) choose(ctx context.Context) (next retry, ok bool) {
 	for k.tried < len(k.route) {
 		node := k.route[k.tried]
 		k.tried++
-		if k.permit, k.places, ok = k.c.router.admit(node, k.group.Keyspace); ok {
-			k.node = node
+		if k.permit, k.places, ok = k.c.router.Admit(node, k.group.Keyspace); ok {
+			k.Node = node
 			return retry{}, true
 		}
 		k.c.note(ctx, "circuit open", tracing.Node.String(node))
@@ -63,23 +63,21 @@ func (k *call) choose(ctx context.Context) (next retry, ok bool) {
 func (k *call) plan(ctx context.Context) {
 	again := k.tried > 0
 	if again {
-		k.keyspace = k.c.renew(ctx, k.keyspace)
+		k.keyspace = k.c.discovery.Renew(ctx, k.keyspace)
 	}
 	members := k.keyspace.Members(k.group.Shard)
 	switch {
 	case k.prefersLeader:
-		k.first, k.searching = k.c.router.firstForLeader(k.group, members)
+		k.first, k.searching = k.c.router.FirstForLeader(k.group, members)
 	case k.hosts != nil:
-		k.first = k.hosts.host(k.group)
+		k.first = k.hosts.Host(k.group)
 	}
-	if k.c.router.surveyDue() {
-		k.c.survey(ctx)
-	}
-	route, due, skipped := k.c.router.order(k.space[:0], k.healthMode(), members, k.first)
+	k.c.discovery.SurveyIfDue(ctx)
+	route, due, skipped := k.c.router.Order(k.space[:0], k.healthMode(), members, k.first)
 	if skipped != nil && !again { // a call counts once
 		skipped.NoteSkipped()
 	}
-	k.c.probe(ctx, due)
+	k.c.discovery.Probe(ctx, due)
 	if k.pick != nil {
 		route = k.pick(route)
 	}
@@ -93,7 +91,7 @@ func (k *call) healthMode() store.Mode {
 	if k.c.local == nil || !k.servedLocally() {
 		return k.keyspace.Mode
 	}
-	if at := k.c.router.ownRefusedAt.Load(); at != nil && time.Since(*at) < health.SuspectFor {
+	if at := k.c.ownRefusedAt.Load(); at != nil && time.Since(*at) < health.SuspectFor {
 		return k.keyspace.Mode
 	}
 	return store.AP
@@ -101,9 +99,9 @@ func (k *call) healthMode() store.Mode {
 
 // noteUnavailable records for healthMode that the node of the attempt has answered Unavailable.
 func (k *call) noteUnavailable() {
-	if k.c.local != nil && k.c.local.Node() == k.node && k.servedLocally() {
+	if k.c.local != nil && k.c.local.Node() == k.Node && k.servedLocally() {
 		now := time.Now()
-		k.c.router.ownRefusedAt.Store(&now)
+		k.c.ownRefusedAt.Store(&now)
 	}
 }
 
@@ -111,13 +109,13 @@ func (k *call) noteUnavailable() {
 // look for one. Without turns, all calls would ask all members again and again while there is no
 // leader. If it returns false, next says when the call may try again.
 func (k *call) seek(ctx context.Context) (next retry, ok bool) {
-	k.keyspace = k.c.current(k.keyspace) // the leader may have joined the group since the call began
-	node, wait := k.c.router.leaderCandidate(k.group, k.keyspace.Members(k.group.Shard))
+	k.keyspace = k.c.router.Current(k.keyspace) // the leader may have joined the group since the call began
+	node, wait := k.c.router.LeaderCandidate(k.group, k.keyspace.Members(k.group.Shard))
 	if wait == 0 {
 		if node != "" {
 			// A node that was tried before this turn may lead now. A node that was named in this turn does
 			// not begin another one: two nodes that name each other would be asked without a pause.
-			if k.c.router.leader(k.group) != node {
+			if k.c.router.Leader(k.group) != node {
 				k.route, k.tried = k.route[k.tried:], 0
 			}
 			k.goTo(node)
@@ -136,7 +134,7 @@ func (k *call) redirect(leader string) bool {
 		k.forgetLeader() // another member may know the new one
 		return false
 	}
-	k.c.router.setLeader(k.group, leader)
+	k.c.router.SetLeader(k.group, leader)
 	k.goTo(leader)
 	return true
 }
@@ -154,8 +152,8 @@ func (k *call) goTo(node string) {
 
 func (k *call) forgetLeader() {
 	k.first = ""
-	if k.c.router.leader(k.group) == k.node {
-		k.c.router.setLeader(k.group, "")
+	if k.c.router.Leader(k.group) == k.Node {
+		k.c.router.SetLeader(k.group, "")
 	}
 }
 
@@ -170,7 +168,7 @@ func (k *call) enter(ctx context.Context) error {
 		return nil
 	case errors.Is(err, bulkhead.ErrFull):
 		return &store.Error{
-			Code: store.Overloaded, Node: k.node, RetryAfter: max(limit.Wait, leastBackoff),
+			Code: store.Overloaded, Node: k.Node, RetryAfter: max(limit.Wait, leastBackoff),
 			Msg: fmt.Sprintf("%d calls of the keyspace are in progress at the node, which is this client's limit", limit.Calls),
 			Try: "fewer calls at a time, or a higher Resilience.Bulkhead.Calls",
 		}

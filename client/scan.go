@@ -224,12 +224,12 @@ func (c *Client) pageRoute(ctx context.Context, page string) (func([]string) []s
 	if err != nil || p.Node == "" {
 		return nil, err
 	}
-	if c.router.addr(p.Node) == "" {
-		if err := c.fetch(ctx, ""); err != nil {
+	if c.router.Addr(p.Node) == "" {
+		if err := c.discovery.Fetch(ctx, ""); err != nil {
 			return nil, err
 		}
 	}
-	if c.router.addr(p.Node) == "" {
+	if c.router.Addr(p.Node) == "" {
 		return nil, &store.Error{Code: store.Compacted, Node: p.Node, Msg: "the node that kept the view is not in the cluster", Try: "the scan from its beginning"}
 	}
 	return func([]string) []string { return []string{p.Node} }, nil

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -16,7 +17,7 @@ import (
 // If no reachable replica has it, they fail with SessionUnreachable or WritesLost: see
 // [Client.GiveUp]. It is safe for concurrent use, but concurrent calls are not ordered.
 type Session struct {
-	hosts    hosts
+	hosts    route.Hosts
 	outdated atomic.Bool
 	refusal  atomic.Pointer[store.Error] // of the last call that blocksSession reports, until GiveUp
 	own      *ownSession                 // nil, unless it is the client's own session or a branch of it
@@ -274,12 +275,12 @@ func (c *Client) AdmitSession(ctx context.Context, tok string) (*Session, error)
 	if err != nil {
 		return nil, err
 	}
-	if known, _ := c.router.currentTopology(); known.Cluster == "" && tok != "" {
+	if c.router.Cluster() == "" && tok != "" {
 		ctx, cancel := c.bounded(ctx, 0)
 		defer cancel()
-		_ = c.fetch(ctx, "") // on failure the token is accepted
+		_ = c.discovery.Fetch(ctx, "") // on failure the token is accepted
 	}
-	if known, _ := c.router.currentTopology(); known.Cluster != "" {
+	if known := c.router.Topology(); known.Cluster != "" {
 		// The cluster may be at a later epoch than this client knows.
 		if err := t.Check(known.Cluster, max(known.Epoch, t.Epoch)); err != nil {
 			return nil, err
@@ -307,7 +308,7 @@ const MaxToken = token.MaxString
 // has read. If that fails, the session is incomplete, and the error says so; errors.Is still finds
 // the Conflict.
 func (c *Client) remember(s *Session, group store.GroupID, tok []byte, r store.Result, outcome error) error {
-	t, _ := c.router.currentTopology()
+	t := c.router.Topology()
 	came := answer{group: group, entry: r.Entry, deps: r.Deps, token: tok}
 	switch {
 	case outcome == nil:

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -149,8 +150,7 @@ func (k *Keyspace) savable(ctx context.Context) (ks shard.Keyspace, cluster stri
 	if ks.Mode != store.CP {
 		return ks, "", &store.Error{Code: store.Unsupported, Msg: "this release saves and restores cp keyspaces only, " + k.name + " is ap", Try: "a scan of it"}
 	}
-	t, _ := k.c.router.currentTopology()
-	return ks, t.Cluster, nil
+	return ks, k.c.router.Cluster(), nil
 }
 
 // saveGroup asks the group's members, one after the other, until one has sent all.
@@ -158,18 +158,18 @@ func (c *Client) saveGroup(ctx context.Context, ks shard.Keyspace, n uint32, out
 	id := store.GroupID{Keyspace: ks.ID, Shard: n}
 	s := &saving{out: out}
 	k := &call{operation: operation{c: c, op: "save", keyspace: ks, group: id, repeatable: nowhere}}
-	k.send = func(ctx context.Context, cc *conn) (reach, error) {
+	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := kvpb.NewAdminClient(cc).SaveSnapshot(ctx, &kvpb.SaveSnapshotRequest{KeyspaceId: id.Keyspace, Shard: n})
 		if err != nil {
-			return unsent, cc.unreachable(err)
+			return transport.Unsent, cc.Unreachable(err)
 		}
 		err = s.receive(stream)
 		if err != nil && !s.discard(err) {
-			return unanswered, err
+			return transport.Unanswered, err
 		}
-		return answered, err
+		return transport.Answered, err
 	}
 	err := k.run(ctx)
 	if s.err != nil {
@@ -192,7 +192,7 @@ func (s *saving) receive(stream grpc.ServerStreamingClient[kvpb.SnapshotChunk]) 
 			return nil
 		}
 		if err != nil {
-			return asRead(store.AsError(protocol.FromStatus(err)))
+			return transport.AsRead(protocol.FromStatus(err))
 		}
 		n, err := s.out.Write(chunk.GetData())
 		s.n += int64(n)
@@ -236,17 +236,17 @@ func (c *Client) restoreGroup(ctx context.Context, ks shard.Keyspace, n uint32, 
 	p.id = store.GroupID{Keyspace: ks.ID, Shard: n}
 	var done *kvpb.RestoreSnapshotResponse
 	k := &call{operation: operation{c: c, op: "restore", keyspace: ks, group: p.id, prefersLeader: true, repeatable: nowhere}}
-	k.send = func(ctx context.Context, cc *conn) (reach, error) {
+	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := kvpb.NewAdminClient(cc).RestoreSnapshot(ctx)
 		if err != nil {
-			return unsent, cc.unreachable(err)
+			return transport.Unsent, cc.Unreachable(err)
 		}
 		if done, err = p.send(stream); err != nil && store.AsError(err).MaybeApplied() {
-			return unanswered, err
+			return transport.Unanswered, err
 		}
-		return answered, err
+		return transport.Answered, err
 	}
 	err := k.run(ctx)
 	if p.err != nil {

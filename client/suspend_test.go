@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -45,19 +46,19 @@ func TestSuspendedTimeShortensALease(t *testing.T) {
 }
 
 func TestAnswerSeenBeforeTheMachineWasSuspendedIsOld(t *testing.T) {
-	c := &Client{router: newRouter(Config{})}
+	c := new(Client)
 	now := time.Now()
 	for name, at := range map[string]time.Time{
 		"suspended": linktest.Suspended(now, time.Hour),
 		"set back":  linktest.Suspended(now, -time.Hour),
 	} {
 		c.seen.keep("ks", name, Item{}, at)
-		if item, ok := c.seen.last(c, "ks", name, time.Minute); ok {
+		if item, ok := c.seen.last(new(route.Router), "ks", name, time.Minute); ok {
 			t.Errorf("%s: it is %v old", name, item.Age)
 		}
 	}
 	c.seen.keep("ks", "awake", Item{}, now)
-	if _, ok := c.seen.last(c, "ks", "awake", time.Minute); !ok {
+	if _, ok := c.seen.last(new(route.Router), "ks", "awake", time.Minute); !ok {
 		t.Error("an answer of this moment is too old")
 	}
 }

@@ -90,7 +90,7 @@ func (k *call) traceAttempt(ctx context.Context) (context.Context, trace.Span) {
 	}
 	s.SetAttributes(
 		tracing.Op.String(k.op), tracing.Attempt.Int(k.attempts), tracing.Group.String(k.group.String()),
-		tracing.Node.String(k.node), tracing.Address.String(k.c.router.addr(k.node)),
+		tracing.Node.String(k.Node), tracing.Address.String(k.c.router.Addr(k.Node)),
 	)
 	return ctx, s
 }

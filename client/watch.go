@@ -93,7 +93,7 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 	}
 	for _, f := range followers {
 		f.outages = w.outages
-		k.c.spawn(&w.running, func() { f.run(life, w.updates) })
+		k.c.tasks.GoLoop(&w.running, func() { f.run(life, w.updates) })
 	}
 	return w, nil
 }
@@ -200,7 +200,7 @@ func (w *Watch) checkEnded() {
 		return
 	case w.parent.Err() != nil:
 		cause = causeOf(w.parent)
-	case w.c.isClosed():
+	case w.c.tasks.Closed():
 		cause = errClientClosed
 	case w.life.Err() != nil:
 		cause = errWatchClosed

@@ -18,8 +18,6 @@ import (
 )
 
 const (
-	// MinWait is how long a node may take to answer. It need not be at fault if a caller waits less.
-	MinWait = 300 * time.Millisecond
 	// SuspectFor is how long a node that did not answer comes last.
 	SuspectFor = 5 * time.Second
 	// soleRetry is how long an open circuit stays open for a call that no other node can serve.

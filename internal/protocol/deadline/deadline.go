@@ -101,3 +101,19 @@ func (c *Context) Value(key any) any {
 	}
 	return c.Context.Value(key)
 }
+
+// Acquire takes one of the places in a channel, and reports whether there was one before ctx ended. If
+// one is free, ctx need not start its timer.
+func Acquire(ctx context.Context, places chan<- struct{}) bool {
+	select {
+	case places <- struct{}{}:
+		return true
+	default:
+	}
+	select {
+	case places <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,4 +1,6 @@
-package client
+// Package retrybudget limits the retries of a client, so that an outage does not multiply the load on
+// a cluster.
+package retrybudget
 
 import (
 	"sync"
@@ -20,13 +22,13 @@ const (
 	trickle = time.Minute
 )
 
-// budget limits the retries of all calls of a client to a share of the calls. The budget of
+// Budget limits the retries of all calls of a client to a share of the calls. The budget of
 // failsafe-go limits how many retries are in progress at a time, which does not limit their number.
 //
 // At most half of it goes to hedges, to calls that an overloaded node has refused, and to calls
 // that a replica could not serve at their level or session. Those may need a retry each for as long
 // as an overload or a partition lasts, and must leave something for calls whose node has failed.
-type budget struct {
+type Budget struct {
 	calls  atomic.Uint64
 	served atomic.Bool // one of them, since the last retry was asked for
 
@@ -52,26 +54,31 @@ type allowance struct {
 	last   time.Time
 }
 
-func newBudget(share float64) *budget {
+// New returns a budget in which each call earns that share of a retry. If share is not positive, it
+// allows none.
+func New(share float64) *Budget {
 	if share <= 0 {
-		return &budget{}
+		return &Budget{}
 	}
-	return &budget{
+	return &Budget{
 		all:  allowance{share: share, most: savings, saved: reserve * savings},
 		half: allowance{share: share / 2, most: savings / 2, saved: reserve * savings / 2},
 	}
 }
 
-// recordSuccess notes that a call has succeeded.
-func (b *budget) recordSuccess() {
+// RecordCall notes that a call begins.
+func (b *Budget) RecordCall() { b.calls.Add(1) }
+
+// RecordSuccess notes that a call has succeeded.
+func (b *Budget) RecordSuccess() {
 	if !b.served.Load() { // avoids a write by every call to the same cache line
 		b.served.Store(true)
 	}
 }
 
-// takeRetry takes one retry from the budget, and reports whether there was one. lesser ones get at
+// TakeRetry takes one retry from the budget, and reports whether there was one. lesser ones get at
 // most half.
-func (b *budget) takeRetry(lesser bool) bool {
+func (b *Budget) TakeRetry(lesser bool) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now, calls := time.Now(), b.calls.Load()

@@ -1,4 +1,4 @@
-package client
+package needs
 
 import (
 	"bytes"
@@ -17,11 +17,10 @@ func dot(n uint64) store.Entry {
 
 func TestNeedsOfManyKeysAreBoundedAndNeverTooLow(t *testing.T) {
 	for _, reachable := range []bool{true, false} {
-		var k keyNeeds
+		k := Set{Reachable: func(store.GroupID, Need) bool { return reachable }, Trim: func(map[store.GroupID]store.Entry) {}}
 		const keys = 200_000
 		for n := uint64(1); n <= keys; n++ {
-			evicted := k.note(scope{needsGroup, span{from: strconv.FormatUint(n, 10)}}, need{wrote: dot(n)})
-			k.evict(evicted, func(store.GroupID, need) bool { return reachable })
+			k.Note(needsGroup, []Span{{From: strconv.FormatUint(n, 10)}}, Need{Wrote: dot(n)})
 		}
 
 		size := 0
@@ -32,8 +31,8 @@ func TestNeedsOfManyKeysAreBoundedAndNeverTooLow(t *testing.T) {
 			t.Errorf("the tables have %d bytes", size)
 		}
 		for n := uint64(1); n <= keys; n += 997 {
-			got := needOf(needsGroup, []span{{from: strconv.FormatUint(n, 10)}}, k.tables()...)
-			if !token.Covers(joinEntries(got.wrote, k.base[needsGroup]), dot(n)) {
+			got := k.Of(needsGroup, []Span{{From: strconv.FormatUint(n, 10)}})
+			if !token.Covers(got.Wrote, dot(n)) {
 				t.Fatalf("the write %d is forgotten", n)
 			}
 		}
@@ -42,9 +41,9 @@ func TestNeedsOfManyKeysAreBoundedAndNeverTooLow(t *testing.T) {
 
 func TestNeedsOfRangesAndKeysOverlap(t *testing.T) {
 	var table needTable
-	table.add(scope{needsGroup, spanOf(store.Query{Prefix: "b", Limit: 1})}, need{read: dot(1)})
-	table.add(scope{needsGroup, span{from: "d"}}, need{read: dot(2)})
-	table.add(scope{store.GroupID{Keyspace: 3}, span{from: "a"}}, need{read: dot(3)})
+	table.add(scope{needsGroup, SpanOf(store.Query{Prefix: "b", Limit: 1})}, Need{Read: dot(1)})
+	table.add(scope{needsGroup, Span{From: "d"}}, Need{Read: dot(2)})
+	table.add(scope{store.GroupID{Keyspace: 3}, Span{From: "a"}}, Need{Read: dot(3)})
 
 	for _, tc := range []struct {
 		q    store.Query
@@ -60,7 +59,7 @@ func TestNeedsOfRangesAndKeysOverlap(t *testing.T) {
 		{store.Query{Key: "a", To: "d", Limit: 1}, dot(1)},
 		{store.Query{Count: true}, dot(2)},
 	} {
-		if got := needOf(needsGroup, []span{spanOf(tc.q)}, &table).read; !bytes.Equal(got, tc.want) {
+		if got := needOf(needsGroup, []Span{SpanOf(tc.q)}, &table).Read; !bytes.Equal(got, tc.want) {
 			t.Errorf("%+v needs %x, want %x", tc.q, got, tc.want)
 		}
 	}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package client
+package transport
 
 import (
 	"context"
@@ -18,19 +18,19 @@ import (
 )
 
 // overTCP serves a trivial node on the loopback.
-func overTCP(b *testing.B) *conn {
+func overTCP(b *testing.B) *Conn {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
 	}
 	s := rpc.NewServer(rpc.Config{Node: newTrivial()})
 	go func() { _ = s.Serve(listener) }()
-	cs := newConns(Config{}.withDefaults().Dial, func(string) string { return listener.Addr().String() })
+	cs := NewPool(Config{Addr: func(string) string { return listener.Addr().String() }})
 	b.Cleanup(func() {
-		cs.close()
+		cs.Close()
 		s.Stop()
 	})
-	cc, err := cs.ready(b.Context(), endpoint{node: "n1"})
+	cc, err := cs.Ready(b.Context(), Endpoint{Node: "n1"})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -38,33 +38,33 @@ func overTCP(b *testing.B) *conn {
 }
 
 func BenchmarkUnary(b *testing.B) {
-	wires(b, func(ctx context.Context, cc *conn, w *kvpb.WriteRequest) (reach, error) {
-		return cc.invoke(ctx, kvpb.KV_Write_FullMethodName, w, &kvpb.WriteResponse{})
-	}, func(ctx context.Context, cc *conn, r *kvpb.ReadRequest) (reach, error) {
-		return cc.invoke(ctx, kvpb.KV_Read_FullMethodName, r, &kvpb.ReadResponse{})
+	wires(b, func(ctx context.Context, cc *Conn, w *kvpb.WriteRequest) (Reach, error) {
+		return cc.Unary(ctx, kvpb.KV_Write_FullMethodName, w, &kvpb.WriteResponse{})
+	}, func(ctx context.Context, cc *Conn, r *kvpb.ReadRequest) (Reach, error) {
+		return cc.Unary(ctx, kvpb.KV_Read_FullMethodName, r, &kvpb.ReadResponse{})
 	})
 }
 
 func BenchmarkMany(b *testing.B) {
-	wires(b, func(ctx context.Context, cc *conn, w *kvpb.WriteRequest) (reach, error) {
-		return cc.exchange(ctx, new(wait), w, &kvpb.WriteResponse{})
-	}, func(ctx context.Context, cc *conn, r *kvpb.ReadRequest) (reach, error) {
-		return cc.exchange(ctx, new(wait), r, &kvpb.ReadResponse{})
+	wires(b, func(ctx context.Context, cc *Conn, w *kvpb.WriteRequest) (Reach, error) {
+		return cc.exchange(ctx, new(Wait), w, &kvpb.WriteResponse{})
+	}, func(ctx context.Context, cc *Conn, r *kvpb.ReadRequest) (Reach, error) {
+		return cc.exchange(ctx, new(Wait), r, &kvpb.ReadResponse{})
 	})
 }
 
-func wires(b *testing.B, put func(context.Context, *conn, *kvpb.WriteRequest) (reach, error), get func(context.Context, *conn, *kvpb.ReadRequest) (reach, error)) {
+func wires(b *testing.B, put func(context.Context, *Conn, *kvpb.WriteRequest) (Reach, error), get func(context.Context, *Conn, *kvpb.ReadRequest) (Reach, error)) {
 	value := make([]byte, 256)
 	for _, callers := range []int{1, 64, 256} {
 		b.Run(fmt.Sprintf("put/%d", callers), func(b *testing.B) {
-			crowd(b, callers, func(ctx context.Context, cc *conn) (reach, error) {
+			crowd(b, callers, func(ctx context.Context, cc *Conn) (Reach, error) {
 				w := protocol.ToCommand(store.Command{Op: store.Put, Key: "key-0123456789abcdef", Value: value, Request: store.Request{Session: 9, Number: 77, Lowest: 70}})
 				w.Keyspace, w.KeyspaceId = "ks", 7
 				return put(ctx, cc, w)
 			})
 		})
 		b.Run(fmt.Sprintf("get/%d", callers), func(b *testing.B) {
-			crowd(b, callers, func(ctx context.Context, cc *conn) (reach, error) {
+			crowd(b, callers, func(ctx context.Context, cc *Conn) (Reach, error) {
 				r := protocol.ToQuery(store.Query{Key: "key-0123456789abcdef", Level: store.Strong})
 				r.Keyspace, r.KeyspaceId = "ks", 7
 				return get(ctx, cc, r)
@@ -75,7 +75,7 @@ func wires(b *testing.B, put func(context.Context, *conn, *kvpb.WriteRequest) (r
 
 // crowd makes b.N calls from so many goroutines. Client and node are one process
 // here, so the CPU time is that of both ends.
-func crowd(b *testing.B, callers int, do func(context.Context, *conn) (reach, error)) {
+func crowd(b *testing.B, callers int, do func(context.Context, *Conn) (Reach, error)) {
 	cc := overTCP(b)
 	b.ReportAllocs()
 	before := cpu()
@@ -85,7 +85,7 @@ func crowd(b *testing.B, callers int, do func(context.Context, *conn) (reach, er
 		wg.Go(func() {
 			for n := i; n < b.N; n += callers {
 				ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
-				if came, err := do(ctx, cc); came != answered || err != nil {
+				if came, err := do(ctx, cc); came != Answered || err != nil {
 					b.Errorf("%v, %v", came, err)
 				}
 				cancel()

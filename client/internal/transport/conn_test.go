@@ -1,4 +1,4 @@
-package client
+package transport
 
 import (
 	"bytes"
@@ -70,10 +70,10 @@ func (n *trivial) Write(ctx context.Context, c store.Command) (store.Result, err
 
 // line is a connection to a trivial node in a bubble.
 type line struct {
-	*conn
+	*Conn
 	t      *testing.T
 	node   *trivial
-	conns  *conns
+	conns  *Pool
 	server *rpc.Server
 
 	mu  sync.Mutex
@@ -88,27 +88,27 @@ func onLine(t *testing.T, test func(t *testing.T, l *line)) {
 		l := &line{t: t, node: newTrivial()}
 		l.server = rpc.NewServer(rpc.Config{Node: l.node})
 		go func() { _ = l.server.Serve(listener) }()
-		l.conns = newConns(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		l.conns = NewPool(Config{Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			raw, err := listener.DialContext(ctx)
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			l.raw = append(l.raw, raw)
 			return raw, err
-		}, func(string) string { return "n1" })
+		}, Addr: func(string) string { return "n1" }})
 		l.up()
 		test(t, l)
-		l.conns.close()
+		l.conns.Close()
 		l.server.Stop()
 	})
 }
 
 func (l *line) up() {
 	l.t.Helper()
-	cc, err := l.conns.ready(l.t.Context(), endpoint{node: "n1"})
+	cc, err := l.conns.Ready(l.t.Context(), Endpoint{Node: "n1"})
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.conn = cc
+	l.Conn = cc
 }
 
 // cut breaks the connection.
@@ -121,23 +121,23 @@ func (l *line) cut() {
 	l.raw = nil
 }
 
-func (l *line) put(ctx context.Context, value []byte) (reach, *kvpb.WriteResponse, error) {
+func (l *line) put(ctx context.Context, value []byte) (Reach, *kvpb.WriteResponse, error) {
 	w, response := protocol.ToCommand(store.Command{Op: store.Put, Key: "k", Value: value}), &kvpb.WriteResponse{}
 	w.Keyspace = "ks"
-	came, err := l.conn.exchange(ctx, new(wait), w, response)
+	came, err := l.Conn.exchange(ctx, new(Wait), w, response)
 	return came, response, err
 }
 
-func (l *line) get(ctx context.Context) (reach, *kvpb.ReadResponse, error) {
+func (l *line) get(ctx context.Context) (Reach, *kvpb.ReadResponse, error) {
 	r, response := protocol.ToQuery(store.Query{Key: "k"}), &kvpb.ReadResponse{}
 	r.Keyspace = "ks"
-	came, err := l.conn.exchange(ctx, new(wait), r, response)
+	came, err := l.Conn.exchange(ctx, new(Wait), r, response)
 	return came, response, err
 }
 
 func (l *line) wantAnswer() {
 	l.t.Helper()
-	if came, r, err := l.put(l.t.Context(), []byte("v")); came != answered || err != nil || r.GetError() != nil {
+	if came, r, err := l.put(l.t.Context(), []byte("v")); came != Answered || err != nil || r.GetError() != nil {
 		l.t.Errorf("%v, %v, %v", came, r, err)
 	}
 }
@@ -164,10 +164,10 @@ func TestCallsOfAConnectionShareOneStream(t *testing.T) {
 			wg.Go(func() {
 				value := bytes.Repeat([]byte{byte(i)}, i)
 				came, r, err := l.put(t.Context(), value)
-				if came != answered || err != nil || !bytes.Equal(r.GetValue(), value) {
+				if came != Answered || err != nil || !bytes.Equal(r.GetValue(), value) {
 					t.Errorf("%v, %v, %v", came, r, err)
 				}
-				if came, r, err := l.get(t.Context()); came != answered || err != nil || r.GetItems()[0].GetKey() != "k" {
+				if came, r, err := l.get(t.Context()); came != Answered || err != nil || r.GetItems()[0].GetKey() != "k" {
 					t.Errorf("%v, %v, %v", came, r, err)
 				}
 			})
@@ -188,7 +188,7 @@ func TestWhatWasSentOnABrokenStreamMayHaveArrived(t *testing.T) {
 		for range 50 {
 			wg.Go(func() {
 				came, _, err := l.put(t.Context(), nil)
-				if came != unanswered || !errors.Is(err, store.Unknown) {
+				if came != Unanswered || !errors.Is(err, store.Unknown) {
 					t.Errorf("%v, %v", came, err)
 				}
 			})
@@ -211,14 +211,14 @@ func TestWhatWasSentToANodeThatStopsMayHaveArrived(t *testing.T) {
 	onLine(t, func(t *testing.T, l *line) {
 		began := 0
 		l.wait(&began)
-		ended := make(chan reach)
+		ended := make(chan Reach)
 		go func() {
 			came, _, _ := l.put(t.Context(), nil)
 			ended <- came
 		}()
 		synctest.Wait()
 		l.server.Stop()
-		if came := <-ended; came != unanswered || began != 1 {
+		if came := <-ended; came != Unanswered || began != 1 {
 			t.Errorf("%v, %d began", came, began)
 		}
 	})
@@ -230,7 +230,7 @@ func TestWhatWasNeverHandedToTheStreamWasNotSent(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		l.stream.Store(multiplex.NewStream(nil, multiplex.Options{})) // nobody sends what is queued
-		if came, _, err := l.put(ctx, nil); came != unsent || !errors.Is(err, store.Unavailable) {
+		if came, _, err := l.put(ctx, nil); came != Unsent || !errors.Is(err, store.Unavailable) {
 			t.Errorf("%v, %v", came, err)
 		}
 	})
@@ -243,7 +243,7 @@ func TestCallWithoutTimeIsNotSent(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		for range 2 { // without a stream, and with one
-			if came, _, err := l.put(ctx, nil); came != unsent || !errors.Is(err, store.Unavailable) || began > 0 {
+			if came, _, err := l.put(ctx, nil); came != Unsent || !errors.Is(err, store.Unavailable) || began > 0 {
 				t.Errorf("%v, %v, %d began", came, err, began)
 			}
 			if _, _, err := l.get(t.Context()); err != nil {
@@ -267,7 +267,7 @@ func TestCallerWhoLeavesEndsTheRequestAtTheNode(t *testing.T) {
 			cancel()
 		}()
 		came, _, err := l.put(ctx, nil)
-		if came != unanswered || !errors.Is(err, store.Unknown) {
+		if came != Unanswered || !errors.Is(err, store.Unknown) {
 			t.Errorf("%v, %v", came, err)
 		}
 		if err := <-ended; !errors.Is(err, context.Canceled) {
@@ -290,7 +290,7 @@ func TestDeadlineTravelsAndTheAnswerComesWithinIt(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		came, r, err := l.put(ctx, nil)
-		if came != answered || err != nil || r.GetError().GetCode() != string(store.Unavailable) || left != 1900*time.Millisecond {
+		if came != Answered || err != nil || r.GetError().GetCode() != string(store.Unavailable) || left != 1900*time.Millisecond {
 			t.Errorf("%v, %v, %v, the node had %v", came, r, err, left)
 		}
 	})
@@ -339,7 +339,7 @@ func TestMoreCallsThanAStreamTakesWaitForTheirTurn(t *testing.T) {
 		synctest.Wait()
 		short, end := context.WithTimeout(t.Context(), time.Second)
 		defer end()
-		if came, _, err := l.put(short, nil); came != unsent || !errors.Is(err, store.Unavailable) || began != multiplex.MaxInFlight {
+		if came, _, err := l.put(short, nil); came != Unsent || !errors.Is(err, store.Unavailable) || began != multiplex.MaxInFlight {
 			t.Errorf("%v, %v, while %d are in progress", came, err, began)
 		}
 		cancel()
@@ -361,10 +361,10 @@ func TestLargeValuesPassEachOther(t *testing.T) {
 			wg.Go(func() {
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
-				if came, _, err := l.put(ctx, large); came != answered || err != nil {
+				if came, _, err := l.put(ctx, large); came != Answered || err != nil {
 					t.Errorf("put: %v, %v", came, err)
 				}
-				if came, r, err := l.get(ctx); came != answered || err != nil || !bytes.Equal(r.GetItems()[0].GetValues()[0], l.node.value) {
+				if came, r, err := l.get(ctx); came != Answered || err != nil || !bytes.Equal(r.GetItems()[0].GetValues()[0], l.node.value) {
 					t.Errorf("get: %v, %v", came, err)
 				}
 			})
@@ -382,7 +382,7 @@ func TestWhatIsLargeGoesAlone(t *testing.T) {
 			return store.Result{}, nil
 		}
 		large := make([]byte, store.MaxValue)
-		if came, _, err := l.put(t.Context(), large); came != answered || err != nil || len(got.Value) != len(large) {
+		if came, _, err := l.put(t.Context(), large); came != Answered || err != nil || len(got.Value) != len(large) {
 			t.Errorf("a put of %d bytes: %v, %v", len(got.Value), came, err)
 		}
 		txn := &store.Txn{}
@@ -391,11 +391,11 @@ func TestWhatIsLargeGoesAlone(t *testing.T) {
 		}
 		w := protocol.ToCommand(store.Command{Op: store.Transact, Txn: txn})
 		w.Keyspace = "ks"
-		if came, err := l.conn.exchange(t.Context(), new(wait), w, &kvpb.WriteResponse{}); came != answered || err != nil || len(got.Txn.Then) != 3 {
+		if came, err := l.Conn.exchange(t.Context(), new(Wait), w, &kvpb.WriteResponse{}); came != Answered || err != nil || len(got.Txn.Then) != 3 {
 			t.Errorf("a transaction at the limit: %v, %v", came, err)
 		}
 		r := &kvpb.ReadRequest{Keyspace: "ks", Limit: 10}
-		if came, err := l.conn.exchange(t.Context(), new(wait), r, &kvpb.ReadResponse{}); came != answered || err != nil {
+		if came, err := l.Conn.exchange(t.Context(), new(Wait), r, &kvpb.ReadResponse{}); came != Answered || err != nil {
 			t.Errorf("a scan: %v, %v", came, err)
 		}
 		if l.stream.Load() != nil {
@@ -411,14 +411,14 @@ func TestWhatIsLargeGoesAlone(t *testing.T) {
 func TestWhatIsTooLargeIsRefusedHere(t *testing.T) {
 	onLine(t, func(t *testing.T, l *line) {
 		r, w := &kvpb.ReadRequest{Token: make([]byte, protocol.MaxMessage)}, &kvpb.WriteRequest{Context: make([]byte, protocol.MaxMessage)}
-		came, err := l.conn.exchange(t.Context(), new(wait), r, &kvpb.ReadResponse{})
-		if came != unsent || !errors.Is(err, store.TooLarge) {
+		came, err := l.Conn.exchange(t.Context(), new(Wait), r, &kvpb.ReadResponse{})
+		if came != Unsent || !errors.Is(err, store.TooLarge) {
 			t.Errorf("read: %v, %v", came, err)
 		}
-		if came, err = l.conn.exchange(t.Context(), new(wait), w, &kvpb.WriteResponse{}); came != unsent || !errors.Is(err, store.TooLarge) {
+		if came, err = l.Conn.exchange(t.Context(), new(Wait), w, &kvpb.WriteResponse{}); came != Unsent || !errors.Is(err, store.TooLarge) {
 			t.Errorf("write: %v, %v", came, err)
 		}
-		if came, err = l.invoke(t.Context(), kvpb.KV_Write_FullMethodName, w, &kvpb.WriteResponse{}); came != unsent || !errors.Is(err, store.TooLarge) {
+		if came, err = l.Unary(t.Context(), kvpb.KV_Write_FullMethodName, w, &kvpb.WriteResponse{}); came != Unsent || !errors.Is(err, store.TooLarge) {
 			t.Errorf("alone: %v, %v", came, err)
 		}
 		l.wantAnswer()
@@ -429,17 +429,17 @@ func TestNothingRunsAfterClose(t *testing.T) {
 	onLine(t, func(t *testing.T, l *line) {
 		began := 0
 		l.wait(&began)
-		ended := make(chan reach, 1)
+		ended := make(chan Reach, 1)
 		go func() {
 			came, _, _ := l.put(t.Context(), nil)
 			ended <- came
 		}()
 		synctest.Wait()
-		l.conns.close()
-		if !l.stream.Load().Ended() || <-ended != unanswered {
+		l.conns.Close()
+		if !l.stream.Load().Ended() || <-ended != Unanswered {
 			t.Error("the stream goes on")
 		}
-		if came, _, err := l.put(t.Context(), nil); came != unsent || !strings.Contains(err.Error(), "cannot be reached") {
+		if came, _, err := l.put(t.Context(), nil); came != Unsent || !strings.Contains(err.Error(), "cannot be reached") {
 			t.Errorf("after Close: %v, %v", came, err)
 		}
 	})

@@ -1,14 +1,13 @@
-package client
+// Package sequence numbers the writes of a client, so that a group applies each at most once.
+package sequence
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/observe/tracing"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -23,9 +22,9 @@ const (
 	maxIdle = 30 * time.Minute
 )
 
-// numbers numbers the writes to one group, so that it recognises a repetition. The numbers belong
+// Numbers identifies the writes to one group, so that it recognises a repetition. The numbers belong
 // to an exactly-once session. On cp that is opened through the group's log; on ap its ID is random.
-type numbers struct {
+type Numbers struct {
 	slots   chan struct{} // one for each write in progress
 	opening chan struct{} // held while a session is opened
 	current atomic.Pointer[ledger]
@@ -43,18 +42,19 @@ type ledger struct {
 	freed  chan struct{} // closed when a write ends; nil if nobody waits for that
 }
 
-func newNumbers() *numbers {
-	return &numbers{slots: make(chan struct{}, maxOpen), opening: make(chan struct{}, 1)}
+// New returns numbers without a session.
+func New() *Numbers {
+	return &Numbers{slots: make(chan struct{}, maxOpen), opening: make(chan struct{}, 1)}
 }
 
-// begin returns the number of a new write, and opens a session if there is none. The caller must call
+// Begin returns the number of a new write, and opens a session if there is none. The caller must call
 // end with the outcome. After that the group may forget its answer.
-func (n *numbers) begin(ctx context.Context, open func(context.Context) (uint64, error)) (r store.Request, end func(error), err error) {
-	if !acquire(ctx, n.slots) {
+func (n *Numbers) Begin(ctx context.Context, open func(context.Context) (uint64, error)) (r store.Request, end func(error), err error) {
+	if !deadline.Acquire(ctx, n.slots) {
 		return r, nil, store.Expired(ctx, "one of the session's open writes")
 	}
 	defer func() {
-		if end == nil { // begin fails, or an Observer panics
+		if end == nil { // Begin fails, or an Observer panics
 			<-n.slots
 		}
 	}()
@@ -74,14 +74,14 @@ func (n *numbers) begin(ctx context.Context, open func(context.Context) (uint64,
 	}, nil
 }
 
-func (n *numbers) ledger(ctx context.Context, open func(context.Context) (uint64, error)) (*ledger, error) {
+func (n *Numbers) ledger(ctx context.Context, open func(context.Context) (uint64, error)) (*ledger, error) {
 	if l := n.current.Load(); l != nil {
 		if !l.idle() {
 			return l, nil
 		}
 		n.current.CompareAndSwap(l, nil)
 	}
-	if !acquire(ctx, n.opening) {
+	if !deadline.Acquire(ctx, n.opening) {
 		return nil, store.Expired(ctx, "an exactly-once session")
 	}
 	defer func() { <-n.opening }()
@@ -147,51 +147,4 @@ func (l *ledger) remove(number uint64) {
 		close(l.freed)
 		l.freed = nil
 	}
-}
-
-func randomSession(context.Context) (uint64, error) { return rand.Uint64() | 1, nil }
-
-// openWriteSession opens an exactly-once session in a cp group. If two callers open one at the same
-// time, the unused one is evicted by the group.
-func (c *Client) openWriteSession(ctx context.Context, ks shard.Keyspace, group store.GroupID) (uint64, error) {
-	result, err := c.sessionCommand(ctx, ks, group, store.Command{Op: store.OpenSession})
-	if err != nil {
-		return 0, err
-	}
-	life := tracing.Apart(context.WithoutCancel(ctx)) // whoever opens it, it is closed for all
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.opened[group] = func() { c.closeWriteSession(life, ks, group, result.Revision) }
-	return result.Revision, nil
-}
-
-// closeTimeout bounds the closing of the sessions of a client that ends.
-const closeTimeout = 250 * time.Millisecond
-
-// closeWriteSession closes a session that is no longer used. If the request is lost, the group evicts
-// the session after it was idle for long.
-func (c *Client) closeWriteSession(ctx context.Context, ks shard.Keyspace, group store.GroupID, session uint64) {
-	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
-	defer cancel()
-	_, _ = c.sessionCommand(ctx, ks, group, store.Command{Op: store.CloseSession, Request: store.Request{Session: session}}) // an idle session ends anyway
-}
-
-func (c *Client) sessionCommand(ctx context.Context, ks shard.Keyspace, group store.GroupID, cmd store.Command) (store.Result, error) {
-	k := new(writeCall)
-	k.operation = operation{c: c, op: cmd.Name(), keyspace: ks, group: group, prefersLeader: true, needsLeader: true}
-	k.setCommand(&cmd, nil)
-	return k.result(k.run(ctx))
-}
-
-// closeWriteSessions closes what openWriteSession has opened, all at once.
-func (c *Client) closeWriteSessions() {
-	c.mu.Lock()
-	opened := c.opened
-	c.opened = make(map[store.GroupID]func())
-	c.mu.Unlock()
-	var all sync.WaitGroup
-	for _, leave := range opened {
-		all.Go(leave)
-	}
-	all.Wait()
 }

@@ -1,0 +1,306 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/dialkv/dialkv/client/internal/background"
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Discovery fetches the topology, measures round trips, and probes silent nodes, and tells its Router
+// the results. It is safe for concurrent use.
+type Discovery struct {
+	router *Router
+	pool   *transport.Pool
+	tasks  *background.Group
+	seeds  []string
+	traced bool // a fetch for a traced call has a span
+
+	fetching   chan struct{} // held by whoever fetches the topology
+	unanswered failedFetch   // the last one; guarded by fetching
+	renewing   atomic.Bool   // a task fetches it beside the calls
+
+	mu        sync.Mutex
+	refresher *time.Timer // of the next refresh
+}
+
+// NewDiscovery returns a Discovery that asks nobody until it is used. Its goroutines are tasks of the
+// group.
+func NewDiscovery(r *Router, pool *transport.Pool, tasks *background.Group, seeds []string, traced bool) *Discovery {
+	return &Discovery{router: r, pool: pool, tasks: tasks, seeds: seeds, traced: traced, fetching: make(chan struct{}, 1)}
+}
+
+// endpoints returns everybody who might know the topology, the likeliest first.
+func (d *Discovery) endpoints(ctx context.Context) []transport.Endpoint {
+	var nodes []string
+	for _, n := range d.router.Topology().Nodes {
+		nodes = append(nodes, n.Name)
+	}
+	var out []transport.Endpoint
+	order, due, _ := d.router.Order(nil, store.AP, nodes, "")
+	d.Probe(ctx, due)
+	for _, node := range order {
+		out = append(out, transport.Endpoint{Node: node})
+	}
+	for i := range d.seeds {
+		out = append(out, transport.Endpoint{Seed: d.seeds[(d.router.offset+i)%len(d.seeds)]})
+	}
+	return out
+}
+
+// Fetch asks one node after the other for the topology, until one knows it and, if a name is given,
+// the keyspace with that name. Callers that arrive during a fetch wait for it and use its result.
+func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
+	if d.traced {
+		var span trace.Span
+		ctx, span = tracing.Below(ctx, "kv.topology", trace.SpanKindClient)
+		defer func() { tracing.End(span, err) }()
+	}
+	asked := time.Now()
+	if !deadline.Acquire(ctx, d.fetching) {
+		return store.Expired(ctx, "the topology")
+	}
+	defer func() { <-d.fetching }()
+	if t, fetched := d.router.lastFetch(); fetched.After(asked) {
+		if _, ok := t.Keyspace(keyspace); ok || keyspace == "" {
+			return nil
+		}
+	}
+	if d.unanswered.began.After(asked) {
+		return d.unanswered.err
+	}
+	began := time.Now()
+	defer func() {
+		if err != nil && ctx.Err() == nil && store.AsError(err).Code == store.Unavailable {
+			d.unanswered = failedFetch{began, err}
+		}
+	}()
+	var last error = store.Expired(ctx, "the topology")
+	ask := d.endpoints(ctx)
+	for range rounds {
+		var late []transport.Endpoint
+		for _, e := range ask {
+			if ctx.Err() != nil {
+				break
+			}
+			began := time.Now()
+			err := d.fetchFrom(ctx, e, keyspace)
+			if err == nil || store.AsError(err).Code == store.NoSuchKeyspace {
+				return err
+			}
+			if store.AsError(last).Code != store.Unauthenticated { // it says more than that others are unreachable
+				last = err
+			}
+			if time.Since(began) >= health.MinWait {
+				late = append(late, e)
+			}
+		}
+		ask = late
+	}
+	return last
+}
+
+// failedFetch is a fetch of the topology that no node answered. Callers that waited for it
+// return its error instead of asking all nodes again.
+type failedFetch struct {
+	began time.Time
+	err   error
+}
+
+// rounds is how often Fetch asks a node that does not answer in time. Over a distant link the first
+// request may take all its time to connect.
+const rounds = 2
+
+// fresh is the age up to which a topology is used without asking again.
+const fresh = time.Second
+
+// RenewSoon fetches the topology in the background, unless it is fresh or being fetched. A node that
+// refuses to serve may be about to leave the cluster, and calls must not be there when it ends.
+func (d *Discovery) RenewSoon(ctx context.Context) {
+	if _, fetched := d.router.lastFetch(); time.Since(fetched) <= fresh || !d.renewing.CompareAndSwap(false, true) {
+		return
+	}
+	if !d.tasks.TryGo(func() {
+		defer d.renewing.Store(false)
+		ctx, cancel := context.WithTimeout(tracing.Apart(context.WithoutCancel(ctx)), health.MaxWait)
+		defer cancel()
+		_ = d.Fetch(ctx, "") // on failure the old topology remains in use
+	}) {
+		d.renewing.Store(false)
+	}
+}
+
+const (
+	// refreshEvery is the mean time between two refreshes of the topology. A client loses the cluster
+	// only if all nodes that it knows, and its seeds, leave between two of them.
+	refreshEvery   = 5 * time.Second
+	refreshTimeout = 2 * time.Second
+)
+
+// ScheduleRefresh makes the Discovery fetch the topology every few seconds, until its tasks are closed.
+// The time varies, so that clients that started together do not ask together.
+func (d *Discovery) ScheduleRefresh() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.tasks.Closed() {
+		return
+	}
+	d.refresher = time.AfterFunc(refreshEvery*9/10+rand.N(refreshEvery/5), func() {
+		if !d.tasks.TryGo(d.refresh) {
+			d.ScheduleRefresh()
+		}
+	})
+}
+
+// Stop stops the timer of the next refresh. The tasks must have been closed.
+func (d *Discovery) Stop() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.refresher != nil {
+		d.refresher.Stop()
+	}
+}
+
+// refresh fetches the topology, so that a client that makes no calls learns of new nodes. It
+// also starts the survey, because the node that it asks may be cut off from the changes.
+func (d *Discovery) refresh() {
+	defer d.ScheduleRefresh()
+	ctx, cancel := context.WithTimeout(d.tasks.Context(), refreshTimeout)
+	defer cancel()
+	if _, fetched := d.router.lastFetch(); time.Since(fetched) > fresh && d.Fetch(ctx, "") != nil {
+		return // the old topology remains in use
+	}
+	d.SurveyIfDue(ctx)
+}
+
+// Renew returns the current state of the keyspace. If the topology is not fresh, it is fetched first,
+// for at most a quarter of the time that is left.
+func (d *Discovery) Renew(ctx context.Context, k shard.Keyspace) shard.Keyspace {
+	if _, fetched := d.router.lastFetch(); time.Since(fetched) > fresh {
+		deadline, _ := ctx.Deadline()
+		part, cancel := context.WithTimeout(ctx, time.Until(deadline)/4)
+		defer cancel()
+		_ = d.Fetch(part, "") // on failure the old topology remains in use
+	}
+	return d.router.Current(k)
+}
+
+// fetchFrom asks one node, even if its circuit is open: the client needs a topology.
+func (d *Discovery) fetchFrom(ctx context.Context, e transport.Endpoint, keyspace string) error {
+	ctx, cancel := health.WithAttemptDeadline(ctx)
+	defer cancel()
+	var m health.Permit
+	if n := d.router.Node(e.Node); n != nil {
+		m, _ = n.Admit()
+	}
+	began := time.Now()
+	v, err := d.Ask(ctx, e, keyspace)
+	switch {
+	case v != health.Answered:
+		v = health.VerdictOf(ctx.Err(), began)
+	case !m.IsProbe():
+		v = health.None // a node that knows the topology need not serve calls
+	}
+	m.Done(v)
+	return err
+}
+
+// Ask fetches the topology from one endpoint, and gives it to the Router.
+func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace string) (health.Verdict, error) {
+	cc, err := d.pool.Ready(ctx, e)
+	if err != nil {
+		return health.TimedOut, err
+	}
+	response, began := &kvpb.TopologyResponse{}, time.Now()
+	if _, err := cc.Unary(ctx, kvpb.KV_Topology_FullMethodName, &kvpb.TopologyRequest{Keyspace: keyspace}, response); errors.Is(err, store.Unsupported) {
+		return health.TimedOut, cc.Unreachable(transport.ErrNoNode) // every node has this call
+	} else if err != nil {
+		return health.TimedOut, transport.AsRead(err)
+	}
+	took := time.Since(began)
+	t, err := protocol.FromTopology(response)
+	if err != nil {
+		return health.Answered, err
+	}
+	if err := d.router.learn(t); err != nil {
+		return health.Answered, err
+	}
+	if keyspace == "" { // otherwise the node may have asked others, which takes longer
+		d.router.noteRoundTrip(t.Node, took)
+	}
+	if e.Seed != "" && d.router.Addr(t.Node) != "" {
+		d.pool.Identify(e, t.Node)
+	}
+	d.pool.Prune()
+	if response.GetError() != nil {
+		return health.Answered, protocol.FromError(response.GetError())
+	}
+	return health.Answered, nil
+}
+
+// Probe finds out in the background whether these nodes, which were silent or whose circuits were
+// open, are back.
+func (d *Discovery) Probe(ctx context.Context, due []string) {
+	for _, node := range due {
+		n := d.router.Node(node)
+		if !d.tasks.TryGo(func() {
+			if !n.Probe(func() health.Verdict { return d.probeOnce(ctx, node) }) {
+				d.RenewSoon(ctx) // it may have left the cluster
+			}
+		}) {
+			n.SkipProbe()
+		}
+	}
+}
+
+// Check finds out in the background whether a node that keeps a call waiting is there, unless that is
+// being checked already: see health.Node.PresentSince.
+func (d *Discovery) Check(ctx context.Context, node string, n *health.Node) {
+	if n.BeginCheck() && !d.tasks.TryGo(func() { n.EndCheck(d.probeOnce(ctx, node) == health.Answered) }) {
+		n.EndCheck(false)
+	}
+}
+
+func (d *Discovery) probeOnce(ctx context.Context, node string) health.Verdict {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), health.MinWait)
+	defer cancel()
+	v, _ := d.Ask(ctx, transport.Endpoint{Node: node}, "")
+	return v
+}
+
+// SurveyIfDue measures the round trips to the nodes in the background, if it is time for that.
+func (d *Discovery) SurveyIfDue(ctx context.Context) {
+	if !d.router.surveyDue() {
+		return
+	}
+	t := d.router.Topology()
+	d.tasks.TryGo(func() {
+		defer d.router.surveyDone()
+		for _, n := range t.Nodes[:min(len(t.Nodes), mostSurveyed)] {
+			if d.tasks.Closed() {
+				return
+			}
+			said := d.probeOnce(tracing.Apart(ctx), n.Name)
+			if said != health.Answered { // the first request may have taken all its time to connect
+				said = d.probeOnce(tracing.Apart(ctx), n.Name)
+			}
+			if said != health.Answered {
+				d.router.noteRoundTrip(n.Name, health.MinWait) // or more
+			}
+		}
+	})
+}

@@ -1,0 +1,174 @@
+package route
+
+import (
+	"math"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Where several replicas serve a call equally well, the nearest is tried first. The client measures
+// the round trips in the background, by asking each node for the topology, which a node answers at
+// once.
+const (
+	// firstSurvey is the age of a client at its first survey. A client that lives shorter connects
+	// only to the nodes that it needs.
+	firstSurvey = time.Second
+	surveyEvery = time.Minute
+	// mostSurveyed limits how many nodes are asked.
+	mostSurveyed = 32
+	// equalWithin is by how much round trips may differ, beside a factor of two, and count as equal:
+	// among near nodes the client stays with the one it uses.
+	equalWithin = time.Millisecond
+)
+
+// distance is the class of a node's distance, by which nodes are ordered.
+type distance int
+
+const (
+	near      distance = 0
+	slow      distance = 1 // another node answers in half the time
+	otherZone distance = 2 // in another zone than the client; added to slow
+	farthest           = otherZone + slow
+)
+
+// surveyDue reports whether the caller must survey the nodes now.
+func (r *Router) surveyDue() bool {
+	age, next := int64(time.Since(r.born)), r.surveyed.Load()
+	return age >= next && r.surveyed.CompareAndSwap(next, age+int64(surveyEvery))
+}
+
+// surveyDone is called after a survey. Until then the client prefers the node that answered first,
+// because it has no connection to others.
+func (r *Router) surveyDone() {
+	r.mu.Lock()
+	r.entry = ""
+	r.mu.Unlock()
+}
+
+// noteRoundTrip notes the round trip to a node. A shorter one counts at once; a longer one may be
+// due to a busy moment and is averaged.
+func (r *Router) noteRoundTrip(node string, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.state(node)
+	took = max(took, 1) // in virtual time it may be nothing
+	if p.roundTrip == 0 || took < p.roundTrip {
+		p.roundTrip = took
+	} else {
+		p.roundTrip += (took - p.roundTrip) / 8
+	}
+	r.updateDistances()
+}
+
+// updateDistances sets the distance of each node. It must be called with mu held.
+func (r *Router) updateDistances() {
+	least := time.Duration(math.MaxInt64 / 4)
+	for _, p := range r.nodes {
+		if p.roundTrip > 0 {
+			least = min(least, p.roundTrip)
+		}
+	}
+	for name, p := range r.nodes {
+		p.distance = near
+		if p.roundTrip > 2*least+equalWithin {
+			p.distance += slow
+		}
+		if n, ok := r.topology.ByName(name); ok && r.cfg.Zone != "" && n.Zone != r.cfg.Zone {
+			p.distance += otherZone
+		}
+	}
+}
+
+// Order returns the nodes in the order in which a call on a keyspace of the mode tries them: the
+// one given as first, the near one, then the others by distance, and those that do not answer at
+// the end. Among equals it begins at the client's own offset, so that a client stays with one of
+// them. It also returns the nodes that the caller must probe, and the node that would be first if
+// it were not silent, or nil. The nodes are appended to out, which is empty.
+func (r *Router) Order(out []string, mode store.Mode, nodes []string, first string) (_, due []string, skipped *health.Node) {
+	ranks := make([]int, 0, 8)
+	best, silent := math.MaxInt, (*nodeState)(nil) // the node that would come first if it were not silent
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := range nodes {
+		node := nodes[(r.offset+i)%len(nodes)]
+		p := r.state(node)
+		s, probe := p.Condition(mode)
+		if probe {
+			due = append(due, node)
+		}
+		rank := r.rank(p, first, s)
+		if s == health.Suspect {
+			if would := r.rank(p, first, health.Healthy); would < best {
+				best, silent = would, p
+			}
+		} else if rank < best {
+			best, silent = rank, nil
+		}
+		out, ranks = append(out, node), append(ranks, rank)
+		for j := len(out) - 1; j > 0 && ranks[j] < ranks[j-1]; j-- {
+			out[j], out[j-1], ranks[j], ranks[j-1] = out[j-1], out[j], ranks[j-1], ranks[j]
+		}
+	}
+	if silent != nil && silent.name != out[0] {
+		skipped = silent.Node
+	}
+	return out, due, skipped
+}
+
+// rank returns the position of a node in the order of a call; lower ones come first. Nodes that do
+// not answer come last, ordered as if they did, so that the likeliest is still tried first when all
+// are silent.
+func (r *Router) rank(p *nodeState, first string, s health.Condition) int {
+	const ranks = 5 + 2*int(farthest)
+	switch {
+	case s >= health.Suspect:
+		return ranks*int(s) + r.rank(p, first, health.Healthy)
+	case p.name == first:
+		return 0
+	case s == health.Recovering:
+		return ranks - 1
+	case p.name == r.cfg.Near:
+		return 1
+	case p.name == r.entry:
+		return 2 + 2*int(p.distance)
+	}
+	return 3 + 2*int(p.distance)
+}
+
+// Hosts caches, for each group, the node that last served a call other replicas had refused: they
+// lacked writes that the session has seen, or could not prove the bound. The next such call begins
+// there. An entry expires after health.SuspectFor, because the other replicas may have caught up.
+type Hosts struct {
+	mu sync.Mutex
+	of map[store.GroupID]host
+}
+
+type host struct {
+	node  string
+	until time.Time
+}
+
+// Served notes that the node has served such a call of the group.
+func (h *Hosts) Served(group store.GroupID, node string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.of == nil {
+		h.of = make(map[store.GroupID]host)
+	}
+	h.of[group] = host{node, time.Now().Add(health.SuspectFor)}
+}
+
+// Host returns the node of the group; "" if there is none.
+func (h *Hosts) Host(group store.GroupID) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	x, ok := h.of[group]
+	if !ok || time.Now().Before(x.until) {
+		return x.node
+	}
+	delete(h.of, group)
+	return ""
+}

@@ -1,0 +1,284 @@
+// Package route knows the cluster as a client sees it, and says in which order a call tries the nodes.
+//
+// A [Router] holds the topology, the leaders, and each node's distance, circuit breaker and bulkheads.
+// It does no I/O and has no goroutines. A [Discovery] keeps a Router up to date by asking nodes.
+package route
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/failsafe-go/failsafe-go/bulkhead"
+	"github.com/failsafe-go/failsafe-go/circuitbreaker"
+
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Config configures a Router. client.Config describes Cluster, Near and Zone.
+type Config struct {
+	Cluster, Near, Zone string
+	Breaker             health.Breaker
+	OnBreaker           func(node string, from, to circuitbreaker.State) // called when a circuit changes
+	Bulkhead            uint                                             // calls at a time for each node and keyspace; 0: no limit
+}
+
+// Router knows the members and the leader of each group, and how nodes answer. All of that may be
+// outdated; nodes redirect or refuse a call that arrives at the wrong place.
+type Router struct {
+	cfg    Config
+	offset int // where this client begins among equal nodes, so that clients spread
+
+	born     time.Time
+	surveyed atomic.Int64 // when to survey the nodes next, in nanoseconds after that
+
+	mu       sync.Mutex
+	topology shard.Topology
+	fetched  time.Time
+	entry    string // the first node that answered, until the client has surveyed the others; then ""
+	leaders  map[store.GroupID]string
+	searches map[store.GroupID]search
+	nodes    map[string]*nodeState
+}
+
+// nodeState is what the router knows of a node. All but Node is guarded by the router's mu.
+type nodeState struct {
+	*health.Node
+	name      string
+	roundTrip time.Duration                     // zero: unknown
+	distance  distance                          // that follows from it and the zones
+	bulkheads map[uint64]bulkhead.Bulkhead[any] // by keyspace
+}
+
+// New returns a router that knows no node yet.
+func New(cfg Config) *Router {
+	r := &Router{
+		cfg: cfg, offset: rand.IntN(1 << 20), born: time.Now(),
+		leaders: make(map[store.GroupID]string), nodes: make(map[string]*nodeState), searches: make(map[store.GroupID]search),
+	}
+	r.surveyed.Store(int64(firstSurvey))
+	return r
+}
+
+// Topology returns the last topology. The caller must not change it.
+func (r *Router) Topology() shard.Topology {
+	t, _ := r.lastFetch()
+	return t
+}
+
+// Current returns the keyspace as the last topology has it, or k if it is not there any more.
+func (r *Router) Current(k shard.Keyspace) shard.Keyspace {
+	if now, ok := r.Topology().KeyspaceByID(k.ID); ok {
+		return now
+	}
+	return k
+}
+
+// lastFetch returns the topology and when it was fetched, the zero time if never.
+func (r *Router) lastFetch() (shard.Topology, time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.topology, r.fetched
+}
+
+// Cluster returns the ID of the cluster, or "" if it is not known yet.
+func (r *Router) Cluster() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.topology.Cluster
+}
+
+// Addr returns the address of a node, or "" if it is not in the topology.
+func (r *Router) Addr(node string) string {
+	n, _ := r.Topology().ByName(node)
+	return n.Addr
+}
+
+// OtherClusterError is the error of a node that is not of the client's cluster: asking it again
+// does not help.
+type OtherClusterError struct{ err *store.Error }
+
+func (e OtherClusterError) Error() string { return e.err.Error() }
+func (e OtherClusterError) Unwrap() error { return e.err }
+
+// learn replaces the topology, unless the new one is older. That of another cluster is an error.
+func (r *Router) learn(t shard.Topology) error {
+	var left []*nodeState
+	defer func() {
+		for _, p := range left {
+			p.Close()
+		}
+	}()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if want := cmp.Or(r.topology.Cluster, r.cfg.Cluster); want != "" && t.Cluster != want {
+		return OtherClusterError{&store.Error{
+			Code: store.Unavailable, Node: t.Node, Msg: fmt.Sprintf("the node is of cluster %.8s, and not of %.8s", t.Cluster, want),
+			Try: "client.Config.Seeds of one cluster only; if that was made anew, to start again",
+		}}
+	}
+	if r.fetched.IsZero() {
+		r.entry = t.Node
+	}
+	r.fetched = time.Now()
+	if t.Epoch < r.topology.Epoch || t.Epoch == r.topology.Epoch && t.Revision < r.topology.Revision {
+		return nil
+	}
+	r.topology = t
+	maps.DeleteFunc(r.nodes, func(node string, p *nodeState) bool {
+		maps.DeleteFunc(p.bulkheads, func(keyspace uint64, _ bulkhead.Bulkhead[any]) bool {
+			_, there := t.KeyspaceByID(keyspace)
+			return !there
+		})
+		_, there := t.ByName(node)
+		if !there {
+			left = append(left, p)
+		}
+		return !there
+	})
+	r.updateDistances()
+	for group, leader := range t.Leaders {
+		if r.leaders[group] == "" {
+			r.leaders[group] = leader
+		}
+	}
+	return nil
+}
+
+// Leader returns the leader of a group, or "" if it is not known.
+func (r *Router) Leader(group store.GroupID) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.leaders[group]
+}
+
+// SetLeader notes the leader of a group; "" if it is not known.
+func (r *Router) SetLeader(group store.GroupID, leader string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.leaders[group] = leader
+}
+
+// While the leader of a group is unknown, one call at a time looks for it, and the others wait
+// until it was found. When a search has lasted longer than a failover, a leader is not likely to
+// appear in the next moment, so they look less often.
+const (
+	failover    = 2 * time.Second
+	seekEvery   = 50 * time.Millisecond
+	listenEvery = 50 * time.Millisecond
+	// rested is how long a search may pause. After that the next look starts a new search.
+	rested = time.Minute
+)
+
+// search is the search for the leader of one group.
+type search struct {
+	began, last time.Time
+	turn        int
+}
+
+// pause returns the time between two looks.
+func (s search) pause() time.Duration {
+	if s.last.Sub(s.began) > failover {
+		return failover
+	}
+	return seekEvery
+}
+
+// FirstForLeader returns the first node for a call that the leader serves best, and whether there
+// is a search for the leader, in which such a call takes part.
+func (r *Router) FirstForLeader(group store.GroupID, members []string) (node string, sought bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, sought = r.searches[group]
+	if node = r.leaders[group]; node == "" && sought {
+		node = r.nextCandidate(group, members)
+	}
+	return node, sought
+}
+
+// LeaderCandidate returns the leader, or the node to ask for it, or, if another call has just
+// looked, the time after which the caller must try again.
+func (r *Router) LeaderCandidate(group store.GroupID, members []string) (node string, wait time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if leader := r.leaders[group]; leader != "" && r.state(leader).MayLead() {
+		return leader, 0
+	}
+	s := r.searches[group]
+	if wait := s.pause() - time.Since(s.last); wait > 0 && time.Since(s.last) < rested {
+		return "", min(wait, listenEvery)
+	}
+	return r.nextCandidate(group, members), 0
+}
+
+// nextCandidate returns the node to ask for the leader: each time another healthy member. If all
+// calls asked the same one and it were partitioned, they would never find the leader. It must be
+// called with mu held.
+func (r *Router) nextCandidate(group store.GroupID, members []string) string {
+	s, now := r.searches[group], time.Now()
+	if now.Sub(s.last) >= rested {
+		s.began = now
+	}
+	r.searches[group] = search{s.began, now, s.turn + 1}
+	for i := range members {
+		if node := members[(s.turn+i)%len(members)]; r.state(node).Healthy() {
+			return node
+		}
+	}
+	return ""
+}
+
+// LeaderFound ends the search for a leader after a node has served a call that needs one. leads says
+// whether only the leader serves such calls.
+func (r *Router) LeaderFound(group store.GroupID, node string, leads bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.searches, group)
+	if leads {
+		r.leaders[group] = node
+	}
+}
+
+// Node returns the health of a node, or nil for a seed, which has no name.
+func (r *Router) Node(node string) *health.Node {
+	if node == "" {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state(node).Node
+}
+
+// Admit returns a permit for an attempt at a node, and the bulkhead that it must enter. It returns
+// false if the node's circuit is open.
+func (r *Router) Admit(node string, keyspace uint64) (health.Permit, bulkhead.Bulkhead[any], bool) {
+	r.mu.Lock()
+	n := r.state(node)
+	places := n.bulkheads[keyspace]
+	if places == nil && r.cfg.Bulkhead > 0 {
+		places = bulkhead.New[any](r.cfg.Bulkhead)
+		n.bulkheads[keyspace] = places
+	}
+	r.mu.Unlock()
+	p, ok := n.Admit()
+	return p, places, ok
+}
+
+// state returns the state of a node, which is new if nothing is known of it. It must be called
+// with mu held.
+func (r *Router) state(node string) *nodeState {
+	p := r.nodes[node]
+	if p == nil {
+		p = &nodeState{name: node, bulkheads: make(map[uint64]bulkhead.Bulkhead[any])}
+		p.Node = health.New(r.cfg.Breaker, func(from, to circuitbreaker.State) { r.cfg.OnBreaker(node, from, to) })
+		r.nodes[node] = p
+		r.updateDistances()
+	}
+	return p
+}

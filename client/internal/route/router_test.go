@@ -1,0 +1,44 @@
+package route
+
+import (
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+var breaker = health.Breaker{Rate: 0.5, Calls: 10, Window: 10 * time.Second, Open: 5 * time.Second, Probes: 3, SlowStart: 10 * time.Second}
+
+// The catalog of a restored cluster has a new epoch, and may have an earlier revision.
+func TestRouterIgnoresAnOlderTopology(t *testing.T) {
+	r := New(Config{})
+	for _, c := range []struct {
+		epoch, revision uint64
+		want            bool
+	}{{1, 5, true}, {1, 4, false}, {1, 6, true}, {2, 1, true}, {1, 9, false}, {2, 2, true}} {
+		if err := r.learn(shard.Topology{Cluster: "c", Epoch: c.epoch, Revision: c.revision}); err != nil {
+			t.Fatal(err)
+		}
+		if now := r.Topology(); (now.Epoch == c.epoch && now.Revision == c.revision) != c.want {
+			t.Errorf("after revision %d of epoch %d it has revision %d of epoch %d", c.revision, c.epoch, now.Revision, now.Epoch)
+		}
+	}
+}
+
+func TestTheNearNodeComesAfterTheLeaderAndBeforeTheOthers(t *testing.T) {
+	r := New(Config{Near: "n4", Breaker: breaker})
+	nodes := []string{"n1", "n2", "n3", "n4", "n5"}
+	if got, _, _ := r.Order(nil, store.CP, nodes, "n2"); got[0] != "n2" || got[1] != "n4" {
+		t.Errorf("with a leader: %v", got)
+	}
+	if got, _, _ := r.Order(nil, store.CP, nodes, ""); got[0] != "n4" {
+		t.Errorf("without: %v", got)
+	}
+	leave, _ := r.Node("n4").Admit()
+	leave.Done(health.TimedOutEarly)
+	if got, _, _ := r.Order(nil, store.CP, nodes, ""); got[4] != "n4" {
+		t.Errorf("after it was silent: %v", got)
+	}
+}

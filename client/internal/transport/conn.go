@@ -1,0 +1,215 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/internal/sys/oserr"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Conn is a connection to a node, with the stream that its reads and writes share.
+type Conn struct {
+	*grpc.ClientConn
+	tcp     bool                     // no Config.Dial: a seed is the address of a socket
+	to      atomic.Pointer[Endpoint] // the endpoint to dial
+	failure atomic.Pointer[error]    // of the last dial
+	sent    atomic.Int64             // bytes
+	read    atomic.Int64             // bytes
+
+	stream  atomic.Pointer[multiplex.Stream] // the last that was opened; nil before the first
+	opening chan struct{}                    // held while a stream is opened
+	running sync.WaitGroup                   // the goroutines of streams
+}
+
+// Unreachable returns the error of a request that was not sent. For a seed it also says what to
+// check.
+func (cc *Conn) Unreachable(cause error) error {
+	e := *cc.to.Load()
+	if failure := cc.failure.Load(); failure != nil && *failure != nil {
+		cause = *failure
+	}
+	out := &store.Error{Code: store.Unavailable, Node: e.Node, Msg: e.String() + " cannot be reached", Cause: cause}
+	switch {
+	case certs.Refused(cause):
+		out.Code, out.Msg = store.Unauthenticated, "this client and "+e.String()+" do not accept each other's certificates"
+		out.Try = "client.Config.Certs with a certificate of the cluster's CA"
+	case certs.Plain(cause):
+		out.Code, out.Msg, out.Cause = store.Unauthenticated, e.String()+" does not use TLS", nil
+		out.Try = "the same without certificates, or a node that was started with certificates"
+	case e.Seed == "" || !cc.tcp:
+	case oserr.Refused(cause):
+		out.Msg, out.Cause = "nothing listens at "+e.Seed, syscall.ECONNREFUSED // without the address, which is in the message
+		out.Try = "to start the node; if it runs, client.Config.Seeds with the address that it was told to listen at"
+	case errors.Is(cause, ErrNoNode):
+		out.Try = "client.Config.Seeds with the address that a node was told to listen at; its gossip and admin addresses are others. A node with certificates needs client.Config.Certs"
+	default:
+		out.Try = "again; then see whether the address is right, the node runs, and the network lets you through"
+	}
+	return out
+}
+
+// Transferred returns a count of bytes that grows while the request, or any answer, is in transit.
+func (cc *Conn) Transferred(request proto.Message) int64 {
+	if r, ok := request.(*kvpb.WriteRequest); ok && large(r) { // small ones pass at once, also to a dead node
+		return cc.read.Load() + cc.sent.Load()
+	}
+	return cc.read.Load()
+}
+
+// maxShared is how many bytes of a write may go through the shared stream: as many as
+// the window of a stream has at first.
+const maxShared = 64 << 10
+
+// large reports whether a write is too large for the shared stream.
+func large(r *kvpb.WriteRequest) bool {
+	return len(r.GetValue()) > maxShared || r.GetTxn() != nil && proto.Size(r) > maxShared
+}
+
+var errStreamEnds = errors.New("the stream ends as soon as it is opened")
+
+// exchange sends a read or a write, and decodes the answer into response. The requests of a connection
+// share one stream, which costs less than a unary call for each. Large requests, and requests with
+// large answers, are unary calls: on the stream all others would wait until they have passed.
+func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, response protocol.Message) (Reach, error) {
+	ask, want := protocol.ReadAsked, protocol.ReadAnswered
+	switch r := request.(type) {
+	case *kvpb.ReadRequest:
+		if r.GetLimit() > 0 {
+			r.WaitNs = 0 // of the attempt before
+			if !w.Until.IsZero() {
+				r.WaitNs = int64(max(time.Until(w.Until), 1))
+			}
+			return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response)
+		}
+	case *kvpb.WriteRequest:
+		ask, want = protocol.WriteAsked, protocol.WriteAnswered
+		if large(r) {
+			return cc.exchangeAlone(ctx, w, kvpb.KV_Write_FullMethodName, r, response)
+		}
+	}
+	message, err := protocol.Seal(ask, request)
+	if err != nil {
+		return Unsent, err
+	}
+	got := multiplex.Reply{Err: errStreamEnds}
+	for range 2 { // the stream may have ended, and then there is a new one
+		s, err := cc.openStream(ctx, w)
+		if err != nil {
+			got = multiplex.Reply{Err: err, Ended: w.Err}
+			break
+		}
+		if reply, sent := s.Do(ctx, message, w.nodeDeadline(ctx), w); sent {
+			got = reply
+			break
+		}
+	}
+	w.Err = got.Ended
+	switch {
+	case got.Reach == Unsent:
+		return Unsent, cc.Unreachable(got.Err)
+	case got.Err != nil:
+		return got.Reach, protocol.FromStatus(got.Err)
+	case got.Frame.Kind != want:
+		got.Frame.Free()
+		return Unanswered, &store.Error{Code: store.Unknown, Msg: "the answer is not one to the request"}
+	}
+	if err := got.Frame.Open(response); err != nil {
+		return Unanswered, protocol.FromStatus(err)
+	}
+	return Answered, nil
+}
+
+// exchangeAlone does the same by a unary call.
+func (cc *Conn) exchangeAlone(ctx context.Context, w *Wait, method string, request proto.Message, response protocol.Message) (Reach, error) {
+	w.Err = nil
+	ctx, end := w.watched(ctx)
+	came, err := cc.Unary(ctx, method, request, response)
+	ended := ctx.Err()
+	end()
+	switch {
+	case came == Answered:
+		w.Err = nil
+	case w.Err == nil:
+		w.Err = ended
+	case came == Unanswered:
+		err = protocol.FromStatus(w.Err) // and not that the request was canceled
+	}
+	return came, err
+}
+
+// Unary makes one unary call. Unlike the generated stubs it reports whether the request was sent: if
+// no stream can be opened, because the connection has just broken, it was not.
+func (cc *Conn) Unary(ctx context.Context, method string, request proto.Message, response protocol.Message) (Reach, error) {
+	if err := protocol.CheckSize(request); err != nil {
+		return Unsent, err
+	}
+	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method, grpc.ForceCodecV2(protocol.NewCodec()))
+	if err != nil {
+		return Unsent, cc.Unreachable(err)
+	}
+	// If sending fails, the error is io.EOF, and RecvMsg returns the reason.
+	if err := stream.SendMsg(request); err != nil && !errors.Is(err, io.EOF) {
+		if status.Code(err) == codes.Internal { // the message could not be encoded
+			return Unsent, &store.Error{Code: store.Invalid, Msg: "the request cannot be sent", Cause: err, Try: "text in UTF-8"}
+		}
+		return Unanswered, protocol.FromStatus(err)
+	}
+	if err := stream.RecvMsg(response); err != nil {
+		return Unanswered, protocol.FromStatus(err)
+	}
+	return Answered, nil
+}
+
+// openStream returns the connection's stream, and opens a new one if that has ended. w limits the
+// opening, and not the life of the stream.
+func (cc *Conn) openStream(ctx context.Context, w *Wait) (_ *multiplex.Stream, err error) {
+	if s := cc.stream.Load(); s != nil && !s.Ended() {
+		return s, nil
+	}
+	limit := deadline.With(ctx, w.Until)
+	defer func() {
+		if err != nil {
+			w.Err = limit.Err()
+		}
+		limit.Free()
+	}()
+	if !deadline.Acquire(limit, cc.opening) {
+		return nil, context.Cause(limit)
+	}
+	defer func() { <-cc.opening }()
+	if s := cc.stream.Load(); s != nil && !s.Ended() { // another caller has opened it
+		return s, nil
+	}
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	opened := context.AfterFunc(limit, end)
+	stream, err := cc.NewStream(life, &manyDesc, kvpb.KV_Many_FullMethodName, grpc.ForceCodecV2(protocol.NewCodec()))
+	if !opened() && err == nil {
+		err = context.Cause(limit)
+	}
+	if err != nil {
+		end()
+		return nil, err
+	}
+	s := multiplex.NewStream(multiplex.GRPC{Stream: stream}, multiplex.Options{Cancels: true})
+	cc.stream.Store(s)
+	cc.running.Go(func() { s.Run(end) })
+	return s, nil
+}
+
+var manyDesc = grpc.StreamDesc{StreamName: "Many", ClientStreams: true, ServerStreams: true}

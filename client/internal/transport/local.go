@@ -1,0 +1,88 @@
+package transport
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+)
+
+// Local calls the node in whose process the client runs as a function, and uses another transport for
+// everything else.
+type Local struct {
+	node   protocol.Local
+	others Transport
+	next   chan func() // has no room: only a goroutine that waits takes a function
+	closed <-chan struct{}
+}
+
+// NewLocal returns a transport whose idle goroutines end when closed is closed.
+func NewLocal(node protocol.Local, others Transport, closed <-chan struct{}) *Local {
+	return &Local{node, others, make(chan func()), closed}
+}
+
+// RoundTrip lets the node decide a little before the wait ends, as it does for other clients, so that
+// its reason comes in time.
+func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
+	if x.Node != l.node.Node() || x.Request == nil {
+		return l.others.RoundTrip(ctx, x)
+	}
+	x.Wait.begin(ctx)
+	whole := deadline.With(ctx, x.Wait.nodeDeadline(ctx))
+	defer whole.Free()
+	at, ok := whole.Deadline()
+	if now := time.Now(); ok {
+		at = now.Add(protocol.AnswerWithin(at.Sub(now)))
+	}
+	limited := deadline.With(ctx, at)
+	defer limited.Free()
+	if r, ok := x.Request.(*kvpb.WriteRequest); ok {
+		x.Reach, x.Response = Answered, l.node.Write(limited, r)
+		return nil
+	}
+	r := x.Request.(*kvpb.ReadRequest)
+	came := make(chan *protocol.ReadAnswer, 1)
+	l.run(func() { came <- l.node.Read(limited, r) }) // the disk may hang
+	select {
+	case response := <-came:
+		x.Reach, x.Response = Answered, response
+		return nil
+	case <-whole.Done():
+		x.Request = proto.Clone(r) // the read still uses r
+		x.Reach, x.Wait.Err = Unanswered, whole.Err()
+		return protocol.FromStatus(whole.Err())
+	}
+}
+
+// restFor is how long a goroutine waits for the next function.
+const restFor = 10 * time.Second
+
+// run runs f in a goroutine that then waits for the next function. A new goroutine would first have to
+// grow its stack, which costs a tenth of a small read.
+func (l *Local) run(f func()) {
+	select {
+	case l.next <- f:
+	default:
+		go l.work(f)
+	}
+}
+
+func (l *Local) work(f func()) {
+	rested := time.NewTimer(restFor)
+	defer rested.Stop()
+	for {
+		f()
+		rested.Reset(restFor)
+		select {
+		case f = <-l.next:
+		case <-rested.C:
+			return
+		case <-l.closed:
+			return
+		}
+	}
+}

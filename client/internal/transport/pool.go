@@ -1,0 +1,206 @@
+package transport
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync"
+
+	"google.golang.org/grpc/connectivity"
+
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Endpoint is either the name of a node, whose address may change, or the address of a seed.
+type Endpoint struct{ Node, Seed string }
+
+func (e Endpoint) String() string { return e.Node + e.Seed }
+
+// Config says how a Pool connects.
+type Config struct {
+	Dial      func(ctx context.Context, name, addr string) (net.Conn, error) // TCP if nil
+	Addr      func(node string) string                                       // "" for a node that is not in the cluster
+	TLS       func() *tls.Config                                             // nil: connections are not encrypted
+	Token     string                                                         // or ""
+	ErrClosed error                                                          // the cause of errors after Close
+}
+
+// Pool holds one connection for each endpoint that was called.
+type Pool struct {
+	cfg Config
+
+	mu     sync.Mutex
+	open   map[Endpoint]*Conn
+	closed bool
+}
+
+// NewPool returns a pool without connections.
+func NewPool(cfg Config) *Pool { return &Pool{cfg: cfg, open: make(map[Endpoint]*Conn)} }
+
+// get returns the connection of an endpoint. It does not wait until that is established.
+func (p *Pool) get(e Endpoint) (*Conn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil, &store.Error{Code: store.Canceled, Cause: p.cfg.ErrClosed}
+	}
+	if cc := p.open[e]; cc != nil {
+		return cc, nil
+	}
+	cc := &Conn{tcp: p.cfg.Dial == nil, opening: make(chan struct{}, 1)}
+	cc.to.Store(&e)
+	var err error
+	cc.ClientConn, err = protocol.Dial(e.String(), func(ctx context.Context, _ string) (net.Conn, error) {
+		raw, err := p.connect(ctx, *cc.to.Load())
+		cc.failure.Store(&err)
+		if err != nil {
+			return nil, err
+		}
+		return wire{raw, cc}, nil
+	}, protocol.WithToken(p.cfg.Token))
+	if err != nil {
+		return nil, &store.Error{Code: store.Invalid, Msg: "the address " + e.String() + " cannot be dialled", Cause: err}
+	}
+	p.open[e] = cc
+	return cc, nil
+}
+
+// Identify notes which node has answered at a seed. The connection becomes that of the node, unless
+// the node has one already.
+func (p *Pool) Identify(seed Endpoint, node string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	cc, at := p.open[seed], Endpoint{Node: node}
+	if cc == nil || p.open[at] != nil {
+		return
+	}
+	delete(p.open, seed)
+	cc.to.Store(&at)
+	p.open[at] = cc
+}
+
+// Prune closes the broken connections to nodes that have left the cluster. Otherwise gRPC would dial
+// them for as long as the client lives.
+func (p *Pool) Prune() {
+	var gone []*Conn
+	p.mu.Lock()
+	for e, cc := range p.open {
+		if e.Node != "" && p.cfg.Addr(e.Node) == "" && cc.GetState() != connectivity.Ready {
+			gone = append(gone, cc)
+			delete(p.open, e)
+		}
+	}
+	p.mu.Unlock()
+	for _, cc := range gone {
+		_ = cc.Close() // fails only if it was closed before
+	}
+}
+
+// Closed reports whether Close was called.
+func (p *Pool) Closed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.closed
+}
+
+func (p *Pool) connect(ctx context.Context, e Endpoint) (net.Conn, error) {
+	addr := e.Seed
+	if e.Node != "" {
+		addr = p.cfg.Addr(e.Node)
+	}
+	dial := p.cfg.Dial
+	if dial == nil {
+		dial = func(ctx context.Context, _, addr string) (net.Conn, error) {
+			var d net.Dialer
+			raw, err := d.DialContext(ctx, "tcp", addr)
+			if err == nil {
+				setUserTimeout(raw, protocol.KeepaliveTimeout)
+			}
+			return raw, err
+		}
+	}
+	raw, err := dial(ctx, e.Node, addr)
+	if err != nil || p.cfg.TLS == nil {
+		return raw, err
+	}
+	return certs.Secure(ctx, raw, p.cfg.TLS(), e.Node)
+}
+
+// wire counts the bytes of a connection. It also notes why a node has refused the certificate of this
+// client: the node says so only after the handshake, and gRPC does not pass that on.
+type wire struct {
+	net.Conn
+	cc *Conn
+}
+
+func (w wire) Read(b []byte) (int, error) {
+	n, err := w.Conn.Read(b)
+	w.cc.read.Add(int64(n))
+	if err != nil && certs.Refused(err) {
+		w.cc.failure.Store(&err)
+	}
+	return n, err
+}
+
+func (w wire) Write(b []byte) (int, error) {
+	n, err := w.Conn.Write(b)
+	w.cc.sent.Add(int64(n))
+	return n, err
+}
+
+// ErrNoNode is the reason when a dial succeeds and no connection is established.
+var ErrNoNode = errors.New("what listens there did not answer as a node does")
+
+// Ready returns an established connection. After an error nothing was sent.
+func (p *Pool) Ready(ctx context.Context, e Endpoint) (*Conn, error) {
+	cc, err := p.get(e)
+	if err != nil {
+		return nil, err
+	}
+	for {
+		state := cc.GetState()
+		switch state {
+		case connectivity.Ready:
+			return cc, nil
+		case connectivity.Idle:
+			cc.Connect()
+		case connectivity.TransientFailure:
+			return nil, cc.Unreachable(ErrNoNode)
+		case connectivity.Shutdown:
+			return nil, cc.Unreachable(errors.New("the connection was closed"))
+		}
+		if !cc.WaitForStateChange(ctx, state) {
+			return nil, cc.Unreachable(context.Cause(ctx))
+		}
+	}
+}
+
+// established returns the connection if it is established now, or nil.
+func (p *Pool) established(e Endpoint) *Conn {
+	p.mu.Lock()
+	cc := p.open[e]
+	p.mu.Unlock()
+	if cc == nil || cc.GetState() != connectivity.Ready {
+		return nil
+	}
+	return cc
+}
+
+// Close closes all connections, and returns when the goroutines of their streams have ended.
+func (p *Pool) Close() {
+	p.mu.Lock()
+	open := p.open
+	p.open, p.closed = nil, true
+	p.mu.Unlock()
+	for _, cc := range open {
+		_ = cc.Close() // fails only if it was closed before
+	}
+	for _, cc := range open {
+		cc.opening <- struct{}{} // waits for a caller that is opening a stream; no other can follow
+		cc.running.Wait()
+		<-cc.opening
+	}
+}

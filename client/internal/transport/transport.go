@@ -1,0 +1,123 @@
+// Package transport carries one request of a client to one node, and says how far it came. It neither
+// chooses nodes nor repeats requests.
+//
+// A [Transport] is one of three. [Pool] sends small requests on a stream that each connection shares,
+// and large ones as unary calls. [Local] calls the node in whose process the client runs. [Front] hands
+// requests to the client inside a node.
+package transport
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Transport sends requests to nodes. It is safe for concurrent use.
+type Transport interface {
+	// RoundTrip sends the request of x and waits for the answer. An error that the node has put into
+	// its Response is not returned.
+	RoundTrip(ctx context.Context, x *Exchange) error
+}
+
+// Exchange is a request to a node, and its result.
+type Exchange struct {
+	Node string
+	// An exchange has either a Request, whose answer is in Response afterwards, or Send, for other
+	// methods and for streams. Send returns the node's error only if it also returns Answered.
+	// RoundTrip may replace Request by a copy, if it still uses the original after it has returned.
+	Request  proto.Message // a kvpb.ReadRequest or a kvpb.WriteRequest
+	Response Response
+	Send     func(ctx context.Context, cc *Conn) (Reach, error)
+	Wait     Wait
+
+	// RoundTrip sets these. The caller clears them before it uses the exchange again.
+	Conn  *Conn // nil before there is one, and for the node in this process
+	Reach Reach
+}
+
+// Response is the answer to a request.
+type Response interface {
+	GetError() *kvpb.Error
+	GetSpans() []*kvpb.Span
+}
+
+// Reach says how far a request came.
+type Reach = multiplex.Reach
+
+const (
+	Unsent     = multiplex.Unsent
+	Unanswered = multiplex.Unanswered
+	Answered   = multiplex.Answered
+)
+
+// RoundTrip sends the request over the connection to its node.
+func (p *Pool) RoundTrip(ctx context.Context, x *Exchange) (err error) {
+	if err := p.connectFor(ctx, x); err != nil {
+		return err
+	}
+	if x.Send != nil {
+		x.Reach, err = x.Send(ctx, x.Conn)
+	} else {
+		x.Reach, err = x.Conn.exchange(ctx, &x.Wait, x.Request, x.Response)
+	}
+	if x.Reach != Answered && x.Wait.Err == nil {
+		x.Wait.Err = ctx.Err()
+	}
+	return err
+}
+
+// connectFor sets the connection of an exchange, and begins its wait.
+func (p *Pool) connectFor(ctx context.Context, x *Exchange) (err error) {
+	e := Endpoint{Node: x.Node}
+	if x.Conn = p.established(e); x.Conn == nil {
+		limit := deadline.With(ctx, x.Wait.Until)
+		defer limit.Free()
+		if x.Conn, err = p.Ready(limit, e); err != nil {
+			x.Wait.Err = limit.Err()
+			return err
+		}
+	}
+	x.Wait.begin(ctx)
+	return nil
+}
+
+// Front sends reads and writes to the Front service of a node, whose own client routes them. Only the
+// context limits such an exchange.
+type Front struct{ Pool *Pool }
+
+func (f Front) RoundTrip(ctx context.Context, x *Exchange) (err error) {
+	method := kvpb.Front_Read_FullMethodName
+	switch x.Request.(type) {
+	case nil:
+		return f.Pool.RoundTrip(ctx, x)
+	case *kvpb.WriteRequest:
+		method = kvpb.Front_Write_FullMethodName
+	}
+	if err = f.Pool.connectFor(ctx, x); err == nil {
+		x.Reach, err = x.Conn.Unary(ctx, method, x.Request, x.Response)
+	}
+	return err
+}
+
+// AsRead replaces Unknown by Unavailable, or by the Canceled that caused it, because a read without an
+// answer has changed nothing.
+func AsRead(err error) error {
+	e := store.AsError(err)
+	if e == nil {
+		return nil
+	}
+	if e.Code != store.Unknown {
+		return e
+	}
+	if cause := store.AsError(e.Cause); cause != nil && cause.Code == store.Canceled {
+		return cause.WithCall(e.Op, e.Keyspace, e.Group, "")
+	}
+	out := *e
+	out.Code = store.Unavailable
+	return &out
+}

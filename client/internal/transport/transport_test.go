@@ -1,0 +1,69 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// ownNode is a node in this process whose reads take a second, whatever their deadline.
+type ownNode struct{}
+
+func (ownNode) Node() string { return "n0" }
+
+func (ownNode) Read(context.Context, *kvpb.ReadRequest) *protocol.ReadAnswer {
+	time.Sleep(time.Second)
+	return new(protocol.ReadAnswer)
+}
+
+func (ownNode) Write(context.Context, *kvpb.WriteRequest) *protocol.WriteAnswer {
+	return new(protocol.WriteAnswer)
+}
+
+func putAt(node string) *Exchange {
+	r := protocol.ToCommand(store.Command{Op: store.Put, Key: "k"})
+	r.Keyspace = "ks"
+	return &Exchange{Node: node, Request: r, Response: new(protocol.WriteAnswer)}
+}
+
+func TestLocalUsesConnectionsOnlyForOtherNodes(t *testing.T) {
+	onLine(t, func(t *testing.T, l *line) {
+		local := NewLocal(ownNode{}, l.conns, t.Context().Done())
+		for node, want := range map[string]*Conn{"n0": nil, "n1": l.Conn} {
+			x := putAt(node)
+			if err := local.RoundTrip(t.Context(), x); err != nil || x.Reach != Answered || x.Conn != want {
+				t.Errorf("%s: %v, %v, over connection %p", node, x.Reach, err, x.Conn)
+			}
+		}
+	})
+}
+
+func TestLocalLeavesAReadThatHangs(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		r := &kvpb.ReadRequest{Key: "k"}
+		x := &Exchange{Node: "n0", Request: r, Wait: Wait{Until: time.Now().Add(time.Millisecond)}}
+		err := NewLocal(ownNode{}, nil, t.Context().Done()).RoundTrip(t.Context(), x)
+		if err == nil || x.Reach != Unanswered || !errors.Is(x.Wait.Err, context.DeadlineExceeded) {
+			t.Errorf("%v, %v, %v", x.Reach, err, x.Wait.Err)
+		}
+		if x.Request == r {
+			t.Error("the caller may change a request that the read still uses")
+		}
+		time.Sleep(time.Second) // until the read ends
+	})
+}
+
+// The trivial node has the service KV, and no Front.
+func TestFrontDoesNotCallTheReplicasOfANode(t *testing.T) {
+	onLine(t, func(t *testing.T, l *line) {
+		if err := (Front{l.conns}).RoundTrip(t.Context(), putAt("n1")); !errors.Is(err, store.Unsupported) {
+			t.Errorf("got %v, want Unsupported", err)
+		}
+	})
+}
