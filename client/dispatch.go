@@ -2,10 +2,19 @@ package client
 
 import (
 	"context"
+	"math/rand/v2"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/failsafe-go/failsafe-go"
+
+	"github.com/dialkv/dialkv/client/internal/route"
+	"github.com/dialkv/dialkv/client/internal/sequence"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -117,4 +126,185 @@ func (p pinned) explain(op string, ks shard.Keyspace, err error) error {
 		return nil
 	}
 	return store.AsError(err).WithCall(op, ks.Name, store.GroupID{}, p.node)
+}
+
+// direct is the dispatcher of a client that calls the members of each group itself.
+type direct struct {
+	c            *Client
+	flights      flights
+	hedges       map[store.Level]failsafe.Executor[raced] // nil: there are none
+	boundedHosts route.Hosts
+
+	mu     sync.Mutex
+	groups map[store.GroupID]*sequence.Numbers
+	opened map[store.GroupID]func() // closes the exactly-once session of a cp group
+}
+
+func newDirect(c *Client) *direct {
+	return &direct{
+		c: c, hedges: newHedges(c.cfg.Resilience.Hedge),
+		groups: make(map[store.GroupID]*sequence.Numbers), opened: make(map[store.GroupID]func()),
+	}
+}
+
+func (d *direct) findsGroups() bool { return false }
+
+// read makes the call of a read in a session.
+func (d *direct) read(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
+	r := &groupRead{direct: d, keyspace: ks, group: group, query: q, hosts: d.hostsOf(q, s), wait: wait, mayHedge: d.hedges != nil && !q.Scan()}
+	if r.token, err = s.encodeFor(group); err != nil {
+		return page, err
+	}
+	if q.Page != "" {
+		// What the session has seen was asked for with the first page. The view stays
+		// as it was, whatever the session has written since.
+		r.token = nil
+	}
+	if d.c.shared(q) {
+		err = r.join(ctx, s)
+	} else {
+		err = r.run(ctx)
+	}
+	if err != nil {
+		s.noteError(err)
+		return store.Page{}, err
+	}
+	return r.page, s.read(d.c.router.Topology(), answer{r.group, r.page.Entry, r.page.Deps, r.token, q.Level, isResumable(ks, q)})
+}
+
+// hostsOf returns the nodes that are known to serve such reads. For bounded reads all sessions
+// share them.
+func (d *direct) hostsOf(q store.Query, s *Session) *route.Hosts {
+	switch q.Level {
+	case store.Bounded:
+		return &d.boundedHosts
+	case store.Eventual:
+		return nil // every node serves it
+	}
+	return &s.hosts
+}
+
+// write makes the call of a write in a session.
+func (d *direct) write(ctx context.Context, ks shard.Keyspace, group store.GroupID, cmd store.Command, s *Session, wait time.Duration) (result store.Result, err error) {
+	tok, err := d.c.wholeToken(ctx, s)
+	if err != nil {
+		return result, err
+	}
+	w := writeCalls.Get().(*writeCall)
+	defer func() { *w = writeCall{}; writeCalls.Put(w) }()
+	w.operation = operation{c: d.c, op: cmd.Name(), keyspace: ks, group: group, repeatable: atSameNode, hosts: &s.hosts, sessionWait: wait}
+	open := randomSession
+	if ks.Mode == store.CP {
+		w.repeatable, w.prefersLeader, w.needsLeader = inGroup, true, true
+		open = func(ctx context.Context) (uint64, error) { return d.openWriteSession(ctx, ks, group) }
+	}
+	if cmd.Request, w.end, err = d.numbers(group).Begin(ctx, open); err != nil {
+		return result, err
+	}
+	w.setCommand(&cmd, tok)
+	result, err = w.result(w.run(ctx))
+	return result, d.c.remember(s, group, tok, result, err)
+}
+
+// writeCall is a call with the messages of a write. They are reused, because they are most of what a
+// write would allocate.
+type writeCall struct {
+	call
+	write  kvpb.WriteRequest
+	answer protocol.WriteAnswer
+}
+
+var writeCalls = sync.Pool{New: func() any { return new(writeCall) }}
+
+// setCommand makes a command the request of the call.
+func (k *writeCall) setCommand(cmd *store.Command, tok []byte) {
+	r := &k.write
+	protocol.SetCommand(r, cmd)
+	r.Cluster, r.Keyspace, r.KeyspaceId, r.Shard, r.Token = k.c.router.Cluster(), k.keyspace.Name, k.group.Keyspace, k.group.Shard, tok
+	r.SessionWaitNs = int64(k.waitAtNode())
+	k.Request, k.Response = r, &k.answer
+}
+
+// result returns what the last attempt was answered, after run has returned err.
+func (k *writeCall) result(err error) (store.Result, error) {
+	if k.Reach != transport.Answered {
+		return store.Result{}, err
+	}
+	return k.Response.(*protocol.WriteAnswer).Result, err
+}
+
+func (d *direct) numbers(group store.GroupID) *sequence.Numbers {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := d.groups[group]
+	if n == nil {
+		n = sequence.New()
+		d.groups[group] = n
+	}
+	return n
+}
+
+func randomSession(context.Context) (uint64, error) { return rand.Uint64() | 1, nil }
+
+// openWriteSession opens an exactly-once session in a cp group. If two callers open one at the same
+// time, the unused one is evicted by the group.
+func (d *direct) openWriteSession(ctx context.Context, ks shard.Keyspace, group store.GroupID) (uint64, error) {
+	result, err := d.sessionCommand(ctx, ks, group, store.Command{Op: store.OpenSession})
+	if err != nil {
+		return 0, err
+	}
+	life := tracing.Apart(context.WithoutCancel(ctx)) // whoever opens it, it is closed for all
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.opened[group] = func() { d.closeWriteSession(life, ks, group, result.Revision) }
+	return result.Revision, nil
+}
+
+// closeTimeout bounds the closing of the sessions of a client that ends.
+const closeTimeout = 250 * time.Millisecond
+
+// closeWriteSession closes a session that is no longer used. If the request is lost, the group evicts
+// the session after it was idle for long.
+func (d *direct) closeWriteSession(ctx context.Context, ks shard.Keyspace, group store.GroupID, session uint64) {
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+	defer cancel()
+	_, _ = d.sessionCommand(ctx, ks, group, store.Command{Op: store.CloseSession, Request: store.Request{Session: session}}) // an idle session ends anyway
+}
+
+func (d *direct) sessionCommand(ctx context.Context, ks shard.Keyspace, group store.GroupID, cmd store.Command) (store.Result, error) {
+	k := new(writeCall)
+	k.operation = operation{c: d.c, op: cmd.Name(), keyspace: ks, group: group, prefersLeader: true, needsLeader: true}
+	k.setCommand(&cmd, nil)
+	return k.result(k.run(ctx))
+}
+
+// close closes what openWriteSession has opened, all at once.
+func (d *direct) close() {
+	d.mu.Lock()
+	opened := d.opened
+	d.opened = make(map[store.GroupID]func())
+	d.mu.Unlock()
+	var all sync.WaitGroup
+	for _, leave := range opened {
+		all.Go(leave)
+	}
+	all.Wait()
+}
+
+func (d *direct) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, last string) (stream *transport.WatchStream, node string, err error) {
+	k := &call{operation: operation{c: d.c, op: "watch", keyspace: d.c.router.Current(ks), group: store.GroupID{Keyspace: ks.ID, Shard: r.GetShard()}}}
+	k.pick = func(route []string) []string {
+		if i := slices.Index(route, last); i >= 0 {
+			route = append(slices.Delete(route, i, i+1), last)
+		}
+		return route
+	}
+	k.Send = func(ctx context.Context, cc *transport.Conn) (came transport.Reach, err error) {
+		limit := deadline.With(ctx, k.Wait.Until)
+		defer limit.Free()
+		stream, came, err = cc.OpenWatch(d.c.withTraceContext(life, ctx), limit, kvpb.KV_Watch_FullMethodName, r)
+		return came, err
+	}
+	err = k.run(ctx)
+	return stream, k.Node, err
 }

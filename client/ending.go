@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -71,4 +72,20 @@ func (c *Client) whileOpen(ctx context.Context) (_ context.Context, cancel conte
 	stop := context.AfterFunc(c.tasks.Context(), end)
 	context.AfterFunc(ctx, func() { stop() })
 	return ctx, end
+}
+
+// pause waits. It returns an error if ctx ends or the client is closed before.
+func (c *Client) pause(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-c.tasks.Context().Done():
+	case <-ctx.Done():
+		return store.Expired(ctx, "another attempt")
+	}
+	if c.tasks.Closed() {
+		return &store.Error{Code: store.Canceled, Cause: errClientClosed}
+	}
+	return nil
 }

@@ -167,22 +167,6 @@ func (f *follower) endOutage() {
 	f.wait, f.downSince = 0, time.Time{}
 }
 
-// pause waits. It returns an error if ctx ends or the client is closed before.
-func (c *Client) pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-c.tasks.Context().Done():
-	case <-ctx.Done():
-		return store.Expired(ctx, "another attempt")
-	}
-	if c.tasks.Closed() {
-		return &store.Error{Code: store.Canceled, Cause: errClientClosed}
-	}
-	return nil
-}
-
 // relay passes on the changes of the stream until that ends.
 func (f *follower) relay(life context.Context, out chan<- update) error {
 	defer f.stream.Close()

@@ -1,0 +1,261 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dialkv/dialkv/client/internal/needs"
+	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Read is the general form of a read; options override the query. With a Limit or Count it reads
+// one page of a range in one group: the only one, that of InGroup, or that of a prefix with a
+// {tag}. With a Page it reads the next page from the node that has the view. The session already
+// covers the page, and its Context is for WithContext.
+func (k *Keyspace) Read(ctx context.Context, q store.Query, opts ...Option) (page store.Page, err error) {
+	ctx, traced := k.begin(ctx, opOf(q))
+	defer func() { tracing.End(traced, err) }()
+	o, err := k.c.readOptions(ctx, opts)
+	if err != nil {
+		return store.Page{}, err
+	}
+	return k.read(ctx, q, o)
+}
+
+// read checks a query and reads from the keyspace that currently has the name.
+func (k *Keyspace) read(ctx context.Context, q store.Query, o options) (page store.Page, err error) {
+	if o.level != store.LevelDefault {
+		q.Level, q.Bound = o.level, o.bound
+	}
+	if err := cmp.Or(q.Check(), checkBounds(q.Key, q.To, q.Prefix, q.Page)); err != nil {
+		return page, err
+	}
+	if o.shard != nil && !q.Scan() {
+		return page, invalid("a read of one key goes to the group of the key", "client.InGroup with a range")
+	}
+	timed := withTimeout(ctx, o.timeout, k.c.cfg.Timeout)
+	defer timed.Free()
+	if k.c.dispatch.findsGroups() && !q.Scan() {
+		return k.readGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, q, o.session)
+	}
+	err = k.routed(timed, func(ks shard.Keyspace) error {
+		page, err = k.readPage(timed, ks, q, o)
+		return err
+	})
+	return page, err
+}
+
+// readPage reads from the group of the key, or from that of o.shard.
+func (k *Keyspace) readPage(ctx context.Context, ks shard.Keyspace, q store.Query, o options) (page store.Page, err error) {
+	shard, err := oneShard(ks, q, o.shard)
+	if err != nil {
+		return page, err
+	}
+	return k.readGroup(ctx, ks, store.GroupID{Keyspace: ks.ID, Shard: shard}, q, o.session)
+}
+
+// readGroup reads from a group, and records the answer in the session.
+func (k *Keyspace) readGroup(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session) (page store.Page, err error) {
+	a := access{group: group, keys: []needs.Span{needs.SpanOf(q)}, level: q.Level}
+	if q.Page != "" {
+		a.level = store.Eventual // the first page has covered the session
+	}
+	unordered, err := k.withSession(ctx, s, a, func(s *Session, wait time.Duration) (err error) {
+		page, err = k.c.dispatch.read(ctx, ks, group, q, s, wait)
+		return err
+	})
+	if err != nil {
+		return store.Page{}, transport.AsRead(err)
+	}
+	page.Proof.Unordered = unordered
+	if s.own != nil && !q.Leases {
+		s.own.note(cmp.Or(group, page.Proof.Group), a.keys, readNeed(q, &page))
+	}
+	keep := uint64(0)
+	if isResumable(ks, q) {
+		keep = ks.ID
+	}
+	k.c.compactIfDue(ctx, s, keep)
+	return page, nil
+}
+
+// isResumable reports whether a watch may continue after the session's entries of the read: see Since.
+func isResumable(ks shard.Keyspace, q store.Query) bool { return q.Scan() && ks.Mode == store.AP }
+
+// Write is the general form of a write; options are added to the command. Its Context is one that a
+// read or a write has returned.
+func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (result store.Result, err error) {
+	ctx, traced := k.begin(ctx, c.Name())
+	defer func() { tracing.End(traced, err) }()
+	o, err := k.c.writeOptions(ctx, opts)
+	if err != nil {
+		return store.Result{}, err
+	}
+	if err := o.write.addTo(&c); err != nil {
+		return store.Result{}, err
+	}
+	if err := c.Check(); err != nil {
+		return store.Result{}, err
+	}
+	k.c.absent.rewrite(k.name, &c)
+	sent, fence := c, o.write.fence
+	if fence != nil {
+		if sent, err = fenced(*fence, c); err != nil {
+			return store.Result{}, err
+		}
+	}
+	timed := withTimeout(ctx, o.timeout, k.c.cfg.Timeout)
+	defer timed.Free()
+	if k.c.dispatch.findsGroups() && hasKey(sent) && o.write.lease == nil {
+		result, err = k.writeGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, sent, o.session)
+	} else {
+		err = k.routed(timed, func(ks shard.Keyspace) error {
+			result, err = k.write(timed, ks, sent, o)
+			return err
+		})
+	}
+	if fence != nil {
+		return fence.result(k.name, c, result, err)
+	}
+	return result, err
+}
+
+// write writes to the group of the command.
+func (k *Keyspace) write(ctx context.Context, ks shard.Keyspace, cmd store.Command, o options) (result store.Result, err error) {
+	group, err := groupOf(ks, cmd, o)
+	if err != nil {
+		return result, err
+	}
+	return k.writeGroup(ctx, ks, group, cmd, o.session)
+}
+
+// writeGroup writes to a group, and records the answer in the session.
+func (k *Keyspace) writeGroup(ctx context.Context, ks shard.Keyspace, group store.GroupID, cmd store.Command, s *Session) (result store.Result, err error) {
+	a := access{group: group, keys: needs.AppendSpans(make([]needs.Span, 0, 1), &cmd), write: true}
+	unordered, err := k.withSession(ctx, s, a, func(s *Session, wait time.Duration) (err error) {
+		result, err = k.c.dispatch.write(ctx, ks, group, cmd, s, wait)
+		if s.noteRefusal(err); cmd.Context == nil { // otherwise a mismatch may be that of the context
+			s.noteError(err)
+		}
+		return err
+	})
+	result.Proof.Unordered = unordered
+	switch group = cmp.Or(group, result.Proof.Group); {
+	case err == nil:
+		s.own.note(group, a.keys, needs.Need{Wrote: result.Entry})
+	case isDefinite(err):
+		s.own.note(group, a.keys, needs.Need{Read: result.Entry})
+	default:
+		return result, err
+	}
+	k.c.compactIfDue(ctx, s, 0)
+	return result, err
+}
+
+// groupOf returns the group that holds all keys of the command and its lease, or the group that the
+// options give a command without a key.
+func groupOf(ks shard.Keyspace, c store.Command, o options) (store.GroupID, error) {
+	first, other := "", ""
+	c.Keys(func(key string) bool {
+		first = cmp.Or(first, key)
+		if ks.Shard(key) != ks.Shard(first) {
+			other = key
+		}
+		return other == ""
+	})
+	lease, place := o.write.lease, o.write.place
+	switch {
+	case other != "":
+		return store.GroupID{}, apart(first, other)
+	case first == "" && place != "":
+		return ks.Group(place), nil
+	case first == "":
+		list, err := shards(ks, "", o.shard)
+		if err == nil && len(list) > 1 {
+			err = invalid(
+				fmt.Sprintf("keyspace %q has %d groups, and a lease is of one of them", ks.Name, ks.Groups),
+				"the key, or the {tag}, of what will be attached to it")
+		}
+		if err != nil {
+			return store.GroupID{}, err
+		}
+		return store.GroupID{Keyspace: ks.ID, Shard: list[0]}, nil
+	case o.shard != nil:
+		return store.GroupID{}, invalid("a write goes to the group of its key", "client.InGroup with a range")
+	case lease != nil && lease.k.name != ks.Name:
+		return store.GroupID{}, invalid(fmt.Sprintf("the lease is of keyspace %q, not of %q", lease.k.name, ks.Name), "a lease of the key's keyspace")
+	case lease != nil && lease.k.replacedBy(ks):
+		return store.GroupID{}, leaseOfDeleted()
+	case lease != nil && ks.Groups > 1 && (lease.key == "" || ks.Shard(lease.key) != ks.Shard(first)):
+		return store.GroupID{}, apart(lease.key, first) // there its ID would mean another lease, or none
+	}
+	return ks.Group(first), nil
+}
+
+func leaseOfDeleted() error {
+	return &store.Error{Code: store.NotFound, Msg: "the lease has ended with its keyspace, and another keyspace has the name now", Try: "a new lease"}
+}
+
+func hasKey(c store.Command) (has bool) {
+	c.Keys(func(string) bool { has = true; return false })
+	return has
+}
+
+func apart(key, other string) error {
+	return invalid(fmt.Sprintf("%.60q and %.60q are not in the same group", key, other),
+		"keys that share a {tag}: only what stands in the braces decides, as in {u42}/cart and {u42}/name")
+}
+
+// shards returns the shards of a range: only, if it is not nil, the one of the prefix's {tag}, or
+// all.
+func shards(ks shard.Keyspace, prefix string, only *uint32) ([]uint32, error) {
+	switch {
+	case only != nil && *only >= ks.Groups:
+		return nil, invalid(fmt.Sprintf("keyspace %q has %d groups, there is no shard %d", ks.Name, ks.Groups, *only), "")
+	case only != nil && shard.Tagged(prefix) && ks.Shard(prefix) != *only:
+		return nil, invalid(fmt.Sprintf("the keys with prefix %.60q are in shard %d, not %d", prefix, ks.Shard(prefix), *only), "")
+	case only != nil:
+		return []uint32{*only}, nil
+	case shard.Tagged(prefix):
+		return []uint32{ks.Shard(prefix)}, nil
+	}
+	all := make([]uint32, ks.Groups)
+	for i := range all {
+		all[i] = uint32(i)
+	}
+	return all, nil
+}
+
+// oneShard returns the shard of a query for a key or for one page of a range.
+func oneShard(ks shard.Keyspace, q store.Query, only *uint32) (uint32, error) {
+	if !q.Scan() {
+		return ks.Shard(q.Key), nil
+	}
+	list, err := shards(ks, q.Prefix, only)
+	if err == nil && len(list) > 1 {
+		err = &store.Error{
+			Code: store.Unsupported, Op: "scan", Msg: fmt.Sprintf("a page is of one group, the keyspace has %d", ks.Groups),
+			Try: "Scan, which merges them, InGroup, or a prefix with a {tag}",
+		}
+	}
+	if err != nil {
+		return 0, err
+	}
+	return list[0], nil
+}
+
+// parallel runs f for 0 to n-1 at the same time, and returns the first error.
+func parallel(n int, f func(i int) error) error {
+	var all errgroup.Group
+	for i := range n {
+		all.Go(func() error { return f(i) })
+	}
+	return all.Wait()
+}
