@@ -28,7 +28,9 @@ type command struct {
 	open bool
 	run  func(*call) error
 	// steps does the command in a transaction. It is nil if that is not possible.
-	steps func(*call) (part, error)
+	steps func(arguments) (part, error)
+	// constant commands use no key. A transaction runs them when it queues them, and needs no steps.
+	constant bool
 }
 
 // call is one command that a client has sent.
@@ -36,7 +38,7 @@ type call struct {
 	conn *conn
 	*command
 	ctx  context.Context
-	args [][]byte // with the name
+	args arguments
 	target
 	out answer
 
@@ -54,9 +56,8 @@ func (k *call) isDone() bool {
 	}
 }
 
-func (c *conn) newCall(ctx context.Context, args [][]byte) *call {
-	name := strings.ToLower(string(args[0]))
-	found := c.server.commands[name]
+func (c *conn) newCall(ctx context.Context, args arguments) *call {
+	found := c.server.commands[args.name()]
 	if found == nil {
 		found = &unknown
 	}
@@ -200,17 +201,6 @@ func unknownCommand(args [][]byte) error {
 
 func clip(arg []byte) string { return string(arg[:min(len(arg), 128)]) }
 
-func (k *call) key() string { return string(k.args[1]) }
-
-// texts returns the arguments from a position on.
-func (k *call) texts(from int) []string {
-	out := make([]string, 0, len(k.args)-from)
-	for _, arg := range k.args[from:] {
-		out = append(out, string(arg))
-	}
-	return out
-}
-
 // mode returns the mode of the keyspace.
 func (k *call) mode() (store.Mode, error) { return k.keyspace.Mode(k.ctx) }
 
@@ -251,7 +241,7 @@ type change struct {
 func (k *call) update(decide func(client.Item) (change, error)) error {
 	ctx, cancel := context.WithTimeout(k.ctx, updateTime)
 	defer cancel()
-	key := k.key()
+	key := k.args.key()
 	for {
 		item, err := k.keyspace.Get(ctx, key, client.In(k.session), client.At(client.Strong))
 		if err != nil {

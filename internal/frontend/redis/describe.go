@@ -19,7 +19,7 @@ func (k *call) describe() error {
 	case "COUNT":
 		k.out.integer(int64(len(known)))
 	case "INFO":
-		k.describeAll(k.texts(2))
+		k.describeAll(k.args.texts(2))
 	case "DOCS": // redis-cli shows hints from it
 		k.out.dictionary(0)
 	default:

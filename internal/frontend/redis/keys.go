@@ -15,7 +15,7 @@ import (
 // eachItem reads the keys of the command, of which some at a time, and calls use with the items in the
 // order of the keys. It ends at the first error.
 func (k *call) eachItem(some int, use func(client.Item) error) error {
-	for keys := range slices.Chunk(k.texts(1), some) {
+	for keys := range slices.Chunk(k.args.texts(1), some) {
 		got, err := k.keyspace.GetMulti(k.ctx, keys, k.reads...)
 		if err != nil {
 			return err
@@ -54,7 +54,7 @@ func (k *call) exists() error {
 }
 
 func (k *call) del() error {
-	keys := k.texts(1)
+	keys := k.args.texts(1)
 	if len(keys) == 1 {
 		r, err := k.keyspace.Delete(k.ctx, keys[0], k.writes...)
 		k.noteWrite(r)
@@ -104,7 +104,7 @@ func (k *call) mset() error {
 	if err != nil {
 		return err
 	}
-	puts, err := k.msetSteps()
+	puts, err := k.args.msetSteps()
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (k *call) mset() error {
 }
 
 func (k *call) typeOf() error {
-	item, err := k.keyspace.Get(k.ctx, k.key(), k.reads...)
+	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
 	if err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (k *call) expire() error {
 	}
 	over, ttl := n <= 0, time.Duration(0)
 	if !over {
-		if ttl, err = parseTTL(k.name, k.unit(), k.args[2]); err != nil {
+		if ttl, err = parseTTL(k.name, unitOf(k.name), k.args[2]); err != nil {
 			return err
 		}
 	}
@@ -220,7 +220,7 @@ const (
 
 // ttl is TTL and PTTL.
 func (k *call) ttl() error {
-	item, err := k.keyspace.Get(k.ctx, k.key(), k.reads...)
+	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
 	if err != nil {
 		return err
 	}

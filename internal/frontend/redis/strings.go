@@ -25,7 +25,7 @@ func (k *call) valueOf(item client.Item) ([]byte, error) {
 }
 
 func (k *call) get() error {
-	item, err := k.keyspace.Get(k.ctx, k.key(), k.reads...)
+	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (k *call) get() error {
 }
 
 func (k *call) strlen() error {
-	item, err := k.keyspace.Get(k.ctx, k.key(), k.reads...)
+	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
 	if err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (k *call) put(value []byte, ttl time.Duration, absent bool, done func(writt
 		}
 		opts = append(opts[:len(opts):len(opts)], client.Create())
 	}
-	r, err := k.keyspace.Put(k.ctx, k.key(), value, opts...)
+	r, err := k.keyspace.Put(k.ctx, k.args.key(), value, opts...)
 	if absent && errors.Is(err, store.Conflict) {
 		done(false)
 		return nil
@@ -158,7 +158,7 @@ func (k *call) setDepending(o setOptions) error {
 			next.opts = append(next.opts, client.WithTTL(o.ttl))
 		}
 		if o.keep && item.Lease != 0 {
-			next.opts = append(next.opts, client.WithLease(k.keyspace.Lease(k.key(), item.Lease)))
+			next.opts = append(next.opts, client.WithLease(k.keyspace.Lease(k.args.key(), item.Lease)))
 		}
 		return next, nil
 	})
@@ -188,19 +188,11 @@ func oneIf(yes bool) int64 {
 
 // setEX is SETEX and PSETEX.
 func (k *call) setEX() error {
-	ttl, err := parseTTL(k.name, k.unit(), k.args[2])
+	ttl, err := parseTTL(k.name, unitOf(k.name), k.args[2])
 	if err != nil {
 		return err
 	}
 	return k.put(k.args[3], ttl, false, func(bool) { k.out.ok() })
-}
-
-// unit returns PX for a command whose name begins with p, and otherwise EX.
-func (k *call) unit() string {
-	if k.name[0] == 'p' {
-		return "PX"
-	}
-	return "EX"
 }
 
 func (k *call) getDel() error {
@@ -226,7 +218,7 @@ func (k *call) appendValue() error {
 		length = len(value)
 		next := change{value: value}
 		if item.Lease != 0 {
-			next.opts = append(next.opts, client.WithLease(k.keyspace.Lease(k.key(), item.Lease)))
+			next.opts = append(next.opts, client.WithLease(k.keyspace.Lease(k.args.key(), item.Lease)))
 		}
 		return next, nil
 	})
@@ -234,30 +226,12 @@ func (k *call) appendValue() error {
 	return err
 }
 
-// delta returns by how much INCR, DECR, INCRBY or DECRBY changes the key.
-func (k *call) delta() (int64, error) {
-	n := int64(1)
-	if len(k.args) > 2 {
-		var err error
-		if n, err = strconv.ParseInt(string(k.args[2]), 10, 64); err != nil {
-			return 0, errNoInteger
-		}
-	}
-	switch {
-	case k.name[0] != 'd':
-		return n, nil
-	case n == math.MinInt64:
-		return 0, refusal("ERR decrement would overflow")
-	}
-	return -n, nil
-}
-
 func (k *call) increment() error {
-	delta, err := k.delta()
+	delta, err := k.args.delta(k.name)
 	if err != nil {
 		return err
 	}
-	sum, r, err := k.keyspace.Increment(k.ctx, k.key(), delta, k.writes...)
+	sum, r, err := k.keyspace.Increment(k.ctx, k.args.key(), delta, k.writes...)
 	k.noteWrite(r)
 	k.out.integer(sum)
 	return err

@@ -3,7 +3,6 @@ package redis
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
@@ -35,10 +34,13 @@ type watchedKey struct {
 // add queues a command, and answers that.
 func (t *transaction) add(k *call) {
 	next, err := part{}, error(nil)
-	if k.steps == nil {
+	switch {
+	case k.constant:
+		next, err = k.constantSteps()
+	case k.steps != nil:
+		next, err = k.steps(k.args)
+	default:
 		err = &store.Error{Code: store.Unsupported, Msg: k.name + " is not possible in a transaction", Try: "the command before MULTI or after EXEC"}
-	} else {
-		next, err = k.steps(k)
 	}
 	t.steps += len(next.steps)
 	for _, s := range next.steps {
@@ -89,7 +91,7 @@ func (k *call) watchKeys() error {
 	if len(k.conn.watch)+len(k.args)-1 > store.MaxSteps {
 		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("a transaction watches at most %d keys", store.MaxSteps), Try: "UNWATCH"}
 	}
-	for _, key := range k.texts(1) {
+	for _, key := range k.args.texts(1) {
 		if _, known := k.conn.watch[key]; known {
 			continue
 		}
@@ -196,108 +198,6 @@ func (k *call) revoke(leases []*client.Lease) {
 	for _, l := range leases {
 		_ = l.Revoke(ctx)
 	}
-}
-
-// Steps of commands.
-
-func (k *call) getSteps() (part, error) {
-	return part{steps: []store.Step{client.GetStep(k.key())}, answer: func(a *answer, r []store.StepResult) { a.valueOr(r[0].Found, r[0].Value) }}, nil
-}
-
-func (k *call) strlenSteps() (part, error) {
-	return part{steps: []store.Step{client.GetStep(k.key())}, answer: func(a *answer, r []store.StepResult) { a.integer(int64(len(r[0].Value))) }}, nil
-}
-
-func (k *call) typeSteps() (part, error) {
-	return part{steps: []store.Step{client.GetStep(k.key())}, answer: func(a *answer, r []store.StepResult) {
-		if r[0].Found {
-			a.status("string")
-			return
-		}
-		a.status("none")
-	}}, nil
-}
-
-func (k *call) getDelSteps() (part, error) {
-	p, err := k.getSteps()
-	p.steps = append(p.steps, client.DeleteStep(k.key()))
-	return p, err
-}
-
-func (k *call) setSteps() (part, error) {
-	o, err := parseSet(k.args[3:])
-	if err == nil && (o.absent || o.held || o.keep) {
-		err = &store.Error{Code: store.Unsupported, Msg: "a SET in a transaction takes no NX, XX and KEEPTTL", Try: "WATCH, or the SET outside"}
-	}
-	put := part{steps: []store.Step{client.PutStep(k.key(), k.args[2])}, ttl: o.ttl, answer: answerOK}
-	if o.get {
-		put.steps = append([]store.Step{client.GetStep(k.key())}, put.steps...)
-		put.answer = func(a *answer, r []store.StepResult) { a.valueOr(r[0].Found, r[0].Value) }
-	}
-	return put, err
-}
-
-func (k *call) setEXSteps() (part, error) {
-	ttl, err := parseTTL(k.name, k.unit(), k.args[2])
-	return part{steps: []store.Step{client.PutStep(k.key(), k.args[3])}, ttl: ttl, answer: answerOK}, err
-}
-
-func answerOK(a *answer, _ []store.StepResult) { a.ok() }
-
-func (k *call) incrementSteps() (part, error) {
-	delta, err := k.delta()
-	return part{steps: []store.Step{client.IncrementStep(k.key(), delta)}, answer: func(a *answer, r []store.StepResult) {
-		sum, _ := strconv.ParseInt(string(r[0].Value), 10, 64) // the group has made it
-		a.integer(sum)
-	}}, err
-}
-
-// msetSteps sets each key to the last of its values.
-func (k *call) msetSteps() (part, error) {
-	if len(k.args)%2 == 0 {
-		return part{}, refusal("ERR wrong number of arguments for 'mset' command")
-	}
-	p := part{answer: answerOK}
-	at := make(map[string]int)
-	for i := 1; i < len(k.args); i += 2 {
-		step := client.PutStep(string(k.args[i]), k.args[i+1])
-		if n, known := at[step.Key]; known {
-			p.steps[n] = step
-			continue
-		}
-		at[step.Key] = len(p.steps)
-		p.steps = append(p.steps, step)
-	}
-	return p, nil
-}
-
-func (k *call) mgetSteps() (part, error) {
-	return k.eachKey(store.Get, func(a *answer, results []store.StepResult) {
-		a.array(len(results))
-		for _, r := range results {
-			a.valueOr(r.Found, r.Value)
-		}
-	}), nil
-}
-
-func (k *call) existsSteps() (part, error) { return k.eachKey(store.Get, answerFound), nil }
-func (k *call) delSteps() (part, error)    { return k.eachKey(store.Delete, answerFound), nil }
-
-// eachKey returns a part with the same step for all keys.
-func (k *call) eachKey(op store.Op, answer func(*answer, []store.StepResult)) part {
-	p := part{answer: answer}
-	for _, key := range k.texts(1) {
-		p.steps = append(p.steps, store.Step{Op: op, Key: key})
-	}
-	return p
-}
-
-func answerFound(a *answer, results []store.StepResult) {
-	found := int64(0)
-	for _, r := range results {
-		found += oneIf(r.Found)
-	}
-	a.integer(found)
 }
 
 // constantSteps answers a command that uses no key.
