@@ -2,8 +2,9 @@ package groupcommit
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 const ms = time.Millisecond
@@ -43,7 +44,7 @@ func TestBatchWaitsOnlyForExpectedCallers(t *testing.T) {
 				}
 			},
 		} {
-			synctest.Test(t, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
 				q := newQueue()
 				put(q, c.queued, 1)
 				q.Committed(c.last, c.missed)
@@ -60,7 +61,7 @@ func TestBatchWaitsOnlyForExpectedCallers(t *testing.T) {
 }
 
 func TestFullBatchEndsTheWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		q := newQueue()
 		q.Committed(64, 2*ms)
 		time.AfterFunc(ms, func() { put(q, 2, 500) })
@@ -72,7 +73,7 @@ func TestFullBatchEndsTheWait(t *testing.T) {
 }
 
 func TestQueueIsAwaitedUntilItHasEnough(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		const step = ms / 10
 		q := newQueue()
 		fill := func(n int) {
@@ -136,7 +137,7 @@ func TestBusyQueueKeepsOrderAndDoesNotGrow(t *testing.T) {
 }
 
 func TestBatchDoesNotAllocate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		q := newQueue()
 		if n := testing.AllocsPerRun(100, func() {
 			q.Committed(16, ms)
