@@ -76,3 +76,88 @@ func Winner(siblings []Sibling) (winner Sibling, ok bool) {
 		return cmp.Or(cmp.Compare(a.Stamp, b.Stamp), a.Dot.Compare(b.Dot))
 	}), true
 }
+
+// Context is what a writer has read of one key, and so what its write supersedes. A session's token
+// is not a context. It combines the reads of many keys, so a write with it would supersede siblings
+// that the writer has not read.
+//
+// The context of a read is a vector: everything in the view that was read. The context of a write
+// is one exact dot: its own. A vector up to that dot would also cover earlier writes of the same
+// actor, among them siblings of other writers that this writer has not read. The siblings that the
+// write superseded need not be in the context, because they are gone wherever the write has been
+// applied.
+type Context struct {
+	Seen  Vector
+	Exact bool // Seen holds single dots, without the writes before them
+}
+
+// Of returns the context of a writer that has read nothing but its own write d.
+func Of(d Dot) Context { return Context{Seen: VectorOf(d), Exact: true} }
+
+// Covers reports whether the writer has read the write d.
+func (c Context) Covers(d Dot) bool {
+	if c.Exact {
+		return c.Seen[d.Actor] == d.N
+	}
+	return c.Seen.Has(d)
+}
+
+// exactly marks an exact context in its encoding. No replica has the actor zero.
+var exactly = Dot{Actor: 0, N: 1}
+
+// Dots returns the context in a form that ContextOf reads. The result is never empty, because
+// having read an empty key differs from not having read it.
+func (c Context) Dots() []Dot {
+	dots := c.Seen.Dots()
+	if c.Exact || len(dots) == 0 {
+		return append([]Dot{exactly}, dots...)
+	}
+	return dots
+}
+
+// Wrote returns the dots of the context Of(d).
+func Wrote(d Dot) []Dot { return []Dot{exactly, d} }
+
+// ContextOf decodes the result of Dots.
+func ContextOf(dots []Dot) Context {
+	c := Context{Seen: VectorOf(dots...)}
+	if n, marked := c.Seen[exactly.Actor]; marked {
+		c.Exact = n == exactly.N
+		delete(c.Seen, exactly.Actor)
+	}
+	return c
+}
+
+// Merge returns the siblings of a key, in dot order, after the writes of two replicas. This replica
+// holds local and has applied have. The other one holds remote and has applied theirs.
+//
+// Merge needs no log. If only one side has a sibling, there are two cases. If the other side's
+// vector includes the sibling's write, the sibling was superseded there, and is dropped. If not,
+// its write has not arrived there yet, and the sibling is kept. So no tombstones are needed,
+// however long a replica was away (the rule of optimized OR-sets, Bieniusa et al., 2012, and of
+// DottedDB, Gonçalves et al., SRDS 2017).
+//
+// Merge is commutative, and idempotent while have does not change. It does not change its
+// arguments. A sibling that both sides hold is taken from local.
+func Merge(local []Sibling, have Vector, remote []Sibling, theirs Vector) []Sibling {
+	if counter(local) || counter(remote) {
+		return mergeCounter(local, have, remote, theirs)
+	}
+	merged := make([]Sibling, 0, len(local)+len(remote))
+	for _, s := range local {
+		if holds(remote, s.Dot) || !theirs.Has(s.Dot) {
+			merged = append(merged, s)
+		}
+	}
+	for _, s := range remote {
+		if !have.Has(s.Dot) && !holds(local, s.Dot) {
+			merged = append(merged, s)
+		}
+	}
+	slices.SortFunc(merged, func(a, b Sibling) int { return a.Dot.Compare(b.Dot) })
+	return merged
+}
+
+func holds(siblings []Sibling, d Dot) bool {
+	return slices.ContainsFunc(siblings, func(s Sibling) bool { return s.Dot == d })
+}
