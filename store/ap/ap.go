@@ -30,7 +30,7 @@
 // The pages of a scan share one view. A watch reads the log behind a cursor, as a peer does. A
 // value with a TTL is removed by a delete in the log. It is never hidden by the clock.
 //
-// DESIGN.md in this directory gives the reasons.
+// DESIGN.md in this directory lists the parts, follows a write through them, and gives the reasons.
 package ap
 
 import (

@@ -52,7 +52,7 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (store.Page, error) {
 	}
 	proof := r.proof("", waited, !needed.Empty())
 	if q.Level == store.Bounded {
-		if err := r.provedWithin(ctx, taken, q.Bound, &proof); err != nil {
+		if err := r.bounded(ctx, taken, q.Bound, &proof); err != nil {
 			return store.Page{}, r.annotate(op, err)
 		}
 	}
@@ -199,44 +199,39 @@ func (r *Replica) quorumPage(ctx context.Context, v *state.View, q store.Query, 
 	return page, nil
 }
 
-// provedWithin calls bounded, and records the wait in the proof.
-func (r *Replica) provedWithin(ctx context.Context, began time.Time, bound time.Duration, proof *store.Proof) error {
-	defer r.cfg.Tap.AwaitProbes(ctx)()
-	waited, err := r.bounded(ctx, began, bound)
-	if waited > 0 {
-		proof.Waited += waited
-		proof.WaitedFor = "a proof of freshness"
-		tracing.From(ctx).Note("proved to be fresh")
-	}
-	return err
-}
-
 // bounded waits until the published view is proved to hold every write that was acknowledged more
 // than bound before began. It returns at once if the last proof is recent enough. Otherwise it asks
 // all members in parallel, and waits for their answers and then for the writes that the answers
-// include. It returns TooStale when ctx ends first.
+// include. It records the wait in the proof, and returns TooStale when ctx ends first.
 //
 // An unreachable member may accept writes that no other member knows. So once bound has passed
 // since its last answer, no replica can serve bounded reads.
-func (r *Replica) bounded(ctx context.Context, began time.Time, bound time.Duration) (waited time.Duration, err error) {
-	asked := time.Now()
+func (r *Replica) bounded(ctx context.Context, began time.Time, bound time.Duration, proof *store.Proof) error {
+	defer r.cfg.Tap.AwaitProbes(ctx)()
+	asked, waited := time.Now(), time.Duration(0)
 	for {
 		vector, changed, err := r.views.Peek()
 		if err != nil {
-			return 0, err
+			return err
 		}
 		heard := r.tracker.Fresh.Request(began, bound)
 		if age, ok := r.tracker.Fresh.Age(began, vector); ok && age <= bound {
-			return waited, nil
+			break
 		}
 		select {
 		case <-changed:
 		case <-heard:
 		case <-ctx.Done():
-			return 0, r.tooStale(ctx, began, bound)
+			return r.tooStale(ctx, began, bound)
 		}
 		waited = time.Since(asked)
 	}
+	if waited > 0 {
+		proof.Waited += waited
+		proof.WaitedFor = "a proof of freshness"
+		tracing.From(ctx).Note("proved to be fresh")
+	}
+	return nil
 }
 
 // tooStale returns the error of a bounded read that could not be proved. It names the member that

@@ -208,7 +208,7 @@ func (r *Replica) Settled(_ context.Context, noted store.Entry, ago time.Duratio
 		all = here.Clone()
 		p := r.tracker.Current()
 		for _, peer := range p.Peers {
-			all.Meet(r.tracker.Acks.LatestAt(peer, p.Epoch))
+			all.Meet(r.tracker.Acks.Latest(peer, p.Epoch, p.Epoch))
 		}
 	}
 	settled := codec.Shortened(all, known, known.Covered(all, 0))

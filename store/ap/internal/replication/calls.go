@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -105,9 +106,7 @@ func (e *Endpoint) askUntil(ctx context.Context, peer string, question *logpb.AP
 		if err == nil {
 			return reply{peer, saw, nil}
 		}
-		select {
-		case <-time.After(askPause):
-		case <-ctx.Done():
+		if sleep.For(ctx, askPause) != nil {
 			return reply{peer, KeyState{}, fmt.Errorf("%s: %w", peer, err)}
 		}
 	}

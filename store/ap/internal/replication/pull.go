@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -80,9 +81,7 @@ func (e *Endpoint) pull(ctx context.Context, peer string) {
 // otherwise each such read would dial an unreachable peer.
 func (e *Endpoint) pauseStream(ctx context.Context, peer string, pause time.Duration) {
 	least := min(pause, leastPause)
-	select {
-	case <-time.After(least):
-	case <-ctx.Done():
+	if sleep.For(ctx, least) != nil {
 		return
 	}
 	select {

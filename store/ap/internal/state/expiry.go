@@ -3,6 +3,7 @@ package state
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -243,7 +244,7 @@ func (a *Applier) sweep(g *group) (bool, error) {
 		return false, nil
 	}
 	epoch := a.Tracker.Current().Epoch
-	a.settled.advance(a.state.vector, func(peer string) causal.Vector { return a.Tracker.Acks.Latest(peer, epoch) })
+	a.settled.advance(a.state.vector, func(peer string) causal.Vector { return a.Tracker.Acks.Latest(peer, epoch, math.MaxUint64) })
 	if !g.idle {
 		return false, nil
 	}

@@ -23,6 +23,7 @@ type View struct {
 	Vector   causal.Vector
 	Position uint64       // of the last entry in the log
 	base     cut          // where the log begins
+	cuts     []cut        // places where it can be cut
 	Remote   uint64       // number of writes from peers since Run began
 	recent   []logged     // the end of the log, for peers and watches that keep up
 	Deps     token.Deps   // dependencies of its writes in other groups
@@ -45,7 +46,7 @@ type View struct {
 func newView(snap *engine.View, s *state) *View {
 	s.covered = s.closures.Covered(s.vector, s.covered)
 	v := &View{
-		snap: snap, Vector: s.vector.Clone(), Position: s.position, base: s.base, Remote: s.remote, recent: s.recent,
+		snap: snap, Vector: s.vector.Clone(), Position: s.position, base: s.base, cuts: s.cuts, Remote: s.remote, recent: s.recent,
 		Deps: s.deps, Stamp: s.clock.Last(), Closures: s.closures, Covered: s.covered, holders: 1,
 	}
 	seen := sync.OnceValue(func() codec.Need { return codec.Shortened(v.Vector, v.Closures, v.Covered) })
@@ -183,20 +184,15 @@ func (v *View) CursorOf(have causal.Vector) (uint64, error) {
 
 // CutBefore returns the position and the vector of the last place in the log, among those where it can be cut,
 // that since covers. since must cover the beginning of the log.
-func (v *View) CutBefore(since causal.Vector) (uint64, causal.Vector, error) {
+func (v *View) CutBefore(since causal.Vector) (uint64, causal.Vector) {
 	place := v.base
-	var failed error
-	for key, row := range v.snap.Scan([]byte{rowCut}, []byte{rowCut + 1}, &failed) {
-		c, err := decodeCut(row)
-		if err != nil {
-			return 0, nil, codec.Corrupt(fmt.Sprintf("the place %x of the log", key), err)
-		}
+	for _, c := range v.cuts {
 		if !since.Covers(c.vector) {
 			break
 		}
 		place = c
 	}
-	return place.position, place.vector, failed
+	return place.position, place.vector
 }
 
 // SiblingsAfter returns the siblings of the entry's key right after the entry at this position.

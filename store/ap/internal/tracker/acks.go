@@ -99,23 +99,12 @@ func (a *Acks) Holders(peers []string, d causal.Dot) ([]string, <-chan struct{})
 	return nodes, a.changed
 }
 
-// Latest returns the vector that the peer acknowledged last, or nil if it has acknowledged nothing
-// since it confirmed the epoch.
-func (a *Acks) Latest(peer string, epoch uint64) causal.Vector {
+// Latest returns the vector that the peer acknowledged last, if the epoch that it had confirmed by then is
+// between oldest and newest. Otherwise it returns nil.
+func (a *Acks) Latest(peer string, oldest, newest uint64) causal.Vector {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if p := a.peers[peer]; p != nil && p.epoch >= epoch {
-		return p.vector
-	}
-	return nil
-}
-
-// LatestAt returns the vector that the peer acknowledged last, or nil if the peer was not at exactly
-// this epoch then.
-func (a *Acks) LatestAt(peer string, epoch uint64) causal.Vector {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if p := a.peers[peer]; p != nil && p.epoch == epoch {
+	if p := a.peers[peer]; p != nil && oldest <= p.epoch && p.epoch <= newest {
 		return p.vector
 	}
 	return nil

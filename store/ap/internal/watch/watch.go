@@ -208,10 +208,7 @@ func (w *Changes) resume(v *state.View, since causal.Vector) error {
 	if !v.Reaches(since) {
 		return compacted(v)
 	}
-	at, had, err := v.CutBefore(since)
-	if err != nil {
-		return err
-	}
+	at, had := v.CutBefore(since)
 	w.seen, w.count, w.cursor = since.Clone(), since.Sum(), at
 	have, n := had.Clone(), 0
 	unseen := false // the log had a write that the watch has not seen
