@@ -21,8 +21,6 @@ func seenOf(t *testing.T, keyspace, n uint64) token.Deps {
 	return d
 }
 
-func same(a, b token.Deps) bool { return bytes.Equal(a.Encode(), b.Encode()) }
-
 func (w *world) depend(node, key string, on token.Deps) store.Result {
 	w.t.Helper()
 	return w.write(node, store.Command{Op: store.Put, Key: key, Value: []byte("v"), Deps: on.Encode()})

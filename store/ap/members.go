@@ -27,7 +27,7 @@ func (r *Replica) CatchUp(ctx context.Context) error {
 	return err
 }
 
-// CaughtUp waits like CatchUp. It returns false if a newer placement came first.
+// caughtUp waits like CatchUp. It returns false if a newer placement came first.
 func (r *Replica) caughtUp(ctx context.Context, p *tracker.Placed) (bool, error) {
 	for {
 		have, closures, changed, err := r.views.Seen()

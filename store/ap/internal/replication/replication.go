@@ -86,8 +86,10 @@ const (
 )
 
 var (
-	ErrSilent     = fmt.Errorf("nothing was heard for %s", silence)
-	errAnother    = errors.New("this replica goes on as another actor")
+	// ErrSilent ends a stream on which nothing arrives.
+	ErrSilent  = fmt.Errorf("nothing was heard for %s", silence)
+	errAnother = errors.New("this replica goes on as another actor")
+	// ErrSuperseded ends a stream that the peer has given up.
 	ErrSuperseded = errors.New("the peer has opened a newer stream")
 )
 
