@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -144,23 +145,15 @@ const (
 const maxRequests = 8192
 
 func (c Config) withDefaults() Config {
-	if c.Network.Listen == "" {
-		c.Network.Listen = "127.0.0.1:7400"
-	}
-	if c.Network.Gossip == "" {
-		c.Network.Gossip = "127.0.0.1:7401"
-	}
+	c.Network.Listen = cmp.Or(c.Network.Listen, "127.0.0.1:7400")
+	c.Network.Gossip = cmp.Or(c.Network.Gossip, "127.0.0.1:7401")
+	c.Network.Buffers = cmp.Or(c.Network.Buffers, defaultBuffers)
+	c.Limits.Requests = cmp.Or(c.Limits.Requests, maxRequests)
 	if c.Network.DialSeed == nil {
 		c.Network.DialSeed = func(ctx context.Context, addr string) (net.Conn, error) {
 			var d net.Dialer
 			return d.DialContext(ctx, "tcp", addr)
 		}
-	}
-	if c.Network.Buffers == 0 {
-		c.Network.Buffers = defaultBuffers
-	}
-	if c.Limits.Requests == 0 {
-		c.Limits.Requests = maxRequests
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now

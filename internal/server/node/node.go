@@ -218,16 +218,16 @@ func (n *Node) Run(ctx context.Context) error {
 // progress are answered; then the catalog, the servers and the rest.
 func (n *Node) serve(ctx context.Context) error {
 	base := context.WithoutCancel(ctx)
-	var failed stage.FirstError
-	servers := stage.Start(base, &failed,
+	failed := stage.NewFirstError()
+	servers := stage.Start(base, failed,
 		n.mux.Run,
 		func(context.Context) error { return n.serveRPC() },
 		func(ctx context.Context) error {
 			return rpc.ServeCalls(ctx, n.endpoint.Listener(link.Calls), n.services())
 		},
 	)
-	system := stage.Start(base, &failed, n.replicas.System().Run)
-	work := stage.Start(base, &failed,
+	system := stage.Start(base, failed, n.replicas.System().Run)
+	work := stage.Start(base, failed,
 		n.catalog.Follow,
 		n.topology.Follow,
 		func(ctx context.Context) error { return n.gossipKeys.Gossip(ctx, n.members, n.catalog) },

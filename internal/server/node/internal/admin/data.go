@@ -2,9 +2,8 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -99,13 +98,11 @@ type chunks struct {
 
 func (c chunks) Write(b []byte) (int, error) {
 	sent := 0
-	for len(b) > 0 {
-		part := b[:min(len(b), chunkBytes)]
+	for part := range slices.Chunk(b, chunkBytes) {
 		if err := c.stream.Send(&kvpb.SnapshotChunk{Data: part}); err != nil {
 			return sent, err
 		}
 		sent += len(part)
-		b = b[len(part):]
 	}
 	return sent, nil
 }
@@ -161,11 +158,8 @@ type pieces struct {
 func (p *pieces) Read(b []byte) (int, error) {
 	for len(p.rest) == 0 {
 		chunk, err := p.stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return 0, io.EOF
-		}
 		if err != nil {
-			return 0, err
+			return 0, err // io.EOF at the end
 		}
 		p.rest = chunk.Data
 	}

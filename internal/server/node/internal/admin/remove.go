@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -223,8 +224,7 @@ func (v removal) checkCatalog() error {
 // others. Joining nodes only need to answer.
 func (v removal) healthy(id store.GroupID, names, joining []string) (count int, lacking []string) {
 	for _, name := range names {
-		r, ok := v.replica(id, name)
-		if ok && r.GetReady() || slices.Contains(joining, name) && v.statuses[name] != nil {
+		if peers.ReplicaOf(v.statuses[name], id).GetReady() || slices.Contains(joining, name) && v.statuses[name] != nil {
 			count++
 		} else {
 			lacking = append(lacking, name)
@@ -233,17 +233,9 @@ func (v removal) healthy(id store.GroupID, names, joining []string) (count int, 
 	return count, lacking
 }
 
-func (v removal) replica(id store.GroupID, node string) (*kvpb.ReplicaStatus, bool) {
-	list := v.statuses[node].GetReplicas()
-	if i := slices.IndexFunc(list, func(r *kvpb.ReplicaStatus) bool { return r.GetGroup() == id.String() }); i >= 0 {
-		return list[i], true
-	}
-	return nil, false
-}
-
 func (v removal) led(id store.GroupID) bool {
-	for name := range v.statuses {
-		if r, ok := v.replica(id, name); ok && r.GetRole() == "leader" {
+	for _, s := range v.statuses {
+		if peers.ReplicaOf(s, id).GetRole() == "leader" {
 			return true
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -93,11 +92,7 @@ func (a *Server) OpenPage(ctx context.Context, r *kvpb.OpenPageRequest) (*kvpb.O
 func (a *Server) Drain(ctx context.Context, _ *kvpb.DrainRequest) (*kvpb.DrainResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
 	defer cancel()
-	moved, err := a.cfg.Placement.Drain(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &kvpb.DrainResponse{Moved: uint32(moved)}, nil
+	return a.cfg.Placement.Drain(ctx)
 }
 
 // TransferLeader transfers the leadership of a cp group to a voter. Only the leader can do that;
@@ -197,9 +192,8 @@ func (a *Server) awaitServing(ctx context.Context, k shard.Keyspace) {
 // serves reports whether a member serves the group, or cannot be reached.
 func (a *Server) serves(ctx context.Context, member string, id store.GroupID) bool {
 	s := a.cfg.Peers.Call(ctx, member)
-	return s == nil || slices.ContainsFunc(s.GetReplicas(), func(r *kvpb.ReplicaStatus) bool {
-		return r.GetGroup() == id.String() && r.GetReady() && (r.GetMode() != store.CP.String() || r.GetLeader() != "")
-	})
+	r := peers.ReplicaOf(s, id)
+	return s == nil || r.GetReady() && (r.GetMode() != store.CP.String() || r.GetLeader() != "")
 }
 
 // AlterKeyspace changes the number of replicas of a keyspace and returns when its groups have that
@@ -209,20 +203,18 @@ func (a *Server) AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest
 	if err != nil {
 		return nil, err
 	}
-	for {
-		next := a.cfg.Catalog.Next()
-		if now, ok := a.cfg.Catalog.Topology().KeyspaceByID(k.ID); ok && complete(now, int(r.Replicas)) {
-			return &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(now)}, nil
-		}
-		select {
-		case <-next:
-		case <-ctx.Done():
-			return nil, &store.Error{
-				Code: store.Unknown, Op: "alter", Keyspace: k.Name, Cause: context.Cause(ctx),
-				Msg: fmt.Sprintf("%s shall have %d replicas and its groups go on moving", k.Name, r.Replicas), Try: "kvctl keyspace show " + k.Name,
-			}
+	var now shard.Keyspace
+	done := a.cfg.Catalog.Await(ctx, func() (exists bool) {
+		now, exists = a.cfg.Catalog.Topology().KeyspaceByID(k.ID)
+		return exists && complete(now, int(r.Replicas))
+	})
+	if !done {
+		return nil, &store.Error{
+			Code: store.Unknown, Op: "alter", Keyspace: k.Name, Cause: context.Cause(ctx),
+			Msg: fmt.Sprintf("%s shall have %d replicas and its groups go on moving", k.Name, r.Replicas), Try: "kvctl keyspace show " + k.Name,
 		}
 	}
+	return &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(now)}, nil
 }
 
 // complete reports whether each group has its intended number of members.

@@ -14,10 +14,12 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -87,15 +89,12 @@ func New(local Local, remote Store) *Catalog {
 // Follow keeps the view up to date with the local replica until ctx ends.
 func (c *Catalog) Follow(ctx context.Context) error {
 	for {
-		if _, err := c.local.Changed(ctx, c.view.Load().Revision); err != nil {
-			if ctx.Err() != nil || errors.Is(err, store.Unavailable) {
-				return nil
+		var next *view
+		_, err := c.local.Changed(ctx, c.view.Load().Revision)
+		if err == nil {
+			if next, err = c.advance(ctx); errors.Is(err, store.Compacted) {
+				continue // the view that the first page began is gone
 			}
-			return err
-		}
-		next, err := c.advance(ctx)
-		if errors.Is(err, store.Compacted) {
-			continue // the view that the first page began is gone
 		}
 		if err != nil {
 			if ctx.Err() != nil || errors.Is(err, store.Unavailable) {
@@ -216,7 +215,7 @@ func members(nodes []shard.Node) []string {
 }
 
 // Next returns a channel that is closed at the next change of the catalog. Changes of the floor do not
-// close it, although they raise the revision: see Floor.Next.
+// close it, although they raise the revision: see AwaitFloor.
 func (c *Catalog) Next() <-chan struct{} { return c.view.Load().next }
 
 // Keyspace returns a keyspace by its ID or, if that is 0, by its name. If the local copy does not
@@ -262,12 +261,72 @@ func cannotAsk(name string, cause error) error {
 	}
 }
 
-// NodeNames returns the names of the nodes in t, sorted.
-func NodeNames(t shard.Topology) []string {
-	names := make([]string, len(t.Nodes))
-	for i, known := range t.Nodes {
-		names[i] = known.Name
+const (
+	syncWait = 3 * time.Second // for the catalog's majority
+	// Pauses between the attempts of SyncOnce. They double.
+	minSyncPause, maxSyncPause = 200 * time.Millisecond, 30 * time.Second
+	syncKey                    = "sync" // has no record: Sync needs only the revision
+)
+
+// Sync updates the node's copy of the catalog to the state of the majority. It reports whether it
+// has succeeded.
+func (c *Catalog) Sync(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, syncWait)
+	defer cancel()
+	page, err := c.local.Read(ctx, store.Query{Key: syncKey, Level: store.Strong})
+	if err != nil {
+		return false
 	}
-	slices.Sort(names)
-	return names
+	_, ok := c.AwaitFloor(ctx, func(*Floor) bool { return c.Topology().Revision >= page.Revision })
+	return ok
+}
+
+// SyncOnce calls Sync until it succeeds or ctx ends. A node calls it once, after its start.
+func (c *Catalog) SyncOnce(ctx context.Context) error {
+	for pause := minSyncPause; !c.Sync(ctx); pause = min(2*pause, maxSyncPause) {
+		if sleep.For(ctx, pause) != nil {
+			return nil
+		}
+	}
+	close(c.synced)
+	return nil
+}
+
+// Synced returns a channel that is closed when SyncOnce has succeeded. Until then the copy may be older
+// than the node's other data.
+func (c *Catalog) Synced() <-chan struct{} { return c.synced }
+
+// HasLeader reports whether this node knows a leader of the catalog's group.
+func (c *Catalog) HasLeader() bool { return c.local.Status().Leader != "" }
+
+// Expelled reports whether a node was removed and has left the catalog's group. Until then it needs its
+// rights to learn of the removal.
+func (c *Catalog) Expelled(name string) bool {
+	return c.Removed(name) && !slices.Contains(c.local.Status().Members, name)
+}
+
+// Await calls done now and after each change of the catalog, until it returns true. Await returns false
+// if ctx ends first. It ignores changes of the floor.
+func (c *Catalog) Await(ctx context.Context, done func() bool) bool {
+	for next := c.Next(); !done(); next = c.Next() {
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// AwaitFloor is like Await, but calls done after every change, and passes it the floor. It also returns
+// the last floor that it has passed.
+func (c *Catalog) AwaitFloor(ctx context.Context, done func(*Floor) bool) (f *Floor, ok bool) {
+	for f = c.Floor(); !done(f); f = c.Floor() {
+		select {
+		case <-f.next:
+		case <-ctx.Done():
+			return f, false
+		}
+	}
+	return f, true
 }

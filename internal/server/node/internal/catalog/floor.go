@@ -99,9 +99,6 @@ func (f *Floor) apply(changes []store.Change, state store.Entry) (*Floor, error)
 // Floor returns the floor as this node knows it.
 func (c *Catalog) Floor() *Floor { return c.view.Load().floor }
 
-// Next returns a channel that is closed when the catalog has a later revision.
-func (f *Floor) Next() <-chan struct{} { return f.next }
-
 // Revision returns the revision of the catalog that the floor belongs to.
 func (f *Floor) Revision() uint64 { return f.at.N }
 

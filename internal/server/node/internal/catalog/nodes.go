@@ -4,7 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -103,4 +107,32 @@ func (c *Catalog) SetState(ctx context.Context, name string, state shard.State) 
 	}
 	n.State = state
 	return c.putNode(ctx, n, store.Condition{Kind: store.IfRevision, Revision: revision})
+}
+
+func decodeNode(b []byte) (shard.Node, error) {
+	r := new(logpb.CatalogNode)
+	if err := proto.Unmarshal(b, r); err != nil {
+		return shard.Node{}, err
+	}
+	return shard.Node{
+		Name: r.Name, Addr: r.Addr, Gossip: r.Gossip, Admin: r.Admin, Zone: r.Zone, Disk: r.Disk,
+		State: shard.State(r.State),
+	}, nil
+}
+
+func encodeNode(n shard.Node) ([]byte, error) {
+	return proto.Marshal(&logpb.CatalogNode{
+		Name: n.Name, Addr: n.Addr, Gossip: n.Gossip, Admin: n.Admin, Zone: n.Zone, Disk: n.Disk,
+		State: logpb.CatalogNode_State(n.State),
+	})
+}
+
+// NodeNames returns the names of the nodes in t, sorted.
+func NodeNames(t shard.Topology) []string {
+	names := make([]string, len(t.Nodes))
+	for i, known := range t.Nodes {
+		names[i] = known.Name
+	}
+	slices.Sort(names)
+	return names
 }

@@ -2,7 +2,6 @@ package frontends
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -26,10 +25,7 @@ func (s *Servers) ServePage(ctx context.Context) error {
 	p := webui.New(webui.Config{Cluster: view{&s.cfg, &s.backend}, From: s.cfg.Node, Judge: s.cfg.PageJudge, Cannot: s.missingFeatures(), Logins: s.logins})
 	running := stage.Start(ctx, nil, p.Run)
 	defer running.Stop()
-	if err := s.web.Serve(ctx, p.Handler(), slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError)); err != nil {
-		s.cfg.Logger.Error("the page is not served any more", "node", s.cfg.Node, "error", err)
-	}
-	return nil
+	return s.serveHTTP(ctx, s.web, p.Handler(), "the page")
 }
 
 // WebAddr returns the address of the page, or "".
@@ -159,10 +155,6 @@ func (s *Servers) OpenPage(ctx context.Context, _ *kvpb.OpenPageRequest) (*kvpb.
 // pageURL returns the URL of the page without a path. Its host is an IP address if the page has no logins,
 // because then it answers to no name but localhost.
 func (s *Servers) pageURL(ctx context.Context) (string, error) {
-	scheme := "http://"
-	if s.web.TLS != nil {
-		scheme = "https://"
-	}
 	host, port, err := net.SplitHostPort(s.reachable(s.web))
 	if err == nil && s.logins == nil && net.ParseIP(host) == nil {
 		var found []string
@@ -173,5 +165,5 @@ func (s *Servers) pageURL(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", &store.Error{Code: store.Unavailable, Node: s.cfg.Node, Msg: "the address of the page is not known", Cause: err, Try: "--web with an IP address of the node"}
 	}
-	return scheme + net.JoinHostPort(host, port), nil
+	return scheme(s.web) + net.JoinHostPort(host, port), nil
 }

@@ -138,6 +138,13 @@ func (s *Servers) reachable(h *gateway.HTTP) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(at.Port())))
 }
 
+func scheme(h *gateway.HTTP) string {
+	if h.TLS != nil {
+		return "https://"
+	}
+	return "http://"
+}
+
 // AdminAddr returns the address for health and metrics, or "". It begins with https:// if the server
 // uses TLS.
 func (s *Servers) AdminAddr() string {
@@ -156,8 +163,13 @@ func (s *Servers) ServeAdmin(ctx context.Context) error {
 		return nil
 	}
 	w := gateway.Watched{Health: s.cfg.Health, Metrics: s.forCertified(s.cfg.Metrics)}
-	if err := s.admin.Serve(ctx, w.Handler(), slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError)); err != nil {
-		s.cfg.Logger.Error("the admin address is not served any more", "node", s.cfg.Node, "error", err)
+	return s.serveHTTP(ctx, s.admin, w.Handler(), "the admin address")
+}
+
+// serveHTTP serves until ctx ends. It only logs a failure, so that the node goes on.
+func (s *Servers) serveHTTP(ctx context.Context, h *gateway.HTTP, handler http.Handler, what string) error {
+	if err := h.Serve(ctx, handler, slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError)); err != nil {
+		s.cfg.Logger.Error(what+" is not served any more", "node", s.cfg.Node, "error", err)
 	}
 	return nil
 }
@@ -215,16 +227,9 @@ func (s *Servers) ServeAPI(ctx context.Context) error {
 		return nil
 	}
 	s.api.Conns, s.api.Header, s.api.Budget = min(apiConns, link.MaxFiles()/4), apiHeader, s.cfg.Files
-	scheme := "http://"
-	if s.api.TLS != nil {
-		scheme = "https://"
-	}
-	s.cfg.Logger.Info("serving the HTTP API", "node", s.cfg.Node, "url", scheme+s.reachable(s.api)+"/v1")
+	s.cfg.Logger.Info("serving the HTTP API", "node", s.cfg.Node, "url", scheme(s.api)+s.reachable(s.api)+"/v1")
 	handler := httpapi.New(httpapi.Config{Enter: s.enterAPI, Open: s.cfg.Certs == nil, Memory: s.cfg.Buffers})
-	if err := s.api.Serve(ctx, handler, slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelError)); err != nil {
-		s.cfg.Logger.Error("the HTTP API is not served any more", "node", s.cfg.Node, "error", err)
-	}
-	return nil
+	return s.serveHTTP(ctx, s.api, handler, "the HTTP API")
 }
 
 // enterAPI returns the node's own client, and a context in which it acts for the caller: see actFor.

@@ -174,14 +174,7 @@ func (m *Member) Announce(ctx context.Context, c *catalog.Catalog) error {
 		if err := m.record(ctx, c); err != nil || ctx.Err() != nil {
 			return err
 		}
-		for next := c.Next(); m.isRecorded(c); next = c.Next() {
-			select {
-			case <-next:
-			case <-ctx.Done():
-				return nil
-			}
-		}
-		if sleep.For(ctx, recordPause) != nil {
+		if !c.Await(ctx, func() bool { return !m.isRecorded(c) }) || sleep.For(ctx, recordPause) != nil {
 			return nil
 		}
 	}

@@ -1,10 +1,11 @@
 // Package placement makes the members and the leaders of groups what the catalog says. There is no
-// central controller: the leader of the catalog's group plans the changes (cluster.go), the leader of a cp
-// group carries out those of its group (cp.go), and each member of an ap group records its own steps
-// (ap.go). Every node also spreads its leaderships, and gives them up when it is drained (leaders.go).
+// central controller: the leader of the catalog's group plans the changes (controller.go). The leader of a
+// cp group carries out those of its group, and each member of an ap group records its own steps
+// (members.go). Every node also spreads its leaderships, and gives them up when it is drained (leaders.go).
 package placement
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -138,4 +140,124 @@ func withRecordWait(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, recordWait)
 	defer cancel()
 	return do(ctx)
+}
+
+// removalGrace is how long a removed node has to learn that it was removed, before the catalog's group
+// goes on without it.
+const removalGrace = 2 * time.Second
+
+// catalogJoinWait is how long a new member of the catalog's group may take to catch up in one attempt.
+const catalogJoinWait = 5 * time.Second
+
+// ManageCatalog manages the members of the catalog's group and, on its leader, the cluster: every
+// recorded node becomes a member, leaving nodes are removed, and groups that lack a member get one.
+func (c *Controller) ManageCatalog(ctx context.Context) error {
+	c.onChange(ctx, store.CatalogGroup, c.cfg.Replicas.System().LeaderChanged, c.cfg.GossipChanged, func(ctx context.Context) error {
+		c.cfg.Woken()
+		if c.cfg.Replicas.System().Status().Role != "leader" {
+			return nil
+		}
+		if c.draining.Load() && len(otherVoters(c.cfg.Replicas.System().Status())) > 0 {
+			return c.transferLeadership(ctx, c.cfg.Replicas.System())
+		}
+		return c.repairCluster(ctx)
+	})
+	return nil
+}
+
+// repairCluster does the work of the catalog's leader. It changes records only with conditional writes,
+// so two nodes that believe to lead do no harm.
+func (c *Controller) repairCluster(ctx context.Context) error {
+	t := c.cfg.Catalog.Topology()
+	steps, err := c.plan(ctx, t)
+	errs := []error{err}
+	for _, step := range steps {
+		c.cfg.Logger.Info("a group's members change", "keyspace", step.Keyspace.Name, "shard", step.Shard,
+			"members", step.Members, "joining", step.Move.Joining, "leaving", step.Move.Leaving)
+		errs = append(errs, withRecordWait(ctx, func(ctx context.Context) error { return c.cfg.Catalog.Begin(ctx, step) }))
+	}
+	for _, node := range t.Nodes {
+		if removable(t, node) {
+			errs = append(errs, withRecordWait(ctx, func(ctx context.Context) error { return c.recordRemoval(ctx, node) }))
+		}
+	}
+	if more, err := c.cfg.Catalog.ForgetClosed(ctx); err != nil || more {
+		errs = append(errs, cmp.Or(err, errLater))
+	}
+	return errors.Join(append(errs, c.manageVoters(ctx, t))...)
+}
+
+// removable reports whether a leaving or dead node can be removed now.
+func removable(t shard.Topology, node shard.Node) bool {
+	return node.State != shard.Member && !holds(t, node.Name)
+}
+
+// recordRemoval records that a node is removed, which ends it. Its vote in the catalog is removed
+// before: of two voters the other could not record it alone.
+func (c *Controller) recordRemoval(ctx context.Context, node shard.Node) error {
+	if node.State < shard.Dead {
+		if err := c.cfg.Replicas.System().Demote(ctx, node.Name); err != nil {
+			return err
+		}
+	}
+	c.cfg.Logger.Info("a node is removed", "member", node.Name)
+	return c.cfg.Catalog.SetState(ctx, node.Name, shard.Removed)
+}
+
+// plan returns the repairs that are needed now. It asks nodes whether they can take a replica only
+// if there is something to repair.
+func (c *Controller) plan(ctx context.Context, t shard.Topology) ([]shard.Step, error) {
+	wish := shard.Repair(t, func(string) bool { return true })
+	if len(wish) == 0 {
+		return nil, nil
+	}
+	there := c.cfg.Peers.Statuses(ctx, catalog.NodeNames(t))
+	steps := shard.Repair(t, func(name string) bool { return there[name] != nil })
+	if len(there) < len(t.Nodes) {
+		return steps, errLater
+	}
+	return steps, nil
+}
+
+// manageVoters makes the members of the catalog's group those that the catalog lists.
+func (c *Controller) manageVoters(ctx context.Context, t shard.Topology) error {
+	var target []string
+	for _, node := range t.Nodes {
+		if node.State < shard.Dead && !removable(t, node) {
+			target = append(target, node.Name)
+		}
+	}
+	status := c.cfg.Replicas.System().Status()
+	if !slices.Contains(target, c.cfg.Node) {
+		return nil // not recorded yet: a founder that has only begun
+	}
+	for _, name := range status.Members {
+		known, ok := t.ByName(name)
+		if ok && known.State < shard.Dead && removable(t, known) || c.cfg.Catalog.Removed(name) && !c.knowsOfRemoval(ctx, name) {
+			return errLater // it is on its way out, and still has to hear of it
+		}
+	}
+	if len(status.NonVoters) == 0 && sameNames(status.Members, target) {
+		return nil
+	}
+	absent, err := c.changeMembers(ctx, c.cfg.Replicas.System(), target, nil, catalogJoinWait)
+	return errors.Join(err, absent)
+}
+
+// knowsOfRemoval reports whether a removed node has ended, or has had the time to learn of its
+// removal.
+func (c *Controller) knowsOfRemoval(ctx context.Context, name string) bool {
+	since, ok := c.removedAt[name]
+	if !ok {
+		since = time.Now()
+		c.removedAt[name] = since
+	}
+	return time.Since(since) > removalGrace || !c.cfg.Peers.Answers(ctx, name)
+}
+
+// holds reports whether a group has a replica on the node.
+func holds(t shard.Topology, node string) bool {
+	return slices.ContainsFunc(t.Keyspaces, func(k shard.Keyspace) bool {
+		return slices.ContainsFunc(k.Placement, func(members []string) bool { return slices.Contains(members, node) })
+	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -34,11 +35,11 @@ func (c *Controller) transferLeadership(ctx context.Context, r *cp.Replica) erro
 	var best string
 	var furthest uint64
 	for name, s := range c.cfg.Peers.Statuses(ctx, otherVoters(status)) {
-		at := slices.IndexFunc(s.GetReplicas(), func(r *kvpb.ReplicaStatus) bool { return r.GetGroup() == status.Group.String() && r.GetReady() })
-		if s.GetDraining() || at < 0 {
+		other := peers.ReplicaOf(s, status.Group)
+		if s.GetDraining() || !other.GetReady() {
 			continue
 		}
-		if applied := s.Replicas[at].Applied; best == "" || applied > furthest || applied == furthest && name < best {
+		if applied := other.Applied; best == "" || applied > furthest || applied == furthest && name < best {
 			best, furthest = name, applied
 		}
 	}
@@ -107,35 +108,29 @@ const balanceLag = 64
 func (c *Controller) leadsOf(ctx context.Context, node, keyspace string, group store.Status) int {
 	const many = 1 << 20
 	s := c.cfg.Peers.Status(ctx, node)
-	if s == nil || s.GetDraining() {
+	if r := peers.ReplicaOf(s, group.Group); s.GetDraining() || !r.GetReady() || r.GetApplied()+balanceLag < group.Applied {
 		return many
 	}
-	led, fit := 0, false
+	led := 0
 	for _, r := range s.GetReplicas() {
 		if r.GetKeyspace() == keyspace && r.GetRole() == "leader" {
 			led++
 		}
-		if r.GetGroup() == group.Group.String() && r.GetReady() && r.GetApplied()+balanceLag >= group.Applied {
-			fit = true
-		}
-	}
-	if !fit {
-		return many
 	}
 	return led
 }
 
 // Drain transfers all leaderships of this node, and returns when it leads nothing that another node
 // could lead. Until it restarts, the node transfers each new leadership at once.
-func (c *Controller) Drain(ctx context.Context) (moved int, err error) {
+func (c *Controller) Drain(ctx context.Context) (*kvpb.DrainResponse, error) {
 	led := c.led()
 	c.BeginDrain()
 	for _, r := range led {
 		if err := awaitHandedOver(ctx, r); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
-	return len(led), nil
+	return &kvpb.DrainResponse{Moved: uint32(len(led))}, nil
 }
 
 // BeginDrain is like Drain, but does not wait.

@@ -4,9 +4,11 @@
 package replicas
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -55,7 +57,7 @@ type Host struct {
 	system *cp.Replica // of the catalog's group
 	stored datadir.Groups
 	memory memory
-	stuck  stage.FirstError
+	stuck  *stage.FirstError
 
 	mu   sync.Mutex
 	open map[store.GroupID]*group
@@ -83,7 +85,7 @@ var errNotYet = errors.New("it is about to be opened")
 
 // Open opens the replica of the catalog's group. The caller must run it, because only its Run closes it.
 func Open(cfg Config) (h *Host, err error) {
-	h = &Host{cfg: cfg, stored: datadir.OpenGroups(cfg.Engine), memory: newMemory(), open: make(map[store.GroupID]*group)}
+	h = &Host{cfg: cfg, stored: datadir.OpenGroups(cfg.Engine), memory: newMemory(), stuck: stage.NewFirstError(), open: make(map[store.GroupID]*group)}
 	var founders []string
 	if cfg.Founder {
 		founders = []string{cfg.Node}
@@ -92,11 +94,8 @@ func Open(cfg Config) (h *Host, err error) {
 	return h, err
 }
 
-// Close closes the engine in memory. StopAll must have returned.
-func (h *Host) Close() error { return h.memory.close() }
-
 // Stuck gets cp.ErrStuck when a replica cannot be stopped. The node cannot be stopped either then.
-func (h *Host) Stuck() *stage.FirstError { return &h.stuck }
+func (h *Host) Stuck() *stage.FirstError { return h.stuck }
 
 // Reconcile makes the open replicas those that the catalog places here. One that is
 // placed here no more is closed and its data is dropped: its keyspace is gone, or its
@@ -110,12 +109,7 @@ func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 			}
 		}
 	}
-	var missing []store.GroupID
-	for id := range wanted {
-		if _, ok := h.get(id); !ok {
-			missing = append(missing, id)
-		}
-	}
+	missing := slices.DeleteFunc(slices.Collect(maps.Keys(wanted)), func(id store.GroupID) bool { return h.get(id) != nil })
 	for i, id := range openingOrder(missing, wanted, h.cfg.Node) {
 		if err := h.start(ctx, id, wanted[id], time.Duration(i)*h.openDelay()); err != nil {
 			return err
@@ -141,16 +135,8 @@ func PlacedOn(t shard.Topology, node string) map[store.GroupID]shard.Keyspace {
 // first, so that each group's first member tends to be the one who campaigns first,
 // and leaders are spread from the beginning.
 func openingOrder(ids []store.GroupID, in map[store.GroupID]shard.Keyspace, node string) []store.GroupID {
-	first := func(id store.GroupID) bool { return in[id].Members(id.Shard)[0] == node }
-	slices.SortFunc(ids, func(a, b store.GroupID) int {
-		if fa, fb := first(a), first(b); fa != fb {
-			if fa {
-				return -1
-			}
-			return 1
-		}
-		return CompareIDs(a, b)
-	})
+	rank := func(id store.GroupID) int { return min(slices.Index(in[id].Members(id.Shard), node), 1) }
+	slices.SortFunc(ids, func(a, b store.GroupID) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), CompareIDs(a, b)) })
 	return ids
 }
 
@@ -255,7 +241,7 @@ func (h *Host) deleteData(id store.GroupID) error {
 	if err := h.cfg.Engine.Drop(id); err != nil {
 		return err
 	}
-	if err := h.memory.drop(id); err != nil {
+	if err := h.memory.ifOpen(func(e *engine.Engine) error { return e.Drop(id) }); err != nil {
 		return err
 	}
 	if err := cp.Remove(h.cfg.Engine, id); err != nil {
@@ -274,8 +260,7 @@ func (h *Host) Sweep(t shard.Topology) error {
 	}
 	wanted := PlacedOn(t, h.cfg.Node)
 	for _, id := range ids {
-		_, open := h.get(id)
-		if _, ok := wanted[id]; ok || open {
+		if _, ok := wanted[id]; ok || h.get(id) != nil {
 			continue
 		}
 		h.cfg.Logger.Info("data of a group that is not placed here any more is dropped", "node", h.cfg.Node, "group", id.String())

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -23,11 +22,10 @@ func (h *Host) Find(id store.GroupID) (Replica, bool) {
 	if id == store.CatalogGroup {
 		return CP{h.system}, true
 	}
-	run, ok := h.get(id)
-	if !ok {
-		return nil, false
+	if run := h.get(id); run != nil {
+		return run.replica()
 	}
-	return run.replica()
+	return nil, false
 }
 
 // Leader returns the node's replica of a cp group if it is the leader.
@@ -54,11 +52,11 @@ func (h *Host) All() iter.Seq2[store.GroupID, Replica] {
 	}
 }
 
-func (h *Host) get(id store.GroupID) (*group, bool) {
+// get returns nil if the group is not placed here.
+func (h *Host) get(id store.GroupID) *group {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	run, ok := h.open[id]
-	return run, ok
+	return h.open[id]
 }
 
 func (h *Host) list() map[store.GroupID]*group {
@@ -66,9 +64,6 @@ func (h *Host) list() map[store.GroupID]*group {
 	defer h.mu.Unlock()
 	return maps.Clone(h.open)
 }
-
-// MemoryFigures returns the figures of the engine in memory, or zeros if it is not open.
-func (h *Host) MemoryFigures() engine.Figures { return h.memory.figures() }
 
 // State describes a group of which the node has, or should have, a replica.
 type State struct {
@@ -113,7 +108,7 @@ func (h *Host) States(t shard.Topology) []State {
 			Keyspace: k.Name, Status: store.Status{Group: id, Mode: k.Mode},
 			Unneeded: slices.Contains(m.Joining, h.cfg.Node) || slices.Contains(m.Leaving, h.cfg.Node),
 		}
-		if run, ok := h.get(id); !ok {
+		if run := h.get(id); run == nil {
 			g.closed = "is not open yet"
 		} else if r, ok := run.replica(); ok {
 			g.Status = r.Status()

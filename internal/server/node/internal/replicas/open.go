@@ -160,30 +160,26 @@ func (m memory) get(memTable uint64) (*engine.Engine, error) {
 	return e, err
 }
 
-// drop deletes the data of a group.
-func (m memory) drop(id store.GroupID) error {
+// ifOpen calls do with the engine if that is open.
+func (m memory) ifOpen(do func(*engine.Engine) error) error {
 	e := <-m
 	defer func() { m <- e }()
 	if e == nil {
 		return nil
 	}
-	return e.Drop(id)
+	return do(e)
 }
 
-// figures returns the engine's figures; zero if it is not open.
-func (m memory) figures() engine.Figures {
-	e := <-m
-	defer func() { m <- e }()
-	if e == nil {
-		return engine.Figures{}
-	}
-	return e.Figures()
+// MemoryFigures returns the figures of the engine in memory, or zeros if it is not open.
+func (h *Host) MemoryFigures() (f engine.Figures) {
+	_ = h.memory.ifOpen(func(e *engine.Engine) error { f = e.Figures(); return nil })
+	return f
 }
 
-// close closes the engine. All its replicas must be closed.
-func (m memory) close() error {
-	e := <-m
-	defer func() { m <- nil }()
+// Close closes the engine in memory. StopAll must have returned.
+func (h *Host) Close() error {
+	e := <-h.memory
+	defer func() { h.memory <- nil }()
 	if e == nil {
 		return nil
 	}

@@ -40,21 +40,15 @@ var errNoFloor = &store.Error{Code: store.Unavailable, Msg: "the catalog has no 
 
 // awaitMark returns the floor once this node's catalog has reached the mark.
 func (s *Service) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floor, error) {
-	for {
-		floor := s.cfg.Catalog.Floor()
-		if floor.Reached(mark) {
-			return floor, nil
-		}
-		select {
-		case <-floor.Next():
-		case <-ctx.Done():
-			return nil, &store.Error{
-				Code: store.SessionUnreachable, Cause: context.Cause(ctx),
-				Msg: fmt.Sprintf("the session has seen revision %d of the catalog, and this node has revision %d", mark.Position().N, floor.Revision()),
-				Try: "a node that reaches a majority of the cluster",
-			}
+	floor, ok := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return f.Reached(mark) })
+	if !ok {
+		return nil, &store.Error{
+			Code: store.SessionUnreachable, Cause: context.Cause(ctx),
+			Msg: fmt.Sprintf("the session has seen revision %d of the catalog, and this node has revision %d", mark.Position().N, floor.Revision()),
+			Try: "a node that reaches a majority of the cluster",
 		}
 	}
+	return floor, nil
 }
 
 // Floor returns the entry of a group that a mark stands for.
@@ -241,15 +235,8 @@ func (s *Service) compactFloor(ctx context.Context, after, upTo uint64, settled 
 // and makes room in ap replicas, which collect dependencies from their peers without any limit.
 func (s *Service) tidy(ctx context.Context) error {
 	for {
-		if floor := s.cfg.Catalog.Floor(); floor.Deps.Empty() {
-			select {
-			case <-floor.Next():
-				continue
-			case <-ctx.Done():
-				return nil
-			}
-		}
-		if sleep.For(ctx, tidyPeriod) != nil {
+		_, inUse := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return !f.Deps.Empty() })
+		if !inUse || sleep.For(ctx, tidyPeriod) != nil {
 			return nil
 		}
 		if _, leads := s.cfg.Replicas.Leader(store.CatalogGroup); leads && s.cfg.Catalog.Floor().RecordsAfter(s.settling.Load()) >= mergeRecords {

@@ -74,8 +74,9 @@ func (d *tracker) nextProof(seen token.Deps) <-chan struct{} {
 	return d.proof
 }
 
-// setKeyspaces notes which keyspaces exist.
-func (d *tracker) setKeyspaces(t shard.Topology) {
+// NoteKeyspaces notes which keyspaces exist, so that one that is missing later is known to be deleted.
+func (s *Service) NoteKeyspaces(t shard.Topology) {
+	d := s.deps
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, k := range t.Keyspaces {

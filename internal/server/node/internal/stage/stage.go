@@ -37,45 +37,26 @@ func (s *Stage) Stop() {
 	s.parts.Wait()
 }
 
-// FirstError keeps the first error that it gets. The zero value is ready to use.
+// FirstError keeps the first error that it gets. It is safe for concurrent use.
 type FirstError struct {
-	mu   sync.Mutex
-	e    error
-	done chan struct{}
+	ctx    context.Context // its cause is the error
+	cancel context.CancelCauseFunc
 }
+
+// NewFirstError returns a FirstError without an error.
+func NewFirstError() *FirstError {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	return &FirstError{ctx, cancel}
+}
+
+// Set stores err, which must not be nil, unless there is an error already.
+func (f *FirstError) Set(err error) { f.cancel(err) }
 
 // Done returns a channel that is closed when there is an error.
-func (f *FirstError) Done() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.done == nil {
-		f.done = make(chan struct{})
-		if f.e != nil {
-			close(f.done)
-		}
-	}
-	return f.done
-}
-
-// Set stores err, unless there is an error already.
-func (f *FirstError) Set(err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.e != nil {
-		return
-	}
-	f.e = err
-	if f.done != nil {
-		close(f.done)
-	}
-}
+func (f *FirstError) Done() <-chan struct{} { return f.ctx.Done() }
 
 // Err returns the error, or nil.
-func (f *FirstError) Err() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.e
-}
+func (f *FirstError) Err() error { return context.Cause(f.ctx) }
 
 // IsClosed reports whether ch is closed, without waiting. Nothing may be sent on ch.
 func IsClosed(ch <-chan struct{}) bool {

@@ -68,13 +68,15 @@ func (v *View) Follow(ctx context.Context) error {
 	for {
 		next := v.cfg.Catalog.Next()
 		v.Refresh()
-		for floor := v.cfg.Catalog.Floor(); v.cfg.Catalog.Next() == next; floor = v.cfg.Catalog.Floor() {
-			v.raiseRevision(floor.Revision())
-			select {
-			case <-floor.Next():
-			case <-ctx.Done():
-				return nil
+		_, changed := v.cfg.Catalog.AwaitFloor(ctx, func(floor *catalog.Floor) bool {
+			if v.cfg.Catalog.Next() != next {
+				return true
 			}
+			v.raiseRevision(floor.Revision())
+			return false
+		})
+		if !changed {
+			return nil
 		}
 	}
 }

@@ -1,11 +1,16 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -64,22 +69,9 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec) (shard.Keyspace, e
 }
 
 func (s Spec) withDefaults(nodes int) Spec {
-	if s.Replicas == 0 {
-		s.Replicas = min(nodes, defaultReplicas)
-	}
-	if s.Groups == 0 {
-		s.Groups = 1
-	}
+	s.Replicas, s.Groups = cmp.Or(s.Replicas, min(nodes, defaultReplicas)), cmp.Or(s.Groups, 1)
 	if s.Mode == store.AP {
-		if s.Policy == 0 {
-			s.Policy = store.LWW
-		}
-		if s.W == store.WDefault {
-			s.W = store.WLocal
-		}
-		if s.Durability == 0 {
-			s.Durability = store.Fsync
-		}
+		s.Policy, s.W, s.Durability = cmp.Or(s.Policy, store.LWW), cmp.Or(s.W, store.WLocal), cmp.Or(s.Durability, store.Fsync)
 	}
 	return s
 }
@@ -111,15 +103,26 @@ func (s Spec) check() error {
 // AlterKeyspace records how many members each group of a keyspace should have. The catalog's leader
 // then plans the changes, one member of a group at a time.
 func (c *Catalog) AlterKeyspace(ctx context.Context, name string, replicas int) (shard.Keyspace, error) {
+	return c.changeKeyspace(ctx, name, func(k *shard.Keyspace) (bool, error) {
+		if err := c.checkAlter(*k, replicas); err != nil || k.Replicas == replicas {
+			return false, err
+		}
+		k.Replicas = replicas
+		return true, nil
+	})
+}
+
+// changeKeyspace passes the record of a keyspace to change, and writes it if change returns true. It
+// begins again if others have changed the record meanwhile.
+func (c *Catalog) changeKeyspace(ctx context.Context, name string, change func(*shard.Keyspace) (bool, error)) (shard.Keyspace, error) {
 	for range idAttempts {
 		k, revision, err := c.recordOf(ctx, name)
 		if err != nil {
 			return k, err
 		}
-		if err := c.checkAlter(k, replicas); err != nil || k.Replicas == replicas {
+		if changed, err := change(&k); !changed {
 			return k, err
 		}
-		k.Replicas = replicas
 		value, err := encodeKeyspace(k)
 		if err != nil {
 			return k, err
@@ -189,19 +192,118 @@ func decodeID(b []byte) (uint64, error) {
 
 // DeleteKeyspace deletes the record. The nodes drop their replicas when they learn of it.
 func (c *Catalog) DeleteKeyspace(ctx context.Context, name string) error {
-	if err := store.CheckName("keyspace", name); err != nil {
-		return err
-	}
-	b, revision, err := c.remote.Get(ctx, keyspacePrefix+name)
+	_, revision, err := c.recordOf(ctx, name)
 	if err != nil {
 		return err
-	}
-	if b == nil {
-		return noSuch(name)
 	}
 	err = c.remote.Delete(ctx, keyspacePrefix+name, revision)
 	if errors.Is(err, store.Conflict) {
 		return noSuch(name) // it went, and if another has the name now, that is not the one that was meant
 	}
 	return err
+}
+
+// Begin records that a member of a group changes. It returns Conflict if the record of the group
+// has changed since the step was planned.
+func (c *Catalog) Begin(ctx context.Context, step shard.Step) error {
+	return c.changeGroup(ctx, step.Keyspace, step.Shard, func(shard.Move) ([]string, shard.Move) { return step.Members, step.Move })
+}
+
+// Settle records that a cp group has its intended members, once its configuration says so. Until
+// then leaving members stay in the record, so that nobody drops a replica that still counts.
+func (c *Catalog) Settle(ctx context.Context, k shard.Keyspace, s uint32) error {
+	return c.changeGroup(ctx, k, s, func(m shard.Move) ([]string, shard.Move) { return k.Target(s), shard.Move{Changes: m.Changes + 1} })
+}
+
+// Entered records that a joining member of an ap group has caught up. It counts from the next epoch
+// on.
+func (c *Catalog) Entered(ctx context.Context, k shard.Keyspace, s uint32, node string) error {
+	return c.changeGroup(ctx, k, s, func(m shard.Move) ([]string, shard.Move) {
+		return k.Members(s), shard.Move{Joining: without(m.Joining, node), Leaving: m.Leaving, Changes: m.Changes + 1}
+	})
+}
+
+// Left records that a leaving member of an ap group is gone.
+func (c *Catalog) Left(ctx context.Context, k shard.Keyspace, s uint32, node string) error {
+	return c.changeGroup(ctx, k, s, func(m shard.Move) ([]string, shard.Move) {
+		return without(k.Members(s), node), shard.Move{Joining: without(m.Joining, node), Leaving: without(m.Leaving, node), Changes: m.Changes + 1}
+	})
+}
+
+func without(list []string, name string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(n string) bool { return n == name })
+}
+
+// changeGroup changes the record of one group, if that is still as in k. Other groups of the
+// keyspace may change at the same time.
+func (c *Catalog) changeGroup(ctx context.Context, k shard.Keyspace, s uint32, change func(shard.Move) ([]string, shard.Move)) error {
+	_, err := c.changeKeyspace(ctx, k.Name, func(now *shard.Keyspace) (bool, error) {
+		if now.ID != k.ID {
+			return false, noSuch(k.Name)
+		}
+		if now.Move(s).Changes != k.Move(s).Changes || !slices.Equal(now.Members(s), k.Members(s)) {
+			return false, &store.Error{Code: store.Conflict, Keyspace: k.Name, Msg: "the group's members changed at the same moment"}
+		}
+		now.Placement[s], now.Moves[s] = change(now.Move(s))
+		return true, nil
+	})
+	return err
+}
+
+// Fresh returns the keyspace as the majority has it now. If it was deleted, or created again under
+// its name, the error is NoSuchKeyspace.
+func (c *Catalog) Fresh(ctx context.Context, k shard.Keyspace) (shard.Keyspace, error) {
+	now, _, err := c.recordOf(ctx, k.Name)
+	if err == nil && now.ID != k.ID {
+		err = noSuch(k.Name)
+	}
+	return now, err
+}
+
+func (c *Catalog) recordOf(ctx context.Context, name string) (shard.Keyspace, uint64, error) {
+	if err := store.CheckName("keyspace", name); err != nil {
+		return shard.Keyspace{}, 0, err
+	}
+	b, revision, err := c.remote.Get(ctx, keyspacePrefix+name)
+	if err != nil {
+		return shard.Keyspace{}, 0, err
+	}
+	if b == nil {
+		return shard.Keyspace{}, 0, noSuch(name)
+	}
+	k, err := decodeKeyspace(b)
+	return k, revision, err
+}
+
+func decodeKeyspace(b []byte) (shard.Keyspace, error) {
+	r := new(logpb.CatalogKeyspace)
+	if err := proto.Unmarshal(b, r); err != nil {
+		return shard.Keyspace{}, err
+	}
+	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas)}
+	for _, g := range r.Placement {
+		k.Placement = append(k.Placement, g.Members)
+		k.Moves = append(k.Moves, shard.Move{Joining: g.Joining, Leaving: g.Leaving, Changes: g.Changes})
+	}
+	if k.Replicas == 0 && len(k.Placement) > 0 {
+		k.Replicas = len(k.Target(0))
+	}
+	var errs [4]error
+	k.Mode, errs[0] = store.ParseMode(r.Mode)
+	k.Policy, errs[1] = store.ParsePolicy(r.Conflict)
+	k.W, errs[2] = store.ParseW(r.W)
+	k.Durability, errs[3] = store.ParseDurability(r.Durability)
+	return k, errors.Join(errs[:]...)
+}
+
+func encodeKeyspace(k shard.Keyspace) ([]byte, error) {
+	r := &logpb.CatalogKeyspace{Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas)}
+	if k.Mode == store.AP {
+		r.Conflict, r.W, r.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
+	}
+	for i, members := range k.Placement {
+		m := k.Move(uint32(i))
+		r.Placement = append(r.Placement, &logpb.CatalogGroup{Members: members, Joining: m.Joining, Leaving: m.Leaving, Changes: m.Changes})
+	}
+	return proto.Marshal(r)
 }

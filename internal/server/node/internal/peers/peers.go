@@ -3,13 +3,17 @@
 package peers
 
 import (
+	"context"
 	"encoding/binary"
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/membership"
+	"github.com/dialkv/dialkv/store"
 )
 
 // Book is the address book of the nodes. What a node says of itself takes precedence over the
@@ -124,4 +128,69 @@ func DecodeMeta(b []byte) Meta {
 		return Meta{}
 	}
 	return Meta{Start: binary.BigEndian.Uint64(b), Written: binary.BigEndian.Uint64(b[8:])}
+}
+
+// Timeout is how long a node has to answer at all.
+const Timeout = 500 * time.Millisecond
+
+// Client asks nodes for their status.
+type Client struct {
+	Node  string                      // the name of this node
+	Local func() *kvpb.StatusResponse // returns the status of this node
+	Admin func(node string) (kvpb.AdminClient, error)
+}
+
+// Status returns the status of a node, or nil if it does not answer. This node always answers.
+func (c Client) Status(ctx context.Context, name string) *kvpb.StatusResponse {
+	if name == c.Node {
+		return c.Local()
+	}
+	return c.Call(ctx, name)
+}
+
+// Call is like Status, but also asks this node over its link.
+func (c Client) Call(ctx context.Context, name string) *kvpb.StatusResponse {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	admin, err := c.Admin(name)
+	if err != nil {
+		return nil
+	}
+	s, _ := admin.Status(ctx, &kvpb.StatusRequest{}) // nil after an error
+	return s
+}
+
+// Answers reports whether a node answers.
+func (c Client) Answers(ctx context.Context, name string) bool { return c.Status(ctx, name) != nil }
+
+// Statuses requests the status of nodes, all at the same time. Nodes that do not answer are
+// missing in the result.
+func (c Client) Statuses(ctx context.Context, names []string) map[string]*kvpb.StatusResponse {
+	type answer struct {
+		name   string
+		status *kvpb.StatusResponse
+	}
+	answers := make(chan answer, len(names))
+	for _, name := range names {
+		go func() { answers <- answer{name, c.Status(ctx, name)} }()
+	}
+	all := make(map[string]*kvpb.StatusResponse)
+	for range names {
+		if a := <-answers; a.status != nil {
+			all[a.name] = a.status
+		}
+	}
+	return all
+}
+
+// ReplicaOf returns the status of a group's replica on the node with status s, or nil if it has none or s
+// is nil.
+func ReplicaOf(s *kvpb.StatusResponse, id store.GroupID) *kvpb.ReplicaStatus {
+	name := id.String()
+	for _, r := range s.GetReplicas() {
+		if r.GetGroup() == name {
+			return r
+		}
+	}
+	return nil
 }
