@@ -1,0 +1,52 @@
+package join
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
+	"github.com/dialkv/dialkv/store"
+)
+
+func TestEmptyDirectoryStartsAClusterAndKeepsIt(t *testing.T) {
+	e, err := engine.Open(engine.Config{Dir: "data", FS: vfs.NewMem()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	enter := func(name string) (*Member, error) {
+		endpoint, err := link.NewNetwork(link.NetworkConfig{}).Endpoint(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer endpoint.Close()
+		m, err := Open(Config{Node: name, Engine: e, Endpoint: endpoint, Book: peers.NewBook(), Clock: time.Now, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			return nil, err
+		}
+		defer m.Close()
+		_, err = m.Enter(t.Context())
+		return m, err
+	}
+
+	first, err := enter("n1")
+	if err != nil || first.Identity().Cluster == "" || !first.Identity().Founder || !first.FirstStart() {
+		t.Fatalf("the first start: %+v, %v", first, err)
+	}
+	second, err := enter("n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if was, is := first.Identity(), second.Identity(); is.Cluster != was.Cluster || is.Disk != was.Disk || is.Start <= was.Start || second.FirstStart() {
+		t.Errorf("after a restart %+v is %+v", was, is)
+	}
+	if _, err := enter("n2"); !errors.Is(err, store.Invalid) {
+		t.Errorf("another node on the same directory: %v, want Invalid", err)
+	}
+}

@@ -1,0 +1,70 @@
+package replicas
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
+	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+func TestHostOpensAndDropsReplicasAsTheyArePlaced(t *testing.T) {
+	e, err := engine.Open(engine.Config{Dir: "data", FS: vfs.NewMem()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	endpoint, err := link.NewNetwork(link.NetworkConfig{}).Endpoint("n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer endpoint.Close()
+	pool, changed := rpc.NewPool(t.Context(), rpc.Dials{}, "n1", "cluster"), make(chan struct{}, 100)
+	defer pool.Close()
+	h, err := Open(Config{
+		Node: "n1", Founder: true, Engine: e, Mux: cp.NewMux(endpoint), Pool: pool, Timing: cp.Classroom, Clock: time.Now,
+		OpenLog: func(store.GroupID) cp.LogFactory { return cp.EngineLog },
+		Manage:  func(context.Context, store.GroupID, Replica) {},
+		Changed: func() { changed <- struct{}{} }, Counters: new(Counters), Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stage.Start(t.Context(), nil, h.System().Run).Stop()
+	defer h.Close()
+	defer h.StopAll()
+	here, elsewhere := store.GroupID{Keyspace: 2}, store.GroupID{Keyspace: 2, Shard: 1}
+	placed := shard.Topology{Keyspaces: []shard.Keyspace{{ID: 2, Name: "orders", Mode: store.CP, Groups: 2, Placement: [][]string{{"n1"}, {"n2"}}}}}
+	if states := h.States(placed); len(states) != 2 || !strings.HasSuffix(states[1].Problem(), "is not open yet") {
+		t.Errorf("before Reconcile: %+v", states)
+	}
+
+	if err := h.Reconcile(t.Context(), placed); err != nil {
+		t.Fatal(err)
+	}
+	for _, open := h.Find(here); !open; _, open = h.Find(here) {
+		<-changed
+	}
+	if _, open := h.Find(elsewhere); open || !slices.Equal(h.IDs(), []store.GroupID{here}) {
+		t.Errorf("it hosts %v, want only %v", h.IDs(), here)
+	}
+
+	if err := h.Reconcile(t.Context(), shard.Topology{}); err != nil {
+		t.Fatal(err)
+	}
+	if stored, err := datadir.OpenGroups(e).List(); err != nil || len(stored) > 0 || len(h.IDs()) > 0 {
+		t.Errorf("after the keyspace was deleted it hosts %v and has data of %v, %v", h.IDs(), stored, err)
+	}
+}
