@@ -1,8 +1,10 @@
 package cp
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -12,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
 // Config opens a replica of one cp group.
@@ -133,32 +136,17 @@ type Events struct {
 }
 
 func (c Config) withDefaults() Config {
-	t := &c.Timing
-	def := func(d *time.Duration, v time.Duration) {
-		if *d == 0 {
-			*d = v
-		}
-	}
-	def(&t.Heartbeat, 300*time.Millisecond)
-	def(&t.Election, t.Heartbeat)
-	def(&t.Lease, t.Heartbeat*2/3)
-	def(&t.Commit, t.Heartbeat/6)
-	def(&t.Proof, time.Second)
-	if c.Compaction.Threshold == 0 {
-		c.Compaction.Threshold = 8192
-	}
-	if c.Compaction.Bytes == 0 {
-		c.Compaction.Bytes = 64 << 20
-	}
-	if c.Compaction.History == 0 {
-		c.Compaction.History = 64 << 20
-	}
-	if c.Compaction.Trailing == 0 {
-		c.Compaction.Trailing = c.Compaction.Threshold + 2048
-	}
-	if c.Compaction.Interval == 0 {
-		c.Compaction.Interval = 2 * time.Minute
-	}
+	t, k := &c.Timing, &c.Compaction
+	t.Heartbeat = cmp.Or(t.Heartbeat, 300*time.Millisecond)
+	t.Election = cmp.Or(t.Election, t.Heartbeat)
+	t.Lease = cmp.Or(t.Lease, t.Heartbeat*2/3)
+	t.Commit = cmp.Or(t.Commit, t.Heartbeat/6)
+	t.Proof = cmp.Or(t.Proof, time.Second)
+	k.Threshold = cmp.Or(k.Threshold, 8192)
+	k.Bytes = cmp.Or(k.Bytes, 64<<20)
+	k.History = cmp.Or(k.History, 64<<20)
+	k.Trailing = cmp.Or(k.Trailing, k.Threshold+2048)
+	k.Interval = cmp.Or(k.Interval, 2*time.Minute)
 	if c.OpenLog == nil {
 		c.OpenLog = EngineLog
 	}
@@ -187,3 +175,38 @@ func (c Config) validate() error {
 	}
 	return nil
 }
+
+// Log is where Raft keeps its entries, its term and its vote: a LogStore and StableStore of
+// hashicorp/raft. Everything in it is on disk before a call returns.
+type Log = raftlog.Log
+
+// LogFactory opens the log of one group; the closer is called after Raft stopped.
+type LogFactory func(e *engine.Engine, group store.GroupID) (Log, io.Closer, error)
+
+// EngineLog opens the Raft log of a group in the node's engine, where all groups share fsyncs.
+func EngineLog(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
+	return raftlog.OpenEngine(e, group)
+}
+
+// BoltLog opens the Raft log of a group in a bbolt file of its own. The file is always on the real
+// disk, even if the engine uses another file system. In a browser BoltLog returns Unsupported.
+func BoltLog(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
+	return raftlog.OpenBolt(e, group)
+}
+
+// SyncFirst is EngineLog, but a leader sends entries only when they are on its own disk, as with a
+// bolt log.
+func SyncFirst(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
+	log, closer, err := EngineLog(e, group)
+	return struct{ Log }{log}, closer, err
+}
+
+// Holds reports whether a node keeps, or has kept, a member of the cp group.
+func Holds(e *engine.Engine, group store.GroupID) (bool, error) {
+	open, err := raftlog.Existing(e, group)
+	return open != nil, err
+}
+
+// Remove deletes the snapshots and the bbolt log of a group whose replica has stopped. It does not
+// delete the replica's rows in the engine: see engine.Engine.Drop.
+func Remove(e *engine.Engine, group store.GroupID) error { return raftlog.Remove(e, group) }

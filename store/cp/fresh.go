@@ -53,7 +53,7 @@ func loadFreshness(group *raftgroup.Group, machine *kvstate.Machine, every time.
 }
 
 // ready reports whether the replica may serve reads.
-func (f *freshness) ready() bool { return closed(f.caughtUp) }
+func (f *freshness) ready() bool { return wake.Closed(f.caughtUp) }
 
 // markCaughtUp records on disk that the replica may serve reads.
 func (f *freshness) markCaughtUp() error {

@@ -34,11 +34,14 @@ type Config struct {
 // goroutine. They must be deterministic: they use no clock, no random numbers and no order of maps.
 // Any goroutine may use the views, between Start and Close.
 type Machine struct {
-	cfg     Config
-	state   *state
-	expiry  *Expiry
-	views   atomic.Pointer[View] // the latest state, for readers
-	readers readers
+	cfg    Config
+	state  *state
+	expiry *Expiry
+	views  atomic.Pointer[View] // the latest state, for readers
+
+	readers sync.WaitGroup // calls that have entered, so that the engine is not closed before they end
+	mu      sync.Mutex     // orders Enter and Close
+	closed  bool
 }
 
 var _ raftgroup.StateMachine = (*Machine)(nil)
@@ -62,7 +65,10 @@ func (m *Machine) Close() {
 		close(old.Next)
 		old.Close()
 	}
-	m.readers.drain()
+	m.mu.Lock()
+	m.closed = true
+	m.mu.Unlock()
+	m.readers.Wait() // no call waits for a newer view any more: at most they finish reading a page
 }
 
 // Apply applies entries in one engine batch and publishes the new state. The result of a proposed
@@ -255,46 +261,17 @@ func (m *Machine) SetMark(mark Mark, set bool) error {
 	return b.Commit(true)
 }
 
-// readers counts the calls that may hold a view, so that the engine is not closed before they end.
-type readers struct {
-	mu    sync.Mutex
-	n     int
-	ended bool
-	gone  chan struct{} // closed when the replica has ended and the last call has left
-}
-
 // Enter registers a call that may use the engine, so that Close waits for it. Unless Enter returns
 // Unavailable because the machine is closed, the call must end with Leave.
 func (m *Machine) Enter() error {
-	r := &m.readers
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.ended {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
 		return m.stopping()
 	}
-	r.n++
+	m.readers.Add(1)
 	return nil
 }
 
 // Leave ends what Enter has begun.
-func (m *Machine) Leave() {
-	r := &m.readers
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.n--; r.ended && r.n == 0 {
-		close(r.gone)
-	}
-}
-
-// drain lets no further call enter and waits until the last one has left. The replica has taken its
-// views away before, so no call waits for a newer state any more: at most they finish reading a
-// page.
-func (r *readers) drain() {
-	r.mu.Lock()
-	r.ended, r.gone = true, make(chan struct{})
-	if r.n == 0 {
-		close(r.gone)
-	}
-	r.mu.Unlock()
-	<-r.gone
-}
+func (m *Machine) Leave() { m.readers.Done() }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -88,12 +89,36 @@ func (c *caller) hasSynced(ctx context.Context, node string, index, term uint64)
 	return nil
 }
 
-// Supersede passes lineages to Service.Superseded at another node, whatever lineage that has.
-func (g *Group) Supersede(ctx context.Context, node string, lineages []uint64) error {
+// askAll calls ask for all nodes at once, and returns the errors in the order of the nodes.
+func askAll(nodes []string, ask func(i int, node string) error) []error {
+	errs := make([]error, len(nodes))
+	var calls sync.WaitGroup
+	for i, node := range nodes {
+		calls.Go(func() { errs[i] = ask(i, node) })
+	}
+	calls.Wait()
+	return errs
+}
+
+// failing calls ask for all nodes at once, and returns those for which it fails.
+func failing(nodes []string, ask func(node string) error) (failed []string) {
+	for i, err := range askAll(nodes, func(_ int, node string) error { return ask(node) }) {
+		if err != nil {
+			failed = append(failed, nodes[i])
+		}
+	}
+	return failed
+}
+
+// Supersede passes lineages to Service.Superseded at other nodes, whatever lineage those have. It
+// returns the nodes that have not confirmed.
+func (g *Group) Supersede(ctx context.Context, nodes []string, lineages []uint64) (failed []string) {
 	ctx, cancel := context.WithTimeout(ctx, raftnet.RequestTimeout)
 	defer cancel()
-	_, err := g.calls.call(ctx, node, &logpb.CPRequest{Superseded: lineages})
-	return err
+	return failing(nodes, func(node string) error {
+		_, err := g.calls.call(ctx, node, &logpb.CPRequest{Superseded: lineages})
+		return err
+	})
 }
 
 // AwaitSynced waits until every member, with or without a vote, has applied the log up to index and
@@ -105,17 +130,12 @@ func (g *Group) AwaitSynced(ctx context.Context, index uint64) error {
 		return err
 	}
 	term, conf := ra.CurrentTerm(), g.log.confs.latest()
-	held := make(chan error, len(conf.servers))
-	for _, s := range conf.servers {
-		if string(s.ID) == g.cfg.Node {
-			go func() { held <- g.cfg.Engine.Sync() }()
-		} else {
-			go func() { held <- g.calls.hasSynced(ctx, string(s.ID), index, term) }()
+	err = cmp.Or(askAll(conf.names(), func(_ int, node string) error {
+		if node == g.cfg.Node {
+			return g.cfg.Engine.Sync()
 		}
-	}
-	for range conf.servers {
-		err = cmp.Or(err, <-held)
-	}
+		return g.calls.hasSynced(ctx, node, index, term)
+	})...)
 	if err == nil && (ra.State() != raft.Leader || ra.CurrentTerm() != term || !slices.Equal(g.log.confs.latest().servers, conf.servers)) {
 		return &store.Error{Code: store.Unavailable, Msg: "leadership or membership changed meanwhile"}
 	}
@@ -168,9 +188,8 @@ func (g *Group) ServeAtOnce(payload []byte) (answer []byte, ok bool) {
 // ownTerm returns the term of this replica, or an error if it has no vote.
 func (g *Group) ownTerm(ra *raft.Raft, asked *logpb.TermRequest) (*logpb.CPResponse, error) {
 	term := ra.CurrentTerm()
-	votes := slices.ContainsFunc(ra.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {
-		return string(s.ID) == g.cfg.Node && s.Suffrage == raft.Voter
-	})
+	self, known := configuration{servers: ra.GetConfiguration().Configuration().Servers}.member(raft.ServerID(g.cfg.Node))
+	votes := known && self.Suffrage == raft.Voter
 	if term <= firstTerm || ra.State() == raft.Shutdown || !votes && !mutant.M23 {
 		return nil, &store.Error{Code: store.Unavailable, Msg: "this replica is not a running voter"}
 	}

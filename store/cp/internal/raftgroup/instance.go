@@ -54,24 +54,15 @@ func (in *instance) fail(err error) {
 	}
 }
 
-func (in *instance) ending() bool {
-	select {
-	case <-in.down:
-		return true
-	default:
-		return false
-	}
-}
+func (in *instance) ending() bool { return wake.Closed(in.down) }
 
 // awaitRaft waits until Raft runs, and returns it.
 func (in *instance) awaitRaft(ctx context.Context) (*raft.Raft, error) {
 	if in.ending() {
 		return nil, in.stopping()
 	}
-	select {
-	case <-in.running:
+	if wake.Closed(in.running) { // only otherwise is ctx worth its timer
 		return in.raft.Load(), nil
-	default: // only now is ctx worth its timer
 	}
 	select {
 	case <-in.down:
@@ -96,10 +87,7 @@ func (in *instance) leading(ctx context.Context) (*raft.Raft, error) {
 }
 
 func (in *instance) corrupt(msg string, cause error) *store.Error {
-	return &store.Error{
-		Code: store.Corrupt, Group: in.group, Msg: msg, Cause: cause,
-		Try: engine.TryAnew,
-	}
+	return &store.Error{Code: store.Corrupt, Group: in.group, Msg: msg, Cause: cause, Try: engine.TryAnew}
 }
 
 // whileLeading calls do each time this replica becomes leader, and cancels its context when the

@@ -131,6 +131,10 @@ func (g *Group) Drain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return g.drain(ctx, ra)
+}
+
+func (g *Group) drain(ctx context.Context, ra *raft.Raft) error {
 	if ra.State() != raft.Leader || len(g.log.confs.latest().voters()) < 2 {
 		return nil
 	}
@@ -181,31 +185,22 @@ func (g *Group) successor(ctx context.Context, to string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.timers.heartbeatTimeout())
 	defer cancel()
-	type reply struct {
-		voter   string
-		applied uint64
-		err     error
+	slices.Sort(others) // of equal voters the first is chosen
+	applied := make([]uint64, len(others))
+	errs := askAll(others, func(i int, voter string) (err error) {
+		applied[i], err = g.calls.askApplied(ctx, voter, 0)
+		return err
+	})
+	best := slices.Index(errs, nil)
+	if best < 0 {
+		return "", &store.Error{Code: store.Unavailable, Cause: errs[0], Msg: "no voter that could take over answers"}
 	}
-	replies := make(chan reply, len(others))
-	for _, v := range others {
-		go func() {
-			applied, err := g.calls.askApplied(ctx, v, 0)
-			replies <- reply{v, applied, err}
-		}()
-	}
-	var best, got reply
-	for range others {
-		if got = <-replies; got.err != nil {
-			continue
-		}
-		if best.voter == "" || got.applied > best.applied || got.applied == best.applied && got.voter < best.voter {
-			best = got
+	for i := range others {
+		if applied[i] > applied[best] { // a voter that has not answered has 0
+			best = i
 		}
 	}
-	if best.voter == "" {
-		return "", &store.Error{Code: store.Unavailable, Cause: got.err, Msg: "no voter that could take over answers"}
-	}
-	return best.voter, nil
+	return others[best], nil
 }
 
 // awaitLeader waits until this replica sees that to leads.
@@ -236,10 +231,7 @@ func (g *Group) awaitLeader(ctx context.Context, ra *raft.Raft, to string) error
 // handOver transfers leadership before the replica stops. Clients then wait only for one election,
 // and not also for the followers to notice that there is no leader.
 func (g *Group) handOver(life context.Context, ra *raft.Raft) {
-	if ra.State() != raft.Leader || len(g.log.confs.latest().voters()) < 2 {
-		return
-	}
 	ctx, cancel := context.WithTimeout(life, 2*g.timers.electionTimeout())
 	defer cancel()
-	_ = g.transfer(ctx, ra, "") // without it the others elect a leader by themselves
+	_ = g.drain(ctx, ra) // without it the others elect a leader by themselves
 }

@@ -18,10 +18,7 @@ import (
 // also works for a member that is not run.
 func (g *Group) Members() (all, voters []string) {
 	conf := g.log.confs.latest()
-	for _, s := range conf.servers {
-		all = append(all, string(s.ID))
-	}
-	return all, conf.voters()
+	return conf.names(), conf.voters()
 }
 
 // Join makes node a voter of the group. This replica must be the leader. The node first catches up
@@ -141,45 +138,28 @@ func (g *Group) checkQuorumWithout(ctx context.Context, conf configuration, node
 		return nil
 	}
 	stay := slices.DeleteFunc(conf.voters(), func(v string) bool { return v == node })
-	healthy, deaf := g.askHealth(ctx, stay)
-	if len(stay) == 0 || len(healthy) <= len(stay)/2 {
+	silent := g.silentVoters(ctx, stay)
+	if healthy := len(stay) - len(silent); healthy <= len(stay)/2 {
 		return &store.Error{
 			Code: store.Invalid,
-			Msg:  fmt.Sprintf("without %s, %d of %d voters would answer, which is no majority", node, len(healthy), len(stay)),
-			Try:  fmt.Sprintf("bring %s back, or remove %[1]s first", strings.Join(deaf, ", ")),
+			Msg:  fmt.Sprintf("without %s, %d of %d voters would answer, which is no majority", node, healthy, len(stay)),
+			Try:  fmt.Sprintf("bring %s back, or remove %[1]s first", strings.Join(silent, ", ")),
 		}
 	}
 	return nil
 }
 
-// askHealth asks all voters for their term at once. It returns those that answered as running
-// voters within two heartbeat time-outs, and the others. This replica counts as healthy.
-func (g *Group) askHealth(ctx context.Context, voters []string) (healthy, deaf []string) {
+// silentVoters asks all voters for their term at once. It returns those that have not answered as
+// running voters within two heartbeat time-outs, in order. This replica counts as answering.
+func (g *Group) silentVoters(ctx context.Context, voters []string) []string {
 	ctx, cancel := context.WithTimeout(ctx, 2*g.timers.heartbeatTimeout())
 	defer cancel()
-	type reply struct {
-		voter string
-		err   error
-	}
-	replies := make(chan reply, len(voters))
-	for _, v := range voters {
-		go func() {
-			var err error
-			if v != g.cfg.Node {
-				_, err = g.calls.askTerm(ctx, v, &logpb.TermRequest{Round: g.calls.roundNumber.Add(1)})
-			}
-			replies <- reply{v, err}
-		}()
-	}
-	for range voters {
-		if got := <-replies; got.err == nil {
-			healthy = append(healthy, got.voter)
-		} else {
-			deaf = append(deaf, got.voter)
+	return failing(slices.Sorted(slices.Values(voters)), func(voter string) (err error) {
+		if voter != g.cfg.Node {
+			_, err = g.calls.askTerm(ctx, voter, &logpb.TermRequest{Round: g.calls.roundNumber.Add(1)})
 		}
-	}
-	slices.Sort(deaf)
-	return healthy, deaf
+		return err
+	})
 }
 
 // change waits for a change of membership. Raft's futures take no context, so if one is never

@@ -212,6 +212,14 @@ func (n configuration) member(id raft.ServerID) (raft.Server, bool) {
 	return n.servers[i], true
 }
 
+func (n configuration) names() []string {
+	names := make([]string, len(n.servers))
+	for i, s := range n.servers {
+		names[i] = string(s.ID)
+	}
+	return names
+}
+
 func (n configuration) voters() []string {
 	var names []string
 	for _, s := range n.servers {

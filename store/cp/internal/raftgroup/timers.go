@@ -198,14 +198,7 @@ func (t *timers) stepDown(ra *raft.Raft) {
 
 // Peers returns the names of the other members.
 func (t *timers) Peers() []string {
-	conf := t.log.confs.latest()
-	names := make([]string, 0, len(conf.servers))
-	for _, s := range conf.servers {
-		if string(s.ID) != t.inst.node {
-			names = append(names, string(s.ID))
-		}
-	}
-	return names
+	return slices.DeleteFunc(t.log.confs.latest().names(), func(name string) bool { return name == t.inst.node })
 }
 
 // LeadsIn returns the term in which this replica leads, or 0 if it does not lead.
@@ -252,12 +245,9 @@ func (t *timers) Stale(term uint64, member string) bool {
 	if ra == nil {
 		return false
 	}
-	for _, s := range ra.GetConfiguration().Configuration().Servers {
-		if string(s.ID) == member {
-			return ra.State() != raft.Leader || ra.CurrentTerm() != term
-		}
-	}
-	return true
+	members := configuration{servers: ra.GetConfiguration().Configuration().Servers}
+	_, known := members.member(raft.ServerID(member))
+	return !known || ra.State() != raft.Leader || ra.CurrentTerm() != term
 }
 
 // setTrailing sets how many entries Raft keeps in the log after a snapshot.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,10 +116,7 @@ func (k *watchdogs) run(dogs map[*watchdog]struct{}) {
 	for {
 		<-time.After(raftnet.UntilNext(tick))
 		k.mu.Lock()
-		now := make([]*watchdog, 0, len(dogs))
-		for dog := range dogs {
-			now = append(now, dog)
-		}
+		now := slices.Collect(maps.Keys(dogs))
 		k.mu.Unlock()
 		if len(now) == 0 {
 			return

@@ -31,3 +31,13 @@ func Notify(ch chan<- struct{}) {
 	default:
 	}
 }
+
+// Closed reports whether a channel that never gets a value is closed.
+func Closed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}
