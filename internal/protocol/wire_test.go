@@ -195,9 +195,9 @@ func TestTheDrawnValuesFillEveryField(t *testing.T) {
 		})
 	}
 	for name, filled := range seen {
-		// What a session has seen is in the token, and is sealed and opened by the ends. Nodes set the owner,
-		// and clients know whether they gave up the order.
-		if !filled && !slices.Contains([]string{"Command.Owner", "Command.After", "Command.Deps", "Query.After", "Proof.Unordered"}, name) {
+		// What a session has seen is in the token, and is sealed and opened by the ends. Nodes set the owner
+		// and the batch, and clients know whether they gave up the order.
+		if !filled && !slices.Contains([]string{"Command.Owner", "Command.After", "Command.Deps", "Query.After", "Query.Batch", "Proof.Unordered"}, name) {
 			t.Errorf("%s is never filled", name)
 		}
 	}
