@@ -256,20 +256,17 @@ func (d *direct) openWriteSession(ctx context.Context, ks shard.Keyspace, group 
 	life := tracing.Apart(context.WithoutCancel(ctx)) // whoever opens it, it is closed for all
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.opened[group] = func() { d.closeWriteSession(life, ks, group, result.Revision) }
+	d.opened[group] = func() {
+		ctx, cancel := context.WithTimeout(life, closeTimeout)
+		defer cancel()
+		// If the request is lost, the group evicts the session after it was idle for long.
+		_, _ = d.sessionCommand(ctx, ks, group, store.Command{Op: store.CloseSession, Request: store.Request{Session: result.Revision}})
+	}
 	return result.Revision, nil
 }
 
 // closeTimeout bounds the closing of the sessions of a client that ends.
 const closeTimeout = 250 * time.Millisecond
-
-// closeWriteSession closes a session that is no longer used. If the request is lost, the group evicts
-// the session after it was idle for long.
-func (d *direct) closeWriteSession(ctx context.Context, ks shard.Keyspace, group store.GroupID, session uint64) {
-	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
-	defer cancel()
-	_, _ = d.sessionCommand(ctx, ks, group, store.Command{Op: store.CloseSession, Request: store.Request{Session: session}}) // an idle session ends anyway
-}
 
 func (d *direct) sessionCommand(ctx context.Context, ks shard.Keyspace, group store.GroupID, cmd store.Command) (store.Result, error) {
 	k := new(writeCall)

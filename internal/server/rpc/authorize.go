@@ -5,7 +5,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	grpcpeer "google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/security/auth"
@@ -162,6 +168,152 @@ func eachKey(t *store.Txn, allow func(key string, need auth.Rights) error) error
 	for _, step := range slices.Concat(t.Then, t.Else) {
 		if err := allow(step.Key, operationRights[step.Op]); err != nil || mutant.M53 {
 			return err
+		}
+	}
+	return nil
+}
+
+// Audited is an administrative call that was served or refused.
+type Audited struct {
+	User, Node string // who has called; one of them is empty
+	Host       string // of a user
+	Method     string
+	Request    string // without values of keys
+	Err        error
+}
+
+// audit reports a call that changes the cluster.
+func (c Config) audit(ctx context.Context, method string, request any, err error) {
+	if c.Audit == nil || requirements[method].rights&(auth.Admin|auth.Faults) == 0 {
+		return
+	}
+	who := callerOf(ctx)
+	if p, ok := grpcpeer.FromContext(ctx); ok && who.host == "" {
+		who.host = link.Caller(p.Addr)
+	}
+	a := Audited{User: who.user, Node: who.node, Host: who.host, Method: method[strings.LastIndexByte(method, '/')+1:], Err: err}
+	if m, ok := request.(proto.Message); ok {
+		a.Request = strings.Join(describe(m.ProtoReflect()), " ")
+	}
+	c.Audit(a)
+}
+
+// describe returns the fields of a message that are set, without bytes, which are values.
+func describe(m protoreflect.Message) (out []string) {
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		switch {
+		case !m.Has(f) || f.Kind() == protoreflect.BytesKind:
+		case f.Kind() == protoreflect.MessageKind && f.IsList():
+			out = append(out, fmt.Sprintf("%s=%d", f.Name(), m.Get(f).List().Len()))
+		case f.Kind() == protoreflect.MessageKind && !f.IsMap():
+			out = append(out, describe(m.Get(f).Message())...)
+		case f.IsList():
+			var items []string
+			for n := range m.Get(f).List().Len() {
+				items = append(items, m.Get(f).List().Get(n).String())
+			}
+			out = append(out, fmt.Sprintf("%s=%s", f.Name(), strings.Join(items, ",")))
+		default:
+			out = append(out, fmt.Sprintf("%s=%s", f.Name(), m.Get(f).String()))
+		}
+	}
+	return out
+}
+
+// The IDs of exactly-once sessions and of leases on cp are revisions, which others can guess. So the
+// group notes to whom they belong. On ap the numbers of sessions are random.
+
+// owners is a replica that knows to whom sessions and leases belong.
+type owners interface {
+	ConfirmedSessionOwner(ctx context.Context, id uint64) (string, error)
+	LeaseOwner(ctx context.Context, id uint64) (owner string, keys []string, err error)
+}
+
+// sessionOwner returns the name under which the caller owns sessions. A node's own client uses one
+// session for all its users, so it belongs to the node.
+func sessionOwner(ctx context.Context) string {
+	who := callerOf(ctx)
+	if who.node != "" {
+		return "node/" + who.node // no user can have this name
+	}
+	return who.user
+}
+
+// leaseOwner returns the name under which the caller owns leases. user is for whom a node asks.
+func leaseOwner(ctx context.Context, user string) string {
+	if who := callerOf(ctx); who.node == "" {
+		return who.user
+	}
+	return user
+}
+
+// setOwner adds the owner of what a command creates.
+func (c Config) setOwner(ctx context.Context, user string, command *store.Command) {
+	switch {
+	case c.Access == nil:
+	case command.Op == store.OpenSession:
+		command.Owner = sessionOwner(ctx)
+	case command.Op == store.Grant, command.Op == store.Put && command.TTL > 0:
+		command.Owner = leaseOwner(ctx, user)
+	}
+}
+
+// checkSession returns an error if the command uses the exactly-once session of another caller. Its kept
+// answers may have values that the caller has no right to, and its next numbers are for others.
+func checkSession(ctx context.Context, at *place, c store.Command) error {
+	replica, ok := at.replica.(owners)
+	if !ok || c.Request.Session == 0 || mutant.M59 {
+		return nil
+	}
+	owner, err := replica.ConfirmedSessionOwner(ctx, c.Request.Session)
+	if err != nil {
+		return err
+	}
+	if owner != "" && owner != sessionOwner(ctx) {
+		return &store.Error{Code: store.Denied, Msg: fmt.Sprintf("write session %d belongs to another client", c.Request.Session)}
+	}
+	return nil
+}
+
+// leasesOf returns the leases that a command uses.
+func leasesOf(c store.Command) (list []uint64) {
+	if c.Lease != 0 {
+		list = append(list, c.Lease)
+	}
+	if c.Txn != nil {
+		for _, steps := range [][]store.Step{c.Txn.Then, c.Txn.Else} {
+			for _, s := range steps {
+				if s.Lease != 0 {
+					list = append(list, s.Lease)
+				}
+			}
+		}
+	}
+	return list
+}
+
+// authorizeLeases returns an error if a lease belongs to another user, unless the caller may write to
+// the whole keyspace. Whoever uses a lease without an owner must have the right to write to all its
+// keys, which a revoke deletes.
+func (s *kv) authorizeLeases(ctx context.Context, at *place, user string, leases []uint64) error {
+	replica, ok := at.replica.(owners)
+	if !ok || len(leases) == 0 || mutant.M58 || s.cfg.authorize(ctx, user, auth.Write, at.target()) == nil {
+		return nil
+	}
+	for _, id := range leases {
+		owner, keys, err := replica.LeaseOwner(ctx, id)
+		if err != nil {
+			return err
+		}
+		refused := owner != "" && owner != leaseOwner(ctx, user)
+		of := at.target()
+		for _, of.Key = range keys {
+			refused = refused || owner == "" && s.cfg.authorize(ctx, user, auth.Write, of) != nil
+		}
+		if refused { // without the keys, which the caller may not know
+			return &store.Error{Code: store.Denied, Msg: fmt.Sprintf("lease %d belongs to another user", id), Try: "a lease of your own"}
 		}
 	}
 	return nil

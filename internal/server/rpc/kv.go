@@ -2,8 +2,12 @@ package rpc
 
 import (
 	"context"
+	"fmt"
+	"net"
 	"slices"
 	"time"
+
+	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -196,4 +200,115 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 // without removes the keyspace that had the name before.
 func without(keyspaces []shard.Keyspace, name string) []shard.Keyspace {
 	return slices.DeleteFunc(slices.Clone(keyspaces), func(k shard.Keyspace) bool { return k.Name == name })
+}
+
+// fit returns the answer to a read or a write in the form that encode gives it: asResponse for a
+// unary call, asFrame for a stream, and asIs for the node's own client. All answers pass through it,
+// so every caller gets the same one. If encode refuses the answer, fit shrinks it and encodes it
+// again.
+func fit[A, M any](answer A, encode func(A) (M, error)) M {
+	m, err := encode(answer)
+	if err != nil {
+		shrink(answer, err)
+		m, _ = encode(answer) // nothing is left to remove
+	}
+	return m
+}
+
+// shrink replaces the data in an answer by an error. The answer to a write, for example to a
+// transaction with many gets, still says whether the write was applied.
+func shrink(answer any, why error) {
+	switch a := answer.(type) {
+	case *protocol.ReadAnswer:
+		e := *store.AsError(why)
+		e.Op, e.Node, e.Group, e.Try = "read", a.Proof.Node, a.Group, "fewer items a page"
+		*a = protocol.ReadAnswer{Envelope: protocol.Envelope{Error: protocol.ToError(&e), Mode: a.Mode, Group: a.Group}}
+	case *protocol.WriteAnswer:
+		if a.GetError() == nil {
+			a.Error = protocol.ToError(&store.Error{
+				Code: store.Unknown, Op: "write", Node: a.Proof.Node, Group: a.Group,
+				Msg: fmt.Sprintf("it was applied at revision %d, but what it read does not fit into an answer", a.Revision),
+				Try: "fewer gets in a transaction", Cause: why,
+			})
+		}
+		a.Value, a.Steps, a.Context, a.Spans = nil, nil, nil, nil
+	}
+}
+
+func asIs[A any](answer A) (A, error) { return answer, protocol.CheckSize(answer) }
+
+func asResponse[A interface{ Response() R }, R any](answer A) (R, error) {
+	return asIs(answer.Response())
+}
+
+// asFrame returns an empty frame with its error. That tells a caller that the outcome is unknown.
+func asFrame[A any](answer A) (protocol.Sealed, error) {
+	kind := protocol.ReadAnswered
+	if _, ok := any(answer).(*protocol.WriteAnswer); ok {
+		kind = protocol.WriteAnswered
+	}
+	frame, err := protocol.Seal(kind, answer)
+	if err != nil {
+		frame = protocol.SealNothing()
+	}
+	return frame, err
+}
+
+// errorEnvelope returns an envelope with only an error.
+func errorEnvelope(err error) protocol.Envelope {
+	return protocol.Envelope{Error: protocol.ToError(store.AsError(err))}
+}
+
+// local serves the node's own client. Each request has the rights and limits of one that arrives over a
+// connection from the node.
+type local struct {
+	kv   *kv
+	node context.Context // has the node as the caller
+	name string
+}
+
+// Local returns this server for the own client of the node with the address. It works after ctx has ended.
+func (s *Server) Local(ctx context.Context, node net.Addr) protocol.Local {
+	ctx = context.WithValue(context.WithoutCancel(ctx), callerKey{}, caller{node: node.String()})
+	return local{s.kv, grpcpeer.NewContext(ctx, &grpcpeer.Peer{Addr: node}), node.String()}
+}
+
+func (l local) Node() string { return l.name }
+
+func (l local) Read(ctx context.Context, r *kvpb.ReadRequest) (a *protocol.ReadAnswer) {
+	ctx = protocol.FromTrace(localContext{ctx, l.node}, r.GetTrace())
+	defer func() {
+		if err := l.kv.cfg.recovered(ctx, recover(), nil); err != nil {
+			a = &protocol.ReadAnswer{Envelope: errorEnvelope(err)}
+		}
+	}()
+	a = new(protocol.ReadAnswer)
+	l.kv.read(ctx, r, nil, a)
+	return fit(a, asIs)
+}
+
+func (l local) Write(ctx context.Context, r *kvpb.WriteRequest) (a *protocol.WriteAnswer) {
+	ctx = protocol.FromTrace(localContext{ctx, l.node}, r.GetTrace())
+	defer func() {
+		if err := l.kv.cfg.recovered(ctx, recover(), nil); err != nil {
+			a = &protocol.WriteAnswer{Envelope: errorEnvelope(err)}
+		}
+	}()
+	a = new(protocol.WriteAnswer)
+	l.kv.write(ctx, r, a)
+	return fit(a, asIs)
+}
+
+// localContext is the context of a call, except that the caller is the node and not whoever has called
+// the node.
+type localContext struct {
+	context.Context
+	node context.Context
+}
+
+func (c localContext) Value(key any) any {
+	if v := c.node.Value(key); v != nil {
+		return v
+	}
+	return c.Context.Value(key)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -91,4 +92,45 @@ func nameUserInCall(ctx context.Context, method string, req, reply any, cc *grpc
 
 func nameUserInStream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return open(nameUser(ctx, method), desc, cc, method, opts...)
+}
+
+type sessionWaitKey struct{}
+
+// WithSessionWait returns a context in which a node's own client waits at most d for the writes that the
+// session of a call has seen. Zero leaves the wait to the deadline.
+func WithSessionWait(ctx context.Context, d time.Duration) context.Context {
+	if d <= 0 {
+		return ctx
+	}
+	return context.WithValue(ctx, sessionWaitKey{}, d)
+}
+
+// SessionWaitOf returns the wait that WithSessionWait has set, or zero.
+func SessionWaitOf(ctx context.Context) time.Duration {
+	d, _ := ctx.Value(sessionWaitKey{}).(time.Duration)
+	return d
+}
+
+// Local serves the requests of a client in its own process, which calls it as a function. Neither side
+// changes a message, or what it refers to, after the other has it.
+type Local interface {
+	// Node returns the name of the node.
+	Node() string
+	// Read may last longer than ctx if the disk hangs.
+	Read(ctx context.Context, r *kvpb.ReadRequest) *ReadAnswer
+	// Write returns soon after ctx has ended.
+	Write(ctx context.Context, r *kvpb.WriteRequest) *WriteAnswer
+}
+
+type localKey struct{}
+
+// WithLocal returns a context with which a node opens its own client.
+func WithLocal(ctx context.Context, l Local) context.Context {
+	return context.WithValue(ctx, localKey{}, l)
+}
+
+// LocalOf returns what WithLocal has added to the context, or nil.
+func LocalOf(ctx context.Context) Local {
+	l, _ := ctx.Value(localKey{}).(Local)
+	return l
 }
