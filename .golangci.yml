@@ -20,7 +20,7 @@ linters:
       rules:
         # Libraries that stay behind one package.
         raft:
-          files: ["!$test", "!${config-path}/store/cp/internal/raft*/**", "!${config-path}/store/cp/aliases.go"]
+          files: ["!$test", "!${config-path}/store/cp/internal/raft*/**"]
           deny:
             - {pkg: github.com/hashicorp/raft, desc: "use package raftgroup"}
         pebble:
