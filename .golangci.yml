@@ -78,6 +78,15 @@ linters:
           allow: [github.com/dialkv/dialkv/jepsen-lite, github.com/dialkv/dialkv/store$, github.com/dialkv/dialkv/internal/testing/mutant]
           deny:
             - {pkg: github.com/dialkv/dialkv/, desc: "a checker shares no code with the store that it judges"}
+        commands:
+          files: ["${config-path}/cmd/kvctl/internal/**", "!$test"]
+          deny:
+            - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/checks, desc: &command "only package main imports a group of commands"}
+            - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/data, desc: *command}
+            - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/faults, desc: *command}
+            - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/operations, desc: *command}
+            - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/setup, desc: *command}
+            - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/tutorial, desc: *command}
         add-ons:
           list-mode: lax
           files: ["${config-path}/{client/clientprom,client/session*,examples}/**", "!$test"]

@@ -21,19 +21,7 @@ var (
 func TestDocsLinksResolve(t *testing.T) {
 	docs := filepath.Join(root, "docs")
 	linked := map[string]bool{filepath.Join(docs, "README.md"): true}
-	var pages []string
-	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && (d.Name() == "node_modules" || len(d.Name()) > 2 && d.Name()[0] == '.') {
-			return filepath.SkipDir
-		}
-		if strings.HasSuffix(path, ".md") {
-			pages = append(pages, path)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	pages := markdownFiles(t)
 	for _, page := range pages {
 		for _, m := range links.FindAllStringSubmatch(fences.ReplaceAllString(read(t, page), ""), -1) {
 			file, anchor, _ := strings.Cut(m[1], "#")
@@ -57,6 +45,39 @@ func TestDocsLinksResolve(t *testing.T) {
 			t.Errorf("no page links to %s", page)
 		}
 	}
+}
+
+// sourcePath matches a file or folder of the repository in a code span.
+var sourcePath = regexp.MustCompile("`((?:client|cmd|internal|jepsen-lite|proto|store|web)/[a-z0-9_/.-]+)`")
+
+// TestDocsNameFilesThatExist accepts paths from the root, and from the folder of the page.
+func TestDocsNameFilesThatExist(t *testing.T) {
+	for _, page := range markdownFiles(t) {
+		for _, m := range sourcePath.FindAllStringSubmatch(read(t, page), -1) {
+			_, fromRoot := os.Stat(filepath.Join(root, m[1]))
+			_, fromPage := os.Stat(filepath.Join(filepath.Dir(page), m[1]))
+			if fromRoot != nil && fromPage != nil {
+				t.Errorf("%s: %s does not exist", page, m[1])
+			}
+		}
+	}
+}
+
+func markdownFiles(t *testing.T) (pages []string) {
+	t.Helper()
+	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && (d.Name() == "node_modules" || len(d.Name()) > 2 && d.Name()[0] == '.') {
+			return filepath.SkipDir
+		}
+		if strings.HasSuffix(path, ".md") {
+			pages = append(pages, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pages
 }
 
 // anchorsOf returns the anchors that GitHub makes of the headings of a page, one a line.
