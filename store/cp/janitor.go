@@ -41,20 +41,22 @@ func (j *janitor) chores(ctx context.Context) {
 	defer tidy.Stop()
 	next := time.NewTimer(0)
 	defer next.Stop()
-	var grown <-chan struct{} // nil until there is nothing to clean up
+	// These are nil until there is nothing to clean up, so that they cannot postpone tidy.
+	var grown, gaveUp <-chan struct{}
 	for {
 		select {
 		case <-grown:
-			grown = nil
+			grown, gaveUp = nil, nil
 			tidy.Reset(choreTick)
 			continue
-		case <-j.gaveUp:
+		case <-gaveUp:
+			grown, gaveUp = nil, nil
 			tidy.Reset(choreTick)
 			continue
 		case <-tidy.C:
 			next := j.group.Grown()
 			if trimmed, aborted := j.trimHistory(ctx), j.abortRestore(ctx); trimmed && aborted {
-				grown = next
+				grown, gaveUp = next, j.gaveUp
 			} else {
 				tidy.Reset(choreTick)
 			}
