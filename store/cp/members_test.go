@@ -80,6 +80,7 @@ func TestMembershipIsChangedAtTheLeaderOnly(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader, f := c.leader().name, c.follower().replica
+		<-time.After(100 * time.Millisecond) // the follower may not have heard from the new leader yet
 		ctx := within(t, time.Second)
 		for what, err := range map[string]error{
 			"join": f.Join(ctx, "n9"), "remove": f.Remove(ctx, leader), "transfer": f.Transfer(ctx, ""),

@@ -132,7 +132,8 @@
 // Before any other snapshot, an invented append removes the entries from its index on (inbox.dropTail).
 // Raft remembers its last entry after it has emptied the log (hashicorp/raft#697). Invariant: that entry
 // precedes the snapshot, and the invented entries are never stored. Tests:
-// TestTailIsDroppedBeforeASnapshot, TestMemberWhoseTailPassesTheSnapshotTakesEntriesAfterIt.
+// TestTailIsDroppedBeforeASnapshot, TestDroppedTailTakesItsChangeOfMembersAlong,
+// TestMemberWhoseTailPassesTheSnapshotTakesEntriesAfterIt.
 //
 // A sender that is silent for four seconds within a request is given up, because Raft reads a snapshot
 // on its main goroutine. Invariant: the member can then vote again. Test:

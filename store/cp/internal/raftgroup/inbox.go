@@ -168,6 +168,9 @@ func (in *inbox) appendFrom(sender *raft.InstallSnapshotRequest, entries ...*raf
 // Raft empties the log after the installation, but remembers its last entry (hashicorp/raft#697).
 // That is harmless only if the entry precedes the snapshot. Otherwise the member refuses the entries
 // after the snapshot, is sent one snapshot after the other, and votes by an entry that is gone.
+//
+// If the installation fails or a crash follows, the member has a shorter log with all its committed
+// entries. Raft undoes a change of members in the removed entries, as after any other conflict.
 func (in *inbox) dropTail(args *raft.InstallSnapshotRequest) (raft.AppendEntriesResponse, bool) {
 	last, err := in.log.LastIndex()
 	if err == nil && last < args.LastLogIndex {

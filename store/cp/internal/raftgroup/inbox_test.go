@@ -112,6 +112,41 @@ func TestTailIsDroppedBeforeASnapshot(t *testing.T) {
 	}
 }
 
+// The tail is the whole log and has a change of members, and the snapshot then fails to arrive.
+func TestDroppedTailTakesItsChangeOfMembersAlong(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		g, send := follow(t, 5)
+		send(snapshotOf(g, 3, 0))
+		appendAfterSnapshot := func(entry *raft.Log) {
+			send(raft.RPC{Command: &raft.AppendEntriesRequest{
+				RPCHeader: sentBy("n3"), Term: entry.Term, PrevLogEntry: 10, PrevLogTerm: 3, Entries: []*raft.Log{entry},
+			}})
+		}
+		want := func(when string, inRaft, inLog uint64, members int) {
+			t.Helper()
+			if stored, err := g.log.LastIndex(); err != nil || stored != inLog || g.Figures().Last != inRaft {
+				t.Fatalf("%s: Raft ends at %d and the log at %d, want %d and %d: %v", when, g.Figures().Last, stored, inRaft, inLog, err)
+			}
+			status, _ := g.Status()
+			if all, _ := g.Members(); len(all) != members || len(status.Members) != members {
+				t.Fatalf("%s: Raft has the members %v and the log %v, want %d", when, status.Members, all, members)
+			}
+		}
+		two := raft.Configuration{Servers: g.log.confs.latest().servers[:2]}
+		appendAfterSnapshot(&raft.Log{Index: 11, Term: 3, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(two)})
+		want("after the change", 11, 11, 2)
+
+		broken := snapshotOf(g, 4, 1)
+		args := broken.Command.(*raft.InstallSnapshotRequest)
+		args.LastLogIndex, args.LastLogTerm = 11, 4
+		send(broken)
+		want("after a broken transfer", 10, 0, 3)
+
+		appendAfterSnapshot(&raft.Log{Index: 11, Term: 4})
+		want("after the next entry", 11, 11, 3)
+	})
+}
+
 func TestOnlyTheLeaderMayStartAnElection(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		g, send := follow(t, 2)
