@@ -128,11 +128,15 @@ func (s *state) restore(source io.Reader) error {
 	if err := next.fill(r); err != nil {
 		return fmt.Errorf("cp: restore: %w", err)
 	}
-	flip := s.space.Batch()
-	flip.Set(next.key(keyState, nil), encode(header.State))
-	flip.Set([]byte(keyGeneration), binary.BigEndian.AppendUint64(nil, next.gen))
-	flip.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+1))
-	if err := flip.Commit(true); err != nil {
+	return s.switchTo(next, header.State, s.space.Batch(), true)
+}
+
+// switchTo commits b together with the writes that make next the current generation, and loads it.
+func (s *state) switchTo(next *state, meta *logpb.State, b *engine.Batch, sync bool) error {
+	b.Set(next.key(keyState, nil), encode(meta))
+	b.Set([]byte(keyGeneration), binary.BigEndian.AppendUint64(nil, next.gen))
+	b.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+1))
+	if err := b.Commit(sync); err != nil {
 		return err
 	}
 	s.gen = next.gen
@@ -315,12 +319,5 @@ func (s *state) flip(next *state, saved *logpb.State, b *engine.Batch) (*logpb.A
 		// The renewals of the saved leases are by the clock of the snapshot. Their TTLs begin again.
 		LeaseClockMs: max(s.meta.LeaseClockMs, saved.LeaseClockMs),
 	}
-	b.Set(next.key(keyState, nil), encode(meta))
-	b.Set([]byte(keyGeneration), binary.BigEndian.AppendUint64(nil, next.gen))
-	b.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+1))
-	if err := b.Commit(false); err != nil {
-		return nil, err
-	}
-	s.gen = next.gen
-	return &logpb.Answer{Revision: revision, Epoch: meta.Epoch}, s.load()
+	return &logpb.Answer{Revision: revision, Epoch: meta.Epoch}, s.switchTo(next, meta, b, false)
 }

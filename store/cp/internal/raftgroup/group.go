@@ -227,6 +227,7 @@ func (g *Group) start(life context.Context) (*raft.Raft, error) {
 	}
 	return ra, nil
 }
+
 func (g *Group) newRaft(trans raft.Transport) (*raft.Raft, error) {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(g.cfg.Node)

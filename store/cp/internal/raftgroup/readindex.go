@@ -51,10 +51,7 @@ type round struct {
 // holds every write acknowledged before the call. Any member can ask. If the round fails and retry is
 // set, ReadIndex waits for further ones until ctx ends. The result is shared and must not be changed.
 func (g *Group) ReadIndex(ctx context.Context, retry bool) (*store.ReadIndex, error) {
-	return g.rounds.readIndex(ctx, retry)
-}
-
-func (r *rounds) readIndex(ctx context.Context, retry bool) (*store.ReadIndex, error) {
+	r := g.rounds
 	for {
 		changed := r.inst.changed.Next()
 		own := &indexRequest{done: make(chan *round, 1), origin: tracing.From(ctx)}

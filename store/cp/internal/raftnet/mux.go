@@ -9,6 +9,7 @@
 package raftnet
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -218,10 +219,7 @@ const defaultBeat = 50 * time.Millisecond
 func (m *Mux) interval() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.beat == 0 {
-		return defaultBeat
-	}
-	return m.beat
+	return cmp.Or(m.beat, defaultBeat)
 }
 
 // UntilNext returns the time until the wall clock reaches a multiple of every, but at least an
