@@ -1,6 +1,7 @@
 package bugs
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -15,10 +16,7 @@ type Finding struct {
 
 // Caught returns the result of the first of the row's checkers that catches the bug, or nil.
 func (r Row) Caught(f Finding) *check.Result {
-	as := r.As
-	if as == "" {
-		as = check.Fail
-	}
+	as := cmp.Or(r.As, check.Fail)
 	for i, c := range f.Checkers {
 		if c.Verdict == as && slices.Contains(r.CaughtBy, c.Name) {
 			return &f.Checkers[i]

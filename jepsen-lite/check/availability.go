@@ -2,7 +2,6 @@ package check
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -39,8 +38,7 @@ func (t Table) recoveryMS() *int64 {
 	if !t.Recovered {
 		return nil
 	}
-	ms := t.Recovery.Milliseconds()
-	return &ms
+	return new(t.Recovery.Milliseconds())
 }
 
 // Availability counts the served calls per node, kind, level and phase. A call belongs to the phase
@@ -52,8 +50,7 @@ func Availability(h *history.History) Table {
 		id := rowOf(op)
 		row := rows[id]
 		if row == nil {
-			row = &Row{}
-			*row = id
+			row = new(id)
 			rows[id] = row
 		}
 		row.Ops++
@@ -140,7 +137,7 @@ func recovery(h *history.History) (time.Duration, bool) {
 		}
 	}
 	var longest time.Duration
-	for id := range maps.Keys(stopped) {
+	for id := range stopped {
 		took, ok := again[id]
 		if !ok {
 			return 0, false

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"sort"
 	"time"
 
@@ -75,12 +76,7 @@ func (h *History) Length() time.Duration {
 
 // InFault reports whether a fault was in force at seq.
 func (h *History) InFault(seq int64) bool {
-	for _, w := range h.Faults {
-		if w.Begin < seq && seq < w.End {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(h.Faults, func(w Window) bool { return w.Begin < seq && seq < w.End })
 }
 
 // WriteTo writes the original lines, including unknown fields, and then the Judgement, if there is one.

@@ -1,6 +1,7 @@
 package isolation
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -137,9 +138,7 @@ func CheckWithin(txns []Transaction, level Level, timeout time.Duration) (Result
 	if _, ok := weaker[level]; !ok {
 		return Result{}, fmt.Errorf("there is no isolation level %d", int(level))
 	}
-	if timeout == 0 {
-		timeout = defaultTimeout
-	}
+	timeout = cmp.Or(timeout, defaultTimeout)
 	h, err := newHistory(txns)
 	if err != nil {
 		return Result{}, err

@@ -37,9 +37,7 @@ func (s stamp) behind(other stamp) string {
 // advance raises each value of s to that of other.
 func (s *stamp) advance(other stamp) {
 	for i, value := range other {
-		if value > s[i] {
-			s[i] = value
-		}
+		s[i] = max(s[i], value)
 	}
 }
 

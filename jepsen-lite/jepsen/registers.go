@@ -68,10 +68,7 @@ func (op *operation) convert(casMismatch bool, init string) (one history.Op, ok 
 type register struct{}
 
 func (register) initial(o Options) string {
-	if o.Init != "" {
-		return o.Init
-	}
-	return "nil"
+	return cmp.Or(o.Init, "nil")
 }
 
 func (register) steps(op *operation, h *History, o Options) []step {

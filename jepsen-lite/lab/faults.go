@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
@@ -205,15 +204,11 @@ func start(ctx context.Context, c *call) (any, error) {
 		return err == nil
 	})
 	errs := make([]error, len(nodes))
-	var all sync.WaitGroup
-	for i, node := range nodes {
-		all.Go(func() {
-			if errs[i] = c.world.cluster.Restart(ctx, node); errs[i] == nil {
-				c.endFaults(func(f openFault) bool { return f.name == nemesis.Kill && f.detail == node })
-			}
-		})
-	}
-	all.Wait()
+	clusterstate.Each(nodes, func(i int, node string) {
+		if errs[i] = c.world.cluster.Restart(ctx, node); errs[i] == nil {
+			c.endFaults(func(f openFault) bool { return f.name == nemesis.Kill && f.detail == node })
+		}
+	})
 	return strings.Join(nodes, ","), errors.Join(errs...)
 }
 

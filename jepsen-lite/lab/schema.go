@@ -98,9 +98,7 @@ func stepSchema() object {
 	}, "ask", "choices", "answer")
 	narrative := object{"say": text(), "predict": predict, "clear": object{"type": "boolean"}}
 	whole := activityProperties()
-	for name, s := range narrative {
-		whole[name] = s
-	}
+	maps.Copy(whole, narrative)
 	narration := closed(narrative)
 	narration["minProperties"] = 1
 	withRef := maps.Clone(narrative)

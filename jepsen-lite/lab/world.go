@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/store"
@@ -101,10 +103,7 @@ func (w *world) create(ctx context.Context, needs *Needs) error {
 		return err
 	}
 	for _, k := range needs.Keyspaces {
-		replicas := k.Replicas
-		if replicas == 0 {
-			replicas = len(nodes)
-		}
+		replicas := cmp.Or(k.Replicas, len(nodes))
 		made, err := admin.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{
 			Name: k.Name, Mode: k.Mode, Replicas: uint32(replicas), Groups: uint32(k.Groups),
 			Conflict: k.Conflict, W: k.W, Durability: k.Durability,
@@ -129,12 +128,7 @@ func (w *world) await(ctx context.Context, limit time.Duration, look func(contex
 	defer cancel()
 	for {
 		why := look(ctx)
-		if why == "" {
-			return ""
-		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if why == "" || sleep.For(ctx, pollInterval) != nil {
 			return why
 		}
 	}

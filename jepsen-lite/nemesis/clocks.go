@@ -115,15 +115,11 @@ func (n *nemesis) strobe(node string) fault {
 			if err := clocks.Skew(ctx, node, ahead); err != nil {
 				return err
 			}
-			life, cancel := context.WithCancel(ctx)
-			done := make(chan struct{})
-			stop = func() { cancel(); <-done }
-			go func() {
-				defer close(done)
+			stop = inBackground(ctx, func(life context.Context) {
 				for to := time.Duration(0); sleep.For(life, every) == nil; to = ahead - to {
 					_ = clocks.Skew(life, node, to) // effect checks the clock
 				}
-			}()
+			})
 			return nil
 		},
 		effect: func(ctx context.Context) string {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -98,12 +99,8 @@ type Kernel interface {
 
 // concurrently calls do for all nodes at the same time, and returns all errors.
 func concurrently(nodes []string, do func(node string) error) error {
-	var wait sync.WaitGroup
 	errs := make([]error, len(nodes))
-	for i, node := range nodes {
-		wait.Go(func() { errs[i] = do(node) })
-	}
-	wait.Wait()
+	clusterstate.Each(nodes, func(i int, node string) { errs[i] = do(node) })
 	return errors.Join(errs...)
 }
 
@@ -159,4 +156,12 @@ func (n *nemesis) leading(ctx context.Context, s Step) []string {
 		}
 	}
 	return s.Nodes
+}
+
+// inBackground runs do in a goroutine. stop cancels its context and waits until it has returned.
+func inBackground(ctx context.Context, do func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { do(ctx) })
+	return func() { cancel(); running.Wait() }
 }

@@ -98,10 +98,7 @@ func (n *nemesis) backup(node string, hold time.Duration) fault {
 			if err := sleep.For(ctx, exchangeTime); err != nil { // so that all nodes connect to the new process
 				return err
 			}
-			if err := n.cluster.SetFaults(ctx, n.view.isolateSide(append(slices.Clone(first), node))); err != nil {
-				return err
-			}
-			if err := sleep.For(ctx, hold/2); err != nil {
+			if err := n.runPhases(ctx, phase{n.view.isolateSide(append(slices.Clone(first), node)), hold / 2}); err != nil {
 				return err
 			}
 			if err := n.cluster.Kill(ctx, node); err != nil {

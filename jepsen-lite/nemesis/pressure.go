@@ -96,17 +96,13 @@ func (n *nemesis) limitCPU(ctx context.Context, nodes []string) fault {
 	return fault{
 		detail: strings.Join(nodes, ","),
 		begin: func(ctx context.Context) error {
-			life, cancel := context.WithCancel(ctx)
-			done := make(chan struct{})
-			stop = func() { cancel(); <-done }
-			go func() {
-				defer close(done)
+			stop = inBackground(ctx, func(life context.Context) {
 				for sleep.For(life, cpuRunTime) == nil {
 					_ = turn(life, n.cluster.Pause) // effect checks the result
 					_ = sleep.For(life, cpuStopTime)
 					_ = turn(context.WithoutCancel(life), n.cluster.Resume) // heal repeats it
 				}
-			}()
+			})
 			return nil
 		},
 		counts:    true,

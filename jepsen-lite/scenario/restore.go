@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/dialkv/dialkv/client"
@@ -17,10 +18,8 @@ const restoredKeys = 20
 
 // checkRestorable returns Invalid if none of the keyspaces can be saved and restored.
 func checkRestorable(keyspaces []shard.Keyspace) error {
-	for _, k := range keyspaces {
-		if k.Mode == store.CP {
-			return nil
-		}
+	if slices.ContainsFunc(keyspaces, func(k shard.Keyspace) bool { return k.Mode == store.CP }) {
+		return nil
 	}
 	return &store.Error{Code: store.Invalid, Msg: "the workload has no cp keyspace, and only those can be restored", Try: "the workload register"}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
@@ -224,9 +225,7 @@ func (r *run) await(ctx context.Context, limit time.Duration, is func(*kvpb.Stat
 		if why == "" {
 			return nil
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if sleep.For(ctx, pollInterval) != nil {
 			return &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("timed out after %v: %s", limit, why)}
 		}
 	}
@@ -240,7 +239,7 @@ func (r *run) firstProblem(ctx context.Context, is func(*kvpb.StatusResponse) st
 		}
 	}
 	for _, node := range r.cluster.Nodes() {
-		s, err := r.status(ctx, node)
+		s, err := clusterstate.Status(ctx, r.cluster, node, statusTimeout)
 		if err != nil {
 			return fmt.Sprintf("%s does not answer: %v", node, err)
 		}
@@ -249,10 +248,6 @@ func (r *run) firstProblem(ctx context.Context, is func(*kvpb.StatusResponse) st
 		}
 	}
 	return ""
-}
-
-func (r *run) status(ctx context.Context, node string) (*kvpb.StatusResponse, error) {
-	return clusterstate.Status(ctx, r.cluster, node, statusTimeout)
 }
 
 // serves returns what keeps a node from serving the run's keyspaces, or "".

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
 	"github.com/dialkv/dialkv/store"
 )
@@ -49,10 +50,7 @@ func (r *run) addUsers(ctx context.Context) (tokens []string, err error) {
 		}
 		tokens = append(tokens, token)
 	}
-	select {
-	case <-time.After(rightsDelay):
-	case <-ctx.Done():
-	}
+	_ = sleep.For(ctx, rightsDelay)
 	return tokens, nil
 }
 

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,18 +49,10 @@ const (
 
 // WithDefaults returns the config with defaults in place of zero values.
 func (c Config) WithDefaults() Config {
-	if c.Clients == 0 {
-		c.Clients = 10
-	}
-	if c.Rate == 0 {
-		c.Rate = 400
-	}
-	if c.Duration == 0 {
-		c.Duration = 30 * time.Second
-	}
-	if c.Timeout == 0 {
-		c.Timeout = time.Second
-	}
+	c.Clients = cmp.Or(c.Clients, 10)
+	c.Rate = cmp.Or(c.Rate, 400)
+	c.Duration = cmp.Or(c.Duration, 30*time.Second)
+	c.Timeout = cmp.Or(c.Timeout, time.Second)
 	return c
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -58,10 +59,8 @@ func Dump(ctx context.Context, cluster Replicas, keyspaces []shard.Keyspace, lim
 		if time.Since(began) > limit || rounds == equalRounds {
 			break
 		}
-		select {
-		case <-time.After(dumpPause):
-		case <-ctx.Done():
-			return took, false, context.Cause(ctx)
+		if err := sleep.For(ctx, dumpPause); err != nil {
+			return took, false, err
 		}
 	}
 	if err != nil {

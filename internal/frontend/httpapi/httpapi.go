@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	_ "embed"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -138,12 +139,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func allowedMethods(methods map[string]handler) string {
-	var list []string
-	for method := range methods {
-		list = append(list, method)
-	}
-	slices.Sort(list)
-	return strings.Join(list, ", ")
+	return strings.Join(slices.Sorted(maps.Keys(methods)), ", ")
 }
 
 // enter refuses requests of pages of other sites, and lets the client act for the caller. With DNS

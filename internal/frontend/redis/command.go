@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -218,11 +219,7 @@ func (k *call) noteWrite(r client.Result) {
 	if r.Proof.Node == "" {
 		return
 	}
-	acked := int64(r.Acked)
-	if acked == 0 {
-		acked = -1 - int64(r.Proof.Group.Shard)
-	}
-	k.conn.acked.Store(acked)
+	k.conn.acked.Store(cmp.Or(int64(r.Acked), -1-int64(r.Proof.Group.Shard)))
 }
 
 // updateTime is how long a command may take that reads a key and then writes it.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -233,11 +233,7 @@ func (p *Page) exclusionReason(ctx context.Context, key suspect) string {
 		nodes = k.Members(k.Shard(key.key))
 	}
 	logs := make([][]loggedWrite, len(nodes))
-	var wg sync.WaitGroup
-	for i, at := range nodes {
-		wg.Go(func() { logs[i] = p.readLog(ctx, k, key, at) })
-	}
-	wg.Wait()
+	clusterstate.Each(nodes, func(i int, at string) { logs[i] = p.readLog(ctx, k, key, at) })
 	read := false
 	for _, log := range logs {
 		read = read || log != nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -98,11 +99,7 @@ func (p *Page) inspect(r *http.Request, in keyRequest) (any, error) {
 	defer cancel()
 	members := slices.Sorted(slices.Values(k.Members(k.Shard(in.Key))))
 	views := make([]keyView, len(members))
-	var wg sync.WaitGroup
-	for i, node := range members {
-		wg.Go(func() { views[i] = p.readReplica(ctx, k, node, in.Key) })
-	}
-	wg.Wait()
+	clusterstate.Each(members, func(i int, node string) { views[i] = p.readReplica(ctx, k, node, in.Key) })
 	return map[string]any{"keyspace": k.Name, "key": in.Key, "mode": k.Mode.String(), "conflict": policyOf(k), "group": k.Group(in.Key).String(), "replicas": views}, nil
 }
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -123,12 +123,9 @@ func (p *Page) runLoad(ctx context.Context, l load) {
 	}
 	timed, cancel := context.WithTimeout(ctx, l.duration)
 	defer cancel()
-	var clients sync.WaitGroup
-	for i, node := range p.cfg.Cluster.Nodes() {
-		c := p.newLoadClient(l, node, "", trafficTimeout)
-		clients.Go(func() { c.loop(timed, ctx, i) })
-	}
-	clients.Wait()
+	clusterstate.Each(p.cfg.Cluster.Nodes(), func(i int, node string) {
+		p.newLoadClient(l, node, "", trafficTimeout).loop(timed, ctx, i)
+	})
 }
 
 // loadClient is one client of a load, with its own session.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -82,17 +83,13 @@ func (p *Page) measure(ctx context.Context, l load) {
 // warmUp writes and reads another key at every node. The nodes connect to each other meanwhile, and finish
 // the election that a new delay on the links may cause.
 func (p *Page) warmUp(ctx context.Context, l load, nodes []string) {
-	var all sync.WaitGroup
-	for _, node := range nodes {
+	clusterstate.Each(nodes, func(_ int, node string) {
 		c := p.newLoadClient(l, node, "warm-up", warmUpTimeout)
 		c.request.Key += "-warm-up"
-		all.Go(func() {
-			if c.put(ctx).Outcome == store.OK {
-				c.get(ctx, "quorum")
-			}
-		})
-	}
-	all.Wait()
+		if c.put(ctx).Outcome == store.OK {
+			c.get(ctx, "quorum")
+		}
+	})
 }
 
 // round writes with one of the writers, and then reads with each reader. The levels that a replica serves

@@ -1,6 +1,7 @@
 package webui
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -140,10 +141,7 @@ func (p *Page) prepare(ctx context.Context, in opRequest) (o *op, err error) {
 	if in.Do != "get" && in.Do != "put" && in.Do != "delete" {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("do is %.40q", in.Do), Try: "get, put or delete"}
 	}
-	if err := store.CheckKey(in.Key); err != nil {
-		return nil, err
-	}
-	if err := store.CheckValue([]byte(in.Value)); err != nil {
+	if err := cmp.Or(store.CheckKey(in.Key), store.CheckValue([]byte(in.Value))); err != nil {
 		return nil, err
 	}
 	if o.level, o.bound, err = store.ParseLevelBound(in.Level); err != nil {
@@ -298,8 +296,7 @@ func proofOf(p store.Proof, mode store.Mode) *proof {
 		out.Asked, out.Served, out.PACELC = p.Asked.String(), p.Served.String(), p.Served.PACELC(mode)
 	}
 	if p.Fresh {
-		staleness := p.Staleness.Seconds() * 1000
-		out.StalenessMS = &staleness
+		out.StalenessMS = new(p.Staleness.Seconds() * 1000)
 	}
 	return out
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -102,7 +103,7 @@ func (w *world) perform(ctx context.Context, op operation) (history.Answer, erro
 			return answer, nil
 		}
 		repeatable := op.call.Kind == history.Get || answer.Outcome == store.Failed
-		if len(refusals) > 0 || !repeatable || !pause(ctx) {
+		if len(refusals) > 0 || !repeatable || sleep.For(ctx, pollInterval) != nil {
 			return answer, fmt.Errorf("%s at %s: %w", op.call.Kind, op.call.Node, err)
 		}
 	}

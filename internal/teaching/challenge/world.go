@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/teaching/spacetime"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
@@ -214,7 +215,7 @@ func (w *world) settle(ctx context.Context) error {
 		if i < 0 {
 			return nil
 		}
-		if !pause(ctx) {
+		if sleep.For(ctx, pollInterval) != nil {
 			return store.Expired(ctx, fmt.Sprintf("%s to agree with the nodes that it can reach", nodes[i]))
 		}
 	}
@@ -234,16 +235,6 @@ func (w *world) settled(node string, replicas map[string]clusterstate.Replica) b
 		return r.Leader == ""
 	default:
 		return r.Ready && slices.Contains(side, r.Leader) && r.Leader == first.Leader && r.Applied == first.Applied && r.Revision == first.Revision
-	}
-}
-
-// pause waits for pollInterval. It returns false if ctx ends first.
-func pause(ctx context.Context) bool {
-	select {
-	case <-time.After(pollInterval):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

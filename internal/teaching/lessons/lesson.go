@@ -1,6 +1,7 @@
 package lessons
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -147,9 +148,7 @@ func (l *lesson) turn(t webui.Turn) (err error) {
 // question returns the question of a scene, or of the latest scene if number is 0. It returns nil if
 // there is none.
 func (p *progress) question(number int) *question {
-	if number == 0 {
-		number = len(p.Scenes)
-	}
+	number = cmp.Or(number, len(p.Scenes))
 	if number == 0 || number > len(p.Scenes) {
 		return nil
 	}

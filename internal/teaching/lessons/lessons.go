@@ -10,6 +10,7 @@
 package lessons
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -70,9 +71,7 @@ func New(cfg Config) *Player {
 	if cfg.Cluster == nil {
 		cfg.Cluster = inMemory
 	}
-	if cfg.Away == 0 {
-		cfg.Away = 15 * time.Second
-	}
+	cfg.Away = cmp.Or(cfg.Away, 15*time.Second)
 	return &Player{cfg: cfg, start: make(chan *lesson), ended: make(chan struct{}), open: make(map[string]*lesson)}
 }
 

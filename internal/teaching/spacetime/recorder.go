@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -82,13 +83,8 @@ func Record(ctx context.Context, cluster Cluster, changed func()) *Recorder {
 
 // poll samples the cluster until ctx ends.
 func (r *Recorder) poll(ctx context.Context, interval time.Duration) {
-	for {
-		select {
-		case <-time.After(interval):
-			r.Sync(ctx)
-		case <-ctx.Done():
-			return
-		}
+	for sleep.For(ctx, interval) == nil {
+		r.Sync(ctx)
 	}
 }
 

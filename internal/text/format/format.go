@@ -2,6 +2,7 @@
 package format
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -52,12 +53,7 @@ func List(names []string) string {
 }
 
 // Dash returns s, or a dash for an empty cell of a table.
-func Dash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func Dash(s string) string { return cmp.Or(s, "-") }
 
 // Table writes rows in aligned columns; the first row is the header.
 func Table(out io.Writer, rows [][]string) {

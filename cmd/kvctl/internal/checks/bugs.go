@@ -147,8 +147,7 @@ func (cs *Commands) runBug(ctx context.Context, h bugSelection, row *bugRow) {
 		}
 		cs.ui.Progress("  %s seed %d: %s in %s: %s", cs.ui.Mark(run.Caught), run.Seed, how, format.Duration(took), run.Sentence)
 	}
-	enough := caught >= want
-	row.Caught = &enough
+	row.Caught = new(caught >= want)
 }
 
 // run runs the row once, in a new process, because a planted bug is active for the whole life of a
@@ -307,10 +306,7 @@ func (r *bugRow) line() []string {
 	if r.row == nil {
 		return []string{r.Bug, r.Breaks, "–", "–", r.UnitTest.Test + " of " + r.UnitTest.Package, "–", "–", "–", "no plan: " + r.UnitTest.Why}
 	}
-	needs, caught, seed, took, sentence := strings.Join(r.Plan.Needs, ", "), "–", "–", "–", ""
-	if needs == "" {
-		needs = "–"
-	}
+	needs, caught, seed, took, sentence := cmp.Or(strings.Join(r.Plan.Needs, ", "), "–"), "–", "–", "–", ""
 	if r.Caught != nil {
 		hits := 0
 		for _, run := range r.Runs {

@@ -71,8 +71,7 @@ func (ui *Console) Report(err error) {
 // OutcomeOf returns store.OutcomeOf(err) for errors of a cluster. All other errors are Failed,
 // because nothing was applied.
 func OutcomeOf(err error) store.Outcome {
-	var e *store.Error
-	if err != nil && !errors.As(err, &e) {
+	if _, ok := errors.AsType[*store.Error](err); err != nil && !ok {
 		return store.Failed
 	}
 	return store.OutcomeOf(err)
@@ -84,8 +83,7 @@ func Describe(err error) *ErrorJSON {
 		return nil
 	}
 	out := &ErrorJSON{Code: "Error", Message: OneLine(err), Try: Advice(err)}
-	var e *store.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*store.Error](err); ok {
 		out.Code, out.Retryable, out.MaybeApplied = e.Code, e.Retryable(), e.MaybeApplied()
 	}
 	return out
@@ -148,8 +146,7 @@ func Advice(err error) string {
 	if errors.As(err, &own) {
 		return hint.ForKvctl(own.Advice())
 	}
-	var e *store.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*store.Error](err); ok {
 		if e.Try != "" {
 			return asFlags.Replace(hint.ForKvctl(e.Try))
 		}

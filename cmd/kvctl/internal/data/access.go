@@ -4,6 +4,7 @@ package data
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -151,4 +152,16 @@ func columns(values [][]byte, fields []string) string {
 		list = append(list, text)
 	}
 	return strings.Join(list, "\t")
+}
+
+// withHint returns a copy of the store.Error in err, after change has set the hint of the copy. It
+// returns other errors unchanged.
+func withHint(err error, change func(*store.Error)) error {
+	e, ok := errors.AsType[*store.Error](err)
+	if !ok {
+		return err
+	}
+	out := *e
+	change(&out)
+	return &out
 }

@@ -164,13 +164,10 @@ func (c *conflicts) show(line conflictLine) {
 	if line.Field != "" {
 		text += "\t" + shown([]byte(line.Field))
 	}
-	winner, marked := "", false
-	if line.Value != nil {
-		winner = *line.Value
-	}
+	marked := false
 	for _, v := range line.Values {
 		text += "\t" + shown([]byte(v))
-		if line.Value != nil && v == winner && !marked {
+		if line.Value != nil && v == *line.Value && !marked {
 			text, marked = text+" (shown)", true
 		}
 	}
@@ -228,8 +225,7 @@ func (c *conflicts) resolve(ctx context.Context, place string, value []byte) err
 			return writeReply(client.Result{}, err), nil, err
 		}
 		if alone(page, c.field) {
-			found := true
-			return &reply{Reply: replies.Reply{Outcome: store.OK, Found: &found}}, nil, nil
+			return &reply{Reply: replies.Reply{Outcome: store.OK, Found: new(true)}}, nil, nil
 		}
 		written = true
 		cmd := store.Command{Op: store.Put, Key: c.key, Field: c.field, Value: value, Context: page.Context, W: w}

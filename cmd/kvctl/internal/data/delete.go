@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -126,10 +127,7 @@ func (d *prefixDelete) run(ctx context.Context, cmd *cobra.Command, place string
 	case d.prefix == "":
 		return cli.Invalid("an empty --prefix would delete all keys", "a longer --prefix, or kvctl keyspace delete")
 	}
-	if err := d.checkTimeout(false); err != nil {
-		return err
-	}
-	if err := d.consent.Check(cmd); err != nil {
+	if err := cmp.Or(d.checkTimeout(false), d.consent.Check(cmd)); err != nil {
 		return err
 	}
 	noteStar(d.ui, "delete", keyspace, "prefix", d.prefix)

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -164,10 +165,7 @@ func (o *operation) getMany(ctx context.Context, places []string) error {
 		keys = append(keys, o.key)
 	}
 	level, err := cli.LevelOptions(o.level)
-	if err == nil {
-		err = o.checkTimeout(false)
-	}
-	if err != nil {
+	if err = cmp.Or(err, o.checkTimeout(false)); err != nil {
 		return err
 	}
 	return o.enter(ctx, o.keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
@@ -199,9 +197,7 @@ func (o *operation) showMany(got []client.Got) error {
 		}
 		if g.Err != nil {
 			end.Failed++
-			if first == nil {
-				first = g.Err
-			}
+			first = cmp.Or(first, g.Err)
 		}
 		if o.ui.WantsJSON() {
 			o.ui.PrintJSON(readReply(g.Item, g.Err))

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,10 +80,7 @@ func (h *holder) words(cmd *cobra.Command, args []string, n int) ([]string, erro
 		return nil, err
 	}
 	h.keyspace, h.name = args[0], args[1]
-	if err := store.CheckName("keyspace", h.keyspace); err != nil {
-		return nil, err
-	}
-	if err := store.CheckTTL(h.ttl); err != nil {
+	if err := cmp.Or(store.CheckName("keyspace", h.keyspace), store.CheckTTL(h.ttl)); err != nil {
 		return nil, err
 	}
 	if len(h.command) > 0 {
@@ -211,8 +209,10 @@ func (h *holder) outcome(last *supervisor.Report, lost bool) error {
 		return errors.New("the supervisor of the command was killed, and the command with it; processes that the command had started may still run")
 	case last.NotRun != "":
 		return h.notRun(errors.New(last.NotRun))
+	case last.Status != 0:
+		return cli.ExitStatus(last.Status) // kvctl exits with the same status
 	}
-	return status(last.Status)
+	return nil
 }
 
 // findLease renews and returns the lease of what is held. It returns errLost if the lease has
@@ -259,14 +259,6 @@ func (h *holder) notRun(err error) error {
 	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%.60q cannot be run", h.command[0]), Cause: err, Try: "a program that can be run"}
 }
 
-// status returns the error for the exit status of the command. kvctl exits with the same status.
-func status(code int) error {
-	if code == 0 {
-		return nil
-	}
-	return cli.ExitStatus(code)
-}
-
 // renewed returns the order for a lease that was just renewed. The work must have ended before the
 // next holder can begin. It is asked to end when a third of the TTL remains, or later if EndTimeout
 // is enough.
@@ -283,10 +275,8 @@ func slowly(ui *cli.Console, what string) func() {
 	over, said := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(said)
-		t := time.NewTimer(time.Second)
-		defer t.Stop()
 		select {
-		case <-t.C:
+		case <-time.After(time.Second):
 			ui.Progress("%s", what)
 		case <-over:
 		}

@@ -1,8 +1,8 @@
 package data
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -121,10 +121,7 @@ func (l *leases) do(
 	ctx context.Context, keyspace string, call func(context.Context, *client.Keyspace, []client.Option) (*client.Lease, error), table func(*client.Lease),
 ) error {
 	l.keyspace = keyspace
-	if err := store.CheckName("keyspace", keyspace); err != nil {
-		return err
-	}
-	if err := l.checkTimeout(false); err != nil {
+	if err := cmp.Or(store.CheckName("keyspace", keyspace), l.checkTimeout(false)); err != nil {
 		return err
 	}
 	return l.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
@@ -139,27 +136,23 @@ func (l *leases) do(
 
 // advise replaces the hints of the Go client with kvctl commands and flags.
 func (l *leases) advise(err error) error {
-	var e *store.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	out := *e
-	list := "kvctl lease list " + l.keyspace
-	switch {
-	case e.Code == store.NotFound && e.Op == store.KeepAlive.String():
-		out.Try = list + "; if the lease has ended, grant a new one and put its keys again"
-	case e.Code == store.NotFound:
-		out.Try = list + "; if the lease is not listed, it has ended and its keys are deleted"
-	case e.Code == store.Unknown && e.Op == store.KeepAlive.String():
-		out.Try = "the same again: renewing a lease twice does no harm"
-	case e.Code == store.Unknown && e.Op == store.Revoke.String():
-		out.Try = "the same again: NotFound then means that the lease has ended"
-	case e.Code == store.Unknown:
-		out.Try = list + "; a lease that is not renewed ends by itself"
-	case e.Code == store.Invalid && l.key == "":
-		out.Try = "--key with a key or {tag} of the lease's group"
-	}
-	return &out
+	return withHint(err, func(e *store.Error) {
+		list := "kvctl lease list " + l.keyspace
+		switch {
+		case e.Code == store.NotFound && e.Op == store.KeepAlive.String():
+			e.Try = list + "; if the lease has ended, grant a new one and put its keys again"
+		case e.Code == store.NotFound:
+			e.Try = list + "; if the lease is not listed, it has ended and its keys are deleted"
+		case e.Code == store.Unknown && e.Op == store.KeepAlive.String():
+			e.Try = "the same again: renewing a lease twice does no harm"
+		case e.Code == store.Unknown && e.Op == store.Revoke.String():
+			e.Try = "the same again: NotFound then means that the lease has ended"
+		case e.Code == store.Unknown:
+			e.Try = list + "; a lease that is not renewed ends by itself"
+		case e.Code == store.Invalid && l.key == "":
+			e.Try = "--key with a key or {tag} of the lease's group"
+		}
+	})
 }
 
 func (cs *Commands) leaseListCommand() *cobra.Command {
@@ -173,10 +166,7 @@ func (cs *Commands) leaseListCommand() *cobra.Command {
 }
 
 func (l *leases) list(ctx context.Context, keyspace string) error {
-	if err := store.CheckName("keyspace", keyspace); err != nil {
-		return err
-	}
-	if err := l.checkTimeout(false); err != nil {
+	if err := cmp.Or(store.CheckName("keyspace", keyspace), l.checkTimeout(false)); err != nil {
 		return err
 	}
 	return l.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {

@@ -139,13 +139,13 @@ func (h *holder) observe(ctx context.Context, most int) error {
 		return cli.Invalid("--observe takes no command, and no --count below 0", "kvctl elect --observe KEYSPACE NAME --count 1")
 	}
 	return h.enter(ctx, h.keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
+		defer h.settle()
 		n := 0
 		for leader, err := range k.Observe(ctx, h.name, opts...) {
 			if err != nil && ctx.Err() != nil {
 				break
 			}
 			if err != nil {
-				h.settle()
 				return err
 			}
 			h.leads(leader)
@@ -153,7 +153,6 @@ func (h *holder) observe(ctx context.Context, most int) error {
 				break
 			}
 		}
-		h.settle()
 		return nil
 	})
 }

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -83,10 +84,7 @@ func (o *operation) place(arg string) error {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%.60q is not KEYSPACE/KEY", arg), Try: try}
 	}
 	o.keyspace, o.key = keyspace, key
-	if err := store.CheckName("keyspace", keyspace); err != nil {
-		return err
-	}
-	return store.CheckKey(key)
+	return cmp.Or(store.CheckName("keyspace", keyspace), store.CheckKey(key))
 }
 
 func (o *operation) name() string { return o.keyspace + "/" + o.key }
@@ -143,7 +141,11 @@ func (o *operation) readContext() ([]byte, error) {
 	if text == "" && o.file != nil {
 		text = o.file.Context(o.name())
 	}
-	return decodeContext(text)
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil {
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--context %.40q is not a valid context", text), Cause: err, Try: "the context that kvctl get -o json printed"}
+	}
+	return b, nil
 }
 
 // addFence appends the option for the value of --fence, if there is one.
@@ -187,14 +189,6 @@ func (o *operation) call(ctx context.Context, do func(*client.Keyspace, []client
 	})
 }
 
-func decodeContext(text string) ([]byte, error) {
-	b, err := base64.RawURLEncoding.DecodeString(text)
-	if err != nil {
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--context %.40q is not a valid context", text), Cause: err, Try: "the context that kvctl get -o json printed"}
-	}
-	return b, nil
-}
-
 // reply is the output of an operation with -o json.
 type reply struct {
 	Key string `json:"key,omitempty"` // of a read
@@ -206,8 +200,7 @@ type reply struct {
 // fail sets the outcome and the error, and returns r.
 func (r *reply) fail(err error) *reply {
 	r.Outcome, r.Error = cli.OutcomeOf(err), cli.Describe(err)
-	var e *store.Error
-	if errors.As(err, &e) && r.Node == "" {
+	if e, ok := errors.AsType[*store.Error](err); ok && r.Node == "" {
 		r.Node = e.Node
 	}
 	return r

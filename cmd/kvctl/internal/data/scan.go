@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,10 +85,7 @@ func (s *scan) run(ctx context.Context, place string) (err error) {
 		return err
 	}
 	level, err := cli.LevelOptions(s.level)
-	if err == nil {
-		err = s.check()
-	}
-	if err != nil {
+	if err = cmp.Or(err, s.check()); err != nil {
 		return err
 	}
 	return s.enter(ctx, s.keyspace, func(c *client.Client, k *client.Keyspace, opts []client.Option) error {
@@ -242,16 +240,12 @@ func (e *scanEnd) sentence() string {
 
 // advise replaces the hints of the Go client with kvctl commands and flags.
 func (s *scan) advise(err error) error {
-	var e *store.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	out := *e
-	switch {
-	case e.Code == store.Compacted:
-		out.Try = "the scan again, from its beginning"
-	case e.Code == store.Unsupported && s.q.Page != "":
-		out.Try = "--group N, or a --prefix with a {tag}"
-	}
-	return &out
+	return withHint(err, func(e *store.Error) {
+		switch {
+		case e.Code == store.Compacted:
+			e.Try = "the scan again, from its beginning"
+		case e.Code == store.Unsupported && s.q.Page != "":
+			e.Try = "--group N, or a --prefix with a {tag}"
+		}
+	})
 }

@@ -24,7 +24,6 @@ const maxTxnText = 2 * store.MaxRequest
 // txn holds the arguments and flags of the txn command.
 type txn struct {
 	access
-	keyspace         string
 	file             string
 	If, then, orElse []string
 	fence            string
@@ -75,11 +74,7 @@ branch ran.`,
 }
 
 func (t *txn) run(ctx context.Context, keyspace string) error {
-	t.keyspace = keyspace
-	if err := store.CheckName("keyspace", keyspace); err != nil {
-		return err
-	}
-	if err := t.checkTimeout(false); err != nil {
+	if err := cmp.Or(store.CheckName("keyspace", keyspace), t.checkTimeout(false)); err != nil {
 		return err
 	}
 	statements, err := t.read()

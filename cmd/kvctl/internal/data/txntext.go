@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -121,10 +122,7 @@ func (s *statement) comparison() (x store.Compare, err error) {
 		return x, cli.Invalid("%.20q is not a relation", "=, !=, < or >", s.rest)
 	}
 	operand, err := s.word("")
-	if err == nil {
-		err = s.end()
-	}
-	if err != nil {
+	if err = cmp.Or(err, s.end()); err != nil {
 		return x, err
 	}
 	if target == store.TargetValue {
@@ -165,10 +163,7 @@ func (s *statement) step() (x store.Step, err error) {
 			return err
 		})
 	}
-	if err == nil {
-		err = s.end()
-	}
-	return x, err
+	return x, cmp.Or(err, s.end())
 }
 
 func (s *statement) putTail(x *store.Step) error {

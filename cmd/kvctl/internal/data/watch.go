@@ -213,22 +213,18 @@ func (w *watching) end(err error) error {
 
 // advise replaces the hints of the Go client with kvctl commands and flags.
 func (w *watching) advise(err error) error {
-	var e *store.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	out := *e
-	switch {
-	case e.Code == store.Compacted && w.mode == store.AP:
-		out.Try = fmt.Sprintf("kvctl scan %s -o json, and kvctl watch --since with the token in its last line", w.keyspace)
-	case e.Code == store.Invalid && w.mode == store.AP && w.q.From > 0:
-		out.Try = "--since with a token from a watch or a scan, or --from 1"
-	case e.Code == store.Compacted:
-		out.Try = fmt.Sprintf("kvctl scan %s, and kvctl watch --from the revision after the one that it prints", w.keyspace)
-	case e.Code == store.Invalid && w.q.From > 0 && e.Node == "":
-		out.Try = "--group N, or a --prefix with a {tag}: a revision belongs to one group"
-	case e.Code == store.Invalid && w.q.From > 0:
-		out.Try = "without --from, to begin with the next change"
-	}
-	return &out
+	return withHint(err, func(e *store.Error) {
+		switch {
+		case e.Code == store.Compacted && w.mode == store.AP:
+			e.Try = fmt.Sprintf("kvctl scan %s -o json, and kvctl watch --since with the token in its last line", w.keyspace)
+		case e.Code == store.Invalid && w.mode == store.AP && w.q.From > 0:
+			e.Try = "--since with a token from a watch or a scan, or --from 1"
+		case e.Code == store.Compacted:
+			e.Try = fmt.Sprintf("kvctl scan %s, and kvctl watch --from the revision after the one that it prints", w.keyspace)
+		case e.Code == store.Invalid && w.q.From > 0 && e.Node == "":
+			e.Try = "--group N, or a --prefix with a {tag}: a revision belongs to one group"
+		case e.Code == store.Invalid && w.q.From > 0:
+			e.Try = "without --from, to begin with the next change"
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,9 +40,7 @@ func (cs *Commands) breakCommand(use, short, done string, do func(localcluster.C
 		Use: use + " NODE… | leader:KEYSPACE", Short: short, Args: cli.RangeArgs(1, -1),
 		Example: fmt.Sprintf("  kvctl node %s n1 n2\n  kvctl node %[1]s leader:orders", use),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.With(func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				nodes, err := targets(ctx, c, args)
 				if err != nil {
 					return err
@@ -93,9 +92,8 @@ func together(nodes []string, do func(string) error, succeeded func(string), wai
 			left = slices.DeleteFunc(left, func(name string) bool { return name == r.node })
 			if r.err == nil {
 				succeeded(r.node)
-			} else if first == nil {
-				first = r.err
 			}
+			first = cmp.Or(first, r.err)
 		}
 	}
 	return first
@@ -149,9 +147,7 @@ func (cs *Commands) drainCommand() *cobra.Command {
 		Use: "drain NODE", Short: "move all leadership off a node, until it restarts", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl node drain n1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.With(func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				admin, err := c.Admin(args[0])
 				if err != nil {
 					return err
@@ -178,9 +174,7 @@ func (cs *Commands) transferCommand() *cobra.Command {
 		Example: `  kvctl node transfer-leader orders n2
   kvctl node transfer-leader orders n2 --group 1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.With(func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				if _, err := targets(ctx, c, args[1:]); err != nil {
 					return err
 				}

@@ -4,6 +4,7 @@
 package kvbench
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -112,11 +113,8 @@ func parseMix(mix string) (reads int, err error) {
 	if !strings.HasPrefix(mix, "r") {
 		r, w = "0", strings.TrimPrefix(mix, "w")
 	}
-	if w == "" {
-		w = "0"
-	}
 	reads, err1 := strconv.Atoi(r)
-	writes, err2 := strconv.Atoi(w)
+	writes, err2 := strconv.Atoi(cmp.Or(w, "0"))
 	if err1 != nil || err2 != nil || reads < 0 || writes < 0 || reads+writes != 100 {
 		return 0, bad
 	}

@@ -1,6 +1,7 @@
 package maelstrom
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,9 +40,7 @@ const (
 // Serve runs the node of a process until its input or ctx ends. It returns store.Invalid for an
 // invalid configuration, and TooLarge for a line of more than MaxLine bytes.
 func Serve(ctx context.Context, cfg Config) error {
-	if cfg.Timeout == 0 {
-		cfg.Timeout = DefaultTimeout
-	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, DefaultTimeout)
 	if cfg.Timeout < 0 || cfg.Timeout >= MaxTimeout {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the timeout is %s, it must be above 0 and below %s", cfg.Timeout, MaxTimeout), Try: "--timeout " + DefaultTimeout.String()}
 	}

@@ -125,9 +125,7 @@ func (cs *Commands) rotateGossipCommand() *cobra.Command {
 			"unless it was removed. After an interruption the same command continues.",
 		Example: `  kvctl cert rotate gossip --seeds 10.0.0.1:7400 --certs ./alice`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.With(func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				number, err := cs.rotateGossip(ctx, c)
 				if err != nil {
 					return err

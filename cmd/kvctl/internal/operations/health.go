@@ -39,13 +39,10 @@ metrics (--admin), doctor also checks the disk and the requests that were refuse
 					return err
 				}
 				d := doctor.Diagnose(found)
-				if err := cs.ui.Show(d, func() { cs.diagnosisTable(d) }); err != nil {
+				if err := cs.ui.Show(d, func() { cs.diagnosisTable(d) }); err != nil || d.Healthy {
 					return err
 				}
-				if !d.Healthy {
-					return cli.ErrFailed
-				}
-				return nil
+				return cli.ErrFailed
 			})
 		},
 	}

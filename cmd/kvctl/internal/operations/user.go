@@ -40,7 +40,7 @@ func (cs *Commands) userAddCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return cs.ui.Show(map[string]any{"name": args[0], "roles": orNone(roles), "you": added.GetYou()}, func() {
+			return cs.ui.Show(map[string]any{"name": args[0], "roles": append([]string{}, roles...), "you": added.GetYou()}, func() {
 				fmt.Fprintf(cs.ui.Out, "%s is a user; kvctl role grant %s KEYSPACE/PREFIX read,write gives rights\n", args[0], args[0])
 				if added.GetYou() != "" {
 					fmt.Fprintf(cs.ui.Out, "rights apply from now on, and you are %s, with all of them\n", added.GetYou())
@@ -115,13 +115,6 @@ type tokenJSON struct {
 	Created time.Time `json:"created"`
 }
 
-func orNone(list []string) []string {
-	if list == nil {
-		return []string{}
-	}
-	return list
-}
-
 func (cs *Commands) userListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "list the users with their roles and tokens", Args: cli.RangeArgs(0, 0),
@@ -134,7 +127,7 @@ func (cs *Commands) userListCommand() *cobra.Command {
 			}
 			users, rows := []userJSON{}, [][]string{{"USER", "ROLES", "TOKENS"}}
 			for _, u := range list.GetUsers() {
-				user, ids := userJSON{Name: u.GetName(), Roles: orNone(u.GetRoles()), Tokens: []tokenJSON{}}, []string(nil)
+				user, ids := userJSON{Name: u.GetName(), Roles: append([]string{}, u.GetRoles()...), Tokens: []tokenJSON{}}, []string(nil)
 				for _, t := range u.GetTokens() {
 					created := time.Unix(0, t.GetCreatedNs()).UTC()
 					user.Tokens = append(user.Tokens, tokenJSON{t.GetId(), created})
@@ -201,7 +194,7 @@ func (cs *Commands) grant(ctx context.Context, role, keys string, rights []strin
 	if err != nil {
 		return err
 	}
-	return cs.ui.Show(grantJSON{role, keyspace, prefix, orNone(parsed.Names())}, func() {
+	return cs.ui.Show(grantJSON{role, keyspace, prefix, append([]string{}, parsed.Names()...)}, func() {
 		if parsed == 0 {
 			fmt.Fprintf(cs.ui.Out, "%s has no rights to %s any more\n", role, keys)
 			return

@@ -246,9 +246,7 @@ func (cs *Commands) ClusterAdd() *cobra.Command {
 		Example: `  kvctl cluster add
   kvctl cluster add n6 --name test`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.WithNamed(target.NameFlag(cmd), func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				cs.ui.Progress("starting a node")
 				name, err := c.Add(ctx, strings.Join(args, ""))
 				if err != nil {
@@ -283,9 +281,7 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 		Example: `  kvctl cluster remove n2
   kvctl cluster remove n2 --dead`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.WithNamed(target.NameFlag(cmd), func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				moved, err := c.Remove(ctx, args[0], dead, func(step string) { cs.ui.Progress("%s", step) })
 				if err != nil {
 					return err

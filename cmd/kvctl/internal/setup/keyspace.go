@@ -82,9 +82,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 			if err := checkCreate(cmd, &r, replicas, groups); err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.With(func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				k, err := target.CreateKeyspace(ctx, c, &r)
 				if err != nil {
 					return err
@@ -231,9 +229,7 @@ func (cs *Commands) keyspaceDeleteCommand() *cobra.Command {
 			if err := consent.Ask(cmd.Context(), fmt.Sprintf("delete keyspace %s and everything in it?", args[0])); err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second)
-			defer cancel()
-			return cs.target.With(func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, 10*time.Second, func(ctx context.Context, c localcluster.Cluster) error {
 				err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
 					_, err := admin.DeleteKeyspace(ctx, &kvpb.DeleteKeyspaceRequest{Name: args[0]})
 					return err
@@ -279,9 +275,7 @@ func (cs *Commands) alterCommand() *cobra.Command {
 			if replicas < 1 {
 				return &store.Error{Code: store.Invalid, Keyspace: args[0], Msg: fmt.Sprintf("%d replicas: there must be at least 1", replicas), Try: "--replicas 3"}
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.With(func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				var k shard.Keyspace
 				err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
 					resp, err := admin.AlterKeyspace(ctx, &kvpb.AlterKeyspaceRequest{Name: args[0], Replicas: uint32(replicas)})

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -69,14 +71,16 @@ Nothing is repaired: remove the damaged node from the cluster and add a new one,
 data. Under constant writes the replicas may never have applied the same writes at the same time;
 scrub then ends with an error. The exit status is 7 if any bucket differs.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), patience)
-			defer cancel()
-			return cs.target.With(func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				out, err := cs.scrub(ctx, c, args[0])
 				if err != nil {
 					return err
 				}
-				return cs.scrubbed(out)
+				_ = cs.ui.Show(out, func() { cs.scrubTable(out) })
+				if out.Verdict != "pass" {
+					return cli.ErrFailed
+				}
+				return nil
 			})
 		},
 	}
@@ -124,15 +128,6 @@ func differing(g scrubGroup) string {
 	default:
 		return fmt.Sprintf("%d buckets differ", n)
 	}
-}
-
-// scrubbed prints the result. It returns cli.ErrFailed if replicas differ.
-func (cs *Commands) scrubbed(out scrubJSON) error {
-	_ = cs.ui.Show(out, func() { cs.scrubTable(out) })
-	if out.Verdict != "pass" {
-		return cli.ErrFailed
-	}
-	return nil
 }
 
 func (cs *Commands) scrubTable(out scrubJSON) {
@@ -202,30 +197,23 @@ func sameVector(all []*kvpb.DigestResponse) bool {
 func (s scrubber) ask(ctx context.Context, r *kvpb.DigestRequest) ([]*kvpb.DigestResponse, error) {
 	members := s.keyspace.Serving(s.shard)
 	all, errs := make([]*kvpb.DigestResponse, len(members)), make([]error, len(members))
-	done := make(chan struct{})
-	for i, name := range members {
-		go func() {
-			defer func() { done <- struct{}{} }()
-			admin, err := s.c.Admin(name)
-			if err == nil {
-				all[i], err = admin.Digest(ctx, &kvpb.DigestRequest{
-					KeyspaceId: s.keyspace.ID, Shard: s.shard, After: r.GetAfter(), OfBucket: r.GetOfBucket(), Bucket: r.GetBucket(),
-				})
-				err = protocol.FromStatus(err)
+	clusterstate.Each(members, func(i int, name string) {
+		admin, err := s.c.Admin(name)
+		if err == nil {
+			all[i], err = admin.Digest(ctx, &kvpb.DigestRequest{
+				KeyspaceId: s.keyspace.ID, Shard: s.shard, After: r.GetAfter(), OfBucket: r.GetOfBucket(), Bucket: r.GetBucket(),
+			})
+			err = protocol.FromStatus(err)
+		}
+		if err != nil {
+			e := *store.AsError(err)
+			if e.Code == store.Unknown { // a digest changes nothing
+				e.Code = store.Unavailable
 			}
-			if err != nil {
-				e := *store.AsError(err)
-				if e.Code == store.Unknown { // a digest changes nothing
-					e.Code = store.Unavailable
-				}
-				e.Op, e.Node = "scrub", name
-				errs[i] = &e
-			}
-		}()
-	}
-	for range members {
-		<-done
-	}
+			e.Op, e.Node = "scrub", name
+			errs[i] = &e
+		}
+	})
 	return all, errors.Join(errs...)
 }
 
@@ -292,9 +280,7 @@ func differingKeys(members []string, all []*kvpb.DigestResponse) []scrubKey {
 	found := []scrubKey{}
 	for key, nodes := range at {
 		for _, name := range members {
-			if nodes[name] == "" {
-				nodes[name] = "absent"
-			}
+			nodes[name] = cmp.Or(nodes[name], "absent")
 		}
 		if slices.ContainsFunc(members, func(name string) bool { return nodes[name] != nodes[members[0]] || nodes[name] == "unreadable" }) {
 			found = append(found, scrubKey{key, nodes})

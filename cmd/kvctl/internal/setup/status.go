@@ -221,9 +221,7 @@ func (cs *Commands) pageCommand() *cobra.Command {
 		Example: `  kvctl cluster page
   kvctl cluster page --at n1 --seeds 10.0.0.1:7400 --certs ./alice`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), target.AdminTimeout)
-			defer cancel()
-			return cs.target.WithNamed(target.NameFlag(cmd), func(c localcluster.Cluster) error {
+			return cs.target.Within(cmd, target.AdminTimeout, func(ctx context.Context, c localcluster.Cluster) error {
 				page, err := openPage(ctx, c, at)
 				if err != nil {
 					return err

@@ -153,6 +153,14 @@ func (s *Selector) WithNamed(name string, do func(localcluster.Cluster) error) e
 	return errors.Join(do(p), p.Release())
 }
 
+// Within calls do with the cluster of the command's --name or else the selected one, and with a
+// context that ends after timeout.
+func (s *Selector) Within(cmd *cobra.Command, timeout time.Duration, do func(context.Context, localcluster.Cluster) error) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+	defer cancel()
+	return s.WithNamed(NameFlag(cmd), func(c localcluster.Cluster) error { return do(ctx, c) })
+}
+
 // stopped returns an error if no node of the cluster runs, for example after kvctl cluster stop or
 // a reboot. It returns nil for clusters that are not processes started by kvctl.
 func stopped(c localcluster.Cluster) error {

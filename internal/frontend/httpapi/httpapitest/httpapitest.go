@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -128,18 +129,11 @@ func (c checked) check(r *http.Request, resp *http.Response, body []byte) {
 	responses := request.Route.Operation.Responses
 	declared := cmp.Or(responses.Status(resp.StatusCode), responses.Default()).Value.Headers
 	for name := range resp.Header {
-		known := slices.ContainsFunc(names(declared), func(n string) bool { return strings.EqualFold(n, name) })
+		known := slices.ContainsFunc(slices.Collect(maps.Keys(declared)), func(n string) bool { return strings.EqualFold(n, name) })
 		if ours(name) && !known {
 			c.t.Errorf("%s %s: the document lacks the header %s of the answer %d", r.Method, r.URL, name, resp.StatusCode)
 		}
 	}
-}
-
-func names(headers openapi3.Headers) (list []string) {
-	for name := range headers {
-		list = append(list, name)
-	}
-	return list
 }
 
 func ours(header string) bool {

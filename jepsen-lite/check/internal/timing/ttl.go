@@ -158,15 +158,9 @@ func tooEarly(r *record.Record, k record.Ref, a *record.Act, lives []lifetime) (
 
 // overwritten reports whether another write certainly came between l and the read.
 func overwritten(r *record.Record, l *lifetime, lives []lifetime, a *record.Act) bool {
-	if !l.op.OK() {
-		return false
-	}
-	for _, m := range lives {
-		if m.op.OK() && m.op.Begin > l.op.End && m.op.End < a.Call {
-			return true
-		}
-	}
-	return false
+	return l.op.OK() && slices.ContainsFunc(lives, func(m lifetime) bool {
+		return m.op.OK() && m.op.Begin > l.op.End && m.op.End < a.Call
+	})
 }
 
 // tooLate checks a read that found a value, which must not have remained too long after its TTL.

@@ -3,6 +3,7 @@ package doctortest
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -47,8 +48,6 @@ func Metrics(t testing.TB, more string) doctor.Metrics {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, f := range own {
-		m[name] = f
-	}
+	maps.Copy(m, own)
 	return m
 }
