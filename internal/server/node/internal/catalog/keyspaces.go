@@ -190,9 +190,10 @@ func decodeID(b []byte) (uint64, error) {
 	return id, nil
 }
 
-// DeleteKeyspace deletes the record. The nodes drop their replicas when they learn of it.
+// DeleteKeyspace deletes the record, even if it cannot be decoded. The nodes drop their replicas when they
+// learn of it.
 func (c *Catalog) DeleteKeyspace(ctx context.Context, name string) error {
-	_, revision, err := c.recordOf(ctx, name)
+	_, revision, err := c.rawRecordOf(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -261,18 +262,24 @@ func (c *Catalog) Fresh(ctx context.Context, k shard.Keyspace) (shard.Keyspace, 
 }
 
 func (c *Catalog) recordOf(ctx context.Context, name string) (shard.Keyspace, uint64, error) {
-	if err := store.CheckName("keyspace", name); err != nil {
-		return shard.Keyspace{}, 0, err
-	}
-	b, revision, err := c.remote.Get(ctx, keyspacePrefix+name)
+	b, revision, err := c.rawRecordOf(ctx, name)
 	if err != nil {
 		return shard.Keyspace{}, 0, err
 	}
-	if b == nil {
-		return shard.Keyspace{}, 0, noSuch(name)
-	}
 	k, err := decodeKeyspace(b)
 	return k, revision, err
+}
+
+// rawRecordOf reads the record of a keyspace from the majority, and does not decode it.
+func (c *Catalog) rawRecordOf(ctx context.Context, name string) ([]byte, uint64, error) {
+	if err := store.CheckName("keyspace", name); err != nil {
+		return nil, 0, err
+	}
+	b, revision, err := c.remote.Get(ctx, keyspacePrefix+name)
+	if err == nil && b == nil {
+		err = noSuch(name)
+	}
+	return b, revision, err
 }
 
 func decodeKeyspace(b []byte) (shard.Keyspace, error) {
