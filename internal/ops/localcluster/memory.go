@@ -98,12 +98,8 @@ var _ Cluster = (*Memory)(nil)
 
 // NewMemory starts the cluster and returns when every node is ready.
 func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
-	if cfg.Nodes == 0 {
-		cfg.Nodes = 5
-	}
-	if cfg.Timing == (node.Timing{}) {
-		cfg.Timing = node.Classroom
-	}
+	cfg.Nodes = cmp.Or(cfg.Nodes, 5)
+	cfg.Timing = cmp.Or(cfg.Timing, node.Classroom)
 	cfg.Storage.MemTable = cmp.Or(cfg.Storage.MemTable, 256<<10)
 	cfg.Storage.Cache = cmp.Or(cfg.Storage.Cache, 1<<20)
 	m := &Memory{
@@ -363,21 +359,15 @@ func (m *Memory) Stop(_ context.Context, name string) error {
 
 // Restart starts a node again with the data on its disk, and returns when it is ready. A running
 // node is stopped first, in an orderly way.
-func (m *Memory) Restart(ctx context.Context, name string) error {
-	if err := m.stopIfRunning(ctx, name); err != nil {
-		return err
-	}
-	if err := m.startAgain(ctx, name); err != nil {
-		return err
-	}
-	return m.awaitReady(ctx, name)
-}
+func (m *Memory) Restart(ctx context.Context, name string) error { return m.restart(ctx, name) }
 
 // RestartAll stops the running nodes in an orderly way, starts all nodes with the data on their
 // disks, and returns when all are ready. Restart cannot do that, because it waits for a node that
 // needs the others.
-func (m *Memory) RestartAll(ctx context.Context) error {
-	names := m.Nodes()
+func (m *Memory) RestartAll(ctx context.Context) error { return m.restart(ctx, m.Nodes()...) }
+
+// restart stops all of the nodes before it starts any, and then waits until they are ready.
+func (m *Memory) restart(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		if err := m.stopIfRunning(ctx, name); err != nil {
 			return err

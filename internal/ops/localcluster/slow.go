@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
@@ -56,13 +57,17 @@ func (m *Memory) paceOf(name string) *engine.Pace {
 // SlowDisk delays every sync of a node's log by delay, until the next call or a restart of the
 // node. 0 ends the delay.
 func (p *Procs) SlowDisk(ctx context.Context, name string, delay time.Duration) error {
+	return p.setDiskFaults(ctx, name, &kvpb.SlowDiskRequest{SyncDelayNs: int64(delay)})
+}
+
+func (p *Procs) setDiskFaults(ctx context.Context, name string, r *kvpb.SlowDiskRequest) error {
 	admin, err := p.Admin(name)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
 	defer cancel()
-	_, err = admin.SlowDisk(ctx, &kvpb.SlowDiskRequest{SyncDelayNs: int64(delay)})
+	_, err = admin.SlowDisk(ctx, r)
 	return protocol.FromStatus(err)
 }
 
@@ -74,30 +79,14 @@ func (p *Procs) SlowSyncs(ctx context.Context, name string) uint64 {
 
 // faultsOf returns the faults of a node and their counters, or nil if the node does not answer.
 func (p *Procs) faultsOf(ctx context.Context, name string) *kvpb.FaultsResponse {
-	admin, err := p.Admin(name)
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
-	defer cancel()
-	faults, err := admin.Faults(ctx, &kvpb.FaultsRequest{})
-	if err != nil {
-		return nil
-	}
+	faults, _ := clusterstate.Faults(ctx, p, name, faultTimeout) // nil after an error
 	return faults
 }
 
 // FailDisk makes the writes of a node's storage engine fail, until the next call or a restart of
 // the node; "" ends the failure. It does not affect Raft logs in files of their own.
 func (p *Procs) FailDisk(ctx context.Context, name string, failure engine.Failure) error {
-	admin, err := p.Admin(name)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
-	defer cancel()
-	_, err = admin.SlowDisk(ctx, &kvpb.SlowDiskRequest{Failure: string(failure)})
-	return protocol.FromStatus(err)
+	return p.setDiskFaults(ctx, name, &kvpb.SlowDiskRequest{Failure: string(failure)})
 }
 
 // FailedWrites returns how many writes and syncs of a node FailDisk has made fail since the node

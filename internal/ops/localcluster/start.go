@@ -1,6 +1,7 @@
 package localcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,13 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -113,11 +114,7 @@ func endAll(processes []Process) error { return each(processes, Process.end) }
 // each calls do for all processes at the same time, and returns all errors.
 func each(processes []Process, do func(Process) error) error {
 	errs := make([]error, len(processes))
-	var all sync.WaitGroup
-	for i, p := range processes {
-		all.Go(func() { errs[i] = do(p) })
-	}
-	all.Wait()
+	clusterstate.Each(processes, func(i int, p Process) { errs[i] = do(p) })
 	return errors.Join(errs...)
 }
 
@@ -153,14 +150,7 @@ func (r *Registry) resolve(e *Entry, cfg StartConfig) error {
 }
 
 func (r *Registry) directory(e *Entry, cfg StartConfig) (string, error) {
-	dir := cfg.Dir
-	if dir == "" {
-		dir = r.DataDir(cfg.Name)
-		if e.Dir != "" {
-			dir = e.Dir
-		}
-	}
-	dir, err := filepath.Abs(dir)
+	dir, err := filepath.Abs(cmp.Or(cfg.Dir, e.Dir, r.DataDir(cfg.Name)))
 	if err != nil {
 		return "", fmt.Errorf("localcluster: %w", err)
 	}
@@ -194,9 +184,7 @@ func (e *Entry) fromDirectory(dir string) error {
 
 // create makes the entry describe a new cluster in dir, which must be empty or not exist.
 func (e *Entry) create(dir string, nodes int, place placer) error {
-	if nodes == 0 {
-		nodes = defaultNodes
-	}
+	nodes = cmp.Or(nodes, defaultNodes)
 	if nodes < 1 || nodes > MaxNodes {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%d nodes: the number must be between 1 and %d", nodes, MaxNodes), Try: "-n 3"}
 	}
@@ -327,7 +315,7 @@ type waiter struct {
 // ask reports whether the node is ready. It returns an error only if the node's process has ended
 // or the registry cannot be read.
 func (w *waiter) ask(ctx context.Context) (bool, error) {
-	if err := w.ended(); err != nil {
+	if err := w.p.Ended(w.name); err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, askWait)
@@ -358,11 +346,7 @@ func (w *waiter) ask(ctx context.Context) (bool, error) {
 // askOverHTTP asks a node that answers no RPCs why it is not ready. A node that waits for disk
 // space answers over HTTP only.
 func (w *waiter) askOverHTTP(ctx context.Context) {
-	e, err := w.p.Entry()
-	if err != nil {
-		return
-	}
-	n, err := e.node(w.name)
+	n, err := w.p.process(w.name)
 	if err != nil {
 		return
 	}
@@ -371,18 +355,6 @@ func (w *waiter) askOverHTTP(ctx context.Context) {
 	if h, err := gateway.AskHealth(ctx, nil, n.Admin); err == nil && h.Node == w.name {
 		w.lacks = strings.Join(h.Reasons, ", ")
 	}
-}
-
-func (w *waiter) ended() error {
-	e, err := w.p.Entry()
-	if err != nil {
-		return err
-	}
-	n, err := e.node(w.name)
-	if err != nil || n.alive() {
-		return err
-	}
-	return e.lastError(w.name)
 }
 
 func (w *waiter) expired(ctx context.Context) error {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -67,10 +68,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		Seeds: []string{n.cfg.Node}, Near: n.cfg.Node, Zone: n.cfg.Zone,
 		TracerProvider: tracing.OnlyBelow(n.tracing.Provider()), Observe: client.Observer{Breaker: n.circuits.changed},
 		Dial: func(ctx context.Context, name, _ string) (net.Conn, error) {
-			if name == "" {
-				name = n.cfg.Node
-			}
-			return dial(ctx, name)
+			return dial(ctx, cmp.Or(name, n.cfg.Node))
 		},
 	})
 	if err != nil {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,10 +23,7 @@ func (a *Server) Dump(ctx context.Context, r *kvpb.DumpRequest) (*kvpb.DumpRespo
 	if !ok {
 		return nil, &store.Error{Code: store.Unavailable, Op: "dump", Node: a.cfg.Node, Group: id, Msg: "this node holds no replica of the group"}
 	}
-	limit := int(r.Limit)
-	if limit == 0 {
-		limit = store.MaxPage
-	}
+	limit := cmp.Or(int(r.Limit), store.MaxPage)
 	page, err := held.Read(ctx, store.Query{Page: r.From, Level: store.Eventual, Limit: limit, Siblings: true})
 	if err != nil {
 		return nil, err

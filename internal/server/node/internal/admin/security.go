@@ -47,24 +47,19 @@ func (a *Server) SetUser(ctx context.Context, r *kvpb.SetUserRequest) (*kvpb.Set
 	if !a.cfg.Encrypted {
 		return nil, &store.Error{Code: store.Unsupported, Node: a.cfg.Node, Msg: "without certificates nothing identifies users", Try: "nodes with --certs; on one machine kvctl cluster secure"}
 	}
-	if !a.cfg.Catalog.Sync(ctx) {
-		return nil, a.noCatalog()
-	}
-	if err := a.cfg.Catalog.CheckUser(r.GetName(), r.GetRoles()); err != nil {
-		return nil, err
-	}
 	resp := new(kvpb.SetUserResponse)
-	if !a.cfg.Catalog.HasUsers() {
-		resp.You = rpc.CallerOf(ctx)
-		if err := a.enableRights(ctx, resp.You); err != nil {
-			return nil, err
+	return resp, a.changeUsers(ctx, func() error {
+		if err := a.cfg.Catalog.CheckUser(r.GetName(), r.GetRoles()); err != nil {
+			return err
 		}
-	}
-	if err := a.cfg.Catalog.SetUser(ctx, r.GetName(), r.GetRoles()); err != nil {
-		return nil, err
-	}
-	a.awaitKnown(ctx)
-	return resp, nil
+		if !a.cfg.Catalog.HasUsers() {
+			resp.You = rpc.CallerOf(ctx)
+			if err := a.enableRights(ctx, resp.You); err != nil {
+				return err
+			}
+		}
+		return a.cfg.Catalog.SetUser(ctx, r.GetName(), r.GetRoles())
+	})
 }
 
 // knownWait is how long a change of users or rights waits for nodes that answer and do not know it yet.

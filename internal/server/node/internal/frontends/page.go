@@ -1,10 +1,10 @@
 package frontends
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
-	"sync/atomic"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/webui"
@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/admin"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
@@ -22,7 +23,7 @@ func (s *Servers) ServePage(ctx context.Context) error {
 	if s.web == nil {
 		return nil
 	}
-	p := webui.New(webui.Config{Cluster: view{&s.cfg, &s.backend}, From: s.cfg.Node, Judge: s.cfg.PageJudge, Cannot: s.missingFeatures(), Logins: s.logins})
+	p := webui.New(webui.Config{Cluster: view{s}, From: s.cfg.Node, Judge: s.cfg.PageJudge, Cannot: s.missingFeatures(), Logins: s.logins})
 	running := stage.Start(ctx, nil, p.Run)
 	defer running.Stop()
 	return s.serveHTTP(ctx, s.web, p.Handler(), "the page")
@@ -52,10 +53,7 @@ func (s *Servers) missingFeatures() map[string]string {
 }
 
 // view is the cluster as this node sees it, for the page.
-type view struct {
-	cfg     *Config
-	backend *atomic.Pointer[Backend]
-}
+type view struct{ *Servers }
 
 var _ webui.Cluster = view{}
 
@@ -72,13 +70,9 @@ func (v view) Nodes() []string {
 	if v.there() != nil {
 		return names
 	}
-	for _, other := range v.backend.Load().Catalog.Topology().Nodes {
-		if other.Name != v.cfg.Node {
-			names = append(names, other.Name)
-		}
-	}
+	names = append(names, catalog.NodeNames(v.backend.Load().Catalog.Topology())...)
 	slices.Sort(names)
-	return names
+	return slices.Compact(names)
 }
 
 // Admin connects to a node over the links between nodes, so fault rules apply.
@@ -106,10 +100,7 @@ func (v view) Client(ctx context.Context, at string) (*client.Client, error) {
 	return client.Open(ctx, client.Config{
 		Seeds: []string{self}, Near: self, At: at,
 		Dial: func(ctx context.Context, name, _ string) (net.Conn, error) {
-			if name == "" {
-				name = self
-			}
-			return v.cfg.Endpoint.Dial(ctx, name, link.RPC)
+			return v.cfg.Endpoint.Dial(ctx, cmp.Or(name, self), link.RPC)
 		},
 	})
 }

@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
@@ -199,12 +200,7 @@ func (m *Member) Misplaced(c *catalog.Catalog) bool {
 	if !m.id.Founder || m.cfg.NewCluster || c.Recorded() > 1 {
 		return false
 	}
-	for _, other := range m.cfg.Endpoint.OtherClusters() {
-		if other.Called {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(m.cfg.Endpoint.OtherClusters(), func(other link.OtherCluster) bool { return other.Called })
 }
 
 // refuseJoin returns the error for a node that wants to join a misplaced node.

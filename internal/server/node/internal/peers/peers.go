@@ -104,11 +104,7 @@ func (b *Book) Correct(nodes []shard.Node) []shard.Node {
 func (b *Book) Names() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	names := make([]string, 0, len(b.addrs))
-	for name := range b.addrs {
-		names = append(names, name)
-	}
-	return names
+	return slices.Collect(maps.Keys(b.addrs))
 }
 
 // Meta is what gossip carries of a node besides its addresses.

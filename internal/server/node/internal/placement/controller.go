@@ -189,7 +189,7 @@ func (c *Controller) repairCluster(ctx context.Context) error {
 
 // removable reports whether a leaving or dead node can be removed now.
 func removable(t shard.Topology, node shard.Node) bool {
-	return node.State != shard.Member && !holds(t, node.Name)
+	return node.State != shard.Member && len(replicas.PlacedOn(t, node.Name)) == 0
 }
 
 // recordRemoval records that a node is removed, which ends it. Its vote in the catalog is removed
@@ -253,11 +253,4 @@ func (c *Controller) knowsOfRemoval(ctx context.Context, name string) bool {
 		c.removedAt[name] = since
 	}
 	return time.Since(since) > removalGrace || !c.cfg.Peers.Answers(ctx, name)
-}
-
-// holds reports whether a group has a replica on the node.
-func holds(t shard.Topology, node string) bool {
-	return slices.ContainsFunc(t.Keyspaces, func(k shard.Keyspace) bool {
-		return slices.ContainsFunc(k.Placement, func(members []string) bool { return slices.Contains(members, node) })
-	})
 }
