@@ -122,9 +122,16 @@ func (s *kv) authorizeWatch(ctx context.Context, at *place, r *kvpb.WatchRequest
 	return s.cfg.authorize(ctx, r.GetUser(), auth.Read, of)
 }
 
-// operationRights are the rights that each operation needs. The answer to an increment has the sum.
-var operationRights = map[store.Op]auth.Rights{
-	store.Get: auth.Read, store.Put: auth.Write, store.Delete: auth.Write, store.Increment: auth.Read | auth.Write,
+// rightsOf returns the rights that an operation needs to its key. The default is both rights, because
+// an answer may show the value, as that to an increment does.
+func rightsOf(op store.Op) auth.Rights {
+	switch op {
+	case store.Get:
+		return auth.Read
+	case store.Put, store.Delete:
+		return auth.Write
+	}
+	return auth.Read | auth.Write
 }
 
 // authorizeWrite checks every key of a command, and whether its session and its leases belong to the
@@ -144,15 +151,15 @@ func (s *kv) authorizeWrite(ctx context.Context, at *place, user string, c store
 	switch c.Op {
 	case store.Transact:
 		return cmp.Or(eachKey(c.Txn, allow), s.authorizeLeases(ctx, at, user, leasesOf(c)))
-	case store.Put, store.Delete, store.Increment:
-		need := operationRights[c.Op]
-		if c.If.Kind != store.Always {
-			need |= auth.Read
-		}
-		return cmp.Or(allow(c.Key, need), s.authorizeLeases(ctx, at, user, leasesOf(c)))
+	case store.OpenSession, store.CloseSession, store.Grant, store.KeepAlive, store.Revoke:
+		of.AnyKey = true // sessions and leases have no keys of their own
+		return cmp.Or(s.cfg.authorize(ctx, user, auth.Write, of), s.authorizeLeases(ctx, at, user, leasesOf(c)))
 	}
-	of.AnyKey = true // sessions and leases have no keys of their own
-	return cmp.Or(s.cfg.authorize(ctx, user, auth.Write, of), s.authorizeLeases(ctx, at, user, leasesOf(c)))
+	need := rightsOf(c.Op)
+	if c.If.Kind != store.Always {
+		need |= auth.Read
+	}
+	return cmp.Or(allow(c.Key, need), s.authorizeLeases(ctx, at, user, leasesOf(c)))
 }
 
 // eachKey calls allow with each key of a transaction until it returns an error.
@@ -166,7 +173,7 @@ func eachKey(t *store.Txn, allow func(key string, need auth.Rights) error) error
 		}
 	}
 	for _, step := range slices.Concat(t.Then, t.Else) {
-		if err := allow(step.Key, operationRights[step.Op]); err != nil || mutant.M53 {
+		if err := allow(step.Key, rightsOf(step.Op)); err != nil || mutant.M53 {
 			return err
 		}
 	}

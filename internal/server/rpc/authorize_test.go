@@ -107,6 +107,24 @@ func TestAdministrativeCallsAreAuditedWithoutValues(t *testing.T) {
 	}
 }
 
+func TestNewOperationNeedsBothRightsToItsKey(t *testing.T) {
+	table := auth.NewTable([]auth.User{{Name: "alice"}}, []auth.Role{{Name: "alice", Grants: []auth.Grant{
+		{Keyspace: 7, Name: "ks", Prefix: "us/", Rights: auth.Write}, {Keyspace: 7, Name: "ks", Prefix: "eu/", Rights: auth.Read | auth.Write},
+	}}})
+	s := &kv{cfg: Config{Access: func() *auth.Table { return table }}}
+	ctx := s.cfg.identify(grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: link.Identity{User: "alice"}.Addr("10.0.0.9")}))
+	at := &place{keyspace: newFake().topology.Keyspaces[0]}
+	const op = store.Op(99)
+	for key, want := range map[string]error{"eu/1": nil, "us/1": store.Denied, "asia/1": store.Denied} {
+		step := store.Command{Op: store.Transact, Txn: &store.Txn{Then: []store.Step{{Op: op, Key: key}}}}
+		for _, c := range []store.Command{{Op: op, Key: key}, step} {
+			if err := s.authorizeWrite(ctx, at, "", c); !errors.Is(err, want) {
+				t.Errorf("%v of %s: got %v, want %v", c.Op, key, err, want)
+			}
+		}
+	}
+}
+
 // BenchmarkAuthorize measures what the rights of a user add to each get. A get costs the servers about
 // 20 µs.
 func BenchmarkAuthorize(b *testing.B) {
