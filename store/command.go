@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Op is the kind of a command.
+// Op is the kind of a command. store/cp/DESIGN.md lists the places that a new one touches.
 type Op uint8
 
 const (

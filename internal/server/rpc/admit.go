@@ -156,7 +156,8 @@ type Served struct {
 	Took  time.Duration
 }
 
-// Traffic counts what a server is serving now. The metrics of the node read it.
+// Traffic holds the figures of a server that the metrics of the node read. These count what it is
+// serving now; a total, such as that of refused requests, belongs here too.
 type Traffic struct {
 	Requests    atomic.Int64 // reads and writes
 	Streams     atomic.Int64 // of clients, for many reads and writes
