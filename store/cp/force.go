@@ -198,7 +198,7 @@ func (l *lineage) announce(ctx context.Context, group *raftgroup.Group) {
 
 // formerMembers returns the other members that the group had when it was forced, and their lineages.
 func (l *lineage) formerMembers(ctx context.Context, group *raftgroup.Group) (members []string, lineages []uint64) {
-	v, err := l.machine.Latest(ctx)
+	v, err := l.machine.Latest()
 	if err != nil {
 		return nil, nil
 	}

@@ -121,7 +121,7 @@ func (j *janitor) trimHistory(ctx context.Context) bool {
 	if !j.group.TermOpen() {
 		return false
 	}
-	v, err := j.machine.Latest(ctx)
+	v, err := j.machine.Latest()
 	if err != nil {
 		return false
 	}
@@ -210,7 +210,7 @@ func (j *janitor) closeIdleSessions(ctx context.Context) {
 }
 
 func (j *janitor) idleSessions(ctx context.Context) (ids []uint64, err error) {
-	v, err := j.machine.Latest(ctx)
+	v, err := j.machine.Latest()
 	if err != nil {
 		return nil, err
 	}

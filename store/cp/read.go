@@ -243,7 +243,7 @@ func (r *Replica) Peek(key string) ([]store.Item, error) {
 		return nil, err
 	}
 	defer r.machine.Leave()
-	v, err := r.machine.Latest(context.Background())
+	v, err := r.machine.Latest()
 	if err != nil {
 		return nil, err
 	}
@@ -351,7 +351,7 @@ func (s *scans) pinnedView(ctx context.Context, q store.Query) (readView, token.
 	}
 	if mutant.M18 { // later pages are read from the latest state
 		v.Close()
-		v.View, err = s.machine.Latest(ctx)
+		v.View, err = s.machine.Latest()
 	}
 	return v, from, err
 }

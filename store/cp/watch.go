@@ -88,7 +88,7 @@ func (r *Replica) ChangesAfter(ctx context.Context, e store.Entry) (list []store
 		return nil, nil, err
 	}
 	defer r.machine.Leave()
-	v, err := r.machine.Latest(ctx)
+	v, err := r.machine.Latest()
 	if err != nil {
 		return nil, nil, err
 	}

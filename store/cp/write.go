@@ -240,7 +240,7 @@ func (r *Replica) withRevision(ctx context.Context, revision uint64, unborn erro
 		return err
 	}
 	defer r.machine.Leave()
-	v, err := r.machine.Latest(ctx)
+	v, err := r.machine.Latest()
 	if err != nil {
 		return err
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// ownNode is a node in this process whose reads take a second, whatever their deadline.
-type ownNode struct{}
+// ownNode is a node in this process whose reads wait for release, whatever their deadline.
+type ownNode struct{ release chan struct{} }
 
 func (ownNode) Node() string { return "n0" }
 
-func (ownNode) Read(context.Context, *kvpb.ReadRequest) *protocol.ReadAnswer {
-	time.Sleep(time.Second)
+func (n ownNode) Read(context.Context, *kvpb.ReadRequest) *protocol.ReadAnswer {
+	<-n.release
 	return new(protocol.ReadAnswer)
 }
 
@@ -48,14 +48,15 @@ func TestLocalLeavesAReadThatHangs(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		r := &kvpb.ReadRequest{Key: "k"}
 		x := &Exchange{Node: "n0", Request: r, Wait: Wait{Until: time.Now().Add(time.Millisecond)}}
-		err := NewLocal(ownNode{}, nil, t.Context().Done()).RoundTrip(t.Context(), x)
+		node := ownNode{make(chan struct{})}
+		defer close(node.release)
+		err := NewLocal(node, nil, t.Context().Done()).RoundTrip(t.Context(), x)
 		if err == nil || x.Reach != Unanswered || !errors.Is(x.Wait.Err, context.DeadlineExceeded) {
 			t.Errorf("%v, %v, %v", x.Reach, err, x.Wait.Err)
 		}
 		if x.Request == r {
 			t.Error("the caller may change a request that the read still uses")
 		}
-		time.Sleep(time.Second) // until the read ends
 	})
 }
 

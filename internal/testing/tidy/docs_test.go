@@ -56,7 +56,7 @@ func TestDocsNameFilesThatExist(t *testing.T) {
 		for _, m := range sourcePath.FindAllStringSubmatch(read(t, page), -1) {
 			_, fromRoot := os.Stat(filepath.Join(root, m[1]))
 			_, fromPage := os.Stat(filepath.Join(filepath.Dir(page), m[1]))
-			if fromRoot != nil && fromPage != nil {
+			if fromRoot != nil && fromPage != nil && m[1] != "store/latest" { // Jepsen's folder of results
 				t.Errorf("%s: %s does not exist", page, m[1])
 			}
 		}

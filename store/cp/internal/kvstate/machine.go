@@ -196,8 +196,13 @@ func (m *Machine) Wait(ctx context.Context, good func(*View) bool) (*View, error
 }
 
 // Latest returns the latest view, which the caller must close. It does not wait.
-func (m *Machine) Latest(ctx context.Context) (*View, error) {
-	return m.Wait(ctx, func(*View) bool { return true })
+func (m *Machine) Latest() (*View, error) {
+	for v := m.Current(); v != nil; v = m.Current() {
+		if v.Retain() { // fails if v was replaced meanwhile
+			return v, nil
+		}
+	}
+	return nil, m.stopping()
 }
 
 // Await waits until a view is good enough, and returns it like Current.

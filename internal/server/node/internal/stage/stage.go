@@ -39,24 +39,32 @@ func (s *Stage) Stop() {
 
 // FirstError keeps the first error that it gets. It is safe for concurrent use.
 type FirstError struct {
-	ctx    context.Context // its cause is the error
-	cancel context.CancelCauseFunc
+	once sync.Once
+	err  error // set before done is closed
+	done chan struct{}
 }
 
 // NewFirstError returns a FirstError without an error.
-func NewFirstError() *FirstError {
-	ctx, cancel := context.WithCancelCause(context.Background())
-	return &FirstError{ctx, cancel}
-}
+func NewFirstError() *FirstError { return &FirstError{done: make(chan struct{})} }
 
 // Set stores err, which must not be nil, unless there is an error already.
-func (f *FirstError) Set(err error) { f.cancel(err) }
+func (f *FirstError) Set(err error) {
+	f.once.Do(func() {
+		f.err = err
+		close(f.done)
+	})
+}
 
 // Done returns a channel that is closed when there is an error.
-func (f *FirstError) Done() <-chan struct{} { return f.ctx.Done() }
+func (f *FirstError) Done() <-chan struct{} { return f.done }
 
 // Err returns the error, or nil.
-func (f *FirstError) Err() error { return context.Cause(f.ctx) }
+func (f *FirstError) Err() error {
+	if !IsClosed(f.done) {
+		return nil
+	}
+	return f.err
+}
 
 // IsClosed reports whether ch is closed, without waiting. Nothing may be sent on ch.
 func IsClosed(ch <-chan struct{}) bool {
