@@ -17,7 +17,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// quiet returns a console without input and environment, and what it prints.
+// quiet returns a console without input or environment, and the buffer that receives its output.
 func quiet() (ui *cli.Console, stdout, stderr *strings.Builder) {
 	stdout, stderr = new(strings.Builder), new(strings.Builder)
 	return &cli.Console{In: strings.NewReader(""), Out: stdout, Err: stderr, Getenv: func(string) string { return "" }}, stdout, stderr
