@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
@@ -15,34 +17,32 @@ type Cluster interface {
 	Admin(name string) (kvpb.AdminClient, error)
 }
 
-// Status returns the status of a node, which may take limit to answer.
-func Status(ctx context.Context, c Cluster, node string, limit time.Duration) (*kvpb.StatusResponse, error) {
+// Call sends a request to a method of the admin API of a node, which may take limit to answer. The
+// response is nil after an error.
+func Call[Request, Response any](ctx context.Context, c Cluster, node string, limit time.Duration,
+	method func(kvpb.AdminClient, context.Context, Request, ...grpc.CallOption) (*Response, error), r Request,
+) (*Response, error) {
 	admin, err := c.Admin(node)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	s, err := admin.Status(ctx, &kvpb.StatusRequest{})
+	response, err := method(admin, ctx, r)
 	if err != nil {
 		return nil, protocol.FromStatus(err)
 	}
-	return s, nil
+	return response, nil
+}
+
+// Status returns the status of a node, which may take limit to answer.
+func Status(ctx context.Context, c Cluster, node string, limit time.Duration) (*kvpb.StatusResponse, error) {
+	return Call(ctx, c, node, limit, kvpb.AdminClient.Status, &kvpb.StatusRequest{})
 }
 
 // Faults returns the faults in force on a node, which may take limit to answer.
 func Faults(ctx context.Context, c Cluster, node string, limit time.Duration) (*kvpb.FaultsResponse, error) {
-	admin, err := c.Admin(node)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	f, err := admin.Faults(ctx, &kvpb.FaultsRequest{})
-	if err != nil {
-		return nil, protocol.FromStatus(err)
-	}
-	return f, nil
+	return Call(ctx, c, node, limit, kvpb.AdminClient.Faults, &kvpb.FaultsRequest{})
 }
 
 // Each calls do for all nodes at once, with the index of each, and returns when all calls have

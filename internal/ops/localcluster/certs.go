@@ -100,11 +100,7 @@ func (p *Procs) certsOf(e Entry) string {
 
 // connect connects to a node, with TLS if the node uses it.
 func (p *Procs) connect(ctx context.Context, name string) (net.Conn, error) {
-	e, err := p.Entry()
-	if err != nil {
-		return nil, err
-	}
-	n, err := e.node(name)
+	e, n, err := p.lookup(name)
 	if err != nil {
 		return nil, err
 	}

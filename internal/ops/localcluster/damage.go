@@ -68,11 +68,7 @@ func (m *Memory) Ended(name string) error {
 // Ended returns why a node's process does not run, as its log has it. It returns nil if the process
 // runs, whether it answers or not.
 func (p *Procs) Ended(name string) error {
-	e, err := p.Entry()
-	if err != nil {
-		return err
-	}
-	n, err := e.node(name)
+	e, n, err := p.lookup(name)
 	if err != nil || n.alive() {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -108,18 +109,14 @@ func report(ctx context.Context, c Cluster, name string, progress func(string)) 
 
 // awaitVote waits until a new node reports that it is a voter of the catalog's group.
 func awaitVote(ctx context.Context, c Cluster, name string) error {
-	tick := time.NewTicker(askPause)
-	defer tick.Stop()
-	for !votes(ctx, c, name) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			err := store.Expired(ctx, "the vote of "+name+" in the catalog")
-			err.Node, err.Try = name, "kvctl cluster status"
-			return err
+	for range sleep.Ticks(ctx, askPause) {
+		if votes(ctx, c, name) {
+			return nil
 		}
 	}
-	return nil
+	err := store.Expired(ctx, "the vote of "+name+" in the catalog")
+	err.Node, err.Try = name, "kvctl cluster status"
+	return err
 }
 
 // votes reports whether a node says that it is a voter of the catalog's group.

@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -68,11 +69,8 @@ func (p *Procs) Nodes() []string {
 
 // Log returns the path of a node's log file.
 func (p *Procs) Log(name string) (string, error) {
-	e, err := p.Entry()
+	e, _, err := p.lookup(name)
 	if err != nil {
-		return "", err
-	}
-	if _, err := e.node(name); err != nil {
 		return "", err
 	}
 	return e.log(name), nil
@@ -227,24 +225,26 @@ func (p *Procs) Faults() ([]link.Rule, error) {
 }
 
 func (p *Procs) process(name string) (Process, error) {
+	_, n, err := p.lookup(name)
+	return n, err
+}
+
+// lookup reads the entry of the cluster, and returns it with the process of the named node.
+func (p *Procs) lookup(name string) (Entry, Process, error) {
 	e, err := p.Entry()
 	if err != nil {
-		return Process{}, err
+		return Entry{}, Process{}, err
 	}
 	n, err := e.node(name)
 	if err != nil {
-		return Process{}, err
+		return Entry{}, Process{}, err
 	}
-	return *n, nil
+	return e, *n, nil
 }
 
 // Data returns the data directory of a node and the State of its process.
 func (p *Procs) Data(name string) (dir, state string, err error) {
-	e, err := p.Entry()
-	if err != nil {
-		return "", "", err
-	}
-	n, err := e.node(name)
+	e, n, err := p.lookup(name)
 	if err != nil {
 		return "", "", err
 	}
@@ -285,16 +285,12 @@ func (p *Procs) switchState(ctx context.Context, name string, sig syscall.Signal
 	if err := n.signal(sig); err != nil {
 		return err
 	}
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for n.State() != into {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return store.Expired(ctx, name+" to be "+into)
+	for range sleep.Ticks(ctx, pollInterval) {
+		if n.State() == into {
+			return nil
 		}
 	}
-	return nil
+	return store.Expired(ctx, name+" to be "+into)
 }
 
 // Restart starts a node again with the data on its disk. A running node is stopped first, in an

@@ -6,7 +6,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -61,14 +60,8 @@ func (p *Procs) SlowDisk(ctx context.Context, name string, delay time.Duration) 
 }
 
 func (p *Procs) setDiskFaults(ctx context.Context, name string, r *kvpb.SlowDiskRequest) error {
-	admin, err := p.Admin(name)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
-	defer cancel()
-	_, err = admin.SlowDisk(ctx, r)
-	return protocol.FromStatus(err)
+	_, err := clusterstate.Call(ctx, p, name, faultTimeout, kvpb.AdminClient.SlowDisk, r)
+	return err
 }
 
 // SlowSyncs returns how many syncs of a node's log SlowDisk has delayed since the node started, or
@@ -108,12 +101,6 @@ func (p *Procs) Skew(ctx context.Context, name string, ahead time.Duration) erro
 }
 
 func skew(ctx context.Context, c Cluster, name string, ahead time.Duration) error {
-	admin, err := c.Admin(name)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, faultTimeout)
-	defer cancel()
-	_, err = admin.Skew(ctx, &kvpb.SkewRequest{AheadNs: int64(ahead)})
-	return protocol.FromStatus(err)
+	_, err := clusterstate.Call(ctx, c, name, faultTimeout, kvpb.AdminClient.Skew, &kvpb.SkewRequest{AheadNs: int64(ahead)})
+	return err
 }

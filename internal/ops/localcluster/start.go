@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -287,19 +288,13 @@ func (p *Procs) await(ctx context.Context, name string, nodes int, faults []link
 	}
 	defer conn.Close()
 	w := &waiter{p: p, name: name, conn: conn, nodes: nodes, faults: faults}
-	tick := time.NewTicker(askPause)
-	defer tick.Stop()
-	for {
+	for range sleep.Ticks(ctx, askPause) {
 		done, err := w.ask(ctx)
 		if done || err != nil {
 			return err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return w.expired(ctx)
-		}
 	}
+	return w.expired(ctx)
 }
 
 // waiter waits for one node.

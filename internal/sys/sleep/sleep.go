@@ -6,6 +6,22 @@ import (
 	"time"
 )
 
+// Ticks yields at once and then at every interval, until ctx ends. A loop over it therefore runs at
+// least once, and ends by itself only if ctx has ended.
+func Ticks(ctx context.Context, interval time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		tick := time.NewTicker(interval)
+		defer tick.Stop()
+		for yield() {
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
 // For waits for d, and returns the cause of ctx if ctx ends first. If d is not positive, For does
 // not wait, and returns the cause of a ctx that has already ended.
 func For(ctx context.Context, d time.Duration) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -201,9 +202,7 @@ func transferLeader(ctx context.Context, c localcluster.Cluster, r *kvpb.Transfe
 		leader = resp.GetLeader()
 		return protocol.FromStatus(err)
 	}
-	tick := time.NewTicker(target.StatusTimeout / 5)
-	defer tick.Stop()
-	for {
+	for range sleep.Ticks(ctx, target.StatusTimeout/5) {
 		k, _ := target.ReportedState(ctx, c).Keyspace(r.GetKeyspace())
 		if at := k.Group(r.GetShard()).Leader; at == "" {
 			err = target.OnAnyNode(ctx, c, ask) // another node can report other errors, such as an unknown keyspace
@@ -215,10 +214,6 @@ func transferLeader(ctx context.Context, c localcluster.Cluster, r *kvpb.Transfe
 		if !errors.Is(err, store.NotLeader) {
 			return leader, err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return "", err
-		}
 	}
+	return "", err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -163,21 +164,16 @@ func CreateKeyspace(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateK
 // AwaitServing waits until every member of every group serves the keyspace. If ctx ends first, it
 // returns NotReplicated with the nodes that are not ready.
 func AwaitServing(ctx context.Context, c localcluster.Cluster, k shard.Keyspace) error {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		waiting := notReady(ReportedState(ctx, c), k)
+	var waiting []string
+	for range sleep.Ticks(ctx, 50*time.Millisecond) {
+		waiting = notReady(ReportedState(ctx, c), k)
 		if len(waiting) == 0 {
 			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return &store.Error{
-				Code: store.NotReplicated, Keyspace: k.Name, Cause: context.Cause(ctx),
-				Msg: "the keyspace exists, but is not ready yet on " + strings.Join(waiting, ", "), Try: "kvctl cluster status",
-			}
-		}
+	}
+	return &store.Error{
+		Code: store.NotReplicated, Keyspace: k.Name, Cause: context.Cause(ctx),
+		Msg: "the keyspace exists, but is not ready yet on " + strings.Join(waiting, ", "), Try: "kvctl cluster status",
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/teaching/challenge"
 	"github.com/dialkv/dialkv/internal/teaching/lessons"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -151,18 +152,12 @@ func (d *demo) create(ctx context.Context) (err error) {
 
 // awaitLeader waits until one of the nodes leads orders, and returns that node and its term.
 func (d *demo) awaitLeader(ctx context.Context, among []string) (leader string, term uint64, err error) {
-	tick := time.NewTicker(look)
-	defer tick.Stop()
-	for {
+	for range sleep.Ticks(ctx, look) {
 		if leader, term = d.leader(ctx, among); leader != "" {
 			return leader, term, nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return "", 0, store.Expired(ctx, "a leader of "+orders)
-		}
 	}
+	return "", 0, store.Expired(ctx, "a leader of "+orders)
 }
 
 // greeting describes the new cluster on one line. It waits for the leader of orders, which may just

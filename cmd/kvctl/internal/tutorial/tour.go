@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -266,19 +267,13 @@ func (t *tour) heal(ctx context.Context) error {
 func (t *tour) everywhere(ctx context.Context, k shard.Keyspace, is func(views []string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, healTimeout)
 	defer cancel()
-	tick := time.NewTicker(look)
-	defer tick.Stop()
-	for {
+	for range sleep.Ticks(ctx, look) {
 		views, err := t.views(ctx, k)
 		if err == nil && is(views) {
 			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return store.Expired(ctx, "the replicas of "+k.Name+" to be equal")
-		}
 	}
+	return store.Expired(ctx, "the replicas of "+k.Name+" to be equal")
 }
 
 func (t *tour) views(ctx context.Context, k shard.Keyspace) ([]string, error) {
