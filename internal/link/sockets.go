@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -181,16 +180,8 @@ func (s *sockets) bindGossip() error {
 }
 
 func cannotBind(what, address string, err error) error {
-	e := &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("cannot bind the %s address %s", what, address), Cause: err}
-	switch {
-	case oserr.AddressInUse(err):
-		e.Try = "another port, or stop what holds this one, which this shows: " + oserr.Listeners()
-	case errors.Is(err, os.ErrPermission):
-		e.Try = "a port above 1023"
-	default:
-		e.Try = "host:port with an address of this machine, for example 127.0.0.1:7400"
-	}
-	return e
+	try := oserr.BindAdvice(err, "host:port with an address of this machine, for example 127.0.0.1:7400")
+	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("cannot bind the %s address %s", what, address), Cause: err, Try: try}
 }
 
 func (s *sockets) close() {

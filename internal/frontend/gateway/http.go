@@ -11,7 +11,6 @@ import (
 	"log"
 	"net"
 	"net/http"
-	"os"
 	"strings"
 	"time"
 
@@ -55,16 +54,8 @@ type HTTP struct {
 func ListenHTTP(flag, addr string) (*HTTP, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
-		e := &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("cannot bind %s, the address of %s", addr, flag), Cause: err}
-		switch {
-		case oserr.AddressInUse(err):
-			e.Try = "another port, or stop what holds this one, which this shows: " + oserr.Listeners()
-		case errors.Is(err, os.ErrPermission):
-			e.Try = "a port above 1023"
-		default:
-			e.Try = flag + " host:port with an address of this machine, for example 127.0.0.1:7402"
-		}
-		return nil, e
+		try := oserr.BindAdvice(err, flag+" host:port with an address of this machine, for example 127.0.0.1:7402")
+		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("cannot bind %s, the address of %s", addr, flag), Cause: err, Try: try}
 	}
 	return &HTTP{l: l, limit: strings.TrimPrefix(flag, "--")}, nil
 }

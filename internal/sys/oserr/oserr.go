@@ -5,6 +5,7 @@ package oserr
 
 import (
 	"errors"
+	"os"
 	"runtime"
 	"slices"
 	"syscall"
@@ -42,9 +43,19 @@ func (k kind) is(err error, system string) bool {
 	return slices.ContainsFunc(k.unix, same) || system == "windows" && slices.ContainsFunc(k.windows, same)
 }
 
-// Listeners returns a command that shows which processes listen at which ports.
-func Listeners() string { return listeners(runtime.GOOS) }
+// BindAdvice returns what to try after an address could not be bound with err. It returns def if
+// the address is neither in use nor privileged.
+func BindAdvice(err error, def string) string {
+	switch {
+	case AddressInUse(err):
+		return "another port, or stop what holds this one, which this shows: " + listeners(runtime.GOOS)
+	case errors.Is(err, os.ErrPermission):
+		return "a port above 1023"
+	}
+	return def
+}
 
+// listeners returns a command that shows which processes listen at which ports.
 func listeners(system string) string {
 	switch system {
 	case "windows":
