@@ -1,6 +1,7 @@
 package jepsen
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -39,9 +40,7 @@ func (h *History) hasKeyPairs() (bool, error) {
 		key, value, ok := op.value.asPair()
 		switch {
 		case !ok:
-			if plain == nil {
-				plain = op
-			}
+			plain = cmp.Or(plain, op)
 		case op.takesNoValue() && value.isNil() && !h.incomplete:
 			certain, likely = op, true
 		case key.isCollection() || key.isNil():

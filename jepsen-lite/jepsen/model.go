@@ -3,7 +3,6 @@ package jepsen
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -96,13 +95,12 @@ func Models() (names []string) {
 
 // Claims returns the claims of all models.
 func Claims() []string {
-	all := map[string]bool{}
+	var all []string
 	for _, m := range models {
-		for _, c := range m.claims {
-			all[c] = true
-		}
+		all = append(all, m.claims...)
 	}
-	return slices.Sorted(maps.Keys(all))
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // model returns the named model, or chooses one if name is empty. It returns an error unless the model

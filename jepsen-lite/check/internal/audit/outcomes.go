@@ -3,6 +3,7 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -21,14 +22,7 @@ func Outcomes(r *record.Record) verdict.Result {
 	for _, k := range r.Keys {
 		for _, op := range r.ByKey[k] {
 			res.Compared.Ops++
-			v := wrongCode(op)
-			if v == nil {
-				v = servedWeaker(op)
-			}
-			if v == nil {
-				v = checkValuesRead(r, op)
-			}
-			if v != nil {
+			if v := cmp.Or(wrongCode(op), servedWeaker(op), checkValuesRead(r, op)); v != nil {
 				return v.Result("outcome audit").With(res.Compared)
 			}
 		}
@@ -74,10 +68,7 @@ func auditRich(r *record.Record, c *verdict.Compared) *verdict.Violation {
 			continue
 		}
 		c.Ops++
-		if v := wrongCode(op); v != nil {
-			return v
-		}
-		if v := servedWeaker(op); v != nil {
+		if v := cmp.Or(wrongCode(op), servedWeaker(op)); v != nil {
 			return v
 		}
 	}

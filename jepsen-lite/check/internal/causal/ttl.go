@@ -248,20 +248,12 @@ func (e *expiry) shownAgainBy(k record.Ref, w *history.Op, reads []*history.Op) 
 
 // expiredOnReplicaAP looks for a value that a replica still holds long after its TTL.
 func (e *expiry) expiredOnReplicaAP(k record.Ref, puts []*history.Op) *verdict.Violation {
-	for _, rep := range e.r.History.Replicas {
-		if rep.Keyspace != k.Keyspace {
-			continue
-		}
+	for rep, values := range record.Holders(e.r.History.Replicas, k) {
 		then := e.r.TimeOf(rep.Seq)
-		for _, d := range rep.Keys {
-			if d.Key != k.Key {
-				continue
-			}
-			for _, w := range puts {
-				if slices.Contains(record.ValuesIn(&d), w.Call.Value) && then > e.expiryDeadlineAP(w, rep.Seq) {
-					return verdict.Violationf([]*history.Op{w}, "after the heal, at %s, %s still holds %s of %s, put at %s for %v",
-						show.Time(then), show.Text(rep.Node), show.Text(w.Call.Value), k, show.Time(w.Start), time.Duration(w.TTL)*time.Millisecond)
-				}
+		for _, w := range puts {
+			if slices.Contains(values, w.Call.Value) && then > e.expiryDeadlineAP(w, rep.Seq) {
+				return verdict.Violationf([]*history.Op{w}, "after the heal, at %s, %s still holds %s of %s, put at %s for %v",
+					show.Time(then), show.Text(rep.Node), show.Text(w.Call.Value), k, show.Time(w.Start), time.Duration(w.TTL)*time.Millisecond)
 			}
 		}
 	}

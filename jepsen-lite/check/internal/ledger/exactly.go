@@ -83,10 +83,8 @@ func checkCounter(r *record.Record, k record.Ref, c *verdict.Compared, replicas 
 		}
 	}
 	c.Ops += len(sums)
-	for _, a := range sums {
-		if a.Rev == 0 {
-			return nil
-		}
+	if slices.ContainsFunc(sums, func(a record.Act) bool { return a.Rev == 0 }) {
+		return nil
 	}
 	slices.SortFunc(sums, func(a, b record.Act) int { return cmp.Compare(a.Rev, b.Rev) })
 	h := openIncrs{open: open, sums: sumsOf(open)}
@@ -165,24 +163,16 @@ func (h *openIncrs) sumsBefore(end int64) possibleSums {
 
 // checkReplicas checks the value on the replicas at the end.
 func (h *openIncrs) checkReplicas(k record.Ref, replicas []history.Replica, last *record.Act, was int64) *verdict.Violation {
-	for _, rep := range replicas {
-		if rep.Keyspace != k.Keyspace {
-			continue
-		}
-		for _, d := range rep.Keys {
-			if d.Key != k.Key || len(record.ValuesIn(&d)) == 0 {
-				continue
+	for rep, values := range record.Holders(replicas, k) {
+		now, err := strconv.ParseInt(values[0], 10, 64)
+		can := h.sumsBefore(history.Open)
+		if err != nil || !can.has(h.used+now-was) {
+			var ops []*history.Op
+			if last != nil {
+				ops = append(ops, last.Op)
 			}
-			now, err := strconv.ParseInt(record.ValuesIn(&d)[0], 10, 64)
-			can := h.sumsBefore(history.Open)
-			if err != nil || !can.has(h.used+now-was) {
-				var ops []*history.Op
-				if last != nil {
-					ops = append(ops, last.Op)
-				}
-				return verdict.Violationf(ops, "after the heal %s holds %s for the counter %s; the last acknowledged sum was %d, and no selection of the incrs without outcome adds up to the difference (%d to %d)",
-					show.Text(rep.Node), show.Text(record.ValuesIn(&d)[0]), k, was, can.least-h.used, can.most-h.used)
-			}
+			return verdict.Violationf(ops, "after the heal %s holds %s for the counter %s; the last acknowledged sum was %d, and no selection of the incrs without outcome adds up to the difference (%d to %d)",
+				show.Text(rep.Node), show.Text(values[0]), k, was, can.least-h.used, can.most-h.used)
 		}
 	}
 	return nil

@@ -284,9 +284,7 @@ func (l *Ledger) addVersion(facts map[string]map[uint64]version, key string, v v
 		v.seen = old.seen
 		old, v = v, old
 	}
-	if old.replaced == nil {
-		old.replaced = v.replaced
-	}
+	old.replaced = cmp.Or(old.replaced, v.replaced)
 	old.seen = cmp.Or(old.seen, v.seen)
 	facts[key][v.rev] = old
 }

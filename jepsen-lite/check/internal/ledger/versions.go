@@ -107,18 +107,16 @@ func (l *Ledger) checkRemovals(key string) *verdict.Violation {
 // checkReplaced checks a version against the previous one.
 func (l *Ledger) checkReplaced(key string, prev, v *version) *verdict.Violation {
 	there, k := version{gone: true}, record.Ref{Keyspace: l.keyspace, Key: key}
+	ops := []*history.Op{v.op()}
 	if prev != nil {
 		there = *prev
+		ops = append(ops, prev.op())
 	}
 	hidden := l.mayHide(key, l.r.Until(v.op()))
 	if v.replaced != nil && v.by != nil || v.replaced != nil && v.seen != nil && v.seen.Kind == history.Watch {
 		says := *v.replaced
 		fits := says == there.rev || there.gone && says == 0 || says == 0 && l.mayRemove(key, l.r.Until(v.op())) || says > there.rev && says < v.rev && hidden
 		if !fits {
-			ops := []*history.Op{v.op()}
-			if prev != nil {
-				ops = append(ops, prev.op())
-			}
 			return verdict.Violationf(ops, "revision %d of %s says it replaced revision %d, but revision %d (%s) came before it", v.rev, k, says, there.rev, there.describe())
 		}
 		hidden = hidden && says != there.rev
@@ -129,10 +127,6 @@ func (l *Ledger) checkReplaced(key string, prev, v *version) *verdict.Violation 
 	was, number := record.Register{Present: !there.gone, Value: there.value}.Number()
 	if number && record.Sum(was, v.delta) == v.value {
 		return nil
-	}
-	ops := []*history.Op{v.op()}
-	if prev != nil {
-		ops = append(ops, prev.op())
 	}
 	return verdict.Violationf(ops, "the incr of %s by %d gave %s (revision %d), but %s was there (revision %d)", k, v.delta, show.Text(v.value), v.rev, there.describe(), there.rev)
 }
@@ -245,10 +239,8 @@ func (l *Ledger) CheckOutdated(k record.Ref, rep record.Dump) (v *verdict.Violat
 	case same && (now.rev == last.rev || now.rev == 0), now.gone && l.leased[k.Key]:
 		return nil, false
 	case now.rev == 0 || now.rev > last.rev:
-		for _, op := range l.open[k.Key] {
-			if explains(op, k.Key, now) {
-				return nil, false
-			}
+		if slices.ContainsFunc(l.open[k.Key], func(op *history.Op) bool { return explains(op, k.Key, now) }) {
+			return nil, false
 		}
 	}
 	return verdict.Violationf([]*history.Op{last.op()}, "%s of %s (revision %d) was acknowledged or seen by %s, and after the heal %s holds %s (revision %d)",

@@ -6,6 +6,7 @@
 package linear
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -164,9 +165,7 @@ func combine(ds []decision, wrong *verdict.Violation) keyVerdict {
 		}
 		if !d.legal {
 			out.verdict = verdict.Fail
-			if out.found == nil {
-				out.found = d.found
-			}
+			out.found = cmp.Or(out.found, d.found)
 		}
 	}
 	out.stage = strings.Join(names, " and ")

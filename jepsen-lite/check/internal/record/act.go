@@ -51,10 +51,7 @@ func ActsIf(judged func(*history.Op) bool, ops []*history.Op) []Act {
 		if !judged(op) {
 			continue
 		}
-		a := Act{Op: op, Call: op.Begin, Return: op.End, Sure: true}
-		if op.Revision != nil {
-			a.Rev = *op.Revision
-		}
+		a := Act{Op: op, Call: op.Begin, Return: op.End, Sure: true, Rev: Revision(op)}
 		seen, answered := op.Seen()
 		switch {
 		case answered:

@@ -18,7 +18,7 @@ func (r *Record) Count(c *verdict.Compared, ops []*history.Op, judged func(*hist
 	writers := r.Writers[KeyOf(ops[0])]
 	done := make([]*history.Op, 0, len(ops))
 	for _, op := range ops {
-		seen, answered := op.Seen()
+		_, answered := op.Seen()
 		if !judged(op) || !answered && !op.OK() {
 			continue
 		}
@@ -27,9 +27,7 @@ func (r *Record) Count(c *verdict.Compared, ops []*history.Op, judged func(*hist
 		if answered && r.History.InFault(op.Begin) {
 			c.ReadsInFault++
 		}
-		if op.Kind == history.CAS && op.OK() {
-			seen = []string{op.Expect}
-		}
+		seen, _ := ReadBy(op)
 		if len(seen) > 0 {
 			c.Reads++
 		}

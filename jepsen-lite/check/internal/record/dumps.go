@@ -1,6 +1,7 @@
 package record
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
@@ -70,6 +71,25 @@ func ReplicasOf(groups []Group, k Ref) []Dump {
 		all = append(all, g.Replicas...)
 	}
 	return all
+}
+
+// Holders yields each of the replicas that holds values of a key, with those values.
+func Holders(replicas []history.Replica, k Ref) iter.Seq2[history.Replica, []string] {
+	return func(yield func(history.Replica, []string) bool) {
+		for _, rep := range replicas {
+			if rep.Keyspace != k.Keyspace {
+				continue
+			}
+			for _, d := range rep.Keys {
+				if d.Key != k.Key {
+					continue
+				}
+				if values := ValuesIn(&d); len(values) > 0 && !yield(rep, values) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // ValuesIn returns the values of an entry.

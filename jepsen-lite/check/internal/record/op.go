@@ -179,8 +179,5 @@ func Weaker(op *history.Op) bool {
 // Served reports whether a call was answered at the level that was asked for. A conflict is an
 // answer, too.
 func Served(op *history.Op) bool {
-	if op.Failed() && op.Code == store.Conflict {
-		return true
-	}
-	return op.OK() && (op.Write() || !Weaker(op))
+	return Conflicted(op) || op.OK() && (op.Write() || !Weaker(op))
 }

@@ -154,8 +154,7 @@ func (r *Record) Opaque(k Ref) bool {
 	if kind != "lock" && kind != "election" || !strings.Contains(name, "{") {
 		return false
 	}
-	_, ap := r.LWW[k.Keyspace]
-	return !ap && !r.written[k]
+	return !r.HoldsAPRegisters(k.Keyspace) && !r.written[k]
 }
 
 // Any reports whether f is true of an operation of the history.

@@ -4,7 +4,6 @@ package timing
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -59,7 +58,6 @@ func TTL(r *record.Record, checkAP func(*verdict.Compared) (gone int, v *verdict
 		if len(lives) == 0 {
 			continue
 		}
-		absent := int64(math.MaxInt64) // the first time at which the key was found to have ended
 		for i := range r.Acts[k] {
 			a := &r.Acts[k][i]
 			if !a.Reads || a.Writes {
@@ -77,7 +75,6 @@ func TTL(r *record.Record, checkAP func(*verdict.Compared) (gone int, v *verdict
 			}
 			if ended {
 				gone++
-				absent = min(absent, a.Return)
 			}
 		}
 		if v := readAgain(r, k, lives); v != nil {
@@ -139,7 +136,7 @@ func tooEarly(r *record.Record, k record.Ref, a *record.Act, lives []lifetime) (
 	var last *lifetime
 	for i := range lives {
 		l := &lives[i]
-		if l.op.Begin > a.Return || overwritten(r, l, lives, a) {
+		if l.op.Begin > a.Return || overwritten(l, lives, a) {
 			continue
 		}
 		if l.deletes || l.endFor(a) <= a.Op.Stop {
@@ -157,7 +154,7 @@ func tooEarly(r *record.Record, k record.Ref, a *record.Act, lives []lifetime) (
 }
 
 // overwritten reports whether another write certainly came between l and the read.
-func overwritten(r *record.Record, l *lifetime, lives []lifetime, a *record.Act) bool {
+func overwritten(l *lifetime, lives []lifetime, a *record.Act) bool {
 	return l.op.OK() && slices.ContainsFunc(lives, func(m lifetime) bool {
 		return m.op.OK() && m.op.Begin > l.op.End && m.op.End < a.Call
 	})
@@ -232,19 +229,11 @@ func readAgain(r *record.Record, k record.Ref, lives []lifetime) *verdict.Violat
 
 // expiredOnReplica looks for a value that a replica still holds long after its TTL.
 func expiredOnReplica(r *record.Record, k record.Ref, lives []lifetime) *verdict.Violation {
-	for _, rep := range r.History.Replicas {
-		if rep.Keyspace != k.Keyspace {
-			continue
-		}
-		for _, d := range rep.Keys {
-			if d.Key != k.Key || len(record.ValuesIn(&d)) == 0 {
-				continue
-			}
-			value := record.ValuesIn(&d)[0]
-			for _, l := range lives {
-				if l.op.Call.Value == value && l.ttl > 0 && r.TimeOf(rep.Seq) > expiryDeadline(r, l, rep.Seq) {
-					return verdict.Violationf([]*history.Op{l.op}, "after the heal %s still holds %s of %s, put at %s for %v", show.Text(rep.Node), show.Text(value), k, show.Time(l.op.Start), l.ttl)
-				}
+	for rep, values := range record.Holders(r.History.Replicas, k) {
+		value := values[0]
+		for _, l := range lives {
+			if l.op.Call.Value == value && l.ttl > 0 && r.TimeOf(rep.Seq) > expiryDeadline(r, l, rep.Seq) {
+				return verdict.Violationf([]*history.Op{l.op}, "after the heal %s still holds %s of %s, put at %s for %v", show.Text(rep.Node), show.Text(value), k, show.Time(l.op.Start), l.ttl)
 			}
 		}
 	}
