@@ -23,8 +23,7 @@ func main() {
 	stop()
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "kvnode: %v\n", err)
-		var e *store.Error
-		if errors.As(err, &e) && e.Try != "" {
+		if e, ok := errors.AsType[*store.Error](err); ok && e.Try != "" {
 			fmt.Fprintf(os.Stderr, "try: %s\n", e.Try)
 		}
 	}

@@ -20,8 +20,10 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -348,10 +350,7 @@ func (e *Endpoint) end(hard bool) {
 	e.mu.Lock()
 	first := !e.over
 	e.over = true
-	open := make([]ownedConn, 0, len(e.open))
-	for c := range e.open {
-		open = append(open, c)
-	}
+	open := slices.Collect(maps.Keys(e.open))
 	e.mu.Unlock()
 	if first {
 		close(e.life)

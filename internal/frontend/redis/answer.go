@@ -116,8 +116,7 @@ func oneLine(text string) string {
 
 // errorText returns an error with the word by which clients recognize its kind.
 func errorText(err error) string {
-	var known refusal
-	if errors.As(err, &known) {
+	if known, ok := errors.AsType[refusal](err); ok {
 		return string(known)
 	}
 	e := protocol.Served(err)

@@ -92,8 +92,7 @@ func (p *progress) clone() progress {
 	c.Scenes = append([]scene{}, p.Scenes...)
 	for i, s := range c.Scenes {
 		if s.Question != nil {
-			q := *s.Question
-			c.Scenes[i].Question = &q
+			c.Scenes[i].Question = new(*s.Question)
 		}
 	}
 	return c

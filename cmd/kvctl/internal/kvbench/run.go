@@ -127,8 +127,7 @@ func (b *bench) result(t *tally, took time.Duration) Run {
 		Errors: all.failed(), Codes: all.codes, Behind: all.behind, Curve: all.curve(), Seconds: t.seconds,
 	}
 	if kinds[aRead].ops() > 0 && kinds[aWrite].ops() > 0 {
-		reads, writes := kinds[aRead].latencies(), kinds[aWrite].latencies()
-		run.Reads, run.Writes = &reads, &writes
+		run.Reads, run.Writes = new(kinds[aRead].latencies()), new(kinds[aWrite].latencies())
 	}
 	return run
 }

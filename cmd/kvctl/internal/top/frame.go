@@ -130,8 +130,7 @@ func (l Sight) group(k clusterstate.Keyspace, g clusterstate.Group) groupLoad {
 	for i := range out.Replicas {
 		r := &out.Replicas[i]
 		if k.Mode == store.CP.String() && r.Role != clusterstate.Unreachable {
-			behind := last - r.Applied
-			r.Lag = &behind
+			r.Lag = new(last - r.Applied)
 		}
 		r.Lags = r.Role == clusterstate.Unreachable || !r.Ready || r.Lag != nil && *r.Lag > doctor.FarBehind ||
 			k.Mode == store.CP.String() && r.HeardMS != nil && *r.HeardMS > format.Milliseconds(contactLimit)
@@ -148,8 +147,7 @@ func (l Sight) replica(mode, group string, r clusterstate.Replica) replicaLoad {
 		out.Applied = uint64(applied) // read with the commit index, and so later than the status
 	}
 	if m.HasGroup(heard, group) {
-		ms := format.Milliseconds(seconds(m.Group(heard, group)))
-		out.HeardMS = &ms
+		out.HeardMS = new(format.Milliseconds(seconds(m.Group(heard, group))))
 	}
 	return out
 }

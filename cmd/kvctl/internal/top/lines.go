@@ -175,7 +175,6 @@ func paint(rows [][]string, colours []string) (out []Line) {
 		for j, cell := range row {
 			rows[i][j] = printable(cell) // a tab or a new line would end the cell
 		}
-		rows[i] = row
 	}
 	var b strings.Builder
 	format.Table(&b, rows)

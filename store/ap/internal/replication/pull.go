@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -330,10 +331,6 @@ func (p *probes) take(name uint64) (time.Time, bool) {
 	if !ok {
 		return at, false
 	}
-	for n := range p.sent {
-		if n <= name {
-			delete(p.sent, n)
-		}
-	}
+	maps.DeleteFunc(p.sent, func(n uint64, _ time.Time) bool { return n <= name })
 	return at, true
 }

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -174,9 +175,7 @@ func (s *source) send() error {
 func (s *source) heard(durable causal.Vector, known, probe uint64) {
 	s.mu.Lock()
 	s.have, s.known = durable, known
-	if probe != 0 {
-		s.probe = probe
-	}
+	s.probe = cmp.Or(probe, s.probe)
 	s.mu.Unlock()
 	s.quiet.Reset(silence)
 	select {
