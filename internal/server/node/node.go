@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/engine"
@@ -19,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/admin"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/frontends"
 	"github.com/dialkv/dialkv/internal/server/node/internal/join"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
@@ -107,10 +109,12 @@ func (n *Node) openEngine() (*engine.Engine, error) {
 	if cfg.AllowFaults {
 		fs = n.faults.Disk(cmp.Or(fs, engine.Volatile(cfg.Data)))
 	}
+	id, _ := datadir.ReadIdentity(cmp.Or(fs, vfs.Default), cfg.Data) // join.Open reports an error
 	answered := func() {}
 	defer func() { answered() }()
 	return engine.Open(engine.Config{
 		Dir: cfg.Data, FS: fs, MemTable: cfg.Storage.MemTable, Cache: cfg.Storage.Cache,
+		Legacy: id.Legacy(),
 		OnFull: func(err error) {
 			answered = n.frontends.AnswerFull(cfg.Data)
 			cfg.Logger.Warn("the disk is full: free space, and the start goes on", "node", cfg.Node, "data", cfg.Data, "error", err)

@@ -63,7 +63,7 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 	if err != nil {
 		return Stock{}, err
 	}
-	e, err := engine.Open(engine.Config{Dir: dir, FS: fsys})
+	e, err := engine.Open(engine.Config{Dir: dir, FS: fsys, Legacy: id.Legacy()})
 	if err != nil {
 		return Stock{}, err
 	}

@@ -58,6 +58,9 @@ func LoadIdentity(e *engine.Engine, node string) (Identity, error) {
 	return id, nil
 }
 
+// Legacy reports whether earlier releases must be able to read the directory.
+func (id Identity) Legacy() bool { return id.Version == identityVersion }
+
 // StartAfter returns the number of a new start: the wall clock in milliseconds, but more than the
 // last number. So a process on a copy of a running node's directory has the later start. See
 // link.DuplicateNode.
