@@ -177,7 +177,7 @@ func (l writtenLog) sure() []int64 {
 // largestTable returns the path and size of the largest table, or "" if the database has none.
 func largestTable(disk vfs.FS, dir string) (path string, size int64, err error) {
 	e := &Engine{cfg: Config{FS: disk}.withDefaults(), down: make(chan struct{})}
-	e.synced = newSyncedLogs(e)
+	e.synced, e.reclaim = newSyncedLogs(e), newReclaimer(e)
 	opts := e.options()
 	opts.ReadOnly = true
 	db, err := pebble.Open(dir, opts)

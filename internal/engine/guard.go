@@ -31,7 +31,7 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 	switch {
 	case strings.HasSuffix(name, ".log"):
 		return g.openLog(name, func() (vfs.File, error) { err := create(); return f, err })
-	case strings.HasSuffix(name, ".sst"):
+	case strings.HasSuffix(name, ".sst"), strings.HasSuffix(name, blobSuffix):
 		if g.e.Err() != nil {
 			<-time.After(again) // Pebble repeats a failed write at once, and forever
 		}

@@ -2,13 +2,8 @@ package engine
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
-	"errors"
-	"fmt"
-	"iter"
 	"sync"
-	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -20,9 +15,13 @@ import (
 // not see the prefix. All spaces of an engine share its commits.
 type Space struct {
 	e      *Engine
+	group  store.GroupID
 	prefix []byte
 	hash   spaceHash
 }
+
+// groupPrefixSize is the length of the prefix that all spaces of a group share.
+const groupPrefixSize = 8 + 4
 
 // Space returns a space of a group. Its prefix has eight bytes of keyspace, four of shard, and a
 // kind, so that a group can have several spaces, such as log and state.
@@ -30,7 +29,7 @@ func (e *Engine) Space(group store.GroupID, kind byte) *Space {
 	prefix := binary.BigEndian.AppendUint64(nil, group.Keyspace)
 	prefix = binary.BigEndian.AppendUint32(prefix, group.Shard)
 	own := append(prefix, kind)
-	return &Space{e: e, prefix: own, hash: spaceHash{own: xxhash.Sum64(own), group: xxhash.Sum64(prefix)}}
+	return &Space{e: e, group: group, prefix: own, hash: spaceHash{own: xxhash.Sum64(own), group: xxhash.Sum64(prefix)}}
 }
 
 // Drop deletes everything that a group has in the engine, in all its spaces.
@@ -40,6 +39,19 @@ func (e *Engine) Drop(group store.GroupID) error {
 	b := all.Batch()
 	b.DeleteRange(nil, nil)
 	return b.Commit(true)
+}
+
+// GroupSize estimates how many bytes the rows of a group take on disk. It leaves out the newest rows,
+// and includes deleted ones that are not compacted yet.
+func (e *Engine) GroupSize(group store.GroupID) uint64 {
+	e.life.RLock()
+	defer e.life.RUnlock()
+	if e.closed {
+		return 0
+	}
+	prefix := e.Space(group, 0).prefix[:groupPrefixSize]
+	size, _ := e.db.EstimateDiskUsage(prefix, prefixEnd(prefix)) // fails only for an empty range
+	return size
 }
 
 // Engine returns the engine to which the space belongs.
@@ -71,8 +83,9 @@ func prefixEnd(prefix []byte) []byte {
 
 // Batch collects writes to one space. Commit applies all of them or none.
 type Batch struct {
-	s *Space
-	b *pebble.Batch
+	s       *Space
+	b       *pebble.Batch
+	deleted []garbage
 }
 
 // Batch returns an empty batch. It must be committed or closed.
@@ -101,12 +114,33 @@ func (b *Batch) Row(keySize, valueSize int) (key, value []byte) {
 // Delete removes key.
 func (b *Batch) Delete(key []byte) { must(b.b.Delete(b.s.key(key), nil)) }
 
+// DeleteSized removes key, whose value has about the given size. The engine gives the space of such
+// rows back within seconds, also if no further writes come.
+func (b *Batch) DeleteSized(key []byte, size int) { b.deleteSized(b.s.key(key), size) }
+
+// deleteSized takes a key of the engine, which may be in another space of the group.
+func (b *Batch) deleteSized(key []byte, size int) {
+	must(b.b.DeleteSized(key, uint32(size), nil))
+	space, freed := key[:groupPrefixSize+1], uint64(len(key)+size)
+	for i := range b.deleted {
+		if g := &b.deleted[i]; g.bytes > 0 && bytes.Equal(g.lo, space) {
+			g.bytes += freed
+			return
+		}
+	}
+	b.deleted = append(b.deleted, garbage{lo: space, hi: prefixEnd(space), bytes: freed})
+}
+
 // DeleteRange removes the keys from lo up to, not including, hi; a nil hi is the
-// end of the space.
-func (b *Batch) DeleteRange(lo, hi []byte) {
-	end := b.s.bound(hi)
-	must(b.b.DeleteRange(b.s.key(lo), end, nil))
-	b.s.e.queues.cut(end)
+// end of the space. Their space is given back as with DeleteSized.
+func (b *Batch) DeleteRange(lo, hi []byte) { b.deleteRange(b.s.key(lo), b.s.bound(hi)) }
+
+func (b *Batch) deleteRange(lo, hi []byte) {
+	must(b.b.DeleteRange(lo, hi, nil))
+	b.s.e.queues.cut(hi)
+	if bytes.Compare(lo, hi) < 0 {
+		b.deleted = append(b.deleted, garbage{lo: lo, hi: hi})
+	}
 }
 
 // Len returns the size of the batch in bytes.
@@ -116,7 +150,7 @@ func (b *Batch) Len() int { return b.b.Len() }
 // sync, a crash may lose the batch together with all later ones.
 func (b *Batch) Commit(sync bool) error {
 	defer b.Close()
-	if err := b.s.e.apply(b.s.hash, b.b, sync); err != nil || !sync {
+	if err := b.apply(sync); err != nil || !sync {
 		return err
 	}
 	return b.s.e.checked(b.b.SyncWait())
@@ -126,7 +160,7 @@ func (b *Batch) Commit(sync bool) error {
 // the disk. Readers already see the batch, but a crash may lose it. The caller must call await,
 // which waits for the disk and closes the batch. If await returns an error, the engine has failed.
 func (b *Batch) CommitAsync() (await func() error, err error) {
-	if err := b.s.e.apply(b.s.hash, b.b, true); err != nil {
+	if err := b.apply(true); err != nil {
 		b.Close()
 		return nil, err
 	}
@@ -134,6 +168,12 @@ func (b *Batch) CommitAsync() (await func() error, err error) {
 		defer b.Close()
 		return b.s.e.checked(b.b.SyncWait())
 	}), nil
+}
+
+func (b *Batch) apply(sync bool) error {
+	err := b.s.e.apply(b.s.hash, b.b, sync)
+	b.s.e.reclaim.note(b.deleted)
+	return err
 }
 
 // Close drops a batch that was not committed. It may be called again.
@@ -152,140 +192,4 @@ func must(err error) {
 }
 
 // Get returns a copy of the current value of key, and whether there is one.
-func (s *Space) Get(key []byte) ([]byte, bool, error) {
-	v, closer, err := s.e.db.Get(s.key(key))
-	return owned(v, closer, err)
-}
-
-// View is an immutable view of a space at one moment. It can have several holders, and ends when
-// all of them have closed it.
-type View struct {
-	s      *Space
-	snap   *pebble.Snapshot
-	commit uint64 // snap includes the commits up to this one: see rowCache
-	refs   atomic.Int64
-}
-
-// View returns a view of the space as it is now.
-func (s *Space) View() *View {
-	v := &View{s: s, commit: s.e.rows.visible.Load()}
-	v.snap = s.e.db.NewSnapshot() // after commit is read, so that it includes that commit
-	v.refs.Store(1)
-	return v
-}
-
-// Retain adds a holder, who must Close the view too. It reports false if the view
-// has ended already.
-func (v *View) Retain() bool {
-	for {
-		n := v.refs.Load()
-		if n == 0 {
-			return false
-		}
-		if v.refs.CompareAndSwap(n, n+1) {
-			return true
-		}
-	}
-}
-
-// Get returns a copy of the value of key, and whether there is one.
-func (v *View) Get(key []byte) ([]byte, bool, error) {
-	b, closer, err := v.snap.Get(v.s.key(key))
-	return owned(b, closer, err)
-}
-
-// Decode calls decode with the value of key, if there is one, and returns its error. decode must not
-// keep or change the value. Rows that are read often in this way are cached.
-func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
-	full := append(append(make([]byte, 0, 128), v.s.prefix...), key...)
-	rows := v.s.e.rows
-	commit := rows.effectiveCommit(v.s.hash, v.commit)
-	if value, ok := rows.get(v.s.hash, full, commit); ok {
-		return true, decode(value)
-	}
-	value, closer, err := v.snap.Get(bytes.Clone(full)) // so that full stays on the stack
-	switch {
-	case errors.Is(err, pebble.ErrNotFound):
-		return false, nil
-	case err != nil:
-		return false, unread("get", err)
-	}
-	defer func() { err = cmp.Or(err, closer.Close()) }()
-	rows.offer(full, value, commit)
-	return true, decode(value)
-}
-
-// Scan yields the keys and values from lo up to, not including, hi, in the order of the keys. If hi
-// is nil, it continues to the end of the space. The slices are valid until the next step. An error
-// ends the sequence and is stored in *failed.
-func (v *View) Scan(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return v.scan(lo, hi, failed, (*pebble.Iterator).First, (*pebble.Iterator).Next)
-}
-
-// ScanBack yields the same pairs as Scan, from the last to the first.
-func (v *View) ScanBack(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return v.scan(lo, hi, failed, (*pebble.Iterator).Last, (*pebble.Iterator).Prev)
-}
-
-func (v *View) scan(lo, hi []byte, failed *error, first, next func(*pebble.Iterator) bool) iter.Seq2[[]byte, []byte] {
-	return func(yield func(key, value []byte) bool) {
-		it, err := v.snap.NewIter(&pebble.IterOptions{LowerBound: v.s.key(lo), UpperBound: v.s.bound(hi)})
-		if err != nil {
-			*failed = unread("scan", err)
-			return
-		}
-		defer func() { // also if the loop body panics
-			if err := errors.Join(it.Error(), it.Close()); err != nil {
-				*failed = unread("scan", err)
-			}
-		}()
-		for ok := first(it); ok; ok = next(it) {
-			if !yield(it.Key()[len(v.s.prefix):], it.Value()) {
-				return
-			}
-		}
-	}
-}
-
-// Last returns a copy of the greatest key below hi and its value; a nil hi is the
-// end of the space.
-func (v *View) Last(hi []byte) (key, value []byte, ok bool, err error) {
-	it, err := v.snap.NewIter(&pebble.IterOptions{LowerBound: v.s.key(nil), UpperBound: v.s.bound(hi)})
-	if err != nil {
-		return nil, nil, false, unread("last", err)
-	}
-	if ok = it.Last(); ok {
-		key = append([]byte(nil), it.Key()[len(v.s.prefix):]...)
-		value = append([]byte(nil), it.Value()...)
-	}
-	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return nil, nil, false, unread("last", err)
-	}
-	return key, value, ok, nil
-}
-
-// Close releases the caller's hold on the view.
-func (v *View) Close() {
-	if v.refs.Add(-1) == 0 {
-		must(v.snap.Close())
-	}
-}
-
-func owned(b []byte, closer interface{ Close() error }, err error) ([]byte, bool, error) {
-	switch {
-	case errors.Is(err, pebble.ErrNotFound):
-		return nil, false, nil
-	case err != nil:
-		return nil, false, unread("get", err)
-	}
-	own := append([]byte{}, b...)
-	return own, true, closer.Close()
-}
-
-// unread returns the error for a failed read.
-func unread(op string, err error) error {
-	if pebble.IsCorruptionError(err) {
-		return fmt.Errorf("%w: %s: %w", ErrCorrupt, op, err)
-	}
-	return fmt.Errorf("engine: %s: %w", op, err)
-}
+func (s *Space) Get(key []byte) ([]byte, bool, error) { return getCopy(s.e.db, s.key(key)) }

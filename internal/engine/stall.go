@@ -47,15 +47,17 @@ func (e *Engine) Stopped() <-chan struct{} {
 	return nil
 }
 
-// waitForRoom waits while writes are stopped. If the engine fails meanwhile, it returns the
-// engine's error.
-func (e *Engine) waitForRoom() error {
+// waitForRoom waits while writes are stopped, or until cancel is closed. If the engine fails
+// meanwhile, it returns the engine's error.
+func (e *Engine) waitForRoom(cancel <-chan struct{}) error {
 	s := e.stopped.Load()
 	if s == nil {
 		return nil
 	}
 	select {
 	case <-s.over:
+		return nil
+	case <-cancel:
 		return nil
 	case <-e.down:
 		return e.Err()

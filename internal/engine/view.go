@@ -1,0 +1,184 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// View is an immutable view of a space at one moment. It can have several holders, and ends when
+// all of them have closed it.
+type View struct {
+	s      *Space
+	snap   *pebble.Snapshot
+	commit uint64 // snap includes the commits up to this one: see rowCache
+	epoch  *viewEpoch
+	refs   atomic.Int64
+}
+
+// View returns a view of the space as it is now.
+func (s *Space) View() *View {
+	v := &View{s: s, commit: s.e.rows.visible.Load(), epoch: s.e.reclaim.views.Load()}
+	v.epoch.open.Add(1)
+	v.snap = s.e.db.NewSnapshot() // after commit is read, so that it includes that commit
+	v.refs.Store(1)
+	return v
+}
+
+// Retain adds a holder, who must Close the view too. It reports false if the view
+// has ended already.
+func (v *View) Retain() bool {
+	for {
+		n := v.refs.Load()
+		if n == 0 {
+			return false
+		}
+		if v.refs.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+}
+
+// Stale returns a channel that is closed when the view keeps the engine from freeing deleted rows, of
+// any space. A holder that keeps a view without a limit should then replace it.
+func (v *View) Stale() <-chan struct{} { return v.epoch.stale }
+
+// Close releases the caller's hold on the view.
+func (v *View) Close() {
+	if v.refs.Add(-1) == 0 {
+		must(v.snap.Close())
+		v.epoch.open.Add(-1)
+	}
+}
+
+// Get returns a copy of the value of key, and whether there is one.
+func (v *View) Get(key []byte) ([]byte, bool, error) { return getCopy(v.snap, v.s.key(key)) }
+
+// expansions holds buffers for the rows that Decode expands.
+var expansions = sync.Pool{New: func() any { return new([]byte) }}
+
+// Decode calls decode with the value of key, if there is one, and returns its error. A linked row is
+// expanded first. decode must not keep or change the value. Rows that are read often in this way are
+// cached.
+func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, err error) {
+	full := append(append(make([]byte, 0, 128), v.s.prefix...), key...)
+	rows := v.s.e.rows
+	commit := rows.effectiveCommit(v.s.hash, v.commit)
+	row, cached := rows.get(v.s.hash, full, commit)
+	if cached && !isLinked(row) {
+		return true, decode(row)
+	}
+	use := func(row []byte) (err error) {
+		whole := row
+		if isLinked(row) {
+			buffer := expansions.Get().(*[]byte)
+			defer expansions.Put(buffer)
+			if whole, err = v.s.expand(v.snap, *buffer, row); err != nil {
+				return err
+			}
+			*buffer = whole
+		}
+		if len(full)+len(whole) <= maxCachedRow {
+			row = whole
+		}
+		if !cached {
+			rows.offer(full, row, commit)
+		}
+		return decode(whole)
+	}
+	if cached {
+		return true, use(row)
+	}
+	return get(v.snap, bytes.Clone(full), use) // the clone lets full stay on the stack
+}
+
+// Scan yields the keys and values from lo up to, not including, hi, in the order of the keys. If hi
+// is nil, it continues to the end of the space. The slices are valid until the next step. An error
+// ends the sequence and is stored in *failed.
+func (v *View) Scan(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
+	return iterate(v, lo, hi, failed, (*pebble.Iterator).First, (*pebble.Iterator).Next, (*pebble.Iterator).ValueAndErr)
+}
+
+// ScanBack yields the same pairs as Scan, from the last to the first.
+func (v *View) ScanBack(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
+	return iterate(v, lo, hi, failed, (*pebble.Iterator).Last, (*pebble.Iterator).Prev, (*pebble.Iterator).ValueAndErr)
+}
+
+// Keys yields the same keys as Scan, with the sizes of their rows. It does not read large rows.
+func (v *View) Keys(lo, hi []byte, failed *error) iter.Seq2[[]byte, int] {
+	return iterate(v, lo, hi, failed, (*pebble.Iterator).First, (*pebble.Iterator).Next, func(it *pebble.Iterator) (int, error) {
+		value := it.LazyValue()
+		return value.Len(), nil
+	})
+}
+
+func iterate[V any](v *View, lo, hi []byte, failed *error, first, next func(*pebble.Iterator) bool, read func(*pebble.Iterator) (V, error)) iter.Seq2[[]byte, V] {
+	return func(yield func(key []byte, value V) bool) {
+		it, err := v.snap.NewIter(&pebble.IterOptions{LowerBound: v.s.key(lo), UpperBound: v.s.bound(hi)})
+		if err != nil {
+			*failed = unread("scan", err)
+			return
+		}
+		defer func() { // also if the loop body panics
+			if err := cmp.Or(err, it.Close()); err != nil {
+				*failed = unread("scan", err)
+			}
+		}()
+		for ok := first(it); ok; ok = next(it) {
+			var value V
+			if value, err = read(it); err != nil || !yield(it.Key()[len(v.s.prefix):], value) {
+				return
+			}
+		}
+	}
+}
+
+// Last returns a copy of the greatest key below hi and its value; a nil hi is the
+// end of the space.
+func (v *View) Last(hi []byte) (key, value []byte, ok bool, err error) {
+	for k, row := range v.ScanBack(nil, hi, &err) {
+		key, value, ok = bytes.Clone(k), bytes.Clone(row), true
+		break
+	}
+	return key, value, ok && err == nil, err
+}
+
+// get calls use with the value of one of the engine's keys, if there is one, and returns its error.
+func get(from pebble.Reader, key []byte, use func(value []byte) error) (found bool, err error) {
+	value, closer, err := from.Get(key)
+	if err == nil && len(value) == 0 {
+		// If Pebble cannot read a value from a blob file, it returns an empty one, and the error from Close.
+		closer, err = nil, closer.Close()
+	}
+	switch {
+	case errors.Is(err, pebble.ErrNotFound):
+		return false, nil
+	case err != nil:
+		return false, unread("get", err)
+	case closer != nil:
+		defer func() { err = cmp.Or(err, closer.Close()) }()
+	}
+	return true, use(value)
+}
+
+func getCopy(from pebble.Reader, key []byte) (own []byte, found bool, err error) {
+	found, err = get(from, key, func(value []byte) error {
+		own = append([]byte{}, value...)
+		return nil
+	})
+	return own, found, err
+}
+
+// unread returns the error for a failed read.
+func unread(op string, err error) error {
+	if pebble.IsCorruptionError(err) {
+		return fmt.Errorf("%w: %s: %w", ErrCorrupt, op, err)
+	}
+	return fmt.Errorf("engine: %s: %w", op, err)
+}
