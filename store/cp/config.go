@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
@@ -185,7 +186,7 @@ type LogFactory func(e *engine.Engine, group store.GroupID) (Log, io.Closer, err
 
 // EngineLog opens the Raft log of a group in the node's engine, where all groups share fsyncs.
 func EngineLog(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
-	return raftlog.OpenEngine(e, group)
+	return raftlog.OpenShared(e, group, logcodec.BatchValues)
 }
 
 // BoltLog opens the Raft log of a group in a bbolt file of its own. The file is always on the real

@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 )
 
 // maxLeaderMS is the greatest proposed time that is accepted.
@@ -22,9 +24,11 @@ const maxLeaderMS = int64(1)<<62 - 1
 type tx struct {
 	s        *state
 	records  map[string]*logpb.Record // nil: deleted
-	sessions map[uint64]bool          // that have changed; one that state.sessions lacks was deleted
-	answers  map[answerRow]bool       // rows that have changed
-	leases   map[uint64]bool          // that have changed; one that state.leases lacks was deleted
+	deleted  map[string]int           // sizes of the rows of deleted records
+	shared   sharedValues
+	sessions map[uint64]bool    // that have changed; one that state.sessions lacks was deleted
+	answers  map[answerRow]bool // rows that have changed
+	leases   map[uint64]bool    // that have changed; one that state.leases lacks was deleted
 	attached map[attachment]bool
 	empty    []uint64 // leases of puts with a TTL that this command may have left without a key
 	changes  []Change // in the order of their revisions
@@ -34,7 +38,7 @@ type tx struct {
 
 func (s *state) begin() *tx {
 	return &tx{
-		s: s, records: make(map[string]*logpb.Record),
+		s: s, records: make(map[string]*logpb.Record), deleted: make(map[string]int),
 		sessions: make(map[uint64]bool), answers: make(map[answerRow]bool),
 		leases: make(map[uint64]bool), attached: make(map[attachment]bool),
 	}
@@ -46,11 +50,12 @@ func (t *tx) commit() error {
 	b := t.s.space.Batch()
 	for _, key := range slices.Sorted(maps.Keys(t.records)) {
 		if rec := t.records[key]; rec == nil {
-			b.Delete(t.s.key(keyRecord, []byte(key)))
+			b.DeleteSized(t.s.key(keyRecord, []byte(key)), t.deleted[key])
 		} else {
-			t.s.setRow(b, keyRecord, key, rec)
+			t.setLinked(b, keyRecord, key, rec, logcodec.RecordValues, rec.Value)
 		}
 	}
+	t.commitValues(b)
 	t.commitSessions(b)
 	t.commitLeases(b)
 	t.commitChanges(b)
@@ -59,7 +64,7 @@ func (t *tx) commit() error {
 		return err
 	}
 	for key, rec := range t.records {
-		t.s.recent.Put(key, metaOf(rec), 0)
+		t.s.recent.Put(key, t.metaOf(rec), 0)
 	}
 	return nil
 }
@@ -212,6 +217,8 @@ func (t *tx) set(key string, value []byte, lease, revision uint64) *logpb.StepAn
 		t.detach(was.lease, key)
 		t.attach(lease, key)
 	}
+	t.release(was)
+	t.shared.claim(value)
 	t.records[key] = next
 	t.changed(revision, &logpb.ChangeEvent{Key: key, Value: value, Replaced: was.modified, Version: next.Version, Lease: lease})
 	return &logpb.StepAnswer{Found: was.exists(), Revision: revision, Replaced: was.modified}
@@ -224,7 +231,11 @@ func (t *tx) remove(key string, revision uint64, expired bool) *logpb.StepAnswer
 		return &logpb.StepAnswer{Revision: revision}
 	}
 	t.detach(was.lease, key)
+	t.release(was)
 	t.records[key] = nil
+	if t.deleted[key] = recordOverhead; !was.linked() {
+		t.deleted[key] += was.size
+	}
 	t.changed(revision, &logpb.ChangeEvent{Key: key, Deleted: true, Expired: expired, Replaced: was.modified})
 	return &logpb.StepAnswer{Found: true, Revision: revision, Replaced: was.modified}
 }
@@ -283,17 +294,28 @@ func (t *tx) record(key string) *logpb.Record {
 // recordMeta returns the metadata of the record that the method record would return.
 func (t *tx) recordMeta(key string) recordMeta {
 	if rec, ok := t.records[key]; ok {
-		return metaOf(rec)
+		return t.metaOf(rec)
 	}
 	if m, ok := t.s.recent.Get(key); ok {
 		return m
 	}
-	return metaOf(t.committed(key))
+	var m recordMeta
+	row, ok, err := t.s.space.Get(t.s.key(keyRecord, []byte(key)))
+	if err == nil && ok {
+		m, err = decodeMeta(row)
+	}
+	if err != nil {
+		t.err = err
+	}
+	return m
 }
 
 // committed returns the record of the key before this transaction, or nil.
 func (t *tx) committed(key string) (rec *logpb.Record) {
 	b, ok, err := t.s.space.Get(t.s.key(keyRecord, []byte(key)))
+	if err == nil && ok {
+		b, err = t.s.space.Expand(b)
+	}
 	if err == nil && ok {
 		rec, err = decodeRecord(b)
 	}
@@ -305,10 +327,41 @@ func (t *tx) committed(key string) (rec *logpb.Record) {
 
 // recordMeta describes the value that a write to a key replaces. The zero value means that the key
 // does not exist.
-type recordMeta struct{ created, modified, version, lease uint64 }
+type recordMeta struct {
+	created, modified, version, lease uint64
+
+	size  int            // of the value
+	value engine.ValueID // the row of the value, if it has one of its own
+}
+
+// recordOverhead is about how many bytes the row of a record has beside its value.
+const recordOverhead = 16
 
 func metaOf(rec *logpb.Record) recordMeta {
-	return recordMeta{rec.GetCreateRevision(), rec.GetModifyRevision(), rec.GetVersion(), rec.GetLease()}
+	return recordMeta{rec.GetCreateRevision(), rec.GetModifyRevision(), rec.GetVersion(), rec.GetLease(), len(rec.GetValue()), engine.ValueID{}}
 }
+
+// metaOf describes a record that this transaction has written.
+func (t *tx) metaOf(rec *logpb.Record) recordMeta {
+	m := metaOf(rec)
+	m.value = t.shared.idOf(rec.GetValue())
+	return m
+}
+
+// decodeMeta describes the record in a row. It does not read a linked value.
+func decodeMeta(row []byte) (recordMeta, error) {
+	row, links, err := engine.Hollow(row)
+	if err != nil {
+		return recordMeta{}, err
+	}
+	rec, err := decodeRecord(row)
+	m := metaOf(rec)
+	if len(links) > 0 {
+		m.value = links[0].Value
+	}
+	return m, err
+}
+
+func (m recordMeta) linked() bool { return m.value != engine.ValueID{} }
 
 func (m recordMeta) exists() bool { return m.version > 0 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 )
 
 // The replicated state has a history of changes for watches, with a row for each revision that has
@@ -44,8 +45,13 @@ func (t *tx) trimHistory(below uint64) *logpb.Answer {
 
 func (t *tx) commitChanges(b *engine.Batch) {
 	before := b.Len()
+	var values [][]byte
 	for _, c := range t.changes {
-		t.s.setRow(b, keyChange, string(numberKey(c.Revision)), c.Change)
+		values = values[:0]
+		for _, e := range c.Events {
+			values = append(values, e.Value)
+		}
+		t.setLinked(b, keyChange, string(numberKey(c.Revision)), c.Change, logcodec.ChangeValues, values...)
 	}
 	t.s.space.Appended(t.s.key(keyChange, nil), b.Len()-before)
 	if t.trim > 0 {
@@ -95,7 +101,8 @@ func (v *View) ChangesFrom(revision uint64) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		var failed error
 		prefix := len(v.key(keyChange, ""))
-		for key, b := range v.Scan(v.key(keyChange, string(numberKey(revision))), v.key(keyChange+1, ""), &failed) {
+		rows := v.Scan(v.key(keyChange, string(numberKey(revision))), v.key(keyChange+1, ""), &failed)
+		for key, b := range v.ExpandAll(rows, &failed) {
 			c := Change{binary.BigEndian.Uint64(key[prefix:]), new(logpb.Change)}
 			if err := decodeRow("change", b, c.Change); err != nil {
 				yield(Change{}, err)

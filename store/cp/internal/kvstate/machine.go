@@ -39,6 +39,10 @@ type Machine struct {
 	expiry *Expiry
 	views  atomic.Pointer[View] // the latest state, for readers
 
+	writing chan struct{} // held while the state or the view changes; a mutex would block virtual time
+	cut     atomic.Uint64 // entries below this index are applied and have left the log
+	sweep   chan struct{} // has room for one; filled when the log or the history was cut
+
 	readers sync.WaitGroup // calls that have entered, so that the engine is not closed before they end
 	mu      sync.Mutex     // orders Enter and Close
 	closed  bool
@@ -52,7 +56,7 @@ func Open(cfg Config) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Machine{cfg: cfg, state: s, expiry: newExpiry(s)}, nil
+	return &Machine{cfg: cfg, state: s, expiry: newExpiry(s), writing: make(chan struct{}, 1), sweep: make(chan struct{}, 1)}, nil
 }
 
 // Start publishes the first view. Until then there is none, and the machine needs no Close.
@@ -74,6 +78,7 @@ func (m *Machine) Close() {
 // Apply applies entries in one engine batch and publishes the new state. The result of a proposed
 // entry is a []*logpb.Answer. Entries that are in the state already are skipped.
 func (m *Machine) Apply(entries []raftgroup.Entry) ([]any, error) {
+	defer m.lock()()
 	s := m.state
 	answers := make([]any, len(entries))
 	tx, since, term := s.begin(), s.meta.Revision, s.meta.AppliedTerm
@@ -108,6 +113,9 @@ func (m *Machine) Apply(entries []raftgroup.Entry) ([]any, error) {
 		}
 		s.advance(entry)
 		s.advanceLeaseClock(batch, entry)
+		if err := tx.findValues(entry, batch); err != nil {
+			return nil, err
+		}
 		if answers[i] = tx.apply(batch); tx.err != nil {
 			return nil, tx.err
 		}
@@ -126,8 +134,17 @@ func (m *Machine) Apply(entries []raftgroup.Entry) ([]any, error) {
 	return answers, nil
 }
 
+// lock excludes other changes of the state until its result is called.
+func (m *Machine) lock() (unlock func()) {
+	m.writing <- struct{}{}
+	return func() { <-m.writing }
+}
+
 func (m *Machine) commit(tx *tx) error {
 	err := tx.commit()
+	if tx.trim > 0 {
+		wake.Notify(m.sweep)
+	}
 	if len(tx.leases) > 0 {
 		m.expiry.update(m.state, tx.leases)
 	}

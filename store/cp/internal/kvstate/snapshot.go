@@ -56,8 +56,12 @@ func (c *capture) write(out io.Writer, header *logpb.SnapshotHeader, wanted func
 	prefix = prefix[:len(prefix)-1]
 	var failed error
 	for key, value := range c.view.Scan(prefix, binary.BigEndian.AppendUint64([]byte{generations}, c.view.Generation+1), &failed) {
-		if kind := key[len(prefix)]; kind == keyState || !wanted(kind) {
+		if kind := key[len(prefix)]; kind == keyState || kind == keyReplaced || !wanted(kind) {
 			continue // the header has the state
+		}
+		value, err := c.view.Expand(value)
+		if err != nil {
+			return err
 		}
 		w.Part(key[len(prefix):])
 		w.Part(value)
@@ -103,6 +107,7 @@ func FormerLineages(m *logpb.State) []uint64 {
 // Restore replaces the state by a snapshot, atomically. After an error the state in memory may not
 // match the rows.
 func (m *Machine) Restore(source io.Reader) error {
+	defer m.lock()()
 	if err := m.state.restore(source); err != nil {
 		return err
 	}
@@ -136,6 +141,7 @@ func (s *state) switchTo(next *state, meta *logpb.State, b *engine.Batch, sync b
 	b.Set(next.key(keyState, nil), encode(meta))
 	b.Set([]byte(keyGeneration), binary.BigEndian.AppendUint64(nil, next.gen))
 	b.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+1))
+	s.values.ReleaseAll(b) // the rows of the next generation have no links
 	if err := b.Commit(sync); err != nil {
 		return err
 	}

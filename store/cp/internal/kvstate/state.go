@@ -29,6 +29,7 @@ const (
 	keyLease      = 'L' // generation, 'L', id → logpb.Lease
 	keyAttached   = 'a' // generation, 'a', lease's id, key → nothing
 	keyChange     = 'e' // generation, 'e', revision → logpb.Change
+	keyReplaced   = 'r' // generation, 'r', revision, engine.ValueID → size; local to the replica: see values.go
 	generations   = 'n' // the first byte of all rows with a generation
 )
 
@@ -43,6 +44,7 @@ const formatVersion = backup.Format
 type state struct {
 	group    store.GroupID
 	space    *engine.Space
+	values   *engine.Values
 	gen      uint64
 	meta     *logpb.State
 	sessions map[uint64]*session
@@ -56,7 +58,11 @@ type state struct {
 // have left.
 func loadState(e *engine.Engine, group store.GroupID) (*state, error) {
 	space := e.Space(group, spaceState)
-	s := &state{group: group, space: space}
+	values, err := space.Values()
+	if err != nil {
+		return nil, err
+	}
+	s := &state{group: group, space: space, values: values}
 	b, _, err := space.Get([]byte(keyGeneration))
 	if err != nil {
 		return nil, err
@@ -88,11 +94,16 @@ func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 // setRow stores a message in the current generation.
 func (s *state) setRow(b *engine.Batch, kind byte, key string, m proto.Message) {
+	encodeRow(s.gen, kind, key, m, b.Set)
+}
+
+// encodeRow passes the key and the value of a row to set, which must not keep them.
+func encodeRow(gen uint64, kind byte, key string, m proto.Message, set func(key, row []byte)) {
 	buffer := rowBuffers.Get().(*[]byte)
 	defer rowBuffers.Put(buffer)
-	row := appendKey((*buffer)[:0], s.gen, kind, key)
+	row := appendKey((*buffer)[:0], gen, kind, key)
 	*buffer = logcodec.Append(row, m)
-	b.Set(row, (*buffer)[len(row):])
+	set(row, (*buffer)[len(row):])
 }
 
 var rowBuffers = sync.Pool{New: func() any { return new([]byte) }}

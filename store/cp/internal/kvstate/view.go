@@ -102,8 +102,16 @@ func (v *View) Page(ctx context.Context, q store.Query, after string) (page stor
 	case q.Leases:
 		return scan.Page(q, left.all, addLease)
 	}
-	return scan.Page(q, left.all, func(page *store.Page, name string, value []byte) error {
-		rec, err := decodeRecord(value)
+	records := left.all
+	if !q.KeysOnly {
+		records = func(failed *error) iter.Seq2[[]byte, []byte] { return v.ExpandAll(left.all(failed), failed) }
+	}
+	return scan.Page(q, records, func(page *store.Page, name string, row []byte) error {
+		row, _, err := engine.Hollow(row)
+		if err != nil {
+			return err
+		}
+		rec, err := decodeRecord(row)
 		if err == nil {
 			page.Items = append(page.Items, itemOf(q, name, rec))
 		}

@@ -5,8 +5,16 @@ package logcodec
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/wire"
+)
+
+// These say where the messages have the values of keys.
+var (
+	BatchValues  = engine.Fields{2: {3: nil, 14: {2: {3: nil}, 3: {3: nil}}}} // of commands, and of the steps of their transactions
+	RecordValues = engine.Fields{1: nil}
+	ChangeValues = engine.Fields{1: {4: nil}}
 )
 
 // Append appends the encoding of m to b. It drops unknown fields of records, changes and answers. The

@@ -37,6 +37,9 @@ type Config struct {
 	Events      Events
 	Tap         tap.Port
 	DiskLatency func() time.Duration // measures the disk at start in place of a few small writes
+	// Cut is called when the log has lost the entries below an index, which are all applied, and at the
+	// start. The removal is committed to the log's store. Cut may be nil, and must not block.
+	Cut func(below uint64)
 }
 
 // Timing has Raft's time-outs for nodes that are close to each other: see cp.Timing.
@@ -115,7 +118,7 @@ func Open(cfg Config) (g *Group, err error) {
 	inst := newInstance(cfg.Group, cfg.Node)
 	g = &Group{cfg: cfg, inst: inst, refused: make(chan struct{}, 1)}
 	g.dog = &watchdog{fail: inst.fail, progress: cfg.Engine.Progress}
-	g.log = &storage{inst: inst, dog: g.dog, machine: cfg.Machine}
+	g.log = &storage{inst: inst, dog: g.dog, machine: cfg.Machine, cut: cfg.Cut}
 	g.fsm = &fsm{machine: cfg.Machine, inst: inst, dog: g.dog, log: g.log, engine: cfg.Engine, size: logSize{exceeded: make(chan struct{}, 1)}}
 	g.fsm.size.limit.Store(cfg.Compaction.Bytes)
 	g.timers = &timers{timing: cfg.Timing, inst: inst, log: g.log, mux: cfg.Mux, logger: cfg.Events.Logger}
@@ -134,6 +137,9 @@ func Open(cfg Config) (g *Group, err error) {
 	g.log.async, _ = g.log.Log.(raftlog.Async)
 	if err := g.log.recover(); err != nil {
 		return nil, errors.Join(openError(cfg.Group, err), g.Close())
+	}
+	if first, _ := g.log.FirstIndex(); first > 0 { // recover has read it without an error
+		g.log.reportCut(first - 1)
 	}
 	return g, nil
 }

@@ -44,6 +44,7 @@ type storage struct {
 	inst    *instance
 	dog     *watchdog
 	machine StateMachine
+	cut     func(below uint64) // Config.Cut
 
 	last        atomic.Uint64            // index of the newest entry that was stored since the member began
 	grown       wake.Broadcast           // entries were stored
@@ -146,7 +147,17 @@ func (s *storage) DeleteRange(lo, hi uint64) error {
 	if err = s.Log.DeleteRange(lo, hi); err == nil && hi >= last { // a snapshot has what is cut at the head
 		s.confs.cut(lo)
 	}
+	if err == nil {
+		s.reportCut(hi)
+	}
 	return s.checked(err)
+}
+
+// reportCut reports that the entries up to index were removed, unless they are a replaced tail.
+func (s *storage) reportCut(index uint64) {
+	if applied, _ := s.machine.Applied(); s.cut != nil && index <= applied {
+		s.cut(index + 1)
+	}
 }
 
 func (s *storage) Set(key, val []byte) error {

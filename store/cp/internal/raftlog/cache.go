@@ -107,7 +107,7 @@ func (a *readAhead) fill(from *engine.Space, index uint64, log *raft.Log) error 
 	defer view.Close()
 	var failed, bad error
 	size := 0
-	for key, value := range view.Scan(binary.BigEndian.AppendUint64(nil, index), nil, &failed) {
+	for key, value := range view.ExpandAll(view.Scan(binary.BigEndian.AppendUint64(nil, index), nil, &failed), &failed) {
 		at := index + uint64(len(s.entries))
 		if binary.BigEndian.Uint64(key) != at {
 			break

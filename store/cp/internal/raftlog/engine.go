@@ -18,10 +18,17 @@ import (
 // OpenEngine opens the Raft log of a group in the node's engine. All groups of a node then share
 // fsyncs, and a test can cause disk faults in one place, the engine's file system.
 func OpenEngine(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
+	return OpenShared(e, group, nil)
+}
+
+// OpenShared is OpenEngine for a log whose commands are protobuf messages with values in the given
+// fields. It stores each large value in a row of its own, to which the state can link. The state has to
+// sweep these rows: see engine.Values.
+func OpenShared(e *engine.Engine, group store.GroupID, values engine.Fields) (Log, io.Closer, error) {
 	if err := claimLog(e, group, engineKind); err != nil {
 		return nil, nil, err
 	}
-	l := &engineLog{log: e.Space(group, spaceLog), stable: e.Space(group, spaceStable)}
+	l := &engineLog{log: e.Space(group, spaceLog), stable: e.Space(group, spaceStable), values: values}
 	view := l.log.View()
 	defer view.Close()
 	last, _, ok, err := view.Last(nil)
@@ -44,6 +51,7 @@ func OpenEngine(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
 // entries after a snapshot, and the replicators read it.
 type engineLog struct {
 	log, stable *engine.Space
+	values      engine.Fields
 	recent      recentEntries
 	ahead       readAhead
 	bounds      sync.Mutex    // guards unpersisted, and changes of first and last
@@ -132,10 +140,21 @@ func (l *engineLog) Persisted() uint64 {
 
 func (l *engineLog) batchOf(logs []*raft.Log) *engine.Batch {
 	b := l.log.Batch()
+	shared := 0
 	for _, log := range logs {
-		b.Set(binary.BigEndian.AppendUint64(nil, log.Index), encodeLog(log))
+		row := encodeLog(log)
+		var links []engine.Link
+		if log.Type == raft.LogCommand && !l.log.Engine().Legacy() {
+			links = l.values.Links(log.Data, log.Index)
+		}
+		for i := range links {
+			links[i].At += len(row) - len(log.Data) // the row ends with the data
+			shared += links[i].Size
+		}
+		b.SetValues(row, links)
+		b.SetLinked(binary.BigEndian.AppendUint64(nil, log.Index), row, links)
 	}
-	l.log.Appended(nil, b.Len())
+	l.log.Appended(nil, b.Len()-shared)
 	return b
 }
 

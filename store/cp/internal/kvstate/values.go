@@ -1,0 +1,200 @@
+package kvstate
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
+	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
+	"github.com/dialkv/dialkv/store/cp/internal/wake"
+)
+
+// If the log has stored a large value in a row of its own, the record and the change link to that row,
+// and the state claims it: see engine.Values. The state releases the value when the record is replaced
+// and the change has left the history. Until the latter, a row of kind keyReplaced remembers it.
+//
+// Links and these rows belong to one replica. Snapshots have the rows with their values instead.
+
+// sharedValues holds what a transaction does with values that have rows of their own.
+type sharedValues struct {
+	ids      map[*byte]engine.ValueID // by the first byte of the value in its decoded command
+	claimed  []engine.ValueID
+	released []recordMeta
+}
+
+// idOf returns the ID of a command's value, or zero if the value has no row.
+func (s *sharedValues) idOf(value []byte) engine.ValueID {
+	if len(value) < engine.LargeValue {
+		return engine.ValueID{}
+	}
+	return s.ids[&value[0]]
+}
+
+// claim notes that a key is set to a command's value.
+func (s *sharedValues) claim(value []byte) {
+	if id := s.idOf(value); id != (engine.ValueID{}) {
+		s.claimed = append(s.claimed, id)
+	}
+}
+
+// release notes that a record is replaced or deleted.
+func (t *tx) release(was recordMeta) {
+	if was.linked() {
+		t.shared.released = append(t.shared.released, was)
+	}
+}
+
+// findValues notes which values of an entry's commands the log has stored. It has stored all large ones
+// or, in the old format and with bbolt, none.
+func (t *tx) findValues(entry raftgroup.Entry, batch *logpb.Batch) error {
+	values := largeValues(batch)
+	if len(values) == 0 {
+		return nil
+	}
+	if stored, err := t.s.values.Has(engine.ValueID{Index: entry.Index}); err != nil || !stored {
+		return err
+	}
+	if t.shared.ids == nil {
+		t.shared.ids = make(map[*byte]engine.ValueID, len(values))
+	}
+	for i, l := range logcodec.BatchValues.Links(entry.Data, entry.Index) {
+		// The two lists could differ only if the fields of the entry were in an unusual order.
+		if i < len(values) && bytes.Equal(values[i], entry.Data[l.At:l.At+l.Size]) {
+			t.shared.ids[&values[i][0]] = l.Value
+		}
+	}
+	return nil
+}
+
+// largeValues returns the large values of the commands, in the order of their encoding.
+func largeValues(batch *logpb.Batch) (values [][]byte) {
+	add := func(value []byte) {
+		if len(value) >= engine.LargeValue {
+			values = append(values, value)
+		}
+	}
+	for _, c := range batch.GetCommands() {
+		add(c.Value)
+		for _, step := range slices.Concat(c.Txn.GetThen(), c.Txn.GetElse()) {
+			add(step.Value)
+		}
+	}
+	return values
+}
+
+// setLinked stores a message whose fields have the given values, with links to those that have a row.
+func (t *tx) setLinked(b *engine.Batch, kind byte, key string, m proto.Message, fields engine.Fields, values ...[]byte) {
+	encodeRow(t.s.gen, kind, key, m, func(key, row []byte) {
+		var links []engine.Link
+		places := fields.Links(row, 0)
+		for _, value := range values {
+			if len(value) < engine.LargeValue {
+				continue
+			}
+			if id := t.shared.idOf(value); id != (engine.ValueID{}) {
+				links = append(links, engine.Link{At: places[0].At, Size: len(value), Value: id})
+			}
+			places = places[1:]
+		}
+		b.SetLinked(key, row, links)
+	})
+}
+
+func (t *tx) commitValues(b *engine.Batch) {
+	for _, id := range t.shared.claimed {
+		t.s.values.Claim(b, id)
+	}
+	for _, was := range t.shared.released {
+		if was.modified < t.s.meta.History {
+			t.s.values.Release(b, was.value, was.size)
+		} else {
+			b.Set(t.s.key(keyReplaced, was.value.Append(numberKey(was.modified))), binary.AppendUvarint(nil, uint64(was.size)))
+		}
+	}
+}
+
+// releaseStep is the number of values after which releaseReplaced commits.
+const releaseStep = 4096
+
+// releaseReplaced releases replaced values whose changes have left the history. It returns false if it
+// must be called again.
+func (s *state) releaseReplaced() (done bool, err error) {
+	view := s.space.View()
+	defer view.Close()
+	b := s.space.Batch()
+	defer b.Close()
+	lo, hi, n := s.key(keyReplaced, nil), s.key(keyReplaced, numberKey(s.meta.History)), 0
+	var failed error
+	for key, row := range view.Scan(lo, hi, &failed) {
+		if n++; n > releaseStep {
+			hi = bytes.Clone(key)
+			break
+		}
+		id, err := engine.ParseValueID(key[len(hi):])
+		if err != nil {
+			return false, err
+		}
+		size, _ := binary.Uvarint(row) // only a hint
+		s.values.Release(b, id, int(size))
+	}
+	if failed != nil || n == 0 {
+		return true, failed
+	}
+	b.DeleteRange(lo, hi)
+	return n <= releaseStep, b.Commit(false)
+}
+
+// LogCut tells the machine that the entries below an index are applied and have left the log.
+func (m *Machine) LogCut(below uint64) {
+	m.cut.Store(below)
+	wake.Notify(m.sweep)
+}
+
+// Tidy lets the engine free space, until ctx ends or the storage fails. It deletes the large values that
+// neither the log nor the state needs, and replaces the view of an idle state. It must run between Start
+// and Close.
+func (m *Machine) Tidy(ctx context.Context) error {
+	for {
+		done, err := m.sweepValues()
+		if err != nil {
+			return err
+		}
+		if !done {
+			wake.Notify(m.sweep)
+		}
+		select {
+		case <-m.sweep:
+		case <-m.Current().Stale():
+			m.renewView()
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// sweepValues does one step of deleting values, and returns false if there is more to do.
+func (m *Machine) sweepValues() (done bool, err error) {
+	defer m.lock()()
+	if done, err := m.state.releaseReplaced(); !done || err != nil {
+		return false, err
+	}
+	return m.state.values.Sweep(m.cut.Load())
+}
+
+// renewView replaces a stale view by an equal one.
+func (m *Machine) renewView() {
+	defer m.lock()()
+	if old := m.Current(); wake.Closed(old.Stale()) {
+		v := m.state.view()
+		v.Since, v.Recent = old.Since, old.Recent
+		m.views.Store(v)
+		close(old.Next)
+		old.Close()
+	}
+}
