@@ -238,6 +238,9 @@ func (a *Applier) apply(ctx context.Context) error {
 			a.expect(g.local, time.Since(began))
 		}
 		g.answer(nil)
+		if err := a.state.sweepValues(); err != nil {
+			return err
+		}
 	}
 }
 

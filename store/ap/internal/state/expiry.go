@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -270,7 +271,7 @@ func (s *state) sweep(settled func(causal.Dot) bool) (bool, error) {
 		}
 		swept = true
 		s.batch.Delete(row)
-		s.store(key, siblings, kept)
+		s.store(key, siblings, kept, engine.ValueID{})
 	}
 	return swept, failed
 }

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -38,6 +39,7 @@ type journal struct {
 type logged struct {
 	position         uint64
 	raw, siblingsRow []byte
+	links            []engine.Link // to the value in raw that has a row of its own
 }
 
 // cut is a place in the log, after the entry at its position.
@@ -59,7 +61,7 @@ func (s *state) writeLog() {
 		if l.position <= s.base.position {
 			continue // cut off by the same batch
 		}
-		s.batch.Set(numbered(rowLog, l.position), l.raw)
+		s.batch.SetLinked(numbered(rowLog, l.position), l.raw, l.links)
 		if l.siblingsRow != nil {
 			s.batch.Set(numbered(rowSiblings, l.position), l.siblingsRow)
 		}
@@ -121,12 +123,13 @@ func (s *state) loadCuts() error {
 	return failed
 }
 
-// append adds an entry to the log, with its siblings row if siblingsRow is not nil. The replica's
-// vector must include the entry already.
-func (s *state) append(raw, siblingsRow []byte) error {
+// append adds an entry to the log, with its siblings row if siblingsRow is not nil. The values
+// that the links name get rows of their own. The replica's vector must include the entry already.
+func (s *state) append(raw, siblingsRow []byte, links []engine.Link) error {
 	s.position++
+	s.batch.SetValues(raw, links)
 	s.bytes += uint64(len(raw) + len(siblingsRow))
-	s.recent = append(s.recent, logged{s.position, raw, siblingsRow})
+	s.recent = append(s.recent, logged{s.position, raw, siblingsRow, links})
 	s.held += len(raw) + len(siblingsRow)
 	s.added++
 	if s.bytes-s.last().bytes < s.cutEvery {
@@ -226,7 +229,7 @@ func (s *state) mark(merged causal.Vector) error {
 	if err != nil {
 		return fmt.Errorf("encode a mark: %w", err)
 	}
-	return s.append(raw, nil)
+	return s.append(raw, nil, nil)
 }
 
 // milestone stores the log position of one in every milestone writes of an actor. With it, a stream

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -55,7 +56,7 @@ func (a *Applier) Merge(of Summary) (*Merger, error) {
 	if err := a.run(func() error { return a.beginMerge(m) }); err != nil {
 		return nil, err
 	}
-	m.next, m.stop = iter.Pull2(m.ours.snap.Scan([]byte{rowKey}, []byte{rowKey + 1}, &m.failed))
+	m.next, m.stop = iter.Pull2(m.ours.Rows(scan.Range{})(&m.failed))
 	return m, m.advance()
 }
 
@@ -100,7 +101,7 @@ func (m *Merger) advance() error {
 		return m.failed
 	}
 	siblings, err := codec.DecodeSiblings(row)
-	m.key, m.local = string(key[1:]), siblings
+	m.key, m.local = string(key), siblings
 	return err
 }
 
@@ -231,7 +232,7 @@ func (s *state) mergeRow(key string, row []byte, theirs causal.Vector) error {
 	if mutant.M11 {
 		theirs = nil
 	}
-	s.store(key, local, causal.Merge(local, s.vector, remote, theirs))
+	s.store(key, local, causal.Merge(local, s.vector, remote, theirs), engine.ValueID{})
 	return nil
 }
 

@@ -162,7 +162,7 @@ func (s *state) recall() error {
 	defer view.Close()
 	first := max(s.base.position, s.position-min(s.position, maxAnswers)) + 1
 	var failed error
-	for key, raw := range view.Scan(numbered(rowLog, first), []byte{rowLog + 1}, &failed) {
+	for key, raw := range view.ExpandAll(view.Scan(numbered(rowLog, first), []byte{rowLog + 1}, &failed), &failed) {
 		if d, _, err := codec.NameOf(raw); err != nil || !slices.Contains(s.lives, d.Actor) {
 			continue // written by another member, or a mark
 		}

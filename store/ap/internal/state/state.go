@@ -70,6 +70,7 @@ const milestone = 64
 // current batch, whose keys are in pending. Only one goroutine uses it.
 type state struct {
 	space  *engine.Space
+	values *engine.Values
 	vector causal.Vector
 	// removed covers every write that has left no sibling of its own, such as a delete. If removedShared
 	// is set, a view refers to it, and it must be copied before a change.
@@ -91,28 +92,24 @@ type state struct {
 	closed   bool             // no writes of peers are applied: the replica is about to leave, or has left
 
 	batch    *engine.Batch
-	pending  map[string][]causal.Sibling // keys that the batch has read or changed
-	cache    recent.Map[cached]          // of committed keys
-	wasEmpty bool                        // no key had siblings when the replica was opened
-	row      []byte                      // reused to encode rows
-}
-
-// cached holds the siblings of a key after its last write. A single value is omitted, because most
-// writes replace it and need only its name.
-type cached struct {
-	siblings []causal.Sibling
-	partial  bool
+	pending  map[string]cached  // keys that the batch has read or changed
+	cache    recent.Map[cached] // of committed keys
+	wasEmpty bool               // no key had siblings when the replica was opened
+	row      []byte             // reused to encode rows
 }
 
 // load reads the state as of the last commit, and completes a merge that a crash interrupted.
 func load(space *engine.Space, cutEvery, grace uint64) (*state, error) {
 	s := &state{
 		space: space, vector: causal.Vector{}, cutEvery: cutEvery, requests: newRequests(),
-		pending: map[string][]causal.Sibling{},
+		pending: map[string]cached{},
 	}
 	s.base.vector, s.grace = causal.Vector{}, grace
 	self, found, err := space.Get([]byte{rowSelf})
 	if err != nil {
+		return nil, err
+	}
+	if s.values, err = space.Values(); err != nil {
 		return nil, err
 	}
 	if err := s.loadClosures(); err != nil {
@@ -130,7 +127,7 @@ func load(space *engine.Space, cutEvery, grace uint64) (*state, error) {
 	defer view.Close()
 	last, _, _, err := view.Last([]byte{rowKey + 1})
 	s.wasEmpty = err == nil && !bytes.HasPrefix(last, []byte{rowKey})
-	return s, errors.Join(err, s.resume(), s.checkClosed())
+	return s, errors.Join(err, s.resume(), s.checkClosed(), s.sweepValues())
 }
 
 func (s *state) loadSelf(self []byte) (err error) {
@@ -168,65 +165,6 @@ func (s *state) drop() {
 	clear(s.pending)
 }
 
-// siblings returns the siblings of a key, including the changes of the current batch.
-func (s *state) siblings(key string) ([]causal.Sibling, error) {
-	siblings, partial, err := s.names(key)
-	if err != nil || !partial {
-		return siblings, err
-	}
-	return s.read(key)
-}
-
-// names returns the same as siblings, but may omit a value. partial reports whether it did.
-func (s *state) names(key string) (siblings []causal.Sibling, partial bool, err error) {
-	if siblings, ok := s.pending[key]; ok {
-		return siblings, false, nil
-	}
-	if c, ok := s.cache.Get(key); ok {
-		return c.siblings, c.partial, nil
-	}
-	if s.wasEmpty && s.cache.Complete() {
-		return nil, false, nil
-	}
-	siblings, err = s.read(key)
-	return siblings, false, err
-}
-
-// read returns the siblings of a key from the engine. The batch must not have changed the key.
-func (s *state) read(key string) (siblings []causal.Sibling, err error) {
-	row, found, err := s.space.Get(keyRow(key))
-	if err == nil && found {
-		siblings, err = codec.DecodeSiblings(row)
-	}
-	if err != nil {
-		return nil, err
-	}
-	s.pending[key] = siblings
-	return siblings, nil
-}
-
-// remember moves the siblings of all keys in a committed batch to the cache.
-func (s *state) remember() {
-	for key, siblings := range s.pending {
-		sole := len(siblings) == 1 && siblings[0].Field == "" && siblings[0].Sum == nil
-		size := 0
-		for i := range siblings {
-			one := &siblings[i]
-			if sole {
-				one.Value = nil
-			} else {
-				one.Value = bytes.Clone(one.Value) // the value may be part of a larger buffer
-			}
-			size += siblingCost + len(one.Value) + len(one.Field)
-		}
-		s.cache.Put(key, cached{siblings, sole}, size)
-	}
-	clear(s.pending)
-}
-
-// siblingCost is the approximate size of a sibling without its value, in bytes.
-const siblingCost = 100
-
 // apply adds an entry to the batch. It must be the next one of its actor, and all its dependencies
 // must have been applied.
 func (s *state) apply(e *codec.Entry) error {
@@ -240,7 +178,15 @@ func (s *state) apply(e *codec.Entry) error {
 	foldAtOnce(before, &e.Write)
 	removeByName(before, &e.Write)
 	after := s.pruned(causal.Apply(before, e.Write), e.Dot)
-	s.store(e.Key, before, after)
+	var links []engine.Link
+	var value engine.ValueID
+	if len(e.Value) >= engine.LargeValue && isSole(after) && after[0].Dot == e.Dot && !s.space.Engine().Legacy() {
+		// A peer's entry may repeat a field, and then the last one counts.
+		if links = entryValues.Links(e.Raw, s.position+1); len(links) == 1 && links[0].Size == len(e.Value) {
+			value = links[0].Value
+		}
+	}
+	s.store(e.Key, before, after, value)
 	s.vector[e.Dot.Actor] = e.Dot.N
 	if !slices.ContainsFunc(after, func(is causal.Sibling) bool { return is.Dot == e.Dot }) {
 		if s.removedShared {
@@ -250,7 +196,7 @@ func (s *state) apply(e *codec.Entry) error {
 	}
 	s.deps = s.deps.Join(e.Deps)
 	s.clock.Observe(e.Stamp)
-	if err := s.append(e.Raw, siblingsRow(e, after)); err != nil {
+	if err := s.append(e.Raw, siblingsRow(e, after), links); err != nil {
 		return err
 	}
 	s.milestone(e.Dot)
@@ -270,26 +216,6 @@ func (s *state) pruned(siblings []causal.Sibling, wrote causal.Dot) []causal.Sib
 		})
 	}
 	return siblings
-}
-
-// store replaces the siblings of a key.
-func (s *state) store(key string, before, siblings []causal.Sibling) {
-	s.pending[key] = siblings
-	s.schedule(key, before, siblings)
-	if len(siblings) == 0 {
-		if len(before) > 0 {
-			s.batch.Delete(keyRow(key))
-		}
-		return
-	}
-	s.row = codec.AppendSiblings(s.row[:0], siblings)
-	name, value := s.batch.Row(1+len(key), len(s.row))
-	name[0] = rowKey
-	copy(name[1:], key)
-	copy(value, s.row)
-	if slices.ContainsFunc(siblings, causal.Sibling.Gone) {
-		s.batch.Set(goneRow(key), nil)
-	}
 }
 
 // commit writes the batch to the engine. If it returns an error, the engine has failed.

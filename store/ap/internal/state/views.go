@@ -83,7 +83,7 @@ func (v *View) Rows(keys scan.Range) scan.Rows {
 	}
 	return func(failed *error) iter.Seq2[[]byte, []byte] {
 		return func(yield func(key, row []byte) bool) {
-			for key, row := range ordered(lo, hi, failed) {
+			for key, row := range v.snap.ExpandAll(ordered(lo, hi, failed), failed) {
 				if !yield(key[1:], row) {
 					return
 				}
@@ -227,7 +227,7 @@ func (v *View) Entries(from uint64, failed *error) iter.Seq2[uint64, []byte] {
 			}
 			return
 		}
-		for key, raw := range v.snap.Scan(numbered(rowLog, from), []byte{rowLog + 1}, failed) {
+		for key, raw := range v.snap.ExpandAll(v.snap.Scan(numbered(rowLog, from), []byte{rowLog + 1}, failed), failed) {
 			if !yield(binary.BigEndian.Uint64(key[1:]), slices.Clone(raw)) {
 				return
 			}
@@ -246,7 +246,10 @@ func (v *View) siblingsRow(position uint64) ([]byte, error) {
 
 // EntryAt returns the encoded entry at a position of the log.
 func (v *View) EntryAt(position uint64) (raw []byte, found bool, err error) {
-	return v.snap.Get(numbered(rowLog, position))
+	if raw, found, err = v.snap.Get(numbered(rowLog, position)); err == nil {
+		raw, err = v.snap.Expand(raw)
+	}
+	return raw, found, err
 }
 
 // Views holds the current view, and closes each view when its last holder releases it. The mutex
