@@ -4,40 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
+	"time"
 )
-
-// operation is an operation of dialkv and the equivalent operation of a peer.
-type operation struct {
-	ours, theirs string // as the table calls them
-	peer         string
-	do           func(connection, context.Context, request) error
-}
-
-var operations = map[string]operation{
-	"put":       {"put", "put", "etcd", connection.put},
-	"strong":    {"strong get", "linearizable get", "etcd", connection.get},
-	"stale":     {"eventual get", "serializable get", "etcd", connection.staleGet},
-	"local-put": {"ap put, w=local", "SET", "Redis", connection.put},
-	"eventual":  {"ap eventual get", "GET", "Redis", connection.staleGet},
-
-	"tls-put":    {"put with TLS and users", "put", withoutTLS, connection.put},
-	"tls-strong": {"strong get with TLS and users", "strong get", withoutTLS, connection.get},
-	"tls-stale":  {"eventual get with TLS and users", "eventual get", withoutTLS, connection.staleGet},
-}
-
-// withoutTLS is the name of dialkv as a peer of itself.
-const withoutTLS = "dialkv without TLS"
-
-// explain lists the operations for the help.
-func explain() string {
-	var lines []string
-	for _, name := range []string{"put", "strong", "stale", "local-put", "eventual", "tls-put", "tls-strong", "tls-stale"} {
-		op := operations[name]
-		lines = append(lines, fmt.Sprintf("  %-10s %s, beside %s's %s", name, op.ours, op.peer, op.theirs))
-	}
-	return strings.Join(lines, "\n")
-}
 
 // row is one comparison: the medians of all rounds.
 type row struct {
@@ -45,14 +13,15 @@ type row struct {
 	Clients int     `json:"clients"`
 	Value   int     `json:"value_bytes"`
 	Keys    int     `json:"keys"`
-	Against string  `json:"against"`
+	Against string  `json:"against"` // "" if there is no peer
 	Ours    figures `json:"dialkv"`
 	Peer    figures `json:"peer"`
 	ratios
 	// Failures are attempts that failed and were repeated, such as those that an overloaded
 	// server refused. A request's time includes them.
-	Failures     int `json:"dialkv_failures"`
-	PeerFailures int `json:"peer_failures"`
+	Failures     int    `json:"dialkv_failures"`
+	PeerFailures int    `json:"peer_failures"`
+	Crash        *crash `json:"crash,omitempty"`
 }
 
 // figures are the results of one run. A request's CPU time is that of all server
@@ -63,6 +32,11 @@ type figures struct {
 	P99       float64 `json:"p99_ms"`
 	CPU       float64 `json:"server_cpu_us_per_op"`
 	ClientCPU float64 `json:"client_cpu_us_per_op"`
+	// Written is the most that one server wrote to disk, divided by the bytes of all values that
+	// were put. Kept is the size of the largest data directory, divided by the bytes of the
+	// current values. Both are 0 for reads.
+	Written float64 `json:"written_per_byte"`
+	Kept    float64 `json:"kept_per_byte"`
 }
 
 // ratios are dialkv's figures divided by the peer's of the same round.
@@ -72,54 +46,130 @@ type ratios struct {
 	P99       float64 `json:"p99_ratio"`
 	CPU       float64 `json:"cpu_ratio"`
 	ClientCPU float64 `json:"client_cpu_ratio"`
+	Written   float64 `json:"written_ratio"`
+	Kept      float64 `json:"kept_ratio"`
 }
 
-// compare runs dialkv and the peer in turn. Each begins every other round, so that what a
-// run leaves for the background affects both.
-func compare(ctx context.Context, o options, s *systems, r row) (row, error) {
+// contender is one of the systems of a row.
+type contender struct {
+	system
+	name     string
+	row      row    // the load, without results
+	profile  string // directory for CPU profiles, or ""
+	runs     []figures
+	failures int
+}
+
+// compare measures dialkv and the peer, which is nil if the row has none.
+func compare(ctx context.Context, o options, r row, ours, peer system) (row, error) {
 	op := operations[r.Op]
-	r.Against = op.peer
-	pair := []contender{{name: "dialkv", system: s.ours[op.peer]}, {name: op.peer, system: s.peers[op.peer]}}
-	for i := range pair {
-		if err := s.prepare(ctx, pair[i], r); err != nil {
-			return r, fmt.Errorf("%s, writing the keys: %w", pair[i].name, err)
+	all := []*contender{{system: ours, name: "dialkv", row: r, profile: o.profile}}
+	if peer != nil {
+		all = append(all, &contender{system: peer, name: op.peer.name, row: r})
+	}
+	var err error
+	switch op.kind {
+	case timed:
+		err = alternate(ctx, o, all)
+	case space:
+		err = overwrite(ctx, o, all)
+	case large:
+		all[1].row.Keys = max(1, r.Keys/10)
+		if err = alternate(ctx, o, all); err == nil {
+			r.Crash, err = crashAfterLoad(ctx, o, all[0])
 		}
 	}
-	for round := range o.rounds {
-		for i := range pair {
-			c := &pair[(i+round)%2]
-			f, err := measure(ctx, o, c, r, round)
-			if err != nil {
-				return r, fmt.Errorf("%s, %s, %d clients: %w", c.name, r.title(), r.Clients, err)
-			}
-			c.runs = append(c.runs, f)
-		}
+	if err != nil {
+		return r, err
 	}
-	quotients := make([]figures, o.rounds)
+	r.Ours, r.Failures = medians(all[0].runs), all[0].failures
+	if peer == nil {
+		return r, nil
+	}
+	quotients := make([]figures, len(all[0].runs))
 	for i := range quotients {
-		quotients[i] = pair[0].runs[i].over(pair[1].runs[i])
+		quotients[i] = all[0].runs[i].over(all[1].runs[i])
 	}
-	r.Ours, r.Peer, r.ratios = medians(pair[0].runs), medians(pair[1].runs), ratios(medians(quotients))
-	r.Failures, r.PeerFailures = pair[0].failures, pair[1].failures
+	r.Against, r.Peer, r.PeerFailures, r.ratios = op.peer.name, medians(all[1].runs), all[1].failures, ratios(medians(quotients))
 	return r, nil
 }
 
-// contender is one of the two systems of a row.
-type contender struct {
-	name string
-	system
-	runs     []figures
-	failures int
+// alternate writes the keys, and then runs the systems in turn. Each begins every other round. A
+// system finishes its background work before the other one runs, and is charged for it.
+func alternate(ctx context.Context, o options, all []*contender) error {
+	for _, c := range all {
+		if err := c.prepare(ctx); err != nil {
+			return fmt.Errorf("%s, writing the keys: %w", c.name, err)
+		}
+		c.awaitIdle(ctx)
+	}
+	for round := range o.rounds {
+		for i := range all {
+			c := all[(i+round)%len(all)]
+			res, err := c.run(ctx, forTime(o.time))
+			if err != nil {
+				return err
+			}
+			c.awaitIdle(ctx)
+			c.record(res)
+		}
+	}
+	return ctx.Err()
+}
+
+// overwrite puts each key twice in each system, and measures the systems after o.wait. The peer
+// goes first, so that the work with which dialkv frees space does not slow the peer down.
+func overwrite(ctx context.Context, o options, all []*contender) error {
+	results := make([]result, len(all))
+	for i, c := range slices.Backward(all) {
+		var err error
+		if results[i], err = c.run(ctx, eachKeyTwice(c.row.Keys)); err != nil {
+			return err
+		}
+		if i > 0 {
+			c.awaitIdle(ctx)
+		}
+	}
+	if err := sleep(ctx, o.wait); err != nil {
+		return err
+	}
+	for i, c := range all {
+		c.record(results[i])
+	}
+	return nil
+}
+
+// record adds the figures of a run. They include all that the servers have used since it began.
+func (c *contender) record(res result) {
+	used := c.usage().since(res.before)
+	slices.Sort(res.took)
+	n := len(res.took)
+	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+	each := func(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) / float64(res.requests) }
+	f := figures{
+		Ops: float64(n) / res.length.Seconds(),
+		P50: ms(res.took[n/2]), P99: ms(res.took[n*99/100]),
+		CPU: each(used.cpu), ClientCPU: each(res.ownCPU),
+	}
+	if operations[c.row.Op].request == put {
+		size := float64(c.row.Value)
+		f.Written = float64(used.mostWritten()) / (size * float64(res.requests))
+		f.Kept = float64(c.kept()) / (size * float64(c.row.Keys))
+	}
+	c.runs = append(c.runs, f)
 }
 
 func (f figures) over(g figures) figures {
 	divide := func(a, b float64) float64 {
 		if b == 0 {
-			return 0 // CPU time was not measured, or the run was too short for it
+			return 0 // the figure was not measured, or the run was too short for it
 		}
 		return a / b
 	}
-	return figures{divide(f.Ops, g.Ops), divide(f.P50, g.P50), divide(f.P99, g.P99), divide(f.CPU, g.CPU), divide(f.ClientCPU, g.ClientCPU)}
+	return figures{
+		divide(f.Ops, g.Ops), divide(f.P50, g.P50), divide(f.P99, g.P99), divide(f.CPU, g.CPU),
+		divide(f.ClientCPU, g.ClientCPU), divide(f.Written, g.Written), divide(f.Kept, g.Kept),
+	}
 }
 
 // medians returns the median of each figure by itself.
@@ -138,5 +188,36 @@ func medians(runs []figures) figures {
 		P99:       of(func(f figures) float64 { return f.P99 }),
 		CPU:       of(func(f figures) float64 { return f.CPU }),
 		ClientCPU: of(func(f figures) float64 { return f.ClientCPU }),
+		Written:   of(func(f figures) float64 { return f.Written }),
+		Kept:      of(func(f figures) float64 { return f.Kept }),
 	}
+}
+
+// crash is the result of killing a node.
+type crash struct {
+	// PeakMemory is the largest resident size that a node had, before the crash or after it.
+	PeakMemory int64 `json:"peak_memory_bytes"`
+	// Restart is the time from kill -9 until the node is ready and has answered a strong get.
+	Restart float64 `json:"restart_s"`
+}
+
+// restarter is a system whose nodes can be killed.
+type restarter interface {
+	// restart kills a node and starts it again. It returns when the node has answered the read.
+	restart(ctx context.Context, read request) error
+	peakMemory() int64
+}
+
+// crashAfterLoad kills a node at the end of another run, so that it has a log to replay.
+func crashAfterLoad(ctx context.Context, o options, c *contender) (*crash, error) {
+	nodes := c.system.(restarter)
+	unrecorded := contender{system: c.system, name: c.name, row: c.row}
+	if _, err := unrecorded.run(ctx, forTime(o.time)); err != nil {
+		return nil, err
+	}
+	peak, killed := nodes.peakMemory(), time.Now()
+	if err := nodes.restart(ctx, request{key: key(c.row.Value, c.row.Keys-1), value: make([]byte, c.row.Value)}); err != nil {
+		return nil, fmt.Errorf("restart: %w", err)
+	}
+	return &crash{Restart: time.Since(killed).Seconds(), PeakMemory: max(peak, nodes.peakMemory())}, nil
 }

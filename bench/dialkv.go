@@ -15,34 +15,37 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// dialkv is a cluster of three kvnode processes with a cp and an ap keyspace, which are
-// named after their modes.
+// cluster describes three nodes with one keyspace, which is named after its mode.
+type cluster struct {
+	mode     string
+	secured  bool   // with TLS and users, whose rights are checked
+	released bool   // the release runs the nodes; the client is always that of this checkout
+	memory   string // --memory of the nodes, or "" for the default
+}
+
+// dialkv is a running cluster.
 type dialkv struct {
-	name  string
+	cluster
+	servers
 	kvctl string
-	home  string
-	nodes []int // process ids
+	dir   string
 	seeds []string
 	certs string // directory with the client's certificate; "" without TLS
 }
 
-// startDialkv starts a cluster without TLS, or one with TLS and users, whose rights are checked.
-func startDialkv(ctx context.Context, dir string, secured bool) (*dialkv, error) {
-	d := &dialkv{name: "plain", kvctl: filepath.Join(dir, "kvctl"), home: filepath.Join(dir, "home")}
-	if secured {
-		d.name = "secured"
+func (c cluster) start(ctx context.Context, p programs, dir string) (system, error) {
+	d := &dialkv{cluster: c, kvctl: p.current, dir: dir}
+	if c.released {
+		d.kvctl = p.released
 	}
-	build := exec.CommandContext(ctx, "go", "build", "-o", d.kvctl, "./cmd/kvctl")
-	build.Dir, build.Stderr = "..", os.Stderr
-	if err := build.Run(); err != nil {
-		return nil, fmt.Errorf("build kvctl (the bench runs in its own directory, bench/): %w", err)
+	_, err := d.run(ctx, "cluster", "start", "-n", "3", "--no-faults", fmt.Sprintf("--plain=%v", !c.secured), "--dir", filepath.Join(dir, "nodes"))
+	if err == nil {
+		_, err = d.run(ctx, "keyspace", "create", c.mode, "--mode", c.mode)
 	}
-	_, err := d.run(ctx, "cluster", "start", "-n", "3", "--no-faults", fmt.Sprintf("--plain=%v", !secured), "--dir", filepath.Join(dir, d.name))
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = d.findNodes(ctx)
 	}
-	err = d.createKeyspaces(ctx)
-	if err == nil && secured {
+	if err == nil && c.secured {
 		err = d.addUsers(ctx)
 	}
 	if err != nil {
@@ -61,18 +64,15 @@ func (d *dialkv) addUsers(ctx context.Context) error {
 	return err
 }
 
-func (d *dialkv) createKeyspaces(ctx context.Context) error {
-	for _, mode := range []string{"cp", "ap"} {
-		if _, err := d.run(ctx, "keyspace", "create", mode, "--mode", mode); err != nil {
-			return err
-		}
-	}
+// findNodes sets the servers and the seeds.
+func (d *dialkv) findNodes(ctx context.Context) error {
 	out, err := d.run(ctx, "cluster", "status", "-o", "json")
 	if err != nil {
 		return err
 	}
 	var status struct {
 		Nodes []struct {
+			ID   string `json:"id"`
 			Pid  int    `json:"pid"`
 			GRPC string `json:"grpc"`
 		} `json:"nodes"`
@@ -80,15 +80,20 @@ func (d *dialkv) createKeyspaces(ctx context.Context) error {
 	if err := json.Unmarshal(out, &status); err != nil {
 		return err
 	}
+	d.servers, d.seeds = nil, nil
 	for _, n := range status.Nodes {
-		d.nodes, d.seeds = append(d.nodes, n.Pid), append(d.seeds, n.GRPC)
+		d.servers = append(d.servers, server{n.Pid, filepath.Join(d.dir, "nodes", n.ID, "data")})
+		d.seeds = append(d.seeds, n.GRPC)
 	}
 	return nil
 }
 
 func (d *dialkv) run(ctx context.Context, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, d.kvctl, args...)
-	cmd.Env = append(os.Environ(), "KV_HOME="+d.home, "KV_CLUSTER="+d.name)
+	cmd.Env = append(os.Environ(), "KV_HOME="+filepath.Join(d.dir, "home"), "KV_CLUSTER=bench")
+	if d.memory != "" {
+		cmd.Env = append(cmd.Env, "KV_MEMORY="+d.memory)
+	}
 	out, err := cmd.Output()
 	var failed *exec.ExitError
 	if errors.As(err, &failed) {
@@ -105,30 +110,44 @@ func (d *dialkv) stop() error {
 	return err
 }
 
-// keyspace is one keyspace of the cluster, by its mode.
-type keyspace struct {
-	*dialkv
-	mode string
+func (d *dialkv) restart(ctx context.Context, read request) error {
+	const node = "n1"
+	if _, err := d.run(ctx, "node", "kill", node); err != nil {
+		return err
+	}
+	if _, err := d.run(ctx, "node", "restart", node, "--timeout", "10m"); err != nil {
+		return err
+	}
+	conn, err := d.connectAt(ctx, node)
+	if err != nil {
+		return err
+	}
+	defer conn.close()
+	if err := retry(ctx, time.Now().Add(patience), func() error { return conn.get(ctx, read) }); err != nil {
+		return err
+	}
+	return d.findNodes(ctx)
 }
 
-func (keyspace) version() string { return "of this checkout" }
+func (*dialkv) version() string { return "" }
 
-func (k keyspace) pids() []int { return k.nodes }
+func (d *dialkv) connect(ctx context.Context, _ int) (connection, error) { return d.connectAt(ctx, "") }
 
-func (k keyspace) connect(ctx context.Context, _ int) (connection, error) {
-	var d dialkvConnection
+// connectAt returns connections that use only the named node, or all nodes if node is "".
+func (d *dialkv) connectAt(ctx context.Context, node string) (connection, error) {
+	var conn dialkvConnection
 	for i := range shared {
-		c, err := client.Open(ctx, client.Config{Seeds: []string{k.seeds[i%len(k.seeds)]}, Certs: k.certs, Timeout: 10 * time.Second})
+		c, err := client.Open(ctx, client.Config{Seeds: []string{d.seeds[i%len(d.seeds)]}, At: node, Certs: d.certs, Timeout: 10 * time.Second})
 		if err != nil {
-			d.close()
+			conn.close()
 			return nil, err
 		}
-		d.clients, d.keyspaces = append(d.clients, c), append(d.keyspaces, c.Keyspace(k.mode))
+		conn.clients, conn.keyspaces = append(conn.clients, c), append(conn.keyspaces, c.Keyspace(d.mode))
 	}
-	if k.mode == "ap" {
-		d.local, d.everywhere = []client.Option{client.WithW(store.WLocal)}, []client.Option{client.WithW(store.WAll)}
+	if d.mode == "ap" {
+		conn.local, conn.everywhere = []client.Option{client.WithW(store.WLocal)}, []client.Option{client.WithW(store.WAll)}
 	}
-	return d, nil
+	return conn, nil
 }
 
 type dialkvConnection struct {
@@ -160,19 +179,20 @@ func (d dialkvConnection) read(ctx context.Context, r request, level store.Level
 }
 
 func (d dialkvConnection) fill(ctx context.Context, puts []request) error {
+	keyspace := d.keyspaces[puts[0].client%shared]
 	if d.everywhere == nil {
 		steps := make([]store.Step, len(puts))
 		for i, r := range puts {
 			steps[i] = client.PutStep(r.key, r.value)
 		}
-		_, err := d.keyspaces[0].Txn(ctx, store.Txn{Then: steps})
+		_, err := keyspace.Txn(ctx, store.Txn{Then: steps})
 		return err
 	}
 	commands := make([]store.Command, len(puts))
 	for i, r := range puts {
 		commands[i] = store.Command{Op: store.Put, Key: r.key, Value: r.value}
 	}
-	done, err := d.keyspaces[0].Batch(ctx, commands, d.everywhere...)
+	done, err := keyspace.Batch(ctx, commands, d.everywhere...)
 	for _, one := range done {
 		err = errors.Join(err, one.Err)
 	}

@@ -23,13 +23,13 @@ import (
 
 // etcd is three etcd servers of the embedded package, a process each.
 type etcd struct {
-	servers   []*exec.Cmd
+	children
 	endpoints []string
 }
 
-func (*etcd) version() string { return version.Version }
+func (*etcd) version() string { return "etcd " + version.Version }
 
-func startEtcd(ctx context.Context, dir string) (*etcd, error) {
+func startEtcd(ctx context.Context, _ programs, dir string) (system, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -46,13 +46,13 @@ func startEtcd(ctx context.Context, dir string) (*etcd, error) {
 		cluster = append(cluster, fmt.Sprintf("e%d=http://%s", i+1, peer))
 	}
 	for i := range 3 {
+		data := filepath.Join(dir, fmt.Sprintf("e%d", i+1))
 		cmd := exec.CommandContext(ctx, self, "etcd", "-name", fmt.Sprintf("e%d", i+1), "-client", e.endpoints[i],
-			"-peer", peers[i], "-cluster", strings.Join(cluster, ","), "-data", filepath.Join(dir, fmt.Sprintf("e%d", i+1)))
+			"-peer", peers[i], "-cluster", strings.Join(cluster, ","), "-data", data)
 		cmd.Stderr = os.Stderr
-		if err := cmd.Start(); err != nil {
+		if err := e.add(cmd, data); err != nil {
 			return nil, errors.Join(err, e.stop())
 		}
-		e.servers = append(e.servers, cmd)
 	}
 	c, err := e.client()
 	if err != nil {
@@ -90,7 +90,7 @@ func serveEtcd(args []string) error {
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = at(*client), at(*client)
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = at(*peer), at(*peer)
 	cfg.LogLevel = "fatal"          // it reports its normal end as an error
-	cfg.QuotaBackendBytes = 8 << 30 // the default of 2 GiB is too small for -full
+	cfg.QuotaBackendBytes = 8 << 30 // the default of 2 GiB is too small: etcd keeps every version of a key
 	server, err := embed.StartEtcd(cfg)
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ func (e etcdConnection) fill(ctx context.Context, puts []request) error {
 	for i, r := range puts {
 		ops[i] = clientv3.OpPut(r.key, string(r.value))
 	}
-	_, err := e.leader[0].Txn(ctx).Then(ops...).Commit()
+	_, err := e.leader[puts[0].client%shared].Txn(ctx).Then(ops...).Commit()
 	return err
 }
 
@@ -194,7 +194,3 @@ func (e *etcd) leader(ctx context.Context) (string, error) {
 	}
 	return "", errors.New("etcd has no leader")
 }
-
-func (e *etcd) pids() []int { return pidsOf(e.servers) }
-
-func (e *etcd) stop() error { return stopAll(e.servers) }

@@ -1,193 +1,179 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
-	"runtime/pprof"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/dialkv/dialkv/store"
 )
 
-// warmUp is how long a load runs before it counts.
-const warmUp = time.Second
+const (
+	// warmUp is how long a timed load runs before it counts.
+	warmUp = time.Second
+	// patience is how long a request that must succeed is repeated. A slow disk makes servers
+	// refuse writes or answer late.
+	patience = time.Minute
+)
+
+// plan says which keys a run uses, and when it ends.
+type plan struct {
+	warmUp, time time.Duration // of a run with random keys
+	order        []int         // if not nil, the run uses these keys, and ends after the last
+}
+
+func forTime(d time.Duration) plan { return plan{warmUp: warmUp, time: d} }
+
+// eachKeyTwice goes through all keys in a random order, and then in another.
+func eachKeyTwice(keys int) plan { return plan{order: append(rand.Perm(keys), rand.Perm(keys)...)} }
 
 // load is one run: each client sends its next request when the last one has succeeded.
 type load struct {
-	row
+	row          row
+	order        []int
 	conn         connection
-	value        func() []byte
 	counts, ends time.Time
+	next         atomic.Int64 // index in order
+	requests     atomic.Int64 // that succeeded, also during the warm-up
 	missing      atomic.Int64 // reads without the expected value
 	failures     atomic.Int64 // attempts that were repeated
 	last         atomic.Value // error of one of them
 }
 
-// measure runs the load once on one system.
-func measure(ctx context.Context, o options, c *contender, r row, round int) (figures, error) {
-	conn, err := c.connect(ctx, r.Clients)
+// failure gives errors one type, which atomic.Value needs.
+type failure struct{ error }
+
+// result is a finished run.
+type result struct {
+	took     []time.Duration // by each request after the warm-up; not empty
+	length   time.Duration   // without the warm-up
+	requests int64           // with the warm-up
+	ownCPU   time.Duration   // with the warm-up
+	before   usage           // of the servers, when the run began
+}
+
+// run runs the load once.
+func (c *contender) run(ctx context.Context, p plan) (result, error) {
+	conn, err := c.connect(ctx, c.row.Clients)
 	if err != nil {
-		return figures{}, err
+		return result{}, fmt.Errorf("%s: %w", c.name, err)
 	}
 	defer conn.close()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	counts := time.Now().Add(warmUp)
-	l := load{row: r, conn: conn, value: values(r.Value), counts: counts, ends: counts.Add(o.time)}
-	took := make([][]time.Duration, r.Clients)
-	var clients sync.WaitGroup
-	for i := range r.Clients {
-		clients.Go(func() {
-			took[i] = l.client(ctx, i)
-		})
-	}
-	select {
-	case <-time.After(time.Until(counts)):
-	case <-ctx.Done():
-	}
-	stopProfile, err := o.startProfile(c, r, round)
+	stopProfiles, err := c.startProfiles()
 	if err != nil {
-		cancel(err)
+		return result{}, err
 	}
-	servers, own := cpuOf(c.pids()), ownCPU()
+	res, own := result{length: p.time, before: c.usage()}, ownCPU()
+	counts := time.Now().Add(p.warmUp)
+	l := load{row: c.row, order: p.order, conn: conn, counts: counts, ends: counts.Add(p.time)}
+	if p.order != nil {
+		defer showProgress(c.name, &l.requests, len(p.order))()
+	}
+	took := make([][]time.Duration, c.row.Clients)
+	var clients sync.WaitGroup
+	for i := range took {
+		clients.Go(func() { took[i] = l.client(ctx, i) })
+	}
 	clients.Wait()
-	servers, own = cpuOf(c.pids())-servers, ownCPU()-own
-	if err := errors.Join(context.Cause(ctx), stopProfile()); err != nil {
-		return figures{}, err
+	if p.order != nil {
+		res.length = time.Since(counts)
+	}
+	res.took, res.requests, res.ownCPU = slices.Concat(took...), l.requests.Load(), ownCPU()-own
+	if err := errors.Join(ctx.Err(), stopProfiles()); err != nil {
+		return result{}, err
 	}
 	if n := l.missing.Load(); n > 0 {
-		fmt.Fprintf(os.Stderr, "%s, %s: %d reads found no value\n", c.name, r.title(), n)
+		fmt.Fprintf(os.Stderr, "%s, %s: %d reads found no value\n", c.name, c.row.title(), n)
 	}
 	c.failures += int(l.failures.Load())
-	all := slices.Concat(took...)
-	if len(all) == 0 {
+	if len(res.took) < max(1, len(p.order)) {
 		err, _ := l.last.Load().(failure)
-		return figures{}, errors.Join(fmt.Errorf("no request succeeded within %v", o.time), err.error)
+		return result{}, errors.Join(fmt.Errorf("%s: only %d requests succeeded in time", c.name, len(res.took)), err.error)
 	}
-	return summarize(all, o.time, servers, own), nil
+	return res, nil
 }
 
 // client returns how long each request took that began after the warm-up. The first client
 // sends at least one, so that a short run on a slow machine has a result.
 func (l *load) client(ctx context.Context, number int) (took []time.Duration) {
-	for began := time.Now(); began.Before(l.ends) || number == 0 && len(took) == 0; began = time.Now() {
-		r := request{client: number, key: key(l.Value, rand.IntN(l.Keys)), value: l.value()}
-		found, done := l.repeat(ctx, r)
-		if !done {
+	method, random := operations[l.row.Op].request, newRandom()
+	r := request{client: number, value: make([]byte, l.row.Value)}
+	for {
+		n, deadline, ok := l.nextKey(number == 0 && len(took) == 0)
+		if !ok {
 			return took
 		}
-		if began.Before(l.counts) {
-			continue
+		r.key = key(l.row.Value, n)
+		if method == put {
+			_, _ = random.Read(r.value)
 		}
-		took = append(took, time.Since(began))
-		if !found {
-			l.missing.Add(1)
+		began := time.Now()
+		if retry(ctx, deadline, func() error { return l.attempt(ctx, method, r) }) != nil {
+			return took
+		}
+		l.requests.Add(1)
+		if !began.Before(l.counts) {
+			took = append(took, time.Since(began))
 		}
 	}
-	return took
 }
 
-// repeat sends a request until it succeeds or the run is over. A server that is overloaded
-// may refuse it and say when to come back.
-func (l *load) repeat(ctx context.Context, r request) (found, done bool) {
-	for {
-		err := operations[l.Op].do(l.conn, ctx, r)
-		if err == nil || errors.Is(err, errNoValue) {
-			return err == nil, true
-		}
+// nextKey returns the number of a key, and until when its request may be repeated. ok is false if
+// the run is over. With overtime, a timed run is never over.
+func (l *load) nextKey(overtime bool) (n int, deadline time.Time, ok bool) {
+	if l.order == nil {
+		return rand.IntN(l.row.Keys), l.ends, overtime || time.Now().Before(l.ends)
+	}
+	i := int(l.next.Add(1)) - 1
+	if i >= len(l.order) {
+		return 0, time.Time{}, false
+	}
+	return l.order[i], time.Now().Add(patience), true
+}
+
+// attempt sends a request once, and counts what went wrong. A read that finds no value is done.
+func (l *load) attempt(ctx context.Context, m method, r request) error {
+	err := m.send(ctx, l.conn, r)
+	if errors.Is(err, errNoValue) {
+		l.missing.Add(1)
+		return nil
+	}
+	if err != nil {
 		l.failures.Add(1)
 		l.last.Store(failure{err})
-		if pause(ctx, err) != nil || time.Now().After(l.ends) {
-			return false, false
+	}
+	return err
+}
+
+// retry calls try until it succeeds or the deadline has passed, and returns its last error. A
+// server that is overloaded may say how long to wait between two calls.
+func retry(ctx context.Context, deadline time.Time, try func() error) error {
+	for {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		wait := 10 * time.Millisecond
+		if refused := new(store.Error); errors.As(err, &refused) {
+			wait = max(wait, refused.RetryAfter)
+		}
+		if sleep(ctx, wait) != nil || time.Now().After(deadline) {
+			return err
 		}
 	}
 }
 
-// pause waits before a request is repeated: for as long as the server has asked for, if it
-// has.
-func pause(ctx context.Context, err error) error {
-	wait := 10 * time.Millisecond
-	if refused := new(store.Error); errors.As(err, &refused) {
-		wait = max(wait, refused.RetryAfter)
-	}
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
-	case <-time.After(wait):
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// failure gives errors one type, which atomic.Value needs.
-type failure struct{ error }
-
-func summarize(took []time.Duration, length, servers, own time.Duration) figures {
-	slices.Sort(took)
-	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-	each := func(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) / float64(len(took)) }
-	return figures{
-		Ops: float64(len(took)) / length.Seconds(),
-		P50: ms(took[len(took)/2]), P99: ms(took[len(took)*99/100]),
-		CPU: each(servers), ClientCPU: each(own),
-	}
-}
-
-// startProfile writes a CPU profile of this process if the run is dialkv's and -profile was
-// given. The returned function ends it.
-func (o options) startProfile(c *contender, r row, round int) (stop func() error, err error) {
-	nothing := func() error { return nil }
-	if o.profile == "" || c.name != "dialkv" {
-		return nothing, nil
-	}
-	if err := os.MkdirAll(o.profile, 0o755); err != nil {
-		return nothing, err
-	}
-	name := fmt.Sprintf("%s-%d-clients-%d-bytes-%d-keys-%d.pprof", r.Op, r.Clients, r.Value, r.Keys, round+1)
-	f, err := os.Create(filepath.Join(o.profile, name))
-	if err != nil {
-		return nothing, err
-	}
-	if err := pprof.StartCPUProfile(f); err != nil {
-		return f.Close, err
-	}
-	return func() error { pprof.StopCPUProfile(); return f.Close() }, nil
-}
-
-// cpuOf returns the time the processes have run, user and system, as Linux counts it. It
-// is 0 on other systems.
-func cpuOf(pids []int) time.Duration {
-	const tick = 10 * time.Millisecond // USER_HZ is 100 on every Linux that Go runs on
-	var sum time.Duration
-	for _, pid := range pids {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-		if err != nil {
-			continue
-		}
-		fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
-		for _, f := range fields[11:13] {
-			n, _ := strconv.Atoi(f)
-			sum += time.Duration(n) * tick
-		}
-	}
-	return sum
-}
-
-// ownCPU returns the time this process has run, user and system.
-func ownCPU() time.Duration {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	crand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -10,88 +11,67 @@ import (
 	"time"
 )
 
-// dataset is a set of keys with values of one size in one system. A larger set contains the keys of
-// a smaller one.
-type dataset struct {
-	system system
-	value  int
-}
-
 // key returns a key of 20 bytes. Values of another size have other keys.
 func key(value, n int) string { return fmt.Sprintf("%07d/%012d", value, n) }
 
-// values returns a function that makes values of the size. They differ and cannot be
+// newRandom returns a source of values for one goroutine. Values share no bytes and cannot be
 // compressed, which some storage engines would do and others not.
-func values(size int) func() []byte {
-	const offsets = 64 << 10
-	random := make([]byte, size+offsets)
-	for i := range random {
-		random[i] = byte(rand.Uint32())
-	}
-	return func() []byte {
-		first := rand.IntN(offsets)
-		return random[first : first+size]
-	}
+func newRandom() *rand.ChaCha8 {
+	var seed [32]byte
+	_, _ = crand.Read(seed[:]) // never fails
+	return rand.NewChaCha8(seed)
 }
 
-// prepare writes the keys of the row that the system does not have yet, in batches.
-func (s *systems) prepare(ctx context.Context, c contender, r row) error {
-	set := dataset{c.system, r.Value}
-	first := s.prepared[set]
-	if first >= r.Keys {
-		return nil
-	}
-	conn, err := c.connect(ctx, shared)
+// prepare writes the keys of the row, in batches.
+func (c *contender) prepare(ctx context.Context) error {
+	const writers = 16
+	conn, err := c.connect(ctx, writers)
 	if err != nil {
 		return err
 	}
 	defer conn.close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	value := values(r.Value)
-	batch := min(128, max(1, 256<<10/r.Value)) // a transaction of etcd has at most 128 puts
+	keys, size := c.row.Keys, c.row.Value
+	batch := min(128, max(1, 256<<10/size)) // a transaction has at most 128 puts
 	var next, written atomic.Int64
-	next.Store(int64(first))
-	var writers sync.WaitGroup
-	for range shared {
-		writers.Go(func() {
+	defer showProgress(c.name, &written, keys)()
+	var wg sync.WaitGroup
+	for writer := range writers {
+		wg.Go(func() {
+			random := newRandom()
 			for ctx.Err() == nil {
 				to := int(next.Add(int64(batch)))
 				var puts []request
-				for n := to - batch; n < min(to, r.Keys); n++ {
-					puts = append(puts, request{key: key(r.Value, n), value: value()})
+				for n := to - batch; n < min(to, keys); n++ {
+					value := make([]byte, size)
+					_, _ = random.Read(value)
+					puts = append(puts, request{client: writer, key: key(size, n), value: value})
 				}
 				if len(puts) == 0 {
 					return
 				}
-				if err := fill(ctx, conn, puts); err != nil {
+				if err := retry(ctx, time.Now().Add(patience), func() error { return conn.fill(ctx, puts) }); err != nil {
 					cancel(err)
 				}
 				written.Add(int64(len(puts)))
 			}
 		})
 	}
-	s.prepared[set] = r.Keys // after an error nothing is measured
-	done := make(chan struct{})
-	go func() { writers.Wait(); close(done) }()
-	tick := time.NewTicker(10 * time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-done:
-			return context.Cause(ctx)
-		case <-tick.C:
-			fmt.Fprintf(os.Stderr, "%s: %s of %s keys written\n", c.name, count(written.Load()), count(int64(r.Keys-first)))
-		}
-	}
+	wg.Wait()
+	return context.Cause(ctx)
 }
 
-// fill tries a few times, because a slow disk makes servers refuse writes or answer late.
-func fill(ctx context.Context, conn connection, puts []request) (err error) {
-	for range 5 {
-		if err = conn.fill(ctx, puts); err == nil || pause(ctx, err) != nil {
-			return err
+// showProgress prints the number of finished puts every ten seconds, until stop is called.
+func showProgress(name string, done *atomic.Int64, total int) (stop func()) {
+	const seconds = 10
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		for before := int64(0); sleep(ctx, seconds*time.Second) == nil; {
+			now := done.Load()
+			fmt.Fprintf(os.Stderr, "%s: %s of %s values written, %s a second\n", name, count(now), count(int64(total)), count((now-before)/seconds))
+			before = now
 		}
-	}
-	return err
+	}()
+	return stop
 }

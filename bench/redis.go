@@ -5,10 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,53 +21,63 @@ const installRedis = `redis-server is not installed, so the rows against Redis a
   Fedora           dnf install redis
   macOS            brew install redis`
 
-// redis is one redis-server that syncs its log before it answers a write.
+// redis is a redis-server and its replicas. Each syncs its log after a write, and the primary does
+// so before it answers. It does not wait for the replicas.
 type redis struct {
-	server *exec.Cmd
-	addr   string
-	info   string // of the server
+	children
+	addr string // of the primary
+	info string // of the primary
 }
 
-// startRedis returns exec.ErrNotFound if Redis is not installed.
-func startRedis(ctx context.Context, dir string) (*redis, error) {
-	binary, err := exec.LookPath("redis-server")
+// redisReplicas is a number of replicas.
+type redisReplicas int
+
+func (n redisReplicas) start(ctx context.Context, _ programs, dir string) (system, error) {
+	addresses, err := freeAddresses(1 + int(n))
 	if err != nil {
 		return nil, err
 	}
-	addresses, err := freeAddresses(1)
-	if err != nil {
-		return nil, err
-	}
-	data := filepath.Join(dir, "redis")
-	if err := os.Mkdir(data, 0o755); err != nil {
-		return nil, err
-	}
-	host, port, err := net.SplitHostPort(addresses[0])
-	if err != nil {
-		return nil, err
-	}
-	var log bytes.Buffer
 	r := &redis{addr: addresses[0]}
-	r.server = exec.CommandContext(ctx, binary, "--bind", host, "--port", port, "--dir", data,
-		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--loglevel", "warning")
-	r.server.Stdout, r.server.Stderr = &log, &log
-	if err := r.server.Start(); err != nil {
-		return nil, err
+	logs := make([]bytes.Buffer, len(addresses))
+	for i, addr := range addresses {
+		if err := r.startServer(ctx, addr, filepath.Join(dir, strconv.Itoa(i)), &logs[i]); err != nil {
+			return nil, errors.Join(err, r.stop())
+		}
 	}
 	c := r.client(1)
 	defer c.Close()
-	wait, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	for {
-		r.info, err = c.Info(wait, "server").Result()
-		if err == nil {
-			return r, nil
+	err = retry(ctx, time.Now().Add(20*time.Second), func() (err error) {
+		r.info, err = c.Info(ctx).Result()
+		if online := strings.Count(r.info, "state=online"); err == nil && online < int(n) {
+			return fmt.Errorf("%d of %d replicas are online", online, n)
 		}
-		if wait.Err() != nil {
-			return nil, errors.Join(fmt.Errorf("redis-server does not answer: %w", err), r.stop(), errors.New(log.String()))
+		return err
+	})
+	if err != nil {
+		err = errors.Join(fmt.Errorf("redis-server is not ready: %w", err), r.stop())
+		for i := range logs {
+			err = fmt.Errorf("%w\n%s", err, &logs[i])
 		}
-		time.Sleep(50 * time.Millisecond)
+		return nil, err
 	}
+	return r, nil
+}
+
+// startServer starts the primary if addr is r.addr, and otherwise a replica.
+func (r *redis) startServer(ctx context.Context, addr, dir string, log io.Writer) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	host, port, _ := strings.Cut(addr, ":")
+	cmd := exec.CommandContext(ctx, "redis-server", "--bind", host, "--port", port, "--dir", dir, "--loglevel", "warning",
+		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync-delay", "0")
+	if addr != r.addr {
+		host, port, _ := strings.Cut(r.addr, ":")
+		cmd.Args = append(cmd.Args, "--replicaof", host, port)
+	}
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.WaitDelay = time.Second // a child that rewrites the log may hold the pipe open
+	return r.add(cmd, dir)
 }
 
 func (r *redis) client(connections int) *goredis.Client {
@@ -76,15 +87,11 @@ func (r *redis) client(connections int) *goredis.Client {
 func (r *redis) version() string {
 	for line := range strings.Lines(r.info) {
 		if v, ok := strings.CutPrefix(line, "redis_version:"); ok {
-			return strings.TrimSpace(v)
+			return "Redis " + strings.TrimSpace(v)
 		}
 	}
-	return "of unknown version"
+	return "Redis of unknown version"
 }
-
-func (r *redis) pids() []int { return pidsOf([]*exec.Cmd{r.server}) }
-
-func (r *redis) stop() error { return stopAll([]*exec.Cmd{r.server}) }
 
 func (r *redis) connect(_ context.Context, clients int) (connection, error) {
 	return redisConnection{r.client(clients)}, nil

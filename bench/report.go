@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -30,7 +31,8 @@ func (o options) print(rows []row, versions []string) error {
 }
 
 // legend explains a cell, such as "1.28 × (7 264 : 5 671)".
-const legend = "Each cell is the ratio, then dialkv's figure and the peer's."
+const legend = "Each cell is the ratio, then dialkv's figure and the peer's. Bytes are those of one server:\n" +
+	"written for each byte that was put, and kept on disk for each byte of the current values."
 
 func (o options) text(to io.Writer, rows []row, versions []string) error {
 	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
@@ -40,7 +42,7 @@ func (o options) text(to io.Writer, rows []row, versions []string) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(to, "\n%s%s\n%s\n", failures(rows), legend, o.machine(versions))
+	_, err := fmt.Fprintf(to, "\n%s%s\n%s\n", notes(rows), legend, o.machine(versions))
 	return err
 }
 
@@ -53,20 +55,23 @@ func (o options) markdownTable(to io.Writer, rows []row, versions []string) erro
 			fmt.Fprintf(&b, "|%s\n", strings.Repeat("---|", len(line)))
 		}
 	}
-	if notes := failures(rows); notes != "" {
-		fmt.Fprintf(&b, "\n%s", notes)
+	if text := notes(rows); text != "" {
+		fmt.Fprintf(&b, "\n%s", text)
 	}
 	_, err := io.WriteString(to, b.String())
 	return err
 }
 
-// failures has a line for each row with attempts that failed.
-func failures(rows []row) string {
+// notes has a line for each row with a crash, and for each row with attempts that failed.
+func notes(rows []row) string {
 	var b strings.Builder
 	for _, r := range rows {
+		if r.Crash != nil {
+			fmt.Fprintf(&b, "%s: a node had at most %d MiB resident, and served %.1f s after kill -9.\n", r.title(), r.Crash.PeakMemory>>20, r.Crash.Restart)
+		}
 		if r.Failures+r.PeerFailures > 0 {
 			fmt.Fprintf(&b, "%s, %s clients: %s attempts at dialkv and %s at %s failed and were repeated; their time counts.\n",
-				r.title(), count(int64(r.Clients)), count(int64(r.Failures)), count(int64(r.PeerFailures)), r.Against)
+				r.title(), count(int64(r.Clients)), count(int64(r.Failures)), count(int64(r.PeerFailures)), cmp.Or(r.Against, "a peer"))
 		}
 	}
 	return b.String()
@@ -74,21 +79,26 @@ func failures(rows []row) string {
 
 // cells returns the table, with its head.
 func cells(rows []row) [][]string {
-	table := [][]string{{"dialkv", "peer", "clients", "requests/s", "p50, ms", "p99, ms", "server CPU, µs", "client CPU, µs"}}
+	table := [][]string{{"dialkv", "peer", "clients", "requests/s", "p50, ms", "p99, ms", "server CPU, µs", "client CPU, µs", "bytes written", "bytes kept"}}
 	for _, r := range rows {
 		cell := func(ratio, ours, peer float64, digits int) string {
-			if ratio == 0 {
-				return "not measured"
+			switch {
+			case ours == 0:
+				return ""
+			case ratio == 0:
+				return number(ours, digits)
 			}
 			return fmt.Sprintf("%.2f × (%s : %s)", ratio, number(ours, digits), number(peer, digits))
 		}
 		table = append(table, []string{
-			r.title(), r.Against + " " + operations[r.Op].theirs, count(int64(r.Clients)),
+			r.title(), strings.TrimSpace(r.Against + " " + operations[r.Op].theirs), count(int64(r.Clients)),
 			cell(r.ratios.Ops, r.Ours.Ops, r.Peer.Ops, 0),
 			cell(r.ratios.P50, r.Ours.P50, r.Peer.P50, 2),
 			cell(r.ratios.P99, r.Ours.P99, r.Peer.P99, 2),
 			cell(r.ratios.CPU, r.Ours.CPU, r.Peer.CPU, 0),
 			cell(r.ratios.ClientCPU, r.Ours.ClientCPU, r.Peer.ClientCPU, 0),
+			cell(r.ratios.Written, r.Ours.Written, r.Peer.Written, 2),
+			cell(r.ratios.Kept, r.Ours.Kept, r.Peer.Kept, 2),
 		})
 	}
 	return table
@@ -101,7 +111,7 @@ func (r row) title() string {
 	if r.Value != 256 {
 		name += ", " + humanize.IBytes(uint64(r.Value)) + " values"
 	}
-	if r.Keys != 10_000 {
+	if r.Keys != usualKeys {
 		name += ", " + count(int64(r.Keys)) + " keys"
 	}
 	return name

@@ -3,20 +3,21 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
-	"os"
 	"os/exec"
-	"syscall"
 )
 
 // system is a running database.
 type system interface {
 	// connect returns connections for so many clients.
 	connect(ctx context.Context, clients int) (connection, error)
-	// pids returns the server processes.
+	// pids, usage and kept are the methods of servers.
 	pids() []int
+	usage() usage
+	kept() int64
+	// version returns the name and version of another product, and "" for dialkv.
 	version() string
+	stop() error
 }
 
 // connection is what all clients of one run share.
@@ -51,79 +52,6 @@ func (r request) check(value []byte) error {
 // each client.
 const shared = 4
 
-// systems are all that run. A peer that cannot run here is missing.
-type systems struct {
-	ours     map[string]system // by the peer they are compared with
-	peers    map[string]system
-	closers  []func() error
-	prepared map[dataset]int // keys that were written
-}
-
-// start runs dialkv and the peers of the rows. The systems must be stopped also after an error.
-func start(ctx context.Context, dir string, rows []row) (*systems, error) {
-	s := &systems{ours: map[string]system{}, peers: map[string]system{}, prepared: map[dataset]int{}}
-	needed := map[string]bool{}
-	for _, r := range rows {
-		needed[operations[r.Op].peer] = true
-	}
-	if needed["Redis"] {
-		r, err := startRedis(ctx, dir)
-		switch {
-		case errors.Is(err, exec.ErrNotFound):
-			fmt.Fprintln(os.Stderr, installRedis)
-		case err != nil:
-			return s, err
-		default:
-			s.peers["Redis"] = r
-			s.closers = append(s.closers, r.stop)
-		}
-	}
-	if needed["etcd"] {
-		e, err := startEtcd(ctx, dir)
-		if err != nil {
-			return s, err
-		}
-		s.peers["etcd"] = e
-		s.closers = append(s.closers, e.stop)
-	}
-	if len(s.peers) == 0 && !needed[withoutTLS] {
-		return s, nil
-	}
-	d, err := startDialkv(ctx, dir, false)
-	if err != nil {
-		return s, err
-	}
-	s.closers = append(s.closers, d.stop)
-	s.ours["etcd"], s.ours["Redis"] = keyspace{d, "cp"}, keyspace{d, "ap"}
-	if needed[withoutTLS] {
-		secured, err := startDialkv(ctx, dir, true)
-		if err != nil {
-			return s, err
-		}
-		s.closers = append(s.closers, secured.stop)
-		s.ours[withoutTLS], s.peers[withoutTLS] = keyspace{secured, "cp"}, keyspace{d, "cp"}
-	}
-	return s, nil
-}
-
-func (s *systems) stop() error {
-	var errs []error
-	for _, stop := range s.closers {
-		errs = append(errs, stop())
-	}
-	return errors.Join(errs...)
-}
-
-func (s *systems) versions() []string {
-	var all []string
-	for _, name := range []string{"etcd", "Redis"} {
-		if peer := s.peers[name]; peer != nil {
-			all = append(all, name+" "+peer.version())
-		}
-	}
-	return all
-}
-
 // freeAddresses returns n addresses of loopback on which nobody listens.
 func freeAddresses(n int) ([]string, error) {
 	var all []string
@@ -138,20 +66,26 @@ func freeAddresses(n int) ([]string, error) {
 	return all, nil
 }
 
-func pidsOf(servers []*exec.Cmd) []int {
-	var pids []int
-	for _, s := range servers {
-		pids = append(pids, s.Process.Pid)
-	}
-	return pids
+// children are servers that this process has started.
+type children struct {
+	servers
+	commands []*exec.Cmd
 }
 
-func stopAll(servers []*exec.Cmd) error {
-	for _, s := range servers {
-		_ = s.Process.Signal(syscall.SIGTERM)
+// add starts a server that keeps its data in dir.
+func (c *children) add(cmd *exec.Cmd, dir string) error {
+	if err := cmd.Start(); err != nil {
+		return err
 	}
-	for _, s := range servers {
-		_ = s.Wait() // the exit status after a signal does not matter
+	c.servers, c.commands = append(c.servers, server{cmd.Process.Pid, dir}), append(c.commands, cmd)
+	return nil
+}
+
+// stop kills the servers. Their data is not needed any more.
+func (c *children) stop() error {
+	for _, cmd := range c.commands {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // the exit status after a signal does not matter
 	}
 	return nil
 }

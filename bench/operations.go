@@ -1,0 +1,125 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// operation is an operation of dialkv and the equivalent operation of a peer.
+type operation struct {
+	ours, theirs string // as the table calls them
+	dialkv, peer product
+	request      method
+	kind         kind
+}
+
+var operations = map[string]operation{
+	"put":            {"put", "put", cp, etcdCluster, put, timed},
+	"strong":         {"strong get", "linearizable get", cp, etcdCluster, get, timed},
+	"stale":          {"eventual get", "serializable get", cp, etcdCluster, staleGet, timed},
+	"local-put":      {"ap put, w=local", "SET", ap, redisAlone, put, timed},
+	"replicated-put": {"ap put, w=local", "SET with two replicas", ap, redisReplicated, put, timed},
+	"eventual":       {"ap eventual get", "GET", ap, redisAlone, staleGet, timed},
+
+	"tls-put":    {"put with TLS and users", "put without TLS", secured, cp, put, timed},
+	"tls-strong": {"strong get with TLS and users", "strong get without TLS", secured, cp, get, timed},
+	"tls-stale":  {"eventual get with TLS and users", "eventual get without TLS", secured, cp, staleGet, timed},
+
+	"release-put":      {"put", "put", cp, releasedCP, put, timed},
+	"release-strong":   {"strong get", "strong get", cp, releasedCP, get, timed},
+	"release-stale":    {"eventual get", "eventual get", cp, releasedCP, staleGet, timed},
+	"release-eventual": {"ap eventual get", "ap eventual get", ap, releasedAP, staleGet, timed},
+
+	"space":    {"load and overwrite", "put", cp, etcdCluster, put, space},
+	"ap-space": {"ap load and overwrite", "", ap, product{}, put, space},
+	"large":    {"put with --memory " + memoryLimit, "put with a tenth of the keys", limited, limited, put, large},
+}
+
+// product is a system that can be started in an empty directory.
+type product struct {
+	name  string
+	start func(ctx context.Context, p programs, dir string) (system, error)
+}
+
+// memoryLimit is --memory of the nodes in the large case.
+const memoryLimit = "1GiB"
+
+var (
+	cp         = product{"dialkv", cluster{mode: "cp"}.start}
+	ap         = product{"dialkv", cluster{mode: "ap"}.start}
+	secured    = product{"dialkv", cluster{mode: "cp", secured: true}.start}
+	limited    = product{"dialkv", cluster{mode: "cp", memory: memoryLimit}.start}
+	releasedCP = product{release, cluster{mode: "cp", released: true}.start}
+	releasedAP = product{release, cluster{mode: "ap", released: true}.start}
+
+	etcdCluster     = product{"etcd", startEtcd}
+	redisAlone      = product{"Redis", redisReplicas(0).start}
+	redisReplicated = product{"Redis", redisReplicas(2).start}
+)
+
+// method is the method of a connection that a load calls.
+type method int
+
+const (
+	put method = iota
+	get
+	staleGet
+)
+
+func (m method) send(ctx context.Context, c connection, r request) error {
+	switch m {
+	case put:
+		return c.put(ctx, r)
+	case get:
+		return c.get(ctx, r)
+	}
+	return c.staleGet(ctx, r)
+}
+
+// kind is the way in which a row is measured.
+type kind int
+
+const (
+	timed kind = iota // rounds of a fixed time, on keys that were written before
+	space             // one run that puts each key twice, and a wait
+	large             // as timed, but the peer has a tenth of the keys, and a node is killed at the end
+)
+
+// defaultValue returns the size of values if -value is not given.
+func (k kind) defaultValue() string {
+	if k == space {
+		return "4KiB"
+	}
+	return "256"
+}
+
+// usualKeys is the number of keys of most rows.
+const usualKeys = 10_000
+
+// defaultKeys returns the number of keys if -keys is not given.
+func (k kind) defaultKeys(value int) int {
+	switch k {
+	case space:
+		return 125_000
+	case large:
+		return 10_000_000
+	}
+	return min(usualKeys, 250<<20/value) // more data would take long to write
+}
+
+// explain lists the operations for the help.
+func explain() string {
+	var lines []string
+	for _, name := range slices.Sorted(maps.Keys(operations)) {
+		op := operations[name]
+		line := fmt.Sprintf("  %-17s %s", name, op.ours)
+		if op.peer.start != nil {
+			line += fmt.Sprintf(", beside %s's %s", op.peer.name, op.theirs)
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(lines, "\n")
+}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"flag"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+type options struct {
+	rows     []row // without results
+	time     time.Duration
+	rounds   int
+	wait     time.Duration
+	json     bool
+	markdown bool
+	dir      string
+	profile  string
+}
+
+// full returns the rows of docs/speed.md.
+func full() []row {
+	const few, many = usualKeys, 1_000_000
+	const small, big = 256, 16 << 10
+	return []row{
+		{Op: "stale", Clients: 64, Value: small, Keys: few},
+		{Op: "strong", Clients: 1, Value: small, Keys: few},
+		{Op: "strong", Clients: 64, Value: small, Keys: few},
+		{Op: "put", Clients: 1, Value: small, Keys: few},
+		{Op: "put", Clients: 64, Value: small, Keys: few},
+		{Op: "put", Clients: 256, Value: small, Keys: few},
+		{Op: "local-put", Clients: 64, Value: small, Keys: few},
+		{Op: "eventual", Clients: 64, Value: small, Keys: few},
+		{Op: "stale", Clients: 1000, Value: small, Keys: few},
+		{Op: "put", Clients: 1000, Value: small, Keys: few},
+		{Op: "strong", Clients: 64, Value: big, Keys: few},
+		{Op: "put", Clients: 64, Value: big, Keys: few},
+		{Op: "stale", Clients: 64, Value: small, Keys: many},
+		{Op: "put", Clients: 64, Value: small, Keys: many},
+	}
+}
+
+// storage returns the rows that show the cost of storing values. keys is as for rows.
+func storage(keys int) ([]row, error) {
+	var all []row
+	for _, part := range []struct{ ops, values string }{
+		{"put", "4KiB,16KiB,256KiB"},
+		{"release-put,release-stale,release-eventual", ""},
+		{"release-strong", "256,16KiB"},
+		{"replicated-put,space,ap-space", ""},
+	} {
+		more, err := rows(part.ops, part.values, "64", keys)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, more...)
+	}
+	return all, nil
+}
+
+func parse(args []string) (o options, err error) {
+	f := flag.NewFlagSet("bench", flag.ContinueOnError)
+	ops := f.String("ops", "put,strong,stale,local-put,eventual", "`operations`, a row for each:\n"+explain())
+	clients := f.String("clients", "64", "`numbers` of clients, a row for each; a client sends one request at a time")
+	values := f.String("value", "", "`sizes` of the values, a row for each, for example 256,16KiB (default: 256; 4KiB for space and ap-space)")
+	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large)")
+	fullTable := f.Bool("full", false, "run the rows of docs/speed.md, about 25 minutes, in place of -ops, -clients, -value and -keys")
+	storageTable := f.Bool("storage", false, "run the rows about storage, about 12 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s")
+	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
+	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
+	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes")
+	f.BoolVar(&o.json, "json", false, "print JSON, and the table on stderr")
+	f.BoolVar(&o.markdown, "markdown", false, "print the table as Markdown")
+	f.StringVar(&o.dir, "dir", "", "`directory` where the servers keep their data, up to about 15 GB (default: the system's temporary directory)")
+	f.StringVar(&o.profile, "profile", "", "`directory` for CPU profiles of each run of dialkv: of the clients for go tool pprof, and of the servers for perf report")
+	if err := f.Parse(args); err != nil {
+		return o, err
+	}
+	given := map[string]bool{}
+	f.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	chosen := given["ops"] || given["clients"] || given["value"]
+	switch {
+	case f.NArg() > 0:
+		err = fmt.Errorf("%q is not a flag; see -help", f.Arg(0))
+	case o.rounds < 1 || o.time <= 0 || o.wait <= 0:
+		err = errors.New("-rounds, -time and -wait must be above 0")
+	case given["keys"] && (*keys < 1 || *keys > 100_000_000):
+		err = fmt.Errorf("-keys %d: a number between 1 and 100000000", *keys)
+	case *fullTable && (chosen || given["keys"] || *storageTable):
+		err = errors.New("-full has rows of its own: leave out -ops, -clients, -value, -keys and -storage")
+	case *storageTable && chosen:
+		err = errors.New("-storage has rows of its own: leave out -ops, -clients and -value")
+	case *fullTable:
+		o.rows = full()
+	case *storageTable:
+		if !given["rounds"] {
+			o.rounds = 3
+		}
+		if !given["time"] {
+			o.time = 3 * time.Second
+		}
+		o.rows, err = storage(*keys)
+	default:
+		o.rows, err = rows(*ops, *values, *clients, *keys)
+	}
+	return o, err
+}
+
+// rows combines each operation with each size and each number of clients. If values is "" or keys
+// is 0, each operation has its default.
+func rows(ops, values, clients string, keys int) ([]row, error) {
+	var all []row
+	for name := range strings.SplitSeq(ops, ",") {
+		op, ok := operations[name]
+		if !ok {
+			return nil, fmt.Errorf("-ops %s: one of\n%s", name, explain())
+		}
+		for value := range strings.SplitSeq(cmp.Or(values, op.kind.defaultValue()), ",") {
+			size, err := humanize.ParseBytes(value)
+			if err != nil || size < 1 || size > store.MaxValue {
+				return nil, fmt.Errorf("-value %s: a size between 1 and 1MiB", value)
+			}
+			for number := range strings.SplitSeq(clients, ",") {
+				n, err := strconv.Atoi(number)
+				if err != nil || n < 1 || n > 4096 {
+					return nil, fmt.Errorf("-clients %s: a number between 1 and 4096", number)
+				}
+				all = append(all, row{Op: name, Clients: n, Value: int(size), Keys: cmp.Or(keys, op.kind.defaultKeys(int(size)))})
+			}
+		}
+	}
+	return all, nil
+}
