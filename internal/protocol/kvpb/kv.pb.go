@@ -98,6 +98,59 @@ func (Op) EnumDescriptor() ([]byte, []int) {
 	return file_kv_v1_kv_proto_rawDescGZIP(), []int{0}
 }
 
+// Format is how far a node or a cluster has changed to the current format of stored data. It only grows.
+type Format int32
+
+const (
+	Format_FORMAT_UNSPECIFIED Format = 0 // the node is of an earlier release
+	Format_FORMAT_OLD         Format = 1 // earlier releases can run on the data directory
+	Format_FORMAT_PREPARED    Format = 2 // earlier releases refuse the directory, and the node still writes the old format
+	Format_FORMAT_NEW         Format = 3
+)
+
+// Enum value maps for Format.
+var (
+	Format_name = map[int32]string{
+		0: "FORMAT_UNSPECIFIED",
+		1: "FORMAT_OLD",
+		2: "FORMAT_PREPARED",
+		3: "FORMAT_NEW",
+	}
+	Format_value = map[string]int32{
+		"FORMAT_UNSPECIFIED": 0,
+		"FORMAT_OLD":         1,
+		"FORMAT_PREPARED":    2,
+		"FORMAT_NEW":         3,
+	}
+)
+
+func (x Format) Enum() *Format {
+	p := new(Format)
+	*p = x
+	return p
+}
+
+func (x Format) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Format) Descriptor() protoreflect.EnumDescriptor {
+	return file_kv_v1_kv_proto_enumTypes[1].Descriptor()
+}
+
+func (Format) Type() protoreflect.EnumType {
+	return &file_kv_v1_kv_proto_enumTypes[1]
+}
+
+func (x Format) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Format.Descriptor instead.
+func (Format) EnumDescriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{1}
+}
+
 type Compare_Target int32
 
 const (
@@ -140,11 +193,11 @@ func (x Compare_Target) String() string {
 }
 
 func (Compare_Target) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[1].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[2].Descriptor()
 }
 
 func (Compare_Target) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[1]
+	return &file_kv_v1_kv_proto_enumTypes[2]
 }
 
 func (x Compare_Target) Number() protoreflect.EnumNumber {
@@ -195,11 +248,11 @@ func (x Compare_Relation) String() string {
 }
 
 func (Compare_Relation) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[2].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[3].Descriptor()
 }
 
 func (Compare_Relation) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[2]
+	return &file_kv_v1_kv_proto_enumTypes[3]
 }
 
 func (x Compare_Relation) Number() protoreflect.EnumNumber {
@@ -247,11 +300,11 @@ func (x Condition_Kind) String() string {
 }
 
 func (Condition_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_kv_v1_kv_proto_enumTypes[3].Descriptor()
+	return file_kv_v1_kv_proto_enumTypes[4].Descriptor()
 }
 
 func (Condition_Kind) Type() protoreflect.EnumType {
-	return &file_kv_v1_kv_proto_enumTypes[3]
+	return &file_kv_v1_kv_proto_enumTypes[4]
 }
 
 func (x Condition_Kind) Number() protoreflect.EnumNumber {
@@ -3810,6 +3863,7 @@ type StatusResponse struct {
 	Users         bool     `protobuf:"varint,19,opt,name=users,proto3" json:"users,omitempty"`                                   // the cluster has users, so rights apply
 	Catalog       uint64   `protobuf:"varint,20,opt,name=catalog,proto3" json:"catalog,omitempty"`                               // the revision of the catalog that it knows
 	GossipKeys    uint64   `protobuf:"varint,18,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`       // the number of the gossip keys that it uses
+	Format        Format   `protobuf:"varint,21,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`        // of its data directory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3982,6 +4036,13 @@ func (x *StatusResponse) GetGossipKeys() uint64 {
 		return x.GossipKeys
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetFormat() Format {
+	if x != nil {
+		return x.Format
+	}
+	return Format_FORMAT_UNSPECIFIED
 }
 
 type ReplicaStatus struct {
@@ -4230,8 +4291,9 @@ func (x *Member) GetState() string {
 type JoinRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          *Node                  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"` // empty: not of any cluster yet
-	Rights        bool                   `protobuf:"varint,3,opt,name=rights,proto3" json:"rights,omitempty"`  // the node knows users and their rights
+	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                         // empty: not of any cluster yet
+	Rights        bool                   `protobuf:"varint,3,opt,name=rights,proto3" json:"rights,omitempty"`                                                          // the node knows users and their rights
+	NewestFormat  Format                 `protobuf:"varint,4,opt,name=newest_format,json=newestFormat,proto3,enum=dialkv.kv.v1.Format" json:"newest_format,omitempty"` // that its release knows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4287,12 +4349,20 @@ func (x *JoinRequest) GetRights() bool {
 	return false
 }
 
+func (x *JoinRequest) GetNewestFormat() Format {
+	if x != nil {
+		return x.NewestFormat
+	}
+	return Format_FORMAT_UNSPECIFIED
+}
+
 type JoinResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Nodes         []*Node                `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Gossip        *GossipKeys            `protobuf:"bytes,4,opt,name=gossip,proto3" json:"gossip,omitempty"` // only over TLS
+	Gossip        *GossipKeys            `protobuf:"bytes,4,opt,name=gossip,proto3" json:"gossip,omitempty"`                           // only over TLS
+	Format        Format                 `protobuf:"varint,5,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"` // that the node must give its directory before it takes part
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4353,6 +4423,13 @@ func (x *JoinResponse) GetGossip() *GossipKeys {
 		return x.Gossip
 	}
 	return nil
+}
+
+func (x *JoinResponse) GetFormat() Format {
+	if x != nil {
+		return x.Format
+	}
+	return Format_FORMAT_UNSPECIFIED
 }
 
 type CreateKeyspaceRequest struct {
@@ -7081,6 +7158,178 @@ func (x *OpenPageResponse) GetValidNs() int64 {
 	return 0
 }
 
+type FinishUpgradeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DryRun        bool                   `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // change nothing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishUpgradeRequest) Reset() {
+	*x = FinishUpgradeRequest{}
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishUpgradeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishUpgradeRequest) ProtoMessage() {}
+
+func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
+func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *FinishUpgradeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type FinishUpgradeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        Format                 `protobuf:"varint,1,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"` // of the cluster, to which the nodes change
+	Nodes         []*NodeFormat          `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`                             // all that are not marked dead
+	Finished      bool                   `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`                      // all of them have the new format
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishUpgradeResponse) Reset() {
+	*x = FinishUpgradeResponse{}
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishUpgradeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishUpgradeResponse) ProtoMessage() {}
+
+func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
+func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *FinishUpgradeResponse) GetFormat() Format {
+	if x != nil {
+		return x.Format
+	}
+	return Format_FORMAT_UNSPECIFIED
+}
+
+func (x *FinishUpgradeResponse) GetNodes() []*NodeFormat {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *FinishUpgradeResponse) GetFinished() bool {
+	if x != nil {
+		return x.Finished
+	}
+	return false
+}
+
+type NodeFormat struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Answers       bool                   `protobuf:"varint,2,opt,name=answers,proto3" json:"answers,omitempty"` // if not, the following fields are not set
+	Version       string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	Format        Format                 `protobuf:"varint,4,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeFormat) Reset() {
+	*x = NodeFormat{}
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeFormat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeFormat) ProtoMessage() {}
+
+func (x *NodeFormat) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeFormat.ProtoReflect.Descriptor instead.
+func (*NodeFormat) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *NodeFormat) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *NodeFormat) GetAnswers() bool {
+	if x != nil {
+		return x.Answers
+	}
+	return false
+}
+
+func (x *NodeFormat) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *NodeFormat) GetFormat() Format {
+	if x != nil {
+		return x.Format
+	}
+	return Format_FORMAT_UNSPECIFIED
+}
+
 type Span_Attribute struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -7091,7 +7340,7 @@ type Span_Attribute struct {
 
 func (x *Span_Attribute) Reset() {
 	*x = Span_Attribute{}
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7103,7 +7352,7 @@ func (x *Span_Attribute) String() string {
 func (*Span_Attribute) ProtoMessage() {}
 
 func (x *Span_Attribute) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7144,7 +7393,7 @@ type Span_Note struct {
 
 func (x *Span_Note) Reset() {
 	*x = Span_Note{}
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7156,7 +7405,7 @@ func (x *Span_Note) String() string {
 func (*Span_Note) ProtoMessage() {}
 
 func (x *Span_Note) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7558,7 +7807,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\tR\x02to\x12\x18\n" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"\x0f\n" +
-	"\rStatusRequest\"\xe9\x04\n" +
+	"\rStatusRequest\"\x97\x05\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -7581,7 +7830,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05users\x18\x13 \x01(\bR\x05users\x12\x18\n" +
 	"\acatalog\x18\x14 \x01(\x04R\acatalog\x12\x1f\n" +
 	"\vgossip_keys\x18\x12 \x01(\x04R\n" +
-	"gossipKeys\"\xa4\x04\n" +
+	"gossipKeys\x12,\n" +
+	"\x06format\x18\x15 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\"\xa4\x04\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1a\n" +
 	"\bkeyspace\x18\x02 \x01(\tR\bkeyspace\x12\x12\n" +
@@ -7609,16 +7859,18 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state\"g\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\"\xa2\x01\n" +
 	"\vJoinRequest\x12&\n" +
 	"\x04node\x18\x01 \x01(\v2\x12.dialkv.kv.v1.NodeR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
-	"\x06rights\x18\x03 \x01(\bR\x06rights\"\x9a\x01\n" +
+	"\x06rights\x18\x03 \x01(\bR\x06rights\x129\n" +
+	"\rnewest_format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\fnewestFormat\"\xc8\x01\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12(\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x12.dialkv.kv.v1.NodeR\x05nodes\x120\n" +
-	"\x06gossip\x18\x04 \x01(\v2\x18.dialkv.kv.v1.GossipKeysR\x06gossip\"\xbd\x01\n" +
+	"\x06gossip\x18\x04 \x01(\v2\x18.dialkv.kv.v1.GossipKeysR\x06gossip\x12,\n" +
+	"\x06format\x18\x05 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\"\xbd\x01\n" +
 	"\x15CreateKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x1a\n" +
@@ -7792,7 +8044,19 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x0fOpenPageRequest\"?\n" +
 	"\x10OpenPageResponse\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x19\n" +
-	"\bvalid_ns\x18\x02 \x01(\x03R\avalidNs*\xbd\x01\n" +
+	"\bvalid_ns\x18\x02 \x01(\x03R\avalidNs\"/\n" +
+	"\x14FinishUpgradeRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\x91\x01\n" +
+	"\x15FinishUpgradeResponse\x12,\n" +
+	"\x06format\x18\x01 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12.\n" +
+	"\x05nodes\x18\x02 \x03(\v2\x18.dialkv.kv.v1.NodeFormatR\x05nodes\x12\x1a\n" +
+	"\bfinished\x18\x03 \x01(\bR\bfinished\"\x82\x01\n" +
+	"\n" +
+	"NodeFormat\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aanswers\x18\x02 \x01(\bR\aanswers\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\tR\aversion\x12,\n" +
+	"\x06format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format*\xbd\x01\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -7807,7 +8071,14 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"\x06OP_GET\x10\t\x12\x14\n" +
 	"\x10OP_CLOSE_SESSION\x10\n" +
-	"2\xff\x03\n" +
+	"*U\n" +
+	"\x06Format\x12\x16\n" +
+	"\x12FORMAT_UNSPECIFIED\x10\x00\x12\x0e\n" +
+	"\n" +
+	"FORMAT_OLD\x10\x01\x12\x13\n" +
+	"\x0fFORMAT_PREPARED\x10\x02\x12\x0e\n" +
+	"\n" +
+	"FORMAT_NEW\x10\x032\xff\x03\n" +
 	"\x02KV\x12=\n" +
 	"\x04Read\x12\x19.dialkv.kv.v1.ReadRequest\x1a\x1a.dialkv.kv.v1.ReadResponse\x12@\n" +
 	"\x05Write\x12\x1a.dialkv.kv.v1.WriteRequest\x1a\x1b.dialkv.kv.v1.WriteResponse\x12I\n" +
@@ -7821,7 +8092,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05Write\x12\x1a.dialkv.kv.v1.WriteRequest\x1a\x1b.dialkv.kv.v1.WriteResponse\x12B\n" +
 	"\x05Watch\x12\x1a.dialkv.kv.v1.WatchRequest\x1a\x1b.dialkv.kv.v1.WatchResponse0\x012J\n" +
 	"\x04Peer\x12B\n" +
-	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\x96\x0f\n" +
+	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\xf0\x0f\n" +
 	"\x05Admin\x12C\n" +
 	"\x06Status\x12\x1b.dialkv.kv.v1.StatusRequest\x1a\x1c.dialkv.kv.v1.StatusResponse\x12=\n" +
 	"\x04Join\x12\x19.dialkv.kv.v1.JoinRequest\x1a\x1a.dialkv.kv.v1.JoinResponse\x12[\n" +
@@ -7850,7 +8121,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"GossipKeys\x12\x1f.dialkv.kv.v1.GossipKeysRequest\x1a .dialkv.kv.v1.GossipKeysResponse\x12^\n" +
 	"\x0fRotateGossipKey\x12$.dialkv.kv.v1.RotateGossipKeyRequest\x1a%.dialkv.kv.v1.RotateGossipKeyResponse\x12I\n" +
-	"\bOpenPage\x12\x1d.dialkv.kv.v1.OpenPageRequest\x1a\x1e.dialkv.kv.v1.OpenPageResponseB1Z/github.com/dialkv/dialkv/internal/protocol/kvpbb\x06proto3"
+	"\bOpenPage\x12\x1d.dialkv.kv.v1.OpenPageRequest\x1a\x1e.dialkv.kv.v1.OpenPageResponse\x12X\n" +
+	"\rFinishUpgrade\x12\".dialkv.kv.v1.FinishUpgradeRequest\x1a#.dialkv.kv.v1.FinishUpgradeResponseB1Z/github.com/dialkv/dialkv/internal/protocol/kvpbb\x06proto3"
 
 var (
 	file_kv_v1_kv_proto_rawDescOnce sync.Once
@@ -7864,255 +8136,267 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 	return file_kv_v1_kv_proto_rawDescData
 }
 
-var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
+var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(Op)(0),                         // 0: dialkv.kv.v1.Op
-	(Compare_Target)(0),             // 1: dialkv.kv.v1.Compare.Target
-	(Compare_Relation)(0),           // 2: dialkv.kv.v1.Compare.Relation
-	(Condition_Kind)(0),             // 3: dialkv.kv.v1.Condition.Kind
-	(*ReadRequest)(nil),             // 4: dialkv.kv.v1.ReadRequest
-	(*ReadResponse)(nil),            // 5: dialkv.kv.v1.ReadResponse
-	(*SessionRequest)(nil),          // 6: dialkv.kv.v1.SessionRequest
-	(*CompactSessionResponse)(nil),  // 7: dialkv.kv.v1.CompactSessionResponse
-	(*CheckSessionResponse)(nil),    // 8: dialkv.kv.v1.CheckSessionResponse
-	(*MissingWrites)(nil),           // 9: dialkv.kv.v1.MissingWrites
-	(*Lease)(nil),                   // 10: dialkv.kv.v1.Lease
-	(*WriteRequest)(nil),            // 11: dialkv.kv.v1.WriteRequest
-	(*Txn)(nil),                     // 12: dialkv.kv.v1.Txn
-	(*Compare)(nil),                 // 13: dialkv.kv.v1.Compare
-	(*Step)(nil),                    // 14: dialkv.kv.v1.Step
-	(*StepResult)(nil),              // 15: dialkv.kv.v1.StepResult
-	(*Condition)(nil),               // 16: dialkv.kv.v1.Condition
-	(*WriteResponse)(nil),           // 17: dialkv.kv.v1.WriteResponse
-	(*Item)(nil),                    // 18: dialkv.kv.v1.Item
-	(*Sibling)(nil),                 // 19: dialkv.kv.v1.Sibling
-	(*Proof)(nil),                   // 20: dialkv.kv.v1.Proof
-	(*Trace)(nil),                   // 21: dialkv.kv.v1.Trace
-	(*Span)(nil),                    // 22: dialkv.kv.v1.Span
-	(*Error)(nil),                   // 23: dialkv.kv.v1.Error
-	(*WatchRequest)(nil),            // 24: dialkv.kv.v1.WatchRequest
-	(*WatchResponse)(nil),           // 25: dialkv.kv.v1.WatchResponse
-	(*Event)(nil),                   // 26: dialkv.kv.v1.Event
-	(*ManyRequest)(nil),             // 27: dialkv.kv.v1.ManyRequest
-	(*Cancel)(nil),                  // 28: dialkv.kv.v1.Cancel
-	(*ManyResponse)(nil),            // 29: dialkv.kv.v1.ManyResponse
-	(*TopologyRequest)(nil),         // 30: dialkv.kv.v1.TopologyRequest
-	(*TopologyResponse)(nil),        // 31: dialkv.kv.v1.TopologyResponse
-	(*Node)(nil),                    // 32: dialkv.kv.v1.Node
-	(*Keyspace)(nil),                // 33: dialkv.kv.v1.Keyspace
-	(*Group)(nil),                   // 34: dialkv.kv.v1.Group
-	(*CallRequest)(nil),             // 35: dialkv.kv.v1.CallRequest
-	(*Holdings)(nil),                // 36: dialkv.kv.v1.Holdings
-	(*Holding)(nil),                 // 37: dialkv.kv.v1.Holding
-	(*CallResponse)(nil),            // 38: dialkv.kv.v1.CallResponse
-	(*StreamFrame)(nil),             // 39: dialkv.kv.v1.StreamFrame
-	(*StatusRequest)(nil),           // 40: dialkv.kv.v1.StatusRequest
-	(*StatusResponse)(nil),          // 41: dialkv.kv.v1.StatusResponse
-	(*ReplicaStatus)(nil),           // 42: dialkv.kv.v1.ReplicaStatus
-	(*Member)(nil),                  // 43: dialkv.kv.v1.Member
-	(*JoinRequest)(nil),             // 44: dialkv.kv.v1.JoinRequest
-	(*JoinResponse)(nil),            // 45: dialkv.kv.v1.JoinResponse
-	(*CreateKeyspaceRequest)(nil),   // 46: dialkv.kv.v1.CreateKeyspaceRequest
-	(*CreateKeyspaceResponse)(nil),  // 47: dialkv.kv.v1.CreateKeyspaceResponse
-	(*AlterKeyspaceRequest)(nil),    // 48: dialkv.kv.v1.AlterKeyspaceRequest
-	(*AlterKeyspaceResponse)(nil),   // 49: dialkv.kv.v1.AlterKeyspaceResponse
-	(*DeleteKeyspaceRequest)(nil),   // 50: dialkv.kv.v1.DeleteKeyspaceRequest
-	(*DeleteKeyspaceResponse)(nil),  // 51: dialkv.kv.v1.DeleteKeyspaceResponse
-	(*SetFaultsRequest)(nil),        // 52: dialkv.kv.v1.SetFaultsRequest
-	(*SetFaultsResponse)(nil),       // 53: dialkv.kv.v1.SetFaultsResponse
-	(*FaultsRequest)(nil),           // 54: dialkv.kv.v1.FaultsRequest
-	(*FaultsResponse)(nil),          // 55: dialkv.kv.v1.FaultsResponse
-	(*SlowDiskRequest)(nil),         // 56: dialkv.kv.v1.SlowDiskRequest
-	(*SlowDiskResponse)(nil),        // 57: dialkv.kv.v1.SlowDiskResponse
-	(*SkewRequest)(nil),             // 58: dialkv.kv.v1.SkewRequest
-	(*SkewResponse)(nil),            // 59: dialkv.kv.v1.SkewResponse
-	(*LinkRule)(nil),                // 60: dialkv.kv.v1.LinkRule
-	(*DumpRequest)(nil),             // 61: dialkv.kv.v1.DumpRequest
-	(*DumpResponse)(nil),            // 62: dialkv.kv.v1.DumpResponse
-	(*DigestRequest)(nil),           // 63: dialkv.kv.v1.DigestRequest
-	(*DigestResponse)(nil),          // 64: dialkv.kv.v1.DigestResponse
-	(*KeyDigest)(nil),               // 65: dialkv.kv.v1.KeyDigest
-	(*RemoveNodeRequest)(nil),       // 66: dialkv.kv.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),      // 67: dialkv.kv.v1.RemoveNodeResponse
-	(*TransferLeaderRequest)(nil),   // 68: dialkv.kv.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),  // 69: dialkv.kv.v1.TransferLeaderResponse
-	(*DrainRequest)(nil),            // 70: dialkv.kv.v1.DrainRequest
-	(*DrainResponse)(nil),           // 71: dialkv.kv.v1.DrainResponse
-	(*SaveSnapshotRequest)(nil),     // 72: dialkv.kv.v1.SaveSnapshotRequest
-	(*SnapshotChunk)(nil),           // 73: dialkv.kv.v1.SnapshotChunk
-	(*RestoreSnapshotResponse)(nil), // 74: dialkv.kv.v1.RestoreSnapshotResponse
-	(*AccessRequest)(nil),           // 75: dialkv.kv.v1.AccessRequest
-	(*AccessResponse)(nil),          // 76: dialkv.kv.v1.AccessResponse
-	(*User)(nil),                    // 77: dialkv.kv.v1.User
-	(*Token)(nil),                   // 78: dialkv.kv.v1.Token
-	(*Role)(nil),                    // 79: dialkv.kv.v1.Role
-	(*KeyRange)(nil),                // 80: dialkv.kv.v1.KeyRange
-	(*SetUserRequest)(nil),          // 81: dialkv.kv.v1.SetUserRequest
-	(*SetUserResponse)(nil),         // 82: dialkv.kv.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),       // 83: dialkv.kv.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),      // 84: dialkv.kv.v1.RemoveUserResponse
-	(*AddTokenRequest)(nil),         // 85: dialkv.kv.v1.AddTokenRequest
-	(*AddTokenResponse)(nil),        // 86: dialkv.kv.v1.AddTokenResponse
-	(*RevokeTokenRequest)(nil),      // 87: dialkv.kv.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),     // 88: dialkv.kv.v1.RevokeTokenResponse
-	(*GrantRequest)(nil),            // 89: dialkv.kv.v1.GrantRequest
-	(*GrantResponse)(nil),           // 90: dialkv.kv.v1.GrantResponse
-	(*GossipKeys)(nil),              // 91: dialkv.kv.v1.GossipKeys
-	(*GossipKeysRequest)(nil),       // 92: dialkv.kv.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),      // 93: dialkv.kv.v1.GossipKeysResponse
-	(*RotateGossipKeyRequest)(nil),  // 94: dialkv.kv.v1.RotateGossipKeyRequest
-	(*RotateGossipKeyResponse)(nil), // 95: dialkv.kv.v1.RotateGossipKeyResponse
-	(*OpenPageRequest)(nil),         // 96: dialkv.kv.v1.OpenPageRequest
-	(*OpenPageResponse)(nil),        // 97: dialkv.kv.v1.OpenPageResponse
-	(*Span_Attribute)(nil),          // 98: dialkv.kv.v1.Span.Attribute
-	(*Span_Note)(nil),               // 99: dialkv.kv.v1.Span.Note
-	nil,                             // 100: dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	nil,                             // 101: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	(Format)(0),                     // 1: dialkv.kv.v1.Format
+	(Compare_Target)(0),             // 2: dialkv.kv.v1.Compare.Target
+	(Compare_Relation)(0),           // 3: dialkv.kv.v1.Compare.Relation
+	(Condition_Kind)(0),             // 4: dialkv.kv.v1.Condition.Kind
+	(*ReadRequest)(nil),             // 5: dialkv.kv.v1.ReadRequest
+	(*ReadResponse)(nil),            // 6: dialkv.kv.v1.ReadResponse
+	(*SessionRequest)(nil),          // 7: dialkv.kv.v1.SessionRequest
+	(*CompactSessionResponse)(nil),  // 8: dialkv.kv.v1.CompactSessionResponse
+	(*CheckSessionResponse)(nil),    // 9: dialkv.kv.v1.CheckSessionResponse
+	(*MissingWrites)(nil),           // 10: dialkv.kv.v1.MissingWrites
+	(*Lease)(nil),                   // 11: dialkv.kv.v1.Lease
+	(*WriteRequest)(nil),            // 12: dialkv.kv.v1.WriteRequest
+	(*Txn)(nil),                     // 13: dialkv.kv.v1.Txn
+	(*Compare)(nil),                 // 14: dialkv.kv.v1.Compare
+	(*Step)(nil),                    // 15: dialkv.kv.v1.Step
+	(*StepResult)(nil),              // 16: dialkv.kv.v1.StepResult
+	(*Condition)(nil),               // 17: dialkv.kv.v1.Condition
+	(*WriteResponse)(nil),           // 18: dialkv.kv.v1.WriteResponse
+	(*Item)(nil),                    // 19: dialkv.kv.v1.Item
+	(*Sibling)(nil),                 // 20: dialkv.kv.v1.Sibling
+	(*Proof)(nil),                   // 21: dialkv.kv.v1.Proof
+	(*Trace)(nil),                   // 22: dialkv.kv.v1.Trace
+	(*Span)(nil),                    // 23: dialkv.kv.v1.Span
+	(*Error)(nil),                   // 24: dialkv.kv.v1.Error
+	(*WatchRequest)(nil),            // 25: dialkv.kv.v1.WatchRequest
+	(*WatchResponse)(nil),           // 26: dialkv.kv.v1.WatchResponse
+	(*Event)(nil),                   // 27: dialkv.kv.v1.Event
+	(*ManyRequest)(nil),             // 28: dialkv.kv.v1.ManyRequest
+	(*Cancel)(nil),                  // 29: dialkv.kv.v1.Cancel
+	(*ManyResponse)(nil),            // 30: dialkv.kv.v1.ManyResponse
+	(*TopologyRequest)(nil),         // 31: dialkv.kv.v1.TopologyRequest
+	(*TopologyResponse)(nil),        // 32: dialkv.kv.v1.TopologyResponse
+	(*Node)(nil),                    // 33: dialkv.kv.v1.Node
+	(*Keyspace)(nil),                // 34: dialkv.kv.v1.Keyspace
+	(*Group)(nil),                   // 35: dialkv.kv.v1.Group
+	(*CallRequest)(nil),             // 36: dialkv.kv.v1.CallRequest
+	(*Holdings)(nil),                // 37: dialkv.kv.v1.Holdings
+	(*Holding)(nil),                 // 38: dialkv.kv.v1.Holding
+	(*CallResponse)(nil),            // 39: dialkv.kv.v1.CallResponse
+	(*StreamFrame)(nil),             // 40: dialkv.kv.v1.StreamFrame
+	(*StatusRequest)(nil),           // 41: dialkv.kv.v1.StatusRequest
+	(*StatusResponse)(nil),          // 42: dialkv.kv.v1.StatusResponse
+	(*ReplicaStatus)(nil),           // 43: dialkv.kv.v1.ReplicaStatus
+	(*Member)(nil),                  // 44: dialkv.kv.v1.Member
+	(*JoinRequest)(nil),             // 45: dialkv.kv.v1.JoinRequest
+	(*JoinResponse)(nil),            // 46: dialkv.kv.v1.JoinResponse
+	(*CreateKeyspaceRequest)(nil),   // 47: dialkv.kv.v1.CreateKeyspaceRequest
+	(*CreateKeyspaceResponse)(nil),  // 48: dialkv.kv.v1.CreateKeyspaceResponse
+	(*AlterKeyspaceRequest)(nil),    // 49: dialkv.kv.v1.AlterKeyspaceRequest
+	(*AlterKeyspaceResponse)(nil),   // 50: dialkv.kv.v1.AlterKeyspaceResponse
+	(*DeleteKeyspaceRequest)(nil),   // 51: dialkv.kv.v1.DeleteKeyspaceRequest
+	(*DeleteKeyspaceResponse)(nil),  // 52: dialkv.kv.v1.DeleteKeyspaceResponse
+	(*SetFaultsRequest)(nil),        // 53: dialkv.kv.v1.SetFaultsRequest
+	(*SetFaultsResponse)(nil),       // 54: dialkv.kv.v1.SetFaultsResponse
+	(*FaultsRequest)(nil),           // 55: dialkv.kv.v1.FaultsRequest
+	(*FaultsResponse)(nil),          // 56: dialkv.kv.v1.FaultsResponse
+	(*SlowDiskRequest)(nil),         // 57: dialkv.kv.v1.SlowDiskRequest
+	(*SlowDiskResponse)(nil),        // 58: dialkv.kv.v1.SlowDiskResponse
+	(*SkewRequest)(nil),             // 59: dialkv.kv.v1.SkewRequest
+	(*SkewResponse)(nil),            // 60: dialkv.kv.v1.SkewResponse
+	(*LinkRule)(nil),                // 61: dialkv.kv.v1.LinkRule
+	(*DumpRequest)(nil),             // 62: dialkv.kv.v1.DumpRequest
+	(*DumpResponse)(nil),            // 63: dialkv.kv.v1.DumpResponse
+	(*DigestRequest)(nil),           // 64: dialkv.kv.v1.DigestRequest
+	(*DigestResponse)(nil),          // 65: dialkv.kv.v1.DigestResponse
+	(*KeyDigest)(nil),               // 66: dialkv.kv.v1.KeyDigest
+	(*RemoveNodeRequest)(nil),       // 67: dialkv.kv.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),      // 68: dialkv.kv.v1.RemoveNodeResponse
+	(*TransferLeaderRequest)(nil),   // 69: dialkv.kv.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),  // 70: dialkv.kv.v1.TransferLeaderResponse
+	(*DrainRequest)(nil),            // 71: dialkv.kv.v1.DrainRequest
+	(*DrainResponse)(nil),           // 72: dialkv.kv.v1.DrainResponse
+	(*SaveSnapshotRequest)(nil),     // 73: dialkv.kv.v1.SaveSnapshotRequest
+	(*SnapshotChunk)(nil),           // 74: dialkv.kv.v1.SnapshotChunk
+	(*RestoreSnapshotResponse)(nil), // 75: dialkv.kv.v1.RestoreSnapshotResponse
+	(*AccessRequest)(nil),           // 76: dialkv.kv.v1.AccessRequest
+	(*AccessResponse)(nil),          // 77: dialkv.kv.v1.AccessResponse
+	(*User)(nil),                    // 78: dialkv.kv.v1.User
+	(*Token)(nil),                   // 79: dialkv.kv.v1.Token
+	(*Role)(nil),                    // 80: dialkv.kv.v1.Role
+	(*KeyRange)(nil),                // 81: dialkv.kv.v1.KeyRange
+	(*SetUserRequest)(nil),          // 82: dialkv.kv.v1.SetUserRequest
+	(*SetUserResponse)(nil),         // 83: dialkv.kv.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),       // 84: dialkv.kv.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),      // 85: dialkv.kv.v1.RemoveUserResponse
+	(*AddTokenRequest)(nil),         // 86: dialkv.kv.v1.AddTokenRequest
+	(*AddTokenResponse)(nil),        // 87: dialkv.kv.v1.AddTokenResponse
+	(*RevokeTokenRequest)(nil),      // 88: dialkv.kv.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),     // 89: dialkv.kv.v1.RevokeTokenResponse
+	(*GrantRequest)(nil),            // 90: dialkv.kv.v1.GrantRequest
+	(*GrantResponse)(nil),           // 91: dialkv.kv.v1.GrantResponse
+	(*GossipKeys)(nil),              // 92: dialkv.kv.v1.GossipKeys
+	(*GossipKeysRequest)(nil),       // 93: dialkv.kv.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),      // 94: dialkv.kv.v1.GossipKeysResponse
+	(*RotateGossipKeyRequest)(nil),  // 95: dialkv.kv.v1.RotateGossipKeyRequest
+	(*RotateGossipKeyResponse)(nil), // 96: dialkv.kv.v1.RotateGossipKeyResponse
+	(*OpenPageRequest)(nil),         // 97: dialkv.kv.v1.OpenPageRequest
+	(*OpenPageResponse)(nil),        // 98: dialkv.kv.v1.OpenPageResponse
+	(*FinishUpgradeRequest)(nil),    // 99: dialkv.kv.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),   // 100: dialkv.kv.v1.FinishUpgradeResponse
+	(*NodeFormat)(nil),              // 101: dialkv.kv.v1.NodeFormat
+	(*Span_Attribute)(nil),          // 102: dialkv.kv.v1.Span.Attribute
+	(*Span_Note)(nil),               // 103: dialkv.kv.v1.Span.Note
+	nil,                             // 104: dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	nil,                             // 105: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
-	21,  // 0: dialkv.kv.v1.ReadRequest.trace:type_name -> dialkv.kv.v1.Trace
-	18,  // 1: dialkv.kv.v1.ReadResponse.items:type_name -> dialkv.kv.v1.Item
-	20,  // 2: dialkv.kv.v1.ReadResponse.proof:type_name -> dialkv.kv.v1.Proof
-	23,  // 3: dialkv.kv.v1.ReadResponse.error:type_name -> dialkv.kv.v1.Error
-	10,  // 4: dialkv.kv.v1.ReadResponse.leases:type_name -> dialkv.kv.v1.Lease
-	22,  // 5: dialkv.kv.v1.ReadResponse.spans:type_name -> dialkv.kv.v1.Span
-	23,  // 6: dialkv.kv.v1.CompactSessionResponse.error:type_name -> dialkv.kv.v1.Error
-	9,   // 7: dialkv.kv.v1.CheckSessionResponse.missing:type_name -> dialkv.kv.v1.MissingWrites
-	23,  // 8: dialkv.kv.v1.CheckSessionResponse.error:type_name -> dialkv.kv.v1.Error
+	22,  // 0: dialkv.kv.v1.ReadRequest.trace:type_name -> dialkv.kv.v1.Trace
+	19,  // 1: dialkv.kv.v1.ReadResponse.items:type_name -> dialkv.kv.v1.Item
+	21,  // 2: dialkv.kv.v1.ReadResponse.proof:type_name -> dialkv.kv.v1.Proof
+	24,  // 3: dialkv.kv.v1.ReadResponse.error:type_name -> dialkv.kv.v1.Error
+	11,  // 4: dialkv.kv.v1.ReadResponse.leases:type_name -> dialkv.kv.v1.Lease
+	23,  // 5: dialkv.kv.v1.ReadResponse.spans:type_name -> dialkv.kv.v1.Span
+	24,  // 6: dialkv.kv.v1.CompactSessionResponse.error:type_name -> dialkv.kv.v1.Error
+	10,  // 7: dialkv.kv.v1.CheckSessionResponse.missing:type_name -> dialkv.kv.v1.MissingWrites
+	24,  // 8: dialkv.kv.v1.CheckSessionResponse.error:type_name -> dialkv.kv.v1.Error
 	0,   // 9: dialkv.kv.v1.WriteRequest.op:type_name -> dialkv.kv.v1.Op
-	16,  // 10: dialkv.kv.v1.WriteRequest.condition:type_name -> dialkv.kv.v1.Condition
-	12,  // 11: dialkv.kv.v1.WriteRequest.txn:type_name -> dialkv.kv.v1.Txn
-	21,  // 12: dialkv.kv.v1.WriteRequest.trace:type_name -> dialkv.kv.v1.Trace
-	13,  // 13: dialkv.kv.v1.Txn.if:type_name -> dialkv.kv.v1.Compare
-	14,  // 14: dialkv.kv.v1.Txn.then:type_name -> dialkv.kv.v1.Step
-	14,  // 15: dialkv.kv.v1.Txn.else:type_name -> dialkv.kv.v1.Step
-	1,   // 16: dialkv.kv.v1.Compare.target:type_name -> dialkv.kv.v1.Compare.Target
-	2,   // 17: dialkv.kv.v1.Compare.relation:type_name -> dialkv.kv.v1.Compare.Relation
+	17,  // 10: dialkv.kv.v1.WriteRequest.condition:type_name -> dialkv.kv.v1.Condition
+	13,  // 11: dialkv.kv.v1.WriteRequest.txn:type_name -> dialkv.kv.v1.Txn
+	22,  // 12: dialkv.kv.v1.WriteRequest.trace:type_name -> dialkv.kv.v1.Trace
+	14,  // 13: dialkv.kv.v1.Txn.if:type_name -> dialkv.kv.v1.Compare
+	15,  // 14: dialkv.kv.v1.Txn.then:type_name -> dialkv.kv.v1.Step
+	15,  // 15: dialkv.kv.v1.Txn.else:type_name -> dialkv.kv.v1.Step
+	2,   // 16: dialkv.kv.v1.Compare.target:type_name -> dialkv.kv.v1.Compare.Target
+	3,   // 17: dialkv.kv.v1.Compare.relation:type_name -> dialkv.kv.v1.Compare.Relation
 	0,   // 18: dialkv.kv.v1.Step.op:type_name -> dialkv.kv.v1.Op
-	3,   // 19: dialkv.kv.v1.Condition.kind:type_name -> dialkv.kv.v1.Condition.Kind
-	20,  // 20: dialkv.kv.v1.WriteResponse.proof:type_name -> dialkv.kv.v1.Proof
-	23,  // 21: dialkv.kv.v1.WriteResponse.error:type_name -> dialkv.kv.v1.Error
-	15,  // 22: dialkv.kv.v1.WriteResponse.steps:type_name -> dialkv.kv.v1.StepResult
-	22,  // 23: dialkv.kv.v1.WriteResponse.spans:type_name -> dialkv.kv.v1.Span
-	19,  // 24: dialkv.kv.v1.Item.siblings:type_name -> dialkv.kv.v1.Sibling
-	98,  // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	99,  // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
-	26,  // 27: dialkv.kv.v1.WatchResponse.events:type_name -> dialkv.kv.v1.Event
-	23,  // 28: dialkv.kv.v1.WatchResponse.error:type_name -> dialkv.kv.v1.Error
-	4,   // 29: dialkv.kv.v1.ManyRequest.read:type_name -> dialkv.kv.v1.ReadRequest
-	11,  // 30: dialkv.kv.v1.ManyRequest.write:type_name -> dialkv.kv.v1.WriteRequest
-	28,  // 31: dialkv.kv.v1.ManyRequest.cancel:type_name -> dialkv.kv.v1.Cancel
-	27,  // 32: dialkv.kv.v1.ManyRequest.more:type_name -> dialkv.kv.v1.ManyRequest
-	5,   // 33: dialkv.kv.v1.ManyResponse.read:type_name -> dialkv.kv.v1.ReadResponse
-	17,  // 34: dialkv.kv.v1.ManyResponse.write:type_name -> dialkv.kv.v1.WriteResponse
-	29,  // 35: dialkv.kv.v1.ManyResponse.more:type_name -> dialkv.kv.v1.ManyResponse
-	32,  // 36: dialkv.kv.v1.TopologyResponse.nodes:type_name -> dialkv.kv.v1.Node
-	33,  // 37: dialkv.kv.v1.TopologyResponse.keyspaces:type_name -> dialkv.kv.v1.Keyspace
-	23,  // 38: dialkv.kv.v1.TopologyResponse.error:type_name -> dialkv.kv.v1.Error
-	34,  // 39: dialkv.kv.v1.Keyspace.placement:type_name -> dialkv.kv.v1.Group
-	21,  // 40: dialkv.kv.v1.CallRequest.trace:type_name -> dialkv.kv.v1.Trace
-	37,  // 41: dialkv.kv.v1.Holdings.groups:type_name -> dialkv.kv.v1.Holding
-	23,  // 42: dialkv.kv.v1.CallResponse.error:type_name -> dialkv.kv.v1.Error
-	22,  // 43: dialkv.kv.v1.CallResponse.spans:type_name -> dialkv.kv.v1.Span
-	42,  // 44: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
-	43,  // 45: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
-	32,  // 46: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
-	100, // 47: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	32,  // 48: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
-	32,  // 49: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
-	91,  // 50: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	33,  // 51: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	33,  // 52: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	60,  // 53: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
-	60,  // 54: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
-	18,  // 55: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
-	65,  // 56: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
-	77,  // 57: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
-	79,  // 58: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
-	78,  // 59: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
-	80,  // 60: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
-	80,  // 61: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
-	91,  // 62: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	101, // 63: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
-	98,  // 64: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	4,   // 65: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	11,  // 66: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	30,  // 67: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	24,  // 68: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	27,  // 69: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	6,   // 70: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	6,   // 71: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	4,   // 72: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	11,  // 73: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	24,  // 74: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	39,  // 75: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	40,  // 76: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	44,  // 77: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	46,  // 78: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	50,  // 79: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	48,  // 80: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	52,  // 81: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	54,  // 82: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	56,  // 83: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	58,  // 84: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	61,  // 85: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	63,  // 86: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	66,  // 87: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	68,  // 88: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	70,  // 89: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	72,  // 90: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	73,  // 91: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	75,  // 92: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	81,  // 93: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	83,  // 94: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	85,  // 95: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	87,  // 96: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	89,  // 97: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	92,  // 98: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	94,  // 99: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	96,  // 100: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	5,   // 101: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	17,  // 102: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	31,  // 103: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	25,  // 104: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	29,  // 105: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	7,   // 106: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	8,   // 107: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	5,   // 108: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	17,  // 109: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	25,  // 110: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	39,  // 111: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	41,  // 112: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	45,  // 113: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	47,  // 114: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	51,  // 115: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	49,  // 116: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	53,  // 117: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	55,  // 118: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	57,  // 119: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	59,  // 120: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	62,  // 121: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	64,  // 122: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	67,  // 123: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	69,  // 124: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	71,  // 125: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	73,  // 126: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	74,  // 127: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	76,  // 128: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	82,  // 129: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	84,  // 130: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	86,  // 131: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	88,  // 132: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	90,  // 133: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	93,  // 134: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	95,  // 135: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	97,  // 136: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	101, // [101:137] is the sub-list for method output_type
-	65,  // [65:101] is the sub-list for method input_type
-	65,  // [65:65] is the sub-list for extension type_name
-	65,  // [65:65] is the sub-list for extension extendee
-	0,   // [0:65] is the sub-list for field type_name
+	4,   // 19: dialkv.kv.v1.Condition.kind:type_name -> dialkv.kv.v1.Condition.Kind
+	21,  // 20: dialkv.kv.v1.WriteResponse.proof:type_name -> dialkv.kv.v1.Proof
+	24,  // 21: dialkv.kv.v1.WriteResponse.error:type_name -> dialkv.kv.v1.Error
+	16,  // 22: dialkv.kv.v1.WriteResponse.steps:type_name -> dialkv.kv.v1.StepResult
+	23,  // 23: dialkv.kv.v1.WriteResponse.spans:type_name -> dialkv.kv.v1.Span
+	20,  // 24: dialkv.kv.v1.Item.siblings:type_name -> dialkv.kv.v1.Sibling
+	102, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	103, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
+	27,  // 27: dialkv.kv.v1.WatchResponse.events:type_name -> dialkv.kv.v1.Event
+	24,  // 28: dialkv.kv.v1.WatchResponse.error:type_name -> dialkv.kv.v1.Error
+	5,   // 29: dialkv.kv.v1.ManyRequest.read:type_name -> dialkv.kv.v1.ReadRequest
+	12,  // 30: dialkv.kv.v1.ManyRequest.write:type_name -> dialkv.kv.v1.WriteRequest
+	29,  // 31: dialkv.kv.v1.ManyRequest.cancel:type_name -> dialkv.kv.v1.Cancel
+	28,  // 32: dialkv.kv.v1.ManyRequest.more:type_name -> dialkv.kv.v1.ManyRequest
+	6,   // 33: dialkv.kv.v1.ManyResponse.read:type_name -> dialkv.kv.v1.ReadResponse
+	18,  // 34: dialkv.kv.v1.ManyResponse.write:type_name -> dialkv.kv.v1.WriteResponse
+	30,  // 35: dialkv.kv.v1.ManyResponse.more:type_name -> dialkv.kv.v1.ManyResponse
+	33,  // 36: dialkv.kv.v1.TopologyResponse.nodes:type_name -> dialkv.kv.v1.Node
+	34,  // 37: dialkv.kv.v1.TopologyResponse.keyspaces:type_name -> dialkv.kv.v1.Keyspace
+	24,  // 38: dialkv.kv.v1.TopologyResponse.error:type_name -> dialkv.kv.v1.Error
+	35,  // 39: dialkv.kv.v1.Keyspace.placement:type_name -> dialkv.kv.v1.Group
+	22,  // 40: dialkv.kv.v1.CallRequest.trace:type_name -> dialkv.kv.v1.Trace
+	38,  // 41: dialkv.kv.v1.Holdings.groups:type_name -> dialkv.kv.v1.Holding
+	24,  // 42: dialkv.kv.v1.CallResponse.error:type_name -> dialkv.kv.v1.Error
+	23,  // 43: dialkv.kv.v1.CallResponse.spans:type_name -> dialkv.kv.v1.Span
+	43,  // 44: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
+	44,  // 45: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
+	33,  // 46: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
+	1,   // 47: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
+	104, // 48: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	33,  // 49: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
+	1,   // 50: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
+	33,  // 51: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
+	92,  // 52: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	1,   // 53: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
+	34,  // 54: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	34,  // 55: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	61,  // 56: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
+	61,  // 57: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
+	19,  // 58: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
+	66,  // 59: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
+	78,  // 60: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
+	80,  // 61: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
+	79,  // 62: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
+	81,  // 63: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
+	81,  // 64: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
+	92,  // 65: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	105, // 66: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	1,   // 67: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
+	101, // 68: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
+	1,   // 69: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
+	102, // 70: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	5,   // 71: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 72: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	31,  // 73: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	25,  // 74: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	28,  // 75: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	7,   // 76: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	7,   // 77: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	5,   // 78: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 79: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	25,  // 80: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	40,  // 81: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	41,  // 82: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	45,  // 83: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	47,  // 84: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	51,  // 85: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	49,  // 86: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	53,  // 87: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	55,  // 88: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	57,  // 89: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	59,  // 90: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	62,  // 91: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	64,  // 92: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	67,  // 93: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	69,  // 94: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	71,  // 95: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	73,  // 96: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	74,  // 97: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	76,  // 98: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	82,  // 99: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	84,  // 100: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	86,  // 101: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	88,  // 102: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	90,  // 103: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	93,  // 104: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	95,  // 105: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	97,  // 106: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	99,  // 107: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	6,   // 108: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 109: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	32,  // 110: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	26,  // 111: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	30,  // 112: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	8,   // 113: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	9,   // 114: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	6,   // 115: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 116: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	26,  // 117: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	40,  // 118: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	42,  // 119: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	46,  // 120: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	48,  // 121: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	52,  // 122: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	50,  // 123: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	54,  // 124: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	56,  // 125: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	58,  // 126: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	60,  // 127: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	63,  // 128: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	65,  // 129: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	68,  // 130: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	70,  // 131: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	72,  // 132: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	74,  // 133: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	75,  // 134: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	77,  // 135: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	83,  // 136: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	85,  // 137: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	87,  // 138: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	89,  // 139: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	91,  // 140: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	94,  // 141: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	96,  // 142: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	98,  // 143: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	100, // 144: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	108, // [108:145] is the sub-list for method output_type
+	71,  // [71:108] is the sub-list for method input_type
+	71,  // [71:71] is the sub-list for extension type_name
+	71,  // [71:71] is the sub-list for extension extendee
+	0,   // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -8136,8 +8420,8 @@ func file_kv_v1_kv_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   98,
+			NumEnums:      5,
+			NumMessages:   101,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

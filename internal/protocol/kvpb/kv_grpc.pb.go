@@ -676,6 +676,7 @@ const (
 	Admin_GossipKeys_FullMethodName      = "/dialkv.kv.v1.Admin/GossipKeys"
 	Admin_RotateGossipKey_FullMethodName = "/dialkv.kv.v1.Admin/RotateGossipKey"
 	Admin_OpenPage_FullMethodName        = "/dialkv.kv.v1.Admin/OpenPage"
+	Admin_FinishUpgrade_FullMethodName   = "/dialkv.kv.v1.Admin/FinishUpgrade"
 )
 
 // AdminClient is the client API for Admin service.
@@ -738,6 +739,10 @@ type AdminClient interface {
 	// OpenPage returns a link to the page of this node. On a node with certificates it works
 	// once, and the browser that opens it acts for the caller.
 	OpenPage(ctx context.Context, in *OpenPageRequest, opts ...grpc.CallOption) (*OpenPageResponse, error)
+	// FinishUpgrade changes the cluster to the new format of stored data, which cannot be undone. It
+	// changes nothing unless all nodes answer and know that format. It waits for them only briefly;
+	// another call continues.
+	FinishUpgrade(ctx context.Context, in *FinishUpgradeRequest, opts ...grpc.CallOption) (*FinishUpgradeResponse, error)
 }
 
 type adminClient struct {
@@ -1010,6 +1015,16 @@ func (c *adminClient) OpenPage(ctx context.Context, in *OpenPageRequest, opts ..
 	return out, nil
 }
 
+func (c *adminClient) FinishUpgrade(ctx context.Context, in *FinishUpgradeRequest, opts ...grpc.CallOption) (*FinishUpgradeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FinishUpgradeResponse)
+	err := c.cc.Invoke(ctx, Admin_FinishUpgrade_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AdminServer is the server API for Admin service.
 // All implementations must embed UnimplementedAdminServer
 // for forward compatibility.
@@ -1070,6 +1085,10 @@ type AdminServer interface {
 	// OpenPage returns a link to the page of this node. On a node with certificates it works
 	// once, and the browser that opens it acts for the caller.
 	OpenPage(context.Context, *OpenPageRequest) (*OpenPageResponse, error)
+	// FinishUpgrade changes the cluster to the new format of stored data, which cannot be undone. It
+	// changes nothing unless all nodes answer and know that format. It waits for them only briefly;
+	// another call continues.
+	FinishUpgrade(context.Context, *FinishUpgradeRequest) (*FinishUpgradeResponse, error)
 	mustEmbedUnimplementedAdminServer()
 }
 
@@ -1154,6 +1173,9 @@ func (UnimplementedAdminServer) RotateGossipKey(context.Context, *RotateGossipKe
 }
 func (UnimplementedAdminServer) OpenPage(context.Context, *OpenPageRequest) (*OpenPageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method OpenPage not implemented")
+}
+func (UnimplementedAdminServer) FinishUpgrade(context.Context, *FinishUpgradeRequest) (*FinishUpgradeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FinishUpgrade not implemented")
 }
 func (UnimplementedAdminServer) mustEmbedUnimplementedAdminServer() {}
 func (UnimplementedAdminServer) testEmbeddedByValue()               {}
@@ -1608,6 +1630,24 @@ func _Admin_OpenPage_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_FinishUpgrade_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FinishUpgradeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).FinishUpgrade(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_FinishUpgrade_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).FinishUpgrade(ctx, req.(*FinishUpgradeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Admin_ServiceDesc is the grpc.ServiceDesc for Admin service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1706,6 +1746,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "OpenPage",
 			Handler:    _Admin_OpenPage_Handler,
+		},
+		{
+			MethodName: "FinishUpgrade",
+			Handler:    _Admin_FinishUpgrade_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -94,7 +94,7 @@ func Open(cfg Config) (*Node, error) {
 	n.member, err = join.Open(join.Config{
 		Node: cfg.Node, Zone: cfg.Zone, Data: cfg.Data, Seeds: cfg.Join, NewCluster: cfg.NewCluster, DialSeed: n.cfg.Network.DialSeed,
 		AdminAddr: n.AdminAddr, Engine: n.engine, Endpoint: n.endpoint, Certs: n.certs, Book: n.book, Clock: cfg.Clock, Logger: cfg.Logger,
-		Moved: n.refresh, Recorded: n.checkReady,
+		OldFormat: cfg.OldFormat, Moved: n.refresh, Recorded: n.checkReady,
 	})
 	if err != nil {
 		return nil, errors.Join(err, n.engine.Close(), n.endpoint.Close(), n.frontends.Close())
@@ -109,7 +109,11 @@ func (n *Node) openEngine() (*engine.Engine, error) {
 	if cfg.AllowFaults {
 		fs = n.faults.Disk(cmp.Or(fs, engine.Volatile(cfg.Data)))
 	}
-	id, _ := datadir.ReadIdentity(cmp.Or(fs, vfs.Default), cfg.Data) // join.Open reports an error
+	// A directory of an unknown version must not be changed. join.Open reports other errors.
+	id, err := datadir.ReadIdentity(cmp.Or(fs, vfs.Default), cfg.Data)
+	if errors.Is(err, store.Corrupt) {
+		return nil, err
+	}
 	answered := func() {}
 	defer func() { answered() }()
 	return engine.Open(engine.Config{
@@ -243,7 +247,7 @@ func (n *Node) serve(ctx context.Context) error {
 		n.placement.Balance,
 		n.sessions.Run,
 		n.placement.CloseActors,
-		func(ctx context.Context) error { return n.member.RenewStart(ctx, n.members) },
+		func(ctx context.Context) error { return n.member.RenewIdentity(ctx, n.catalog, n.members) },
 		n.watchCerts,
 	)
 	select {

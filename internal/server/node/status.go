@@ -88,6 +88,7 @@ func (n *Node) status() *kvpb.StatusResponse {
 		Draining: n.placement.Draining(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
 		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: stage.IsClosed(n.ready),
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
+		Format: kvpb.Format(n.member.Format()),
 	}
 	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, n.replicas.System().Status()))
 	slices.SortFunc(resp.Replicas, func(a, b *kvpb.ReplicaStatus) int { return replicas.CompareNames(a.Group, b.Group) })

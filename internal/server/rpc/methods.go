@@ -68,6 +68,7 @@ var requirements = map[string]requirement{
 	kvpb.Admin_RevokeToken_FullMethodName:     {rights: auth.Admin},
 	kvpb.Admin_Grant_FullMethodName:           {rights: auth.Admin},
 	kvpb.Admin_RotateGossipKey_FullMethodName: {rights: auth.Admin},
+	kvpb.Admin_FinishUpgrade_FullMethodName:   {rights: auth.Admin},
 	kvpb.Admin_OpenPage_FullMethodName:        {rights: auth.Read | auth.Admin}, // the page shows all keys
 	kvpb.Admin_SetFaults_FullMethodName:       {rights: auth.Faults},
 	kvpb.Admin_SlowDisk_FullMethodName:        {rights: auth.Faults},

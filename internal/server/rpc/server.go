@@ -106,6 +106,7 @@ type Admin interface {
 	GossipKeys(ctx context.Context, r *kvpb.GossipKeysRequest) (*kvpb.GossipKeysResponse, error)
 	RotateGossipKey(ctx context.Context, r *kvpb.RotateGossipKeyRequest) (*kvpb.RotateGossipKeyResponse, error)
 	OpenPage(ctx context.Context, r *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error)
+	FinishUpgrade(ctx context.Context, r *kvpb.FinishUpgradeRequest) (*kvpb.FinishUpgradeResponse, error)
 	SaveSnapshot(r *kvpb.SaveSnapshotRequest, stream grpc.ServerStreamingServer[kvpb.SnapshotChunk]) error
 	RestoreSnapshot(stream grpc.ClientStreamingServer[kvpb.SnapshotChunk, kvpb.RestoreSnapshotResponse]) error
 }

@@ -154,7 +154,7 @@ func (a *Server) Grant(ctx context.Context, r *kvpb.GrantRequest) (*kvpb.GrantRe
 	})
 }
 
-// confirmWait is how long a step of a rotation waits for all nodes.
+// confirmWait is how long a step of a rotation or of an upgrade waits for all nodes.
 const confirmWait = 2 * time.Second
 
 func toGossipKeys(g catalog.GossipKeys) *kvpb.GossipKeys {

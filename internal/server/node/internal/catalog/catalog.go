@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -34,6 +35,7 @@ const (
 	readerPrefix   = "floor-reader/"
 	nextIDKey      = "next-keyspace-id"
 	gossipKey      = "gossip-keys"
+	formatKey      = "format"
 )
 
 // Local is this node's replica of the catalog's group.
@@ -74,7 +76,8 @@ type view struct {
 	roles   []auth.Role
 	access  *auth.Table // of users and roles
 	gossip  GossipKeys
-	readers []string // nodes whose release knows the floor
+	format  datadir.Format // 0 without a record
+	readers []string       // nodes whose release knows the floor
 	floor   *Floor
 	next    chan struct{} // closed when there is a newer view that differs in more than the floor
 }
@@ -155,6 +158,10 @@ func (v *view) add(item store.Item) error {
 	case item.Key == gossipKey:
 		g, err := decodeGossip(item.Values[0])
 		v.gossip = g
+		return err
+	case item.Key == formatKey:
+		f, err := decodeFormat(item.Values[0])
+		v.format = f
 		return err
 	case strings.HasPrefix(item.Key, nodePrefix):
 		n, err := decodeNode(item.Values[0])

@@ -1,5 +1,6 @@
 // Package datadir stores what a node records about itself in its data directory, beside the data of its
-// replicas: its [Identity], the [Groups] of which it has data, and the [Runs] of other nodes that it has met.
+// replicas: its [Identity] with its [Format], the [Groups] of which it has data, and the [Runs] of other
+// nodes that it has met.
 package datadir
 
 import (
@@ -32,12 +33,11 @@ type Identity struct {
 	Start   uint64 `json:"start"`   // of the last process; see StartAfter
 	// Certified is set for a founder whose certificate has given the cluster its ID.
 	Certified bool `json:"certified,omitempty"`
+	// Upgraded and Version record the format of the directory: see Format.
+	Upgraded bool `json:"upgraded,omitempty"`
 }
 
-const (
-	identityFile    = "identity.json"
-	identityVersion = 1
-)
+const identityFile = "identity.json"
 
 // LoadIdentity reads the identity of a directory. A new directory gets a disk number. A directory
 // of another node is an error.
@@ -45,7 +45,7 @@ func LoadIdentity(e *engine.Engine, node string) (Identity, error) {
 	id, err := readFile(e.FS(), e.Path(identityFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return Identity{Version: identityVersion, Node: node, Disk: rand.Uint64()}, nil
+		return Identity{Version: oldVersion, Node: node, Disk: rand.Uint64()}, nil
 	case err != nil:
 		return Identity{}, err
 	case id.Node != node:
@@ -57,9 +57,6 @@ func LoadIdentity(e *engine.Engine, node string) (Identity, error) {
 	}
 	return id, nil
 }
-
-// Legacy reports whether earlier releases must be able to read the directory.
-func (id Identity) Legacy() bool { return id.Version == identityVersion }
 
 // StartAfter returns the number of a new start: the wall clock in milliseconds, but more than the
 // last number. So a process on a copy of a running node's directory has the later start. See
@@ -95,7 +92,7 @@ func readFile(fsys vfs.FS, path string) (Identity, error) {
 		return Identity{}, fmt.Errorf("node: %w", err)
 	}
 	var id Identity
-	if err := json.Unmarshal(b, &id); err != nil || id.Version != identityVersion {
+	if err := json.Unmarshal(b, &id); err != nil || id.Version != oldVersion && id.Version != newVersion {
 		return Identity{}, &store.Error{Code: store.Corrupt, Cause: err, Msg: fmt.Sprintf("%s does not say whose directory this is (version %d)", path, id.Version)}
 	}
 	return id, nil

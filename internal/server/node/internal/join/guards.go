@@ -10,10 +10,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
-	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
-	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
-	"github.com/dialkv/dialkv/internal/sys/sleep"
-	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -44,7 +40,7 @@ func (m *Member) announceMember(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := m.id.Save(m.cfg.Engine); err != nil {
+	if err := m.save(m.id); err != nil {
 		return err
 	}
 	m.saved = true
@@ -105,26 +101,6 @@ func (m *Member) contactKnownNodes(ctx context.Context, met map[string]link.Run)
 		}
 	}
 	return m.cfg.Endpoint.Err()
-}
-
-// dateEvery is how often a running node dates its directory.
-const dateEvery = time.Minute
-
-// RenewStart writes a larger number to the directory every minute and tells the others. So they
-// also recognize copies that were made since the last start, except for the latest.
-func (m *Member) RenewStart(ctx context.Context, gossip *membership.Members) error {
-	id := m.id
-	for sleep.For(ctx, dateEvery) == nil {
-		id.Start = datadir.StartAfter(id.Start, m.cfg.Clock())
-		if err := id.Save(m.cfg.Engine); err != nil {
-			m.cfg.Logger.Warn("the data directory could not be dated", "node", m.cfg.Node, "error", err)
-			continue
-		}
-		if err := gossip.SetMeta(peers.Meta{Start: m.id.Start, Written: id.Start}.Encode()); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // A new cluster gets the ID that the certificate of its first node names. If the disk of that node is

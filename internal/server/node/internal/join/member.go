@@ -1,6 +1,6 @@
 // Package join makes a node a member of a cluster, and keeps its record in the catalog current. It also
 // guards against the wrong data directory: an old copy, one of another cluster, or an empty one because a
-// disk is not mounted (guards.go).
+// disk is not mounted (guards.go). It raises the format of the directory when the cluster does (identity.go).
 package join
 
 import (
@@ -36,8 +36,10 @@ type Config struct {
 	Seeds []string
 	// NewCluster states that starting a cluster is intended.
 	NewCluster bool
-	DialSeed   func(ctx context.Context, addr string) (net.Conn, error)
-	AdminAddr  func() string
+	// OldFormat makes a cluster that this node starts use the old format.
+	OldFormat bool
+	DialSeed  func(ctx context.Context, addr string) (net.Conn, error)
+	AdminAddr func() string
 
 	Engine   *engine.Engine
 	Endpoint *link.Endpoint
@@ -63,8 +65,9 @@ type Member struct {
 	follows uint64 // id.Start, as it was in the directory
 	saved   bool   // id.Start is in the directory
 
-	alone     atomic.Bool // it has started its cluster, and no other node has joined
-	confirmed atomic.Bool // the catalog's majority has its record
+	format    atomic.Uint32 // the datadir.Format on disk, which may be further than that of id
+	alone     atomic.Bool   // it has started its cluster, and no other node has joined
+	confirmed atomic.Bool   // the catalog's majority has its record
 }
 
 // Open reads the identity of the data directory, and draws the number of this start. It writes nothing.
@@ -75,6 +78,7 @@ func Open(cfg Config) (*Member, error) {
 	}
 	m := &Member{cfg: cfg, runs: datadir.OpenRuns(cfg.Engine), id: id, follows: id.Start}
 	m.id.Start = datadir.StartAfter(id.Start, cfg.Clock())
+	m.format.Store(uint32(id.Format()))
 	m.introduce()
 	return m, nil
 }
@@ -120,6 +124,9 @@ func (m *Member) Enter(ctx context.Context) (*kvpb.GossipKeys, error) {
 				"node", m.cfg.Node, "data", m.cfg.Data, "intended", "--new-cluster or --join")
 		}
 		m.id.Cluster, m.id.Founder = m.newCluster(), true
+		if !m.cfg.OldFormat {
+			m.id.RaiseFormat(datadir.NewFormat)
+		}
 	}
 	return nil, m.announceMember(ctx)
 }
@@ -133,6 +140,7 @@ func (m *Member) join(ctx context.Context) (*kvpb.GossipKeys, error) {
 			if err == nil {
 				m.learn(resp.Nodes)
 				m.id.Cluster = resp.Cluster
+				m.id.RaiseFormat(datadir.Format(resp.GetFormat()))
 				return resp.GetGossip(), m.announceMember(ctx)
 			}
 			if !store.AsError(err).Retryable() {
@@ -163,7 +171,9 @@ func (m *Member) askSeed(ctx context.Context, addr string) (*kvpb.JoinResponse, 
 		return nil, err
 	}
 	defer cc.Close()
-	resp, err := kvpb.NewAdminClient(cc).Join(ctx, &kvpb.JoinRequest{Node: protocol.ToNode(m.Self()), Cluster: m.id.Cluster, Rights: true})
+	resp, err := kvpb.NewAdminClient(cc).Join(ctx, &kvpb.JoinRequest{
+		Node: protocol.ToNode(m.Self()), Cluster: m.id.Cluster, Rights: true, NewestFormat: kvpb.Format_FORMAT_NEW,
+	})
 	return resp, protocol.FromStatus(err)
 }
 
@@ -191,12 +201,18 @@ func (m *Member) isRecorded(c *catalog.Catalog) bool {
 
 // record writes the node's record through the catalog's majority, until it succeeds. The first node
 // of a cluster creates its own record in this way.
+//
+// It also records the format of the directory. That is ahead of the catalog only in a new cluster, and
+// after a recovery from a replica of the catalog that had missed the upgrade.
 func (m *Member) record(ctx context.Context, c *catalog.Catalog) error {
 	for {
 		try, cancel := context.WithTimeout(ctx, joinTimeout)
 		err := c.AddNode(try, m.Self())
 		if err == nil {
 			err = c.AddFloorReader(try, m.cfg.Node)
+		}
+		if err == nil {
+			err = c.RaiseFormat(try, m.Format())
 		}
 		cancel()
 		if err == nil || errors.Is(err, store.AlreadyExists) || errors.Is(err, store.Denied) {
@@ -234,14 +250,22 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 	if err != nil {
 		return nil, err
 	}
+	if _, err := m.formatFor(ctx, c, r); err != nil { // a node that is refused leaves no record
+		return nil, err
+	}
 	if err := c.AddNode(ctx, joiner); err != nil {
+		return nil, err
+	}
+	// An upgrade that begins after this read finds the record, and waits for the node.
+	format, err := m.formatFor(ctx, c, r)
+	if err != nil {
 		return nil, err
 	}
 	if err := m.admitFirst(joiner); err != nil {
 		return nil, err
 	}
 	m.cfg.Book.Learn([]shard.Node{joiner})
-	resp := &kvpb.JoinResponse{Cluster: m.id.Cluster, Nodes: []*kvpb.Node{protocol.ToNode(m.Self())}}
+	resp := &kvpb.JoinResponse{Cluster: m.id.Cluster, Format: kvpb.Format(format), Nodes: []*kvpb.Node{protocol.ToNode(m.Self())}}
 	for _, known := range c.Topology().Nodes {
 		if known.Name != m.cfg.Node && known.Name != joiner.Name {
 			resp.Nodes = append(resp.Nodes, protocol.ToNode(known))

@@ -155,7 +155,7 @@ func (m memory) get(memTable uint64) (*engine.Engine, error) {
 		return e, nil
 	}
 	var err error
-	// All data is in memory, so a cache gains little.
+	// All data is in memory, so a cache gains little. No earlier release ever reads it, so it is never Legacy.
 	e, err = engine.Open(engine.Config{Memory: true, MemTable: memTable, Cache: 1 << 20})
 	return e, err
 }
