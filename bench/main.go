@@ -72,7 +72,7 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	// go build creates the directory of the profiles. perf report needs the program later.
+	// go build creates the directory of the profiles. perf report needs the programs later.
 	p, err := build(ctx, cmp.Or(o.profile, dir), slices.ContainsFunc(o.rows, against(release)))
 	if err != nil {
 		return err

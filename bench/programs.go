@@ -14,16 +14,17 @@ import (
 // release is the release of dialkv that this checkout is compared with.
 const release = "bb42c55"
 
-// programs are the paths of kvctl, which also runs the nodes.
+// programs are the paths of kvctl. Each starts its nodes with the kvnode beside it.
 type programs struct{ current, released string }
 
-// build builds the kvctl of this checkout into dir. If withRelease is set, it gets that of the
-// release from tools/compat, which builds it from the git history and caches it.
+// build builds the programs of this checkout into dir. If withRelease is set, it gets those of the
+// release from tools/compat, which builds them in the same way from the git history and caches them.
 func build(ctx context.Context, dir string, withRelease bool) (p programs, err error) {
-	if p.current, err = filepath.Abs(filepath.Join(dir, "kvctl")); err != nil {
+	if dir, err = filepath.Abs(dir); err != nil {
 		return p, err
 	}
-	if _, err := goCommand(ctx, "..", "build", "-o", p.current, "./cmd/kvctl"); err != nil || !withRelease {
+	p.current = filepath.Join(dir, "kvctl")
+	if _, err := goCommand(ctx, "..", "build", "-o", dir+"/", "./cmd/..."); err != nil || !withRelease {
 		return p, err
 	}
 	cache, err := goCommand(ctx, "../tools", "run", "./compat", "programs", release)
@@ -39,7 +40,7 @@ func build(ctx context.Context, dir string, withRelease bool) (p programs, err e
 	if err := errors.Join(err1, err2); err != nil || ours == theirs {
 		return p, err
 	}
-	return p, fmt.Errorf("this checkout is built with %s and the release with %s; remove %s to build it again", ours, theirs, cache)
+	return p, fmt.Errorf("this checkout is built with %s and the release with %s; remove %s to build the release again", ours, theirs, cache)
 }
 
 func goCommand(ctx context.Context, dir string, args ...string) (output string, err error) {

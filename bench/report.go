@@ -109,7 +109,7 @@ func cells(rows []row) [][]string {
 func (r row) title() string {
 	name := operations[r.Op].ours
 	if r.Value != 256 {
-		name += ", " + humanize.IBytes(uint64(r.Value)) + " values"
+		name += ", " + strings.Replace(humanize.IBytes(uint64(r.Value)), ".0 ", " ", 1) + " values"
 	}
 	if r.Keys != usualKeys {
 		name += ", " + count(int64(r.Keys)) + " keys"
