@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -32,6 +33,7 @@ type Config struct {
 	OpenLog    LogFactory     // opens Raft's log; nil is EngineLog
 	Timing     Timing
 	Compaction Compaction
+	Recent     *recent.Budget // limits the cache of recently written keys; optional
 	Events     Events
 	Tap        tap.Port // takes reports about messages and values; optional
 	// DiskLatency measures the disk at start. If it is nil, the replica writes a few small files to

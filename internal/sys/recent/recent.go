@@ -1,14 +1,49 @@
 // Package recent caches values of recently written keys.
 package recent
 
+import "sync/atomic"
+
 const (
 	maxBytes  = 4 << 20 // of one of the two halves, about
 	entryCost = 100     // what an entry takes beside its key and value, about
 )
 
+// Budget divides memory equally among maps. It is safe for concurrent use. With a nil Budget, each map
+// takes up to 8 MiB, which is also the largest share.
+type Budget struct {
+	bytes int64
+	maps  atomic.Int64
+}
+
+// NewBudget returns a budget of so many bytes, or nil if bytes is 0.
+func NewBudget(bytes int64) *Budget {
+	if bytes == 0 {
+		return nil
+	}
+	return &Budget{bytes: bytes}
+}
+
+// Divide sets the number of maps that share the budget. A map that exceeds its new share shrinks as
+// keys are put.
+func (b *Budget) Divide(maps int) {
+	if b != nil {
+		b.maps.Store(int64(maps))
+	}
+}
+
+// half returns how many bytes one half of a map may take.
+func (b *Budget) half() int {
+	if b == nil {
+		return maxBytes
+	}
+	return int(min(maxBytes, b.bytes/max(1, b.maps.Load())/2))
+}
+
 // Map caches the values of the keys that were written last, because they are the most likely to be
 // written again. It has two halves: when the newer one is full, the older one is dropped.
 type Map[V any] struct {
+	Budget *Budget // optional
+
 	young, old map[string]entry[V]
 	bytes      int // of young
 	dropped    bool
@@ -39,7 +74,7 @@ func (m *Map[V]) Put(key string, v V, size int) {
 	}
 	m.bytes += size - was.size
 	m.young[key] = entry[V]{v, size}
-	if m.bytes > maxBytes {
+	if m.bytes > m.Budget.half() {
 		m.turn()
 	}
 }
@@ -48,6 +83,9 @@ func (m *Map[V]) turn() {
 	m.dropped = m.dropped || m.old != nil
 	m.young, m.old, m.bytes = nil, m.young, 0
 }
+
+// Reset empties the map, and keeps its budget.
+func (m *Map[V]) Reset() { *m = Map[V]{Budget: m.Budget} }
 
 // Complete reports whether the map still has every key that was ever put.
 func (m *Map[V]) Complete() bool { return !m.dropped }

@@ -83,3 +83,27 @@ func TestReplacedValueIsCountedOnce(t *testing.T) {
 		t.Error("one value that was replaced often has taken the room of others")
 	}
 }
+
+func TestMapsShareTheirBudget(t *testing.T) {
+	const total, size = 1 << 20, 1 << 10
+	budget := NewBudget(total)
+	maps := make([]Map[int], 8)
+	for _, active := range []int{2, 8} { // the first two maps must shrink
+		budget.Divide(active)
+		held := 0
+		for i := range maps[:active] {
+			m := &maps[i]
+			m.Budget = budget
+			for key := range 2000 {
+				m.Put(fmt.Sprint(key), 1, size)
+			}
+			held += (len(m.young) + len(m.old)) * size
+		}
+		if held > total || held < total/3 {
+			t.Errorf("%d maps hold %d bytes of %d", active, held, total)
+		}
+	}
+	if maps[0].Reset(); maps[0].Budget != budget || !maps[0].Complete() {
+		t.Errorf("after Reset the map is %+v", maps[0])
+	}
+}

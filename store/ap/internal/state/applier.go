@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -35,6 +36,7 @@ type Config struct {
 	Durability     store.Durability
 	LogBytes       uint64
 	Engine, Memory *engine.Engine
+	Recent         *recent.Budget
 	Clock          func() time.Time
 	Tap            tap.Port
 
@@ -77,6 +79,7 @@ func Open(cfg Config) (_ *Applier, err error) {
 	if a.state, err = load(a.space, cfg.LogBytes/cutsPerLog, graceOf(cfg)); err != nil {
 		return nil, err
 	}
+	a.state.cache.Budget = cfg.Recent
 	a.state.prune = mutant.M17 && cfg.Policy == store.LWW || mutant.M13 && cfg.Policy == store.Siblings
 	a.state.tie = mutant.M14 && cfg.Policy == store.LWW
 	if err := a.loadMembers(); err != nil {

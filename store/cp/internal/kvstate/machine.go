@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -27,7 +28,8 @@ type Config struct {
 	Node   string
 	Group  store.GroupID
 	Engine *engine.Engine
-	Tap    tap.Port // is told when entries were applied; optional
+	Recent *recent.Budget // optional
+	Tap    tap.Port       // is told when entries were applied; optional
 }
 
 // Machine is the replicated state machine. The log calls Apply, Snapshot and Restore from one
@@ -56,6 +58,7 @@ func Open(cfg Config) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.recent.Budget = cfg.Recent
 	return &Machine{cfg: cfg, state: s, expiry: newExpiry(s), writing: make(chan struct{}, 1), sweep: make(chan struct{}, 1)}, nil
 }
 

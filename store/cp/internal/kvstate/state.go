@@ -121,7 +121,8 @@ func (s *state) load() error {
 	if err != nil {
 		return err
 	}
-	s.meta, s.recent = meta, recent.Map[recordMeta]{}
+	s.meta = meta
+	s.recent.Reset()
 	if s.meta.Version != formatVersion {
 		return fmt.Errorf("cp: the state has format %d, this release knows %d", s.meta.Version, formatVersion)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
@@ -38,6 +39,7 @@ type Config struct {
 	Timing     cp.Timing
 	Compaction cp.Compaction
 	MemTable   uint64           // bytes, of the engine in memory
+	Recent     *recent.Budget   // for the caches of recently written keys; may be nil
 	CausalLog  uint64           // bytes, of the log of an ap group
 	Clock      func() time.Time // for the stamps of ap writes
 
@@ -102,6 +104,7 @@ func (h *Host) Stuck() *stage.FirstError { return h.stuck }
 // group's configuration has gone on without it.
 func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 	wanted := PlacedOn(t, h.cfg.Node)
+	h.cfg.Recent.Divide(len(wanted))
 	for _, id := range h.IDs() {
 		if _, ok := wanted[id]; !ok {
 			if err := h.drop(id); err != nil {

@@ -73,7 +73,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace) (Replica, error) 
 		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard),
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
 		Engine: h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id)}, Clock: h.cfg.Clock,
-		LogBytes: h.cfg.CausalLog, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
+		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
 	if k.Durability == store.Memory {
 		var err error
@@ -114,7 +114,7 @@ func (h *Host) openCP(id store.GroupID, bootstrap []string) (*cp.Replica, error)
 	return cp.Open(cp.Config{
 		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap,
 		Engine: h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
-		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction,
+		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction, Recent: h.cfg.Recent,
 		Events: cp.Events{Logger: telemetry.Raft(h.cfg.Logger, "node", h.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
 			h.cfg.Counters.Leaderless.Leader(group, leader)
 			h.cfg.Logger.Info("leader", "node", h.cfg.Node, "group", group.String(), "leader", leader, "term", term)
