@@ -36,7 +36,7 @@ var outcomes = [...]store.Outcome{store.OK, store.Failed, store.Unclear}
 
 // limits are the limits that refuse requests: those of the node, as in rpc.Served, and the queues
 // of its replicas.
-var limits = [...]string{"requests", "rate", "latency", "queue"}
+var limits = [...]string{"requests", "rate", "memory", "latency", "queue"}
 
 const numLevels = int(store.Strong) + 1
 

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/time/rate"
 	grpcpeer "google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -30,6 +31,9 @@ type Limits struct {
 	// Rate is how many requests may arrive in a second from one host, as link.Caller identifies it;
 	// 0 is no limit. They may all arrive at once.
 	Rate int
+	// WriteBytes is how many bytes the large writes in progress may have, in all groups together; 0
+	// is no limit. It must not be below the size of the largest write.
+	WriteBytes int64
 }
 
 // Limit names a limit that has refused a request.
@@ -39,6 +43,7 @@ type Limit string
 const (
 	ByRequests Limit = "requests"
 	ByRate     Limit = "rate"
+	ByMemory   Limit = "memory"
 	ByLatency  Limit = "latency" // a write could not have ended before its deadline
 )
 
@@ -51,6 +56,7 @@ const (
 // admission enforces the limits of a server.
 type admission struct {
 	Limits
+	writeBytes atomic.Int64 // of the large writes in progress
 
 	mu    sync.RWMutex
 	rates map[string]*rate.Limiter // by caller
@@ -115,6 +121,9 @@ func (a *admission) refusal(by Limit) error {
 	case ByRate:
 		e.Msg = fmt.Sprintf("%d reads and writes may come in a second from one host (--client-rate), and writes may take what reads leave of it", a.Rate)
 		e.Try = "fewer in a second"
+	case ByMemory:
+		e.Msg = fmt.Sprintf("the large writes in progress at this node may have %d MiB, a share of its --memory", a.WriteBytes>>20)
+		e.Try = "fewer large writes at a time, or more --memory"
 	}
 	return e
 }
@@ -123,12 +132,50 @@ func (a *admission) refusal(by Limit) error {
 // without priority. It never waits, and adds what the node knows of the keyspace to the place, for
 // the metrics.
 func (s *kv) admit(ctx context.Context, p *place, r request, busy int64, last bool) error {
-	if r.GetKeyspaceId() == store.CatalogKeyspace || r.GetKeyspace() == store.CatalogName {
-		return nil // the catalog refuses everybody but nodes
+	if forCatalog(r) {
+		return nil
 	}
 	if p.refused = s.admission.overdue(ctx, busy, last); p.refused == "" {
 		return nil
 	}
+	return s.refuse(p, r)
+}
+
+// forCatalog reports whether a request is for the catalog, which refuses everybody but nodes.
+func forCatalog(r request) bool {
+	return r.GetKeyspaceId() == store.CatalogKeyspace || r.GetKeyspace() == store.CatalogName
+}
+
+// smallWrite is the size in bytes up to which a write does not count toward Limits.WriteBytes. So large
+// writes do not displace small ones, which Limits.Requests limits well enough.
+const smallWrite = 4 << 10
+
+// admitBytes counts a write toward Limits.WriteBytes, or returns an error as admit does. The caller must
+// pass the returned size to releaseBytes when the write has ended.
+func (s *kv) admitBytes(p *place, r *kvpb.WriteRequest) (size int64, err error) {
+	size = int64(len(r.GetValue()))
+	if txn := r.GetTxn(); txn != nil {
+		size += int64(proto.Size(txn))
+	}
+	if size <= smallWrite || s.admission.WriteBytes == 0 || forCatalog(r) {
+		return 0, nil
+	}
+	if s.admission.writeBytes.Add(size) > s.admission.WriteBytes {
+		s.releaseBytes(size)
+		p.refused = ByMemory
+		return 0, s.refuse(p, r)
+	}
+	return size, nil
+}
+
+func (s *kv) releaseBytes(size int64) {
+	if size > 0 {
+		s.admission.writeBytes.Add(-size)
+	}
+}
+
+// refuse returns the error for a request that exceeds the limit p.refused.
+func (s *kv) refuse(p *place, r request) error {
 	p.topology = s.node.Topology()
 	known := false
 	if p.keyspace, known = p.topology.KeyspaceByID(r.GetKeyspaceId()); !known {

@@ -70,6 +70,46 @@ func TestWritesAreShedBeforeReads(t *testing.T) {
 	})
 }
 
+func TestLargeWritesAreShedWhenTheirMemoryIsTaken(t *testing.T) {
+	a, large := newActing(), strings.Repeat("v", 2*smallWrite)
+	shed := make(chan Limit, 10)
+	cfg := Config{Node: a, Limits: Limits{WriteBytes: 2 * int64(len(large))}, Served: func(s Served) {
+		if s.Limit != "" {
+			shed <- s.Limit
+		}
+	}}
+	onKVAs(t, cfg, func(t *testing.T, kv kvpb.KVClient) {
+		commit := make(chan struct{})
+		a.write = func(_ context.Context, c store.Command) (store.Result, error) {
+			if len(c.Value) > smallWrite {
+				<-commit
+			}
+			return store.Result{}, nil
+		}
+		s := many(t, kv)
+		for range 2 { // the first round must return all its bytes
+			s.put(1, large)
+			s.put(2, large)
+			synctest.Wait()
+			s.put(3, large)
+			if r := s.answer(3); code(r) != store.Overloaded || <-shed != ByMemory {
+				t.Errorf("a third large write: %v", r)
+			}
+			s.put(4, "v")
+			if r := s.answer(4); code(r) != "" {
+				t.Errorf("a small write: %v", r)
+			}
+			for range 2 {
+				commit <- struct{}{}
+				if r, err := s.Recv(); err != nil || code(r) != "" {
+					t.Errorf("an admitted write: %v, %v", r, err)
+				}
+			}
+			synctest.Wait()
+		}
+	})
+}
+
 // A lease that ends because others write too much costs somebody a lock.
 func TestLeasesAreKeptAliveWhenWritesAreShed(t *testing.T) {
 	a := newActing()
@@ -176,8 +216,8 @@ func TestRatesOfIdleHostsAreDropped(t *testing.T) {
 }
 
 func TestRefusalNamesItsSetting(t *testing.T) {
-	a := &admission{Limits: Limits{Requests: 8192, Rate: 500}}
-	for by, says := range map[Limit][]string{ByRequests: {"8192", "--max-requests"}, ByRate: {"500", "--client-rate"}} {
+	a := &admission{Limits: Limits{Requests: 8192, Rate: 500, WriteBytes: 24 << 20}}
+	for by, says := range map[Limit][]string{ByRequests: {"8192", "--max-requests"}, ByRate: {"500", "--client-rate"}, ByMemory: {"24 MiB", "--memory"}} {
 		e := store.AsError(a.refusal(by))
 		for _, s := range says {
 			if !strings.Contains(e.Msg, s) || e.Try == "" || e.RetryAfter <= 0 {

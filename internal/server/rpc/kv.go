@@ -117,6 +117,11 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 		// A lease that is not kept alive ends, and with it a lock: that goes with the reads.
 		err = s.admit(ctx, &at, r, busy, c.Op != store.KeepAlive)
 	}
+	var size int64
+	if err == nil {
+		size, err = s.admitBytes(&at, r)
+	}
+	defer s.releaseBytes(size)
 	if err == nil {
 		at, err = s.find(ctx, r, c.Key)
 	}
