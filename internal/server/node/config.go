@@ -49,6 +49,10 @@ type Config struct {
 	// share syncs) or "boltdb" (a file for each group). The default is engine for keyspaces and, on
 	// a real disk, boltdb for the catalog.
 	RaftLog string
+	// Memory is how many bytes the node should take, at least MinMemory. It determines the sizes in
+	// Network, Storage and Limits that are 0. If Memory is 0, each of them has its own default. The node
+	// changes no setting of the process: see HeapLimit.
+	Memory int64
 
 	Network Network
 	Storage Storage
@@ -85,7 +89,7 @@ type Network struct {
 	API    string // host:port for the HTTP API; "" is none
 	Redis  string // host:port for clients of Redis; "" is none
 	// Buffers is how many bytes large requests that arrive and unread answers may take at all addresses
-	// together; default 512 MiB.
+	// together; default a share of Config.Memory, or 512 MiB.
 	Buffers int64
 	// RedisKeyspace is the keyspace that clients of Redis use until they select another; "" is the only
 	// one that there is.
@@ -111,8 +115,8 @@ type Network struct {
 // Storage configures the node's engine.
 type Storage struct {
 	FS       vfs.FS // nil is the real disk
-	MemTable uint64 // bytes; 0 is the engine's default
-	Cache    int64  // bytes; 0 is the engine's default
+	MemTable uint64 // bytes; 0 is a share of Config.Memory, or the engine's default
+	Cache    int64  // bytes; 0 is a share of Config.Memory, or the engine's default
 	// Compaction sets when the logs of cp groups are cut; cp's default if zero.
 	Compaction cp.Compaction
 	// CausalLog limits the log of an ap group, in bytes; ap's default if 0.
@@ -150,7 +154,11 @@ const maxRequests = 8192
 func (c Config) withDefaults() Config {
 	c.Network.Listen = cmp.Or(c.Network.Listen, "127.0.0.1:7400")
 	c.Network.Gossip = cmp.Or(c.Network.Gossip, "127.0.0.1:7401")
-	c.Network.Buffers = cmp.Or(c.Network.Buffers, defaultBuffers)
+	share := divide(c.Memory)
+	c.Storage.MemTable = cmp.Or(c.Storage.MemTable, uint64(share.memTable))
+	c.Storage.Cache = cmp.Or(c.Storage.Cache, share.cache)
+	c.Network.Buffers = cmp.Or(c.Network.Buffers, share.buffers, defaultBuffers)
+	c.Limits.WriteBytes = cmp.Or(c.Limits.WriteBytes, share.writes)
 	c.Limits.Requests = cmp.Or(c.Limits.Requests, maxRequests)
 	if c.Network.DialSeed == nil {
 		c.Network.DialSeed = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -189,6 +197,11 @@ func (c Config) validate() error {
 		return &store.Error{Code: store.Invalid, Msg: "--accept-plain is for a node with certificates; one without accepts nothing else", Try: "--certs DIR --accept-plain"}
 	case c.Network.RedisKeyspace != "" && store.CheckName("keyspace", c.Network.RedisKeyspace) != nil:
 		return store.CheckName("keyspace", c.Network.RedisKeyspace)
+	case c.Memory != 0 && c.Memory < MinMemory:
+		return &store.Error{
+			Code: store.Invalid, Msg: fmt.Sprintf("%d bytes of memory are too few for a node", c.Memory),
+			Try: fmt.Sprintf("--memory %dMiB or more, or none", MinMemory>>20),
+		}
 	case c.Expect < 0:
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%d expected nodes", c.Expect)}
 	case c.Limits.Requests < 0:

@@ -5,6 +5,7 @@
 // # Files
 //
 //	config.go    Config and its defaults
+//	memory.go    divides Config.Memory among the caches and buffers
 //	node.go      Open and Run: the order of start and stop
 //	wiring.go    creates the parts and connects them
 //	status.go    health, readiness and the version

@@ -24,6 +24,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/sessions"
 	"github.com/dialkv/dialkv/internal/server/node/internal/topology"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
@@ -95,6 +96,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		Node: n.cfg.Node, Founder: id.Founder, Engine: n.engine, Mux: p.mux, Pool: p.pool,
 		OpenLog: n.cfg.logFor, Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
 		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.faults.Clock(n.cfg.Clock),
+		Recent:  recent.NewBudget(divide(n.cfg.Memory).recent),
 		Manage:  func(ctx context.Context, id store.GroupID, r replicas.Replica) { p.placement.Manage(ctx, id, r) },
 		Changed: n.refresh, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
 	})
