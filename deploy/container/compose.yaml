@@ -17,6 +17,7 @@ x-node: &node
     KV_GOSSIP: ":7401"
     KV_ADMIN: ":7402"
     KV_EXPECT: "3"
+    KV_MEMORY: 512MiB # of each node
     KV_INSECURE: "true" # other machines can't reach the network of these containers
   healthcheck:
     test: [CMD, kvnode, --health]

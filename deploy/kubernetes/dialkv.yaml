@@ -84,6 +84,7 @@ spec:
             - --admin=:7402
             - --advertise=$(POD).dialkv.$(NAMESPACE).svc
             - --expect=3
+            - --memory=1Gi # as requested below; a limit should be higher, because it includes cached files
             # Without --certs, whoever reaches a pod can use the cluster. With it, --insecure means
             # only that the probes and metrics do without TLS.
             - --insecure

@@ -8,6 +8,8 @@ listen: 10.0.0.1:7400
 gossip: 10.0.0.1:7401
 admin: 127.0.0.1:7402 # health and metrics
 
+# memory: 4GiB # the default is a quarter of the machine's, up to 2GiB
+
 certs: /etc/dialkv/certs # kvctl cert node n1 writes it; the user dialkv must own the files
 
 # The other nodes. The first start of the first node needs new-cluster instead. Then change it back:

@@ -110,6 +110,8 @@ func tagsOf(flag *pflag.Flag) []string {
 	switch kind := flag.Value.Type(); {
 	case kind == "bool":
 		return []string{"!!bool"}
+	case kind == "size":
+		return []string{"!!str", "!!int"}
 	case strings.HasPrefix(kind, "int"), strings.HasPrefix(kind, "uint"):
 		return []string{"!!int"}
 	case strings.HasPrefix(kind, "float"):
@@ -126,6 +128,8 @@ func typeName(flag *pflag.Flag) string {
 		return "a list of texts, such as [a, b]"
 	case flag.Value.Type() == "duration":
 		return "a duration, such as 300ms"
+	case flag.Value.Type() == "size":
+		return "a size, such as 512MiB"
 	case tag == "!!str":
 		return `a text; quote what reads as something else, such as "1"`
 	case tag == "!!bool":

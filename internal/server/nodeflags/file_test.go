@@ -117,6 +117,8 @@ func TestMistakeInAFileIsReportedWithItsLine(t *testing.T) {
 		"expect: 9223372036854775808":  "1: expect is",
 		"insecure: yes":                "1: insecure must be true or false",
 		"election-timeout: 300":        "1: election-timeout must be a duration",
+		"memory: 1.5":                  "1: memory must be a size",
+		"memory: lots":                 "1: memory is",
 		"election-timeout: soon":       "1: election-timeout is",
 		"id: a\r\nzone: b\r\nid: c":    "3: id is already set in line 1",
 		"id: a\n\tzone: b":             "2: there is a tab",
@@ -176,6 +178,8 @@ func other(t *testing.T, flag *pflag.Flag) (value, printed string) {
 		return "7", "7"
 	case "duration":
 		return "7s", "7s"
+	case "size":
+		return "7 G", "7GiB"
 	case "stringSlice":
 		return "['a,b', c]", `["a,b",c]`
 	default:

@@ -5,12 +5,26 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
-// The garbage that may accumulate before it is collected, in percent of the live heap. The live
-// heap is small compared with the caches of the engine, which have a fixed size, so Go's default of
-// 100 percent would collect several times a second under load. Without load, 100 percent gives back
-// memory that a node with many groups would otherwise keep.
+// tuneCollector sets the pace and the memory limit of the garbage collector, unless the environment has set
+// them, and adjusts them until ctx ends.
+func tuneCollector(ctx context.Context, cfg node.Config, getenv func(string) string) {
+	if getenv("GOGC") == "" {
+		go adjustPace(ctx)
+	}
+	if getenv("GOMEMLIMIT") == "" && cfg.Memory >= node.MinMemory { // the node refuses less
+		go adjustLimit(ctx, cfg)
+	}
+}
+
+// The garbage that may accumulate before it is collected, in percent of the live heap. With a
+// small live heap, Go's default of 100 percent would collect several times a second under load. With a
+// large one, the memory limit starts a collection earlier. Without load, 100 percent gives back memory
+// that a node with many groups would otherwise keep.
 const (
 	busyGCPercent = 400
 	idleGCPercent = 100
@@ -45,19 +59,12 @@ func (p *gcPace) update(cycles uint64) int {
 	return 0
 }
 
-// collectGarbage adjusts the percentage until ctx ends.
-func collectGarbage(ctx context.Context) {
+// adjustPace adjusts the percentage until ctx ends.
+func adjustPace(ctx context.Context) {
 	var c gcPace
 	cycles := []metrics.Sample{{Name: "/gc/cycles/automatic:gc-cycles"}}
-	tick := time.NewTicker(gcInterval)
-	defer tick.Stop()
 	debug.SetGCPercent(busyGCPercent)
-	for now := busyGCPercent; ; {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for now := busyGCPercent; sleep.For(ctx, gcInterval) == nil; {
 		metrics.Read(cycles)
 		if percent := c.update(cycles[0].Value.Uint64()); percent != 0 && percent != now {
 			debug.SetGCPercent(percent)
@@ -67,4 +74,50 @@ func collectGarbage(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// gcLimit chooses the soft memory limit of the runtime. Some memory has no share of --memory, such as that
+// of keyspaces in memory. If it filled the limit, the collector would run all the time and free nothing. So
+// the limit rises when the live heap stays too close to it.
+type gcLimit struct {
+	wanted int64
+	needed int64 // at the last update
+}
+
+// update returns the limit for a live heap and the runtime's other memory, in bytes. It leaves room for
+// garbage of a quarter of the live heap, but ignores a need that only one update has seen.
+func (l *gcLimit) update(live, other int64) int64 {
+	before := l.needed
+	l.needed = other + live + live/4
+	return max(l.wanted, min(before, l.needed))
+}
+
+// adjustLimit adjusts the limit until ctx ends. It logs a warning when it first raises the limit.
+func adjustLimit(ctx context.Context, cfg node.Config) {
+	l, warned := gcLimit{wanted: cfg.HeapLimit()}, false
+	debug.SetMemoryLimit(l.wanted)
+	for sleep.For(ctx, gcInterval) == nil {
+		limit := l.update(readHeap())
+		debug.SetMemoryLimit(limit)
+		if limit > l.wanted && !warned {
+			warned = true
+			cfg.Logger.Warn("the node needs more than its --memory, and takes it: give it more, or fewer groups, clients or keys in memory",
+				"node", cfg.Node, "memory", size(cfg.Memory))
+		}
+	}
+}
+
+// readHeap returns the bytes that were live at the last collection, and those that count toward the limit
+// without being available for objects, such as stacks.
+func readHeap() (live, other int64) {
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+	}
+	metrics.Read(samples)
+	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
+	return value(0), value(1) - value(2) - value(3) - value(4)
 }

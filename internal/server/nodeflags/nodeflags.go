@@ -2,8 +2,8 @@
 // kvnode consists of this package, and kvctl uses it when it starts itself as a node.
 //
 // A flag takes precedence over the environment variable of the same name, --allow-faults over
-// KV_ALLOW_FAULTS, and both over the file of --config. The package also reads GOGC: if it is set,
-// the rate of garbage collection is left as it is.
+// KV_ALLOW_FAULTS, and both over the file of --config. The package also reads GOGC and GOMEMLIMIT:
+// it does not change a setting of the garbage collector that one of them has made.
 package nodeflags
 
 import (
@@ -60,6 +60,7 @@ func newFlags(usage io.Writer) *flags {
 	s.BoolVar(&f.cfg.AllowFaults, "allow-faults", false, "let the admin API cut and slow down this node's links")
 	s.StringVar(&f.cfg.RaftLog, "raft-log", "", "storage of the Raft log: engine or boltdb (default: engine for keyspaces, boltdb for the catalog)")
 	s.DurationVar(&f.cfg.Timing.Raft.Heartbeat, "election-timeout", 0, "how long the members of a cp group wait for a silent leader before they elect another, for example 300ms (default: 300ms, and longer where round trips between nodes are long)")
+	s.Var((*size)(&f.cfg.Memory), "memory", "memory that the node may take, for example 512MiB or 4GiB; its caches and buffers are sized to fit (default: a quarter of the machine's or half of the container's, between 128MiB and 2GiB)")
 	s.IntVar(&f.cfg.Limits.Requests, "max-requests", 0, "limit of client requests in progress; the node refuses more reads, and writes from half of the limit on, as Overloaded (default: 8192)")
 	s.IntVar(&f.cfg.Limits.Rate, "client-rate", 0, "limit of requests a second from one host; the node refuses more as Overloaded, writes first (default: no limit)")
 	s.StringVar(&f.traceTo, "trace-to", "", "destination for the spans of traced requests: a file, or the http URL of an OTLP collector such as http://127.0.0.1:4318 (default: spans go only to clients that ask for them)")

@@ -52,6 +52,8 @@ func TestBadInputIsRefusedBeforeAnythingIsOpened(t *testing.T) {
 		"--id n1 --data d --raft-log paper":                             "raft log",
 		"--id n1 --data d --expect -1":                                  "expected nodes",
 		"--id n1 --data d --max-requests -1":                            "requests at a time",
+		"--id n1 --data d --memory lots":                                "such as 512MiB",
+		"--id n1 --data d --memory 512":                                 "512 bytes of memory are too few",
 		"--id n1 --data d --client-rate -1":                             "requests a second",
 		"--id n1 --data d --listen example.org:80":                      "other machines",
 		"--id n1 --data d --accept-plain":                               "with certificates",

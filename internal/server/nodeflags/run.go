@@ -1,6 +1,7 @@
 package nodeflags
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,9 +35,11 @@ func Run(ctx context.Context, args []string, getenv func(string) string, stdout,
 		return f.printSettings(stdout)
 	}
 	cfg.Logger, cfg.PageJudge = slog.New(slog.NewTextHandler(stderr, nil)), judge
-	if getenv("GOGC") == "" {
-		go collectGarbage(ctx)
-	}
+	host := readHostMemory()
+	cfg.Memory = cmp.Or(cfg.Memory, host.defaultMemory())
+	collecting, stop := context.WithCancel(ctx)
+	defer stop()
+	tuneCollector(collecting, cfg, getenv)
 	if cfg.Spans, err = openSpans(ctx, f.traceTo, cfg.Logger); err != nil {
 		return err
 	}
@@ -46,6 +49,7 @@ func Run(ctx context.Context, args []string, getenv func(string) string, stdout,
 		return err
 	}
 	logSettings(cfg)
+	host.warnIfExceeded(cfg)
 	go feedWatchdog(ctx, cfg.Logger, n.Health)
 	defer context.AfterFunc(ctx, func() { notify(cfg.Logger, daemon.SdNotifyStopping) })()
 	ended := make(chan struct{})
@@ -96,7 +100,7 @@ func shutdown(ctx context.Context, spans sdktrace.SpanProcessor) {
 	_ = spans.Shutdown(ctx)
 }
 
-// logSettings logs the node's addresses and how it is protected.
+// logSettings logs the node's addresses, how it is protected, and its memory.
 func logSettings(cfg node.Config) {
 	raftLog := cfg.RaftLog
 	if raftLog == "" {
@@ -104,7 +108,7 @@ func logSettings(cfg node.Config) {
 	}
 	cfg.Logger.Info("starting", "node", cfg.Node,
 		"listen", cfg.Network.Listen, "gossip", cfg.Network.Gossip, "admin", cfg.Network.Admin, "web", cfg.Network.Web, "api", cfg.Network.API, "redis", cfg.Network.Redis, "advertise", cfg.Network.Advertise, "data", cfg.Data, "join", cfg.Join,
-		"tls", encryption(cfg.Network), "faults", allowed(cfg.AllowFaults), "raft_log", raftLog)
+		"tls", encryption(cfg.Network), "faults", allowed(cfg.AllowFaults), "raft_log", raftLog, "memory", size(cfg.Memory))
 }
 
 func encryption(n node.Network) string {
