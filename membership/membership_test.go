@@ -370,7 +370,7 @@ func TestBadConfigIsRefused(t *testing.T) {
 			}
 		}
 		r.start("n2", Config{Meta: make([]byte, MaxMeta-len("?test?n2?n2")-1)})
-		r.start("n3", Config{})
+		r.start("n3", Config{Peers: func() []string { return []string{"n2"} }}) // of more peers, a round tries only some
 		r.await("n3", 10*time.Second, "n2", "n3")
 	})
 }
