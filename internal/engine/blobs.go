@@ -6,19 +6,26 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/blob"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
+	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // Pebble keeps large rows in blob files beside its tables, so that compactions need not write them
-// again. But it panics if it finds such a file damaged, also in its own goroutines
-// (cockroachdb/pebble#5127). So the engine checks all that Pebble reads from them. Damage fails the
-// engine, and Pebble gets an error that it takes for one of the disk.
+// again. But it panics at several errors of these files, also in its own goroutines (for example
+// cockroachdb/pebble#5127). The engine finds each of them first, and fails instead:
+//
+//   - a file that is missing: checkBlobFiles, at the start;
+//   - a damaged footer: guarded.Open;
+//   - a file that cannot be finished: guardedBlob;
+//   - a block that cannot be read while the file is rewritten: readBlocks, just before. The process still
+//     ends if the disk fails between these two reads.
 
 const blobSuffix = ".blob"
 
@@ -34,64 +41,129 @@ func (e *Engine) valueSeparation() pebble.ValueSeparationPolicy {
 	}
 }
 
+// checkBlobFiles returns ErrCorrupt if a blob file that the database needs is missing or has another size.
+// It changes no file. Pebble itself checks only its tables when it is opened.
+func (e *Engine) checkBlobFiles(dir string) (err error) {
+	opts := e.options()
+	opts.FS, opts.ReadOnly = withoutLogs{e.cfg.FS}, true
+	db, err := pebble.Open(dir, opts)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	for file := range db.DebugCurrentVersion().BlobFiles.All() { // a read-only database has only one version
+		path := e.cfg.FS.PathJoin(dir, file.Physical.FileNum.String()+blobSuffix)
+		switch info, err := e.cfg.FS.Stat(path); {
+		case errors.Is(err, fs.ErrNotExist):
+			return fmt.Errorf("%w: %s is missing", ErrCorrupt, path)
+		case err != nil:
+			return err
+		case uint64(info.Size()) != file.Physical.Size:
+			return fmt.Errorf("%w: %s has %d bytes, and had %d", ErrCorrupt, path, info.Size(), file.Physical.Size)
+		}
+	}
+	return nil
+}
+
+// withoutLogs is a file system that lists no logs, so that Pebble does not replay them.
+type withoutLogs struct{ vfs.FS }
+
+func (w withoutLogs) List(dir string) ([]string, error) {
+	names, err := w.FS.List(dir)
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, ".log") }), err
+}
+
+// guardedBlob is a blob file that is being written. An error ends the engine, so that the manifest never
+// lists the file.
+type guardedBlob struct{ guardedFile }
+
+func (f guardedBlob) SyncData() error { return f.e.orEnd(f.File.SyncData) }
+
+func (f guardedBlob) SyncTo(length int64) (full bool, err error) {
+	err = f.e.orEnd(func() (err error) { full, err = f.File.SyncTo(length); return err })
+	return full, err
+}
+
+func (f guardedBlob) Close() error {
+	if err := f.File.Close(); err != nil {
+		f.e.end(err)
+	}
+	return nil
+}
+
 // Open opens a file for reading. It checks the footer of a blob file first.
 func (g guarded) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	if !strings.HasSuffix(name, blobSuffix) {
-		return g.FS.Open(name, opts...)
+	if strings.HasSuffix(name, blobSuffix) {
+		if err := g.e.checkBlob(name, func(*blob.FileReader) error { return nil }); err != nil {
+			return nil, err
+		}
 	}
-	size, err := checkBlobFooter(g.FS, name)
-	if errors.Is(err, fs.ErrNotExist) || pebble.IsCorruptionError(err) {
-		return nil, g.e.damaged(name, err)
-	}
-	if err != nil {
-		return nil, err
-	}
-	f, err := g.FS.Open(name, opts...)
-	if err != nil {
-		return nil, err
-	}
-	return checkedBlob{f, g.e, name, size}, nil
+	return g.FS.Open(name, opts...)
 }
 
-// checkBlobFooter returns the size of a blob file, or an error if its footer is damaged.
-func checkBlobFooter(disk vfs.FS, name string) (size int64, err error) {
-	f, err := disk.Open(name)
+// rewriteCategory is the category in which Pebble creates the file for a rewrite. It does so before it
+// reads the old file, and this is the last error that it can handle.
+const rewriteCategory = "pebble-blob-file-rewrite"
+
+// noteRewrite records which blob file Pebble is about to rewrite. It rewrites one at a time.
+func (e *Engine) noteRewrite(info pebble.BlobFileRewriteInfo) {
+	path := e.Path(database, info.Input.DiskFileNum.String()+blobSuffix)
+	e.rewriting.Store(&path)
+}
+
+// checkBlob reads the footer of a blob file and calls check. Damage fails the engine.
+func (e *Engine) checkBlob(path string, check func(*blob.FileReader) error) (err error) {
+	defer func() {
+		if errors.Is(err, fs.ErrNotExist) || pebble.IsCorruptionError(err) {
+			err = e.damaged(path, err)
+		}
+	}()
+	f, err := e.cfg.FS.Open(path)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
+	defer f.Close()
 	readable, err := sstable.NewSimpleReadable(f)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	_, err = blob.NewFileReader(context.Background(), readable, blob.FileReaderOptions{})
-	return readable.Size(), err
+	r, err := blob.NewFileReader(context.Background(), readable, blob.FileReaderOptions{})
+	if err != nil {
+		return err
+	}
+	return check(r)
 }
 
-// checkedBlob is a blob file that is open for reading.
-type checkedBlob struct {
-	vfs.File
-	e    *Engine
-	name string
-	size int64
-}
-
-// ReadAt verifies the checksum of a block. Pebble reads either the footer, or one block with its trailer.
-func (f checkedBlob) ReadAt(b []byte, at int64) (int, error) {
-	n, err := f.File.ReadAt(b, at)
-	if err != nil || n < block.TrailerLen || at+int64(n) == f.size {
-		return n, err
+// readBlocks reads all blocks of a blob file, which verifies their checksums. The documentation of package
+// blob describes the index: a count, a column with that many numbers, and a column of offsets.
+func readBlocks(r *blob.FileReader) error {
+	const countSize, offsetsColumn = 4, 1
+	ctx, env := context.Background(), block.ReadEnv{BufferPool: new(block.BufferPool)}
+	env.BufferPool.Init(4)
+	defer env.BufferPool.Release()
+	index, err := r.ReadIndexBlock(ctx, env, nil)
+	if err != nil {
+		return err
 	}
-	handle := block.Handle{Offset: uint64(at), Length: uint64(n - block.TrailerLen)}
-	if err := block.ValidateChecksum(block.ChecksumTypeCRC32c, b, handle); err != nil {
-		return 0, f.e.damaged(f.name, err)
+	defer index.Release()
+	columns := colblk.DecodeBlock(index.BlockData(), countSize)
+	offsets := colblk.DecodeColumn(&columns, offsetsColumn, columns.Rows()+1, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
+	for i := range columns.Rows() {
+		values, err := r.ReadValueBlock(ctx, env, nil, block.Handle{Offset: offsets.At(i), Length: offsets.At(i+1) - offsets.At(i) - block.TrailerLen})
+		if err != nil {
+			return err
+		}
+		values.Release()
 	}
-	return n, nil
+	return nil
 }
 
 // damaged fails the engine because of a file. The error that it returns has only the text of the cause,
 // so that Pebble does not recognize it.
 func (e *Engine) damaged(path string, cause error) error {
+	if e.over.Load() { // the file may be incomplete because of that earlier error
+		return fmt.Errorf("%w: %s cannot be read", ErrFailed, path)
+	}
 	err := fmt.Errorf("%w: %s: %s", ErrCorrupt, path, cause.Error())
 	e.failed(err)
 	return err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -22,8 +23,8 @@ const (
 	tornAtMost = 2 << 10  // largest part of a torn write, in bytes
 )
 
-// Rot flips a bit of the manifest or of the log, or many bits of the largest table. An engine that
-// reads all its data finds every such damage.
+// Rot flips a bit of the manifest, of the log or of each blob file, or many bits of the largest table. An
+// engine that reads all its data finds every such damage, unless the blob files have only deleted rows.
 //
 // The last block of a log is left intact. A flipped bit there looks like a torn write, and no
 // engine can distinguish the two.
@@ -35,14 +36,17 @@ func Rot(rng *rand.Rand) Damage {
 			return "", fmt.Errorf("engine: look for what to damage in %s: %w", dir, err)
 		}
 		t := targets[rng.IntN(len(targets))]
-		return t.name, flip(disk, t.path, t.places...)
+		for path, places := range t.places {
+			err = errors.Join(err, flip(disk, path, places...))
+		}
+		return t.name, err
 	}
 }
 
 // target is where bits can be flipped.
 type target struct {
-	name, path string
-	places     []int64
+	name   string
+	places map[string][]int64 // by the path of the file
 }
 
 func targetsIn(disk vfs.FS, dir string, rng *rand.Rand) ([]target, error) {
@@ -64,20 +68,39 @@ func targetsIn(disk vfs.FS, dir string, rng *rand.Rand) ([]target, error) {
 	}
 	// The second half of the manifest is left intact, because its last edit may not have been
 	// synced.
-	targets := []target{{"a bit of the manifest", is.ManifestFilename, []int64{rng.Int64N(info.Size() / 2)}}}
+	targets := []target{{"a bit of the manifest", map[string][]int64{is.ManifestFilename: {rng.Int64N(info.Size() / 2)}}}}
 	newest := logs[len(logs)-1]
 	if sure := newest.sure(); len(sure) > 0 {
-		targets = append(targets, target{"a bit of the log", newest.path, []int64{sure[rng.IntN(len(sure))] + logHeader}})
+		targets = append(targets, target{"a bit of the log", map[string][]int64{newest.path: {sure[rng.IntN(len(sure))] + logHeader}}})
 	}
 	if table != "" {
-		t := target{name: "bits of a table", path: table}
+		t := target{name: "bits of a table", places: make(map[string][]int64)}
 		data := size / 2 // comes first in a table
 		for at := rng.Int64N(min(badEvery, data)); at < data; at += badEvery {
-			t.places = append(t.places, at)
+			t.places[table] = append(t.places[table], at)
 		}
 		targets = append(targets, t)
 	}
-	return targets, nil
+	blobs, err := blobIndexes(disk, dir)
+	if len(blobs) > 0 {
+		targets = append(targets, target{"a bit of each blob file", blobs})
+	}
+	return targets, err
+}
+
+// blobIndexes returns a place in the index of each blob file, which precedes the footer. Each read of a
+// row needs the index.
+func blobIndexes(disk vfs.FS, dir string) (map[string][]int64, error) {
+	const beforeEnd = 50
+	names, err := disk.List(dir)
+	places := make(map[string][]int64)
+	for _, name := range names {
+		path := disk.PathJoin(dir, name)
+		if info, err := disk.Stat(path); err == nil && strings.HasSuffix(name, blobSuffix) && info.Size() > beforeEnd {
+			places[path] = []int64{info.Size() - beforeEnd}
+		}
+	}
+	return places, err
 }
 
 // Tear writes a part of a record behind the end of the log. A power cut does the same if it

@@ -15,7 +15,7 @@ import (
 // acknowledges no further write, and Pebble gets no error. From then on nothing is added to any
 // log: after a gap, further records would make the log look damaged instead of torn.
 //
-// The same applies to folders, manifests and other small files: see Engine.end. If a table cannot
+// The same applies to folders, manifests, blob files and small files: see Engine.end. If a table cannot
 // be written, Pebble gets the error and writes another table.
 type guarded struct {
 	vfs.FS
@@ -29,9 +29,13 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 		return err
 	}
 	switch {
+	case category == rewriteCategory:
+		if err := g.e.checkBlob(*g.e.rewriting.Load(), readBlocks); err != nil {
+			return nil, err
+		}
 	case strings.HasSuffix(name, ".log"):
 		return g.openLog(name, func() (vfs.File, error) { err := create(); return f, err })
-	case strings.HasSuffix(name, ".sst"), strings.HasSuffix(name, blobSuffix):
+	case strings.HasSuffix(name, ".sst"):
 		if g.e.Err() != nil {
 			<-time.After(again) // Pebble repeats a failed write at once, and forever
 		}
@@ -42,6 +46,9 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 	}
 	if _ = g.e.orEnd(func() error { return g.e.whenThereIsSpace(create) }); f == nil {
 		return nowhere()
+	}
+	if strings.HasSuffix(name, blobSuffix) {
+		return guardedBlob{guardedFile{newBufferedTable(patient{f, g.e}), g.e}}, nil
 	}
 	small := guardedFile{patient{f, g.e}, g.e}
 	if isManifest(name) {
@@ -143,7 +150,7 @@ func (f *guardedLog) Close() error {
 	return nil
 }
 
-// guardedFile is a folder or a small file, neither a log nor a table, as Pebble sees it.
+// guardedFile is a folder or a file, neither a log nor a table, as Pebble sees it.
 type guardedFile struct {
 	vfs.File
 	e *Engine

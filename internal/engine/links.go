@@ -137,7 +137,7 @@ func Hollow(row []byte) ([]byte, []Link, error) {
 func (s *Space) expand(from pebble.Reader, buffer, row []byte) ([]byte, error) {
 	whole, _, err := assemble(buffer, row, func(l Link, place []byte) error {
 		size := -1
-		_, err := get(from, s.valueKey(spaceValues, l.Value), func(value []byte) error {
+		_, err := s.e.get(from, s.valueKey(spaceValues, l.Value), func(value []byte) error {
 			size = len(value)
 			copy(place, value)
 			return nil

@@ -192,4 +192,4 @@ func must(err error) {
 }
 
 // Get returns a copy of the current value of key, and whether there is one.
-func (s *Space) Get(key []byte) ([]byte, bool, error) { return getCopy(s.e.db, s.key(key)) }
+func (s *Space) Get(key []byte) ([]byte, bool, error) { return s.e.getCopy(s.e.db, s.key(key)) }

@@ -82,7 +82,7 @@ func (s *Space) Values() (*Values, error) {
 
 // Has reports whether a value is stored.
 func (vs *Values) Has(id ValueID) (bool, error) {
-	return get(vs.values.e.db, vs.values.valueKey(spaceValues, id), func([]byte) error { return nil })
+	return vs.values.e.get(vs.values.e.db, vs.values.valueKey(spaceValues, id), func([]byte) error { return nil })
 }
 
 // Claim keeps a value when its entry leaves the log. The entry must still be in the log.

@@ -58,7 +58,7 @@ func (v *View) Close() {
 }
 
 // Get returns a copy of the value of key, and whether there is one.
-func (v *View) Get(key []byte) ([]byte, bool, error) { return getCopy(v.snap, v.s.key(key)) }
+func (v *View) Get(key []byte) ([]byte, bool, error) { return v.s.e.getCopy(v.snap, v.s.key(key)) }
 
 // expansions holds buffers for the rows that Decode expands.
 var expansions = sync.Pool{New: func() any { return new([]byte) }}
@@ -95,7 +95,7 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 	if cached {
 		return true, use(row)
 	}
-	return get(v.snap, bytes.Clone(full), use) // the clone lets full stay on the stack
+	return v.s.e.get(v.snap, bytes.Clone(full), use) // the clone lets full stay on the stack
 }
 
 // Scan yields the keys and values from lo up to, not including, hi, in the order of the keys. If hi
@@ -122,12 +122,12 @@ func iterate[V any](v *View, lo, hi []byte, failed *error, first, next func(*peb
 	return func(yield func(key []byte, value V) bool) {
 		it, err := v.snap.NewIter(&pebble.IterOptions{LowerBound: v.s.key(lo), UpperBound: v.s.bound(hi)})
 		if err != nil {
-			*failed = unread("scan", err)
+			*failed = v.s.e.unread("scan", err)
 			return
 		}
 		defer func() { // also if the loop body panics
 			if err := cmp.Or(err, it.Close()); err != nil {
-				*failed = unread("scan", err)
+				*failed = v.s.e.unread("scan", err)
 			}
 		}()
 		for ok := first(it); ok; ok = next(it) {
@@ -150,7 +150,7 @@ func (v *View) Last(hi []byte) (key, value []byte, ok bool, err error) {
 }
 
 // get calls use with the value of one of the engine's keys, if there is one, and returns its error.
-func get(from pebble.Reader, key []byte, use func(value []byte) error) (found bool, err error) {
+func (e *Engine) get(from pebble.Reader, key []byte, use func(value []byte) error) (found bool, err error) {
 	value, closer, err := from.Get(key)
 	if err == nil && len(value) == 0 {
 		// If Pebble cannot read a value from a blob file, it returns an empty one, and the error from Close.
@@ -160,25 +160,28 @@ func get(from pebble.Reader, key []byte, use func(value []byte) error) (found bo
 	case errors.Is(err, pebble.ErrNotFound):
 		return false, nil
 	case err != nil:
-		return false, unread("get", err)
+		return false, e.unread("get", err)
 	case closer != nil:
 		defer func() { err = cmp.Or(err, closer.Close()) }()
 	}
 	return true, use(value)
 }
 
-func getCopy(from pebble.Reader, key []byte) (own []byte, found bool, err error) {
-	found, err = get(from, key, func(value []byte) error {
+func (e *Engine) getCopy(from pebble.Reader, key []byte) (own []byte, found bool, err error) {
+	found, err = e.get(from, key, func(value []byte) error {
 		own = append([]byte{}, value...)
 		return nil
 	})
 	return own, found, err
 }
 
-// unread returns the error for a failed read.
-func unread(op string, err error) error {
+// unread returns the error for a failed read. Damage fails the engine: Pebble itself reports only that
+// of tables.
+func (e *Engine) unread(op string, err error) error {
 	if pebble.IsCorruptionError(err) {
-		return fmt.Errorf("%w: %s: %w", ErrCorrupt, op, err)
+		err = fmt.Errorf("%w: %s: %w", ErrCorrupt, op, err)
+		e.failed(err)
+		return err
 	}
 	return fmt.Errorf("engine: %s: %w", op, err)
 }

@@ -1,0 +1,87 @@
+package ap
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/store"
+)
+
+// storedValues returns how many large values have rows of their own at a node.
+func (w *world) storedValues(node string) (n int) {
+	m := w.member[node]
+	view := m.engine.Space(m.replica.cfg.Group, 'V').View()
+	defer view.Close()
+	var failed error
+	for range view.Keys(nil, nil, &failed) {
+		n++
+	}
+	if failed != nil {
+		w.t.Fatal(failed)
+	}
+	return n
+}
+
+func largeValue(n int) string { return fmt.Sprintf("%0*d", 2*engine.LargeValue, n) }
+
+// Partitions make siblings and merges, and crashes empty the caches.
+func TestLargeValuesAreNeitherLostNorLeaked(t *testing.T) {
+	cfg, merged := shortLog(Config{Policy: store.LWW})
+	run(t, 3, cfg, func(w *world) {
+		const keys = 8
+		rng := rand.New(rand.NewPCG(1, 1))
+		for round := range 6 {
+			apart, others := w.names[:1], w.names[1:]
+			w.cut(apart, others)
+			for i := range 90 {
+				node, key := w.names[rng.IntN(3)], fmt.Sprint("k", rng.IntN(keys))
+				if value := largeValue(round*100 + i); rng.IntN(5) == 0 {
+					w.delete(node, key)
+				} else {
+					w.put(node, key, value)
+					w.expect(node, key, value)
+				}
+				<-time.After(100 * time.Millisecond)
+			}
+			w.crash(w.names[round%3])
+			w.start(w.names[round%3])
+			w.heal(apart, others)
+			<-time.After(10 * time.Second)
+			w.converged()
+		}
+		for i := range keys {
+			w.put("n1", fmt.Sprint("k", i), largeValue(i))
+		}
+		w.delete("n1", "k0")
+		w.fill("n1", "small", int(cfg.LogBytes/100)) // pushes all large values out of the log
+		<-time.After(30 * time.Second)
+		for _, name := range w.names {
+			if n := w.storedValues(name); n != keys-1 {
+				t.Errorf("%s stores %d values for %d keys", name, n, keys-1)
+			}
+			w.expect(name, "k1", largeValue(1))
+		}
+		if merged.installed.Load() == 0 {
+			t.Error("no state was merged")
+		}
+	})
+}
+
+func TestWatchReadsReplacedLargeValuesFromTheLog(t *testing.T) {
+	run(t, 1, Config{Policy: store.LWW}, func(w *world) {
+		from := w.put("n1", "first", "small").Entry
+		for i := range 3 {
+			w.put("n1", "k", largeValue(i))
+		}
+		w.crash("n1")
+		w.start("n1")
+		for i, c := range w.changesOf(w.watch("n1", store.WatchQuery{Key: "k", Since: from}), 3) {
+			if got := c.Events[0].Values; len(got) != 1 || string(got[0]) != largeValue(i) {
+				t.Errorf("change %d has %.20q", i, got)
+			}
+		}
+	})
+}
