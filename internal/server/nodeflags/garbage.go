@@ -101,7 +101,7 @@ func adjustLimit(ctx context.Context, cfg node.Config) {
 		debug.SetMemoryLimit(limit)
 		if limit > l.wanted && !warned {
 			warned = true
-			cfg.Logger.Warn("the node needs more than its --memory, and takes it: give it more, or fewer groups, clients or keys in memory",
+			cfg.Logger.Warn("--memory is too small for the load and the data of this node, which may now take more",
 				"node", cfg.Node, "memory", size(cfg.Memory))
 		}
 	}
