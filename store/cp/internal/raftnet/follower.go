@@ -140,15 +140,19 @@ func (f *follower) beginAppend(args *raft.AppendEntriesRequest) (process uint64,
 // acknowledged records the follower's position after it has accepted an append. process is the
 // result of beginAppend.
 func (f *follower) acknowledged(args *raft.AppendEntriesRequest, process uint64) {
-	at := Position{Index: args.PrevLogEntry, Term: args.PrevLogTerm}
-	if n := len(args.Entries); n > 0 {
-		at.Index, at.Term = args.Entries[n-1].Index, args.Entries[n-1].Term
-	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.term == args.Term && f.process == process {
-		f.match = at
+		f.match = positionAfter(args)
 	}
+}
+
+// positionAfter returns the position of a follower that has accepted an append.
+func positionAfter(args *raft.AppendEntriesRequest) Position {
+	if n := len(args.Entries); n > 0 {
+		return Position{Index: args.Entries[n-1].Index, Term: args.Entries[n-1].Term}
+	}
+	return Position{Index: args.PrevLogEntry, Term: args.PrevLogTerm}
 }
 
 // sendHeartbeat sends one of Raft's own heartbeats and returns it without waiting for the answer.

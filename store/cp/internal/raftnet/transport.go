@@ -3,7 +3,6 @@ package raftnet
 import (
 	"context"
 	"hash/fnv"
-	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -92,16 +91,13 @@ type Log interface {
 //
 // If a member cannot be reached, an append is repeated here, at least twice a second, and Raft gets
 // no error. After each error Raft would wait longer, up to ten seconds, and a member that is back
-// would have to wait as long. A snapshot is repeated in the same way as long as no part of it was
-// sent.
-//
-// Members that are sent useless snapshots are detected, and their snapshots slowed down: see
-// snapshotLoops.
+// would have to wait as long. For snapshots see InstallSnapshot.
 type Transport struct {
 	*network
 	cfg       Config
 	mux       *Mux
 	loops     snapshotLoops
+	catchUps  catchUps
 	followers followers // as this node knows them when it leads
 	// Raft's requests have no context, so the transport has its own.
 	ctx    context.Context
@@ -154,6 +150,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		err := t.sendAppend(id, target, args, resp)
 		if err == nil && resp.Success {
 			t.loops.appended(id)
+			t.catchUps.appended(id, args)
 			f.acknowledged(args, process)
 		}
 		if err == nil || t.cfg.Member.Stale(args.Term, string(id)) || sleep.For(t.ctx, wait) != nil {
@@ -188,35 +185,6 @@ func (t *Transport) awaitEntries(last uint64, changed <-chan struct{}) {
 	}
 }
 
-// InstallSnapshot sends a snapshot to a member as soon as the member can be reached. If the
-// transfer is interrupted, Raft repeats it after a pause of at most ten seconds.
-func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if wait := t.loops.wait(id); wait > 0 && sleep.For(t.ctx, wait) != nil {
-		return raft.ErrTransportShutdown
-	}
-	content := &readTracker{Reader: data}
-	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
-		err := t.network.InstallSnapshot(id, target, args, resp, content)
-		if err == nil && resp.Success {
-			t.loops.installed(id)
-		}
-		if err == nil || content.started || t.cfg.Member.Stale(args.Term, string(id)) || sleep.For(t.ctx, wait) != nil {
-			return err
-		}
-	}
-}
-
-// readTracker records whether anything was read.
-type readTracker struct {
-	io.Reader
-	started bool
-}
-
-func (b *readTracker) Read(p []byte) (int, error) {
-	b.started = true
-	return b.Reader.Read(p)
-}
-
 // limitBytes returns the first of the entries, as many as fit into a request of limited size, but
 // at least one. Raft limits the number of entries and not their size. It sends the others
 // afterwards.
@@ -228,69 +196,6 @@ func limitBytes(entries []*raft.Log) []*raft.Log {
 		}
 	}
 	return entries
-}
-
-const (
-	// loopLimit is how many snapshots in a row may be installed at a member that takes no log entry
-	// after any of them.
-	loopLimit = 8
-	// From that number on, there is a pause before each further snapshot, twice as long as the one
-	// before.
-	firstLoopWait = time.Second
-	lastLoopWait  = time.Minute
-)
-
-// snapshotLoops detects members that are sent one snapshot after the other and take no log entry.
-// Either entries are removed from the log faster than a snapshot can be sent, or the member runs a
-// release that refuses entries after a snapshot (hashicorp/raft#697). Raft would
-// continue at full speed, so such a loop is reported and slowed down.
-type snapshotLoops struct {
-	group  store.GroupID
-	report func(group store.GroupID, member string, count int)
-
-	mu      sync.Mutex
-	members map[raft.ServerID]*snapshotRun
-}
-
-// snapshotRun describes the snapshots that were installed at a member since it last took a log
-// entry.
-type snapshotRun struct {
-	count int
-	wait  time.Duration // before the next snapshot
-}
-
-func (l *snapshotLoops) installed(id raft.ServerID) {
-	l.mu.Lock()
-	run := l.members[id]
-	if run == nil {
-		run = new(snapshotRun)
-		l.members[id] = run
-	}
-	run.count++
-	count := run.count
-	if count >= loopLimit {
-		run.wait = min(max(2*run.wait, firstLoopWait), lastLoopWait)
-	}
-	l.mu.Unlock()
-	if count >= loopLimit && l.report != nil {
-		l.report(l.group, string(id), count)
-	}
-}
-
-// appended records that a member has taken an append, which ends its run.
-func (l *snapshotLoops) appended(id raft.ServerID) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.members, id)
-}
-
-func (l *snapshotLoops) wait(id raft.ServerID) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if run := l.members[id]; run != nil {
-		return run.wait
-	}
-	return 0
 }
 
 // EntryID identifies an entry by its data, because its index is not known when it is proposed.

@@ -36,6 +36,10 @@ func TestAppendIsCutByBytesAndKeepsOneEntry(t *testing.T) {
 
 // The log may be cut faster than a snapshot can be sent.
 func TestSnapshotsThatHelpNothingAreReportedAndSlowedDown(t *testing.T) {
+	linktest.Bubble(t, testSnapshotLoop)
+}
+
+func testSnapshotLoop(t *testing.T) {
 	var reports []int
 	l := &snapshotLoops{
 		report:  func(_ store.GroupID, _ string, n int) { reports = append(reports, n) },

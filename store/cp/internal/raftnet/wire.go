@@ -80,23 +80,6 @@ func (n *network) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.
 	return n.call(to, timeoutNow, args, resp)
 }
 
-// InstallSnapshot sends a request and the data of a snapshot.
-func (n *network) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	c, err := n.dial(to)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(max(RequestTimeout, time.Duration(args.Size/leastRate)*time.Second)))
-	if err := sendRequest(c, installSnapshot, args); err != nil {
-		return err
-	}
-	if _, err := io.CopyBuffer(c.Conn, data, make([]byte, requestBuffer)); err != nil {
-		return err
-	}
-	return c.receive(resp)
-}
-
 // AppendEntriesPipeline is not supported. Only one entry at a time is replicated, and Raft's pipeline
 // can hang when its connection ends (hashicorp/raft#612).
 func (n *network) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
@@ -183,6 +166,36 @@ func (n *network) closeIdle() {
 		}
 	}
 	clear(n.idle)
+}
+
+// maxStall is how long the receiver of a snapshot may take none of its data.
+const maxStall = 30 * time.Second
+
+// sendSnapshot sends a request and the data of a snapshot, closes data, and waits for the response.
+// The receiver may take patience to respond, and longer if the snapshot is large.
+func (c *peerConn) sendSnapshot(args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader, patience time.Duration) error {
+	patience = max(patience, time.Duration(args.Size/leastRate)*time.Second)
+	out := steadyWriter{c, min(patience, maxStall)}
+	if err := sendRequest(out, installSnapshot, args); err != nil {
+		return err
+	}
+	if _, err := io.Copy(out, data); err != nil {
+		return err
+	}
+	release(data)
+	_ = c.SetDeadline(time.Now().Add(patience))
+	return c.receive(resp)
+}
+
+// steadyWriter gives each write to a connection a time limit of its own.
+type steadyWriter struct {
+	conn  net.Conn
+	limit time.Duration
+}
+
+func (w steadyWriter) Write(b []byte) (int, error) {
+	_ = w.conn.SetDeadline(time.Now().Add(w.limit))
+	return w.conn.Write(b)
 }
 
 // receive receives the response to a request.

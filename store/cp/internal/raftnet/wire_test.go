@@ -52,6 +52,16 @@ func newNetwork(t *testing.T) *network {
 	return n
 }
 
+// InstallSnapshot uses the connection as Transport.InstallSnapshot does.
+func (n *network) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	c, err := n.dial(to)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.sendSnapshot(args, resp, data, RequestTimeout)
+}
+
 // caller sends requests, as both transports do.
 type caller interface {
 	AppendEntries(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
