@@ -69,8 +69,10 @@ type Compaction struct {
 	// slack. Otherwise a follower with a divergent tail is sent snapshots forever
 	// (hashicorp/raft#697). Default Threshold + 2048.
 	Trailing uint64
-	// Bytes is how much the log may grow after a snapshot before the next one is taken, even if that
-	// is less than Threshold entries. It is at least twice the size of the snapshot. Default 64 MiB.
+	// Bytes is how much the log keeps, unless that is more than Trailing entries. It is at least an
+	// eighth of the group's size on disk. The log is cut whenever it has grown by a quarter of this.
+	// While the engine is Legacy, it is cut when it has grown by Bytes, and by twice the size of the
+	// last snapshot. Default 64 MiB.
 	Bytes uint64
 	// Interval is how often Raft compares the log with Threshold. The actual time is random,
 	// between Interval and twice as long. Default 2 min.

@@ -50,6 +50,18 @@ func (r *Replica) Rounds() uint64 { return r.group.Internals().TermQuestions }
 // Pins is how many views are kept for scans.
 func (r *Replica) Pins() int { return r.scans.pins.Len() }
 
+// WatchView returns a function that reports whether anything still holds the view that is current now.
+func (r *Replica) WatchView() (held func() bool) {
+	v := r.machine.Current()
+	return func() bool {
+		if !v.Retain() {
+			return false
+		}
+		v.Close()
+		return true
+	}
+}
+
 // Generation is that of the state that reads see.
 func (r *Replica) Generation() uint64 { return r.machine.Current().Generation }
 

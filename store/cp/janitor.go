@@ -142,8 +142,8 @@ func (j *janitor) abandon(id uint64) {
 	wake.Notify(j.gaveUp)
 }
 
-// abortRestore ends a restore that was given up. Until then Raft takes no snapshots, and the log
-// grows. If the restore was completed after all, this changes nothing. abortRestore returns true if
+// abortRestore ends a restore that was given up. Until then snapshots have to carry its staged
+// rows. If the restore was completed after all, this changes nothing. abortRestore returns true if
 // there is no such restore any more.
 func (j *janitor) abortRestore(ctx context.Context) bool {
 	id := j.abandoned.Load()

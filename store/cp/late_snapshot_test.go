@@ -45,6 +45,7 @@ func needsSnapshot(t *testing.T, valueSize int) (c *cluster, leader, behind, oth
 	if err := leader.replica.Snapshot(within(t, 5*time.Second)); err != nil {
 		t.Fatal(err)
 	}
+	<-time.After(time.Millisecond) // the leader looks at its snapshots after each new one
 	opened := make(chan struct{})
 	tell := func() { close(opened) }
 	hooks[leader.name].Store(&tell)

@@ -172,8 +172,8 @@ func (s *stalled) Read(b []byte) (int, error) {
 // A restore whose leader loses its seat in the middle changes nothing, and does not
 // keep another from its turn. Members crash in the middle, too, and take a snapshot.
 func TestRestoreIsWholeOrNotAtAll(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		c := newCluster(t, 3, frequent)
+	inBothFormats(t, func(t *testing.T, start starter) {
+		c := start(t, 3, frequent)
 		for i := range 8 {
 			c.put(fmt.Sprint("k", i), strings.Repeat("x", 300<<10))
 		}
@@ -193,8 +193,8 @@ func TestRestoreIsWholeOrNotAtAll(t *testing.T) {
 		<-in.reached
 		<-time.After(time.Second) // what was read has been proposed
 		for _, m := range c.nodes {
-			if err := m.replica.Snapshot(within(t, 10*time.Second)); err == nil {
-				t.Errorf("%s took a snapshot between the pieces of a restore", m.name)
+			if err := m.replica.Snapshot(within(t, 10*time.Second)); (err != nil) != m.engine.Legacy() {
+				t.Errorf("a snapshot of %s between the pieces of a restore: %v", m.name, err)
 			}
 		}
 		follower := c.follower()
@@ -276,7 +276,7 @@ func TestARestoreOutlivesATermThatIsOpenedAgain(t *testing.T) {
 // told that nothing was changed, and may begin anew.
 func TestARestoreIsOfOneTerm(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		c := newCluster(t, 3, nil)
+		c := newLegacyCluster(t, 3, nil) // takes no snapshot while rows are staged
 		for i := range 8 {
 			c.put(fmt.Sprint("k", i), strings.Repeat("x", 300<<10))
 		}
@@ -365,7 +365,7 @@ func TestExpiryQueuedBeforeARestoreEndsNothingAfterIt(t *testing.T) {
 // A restore that was given up, at whatever point, keeps the group from no snapshot.
 func TestRestoreThatWasGivenUpLeavesSnapshotsPossible(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		c := newCluster(t, 3, nil)
+		c := newLegacyCluster(t, 3, nil) // takes no snapshot while rows are staged
 		c.put("k", "v")
 		snapshot := c.save()
 		leader := c.leader()

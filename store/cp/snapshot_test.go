@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -19,8 +18,8 @@ import (
 func frequent(cfg *cp.Config) { cfg.Compaction = cp.Compaction{Threshold: 20, Trailing: 40} }
 
 func TestFollowerBehindTheLogCatchesUpFromASnapshotWithItsSessions(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		c := newCluster(t, 3, frequent)
+	inBothFormats(t, func(t *testing.T, start starter) {
+		c := start(t, 3, frequent)
 		open, err := c.write(store.Command{Op: store.OpenSession})
 		if err != nil {
 			t.Fatal(err)
@@ -65,8 +64,8 @@ func TestFollowerBehindTheLogCatchesUpFromASnapshotWithItsSessions(t *testing.T)
 }
 
 func TestFlippedByteInASnapshotIsDetected(t *testing.T) {
-	linktest.Bubble(t, func(t *testing.T) {
-		c := newCluster(t, 1, frequent)
+	inBothFormats(t, func(t *testing.T, start starter) {
+		c := start(t, 1, frequent)
 		for i := range 100 {
 			c.put("k", fmt.Sprint("v", i))
 		}

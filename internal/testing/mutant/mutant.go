@@ -77,6 +77,7 @@ var Bugs = []Bug{
 	{"KeepOldLineage", "cp: members that a forced group has left behind go on as a group of their own"},
 	{"WaitForOtherKeys", "client: calls without a session wait for all that the client has seen, of any key"},
 	{"AppendTwice", "cp: a transaction that extends a value appends the new part twice"},
+	{"CutBeforeDurable", "cp: the log is given up as soon as it is applied, before the state is on disk"},
 }
 
 // Names returns the names of the planted bugs.

@@ -74,6 +74,7 @@ const (
 	KeepOldLineage      = false // cp: members that a forced group has left behind go on as a group of their own
 	WaitForOtherKeys    = false // client: calls without a session wait for all that the client has seen, of any key
 	AppendTwice         = false // cp: a transaction that extends a value appends the new part twice
+	CutBeforeDurable    = false // cp: the log is given up as soon as it is applied, before the state is on disk
 )
 
 // Name returns the selected bug; in this build "".

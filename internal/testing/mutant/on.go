@@ -82,6 +82,7 @@ var (
 	KeepOldLineage      = name == "KeepOldLineage"      // cp: members that a forced group has left behind go on as a group of their own
 	WaitForOtherKeys    = name == "WaitForOtherKeys"    // client: calls without a session wait for all that the client has seen, of any key
 	AppendTwice         = name == "AppendTwice"         // cp: a transaction that extends a value appends the new part twice
+	CutBeforeDurable    = name == "CutBeforeDurable"    // cp: the log is given up as soon as it is applied, before the state is on disk
 )
 
 // variable is the environment variable that selects the bug.

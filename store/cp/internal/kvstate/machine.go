@@ -32,7 +32,7 @@ type Config struct {
 	Tap    tap.Port       // is told when entries were applied; optional
 }
 
-// Machine is the replicated state machine. The log calls Apply, Snapshot and Restore from one
+// Machine is the replicated state machine. The log calls Apply and Restore from one
 // goroutine. They must be deterministic: they use no clock, no random numbers and no order of maps.
 // Any goroutine may use the views, between Start and Close.
 type Machine struct {

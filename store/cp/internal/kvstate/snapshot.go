@@ -19,7 +19,11 @@ import (
 )
 
 // A snapshot is a stream of package backup: a SnapshotHeader, then the key and the value of every
-// row in the generation. The keys lack the prefix of the generation.
+// row in the generation. The keys lack the prefix of the generation. If a restore is in progress, its
+// staged rows follow.
+
+// stagedRow precedes the key of a staged row in a snapshot. It is no kind of row.
+const stagedRow = '+'
 
 // batchBytes is about how much of a snapshot is written to the engine at a time.
 const batchBytes = 1 << 20
@@ -31,17 +35,31 @@ type capture struct {
 	group store.GroupID
 }
 
-// Snapshot captures the state.
+// Snapshot captures the latest view. Any goroutine may call it.
 func (m *Machine) Snapshot() (raftgroup.Snapshot, error) {
-	if m.state.meta.Restoring != 0 {
-		return nil, errRestoring
+	v, err := m.Latest()
+	if err != nil {
+		return nil, err
 	}
-	return &capture{m.state.view(), proto.CloneOf(m.state.meta), m.cfg.Group}, nil
+	meta, err := v.Meta()
+	if err == nil && meta.Restoring != 0 && m.cfg.Engine.Legacy() {
+		err = errRestoring
+	}
+	if err != nil {
+		v.Close()
+		return nil, err
+	}
+	return &capture{v, meta, m.cfg.Group}, nil
 }
+
+// Applied returns the last entry that the capture includes.
+func (c *capture) Applied() (index, term uint64) { return c.view.Index, c.view.Term }
 
 // Write writes all rows as the state after the given entry.
 func (c *capture) Write(out io.Writer, index, term uint64) error {
-	c.meta.AppliedIndex, c.meta.AppliedTerm, c.meta.LeaseClockIndex = index, term, index
+	s := state{meta: c.meta}
+	s.checkLeaseClock()
+	s.advance(raftgroup.Entry{Index: index, Term: term})
 	return c.write(out, c.header(), func(kind byte) bool { return !mutant.M7 || kind != keySession && kind != keyAnswer })
 }
 
@@ -49,13 +67,26 @@ func (c *capture) header() *logpb.SnapshotHeader {
 	return &logpb.SnapshotHeader{Version: formatVersion, Keyspace: c.group.Keyspace, Shard: c.group.Shard, State: c.meta}
 }
 
+// write writes the rows of the wanted kinds. If a row cannot be read, the stream gets no checksum.
 func (c *capture) write(out io.Writer, header *logpb.SnapshotHeader, wanted func(kind byte) bool) error {
 	w := backup.NewWriter(out)
 	w.Part(encode(header))
-	prefix := c.view.key(keyRecord, "")
-	prefix = prefix[:len(prefix)-1]
+	err := c.writeRows(w, c.view.Generation, nil, wanted)
+	if err == nil && c.meta.Restoring != 0 && wanted(stagedRow) {
+		err = c.writeRows(w, c.view.Generation+1, []byte{stagedRow}, kept)
+	}
+	if err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+// writeRows writes the rows of a generation, with tag in front of each key.
+func (c *capture) writeRows(w *backup.Writer, gen uint64, tag []byte, wanted func(kind byte) bool) error {
+	prefix := binary.BigEndian.AppendUint64([]byte{generations}, gen)
+	name := slices.Clone(tag)
 	var failed error
-	for key, value := range c.view.Scan(prefix, binary.BigEndian.AppendUint64([]byte{generations}, c.view.Generation+1), &failed) {
+	for key, value := range c.view.Scan(prefix, binary.BigEndian.AppendUint64([]byte{generations}, gen+1), &failed) {
 		if kind := key[len(prefix)]; kind == keyState || kind == keyReplaced || !wanted(kind) {
 			continue // the header has the state
 		}
@@ -63,13 +94,14 @@ func (c *capture) write(out io.Writer, header *logpb.SnapshotHeader, wanted func
 		if err != nil {
 			return err
 		}
-		w.Part(key[len(prefix):])
+		name = append(name[:len(tag)], key[len(prefix):]...)
+		w.Part(name)
 		w.Part(value)
 		if w.Err() != nil {
 			break
 		}
 	}
-	return errors.Join(failed, w.Close())
+	return errors.Join(failed, w.Err())
 }
 
 // Release closes the view.
@@ -149,10 +181,11 @@ func (s *state) switchTo(next *state, meta *logpb.State, b *engine.Batch, sync b
 	return s.load()
 }
 
-// fill replaces the rows of this generation by those of a snapshot, about a megabyte at a time.
+// fill replaces the rows of this generation by those of a snapshot, and the rows of the next one by
+// its staged rows. It writes about a megabyte at a time.
 func (s *state) fill(r *backup.Reader) error {
 	clear := s.space.Batch()
-	clear.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+1))
+	clear.DeleteRange(s.prefix(s.gen), s.prefix(s.gen+2))
 	if err := clear.Commit(false); err != nil {
 		return err
 	}
@@ -166,7 +199,11 @@ func (s *state) fill(r *backup.Reader) error {
 		if err != nil {
 			return err
 		}
-		b.Set(append(s.prefix(s.gen), key...), value)
+		gen := s.gen
+		if key[0] == stagedRow {
+			gen, key = gen+1, key[1:]
+		}
+		b.Set(append(s.prefix(gen), key...), value)
 		if b.Len() > batchBytes {
 			if err := b.Commit(false); err != nil {
 				return err
@@ -221,8 +258,8 @@ const pieceBytes = 512 << 10
 // new epoch.
 func kept(kind byte) bool { return kind == keyRecord || kind == keyLease || kind == keyAttached }
 
-// errRestoring is the error for Raft if it requests a snapshot during a restore. Raft tries again
-// later. So no snapshot comes between the pieces of a restore, and none contains staged rows.
+// errRestoring is the error for a snapshot during a restore, as long as earlier releases must be able
+// to read it. They know no staged rows. Raft tries again later.
 var errRestoring = errors.New("cp: the state is being restored")
 
 // Save writes the keys and leases of a view as a saved snapshot of the named cluster and keyspace.

@@ -134,8 +134,8 @@ func (s *state) load() error {
 }
 
 // advance records which entry the state has reached. All pieces of a restore must be of one term.
-// If their leader lost its leadership, it might never continue, and Raft could take no snapshots
-// because of the staged rows. So the first entry of another term ends the restore, whatever the
+// If their leader lost its leadership, it might never continue, and the staged rows would stay
+// forever. So the first entry of another term ends the restore, whatever the
 // entry contains. Commands that open the current term again do not.
 func (s *state) advance(entry raftgroup.Entry) {
 	if entry.Term != s.meta.AppliedTerm {

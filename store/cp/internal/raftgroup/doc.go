@@ -53,13 +53,35 @@
 // TestInterruptedBootstrapIsCompleted.
 //
 // Raft restores no snapshot at its start (storage.recover), because the state is on disk. Invariant:
-// the state reaches the beginning of the log, all entries are readable, and no snapshot has an index
-// below its content. Tests: TestHoleInTheLogIsRefused, TestLogThatEndsBeforeTheSnapshotIsEmptied,
+// the state reaches the newest snapshot, that reaches the log, and all entries are readable. Tests:
+// TestHoleInTheLogIsRefused, TestLogThatEndsBeforeTheSnapshotIsEmptied,
+// TestStateOrMarkerThatWasLostIsRefused.
+//
+// # Snapshots
+//
+// A snapshot of the member's own state is a marker without content (marker.Persist), because the state
+// is on disk already. A received copy becomes one when the state includes it (Group.replaceCopies).
+// Invariant: the state is synced before its marker is written. Tests: TestNoMemberKeepsACopyOfItsState,
+// TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots. Until the upgrade is finished, a member writes
+// copies as earlier releases do (legacy.go).
+//
+// Opening a marker returns a view of the current state, with a later index than Raft has listed
+// (snapshotStore.Open). The transport fills in its size. Invariant: no snapshot has an index below its
+// content, and its members are those at its index. Tests: TestStreamHasTheLatestStateAndItsMembers,
 // TestNoSnapshotIsTakenWhileTheLogIsReplayed.
 //
-// Snapshots are also taken by the size of the log (Group.limitLog), because Raft counts only entries.
-// Invariant: the log may grow by at least twice the size of the last snapshot. Test:
-// TestLogOfLargeValuesIsCut.
+// Snapshots are also taken, and the log is cut, by its size (Group.compact), because Raft counts only
+// entries. Invariant: only entries that a snapshot contains are cut. Tests: TestLogOfLargeValuesIsCut,
+// TestLogFollowsTheSizeOfItsGroup.
+//
+// A cut spares the entries after a snapshot that is being sent, until its receiver has caught up
+// (retention.spare). Raft would have to send the next snapshot. Invariant: they take at most four times
+// the log's usual size. Tests: TestOneSnapshotIsEnoughWhileWritesGoOn,
+// TestLogIsCutDuringATransferThatTakesTooLong.
+//
+// After a failed transfer the transport closes the snapshot, and returns only when the member answers
+// (raftnet.Transport.InstallSnapshot). Raft would open one after the other. Invariant: no view stays open
+// for a member that takes nothing. Test: TestUnreachableMemberKeepsNoViewOpen.
 //
 // # Heartbeats and time-outs
 //
@@ -111,13 +133,13 @@
 // Invariant: it keeps at least one, and Raft counts only those that remain. Test:
 // TestAppendIsCutByBytesAndKeepsOneEntry.
 //
-// The transport repeats a failed request and hides the error, after which Raft would pause for up to
+// The transport repeats a failed append and hides the error, after which Raft would pause for up to
 // ten seconds. Invariant: it stops when the term or the membership ends. Test:
 // TestMemberThatWasAwayIsReachedWithinASecondOfItsReturn.
 //
 // Snapshots for a member that takes no entries are slowed down, where Raft would repeat them at full
-// speed. Invariant: one accepted append ends the pauses. Test:
-// TestSnapshotsThatHelpNothingAreReportedAndSlowedDown.
+// speed. One that responds too late gets more time. Invariant: one accepted append ends both. Tests:
+// TestSnapshotsThatHelpNothingAreReportedAndSlowedDown, TestMemberWithASlowDiskCatchesUpWhileWritesGoOn.
 //
 // # Receiving
 //

@@ -26,8 +26,9 @@ type Entry struct {
 	Data        []byte // as it was proposed; it must not be changed
 }
 
-// StateMachine is the state that a group replicates. One goroutine at a time calls Apply, Snapshot
-// and Restore. An error of Apply or Restore ends the member, and none of the three is called again.
+// StateMachine is the state that a group replicates. One goroutine at a time calls Apply and Restore.
+// An error of either ends the member, and neither is called again. Any goroutine may call the other
+// methods.
 type StateMachine interface {
 	// Apply applies entries in order, and returns a result for each. After a start it must skip those
 	// that the state includes already. Indexes have gaps, because Raft keeps its no-ops to itself.
@@ -45,8 +46,11 @@ type StateMachine interface {
 
 // Snapshot is the state at one moment. It is written while further entries are applied.
 type Snapshot interface {
+	// Applied returns the last entry that the snapshot includes.
+	Applied() (index, term uint64)
 	// Write writes the state as that after the given entry. The entry may be a later one than the
-	// state machine has seen, such as a leader's no-op, which changes nothing.
+	// state machine has seen, such as a leader's no-op, which changes nothing. Calls with the same
+	// entry write the same number of bytes.
 	Write(out io.Writer, index, term uint64) error
 	// Release frees the snapshot.
 	Release()
@@ -61,7 +65,6 @@ type fsm struct {
 	log     *storage
 	engine  *engine.Engine
 
-	size     logSize
 	broken   error                             // the first error
 	applying wake.Broadcast                    // entries are being applied
 	spans    atomic.Pointer[[]*tracing.Origin] // of the last entry that this leader has proposed; nil: none
@@ -75,7 +78,6 @@ var errStopped = errors.New("cp: the state machine has stopped")
 // ApplyBatch applies committed entries.
 func (f *fsm) ApplyBatch(logs []*raft.Log) (results []any) {
 	defer f.dog.watch("a write of the state")()
-	f.size.add(logs)
 	f.note("committed")
 	if waited, err := f.log.awaitPersisted(logs[len(logs)-1].Index); waited {
 		f.fail(err)
@@ -94,6 +96,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) (results []any) {
 	if f.broken != nil {
 		return slices.Repeat([]any{errStopped}, len(logs))
 	}
+	f.log.noteApplied(logs[len(logs)-1].Index)
 	return results
 }
 
@@ -121,24 +124,20 @@ func (f *fsm) fail(err error) {
 func (f *fsm) Restore(source io.ReadCloser) error {
 	if f.broken == nil {
 		f.fail(f.machine.Restore(source))
-		f.size.capture()
-		f.size.cover()
 	}
 	return f.broken
 }
 
-// Snapshot captures the state.
+// Snapshot returns a marker for the state, or a copy if earlier releases must be able to read it.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if f.broken != nil {
+	switch {
+	case f.broken != nil:
 		return nil, f.broken
+	case f.engine.Legacy():
+		return f.captureCopy()
 	}
-	state, err := f.machine.Snapshot()
-	if err != nil {
-		return nil, err
-	}
-	f.size.capture()
 	applied, _ := f.machine.Applied()
-	return &capture{Snapshot: state, applied: applied, engine: f.engine, down: f.inst.down}, nil
+	return marker{applied, f.engine}, nil
 }
 
 // EnqueueTimeout limits how long Raft may take to accept an entry.

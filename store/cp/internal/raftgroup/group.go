@@ -118,15 +118,14 @@ func Open(cfg Config) (g *Group, err error) {
 	inst := newInstance(cfg.Group, cfg.Node)
 	g = &Group{cfg: cfg, inst: inst, refused: make(chan struct{}, 1)}
 	g.dog = &watchdog{fail: inst.fail, progress: cfg.Engine.Progress}
-	g.log = &storage{inst: inst, dog: g.dog, machine: cfg.Machine, cut: cfg.Cut}
-	g.fsm = &fsm{machine: cfg.Machine, inst: inst, dog: g.dog, log: g.log, engine: cfg.Engine, size: logSize{exceeded: make(chan struct{}, 1)}}
-	g.fsm.size.limit.Store(cfg.Compaction.Bytes)
+	g.log = &storage{inst: inst, dog: g.dog, machine: cfg.Machine, cut: cfg.Cut, retention: newRetention(cfg)}
+	g.fsm = &fsm{machine: cfg.Machine, inst: inst, dog: g.dog, log: g.log, engine: cfg.Engine}
 	g.timers = &timers{timing: cfg.Timing, inst: inst, log: g.log, mux: cfg.Mux, logger: cfg.Events.Logger}
 	g.calls = &caller{peers: cfg.Peers, lineage: cfg.Lineage}
 	g.rounds = &rounds{inst: inst, machine: cfg.Machine, calls: g.calls, timers: g.timers, tap: cfg.Tap, requests: make(chan *indexRequest)}
 	completed := func(meta *raft.SnapshotMeta) {
 		g.log.confs.snapshot(meta)
-		g.fsm.size.cover()
+		g.log.retention.review()
 	}
 	if g.log.snaps, err = raftlog.OpenSnapshots(cfg.Engine, cfg.Group, completed, inst.fail); err != nil {
 		return nil, err
@@ -181,7 +180,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 	drained := make(chan struct{})
 	go func() { defer close(drained); service.Propose() }()
 	tasks.Go(func() { g.watchLeadership(life, ra, observations) })
-	for _, task := range slices.Concat([]func(context.Context){g.rounds.run, g.checkDisk, g.limitLog}, service.Tasks) {
+	for _, task := range slices.Concat([]func(context.Context){g.rounds.run, g.checkDisk, g.compact}, service.Tasks) {
 		tasks.Go(func() { task(life) })
 	}
 	for _, task := range service.LeaderTasks {
@@ -226,7 +225,7 @@ func (g *Group) start(life context.Context) (*raft.Raft, error) {
 	if err != nil {
 		return nil, err
 	}
-	g.timers.net, g.timers.inbox = trans, in
+	g.timers.net, g.timers.inbox, g.log.retention.net = trans, in, trans
 	ra, err := g.newRaft(raftnet.Planted(trans))
 	if err != nil {
 		return nil, errors.Join(err, trans.Close())
@@ -258,7 +257,7 @@ func (g *Group) newRaft(trans raft.Transport) (*raft.Raft, error) {
 	g.inst.starting.Store(true)
 	go func() {
 		defer close(done)
-		ra, err = raft.NewRaft(conf, g.fsm, g.log, g.log, g.log.snaps, trans)
+		ra, err = raft.NewRaft(conf, g.fsm, g.log, g.log, snapshotStore{g.log.snaps, g.log}, trans)
 	}()
 	if <-done; ra == nil && err == nil {
 		err = <-g.inst.broken

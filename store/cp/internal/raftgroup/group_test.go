@@ -34,6 +34,8 @@ func (s listState) Write(out io.Writer, index, term uint64) error {
 	return json.NewEncoder(out).Encode(listState{index, term, s.Items})
 }
 
+func (s listState) Applied() (index, term uint64) { return s.Index, s.Term }
+
 func (listState) Release() {}
 
 func (l *list) Apply(entries []Entry) ([]any, error) {
@@ -95,6 +97,11 @@ func (l *lone) run() *Group {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+	return l.runOpened(g)
+}
+
+func (l *lone) runOpened(g *Group) *Group {
+	l.t.Helper()
 	done := make(chan error)
 	go func() {
 		done <- g.Run(l.t.Context(), Service{

@@ -203,6 +203,7 @@ func (in *inbox) installSnapshot(rpc raft.RPC, index uint64) (raft.RPCResponse, 
 		in.inst.fail(fmt.Errorf("cp: install the snapshot at entry %d: %w", index, resp.Error))
 		return resp, false
 	}
+	in.log.retention.review()
 	return resp, ok
 }
 

@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
@@ -29,7 +31,7 @@ func (s *storage) recover() error {
 		return err
 	}
 	if len(metas) > 0 {
-		if err := s.openSnapshot(metas[0], applied < metas[0].Index || first > applied+1); err != nil {
+		if err := s.openSnapshot(metas[0], applied); err != nil {
 			return err
 		}
 		if err := s.dropDivergentLog(metas[0]); err != nil {
@@ -46,10 +48,11 @@ func (s *storage) bounds() (first, last uint64, err error) {
 	return first, last, errors.Join(err1, err2)
 }
 
-// openSnapshot verifies the newest snapshot, and restores the state from it if needed is true. It
-// verifies the snapshot in any case: the log before it was removed, so a replica that cannot send
-// it to other members should not lead.
-func (s *storage) openSnapshot(meta *raft.SnapshotMeta, needed bool) error {
+// openSnapshot verifies the newest snapshot. If the state, which ends at the entry applied, is behind
+// a copy, it restores the copy. If it is behind a marker, it returns Corrupt. It verifies the snapshot
+// in any case: the log before it was removed, so a replica that cannot send it to other members should
+// not lead.
+func (s *storage) openSnapshot(meta *raft.SnapshotMeta, applied uint64) error {
 	_, source, err := s.snaps.Open(meta.ID)
 	if errors.Is(err, engine.ErrCorrupt) {
 		return s.inst.corrupt("a snapshot does not read as it was written", err)
@@ -57,10 +60,13 @@ func (s *storage) openSnapshot(meta *raft.SnapshotMeta, needed bool) error {
 	if err != nil {
 		return err
 	}
-	if needed {
+	switch {
+	case !source.Marker && applied < meta.Index:
 		err = s.machine.Restore(source)
+	case source.Marker && applied < source.Applied && !mutant.CutBeforeDurable:
+		err = s.inst.corrupt(fmt.Sprintf("the state ends at entry %d, and was on disk up to entry %d", applied, source.Applied), nil)
 	}
-	if err := errors.Join(err, source.Close()); err != nil {
+	if err := cmp.Or(err, source.Close()); err != nil {
 		return err
 	}
 	s.snaps.NoteCompleted(meta.Index)
@@ -83,7 +89,7 @@ func (s *storage) readLog() error {
 		if err := s.GetLog(i, &entry); err != nil {
 			return s.inst.corrupt(fmt.Sprintf("log entry %d of %d to %d cannot be read", i, first, last), err)
 		}
-		s.confs.stored([]*raft.Log{&entry})
+		s.noteStored([]*raft.Log{&entry})
 	}
 	_, appliedTerm := s.machine.Applied()
 	if reached := max(entry.Term, appliedTerm); reached > term {
@@ -111,6 +117,8 @@ func (s *storage) checkBounds(applied, first, last uint64, metas []*raft.Snapsho
 		}
 	case len(metas) == 0 && first > 1:
 		return s.inst.corrupt(fmt.Sprintf("the log begins at entry %d and there is no snapshot", first), nil)
+	case len(metas) > 0 && first > metas[0].Index+1:
+		return s.inst.corrupt(fmt.Sprintf("the log begins at entry %d and the newest snapshot ends at %d", first, metas[0].Index), nil)
 	}
 	return nil
 }

@@ -443,6 +443,11 @@ func TestConfigurationsFollowTheLog(t *testing.T) {
 	want(0, 0)
 	c.stored([]*raft.Log{entry(1, "a"), {Index: 2, Type: raft.LogCommand}, entry(3, "a", "b")})
 	want(3, 2)
+	for index, since := range map[uint64]uint64{1: 1, 2: 1, 3: 3, 4: 3} {
+		if got, known := c.at(index); !known || got.index != since {
+			t.Errorf("at entry %d the members are those of entry %d, want %d; known: %v", index, got.index, since, known)
+		}
+	}
 	c.cut(3) // a tail that another leader's log replaces
 	want(1, 1)
 	c.snapshot(&raft.SnapshotMeta{ConfigurationIndex: 9, Configuration: raft.Configuration{Servers: make([]raft.Server, 4)}})
@@ -453,4 +458,13 @@ func TestConfigurationsFollowTheLog(t *testing.T) {
 	want(12, 3)
 	c.snapshot(&raft.SnapshotMeta{ConfigurationIndex: 5})
 	want(12, 3)
+	if got, known := c.at(8); known {
+		t.Errorf("before the snapshot's members there are %+v", got)
+	}
+	for i := range uint64(keptConfigurations) {
+		c.stored([]*raft.Log{entry(20+i, "a")})
+	}
+	if got, known := c.at(12); known {
+		t.Errorf("forgotten members are replaced by %+v", got)
+	}
 }

@@ -3,16 +3,16 @@ package raftgroup
 import (
 	"context"
 	"errors"
-	"sync/atomic"
-	"time"
+	"fmt"
+	"io"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
+	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
 
 // Snapshot takes a snapshot of the state now. Raft then removes old entries from the log.
@@ -34,137 +34,138 @@ func (g *Group) Snapshot(ctx context.Context) error {
 	}
 }
 
-// errReplaying is the error for a snapshot during the replay of the log. Raft tries again later.
-var errReplaying = errors.New("cp: the log is still being replayed")
-
-// capture is a Snapshot as Raft sees it.
-type capture struct {
-	Snapshot
-	applied uint64 // the last entry that it includes
+// marker is a snapshot of the member's own state that copies nothing. It records that the state is
+// on disk up to an entry, so that the log before it is no longer needed.
+type marker struct {
+	applied uint64
 	engine  *engine.Engine
-	down    <-chan struct{} // Persist gives up when it is closed
 }
 
-// Persist writes the capture. Before it returns, it syncs the engine, because Raft will then remove
-// entries from the log, and a crash must not bring back a state that still needs them.
-func (c *capture) Persist(out raft.SnapshotSink) error {
-	sink := out.(*raftlog.Sink)
-	meta := sink.Meta()
-	if c.applied > meta.Index {
-		// After a start, Raft replays entries that the state already includes. If a snapshot had an
-		// index below its content, a follower would apply entries twice.
-		return errors.Join(errReplaying, out.Cancel())
+// Persist syncs the engine and then writes the marker. From then on Raft replays only later entries,
+// so a crash must not bring back an earlier state.
+func (m marker) Persist(out raft.SnapshotSink) error {
+	if !mutant.CutBeforeDurable {
+		if err := m.engine.Sync(); err != nil {
+			return errors.Join(err, out.Cancel())
+		}
 	}
-	err := c.Write(&paced{sink: sink, down: c.down, began: time.Now()}, meta.Index, meta.Term)
-	if err == nil {
-		err = c.engine.Sync()
+	return out.(*raftlog.Sink).Mark(m.applied)
+}
+
+// Release does nothing, because a marker holds no view.
+func (marker) Release() {}
+
+// replaceCopies replaces the copies of the state by markers, once the state includes all of them.
+// Copies come from a leader, from Force and from earlier releases. One rename replaces each, so after
+// a crash the next call continues.
+func (g *Group) replaceCopies() error {
+	applied, _ := g.cfg.Machine.Applied()
+	if applied < g.log.snaps.Newest() || mutant.InstallLateSnapshot {
+		return nil
 	}
+	copies, err := g.log.snaps.Copies()
 	if err != nil {
-		return errors.Join(err, out.Cancel())
+		return err
 	}
-	return out.Close()
-}
-
-// A snapshot is written in pieces of pace bytes. Each piece is synced, and then the writer rests
-// for restShare times as long as the piece took, but at most mostRest. At full speed a snapshot
-// would take the disk and a processor away from concurrent writes, and a single sync at the end
-// would delay theirs.
-const (
-	pace      = 1 << 20
-	restShare = 3
-	mostRest  = 50 * time.Millisecond
-)
-
-// paced writes to a sink at this speed.
-type paced struct {
-	sink    *raftlog.Sink
-	down    <-chan struct{}
-	written int
-	began   time.Time // when the current piece was begun
-}
-
-func (p *paced) Write(b []byte) (int, error) {
-	n, err := p.sink.Write(b)
-	if p.written += n; err != nil || p.written < pace {
-		return n, err
-	}
-	if err := p.sink.Sync(); err != nil {
-		return n, err
-	}
-	select {
-	case <-time.After(min(restShare*time.Since(p.began), mostRest)):
-	case <-p.down:
-		return n, errStopped
-	}
-	p.written, p.began = 0, time.Now()
-	return n, nil
-}
-
-// TrailingSlack is the smallest difference between Compaction.Trailing and Compaction.Threshold. Two
-// entries are in flight at a time; the rest is for configuration changes and no-ops.
-const TrailingSlack = 16
-
-// logSize counts the bytes of the entries that no snapshot contains yet. Raft counts only entries,
-// and one entry can have a megabyte.
-type logSize struct {
-	applied  atomic.Uint64 // since the replica began, including what was replayed at its start
-	captured atomic.Uint64 // applied, when the state was last captured for a snapshot
-	covered  atomic.Uint64 // captured, for the last snapshot that was completed
-	limit    atomic.Uint64
-	exceeded chan struct{} // has an element if the limit was exceeded
-}
-
-func (s *logSize) add(logs []*raft.Log) {
-	var n uint64
-	for _, log := range logs {
-		n += uint64(len(log.Data))
-	}
-	if s.applied.Add(n)-s.covered.Load() > s.limit.Load() {
-		wake.Notify(s.exceeded)
-	}
-}
-
-// capture is called when the state is captured, or replaced by a snapshot.
-func (s *logSize) capture() { s.captured.Store(s.applied.Load()) }
-
-// cover is called when a snapshot is complete.
-func (s *logSize) cover() { s.covered.Store(s.captured.Load()) }
-
-// limitLog takes a snapshot whenever the log has grown by too many bytes, until ctx ends. Raft then
-// removes all entries from the log that the snapshot before contained.
-func (g *Group) limitLog(ctx context.Context) {
-	ra := g.inst.raft.Load()
-	for ctx.Err() == nil {
-		covered, limit, err := g.logLimit()
-		if err == nil {
-			g.fsm.size.limit.Store(limit)
-			select {
-			case <-g.fsm.size.exceeded:
-			case <-ctx.Done():
-				return
-			}
-			if g.fsm.size.applied.Load()-g.fsm.size.covered.Load() <= limit {
-				continue // Raft has taken a snapshot meanwhile
-			}
-			g.timers.setTrailing(ra, min(g.cfg.Compaction.Trailing, ra.LastIndex()-covered+TrailingSlack))
-			err = g.Snapshot(ctx)
-			g.timers.setTrailing(ra, g.cfg.Compaction.Trailing)
+	for _, c := range copies {
+		if c.Index > applied {
+			continue // it has just arrived
 		}
-		if err != nil && ctx.Err() == nil {
-			g.cfg.Events.Logger.Warn("the log cannot be cut yet", "group", g.cfg.Group.String(), "error", err)
-			_ = sleep.For(ctx, g.cfg.Compaction.Interval) // the loop checks ctx
+		out, err := g.log.snaps.Create(c.Version, c.Index, c.Term, c.Configuration, c.ConfigurationIndex, nil)
+		if err != nil {
+			return err
+		}
+		if err := (marker{c.Index, g.cfg.Engine}).Persist(out); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
-// logLimit returns the index of the last snapshot, and how many bytes the log may grow after it. That
-// is at least twice the size of the snapshot. So snapshots add at most half to what is written to the
-// disk, and a member that lags can receive one before its successor has replaced it.
-func (g *Group) logLimit() (covered, limit uint64, err error) {
-	limit = g.cfg.Compaction.Bytes
-	metas, err := g.log.snaps.List()
-	if err != nil || len(metas) == 0 {
-		return 0, limit, err
+// snapshotStore is the store of snapshots as Raft sees it.
+type snapshotStore struct {
+	*raftlog.Snapshots
+	log *storage
+}
+
+// Open returns the content of a copy. For a marker it returns a stream of the current state, which
+// may be later than the marker. Raft sends it with the metadata that Open returns.
+func (s snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, content, err := s.Snapshots.Open(id)
+	if err != nil {
+		return nil, nil, err
 	}
-	return metas[0].Index, max(limit, 2*uint64(metas[0].Size)), nil
+	if !content.Marker {
+		return meta, content, nil
+	}
+	if err := content.Close(); err != nil {
+		return nil, nil, err
+	}
+	state, err := s.log.machine.Snapshot()
+	if err != nil {
+		return nil, nil, err
+	}
+	if index, term := state.Applied(); index > meta.Index {
+		conf, known := s.log.confs.at(index)
+		if !known {
+			state.Release()
+			return nil, nil, fmt.Errorf("cp: the members have changed since entry %d", index)
+		}
+		meta.Index, meta.Term = index, term
+		meta.Configuration, meta.ConfigurationIndex = raft.Configuration{Servers: conf.servers}, conf.index
+	}
+	return meta, &stream{state: state, index: meta.Index, term: meta.Term, inst: s.log.inst}, nil
+}
+
+// stream is a snapshot that is read from a view of the state while it is sent.
+type stream struct {
+	state       Snapshot // nil after Close
+	index, term uint64
+	inst        *instance
+}
+
+var _ raftnet.Stream = (*stream)(nil)
+
+// WriteTo writes the snapshot to out. It gives up when the member ends. If the state cannot be read,
+// it ends the member, which could never bring another one up to date.
+func (s *stream) WriteTo(out io.Writer) (int64, error) {
+	w := &streamWriter{out: out, inst: s.inst}
+	err := s.state.Write(w, s.index, s.term)
+	switch {
+	case errors.Is(err, engine.ErrCorrupt):
+		s.inst.fail(s.inst.corrupt("the state does not read as it was written", err))
+	case err != nil && w.err == nil:
+		s.inst.fail(fmt.Errorf("cp: read the state: %w", err))
+	}
+	return w.written, err
+}
+
+// Read is only required by Raft's interface. The transport calls WriteTo.
+func (*stream) Read([]byte) (int, error) { return 0, errors.ErrUnsupported }
+
+// Close releases the view. It may be called more than once.
+func (s *stream) Close() error {
+	if s.state != nil {
+		s.state.Release()
+		s.state = nil
+	}
+	return nil
+}
+
+// streamWriter counts what it writes and keeps its error. It fails once the member is ending.
+type streamWriter struct {
+	out     io.Writer
+	inst    *instance
+	written int64
+	err     error
+}
+
+func (w *streamWriter) Write(b []byte) (n int, err error) {
+	if w.inst.ending() {
+		w.err = errStopped
+	} else {
+		n, w.err = w.out.Write(b)
+	}
+	w.written += int64(n)
+	return n, w.err
 }

@@ -41,6 +41,8 @@ type storage struct {
 	snaps *raftlog.Snapshots
 	confs configurations // members, as the log names them
 
+	retention *retention
+
 	inst    *instance
 	dog     *watchdog
 	machine StateMachine
@@ -63,13 +65,19 @@ func (s *storage) StoreLogs(logs []*raft.Log) error {
 	}
 	err := s.checked(store(logs))
 	if err == nil {
-		s.confs.stored(logs)
+		s.noteStored(logs)
 	}
 	if n := len(logs); n > 0 {
 		s.last.Store(logs[n-1].Index)
 		s.grown.All()
 	}
 	return err
+}
+
+// noteStored records the configurations and the sizes of entries that are in the log.
+func (s *storage) noteStored(logs []*raft.Log) {
+	s.confs.stored(logs)
+	s.retention.sizes.stored(logs)
 }
 
 // mayPersistLater reports whether this replica leads and the entries are commands. A follower
@@ -133,7 +141,7 @@ func (s *storage) checked(err error) error {
 func (s *storage) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
 // DeleteRange removes entries. It ends the replica instead if the state has applied one of them and
-// no snapshot contains it.
+// no snapshot contains it. At the beginning of the log it keeps what a member needs after a snapshot.
 func (s *storage) DeleteRange(lo, hi uint64) error {
 	if err := s.checkRemoval(lo, hi); err != nil {
 		s.inst.fail(err)
@@ -144,13 +152,20 @@ func (s *storage) DeleteRange(lo, hi uint64) error {
 	if err != nil || last == 0 { // Raft also cuts a log that a snapshot has emptied
 		return s.checked(err)
 	}
-	if err = s.Log.DeleteRange(lo, hi); err == nil && hi >= last { // a snapshot has what is cut at the head
+	if hi < last && hi <= s.snaps.Newest() {
+		if hi = s.retention.spare(hi); hi < lo {
+			return nil
+		}
+	}
+	if err := s.Log.DeleteRange(lo, hi); err != nil {
+		return s.checked(err)
+	}
+	s.retention.sizes.removed(lo, hi)
+	if hi >= last { // a snapshot has what is cut at the head
 		s.confs.cut(lo)
 	}
-	if err == nil {
-		s.reportCut(hi)
-	}
-	return s.checked(err)
+	s.reportCut(hi)
+	return nil
 }
 
 // reportCut reports that the entries up to index were removed, unless they are a replaced tail.
@@ -260,6 +275,20 @@ func (c *configurations) latest() configuration {
 		return c.log[n-1]
 	}
 	return c.floor
+}
+
+// at returns the configuration that holds at a committed entry. It returns false if a later snapshot
+// or later configurations have replaced it.
+func (c *configurations) at(index uint64) (configuration, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	found := c.floor
+	for _, n := range c.log {
+		if found.index < n.index && n.index <= index {
+			found = n
+		}
+	}
+	return found, c.floor.index <= index && (len(c.log) < keptConfigurations || c.log[0].index <= index)
 }
 
 // snapshot records the configuration of a completed snapshot.

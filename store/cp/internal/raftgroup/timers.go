@@ -249,14 +249,3 @@ func (t *timers) Stale(term uint64, member string) bool {
 	_, known := members.member(raft.ServerID(member))
 	return !known || ra.State() != raft.Leader || ra.CurrentTerm() != term
 }
-
-// setTrailing sets how many entries Raft keeps in the log after a snapshot.
-func (t *timers) setTrailing(ra *raft.Raft, entries uint64) {
-	t.reloading.Lock()
-	defer t.reloading.Unlock()
-	conf := ra.ReloadableConfig()
-	conf.TrailingLogs = entries
-	if err := ra.ReloadConfig(conf); err != nil {
-		t.logger.Warn("Raft's configuration cannot be changed", "group", t.inst.group.String(), "trailing", entries, "error", err)
-	}
-}

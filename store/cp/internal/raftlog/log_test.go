@@ -86,6 +86,48 @@ func TestListOfSnapshotsReadsHeadsOnly(t *testing.T) {
 	}
 }
 
+// A transfer may have the copy open.
+func TestMarkerReplacesACopyThatStaysReadable(t *testing.T) {
+	e := memory(t, vfs.NewMem())
+	defer e.Close()
+	s, err := OpenSnapshots(e, store.GroupID{Keyspace: 7}, func(*raft.SnapshotMeta) {}, func(error) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	full, err1 := s.Create(1, 5, 2, raft.Configuration{}, 1, nil)
+	marker, err2 := s.Create(1, 5, 2, raft.Configuration{}, 1, nil)
+	if err := errors.Join(err1, err2); err != nil {
+		t.Fatal(err)
+	}
+	_, err = full.Write([]byte("state"))
+	if err := errors.Join(err, full.Close()); err != nil {
+		t.Fatal(err)
+	}
+	_, sending, err := s.Open(full.ID())
+	if err := errors.Join(err, marker.(*Sink).Mark(4)); err != nil {
+		t.Fatal(err)
+	}
+	got, err := io.ReadAll(sending)
+	if err := errors.Join(err, sending.Close()); err != nil || string(got) != "state" {
+		t.Errorf("the open copy has %q, %v", got, err)
+	}
+	if _, c, err := s.Open(full.ID()); err != nil || !c.Marker || c.Applied != 4 || c.Close() != nil {
+		t.Errorf("the snapshot is %+v, %v", c, err)
+	}
+	path := s.Path(full.ID() + snapshotSuffix)
+	sound := content(t, e.FS(), path)
+	for at := range sound {
+		bad := bytes.Clone(sound)
+		bad[at] ^= 1
+		for _, b := range [][]byte{bad, sound[:at]} {
+			put(t, e.FS(), path, b)
+			if _, _, err := s.Open(full.ID()); !errors.Is(err, engine.ErrCorrupt) {
+				t.Fatalf("flipped or cut at byte %d: %v", at, err)
+			}
+		}
+	}
+}
+
 // A disk on which faults can be planted is as real as any.
 func TestRemovedGroupLeavesNoLogFile(t *testing.T) {
 	dir := t.TempDir()

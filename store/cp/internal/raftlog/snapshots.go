@@ -9,8 +9,10 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -21,26 +23,28 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Snapshots is a raft.SnapshotStore on the engine's file system, so that disk faults in tests
-// affect snapshots, too. A file consists of a head, the content, and the CRC-32C of everything
-// before it. The head consists of a magic, the length of a JSON raft.SnapshotMeta, the JSON itself,
-// and the CRC-32C of these. A file is written under a temporary name, and renamed when it is
-// complete and on disk. List reads only the heads. Open verifies the whole file before Raft gets
-// its content.
+// Snapshots keeps the snapshots of a group on the engine's file system, so that disk faults in tests
+// affect them, too. A snapshot is a copy of the state, or a marker. A marker stands for the state in
+// the engine, and its only content is the index that this state must have applied.
+//
+// A file consists of a head, the content, and the CRC-32C of everything before it. The head consists
+// of a magic, the length of a JSON raft.SnapshotMeta, the JSON itself, and the CRC-32C of these. A
+// file is written under a temporary name, and renamed when it is complete and on disk. List reads
+// only the heads. Open verifies the whole file before it returns the content.
 type Snapshots struct {
 	fs  vfs.FS
 	dir string
 
-	newest atomic.Uint64
+	newest  atomic.Uint64
+	created atomic.Uint64 // counts the sinks, because two may write the same snapshot
 
 	completed func(*raft.SnapshotMeta)
 	damaged   func(error)
 }
 
-var _ raft.SnapshotStore = (*Snapshots)(nil)
-
 const (
-	snapshotMagic  = "dialkvS2"
+	copyMagic      = "dialkvS2"
+	markerMagic    = "dialkvM1"
 	snapshotSuffix = ".snap"
 	keptSnapshots  = 2
 	maxMeta        = 1 << 20
@@ -91,35 +95,28 @@ func (s *Snapshots) names() ([]string, error) {
 	return names, nil
 }
 
-// Create begins a snapshot. Raft closes or cancels the sink.
+// Create begins a snapshot and returns a *Sink, which the caller must close or cancel.
 func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	meta := raft.SnapshotMeta{
+	k := &Sink{store: s, sum: crc32.New(castagnoli), meta: raft.SnapshotMeta{
 		Version: version, ID: fmt.Sprintf("%020d-%020d", index, term),
 		Index: index, Term: term, Configuration: conf, ConfigurationIndex: confIndex,
-	}
-	b, err := json.Marshal(meta)
-	if err != nil {
+	}}
+	k.part = s.Path(fmt.Sprintf("%s.%d.part", k.meta.ID, s.created.Add(1)))
+	var err error
+	if k.file, err = s.fs.Create(k.part, vfs.WriteCategoryUnspecified); err != nil {
 		return nil, fmt.Errorf("cp: snapshot: %w", err)
-	}
-	file, err := s.fs.Create(s.Path(meta.ID+".part"), vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return nil, fmt.Errorf("cp: snapshot: %w", err)
-	}
-	k := &Sink{store: s, meta: meta, file: file, sum: crc32.New(castagnoli)}
-	head := append(binary.BigEndian.AppendUint32([]byte(snapshotMagic), uint32(len(b))), b...)
-	head = binary.BigEndian.AppendUint32(head, crc32.Checksum(head, castagnoli))
-	if _, err := k.Write(head); err != nil {
-		return nil, errors.Join(err, k.Cancel())
 	}
 	return k, nil
 }
 
-// Sink writes one snapshot.
+// Sink writes one snapshot: a copy with Write and Close, or a marker with Mark.
 type Sink struct {
 	store *Snapshots
 	meta  raft.SnapshotMeta
+	part  string // the temporary path of file
 	file  vfs.File
 	sum   hash.Hash32
+	begun bool // the head was written
 	done  bool
 }
 
@@ -131,14 +128,50 @@ func (k *Sink) ID() string { return k.meta.ID }
 
 // Write appends b to the content.
 func (k *Sink) Write(b []byte) (int, error) {
-	// The checksum includes b even if the write fails, because the snapshot is then dropped.
-	_, _ = k.sum.Write(b)
-	// A vfs.File may change the bytes that it writes, and these may belong to the engine.
-	n, err := k.file.Write(bytes.Clone(b))
-	if err != nil {
-		return n, fmt.Errorf("cp: snapshot: %w", err)
+	if err := k.begin(copyMagic); err != nil {
+		return 0, err
 	}
-	return n, nil
+	// A vfs.File may change the bytes that it writes, and these may belong to the engine.
+	if err := k.write(bytes.Clone(b)); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// Mark completes the snapshot as a marker, or cancels it. The state must be on disk up to the
+// entry applied.
+func (k *Sink) Mark(applied uint64) error {
+	err := k.begin(markerMagic)
+	if err == nil {
+		err = k.write(binary.BigEndian.AppendUint64(nil, applied))
+	}
+	if err != nil {
+		return errors.Join(err, k.Cancel())
+	}
+	return k.Close()
+}
+
+// begin writes the head, unless the file has one.
+func (k *Sink) begin(magic string) error {
+	if k.begun {
+		return nil
+	}
+	k.begun = true
+	b, err := json.Marshal(k.meta)
+	if err != nil {
+		return fmt.Errorf("cp: snapshot: %w", err)
+	}
+	head := append(binary.BigEndian.AppendUint32([]byte(magic), uint32(len(b))), b...)
+	return k.write(binary.BigEndian.AppendUint32(head, crc32.Checksum(head, castagnoli)))
+}
+
+// write appends b to the file, and may change b.
+func (k *Sink) write(b []byte) error {
+	_, _ = k.sum.Write(b) // never fails
+	if _, err := k.file.Write(b); err != nil {
+		return fmt.Errorf("cp: snapshot: %w", err)
+	}
+	return nil
 }
 
 // Sync makes the data written so far durable. It need not do so for the file's metadata, such as
@@ -157,16 +190,18 @@ func (k *Sink) Close() error {
 		return nil
 	}
 	k.done = true
-	_, err := k.file.Write(binary.BigEndian.AppendUint32(nil, k.sum.Sum32()))
+	err := k.begin(copyMagic)
+	if err == nil {
+		err = k.write(k.sum.Sum(nil))
+	}
 	if err == nil {
 		err = k.file.Sync()
 	}
-	if err = errors.Join(err, k.file.Close()); err != nil {
-		return fmt.Errorf("cp: snapshot: %w", err)
+	if err = errors.Join(err, k.file.Close()); err == nil {
+		err = k.store.fs.Rename(k.part, k.store.Path(k.meta.ID+snapshotSuffix))
 	}
-	part := k.store.Path(k.meta.ID + ".part")
-	if err := k.store.fs.Rename(part, k.store.Path(k.meta.ID+snapshotSuffix)); err != nil {
-		return fmt.Errorf("cp: snapshot: %w", err)
+	if err != nil {
+		return fmt.Errorf("cp: snapshot: %w", errors.Join(err, k.store.fs.Remove(k.part)))
 	}
 	if err := k.store.syncDir(); err != nil {
 		return err
@@ -192,7 +227,7 @@ func (k *Sink) Cancel() error {
 		return nil
 	}
 	k.done = true
-	return errors.Join(k.file.Close(), k.store.fs.Remove(k.store.Path(k.meta.ID+".part")))
+	return errors.Join(k.file.Close(), k.store.fs.Remove(k.part))
 }
 
 func (s *Snapshots) syncDir() error {
@@ -210,43 +245,67 @@ func (s *Snapshots) reap() error {
 		return err
 	}
 	for _, name := range names[keptSnapshots:] {
-		err = errors.Join(err, s.fs.Remove(s.Path(name)))
+		if failed := s.fs.Remove(s.Path(name)); !errors.Is(failed, fs.ErrNotExist) { // another sink may come first
+			err = errors.Join(err, failed)
+		}
 	}
 	return err
 }
 
 // List returns the metadata of all snapshots, newest first.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
+	return s.list(func(snapshotHead) bool { return true })
+}
+
+// Copies returns the metadata of the snapshots that are no markers, newest first.
+func (s *Snapshots) Copies() ([]*raft.SnapshotMeta, error) {
+	return s.list(func(h snapshotHead) bool { return !h.marker })
+}
+
+func (s *Snapshots) list(wanted func(snapshotHead) bool) ([]*raft.SnapshotMeta, error) {
 	names, err := s.names()
 	if err != nil {
 		return nil, err
 	}
 	var metas []*raft.SnapshotMeta
 	for _, name := range names {
-		meta, err := s.stat(name)
-		if err != nil {
+		switch h, err := s.stat(name); {
+		case errors.Is(err, fs.ErrNotExist): // a newer snapshot was completed meanwhile
+		case err != nil:
 			return nil, err
+		case wanted(h):
+			metas = append(metas, h.meta)
 		}
-		metas = append(metas, meta)
 	}
 	return metas, nil
 }
 
-func (s *Snapshots) stat(name string) (meta *raft.SnapshotMeta, err error) {
+func (s *Snapshots) stat(name string) (h snapshotHead, err error) {
 	file, err := s.fs.Open(s.Path(name))
 	if err != nil {
-		return nil, fmt.Errorf("cp: snapshot: %w", err)
+		return h, fmt.Errorf("cp: snapshot: %w", err)
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	h, err := readHead(file)
-	if err != nil {
-		return nil, s.bad(name, err)
+	if h, err = readHead(file); err != nil {
+		return h, s.bad(name, err)
 	}
-	return h.meta, nil
+	return h, nil
 }
 
-// Open verifies a whole snapshot and returns its content.
-func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+// Content is the content of an open snapshot. It stays readable if the file is replaced or removed.
+type Content struct {
+	io.Reader
+	Marker  bool
+	Applied uint64 // of a marker: the last entry that the state must include
+
+	close func() error
+}
+
+// Close closes the file. It may be called more than once.
+func (c *Content) Close() error { return c.close() }
+
+// Open verifies a whole snapshot and returns its content, which the caller must close.
+func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, *Content, error) {
 	name := id + snapshotSuffix
 	file, err := s.fs.Open(s.Path(name))
 	if err != nil {
@@ -256,10 +315,17 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err == nil {
 		err = h.verify(file)
 	}
+	var applied [8]byte
+	if err == nil && h.marker {
+		err = readAt(file, applied[:], h.begin)
+	}
 	if err != nil {
 		return nil, nil, errors.Join(s.bad(name, err), file.Close())
 	}
-	return h.meta, section{io.NewSectionReader(file, h.begin, h.meta.Size), file}, nil
+	return h.meta, &Content{
+		Reader: io.NewSectionReader(file, h.begin, h.meta.Size),
+		Marker: h.marker, Applied: binary.BigEndian.Uint64(applied[:]), close: sync.OnceValue(file.Close),
+	}, nil
 }
 
 // bad returns err with the name of the snapshot. If the snapshot is damaged, it also reports
@@ -273,17 +339,12 @@ func (s *Snapshots) bad(name string, err error) error {
 	return err
 }
 
-// section is the content of a snapshot file.
-type section struct {
-	io.Reader
-	io.Closer
-}
-
 // snapshotHead is the decoded head of a snapshot file. The content begins at the offset begin and
 // is meta.Size bytes long.
 type snapshotHead struct {
-	meta  *raft.SnapshotMeta
-	begin int64
+	meta   *raft.SnapshotMeta
+	marker bool
+	begin  int64
 }
 
 func readHead(file vfs.File) (snapshotHead, error) {
@@ -292,12 +353,12 @@ func readHead(file vfs.File) (snapshotHead, error) {
 	if err != nil {
 		return none, err
 	}
-	fixed := make([]byte, len(snapshotMagic)+4)
+	fixed := make([]byte, len(copyMagic)+4)
 	if err := readAt(file, fixed, 0); err != nil {
 		return none, err
 	}
-	size := binary.BigEndian.Uint32(fixed[len(snapshotMagic):])
-	if string(fixed[:len(snapshotMagic)]) != snapshotMagic || size > maxMeta {
+	magic, size := string(fixed[:len(copyMagic)]), binary.BigEndian.Uint32(fixed[len(copyMagic):])
+	if magic != copyMagic && magic != markerMagic || size > maxMeta {
 		return none, fmt.Errorf("%w: not a snapshot", engine.ErrCorrupt)
 	}
 	head := make([]byte, len(fixed)+int(size)+4)
@@ -308,7 +369,7 @@ func readHead(file vfs.File) (snapshotHead, error) {
 	if binary.BigEndian.Uint32(sum) != crc32.Checksum(text, castagnoli) {
 		return none, fmt.Errorf("%w: the checksum of the head does not match", engine.ErrCorrupt)
 	}
-	h := snapshotHead{meta: new(raft.SnapshotMeta), begin: int64(len(head))}
+	h := snapshotHead{meta: new(raft.SnapshotMeta), marker: magic == markerMagic, begin: int64(len(head))}
 	if err := json.Unmarshal(text[len(fixed):], h.meta); err != nil {
 		return none, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
 	}
