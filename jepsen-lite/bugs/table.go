@@ -117,6 +117,8 @@ var Table = []Row{
 	{Bug: "ExpireByOwnClock", Plan: Plan{Workload: "ap-ttl", Faults: faults{nemesis.Hours}}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"ttl", "causal", "read-your-writes"}},
 	{Bug: "WaitForOtherKeys", Plan: Plan{Workload: "default-client", Faults: faults{nemesis.Down}}, Must: []Need{Faults}, Virtual: Pace{Length: 40 * time.Second}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"availability"}},
 	{Bug: "AppendTwice", Plan: Plan{Workload: "list-append"}, Virtual: quick, Real: quick, CaughtBy: by{"strict-serializable"}},
+	// The power must fail before the next entry is stored, whose sync includes the state.
+	{Bug: "CutBeforeDurable", Plan: Plan{Workload: "register", Faults: faults{nemesis.Power}}, Must: []Need{Faults}, CaughtBy: by{"durability", "linearizable", "versions"}},
 }
 
 // Short names that make the table easier to read.
