@@ -17,7 +17,7 @@ import (
 	"github.com/dialkv/dialkv/store/cp"
 )
 
-// throttled is a disk that writes so many bytes of tables a second; at 0 it does not answer
+// throttled is a disk that writes so many bytes of tables and blob files a second; at 0 it does not answer
 // until the rate is another. Logs are written at once.
 type throttled struct {
 	vfs.FS
@@ -33,7 +33,7 @@ func (d throttled) Unwrap() vfs.FS { return d.FS }
 
 func (d throttled) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := d.FS.Create(name, category)
-	if f != nil && strings.HasSuffix(name, ".sst") {
+	if f != nil && (strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")) {
 		return throttledFile{f, d.rate}, err
 	}
 	return f, err
@@ -52,9 +52,9 @@ const (
 	slow = 20 << 10
 )
 
-// noise is 16 KiB that cannot be compressed.
+// noise is 48 KiB that cannot be compressed.
 func noise() []byte {
-	b := make([]byte, 16<<10)
+	b := make([]byte, 48<<10)
 	_, _ = rand.Read(b)
 	return b
 }
