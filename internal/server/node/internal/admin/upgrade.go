@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -15,13 +16,17 @@ import (
 func (a *Server) FinishUpgrade(ctx context.Context, r *kvpb.FinishUpgradeRequest) (*kvpb.FinishUpgradeResponse, error) {
 	for began := time.Now(); ; {
 		resp, err := a.formats(ctx)
-		if err != nil || r.GetDryRun() || resp.Finished {
+		if err != nil || resp.Finished {
 			return resp, err
 		}
+		// The connection to a node that has just restarted may need a moment.
+		allAnswer := !slices.ContainsFunc(resp.Nodes, func(n *kvpb.NodeFormat) bool { return !n.Answers })
 		switch {
+		case r.GetDryRun() && allAnswer:
+			return resp, nil
 		case leastFormat(resp.Nodes) >= resp.Format:
 			err = a.cfg.Catalog.RaiseFormat(ctx, datadir.Format(resp.Format)+1)
-		case resp.Format == kvpb.Format_FORMAT_OLD, time.Since(began) > confirmWait, sleep.For(ctx, servePause) != nil:
+		case time.Since(began) > confirmWait, sleep.For(ctx, servePause) != nil:
 			return resp, nil
 		}
 		if err != nil {
