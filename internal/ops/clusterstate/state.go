@@ -19,6 +19,8 @@ type State struct {
 	Name      string     `json:"name"` // of the cluster, for the caller to fill in
 	Nodes     []Node     `json:"nodes"`
 	Keyspaces []Keyspace `json:"keyspaces"` // by name, without the catalog
+	// Upgrading is set if a node that answers knows the new format of stored data, and does not use it yet.
+	Upgrading bool `json:"upgrading,omitempty"`
 }
 
 // States of a node.
@@ -99,6 +101,9 @@ func New(nodes []string, statuses []*kvpb.StatusResponse) State {
 	s := State{Nodes: []Node{}, Keyspaces: []Keyspace{}}
 	for i, name := range nodes {
 		s.Nodes = append(s.Nodes, newNode(name, statuses[i]))
+		if f := statuses[i].GetFormat(); f == kvpb.Format_FORMAT_OLD || f == kvpb.Format_FORMAT_PREPARED {
+			s.Upgrading = true
+		}
 		for _, r := range statuses[i].GetReplicas() {
 			if r.GetKeyspace() != store.CatalogName {
 				s.add(name, r)

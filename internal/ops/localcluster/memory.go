@@ -49,6 +49,8 @@ type MemoryConfig struct {
 	// Certs gives the cluster certificates, which it needs to have users. Clients then use TLS. The
 	// certificates are in a temporary directory, which Close removes.
 	Certs bool
+	// OldFormat starts the cluster in the format of earlier releases, with an upgrade to finish.
+	OldFormat bool
 }
 
 // Memory is a cluster in this process, with an in-memory network and in-memory disks. When a node
@@ -171,7 +173,7 @@ func dataOf(name string) string { return "/" + name }
 // open opens a node on a disk, with an endpoint of the network, and runs it.
 func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoint *link.Endpoint, seeds []string) (*running, error) {
 	cfg := node.Config{
-		Node: name, Data: dataOf(name), Expect: len(m.Nodes()), AllowFaults: true, Join: seeds,
+		Node: name, Data: dataOf(name), Expect: len(m.Nodes()), AllowFaults: true, Join: seeds, OldFormat: m.cfg.OldFormat,
 		Network: node.Network{Endpoint: endpoint, DialSeed: m.net.DialClient},
 		Storage: m.cfg.Storage,
 		Timing:  m.cfg.Timing, Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,

@@ -230,7 +230,7 @@ func (d *Diagnosis) staleness(e Examination, node string, m Metrics) {
 	}
 }
 
-// versions adds a finding if the nodes are of several releases.
+// versions adds a finding if the nodes are of several releases, or if their upgrade is not finished.
 func (d *Diagnosis) versions(e Examination) {
 	users := slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.Status.GetUsers() })
 	for _, n := range e.Nodes {
@@ -247,6 +247,12 @@ func (d *Diagnosis) versions(e Examination) {
 	if len(all) > 1 {
 		slices.Sort(all)
 		d.add(Finding{Severity: Warning, What: "the nodes are of different releases: " + strings.Join(all, ", "), Try: "the same release on every node, when the upgrade is over"})
+	}
+	if e.Upgrading {
+		d.add(Finding{
+			Severity: Warning, What: "the upgrade is not finished: nodes write the old format, which is slower with large values",
+			Try: "kvctl cluster upgrade, once all nodes run this release and none has to go back",
+		})
 	}
 }
 

@@ -30,7 +30,7 @@ func New(ui *cli.Console, t *target.Selector) *Commands { return &Commands{ui, t
 // Cluster returns the command kvctl cluster.
 func (cs *Commands) Cluster() *cobra.Command {
 	cmd := cli.Group("cluster", "clusters of real processes on this machine",
-		cs.startCommand(), cs.stopCommand(), cs.Status("status"), cs.pageCommand(), cs.seedsCommand(), cs.certsCommand(), cs.secureCommand(), cs.ClusterAdd(), cs.ClusterRemove(), cs.clusterRecoverCommand(), cs.destroyCommand(), cs.logsCommand(), cs.listCommand())
+		cs.startCommand(), cs.stopCommand(), cs.Status("status"), cs.pageCommand(), cs.seedsCommand(), cs.certsCommand(), cs.secureCommand(), cs.upgradeCommand(), cs.ClusterAdd(), cs.ClusterRemove(), cs.clusterRecoverCommand(), cs.destroyCommand(), cs.logsCommand(), cs.listCommand())
 	cmd.PersistentFlags().String("name", "", "name of the cluster (default: --cluster, KV_CLUSTER, or the current one)")
 	cs.target.CompleteClusters(cmd, "name")
 	return cmd

@@ -60,6 +60,9 @@ func (cs *Commands) NodeList() *cobra.Command {
 func (cs *Commands) statusTable(s clusterstate.State) {
 	fmt.Fprintf(cs.ui.Out, "cluster %s\n", s.Name)
 	cs.nodeTable(s.Nodes)
+	if s.Upgrading {
+		fmt.Fprintln(cs.ui.Out, "the upgrade is not finished; when all nodes run this release: kvctl cluster upgrade")
+	}
 	if len(s.Keyspaces) == 0 {
 		if answered := func(n clusterstate.Node) bool {
 			return n.State == "ready" || n.State == "starting" || n.State == clusterstate.NoQuorum

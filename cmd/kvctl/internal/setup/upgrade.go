@@ -1,0 +1,192 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+func (cs *Commands) upgradeCommand() *cobra.Command {
+	var dryRun bool
+	var patience time.Duration
+	var consent *cli.Confirmation
+	cmd := &cobra.Command{
+		Use: "upgrade", Short: "finish an upgrade: change all nodes to the new format of stored data", Args: cli.RangeArgs(0, 0),
+		Long: "Finish an upgrade, once all nodes run this release. Until then they write the format of the earlier\n" +
+			"releases, and the cluster can go back. Afterwards it cannot. Clients can go on reading and writing.\n" +
+			"Nothing is changed unless every node answers and knows the new format. If the command is\n" +
+			"interrupted, repeat it.",
+		Example: `  kvctl cluster upgrade --dry-run
+  kvctl cluster upgrade --yes --seeds 10.0.0.1:7400 --certs ./alice`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return cs.target.WithNamed(target.NameFlag(cmd), func(c localcluster.Cluster) error {
+				u, err := checkUpgrade(cmd.Context(), c, patience)
+				if err == nil && !dryRun && !u.Finished {
+					if err = confirmUpgrade(cmd, consent, u); err == nil {
+						u, err = cs.finishUpgrade(cmd.Context(), c, u, patience)
+					}
+				}
+				if err != nil {
+					return err
+				}
+				return cs.ui.Show(u, func() { cs.upgradeTable(u) })
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the nodes, and change nothing")
+	cmd.Flags().DurationVar(&patience, "timeout", 2*time.Minute, "how long to wait for the nodes")
+	consent = cs.ui.AllowConfirmation(cmd)
+	return cmd
+}
+
+// upgrade is the state of an upgrade. Encoded as JSON it is what cluster upgrade prints.
+type upgrade struct {
+	Format   string       `json:"format"` // of the cluster: old, prepared or new
+	Finished bool         `json:"finished"`
+	Nodes    []nodeFormat `json:"nodes"`
+
+	begun   bool     // the cluster cannot go back
+	waiting []string // the nodes that the next step waits for, each with the reason
+	try     []string // what to do about these nodes
+}
+
+type nodeFormat struct {
+	ID      string `json:"id"`
+	Version string `json:"version"`
+	Format  string `json:"format"`
+}
+
+func formatName(f kvpb.Format) string {
+	return strings.ToLower(strings.TrimPrefix(f.String(), "FORMAT_"))
+}
+
+func upgradeOf(r *kvpb.FinishUpgradeResponse) upgrade {
+	u := upgrade{Format: formatName(r.GetFormat()), Finished: r.GetFinished(), begun: r.GetFormat() > kvpb.Format_FORMAT_OLD}
+	for _, n := range r.GetNodes() {
+		name := n.GetNode()
+		u.Nodes = append(u.Nodes, nodeFormat{name, n.GetVersion(), formatName(n.GetFormat())})
+		switch {
+		case !n.GetAnswers():
+			u.waiting = append(u.waiting, name+" does not answer")
+			u.try = append(u.try, fmt.Sprintf("start %s, or if it is gone for good kvctl cluster remove %[1]s --dead", name))
+		case n.GetFormat() == kvpb.Format_FORMAT_UNSPECIFIED:
+			u.waiting = append(u.waiting, name+" runs an earlier release")
+			u.try = append(u.try, "restart "+name+" with this release")
+		case n.GetFormat() < r.GetFormat():
+			u.waiting = append(u.waiting, name+" has not changed its directory yet")
+		}
+	}
+	return u
+}
+
+// unfinished returns the error of an upgrade that waits for nodes, or was interrupted by cause.
+func (u upgrade) unfinished(cause error) error {
+	msg := "the upgrade is not finished"
+	if !u.begun && cause == nil {
+		msg = "the upgrade cannot be finished yet, and nothing was changed"
+	}
+	if len(u.waiting) > 0 {
+		msg += ": " + strings.Join(u.waiting, ", ")
+	}
+	try := "kvctl cluster upgrade again"
+	if len(u.try) > 0 {
+		try = strings.Join(u.try, "; ") + "; then " + try
+	}
+	return &store.Error{Code: store.Unavailable, Op: "upgrade", Msg: msg, Cause: cause, Try: try}
+}
+
+// callUpgrade calls FinishUpgrade at any node that has this call.
+func callUpgrade(ctx context.Context, c localcluster.Cluster, dryRun bool) (upgrade, error) {
+	var resp *kvpb.FinishUpgradeResponse
+	var failure error // of the last node that has the call
+	err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
+		resp, err = admin.FinishUpgrade(ctx, &kvpb.FinishUpgradeRequest{DryRun: dryRun})
+		if err = protocol.FromStatus(err); !errors.Is(err, store.Unsupported) {
+			failure = err
+		} else if failure == nil {
+			return &store.Error{
+				Code: store.Unavailable, Op: "upgrade", Msg: "all nodes that answer run an earlier release",
+				Try: "restart one node after the other with this release; then kvctl cluster upgrade again",
+			}
+		}
+		return failure
+	})
+	return upgradeOf(resp), err
+}
+
+// checkUpgrade returns the state of the upgrade. It returns an error if a node needs the operator's help.
+func checkUpgrade(ctx context.Context, c localcluster.Cluster, patience time.Duration) (upgrade, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	u, err := callUpgrade(ctx, c, true)
+	if err == nil && len(u.try) > 0 {
+		err = u.unfinished(nil)
+	}
+	return u, err
+}
+
+// confirmUpgrade asks for confirmation if the cluster can still go back.
+func confirmUpgrade(cmd *cobra.Command, consent *cli.Confirmation, u upgrade) error {
+	if u.begun {
+		return nil
+	}
+	if err := consent.Check(cmd); err != nil {
+		return err
+	}
+	return consent.Ask(cmd.Context(), "finish the upgrade of "+format.Count(len(u.Nodes), "node")+"? There is no way back to an earlier release.")
+}
+
+// upgradePause is the time between two calls that continue an upgrade.
+const upgradePause = 500 * time.Millisecond
+
+// finishUpgrade continues the upgrade u until all nodes have the new format. It waits for nodes that fail
+// meanwhile.
+func (cs *Commands) finishUpgrade(ctx context.Context, c localcluster.Cluster, u upgrade, patience time.Duration) (upgrade, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	cs.ui.Progress("changing %s to the new format; earlier releases cannot run them afterwards", format.Count(len(u.Nodes), "node"))
+	for said := ""; ; {
+		next, err := callUpgrade(ctx, c, false)
+		switch {
+		case err == nil && next.Finished:
+			return next, nil
+		case err == nil:
+			u = next
+		case ctx.Err() == nil && !store.AsError(err).Retryable() && !errors.Is(err, store.Unknown):
+			return u, err
+		}
+		if waiting := strings.Join(u.waiting, ", "); waiting != said && waiting != "" {
+			cs.ui.Progress("waiting: %s", waiting)
+			said = waiting
+		}
+		if sleep.For(ctx, upgradePause) != nil {
+			return u, u.unfinished(context.Cause(ctx))
+		}
+	}
+}
+
+func (cs *Commands) upgradeTable(u upgrade) {
+	rows := [][]string{{"NODE", "VERSION", "FORMAT"}}
+	for _, n := range u.Nodes {
+		rows = append(rows, []string{n.ID, n.Version, n.Format})
+	}
+	cs.ui.Table(rows)
+	if u.Finished {
+		fmt.Fprintf(cs.ui.Out, "%s the upgrade is finished: all nodes use the new format\n", cs.ui.Green("✓"))
+		return
+	}
+	fmt.Fprintln(cs.ui.Out, "all nodes are ready; kvctl cluster upgrade finishes the upgrade, and then there is no way back")
+}
