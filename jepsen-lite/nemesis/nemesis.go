@@ -75,6 +75,11 @@ func Check(ctx context.Context, cluster Cluster, cfg Config) error {
 			return unfit(fault)
 		}
 	}
+	if cfg.FinishUpgrade {
+		if err := checkOldFormat(ctx, cluster); err != nil {
+			return err
+		}
+	}
 	if slices.ContainsFunc(cfg.Faults, func(f string) bool { return kindOf(f).links }) {
 		if err := cluster.SetFaults(ctx, nil); err != nil {
 			return err
@@ -109,7 +114,11 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 		r.fail("%v", err)
 		return r.result
 	}
-	r.runSteps(ctx, steps)
+	if cfg.FinishUpgrade {
+		r.runWithUpgrade(ctx, steps)
+	} else {
+		r.runSteps(ctx, time.Now(), steps)
+	}
 	r.result.Lost = n.lost
 	for _, name := range cfg.expected(steps) {
 		if !r.result.has(name) {
@@ -132,21 +141,22 @@ func (c Config) expected(steps []Step) (faults []string) {
 	return faults
 }
 
-// runSteps injects and heals the faults in order. It stops if a heal fails. It skips a fault that
-// would end after the plan's duration, unless no fault of that kind has happened yet.
-func (r *runner) runSteps(ctx context.Context, steps []Step) {
-	began := time.Now()
+// runSteps injects and heals the faults of a plan that began at the given time, in order. It returns false
+// if a heal fails or ctx ends. It skips a fault that would end after the plan's duration, unless no fault
+// of that kind has happened yet.
+func (r *runner) runSteps(ctx context.Context, began time.Time, steps []Step) bool {
 	for _, s := range steps {
 		if sleep.For(ctx, s.Begin-time.Since(began)) != nil {
-			return
+			return false
 		}
 		if time.Since(began)+s.Hold > r.cfg.Duration && r.result.has(s.Fault) {
 			continue
 		}
 		if !r.injectAndHeal(ctx, s) {
-			return
+			return false
 		}
 	}
+	return true
 }
 
 // injectAndHeal injects one fault and heals it, even after a panic. It reports whether the heal

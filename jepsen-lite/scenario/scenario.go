@@ -35,6 +35,8 @@ type Options struct {
 	Links   string   // cut by nemesis.Matrix
 	Program string   // path of another kvnode, with which nemesis.Upgrade runs the nodes
 	Only    []int    // selects from the drawn faults, as in nemesis.Config; nil selects all
+	// FinishUpgrade finishes the upgrade of the cluster among the faults, as in nemesis.Config.
+	FinishUpgrade bool
 	// Durability is that of the ap keyspaces; zero means fsync. With memory, or with os under
 	// faults that kill nodes, acknowledged writes may be lost, and the run does not check for such
 	// losses.
@@ -122,6 +124,9 @@ func Record(ctx context.Context, cluster Cluster, o Options) (*Recording, error)
 		defer file.Close()
 		out = io.MultiWriter(recorded, file)
 	}
+	if o.Load.ValueSize > 0 {
+		out = workload.WithoutPadding(out)
+	}
 	about := o.about(len(cluster.Nodes()))
 	if o.Dir != "" {
 		if err := report.Begin(o.Dir, about, o.Load.Seed); err != nil {
@@ -181,6 +186,9 @@ func (o Options) about(nodes int) report.Run {
 	if o.Restored {
 		command = append(command, "--restored")
 	}
+	if o.FinishUpgrade {
+		command = append(command, "--finish-upgrade")
+	}
 	if o.Users {
 		command = append(command, "--users")
 	}
@@ -221,7 +229,7 @@ func suffix() string { return fmt.Sprintf("%08x", rand.Uint32()) }
 // history shows the recovery.
 func (o Options) nemesis(keyspaces []shard.Keyspace) nemesis.Config {
 	c := nemesis.Config{Faults: o.Faults, Links: o.Links, Program: o.Program, Only: o.Only, Duration: o.Load.Duration * 5 / 6, Seed: o.Load.Seed, Progress: o.Progress}
-	c.Leaderless = true
+	c.Leaderless, c.FinishUpgrade = true, o.FinishUpgrade
 	for _, k := range keyspaces {
 		c.Keyspaces = append(c.Keyspaces, k.Name)
 		c.Leaderless = c.Leaderless && k.Mode == store.AP

@@ -26,6 +26,8 @@ type Combination struct {
 	ValueSize  int
 	Durability store.Durability
 	Duration   time.Duration // long enough for each fault to happen
+	// FinishUpgrade starts the cluster in the old format, and finishes its upgrade among the faults.
+	FinishUpgrade bool
 }
 
 // Faults that only one kind of cluster has, and faults that need an argument.
@@ -56,6 +58,7 @@ func Draw(seed int64) Combination {
 		c.Durability = store.OS
 	}
 	c.Users, c.ValueSize = c.Processes && rng.IntN(3) > 0, []int{0, 0, 0, 512, 4 << 10}[rng.IntN(5)]
+	c.drawStorage(seed)
 	if c.Workload == "register" {
 		c.Groups = 1 << rng.IntN(4)
 	}
@@ -86,6 +89,23 @@ func (c *Combination) drawReplicasAndEntry(seed int64) {
 	c.Entry = entries[rng.IntN(len(entries))]
 	if possible := c.Entry.Workloads(); !slices.Contains(possible, c.Workload) {
 		c.Workload = possible[rng.IntN(len(possible))]
+	}
+}
+
+// Range of the sizes of large values, which the nodes store apart from their keys.
+const (
+	minLargeValue = 1536
+	maxLargeValue = 8 << 10
+)
+
+// drawStorage draws whether the run finishes an upgrade. If no padding was drawn, it draws large values for
+// such a run, and for half of the others. It has its own random source, so that the other choices of a seed
+// do not depend on it.
+func (c *Combination) drawStorage(seed int64) {
+	rng := rand.New(rand.NewPCG(uint64(seed), 0x73746f72616765))
+	c.FinishUpgrade = rng.IntN(3) == 0
+	if large := rng.IntN(2) == 0 || c.FinishUpgrade; large && c.ValueSize == 0 {
+		c.ValueSize = minLargeValue + rng.IntN(maxLargeValue-minLargeValue)
 	}
 }
 

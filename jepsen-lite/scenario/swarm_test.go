@@ -23,6 +23,11 @@ func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
 		if err := o.CheckPlan(c.Nodes); err != nil || c.Entry.NeedsProtocols() && !c.Processes {
 			t.Errorf("seed %d draws %+v: %v", seed, c, err)
 		}
+		if c.FinishUpgrade && c.ValueSize >= minLargeValue {
+			for _, fault := range c.Faults {
+				drawn["an upgrade with large values under "+fault] = true
+			}
+		}
 		if c.Replicas > 0 {
 			drawn["fewer replicas"] = true
 		}
@@ -33,6 +38,11 @@ func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
 	for _, name := range slices.Concat(workload.Names, nemesis.Names, workload.EntryNames, []string{"fewer replicas"}) {
 		if drawn[name] == slices.Contains(neverDrawn, name) {
 			t.Errorf("%s was drawn: %v", name, drawn[name])
+		}
+	}
+	for _, fault := range []string{nemesis.Power, nemesis.Torn, nemesis.DiskFull, nemesis.Corrupt, nemesis.LogLost, nemesis.Kill} {
+		if name := "an upgrade with large values under " + fault; !drawn[name] {
+			t.Errorf("%s was not drawn", name)
 		}
 	}
 }

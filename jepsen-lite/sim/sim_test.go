@@ -133,17 +133,53 @@ func TestLinksAreNarrowAndOutOfOrder(t *testing.T) {
 // TestDisksFail fills and breaks disks, by which nodes end, and starts the nodes again.
 func TestDisksFail(t *testing.T) {
 	busyMinutes(t, []string{"register", "roaming"}, nemesis.DiskFull, nemesis.DiskError)
+	withLargeValues(t, false, nemesis.DiskFull, nemesis.DiskError)
 }
 
 // TestDisksAreDamaged leaves incomplete writes on disks and flips bits. The nodes must detect both
 // and serve neither, and the cluster must go on.
 func TestDisksAreDamaged(t *testing.T) {
 	busyMinutes(t, []string{"register", "roaming"}, nemesis.Torn, nemesis.Corrupt)
+	withLargeValues(t, false, nemesis.Torn, nemesis.Corrupt)
 }
 
 // TestDisksLoseLogsAndReads deletes logs, and makes reads fail.
 func TestDisksLoseLogsAndReads(t *testing.T) {
 	busyMinutes(t, []string{"register", "roaming"}, nemesis.LogLost, nemesis.DiskRead)
+	withLargeValues(t, false, nemesis.LogLost, nemesis.DiskRead)
+}
+
+// TestPowerFailsUnderLargeValues crashes nodes while they store values apart from their keys.
+func TestPowerFailsUnderLargeValues(t *testing.T) {
+	withLargeValues(t, false, nemesis.Power, nemesis.Kill)
+}
+
+// TestUpgradeIsFinishedAmongFaults lets each fault of disks and processes hit a cluster that changes to the
+// new format.
+func TestUpgradeIsFinishedAmongFaults(t *testing.T) {
+	linktest.Long(t)
+	for _, fault := range []string{nemesis.Kill, nemesis.Power, nemesis.Torn, nemesis.DiskFull, nemesis.Corrupt, nemesis.LogLost, nemesis.Recover} {
+		t.Run(fault, func(t *testing.T) { withLargeValues(t, true, fault) })
+	}
+}
+
+// withLargeValues runs a cp and an ap workload with values that the nodes store apart from their keys. If
+// upgrade is set, the cluster begins in the old format. Each list of faults has seeds of its own.
+func withLargeValues(t *testing.T, upgrade bool, faults ...string) {
+	t.Helper()
+	linktest.Long(t)
+	for i, name := range []string{"register", "causal"} {
+		t.Run(name+" with large values", func(t *testing.T) {
+			load := workload.Config{Workload: name, Duration: 30 * time.Second, Rate: 100, ValueSize: 3 << 10}
+			load.Seed = *seed + int64(i+2*slices.Index(nemesis.Names, faults[0]))
+			on := short
+			on.OldFormat, on.Storage.Compaction.History = upgrade, load.ShortHistory()
+			outcome := judge(t, record(t, scenario.Options{Load: load, Faults: faults, FinishUpgrade: upgrade}, on))
+			if outcome.Verdict != check.Pass {
+				t.Errorf("verdict %s", outcome.Verdict)
+			}
+		})
+	}
 }
 
 // TestReadsFailOnQuietNodes has so few writes that the nodes serve everything from memory.

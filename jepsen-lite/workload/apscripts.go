@@ -70,7 +70,7 @@ func (f *fields) next() step {
 	field := fmt.Sprintf("f%d", f.rng.IntN(poolOfMembers))
 	switch n := f.rng.IntN(100); {
 	case n < 36:
-		return f.withRandomW(step{kind: history.Put, space: f.space, key: key, field: field, value: f.unique("v")}, chanceAllAdds)
+		return f.withRandomW(step{kind: history.Put, space: f.space, key: key, field: field, value: f.value()}, chanceAllAdds)
 	case n < 52:
 		return f.withRandomW(step{kind: history.Remove, space: f.space, key: key, field: field, value: f.unique("d")}, chanceAllAdds)
 	case n < 54:

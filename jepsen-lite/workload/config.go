@@ -23,7 +23,7 @@ type Config struct {
 	Duration  time.Duration    // 30 s if zero
 	Timeout   time.Duration    // of one operation; 1 s if zero
 	Seed      int64            // of all random choices
-	ValueSize int              // least number of bytes of the value of a plain put
+	ValueSize int              // least number of bytes of the value of a put; see WithoutPadding
 	// Unwatched is the revision after which watches of the cp keyspace begin. A restored keyspace has no
 	// earlier changes.
 	Unwatched uint64
@@ -44,7 +44,7 @@ type Config struct {
 const (
 	maxClients   = 100
 	maxRate      = 20_000
-	maxValueSize = 64 << 10 // the history has every value that is written or read
+	maxValueSize = 64 << 10 // each value that is written or read passes through the one recorder
 )
 
 // WithDefaults returns the config with defaults in place of zero values.
@@ -77,6 +77,17 @@ func (c Config) Check() error {
 		return invalid("duration %v and timeout %v must be above 0", c.Duration, c.Timeout)
 	}
 	return nil
+}
+
+// ShortHistory returns a limit for the history of a cp group, in bytes, that makes the nodes drop padded
+// values from it all the time. It returns 0, the default, if values are not padded, or if the watchers of
+// the workload must be able to resume after any fault.
+func (c Config) ShortHistory() uint64 {
+	const values = 64
+	if c.Workload == "watch" {
+		return 0
+	}
+	return values * uint64(c.ValueSize)
 }
 
 // Keyspaces returns the keyspaces that a workload needs, without ids and placement. suffix is part

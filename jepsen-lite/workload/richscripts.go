@@ -150,7 +150,7 @@ func (r *ranges) next() step {
 func (r *ranges) several(dir string) step {
 	perm := r.rng.Perm(scanKeys)
 	key := func(i int) string { return fmt.Sprintf("%s/%d", dir, perm[i]) }
-	put := func(i int) store.Step { return client.PutStep(key(i), []byte(r.unique("v"))) }
+	put := func(i int) store.Step { return client.PutStep(key(i), []byte(r.value())) }
 	t := &store.Txn{Then: []store.Step{put(0), put(1), client.DeleteStep(key(2))}}
 	return step{kind: history.Txn, space: r.space, key: dir, txn: t}
 }
@@ -213,7 +213,7 @@ func (l *lockers) forget() {
 }
 
 func (l *lockers) guarded(g guard) step {
-	return step{kind: history.Put, space: l.space, key: l.keys.pick(), value: l.unique("v"), guard: &g}
+	return step{kind: history.Put, space: l.space, key: l.keys.pick(), value: l.value(), guard: &g}
 }
 
 func (l *lockers) observe(s step, what observation) {

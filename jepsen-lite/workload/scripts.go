@@ -43,6 +43,9 @@ func (a *scriptBase) unique(letter string) string {
 	return fmt.Sprintf("%s%d.%d", letter, a.process, a.written)
 }
 
+// value returns a unique value for a put, padded to the size of the run.
+func (a *scriptBase) value() string { return pad(a.unique("v"), a.valueSize) }
+
 func (a *scriptBase) get(key string, level store.Level) step {
 	return step{kind: history.Get, space: a.space, key: key, level: level}
 }
@@ -51,8 +54,7 @@ func (a *scriptBase) get(key string, level store.Level) step {
 // key, if it has read it; on lww, only in half of the cases. A siblings keyspace rejects a put that
 // has no context and is not blind.
 func (a *scriptBase) put(key string) step {
-	s := step{kind: history.Put, space: a.space, key: key, value: a.unique("v")}
-	s.value += strings.Repeat(".", max(0, a.valueSize-len(s.value)))
+	s := step{kind: history.Put, space: a.space, key: key, value: a.value()}
 	a.coverLastRead(&s)
 	s.blind = a.space.Policy == store.Siblings && s.covers == nil
 	return s

@@ -16,6 +16,10 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node"
 )
 
+// OldFormatVariable is the environment variable that sets node.Config.OldFormat in checks of the upgrade. It
+// needs --allow-faults. Earlier releases ignore it, whereas they would refuse a flag.
+const OldFormatVariable = "KV_TEST_OLD_FORMAT"
+
 // Run runs the node that args and the environment describe, until ctx ends. It prints the line
 // "ready" to stdout once the node serves, and logs to stderr. It also notifies systemd, if that has
 // started the process. The process should exit after Run, which does not close a node that is still
@@ -35,6 +39,7 @@ func Run(ctx context.Context, args []string, getenv func(string) string, stdout,
 		return f.printSettings(stdout)
 	}
 	cfg.Logger, cfg.PageJudge = slog.New(slog.NewTextHandler(stderr, nil)), judge
+	cfg.OldFormat = cfg.AllowFaults && getenv(OldFormatVariable) != ""
 	host := readHostMemory()
 	cfg.Memory = cmp.Or(cfg.Memory, host.defaultMemory())
 	collecting, stop := context.WithCancel(ctx)

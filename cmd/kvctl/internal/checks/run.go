@@ -44,6 +44,9 @@ type world struct {
 	plain   bool // the nodes have no certificates: another program may not know --accept-plain
 	// protocols makes the nodes serve the HTTP API and the Redis protocol.
 	protocols bool
+	// history is the size in bytes at which nodes with short logs cut the history of a cp group. 0 keeps
+	// the default.
+	history uint64
 }
 
 // runFlags holds the flags of check run.
@@ -66,6 +69,7 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
   kvctl check run --nodes 5 --replicas 3 --nemesis partition,kill
   kvctl check run --world procs --entry redis --users
   kvctl check run --restored --nemesis kill
+  kvctl check run --finish-upgrade --value-size 4096 --nemesis power,torn
   kvctl check run --nemesis matrix --cut 'n1->n2; n3<->n4'
   kvctl check run --world procs --nemesis upgrade --other-binary ./next/kvnode
   sudo kvctl check run --world netns --nemesis partition,oneway`,
@@ -105,9 +109,10 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
 	f.BoolVar(&w.short, "short-logs", true, "shorten logs all the time, so that nodes need snapshots and merges after an absence (--world local)")
 	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
+	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster in the format of earlier releases, and finish its upgrade just before one of the faults")
 	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys; not with --world local")
 	f.Uint32Var(&o.Groups, "groups", 0, "number of groups of the workload register (default: two)")
-	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of plain puts to this many bytes")
+	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of puts to this many bytes; reads verify the padding")
 	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time")
 	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
 	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
@@ -149,6 +154,7 @@ func (r *runFlags) derive() {
 	}
 	w.seed, w.plain, o.World, o.Flags = o.Load.Seed, o.Program != "", w.name, w.flags()
 	o.Load.Timeout = operationTimeout(w.latency)
+	w.history = o.Load.ShortHistory()
 }
 
 // checkRun records a run, closes its cluster, and judges the recording. An interrupt ends the
@@ -156,6 +162,7 @@ func (r *runFlags) derive() {
 func (cs *Commands) checkRun(ctx context.Context, w world, o scenario.Options) error {
 	var r *scenario.Recording
 	cluster := target.Temporary{World: w.name, Nodes: w.nodes, Memory: w.memory(), Plain: w.plain, Protocols: w.protocols, Latency: w.latency}
+	cluster.OldFormat = o.FinishUpgrade || o.Program != "" // the other program may be an earlier release
 	err := cluster.Run(ctx, cs.ui, func(c localcluster.Cluster) (err error) {
 		r, err = scenario.Record(ctx, c, o)
 		if ctx.Err() != nil {
@@ -232,6 +239,7 @@ func (w world) memory() localcluster.MemoryConfig {
 	cfg := target.MemoryConfig(w.nodes, w.seed)
 	if w.short {
 		cfg.Storage = bugs.ShortLogs()
+		cfg.Storage.Compaction.History = w.history
 	}
 	switch {
 	case w.latency > 0:
@@ -284,7 +292,7 @@ func drawFlags(ui *cli.Console, flags *pflag.FlagSet, seed int64) error {
 	drawn := map[string]any{
 		"workload": c.Workload, "nemesis": strings.Join(c.Faults, ","), "nodes": c.Nodes, "world": world, "time": c.Duration,
 		"durability": c.Durability, "short-logs": c.ShortLogs, "restored": c.Restored, "users": c.Users, "groups": c.Groups,
-		"value-size": c.ValueSize, "replicas": c.Replicas, "entry": c.Entry,
+		"value-size": c.ValueSize, "replicas": c.Replicas, "entry": c.Entry, "finish-upgrade": c.FinishUpgrade,
 	}
 	for name, value := range drawn {
 		if !flags.Changed(name) {

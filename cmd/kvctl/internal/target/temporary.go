@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/nodeflags"
 )
 
 // StartTimeout is the time limit for starting a cluster that kvctl creates for its own use.
@@ -24,8 +25,10 @@ const StartTimeout = time.Minute
 type Temporary struct {
 	World string // local (in this process), procs or netns
 	Nodes int
+	// OldFormat starts the cluster in the format of earlier releases, with an upgrade to finish.
+	OldFormat bool
 
-	Memory    localcluster.MemoryConfig // local: the whole configuration
+	Memory    localcluster.MemoryConfig // local: the rest of the configuration
 	Plain     bool                      // procs, netns: the nodes have no certificates
 	Protocols bool                      // procs: the nodes serve the HTTP API and the Redis protocol
 	Latency   time.Duration             // procs: the one-way delay of every link between two nodes
@@ -37,6 +40,7 @@ func (t Temporary) Run(ctx context.Context, ui *cli.Console, do func(localcluste
 	starting, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
 	if t.World == "local" {
+		t.Memory.OldFormat = t.OldFormat
 		c, err := localcluster.NewMemory(starting, t.Memory)
 		if err != nil {
 			return err
@@ -54,6 +58,9 @@ func (t Temporary) Run(ctx context.Context, ui *cli.Console, do func(localcluste
 		return err
 	}
 	cfg := localcluster.StartConfig{Name: "check", Dir: filepath.Join(dir, "data"), Nodes: t.Nodes, Plain: t.Plain, Command: nodeCommandLine()}
+	if t.OldFormat {
+		cfg.Command = append([]string{"env", nodeflags.OldFormatVariable + "=1"}, cfg.Command...)
+	}
 	if t.World == "netns" {
 		c, err := r.StartNetns(starting, cfg)
 		if err != nil {
