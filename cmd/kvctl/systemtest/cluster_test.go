@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -153,8 +154,15 @@ func (w *writers) run(ctx context.Context, t testing.TB, writer int) {
 	}
 }
 
-// valueOf returns the value that writers give a key, of about a thousand bytes.
-func valueOf(key string) []byte { return bytes.Repeat([]byte(key), 1000/len(key)) }
+// valueOf returns the value that writers give a key. It has about a thousand bytes. Every fifth has five
+// times as many, so that the nodes store it apart from its key.
+func valueOf(key string) []byte {
+	size := 1000
+	if strings.HasSuffix(key, "0") || strings.HasSuffix(key, "5") {
+		size *= 5
+	}
+	return bytes.Repeat([]byte(key), size/len(key))
+}
 
 // awaitWrites waits until n further writes are acknowledged.
 func (w *writers) awaitWrites(t testing.TB, n int) {

@@ -4,17 +4,22 @@ package systemtest
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // The commits that count as released. tools/compat has the same list.
@@ -36,8 +41,9 @@ func withEachRelease(t *testing.T, test func(t *testing.T, released string)) {
 }
 
 // A cluster of the released programs is upgraded node by node, and one node goes back and forth,
-// while clients of both builds use it. No acknowledged write is lost, and the new kvctl reads the
-// files of the released one.
+// while clients of both builds use it. Then the upgrade is finished while nodes are killed, and the
+// release refuses the cluster. No acknowledged write is lost, and the new kvctl reads the files of the
+// released one.
 func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) { withEachRelease(t, upgradeWhileInUse) }
 
 func upgradeWhileInUse(t *testing.T, released string) {
@@ -52,7 +58,18 @@ func upgradeWhileInUse(t *testing.T, released string) {
 	}
 	before, now := runs(released), runs(kvctl(t))
 
-	before("cluster", "start", "-n", "3", "--name", "u", "--dir", filepath.Join(dir, "data"), "--timeout", "3m")
+	// A recovery writes snapshot files without a long log, and the nodes that are added get them too.
+	archived := string(valueOf("archived/0"))
+	before("cluster", "start", "-n", "1", "--name", "u", "--dir", filepath.Join(dir, "data"), "--timeout", "3m")
+	before("keyspace", "create", "archive", "--mode", "cp")
+	before("put", "archive/kept", archived, "--timeout", "30s")
+	before("node", "kill", "n1")
+	before("node", "recover", "n1", "--yes")
+	before("node", "restart", "n1", "--timeout", "3m")
+	before("cluster", "add")
+	before("cluster", "add")
+	before("keyspace", "alter", "archive", "--replicas", "3")
+
 	before("keyspace", "create", "orders", "--mode", "cp", "--groups", "2")
 	before("keyspace", "create", "carts", "--mode", "ap")
 	for _, key := range []string{"orders/kept", "carts/kept"} {
@@ -60,12 +77,14 @@ func upgradeWhileInUse(t *testing.T, released string) {
 	}
 	before("snapshot", "save", "orders", snapshot)
 
-	c := connect(t, openCluster(t, home, "u"))
+	p := openCluster(t, home, "u")
+	c := connect(t, p)
 	writers := []*writers{startWriters(t, c, "orders", 1), startWriters(t, c, "carts", 1)}
 	for _, step := range []struct {
-		by   func(args ...string) string
-		node string
-	}{{now, "n1"}, {now, "n2"}, {now, "n3"}, {before, "n1"}, {now, "n1"}} {
+		by      func(args ...string) string
+		node    string
+		earlier string // a node that runs the release afterwards
+	}{{now, "n1", "n2"}, {now, "n2", "n3"}, {now, "n3", ""}, {before, "n1", "n1"}, {now, "n1", ""}} {
 		step.by("node", "restart", step.node, "--timeout", "3m")
 		for _, w := range writers {
 			w.awaitWrites(t, 20)
@@ -75,10 +94,32 @@ func upgradeWhileInUse(t *testing.T, released string) {
 				t.Errorf("after a restart of %s, the released kvctl reads %q from %s", step.node, got, key)
 			}
 		}
+		if step.earlier != "" {
+			fails(t, home, "nothing was changed: "+step.earlier+" runs an earlier release", kvctl(t), "cluster", "upgrade", "--yes")
+		}
 	}
+	if said := now("cluster", "status"); !strings.Contains(said, "the upgrade is not finished") {
+		t.Errorf("the status does not name the upgrade:\n%s", said)
+	}
+	fails(t, home, "cannot be undone", kvctl(t), "cluster", "upgrade")
+	finishUnderKills(t, home, p)
 	for _, w := range writers {
+		w.awaitWrites(t, 20)
 		w.stop()
-		w.verify(t, w.keyspace)
+	}
+	checkReleaseIsRefused(t, home, released, p)
+	for _, node := range p.Nodes() {
+		at, err := p.Client(t.Context(), node)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, w := range writers {
+			w.verify(t, at.Keyspace(w.keyspace.Name()))
+		}
+		_ = at.Close() // it has written nothing
+		if got := now("get", "archive/kept", "--at", node, "--timeout", "30s"); got != archived {
+			t.Errorf("%s has %.20q of the released snapshot", node, got)
+		}
 	}
 
 	for _, key := range []string{"orders/kept", "carts/kept"} {
@@ -92,6 +133,90 @@ func upgradeWhileInUse(t *testing.T, released string) {
 	if got := now("get", "orders/kept", "--timeout", "30s"); got != "first" {
 		t.Errorf("after the released snapshot was restored, orders/kept is %q", got)
 	}
+	fails(t, home, "the joining node is of an earlier release", released, "cluster", "add")
+}
+
+// finishUnderKills finishes the upgrade. It kills n2 as soon as its directory shows the first step, and n3
+// as soon as its directory shows the second, and starts both again.
+func finishUnderKills(t *testing.T, home string, p *localcluster.Procs) {
+	program, kills := kvctl(t), new(sync.WaitGroup)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer func() { cancel(); kills.Wait() }()
+	for node, step := range map[string]string{"n2": `"version": 2`, "n3": `"upgraded": true`} {
+		if !hasSnapshotFile(dataOf(t, p, node)) {
+			t.Errorf("%s has no snapshot file of the old format", node)
+		}
+		identity := filepath.Join(dataOf(t, p, node), "identity.json")
+		kills.Go(func() {
+			for b := []byte(nil); !bytes.Contains(b, []byte(step)); b, _ = os.ReadFile(identity) {
+				if sleep.For(ctx, time.Millisecond) != nil {
+					return
+				}
+			}
+			killed := p.Kill(ctx, node)
+			if out, err := commandAt(t, home, program, "node", "restart", node, "--timeout", "3m").CombinedOutput(); killed != nil || err != nil {
+				t.Errorf("kill and restart of %s: %v, %v\n%s", node, killed, err, out)
+			}
+		})
+	}
+	output(t, home, program, "cluster", "upgrade", "--yes", "--timeout", "3m")
+	kills.Wait()
+	if said := output(t, home, program, "cluster", "upgrade"); !bytes.Contains(said, []byte("the upgrade is finished")) {
+		t.Errorf("the repeated command says:\n%s", said)
+	}
+}
+
+func dataOf(t *testing.T, p *localcluster.Procs, node string) string {
+	t.Helper()
+	dir, _, err := p.Data(node)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// hasSnapshotFile reports whether a data directory has a Raft snapshot that is larger than a large value.
+func hasSnapshotFile(dir string) (found bool) {
+	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		b, _ := os.ReadFile(path) // fails for directories, and for files that the node has just deleted
+		found = found || bytes.HasPrefix(b, []byte("dialkvS2")) && len(b) > 4<<10
+		return nil
+	})
+	return found && err == nil
+}
+
+// checkReleaseIsRefused starts a release on the upgraded directory of n1, and then this build again. The
+// release opens the storage engine before it reads the identity, so files of the engine may change.
+func checkReleaseIsRefused(t *testing.T, home, released string, p *localcluster.Procs) {
+	t.Helper()
+	if err := p.Kill(t.Context(), "n1"); err != nil {
+		t.Fatal(err)
+	}
+	identity := filepath.Join(dataOf(t, p, "n1"), "identity.json")
+	was, err := os.ReadFile(identity)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fails(t, home, "(version 2)", released, "node", "restart", "n1")
+	if is, err := os.ReadFile(identity); err != nil || !bytes.Equal(is, was) {
+		t.Errorf("the release has changed the identity from %s to %s (%v)", was, is, err)
+	}
+	output(t, home, kvctl(t), "node", "restart", "n1", "--timeout", "3m")
+}
+
+// fails checks that a kvctl with the given KV_HOME fails, and that its output contains says.
+func fails(t *testing.T, home, says, program string, args ...string) {
+	t.Helper()
+	if out, err := commandAt(t, home, program, args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte(says)) {
+		t.Errorf("%q: got %v, want a failure that says %q\n%s", args, err, says, out)
+	}
+}
+
+// commandAt returns a command that runs a kvctl with the given KV_HOME.
+func commandAt(t *testing.T, home, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Env = append(os.Environ(), "KV_HOME="+home, "NO_COLOR=1")
+	return cmd
 }
 
 // buildingRelease keeps parallel tests from building a release twice.
@@ -246,8 +371,7 @@ func sameVerdicts(t *testing.T, released, now map[string]string) {
 // and no failure.
 func output(t *testing.T, home, program string, args ...string) []byte {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program, args...)
-	cmd.Env = append(os.Environ(), "KV_HOME="+home, "NO_COLOR=1")
+	cmd := commandAt(t, home, program, args...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -83,8 +83,8 @@ func (c *securedCluster) get(node, certs, token, key string) error {
 }
 
 // A cluster of the second release has certificates, a rotated gossip key, users, tokens and config
-// files. It is upgraded node by node, and one node goes back and forth. No call fails, no write is
-// lost, and each node grants and refuses what it did before.
+// files. It is upgraded node by node, one node goes back and forth, and the upgrade is finished. No call
+// fails, no write is lost, and each node grants and refuses what it did before.
 func TestReleasedSecuredClusterIsUpgradedWhileInUse(t *testing.T) {
 	linktest.Long(t)
 	t.Parallel()
@@ -136,6 +136,9 @@ func TestReleasedSecuredClusterIsUpgradedWhileInUse(t *testing.T) {
 		use.awaitWrites(t)
 		checkRights(step.node)
 	}
+	c.as("root", now)("cluster", "upgrade", "--yes")
+	use.awaitWrites(t)
+	checkRights("n2")
 	use.stop()
 	use.verify(t, use.client)
 
