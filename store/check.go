@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Check returns an error for a command that no replica could apply.
@@ -33,6 +34,8 @@ func (c Command) Check() error {
 		return c.checkKey()
 	case Transact:
 		return c.Txn.check()
+	case DeletePrefix:
+		return c.checkPrefix()
 	case Grant:
 		return CheckTTL(c.TTL)
 	case KeepAlive, Revoke:
@@ -58,7 +61,8 @@ func (c Command) checkOnly() error {
 		only("delta", c.Delta != 0, c.Op == Increment),
 		only("TTL", c.TTL != 0, c.Op == Put || c.Op == Grant),
 		only("lease", c.Lease != 0, c.Op == Put || c.Op == KeepAlive || c.Op == Revoke),
-		only("txn", c.Txn != nil, c.Op == Transact),
+		only("txn", c.Txn != nil, c.Op == Transact || c.Op == DeletePrefix),
+		only("prefix", c.Prefix != "", c.Op == DeletePrefix),
 		only("key of its own", c.Key != "", keyed || c.Op == Get),
 		only("condition of its own", c.If.Kind != Always, keyed),
 		only("value", c.Op != Put && len(c.Value) > 0, false),
@@ -83,6 +87,22 @@ func (c Command) checkKey() error {
 	return CheckValue(c.Value)
 }
 
+func (c Command) checkPrefix() error {
+	switch {
+	case c.Prefix == "":
+		return &Error{Code: Invalid, Msg: "an empty prefix would delete all keys", Try: "a longer prefix, or delete the keyspace"}
+	case len(c.Prefix) > MaxKey:
+		return &Error{Code: TooLarge, Msg: fmt.Sprintf("the prefix has %d bytes, the limit is %d", len(c.Prefix), MaxKey)}
+	case !utf8.ValidString(c.Prefix):
+		return &Error{Code: Invalid, Msg: fmt.Sprintf("the prefix %q is not UTF-8", clip(c.Prefix)), Try: "whole characters"}
+	case c.Txn == nil:
+		return nil
+	case len(c.Txn.Then)+len(c.Txn.Else) > 0:
+		return &Error{Code: Invalid, Msg: "the txn of a delete-prefix has no steps", Try: "only comparisons"}
+	}
+	return c.Txn.check()
+}
+
 func (c Condition) check() error {
 	switch {
 	case c.Kind > IfAbsent:
@@ -103,7 +123,7 @@ func CheckTTL(ttl time.Duration) error {
 	return nil
 }
 
-// Keys calls f with every key of the command until f returns false.
+// Keys calls f with every key that the command names until f returns false. A prefix is no key.
 func (c Command) Keys(f func(key string) bool) {
 	if c.Txn == nil {
 		if c.Key != "" {
@@ -197,6 +217,9 @@ const maxPageToken = 4 * MaxKey
 func (q Query) Check() error {
 	if err := q.checkLevel(); err != nil {
 		return err
+	}
+	if q.CountStep != 0 && !q.Count {
+		return &Error{Code: Invalid, Msg: "the query has a step for a count, and does not count"}
 	}
 	if q.Limit == 0 && !q.Count {
 		if q.Prefix != "" || q.To != "" || q.Reverse || q.KeysOnly || q.Page != "" || q.Leases {

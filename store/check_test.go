@@ -60,6 +60,9 @@ func TestCommandCheck(t *testing.T) {
 		{"a large value", store.Command{Op: store.Put, Key: "k", Value: bigValue}, store.TooLarge},
 		{"a large expectation", store.Command{Op: store.Put, Key: "k", If: store.Condition{Kind: store.IfValue, Value: bigValue}}, store.TooLarge},
 		{"a txn of none", store.Command{Op: store.Transact}, store.Invalid},
+		{"a delete of an empty prefix", store.Command{Op: store.DeletePrefix}, store.Invalid},
+		{"a long prefix", store.Command{Op: store.DeletePrefix, Prefix: strings.Repeat("p", store.MaxKey+1)}, store.TooLarge},
+		{"a prefix that is not UTF-8", store.Command{Op: store.DeletePrefix, Prefix: "p\xff"}, store.Invalid},
 	})
 }
 
@@ -70,6 +73,7 @@ func TestCommandHasNoFieldThatMeansNothing(t *testing.T) {
 		store.Put: {Key: "k"}, store.Delete: {Key: "k"}, store.Increment: {Key: "k"}, store.OpenSession: {},
 		store.Transact: {Txn: &store.Txn{Then: []store.Step{put("k")}}},
 		store.Grant:    {TTL: time.Second}, store.KeepAlive: {Lease: 1}, store.Revoke: {Lease: 1},
+		store.DeletePrefix: {Prefix: "p"},
 	}
 	fields := []struct {
 		name string
@@ -82,6 +86,7 @@ func TestCommandHasNoFieldThatMeansNothing(t *testing.T) {
 		{"TTL", func(c *store.Command) { c.TTL = time.Second }, []store.Op{store.Put, store.Grant}},
 		{"lease", func(c *store.Command) { c.Lease = 7 }, []store.Op{store.Put, store.KeepAlive, store.Revoke}},
 		{"txn", func(c *store.Command) { c.Txn = &store.Txn{Then: []store.Step{put("k")}} }, []store.Op{store.Transact}},
+		{"prefix", func(c *store.Command) { c.Prefix = "p" }, []store.Op{store.DeletePrefix}},
 		{"field", func(c *store.Command) { c.Field = "f" }, []store.Op{store.Put, store.Delete}},
 		{"condition", func(c *store.Command) { c.If.Kind = store.IfAbsent }, []store.Op{store.Put, store.Delete, store.Increment}},
 	}
@@ -320,6 +325,8 @@ func TestQueryCheck(t *testing.T) {
 		{"scan to a long key", store.Query{Limit: 1, To: longKey}, store.TooLarge},
 		{"scan with a long prefix", store.Query{Limit: 1, Prefix: longKey}, store.TooLarge},
 		{"count", store.Query{Count: true}, ""},
+		{"count in steps", store.Query{Count: true, CountStep: 7}, ""},
+		{"steps without a count", store.Query{Limit: 1, CountStep: 7}, store.Invalid},
 		{"count with a limit", store.Query{Count: true, Limit: 7, Prefix: "p"}, ""},
 		{"count of less than none", store.Query{Count: true, Limit: -1}, store.Invalid},
 		{"count with too large a limit", store.Query{Count: true, Limit: store.MaxPage + 1}, store.Invalid},

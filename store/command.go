@@ -35,12 +35,17 @@ const (
 	Get
 	// CloseSession ends the exactly-once session Request.Session. cp only.
 	CloseSession
+	// DeletePrefix removes the keys of the group that begin with Prefix, at one revision. It may stop
+	// at a limit, after the first keys in order, and then sets Result.More. If it has a Txn, that has
+	// only comparisons, and unless all of them hold the command is Conflict. cp only. It is Unsupported
+	// until the upgrade of the cluster is finished, and Invalid at nodes of earlier releases.
+	DeletePrefix
 )
 
 var opNames = map[Op]string{
 	Put: "put", Delete: "delete", OpenSession: "open-session", Increment: "incr", Transact: "txn",
 	Grant: "lease-grant", KeepAlive: "lease-keepalive", Revoke: "lease-revoke", Get: "get",
-	CloseSession: "close-session",
+	CloseSession: "close-session", DeletePrefix: "delete-prefix",
 }
 
 func (o Op) String() string {
@@ -74,7 +79,9 @@ type Command struct {
 	// by no more than that node's clock is ahead.
 	TTL   time.Duration
 	Lease uint64 // Put: the lease the key is attached to, 0 none. KeepAlive, Revoke: which
-	Txn   *Txn   // of Transact
+	Txn   *Txn   // of Transact, and optional for DeletePrefix
+	// Prefix selects the keys of a DeletePrefix. It is not empty.
+	Prefix string
 	// Owner is the user to whom the session or the lease of the command belongs; nodes set it. cp only.
 	Owner string
 
@@ -359,4 +366,7 @@ type Result struct {
 	TTL   time.Duration // of a Grant and a KeepAlive: how long from when the call was made
 	Held  bool          // of a Txn: the comparisons held, and Then was done
 	Steps []StepResult  // of a Txn: one for each step that was done
+
+	Deleted uint64 // of a DeletePrefix: the number of keys
+	More    bool   // of a DeletePrefix: keys are left, and another command must delete them
 }

@@ -25,6 +25,10 @@ type Query struct {
 	// KeysOnly leaves out the values. Count returns only the number of items in the range, whatever
 	// the limit.
 	KeysOnly, Count bool
+	// CountStep above zero divides a count into pages, whose counts add up to that of the range. A
+	// page counts at most so many items, and fewer if that takes long. Nodes of earlier releases
+	// ignore it, and count the whole range.
+	CountStep uint32
 	// Page is the Next of an earlier page of the same query. The node that served that page
 	// continues on the same view. If it no longer has the view, the answer is Compacted; a page of
 	// another query is Invalid.
@@ -113,7 +117,7 @@ type Changes interface {
 	// events: everything up to its Revision, or on ap its Entry, was returned. An error ends the
 	// watch: Unavailable, if the replica can no longer prove that it learns of changes; Compacted,
 	// if the watcher is too far behind, or the group was restored, or the replica has received a
-	// snapshot.
+	// snapshot, or a DeletePrefix that overlaps the watch has removed too many keys for one change.
 	Next(ctx context.Context) (Change, error)
 	Close()
 }

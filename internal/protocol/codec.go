@@ -103,7 +103,7 @@ func textSize(texts ...string) (size int, valid bool) {
 }
 
 func (m *readRequest) plainSize() (int, bool) {
-	scan := m.Limit != 0 || m.Prefix != "" || m.To != "" || m.Reverse || m.KeysOnly || m.Count || m.Page != "" || m.Leases || m.WaitNs != 0
+	scan := m.Limit != 0 || m.Prefix != "" || m.To != "" || m.Reverse || m.KeysOnly || m.Count || m.CountStep != 0 || m.Page != "" || m.Leases || m.WaitNs != 0
 	size, valid := textSize(m.Keyspace, m.Key, m.Level, m.Cluster, m.User)
 	return plainOverhead + size + len(m.Token), valid && !scan && !m.Siblings && m.Trace == nil && !hasUnknown((*kvpb.ReadRequest)(m))
 }
@@ -134,7 +134,7 @@ func (m *readRequest) parsePlain(b []byte) bool {
 func (m *writeRequest) plainSize() (int, bool) {
 	size, valid := textSize(m.Keyspace, m.Key, m.W, m.Field, m.Cluster, m.User)
 	size += plainOverhead + len(m.Value) + len(m.Token) + len(m.Context)
-	return size, valid && m.Condition == nil && m.Delta == 0 && m.Txn == nil && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
+	return size, valid && m.Condition == nil && m.Delta == 0 && m.Txn == nil && m.Prefix == "" && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
 }
 
 func (m *writeRequest) appendPlain(b []byte) []byte {
@@ -226,7 +226,7 @@ func (a *WriteAnswer) plainSize() (int, bool) {
 	p := &a.Proof
 	size, valid := textSize(a.Mode, p.Node, p.Role, p.Vector, p.WaitedFor)
 	size += plainOverhead + len(a.Value) + len(a.Context) + len(a.Entry) + len(a.Deps)
-	return size, valid && a.Error == nil && len(a.Spans) == 0 && !a.Held && len(a.Steps) == 0
+	return size, valid && a.Error == nil && len(a.Spans) == 0 && !a.Held && len(a.Steps) == 0 && a.Deleted == 0 && !a.More
 }
 
 func (a *WriteAnswer) appendPlain(b []byte) []byte {

@@ -27,6 +27,7 @@ var ops = map[store.Op]kvpb.Op{
 	store.KeepAlive:    kvpb.Op_OP_KEEP_ALIVE,
 	store.Revoke:       kvpb.Op_OP_REVOKE,
 	store.Get:          kvpb.Op_OP_GET,
+	store.DeletePrefix: kvpb.Op_OP_DELETE_PREFIX,
 }
 
 var conditions = map[store.ConditionKind]kvpb.Condition_Kind{
@@ -72,18 +73,19 @@ func ToQuery(q store.Query) *kvpb.ReadRequest {
 // SetQuery replaces the request by one with the fields of a query.
 func SetQuery(m *kvpb.ReadRequest, q *store.Query) {
 	*m = kvpb.ReadRequest{
-		Key:      q.Key,
-		Level:    levelName(q.Level),
-		Limit:    uint32(max(q.Limit, 0)),
-		Prefix:   q.Prefix,
-		Siblings: q.Siblings,
-		BoundNs:  int64(q.Bound),
-		To:       q.To,
-		Reverse:  q.Reverse,
-		KeysOnly: q.KeysOnly,
-		Count:    q.Count,
-		Page:     q.Page,
-		Leases:   q.Leases,
+		Key:       q.Key,
+		Level:     levelName(q.Level),
+		Limit:     uint32(max(q.Limit, 0)),
+		Prefix:    q.Prefix,
+		Siblings:  q.Siblings,
+		BoundNs:   int64(q.Bound),
+		To:        q.To,
+		Reverse:   q.Reverse,
+		KeysOnly:  q.KeysOnly,
+		Count:     q.Count,
+		CountStep: q.CountStep,
+		Page:      q.Page,
+		Leases:    q.Leases,
 	}
 }
 
@@ -94,18 +96,19 @@ func FromQuery(r *kvpb.ReadRequest) (store.Query, error) {
 		return store.Query{}, err
 	}
 	return store.Query{
-		Key:      r.GetKey(),
-		Level:    level,
-		Limit:    int(r.GetLimit()),
-		Prefix:   r.GetPrefix(),
-		Siblings: r.GetSiblings(),
-		Bound:    time.Duration(r.GetBoundNs()),
-		To:       r.GetTo(),
-		Reverse:  r.GetReverse(),
-		KeysOnly: r.GetKeysOnly(),
-		Count:    r.GetCount(),
-		Page:     r.GetPage(),
-		Leases:   r.GetLeases(),
+		Key:       r.GetKey(),
+		Level:     level,
+		Limit:     int(r.GetLimit()),
+		Prefix:    r.GetPrefix(),
+		Siblings:  r.GetSiblings(),
+		Bound:     time.Duration(r.GetBoundNs()),
+		To:        r.GetTo(),
+		Reverse:   r.GetReverse(),
+		KeysOnly:  r.GetKeysOnly(),
+		Count:     r.GetCount(),
+		CountStep: r.GetCountStep(),
+		Page:      r.GetPage(),
+		Leases:    r.GetLeases(),
 	}, nil
 }
 
@@ -135,6 +138,7 @@ func SetCommand(m *kvpb.WriteRequest, c *store.Command) {
 		TtlNs:     int64(c.TTL),
 		Lease:     c.Lease,
 		Txn:       toTxn(c.Txn),
+		Prefix:    c.Prefix,
 	}
 }
 
@@ -170,6 +174,7 @@ func FromCommand(r *kvpb.WriteRequest) (store.Command, error) {
 		TTL:     time.Duration(r.GetTtlNs()),
 		Lease:   r.GetLease(),
 		Txn:     txn,
+		Prefix:  r.GetPrefix(),
 		Request: store.Request{Session: r.GetSession(), Number: r.GetNumber(), Lowest: r.GetLowest(), Retry: r.GetRetry()},
 	}, nil
 }
@@ -287,6 +292,8 @@ func ToResult(r store.Result) *kvpb.WriteResponse {
 		TtlNs:    int64(r.TTL),
 		Held:     r.Held,
 		Steps:    toStepResults(r.Steps),
+		Deleted:  r.Deleted,
+		More:     r.More,
 	}
 }
 
@@ -307,6 +314,8 @@ func FromResult(r *kvpb.WriteResponse) (store.Result, error) {
 		TTL:      time.Duration(r.GetTtlNs()),
 		Held:     r.GetHeld(),
 		Steps:    fromStepResults(r.GetSteps()),
+		Deleted:  r.GetDeleted(),
+		More:     r.GetMore(),
 	}
 	var err error
 	result.Proof, err = FromProof(r.GetProof())

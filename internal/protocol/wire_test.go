@@ -67,7 +67,7 @@ func (d draw) compare() store.Compare {
 
 func (d draw) command() store.Command {
 	c := store.Command{
-		Op: one(d, "op", keysOf(ops)), Key: d.text("key"), Field: d.text("field"), Value: d.bytes("value"), Context: d.bytes("context"), Blind: d.yes("blind"),
+		Op: one(d, "op", keysOf(ops)), Prefix: d.text("prefix"), Key: d.text("key"), Field: d.text("field"), Value: d.bytes("value"), Context: d.bytes("context"), Blind: d.yes("blind"),
 		W:     one(d, "w", []store.W{store.WDefault, store.WLocal, store.WMajority, store.WAll}),
 		Delta: int64(d.number("delta")), TTL: d.span("ttl"), Lease: d.number("lease"),
 		Request: store.Request{Session: d.number("session"), Number: d.number("number"), Lowest: d.number("lowest"), Retry: d.yes("retry")},
@@ -86,6 +86,7 @@ func (d draw) query() store.Query {
 		Key: d.text("key"), Level: one(d, "level", append(levels, store.Bounded)), Bound: d.span("bound"),
 		Limit: int(rapid.Uint32().Draw(d.T, "limit")), Prefix: d.text("prefix"), To: d.text("to"), Reverse: d.yes("reverse"),
 		KeysOnly: d.yes("keys only"), Count: d.yes("count"), Page: d.text("page"), Leases: d.yes("leases"), Siblings: d.yes("siblings"),
+		CountStep: uint32(d.number("count step")),
 	}
 }
 
@@ -115,6 +116,7 @@ func (d draw) result() store.Result {
 	return store.Result{
 		Revision: d.number("revision"), Replaced: d.number("replaced"), Found: d.yes("found"), Value: d.bytes("value"), Context: d.bytes("context"),
 		Acked: 2, Wanted: 3, Entry: d.bytes("entry"), Deps: d.bytes("deps"), Proof: proof(), Lease: d.number("lease"), TTL: d.span("ttl"), Held: d.yes("held"),
+		Deleted: d.number("deleted"), More: d.yes("more"),
 		Steps: some(d, "steps", func() store.StepResult {
 			return store.StepResult{Found: d.yes("found"), Value: d.bytes("value"), Revision: d.number("revision"), Replaced: d.number("replaced")}
 		}),

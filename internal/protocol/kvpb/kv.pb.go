@@ -39,6 +39,7 @@ const (
 	Op_OP_REVOKE        Op = 8
 	Op_OP_GET           Op = 9 // as a step only
 	Op_OP_CLOSE_SESSION Op = 10
+	Op_OP_DELETE_PREFIX Op = 11 // cp: the keys of one group; txn may have comparisons, which must hold
 )
 
 // Enum value maps for Op.
@@ -55,6 +56,7 @@ var (
 		8:  "OP_REVOKE",
 		9:  "OP_GET",
 		10: "OP_CLOSE_SESSION",
+		11: "OP_DELETE_PREFIX",
 	}
 	Op_value = map[string]int32{
 		"OP_UNSPECIFIED":   0,
@@ -68,6 +70,7 @@ var (
 		"OP_REVOKE":        8,
 		"OP_GET":           9,
 		"OP_CLOSE_SESSION": 10,
+		"OP_DELETE_PREFIX": 11,
 	}
 )
 
@@ -339,6 +342,7 @@ type ReadRequest struct {
 	User          string                 `protobuf:"bytes,19,opt,name=user,proto3" json:"user,omitempty"`                                           // for whom a node sends it; ignored from others
 	WaitNs        int64                  `protobuf:"varint,20,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`                        // how long the node may take to read; 0: until the deadline, which also limits the transfer
 	SessionWaitNs int64                  `protobuf:"varint,21,opt,name=session_wait_ns,json=sessionWaitNs,proto3" json:"session_wait_ns,omitempty"` // how long the node may wait for what the token names; 0: until the deadline
+	CountStep     uint32                 `protobuf:"varint,22,opt,name=count_step,json=countStep,proto3" json:"count_step,omitempty"`               // above 0: a count may end early, after at most so many keys, and set next
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -516,6 +520,13 @@ func (x *ReadRequest) GetWaitNs() int64 {
 func (x *ReadRequest) GetSessionWaitNs() int64 {
 	if x != nil {
 		return x.SessionWaitNs
+	}
+	return 0
+}
+
+func (x *ReadRequest) GetCountStep() uint32 {
+	if x != nil {
+		return x.CountStep
 	}
 	return 0
 }
@@ -1036,6 +1047,7 @@ type WriteRequest struct {
 	Cluster       string                 `protobuf:"bytes,26,opt,name=cluster,proto3" json:"cluster,omitempty"`                                     // as of reads
 	User          string                 `protobuf:"bytes,27,opt,name=user,proto3" json:"user,omitempty"`                                           // as of reads
 	SessionWaitNs int64                  `protobuf:"varint,28,opt,name=session_wait_ns,json=sessionWaitNs,proto3" json:"session_wait_ns,omitempty"` // as of reads
+	Prefix        string                 `protobuf:"bytes,29,opt,name=prefix,proto3" json:"prefix,omitempty"`                                       // of OP_DELETE_PREFIX
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1236,6 +1248,13 @@ func (x *WriteRequest) GetSessionWaitNs() int64 {
 		return x.SessionWaitNs
 	}
 	return 0
+}
+
+func (x *WriteRequest) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
 }
 
 type Txn struct {
@@ -1598,8 +1617,10 @@ type WriteResponse struct {
 	TtlNs         int64                  `protobuf:"varint,16,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	Held          bool                   `protobuf:"varint,17,opt,name=held,proto3" json:"held,omitempty"` // of a txn
 	Steps         []*StepResult          `protobuf:"bytes,18,rep,name=steps,proto3" json:"steps,omitempty"`
-	Deps          []byte                 `protobuf:"bytes,19,opt,name=deps,proto3" json:"deps,omitempty"`   // what the session must remember of other groups
-	Spans         []*Span                `protobuf:"bytes,20,rep,name=spans,proto3" json:"spans,omitempty"` // of a request whose trace has echo
+	Deps          []byte                 `protobuf:"bytes,19,opt,name=deps,proto3" json:"deps,omitempty"`        // what the session must remember of other groups
+	Spans         []*Span                `protobuf:"bytes,20,rep,name=spans,proto3" json:"spans,omitempty"`      // of a request whose trace has echo
+	Deleted       uint64                 `protobuf:"varint,21,opt,name=deleted,proto3" json:"deleted,omitempty"` // of OP_DELETE_PREFIX: the number of keys
+	More          bool                   `protobuf:"varint,22,opt,name=more,proto3" json:"more,omitempty"`       // of OP_DELETE_PREFIX: keys are left for another command
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1772,6 +1793,20 @@ func (x *WriteResponse) GetSpans() []*Span {
 		return x.Spans
 	}
 	return nil
+}
+
+func (x *WriteResponse) GetDeleted() uint64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return 0
+}
+
+func (x *WriteResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
 }
 
 type Item struct {
@@ -7446,7 +7481,7 @@ var File_kv_v1_kv_proto protoreflect.FileDescriptor
 
 const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
-	"\x0ekv/v1/kv.proto\x12\fdialkv.kv.v1\"\xa6\x04\n" +
+	"\x0ekv/v1/kv.proto\x12\fdialkv.kv.v1\"\xc5\x04\n" +
 	"\vReadRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -7470,7 +7505,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\acluster\x18\x12 \x01(\tR\acluster\x12\x12\n" +
 	"\x04user\x18\x13 \x01(\tR\x04user\x12\x17\n" +
 	"\await_ns\x18\x14 \x01(\x03R\x06waitNs\x12&\n" +
-	"\x0fsession_wait_ns\x18\x15 \x01(\x03R\rsessionWaitNs\"\xed\x03\n" +
+	"\x0fsession_wait_ns\x18\x15 \x01(\x03R\rsessionWaitNs\x12\x1d\n" +
+	"\n" +
+	"count_step\x18\x16 \x01(\rR\tcountStep\"\xed\x03\n" +
 	"\fReadResponse\x12(\n" +
 	"\x05items\x18\x01 \x03(\v2\x12.dialkv.kv.v1.ItemR\x05items\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x1a\n" +
@@ -7513,7 +7550,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12!\n" +
 	"\fremaining_ns\x18\x03 \x01(\x03R\vremainingNs\x12\x12\n" +
-	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\x95\x05\n" +
+	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xad\x05\n" +
 	"\fWriteRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -7540,7 +7577,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05trace\x18\x19 \x01(\v2\x13.dialkv.kv.v1.TraceR\x05trace\x12\x18\n" +
 	"\acluster\x18\x1a \x01(\tR\acluster\x12\x12\n" +
 	"\x04user\x18\x1b \x01(\tR\x04user\x12&\n" +
-	"\x0fsession_wait_ns\x18\x1c \x01(\x03R\rsessionWaitNs\"|\n" +
+	"\x0fsession_wait_ns\x18\x1c \x01(\x03R\rsessionWaitNs\x12\x16\n" +
+	"\x06prefix\x18\x1d \x01(\tR\x06prefix\"|\n" +
 	"\x03Txn\x12%\n" +
 	"\x02if\x18\x01 \x03(\v2\x15.dialkv.kv.v1.CompareR\x02if\x12&\n" +
 	"\x04then\x18\x02 \x03(\v2\x12.dialkv.kv.v1.StepR\x04then\x12&\n" +
@@ -7587,7 +7625,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05VALUE\x10\x01\x12\f\n" +
 	"\bREVISION\x10\x02\x12\n" +
 	"\n" +
-	"\x06ABSENT\x10\x03\"\xb7\x04\n" +
+	"\x06ABSENT\x10\x03\"\xe5\x04\n" +
 	"\rWriteResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1a\n" +
 	"\breplaced\x18\x02 \x01(\x04R\breplaced\x12\x14\n" +
@@ -7610,7 +7648,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04held\x18\x11 \x01(\bR\x04held\x12.\n" +
 	"\x05steps\x18\x12 \x03(\v2\x18.dialkv.kv.v1.StepResultR\x05steps\x12\x12\n" +
 	"\x04deps\x18\x13 \x01(\fR\x04deps\x12(\n" +
-	"\x05spans\x18\x14 \x03(\v2\x12.dialkv.kv.v1.SpanR\x05spans\"\x84\x02\n" +
+	"\x05spans\x18\x14 \x03(\v2\x12.dialkv.kv.v1.SpanR\x05spans\x12\x18\n" +
+	"\adeleted\x18\x15 \x01(\x04R\adeleted\x12\x12\n" +
+	"\x04more\x18\x16 \x01(\bR\x04more\"\x84\x02\n" +
 	"\x04Item\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\fR\x06values\x12\x1a\n" +
@@ -8056,7 +8096,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aanswers\x18\x02 \x01(\bR\aanswers\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12,\n" +
-	"\x06format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format*\xbd\x01\n" +
+	"\x06format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format*\xd3\x01\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -8071,7 +8111,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"\x06OP_GET\x10\t\x12\x14\n" +
 	"\x10OP_CLOSE_SESSION\x10\n" +
-	"*U\n" +
+	"\x12\x14\n" +
+	"\x10OP_DELETE_PREFIX\x10\v*U\n" +
 	"\x06Format\x12\x16\n" +
 	"\x12FORMAT_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

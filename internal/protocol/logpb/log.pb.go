@@ -41,6 +41,7 @@ const (
 	Command_OP_REVOKE        Command_Op = 9
 	Command_OP_GET           Command_Op = 10 // as a step only
 	Command_OP_CLOSE_SESSION Command_Op = 14
+	Command_OP_DELETE_PREFIX Command_Op = 16 // the keys that begin with key, if the comparisons of txn hold; alone in its entry
 	// What a leader proposes by itself.
 	Command_OP_EXPIRE  Command_Op = 11 // lease, if it was kept alive no more than renewals times
 	Command_OP_TRIM    Command_Op = 12 // drop the changes below expect_revision
@@ -63,6 +64,7 @@ var (
 		9:  "OP_REVOKE",
 		10: "OP_GET",
 		14: "OP_CLOSE_SESSION",
+		16: "OP_DELETE_PREFIX",
 		11: "OP_EXPIRE",
 		12: "OP_TRIM",
 		13: "OP_RESTORE",
@@ -81,6 +83,7 @@ var (
 		"OP_REVOKE":        9,
 		"OP_GET":           10,
 		"OP_CLOSE_SESSION": 14,
+		"OP_DELETE_PREFIX": 16,
 		"OP_EXPIRE":        11,
 		"OP_TRIM":          12,
 		"OP_RESTORE":       13,
@@ -430,9 +433,10 @@ type Command struct {
 	Renewals       uint64                 `protobuf:"varint,13,opt,name=renewals,proto3" json:"renewals,omitempty"`
 	Txn            *Txn                   `protobuf:"bytes,14,opt,name=txn,proto3" json:"txn,omitempty"`
 	Restore        *Restore               `protobuf:"bytes,15,opt,name=restore,proto3" json:"restore,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,16,opt,name=epoch,proto3" json:"epoch,omitempty"` // of an expiry: the group's when the leader found it due
-	Deps           []byte                 `protobuf:"bytes,17,opt,name=deps,proto3" json:"deps,omitempty"`    // what the writer had seen of other groups
-	Owner          string                 `protobuf:"bytes,18,opt,name=owner,proto3" json:"owner,omitempty"`  // of the session or the lease that it creates
+	Epoch          uint64                 `protobuf:"varint,16,opt,name=epoch,proto3" json:"epoch,omitempty"`   // of an expiry: the group's when the leader found it due
+	Deps           []byte                 `protobuf:"bytes,17,opt,name=deps,proto3" json:"deps,omitempty"`      // what the writer had seen of other groups
+	Owner          string                 `protobuf:"bytes,18,opt,name=owner,proto3" json:"owner,omitempty"`    // of the session or the lease that it creates
+	Budget         uint64                 `protobuf:"varint,19,opt,name=budget,proto3" json:"budget,omitempty"` // of OP_DELETE_PREFIX: it ends when the keys that it has deleted cost so much
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -591,6 +595,13 @@ func (x *Command) GetOwner() string {
 		return x.Owner
 	}
 	return ""
+}
+
+func (x *Command) GetBudget() uint64 {
+	if x != nil {
+		return x.Budget
+	}
+	return 0
 }
 
 type Txn struct {
@@ -1083,6 +1094,7 @@ type ChangeEvent struct {
 	Replaced      uint64                 `protobuf:"varint,5,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	Version       uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
 	Lease         uint64                 `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`
+	Prefix        bool                   `protobuf:"varint,15,opt,name=prefix,proto3" json:"prefix,omitempty"` // keys that begin with key were deleted, too many to have an event each
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1164,6 +1176,13 @@ func (x *ChangeEvent) GetLease() uint64 {
 		return x.Lease
 	}
 	return 0
+}
+
+func (x *ChangeEvent) GetPrefix() bool {
+	if x != nil {
+		return x.Prefix
+	}
+	return false
 }
 
 // A lease, kept under its id. The keys attached to it are kept as an index beside it.
@@ -1533,6 +1552,8 @@ type Answer struct {
 	Held          bool                   `protobuf:"varint,10,opt,name=held,proto3" json:"held,omitempty"`
 	Steps         []*StepAnswer          `protobuf:"bytes,11,rep,name=steps,proto3" json:"steps,omitempty"`
 	Epoch         uint64                 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the group when it was given
+	Deleted       uint64                 `protobuf:"varint,13,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	More          bool                   `protobuf:"varint,14,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1649,6 +1670,20 @@ func (x *Answer) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *Answer) GetDeleted() uint64 {
+	if x != nil {
+		return x.Deleted
+	}
+	return 0
+}
+
+func (x *Answer) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
 }
 
 // The kept answers to neighbouring numbers of a session, which lie in one row.
@@ -4667,7 +4702,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tleader_ms\x18\x03 \x01(\x03R\bleaderMs\x12\x1d\n" +
 	"\n" +
 	"elapsed_ms\x18\x04 \x01(\x03R\telapsedMs\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"\x9c\a\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\"\xca\a\n" +
 	"\aCommand\x12)\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x19.dialkv.log.v1.Command.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -4687,7 +4722,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\arestore\x18\x0f \x01(\v2\x16.dialkv.log.v1.RestoreR\arestore\x12\x14\n" +
 	"\x05epoch\x18\x10 \x01(\x04R\x05epoch\x12\x12\n" +
 	"\x04deps\x18\x11 \x01(\fR\x04deps\x12\x14\n" +
-	"\x05owner\x18\x12 \x01(\tR\x05owner\"\x8a\x02\n" +
+	"\x05owner\x18\x12 \x01(\tR\x05owner\x12\x16\n" +
+	"\x06budget\x18\x13 \x01(\x04R\x06budget\"\xa0\x02\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -4703,7 +4739,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\n" +
 	"\x06OP_GET\x10\n" +
 	"\x12\x14\n" +
-	"\x10OP_CLOSE_SESSION\x10\x0e\x12\r\n" +
+	"\x10OP_CLOSE_SESSION\x10\x0e\x12\x14\n" +
+	"\x10OP_DELETE_PREFIX\x10\x10\x12\r\n" +
 	"\tOP_EXPIRE\x10\v\x12\v\n" +
 	"\aOP_TRIM\x10\f\x12\x0e\n" +
 	"\n" +
@@ -4761,7 +4798,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x06Change\x122\n" +
 	"\x06events\x18\x01 \x03(\v2\x1a.dialkv.log.v1.ChangeEventR\x06events\x12\x1b\n" +
 	"\tleader_ms\x18\x02 \x01(\x03R\bleaderMs\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x04R\x05total\"\xb5\x01\n" +
+	"\x05total\x18\x03 \x01(\x04R\x05total\"\xcd\x01\n" +
 	"\vChangeEvent\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\bR\adeleted\x12\x18\n" +
@@ -4769,7 +4806,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05value\x18\x04 \x01(\fR\x05value\x12\x1a\n" +
 	"\breplaced\x18\x05 \x01(\x04R\breplaced\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05lease\x18\a \x01(\x04R\x05lease\"\xa5\x01\n" +
+	"\x05lease\x18\a \x01(\x04R\x05lease\x12\x16\n" +
+	"\x06prefix\x18\x0f \x01(\bR\x06prefix\"\xa5\x01\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12\x1a\n" +
@@ -4804,7 +4842,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\x04R\x06lowest\x12\x17\n" +
 	"\alast_ms\x18\x03 \x01(\x03R\x06lastMs\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xb2\x02\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xe0\x02\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1a\n" +
@@ -4818,7 +4856,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x04held\x18\n" +
 	" \x01(\bR\x04held\x12/\n" +
 	"\x05steps\x18\v \x03(\v2\x19.dialkv.log.v1.StepAnswerR\x05steps\x12\x14\n" +
-	"\x05epoch\x18\f \x01(\x04R\x05epoch\":\n" +
+	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x18\n" +
+	"\adeleted\x18\r \x01(\x04R\adeleted\x12\x12\n" +
+	"\x04more\x18\x0e \x01(\bR\x04more\":\n" +
 	"\aAnswers\x12/\n" +
 	"\aanswers\x18\x01 \x03(\v2\x15.dialkv.log.v1.AnswerR\aanswers\"p\n" +
 	"\n" +

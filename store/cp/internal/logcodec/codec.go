@@ -57,6 +57,7 @@ func appendChange(b []byte, m *logpb.Change) []byte {
 		b = wire.AppendUint(b, 5, e.Replaced)
 		b = wire.AppendUint(b, 6, e.Version)
 		b = wire.AppendUint(b, 7, e.Lease)
+		b = wire.AppendBool(b, 15, e.Prefix)
 		b = wire.End(b, start)
 	}
 	b = wire.AppendUint(b, 2, uint64(m.LeaderMs))
@@ -76,6 +77,8 @@ func appendAnswer(b []byte, f wire.Field, m *logpb.Answer) []byte {
 	b = wire.AppendUint(b, 8, m.Lease)
 	b = wire.AppendUint(b, 9, uint64(m.TtlMs))
 	b = wire.AppendUint(b, 12, m.Epoch)
+	b = wire.AppendUint(b, 13, m.Deleted)
+	b = wire.AppendBool(b, 14, m.More)
 	return wire.End(b, start)
 }
 
