@@ -7,6 +7,9 @@ import "github.com/cockroachdb/pebble/v2/vfs"
 // the disk is only slow.
 func (e *Engine) Progress() uint64 { return e.progress.Load() }
 
+// NoteProgress makes Progress grow. A caller that reads for a long time shows with it that the disk answers.
+func (e *Engine) NoteProgress() { e.progress.Add(1) }
+
 // counted is a file whose finished writes and syncs count as progress.
 type counted struct {
 	vfs.File

@@ -35,15 +35,8 @@ func (p pinned) Close() { p.views.Release(p.view) }
 // page's token, or "" if there is no next page.
 func (r *Replica) scan(ctx context.Context, v *state.View, q store.Query, keys scan.Range) (page store.Page, next string, err error) {
 	if q.Count {
-		var exists func(key string, row []byte) (bool, error)
-		if r.cfg.Policy == store.Counter { // the row of a deleted counter may still exist
-			exists = func(key string, row []byte) (bool, error) {
-				_, found, err := r.present.item(key, row, false)
-				return found, err
-			}
-		}
-		page.Count, err = scan.Count(ctx, v.Rows(keys), exists)
-		return page, "", err
+		page.Count, next, err = r.count(ctx, v, q.CountStep, keys)
+		return page, next, err
 	}
 	return scan.Page(q, v.Rows(keys), func(page *store.Page, key string, row []byte) error {
 		item, found, err := r.present.item(key, row, q.Siblings)
@@ -55,6 +48,17 @@ func (r *Replica) scan(ctx context.Context, v *state.View, q store.Query, keys s
 		}
 		page.Items = append(page.Items, item)
 		return nil
+	})
+}
+
+// count is scan.Count for a range of the view. It reads no values, except those of counters.
+func (r *Replica) count(ctx context.Context, v *state.View, step uint32, keys scan.Range) (n uint64, next string, err error) {
+	if r.cfg.Policy != store.Counter {
+		return scan.Count(ctx, step, v.Keys(keys), nil)
+	}
+	return scan.Count(ctx, step, v.Rows(keys), func(key string, row []byte) (bool, error) {
+		_, found, err := r.present.item(key, row, false) // the row of a deleted counter may still exist
+		return found, err
 	})
 }
 

@@ -2,9 +2,11 @@ package cp
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -101,7 +103,9 @@ func (r *Replica) ChangesAfter(ctx context.Context, e store.Entry) (list []store
 		if err != nil {
 			return nil, nil, err
 		}
-		w.take(v, c)
+		if w.take(v, c); w.gap != nil {
+			return nil, nil, w.gap
+		}
 	}
 	return w.queue, v.Entry, nil
 }
@@ -122,6 +126,15 @@ func compacted(from, oldest uint64) error {
 	}
 }
 
+// deletedWithoutEvents returns the error of a watch whose keys may be among those of a large
+// DeletePrefix. It does not name the prefix, which the watcher may have no right to read.
+func deletedWithoutEvents(revision uint64) error {
+	return &store.Error{
+		Code: store.Compacted, Msg: fmt.Sprintf("revision %d has deleted a prefix with too many keys to list them", revision),
+		Try: "read what there is now, and watch from behind its revision",
+	}
+}
+
 // changes is one watch.
 type changes struct {
 	group    *raftgroup.Group
@@ -134,6 +147,7 @@ type changes struct {
 	next  uint64 // the first revision not looked at yet
 	epoch uint64
 	queue []store.Change
+	gap   error      // ends the watch after the queue, because the history lacks events that match it
 	told  token.Deps // the dependencies that were returned last
 }
 
@@ -150,6 +164,9 @@ func (w *changes) Next(ctx context.Context) (store.Change, error) {
 			c := w.queue[0]
 			w.queue = w.queue[1:]
 			return c, nil
+		}
+		if w.gap != nil {
+			return store.Change{}, w.opError(w.gap, "watch")
 		}
 		v := w.machine.Current()
 		if v == nil {
@@ -219,12 +236,16 @@ func (w *changes) look(v *kvstate.View) error {
 
 // take queues those parts of a change that match the watch.
 func (w *changes) take(v *kvstate.View, c kvstate.Change) {
-	if c.Revision < w.next {
+	if c.Revision < w.next || w.gap != nil {
 		return
 	}
 	var events []store.Event
 	for _, e := range c.Events {
-		if w.q.Matches(e.Key) {
+		switch {
+		case e.Prefix && (w.q.Matches(e.Key) || strings.HasPrefix(cmp.Or(w.q.Key, w.q.Prefix), e.Key)):
+			w.gap = deletedWithoutEvents(c.Revision)
+			return
+		case w.q.Matches(e.Key):
 			events = append(events, eventOf(e))
 		}
 	}

@@ -59,6 +59,12 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 	if err := r.group.CheckLeader(ctx); err != nil {
 		return err
 	}
+	if c.Op == store.DeletePrefix && r.cfg.Engine.Legacy() {
+		return &store.Error{
+			Code: store.Unsupported, Msg: "the upgrade of the cluster is not finished, and earlier releases cannot apply this command",
+			Try: "a delete of each key",
+		}
+	}
 	// The session may have seen the group before it was restored. A leader has everything else that
 	// a session can have seen, or it cannot commit the command.
 	after, err := seenIn(c.After)
@@ -117,6 +123,7 @@ var ops = map[store.Op]logpb.Command_Op{
 	store.KeepAlive:    logpb.Command_OP_KEEP_ALIVE,
 	store.Revoke:       logpb.Command_OP_REVOKE,
 	store.Get:          logpb.Command_OP_GET,
+	store.DeletePrefix: logpb.Command_OP_DELETE_PREFIX,
 }
 
 var targets = map[store.Target]logpb.Compare_Target{
@@ -137,13 +144,17 @@ var relations = map[store.Relation]logpb.Compare_Relation{
 // commandOf returns c as it is stored in the log. The TTL is rounded up, because a lease may last
 // longer than requested, but not shorter.
 func commandOf(c store.Command) *logpb.Command {
-	return &logpb.Command{
+	out := &logpb.Command{
 		Op: ops[c.Op], Key: c.Key, Value: c.Value,
 		Condition: conditions[c.If.Kind], ExpectValue: c.If.Value, ExpectRevision: c.If.Revision,
 		Session: c.Request.Session, Number: c.Request.Number, Lowest: c.Request.Lowest,
 		Delta: c.Delta, TtlMs: int64((c.TTL + time.Millisecond - 1) / time.Millisecond), Lease: c.Lease, Txn: txnOf(c.Txn),
 		Deps: c.Deps, Owner: c.Owner,
 	}
+	if c.Op == store.DeletePrefix {
+		out.Key, out.Budget = c.Prefix, kvstate.PrefixBudget
+	}
+	return out
 }
 
 func txnOf(t *store.Txn) *logpb.Txn {
@@ -170,6 +181,7 @@ func resultOf(a *logpb.Answer) store.Result {
 		Revision: a.Revision, Replaced: a.Replaced, Found: a.Found, Value: a.Value,
 		Entry: kvstate.EntryOf(a.Epoch, a.Revision),
 		Lease: a.Lease, TTL: time.Duration(a.TtlMs) * time.Millisecond, Held: a.Held,
+		Deleted: a.Deleted, More: a.More,
 	}
 	for _, s := range a.Steps {
 		r.Steps = append(r.Steps, store.StepResult{Found: s.Found, Value: s.Value, Revision: s.Revision, Replaced: s.Replaced})

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/store"
@@ -17,6 +18,8 @@ func (s *state) write(c store.Command) (store.Result, error) {
 	switch c.Op {
 	case store.Transact:
 		return s.transact(c.Txn)
+	case store.DeletePrefix:
+		return s.deletePrefix(c)
 	case store.Grant:
 		return s.grant(c.TTL, false), nil
 	case store.Revoke:
@@ -40,6 +43,16 @@ func (s *state) write(c store.Command) (store.Result, error) {
 	did, err := s.step(store.Step{Op: c.Op, Key: c.Key, Value: c.Value, Delta: c.Delta, Lease: c.Lease})
 	result.Found, result.Replaced, result.Value = did.Found, did.Replaced, did.Value
 	return result, err
+}
+
+// deletePrefix deletes all keys with the prefix, however many there are.
+func (s *state) deletePrefix(c store.Command) (store.Result, error) {
+	if c.Txn != nil && slices.ContainsFunc(c.Txn.If, func(x store.Compare) bool { return !s.compare(x) }) {
+		return store.Result{Revision: s.number - 1}, refusal(store.Conflict, "a comparison did not hold", "")
+	}
+	before := len(s.keys)
+	maps.DeleteFunc(s.keys, func(key string, _ []cell) bool { return strings.HasPrefix(key, c.Prefix) })
+	return store.Result{Revision: s.number, Deleted: uint64(before - len(s.keys))}, nil
 }
 
 func conditionHolds(c store.Condition, here cell, found bool) bool {

@@ -62,6 +62,10 @@ func (m *model) page(q store.Query) (store.Page, error) {
 	}
 	switch {
 	case q.Count:
+		if step := int(q.CountStep); step > 0 && len(names) > step {
+			names = names[:step]
+			page.Next = m.saveView(s, q, names[step-1])
+		}
 		page.Count = uint64(len(names))
 		return page, nil
 	case q.Scan() && len(names) > q.Limit:

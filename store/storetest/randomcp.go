@@ -81,6 +81,17 @@ func (d *comparison) renewal() commandPair {
 	return commandPair{store.Command{Op: op, Lease: lease.group}, store.Command{Op: op, Lease: lease.model}}
 }
 
+// deletePrefix draws a delete of all keys of the case or of some, with or without a comparison.
+func (d *comparison) deletePrefix() commandPair {
+	c := store.Command{Op: store.DeletePrefix, Prefix: d.prefix + rapid.SampledFrom([]string{"", "b", "bb", "d"}).Draw(d.T, "prefix")}
+	both := commandPair{c, c}
+	if rapid.Bool().Draw(d.T, "compares") {
+		theirs, ours := d.compare()
+		both.group.Txn, both.model.Txn = &store.Txn{If: []store.Compare{theirs}}, &store.Txn{If: []store.Compare{ours}}
+	}
+	return both
+}
+
 // txn draws a transaction with up to three comparisons, and branches of up to four steps.
 func (d *comparison) txn() commandPair {
 	var theirs, ours store.Txn

@@ -54,7 +54,7 @@ func (d *comparison) sameResult(c commandPair, got, want store.Result) {
 	if c.group.Op == store.Grant || c.group.TTL != 0 {
 		d.sameRevision(got.Lease, want.Lease)
 	}
-	if got.TTL != want.TTL || got.Held != want.Held || len(got.Steps) != len(want.Steps) {
+	if got.TTL != want.TTL || got.Held != want.Held || got.Deleted != want.Deleted || got.More != want.More || len(got.Steps) != len(want.Steps) {
 		d.Fatalf("%+v: %+v; model: %+v", c.group, got, want)
 	}
 	for n, s := range got.Steps {

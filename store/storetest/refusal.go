@@ -21,6 +21,7 @@ var refusalTests = []contractTest{
 			{"a key that is not UTF-8", store.Invalid, store.Command{Op: store.Put, Key: "k\xff"}},
 			{"a delete of an empty key", store.Invalid, store.Command{Op: store.Delete}},
 			{"a value one byte too long", store.TooLarge, store.Command{Op: store.Put, Key: "k", Value: big}},
+			{"a delete of an empty prefix", store.Invalid, store.Command{Op: store.DeletePrefix}},
 			{"no operation", store.Invalid, store.Command{Key: "k"}},
 			{"a get, which is no command", store.Invalid, store.Command{Op: store.Get, Key: "k"}},
 			{"a delta where nothing is added", store.Invalid, store.Command{Op: store.Put, Key: "k", Delta: 1}},
@@ -95,6 +96,7 @@ var refusalTests = []contractTest{
 			{Op: store.KeepAlive, Lease: 1},
 			{Op: store.Revoke, Lease: 1},
 			{Op: store.Put, Key: "k", Lease: 1},
+			{Op: store.DeletePrefix, Prefix: "k"},
 		} {
 			_, err := g.write(c)
 			g.wantTry(err, store.Unsupported)

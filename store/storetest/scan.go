@@ -39,6 +39,31 @@ var scanTests = []contractTest{
 			}
 		}
 	}},
+	{name: "the pages of a count add up to the keys of one view", check: func(g *group) {
+		g.fill()
+		q := store.Query{Prefix: "p/", Count: true, CountStep: 3, Reverse: true, Level: g.latestLevel()}
+		var counts []uint64
+		for more := true; more; more = q.Page != "" {
+			page := g.read(g.home, q)
+			counts, q.Page = append(counts, page.Count), page.Next
+			g.put(fmt.Sprint("p/0", len(counts)), "v") // a count may go in either direction
+			g.put(fmt.Sprint("p/9", len(counts)), "v")
+		}
+		if !slices.Equal(counts, []uint64{3, 3, 2}) {
+			g.Errorf("the pages count %v", counts)
+		}
+	}},
+	{name: "a delete of a prefix removes its keys and no others, once", mode: store.CP, check: func(g *group) {
+		g.fill()
+		session := g.do(store.Command{Op: store.OpenSession}).Revision
+		c := store.Command{Op: store.DeletePrefix, Prefix: "p/", Request: store.Request{Session: session, Number: 1, Lowest: 1}}
+		first := g.do(c)
+		g.put("p/later", "v")
+		if again := g.do(repeated(c)); first.Deleted != 8 || first.More || again.Deleted != 8 || again.Revision != first.Revision {
+			g.Errorf("the answer is %+v, and then %+v", first, again)
+		}
+		g.wantKeys(store.Query{Limit: 100}, []string{"a", "p", "p.", "p/later", "p0", "pp/", "q", "é"})
+	}},
 	{name: "a scan at any replica covers its session", check: func(g *group) {
 		var last store.Result
 		for n := range 10 {

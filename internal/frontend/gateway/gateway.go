@@ -87,7 +87,7 @@ func (s *Service) Write(ctx context.Context, r *kvpb.WriteRequest) (*kvpb.WriteR
 		var c store.Command
 		var result store.Result
 		if c, err = protocol.FromCommand(r); err == nil {
-			result, err = keyspace.Write(ctx, c, ofRange(session, c.Key == "" && c.Txn == nil, r.GetShard())...)
+			result, err = keyspace.Write(ctx, c, ofRange(session, c.Key == "" && c.Op != store.Transact, r.GetShard())...)
 		}
 		response = protocol.ToResult(result)
 	}

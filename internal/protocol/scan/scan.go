@@ -4,8 +4,11 @@ package scan
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
+	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -16,6 +19,13 @@ const (
 	maxPage = 1 << 20
 	// Stride is the number of rows that are counted between two checks of the context.
 	Stride = 1024
+	// stepTime is the time after which a page of a count ends. Rows with large values, or on a slow
+	// disk, take so long that their number is no sufficient limit.
+	stepTime = 100 * time.Millisecond
+	// clockStride is the number of rows that are counted between two checks of stepTime.
+	clockStride = 16
+	// CountStep is the number of keys in a page of a client's count.
+	CountStep = 100_000
 )
 
 // Range is the keys from From up to, not including, To. An empty To means no upper limit.
@@ -24,9 +34,10 @@ type Range struct {
 	Reverse  bool // in descending order
 }
 
-// RangeOf returns the keys that q asks for: those that begin with Prefix, from Key up to To.
+// RangeOf returns the keys that q asks for: those that begin with Prefix, from Key up to To. A count
+// has no order, and is always ascending.
 func RangeOf(q store.Query) Range {
-	r := Range{From: max(q.Key, q.Prefix), To: q.To, Reverse: q.Reverse}
+	r := Range{From: max(q.Key, q.Prefix), To: q.To, Reverse: q.Reverse && !q.Count}
 	if end := prefixEnd(q.Prefix); end != "" && (r.To == "" || end < r.To) {
 		r.To = end
 	}
@@ -61,24 +72,50 @@ func (r Range) Rest(key string) Range {
 // the sequence and is stored in *failed.
 type Rows func(failed *error) iter.Seq2[[]byte, []byte]
 
-// Count returns the number of rows for which exists returns true; a nil exists counts all. It
-// returns an error if ctx ends.
-func Count(ctx context.Context, rows Rows, exists func(key string, value []byte) (bool, error)) (n uint64, err error) {
-	read := 0
+// Count counts the rows for which exists returns true; a nil exists counts all. The rows must be in
+// ascending order. If step is not 0, it stops after so many rows or after stepTime, and returns the key
+// for the next page's token. It returns an error if ctx ends.
+func Count(ctx context.Context, step uint32, rows Rows, exists func(key string, value []byte) (bool, error)) (n uint64, next string, err error) {
+	began, read := time.Now(), uint64(0)
 	for key, value := range rows(&err) {
+		if step > 0 && read > 0 && (read == uint64(step) || read%clockStride == 0 && time.Since(began) >= stepTime) {
+			return n, string(key), nil
+		}
 		if read++; read%Stride == 0 && ctx.Err() != nil {
-			return n, store.Expired(ctx, fmt.Sprintf("the count, which had come to %d", n))
+			return n, "", store.Expired(ctx, fmt.Sprintf("%s %d", unfinishedCount, n))
 		}
 		if exists != nil {
 			if there, err := exists(string(key), value); err != nil {
-				return n, err
+				return n, "", err
 			} else if !there {
 				continue
 			}
 		}
 		n++
 	}
-	return n, err
+	return n, "", err
+}
+
+// unfinishedCount is in the error of a count that has run out of time, in all releases.
+const unfinishedCount = "the count, which had come to"
+
+// CountExpired reports whether a node has begun to count, and has run out of time.
+func CountExpired(err error) bool {
+	return errors.Is(err, store.Unavailable) && strings.Contains(err.Error(), unfinishedCount)
+}
+
+// Keys returns the rows from lo up to hi without values, for a count. keys is the method of an engine's
+// view. The first skip bytes of each key are removed.
+func Keys(keys func(lo, hi []byte, failed *error) iter.Seq2[[]byte, int], lo, hi []byte, skip int) Rows {
+	return func(failed *error) iter.Seq2[[]byte, []byte] {
+		return func(yield func(key, value []byte) bool) {
+			for key := range keys(lo, hi, failed) {
+				if !yield(key[skip:], nil) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Page collects rows with add until the page is full. next is the key for the next page's token, or

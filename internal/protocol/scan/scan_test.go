@@ -7,6 +7,8 @@ import (
 	"iter"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -53,18 +55,39 @@ func TestRest(t *testing.T) {
 
 func TestCount(t *testing.T) {
 	const keys = 3 * Stride
-	if n, err := Count(t.Context(), numbered(keys, 0), nil); n != keys || err != nil {
+	if n, _, err := Count(t.Context(), 0, numbered(keys, 0), nil); n != keys || err != nil {
 		t.Errorf("%d, %v, want %d", n, err, keys)
 	}
 	odd := func(key string, _ []byte) (bool, error) { return strings.ContainsAny(key[len(key)-1:], "13579"), nil }
-	if n, err := Count(t.Context(), numbered(keys, 0), odd); n != keys/2 || err != nil {
+	if n, _, err := Count(t.Context(), 0, numbered(keys, 0), odd); n != keys/2 || err != nil {
 		t.Errorf("%d odd keys, %v, want %d", n, err, keys/2)
 	}
 	ended, end := context.WithCancel(t.Context())
 	end()
-	if n, err := Count(ended, numbered(keys, 0), nil); n > Stride || !errors.Is(err, store.Unavailable) {
+	if n, _, err := Count(ended, 0, numbered(keys, 0), nil); n > Stride || !errors.Is(err, store.Unavailable) || !CountExpired(err) {
 		t.Errorf("the count went on to %d after its context had ended: %v", n, err)
 	}
+}
+
+func TestCountEndsAfterItsStepOrItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := func(string, []byte) (bool, error) { time.Sleep(stepTime / 20); return true, nil }
+		for what, c := range map[string]struct {
+			step   uint32
+			exists func(string, []byte) (bool, error)
+			n      uint64
+			next   string
+		}{
+			"at the last key":           {100, nil, 100, ""},
+			"at the step":               {99, nil, 99, "k000099"},
+			"at its time":               {100, slow, 2 * clockStride, "k000032"},
+			"without a step: not early": {0, slow, 100, ""},
+		} {
+			if n, next, err := Count(t.Context(), c.step, numbered(100, 0), c.exists); n != c.n || next != c.next || err != nil {
+				t.Errorf("%s: %d keys, next %q, %v; want %d and %q", what, n, next, err, c.n, c.next)
+			}
+		}
+	})
 }
 
 func TestPageEnds(t *testing.T) {

@@ -151,6 +151,9 @@ func (s *kv) authorizeWrite(ctx context.Context, at *place, user string, c store
 	switch c.Op {
 	case store.Transact:
 		return cmp.Or(eachKey(c.Txn, allow), s.authorizeLeases(ctx, at, user, leasesOf(c)))
+	case store.DeletePrefix:
+		of.Range = scan.RangeOf(store.Query{Prefix: c.Prefix})
+		return cmp.Or(s.cfg.authorize(ctx, user, auth.Write, of), eachKey(c.Txn, allow))
 	case store.OpenSession, store.CloseSession, store.Grant, store.KeepAlive, store.Revoke:
 		of.AnyKey = true // sessions and leases have no keys of their own
 		return cmp.Or(s.cfg.authorize(ctx, user, auth.Write, of), s.authorizeLeases(ctx, at, user, leasesOf(c)))
@@ -165,7 +168,7 @@ func (s *kv) authorizeWrite(ctx context.Context, at *place, user string, c store
 // eachKey calls allow with each key of a transaction until it returns an error.
 func eachKey(t *store.Txn, allow func(key string, need auth.Rights) error) error {
 	if t == nil {
-		return nil // the replica refuses it
+		return nil // the replica refuses a command that needs one
 	}
 	for _, c := range t.If {
 		if err := allow(c.Key, auth.Read); err != nil || mutant.M53 {

@@ -73,10 +73,7 @@ func (v *View) Siblings(key string) (siblings []causal.Sibling, err error) {
 
 // Rows returns the rows of the keys in a range.
 func (v *View) Rows(keys scan.Range) scan.Rows {
-	lo, hi := keyRow(keys.From), keyRow(keys.To)
-	if keys.To == "" {
-		hi = []byte{rowKey + 1}
-	}
+	lo, hi := keyBounds(keys)
 	ordered := v.snap.Scan
 	if keys.Reverse {
 		ordered = v.snap.ScanBack
@@ -90,6 +87,20 @@ func (v *View) Rows(keys scan.Range) scan.Rows {
 			}
 		}
 	}
+}
+
+// Keys returns the keys in a range in ascending order, without reading their rows.
+func (v *View) Keys(keys scan.Range) scan.Rows {
+	lo, hi := keyBounds(keys)
+	return scan.Keys(v.snap.Keys, lo, hi, 1)
+}
+
+// keyBounds returns a range as keys of the engine.
+func keyBounds(keys scan.Range) (lo, hi []byte) {
+	if keys.To == "" {
+		return keyRow(keys.From), []byte{rowKey + 1}
+	}
+	return keyRow(keys.From), keyRow(keys.To)
 }
 
 // KeyEntry returns the entry that covers the state of a key with these siblings. A replica that has

@@ -30,10 +30,12 @@ type tx struct {
 	answers  map[answerRow]bool // rows that have changed
 	leases   map[uint64]bool    // that have changed; one that state.leases lacks was deleted
 	attached map[attachment]bool
-	empty    []uint64 // leases of puts with a TTL that this command may have left without a key
-	changes  []Change // in the order of their revisions
-	trim     uint64   // the history below this revision is deleted
-	err      error    // the commands cannot be applied
+	empty    []uint64  // leases of puts with a TTL that this command may have left without a key
+	changes  []Change  // in the order of their revisions
+	trim     uint64    // the history below this revision is deleted
+	single   bool      // there is only one command
+	cleared  *rowRange // the records that it has deleted together, or nil
+	err      error     // the commands cannot be applied
 }
 
 func (s *state) begin() *tx {
@@ -54,6 +56,9 @@ func (t *tx) commit() error {
 		} else {
 			t.setLinked(b, keyRecord, key, rec, logcodec.RecordValues, rec.Value)
 		}
+	}
+	if t.cleared != nil {
+		b.DeleteRange(t.cleared.lo, t.cleared.hi)
 	}
 	t.commitValues(b)
 	t.commitSessions(b)
@@ -91,13 +96,14 @@ func (t *tx) apply(batch *logpb.Batch) []*logpb.Answer {
 
 // effects holds the functions for the commands of clients.
 var effects = map[logpb.Command_Op]func(*tx, *logpb.Command) *logpb.Answer{
-	logpb.Command_OP_PUT:        (*tx).put,
-	logpb.Command_OP_DELETE:     (*tx).delete,
-	logpb.Command_OP_INCREMENT:  (*tx).increment,
-	logpb.Command_OP_TRANSACT:   (*tx).transact,
-	logpb.Command_OP_GRANT:      (*tx).grant,
-	logpb.Command_OP_KEEP_ALIVE: (*tx).keepAlive,
-	logpb.Command_OP_REVOKE:     (*tx).revoke,
+	logpb.Command_OP_PUT:           (*tx).put,
+	logpb.Command_OP_DELETE:        (*tx).delete,
+	logpb.Command_OP_INCREMENT:     (*tx).increment,
+	logpb.Command_OP_TRANSACT:      (*tx).transact,
+	logpb.Command_OP_GRANT:         (*tx).grant,
+	logpb.Command_OP_KEEP_ALIVE:    (*tx).keepAlive,
+	logpb.Command_OP_REVOKE:        (*tx).revoke,
+	logpb.Command_OP_DELETE_PREFIX: (*tx).deletePrefix,
 }
 
 // command applies a command, unless it is refused, and returns its answer. A numbered command is

@@ -78,8 +78,9 @@ func (m *Machine) Close() {
 	m.readers.Wait() // no call waits for a newer view any more: at most they finish reading a page
 }
 
-// Apply applies entries in one engine batch and publishes the new state. The result of a proposed
-// entry is a []*logpb.Answer. Entries that are in the state already are skipped.
+// Apply applies entries and publishes the new state. They share one engine batch, unless one of them
+// NeedsOwnEntry. The result of a proposed entry is a []*logpb.Answer. Entries that are in the state
+// already are skipped.
 func (m *Machine) Apply(entries []raftgroup.Entry) ([]any, error) {
 	defer m.lock()()
 	s := m.state
@@ -94,20 +95,18 @@ func (m *Machine) Apply(entries []raftgroup.Entry) ([]any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c := batch.GetCommands(); len(c) == 1 && c[0].Restore != nil {
-			// A piece of a restore has an entry of its own. It may replace the whole state, so the
-			// earlier entries are committed first.
+		if c := batch.GetCommands(); len(c) == 1 && NeedsOwnEntry(c[0]) {
+			// The command works on the rows themselves, so the earlier entries are committed first.
 			changes = append(changes, tx.changes...)
 			if err := m.commit(tx); err != nil {
 				return nil, err
 			}
 			epoch := s.meta.Epoch
-			s.advance(entry)
-			answer, err := s.stage(c[0].Restore)
+			answer, own, err := m.applyAlone(entry, batch)
 			if err != nil {
 				return nil, err
 			}
-			if s.meta.Epoch != epoch {
+			if changes = append(changes, own...); s.meta.Epoch != epoch {
 				m.expiry.reset(s)
 				since, changes = s.meta.Revision, nil
 			}
@@ -135,6 +134,24 @@ func (m *Machine) Apply(entries []raftgroup.Entry) ([]any, error) {
 		m.publish(v)
 	}
 	return answers, nil
+}
+
+// applyAlone applies and commits an entry whose only command NeedsOwnEntry.
+func (m *Machine) applyAlone(entry raftgroup.Entry, batch *logpb.Batch) (*logpb.Answer, []Change, error) {
+	s := m.state
+	s.advance(entry)
+	if piece := batch.Commands[0].Restore; piece != nil {
+		answer, err := s.stage(piece)
+		return answer, nil, err
+	}
+	s.advanceLeaseClock(batch, entry)
+	tx := s.begin()
+	tx.single = true
+	answers := tx.apply(batch)
+	if tx.err != nil {
+		return nil, nil, tx.err
+	}
+	return answers[0], tx.changes, m.commit(tx)
 }
 
 // lock excludes other changes of the state until its result is called.

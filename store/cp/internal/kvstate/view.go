@@ -97,8 +97,9 @@ func (v *View) Page(ctx context.Context, q store.Query, after string) (page stor
 	}
 	switch {
 	case q.Count:
-		page.Count, err = scan.Count(ctx, left.all, nil)
-		return page, "", err
+		lo, hi := left.bounds()
+		page.Count, more, err = scan.Count(ctx, q.CountStep, scan.Keys(v.Keys, lo, hi, len(v.key(keyRecord, ""))), nil)
+		return page, more, err
 	case q.Leases:
 		return scan.Page(q, left.all, addLease)
 	}
@@ -136,13 +137,18 @@ type rows struct {
 	kind byte
 }
 
+// bounds returns the range as keys of the engine.
+func (s rows) bounds() (lo, hi []byte) {
+	if s.To == "" {
+		return s.view.key(s.kind, s.From), s.view.key(s.kind+1, "")
+	}
+	return s.view.key(s.kind, s.From), s.view.key(s.kind, s.To)
+}
+
 // all yields the names and values of the rows, which are valid until the next step. An error ends
 // the sequence and is stored in *failed.
 func (s rows) all(failed *error) iter.Seq2[[]byte, []byte] {
-	lo, hi := s.view.key(s.kind, s.From), s.view.key(s.kind, s.To)
-	if s.To == "" {
-		hi = s.view.key(s.kind+1, "")
-	}
+	lo, hi := s.bounds()
 	ordered := s.view.Scan
 	if s.Reverse {
 		ordered = s.view.ScanBack
