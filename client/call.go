@@ -178,7 +178,7 @@ func (k *call) ask(ctx context.Context) error {
 // writesKey reports whether the request is a write of the application, and not one that opens a session.
 func (k *call) writesKey() bool {
 	r, ok := k.Request.(*kvpb.WriteRequest)
-	return ok && (r.GetKey() != "" || r.GetTxn() != nil)
+	return ok && (r.GetKey() != "" || r.GetPrefix() != "" || r.GetTxn() != nil)
 }
 
 // A call is the transport.Policy of its attempts.

@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/storetest"
 )
 
 func putMany(t *testing.T, ks *client.Keyspace, prefix string, n int) {
@@ -60,16 +63,144 @@ func onFirstDelete(t *testing.T, ks *client.Keyspace, prefix string, f func()) (
 	return func() { <-done }
 }
 
-func TestDeletePrefixKeepsAKeyThatIsWrittenMeanwhile(t *testing.T) {
-	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
-		putMany(t, ks, "old/", 800)
-		wait := onFirstDelete(t, ks, "old/", func() { _, _ = ks.Put(t.Context(), "old/0799", []byte("new")) })
-		r, err := ks.DeletePrefix(t.Context(), "old/")
-		wait()
-		if err != nil || r != (client.PrefixResult{Deleted: 799, Changed: 1}) {
+// modelled serves the cp keyspace from a model with 800 keys, as nodes that count all at once would.
+// intercept may refuse a write, and may use the model.
+func modelled(t *testing.T, w *cluster, intercept func(model store.Replica, c store.Command) error) store.Replica {
+	t.Helper()
+	model := storetest.NewModel(store.CP, 0)
+	for i := range 800 {
+		_, err := model.Write(t.Context(), store.Command{Op: store.Put, Key: fmt.Sprintf("old/%04d", i)})
+		must(t, err)
+	}
+	w.each(func(n *node) {
+		n.write = func(ctx context.Context, c store.Command) (store.Result, error) {
+			if err := intercept(model, c); err != nil {
+				return store.Result{}, err
+			}
+			c.After = nil // the model has its own format of entries
+			r, err := model.Write(ctx, c)
+			r.Entry = revision(r.Revision)
+			return r, err
+		}
+		n.read = func(ctx context.Context, q store.Query) (store.Page, error) {
+			if q.After = nil; q.Count {
+				return store.Page{}, &store.Error{Code: store.Unavailable, Msg: "the deadline came while waiting for the count, which had come to 7"}
+			}
+			page, err := model.Read(ctx, q)
+			if next, err := token.ParsePage(page.Next); err == nil {
+				next.Node = n.name
+				page.Next = next.Encode()
+			}
+			page.Entry = revision(page.Revision)
+			return page, err
+		}
+	})
+	return model
+}
+
+func TestDeletePrefixGoesKeyByKeyWhereTheCommandIsRefused(t *testing.T) {
+	for _, refusal := range []store.Code{store.Unsupported, store.Invalid} {
+		world(t, store.CP, func(t *testing.T, w *cluster) {
+			model := modelled(t, w, func(model store.Replica, c store.Command) (err error) {
+				if c.Op == store.DeletePrefix {
+					return refusal
+				}
+				if c.Key == "old/0000" { // a key that is written meanwhile stays
+					_, err = model.Write(t.Context(), store.Command{Op: store.Put, Key: "old/0799", Value: []byte("new")})
+				}
+				return err
+			})
+			var reports []uint64
+			r, err := w.keyspace().DeletePrefix(t.Context(), "old/", client.OnProgress(func(keys uint64) { reports = append(reports, keys) }))
+			if err != nil || r != (client.PrefixResult{Deleted: 799, Changed: 1}) || !slices.Equal(reports, []uint64{256, 512, 768, 799}) {
+				t.Errorf("after %s: got %+v, %v, and the reports %v", refusal, r, err, reports)
+			}
+			if page, _ := model.Read(t.Context(), store.Query{Limit: 10}); len(page.Items) != 1 || string(page.Items[0].Values[0]) != "new" {
+				t.Errorf("after %s: %+v are left", refusal, page.Items)
+			}
+		})
+	}
+}
+
+func TestCountListsTheKeysIfANodeCannotCountThemInTime(t *testing.T) {
+	world(t, store.CP, func(t *testing.T, w *cluster) {
+		modelled(t, w, func(store.Replica, store.Command) error { return nil })
+		if n, err := w.keyspace().Count(t.Context(), store.Query{Prefix: "old/"}); n != 800 || err != nil {
+			t.Errorf("got %d, %v", n, err)
+		}
+	})
+}
+
+func TestDeletePrefixRepeatsTheCommandWhileKeysAreLeft(t *testing.T) {
+	world(t, store.CP, func(t *testing.T, w *cluster) {
+		left := uint64(25)
+		w.each(func(n *node) {
+			n.write = func(_ context.Context, c store.Command) (r store.Result, _ error) {
+				if c.Op == store.DeletePrefix {
+					r.Deleted = min(left, 10)
+					left -= r.Deleted
+				}
+				r.Revision, r.Entry, r.More = 4, revision(4), left > 0
+				return r, nil
+			}
+		})
+		var reports []uint64
+		r, err := w.keyspace().DeletePrefix(t.Context(), "old/", client.OnProgress(func(keys uint64) { reports = append(reports, keys) }))
+		if err != nil || r.Deleted != 25 || !slices.Equal(reports, []uint64{10, 20, 25}) {
+			t.Errorf("got %+v, %v, and the reports %v", r, err, reports)
+		}
+	})
+}
+
+func TestPrefixIsCountedInStepsAndDeletedAtAnyNode(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, direct *client.Keyspace) {
+		for _, ks := range []*client.Keyspace{direct, c.At("n2").Keyspace(direct.Name())} {
+			putMany(t, ks, "old/", 50)
+			var reports []uint64
+			n, err := ks.Count(t.Context(), store.Query{Prefix: "old/", CountStep: 5}, client.OnProgress(func(keys uint64) { reports = append(reports, keys) }))
+			if err != nil || n != 50 || len(reports) < 10 || !slices.IsSorted(reports) || reports[len(reports)-1] != 50 {
+				t.Errorf("counted %d, %v, with the reports %v", n, err, reports)
+			}
+			r, err := ks.DeletePrefix(t.Context(), "old/")
+			must(t, err)
+			if n, err := ks.Count(t.Context(), store.Query{}, client.At(store.ReadYourWrites)); r.Deleted != 50 || n != 0 || err != nil {
+				t.Errorf("%d keys were deleted, and %d are left, %v", r.Deleted, n, err)
+			}
+		}
+	}, shardedCP, shardedAP)
+}
+
+func TestFencedDeletePrefixHasOneRevision(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, direct *client.Keyspace) {
+		lock, err := direct.Lock(t.Context(), "{u}", time.Minute)
+		must(t, err)
+		for _, ks := range []*client.Keyspace{direct, c.At("n2").Keyspace(direct.Name())} {
+			putMany(t, ks, "{u}old/", 20)
+			w, err := ks.Watch(t.Context(), store.WatchQuery{Prefix: "{u}old/", From: putText(t, ks, "{u}mark", "v").Revision})
+			must(t, err)
+			_, err = ks.DeletePrefix(t.Context(), "{u}old/", client.Fenced(lock.Fence()))
+			must(t, err)
+			if change, err := w.Next(t.Context()); err != nil || len(change.Events) != 20 {
+				t.Errorf("the watch returns %d events, %v", len(change.Events), err)
+			}
+			w.Close()
+		}
+	}, shardedCP)
+}
+
+func TestDeletePrefixFindsTheGroupsOfALaterKeyspace(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
+		stale := c.At("").Keyspace(ks.Name())
+		putText(t, stale, "k", "v")
+		must(t, c.Client().DeleteKeyspace(t.Context(), ks.Name()))
+		putMany(t, c.Create(clienttest.Keyspace{Name: ks.Name(), Mode: store.CP, Groups: 3}), "old/", 30)
+		if r, err := stale.DeletePrefix(t.Context(), "old/"); err != nil || r.Deleted != 30 {
 			t.Errorf("got %+v, %v", r, err)
 		}
-		wantText(t, ks, "old/0799", "new")
+		_, err := c.Client().Keyspace(store.CatalogName).DeletePrefix(t.Context(), "k")
+		wantCode(t, err, store.Denied)
+		_, err = stale.Get(t.Context(), "k", client.OnProgress(func(uint64) {}))
+		wantCode(t, err, store.Invalid)
 	}, plainCP)
 }
 
@@ -82,5 +213,5 @@ func TestInterruptedDeletePrefixMayBeApplied(t *testing.T) {
 		if store.OutcomeOf(err) != store.Unclear || errors.Is(err, store.Unavailable) || r.Deleted == 0 {
 			t.Errorf("got %+v, %v", r, err)
 		}
-	}, plainCP)
+	}, siblingsAP)
 }

@@ -101,6 +101,19 @@ func ExampleKeyspace_DeletePrefix() {
 	// Output: 2 keys deleted
 }
 
+func ExampleOnProgress() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := open(ctx)
+	defer c.Close()
+	orders := c.Keyspace("orders")
+	_, err := orders.Put(ctx, "expired/1", []byte("tea"))
+	check(err)
+	_, err = orders.DeletePrefix(ctx, "expired/", client.OnProgress(func(keys uint64) { fmt.Println(keys, "so far") }))
+	check(err)
+	// Output: 1 so far
+}
+
 // A watch from the revision after a scan misses no change.
 func ExampleKeyspace_BeginScan() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -16,11 +16,12 @@ type options struct {
 	timeout  time.Duration
 	level    store.Level // reads
 	bound    time.Duration
-	prefer   []Step  // gets; nil: no list
-	shard    *uint32 // of calls on a range
-	progress bool    // watches
-	since    *string // watches of ap keyspaces
-	anywhere bool    // restores
+	prefer   []Step            // gets; nil: no list
+	shard    *uint32           // of calls on a range
+	progress bool              // watches
+	since    *string           // watches of ap keyspaces
+	anywhere bool              // restores
+	onKeys   func(keys uint64) // Count and DeletePrefix, which remove it: see newKeyCounter
 	write    writeOptions
 }
 
@@ -40,7 +41,7 @@ type writeOptions struct {
 // Client.Within), or else the client's own.
 func In(s *Session) Option { return func(o *options) { o.session = s } }
 
-// WithTimeout limits the duration of a call. For a Scan it limits each page, for a Watch the time
+// WithTimeout limits the duration of a call. For a Scan or a Count it limits each page, for a Watch the time
 // until it is established, and for a Lock or a Campaign the whole wait.
 func WithTimeout(d time.Duration) Option { return func(o *options) { o.timeout = d } }
 
@@ -103,6 +104,10 @@ func InGroup(shard uint32) Option { return func(o *options) { o.shard = &shard }
 // which the watch begins.
 func Progress() Option { return func(o *options) { o.progress = true } }
 
+// OnProgress makes a Count or a DeletePrefix call report with the number of keys that it has counted or
+// deleted so far, whenever that has grown. The calls do not overlap, and delay the work.
+func OnProgress(report func(keys uint64)) Option { return func(o *options) { o.onKeys = report } }
+
 // Since makes a Watch of an ap keyspace continue after a Change.Resume, or after everything that a
 // session has read, given as its Token. To follow a range, scan it in a new session and watch since
 // its token: no change is missing or returned twice. A group that the session has not read is
@@ -125,6 +130,8 @@ func (c *Client) options(s *Session, opts []Option) (options, error) {
 		return o, invalid("the session is nil", "client.NewSession")
 	case o.timeout < 0:
 		return o, invalid("the timeout is negative: "+o.timeout.String(), "")
+	case o.onKeys != nil:
+		return o, invalid("OnProgress is for Count and DeletePrefix", "Progress, for a Watch")
 	}
 	return o, nil
 }

@@ -90,7 +90,7 @@ func (k *Keyspace) readGroup(ctx context.Context, ks shard.Keyspace, group store
 func isResumable(ks shard.Keyspace, q store.Query) bool { return q.Scan() && ks.Mode == store.AP }
 
 // Write is the general form of a write; options are added to the command. Its Context is one that a
-// read or a write has returned.
+// read or a write has returned. A DeletePrefix deletes in one group, which is chosen as for a page of Read.
 func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (result store.Result, err error) {
 	ctx, traced := k.begin(ctx, c.Name())
 	defer func() { tracing.End(traced, err) }()
@@ -113,7 +113,7 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 	}
 	timed := withTimeout(ctx, o.timeout, k.c.cfg.Timeout)
 	defer timed.Free()
-	if k.c.dispatch.findsGroups() && hasKey(sent) && o.write.lease == nil {
+	if k.c.dispatch.findsGroups() && hasKey(sent) && sent.Prefix == "" && o.write.lease == nil {
 		result, err = k.writeGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, sent, o.session)
 	} else {
 		err = k.routed(timed, func(ks shard.Keyspace) error {
@@ -174,6 +174,8 @@ func groupOf(ks shard.Keyspace, c store.Command, o options) (store.GroupID, erro
 	switch {
 	case other != "":
 		return store.GroupID{}, apart(first, other)
+	case c.Op == store.DeletePrefix:
+		return groupOfPrefix(ks, c.Prefix, first, o.shard)
 	case first == "" && place != "":
 		return ks.Group(place), nil
 	case first == "":
@@ -197,6 +199,20 @@ func groupOf(ks shard.Keyspace, c store.Command, o options) (store.GroupID, erro
 		return store.GroupID{}, apart(lease.key, first) // there its ID would mean another lease, or none
 	}
 	return ks.Group(first), nil
+}
+
+// groupOfPrefix returns the one group of a DeletePrefix. It must hold the compared key, if that is not "".
+func groupOfPrefix(ks shard.Keyspace, prefix, compared string, only *uint32) (store.GroupID, error) {
+	list, err := shards(ks, prefix, only)
+	switch {
+	case err != nil:
+		return store.GroupID{}, err
+	case len(list) > 1:
+		return store.GroupID{}, invalid(fmt.Sprintf("a command is of one group, the keyspace has %d", ks.Groups), "Keyspace.DeletePrefix, InGroup, or a prefix with a {tag}")
+	case compared != "" && ks.Shard(compared) != list[0]:
+		return store.GroupID{}, apart(compared, prefix)
+	}
+	return store.GroupID{Keyspace: ks.ID, Shard: list[0]}, nil
 }
 
 func leaseOfDeleted() error {

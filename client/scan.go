@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"slices"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	keyrange "github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -94,18 +97,64 @@ func (s *Scanner) Items(ctx context.Context) iter.Seq2[Item, error] {
 }
 
 // Count returns the number of keys in a range, which is given as for Scan. q.Limit is ignored.
-// Different groups are counted at different moments.
+// It takes OnProgress.
+//
+// Like Scan it reads pages, each with its own timeout, so the range may have any size. All pages of
+// a group count the same state. Different groups are counted at different moments.
 func (k *Keyspace) Count(ctx context.Context, q store.Query, opts ...Option) (uint64, error) {
-	q.Count, q.Limit, q.KeysOnly = true, 0, false
+	counter, opts := newKeyCounter(opts)
+	q.Count, q.CountStep, q.Limit, q.KeysOnly = true, cmp.Or(q.CountStep, keyrange.CountStep), 0, false
 	s := &scan{k: k, q: q}
-	if err := s.begin(ctx, opts); err != nil {
+	err := s.begin(ctx, opts)
+	if keyrange.CountExpired(err) { // a node of an earlier release counts all at once, but lists keys in pages
+		s.q.Count, s.q.CountStep, s.q.KeysOnly = false, 0, true
+		err = s.begin(ctx, opts)
+	}
+	if err == nil {
+		err = parallel(len(s.parts), func(i int) error { return s.count(ctx, s.parts[i], counter) })
+	}
+	if err != nil {
 		return 0, err
 	}
-	sum := uint64(0)
-	for _, p := range s.parts {
-		sum += p.page.Count
+	return counter.keys, nil
+}
+
+// count adds the keys of the current page of a group, and of all later ones.
+func (s *scan) count(ctx context.Context, p *part, counter *keyCounter) error {
+	for {
+		counter.add(p.page.Count + uint64(len(p.page.Items)))
+		if p.page.Next == "" {
+			return nil
+		}
+		if err := s.fetch(ctx, p); err != nil {
+			return err
+		}
 	}
-	return sum, nil
+}
+
+// keyCounter adds up the keys of a call over its groups, and reports the sum to the function of OnProgress.
+type keyCounter struct {
+	report func(keys uint64) // may be nil
+
+	mu   sync.Mutex
+	keys uint64
+}
+
+// newKeyCounter returns a counter for the OnProgress among the options, and the options without it.
+func newKeyCounter(opts []Option) (*keyCounter, []Option) {
+	var o options
+	for _, opt := range opts {
+		opt(&o)
+	}
+	return &keyCounter{report: o.onKeys}, append(slices.Clip(opts), OnProgress(nil))
+}
+
+func (c *keyCounter) add(keys uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.keys += keys; keys > 0 && c.report != nil {
+		c.report(c.keys)
+	}
 }
 
 // scan is a Scan in progress.
@@ -202,19 +251,27 @@ func (s *scan) next(ctx context.Context) (Item, bool, error) {
 // fill fetches the next page of the group when the current one is empty.
 func (s *scan) fill(ctx context.Context, p *part) error {
 	for len(p.page.Items) == 0 && p.page.Next != "" {
-		q := s.q
-		q.Page = p.page.Next
-		ctx, traced := s.k.begin(ctx, "scan")
-		ctx, cancel := s.k.c.bounded(ctx, s.o.timeout)
-		page, err := s.k.readPage(ctx, s.ks, q, options{shard: &p.shard, session: s.o.session})
-		cancel()
-		tracing.End(traced, err)
-		if err != nil {
-			return s.k.explain(err)
+		if err := s.fetch(ctx, p); err != nil {
+			return err
 		}
-		page.Proof.Unordered = p.page.Proof.Unordered // it shows the view of the first page
-		p.page = page
 	}
+	return nil
+}
+
+// fetch replaces the current page of the group by the next one.
+func (s *scan) fetch(ctx context.Context, p *part) error {
+	q := s.q
+	q.Page = p.page.Next
+	ctx, traced := s.k.begin(ctx, "scan")
+	ctx, cancel := s.k.c.bounded(ctx, s.o.timeout)
+	page, err := s.k.readPage(ctx, s.ks, q, options{shard: &p.shard, session: s.o.session})
+	cancel()
+	tracing.End(traced, err)
+	if err != nil {
+		return s.k.explain(err)
+	}
+	page.Proof.Unordered = p.page.Proof.Unordered // it shows the view of the first page
+	p.page = page
 	return nil
 }
 

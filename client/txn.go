@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/maphash"
 	"slices"
@@ -111,10 +112,14 @@ type Fence struct {
 	Revision uint64 // that created it
 }
 
-// fenced returns the command as a transaction that first checks the fence.
+// fenced returns the command as a transaction that first checks the fence. A DeletePrefix checks it itself.
 func fenced(f Fence, c store.Command) (store.Command, error) {
 	if f.Key == "" || f.Revision == 0 {
 		return c, invalid("the fence is empty", "the Fence of a Lock or a Leadership")
+	}
+	if c.Op == store.DeletePrefix && c.Txn == nil {
+		c.Txn = &store.Txn{If: []store.Compare{CreatedAt(f.Key, f.Revision)}}
+		return c, c.Check()
 	}
 	t, err := fencedTxnOf(f, c)
 	if err != nil {
@@ -124,11 +129,15 @@ func fenced(f Fence, c store.Command) (store.Command, error) {
 	return out, out.Check()
 }
 
-// result converts the result of that transaction to one of the command.
+// result converts the result of what fenced has returned to one of the command.
 func (f Fence) result(keyspace string, c store.Command, r store.Result, err error) (store.Result, error) {
 	switch {
+	case c.Op == store.DeletePrefix && errors.Is(err, store.Conflict):
+		return r, f.superseded(keyspace, r)
 	case err != nil:
 		return store.Result{}, err
+	case c.Op == store.DeletePrefix:
+		return r, nil
 	case c.Op == store.Transact:
 		return f.txnResult(keyspace, r)
 	}

@@ -28,17 +28,19 @@ func SpanOf(q store.Query) Span {
 	return Span{r.From, r.To, true}
 }
 
-// AppendSpans appends the keys of a command.
+// AppendSpans appends the keys of a command, and then the range of its prefix.
 func AppendSpans(spans []Span, c *store.Command) []Span {
-	if c.Txn == nil {
-		if c.Key == "" {
-			return spans
-		}
-		return append(spans, Span{From: c.Key})
+	if c.Txn != nil {
+		var keys []Span
+		c.Keys(func(key string) bool { keys = append(keys, Span{From: key}); return true })
+		spans = append(spans, keys...)
+	} else if c.Key != "" {
+		spans = append(spans, Span{From: c.Key})
 	}
-	var keys []Span
-	c.Keys(func(key string) bool { keys = append(keys, Span{From: key}); return true })
-	return append(spans, keys...)
+	if c.Prefix != "" {
+		spans = append(spans, SpanOf(store.Query{Prefix: c.Prefix, Count: true}))
+	}
+	return spans
 }
 
 func (s Span) contains(key string) bool {

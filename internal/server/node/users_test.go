@@ -122,16 +122,21 @@ func (r *secured) tryAs(t *testing.T, alice *client.Client, lease uint64) {
 	}
 	txn := func(x store.Txn) error { _, err := orders.Txn(ctx, x); return err }
 	for what, try := range map[string]func(prefix string) error{
-		"get":       func(p string) error { _, err := orders.Get(ctx, p+"1"); return err },
-		"put":       func(p string) error { _, err := orders.Put(ctx, p+"1", []byte("x")); return err },
-		"delete":    func(p string) error { _, err := orders.Delete(ctx, p+"0"); return err },
-		"incr":      func(p string) error { _, _, err := orders.Increment(ctx, p+"n", 0); return err },
-		"ap get":    func(p string) error { _, err := carts.Get(ctx, p+"1", client.At(client.Eventual)); return err },
-		"ap put":    func(p string) error { _, err := carts.Put(ctx, p+"1", []byte("x")); return err },
-		"scan":      func(p string) error { return scan(orders, store.Query{Prefix: p}) },
-		"ap scan":   func(p string) error { return scan(carts, store.Query{Prefix: p}) },
-		"range":     func(p string) error { return scan(orders, store.Query{Key: "eu/", To: p + "9"}) },
-		"count":     func(p string) error { _, err := orders.Count(ctx, store.Query{Prefix: p}); return err },
+		"get":           func(p string) error { _, err := orders.Get(ctx, p+"1"); return err },
+		"put":           func(p string) error { _, err := orders.Put(ctx, p+"1", []byte("x")); return err },
+		"delete":        func(p string) error { _, err := orders.Delete(ctx, p+"0"); return err },
+		"incr":          func(p string) error { _, _, err := orders.Increment(ctx, p+"n", 0); return err },
+		"ap get":        func(p string) error { _, err := carts.Get(ctx, p+"1", client.At(client.Eventual)); return err },
+		"ap put":        func(p string) error { _, err := carts.Put(ctx, p+"1", []byte("x")); return err },
+		"scan":          func(p string) error { return scan(orders, store.Query{Prefix: p}) },
+		"ap scan":       func(p string) error { return scan(carts, store.Query{Prefix: p}) },
+		"range":         func(p string) error { return scan(orders, store.Query{Key: "eu/", To: p + "9"}) },
+		"count":         func(p string) error { _, err := orders.Count(ctx, store.Query{Prefix: p}); return err },
+		"delete prefix": func(p string) error { _, err := orders.DeletePrefix(ctx, p+"none/"); return err },
+		"delete prefix, fenced": func(p string) error {
+			_, err := orders.Write(ctx, store.Command{Op: store.DeletePrefix, Prefix: "eu/none/", Txn: &store.Txn{If: []store.Compare{client.Absent(p + "none")}}})
+			return err
+		},
 		"txn reads": func(p string) error { return txn(store.Txn{Then: []store.Step{get("eu/1"), get(p + "1")}}) },
 		"txn writes": func(p string) error {
 			return txn(store.Txn{If: []store.Compare{client.Absent("eu/none")}, Then: []store.Step{put("eu/1")}, Else: []store.Step{put(p + "1")}})
@@ -163,6 +168,9 @@ func (r *secured) tryAs(t *testing.T, alice *client.Client, lease uint64) {
 	}
 	if err := scan(orders, store.Query{}); !errors.Is(err, store.Denied) {
 		t.Errorf("a scan of everything: %v", err)
+	}
+	if _, err := orders.DeletePrefix(ctx, "eu"); !errors.Is(err, store.Denied) {
+		t.Errorf("a delete of a prefix that is wider than the rights: %v", err)
 	}
 	if err := orders.Lease("", lease).Revoke(ctx); !errors.Is(err, store.Denied) {
 		t.Errorf("another's lease can be revoked: %v", err)
