@@ -6,14 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
-	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -27,9 +24,11 @@ func (cs *Commands) Delete() *cobra.Command {
 		Aliases: []string{"del", "rm"}, Args: d.args, Annotations: map[string]string{hasBarePrefix: "yes"},
 		Long: `delete deletes a key. An absent key is no error. A * is a character of the key, not a pattern.
 
-With --prefix it counts the keys that have the prefix, asks for confirmation, and deletes them
-one by one, not at one instant. A key that is written after the count may stay. If the command
-is interrupted or fails, it prints how many keys were deleted. Run it again to delete the rest.`,
+With --prefix it counts the keys that have the prefix, asks for confirmation, and deletes them. On
+cp one command deletes up to a million keys of a group at one revision. On ap, and on cp until an
+upgrade is finished, the keys are deleted one by one. A key that is written meanwhile may stay or
+be deleted. --timeout limits each step, not the whole. If the command is interrupted or fails, it
+prints how many keys were deleted. Run it again to delete the rest.`,
 		Example: `  kvctl delete orders/42
   kvctl delete orders/42 --if-revision 17
   kvctl delete orders --prefix 2025- --yes
@@ -84,9 +83,6 @@ func (d *prefixDelete) args(cmd *cobra.Command, args []string) error {
 	}
 	return cli.RangeArgs(1, 1)(cmd, args)
 }
-
-// progressEvery is the interval of the progress reports.
-const progressEvery = 2 * time.Second
 
 // prefixDelete deletes all keys with a prefix.
 type prefixDelete struct {
@@ -143,6 +139,7 @@ func (d *prefixDelete) run(ctx context.Context, cmd *cobra.Command, place string
 
 // ask counts the keys and asks for consent to delete them.
 func (d *prefixDelete) ask(ctx context.Context, k *client.Keyspace, opts []client.Option) (err error) {
+	opts = append(slices.Clip(opts), client.OnProgress(countProgress(d.ui)))
 	if d.total, err = k.Count(ctx, store.Query{Prefix: d.prefix}, opts...); err != nil || d.total == 0 {
 		return err
 	}
@@ -155,23 +152,12 @@ func (d *prefixDelete) deleteAll(ctx context.Context, k *client.Keyspace, opts [
 	if err != nil {
 		return err
 	}
-	var reporting sync.WaitGroup
-	defer reporting.Wait()
-	deleting, end := context.WithCancel(ctx)
-	defer end()
-	reporting.Go(func() { d.report(deleting, k) })
+	more = append(more, client.OnProgress(throttled(func(keys uint64) {
+		d.ui.Progress("(%d of %d keys deleted)", keys, max(keys, d.total))
+	})))
 	r, err := k.DeletePrefix(ctx, d.prefix, slices.Concat(opts, more)...)
 	d.reply.Count, d.reply.Changed = r.Deleted, r.Changed
 	return err
-}
-
-// report prints from time to time how many keys are left, until ctx ends.
-func (d *prefixDelete) report(ctx context.Context, k *client.Keyspace) {
-	for sleep.For(ctx, progressEvery) == nil {
-		if left, err := k.Count(ctx, store.Query{Prefix: d.prefix}, client.At(client.Eventual)); err == nil {
-			d.ui.Progress("(%d of %d keys deleted)", d.total-min(left, d.total), d.total)
-		}
-	}
 }
 
 // withProgress adds to the error of a delete how many keys were deleted before it.

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	keyrange "github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -123,13 +125,16 @@ func (s *scan) check() error {
 
 // printPages prints the range page by page and holds one page in memory. If the range spans several
 // groups, the client refuses the first page before it sends anything, and merged prints the range
-// instead.
+// instead. merged also counts a range that a node of an earlier release cannot count in time.
 func (s *scan) printPages(ctx context.Context, k *client.Keyspace, opts []client.Option, end *scanEnd) error {
-	q := s.q
+	q, report := s.q, countProgress(s.ui)
+	if q.Count {
+		q.CountStep = keyrange.CountStep
+	}
 	for {
 		q.Limit = s.size(end.Count)
 		page, err := k.Read(ctx, q, opts...)
-		if errors.Is(err, store.Unsupported) && q.Page == "" {
+		if (errors.Is(err, store.Unsupported) || keyrange.CountExpired(err)) && q.Page == "" {
 			return s.merged(ctx, k, opts, end)
 		}
 		if err != nil {
@@ -142,7 +147,9 @@ func (s *scan) printPages(ctx context.Context, k *client.Keyspace, opts []client
 		if page.Next == "" || s.q.Limit > 0 && end.Count == uint64(s.q.Limit) {
 			return nil
 		}
-		q.Page = page.Next
+		if q.Page = page.Next; q.Count {
+			report(end.Count)
+		}
 	}
 }
 
@@ -173,7 +180,7 @@ func (e *scanEnd) add(page store.Page) {
 func (s *scan) merged(ctx context.Context, k *client.Keyspace, opts []client.Option, end *scanEnd) (err error) {
 	end.OneInstant = false
 	if s.q.Count {
-		end.Count, err = k.Count(ctx, s.q, opts...)
+		end.Count, err = k.Count(ctx, s.q, append(opts, client.OnProgress(countProgress(s.ui)))...)
 		return err
 	}
 	q := s.q
@@ -194,6 +201,25 @@ func (s *scan) merged(ctx context.Context, k *client.Keyspace, opts []client.Opt
 	return nil
 }
 
+// progressEvery is the shortest time between two reports of progress, and before the first.
+const progressEvery = time.Second
+
+// throttled returns a function that calls report if progressEvery has passed since it last did.
+func throttled(report func(keys uint64)) func(keys uint64) {
+	last := time.Now()
+	return func(keys uint64) {
+		if time.Since(last) >= progressEvery {
+			last = time.Now()
+			report(keys)
+		}
+	}
+}
+
+// countProgress returns a function that prints from time to time how far a count has come.
+func countProgress(ui *cli.Console) func(keys uint64) {
+	return throttled(func(keys uint64) { ui.Progress("(%d keys counted so far)", keys) })
+}
+
 // show prints one item. role is the role of the replica that returned it.
 func (s *scan) show(item store.Item, role string) {
 	if !s.ui.WantsJSON() {
@@ -210,6 +236,9 @@ func (s *scan) show(item store.Item, role string) {
 // end prints the last line: the totals or the error.
 func (s *scan) end(end *scanEnd, err error) error {
 	end.Outcome, end.Error = cli.OutcomeOf(err), cli.Describe(err)
+	if s.q.Count {
+		end.Next = "" // of a count that has failed; --count takes no --page
+	}
 	err = s.ui.Finish(end, err, func() {
 		if s.q.Count {
 			fmt.Fprintln(s.ui.Out, end.Count)
