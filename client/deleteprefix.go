@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,6 +16,10 @@ import (
 // processors of their nodes, so with more of them each command would only take longer.
 const prefixGroups = 4
 
+// prefixTimeout is the least default timeout of a command that deletes a prefix. A million keys take a
+// busy node longer than the usual timeout.
+const prefixTimeout = 30 * time.Second
+
 // PrefixResult is the result of DeletePrefix. After an error it counts the keys whose outcome is known.
 type PrefixResult struct {
 	Deleted int // keys that were deleted
@@ -23,7 +28,7 @@ type PrefixResult struct {
 
 // DeletePrefix deletes the keys that begin with prefix, which must not be empty. A key that is written
 // during the call may stay or be deleted. It takes In, WithW, Fenced, OnProgress and WithTimeout, which
-// limits each command, page and batch.
+// limits each command, page and batch. Without it and without a deadline, a cp command has at least 30 s.
 //
 // On cp one command deletes the keys of a group at one revision. It needs the right to write to the
 // whole prefix. A group needs further commands if it has more than a million of the keys, or fewer with
@@ -45,6 +50,10 @@ func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Opti
 	if err != nil {
 		return PrefixResult{}, err
 	}
+	d.timeout = o.timeout
+	if _, ok := ctx.Deadline(); !ok && o.timeout == 0 {
+		d.timeout = max(k.c.cfg.Timeout, prefixTimeout)
+	}
 	err = d.run(ctx, o)
 	r := PrefixResult{Deleted: int(d.deleted.keys), Changed: d.changed}
 	if e := store.AsError(err); e != nil && r.Deleted > 0 && !e.MaybeApplied() {
@@ -58,6 +67,7 @@ type prefixDelete struct {
 	k       *Keyspace
 	command store.Command
 	opts    []Option
+	timeout time.Duration // of the command
 	deleted *keyCounter
 
 	mu      sync.Mutex
@@ -110,7 +120,7 @@ func (d *prefixDelete) inGroup(ctx context.Context, mode store.Mode, shard uint3
 		return d.keyByKey(ctx, shard, opts)
 	}
 	for !d.failed() {
-		r, err := d.k.Write(ctx, d.command, append(slices.Clip(opts), InGroup(shard))...)
+		r, err := d.k.Write(ctx, d.command, append(slices.Clip(opts), InGroup(shard), WithTimeout(d.timeout))...)
 		if err != nil && refusesCommand(store.AsError(err)) {
 			return d.keyByKey(ctx, shard, opts)
 		}

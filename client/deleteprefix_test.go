@@ -137,6 +137,7 @@ func TestDeletePrefixRepeatsTheCommandWhileKeysAreLeft(t *testing.T) {
 		w.each(func(n *node) {
 			n.write = func(_ context.Context, c store.Command) (r store.Result, _ error) {
 				if c.Op == store.DeletePrefix {
+					time.Sleep(5 * time.Second) // longer than the timeout of other calls
 					r.Deleted = min(left, 10)
 					left -= r.Deleted
 				}

@@ -27,8 +27,9 @@ func (cs *Commands) Delete() *cobra.Command {
 With --prefix it counts the keys that have the prefix, asks for confirmation, and deletes them. On
 cp one command deletes up to a million keys of a group at one revision. On ap, and on cp until an
 upgrade is finished, the keys are deleted one by one. A key that is written meanwhile may stay or
-be deleted. --timeout limits each step, not the whole. If the command is interrupted or fails, it
-prints how many keys were deleted. Run it again to delete the rest.`,
+be deleted. --timeout limits each step, not the whole; without it a cp command has 30s. If the
+command is interrupted or fails, it prints how many keys were deleted. Run it again to
+delete the rest.`,
 		Example: `  kvctl delete orders/42
   kvctl delete orders/42 --if-revision 17
   kvctl delete orders --prefix 2025- --yes
@@ -90,6 +91,8 @@ type prefixDelete struct {
 	consent *cli.Confirmation
 	prefix  string
 
+	defaultTimeout bool // --timeout was not given
+
 	total uint64 // number of keys before the delete
 	reply prefixDeleted
 }
@@ -126,6 +129,7 @@ func (d *prefixDelete) run(ctx context.Context, cmd *cobra.Command, place string
 	if err := cmp.Or(d.checkTimeout(false), d.consent.Check(cmd)); err != nil {
 		return err
 	}
+	d.defaultTimeout = !cmd.Flags().Changed("timeout")
 	noteStar(d.ui, "delete", keyspace, "prefix", d.prefix)
 	return d.enter(ctx, keyspace, func(_ *client.Client, k *client.Keyspace, opts []client.Option) error {
 		err := d.ask(ctx, k, opts)
@@ -151,6 +155,9 @@ func (d *prefixDelete) deleteAll(ctx context.Context, k *client.Keyspace, opts [
 	more, err := d.writeOptions(k)
 	if err != nil {
 		return err
+	}
+	if d.defaultTimeout {
+		more = append(more, client.WithTimeout(0)) // the client gives a large delete more time
 	}
 	more = append(more, client.OnProgress(throttled(func(keys uint64) {
 		d.ui.Progress("(%d of %d keys deleted)", keys, max(keys, d.total))
