@@ -41,8 +41,8 @@ func (e *Engine) valueSeparation() pebble.ValueSeparationPolicy {
 	}
 }
 
-// checkBlobFiles returns ErrCorrupt if a blob file that the database needs is missing or has another size.
-// It changes no file. Pebble itself checks only its tables when it is opened.
+// checkBlobFiles returns ErrCorrupt if a blob file that the database needs is missing, or has a damaged
+// footer or index. It changes no file. Pebble itself checks only its tables when it is opened.
 func (e *Engine) checkBlobFiles(dir string) (err error) {
 	opts := e.options()
 	opts.FS, opts.ReadOnly = withoutLogs{e.cfg.FS}, true
@@ -53,13 +53,8 @@ func (e *Engine) checkBlobFiles(dir string) (err error) {
 	defer func() { err = errors.Join(err, db.Close()) }()
 	for file := range db.DebugCurrentVersion().BlobFiles.All() { // a read-only database has only one version
 		path := e.cfg.FS.PathJoin(dir, file.Physical.FileNum.String()+blobSuffix)
-		switch info, err := e.cfg.FS.Stat(path); {
-		case errors.Is(err, fs.ErrNotExist):
-			return fmt.Errorf("%w: %s is missing", ErrCorrupt, path)
-		case err != nil:
+		if err := e.checkBlob(path, readIndex); err != nil {
 			return err
-		case uint64(info.Size()) != file.Physical.Size:
-			return fmt.Errorf("%w: %s has %d bytes, and had %d", ErrCorrupt, path, info.Size(), file.Physical.Size)
 		}
 	}
 	return nil
@@ -132,6 +127,15 @@ func (e *Engine) checkBlob(path string, check func(*blob.FileReader) error) (err
 		return err
 	}
 	return check(r)
+}
+
+// readIndex reads the index of a blob file, which verifies its checksum.
+func readIndex(r *blob.FileReader) error {
+	index, err := r.ReadIndexBlock(context.Background(), block.NoReadEnv, nil)
+	if err == nil {
+		index.Release()
+	}
+	return err
 }
 
 // readBlocks reads all blocks of a blob file, which verifies their checksums. The documentation of package

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -23,8 +25,8 @@ const (
 	tornAtMost = 2 << 10  // largest part of a torn write, in bytes
 )
 
-// Rot flips a bit of the manifest, of the log or of each blob file, or many bits of the largest table. An
-// engine that reads all its data finds every such damage, unless the blob files have only deleted rows.
+// Rot flips a bit of the manifest, of the log or of each blob file, or many bits of tables. An
+// engine that reads all its data finds every such damage.
 //
 // The last block of a log is left intact. A flipped bit there looks like a torn write, and no
 // engine can distinguish the two.
@@ -62,7 +64,7 @@ func targetsIn(disk vfs.FS, dir string, rng *rand.Rand) ([]target, error) {
 	if err != nil {
 		return nil, err
 	}
-	table, size, err := largestTable(disk, dir)
+	tables, err := tablesToDamage(disk, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -73,11 +75,15 @@ func targetsIn(disk vfs.FS, dir string, rng *rand.Rand) ([]target, error) {
 	if sure := newest.sure(); len(sure) > 0 {
 		targets = append(targets, target{"a bit of the log", map[string][]int64{newest.path: {sure[rng.IntN(len(sure))] + logHeader}}})
 	}
-	if table != "" {
+	if len(tables) > 0 {
 		t := target{name: "bits of a table", places: make(map[string][]int64)}
-		data := size / 2 // comes first in a table
-		for at := rng.Int64N(min(badEvery, data)); at < data; at += badEvery {
-			t.places[table] = append(t.places[table], at)
+		first := rng.Int64N(min(badEvery, int64(tables[0].Size/2)))
+		for _, table := range tables {
+			path := disk.PathJoin(dir, table.BackingSSTNum.String()+".sst")
+			data := int64(table.Size / 2) // comes first in a table
+			for at := first % data; at < data; at += badEvery {
+				t.places[path] = append(t.places[path], at)
+			}
 		}
 		targets = append(targets, t)
 	}
@@ -88,8 +94,7 @@ func targetsIn(disk vfs.FS, dir string, rng *rand.Rand) ([]target, error) {
 	return targets, err
 }
 
-// blobIndexes returns a place in the index of each blob file, which precedes the footer. Each read of a
-// row needs the index.
+// blobIndexes returns a place in the index of each blob file, which precedes the footer. A start reads it.
 func blobIndexes(disk vfs.FS, dir string) (map[string][]int64, error) {
 	const beforeEnd = 50
 	names, err := disk.List(dir)
@@ -197,25 +202,27 @@ func (l writtenLog) sure() []int64 {
 	return l.records[:before/2]
 }
 
-// largestTable returns the path and size of the largest table, or "" if the database has none.
-func largestTable(disk vfs.FS, dir string) (path string, size int64, err error) {
+// tablesToDamage returns the largest table. If that has rows of only one space, it may be part of a log
+// or a history that is deleted unread, and all other tables follow.
+func tablesToDamage(disk vfs.FS, dir string) ([]pebble.SSTableInfo, error) {
 	e := &Engine{cfg: Config{FS: disk}.withDefaults(), down: make(chan struct{})}
 	e.synced, e.reclaim = newSyncedLogs(e), newReclaimer(e)
 	opts := e.options()
 	opts.ReadOnly = true
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
-		return "", 0, err
+		return nil, err
 	}
 	levels, err := db.SSTables()
-	for _, tables := range levels {
-		for _, t := range tables {
-			if int64(t.Size) > size {
-				path, size = disk.PathJoin(dir, t.BackingSSTNum.String()+".sst"), int64(t.Size)
-			}
+	tables := slices.Concat(levels...)
+	slices.SortStableFunc(tables, func(a, b pebble.SSTableInfo) int { return cmp.Compare(b.Size, a.Size) })
+	if len(tables) > 0 {
+		first, last := tables[0].Smallest.UserKey, tables[0].Largest.UserKey
+		if !bytes.HasPrefix(last, first[:min(len(first), groupPrefixSize+1)]) {
+			tables = tables[:1]
 		}
 	}
-	return path, size, errors.Join(err, db.Close())
+	return tables, errors.Join(err, db.Close())
 }
 
 // flip flips one bit at each place.
