@@ -138,11 +138,16 @@ func (l *engineLog) Persisted() uint64 {
 	return l.unpersisted[0].first - 1
 }
 
+var rowBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
 func (l *engineLog) batchOf(logs []*raft.Log) *engine.Batch {
 	b := l.log.Batch()
+	buffer := rowBuffers.Get().(*[]byte)
+	defer rowBuffers.Put(buffer)
 	shared := 0
 	for _, log := range logs {
-		row := encodeLog(log)
+		row := encodeLogIn(*buffer, log)
+		*buffer = row
 		var links []engine.Link
 		if log.Type == raft.LogCommand && !l.log.Engine().Legacy() {
 			links = l.values.Links(log.Data, log.Index)

@@ -12,6 +12,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -149,8 +150,11 @@ const logHead = 1 + 4
 // extensions, the extensions and the data. The checksum protects the entry independently of the
 // store below. It includes the index, so it also detects an entry that is stored under the key of
 // another one.
-func encodeLog(log *raft.Log) []byte {
-	b := make([]byte, logHead, logHead+32+len(log.Data)+len(log.Extensions))
+func encodeLog(log *raft.Log) []byte { return encodeLogIn(nil, log) }
+
+// encodeLogIn is like encodeLog, but uses the memory of buffer if that is large enough.
+func encodeLogIn(buffer []byte, log *raft.Log) []byte {
+	b := slices.Grow(buffer[:0], logHead+32+len(log.Data)+len(log.Extensions))[:logHead]
 	b = append(b, byte(log.Type))
 	b = binary.AppendUvarint(b, log.Term)
 	b = binary.AppendVarint(b, log.AppendedAt.UnixNano())
