@@ -44,7 +44,15 @@ const (
 	requestBuffer = 32 << 10
 )
 
-var encoding, decoding = releasedEncoding(), new(codec.MsgpackHandle)
+var encoding, decoding = releasedEncoding(), newDecoding()
+
+// newDecoding returns a decoding that allocates the data of a usual entry at once. By default it would
+// grow in steps of 256 KiB, and be copied at each.
+func newDecoding() *codec.MsgpackHandle {
+	h := new(codec.MsgpackHandle)
+	h.MaxInitLen = 2 * maxAppendBytes
+	return h
+}
 
 // releasedEncoding returns the encoding of earlier releases, which differs in how it writes times.
 func releasedEncoding() *codec.MsgpackHandle {
