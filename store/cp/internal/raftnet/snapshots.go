@@ -80,7 +80,7 @@ func release(data io.Reader) {
 // awaitAnswer rests, and then sends heartbeats to the receiver of a snapshot until it answers or the
 // snapshot is no longer needed.
 func (t *Transport) awaitAnswer(id raft.ServerID, target raft.ServerAddress, sent *raft.InstallSnapshotRequest, rest time.Duration) {
-	beat := &raft.AppendEntriesRequest{RPCHeader: sent.RPCHeader, Term: sent.Term, Leader: sent.Leader}
+	beat := &raft.AppendEntriesRequest{RPCHeader: sent.RPCHeader, Term: sent.Term}
 	for wait := firstRetry; sleep.For(t.ctx, max(rest, wait)) == nil; rest, wait = 0, min(2*wait, lastRetry) {
 		if t.cfg.Member.Stale(sent.Term, string(id)) || t.network.AppendEntries(id, target, beat, new(raft.AppendEntriesResponse)) == nil {
 			return
