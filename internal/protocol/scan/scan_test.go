@@ -7,9 +7,9 @@ import (
 	"iter"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -70,7 +70,7 @@ func TestCount(t *testing.T) {
 }
 
 func TestCountEndsAfterItsStepOrItsTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		slow := func(string, []byte) (bool, error) { time.Sleep(stepTime / 20); return true, nil }
 		for what, c := range map[string]struct {
 			step   uint32
