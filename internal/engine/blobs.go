@@ -89,7 +89,7 @@ func (f guardedBlob) Close() error {
 // Open opens a file for reading. It checks the footer of a blob file first.
 func (g guarded) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if strings.HasSuffix(name, blobSuffix) {
-		if err := g.e.checkBlob(name, func(*blob.FileReader) error { return nil }); err != nil {
+		if err := g.e.checkBlob(name, func(context.Context, *blob.FileReader) error { return nil }); err != nil {
 			return nil, err
 		}
 	}
@@ -107,7 +107,7 @@ func (e *Engine) noteRewrite(info pebble.BlobFileRewriteInfo) {
 }
 
 // checkBlob reads the footer of a blob file and calls check. Damage fails the engine.
-func (e *Engine) checkBlob(path string, check func(*blob.FileReader) error) (err error) {
+func (e *Engine) checkBlob(path string, check func(context.Context, *blob.FileReader) error) (err error) {
 	defer func() {
 		if errors.Is(err, fs.ErrNotExist) || pebble.IsCorruptionError(err) {
 			err = e.damaged(path, err)
@@ -122,16 +122,16 @@ func (e *Engine) checkBlob(path string, check func(*blob.FileReader) error) (err
 	if err != nil {
 		return err
 	}
-	r, err := blob.NewFileReader(context.Background(), readable, blob.FileReaderOptions{})
+	r, err := blob.NewFileReader(e.ctx, readable, blob.FileReaderOptions{})
 	if err != nil {
 		return err
 	}
-	return check(r)
+	return check(e.ctx, r)
 }
 
 // readIndex reads the index of a blob file, which verifies its checksum.
-func readIndex(r *blob.FileReader) error {
-	index, err := r.ReadIndexBlock(context.Background(), block.NoReadEnv, nil)
+func readIndex(ctx context.Context, r *blob.FileReader) error {
+	index, err := r.ReadIndexBlock(ctx, block.NoReadEnv, nil)
 	if err == nil {
 		index.Release()
 	}
@@ -140,9 +140,9 @@ func readIndex(r *blob.FileReader) error {
 
 // readBlocks reads all blocks of a blob file, which verifies their checksums. The documentation of package
 // blob describes the index: a count, a column with that many numbers, and a column of offsets.
-func readBlocks(r *blob.FileReader) error {
+func readBlocks(ctx context.Context, r *blob.FileReader) error {
 	const countSize, offsetsColumn = 4, 1
-	ctx, env := context.Background(), block.ReadEnv{BufferPool: new(block.BufferPool)}
+	env := block.ReadEnv{BufferPool: new(block.BufferPool)}
 	env.BufferPool.Init(4)
 	defer env.BufferPool.Release()
 	index, err := r.ReadIndexBlock(ctx, env, nil)

@@ -31,8 +31,7 @@ type reclaimer struct {
 	noted   chan struct{} // has room for one; filled when something was deleted
 	views   atomic.Pointer[viewEpoch]
 	flushes atomic.Uint64
-	cancel  context.CancelFunc
-	stopped chan struct{}
+	running sync.WaitGroup
 
 	mu     sync.Mutex
 	ranges map[string]*garbage // by their first key
@@ -56,23 +55,6 @@ func newReclaimer(e *Engine) *reclaimer {
 	r := &reclaimer{e: e, noted: make(chan struct{}, 1), ranges: make(map[string]*garbage), spaces: make(map[string]*garbage)}
 	r.views.Store(&viewEpoch{stale: make(chan struct{})})
 	return r
-}
-
-// start runs the reclaimer until stop is called.
-func (r *reclaimer) start() {
-	ctx, cancel := context.WithCancel(context.Background())
-	r.cancel, r.stopped = cancel, make(chan struct{})
-	go func() {
-		defer close(r.stopped)
-		if err := r.run(ctx); ctx.Err() == nil {
-			r.e.failed(err)
-		}
-	}()
-}
-
-func (r *reclaimer) stop() {
-	r.cancel()
-	<-r.stopped
 }
 
 // note records the deletions of a committed batch.
