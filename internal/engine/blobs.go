@@ -106,6 +106,14 @@ func (e *Engine) noteRewrite(info pebble.BlobFileRewriteInfo) {
 	e.rewriting.Store(&path)
 }
 
+// checkRewrite fails the engine if a rewrite has failed. Pebble reports no background error, and would
+// repeat the rewrite forever.
+func (e *Engine) checkRewrite(info pebble.BlobFileRewriteInfo) {
+	if info.Err != nil && !errors.Is(info.Err, pebble.ErrCancelledCompaction) {
+		e.failed(info.Err)
+	}
+}
+
 // checkBlob reads the footer of a blob file and calls check. Damage fails the engine.
 func (e *Engine) checkBlob(path string, check func(context.Context, *blob.FileReader) error) (err error) {
 	defer func() {

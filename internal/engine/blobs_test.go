@@ -7,10 +7,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
@@ -138,6 +140,27 @@ func TestDamagedBlobFileFailsTheEngine(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestBlobFileThatCannotBeReadForARewriteFailsTheEngine(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		disk, path := withBlob(t, false)
+		var bad atomic.Bool
+		e, err := Open(Config{Dir: "data", MemTable: 256 << 10, FS: errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if bad.Load() && op.Kind == errorfs.OpFileReadAt && op.Path == path {
+				return errBroken
+			}
+			return nil
+		}))})
+		if err != nil {
+			t.Fatal(err)
+		}
+		bad.Store(true)
+		if err := largeRowUsers["rewrite"](t, e.Space(store.GroupID{Keyspace: 7}, 1)); !errors.Is(err, errBroken) {
+			t.Errorf("the engine has the error %v", err)
+		}
+		closed(t, e)
+	})
 }
 
 func TestDiskThatFailsDuringABlobFileLosesNothing(t *testing.T) {

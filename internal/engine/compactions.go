@@ -46,11 +46,14 @@ func (c *compactions) Register(_ int, db pebble.DBForCompaction) {
 	}()
 }
 
+// Unregister returns when no further compaction can begin. It may be called again.
 func (c *compactions) Unregister() {
 	c.mu.Lock()
-	c.closed = true
+	if !c.closed {
+		c.closed = true
+		close(c.stop)
+	}
 	c.mu.Unlock()
-	close(c.stop)
 	<-c.stopped
 }
 
