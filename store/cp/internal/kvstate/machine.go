@@ -9,6 +9,7 @@ package kvstate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -42,6 +43,7 @@ type Machine struct {
 	views  atomic.Pointer[View] // the latest state, for readers
 
 	writing chan struct{} // held while the state or the view changes; a mutex would block virtual time
+	broken  bool          // a change has failed, so state may be ahead of the rows; guarded by writing
 	cut     atomic.Uint64 // entries below this index are applied and have left the log
 	sweep   chan struct{} // has room for one; filled when the log or the history was cut
 
@@ -81,8 +83,15 @@ func (m *Machine) Close() {
 // Apply applies entries and publishes the new state. They share one engine batch, unless one of them
 // NeedsOwnEntry. The result of a proposed entry is a []*logpb.Answer. Entries that are in the state
 // already are skipped.
-func (m *Machine) Apply(entries []raftgroup.Entry) ([]any, error) {
-	defer m.lock()()
+func (m *Machine) Apply(entries []raftgroup.Entry) (results []any, err error) {
+	err = m.change(func() (err error) {
+		results, err = m.apply(entries)
+		return err
+	})
+	return results, err
+}
+
+func (m *Machine) apply(entries []raftgroup.Entry) ([]any, error) {
 	s := m.state
 	answers := make([]any, len(entries))
 	tx, since, term := s.begin(), s.meta.Revision, s.meta.AppliedTerm
@@ -154,10 +163,20 @@ func (m *Machine) applyAlone(entry raftgroup.Entry, batch *logpb.Batch) (*logpb.
 	return answers[0], tx.changes, m.commit(tx)
 }
 
-// lock excludes other changes of the state until its result is called.
-func (m *Machine) lock() (unlock func()) {
+// errBroken is the error of all changes after one that has failed.
+var errBroken = errors.New("cp: an earlier change of the state has failed")
+
+// change calls do, which may change the state, while no other change runs. After an error the state in
+// memory may not match the rows, so no further change is made.
+func (m *Machine) change(do func() error) error {
 	m.writing <- struct{}{}
-	return func() { <-m.writing }
+	defer func() { <-m.writing }()
+	if m.broken {
+		return errBroken
+	}
+	err := do()
+	m.broken = err != nil
+	return err
 }
 
 func (m *Machine) commit(tx *tx) error {

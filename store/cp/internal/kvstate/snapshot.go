@@ -139,15 +139,16 @@ func FormerLineages(m *logpb.State) []uint64 {
 // Restore replaces the state by a snapshot, atomically. After an error the state in memory may not
 // match the rows.
 func (m *Machine) Restore(source io.Reader) error {
-	defer m.lock()()
-	if err := m.state.restore(source); err != nil {
-		return err
-	}
-	m.expiry.reset(m.state)
-	if m.Current() != nil {
-		m.publish(m.state.view())
-	}
-	return nil
+	return m.change(func() error {
+		if err := m.state.restore(source); err != nil {
+			return err
+		}
+		m.expiry.reset(m.state)
+		if m.Current() != nil {
+			m.publish(m.state.view())
+		}
+		return nil
+	})
 }
 
 // restore writes a snapshot into the next generation, and then makes that generation the current

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -161,35 +162,23 @@ func (m *Machine) LogCut(below uint64) {
 // and Close.
 func (m *Machine) Tidy(ctx context.Context) error {
 	for {
-		done, err := m.sweepValues()
-		if err != nil {
+		switch err := m.change(m.tidy); {
+		case errors.Is(err, errBroken):
+			return nil // the caller of the failed change has its error
+		case err != nil:
 			return err
-		}
-		if !done {
-			wake.Notify(m.sweep)
 		}
 		select {
 		case <-m.sweep:
 		case <-m.Current().Stale():
-			m.renewView()
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// sweepValues does one step of deleting values, and returns false if there is more to do.
-func (m *Machine) sweepValues() (done bool, err error) {
-	defer m.lock()()
-	if done, err := m.state.releaseReplaced(); !done || err != nil {
-		return false, err
-	}
-	return m.state.values.Sweep(m.cut.Load())
-}
-
-// renewView replaces a stale view by an equal one.
-func (m *Machine) renewView() {
-	defer m.lock()()
+// tidy does one step of Tidy. If there is more to do, it fills m.sweep.
+func (m *Machine) tidy() error {
 	if old := m.Current(); wake.Closed(old.Stale()) {
 		v := m.state.view()
 		v.Since, v.Recent = old.Since, old.Recent
@@ -197,4 +186,12 @@ func (m *Machine) renewView() {
 		close(old.Next)
 		old.Close()
 	}
+	done, err := m.state.releaseReplaced()
+	if done && err == nil {
+		done, err = m.state.values.Sweep(m.cut.Load())
+	}
+	if !done {
+		wake.Notify(m.sweep)
+	}
+	return err
 }

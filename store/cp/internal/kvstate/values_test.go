@@ -97,11 +97,7 @@ func (s *sharing) cut(n int) {
 		s.shared.LogCut(last + 1)
 		s.entries = s.entries[n:]
 	}
-	for done := false; !done; {
-		var err error
-		done, err = s.shared.sweepValues()
-		s.check(err)
-	}
+	s.check(s.shared.change(s.shared.tidy))
 }
 
 func (s *sharing) snapshot(m *Machine) []byte {
@@ -194,5 +190,16 @@ func TestSharedValuesAreNeitherLostNorLeaked(t *testing.T) {
 	})
 	if shared == 0 {
 		t.Error("no record ever linked to a value")
+	}
+}
+
+// The state in memory is then ahead of the rows, and a new view would claim entries that it lacks.
+func TestNothingIsTidiedAfterAFailedApply(t *testing.T) {
+	m := started(t)
+	if _, err := m.Apply([]raftgroup.Entry{increment(1), {Index: 2, Term: 2, Proposed: true, Data: []byte{0xff}}}); err == nil {
+		t.Fatal("a malformed entry was applied")
+	}
+	if err := m.change(m.tidy); !errors.Is(err, errBroken) {
+		t.Errorf("a step of Tidy returns %v", err)
 	}
 }

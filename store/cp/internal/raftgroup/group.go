@@ -137,9 +137,11 @@ func Open(cfg Config) (g *Group, err error) {
 	if err := g.log.recover(); err != nil {
 		return nil, errors.Join(openError(cfg.Group, err), g.Close())
 	}
+	cut, _ := cfg.Machine.Applied()
 	if first, _ := g.log.FirstIndex(); first > 0 { // recover has read it without an error
-		g.log.reportCut(first - 1)
+		cut = first - 1
 	}
+	g.log.reportCut(cut)
 	return g, nil
 }
 
