@@ -7,6 +7,7 @@ package budget
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -92,7 +93,7 @@ func (a *Account) Fits(n int64) bool {
 }
 
 // Reserve takes n bytes that the caller can do without, and reports whether it got them. It leaves half of
-// the budget to others, and closes no connection.
+// the budget to others, and room for a message of the same size to its own connection. It closes no connection.
 func (a *Account) Reserve(n int64) bool {
 	if a == nil {
 		return true
@@ -100,7 +101,7 @@ func (a *Account) Reserve(n int64) bool {
 	b := a.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	ok := a.held+n <= b.share() && b.Used()+n <= b.limit/2
+	ok := a.held+2*n <= b.share() && b.Used()+n <= b.limit/2
 	if ok {
 		a.add(n)
 	}
@@ -119,6 +120,14 @@ func (a *Account) Add(n int64) {
 
 // Release returns n bytes to the budget.
 func (a *Account) Release(n int64) { a.Add(-n) }
+
+// Share returns how many bytes the account may hold.
+func (a *Account) Share() int64 {
+	if a == nil {
+		return math.MaxInt64
+	}
+	return a.budget.share()
+}
 
 // Scarce reports whether more than three quarters of the budget are in use. It takes no lock.
 func (a *Account) Scarce() bool { return a != nil && a.budget.Used() > a.budget.highWater() }

@@ -84,10 +84,23 @@ func TestFullBudgetRefusesUntilConnectionsAreStalled(t *testing.T) {
 func TestReservationsLeaveHalfToOthers(t *testing.T) {
 	run(t, func(n *node) {
 		a := n.holder("a", 4*mib)
-		if !n.holder("b", 0).Reserve(4*mib) || n.holder("c", 0).Reserve(1) {
+		if !n.holder("b", 0).Reserve(2*mib) || !n.holder("c", 0).Reserve(2*mib) || n.holder("d", 0).Reserve(1) {
 			t.Error("reservations do not end at half of the budget")
 		}
 		a.Close()
 		n.expect(4 * mib)
+	})
+}
+
+// A pipeline reserves memory for answers. Its next request would be refused on an idle node.
+func TestReservationsLeaveRoomForTheNextRequest(t *testing.T) {
+	run(t, func(n *node) {
+		a, reserved := n.holder("a", 0), 0
+		for a.Reserve(mib) {
+			reserved++
+		}
+		if reserved != 3 || !a.Take(mib) {
+			t.Errorf("after %d reservations there is no room for a request", reserved)
+		}
 	})
 }
