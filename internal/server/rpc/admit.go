@@ -150,28 +150,41 @@ func forCatalog(r request) bool {
 // writes do not displace small ones, which Limits.Requests limits well enough.
 const smallWrite = 4 << 10
 
-// admitBytes counts a write toward Limits.WriteBytes, or returns an error as admit does. The caller must
-// pass the returned size to releaseBytes when the write has ended.
-func (s *kv) admitBytes(p *place, r *kvpb.WriteRequest) (size int64, err error) {
-	size = int64(len(r.GetValue()))
+// largeWrite is a write that counts toward Limits.WriteBytes. The zero value is none.
+type largeWrite struct {
+	size        int64
+	node, group *atomic.Int64 // the bytes in progress
+}
+
+// end must be called when the write has ended.
+func (w largeWrite) end() {
+	if w.size > 0 {
+		w.node.Add(-w.size)
+		w.group.Add(-w.size)
+	}
+}
+
+// admitBytes counts a write to the group p.group toward Limits.WriteBytes, or returns an error as admit
+// does. The writes of a group without a majority wait until their deadlines, and may use up the limit. So
+// groups with few bytes in progress may exceed it by a quarter.
+func (s *kv) admitBytes(p *place, r *kvpb.WriteRequest) (largeWrite, error) {
+	size := int64(len(r.GetValue()))
 	if txn := r.GetTxn(); txn != nil {
 		size += int64(proto.Size(txn))
 	}
 	if size <= smallWrite || s.admission.WriteBytes == 0 || forCatalog(r) {
-		return 0, nil
+		return largeWrite{}, nil
 	}
-	if s.admission.writeBytes.Add(size) > s.admission.WriteBytes {
-		s.releaseBytes(size)
+	w, limit := largeWrite{size, &s.admission.writeBytes, &s.writes.of(p.group).bytes}, s.admission.WriteBytes
+	if w.group.Add(size) <= limit/4 {
+		limit += limit / 4
+	}
+	if w.node.Add(size) > limit {
+		w.end()
 		p.refused = ByMemory
-		return 0, s.refuse(p, r)
+		return largeWrite{}, s.refuse(p, r)
 	}
-	return size, nil
-}
-
-func (s *kv) releaseBytes(size int64) {
-	if size > 0 {
-		s.admission.writeBytes.Add(-size)
-	}
+	return w, nil
 }
 
 // refuse returns the error for a request that exceeds the limit p.refused.
@@ -234,6 +247,7 @@ type writeLoads struct{ groups sync.Map } // store.GroupID to *writeLoad
 // long as the number of writes in progress times the time between two that end.
 type writeLoad struct {
 	inProgress atomic.Int64
+	bytes      atomic.Int64 // of the large writes in progress
 	interval   atomic.Int64 // average time between two writes that end while many are in progress, in nanoseconds
 }
 
@@ -253,13 +267,17 @@ type admittedWrite struct {
 	began time.Time
 }
 
-// begin admits a write, or refuses it as Overloaded. The caller must call end for an admitted one.
-func (l *writeLoads) begin(ctx context.Context, group store.GroupID) (admittedWrite, error) {
+func (l *writeLoads) of(group store.GroupID) *writeLoad {
 	found, ok := l.groups.Load(group)
 	if !ok {
 		found, _ = l.groups.LoadOrStore(group, new(writeLoad))
 	}
-	load := found.(*writeLoad)
+	return found.(*writeLoad)
+}
+
+// begin admits a write, or refuses it as Overloaded. The caller must call end for an admitted one.
+func (l *writeLoads) begin(ctx context.Context, group store.GroupID) (admittedWrite, error) {
+	load := l.of(group)
 	busy := load.inProgress.Add(1)
 	if expected := load.expected(busy); expected > 0 {
 		if deadline, ok := ctx.Deadline(); ok && expected > time.Until(deadline) {

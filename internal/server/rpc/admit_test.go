@@ -110,6 +110,22 @@ func TestLargeWritesAreShedWhenTheirMemoryIsTaken(t *testing.T) {
 	})
 }
 
+func TestStalledGroupLeavesRoomForLargeWritesOfOthers(t *testing.T) {
+	r := &kvpb.WriteRequest{Keyspace: "ks", Value: make([]byte, 2*smallWrite)}
+	s := &kv{node: newActing(), admission: admission{Limits: Limits{WriteBytes: 8 * int64(len(r.Value))}}}
+	for shard, want := range []int{8, 2, 0} {
+		admitted := 0
+		for range 10 {
+			if _, err := s.admitBytes(&place{group: store.GroupID{Keyspace: 7, Shard: uint32(shard)}}, r); err == nil {
+				admitted++
+			}
+		}
+		if admitted != want {
+			t.Errorf("group %d has %d writes in progress, want %d", shard, admitted, want)
+		}
+	}
+}
+
 // A lease that ends because others write too much costs somebody a lock.
 func TestLeasesAreKeptAliveWhenWritesAreShed(t *testing.T) {
 	a := newActing()

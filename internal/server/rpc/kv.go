@@ -117,14 +117,14 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 		// A lease that is not kept alive ends, and with it a lock: that goes with the reads.
 		err = s.admit(ctx, &at, r, busy, c.Op != store.KeepAlive)
 	}
-	var size int64
-	if err == nil {
-		size, err = s.admitBytes(&at, r)
-	}
-	defer s.releaseBytes(size)
 	if err == nil {
 		at, err = s.find(ctx, r, c.Key)
 	}
+	var large largeWrite
+	if err == nil {
+		large, err = s.admitBytes(&at, r)
+	}
+	defer large.end()
 	if err == nil {
 		s.cfg.setOwner(ctx, r.GetUser(), &c)
 		err = s.authorizeWrite(ctx, &at, r.GetUser(), c)
