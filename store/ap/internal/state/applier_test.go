@@ -90,6 +90,25 @@ func TestRequestsBelowTheLowestOpenOneAreForgotten(t *testing.T) {
 	})
 }
 
+func TestMergeThatCannotReadItsFirstRowIsEnded(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		a := start(t, "n1", "n1")
+		if err := a.run(func() error {
+			defer a.publish()
+			b := a.space.Batch()
+			b.Set(keyRow("k"), []byte{0xff})
+			return b.Commit(false)
+		}); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if _, err := a.Merge(Summary{Vector: causal.Vector{7: 1}}); err == nil || errors.Is(err, errMerging) {
+				t.Errorf("Merge returned %v, want the error of the row", err)
+			}
+		}
+	})
+}
+
 func TestSessionsThatWereIdleLongestAreForgottenFirst(t *testing.T) {
 	q := newRequests()
 	forgotten := map[uint64]int{}

@@ -57,7 +57,11 @@ func (a *Applier) Merge(of Summary) (*Merger, error) {
 		return nil, err
 	}
 	m.next, m.stop = iter.Pull2(m.ours.Rows(scan.Range{})(&m.failed))
-	return m, m.advance()
+	if err := m.advance(); err != nil {
+		m.Close()
+		return nil, err
+	}
+	return m, nil
 }
 
 var (
