@@ -163,7 +163,10 @@ func TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots(t *testing.T) {
 		c := newClusterOn(t, 3, frequent, record, "n3")
 		c.advance(10, 100)
 		<-time.After(time.Second)
-		crashes, c.legacy = nil, nil
+		mu.Lock()
+		crashes = nil
+		mu.Unlock()
+		c.legacy = nil
 		c.nodes["n3"].engine.Upgrade()
 		c.nodes["n3"].wantOnlyMarkers(t)
 		c.advance(11, 100)
