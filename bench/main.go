@@ -5,7 +5,7 @@
 //
 //	go run .                      # five operations with 64 clients, about 6 minutes
 //	go run . -ops put -clients 1  # one row
-//	go run . -full -markdown      # the table of docs/speed.md
+//	go run . -full -markdown      # the first table of docs/speed.md
 //	go run . -storage -markdown   # large values, the last release, and bytes on disk
 //	go run . -ops large           # 10 million keys: puts, memory, and a restart
 //	go run . -ops tls-put,tls-strong,tls-stale  # the cost of TLS and of users

@@ -25,7 +25,7 @@ type options struct {
 	profile  string
 }
 
-// full returns the rows of docs/speed.md.
+// full returns the rows of the first table of docs/speed.md.
 func full() []row {
 	const few, many = usualKeys, 1_000_000
 	const small, big = 256, 16 << 10
@@ -41,7 +41,6 @@ func full() []row {
 		{Op: "stale", Clients: 1000, Value: small, Keys: few},
 		{Op: "put", Clients: 1000, Value: small, Keys: few},
 		{Op: "strong", Clients: 64, Value: big, Keys: few},
-		{Op: "put", Clients: 64, Value: big, Keys: few},
 		{Op: "stale", Clients: 64, Value: small, Keys: many},
 		{Op: "put", Clients: 64, Value: small, Keys: many},
 	}
@@ -71,8 +70,8 @@ func parse(args []string) (o options, err error) {
 	clients := f.String("clients", "64", "`numbers` of clients, a row for each; a client sends one request at a time")
 	values := f.String("value", "", "`sizes` of the values, a row for each, for example 256,16KiB (default: 256; 4KiB for space and ap-space)")
 	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large)")
-	fullTable := f.Bool("full", false, "run the rows of docs/speed.md, about 25 minutes, in place of -ops, -clients, -value and -keys")
-	storageTable := f.Bool("storage", false, "run the rows about storage, about 12 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s")
+	fullTable := f.Bool("full", false, "run the first table of docs/speed.md, about 25 minutes, in place of -ops, -clients, -value and -keys")
+	storageTable := f.Bool("storage", false, "run the rows about storage, about 15 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s")
 	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
 	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
 	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes")

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -122,6 +123,9 @@ func (o options) machine(versions []string) string {
 	runs := fmt.Sprintf("medians of %d runs of %v", o.rounds, o.time)
 	if o.rounds == 1 {
 		runs = fmt.Sprintf("one run of %v", o.time)
+	}
+	if slices.ContainsFunc(o.rows, func(r row) bool { return strings.HasSuffix(r.Op, "space") }) {
+		runs += fmt.Sprintf("; each load and overwrite runs once, and its bytes are counted %v later", o.wait)
 	}
 	with := ""
 	if len(versions) > 0 {
