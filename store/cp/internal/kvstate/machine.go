@@ -163,7 +163,7 @@ func (m *Machine) applyAlone(entry raftgroup.Entry, batch *logpb.Batch) (*logpb.
 	return answers[0], tx.changes, m.commit(tx)
 }
 
-// errBroken is the error of all changes after one that has failed.
+// errBroken is returned by Machine.change once an earlier change has failed.
 var errBroken = errors.New("cp: an earlier change of the state has failed")
 
 // change calls do, which may change the state, while no other change runs. After an error the state in
