@@ -32,7 +32,8 @@ type Config struct {
 	// Durability is how durable a write must be before it is acknowledged or shown. Default fsync.
 	Durability store.Durability
 	// LogBytes limits the entries of the log. Entries that every member holds are dropped long
-	// before. A member that lacks dropped entries receives a snapshot. Default 64 MiB.
+	// before, and those of the last commit may exceed the limit. A member that lacks dropped entries
+	// receives a snapshot. Default 64 MiB.
 	LogBytes uint64
 	// Engine holds the state, in a space for this group. The caller owns it, and closes it after
 	// Run has returned.

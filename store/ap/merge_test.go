@@ -60,6 +60,26 @@ func TestLogIsCutBehindWhatEveryMemberHolds(t *testing.T) {
 	})
 }
 
+func TestWriteLargerThanTheLogNeedsNoSnapshot(t *testing.T) {
+	cfg, merged := shortLog(Config{})
+	run(t, 3, cfg, func(w *world) {
+		time.Sleep(time.Second) // the streams open
+		for i, author := range w.names {
+			key := fmt.Sprint("k", i)
+			w.put(author, key, strings.Repeat(".", 2*int(cfg.LogBytes)))
+			time.Sleep(500 * time.Millisecond)
+			for _, name := range w.names {
+				if len(w.get(name, key)) != 1 {
+					t.Errorf("%s lacks the write of %s", name, author)
+				}
+			}
+		}
+		if n := merged.installed.Load(); n > 0 {
+			t.Errorf("%d snapshots among members that were never away", n)
+		}
+	})
+}
+
 func TestLogIsBoundedWhileAMemberIsAway(t *testing.T) {
 	cfg, _ := shortLog(Config{})
 	run(t, 3, cfg, func(w *world) {

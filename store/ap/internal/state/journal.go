@@ -156,8 +156,9 @@ func (a *Applier) trim(g *group) (bool, error) {
 }
 
 // trim cuts off the beginning of the log. It drops entries that every member holds, except for the
-// newest keep bytes, and all entries beyond limit bytes. held reports whether every member holds a
-// vector. trim reports whether it dropped anything.
+// newest keep bytes, and all entries beyond limit bytes. The limit spares the entries of the current
+// batch: no stream has read them, so even a peer that keeps up would need a snapshot. held reports
+// whether every member holds a vector. trim reports whether it dropped anything.
 func (s *state) trim(keep, limit uint64, held func(causal.Vector) bool) (bool, error) {
 	at := -1 // the last of s.cuts up to which the log goes
 	for i, c := range s.cuts {
@@ -165,7 +166,8 @@ func (s *state) trim(keep, limit uint64, held func(causal.Vector) bool) (bool, e
 		if at >= 0 {
 			over = s.bytes-s.cuts[at].bytes > limit
 		}
-		if !over && (s.bytes-c.bytes < keep || !held(c.vector)) {
+		unsent := c.position+uint64(s.added) > s.position
+		if (!over || unsent) && (s.bytes-c.bytes < keep || !held(c.vector)) {
 			break
 		}
 		at = i
