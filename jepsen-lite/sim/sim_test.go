@@ -182,6 +182,21 @@ func withLargeValues(t *testing.T, upgrade bool, faults ...string) {
 	}
 }
 
+// Without a fault, no call may give up the order across keys.
+func TestShortLogsHoldTheWritesInProgress(t *testing.T) {
+	linktest.Long(t)
+	for name, size := range map[string]int{"default-client": 8 << 10, "many-groups": 512} {
+		t.Run(name, func(t *testing.T) {
+			load := workload.Config{Workload: name, Duration: 10 * time.Second, Rate: 200, ValueSize: size, Seed: *seed}
+			on := short
+			on.Storage.CausalLog += load.LogRoom()
+			if outcome := judge(t, record(t, scenario.Options{Load: load}, on)); outcome.Verdict != check.Pass {
+				t.Errorf("verdict %s", outcome.Verdict)
+			}
+		})
+	}
+}
+
 // TestReadsFailOnQuietNodes has so few writes that the nodes serve everything from memory.
 func TestReadsFailOnQuietNodes(t *testing.T) {
 	linktest.Long(t)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -88,6 +89,16 @@ func (c Config) ShortHistory() uint64 {
 		return 0
 	}
 	return values * uint64(c.ValueSize)
+}
+
+// LogRoom returns the bytes that a short log of an ap group needs for the padding and the dependencies of
+// the writes in progress. With less, members that were never away would wait for snapshots.
+func (c Config) LogRoom() uint64 {
+	size := uint64(c.ValueSize)
+	if c.Workload == "many-groups" {
+		size += token.MaxBytes / 2 // what a group may note
+	}
+	return size * uint64(c.WithDefaults().Clients)
 }
 
 // Keyspaces returns the keyspaces that a workload needs, without ids and placement. suffix is part

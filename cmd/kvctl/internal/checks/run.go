@@ -47,6 +47,7 @@ type world struct {
 	// history is the size in bytes at which nodes with short logs cut the history of a cp group. 0 keeps
 	// the default.
 	history uint64
+	logRoom uint64 // bytes by which the short log of an ap group is longer
 }
 
 // runFlags holds the flags of check run.
@@ -154,7 +155,7 @@ func (r *runFlags) derive() {
 	}
 	w.seed, w.plain, o.World, o.Flags = o.Load.Seed, o.Program != "", w.name, w.flags()
 	o.Load.Timeout = operationTimeout(w.latency)
-	w.history = o.Load.ShortHistory()
+	w.history, w.logRoom = o.Load.ShortHistory(), o.Load.LogRoom()
 }
 
 // checkRun records a run, closes its cluster, and judges the recording. An interrupt ends the
@@ -240,6 +241,7 @@ func (w world) memory() localcluster.MemoryConfig {
 	if w.short {
 		cfg.Storage = bugs.ShortLogs()
 		cfg.Storage.Compaction.History = w.history
+		cfg.Storage.CausalLog += w.logRoom
 	}
 	switch {
 	case w.latency > 0:
