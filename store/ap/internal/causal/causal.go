@@ -154,10 +154,21 @@ func join(dots []Dot) string {
 
 // Stamp is a reading of the hybrid logical clock of Kulkarni et al. (OPODIS 2014):
 // 48 bits of milliseconds since 1970 and 16 bits of counter, so that stamps
-// compare as numbers.
+// compare as numbers. The counter starts at the fraction of the millisecond, so that the later
+// of two writes on different nodes also wins within one millisecond.
 type Stamp uint64
 
 const counterBits = 16
+
+// stampAt returns the lowest stamp that a clock gives at a time.
+func stampAt(now time.Time) Stamp {
+	if now.UnixMilli() < 0 {
+		return 0
+	}
+	const millisecond = Stamp(time.Millisecond)
+	fraction := Stamp(now.Nanosecond()) % millisecond
+	return Stamp(now.UnixMilli())<<counterBits | (fraction<<counterBits)/millisecond
+}
 
 // Time returns the wall-clock part of the stamp, in milliseconds.
 func (s Stamp) Time() time.Time { return time.UnixMilli(int64(s >> counterBits)) }
@@ -171,7 +182,7 @@ type Clock struct{ last Stamp }
 
 // Next returns a stamp above all stamps that were returned or observed, and not below now.
 func (c *Clock) Next(now time.Time) Stamp {
-	if physical := Stamp(max(now.UnixMilli(), 0)) << counterBits; physical > c.last {
+	if physical := stampAt(now); physical > c.last {
 		c.last = physical
 	} else if c.last < math.MaxUint64 {
 		c.last++

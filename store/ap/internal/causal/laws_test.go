@@ -124,6 +124,17 @@ func TestStampsOnlyRise(t *testing.T) {
 	})
 }
 
+func TestLaterWriteWinsWithinAMillisecond(t *testing.T) {
+	now := time.UnixMilli(1000)
+	for micros := range time.Duration(1000) {
+		var one, other Clock
+		first, second := one.Next(now.Add(micros*time.Microsecond)), other.Next(now.Add((micros+1)*time.Microsecond))
+		if second <= first || !first.Time().Equal(now) {
+			t.Fatalf("after %d µs one clock gave %x, and a microsecond later another gave %x", micros, first, second)
+		}
+	}
+}
+
 func TestFullCounterCarriesIntoTheMilliseconds(t *testing.T) {
 	var c Clock
 	now := time.UnixMilli(1000)

@@ -83,7 +83,7 @@ type state struct {
 	clock    causal.Clock
 	requests *requests
 	prune    bool             // planted bugs M13 and M17: keep only the winner of a key
-	tie      bool             // planted bug M14: of equal stamps, keep the one that arrived last
+	tie      bool             // planted bug M14: of stamps in one millisecond, keep the one that arrived last
 	merging  bool             // a snapshot is being merged, and no other writes of peers are applied
 	deps     token.Deps       // dependencies of the writes in other groups
 	lives    []causal.Actor   // earlier actors of this replica that are not closed
@@ -212,7 +212,7 @@ func (s *state) pruned(siblings []causal.Sibling, wrote causal.Dot) []causal.Sib
 	case s.tie:
 		came := slices.IndexFunc(siblings, func(is causal.Sibling) bool { return is.Dot == wrote })
 		return slices.DeleteFunc(slices.Clone(siblings), func(is causal.Sibling) bool {
-			return came >= 0 && is.Stamp == siblings[came].Stamp && is.Dot != wrote
+			return came >= 0 && is.Stamp.Time().Equal(siblings[came].Stamp.Time()) && is.Dot != wrote
 		})
 	}
 	return siblings
