@@ -134,20 +134,23 @@ func TestDiskThatFailsBetweenTwoLogsFailsTheEngine(t *testing.T) {
 // Bytes that nobody waited for are written when the engine is closed. If they cannot be,
 // closing says so.
 func TestCloseTellsThatTheLastBytesAreNotOnDisk(t *testing.T) {
-	disk, trouble := vfs.NewCrashableMem(), new(Trouble)
-	e, err := Open(Config{Dir: "data", FS: Failing(disk, trouble)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := e.Space(store.GroupID{Keyspace: 7}, 1).Batch()
-	b.Set([]byte("key"), []byte("v"))
-	if err := b.Commit(false); err != nil {
-		t.Fatal(err)
-	}
-	trouble.Set(Broken)
-	if err := e.Close(); !errors.Is(err, ErrFailed) {
-		t.Errorf("closing ends with %v", err)
-	}
+	linktest.Bubble(t, func(t *testing.T) {
+		disk, trouble := vfs.NewCrashableMem(), new(Trouble)
+		e, err := Open(Config{Dir: "data", FS: Failing(disk, trouble)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := e.Space(store.GroupID{Keyspace: 7}, 1).Batch()
+		b.Set([]byte("key"), []byte("v"))
+		if err := b.Commit(false); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait() // a write in the background would fail the engine before it is closed
+		trouble.Set(Broken)
+		if err := e.Close(); !errors.Is(err, ErrFailed) {
+			t.Errorf("closing ends with %v", err)
+		}
+	})
 }
 
 // unwilling is a file of a disk that reserves no space, as some file systems do not.
