@@ -37,7 +37,7 @@ func TestInvalidKeyspacesAreRefused(t *testing.T) {
 			"no mode":                    {&kvpb.CreateKeyspaceRequest{Name: "a"}, store.Invalid},
 			"an unknown mode":            {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "ca"}, store.Invalid},
 			"more replicas than nodes":   {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "cp", Replicas: 4}, store.Invalid},
-			"too many groups":            {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "cp", Groups: 17}, store.Invalid},
+			"too many groups":            {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "cp", Groups: 257}, store.Invalid},
 			"a conflict policy on cp":    {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "cp", Conflict: "lww"}, store.Unsupported},
 			"an unknown conflict policy": {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "ap", Conflict: "first"}, store.Invalid},
 			"an unknown w":               {&kvpb.CreateKeyspaceRequest{Name: "a", Mode: "ap", W: "two"}, store.Invalid},

@@ -19,7 +19,7 @@ import (
 const (
 	maxReplicas     = 7
 	defaultReplicas = 5
-	maxGroups       = 16
+	maxGroups       = 256
 	idAttempts      = 8 // concurrent creations one may lose to before giving up
 )
 
