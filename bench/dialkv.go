@@ -21,6 +21,7 @@ type cluster struct {
 	secured  bool   // with TLS and users, whose rights are checked
 	released bool   // the release runs the nodes; the client is always that of this checkout
 	memory   string // --memory of the nodes, or "" for the default
+	groups   int    // of the keyspace, which a single client then uses; 0: one group and several clients
 }
 
 // dialkv is a running cluster.
@@ -40,7 +41,7 @@ func (c cluster) start(ctx context.Context, p programs, dir string) (system, err
 	}
 	_, err := d.run(ctx, "cluster", "start", "-n", "3", "--no-faults", fmt.Sprintf("--plain=%v", !c.secured), "--dir", filepath.Join(dir, "nodes"))
 	if err == nil {
-		_, err = d.run(ctx, "keyspace", "create", c.mode, "--mode", c.mode)
+		_, err = d.run(ctx, "keyspace", "create", c.mode, "--mode", c.mode, fmt.Sprint("--groups=", max(c.groups, 1)))
 	}
 	if err == nil {
 		err = d.findNodes(ctx)
@@ -135,8 +136,11 @@ func (d *dialkv) connect(ctx context.Context, _ int) (connection, error) { retur
 
 // connectAt returns connections that use only the named node, or all nodes if node is "".
 func (d *dialkv) connectAt(ctx context.Context, node string) (connection, error) {
-	var conn dialkvConnection
-	for i := range shared {
+	conn, clients := dialkvConnection{transactional: d.mode == "cp" && d.groups <= 1}, shared
+	if d.groups > 0 {
+		clients = 1
+	}
+	for i := range clients {
 		c, err := client.Open(ctx, client.Config{Seeds: []string{d.seeds[i%len(d.seeds)]}, At: node, Certs: d.certs, Timeout: 10 * time.Second})
 		if err != nil {
 			conn.close()
@@ -155,10 +159,11 @@ type dialkvConnection struct {
 	keyspaces []*client.Keyspace
 	// Options of writes. A cp keyspace needs none: a majority holds every write.
 	local, everywhere []client.Option
+	transactional     bool // a transaction can have any keys
 }
 
 func (d dialkvConnection) put(ctx context.Context, r request) error {
-	_, err := d.keyspaces[r.client%shared].Put(ctx, r.key, r.value, d.local...)
+	_, err := d.keyspaces[r.client%len(d.keyspaces)].Put(ctx, r.key, r.value, d.local...)
 	return err
 }
 
@@ -171,7 +176,7 @@ func (d dialkvConnection) staleGet(ctx context.Context, r request) error {
 }
 
 func (d dialkvConnection) read(ctx context.Context, r request, level store.Level) error {
-	item, err := d.keyspaces[r.client%shared].Get(ctx, r.key, client.At(level))
+	item, err := d.keyspaces[r.client%len(d.keyspaces)].Get(ctx, r.key, client.At(level))
 	if err != nil {
 		return err
 	}
@@ -179,8 +184,8 @@ func (d dialkvConnection) read(ctx context.Context, r request, level store.Level
 }
 
 func (d dialkvConnection) fill(ctx context.Context, puts []request) error {
-	keyspace := d.keyspaces[puts[0].client%shared]
-	if d.everywhere == nil {
+	keyspace := d.keyspaces[puts[0].client%len(d.keyspaces)]
+	if d.transactional {
 		steps := make([]store.Step, len(puts))
 		for i, r := range puts {
 			steps[i] = client.PutStep(r.key, r.value)

@@ -9,6 +9,7 @@
 //	go run . -storage -markdown   # large values, the last release, and bytes on disk
 //	go run . -ops large           # 10 million keys: puts, memory, and a restart
 //	go run . -ops tls-put,tls-strong,tls-stale  # the cost of TLS and of users
+//	go run . -ops groups-put,groups-ap-put,groups-strong  # the cost of many groups
 //
 // Machines differ and are noisy. The ratios say more than the figures, and so does the
 // processor time per operation.

@@ -33,6 +33,10 @@ var operations = map[string]operation{
 	"release-stale":    {"eventual get", "eventual get", cp, releasedCP, staleGet, timed},
 	"release-eventual": {"ap eventual get", "ap eventual get", ap, releasedAP, staleGet, timed},
 
+	"groups-put":    {"put into 16 groups", "put into one group", sharded("cp", 16), sharded("cp", 1), put, timed},
+	"groups-ap-put": {"ap put into 16 groups", "ap put into one group", sharded("ap", 16), sharded("ap", 1), put, timed},
+	"groups-strong": {"strong get from 16 groups", "strong get from one group", sharded("cp", 16), sharded("cp", 1), get, timed},
+
 	"space":    {"load and overwrite", "put", cp, etcdCluster, put, space},
 	"ap-space": {"ap load and overwrite", "", ap, product{}, put, space},
 	"large":    {"put with --memory " + memoryLimit, "put with a tenth of the keys", limited, limited, put, large},
@@ -59,6 +63,11 @@ var (
 	redisAlone      = product{"Redis", redisReplicas(0).start}
 	redisReplicated = product{"Redis", redisReplicas(2).start}
 )
+
+// sharded returns a cluster whose keyspace has so many groups, and is used by a single Go client.
+func sharded(mode string, groups int) product {
+	return product{"dialkv", cluster{mode: mode, groups: groups}.start}
+}
 
 // method is the method of a connection that a load calls.
 type method int
