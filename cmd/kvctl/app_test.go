@@ -185,6 +185,7 @@ func TestEveryCommandShowsAnExampleOfItself(t *testing.T) {
 
 // parses returns an error if kvctl does not accept the line.
 func parses(line string) error {
+	line, _, _ = strings.Cut(line, " | ") // the rest of a pipeline belongs to other commands
 	words, err := cli.SplitWords(line)
 	if err != nil || words[0] != "kvctl" || strings.Contains(line, "$(") {
 		return err // the line needs a shell to be expanded

@@ -16,6 +16,15 @@ import (
 // The data is written to a temporary file in the same directory and synced before it
 // is renamed. If WriteFile fails, the old file is unchanged and the temporary one removed.
 func WriteFile(path string, data []byte, perm fs.FileMode) error {
+	return Write(path, perm, func(f *os.File) error {
+		_, err := f.Write(data)
+		return err
+	})
+}
+
+// Write is like WriteFile, but fill writes the content. It gets the temporary file, open for
+// reading and writing, and must not close it. If fill fails, Write returns its error.
+func Write(path string, perm fs.FileMode, fill func(*os.File) error) error {
 	old, err := os.Lstat(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -32,7 +41,7 @@ func WriteFile(path string, data []byte, perm fs.FileMode) error {
 		err = tmp.Chmod(perm) // the umask may have taken some away
 	}
 	if err == nil {
-		_, err = tmp.Write(data)
+		err = fill(tmp)
 	}
 	if err == nil {
 		err = tmp.Sync()
@@ -51,7 +60,7 @@ func WriteFile(path string, data []byte, perm fs.FileMode) error {
 func createTemp(path string, perm fs.FileMode) (*os.File, error) {
 	for {
 		name := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+"-"+strconv.FormatUint(rand.Uint64(), 36))
-		f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 		if !errors.Is(err, fs.ErrExist) {
 			return f, err
 		}

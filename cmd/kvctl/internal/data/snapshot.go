@@ -6,17 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
-	"path/filepath"
 	"strconv"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
-	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -52,111 +50,108 @@ func (cs *Commands) Snapshot() *cobra.Command {
 }
 
 func (cs *Commands) saveCommand() *cobra.Command {
-	var overwrite bool
+	file := cs.ui.NewOutputFile()
+	file.Binary = true
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "save KEYSPACE FILE", Short: "save a keyspace while it is in use", Args: cli.RangeArgs(2, 2),
 		Long: `save writes the contents of a cp keyspace to a file. Each group is saved at one revision, which
 includes every write acknowledged before. Different groups are saved at different instants. The file
-appears only when it is complete, verified and synced.`,
+appears only when it is complete, verified and synced. The FILE - is standard output. A named pipe or a
+device is written to as it is.`,
 		Example: `  kvctl snapshot save orders orders.snap
-  kvctl snapshot save orders "orders-$(date +%F).snap" -o json`,
+  kvctl snapshot save orders "orders-$(date +%F).snap" -o json
+  kvctl snapshot save orders - | gzip >orders.snap.gz`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
+			if err := file.Select(args[1]); err != nil {
+				return err
+			}
 			if err := store.CheckName("keyspace", args[0]); err != nil {
 				return err
 			}
-			if _, err := os.Stat(args[1]); err == nil && !overwrite {
-				return &store.Error{Code: store.AlreadyExists, Msg: args[1] + " exists already", Try: "another name, or --overwrite"}
-			}
-			return cs.target.WithClient(ctx, "", func(c *client.Client) error { return cs.save(ctx, c.Keyspace(args[0]), args[1]) })
+			return cs.target.WithClient(ctx, "", func(c *client.Client) error { return cs.save(ctx, c.Keyspace(args[0]), file) })
 		},
 	}
-	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace an existing file")
+	file.AddFlags(cmd)
 	cmd.Flags().DurationVar(&timeout, "timeout", snapshotPatience, "how long it may take")
 	return cmd
 }
 
-func (cs *Commands) save(ctx context.Context, k *client.Keyspace, path string) error {
-	part := path + ".part"
-	f, err := os.OpenFile(part, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+func (cs *Commands) save(ctx context.Context, k *client.Keyspace, file *cli.OutputFile) error {
+	var saved client.Snapshot
+	err := file.Write(ctx, func(w io.Writer) (err error) {
+		if f, ok := w.(*os.File); ok {
+			saved, err = cs.saveToFile(ctx, k, f)
+		} else {
+			saved, err = cs.saveToStream(ctx, k, w)
+		}
+		return err
+	})
 	if err != nil {
-		return cannot("written", err)
+		return err
 	}
-	saved, err := fill(ctx, k, newProgressFile(cs.ui, f))
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = publish(part, path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(part))
-	}
-	return cs.ui.Show(describeFile(path, saved), func() {
-		fmt.Fprintf(cs.ui.Out, "%s %s: keyspace %s, %s\n", cs.ui.Green("✓"), path, k.Name(), contents(saved))
+	return cs.ui.Show(describeFile(file.Path(), saved), func() {
+		fmt.Fprintf(cs.ui.Out, "%s %s: keyspace %s, %s\n", cs.ui.Green("✓"), file, k.Name(), contents(saved))
 	})
 }
 
-// fill saves the keyspace to f, syncs the file, and reads it back to verify it.
-func fill(ctx context.Context, k *client.Keyspace, f *progressFile) (client.Snapshot, error) {
-	if err := k.Save(ctx, f); err != nil {
+// saveToFile saves the keyspace to f, and reads it back to verify it.
+func (cs *Commands) saveToFile(ctx context.Context, k *client.Keyspace, f *os.File) (client.Snapshot, error) {
+	meter := cs.ui.NewMeter()
+	if err := k.Save(ctx, meteredFile{f, meter}); err != nil {
 		return client.Snapshot{}, err
 	}
-	if err := f.Sync(); err != nil {
-		return client.Snapshot{}, cannot("written", err)
-	}
-	if _, err := f.Seek(0, io.SeekStart); err != nil {
-		return client.Snapshot{}, cannot("read back", err)
-	}
-	return client.VerifySnapshot(f)
+	return client.VerifySnapshot(io.TeeReader(io.NewSectionReader(f, 0, math.MaxInt64), meter))
 }
 
-// publish renames the finished file to path and syncs the directory, which Windows cannot do.
-func publish(part, path string) error {
-	if err := os.Rename(part, path); err != nil {
-		return cannot("written", err)
-	}
-	dir, err := vfs.Default.OpenDir(filepath.Dir(path))
-	if err != nil {
-		return cannot("written", err)
-	}
-	if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
-		return cannot("written", err)
-	}
-	return nil
+// saveToStream saves the keyspace to w, and verifies the bytes as they pass.
+func (cs *Commands) saveToStream(ctx context.Context, k *client.Keyspace, w io.Writer) (client.Snapshot, error) {
+	sent, verifier := io.Pipe()
+	done := make(chan error, 1)
+	go func() {
+		err := k.Save(ctx, io.MultiWriter(w, verifier, cs.ui.NewMeter()))
+		done <- errors.Join(err, verifier.Close())
+	}()
+	saved, err := client.VerifySnapshot(sent)
+	sent.CloseWithError(err)
+	return saved, cmp.Or(<-done, err)
 }
 
-// cannot returns the error of a local file operation.
-func cannot(what string, err error) error {
-	return &store.Error{Code: store.Denied, Msg: "the file cannot be " + what, Cause: err, Try: "another FILE, or check the disk and the permissions"}
+// meteredFile is a file whose writes are counted. Save needs its methods Seek and Truncate.
+type meteredFile struct {
+	*os.File
+	meter *cli.Meter
 }
+
+func (f meteredFile) Write(b []byte) (int, error) { return io.MultiWriter(f.File, f.meter).Write(b) }
 
 func (cs *Commands) verifyCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "verify FILE", Short: "verify a snapshot file, without a cluster", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl snapshot verify orders.snap
-  kvctl snapshot verify orders.snap -o json`,
-		RunE: func(_ *cobra.Command, args []string) error {
-			f, saved, err := openSnapshot(args[0])
+  kvctl snapshot verify orders.snap -o json
+  gunzip <orders.snap.gz | kvctl snapshot verify -`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f, err := cs.ui.OpenInput(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
 			defer f.Close()
-			return cs.ui.Show(describeFile(args[0], saved), func() { cs.fileTable(args[0], saved) })
+			saved, err := cs.verify(cmd.Context(), f)
+			if err != nil {
+				return err
+			}
+			return cs.ui.Show(describeFile(args[0], saved), func() { cs.fileTable(cli.InputName(args[0]), saved) })
 		},
 	}
 }
 
-// openSnapshot opens and verifies a snapshot file. The caller must close it.
-func openSnapshot(path string) (*os.File, client.Snapshot, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, client.Snapshot{}, &store.Error{Code: store.Invalid, Msg: "the file cannot be read", Cause: err, Try: "a file that kvctl snapshot save has written"}
-	}
-	saved, err := client.VerifySnapshot(f)
-	if err != nil {
-		return nil, saved, errors.Join(err, f.Close())
-	}
-	return f, saved, nil
+// verify reads a snapshot to its end and returns what it holds.
+func (cs *Commands) verify(ctx context.Context, in io.Reader) (client.Snapshot, error) {
+	saved, err := client.VerifySnapshot(io.TeeReader(in, cs.ui.NewMeter()))
+	return saved, cli.OrInterrupted(ctx, err)
 }
 
 func describeFile(path string, f client.Snapshot) snapshotJSON {
@@ -185,42 +180,9 @@ func contents(f client.Snapshot) string {
 	return fmt.Sprintf("%s in %s", format.Count(int(f.Keys()), "key"), format.Count(len(f.Groups), "group"))
 }
 
-// progressFile is a file that reports once a second how many bytes were read or written.
-type progressFile struct {
-	*os.File
-	ui    *cli.Console
-	bytes int64
-	next  time.Time
-}
-
-func newProgressFile(ui *cli.Console, f *os.File) *progressFile {
-	return &progressFile{File: f, ui: ui, next: time.Now().Add(time.Second)}
-}
-
-func (t *progressFile) Read(b []byte) (int, error) {
-	n, err := t.File.Read(b)
-	t.moved(n)
-	return n, err
-}
-
-func (t *progressFile) Write(b []byte) (int, error) {
-	n, err := t.File.Write(b)
-	t.moved(n)
-	return n, err
-}
-
-func (t *progressFile) moved(n int) {
-	t.bytes += int64(n)
-	if now := time.Now(); now.After(t.next) {
-		t.next = now.Add(time.Second)
-		t.ui.Progress("%.1f MiB", float64(t.bytes)/(1<<20))
-	}
-}
-
 // restoring holds the arguments and flags of snapshot restore.
 type restoring struct {
-	ui       *cli.Console
-	target   *target.Selector
+	*Commands
 	consent  *cli.Confirmation
 	path     string
 	keyspace string // empty: the name of the saved keyspace
@@ -244,19 +206,21 @@ type restoredGroup struct {
 }
 
 func (cs *Commands) restoreCommand() *cobra.Command {
-	r := &restoring{ui: cs.ui, target: cs.target}
+	r := &restoring{Commands: cs}
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use: "restore FILE [KEYSPACE]", Short: "replace the contents of a keyspace by a snapshot", Args: cli.RangeArgs(1, 2),
 		Long: `restore replaces everything in a cp keyspace by the contents of a file. Each group is replaced
 completely or not at all. The whole file is verified before anything is changed. The keyspace must
 have as many groups as the saved one; by default it is the one of the same name. restore asks for
-confirmation. Without a terminal it needs --yes.
+confirmation. Without a terminal it needs --yes. The FILE - is standard input. What comes from a pipe
+is first copied to the directory for temporary files (TMPDIR).
 
 A restore begins a new epoch. Earlier session tokens fail with TokenMismatch, watches with Compacted,
 and writes in progress with SessionExpired.`,
 		Example: `  kvctl snapshot restore orders.snap
-  kvctl snapshot restore orders.snap orders-copy --from-anywhere --yes`,
+  kvctl snapshot restore orders.snap orders-copy --from-anywhere --yes
+  gunzip <orders.snap.gz | kvctl snapshot restore - --yes`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
@@ -278,11 +242,15 @@ and writes in progress with SessionExpired.`,
 }
 
 func (r *restoring) run(ctx context.Context) error {
-	f, saved, err := openSnapshot(r.path)
+	f, err := r.ui.OpenSeekableInput(ctx, r.path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+	saved, err := r.verify(ctx, f)
+	if err != nil {
+		return err
+	}
 	at := saved.Groups[0].Saved.Format(time.RFC3339)
 	name := cmp.Or(r.keyspace, saved.Keyspace)
 	if err := r.consent.Ask(ctx, fmt.Sprintf("replace everything in keyspace %s by %s of %s?", name, contents(saved), at)); err != nil {
@@ -293,7 +261,11 @@ func (r *restoring) run(ctx context.Context) error {
 		opts = append(opts, client.FromAnywhere())
 	}
 	return r.target.WithClient(ctx, "", func(c *client.Client) error {
-		done, err := c.Keyspace(name).Restore(ctx, newProgressFile(r.ui, f), opts...)
+		metered := struct {
+			io.Reader
+			io.Seeker
+		}{io.TeeReader(f, r.ui.NewMeter()), f}
+		done, err := c.Keyspace(name).Restore(ctx, metered, opts...)
 		if err != nil {
 			return err
 		}
