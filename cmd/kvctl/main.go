@@ -189,5 +189,5 @@ func (c commandSet) dataCommands(inShell bool) []*cobra.Command {
 	if !inShell { // they run until they are interrupted, and start other programs
 		commands = append(commands, c.data.Lock(), c.data.Elect())
 	}
-	return append(commands, c.data.Set(), c.data.Map(), c.data.Conflicts(), c.data.Snapshot())
+	return append(commands, c.data.Set(), c.data.Map(), c.data.Conflicts(), c.data.Export(), c.data.Import(), c.data.Snapshot())
 }

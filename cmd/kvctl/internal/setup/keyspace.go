@@ -94,7 +94,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&r.Mode, "mode", "", "cp (Raft, linearizable) or ap (always writable, causal)")
 	f.IntVar(&replicas, "replicas", 0, "nodes that hold each group (default: all, at most 5)")
-	f.IntVar(&groups, "groups", 1, "shards; cannot be changed later")
+	f.IntVar(&groups, "groups", 1, "shards; can be changed only by kvctl export and import")
 	f.StringVar(&r.Conflict, "conflict", "", "ap: "+strings.Join(store.PolicyNames, ", ")+" (default lww)")
 	cli.Complete(cmd, "mode", "cp", "ap")
 	cli.Complete(cmd, "conflict", store.PolicyNames...)

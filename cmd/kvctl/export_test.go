@@ -1,0 +1,67 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// someTTL matches the TTL of an hour after up to 100 seconds.
+var someTTL = regexp.MustCompile(`"ttl_ms":3[56]\d{5}`)
+
+func TestImportAndExportKeepEveryKindOfContent(t *testing.T) {
+	c := inMemory(t, 1)
+	values := `{"key":"\u0000\"ä\n","value_base64":"/wA="}
+{"key":"empty","value":""}
+{"key":"large","value":"` + strings.Repeat("x", store.MaxValue) + `"}
+{"key":"ttl","value":"a\tb","ttl_ms":3600000}
+`
+	for _, k := range []struct{ name, flags, before, want string }{
+		{"cp", "--mode cp", `{"key":"empty","value":"old","ttl_ms":3600000}`, values},
+		{"lww", "--mode ap", `{"key":"empty","value":"old"}`, values},
+		{
+			"siblings", "--mode ap --conflict siblings", `{"key":"a","siblings":[{"value":"x"},{"value":"y"}]}`,
+			`{"key":"a","siblings":[{"value":""},{"value":"b"},{"value":"b","ttl_ms":3600000}]}` + "\n" + `{"key":"b","value":"one"}` + "\n",
+		},
+		{
+			"counter", "--mode ap --conflict counter", `{"key":"a","value":"9223372036854775807"}`,
+			`{"key":"a","value":"-5"}` + "\n" + `{"key":"zero","value":"0"}` + "\n",
+		},
+		{
+			"set", "--mode ap --conflict set", "key,value\na,blue\na,gone\n",
+			`{"key":"a","members":[{"name":"blue"},{"name":"red","ttl_ms":3600000}]}` + "\n",
+		},
+		{
+			"map", "--mode ap --conflict map", "key,field,value\na,town,Rome\na,gone,x\n",
+			`{"key":"a","fields":[{"name":"photo","value_base64":"/wA="},{"name":"town","value":""}]}` + "\n",
+		},
+	} {
+		piped(t, c, 0, "", "keyspace create "+k.name+" --groups 3 "+k.flags)
+		for _, file := range []string{k.before, k.want, k.want} {
+			piped(t, c, 0, file, "import "+k.name+" -")
+		}
+		got, _ := piped(t, c, 0, "", "export "+k.name)
+		if got = someTTL.ReplaceAllString(got, `"ttl_ms":3600000`); got != k.want {
+			t.Errorf("%s exports\n%.300s\nwant\n%.300s", k.name, got, k.want)
+		}
+	}
+}
+
+func TestImportWritesNothingOfABadFileOrInADryRun(t *testing.T) {
+	c := inMemory(t, 1)
+	_, said := piped(t, c, 2, "key;value\na;1\n;2\n", "import orders -")
+	if !strings.Contains(said, "line 3: the key is empty") || !strings.Contains(said, "nothing was written") {
+		t.Errorf("a bad row: %s", said)
+	}
+	said, _ = piped(t, c, 0, "id;price\na;1\n", "import orders - --key id --value price --dry-run -o json")
+	if !strings.Contains(said, `"rows":1,"written":{"rows":0}`) {
+		t.Errorf("a dry run: %s", said)
+	}
+	failed, _ := piped(t, c, 3, "", "export nosuch")
+	piped(t, c, 2, failed, "import orders -")
+	if got, _ := piped(t, c, 0, "", "export orders"); got != "" {
+		t.Errorf("the keyspace holds %s", got)
+	}
+}

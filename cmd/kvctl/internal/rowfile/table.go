@@ -1,0 +1,90 @@
+package rowfile
+
+import (
+	"bufio"
+	"bytes"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// table reads the rows of a CSV or TSV file whose layout is known.
+type table struct {
+	kind       Kind
+	delimiter  byte
+	sepLine    bool // the first line names the delimiter
+	padded     bool // the header has a space after each delimiter, and so have the rows
+	headerLine int  // 0 if there is no header
+	width      int  // cells beyond it must be blank
+	columns    []Column
+}
+
+// scanner returns a scanner for the text of the file, from its beginning.
+func (t *table) scanner(text *bufio.Reader) *scanner {
+	s := &scanner{in: text, delimiter: t.delimiter, padded: t.padded}
+	if t.sepLine {
+		s.readUntil(0)
+	}
+	return s
+}
+
+// next returns the next row below the header, a *BadRow, or io.EOF.
+func (t *table) next(s *scanner) (Row, error) {
+	for {
+		r, err := s.next()
+		switch {
+		case err != nil && !isBadRow(err):
+			return Row{}, err
+		case r.line <= t.headerLine:
+		case err != nil:
+			return Row{}, err
+		default:
+			return t.row(r)
+		}
+	}
+}
+
+// row returns the row of a record, or a *BadRow.
+func (t *table) row(r record) (Row, error) {
+	if err := t.check(r); err != nil {
+		return Row{}, err
+	}
+	cell := func(i int) []byte { return r.cells[t.columns[i].Number-1] }
+	var v Value
+	switch t.kind {
+	case Members:
+		v.Name = string(cell(1))
+	case Fields:
+		v.Name, v.Data = string(cell(1)), bytes.Clone(cell(2))
+	default:
+		v.Data = bytes.Clone(cell(1))
+	}
+	return Row{Line: r.line, Key: string(cell(0)), Kind: t.kind, Values: []Value{v}, Partial: t.kind != Single}, nil
+}
+
+// check returns a *BadRow if a record does not fit the table.
+func (t *table) check(r record) error {
+	if r.width() > t.width {
+		return &BadRow{r.line, invalid("quotes around cells that contain the delimiter, or --delimiter",
+			"the row has %d cells, the table has %d columns", r.width(), t.width)}
+	}
+	for _, c := range t.columns {
+		switch {
+		case c.Number > len(r.cells):
+			return &BadRow{r.line, invalid("the file without notes between and below the rows, and with a cell for each column",
+				"the row ends before column %d, which has the %s", c.Number, c.Role)}
+		case !utf8.Valid(r.cells[c.Number-1]):
+			return &BadRow{r.line, invalid(tryEncoding, "the %s is not valid UTF-8", c.Role)}
+		}
+	}
+	differs := func(c Column) bool { return !strings.EqualFold(columnName(r.cells[c.Number-1]), c.Name) }
+	if t.headerLine > 0 && !slices.ContainsFunc(t.columns, differs) {
+		return &BadRow{r.line, invalid("the file with one header", "the row repeats the header")}
+	}
+	return nil
+}
+
+// columnName returns the name in a cell of a header.
+func columnName(cell []byte) string {
+	return string(bytes.Trim(cell, " \u00a0\""+byteOrderMark))
+}
