@@ -128,7 +128,7 @@ func (im *importer) writeChunk(ctx context.Context, c *chunk) error {
 	if written.Load() == int64(len(c.batches)) {
 		return nil
 	}
-	if failure, ok := context.Cause(attempts).(*store.Error); ok {
+	if failure, ok := errors.AsType[*store.Error](context.Cause(attempts)); ok {
 		return failure
 	}
 	return interrupted()
