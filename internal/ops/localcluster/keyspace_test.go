@@ -2,6 +2,7 @@ package localcluster_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -205,4 +206,22 @@ func TestANewKeyspaceServesInEveryGroup(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestNewKeyspacesUseAllNodesThatAreUp(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memory(t, 5)
+		if err := c.Kill(t.Context(), "n2"); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "gossip has lost n2", func() bool { return len(statusOf(t, c, "n1").GetMembers()) == 4 })
+		for i := range 4 {
+			create(t, c, &kvpb.CreateKeyspaceRequest{Name: fmt.Sprint("team", i), Mode: []string{"cp", "ap"}[i%2], Replicas: 3})
+		}
+		for _, node := range []string{"n1", "n3", "n4", "n5"} {
+			if held, _ := c.Replicas(node); len(held) != 3 {
+				t.Errorf("%s has %d of the 12 replicas", node, len(held))
+			}
+		}
+	})
 }

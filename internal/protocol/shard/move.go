@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -84,20 +83,8 @@ func (m Move) Newcomers() []string { return without(m.Joining, m.Leaving) }
 // group is removed at once, because the others would wait for it. alive reports whether a node may
 // get a replica now.
 func Repair(t Topology, alive func(node string) bool) []Step {
-	p := planner{states: make(map[string]State), zones: make(map[string]string), load: make(map[string]int)}
-	for _, n := range t.Nodes {
-		p.states[n.Name], p.zones[n.Name] = n.State, n.Zone
-		if n.State == Member && alive(n.Name) {
-			p.candidates = append(p.candidates, n.Name)
-		}
-	}
-	for _, k := range t.Keyspaces {
-		for s := range k.Placement {
-			for _, name := range k.Target(uint32(s)) {
-				p.load[name]++
-			}
-		}
-	}
+	p := planner{layout: newLayout(t)}
+	p.candidates = slices.DeleteFunc(slices.Clone(p.staying), func(n int) bool { return !alive(t.Nodes[n].Name) })
 	var steps []Step
 	for _, k := range t.Keyspaces {
 		for s := range k.Placement {
@@ -110,10 +97,8 @@ func Repair(t Topology, alive func(node string) bool) []Step {
 }
 
 type planner struct {
-	states     map[string]State
-	zones      map[string]string
-	load       map[string]int // replicas a node has or is getting
-	candidates []string
+	*layout
+	candidates []int // the nodes that may get a replica
 }
 
 // next plans the next change of one group.
@@ -137,15 +122,13 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 	}
 	target := without(step.Members, leaving)
 	if step.Move.Settled() && len(leaving) == 0 && len(target) > k.Replicas && k.Replicas > 0 {
-		if name, ok := p.spare(k.Mode, target); ok {
+		if name, ok := p.spare(k, target); ok {
 			leaving = append(leaving, name)
-			p.load[name]--
 		}
 	}
 	if len(without(joining, leaving)) == 0 && len(target) < k.Replicas {
-		if name, ok := p.choose(step.Members, target); ok {
+		if name, ok := p.choose(k, step.Members, target); ok {
 			step.Members, joining = append(step.Members, name), append(joining, name)
-			p.load[name]++
 		}
 	}
 	if slices.Equal(step.Members, k.Members(s)) && slices.Equal(joining, k.Move(s).Joining) && slices.Equal(leaving, k.Move(s).Leaving) {
@@ -172,8 +155,8 @@ func (p *planner) bury(step Step) Step {
 
 // state returns the state of a node; Removed for a node that the catalog does not have.
 func (p *planner) state(name string) State {
-	if s, ok := p.states[name]; ok {
-		return s
+	if n, ok := p.index[name]; ok {
+		return p.nodes[n].State
 	}
 	return Removed
 }
@@ -193,49 +176,30 @@ func (p *planner) firstLost(members []string) int {
 	return found
 }
 
-// spare returns the member that a group with too many gives up: one that is not alive, or else the
-// one on the node with the most replicas. In an ap group it must be alive, to hand over what only
-// it has.
-func (p *planner) spare(mode store.Mode, members []string) (string, bool) {
-	if mode == store.AP {
-		members = slices.DeleteFunc(slices.Clone(members), func(name string) bool { return !slices.Contains(p.candidates, name) })
+// spare chooses the member that a group with too many gives up: one that is not alive, or else the
+// one that suits it least. In an ap group it must be alive, to hand over what only it has.
+func (p *planner) spare(k Keyspace, target []string) (string, bool) {
+	held, members := p.held[k.ID], p.indexes(target)
+	alive := func(n int) bool { return slices.Contains(p.candidates, n) }
+	choices := slices.DeleteFunc(slices.Clone(members), alive)
+	if k.Mode == store.AP || len(choices) == 0 {
+		choices = slices.DeleteFunc(slices.Clone(members), func(n int) bool { return !alive(n) })
 	}
-	if len(members) == 0 {
+	if len(choices) == 0 {
 		return "", false
 	}
-	return slices.MaxFunc(members, func(a, b string) int {
-		if up := slices.Contains(p.candidates, b); up != slices.Contains(p.candidates, a) {
-			if up {
-				return 1
-			}
-			return -1
-		}
-		return cmp.Compare(p.load[a], p.load[b])
-	}), true
+	n := slices.MaxFunc(choices, func(a, b int) int { return p.compare(held, members, a, b) })
+	p.count(held, n, -1)
+	return p.nodes[n].Name, true
 }
 
-// choose returns the node that gets a replica: if possible in a zone without one, and there the
-// node with the fewest replicas.
-func (p *planner) choose(members, target []string) (string, bool) {
-	crowded := make(map[string]bool)
-	for _, name := range target {
-		crowded[p.zones[name]] = true
+// choose chooses the node that gets a replica of a group. target are the members that stay.
+func (p *planner) choose(k Keyspace, members, target []string) (string, bool) {
+	others := slices.DeleteFunc(slices.Clone(p.candidates), func(n int) bool { return slices.Contains(members, p.nodes[n].Name) })
+	n, ok := p.best(p.held[k.ID], p.indexes(target), others)
+	if !ok {
+		return "", false
 	}
-	best := ""
-	for _, name := range p.candidates {
-		if slices.Contains(members, name) {
-			continue
-		}
-		if best == "" || p.better(name, best, crowded) {
-			best = name
-		}
-	}
-	return best, best != ""
-}
-
-func (p *planner) better(a, b string, crowded map[string]bool) bool {
-	if crowded[p.zones[a]] != crowded[p.zones[b]] {
-		return !crowded[p.zones[a]]
-	}
-	return p.load[a] < p.load[b]
+	p.count(p.held[k.ID], n, +1)
+	return p.nodes[n].Name, true
 }

@@ -156,12 +156,8 @@ func TestRepairComesToRest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		nodes := rapid.IntRange(1, 7).Draw(t, "nodes")
 		top := cluster(make([]State, nodes)...)
-		var names []string
-		for _, n := range top.Nodes {
-			names = append(names, n.Name)
-		}
 		replicas := rapid.IntRange(1, nodes).Draw(t, "replicas")
-		placement, err := Place(names, replicas, 3)
+		placement, err := Place(top, everybody, replicas, 3)
 		if err != nil {
 			t.Fatal(err)
 		}

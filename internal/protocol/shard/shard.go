@@ -7,7 +7,6 @@
 package shard
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -117,26 +116,4 @@ func find[T any](list []T, match func(T) bool) (T, bool) {
 	}
 	var none T
 	return none, false
-}
-
-// Place distributes the replicas of groups over nodes: group g begins at node g and takes the next
-// ones in turn, so the numbers of groups per node differ by one at most.
-func Place(nodes []string, replicas, groups int) ([][]string, error) {
-	switch {
-	case replicas < 1 || groups < 1:
-		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%d replicas of %d groups were asked for, both must be at least 1", replicas, groups)}
-	case replicas > len(nodes):
-		return nil, &store.Error{
-			Code: store.Invalid,
-			Msg:  fmt.Sprintf("%d replicas were asked for, the cluster has %d nodes", replicas, len(nodes)),
-			Try:  fmt.Sprintf("at most %d replicas, or more nodes first", len(nodes)),
-		}
-	}
-	placement := make([][]string, groups)
-	for g := range placement {
-		for i := range replicas {
-			placement[g] = append(placement[g], nodes[(g+i)%len(nodes)])
-		}
-	}
-	return placement, nil
 }

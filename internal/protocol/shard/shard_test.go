@@ -1,12 +1,8 @@
 package shard
 
 import (
-	"errors"
 	"fmt"
-	"strings"
 	"testing"
-
-	"github.com/dialkv/dialkv/store"
 )
 
 // The figures are XXH64 of the text in quotes, modulo 16. They must never change:
@@ -39,52 +35,6 @@ func TestKeysSpreadEvenly(t *testing.T) {
 	for s, n := range count {
 		if n < 850 || n > 1150 {
 			t.Errorf("shard %d holds %d of 8000 keys", s, n)
-		}
-	}
-}
-
-func TestPlaceSpreadsGroupsEvenly(t *testing.T) {
-	nodes := strings.Fields("n1 n2 n3 n4 n5")
-	for replicas := 1; replicas <= 5; replicas++ {
-		for groups := 1; groups <= 16; groups++ {
-			placement, err := Place(nodes, replicas, groups)
-			if err != nil {
-				t.Fatal(err)
-			}
-			checkSpread(t, nodes, replicas, placement)
-		}
-	}
-}
-
-func checkSpread(t *testing.T, nodes []string, replicas int, placement [][]string) {
-	t.Helper()
-	held := make(map[string]int)
-	for g, members := range placement {
-		distinct := make(map[string]bool)
-		for _, m := range members {
-			distinct[m] = true
-			held[m]++
-		}
-		if len(distinct) != replicas {
-			t.Errorf("group %d is on %v, want %d nodes", g, members, replicas)
-		}
-	}
-	share := len(placement) * replicas / len(nodes)
-	for _, n := range nodes {
-		if held[n] < share-1 || held[n] > share+replicas {
-			t.Errorf("%s holds %d of %d groups × %d replicas", n, held[n], len(placement), replicas)
-		}
-	}
-}
-
-func TestPlaceRefusesWhatTheClusterCannotHold(t *testing.T) {
-	_, err := Place([]string{"n1", "n2"}, 3, 1)
-	if !errors.Is(err, store.Invalid) || !strings.Contains(err.Error(), "3 replicas were asked for, the cluster has 2 nodes") {
-		t.Errorf("error is %v", err)
-	}
-	for _, bad := range [][2]int{{0, 1}, {1, 0}, {-1, 1}} {
-		if _, err := Place([]string{"n1"}, bad[0], bad[1]); !errors.Is(err, store.Invalid) {
-			t.Errorf("%v: error is %v", bad, err)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -146,12 +147,24 @@ func (a *Server) CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceReque
 	if err != nil {
 		return nil, err
 	}
-	k, err := a.cfg.Catalog.CreateKeyspace(ctx, spec)
+	down := a.downNodes(ctx)
+	k, err := a.cfg.Catalog.CreateKeyspace(ctx, spec, func(node string) bool { return !slices.Contains(down, node) })
 	if err != nil {
 		return nil, err
 	}
 	a.awaitServing(ctx, k)
 	return &kvpb.CreateKeyspaceResponse{Keyspace: protocol.ToKeyspace(k)}, nil
+}
+
+// downNodes returns the nodes that gossip does not list and that do not answer. Gossip alone would miss a
+// node that has just started.
+func (a *Server) downNodes(ctx context.Context) []string {
+	alive := a.cfg.Peers.Local().GetMembers()
+	unlisted := slices.DeleteFunc(a.livingNodes(), func(node string) bool {
+		return slices.ContainsFunc(alive, func(m *kvpb.Member) bool { return m.GetName() == node })
+	})
+	answers := a.cfg.Peers.Statuses(ctx, unlisted)
+	return slices.DeleteFunc(unlisted, func(node string) bool { return answers[node] != nil })
 }
 
 func specOf(r *kvpb.CreateKeyspaceRequest) (catalog.Spec, error) {

@@ -35,14 +35,15 @@ type Spec struct {
 }
 
 // CreateKeyspace chooses nodes for the groups and records the keyspace. It returns when a majority
-// of the catalog has the record, which may be before the groups serve.
-func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec) (shard.Keyspace, error) {
-	nodes := members(c.Topology().Nodes)
-	s = s.withDefaults(len(nodes))
+// of the catalog has the record, which may be before the groups serve. A node that is not alive gets
+// replicas only if the others are too few.
+func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node string) bool) (shard.Keyspace, error) {
+	t := c.Topology()
+	s = s.withDefaults(len(members(t.Nodes)))
 	if err := s.check(); err != nil {
 		return shard.Keyspace{}, err
 	}
-	placement, err := shard.Place(nodes, s.Replicas, s.Groups)
+	placement, err := shard.Place(t, alive, s.Replicas, s.Groups)
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
