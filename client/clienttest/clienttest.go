@@ -50,7 +50,7 @@ type TB interface {
 
 // Config configures a cluster. The zero value has three nodes.
 type Config struct {
-	// Nodes is the number of nodes at the start, named n1, n2 and so on; 3 if zero, at most 9.
+	// Nodes is the number of nodes at the start, named n1, n2 and so on; 3 if zero, at most 25.
 	Nodes int
 	// Latency is the one-way latency of every link, including those to clients; 500 µs if zero. It
 	// varies by two fifths.

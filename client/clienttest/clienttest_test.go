@@ -238,7 +238,7 @@ func TestImpossibleFaultFailsTheTest(t *testing.T) {
 			"a conflict policy, w and a":          func() { c.Create(clienttest.Keyspace{Name: "o", Mode: store.CP, Policy: store.LWW}) },
 			"carts is not a cp keyspace":          func() { c.Leader("carts", "") },
 			"NoSuchKeyspace":                      func() { c.Leader("x", "") },
-			"10 nodes":                            func() { clienttest.Start(ft, clienttest.Config{Nodes: 10}) },
+			"26 nodes":                            func() { clienttest.Start(ft, clienttest.Config{Nodes: 26}) },
 			"did not come in 30s":                 func() { c.Isolate("n1"); put(t, c.At("n1"), "carts", "k", "v"); c.Settle() },
 		} {
 			ft.said = nil

@@ -2,6 +2,7 @@ package localcluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
 )
 
 func within(t *testing.T, d time.Duration) context.Context {
@@ -157,6 +159,21 @@ func TestAcknowledgedWritesSurviveCutsAndCrashes(t *testing.T) {
 			if err := pinned.Close(); err != nil {
 				t.Error(err)
 			}
+		}
+	})
+}
+
+func TestLargestClusterServesAndRefusesAnotherNode(t *testing.T) {
+	linktest.Long(t)
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memory(t, localcluster.MaxNodes-1)
+		add(t, c, "n25")
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Replicas: 3, Groups: 9})
+		w := write(t, c, "orders")
+		time.Sleep(time.Second)
+		w.check(t, c, "orders")
+		if _, err := c.Add(within(t, time.Second), ""); !errors.Is(err, store.Invalid) {
+			t.Errorf("one node more: %v", err)
 		}
 	})
 }

@@ -122,7 +122,7 @@ func TestResolveRefusesContradictions(t *testing.T) {
 		"other directory":   {e, StartConfig{Name: "t", Dir: full}, store.AlreadyExists},
 		"another's":         {Entry{Name: "u"}, StartConfig{Name: "u", Dir: dir}, store.AlreadyExists},
 		"full directory":    {Entry{Name: "u"}, StartConfig{Name: "u", Dir: full}, store.Invalid},
-		"too many":          {Entry{Name: "u"}, StartConfig{Name: "u", Nodes: 10}, store.Invalid},
+		"too many":          {Entry{Name: "u"}, StartConfig{Name: "u", Nodes: MaxNodes + 1}, store.Invalid},
 		"the same":          {e, StartConfig{Name: "t", Dir: dir, Nodes: 3}, ""},
 		"forgotten, by dir": {Entry{Name: "t"}, StartConfig{Name: "t", Dir: dir}, ""},
 	} {

@@ -22,7 +22,7 @@ import (
 )
 
 // MaxNodes is the largest number of nodes of a cluster on one machine.
-const MaxNodes = 9
+const MaxNodes = 25
 
 const (
 	defaultNodes = 3

@@ -52,7 +52,7 @@ func (cs *Commands) startCommand() *cobra.Command {
 			return cs.start(ctx, target.NameFlag(cmd), cfg)
 		},
 	}
-	cmd.Flags().IntVarP(&cfg.Nodes, "nodes", "n", 0, "number of nodes (default 3, or as many as there were)")
+	cmd.Flags().IntVarP(&cfg.Nodes, "nodes", "n", 0, fmt.Sprintf("number of nodes, at most %d (default 3, or as many as there were)", localcluster.MaxNodes))
 	cmd.Flags().StringVar(&cfg.Dir, "dir", "", "directory for the data")
 	cmd.Flags().BoolVar(&cfg.Bare, "no-faults", false, "start nodes without support for fault rules, for measurements")
 	cmd.Flags().BoolVar(&cfg.Plain, "plain", false, "start a new cluster without certificates, so that nothing is encrypted")
