@@ -10,6 +10,7 @@ import (
 	"github.com/failsafe-go/failsafe-go/bulkhead"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/store"
 )
@@ -63,7 +64,9 @@ func (k *call) choose(ctx context.Context) (next retry, ok bool) {
 func (k *call) plan(ctx context.Context) {
 	again := k.tried > 0
 	if again {
-		k.keyspace = k.c.discovery.Renew(ctx, k.keyspace)
+		// If the only replica of a group refuses a call, the group may have just moved.
+		moved := k.Reach == transport.Answered && k.last != nil && k.last.Code == store.Unavailable && len(k.keyspace.Members(k.group.Shard)) == 1
+		k.keyspace = k.c.discovery.Renew(ctx, k.keyspace, moved)
 	}
 	members := k.keyspace.Members(k.group.Shard)
 	switch {

@@ -187,10 +187,10 @@ func (d *Discovery) refresh() {
 	d.SurveyIfDue(ctx)
 }
 
-// Renew returns the current state of the keyspace. If the topology is not fresh, it is fetched first,
-// for at most a quarter of the time that is left.
-func (d *Discovery) Renew(ctx context.Context, k shard.Keyspace) shard.Keyspace {
-	if _, fetched := d.router.lastFetch(); time.Since(fetched) > fresh {
+// Renew returns the current state of the keyspace. If the topology is suspect or not fresh, it is fetched
+// first, for at most a quarter of the time that is left.
+func (d *Discovery) Renew(ctx context.Context, k shard.Keyspace, suspect bool) shard.Keyspace {
+	if _, fetched := d.router.lastFetch(); suspect || time.Since(fetched) > fresh {
 		deadline, _ := ctx.Deadline()
 		part, cancel := context.WithTimeout(ctx, time.Until(deadline)/4)
 		defer cancel()
