@@ -25,7 +25,7 @@ func FromNode(n *kvpb.Node) (shard.Node, error) {
 	}, nil
 }
 
-// ToKeyspace returns a keyspace with its placement.
+// ToKeyspace returns a keyspace with its placement, as clients should see it.
 func ToKeyspace(k shard.Keyspace) *kvpb.Keyspace {
 	out := &kvpb.Keyspace{
 		Id:         k.ID,
@@ -36,8 +36,8 @@ func ToKeyspace(k shard.Keyspace) *kvpb.Keyspace {
 		W:          orDefault(k.W),
 		Durability: orDefault(k.Durability),
 	}
-	for i, members := range k.Placement {
-		out.Placement = append(out.Placement, &kvpb.Group{Shard: uint32(i), Members: members})
+	for s := range uint32(len(k.Placement)) {
+		out.Placement = append(out.Placement, &kvpb.Group{Shard: s, Members: k.Listed(s)})
 	}
 	return out
 }

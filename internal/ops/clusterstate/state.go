@@ -21,6 +21,16 @@ type State struct {
 	Keyspaces []Keyspace `json:"keyspaces"` // by name, without the catalog
 	// Upgrading is set if a node that answers knows the new format of stored data, and does not use it yet.
 	Upgrading bool `json:"upgrading,omitempty"`
+	// Balancing is as the catalog's leader reports it. It is zero if there is nothing to do, or no such report.
+	Balancing Balancing `json:"balancing,omitzero"`
+}
+
+// Balancing is the progress of spreading the replicas over the nodes.
+type Balancing struct {
+	Paused   bool   `json:"paused"`
+	Running  int    `json:"running"`             // moves in progress, also those of removals and repairs
+	Planned  int    `json:"planned"`             // moves that have not begun
+	WaitsFor string `json:"waits_for,omitempty"` // why no move may begin now
 }
 
 // States of a node.
@@ -103,6 +113,9 @@ func New(nodes []string, statuses []*kvpb.StatusResponse) State {
 		s.Nodes = append(s.Nodes, newNode(name, statuses[i]))
 		if f := statuses[i].GetFormat(); f == kvpb.Format_FORMAT_OLD || f == kvpb.Format_FORMAT_PREPARED {
 			s.Upgrading = true
+		}
+		if b := statuses[i].GetBalancing(); b != nil {
+			s.Balancing = Balancing{b.GetPaused(), int(b.GetRunning()), int(b.GetPlanned()), b.GetWaitsFor()}
 		}
 		for _, r := range statuses[i].GetReplicas() {
 			if r.GetKeyspace() != store.CatalogName {

@@ -587,8 +587,15 @@ func TestLeadersOfSixteenGroupsAreSpreadAndStayQuiet(t *testing.T) {
 		if err := c.SetFaults(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
+		<-time.After(30 * time.Second)
+		_, later := replicas(t, c, "orders")
+		for group, at := range leaders {
+			if at != "n1" && later[group] != "n1" {
+				t.Errorf("group %s was transferred to n1 on purpose, and %s leads it", group, later[group])
+			}
+		}
 		eventually(t, "the leaders are spread", func() bool {
-			<-time.After(2 * time.Second)
+			<-time.After(10 * time.Second)
 			most, least := spread()
 			return most-least <= 1
 		})

@@ -3887,7 +3887,8 @@ type StatusResponse struct {
 	Version     string                 `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
 	Self        *Node                  `protobuf:"bytes,10,opt,name=self,proto3" json:"self,omitempty"`
 	Draining    bool                   `protobuf:"varint,11,opt,name=draining,proto3" json:"draining,omitempty"`
-	Start       uint64                 `protobuf:"varint,12,opt,name=start,proto3" json:"start,omitempty"` // of this process: larger at each start of the node
+	Balancing   *Balancing             `protobuf:"bytes,30,opt,name=balancing,proto3" json:"balancing,omitempty"` // only from the leader of the catalog's group
+	Start       uint64                 `protobuf:"varint,12,opt,name=start,proto3" json:"start,omitempty"`        // of this process: larger at each start of the node
 	// Nodes to which its own client sends nothing for now, because they have failed it: the
 	// calls that enter here go elsewhere.
 	OpenCircuits  []string `protobuf:"bytes,13,rep,name=open_circuits,json=openCircuits,proto3" json:"open_circuits,omitempty"`
@@ -4008,6 +4009,13 @@ func (x *StatusResponse) GetDraining() bool {
 		return x.Draining
 	}
 	return false
+}
+
+func (x *StatusResponse) GetBalancing() *Balancing {
+	if x != nil {
+		return x.Balancing
+	}
+	return nil
 }
 
 func (x *StatusResponse) GetStart() uint64 {
@@ -5918,6 +5926,319 @@ func (x *DrainResponse) GetMoved() uint32 {
 	return 0
 }
 
+// Balancing is the progress of spreading the replicas over the nodes.
+type Balancing struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Paused        bool                   `protobuf:"varint,1,opt,name=paused,proto3" json:"paused,omitempty"`
+	Running       uint32                 `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`                  // moves in progress, also those of removals and repairs
+	Planned       uint32                 `protobuf:"varint,3,opt,name=planned,proto3" json:"planned,omitempty"`                  // moves that have not begun
+	WaitsFor      string                 `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // why no move may begin now
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Balancing) Reset() {
+	*x = Balancing{}
+	mi := &file_kv_v1_kv_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Balancing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Balancing) ProtoMessage() {}
+
+func (x *Balancing) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Balancing.ProtoReflect.Descriptor instead.
+func (*Balancing) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *Balancing) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *Balancing) GetRunning() uint32 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *Balancing) GetPlanned() uint32 {
+	if x != nil {
+		return x.Planned
+	}
+	return 0
+}
+
+func (x *Balancing) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+type BalancePlanRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BalancePlanRequest) Reset() {
+	*x = BalancePlanRequest{}
+	mi := &file_kv_v1_kv_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BalancePlanRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BalancePlanRequest) ProtoMessage() {}
+
+func (x *BalancePlanRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BalancePlanRequest.ProtoReflect.Descriptor instead.
+func (*BalancePlanRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{69}
+}
+
+type BalancePlanResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Paused        bool                   `protobuf:"varint,1,opt,name=paused,proto3" json:"paused,omitempty"`
+	Running       []*ReplicaMove         `protobuf:"bytes,2,rep,name=running,proto3" json:"running,omitempty"`
+	Planned       []*ReplicaMove         `protobuf:"bytes,3,rep,name=planned,proto3" json:"planned,omitempty"` // in the order in which they begin
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BalancePlanResponse) Reset() {
+	*x = BalancePlanResponse{}
+	mi := &file_kv_v1_kv_proto_msgTypes[70]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BalancePlanResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BalancePlanResponse) ProtoMessage() {}
+
+func (x *BalancePlanResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[70]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BalancePlanResponse.ProtoReflect.Descriptor instead.
+func (*BalancePlanResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{70}
+}
+
+func (x *BalancePlanResponse) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *BalancePlanResponse) GetRunning() []*ReplicaMove {
+	if x != nil {
+		return x.Running
+	}
+	return nil
+}
+
+func (x *BalancePlanResponse) GetPlanned() []*ReplicaMove {
+	if x != nil {
+		return x.Planned
+	}
+	return nil
+}
+
+type ReplicaMove struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Keyspace      string                 `protobuf:"bytes,1,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	From          string                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"` // empty if the group only gains a member
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`     // empty if no member is joining, or it has joined already
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicaMove) Reset() {
+	*x = ReplicaMove{}
+	mi := &file_kv_v1_kv_proto_msgTypes[71]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaMove) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaMove) ProtoMessage() {}
+
+func (x *ReplicaMove) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[71]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaMove.ProtoReflect.Descriptor instead.
+func (*ReplicaMove) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{71}
+}
+
+func (x *ReplicaMove) GetKeyspace() string {
+	if x != nil {
+		return x.Keyspace
+	}
+	return ""
+}
+
+func (x *ReplicaMove) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *ReplicaMove) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *ReplicaMove) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+type PauseBalancingRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Paused        bool                   `protobuf:"varint,1,opt,name=paused,proto3" json:"paused,omitempty"` // false resumes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseBalancingRequest) Reset() {
+	*x = PauseBalancingRequest{}
+	mi := &file_kv_v1_kv_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseBalancingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseBalancingRequest) ProtoMessage() {}
+
+func (x *PauseBalancingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseBalancingRequest.ProtoReflect.Descriptor instead.
+func (*PauseBalancingRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *PauseBalancingRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+type PauseBalancingResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseBalancingResponse) Reset() {
+	*x = PauseBalancingResponse{}
+	mi := &file_kv_v1_kv_proto_msgTypes[73]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseBalancingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseBalancingResponse) ProtoMessage() {}
+
+func (x *PauseBalancingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[73]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseBalancingResponse.ProtoReflect.Descriptor instead.
+func (*PauseBalancingResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{73}
+}
+
 type SaveSnapshotRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyspaceId    uint64                 `protobuf:"varint,1,opt,name=keyspace_id,json=keyspaceId,proto3" json:"keyspace_id,omitempty"`
@@ -5928,7 +6249,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[68]
+	mi := &file_kv_v1_kv_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6261,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[68]
+	mi := &file_kv_v1_kv_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6274,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{68}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *SaveSnapshotRequest) GetKeyspaceId() uint64 {
@@ -5983,7 +6304,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_kv_v1_kv_proto_msgTypes[69]
+	mi := &file_kv_v1_kv_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5995,7 +6316,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[69]
+	mi := &file_kv_v1_kv_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6008,7 +6329,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{69}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SnapshotChunk) GetData() []byte {
@@ -6050,7 +6371,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[70]
+	mi := &file_kv_v1_kv_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6062,7 +6383,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[70]
+	mi := &file_kv_v1_kv_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6075,7 +6396,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{70}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RestoreSnapshotResponse) GetEpoch() uint64 {
@@ -6107,7 +6428,7 @@ type AccessRequest struct {
 
 func (x *AccessRequest) Reset() {
 	*x = AccessRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[71]
+	mi := &file_kv_v1_kv_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6119,7 +6440,7 @@ func (x *AccessRequest) String() string {
 func (*AccessRequest) ProtoMessage() {}
 
 func (x *AccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[71]
+	mi := &file_kv_v1_kv_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6132,7 +6453,7 @@ func (x *AccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRequest.ProtoReflect.Descriptor instead.
 func (*AccessRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{71}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{77}
 }
 
 type AccessResponse struct {
@@ -6146,7 +6467,7 @@ type AccessResponse struct {
 
 func (x *AccessResponse) Reset() {
 	*x = AccessResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[72]
+	mi := &file_kv_v1_kv_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6158,7 +6479,7 @@ func (x *AccessResponse) String() string {
 func (*AccessResponse) ProtoMessage() {}
 
 func (x *AccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[72]
+	mi := &file_kv_v1_kv_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6171,7 +6492,7 @@ func (x *AccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessResponse.ProtoReflect.Descriptor instead.
 func (*AccessResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{72}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AccessResponse) GetUsers() []*User {
@@ -6206,7 +6527,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_kv_v1_kv_proto_msgTypes[73]
+	mi := &file_kv_v1_kv_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6218,7 +6539,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[73]
+	mi := &file_kv_v1_kv_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6231,7 +6552,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{73}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *User) GetName() string {
@@ -6265,7 +6586,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_kv_v1_kv_proto_msgTypes[74]
+	mi := &file_kv_v1_kv_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6277,7 +6598,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[74]
+	mi := &file_kv_v1_kv_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6290,7 +6611,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{74}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Token) GetId() string {
@@ -6317,7 +6638,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_kv_v1_kv_proto_msgTypes[75]
+	mi := &file_kv_v1_kv_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6329,7 +6650,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[75]
+	mi := &file_kv_v1_kv_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6342,7 +6663,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{75}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Role) GetName() string {
@@ -6371,7 +6692,7 @@ type KeyRange struct {
 
 func (x *KeyRange) Reset() {
 	*x = KeyRange{}
-	mi := &file_kv_v1_kv_proto_msgTypes[76]
+	mi := &file_kv_v1_kv_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6383,7 +6704,7 @@ func (x *KeyRange) String() string {
 func (*KeyRange) ProtoMessage() {}
 
 func (x *KeyRange) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[76]
+	mi := &file_kv_v1_kv_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6396,7 +6717,7 @@ func (x *KeyRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
 func (*KeyRange) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{76}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *KeyRange) GetKeyspace() string {
@@ -6430,7 +6751,7 @@ type SetUserRequest struct {
 
 func (x *SetUserRequest) Reset() {
 	*x = SetUserRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[77]
+	mi := &file_kv_v1_kv_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6442,7 +6763,7 @@ func (x *SetUserRequest) String() string {
 func (*SetUserRequest) ProtoMessage() {}
 
 func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[77]
+	mi := &file_kv_v1_kv_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6455,7 +6776,7 @@ func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
 func (*SetUserRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{77}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SetUserRequest) GetName() string {
@@ -6482,7 +6803,7 @@ type SetUserResponse struct {
 
 func (x *SetUserResponse) Reset() {
 	*x = SetUserResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[78]
+	mi := &file_kv_v1_kv_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6494,7 +6815,7 @@ func (x *SetUserResponse) String() string {
 func (*SetUserResponse) ProtoMessage() {}
 
 func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[78]
+	mi := &file_kv_v1_kv_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6507,7 +6828,7 @@ func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
 func (*SetUserResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{78}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetUserResponse) GetYou() string {
@@ -6526,7 +6847,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[79]
+	mi := &file_kv_v1_kv_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6538,7 +6859,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[79]
+	mi := &file_kv_v1_kv_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6551,7 +6872,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{79}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -6569,7 +6890,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[80]
+	mi := &file_kv_v1_kv_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6581,7 +6902,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[80]
+	mi := &file_kv_v1_kv_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6594,7 +6915,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{80}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{86}
 }
 
 type AddTokenRequest struct {
@@ -6606,7 +6927,7 @@ type AddTokenRequest struct {
 
 func (x *AddTokenRequest) Reset() {
 	*x = AddTokenRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	mi := &file_kv_v1_kv_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6618,7 +6939,7 @@ func (x *AddTokenRequest) String() string {
 func (*AddTokenRequest) ProtoMessage() {}
 
 func (x *AddTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	mi := &file_kv_v1_kv_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6631,7 +6952,7 @@ func (x *AddTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTokenRequest.ProtoReflect.Descriptor instead.
 func (*AddTokenRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{81}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AddTokenRequest) GetUser() string {
@@ -6651,7 +6972,7 @@ type AddTokenResponse struct {
 
 func (x *AddTokenResponse) Reset() {
 	*x = AddTokenResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	mi := &file_kv_v1_kv_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6663,7 +6984,7 @@ func (x *AddTokenResponse) String() string {
 func (*AddTokenResponse) ProtoMessage() {}
 
 func (x *AddTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	mi := &file_kv_v1_kv_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6676,7 +6997,7 @@ func (x *AddTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTokenResponse.ProtoReflect.Descriptor instead.
 func (*AddTokenResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{82}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AddTokenResponse) GetId() string {
@@ -6703,7 +7024,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	mi := &file_kv_v1_kv_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6715,7 +7036,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	mi := &file_kv_v1_kv_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6728,7 +7049,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{83}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RevokeTokenRequest) GetUser() string {
@@ -6753,7 +7074,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	mi := &file_kv_v1_kv_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6765,7 +7086,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	mi := &file_kv_v1_kv_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6778,7 +7099,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{84}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{90}
 }
 
 type GrantRequest struct {
@@ -6791,7 +7112,7 @@ type GrantRequest struct {
 
 func (x *GrantRequest) Reset() {
 	*x = GrantRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	mi := &file_kv_v1_kv_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6803,7 +7124,7 @@ func (x *GrantRequest) String() string {
 func (*GrantRequest) ProtoMessage() {}
 
 func (x *GrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	mi := &file_kv_v1_kv_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6816,7 +7137,7 @@ func (x *GrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRequest.ProtoReflect.Descriptor instead.
 func (*GrantRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{85}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *GrantRequest) GetRole() string {
@@ -6841,7 +7162,7 @@ type GrantResponse struct {
 
 func (x *GrantResponse) Reset() {
 	*x = GrantResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	mi := &file_kv_v1_kv_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6853,7 +7174,7 @@ func (x *GrantResponse) String() string {
 func (*GrantResponse) ProtoMessage() {}
 
 func (x *GrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	mi := &file_kv_v1_kv_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6866,7 +7187,7 @@ func (x *GrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantResponse.ProtoReflect.Descriptor instead.
 func (*GrantResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{86}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{92}
 }
 
 type GossipKeys struct {
@@ -6879,7 +7200,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	mi := &file_kv_v1_kv_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6891,7 +7212,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	mi := &file_kv_v1_kv_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6904,7 +7225,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{87}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *GossipKeys) GetNumber() uint64 {
@@ -6929,7 +7250,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[88]
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6941,7 +7262,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[88]
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6954,7 +7275,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{88}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
 }
 
 type GossipKeysResponse struct {
@@ -6966,7 +7287,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[89]
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6978,7 +7299,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[89]
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6991,7 +7312,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{89}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *GossipKeysResponse) GetGossip() *GossipKeys {
@@ -7010,7 +7331,7 @@ type RotateGossipKeyRequest struct {
 
 func (x *RotateGossipKeyRequest) Reset() {
 	*x = RotateGossipKeyRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[90]
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7022,7 +7343,7 @@ func (x *RotateGossipKeyRequest) String() string {
 func (*RotateGossipKeyRequest) ProtoMessage() {}
 
 func (x *RotateGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[90]
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7035,7 +7356,7 @@ func (x *RotateGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{90}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RotateGossipKeyRequest) GetResume() bool {
@@ -7056,7 +7377,7 @@ type RotateGossipKeyResponse struct {
 
 func (x *RotateGossipKeyResponse) Reset() {
 	*x = RotateGossipKeyResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[91]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7068,7 +7389,7 @@ func (x *RotateGossipKeyResponse) String() string {
 func (*RotateGossipKeyResponse) ProtoMessage() {}
 
 func (x *RotateGossipKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[91]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7081,7 +7402,7 @@ func (x *RotateGossipKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeyResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{91}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RotateGossipKeyResponse) GetNumber() uint64 {
@@ -7113,7 +7434,7 @@ type OpenPageRequest struct {
 
 func (x *OpenPageRequest) Reset() {
 	*x = OpenPageRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[92]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7125,7 +7446,7 @@ func (x *OpenPageRequest) String() string {
 func (*OpenPageRequest) ProtoMessage() {}
 
 func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[92]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7138,7 +7459,7 @@ func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageRequest.ProtoReflect.Descriptor instead.
 func (*OpenPageRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{92}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{98}
 }
 
 type OpenPageResponse struct {
@@ -7151,7 +7472,7 @@ type OpenPageResponse struct {
 
 func (x *OpenPageResponse) Reset() {
 	*x = OpenPageResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[93]
+	mi := &file_kv_v1_kv_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7163,7 +7484,7 @@ func (x *OpenPageResponse) String() string {
 func (*OpenPageResponse) ProtoMessage() {}
 
 func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[93]
+	mi := &file_kv_v1_kv_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7176,7 +7497,7 @@ func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageResponse.ProtoReflect.Descriptor instead.
 func (*OpenPageResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{93}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *OpenPageResponse) GetUrl() string {
@@ -7202,7 +7523,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7214,7 +7535,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7227,7 +7548,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *FinishUpgradeRequest) GetDryRun() bool {
@@ -7248,7 +7569,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7260,7 +7581,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7273,7 +7594,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *FinishUpgradeResponse) GetFormat() Format {
@@ -7309,7 +7630,7 @@ type NodeFormat struct {
 
 func (x *NodeFormat) Reset() {
 	*x = NodeFormat{}
-	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	mi := &file_kv_v1_kv_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7321,7 +7642,7 @@ func (x *NodeFormat) String() string {
 func (*NodeFormat) ProtoMessage() {}
 
 func (x *NodeFormat) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	mi := &file_kv_v1_kv_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7334,7 +7655,7 @@ func (x *NodeFormat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFormat.ProtoReflect.Descriptor instead.
 func (*NodeFormat) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *NodeFormat) GetNode() string {
@@ -7375,7 +7696,7 @@ type Span_Attribute struct {
 
 func (x *Span_Attribute) Reset() {
 	*x = Span_Attribute{}
-	mi := &file_kv_v1_kv_proto_msgTypes[97]
+	mi := &file_kv_v1_kv_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7387,7 +7708,7 @@ func (x *Span_Attribute) String() string {
 func (*Span_Attribute) ProtoMessage() {}
 
 func (x *Span_Attribute) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[97]
+	mi := &file_kv_v1_kv_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7428,7 +7749,7 @@ type Span_Note struct {
 
 func (x *Span_Note) Reset() {
 	*x = Span_Note{}
-	mi := &file_kv_v1_kv_proto_msgTypes[98]
+	mi := &file_kv_v1_kv_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7440,7 +7761,7 @@ func (x *Span_Note) String() string {
 func (*Span_Note) ProtoMessage() {}
 
 func (x *Span_Note) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[98]
+	mi := &file_kv_v1_kv_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7847,7 +8168,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\tR\x02to\x12\x18\n" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"\x0f\n" +
-	"\rStatusRequest\"\x97\x05\n" +
+	"\rStatusRequest\"\xce\x05\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -7860,7 +8181,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aversion\x18\t \x01(\tR\aversion\x12&\n" +
 	"\x04self\x18\n" +
 	" \x01(\v2\x12.dialkv.kv.v1.NodeR\x04self\x12\x1a\n" +
-	"\bdraining\x18\v \x01(\bR\bdraining\x12\x14\n" +
+	"\bdraining\x18\v \x01(\bR\bdraining\x125\n" +
+	"\tbalancing\x18\x1e \x01(\v2\x17.dialkv.kv.v1.BalancingR\tbalancing\x12\x14\n" +
 	"\x05start\x18\f \x01(\x04R\x05start\x12#\n" +
 	"\ropen_circuits\x18\r \x03(\tR\fopenCircuits\x12\x16\n" +
 	"\x06served\x18\x0e \x01(\bR\x06served\x12\x1c\n" +
@@ -8008,7 +8330,25 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\"\x0e\n" +
 	"\fDrainRequest\"%\n" +
 	"\rDrainResponse\x12\x14\n" +
-	"\x05moved\x18\x01 \x01(\rR\x05moved\"L\n" +
+	"\x05moved\x18\x01 \x01(\rR\x05moved\"t\n" +
+	"\tBalancing\x12\x16\n" +
+	"\x06paused\x18\x01 \x01(\bR\x06paused\x12\x18\n" +
+	"\arunning\x18\x02 \x01(\rR\arunning\x12\x18\n" +
+	"\aplanned\x18\x03 \x01(\rR\aplanned\x12\x1b\n" +
+	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\"\x14\n" +
+	"\x12BalancePlanRequest\"\x97\x01\n" +
+	"\x13BalancePlanResponse\x12\x16\n" +
+	"\x06paused\x18\x01 \x01(\bR\x06paused\x123\n" +
+	"\arunning\x18\x02 \x03(\v2\x19.dialkv.kv.v1.ReplicaMoveR\arunning\x123\n" +
+	"\aplanned\x18\x03 \x03(\v2\x19.dialkv.kv.v1.ReplicaMoveR\aplanned\"c\n" +
+	"\vReplicaMove\x12\x1a\n" +
+	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\"/\n" +
+	"\x15PauseBalancingRequest\x12\x16\n" +
+	"\x06paused\x18\x01 \x01(\bR\x06paused\"\x18\n" +
+	"\x16PauseBalancingResponse\"L\n" +
 	"\x13SaveSnapshotRequest\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +
@@ -8133,7 +8473,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05Write\x12\x1a.dialkv.kv.v1.WriteRequest\x1a\x1b.dialkv.kv.v1.WriteResponse\x12B\n" +
 	"\x05Watch\x12\x1a.dialkv.kv.v1.WatchRequest\x1a\x1b.dialkv.kv.v1.WatchResponse0\x012J\n" +
 	"\x04Peer\x12B\n" +
-	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\xf0\x0f\n" +
+	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\xa1\x11\n" +
 	"\x05Admin\x12C\n" +
 	"\x06Status\x12\x1b.dialkv.kv.v1.StatusRequest\x1a\x1c.dialkv.kv.v1.StatusResponse\x12=\n" +
 	"\x04Join\x12\x19.dialkv.kv.v1.JoinRequest\x1a\x1a.dialkv.kv.v1.JoinResponse\x12[\n" +
@@ -8149,7 +8489,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"RemoveNode\x12\x1f.dialkv.kv.v1.RemoveNodeRequest\x1a .dialkv.kv.v1.RemoveNodeResponse\x12[\n" +
 	"\x0eTransferLeader\x12#.dialkv.kv.v1.TransferLeaderRequest\x1a$.dialkv.kv.v1.TransferLeaderResponse\x12@\n" +
-	"\x05Drain\x12\x1a.dialkv.kv.v1.DrainRequest\x1a\x1b.dialkv.kv.v1.DrainResponse\x12P\n" +
+	"\x05Drain\x12\x1a.dialkv.kv.v1.DrainRequest\x1a\x1b.dialkv.kv.v1.DrainResponse\x12R\n" +
+	"\vBalancePlan\x12 .dialkv.kv.v1.BalancePlanRequest\x1a!.dialkv.kv.v1.BalancePlanResponse\x12[\n" +
+	"\x0ePauseBalancing\x12#.dialkv.kv.v1.PauseBalancingRequest\x1a$.dialkv.kv.v1.PauseBalancingResponse\x12P\n" +
 	"\fSaveSnapshot\x12!.dialkv.kv.v1.SaveSnapshotRequest\x1a\x1b.dialkv.kv.v1.SnapshotChunk0\x01\x12W\n" +
 	"\x0fRestoreSnapshot\x12\x1b.dialkv.kv.v1.SnapshotChunk\x1a%.dialkv.kv.v1.RestoreSnapshotResponse(\x01\x12C\n" +
 	"\x06Access\x12\x1b.dialkv.kv.v1.AccessRequest\x1a\x1c.dialkv.kv.v1.AccessResponse\x12F\n" +
@@ -8178,7 +8520,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 107)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(Op)(0),                         // 0: dialkv.kv.v1.Op
 	(Format)(0),                     // 1: dialkv.kv.v1.Format
@@ -8253,39 +8595,45 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*TransferLeaderResponse)(nil),  // 70: dialkv.kv.v1.TransferLeaderResponse
 	(*DrainRequest)(nil),            // 71: dialkv.kv.v1.DrainRequest
 	(*DrainResponse)(nil),           // 72: dialkv.kv.v1.DrainResponse
-	(*SaveSnapshotRequest)(nil),     // 73: dialkv.kv.v1.SaveSnapshotRequest
-	(*SnapshotChunk)(nil),           // 74: dialkv.kv.v1.SnapshotChunk
-	(*RestoreSnapshotResponse)(nil), // 75: dialkv.kv.v1.RestoreSnapshotResponse
-	(*AccessRequest)(nil),           // 76: dialkv.kv.v1.AccessRequest
-	(*AccessResponse)(nil),          // 77: dialkv.kv.v1.AccessResponse
-	(*User)(nil),                    // 78: dialkv.kv.v1.User
-	(*Token)(nil),                   // 79: dialkv.kv.v1.Token
-	(*Role)(nil),                    // 80: dialkv.kv.v1.Role
-	(*KeyRange)(nil),                // 81: dialkv.kv.v1.KeyRange
-	(*SetUserRequest)(nil),          // 82: dialkv.kv.v1.SetUserRequest
-	(*SetUserResponse)(nil),         // 83: dialkv.kv.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),       // 84: dialkv.kv.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),      // 85: dialkv.kv.v1.RemoveUserResponse
-	(*AddTokenRequest)(nil),         // 86: dialkv.kv.v1.AddTokenRequest
-	(*AddTokenResponse)(nil),        // 87: dialkv.kv.v1.AddTokenResponse
-	(*RevokeTokenRequest)(nil),      // 88: dialkv.kv.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),     // 89: dialkv.kv.v1.RevokeTokenResponse
-	(*GrantRequest)(nil),            // 90: dialkv.kv.v1.GrantRequest
-	(*GrantResponse)(nil),           // 91: dialkv.kv.v1.GrantResponse
-	(*GossipKeys)(nil),              // 92: dialkv.kv.v1.GossipKeys
-	(*GossipKeysRequest)(nil),       // 93: dialkv.kv.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),      // 94: dialkv.kv.v1.GossipKeysResponse
-	(*RotateGossipKeyRequest)(nil),  // 95: dialkv.kv.v1.RotateGossipKeyRequest
-	(*RotateGossipKeyResponse)(nil), // 96: dialkv.kv.v1.RotateGossipKeyResponse
-	(*OpenPageRequest)(nil),         // 97: dialkv.kv.v1.OpenPageRequest
-	(*OpenPageResponse)(nil),        // 98: dialkv.kv.v1.OpenPageResponse
-	(*FinishUpgradeRequest)(nil),    // 99: dialkv.kv.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),   // 100: dialkv.kv.v1.FinishUpgradeResponse
-	(*NodeFormat)(nil),              // 101: dialkv.kv.v1.NodeFormat
-	(*Span_Attribute)(nil),          // 102: dialkv.kv.v1.Span.Attribute
-	(*Span_Note)(nil),               // 103: dialkv.kv.v1.Span.Note
-	nil,                             // 104: dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	nil,                             // 105: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	(*Balancing)(nil),               // 73: dialkv.kv.v1.Balancing
+	(*BalancePlanRequest)(nil),      // 74: dialkv.kv.v1.BalancePlanRequest
+	(*BalancePlanResponse)(nil),     // 75: dialkv.kv.v1.BalancePlanResponse
+	(*ReplicaMove)(nil),             // 76: dialkv.kv.v1.ReplicaMove
+	(*PauseBalancingRequest)(nil),   // 77: dialkv.kv.v1.PauseBalancingRequest
+	(*PauseBalancingResponse)(nil),  // 78: dialkv.kv.v1.PauseBalancingResponse
+	(*SaveSnapshotRequest)(nil),     // 79: dialkv.kv.v1.SaveSnapshotRequest
+	(*SnapshotChunk)(nil),           // 80: dialkv.kv.v1.SnapshotChunk
+	(*RestoreSnapshotResponse)(nil), // 81: dialkv.kv.v1.RestoreSnapshotResponse
+	(*AccessRequest)(nil),           // 82: dialkv.kv.v1.AccessRequest
+	(*AccessResponse)(nil),          // 83: dialkv.kv.v1.AccessResponse
+	(*User)(nil),                    // 84: dialkv.kv.v1.User
+	(*Token)(nil),                   // 85: dialkv.kv.v1.Token
+	(*Role)(nil),                    // 86: dialkv.kv.v1.Role
+	(*KeyRange)(nil),                // 87: dialkv.kv.v1.KeyRange
+	(*SetUserRequest)(nil),          // 88: dialkv.kv.v1.SetUserRequest
+	(*SetUserResponse)(nil),         // 89: dialkv.kv.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),       // 90: dialkv.kv.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),      // 91: dialkv.kv.v1.RemoveUserResponse
+	(*AddTokenRequest)(nil),         // 92: dialkv.kv.v1.AddTokenRequest
+	(*AddTokenResponse)(nil),        // 93: dialkv.kv.v1.AddTokenResponse
+	(*RevokeTokenRequest)(nil),      // 94: dialkv.kv.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),     // 95: dialkv.kv.v1.RevokeTokenResponse
+	(*GrantRequest)(nil),            // 96: dialkv.kv.v1.GrantRequest
+	(*GrantResponse)(nil),           // 97: dialkv.kv.v1.GrantResponse
+	(*GossipKeys)(nil),              // 98: dialkv.kv.v1.GossipKeys
+	(*GossipKeysRequest)(nil),       // 99: dialkv.kv.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),      // 100: dialkv.kv.v1.GossipKeysResponse
+	(*RotateGossipKeyRequest)(nil),  // 101: dialkv.kv.v1.RotateGossipKeyRequest
+	(*RotateGossipKeyResponse)(nil), // 102: dialkv.kv.v1.RotateGossipKeyResponse
+	(*OpenPageRequest)(nil),         // 103: dialkv.kv.v1.OpenPageRequest
+	(*OpenPageResponse)(nil),        // 104: dialkv.kv.v1.OpenPageResponse
+	(*FinishUpgradeRequest)(nil),    // 105: dialkv.kv.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),   // 106: dialkv.kv.v1.FinishUpgradeResponse
+	(*NodeFormat)(nil),              // 107: dialkv.kv.v1.NodeFormat
+	(*Span_Attribute)(nil),          // 108: dialkv.kv.v1.Span.Attribute
+	(*Span_Note)(nil),               // 109: dialkv.kv.v1.Span.Note
+	nil,                             // 110: dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	nil,                             // 111: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	22,  // 0: dialkv.kv.v1.ReadRequest.trace:type_name -> dialkv.kv.v1.Trace
@@ -8313,8 +8661,8 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	16,  // 22: dialkv.kv.v1.WriteResponse.steps:type_name -> dialkv.kv.v1.StepResult
 	23,  // 23: dialkv.kv.v1.WriteResponse.spans:type_name -> dialkv.kv.v1.Span
 	20,  // 24: dialkv.kv.v1.Item.siblings:type_name -> dialkv.kv.v1.Sibling
-	102, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	103, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
+	108, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	109, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
 	27,  // 27: dialkv.kv.v1.WatchResponse.events:type_name -> dialkv.kv.v1.Event
 	24,  // 28: dialkv.kv.v1.WatchResponse.error:type_name -> dialkv.kv.v1.Error
 	5,   // 29: dialkv.kv.v1.ManyRequest.read:type_name -> dialkv.kv.v1.ReadRequest
@@ -8335,109 +8683,116 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	43,  // 44: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
 	44,  // 45: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
 	33,  // 46: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
-	1,   // 47: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
-	104, // 48: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	33,  // 49: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
-	1,   // 50: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
-	33,  // 51: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
-	92,  // 52: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	1,   // 53: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
-	34,  // 54: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	34,  // 55: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	61,  // 56: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
-	61,  // 57: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
-	19,  // 58: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
-	66,  // 59: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
-	78,  // 60: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
-	80,  // 61: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
-	79,  // 62: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
-	81,  // 63: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
-	81,  // 64: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
-	92,  // 65: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	105, // 66: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
-	1,   // 67: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
-	101, // 68: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
-	1,   // 69: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
-	102, // 70: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	5,   // 71: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 72: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	31,  // 73: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	25,  // 74: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	28,  // 75: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	7,   // 76: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	7,   // 77: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	5,   // 78: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 79: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	25,  // 80: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	40,  // 81: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	41,  // 82: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	45,  // 83: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	47,  // 84: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	51,  // 85: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	49,  // 86: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	53,  // 87: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	55,  // 88: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	57,  // 89: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	59,  // 90: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	62,  // 91: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	64,  // 92: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	67,  // 93: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	69,  // 94: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	71,  // 95: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	73,  // 96: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	74,  // 97: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	76,  // 98: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	82,  // 99: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	84,  // 100: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	86,  // 101: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	88,  // 102: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	90,  // 103: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	93,  // 104: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	95,  // 105: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	97,  // 106: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	99,  // 107: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
-	6,   // 108: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 109: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	32,  // 110: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	26,  // 111: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	30,  // 112: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	8,   // 113: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	9,   // 114: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	6,   // 115: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 116: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	26,  // 117: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	40,  // 118: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	42,  // 119: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	46,  // 120: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	48,  // 121: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	52,  // 122: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	50,  // 123: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	54,  // 124: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	56,  // 125: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	58,  // 126: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	60,  // 127: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	63,  // 128: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	65,  // 129: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	68,  // 130: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	70,  // 131: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	72,  // 132: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	74,  // 133: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	75,  // 134: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	77,  // 135: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	83,  // 136: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	85,  // 137: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	87,  // 138: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	89,  // 139: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	91,  // 140: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	94,  // 141: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	96,  // 142: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	98,  // 143: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	100, // 144: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
-	108, // [108:145] is the sub-list for method output_type
-	71,  // [71:108] is the sub-list for method input_type
-	71,  // [71:71] is the sub-list for extension type_name
-	71,  // [71:71] is the sub-list for extension extendee
-	0,   // [0:71] is the sub-list for field type_name
+	73,  // 47: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
+	1,   // 48: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
+	110, // 49: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	33,  // 50: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
+	1,   // 51: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
+	33,  // 52: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
+	98,  // 53: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	1,   // 54: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
+	34,  // 55: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	34,  // 56: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	61,  // 57: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
+	61,  // 58: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
+	19,  // 59: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
+	66,  // 60: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
+	76,  // 61: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
+	76,  // 62: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
+	84,  // 63: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
+	86,  // 64: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
+	85,  // 65: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
+	87,  // 66: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
+	87,  // 67: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
+	98,  // 68: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	111, // 69: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	1,   // 70: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
+	107, // 71: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
+	1,   // 72: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
+	108, // 73: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	5,   // 74: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 75: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	31,  // 76: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	25,  // 77: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	28,  // 78: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	7,   // 79: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	7,   // 80: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	5,   // 81: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 82: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	25,  // 83: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	40,  // 84: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	41,  // 85: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	45,  // 86: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	47,  // 87: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	51,  // 88: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	49,  // 89: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	53,  // 90: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	55,  // 91: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	57,  // 92: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	59,  // 93: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	62,  // 94: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	64,  // 95: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	67,  // 96: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	69,  // 97: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	71,  // 98: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	74,  // 99: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
+	77,  // 100: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
+	79,  // 101: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	80,  // 102: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	82,  // 103: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	88,  // 104: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	90,  // 105: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	92,  // 106: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	94,  // 107: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	96,  // 108: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	99,  // 109: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	101, // 110: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	103, // 111: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	105, // 112: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	6,   // 113: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 114: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	32,  // 115: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	26,  // 116: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	30,  // 117: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	8,   // 118: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	9,   // 119: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	6,   // 120: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 121: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	26,  // 122: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	40,  // 123: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	42,  // 124: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	46,  // 125: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	48,  // 126: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	52,  // 127: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	50,  // 128: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	54,  // 129: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	56,  // 130: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	58,  // 131: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	60,  // 132: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	63,  // 133: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	65,  // 134: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	68,  // 135: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	70,  // 136: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	72,  // 137: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	75,  // 138: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
+	78,  // 139: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
+	80,  // 140: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	81,  // 141: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	83,  // 142: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	89,  // 143: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	91,  // 144: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	93,  // 145: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	95,  // 146: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	97,  // 147: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	100, // 148: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	102, // 149: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	104, // 150: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	106, // 151: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	113, // [113:152] is the sub-list for method output_type
+	74,  // [74:113] is the sub-list for method input_type
+	74,  // [74:74] is the sub-list for extension type_name
+	74,  // [74:74] is the sub-list for extension extendee
+	0,   // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -8462,7 +8817,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   101,
+			NumMessages:   107,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -665,6 +665,8 @@ const (
 	Admin_RemoveNode_FullMethodName      = "/dialkv.kv.v1.Admin/RemoveNode"
 	Admin_TransferLeader_FullMethodName  = "/dialkv.kv.v1.Admin/TransferLeader"
 	Admin_Drain_FullMethodName           = "/dialkv.kv.v1.Admin/Drain"
+	Admin_BalancePlan_FullMethodName     = "/dialkv.kv.v1.Admin/BalancePlan"
+	Admin_PauseBalancing_FullMethodName  = "/dialkv.kv.v1.Admin/PauseBalancing"
 	Admin_SaveSnapshot_FullMethodName    = "/dialkv.kv.v1.Admin/SaveSnapshot"
 	Admin_RestoreSnapshot_FullMethodName = "/dialkv.kv.v1.Admin/RestoreSnapshot"
 	Admin_Access_FullMethodName          = "/dialkv.kv.v1.Admin/Access"
@@ -714,6 +716,10 @@ type AdminClient interface {
 	TransferLeader(ctx context.Context, in *TransferLeaderRequest, opts ...grpc.CallOption) (*TransferLeaderResponse, error)
 	// Drain moves all leadership off this node and keeps it off, until it restarts.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
+	// BalancePlan returns the moves of replicas that are in progress or planned.
+	BalancePlan(ctx context.Context, in *BalancePlanRequest, opts ...grpc.CallOption) (*BalancePlanResponse, error)
+	// PauseBalancing pauses or resumes the balancing of replicas and leaders in the whole cluster.
+	PauseBalancing(ctx context.Context, in *PauseBalancingRequest, opts ...grpc.CallOption) (*PauseBalancingResponse, error)
 	// SaveSnapshot streams a cp group, as it is at one revision, from this node's
 	// replica.
 	SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotChunk], error)
@@ -893,6 +899,26 @@ func (c *adminClient) Drain(ctx context.Context, in *DrainRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *adminClient) BalancePlan(ctx context.Context, in *BalancePlanRequest, opts ...grpc.CallOption) (*BalancePlanResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BalancePlanResponse)
+	err := c.cc.Invoke(ctx, Admin_BalancePlan_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) PauseBalancing(ctx context.Context, in *PauseBalancingRequest, opts ...grpc.CallOption) (*PauseBalancingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PauseBalancingResponse)
+	err := c.cc.Invoke(ctx, Admin_PauseBalancing_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SnapshotChunk], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Admin_ServiceDesc.Streams[0], Admin_SaveSnapshot_FullMethodName, cOpts...)
@@ -1060,6 +1086,10 @@ type AdminServer interface {
 	TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error)
 	// Drain moves all leadership off this node and keeps it off, until it restarts.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
+	// BalancePlan returns the moves of replicas that are in progress or planned.
+	BalancePlan(context.Context, *BalancePlanRequest) (*BalancePlanResponse, error)
+	// PauseBalancing pauses or resumes the balancing of replicas and leaders in the whole cluster.
+	PauseBalancing(context.Context, *PauseBalancingRequest) (*PauseBalancingResponse, error)
 	// SaveSnapshot streams a cp group, as it is at one revision, from this node's
 	// replica.
 	SaveSnapshot(*SaveSnapshotRequest, grpc.ServerStreamingServer[SnapshotChunk]) error
@@ -1140,6 +1170,12 @@ func (UnimplementedAdminServer) TransferLeader(context.Context, *TransferLeaderR
 }
 func (UnimplementedAdminServer) Drain(context.Context, *DrainRequest) (*DrainResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Drain not implemented")
+}
+func (UnimplementedAdminServer) BalancePlan(context.Context, *BalancePlanRequest) (*BalancePlanResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BalancePlan not implemented")
+}
+func (UnimplementedAdminServer) PauseBalancing(context.Context, *PauseBalancingRequest) (*PauseBalancingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PauseBalancing not implemented")
 }
 func (UnimplementedAdminServer) SaveSnapshot(*SaveSnapshotRequest, grpc.ServerStreamingServer[SnapshotChunk]) error {
 	return status.Error(codes.Unimplemented, "method SaveSnapshot not implemented")
@@ -1450,6 +1486,42 @@ func _Admin_Drain_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_BalancePlan_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BalancePlanRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).BalancePlan(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_BalancePlan_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).BalancePlan(ctx, req.(*BalancePlanRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_PauseBalancing_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PauseBalancingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).PauseBalancing(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_PauseBalancing_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).PauseBalancing(ctx, req.(*PauseBalancingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_SaveSnapshot_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(SaveSnapshotRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -1710,6 +1782,14 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Drain",
 			Handler:    _Admin_Drain_Handler,
+		},
+		{
+			MethodName: "BalancePlan",
+			Handler:    _Admin_BalancePlan_Handler,
+		},
+		{
+			MethodName: "PauseBalancing",
+			Handler:    _Admin_PauseBalancing_Handler,
 		},
 		{
 			MethodName: "Access",

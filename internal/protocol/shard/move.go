@@ -62,6 +62,17 @@ func (k Keyspace) Serving(shard uint32) []string {
 	return without(k.Members(shard), k.Move(shard).Joining)
 }
 
+// Listed returns the members that clients are told of. While an ap group replaces a member, both the old
+// and the new one serve for a moment. The old one then takes no writes and is left out, so that the group
+// does not seem to have another number of replicas.
+func (k Keyspace) Listed(shard uint32) []string {
+	serving := k.Serving(shard)
+	if staying := without(serving, k.Move(shard).Leaving); k.Mode == store.AP && len(staying) >= k.Replicas {
+		return staying
+	}
+	return serving
+}
+
 func without(list, out []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(out, name) })
 }
@@ -80,8 +91,8 @@ func (m Move) Newcomers() []string { return without(m.Joining, m.Leaving) }
 // Repair plans the next change of each group that does not have its intended members. Members on
 // leaving nodes are replaced, and groups with too few members get one. A group changes one member
 // at a time, with two exceptions: a newcomer that is lost is replaced, and a dead member of an ap
-// group is removed at once, because the others would wait for it. alive reports whether a node may
-// get a replica now.
+// group is removed at once, because the others would wait for it. A member that was to leave for the
+// sake of balance stays if the group would lack one. alive reports whether a node may get a replica now.
 func Repair(t Topology, alive func(node string) bool) []Step {
 	p := planner{layout: newLayout(t)}
 	p.candidates = slices.DeleteFunc(slices.Clone(p.staying), func(n int) bool { return !alive(t.Nodes[n].Name) })
@@ -120,6 +131,7 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 			leaving = append(leaving, step.Members[i])
 		}
 	}
+	leaving = p.recall(k, step.Members, joining, leaving)
 	target := without(step.Members, leaving)
 	if step.Move.Settled() && len(leaving) == 0 && len(target) > k.Replicas && k.Replicas > 0 {
 		if name, ok := p.spare(k, target); ok {
@@ -136,6 +148,15 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 	}
 	step.Move = Move{Joining: joining, Leaving: leaving, Changes: step.Move.Changes + 1}
 	return step, true
+}
+
+// recall returns the leaving members without one that can stay, if the group would have too few without it.
+func (p *planner) recall(k Keyspace, members, joining, leaving []string) []string {
+	i := slices.IndexFunc(leaving, func(name string) bool { return p.state(name) == Member && !slices.Contains(joining, name) })
+	if i < 0 || len(members)-len(leaving) >= k.Replicas {
+		return leaving
+	}
+	return slices.Delete(leaving, i, i+1)
 }
 
 // bury removes the first dead member of a group, unless it is the last one that serves.

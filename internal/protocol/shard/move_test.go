@@ -61,6 +61,11 @@ func TestRepairPlansOneChangeOfAGroup(t *testing.T) {
 			k:       keyspace(3, Move{Joining: []string{"n4"}, Leaving: []string{"n2"}}, "n1", "n2", "n3", "n4"),
 			members: []string{"n1", "n2", "n3", "n4", "n5"}, joining: []string{"n4", "n5"}, leaving: []string{"n2", "n4"},
 		},
+		"the target of a relocation is removed": {
+			states:  []State{0, 0, 0, Leaving, 0},
+			k:       keyspace(3, Move{Joining: []string{"n4"}, Leaving: []string{"n2"}}, "n1", "n2", "n3", "n4"),
+			members: []string{"n1", "n2", "n3", "n4"}, joining: []string{"n4"}, leaving: []string{"n4"},
+		},
 		"one too many": {
 			states: []State{0, 0, 0}, down: "n2", k: keyspace(2, Move{}, "n1", "n2", "n3"),
 			members: []string{"n1", "n2", "n3"}, leaving: []string{"n2"},
@@ -109,6 +114,10 @@ func TestDeadMemberOfAnApGroupIsOutAtOnce(t *testing.T) {
 		"not the last that serves": {
 			states: []State{0, Dead}, k: keyspace(1, Move{Joining: []string{"n1"}, Leaving: []string{"n2"}}, "n1", "n2"),
 		},
+		"the target of a relocation, which has joined": {
+			states: []State{0, Dead}, k: keyspace(1, Move{Leaving: []string{"n1"}}, "n1", "n2"),
+			members: []string{"n1"},
+		},
 		"one too many: one that is alive": {
 			states: []State{0, 0, 0}, down: "n2", k: keyspace(2, Move{}, "n1", "n2", "n3"),
 			members: []string{"n1", "n2", "n3"}, move: Move{Leaving: []string{"n1"}},
@@ -127,6 +136,23 @@ func TestDeadMemberOfAnApGroupIsOutAtOnce(t *testing.T) {
 		if len(steps) != 1 || !slices.Equal(steps[0].Members, want.members) || !slices.Equal(steps[0].Move.Joining, want.move.Joining) ||
 			!slices.Equal(steps[0].Move.Leaving, want.move.Leaving) || steps[0].Move.Changes != want.k.Moves[0].Changes+1 {
 			t.Errorf("%s: %+v", name, steps)
+		}
+	}
+}
+
+func TestClientsSeeTheSameNumberOfMembersDuringARelocation(t *testing.T) {
+	for _, c := range []struct {
+		mode store.Mode
+		move Move
+		want []string
+	}{
+		{store.CP, Move{Joining: []string{"n3"}, Leaving: []string{"n1"}}, []string{"n1", "n2"}},
+		{store.AP, Move{Joining: []string{"n3"}, Leaving: []string{"n1"}}, []string{"n1", "n2"}},
+		{store.AP, Move{Leaving: []string{"n1"}}, []string{"n2", "n3"}},
+	} {
+		k := keyspace(2, c.move, "n1", "n2", "n3")
+		if k.Mode = c.mode; !slices.Equal(k.Listed(0), c.want) {
+			t.Errorf("%s, %+v: clients see %v, want %v", c.mode, c.move, k.Listed(0), c.want)
 		}
 	}
 }

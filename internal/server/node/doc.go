@@ -21,7 +21,7 @@
 //	frontends   the servers for health and metrics, the page, the HTTP API and the Redis protocol
 //	admin       the handlers of the admin API
 //	sessions    dependencies of sessions between groups
-//	placement   changes the members and the leaders of groups; drains the node
+//	placement   changes the members and the leaders of groups; balances the cluster; drains the node
 //	topology    the description of the cluster that clients get
 //	replicas    opens, runs and closes the replicas on this node
 //	gossipkeys  the keys that encrypt gossip

@@ -55,6 +55,18 @@ var nodeMetrics = []telemetry.Row[*scrape]{
 		func(s *scrape) int { return s.node.endpoint.Connections() }),
 }
 
+// balanceMetrics are the metrics of balancing.
+var balanceMetrics = []telemetry.Row[*Node]{
+	telemetry.Gauge("kv_node_balance_paused", "1 if an operator has paused balancing.",
+		func(n *Node) float64 { return truth(n.catalog.BalancingPaused()) }),
+	telemetry.Gauge("kv_node_balance_running_moves", "Moves of replicas in progress in the cluster; only at the catalog's leader.",
+		func(n *Node) float64 { p := n.balancer.Progress(); return ifKnown(float64(p.GetRunning()), p != nil) }),
+	telemetry.Gauge("kv_node_balance_planned_moves", "Moves of replicas that have not begun; only at the catalog's leader.",
+		func(n *Node) float64 { p := n.balancer.Progress(); return ifKnown(float64(p.GetPlanned()), p != nil) }),
+	telemetry.Counter("kv_node_balance_moves_total", "Moves of replicas that this node began for balance.",
+		func(n *Node) uint64 { return n.balancer.Begun() }),
+}
+
 // storageMetrics are the metrics of the node's storage, without the catalog's log in a bolt file.
 var storageMetrics = []telemetry.Row[*scrape]{
 	telemetry.Gauge("kv_node_disk_used_bytes", "Size of the storage's files.",
@@ -212,6 +224,7 @@ func (n *Node) collectState(out telemetry.Scrape) {
 	out.Put(readyMetric, truth(s.reasons == 0))
 	out.Put(infoMetric, 1, n.cfg.Node, n.member.Identity().Cluster, n.cfg.Zone, Version())
 	telemetry.Read(out, nodeMetrics, s)
+	telemetry.Read(out, balanceMetrics, n)
 	telemetry.Read(out, storageMetrics, s)
 	out.PutHistogram(fsyncsMetric, s.disk.Syncs.Count, s.disk.Syncs.Took.Seconds(), s.disk.Syncs.Within)
 	for _, g := range s.groups[:min(len(s.groups), maxGroups)] {

@@ -90,6 +90,7 @@ func (n *Node) status() *kvpb.StatusResponse {
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
 		Format: kvpb.Format(n.member.Format()),
 	}
+	resp.Balancing = n.balancer.Progress()
 	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, n.replicas.System().Status()))
 	slices.SortFunc(resp.Replicas, func(a, b *kvpb.ReplicaStatus) int { return replicas.CompareNames(a.Group, b.Group) })
 	for _, m := range n.members.List() {

@@ -224,6 +224,7 @@ func (r *secured) administerAs(t *testing.T, root, alice kvpb.AdminClient) {
 		"delete one":     second(alice.DeleteKeyspace(ctx, &kvpb.DeleteKeyspaceRequest{Name: "orders"})),
 		"cut links":      second(alice.SetFaults(ctx, &kvpb.SetFaultsRequest{})),
 		"upgrade":        second(alice.FinishUpgrade(ctx, &kvpb.FinishUpgradeRequest{})),
+		"pause":          second(alice.PauseBalancing(ctx, &kvpb.PauseBalancingRequest{Paused: true})),
 		"list users":     second(alice.Access(ctx, &kvpb.AccessRequest{})),
 		"become admin":   second(alice.Grant(ctx, &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "*", Rights: []string{"admin"}}})),
 		"dump a replica": second(alice.Dump(ctx, &kvpb.DumpRequest{KeyspaceId: store.CatalogKeyspace})),

@@ -42,6 +42,7 @@ type parts struct {
 	catalog    *catalog.Catalog
 	topology   *topology.View
 	placement  *placement.Controller
+	balancer   *placement.Balancer
 	sessions   *sessions.Service
 }
 
@@ -115,10 +116,11 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	p.topology = topology.New(topology.Config{
 		Node: self, Cluster: cluster, Catalog: p.catalog, Replicas: p.replicas, Book: n.book, Refreshed: n.checkReady,
 	})
-	p.placement = placement.New(placement.Config{
+	placing := placement.Config{
 		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Peers: others,
 		FaultRules: n.endpoint.Rules().List, GossipChanged: p.members.Changed, Woken: n.checkReady, Logger: log,
-	})
+	}
+	p.placement, p.balancer = placement.New(placing), placement.NewBalancer(placing)
 	p.sessions = sessions.New(sessions.Config{
 		Node: self, Cluster: cluster, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology,
 		Members: p.members, Pool: p.pool, Client: p.own, Logger: log,

@@ -50,6 +50,7 @@ var requirements = map[string]requirement{
 	kvpb.Admin_GossipKeys_FullMethodName: {nodesOnly: true},
 
 	kvpb.Admin_Status_FullMethodName:          {},
+	kvpb.Admin_BalancePlan_FullMethodName:     {},
 	kvpb.Admin_Faults_FullMethodName:          {},
 	kvpb.Admin_Dump_FullMethodName:            {rights: auth.Read},
 	kvpb.Admin_Digest_FullMethodName:          {rights: auth.Read},
@@ -61,6 +62,7 @@ var requirements = map[string]requirement{
 	kvpb.Admin_TransferLeader_FullMethodName:  {rights: auth.Admin},
 	kvpb.Admin_RemoveNode_FullMethodName:      {rights: auth.Admin},
 	kvpb.Admin_Drain_FullMethodName:           {rights: auth.Admin},
+	kvpb.Admin_PauseBalancing_FullMethodName:  {rights: auth.Admin},
 	kvpb.Admin_Access_FullMethodName:          {rights: auth.Admin},
 	kvpb.Admin_SetUser_FullMethodName:         {rights: auth.Admin},
 	kvpb.Admin_RemoveUser_FullMethodName:      {rights: auth.Admin},

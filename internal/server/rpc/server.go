@@ -97,6 +97,8 @@ type Admin interface {
 	RemoveNode(ctx context.Context, r *kvpb.RemoveNodeRequest) (*kvpb.RemoveNodeResponse, error)
 	TransferLeader(ctx context.Context, r *kvpb.TransferLeaderRequest) (*kvpb.TransferLeaderResponse, error)
 	Drain(ctx context.Context, r *kvpb.DrainRequest) (*kvpb.DrainResponse, error)
+	BalancePlan(ctx context.Context, r *kvpb.BalancePlanRequest) (*kvpb.BalancePlanResponse, error)
+	PauseBalancing(ctx context.Context, r *kvpb.PauseBalancingRequest) (*kvpb.PauseBalancingResponse, error)
 	Access(ctx context.Context, r *kvpb.AccessRequest) (*kvpb.AccessResponse, error)
 	SetUser(ctx context.Context, r *kvpb.SetUserRequest) (*kvpb.SetUserResponse, error)
 	RemoveUser(ctx context.Context, r *kvpb.RemoveUserRequest) (*kvpb.RemoveUserResponse, error)

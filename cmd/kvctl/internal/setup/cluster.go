@@ -30,7 +30,7 @@ func New(ui *cli.Console, t *target.Selector) *Commands { return &Commands{ui, t
 // Cluster returns the command kvctl cluster.
 func (cs *Commands) Cluster() *cobra.Command {
 	cmd := cli.Group("cluster", "clusters of real processes on this machine",
-		cs.startCommand(), cs.stopCommand(), cs.Status("status"), cs.pageCommand(), cs.seedsCommand(), cs.certsCommand(), cs.secureCommand(), cs.upgradeCommand(), cs.ClusterAdd(), cs.ClusterRemove(), cs.clusterRecoverCommand(), cs.destroyCommand(), cs.logsCommand(), cs.listCommand())
+		cs.startCommand(), cs.stopCommand(), cs.Status("status"), cs.pageCommand(), cs.seedsCommand(), cs.certsCommand(), cs.secureCommand(), cs.upgradeCommand(), cs.ClusterAdd(), cs.ClusterRemove(), cs.balanceCommand(), cs.clusterRecoverCommand(), cs.destroyCommand(), cs.logsCommand(), cs.listCommand())
 	cmd.PersistentFlags().String("name", "", "name of the cluster (default: --cluster, KV_CLUSTER, or the current one)")
 	cs.target.CompleteClusters(cmd, "name")
 	return cmd
@@ -241,8 +241,8 @@ func (cs *Commands) ClusterAdd() *cobra.Command {
 	var patience time.Duration
 	cmd := &cobra.Command{
 		Use: "add [NAME]", Short: "add a node to the cluster", Args: cli.RangeArgs(0, 1),
-		Long: "Start one more node. It gets a copy of the catalog and a vote in it. It gets replicas only of\n" +
-			"groups that have too few, and of new keyspaces.",
+		Long: "Start one more node. It gets a copy of the catalog and a vote in it. A few seconds later\n" +
+			"replicas and leaders begin to move to it, until the nodes are balanced: see kvctl cluster balance.",
 		Example: `  kvctl cluster add
   kvctl cluster add n6 --name test`,
 		RunE: func(cmd *cobra.Command, args []string) error {

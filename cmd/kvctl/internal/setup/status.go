@@ -63,6 +63,9 @@ func (cs *Commands) statusTable(s clusterstate.State) {
 	if s.Upgrading {
 		fmt.Fprintln(cs.ui.Out, "the upgrade is not finished; when all nodes run this release: kvctl cluster upgrade")
 	}
+	if s.Balancing != (clusterstate.Balancing{}) {
+		fmt.Fprintln(cs.ui.Out, describeBalancing(s.Balancing))
+	}
 	if len(s.Keyspaces) == 0 {
 		if answered := func(n clusterstate.Node) bool {
 			return n.State == "ready" || n.State == "starting" || n.State == clusterstate.NoQuorum

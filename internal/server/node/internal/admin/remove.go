@@ -150,10 +150,23 @@ func (v removal) refuse(code store.Code, msg, try string) error {
 	return &store.Error{Code: code, Op: "remove", Node: v.node, Msg: msg + "; nothing was changed", Try: try}
 }
 
+// staying returns the members of a group after the removal, without a replacement. If the node was to take
+// the place of a member that can stay, that member stays.
+func (v removal) staying(k shard.Keyspace, s uint32) []string {
+	stay := slices.DeleteFunc(k.Target(s), func(name string) bool { return name == v.node })
+	for _, name := range k.Serving(s) {
+		known, ok := v.topology.ByName(name)
+		if ok && known.State == shard.Member && name != v.node && len(stay) < k.Replicas && !slices.Contains(stay, name) {
+			stay = append(stay, name)
+		}
+	}
+	return stay
+}
+
 // checkGroup requires a leader and a majority of the members that stay and the one that comes.
 func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 	id := store.GroupID{Keyspace: k.ID, Shard: s}
-	stay := slices.DeleteFunc(k.Target(s), func(name string) bool { return name == v.node })
+	stay := v.staying(k, s)
 	healthy, lacking := v.healthy(id, stay, k.Move(s).Joining)
 	if len(stay) < k.Replicas && v.replacement(k.Members(s)) {
 		stay, healthy = append(stay, "a new member"), healthy+1
@@ -179,7 +192,7 @@ func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 // stay have its data, so they must answer.
 func (v removal) checkCausal(k shard.Keyspace, s uint32) error {
 	id := store.GroupID{Keyspace: k.ID, Shard: s}
-	stay := slices.DeleteFunc(k.Target(s), func(name string) bool { return name == v.node })
+	stay := v.staying(k, s)
 	answer, away := v.healthy(id, stay, stay)
 	holders, lacking := v.healthy(id, stay, nil)
 	switch {

@@ -1,7 +1,7 @@
 // Package admin serves the admin API of a node: keyspaces and leaders (server.go), the removal of nodes
-// (remove.go), users and gossip keys (security.go), the data of single replicas (data.go), the format of
-// stored data (upgrade.go), and injected faults (faults.go). A handler checks its request, calls the part
-// that owns the state, and waits for the result.
+// (remove.go), balancing (balancing.go), users and gossip keys (security.go), the data of single replicas
+// (data.go), the format of stored data (upgrade.go), and injected faults (faults.go). A handler checks its
+// request, calls the part that owns the state, and waits for the result.
 package admin
 
 import (
@@ -118,7 +118,27 @@ func (a *Server) TransferLeader(ctx context.Context, r *kvpb.TransferLeaderReque
 		return nil, err
 	}
 	a.cfg.Topology.Refresh()
-	return &kvpb.TransferLeaderResponse{Leader: own.Status().Leader}, nil
+	leader := own.Status().Leader
+	a.holdLeader(ctx, id, leader)
+	return &kvpb.TransferLeaderResponse{Leader: leader}, nil
+}
+
+// holdLeader keeps balancing from undoing a transfer. It tells another node by a transfer to that node
+// itself, which changes nothing else.
+func (a *Server) holdLeader(ctx context.Context, id store.GroupID, leader string) {
+	if leader == a.cfg.Node {
+		a.cfg.Placement.HoldLeader(id)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, peers.Timeout)
+	defer cancel()
+	admin, err := a.cfg.Peers.Admin(leader)
+	if err == nil {
+		_, err = admin.TransferLeader(ctx, &kvpb.TransferLeaderRequest{KeyspaceId: id.Keyspace, Shard: id.Shard, To: leader})
+	}
+	if err != nil {
+		a.cfg.Logger.Info("balancing may undo a transfer of leadership", "node", a.cfg.Node, "group", id.String(), "leader", leader, "error", err)
+	}
 }
 
 func (a *Server) groupOwner(ctx context.Context, id uint64, name string, number uint32) (shard.Keyspace, error) {

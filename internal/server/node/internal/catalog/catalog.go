@@ -36,6 +36,7 @@ const (
 	nextIDKey      = "next-keyspace-id"
 	gossipKey      = "gossip-keys"
 	formatKey      = "format"
+	pausedKey      = "balancing-paused"
 )
 
 // Local is this node's replica of the catalog's group.
@@ -77,6 +78,7 @@ type view struct {
 	access  *auth.Table // of users and roles
 	gossip  GossipKeys
 	format  datadir.Format // 0 without a record
+	paused  bool           // balancing is paused
 	readers []string       // nodes whose release knows the floor
 	floor   *Floor
 	next    chan struct{} // closed when there is a newer view that differs in more than the floor
@@ -163,6 +165,8 @@ func (v *view) add(item store.Item) error {
 		f, err := decodeFormat(item.Values[0])
 		v.format = f
 		return err
+	case item.Key == pausedKey:
+		v.paused = true
 	case strings.HasPrefix(item.Key, nodePrefix):
 		n, err := decodeNode(item.Values[0])
 		if n.State == shard.Removed {

@@ -1,7 +1,8 @@
 // Package placement makes the members and the leaders of groups what the catalog says. There is no
 // central controller: the leader of the catalog's group plans the changes (controller.go). The leader of a
 // cp group carries out those of its group, and each member of an ap group records its own steps
-// (members.go). Every node also spreads its leaderships, and gives them up when it is drained (leaders.go).
+// (members.go). The catalog's leader also moves replicas to balance the nodes (balancer.go, throttle.go).
+// Every node spreads its leaderships (spread.go), and gives them up when it is drained (leaders.go).
 package placement
 
 import (
@@ -22,7 +23,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Config configures a Controller.
+// Config configures a Controller and a Balancer.
 type Config struct {
 	Node     string
 	Catalog  *catalog.Catalog
@@ -43,15 +44,19 @@ type Controller struct {
 	cfg      Config
 	draining atomic.Bool   // the node leads nothing any more
 	drain    chan struct{} // closed when draining is set
+	held     holds
 	// removedAt holds since when each removed node is known to be still a member of the catalog's group.
 	// Only ManageCatalog uses it.
 	removedAt map[string]time.Time
 }
 
-// New returns a controller. The caller runs ManageCatalog, Balance and CloseActors once, and Manage for
-// each replica.
+// New returns a controller. The caller runs ManageCatalog, SpreadLeaders and CloseActors once, and Manage
+// for each replica.
 func New(cfg Config) *Controller {
-	return &Controller{cfg: cfg, drain: make(chan struct{}), removedAt: make(map[string]time.Time)}
+	return &Controller{
+		cfg: cfg, drain: make(chan struct{}), removedAt: make(map[string]time.Time),
+		held: holds{until: make(map[store.GroupID]time.Time)},
+	}
 }
 
 const (

@@ -7,15 +7,10 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
-
-// balancePeriod is how often a node checks whether it leads too many groups. It hands over at most
-// one leadership each time.
-const balancePeriod = 10 * time.Second
 
 const transferWait = 5 * time.Second // for a leadership to change hands
 
@@ -47,77 +42,6 @@ func (c *Controller) transferLeadership(ctx context.Context, r *cp.Replica) erro
 		return errLater
 	}
 	return r.Transfer(ctx, best)
-}
-
-// Balance spreads the leaders of a keyspace's groups over its nodes. It does nothing while links
-// are cut or slowed on purpose, so that experiments show only the effect of their faults.
-func (c *Controller) Balance(ctx context.Context) error {
-	tick := time.NewTicker(balancePeriod)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
-		if c.draining.Load() || len(c.cfg.FaultRules()) > 0 {
-			continue
-		}
-		for _, k := range c.cfg.Catalog.Topology().Keyspaces {
-			if c.moveLeader(ctx, k) {
-				break
-			}
-		}
-	}
-}
-
-// moveLeader transfers one leadership of a keyspace to a voter that leads at least two groups
-// fewer. It reports whether it tried.
-func (c *Controller) moveLeader(ctx context.Context, k shard.Keyspace) bool {
-	ctx, cancel := context.WithTimeout(ctx, transferWait)
-	defer cancel()
-	led := make(map[string]int)
-	for id, leader := range c.cfg.Topology.Get().Leaders {
-		if id.Keyspace == k.ID {
-			led[leader]++
-		}
-	}
-	mine := led[c.cfg.Node]
-	for s := range k.Placement {
-		r, ok := c.cfg.Replicas.Leader(store.GroupID{Keyspace: k.ID, Shard: uint32(s)})
-		if !ok || !k.Move(uint32(s)).Settled() {
-			continue
-		}
-		for _, to := range otherVoters(r.Status()) {
-			// This node may know only few of the other's leaderships, so it asks.
-			if mine-led[to] >= 2 && mine-c.leadsOf(ctx, to, k.Name, r.Status()) >= 2 {
-				err := r.Transfer(ctx, to)
-				c.cfg.Logger.Info("leadership is spread", "node", c.cfg.Node, "keyspace", k.Name, "shard", s, "to", to, "error", err)
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// balanceLag is how many log entries a node may lag behind and still be given leadership.
-const balanceLag = 64
-
-// leadsOf asks a node how many groups of a keyspace it leads. For a node that is drained or lags
-// behind in the group it returns a very large number.
-func (c *Controller) leadsOf(ctx context.Context, node, keyspace string, group store.Status) int {
-	const many = 1 << 20
-	s := c.cfg.Peers.Status(ctx, node)
-	if r := peers.ReplicaOf(s, group.Group); s.GetDraining() || !r.GetReady() || r.GetApplied()+balanceLag < group.Applied {
-		return many
-	}
-	led := 0
-	for _, r := range s.GetReplicas() {
-		if r.GetKeyspace() == keyspace && r.GetRole() == "leader" {
-			led++
-		}
-	}
-	return led
 }
 
 // Drain transfers all leaderships of this node, and returns when it leads nothing that another node

@@ -37,11 +37,26 @@ func (c *Controller) manageGroup(ctx context.Context, id store.GroupID, r *cp.Re
 		return err
 	}
 	move := k.Move(id.Shard)
+	if len(move.Newcomers()) > 0 && slices.Contains(move.Leaving, c.cfg.Node) && c.handOver(ctx, r, k.Target(id.Shard)) {
+		return errLater
+	}
 	absent, err := c.changeMembers(ctx, r, k.Target(id.Shard), move.Joining, moveWait)
 	if err != nil || move.Settled() {
 		return errors.Join(err, absent)
 	}
 	return errors.Join(withRecordWait(ctx, func(ctx context.Context) error { return c.cfg.Catalog.Settle(ctx, k, id.Shard) }), absent)
+}
+
+// handOver transfers leadership to a voter that stays, and reports whether it has succeeded. A leader that
+// is being replaced does so first. Its successor can then remove it as soon as the newcomer votes, so that
+// the group has a voter too many only for a moment.
+func (c *Controller) handOver(ctx context.Context, r *cp.Replica, target []string) bool {
+	ctx, cancel := context.WithTimeout(ctx, transferWait)
+	defer cancel()
+	status := r.Status()
+	staying := slices.DeleteFunc(otherVoters(status), func(name string) bool { return !slices.Contains(target, name) })
+	to, ok := c.newCensus().successor(ctx, status, staying)
+	return ok && r.Transfer(ctx, to) == nil
 }
 
 // asRecorded reports whether the group has its recorded members, and no change is pending.

@@ -1,0 +1,195 @@
+package placement
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+)
+
+const (
+	// roundPause is the least time between two rounds of the balancer, and waitPause the time after a
+	// round in which it had to wait for something.
+	roundPause, waitPause = 200 * time.Millisecond, time.Second
+	// steadyTime is how long the nodes must have been the same, and have answered, before replicas move.
+	// So nodes that are added together get one plan, and a rolling restart is not disturbed.
+	steadyTime = 5 * time.Second
+	// callOffTime is how long the target of a move may be silent before the move is called off.
+	callOffTime = 30 * time.Second
+)
+
+// Balancer begins the moves that [shard.Balance] plans, while its node leads the catalog's group. The
+// groups carry them out as they do those of a removal. All that must survive a crash is in the catalog,
+// so the next leader continues.
+//
+// A move takes resources that a cluster in trouble needs for other things. So none begins unless all
+// nodes are ready, and removals and repairs come first.
+type Balancer struct {
+	cfg      Config
+	progress atomic.Pointer[kvpb.Balancing]
+	begun    atomic.Uint64
+}
+
+// NewBalancer returns a balancer. The caller runs it.
+func NewBalancer(cfg Config) *Balancer { return &Balancer{cfg: cfg} }
+
+// Progress returns the state of balancing, or nil unless this node leads the catalog's group. The caller
+// must not change it.
+func (b *Balancer) Progress() *kvpb.Balancing { return b.progress.Load() }
+
+// Begun returns how many moves this node has begun.
+func (b *Balancer) Begun() uint64 { return b.begun.Load() }
+
+// Run balances the cluster until ctx ends.
+func (b *Balancer) Run(ctx context.Context) error {
+	system := b.cfg.Replicas.System()
+	var term *balancerTerm
+	for sleep.For(ctx, roundPause) == nil {
+		changed, leaderChanged := b.cfg.Catalog.Next(), system.LeaderChanged()
+		var again <-chan time.Time
+		if system.Status().Role == "leader" {
+			if term == nil {
+				term = &balancerTerm{Balancer: b, throttle: newThrottle(), silentSince: make(map[string]time.Time)}
+			}
+			again = term.round(ctx)
+		} else {
+			term = nil
+			b.progress.Store(nil)
+		}
+		select {
+		case <-changed:
+		case <-leaderChanged:
+		case <-again:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// balancerTerm is what the balancer has observed since its node became the leader.
+type balancerTerm struct {
+	*Balancer
+	throttle    *throttle
+	plan        []shard.Relocation
+	revision    uint64       // of the catalog for which the plan was made
+	nodes       []shard.Node // at the last round
+	steadySince time.Time
+	silentSince map[string]time.Time // of the nodes that did not answer at the last round
+}
+
+// round begins the moves that may begin now. It returns a channel that says when the next round is due,
+// or nil if there is nothing to do.
+func (b *balancerTerm) round(ctx context.Context) <-chan time.Time {
+	t := b.cfg.Catalog.Topology()
+	if !slices.Equal(t.Nodes, b.nodes) {
+		b.nodes, b.steadySince = t.Nodes, time.Now()
+	}
+	if t.Revision != b.revision {
+		b.plan, b.revision = shard.Balance(t), t.Revision
+	}
+	running, plan := shard.Relocating(t), b.plan
+	b.throttle.observe(running, time.Now())
+	progress := &kvpb.Balancing{Paused: b.cfg.Catalog.BalancingPaused(), Running: uint32(len(running)), Planned: uint32(len(plan))}
+	defer b.progress.Store(progress)
+	if len(running) == 0 && (len(plan) == 0 || progress.Paused) {
+		clear(b.silentSince)
+		return nil
+	}
+	statuses := b.survey(ctx, t)
+	b.callOffSilent(ctx, t, running)
+	if progress.WaitsFor = b.obstacle(t, statuses); progress.WaitsFor != "" {
+		return time.After(waitPause)
+	}
+	begun := b.begin(ctx, t, plan)
+	progress.Running, progress.Planned = progress.Running+begun, progress.Planned-begun
+	return time.After(roundPause)
+}
+
+// survey asks all nodes for their status, and notes which are silent.
+func (b *balancerTerm) survey(ctx context.Context, t shard.Topology) map[string]*kvpb.StatusResponse {
+	statuses := b.cfg.Peers.Statuses(ctx, catalog.NodeNames(t))
+	maps.DeleteFunc(b.silentSince, func(name string, _ time.Time) bool { return statuses[name] != nil })
+	for _, n := range t.Nodes {
+		if statuses[n.Name] != nil {
+			continue
+		}
+		b.steadySince = time.Now()
+		if _, known := b.silentSince[n.Name]; !known {
+			b.silentSince[n.Name] = time.Now()
+		}
+	}
+	return statuses
+}
+
+// obstacle returns why no move may begin now, or "".
+func (b *balancerTerm) obstacle(t shard.Topology, statuses map[string]*kvpb.StatusResponse) string {
+	for _, n := range t.Nodes {
+		switch s := statuses[n.Name]; {
+		case n.State != shard.Member:
+			return n.Name + " is being removed"
+		case s == nil:
+			return n.Name + " does not answer"
+		case s.GetDraining():
+			return n.Name + " is drained"
+		case !s.GetReady():
+			return n.Name + " is not ready"
+		}
+	}
+	switch {
+	case b.cfg.Catalog.Format() < datadir.NewFormat: // earlier releases cannot call off a move
+		return "the upgrade is not finished"
+	case len(b.cfg.FaultRules()) > 0: // experiments must show only the effect of their faults
+		return "links are cut or slowed on purpose"
+	case len(shard.Repair(t, func(string) bool { return true })) > 0:
+		return "groups are being repaired"
+	case time.Since(b.steadySince) < steadyTime:
+		return "the nodes have just changed"
+	}
+	return ""
+}
+
+// begin begins the first moves of the plan for t, and returns their number. It skips none, because a
+// move may be an improvement only after those before it.
+func (b *balancerTerm) begin(ctx context.Context, t shard.Topology, plan []shard.Relocation) (begun uint32) {
+	// The plan of an outdated copy would not count the moves of the last round.
+	if len(plan) == 0 || !b.cfg.Catalog.Sync(ctx) || !b.throttle.knows(shard.Relocating(b.cfg.Catalog.Topology())) {
+		return 0
+	}
+	for _, r := range plan {
+		if b.cfg.Catalog.BalancingPaused() || !slices.Equal(b.cfg.Catalog.Topology().Nodes, t.Nodes) || !b.throttle.admit(r, time.Now()) {
+			break
+		}
+		if !b.record(ctx, "a replica moves for balance", r, r.Step()) {
+			break
+		}
+		begun++
+	}
+	b.begun.Add(uint64(begun))
+	return begun
+}
+
+// callOffSilent calls off the moves whose target has been silent for long, if their source can stay. Such
+// a move would hold up the repairs of its group.
+func (b *balancerTerm) callOffSilent(ctx context.Context, t shard.Topology, running []shard.Relocation) {
+	for _, r := range running {
+		since, silent := b.silentSince[r.To]
+		from, known := t.ByName(r.From)
+		if silent && time.Since(since) >= callOffTime && known && from.State == shard.Member {
+			b.record(ctx, "a move is called off because its target does not answer", r, r.CallOff())
+		}
+	}
+}
+
+// record writes a step of a move to the catalog, and reports whether that has succeeded.
+func (b *balancerTerm) record(ctx context.Context, event string, r shard.Relocation, step shard.Step) bool {
+	err := withRecordWait(ctx, func(ctx context.Context) error { return b.cfg.Catalog.Begin(ctx, step) })
+	b.cfg.Logger.Info(event, "node", b.cfg.Node, "keyspace", r.Keyspace.Name, "shard", r.Shard, "from", r.From, "to", r.To, "error", err)
+	return err == nil
+}
