@@ -35,6 +35,8 @@ type nemesis struct {
 	links   string // see Config.Links
 	program string // see Config.Program
 	lost    int64  // unsynced bytes that power cuts have removed
+
+	rebalances int // counts the faults Rebalance, from a random number
 }
 
 // fault is one fault on the nodes drawn for it.

@@ -58,6 +58,7 @@ const (
 
 	Transfer   = "transfer"   // leaders transfer their groups to other members
 	Membership = "membership" // a node leaves, and a new one takes its place
+	Rebalance  = "rebalance"  // a node is added, a move to it is disturbed, and a node of that move is removed
 	Wipe       = "wipe"       // a node and its disk are lost, and a new node takes its place
 	Recover    = "recover"    // a majority is lost and the rest is recovered; then the lost nodes come back
 
@@ -153,6 +154,7 @@ var kinds = []kind{
 	{name: Hours, nodes: 3, on: one, slot: 6 * time.Second, needs: clocks, make: func(n *nemesis, _ context.Context, s Step) fault { return n.skew(s.Nodes, minHours, maxHours) }},
 	{name: Recover, nodes: 3, on: one, slot: 14 * time.Second, hold: 0.5, links: true, needs: recoverable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.recoverFrom(s.Nodes[0]) }},
 	{name: Down, nodes: 3, on: one, slot: 10 * time.Second, hold: 0.7, links: true, make: func(n *nemesis, _ context.Context, s Step) fault { return n.down(s.Nodes[0]) }},
+	{name: Rebalance, nodes: 3, on: one, slot: 12 * time.Second, links: true, needs: members, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.rebalance() }},
 }
 
 // Names lists the faults. Parse also accepts "none", for a run without faults.
@@ -173,5 +175,5 @@ func Wipes(fault string) bool { return fault == Wipe || fault == Corrupt || faul
 
 // Crashes reports whether a fault ends nodes before they can write buffered data to disk.
 func Crashes(fault string) bool {
-	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover}, fault)
+	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover, Rebalance}, fault)
 }

@@ -52,7 +52,7 @@ func replicasFor(fault string, nodes int) (replicas int, why string) {
 		nemesis.Delay, nemesis.Jitter, nemesis.Loss, nemesis.Duplicate, nemesis.Reorder, nemesis.Bandwidth, nemesis.Matrix,
 		nemesis.Late, nemesis.ClientCut, nemesis.Zone, nemesis.Power, nemesis.Restart, nemesis.Pause, nemesis.Revive, nemesis.Down,
 		nemesis.Skew, nemesis.Hours, nemesis.Strobe, nemesis.Jump, nemesis.Flood, nemesis.CPU, nemesis.Memory, nemesis.Upgrade,
-		nemesis.Transfer, nemesis.Membership:
+		nemesis.Transfer, nemesis.Membership, nemesis.Rebalance:
 		return minReplicas, ""
 	case nemesis.Wipe, nemesis.Corrupt, nemesis.LogLost, nemesis.Stall, nemesis.Succession:
 		return 3, "a group must have a majority without one of its replicas"
@@ -67,9 +67,10 @@ func replicasFor(fault string, nodes int) (replicas int, why string) {
 
 // needsSpare reports whether the run needs an empty keyspace with a replica on every node. The faults
 // that replace a node show their effect by the groups that move, and a node may have none of the load.
+// Balancing moves a replica to a new node only if another node has two.
 func (o Options) needsSpare(nodes int) bool {
 	replaces := slices.Contains(o.Faults, nemesis.Membership) || slices.Contains(o.Faults, nemesis.Wipe)
-	return replaces && 0 < o.Replicas && o.Replicas < nodes
+	return replaces && 0 < o.Replicas && o.Replicas < nodes || slices.Contains(o.Faults, nemesis.Rebalance)
 }
 
 // checkProtocols returns Unsupported if the entry needs a protocol that the cluster does not serve.

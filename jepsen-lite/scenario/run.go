@@ -287,6 +287,10 @@ func (r *run) settled(s *kvpb.StatusResponse) string {
 			return "does not see " + node
 		}
 	}
+	// The replicas are dumped next, so they must stay where they are.
+	if b := s.GetBalancing(); b.GetRunning() > 0 || b.GetPlanned() > 0 && !b.GetPaused() && s.GetFormat() == kvpb.Format_FORMAT_NEW {
+		return "is still balancing the cluster"
+	}
 	return r.serves(s)
 }
 

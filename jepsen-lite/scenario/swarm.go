@@ -113,7 +113,7 @@ func (c *Combination) drawStorage(seed int64) {
 // allow it.
 func (c *Combination) add(fault string, seed int64) {
 	nodes := []string{"n1", "n2", "n3", "n4", "n5"}[:c.Nodes]
-	o := Options{Faults: append(slices.Clone(c.Faults), fault), Replicas: c.Replicas, Load: workload.Config{Seed: seed}}
+	o := Options{Faults: append(slices.Clone(c.Faults), fault), Replicas: c.Replicas, FinishUpgrade: c.FinishUpgrade, Load: workload.Config{Seed: seed}}
 	if o.checkReplicas(c.Nodes) != nil {
 		return
 	}

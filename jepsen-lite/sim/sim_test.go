@@ -106,6 +106,11 @@ func TestMembersComeAndGo(t *testing.T) {
 	minutes(t, []string{"roaming", "causal", "counter", "ap-watch"}, nemesis.Membership, nemesis.Partition)
 }
 
+// TestNodesComeAndGoDuringBalancing disturbs moves of replicas, and removes their nodes.
+func TestNodesComeAndGoDuringBalancing(t *testing.T) {
+	busyMinutes(t, []string{"register", "roaming"}, nemesis.Rebalance)
+}
+
 // TestClocksAreWrong sets wall clocks wrong by seconds, with partitions in between. Clocks order
 // concurrent writes and determine when values expire. All other promises must hold.
 func TestClocksAreWrong(t *testing.T) {

@@ -78,6 +78,7 @@ var Bugs = []Bug{
 	{"WaitForOtherKeys", "client: calls without a session wait for all that the client has seen, of any key"},
 	{"AppendTwice", "cp: a transaction that extends a value appends the new part twice"},
 	{"CutBeforeDurable", "cp: the log is given up as soon as it is applied, before the state is on disk"},
+	{"DropSourceEarly", "placement: the old member of an ap group is dropped as soon as the new one has joined"},
 }
 
 // Names returns the names of the planted bugs.

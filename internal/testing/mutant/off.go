@@ -75,6 +75,7 @@ const (
 	WaitForOtherKeys    = false // client: calls without a session wait for all that the client has seen, of any key
 	AppendTwice         = false // cp: a transaction that extends a value appends the new part twice
 	CutBeforeDurable    = false // cp: the log is given up as soon as it is applied, before the state is on disk
+	DropSourceEarly     = false // placement: the old member of an ap group is dropped as soon as the new one has joined
 )
 
 // Name returns the selected bug; in this build "".

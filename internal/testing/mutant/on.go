@@ -83,6 +83,7 @@ var (
 	WaitForOtherKeys    = name == "WaitForOtherKeys"    // client: calls without a session wait for all that the client has seen, of any key
 	AppendTwice         = name == "AppendTwice"         // cp: a transaction that extends a value appends the new part twice
 	CutBeforeDurable    = name == "CutBeforeDurable"    // cp: the log is given up as soon as it is applied, before the state is on disk
+	DropSourceEarly     = name == "DropSourceEarly"     // placement: the old member of an ap group is dropped as soon as the new one has joined
 )
 
 // variable is the environment variable that selects the bug.

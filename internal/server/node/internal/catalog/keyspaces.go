@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -221,6 +222,9 @@ func (c *Catalog) Settle(ctx context.Context, k shard.Keyspace, s uint32) error 
 // on.
 func (c *Catalog) Entered(ctx context.Context, k shard.Keyspace, s uint32, node string) error {
 	return c.changeGroup(ctx, k, s, func(m shard.Move) ([]string, shard.Move) {
+		if mutant.DropSourceEarly {
+			return k.Target(s), shard.Move{Changes: m.Changes + 1}
+		}
 		return k.Members(s), shard.Move{Joining: without(m.Joining, node), Leaving: m.Leaving, Changes: m.Changes + 1}
 	})
 }
