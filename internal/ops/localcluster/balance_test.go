@@ -113,6 +113,9 @@ func grow(t *testing.T, cfg localcluster.MemoryConfig, groups, count int) {
 			t.Errorf("after %v the nodes have %v replicas", time.Since(began), held)
 		}
 		orders.check(t, c, "orders")
+		if count == 1 { // the old member takes no writes while the new one gets the last of them
+			carts.refused(t)
+		}
 		carts.checkRead(t, c, "carts", store.Quorum)
 	})
 }

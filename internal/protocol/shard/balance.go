@@ -139,8 +139,9 @@ func (b *balancer) spreadOverZones(g *movable) bool {
 // level plans a relocation of one of the eligible groups to a node whose count is lower by at least two.
 // It tries the highest and the lowest counts first, and reports whether it has found one.
 func (b *balancer) level(counts []int, eligible func(*movable) bool) bool {
+	// Of equal nodes the first gives and the last takes.
 	order := slices.Clone(b.staying)
-	slices.SortFunc(order, func(x, y int) int { return cmp.Or(counts[x]-counts[y], b.total[x]-b.total[y], x-y) })
+	slices.SortFunc(order, func(x, y int) int { return cmp.Or(counts[x]-counts[y], b.total[x]-b.total[y], y-x) })
 	for _, from := range slices.Backward(order) {
 		lower := slices.IndexFunc(order, func(to int) bool { return counts[from]-counts[to] < 2 })
 		if lower == 0 {
