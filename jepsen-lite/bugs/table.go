@@ -120,8 +120,8 @@ var Table = []Row{
 	// The power must fail before the next entry is stored, whose sync includes the state.
 	{Bug: "CutBeforeDurable", Plan: Plan{Workload: "register", Faults: faults{nemesis.Power}}, Must: []Need{Faults}, CaughtBy: by{"durability", "linearizable", "versions"}},
 	// The source of a move must be cut off before the target has joined, and take writes then. Slow links
-	// leave time for the cut.
-	{Bug: "DropSourceEarly", Plan: Plan{Workload: "causal", Faults: faults{nemesis.Rebalance}, Latency: 10 * time.Millisecond}, Must: []Need{Faults}, Virtual: Pace{Length: 2 * time.Minute}, Real: Pace{Length: 2 * time.Minute}, CaughtBy: by{"durability", "causal", "convergence"}},
+	// leave time for the cut. Later writes often hide the loss, so it takes several cuts.
+	{Bug: "DropSourceEarly", Plan: Plan{Workload: "causal", Faults: faults{nemesis.Rebalance}, Latency: 10 * time.Millisecond}, Must: []Need{Faults}, Virtual: Pace{Length: 4 * time.Minute, Rate: 200}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"durability", "causal", "convergence"}},
 }
 
 // Short names that make the table easier to read.
