@@ -33,6 +33,11 @@ var nodeMetrics = []telemetry.Row[*scrape]{
 		func(s *scrape) float64 { return truth(s.node.placement.Draining()) }),
 	telemetry.Gauge("kv_node_certificate_remaining_seconds", "Time until the node's certificate or its CA ends; absent without certificates.",
 		func(s *scrape) float64 { left, ok := s.node.certLeft(); return ifKnown(left.Seconds(), ok) }),
+	telemetry.Gauge("kv_node_backup_age_seconds", "Time since the last complete backup of the cluster began; absent before the first one.",
+		func(s *scrape) float64 {
+			began := s.node.catalog.LastBackup()
+			return ifKnown(max(0, time.Since(began).Seconds()), !began.IsZero())
+		}),
 	telemetry.Gauge("kv_node_members", "Nodes that gossip counts as alive, with this one.",
 		func(s *scrape) int { return len(s.node.members.List()) }),
 	telemetry.Gauge("kv_node_fault_rules", "Rules in force that cut or slow this node's links on purpose.",

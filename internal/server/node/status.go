@@ -105,7 +105,7 @@ func (n *Node) Replicas() []*kvpb.ReplicaStatus {
 	if !n.joined.Load() {
 		return nil
 	}
-	return n.replicas.Statuses()
+	return n.replicas.Statuses(n.catalog.Topology())
 }
 
 // Peek returns the item of a key in the node's own replica. It returns none if the key has no value, or

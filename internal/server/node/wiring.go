@@ -125,12 +125,14 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 		Node: self, Cluster: cluster, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology,
 		Members: p.members, Pool: p.pool, Client: p.own, Logger: log,
 	})
-	n.handlers = handlers{Sessions: p.sessions, Admin: admin.New(admin.Config{
+	administration := admin.New(admin.Config{
 		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults,
 		Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Placement: p.placement, Member: n.member,
 		GossipKeys: p.gossipKeys, Book: n.book, Peers: others, Endpoint: n.endpoint, Faults: &n.faults,
 		OpenPage: n.frontends.OpenPage, Counters: &n.metrics.admin, Logger: log,
-	})}
+	})
+	n.handlers = handlers{Sessions: p.sessions, Admin: administration}
+	kvpb.RegisterBackupServer(p.server, administration.Backup())
 	kvpb.RegisterFrontServer(p.server, gateway.New(p.own, n.tracing.Begin))
 }
 

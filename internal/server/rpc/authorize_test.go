@@ -21,6 +21,7 @@ func TestEveryMethodHasADeclaredRight(t *testing.T) {
 	s := NewServer(Config{Node: newFake()})
 	defer s.Stop()
 	kvpb.RegisterFrontServer(s, kvpb.UnimplementedFrontServer{})
+	kvpb.RegisterBackupServer(s, kvpb.UnimplementedBackupServer{})
 	served := map[string]bool{}
 	for service, info := range s.GetServiceInfo() {
 		for _, method := range info.Methods {

@@ -75,6 +75,14 @@ var requirements = map[string]requirement{
 	kvpb.Admin_SetFaults_FullMethodName:       {rights: auth.Faults},
 	kvpb.Admin_SlowDisk_FullMethodName:        {rights: auth.Faults},
 	kvpb.Admin_Skew_FullMethodName:            {rights: auth.Faults},
+
+	kvpb.Backup_BeginBackup_FullMethodName:     {rights: auth.Read | auth.Admin}, // it returns the hashes of tokens
+	kvpb.Backup_SaveGroup_FullMethodName:       {rights: auth.Read},
+	kvpb.Backup_RecordBackup_FullMethodName:    {rights: auth.Admin},
+	kvpb.Backup_BeginRestore_FullMethodName:    {rights: auth.Admin},
+	kvpb.Backup_RestoreGroup_FullMethodName:    {rights: auth.Admin},
+	kvpb.Backup_PublishKeyspace_FullMethodName: {rights: auth.Admin},
+	kvpb.Backup_RestoreAccess_FullMethodName:   {rights: auth.Admin},
 }
 
 // unidentified is the user that a node names when it forwards a request of a caller without certificate

@@ -84,6 +84,7 @@ var (
 	AppendTwice         = name == "AppendTwice"         // cp: a transaction that extends a value appends the new part twice
 	CutBeforeDurable    = name == "CutBeforeDurable"    // cp: the log is given up as soon as it is applied, before the state is on disk
 	DropSourceEarly     = name == "DropSourceEarly"     // placement: the old member of an ap group is dropped as soon as the new one has joined
+	SaveStaleReplica    = name == "SaveStaleReplica"    // ap: a backup is saved from one replica without the writes that only other members have
 )
 
 // variable is the environment variable that selects the bug.

@@ -255,14 +255,20 @@ func (f *Freshness) IsRunning(a causal.Actor) bool {
 // ProvedSince reports whether a view with this vector has everything that each member had when it
 // was asked, at the given moment or later. The channel is closed at the next answer.
 func (f *Freshness) ProvedSince(moment time.Time, have causal.Vector) (all bool, heard <-chan struct{}) {
+	unproved, heard := f.UnprovedSince(moment, have)
+	return len(unproved) == 0, heard
+}
+
+// UnprovedSince returns the members because of which ProvedSince returns false.
+func (f *Freshness) UnprovedSince(moment time.Time, have causal.Vector) (members []string, heard <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	all = true
 	for _, name := range f.members.Others {
-		p := f.settled(name, have)
-		all = all && !p.proved.Before(moment)
+		if f.settled(name, have).proved.Before(moment) {
+			members = append(members, name)
+		}
 	}
-	return all, f.heard
+	return members, f.heard
 }
 
 // IsLastState reports whether no member serves and a view with this vector has everything that the

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -117,7 +119,7 @@ func (a *Server) RestoreSnapshot(stream grpc.ClientStreamingServer[kvpb.Snapshot
 		return err
 	}
 	check := func(h *logpb.SnapshotHeader) error { return a.fits(h, id, first.AnyCluster) }
-	out, err := replica.Restore(stream.Context(), check, &pieces{stream: stream})
+	out, err := replica.Restore(stream.Context(), check, dataOf(stream.Recv))
 	if err != nil {
 		return err
 	}
@@ -128,11 +130,9 @@ func (a *Server) RestoreSnapshot(stream grpc.ClientStreamingServer[kvpb.Snapshot
 // or of another cluster or keyspace, unless anywhere is set.
 func (a *Server) fits(h *logpb.SnapshotHeader, id store.GroupID, anywhere bool) error {
 	k, _ := a.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
-	switch {
-	case h.Shard != id.Shard:
-		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of group %d, not %d", h.Shard, id.Shard)}
-	case anywhere:
-		return nil
+	switch err := checkShard(h, id.Shard); {
+	case err != nil || anywhere:
+		return err
 	case h.Cluster != a.cfg.Cluster:
 		return &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of cluster %.8s, this is %.8s", h.Cluster, a.cfg.Cluster),
@@ -147,21 +147,18 @@ func (a *Server) fits(h *logpb.SnapshotHeader, id store.GroupID, anywhere bool) 
 	return nil
 }
 
-// pieces is a reader from a stream.
-type pieces struct {
-	stream grpc.ClientStreamingServer[kvpb.SnapshotChunk, kvpb.RestoreSnapshotResponse]
-	rest   []byte
+// checkShard returns an error if the snapshot is of a group with another number.
+func checkShard(h *logpb.SnapshotHeader, shard uint32) error {
+	if h.Shard == shard {
+		return nil
+	}
+	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the snapshot is of group %d, not %d", h.Shard, shard)}
 }
 
-func (p *pieces) Read(b []byte) (int, error) {
-	for len(p.rest) == 0 {
-		chunk, err := p.stream.Recv()
-		if err != nil {
-			return 0, err // io.EOF at the end
-		}
-		p.rest = chunk.Data
-	}
-	n := copy(b, p.rest)
-	p.rest = p.rest[n:]
-	return n, nil
+// dataOf returns a reader of the data in the messages of a stream.
+func dataOf[M interface{ GetData() []byte }](receive func() (M, error)) io.Reader {
+	return &backup.Chunks{Next: func() ([]byte, error) {
+		m, err := receive()
+		return m.GetData(), err
+	}}
 }

@@ -37,6 +37,8 @@ const (
 	gossipKey      = "gossip-keys"
 	formatKey      = "format"
 	pausedKey      = "balancing-paused"
+	restoredPrefix = "restored/"
+	lastBackupKey  = "last-backup"
 )
 
 // Local is this node's replica of the catalog's group.
@@ -80,6 +82,7 @@ type view struct {
 	format  datadir.Format // 0 without a record
 	paused  bool           // balancing is paused
 	readers []string       // nodes whose release knows the floor
+	backup  time.Time      // when the last recorded backup began; zero without a record
 	floor   *Floor
 	next    chan struct{} // closed when there is a newer view that differs in more than the floor
 }
@@ -167,6 +170,8 @@ func (v *view) add(item store.Item) error {
 		return err
 	case item.Key == pausedKey:
 		v.paused = true
+	case item.Key == lastBackupKey:
+		v.backup = decodeLastBackup(item.Values[0])
 	case strings.HasPrefix(item.Key, nodePrefix):
 		n, err := decodeNode(item.Values[0])
 		if n.State == shard.Removed {

@@ -231,21 +231,27 @@ func decodeUser(b []byte) (u auth.User, err error) {
 	if err := proto.Unmarshal(b, r); err != nil {
 		return u, err
 	}
-	u = auth.User{Name: r.Name, Roles: r.Roles}
+	return userOf(r), nil
+}
+
+func userOf(r *logpb.CatalogUser) auth.User {
+	u := auth.User{Name: r.Name, Roles: r.Roles}
 	for _, t := range r.Tokens {
 		token := auth.Token{ID: t.Id, Created: time.Unix(0, t.CreatedNs)}
 		copy(token.Hash[:], t.Hash)
 		u.Tokens = append(u.Tokens, token)
 	}
-	return u, nil
+	return u
 }
 
-func encodeUser(u auth.User) ([]byte, error) {
+func encodeUser(u auth.User) ([]byte, error) { return proto.Marshal(userRecord(u)) }
+
+func userRecord(u auth.User) *logpb.CatalogUser {
 	r := &logpb.CatalogUser{Name: u.Name, Roles: u.Roles}
 	for _, t := range u.Tokens {
 		r.Tokens = append(r.Tokens, &logpb.CatalogToken{Id: t.ID, Hash: t.Hash[:], CreatedNs: t.Created.UnixNano()})
 	}
-	return proto.Marshal(r)
+	return r
 }
 
 func decodeRole(b []byte) (auth.Role, error) {
@@ -253,19 +259,25 @@ func decodeRole(b []byte) (auth.Role, error) {
 	if err := proto.Unmarshal(b, r); err != nil {
 		return auth.Role{}, err
 	}
+	return roleOf(r), nil
+}
+
+func roleOf(r *logpb.CatalogRole) auth.Role {
 	role := auth.Role{Name: r.Name}
 	for _, g := range r.Grants {
 		role.Grants = append(role.Grants, auth.Grant{Keyspace: g.Keyspace, Name: g.Name, Prefix: g.Prefix, Rights: auth.Rights(g.Rights)})
 	}
-	return role, nil
+	return role
 }
 
-func encodeRole(role auth.Role) ([]byte, error) {
+func encodeRole(role auth.Role) ([]byte, error) { return proto.Marshal(roleRecord(role)) }
+
+func roleRecord(role auth.Role) *logpb.CatalogRole {
 	r := &logpb.CatalogRole{Name: role.Name}
 	for _, g := range role.Grants {
 		r.Grants = append(r.Grants, &logpb.CatalogGrant{Keyspace: g.Keyspace, Name: g.Name, Prefix: g.Prefix, Rights: uint32(g.Rights)})
 	}
-	return proto.Marshal(r)
+	return r
 }
 
 // HasUsers reports whether the cluster has users, as far as this node knows. Then rights apply.

@@ -121,11 +121,13 @@ func (h *Host) States(t shard.Topology) []State {
 	return all
 }
 
-// Statuses returns the status of the open replicas, except that of the catalog.
-func (h *Host) Statuses() (list []*kvpb.ReplicaStatus) {
+// Statuses returns the status of the open replicas, except that of the catalog. The names of
+// their keyspaces are those in t, because a restore renames a keyspace.
+func (h *Host) Statuses(t shard.Topology) (list []*kvpb.ReplicaStatus) {
 	for _, run := range h.list() {
 		if r, ok := run.replica(); ok {
-			list = append(list, ToStatus(run.keyspace.Name, r.Status()))
+			k, _ := t.KeyspaceByID(run.id.Keyspace)
+			list = append(list, ToStatus(cmp.Or(k.Name, run.keyspace.Name), r.Status()))
 		}
 	}
 	return list

@@ -1,0 +1,315 @@
+package client
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/archive"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	// stagingAttempts is how often a keyspace is begun anew after a node has failed in the middle of an
+	// ap group, which cannot be continued without the risk of counting something twice.
+	stagingAttempts = 3
+	// discardTimeout limits the deletion of a staging keyspace after an error.
+	discardTimeout = 5 * time.Second
+)
+
+// RestoreConfig configures RestoreBackup. The zero value restores everything as it was saved.
+type RestoreConfig struct {
+	// Keyspaces are the names of the keyspaces to restore; all if it is empty.
+	Keyspaces []string
+	// SkipUsers leaves out the users and roles.
+	SkipUsers bool
+	// Groups is the number of groups of each keyspace; as saved if zero. With another number the rows of
+	// one keyspace at a time are kept in os.TempDir, and its leases get new IDs.
+	Groups uint32
+	// Replicas is the number of replicas of each group. If zero it is as saved, or the number of nodes
+	// if that is smaller.
+	Replicas uint32
+	// Progress, if set, is called whenever data has moved. It delays the work.
+	Progress func(BackupProgress)
+}
+
+// RestoredBackup is the result of RestoreBackup.
+type RestoredBackup struct {
+	Backup       Backup
+	Keyspaces    []RestoredKeyspace // those that are complete
+	Users, Roles int                // in the backup, if they were restored
+}
+
+// RestoredKeyspace describes a keyspace that a restore has completed.
+type RestoredKeyspace struct {
+	Saved            SavedKeyspace
+	Groups, Replicas uint32 // in this cluster; zero with Earlier
+	Earlier          bool   // an earlier restore of the backup has completed it, and this one has not changed it
+	Clamped          uint64 // counters beyond 64 bits, which got the nearest value within
+}
+
+// RestoreBackup creates the keyspaces of a backup with their data, and then adds its users and roles. It
+// needs the right admin on the whole cluster. It verifies all of in before it changes anything.
+//
+// It replaces nothing. If the cluster has a keyspace, a user or a role of a saved name, the error is
+// AlreadyExists and nothing was changed. The caller's own user is the exception: it keeps its rights and
+// gains the saved ones. In a cluster without users the caller becomes an administrator.
+//
+// Each keyspace is filled under another name, and appears whole or not at all. After an error the result
+// lists those that are complete. The call may then be repeated, and skips them.
+func (c *Client) RestoreBackup(ctx context.Context, in io.ReadSeeker, cfg RestoreConfig) (RestoredBackup, error) {
+	nodes, err := c.newBackupNodes(ctx)
+	if err != nil {
+		return RestoredBackup{}, err
+	}
+	r := &backupRestorer{c: c, nodes: nodes, cfg: cfg, file: in, meter: meter{report: cfg.Progress}}
+	if err := r.restore(ctx); err != nil {
+		return r.done, c.forCaller(ctx, store.AsError(err).WithCall("restore", "", store.GroupID{}, ""))
+	}
+	return r.done, nil
+}
+
+// backupRestorer is a restore in progress.
+type backupRestorer struct {
+	c      *Client
+	nodes  *backupNodes
+	cfg    RestoreConfig
+	file   io.ReadSeeker
+	meter  meter
+	absent []string // nodes that members of ap groups have waited for in vain
+	done   RestoredBackup
+}
+
+func (r *backupRestorer) restore(ctx context.Context) error {
+	m, err := r.verify()
+	if err != nil {
+		return err
+	}
+	chosen, err := chooseKeyspaces(m.Keyspaces, r.cfg.Keyspaces, "the backup")
+	if err != nil {
+		return err
+	}
+	request, begun := &kvpb.BeginRestoreRequest{Backup: m.Id}, new(kvpb.BeginRestoreResponse)
+	if !r.cfg.SkipUsers && len(m.GetAccess().GetUsers()) > 0 {
+		request.Access = m.Access
+	}
+	for _, k := range chosen {
+		request.Keyspaces = append(request.Keyspaces, k.Name)
+		r.meter.Groups += int(cmp.Or(r.cfg.Groups, k.Groups))
+	}
+	if err := r.nodes.unary(ctx, kvpb.Backup_BeginRestore_FullMethodName, request, begun); err != nil {
+		return err
+	}
+	for _, k := range chosen {
+		if err := r.restoreKeyspace(ctx, k, r.done.Backup.Keyspaces[slices.Index(m.Keyspaces, k)], begun); err != nil {
+			return err
+		}
+	}
+	if request.Access == nil {
+		return nil
+	}
+	err = r.nodes.unary(ctx, kvpb.Backup_RestoreAccess_FullMethodName, &kvpb.RestoreAccessRequest{Backup: m.Id, Access: m.Access}, new(kvpb.RestoreAccessResponse))
+	if err == nil {
+		r.done.Users, r.done.Roles = r.done.Backup.Users, r.done.Backup.Roles
+	}
+	return err
+}
+
+func (r *backupRestorer) verify() (m *logpb.BackupManifest, err error) {
+	if _, err := r.file.Seek(0, io.SeekStart); err != nil {
+		return nil, unreadableBackup(err)
+	}
+	m, r.done.Backup, err = verifyBackup(r.file)
+	return m, err
+}
+
+// restoreKeyspace restores a keyspace, unless an earlier restore has, and adds it to the result.
+func (r *backupRestorer) restoreKeyspace(ctx context.Context, k *logpb.BackupKeyspace, saved SavedKeyspace, begun *kvpb.BeginRestoreResponse) error {
+	cfg := saved.KeyspaceConfig
+	cfg.Name, cfg.Groups, cfg.Replicas = backup.StagingName(k.Name), cmp.Or(r.cfg.Groups, k.Groups), cmp.Or(r.cfg.Replicas, min(k.Replicas, begun.Nodes))
+	r.meter.Keyspace = k.Name
+	if slices.Contains(begun.Restored, k.Name) {
+		r.meter.add(0, int(cfg.Groups))
+		r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{Saved: saved, Earlier: true})
+		return nil
+	}
+	for attempt, before := 1, r.meter.Done; ; attempt++ {
+		r.meter.Done = before
+		clamped, err := r.stageAndPublish(ctx, k, cfg)
+		if err == nil {
+			r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{Saved: saved, Groups: cfg.Groups, Replicas: cfg.Replicas, Clamped: clamped})
+		}
+		if !errors.Is(err, errPartlyFilled) || attempt == stagingAttempts || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+var errPartlyFilled = errors.New("the transfer broke off")
+
+// stageAndPublish creates the staging keyspace that cfg describes, fills it, and gives it the saved name.
+func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKeyspace, cfg KeyspaceConfig) (clamped uint64, err error) {
+	staging, err := r.createStaging(ctx, cfg)
+	if err != nil {
+		e := *store.AsError(err)
+		e.Keyspace, e.Msg = k.Name, "the staging keyspace for "+k.Name+" cannot be created: "+e.Msg
+		return 0, &e
+	}
+	if clamped, err = r.fill(ctx, k, staging); err == nil {
+		request := &kvpb.PublishKeyspaceRequest{Backup: r.done.Backup.ID, Name: k.Name, StagingId: staging.ID}
+		err = r.nodes.unary(ctx, kvpb.Backup_PublishKeyspace_FullMethodName, request, new(kvpb.PublishKeyspaceResponse))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
+	defer cancel()
+	if err == nil {
+		_, _ = r.c.lookUp(ctx, k.Name) // later calls of this client fetch the topology otherwise
+	} else if now, failed := r.c.lookUp(ctx, staging.Name); failed == nil && now.ID == staging.ID {
+		_ = r.c.DeleteKeyspace(ctx, staging.Name) // the next restore deletes it otherwise
+	}
+	return clamped, err
+}
+
+// createStaging creates an empty keyspace, in place of one that an interrupted restore has left.
+func (r *backupRestorer) createStaging(ctx context.Context, cfg KeyspaceConfig) (shard.Keyspace, error) {
+	if err := r.c.DeleteKeyspace(ctx, cfg.Name); err != nil && !errors.Is(err, store.NoSuchKeyspace) {
+		return shard.Keyspace{}, err
+	}
+	if _, err := r.c.CreateKeyspace(ctx, cfg); err != nil {
+		return shard.Keyspace{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupPatience)
+	defer cancel()
+	return r.c.resolve(ctx, cfg.Name)
+}
+
+// fill sends the saved groups to the staging keyspace.
+func (r *backupRestorer) fill(ctx context.Context, k *logpb.BackupKeyspace, staging shard.Keyspace) (clamped uint64, err error) {
+	sections, err := archive.NewReader()
+	if err != nil {
+		return 0, err
+	}
+	defer sections.Close()
+	write := func(out io.Writer, shard uint32) error {
+		if err := sections.Open(r.file, k.Saved[shard]); err != nil {
+			return err
+		}
+		_, err := io.Copy(out, sections)
+		return err
+	}
+	if staging.Groups != k.Groups {
+		regrouped, err := r.regroup(ctx, sections, k, staging)
+		if err != nil {
+			return 0, err
+		}
+		defer regrouped.Close()
+		write = regrouped.WriteGroup
+	}
+	for shard := range staging.Groups {
+		resp, err := r.fillGroup(ctx, staging, shard, func(out io.Writer) error { return write(out, shard) })
+		if err != nil {
+			return 0, inGroupError(err, k.Name, shard, "restored")
+		}
+		clamped, r.absent = clamped+resp.GetClamped(), union(r.absent, resp.GetLagging())
+		r.meter.add(0, 1)
+	}
+	return clamped, nil
+}
+
+// regroup distributes the rows of a keyspace over the groups of the staging keyspace. The caller must
+// close the result.
+func (r *backupRestorer) regroup(ctx context.Context, sections *archive.Reader, k *logpb.BackupKeyspace, staging shard.Keyspace) (*backup.Regrouper, error) {
+	var revision uint64
+	for _, g := range k.Saved {
+		revision = max(revision, g.Revision)
+	}
+	regrouped, err := backup.NewRegrouper(staging, revision)
+	if err != nil {
+		return nil, regroupError(err)
+	}
+	counted := writerFunc(func(b []byte) error {
+		r.meter.add(len(b), 0)
+		return ctx.Err()
+	})
+	for _, g := range k.Saved {
+		if err = sections.Open(r.file, g); err == nil {
+			err = regrouped.Add(io.TeeReader(sections, counted))
+		}
+		if err != nil {
+			regrouped.Close()
+			return nil, regroupError(err)
+		}
+	}
+	return regrouped, nil
+}
+
+func regroupError(err error) error {
+	switch {
+	case errors.Is(err, backup.ErrDamaged):
+		return unreadableBackup(err)
+	case errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
+		return &store.Error{Code: store.Unavailable, Msg: "the rows were not distributed over the new groups in time", Cause: err}
+	}
+	return &store.Error{Code: store.Denied, Msg: "the rows cannot be kept in temporary files", Cause: err, Try: "TMPDIR with a directory that has room for the keyspace"}
+}
+
+// writerFunc is a writer that passes its input to a function.
+type writerFunc func([]byte) error
+
+func (f writerFunc) Write(b []byte) (int, error) {
+	if err := f(b); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// fillGroup sends the stream that write produces to a member of the group.
+func (r *backupRestorer) fillGroup(ctx context.Context, staging shard.Keyspace, shard uint32, write func(io.Writer) error) (resp *kvpb.RestoreGroupResponse, err error) {
+	first := &kvpb.RestoreGroupRequest{Cluster: r.c.router.Cluster(), KeyspaceId: staging.ID, Shard: shard, Absent: r.absent}
+	send := func(ctx context.Context, cc *transport.Conn, w watchdog, _ int) (err error) {
+		resp, err = r.sendGroup(ctx, cc, w, first, write)
+		if err != nil && staging.Mode == store.AP && store.AsError(err).MaybeApplied() {
+			return finalError{&store.Error{Code: store.Unavailable, Msg: store.AsError(err).Error(), Cause: errPartlyFilled}}
+		}
+		return transport.AsRead(err) // a cp group is replaced, so it may be sent again
+	}
+	err = r.nodes.run(ctx, backupStep{keyspace: staging, shard: shard, leader: true, send: send})
+	return resp, err
+}
+
+func (r *backupRestorer) sendGroup(ctx context.Context, cc *transport.Conn, w watchdog, first *kvpb.RestoreGroupRequest, write func(io.Writer) error) (resp *kvpb.RestoreGroupResponse, err error) {
+	stream, err := kvpb.NewBackupClient(cc).RestoreGroup(ctx)
+	if err != nil {
+		return nil, cc.Unreachable(err)
+	}
+	ended := w.wait(func() error { return stream.Send(first) })
+	out := bufio.NewWriterSize(writerFunc(func(b []byte) error {
+		for chunk := range slices.Chunk(b, chunkBytes) {
+			if ended == nil {
+				ended = w.wait(func() error { return stream.Send(&kvpb.RestoreGroupRequest{Data: chunk}) })
+				r.meter.add(len(chunk), 0)
+			}
+		}
+		return ended
+	}), chunkBytes)
+	if err = write(out); err == nil {
+		err = out.Flush()
+	}
+	if err != nil && ended == nil {
+		return nil, unreadableBackup(err)
+	}
+	err = w.wait(func() (err error) { // after a failed Send this returns the reason
+		resp, err = stream.CloseAndRecv()
+		return err
+	})
+	return resp, protocol.FromStatus(err)
+}

@@ -1,0 +1,213 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
+	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/ap"
+	"github.com/dialkv/dialkv/store/cp"
+)
+
+// backupServer serves the calls with which clients save and restore a cluster.
+type backupServer struct {
+	kvpb.UnsafeBackupServer
+	*Server
+}
+
+// Backup returns the service for backups.
+func (a *Server) Backup() kvpb.BackupServer { return backupServer{Server: a} }
+
+// BeginBackup returns the keyspaces, users and roles as the catalog's majority has them.
+func (a backupServer) BeginBackup(ctx context.Context, _ *kvpb.BeginBackupRequest) (*kvpb.BeginBackupResponse, error) {
+	began := time.Now()
+	if !a.cfg.Catalog.Sync(ctx) {
+		return nil, a.noCatalog()
+	}
+	resp := &kvpb.BeginBackupResponse{Manifest: a.cfg.Catalog.Manifest()}
+	resp.Manifest.Cluster, resp.Manifest.BeganMs = a.cfg.Cluster, began.UnixMilli()
+	if size := proto.Size(resp); size > protocol.MaxMessage {
+		return nil, &store.Error{
+			Code: store.TooLarge, Try: "kvctl user token NAME --revoke ID, for tokens that are not in use",
+			Msg: fmt.Sprintf("the definitions of keyspaces, users and roles have %d bytes, the limit is %d", size, protocol.MaxMessage),
+		}
+	}
+	return resp, nil
+}
+
+// RecordBackup records the time of a backup in the catalog, from which every node reports its age.
+func (a backupServer) RecordBackup(ctx context.Context, r *kvpb.RecordBackupRequest) (*kvpb.RecordBackupResponse, error) {
+	if r.GetCluster() != a.cfg.Cluster {
+		return nil, &store.Error{Code: store.Invalid, Msg: "the backup is of another cluster"}
+	}
+	if !a.cfg.Catalog.Sync(ctx) {
+		return nil, a.noCatalog()
+	}
+	return new(kvpb.RecordBackupResponse), a.cfg.Catalog.RecordBackup(ctx, time.UnixMilli(r.GetBeganMs()))
+}
+
+// replica returns this node's replica of a group, except for the catalog, and its keyspace.
+func (a backupServer) replica(cluster string, id store.GroupID) (replicas.Replica, shard.Keyspace, error) {
+	held, open := a.cfg.Replicas.Find(id)
+	k, known := a.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
+	if !open || !known || cluster != a.cfg.Cluster {
+		return nil, k, &store.Error{Code: store.Unavailable, Node: a.cfg.Node, Group: id, Msg: "this node holds no replica of the group"}
+	}
+	return held, k, nil
+}
+
+// SaveGroup streams one state of this node's replica of a group.
+func (a backupServer) SaveGroup(r *kvpb.SaveGroupRequest, stream grpc.ServerStreamingServer[kvpb.SaveGroupResponse]) error {
+	held, k, err := a.replica(r.GetCluster(), store.GroupID{Keyspace: r.GetKeyspaceId(), Shard: r.GetShard()})
+	if err != nil {
+		return err
+	}
+	out := pacedStream{stream, r.GetBytesPerSecond()}
+	if c, ok := held.(replicas.CP); ok {
+		return c.Save(stream.Context(), cp.Origin{Cluster: a.cfg.Cluster, Keyspace: k.Name}, out)
+	}
+	lacks, err := held.(replicas.AP).Save(stream.Context(), ap.SaveOptions{Absent: r.GetAbsent(), Minority: r.GetMinority()}, out)
+	if err != nil {
+		return err
+	}
+	return stream.Send(&kvpb.SaveGroupResponse{Lacks: lacks})
+}
+
+// pacedBytes is the most that a save sends between two pauses.
+const pacedBytes = 32 << 10
+
+// pacedStream is a writer to a stream that pauses after each message. The time in which the replica
+// reads is not deducted from the pauses, so a busy node sends more slowly.
+type pacedStream struct {
+	stream         grpc.ServerStreamingServer[kvpb.SaveGroupResponse]
+	bytesPerSecond int64 // 0: no pauses
+}
+
+func (p pacedStream) Write(b []byte) (sent int, err error) {
+	for part := range slices.Chunk(b, pacedBytes) {
+		if err = p.stream.Send(&kvpb.SaveGroupResponse{Data: part}); err == nil && p.bytesPerSecond > 0 {
+			err = sleep.For(p.stream.Context(), time.Duration(len(part))*time.Second/time.Duration(p.bytesPerSecond))
+		}
+		if err != nil {
+			return sent, err
+		}
+		sent += len(part)
+	}
+	return sent, nil
+}
+
+// BeginRestore checks that a restore meets no keyspace or user that is in use.
+func (a backupServer) BeginRestore(ctx context.Context, r *kvpb.BeginRestoreRequest) (*kvpb.BeginRestoreResponse, error) {
+	if !a.cfg.Catalog.Sync(ctx) {
+		return nil, a.noCatalog()
+	}
+	resp := new(kvpb.BeginRestoreResponse)
+	for _, n := range a.cfg.Catalog.Topology().Nodes {
+		if n.State == shard.Member {
+			resp.Nodes++
+		}
+	}
+	access := catalog.AccessRestore{Backup: r.GetBackup(), Saved: r.GetAccess(), Caller: rpc.CallerOf(ctx)}
+	for _, name := range r.GetKeyspaces() {
+		switch id, err := a.cfg.Catalog.RestoredFrom(ctx, r.GetBackup(), name); {
+		case err != nil:
+			return nil, err
+		case id == 0:
+			access.Pending = append(access.Pending, name)
+		default:
+			resp.Restored = append(resp.Restored, name)
+		}
+	}
+	if r.GetAccess() == nil {
+		return resp, nil
+	}
+	return resp, a.changeUsers(ctx, func() error { return a.prepareAccess(ctx, access) })
+}
+
+// prepareAccess returns an error if the users cannot be restored. Otherwise it makes rights apply, so
+// that the data is protected from its first key on, and the caller is an administrator.
+func (a backupServer) prepareAccess(ctx context.Context, r catalog.AccessRestore) error {
+	if !a.cfg.Encrypted {
+		return &store.Error{
+			Code: store.Unsupported, Node: a.cfg.Node, Msg: "the backup has users, and without certificates nothing identifies them",
+			Try: "nodes with --certs, or the restore without users (--users=false), after which every client may read and write the data",
+		}
+	}
+	if err := a.cfg.Catalog.CheckAccess(ctx, r); err != nil || a.cfg.Catalog.HasUsers() {
+		return err
+	}
+	if err := a.enableRights(ctx, r.Caller); err != nil {
+		return err
+	}
+	if !a.cfg.Catalog.Sync(ctx) {
+		return a.noCatalog()
+	}
+	return nil
+}
+
+// RestoreAccess adds the users and roles of a backup.
+func (a backupServer) RestoreAccess(ctx context.Context, r *kvpb.RestoreAccessRequest) (*kvpb.RestoreAccessResponse, error) {
+	access := catalog.AccessRestore{Backup: r.GetBackup(), Saved: r.GetAccess(), Caller: rpc.CallerOf(ctx)}
+	return new(kvpb.RestoreAccessResponse), a.changeUsers(ctx, func() error {
+		if err := a.prepareAccess(ctx, access); err != nil {
+			return err
+		}
+		return a.cfg.Catalog.RestoreAccess(ctx, access)
+	})
+}
+
+// PublishKeyspace gives a staging keyspace its name, and returns when the nodes know it.
+func (a backupServer) PublishKeyspace(ctx context.Context, r *kvpb.PublishKeyspaceRequest) (*kvpb.PublishKeyspaceResponse, error) {
+	if !a.cfg.Catalog.Sync(ctx) {
+		return nil, a.noCatalog()
+	}
+	if err := a.cfg.Catalog.Publish(ctx, r.GetBackup(), r.GetName(), r.GetStagingId()); err != nil {
+		return nil, err
+	}
+	a.awaitKnown(ctx)
+	return new(kvpb.PublishKeyspaceResponse), nil
+}
+
+// RestoreGroup fills a group of a staging keyspace from the stream.
+func (a backupServer) RestoreGroup(stream grpc.ClientStreamingServer[kvpb.RestoreGroupRequest, kvpb.RestoreGroupResponse]) error {
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	held, k, err := a.replica(first.GetCluster(), store.GroupID{Keyspace: first.GetKeyspaceId(), Shard: first.GetShard()})
+	if err != nil {
+		return err
+	}
+	if !backup.IsStaging(k.Name) {
+		return &store.Error{Code: store.Invalid, Keyspace: k.Name, Msg: "a backup is restored only into a staging keyspace"}
+	}
+	resp, err := restoreGroup(stream.Context(), held, first, dataOf(stream.Recv))
+	if err != nil {
+		return err
+	}
+	return stream.SendAndClose(resp)
+}
+
+func restoreGroup(ctx context.Context, held replicas.Replica, r *kvpb.RestoreGroupRequest, in io.Reader) (*kvpb.RestoreGroupResponse, error) {
+	if c, ok := held.(replicas.CP); ok {
+		_, err := c.Restore(ctx, func(h *logpb.SnapshotHeader) error { return checkShard(h, r.GetShard()) }, in)
+		return new(kvpb.RestoreGroupResponse), err
+	}
+	done, err := held.(replicas.AP).Restore(ctx, r.GetAbsent(), in)
+	return &kvpb.RestoreGroupResponse{Lagging: done.Lagging, Clamped: done.Clamped}, err
+}

@@ -1,0 +1,128 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Manifest returns the keyspaces, users and roles of one view, as a backup stores them. It leaves out
+// keyspaces that are being restored. It also leaves out the grants on deleted keyspaces, which a
+// restore would otherwise apply to a later keyspace of the same name.
+func (c *Catalog) Manifest() *logpb.BackupManifest {
+	v, m := c.view.Load(), &logpb.BackupManifest{Access: new(logpb.BackupAccess)}
+	names := map[uint64]string{0: auth.Everything}
+	for _, k := range v.Keyspaces {
+		if backup.IsStaging(k.Name) {
+			continue
+		}
+		saved := &logpb.BackupKeyspace{Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas)}
+		if k.Mode == store.AP {
+			saved.Conflict, saved.W, saved.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
+		}
+		m.Keyspaces, names[k.ID] = append(m.Keyspaces, saved), k.Name
+	}
+	for _, u := range v.users {
+		m.Access.Users = append(m.Access.Users, userRecord(u))
+	}
+	for _, role := range v.roles {
+		r := roleRecord(role)
+		r.Grants = slices.DeleteFunc(r.Grants, func(g *logpb.CatalogGrant) bool { return names[g.Keyspace] != g.Name })
+		if len(r.Grants) > 0 {
+			m.Access.Roles = append(m.Access.Roles, r)
+		}
+	}
+	return m
+}
+
+// LastBackup returns when the last recorded backup began, or the zero time.
+func (c *Catalog) LastBackup() time.Time { return c.view.Load().backup }
+
+// RecordBackup records when a complete backup began. The last call counts, so that a time from a wrong
+// clock does not stay.
+func (c *Catalog) RecordBackup(ctx context.Context, began time.Time) error {
+	return c.remote.Put(ctx, lastBackupKey, strconv.AppendInt(nil, began.UnixMilli(), 10), store.Condition{})
+}
+
+// decodeLastBackup returns the zero time for a record that is no number.
+func decodeLastBackup(b []byte) time.Time {
+	ms, err := strconv.ParseInt(string(b), 10, 64)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms)
+}
+
+// originRecord returns the record that says from which backup the keyspace with the ID was restored.
+func originRecord(backupID string, keyspace uint64) string {
+	return fmt.Sprintf("%s %d", backupID, keyspace)
+}
+
+// RestoredFrom returns the ID of the keyspace with the name if it was restored from the backup, and 0 if
+// there is no such keyspace. It returns AlreadyExists for a keyspace of another origin.
+func (c *Catalog) RestoredFrom(ctx context.Context, backupID, name string) (uint64, error) {
+	k, _, err := c.recordOf(ctx, name)
+	if errors.Is(err, store.NoSuchKeyspace) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	origin, _, err := c.remote.Get(ctx, restoredPrefix+name)
+	if err != nil {
+		return 0, err
+	}
+	if string(origin) != originRecord(backupID, k.ID) {
+		return 0, &store.Error{
+			Code: store.AlreadyExists, Keyspace: name, Msg: "there is a keyspace " + name + ", and a restore replaces none",
+			Try: "a new cluster, only other keyspaces of the backup, or kvctl keyspace delete " + name,
+		}
+	}
+	return k.ID, nil
+}
+
+// Publish renames the staging keyspace with the ID to name, and records the backup that it was restored
+// from, in one transaction. It succeeds if that was done before.
+func (c *Catalog) Publish(ctx context.Context, backupID, name string, id uint64) error {
+	staging := backup.StagingName(name)
+	for range idAttempts {
+		if restored, err := c.RestoredFrom(ctx, backupID, name); err != nil || restored == id {
+			return err
+		}
+		k, revision, err := c.recordOf(ctx, staging)
+		if errors.Is(err, store.NoSuchKeyspace) || err == nil && k.ID != id {
+			return &store.Error{Code: store.Conflict, Keyspace: name, Msg: "another restore of " + name + " has replaced this one, or " + staging + " was deleted"}
+		}
+		if err != nil {
+			return err
+		}
+		k.Name = name
+		record, err := encodeKeyspace(k)
+		if err != nil {
+			return err
+		}
+		result, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: &store.Txn{
+			If: []store.Compare{
+				{Key: keyspacePrefix + staging, Target: store.TargetChanged, Relation: store.Equal, Number: revision},
+				{Key: keyspacePrefix + name, Target: store.TargetVersion, Relation: store.Equal},
+			},
+			Then: []store.Step{
+				{Op: store.Delete, Key: keyspacePrefix + staging},
+				{Op: store.Put, Key: keyspacePrefix + name, Value: record},
+				{Op: store.Put, Key: restoredPrefix + name, Value: []byte(originRecord(backupID, id))},
+			},
+		}})
+		if err != nil || result.Held {
+			return err
+		}
+	}
+	return &store.Error{Code: store.Unavailable, Keyspace: name, Msg: "others changed the keyspace's record at the same moment"}
+}

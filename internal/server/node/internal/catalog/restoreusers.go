@@ -1,0 +1,205 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/store"
+)
+
+// AccessRestore is a request to add the users and roles of a backup.
+//
+// It changes no user or role of the cluster, except that the caller gains the roles, grants and tokens
+// that were saved under its name. So the caller keeps its rights.
+type AccessRestore struct {
+	Backup string // its ID
+	Saved  *logpb.BackupAccess
+	Caller string
+	// Pending are keyspaces that are about to be restored. Grants apply to them and to those that were
+	// restored from the backup. All other grants on keyspaces are left out.
+	Pending []string
+}
+
+// CheckAccess returns the error that RestoreAccess would return for the current view.
+func (c *Catalog) CheckAccess(ctx context.Context, r AccessRestore) error {
+	_, err := c.planAccess(ctx, r)
+	return err
+}
+
+// RestoreAccess adds the users and roles. It returns AlreadyExists if the cluster uses one of their
+// names for something else. After an error some may have been added, and the call may be repeated.
+func (c *Catalog) RestoreAccess(ctx context.Context, r AccessRestore) error {
+	steps, err := c.planAccess(ctx, r)
+	for err == nil && len(steps) > 0 {
+		n, size := 0, 0
+		for ; n < min(len(steps), store.MaxSteps) && size < store.MaxValue; n++ {
+			size += len(steps[n].Value)
+		}
+		_, err = c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: &store.Txn{Then: steps[:n]}})
+		steps = steps[n:]
+	}
+	return err
+}
+
+// planAccess returns the puts that the view lacks, roles before users.
+func (c *Catalog) planAccess(ctx context.Context, r AccessRestore) (steps []store.Step, err error) {
+	saved, err := c.savedTable(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	now := c.view.Load().access
+	if err := checkNames(now, saved, r.Caller); err != nil {
+		return nil, err
+	}
+	put := func(key string, old, record proto.Message) {
+		value, failed := proto.Marshal(record)
+		if err = errors.Join(err, failed); !proto.Equal(old, record) {
+			steps = append(steps, store.Step{Op: store.Put, Key: key, Value: value})
+		}
+	}
+	for _, role := range saved.Roles {
+		old, _ := now.Role(role.Name)
+		put(rolePrefix+role.Name, roleRecord(old), roleRecord(joinRoles(old, role)))
+	}
+	for _, u := range saved.Users {
+		old, _ := now.User(u.Name)
+		put(userPrefix+u.Name, userRecord(old), userRecord(joinUsers(old, u)))
+	}
+	return steps, err
+}
+
+// savedTable returns the saved users and roles, with the IDs that their keyspaces have in this cluster.
+func (c *Catalog) savedTable(ctx context.Context, r AccessRestore) (*auth.Table, error) {
+	ids, err := c.grantedKeyspaces(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	var users []auth.User
+	var roles []auth.Role
+	for _, record := range r.Saved.GetUsers() {
+		users = append(users, userOf(record))
+	}
+	for _, record := range r.Saved.GetRoles() {
+		role := roleOf(record)
+		role.Grants = slices.DeleteFunc(role.Grants, func(g auth.Grant) bool { return g.Name != auth.Everything && ids[g.Name] == 0 })
+		for i, g := range role.Grants {
+			role.Grants[i].Keyspace = ids[g.Name]
+		}
+		if len(role.Grants) > 0 {
+			roles = append(roles, role)
+		}
+	}
+	return auth.NewTable(users, roles), nil
+}
+
+// grantedKeyspaces returns the IDs of the keyspaces that the saved grants name, or 0 for those that do
+// not come from the backup. A pending keyspace gets an ID that no keyspace has.
+func (c *Catalog) grantedKeyspaces(ctx context.Context, r AccessRestore) (map[string]uint64, error) {
+	ids := map[string]uint64{auth.Everything: 0}
+	for _, name := range r.Pending {
+		ids[name] = math.MaxUint64
+	}
+	for _, role := range r.Saved.GetRoles() {
+		for _, g := range role.GetGrants() {
+			if _, known := ids[g.GetName()]; known {
+				continue
+			}
+			id, err := c.RestoredFrom(ctx, r.Backup, g.GetName())
+			if err != nil && !errors.Is(err, store.AlreadyExists) {
+				return nil, err
+			}
+			ids[g.GetName()] = id
+		}
+	}
+	return ids, nil
+}
+
+// checkNames returns an error if the saved users and roles would give anybody rights that neither the
+// cluster nor the backup gives. A user has the role of its name, so both share one set of names.
+func checkNames(now, saved *auth.Table, caller string) error {
+	inUse := foreignNames(now, saved, caller)
+	names := make(map[string]bool)
+	for _, role := range saved.Roles {
+		names[role.Name] = true
+	}
+	for _, u := range saved.Users {
+		for _, name := range append([]string{u.Name}, u.Roles...) {
+			if names[name] = true; name == caller && saved.Missing(u.Name, auth.Admin, auth.Target{}) != 0 {
+				return &store.Error{
+					Code: store.Denied, Try: "the restore as a user of another name: kvctl cert client NAME",
+					Msg: fmt.Sprintf("the saved user %.64q is no administrator, and would get the rights of %s, who restores the backup", u.Name, caller),
+				}
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if err := store.CheckName("user or role", name); err != nil {
+			return err
+		}
+		if inUse[name] {
+			return &store.Error{
+				Code: store.AlreadyExists, Msg: "the cluster has a user or a role " + name + " that differs from the one in the backup",
+				Try: "the restore without users (--users=false), or kvctl user remove " + name,
+			}
+		}
+	}
+	return nil
+}
+
+// foreignNames returns the names of the users and roles that are not as in the backup, and of the roles
+// of such users. The caller does not count.
+func foreignNames(now, saved *auth.Table, caller string) map[string]bool {
+	names := make(map[string]bool)
+	for _, u := range now.Users {
+		if same, _ := saved.User(u.Name); u.Name != caller && !proto.Equal(userRecord(u), userRecord(same)) {
+			for _, name := range append([]string{u.Name}, u.Roles...) {
+				names[name] = true
+			}
+		}
+	}
+	for _, role := range now.Roles {
+		if same, _ := saved.Role(role.Name); !slices.Equal(role.Grants, same.Grants) {
+			names[role.Name] = true
+		}
+	}
+	delete(names, caller)
+	return names
+}
+
+// joinRoles returns a role with the rights of both.
+func joinRoles(old, saved auth.Role) auth.Role {
+	joined := auth.Role{Name: saved.Name, Grants: slices.Clone(old.Grants)}
+	for _, g := range saved.Grants {
+		i := slices.IndexFunc(joined.Grants, func(o auth.Grant) bool { return o.Keyspace == g.Keyspace && o.Prefix == g.Prefix })
+		if i < 0 {
+			joined.Grants = append(joined.Grants, g)
+		} else {
+			joined.Grants[i].Rights |= g.Rights
+		}
+	}
+	return joined
+}
+
+// joinUsers returns a user with the roles and tokens of both.
+func joinUsers(old, saved auth.User) auth.User {
+	joined := auth.User{Name: saved.Name, Roles: slices.Clone(old.Roles), Tokens: slices.Clone(old.Tokens)}
+	for _, role := range saved.Roles {
+		if !slices.Contains(old.Roles, role) {
+			joined.Roles = append(joined.Roles, role)
+		}
+	}
+	for _, t := range saved.Tokens {
+		if !slices.ContainsFunc(old.Tokens, func(o auth.Token) bool { return o.Hash == t.Hash }) {
+			joined.Tokens = append(joined.Tokens, t)
+		}
+	}
+	return joined
+}

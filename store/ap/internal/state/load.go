@@ -1,0 +1,37 @@
+package state
+
+import (
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
+)
+
+// Load logs values from a backup as writes of this replica, in one commit, and returns the dot of the
+// last one. The entries must supersede nothing. They keep their stamps and deadlines, and the limits
+// on the siblings of a key do not apply, because a partition may have exceeded them.
+func (a *Applier) Load(entries []codec.Entry) (last causal.Dot, err error) {
+	if err := a.space.Engine().Admit(); err != nil {
+		return last, err
+	}
+	err = a.run(func() error {
+		if !a.Tracker.Current().TakesWrites() {
+			return notTaken()
+		}
+		a.state.begin()
+		for i := range entries {
+			e := &entries[i]
+			last = a.nextDot()
+			e.Dot = last
+			e.Encode()
+			if err := a.state.apply(e); err != nil {
+				a.state.drop()
+				return storageError{err}
+			}
+		}
+		if err := a.state.commit(a.syncs()); err != nil {
+			return storageError{err}
+		}
+		a.publish()
+		return nil
+	})
+	return last, err
+}
