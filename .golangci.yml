@@ -82,6 +82,7 @@ linters:
           files: ["${config-path}/cmd/kvctl/internal/**", "!$test"]
           deny:
             - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/checks, desc: &command "only package main imports a group of commands"}
+            - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/backups, desc: *command}
             - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/data, desc: *command}
             - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/faults, desc: *command}
             - {pkg: github.com/dialkv/dialkv/cmd/kvctl/internal/operations, desc: *command}

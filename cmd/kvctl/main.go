@@ -7,9 +7,9 @@
 //	kvctl check       workload × faults × checkers
 //
 // This package builds the root command and arranges the others below it. The packages in internal
-// have the commands: tutorial and setup (the group "Start here" of the help), data, faults, checks and
-// operations. They do not import each other. They print through package cli, and reach a cluster
-// through package target.
+// have the commands: tutorial and setup (the group "Start here" of the help), data, faults, checks,
+// operations and backups. They do not import each other. They print through package cli, and reach a
+// cluster through package target.
 package main
 
 import (
@@ -21,6 +21,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/backups"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/checks"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/data"
@@ -144,7 +145,7 @@ func (a *app) addCommands(root *cobra.Command) {
 	} else {
 		start = append([]*cobra.Command{c.tutorial.Demo(), c.tutorial.Lab(), c.setup.Cluster()}, start...)
 		tests = append([]*cobra.Command{c.checks.Check()}, append(tests, c.checks.Maelstrom())...)
-		ops = append(ops, c.operations.Top(), c.operations.Use(), c.operations.Cert(), c.operations.User(), c.operations.Role(), a.versionCommand())
+		ops = append(ops, c.operations.Top(), c.operations.Use(), c.operations.Cert(), c.operations.User(), c.operations.Role(), backups.Command(a.ui, a.target), a.versionCommand())
 		root.AddCommand(a.runNodeCommand())
 	}
 	addGroup(root, "start", "Start here:", start)

@@ -1,0 +1,156 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+func (cs *commands) restoreCommand() *cobra.Command {
+	var cfg client.RestoreConfig
+	var users bool
+	cmd := &cobra.Command{
+		Use: "restore FILE", Short: "create the keyspaces and users of a backup in a new cluster", Args: cli.RangeArgs(1, 1),
+		Long: `restore creates the keyspaces of a backup with their data, and then adds its users and roles. It first
+verifies the whole file. The FILE - is standard input, which is copied to TMPDIR.
+
+restore replaces nothing: if a keyspace, a user or a role of a saved name exists, it changes nothing and
+fails. Each keyspace appears whole or not at all. If a restore is interrupted, repeat the command; it skips
+the keyspaces that are complete. You keep your rights, and in a cluster without users you become an
+administrator.`,
+		Example: `  kvctl backup restore cluster.backup
+  kvctl backup restore cluster.backup --keyspace orders,carts --groups 8
+  ssh vault cat cluster.backup | kvctl backup restore - --users=false`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkKeyspaces(cmd, cfg.Keyspaces); err != nil {
+				return err
+			}
+			if !cmd.Flags().Changed("users") {
+				users = len(cfg.Keyspaces) == 0
+			}
+			cfg.SkipUsers = !users
+			return cs.restore(cmd.Context(), args[0], cfg)
+		},
+	}
+	f := cmd.Flags()
+	f.StringSliceVar(&cfg.Keyspaces, "keyspace", nil, "restore only these keyspaces")
+	f.BoolVar(&users, "users", false, "restore the users and roles (default: unless --keyspace is given)")
+	f.Uint32Var(&cfg.Groups, "groups", 0, "groups of each keyspace; another number than the saved one needs room for a keyspace in TMPDIR (default: as saved)")
+	f.Uint32Var(&cfg.Replicas, "replicas", 0, "replicas of each group (default: as saved, or one on each node of a smaller cluster)")
+	return cmd
+}
+
+func (cs *commands) restore(ctx context.Context, path string, cfg client.RestoreConfig) error {
+	f, err := cs.ui.OpenSeekableInput(ctx, path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	// The file is read twice. Its bytes are the progress of the first pass, which verifies it.
+	in, show := &meteredFile{ReadSeeker: f, meter: cs.ui.NewMeter()}, cs.progress("restoring")
+	cfg.Progress = func(p client.BackupProgress) {
+		in.meter = io.Discard
+		show(p)
+	}
+	return cs.target.WithClient(ctx, "", func(c *client.Client) error {
+		done, err := c.RestoreBackup(ctx, in, cfg)
+		if err != nil {
+			return cs.unfinished(ctx, done, err)
+		}
+		cs.warnOfChanges(done, cfg)
+		return cs.ui.Show(describeRestore(path, done), func() { cs.listRestored(done) })
+	})
+}
+
+// meteredFile is a file whose reads are copied to a meter.
+type meteredFile struct {
+	io.ReadSeeker
+	meter io.Writer
+}
+
+func (f *meteredFile) Read(b []byte) (int, error) { return io.TeeReader(f.ReadSeeker, f.meter).Read(b) }
+
+// unfinished adds to the error of a restore which keyspaces are complete, and how to go on.
+func (cs *commands) unfinished(ctx context.Context, done client.RestoredBackup, err error) error {
+	var complete []string
+	for _, k := range done.Keyspaces {
+		complete = append(complete, k.Saved.Name)
+	}
+	if len(complete) > 0 {
+		cs.ui.Progress("the restore is not finished; complete so far: %s", format.List(complete))
+	}
+	e := *store.AsError(cli.OrInterrupted(ctx, err))
+	if e.Retryable() || e.Code == store.Canceled {
+		e.Try = "the same command again, which skips the keyspaces that are complete"
+	}
+	return &e
+}
+
+// warnOfChanges says how the restored cluster differs from the saved one, unless a flag asked for that.
+func (cs *commands) warnOfChanges(done client.RestoredBackup, cfg client.RestoreConfig) {
+	var restored client.Backup
+	for _, k := range done.Keyspaces {
+		restored.Keyspaces = append(restored.Keyspaces, k.Saved)
+		if !k.Earlier && cfg.Replicas == 0 && k.Replicas < k.Saved.Replicas {
+			cs.ui.Progress("warning: %s has %s instead of %d, because the cluster has no more nodes", k.Saved.Name, format.Count(int(k.Replicas), "replica"), k.Saved.Replicas)
+		}
+		if k.Clamped > 0 {
+			cs.ui.Progress("warning: in %s, %s beyond 64 bits got the nearest value within", k.Saved.Name, format.Count(int(k.Clamped), "counter"))
+		}
+	}
+	cs.warnOfGaps(restored)
+	if done.Users < done.Backup.Users {
+		cs.ui.Progress("the users and rights of the backup were left out; --users restores them")
+	}
+}
+
+func (cs *commands) listRestored(done client.RestoredBackup) {
+	rows := [][]string{{"KEYSPACE", "GROUPS", "REPLICAS", "SAVED KEYS", "RESTORED"}}
+	for _, k := range done.Keyspaces {
+		row := []string{k.Saved.Name, number(k.Groups), number(k.Replicas), number(k.Saved.Keys), "now"}
+		if k.Earlier {
+			row[1], row[2], row[4] = "-", "-", "earlier, and not changed now"
+		}
+		rows = append(rows, row)
+	}
+	fmt.Fprintf(cs.ui.Out, "%s restored from the backup of %s: %s, %s\n", cs.ui.Green("✓"),
+		done.Backup.Began.UTC().Format(time.RFC3339), format.Count(len(done.Keyspaces), "keyspace"), format.Count(done.Users, "user"))
+	if len(rows) > 1 {
+		cs.ui.Table(rows)
+	}
+}
+
+// restoreJSON is the output of backup restore with -o json.
+type restoreJSON struct {
+	Outcome   store.Outcome  `json:"outcome"`
+	File      string         `json:"file"`
+	ID        string         `json:"id"`
+	Users     int            `json:"users"`
+	Roles     int            `json:"roles"`
+	Keyspaces []restoredJSON `json:"keyspaces"`
+}
+
+type restoredJSON struct {
+	Name     string `json:"name"`
+	Keys     uint64 `json:"keys"` // in the backup
+	Groups   uint32 `json:"groups,omitempty"`
+	Replicas uint32 `json:"replicas,omitempty"`
+	Earlier  bool   `json:"earlier"` // an earlier restore has completed it
+	Clamped  uint64 `json:"clamped,omitempty"`
+}
+
+func describeRestore(path string, done client.RestoredBackup) restoreJSON {
+	out := restoreJSON{store.OK, path, done.Backup.ID, done.Users, done.Roles, []restoredJSON{}}
+	for _, k := range done.Keyspaces {
+		out.Keyspaces = append(out.Keyspaces, restoredJSON{k.Saved.Name, k.Saved.Keys, k.Groups, k.Replicas, k.Earlier, k.Clamped})
+	}
+	return out
+}
