@@ -38,16 +38,18 @@ const (
 	Short    Need = "short logs"
 	Unsynced Need = "no fsync"
 	Users    Need = "users"
+	Backups  Need = "backups"
 )
 
 // Plan is a workload, the faults, and the configuration of the nodes.
 type Plan struct {
 	Workload string        `json:"workload"`
 	Faults   []string      `json:"faults"`
-	Latency  time.Duration `json:"latency_ns"`      // of a link; 1 ms if zero
-	Short    bool          `json:"short_logs"`      // logs are truncated so often that a node needs a snapshot after an absence
-	Unsynced bool          `json:"unsynced"`        // ap keyspaces acknowledge writes before they are synced
-	Users    bool          `json:"users,omitempty"` // the clients are users with rights only to their own keys
+	Latency  time.Duration `json:"latency_ns"`        // of a link; 1 ms if zero
+	Short    bool          `json:"short_logs"`        // logs are truncated so often that a node needs a snapshot after an absence
+	Unsynced bool          `json:"unsynced"`          // ap keyspaces acknowledge writes before they are synced
+	Users    bool          `json:"users,omitempty"`   // the clients are users with rights only to their own keys
+	Backups  bool          `json:"backups,omitempty"` // backups are saved during the load, and judged
 }
 
 // Pace is the length of a run and its operations per second.
@@ -90,7 +92,7 @@ func (p Pace) or(q Pace) Pace {
 // Needs returns the needs of the plan.
 func (p Plan) Needs() []Need {
 	var needs []Need
-	for need, has := range map[Need]bool{Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users} {
+	for need, has := range map[Need]bool{Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users, Backups: p.Backups} {
 		if has {
 			needs = append(needs, need)
 		}
@@ -112,6 +114,8 @@ func (p Plan) Without(need Need) Plan {
 		p.Unsynced = false
 	case Users:
 		p.Users = false
+	case Backups:
+		p.Backups = false
 	}
 	return p
 }
@@ -140,7 +144,7 @@ func (p Plan) String() string {
 func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	o := scenario.Options{
 		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed},
-		Faults: p.Faults, Durability: store.Fsync, Users: p.Users,
+		Faults: p.Faults, Durability: store.Fsync, Users: p.Users, Backups: p.Backups,
 	}
 	if p.Unsynced {
 		o.Durability = store.OS

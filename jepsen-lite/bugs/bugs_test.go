@@ -57,6 +57,9 @@ func TestRowsCanBeRun(t *testing.T) {
 		if row.Plan.Users && workload.TestsRights(row.Plan.Workload) {
 			judges = append(judges, "rights")
 		}
+		if row.Plan.Backups {
+			judges = append(judges, "backup")
+		}
 		for _, c := range row.CaughtBy {
 			if !slices.Contains(judges, c) {
 				t.Errorf("%s: %s is not asked of the workload %s", row.Bug, c, row.Plan.Workload)

@@ -122,6 +122,7 @@ var Table = []Row{
 	// The source of a move must be cut off before the target has joined, and take writes then. Slow links
 	// leave time for the cut. Later writes often hide the loss, so it takes several cuts.
 	{Bug: "DropSourceEarly", Plan: Plan{Workload: "causal", Faults: faults{nemesis.Rebalance}, Latency: 10 * time.Millisecond}, Must: []Need{Faults}, Virtual: Pace{Length: 4 * time.Minute, Rate: 200}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"durability", "causal", "convergence"}},
+	{Bug: "SaveStaleReplica", Plan: Plan{Workload: "causal", Faults: faults{nemesis.Partition}, Backups: true}, Must: []Need{Backups}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"backup"}},
 }
 
 // Short names that make the table easier to read.

@@ -99,11 +99,14 @@ func (o Options) losesUnsynced() bool {
 func (o Options) wipes() bool { return slices.ContainsFunc(o.Faults, nemesis.Wipes) }
 
 // ownResults returns the results of the run itself: whether every fault had an effect and was
-// healed, and whether the run was completed.
+// healed, whether its backups were right, and whether the run was completed.
 func (r *Recording) ownResults() []check.Result {
 	var own []check.Result
 	if f := r.findings.faults; len(f.Done) > 0 || f.Wrong != "" {
 		own = append(own, result("nemesis", "every fault had an effect and was healed", f.String(), f.Wrong))
+	}
+	if r.findings.backups != nil {
+		own = append(own, *r.findings.backups)
 	}
 	if r.findings.wrong != "" {
 		own = append(own, result("run", "the run was completed", "", r.findings.wrong))

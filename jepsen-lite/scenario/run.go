@@ -95,7 +95,8 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 			return err
 		}
 	}
-	if err := r.load(ctx, n); err != nil {
+	backups, err := r.loadWithBackups(ctx, n)
+	if err != nil {
 		return err
 	}
 	if ctx.Err() != nil {
@@ -105,7 +106,10 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 	if n.settled = unsettled == nil; !n.settled {
 		r.progress("the cluster has not settled: %v", unsettled)
 	}
-	return r.dump(ctx, n)
+	if err := r.dump(ctx, n); err != nil || backups == nil {
+		return err
+	}
+	return r.judgeBackups(ctx, backups, n)
 }
 
 // create creates the keyspaces, by default with a replica on every node.

@@ -42,6 +42,7 @@ type Options struct {
 	// losses.
 	Durability store.Durability
 	Restored   bool           // the load runs on cp keyspaces that were saved and restored
+	Backups    bool           // backups are saved during the load, and restored and judged after it
 	Groups     uint32         // of the keyspace of the workload register; 0 keeps its two
 	Replicas   int            // of each group; 0 puts one on every node
 	Entry      workload.Entry // by which the load reaches the cluster
@@ -90,6 +91,7 @@ type findings struct {
 	equal     bool
 	wrong     string // why the run proves nothing
 	delays    delays
+	backups   *check.Result // nil if none were judged
 }
 
 // Record carries out a run without judging it. It returns an error if the run was refused.
@@ -185,6 +187,9 @@ func (o Options) about(nodes int) report.Run {
 	}
 	if o.Restored {
 		command = append(command, "--restored")
+	}
+	if o.Backups {
+		command = append(command, "--backups")
 	}
 	if o.FinishUpgrade {
 		command = append(command, "--finish-upgrade")

@@ -19,6 +19,7 @@ type Combination struct {
 	Processes  bool // real processes with TLS, in place of nodes in memory
 	ShortLogs  bool
 	Restored   bool
+	Backups    bool
 	Users      bool
 	Replicas   int // 0: one on every node
 	Entry      workload.Entry
@@ -59,6 +60,7 @@ func Draw(seed int64) Combination {
 	}
 	c.Users, c.ValueSize = c.Processes && rng.IntN(3) > 0, []int{0, 0, 0, 512, 4 << 10}[rng.IntN(5)]
 	c.drawStorage(seed)
+	c.Backups = rand.New(rand.NewPCG(uint64(seed), 0x6261636b7570)).IntN(3) == 0 // its own source: see drawStorage
 	if c.Workload == "register" {
 		c.Groups = 1 << rng.IntN(4)
 	}

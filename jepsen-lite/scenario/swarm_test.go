@@ -28,6 +28,7 @@ func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
 				drawn["an upgrade with large values under "+fault] = true
 			}
 		}
+		drawn["backups"] = drawn["backups"] || c.Backups
 		if c.Replicas > 0 {
 			drawn["fewer replicas"] = true
 		}
@@ -35,7 +36,7 @@ func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
 			drawn[name] = true
 		}
 	}
-	for _, name := range slices.Concat(workload.Names, nemesis.Names, workload.EntryNames, []string{"fewer replicas"}) {
+	for _, name := range slices.Concat(workload.Names, nemesis.Names, workload.EntryNames, []string{"fewer replicas", "backups"}) {
 		if drawn[name] == slices.Contains(neverDrawn, name) {
 			t.Errorf("%s was drawn: %v", name, drawn[name])
 		}

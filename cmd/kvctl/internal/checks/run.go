@@ -70,6 +70,7 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
   kvctl check run --nodes 5 --replicas 3 --nemesis partition,kill
   kvctl check run --world procs --entry redis --users
   kvctl check run --restored --nemesis kill
+  kvctl check run --backups --nemesis partition,kill
   kvctl check run --finish-upgrade --value-size 4096 --nemesis power,torn
   kvctl check run --nemesis matrix --cut 'n1->n2; n3<->n4'
   kvctl check run --world procs --nemesis upgrade --other-binary ./next/kvnode
@@ -110,6 +111,7 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
 	f.BoolVar(&w.short, "short-logs", true, "shorten logs all the time, so that nodes need snapshots and merges after an absence (--world local)")
 	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
+	f.BoolVar(&o.Backups, "backups", false, "save backups during the faults, then restore them and check what they hold")
 	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster in the format of earlier releases, and finish its upgrade just before one of the faults")
 	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys; not with --world local")
 	f.Uint32Var(&o.Groups, "groups", 0, "number of groups of the workload register (default: two)")
@@ -295,6 +297,7 @@ func drawFlags(ui *cli.Console, flags *pflag.FlagSet, seed int64) error {
 		"workload": c.Workload, "nemesis": strings.Join(c.Faults, ","), "nodes": c.Nodes, "world": world, "time": c.Duration,
 		"durability": c.Durability, "short-logs": c.ShortLogs, "restored": c.Restored, "users": c.Users, "groups": c.Groups,
 		"value-size": c.ValueSize, "replicas": c.Replicas, "entry": c.Entry, "finish-upgrade": c.FinishUpgrade,
+		"backups": c.Backups,
 	}
 	for name, value := range drawn {
 		if !flags.Changed(name) {
