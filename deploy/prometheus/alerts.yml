@@ -21,6 +21,12 @@ groups:
         annotations:
           summary: "the certificate of {{ $labels.instance }} ends within two weeks"
           description: "No client or node can connect then. kvctl cert node writes a new one."
+      - alert: BackupOld
+        expr: min by (job) (kv_node_backup_age_seconds) > 30 * 3600
+        labels: {severity: ticket}
+        annotations:
+          summary: "the last backup of {{ $labels.job }} is more than 30 hours old"
+          description: "Look at the log of dialkv-backup, or run kvctl backup save. Before the first backup this alert cannot fire."
       - alert: NoLeader
         expr: sum by (keyspace, group) (kv_node_raft_leader) == 0
         for: 30s

@@ -121,6 +121,9 @@ func installedName(name string) string {
 			"dialkv.service":  "usr/lib/systemd/system/dialkv.service",
 			"dialkv.sysusers": "usr/lib/sysusers.d/dialkv.conf",
 			"dialkv.yaml":     settings + "dialkv.yaml",
+
+			"dialkv-backup.service": "usr/lib/systemd/system/dialkv-backup.service",
+			"dialkv-backup.timer":   "usr/lib/systemd/system/dialkv-backup.timer",
 		}[base]
 	}
 	if name == "LICENSE" {

@@ -69,6 +69,8 @@ func debianPackage(t *testing.T, deb string) {
 	dpkg("--install", deb)
 	run(t, exec.CommandContext(t.Context(), path("usr/bin/kvctl"), "version"))
 	has("usr/lib/systemd/system/dialkv.service", "\nExecStart=/usr/bin/kvnode --config /etc/dialkv/dialkv.yaml\n")
+	has("usr/lib/systemd/system/dialkv-backup.service", "exec /usr/bin/kvctl backup save ")
+	has("usr/lib/systemd/system/dialkv-backup.timer", "\nOnCalendar=")
 	if _, err := exec.LookPath("systemd-sysusers"); err == nil {
 		has("etc/passwd", "dialkv:")
 	}

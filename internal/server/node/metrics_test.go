@@ -172,6 +172,24 @@ func TestMetricsSayWhatTheNodesDo(t *testing.T) {
 	if n := len(scrape(t, nodes[0])["kv_node_ap_backlog_writes"].GetMetric()); n != 2 {
 		t.Errorf("the backlog of %d peers is shown, there are 2", n)
 	}
+	checkBackupAge(ctx, t, c, nodes[1])
+}
+
+// checkBackupAge checks that a node reports the age of a backup once it is recorded, and not before.
+func checkBackupAge(ctx context.Context, t *testing.T, c *client.Client, n *node.Node) {
+	const name = "kv_node_backup_age_seconds"
+	saved, err := c.SaveBackup(ctx, new(bytes.Buffer), client.BackupConfig{})
+	if m := scrape(t, n)[name]; err != nil || m != nil {
+		t.Fatalf("before a backup is recorded: %v, %v", m, err)
+	}
+	saved.Began = saved.Began.Add(-time.Hour)
+	must(t, c.RecordBackup(ctx, saved))
+	for scrape(t, n)[name] == nil && ctx.Err() == nil {
+		<-time.After(20 * time.Millisecond)
+	}
+	if age := scrape(t, n).sum(name); age < 3600 || age > 2*3600 {
+		t.Errorf("a backup that began an hour ago has the age %v", age)
+	}
 }
 
 // A leader that is cut off is missed by the others, for so long.

@@ -305,6 +305,7 @@ func TestInterruptedRestoreIsRepeated(t *testing.T) {
 }
 
 func TestRestoreOutlivesANode(t *testing.T) {
+	linktest.Long(t)
 	bubble(t, func(t *testing.T) {
 		old, fresh := start(t, nodes(1)), start(t, nodes(3))
 		old.fillLarge()
