@@ -50,7 +50,7 @@ func TestJSONHasTheDocumentedFields(t *testing.T) {
 		}
 		return said
 	}
-	file := filepath.Join(t.TempDir(), "orders.snap")
+	file, backup := filepath.Join(t.TempDir(), "orders.snap"), filepath.Join(t.TempDir(), "maps.backup")
 	run("keyspace create carts --mode ap --conflict siblings", "keyspace create maps --mode ap --conflict map", "keyspace create one --mode cp",
 		"put one/brief v --ttl 100ms", "put one/k v --ttl 1h", "put one/binary \xff", "put orders/a v", "put orders/b v",
 		"put carts/k a --blind --ttl 1h", "put carts/k b --blind", "map put maps/k f v")
@@ -66,6 +66,7 @@ func TestJSONHasTheDocumentedFields(t *testing.T) {
 		"`lease list`":    {run("lease list one")},
 		"`lock`, `elect`": {firstLineOfHolder(t, c, "lock one l"), firstLineOfHolder(t, c, "elect one e v")},
 		"`snapshot`":      {run("snapshot save orders " + file), run("snapshot verify " + file), run("snapshot restore --yes " + file)},
+		"`backup`":        {run("backup save --keyspace maps " + backup), run("backup verify " + backup), run("keyspace delete maps --yes", "backup restore "+backup)},
 	}
 	cl, err := c.Client(t.Context(), "")
 	if err != nil {
