@@ -135,7 +135,7 @@ func (a *app) addCommands(root *cobra.Command) {
 	}
 	start := []*cobra.Command{c.setup.Keyspace(), c.tutorial.Explain()}
 	tests := []*cobra.Command{c.checks.Bench()}
-	ops := []*cobra.Command{c.operations.Doctor()}
+	ops := []*cobra.Command{c.operations.Doctor(), backups.Command(a.ui, a.target)}
 	if a.target.Demo != nil {
 		start = append([]*cobra.Command{c.setup.Status("status")}, start...)
 		cluster := cli.Group("cluster", "the demo's cluster", c.setup.Status("status")) // so errors name it
@@ -145,7 +145,7 @@ func (a *app) addCommands(root *cobra.Command) {
 	} else {
 		start = append([]*cobra.Command{c.tutorial.Demo(), c.tutorial.Lab(), c.setup.Cluster()}, start...)
 		tests = append([]*cobra.Command{c.checks.Check()}, append(tests, c.checks.Maelstrom())...)
-		ops = append(ops, c.operations.Top(), c.operations.Use(), c.operations.Cert(), c.operations.User(), c.operations.Role(), backups.Command(a.ui, a.target), a.versionCommand())
+		ops = append(ops, c.operations.Top(), c.operations.Use(), c.operations.Cert(), c.operations.User(), c.operations.Role(), a.versionCommand())
 		root.AddCommand(a.runNodeCommand())
 	}
 	addGroup(root, "start", "Start here:", start)

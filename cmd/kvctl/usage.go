@@ -91,7 +91,7 @@ var ownCluster = []string{"demo", "lab run", "lab step", "check run", "check bug
 // one, so that a script can pass the same flags to every command.
 var noCluster = []string{
 	"lab list", "lab show", "lab new", "lab verify", "lab schema", "lab grade", "check replay", "check compare", "cluster list", "use", "explain",
-	"snapshot verify", "cert ca", "cert node", "cert client", "cert show", "cert rotate ca", "version",
+	"snapshot verify", "backup verify", "cert ca", "cert node", "cert client", "cert show", "cert rotate ca", "version",
 }
 
 // checkGlobalFlags returns Invalid if the global flags have wrong values or do not suit the command.

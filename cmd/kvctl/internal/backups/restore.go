@@ -37,7 +37,7 @@ administrator.`,
 				users = len(cfg.Keyspaces) == 0
 			}
 			cfg.SkipUsers = !users
-			return cs.restore(cmd.Context(), args[0], cfg)
+			return cs.target.WithClient(cmd.Context(), "", func(c *client.Client) error { return cs.restore(cmd.Context(), c, args[0], cfg) })
 		},
 	}
 	f := cmd.Flags()
@@ -48,7 +48,7 @@ administrator.`,
 	return cmd
 }
 
-func (cs *commands) restore(ctx context.Context, path string, cfg client.RestoreConfig) error {
+func (cs *commands) restore(ctx context.Context, c *client.Client, path string, cfg client.RestoreConfig) error {
 	f, err := cs.ui.OpenSeekableInput(ctx, path)
 	if err != nil {
 		return err
@@ -60,14 +60,12 @@ func (cs *commands) restore(ctx context.Context, path string, cfg client.Restore
 		in.meter = io.Discard
 		show(p)
 	}
-	return cs.target.WithClient(ctx, "", func(c *client.Client) error {
-		done, err := c.RestoreBackup(ctx, in, cfg)
-		if err != nil {
-			return cs.unfinished(ctx, done, err)
-		}
-		cs.warnOfChanges(done, cfg)
-		return cs.ui.Show(describeRestore(path, done), func() { cs.listRestored(done) })
-	})
+	done, err := c.RestoreBackup(ctx, in, cfg)
+	if err != nil {
+		return cs.unfinished(ctx, done, err)
+	}
+	cs.warnOfChanges(done, cfg)
+	return cs.ui.Show(describeRestore(path, done), func() { cs.listRestored(done) })
 }
 
 // meteredFile is a file whose reads are copied to a meter.
