@@ -23,7 +23,7 @@ var Bugs = []Bug{
 	{"M11", "ap: a merge restores values that the other side has deleted"},
 	{"M12", "ap: a restarted replica continues with its old actor"},
 	{"M13", "ap: of concurrent values only the newest is kept"},
-	{"M14", "ap: of values with equal stamps, the one that arrived last wins"},
+	{"M14", "ap: of values stamped in one millisecond, the one that arrived last wins"},
 	{"M15", "ap: the hybrid clock does not continue from its last stamp after a restart"},
 	{"M16", "ap: a merge leaves keys out, but takes over the whole vector"},
 	{"M17", "ap: with lww, a write deletes the concurrent values that it wins against"},

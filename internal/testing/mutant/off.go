@@ -20,7 +20,7 @@ const (
 	M11                 = false // ap: a merge restores values that the other side has deleted
 	M12                 = false // ap: a restarted replica continues with its old actor
 	M13                 = false // ap: of concurrent values only the newest is kept
-	M14                 = false // ap: of values with equal stamps, the one that arrived last wins
+	M14                 = false // ap: of values stamped in one millisecond, the one that arrived last wins
 	M15                 = false // ap: the hybrid clock does not continue from its last stamp after a restart
 	M16                 = false // ap: a merge leaves keys out, but takes over the whole vector
 	M17                 = false // ap: with lww, a write deletes the concurrent values that it wins against

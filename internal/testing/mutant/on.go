@@ -28,7 +28,7 @@ var (
 	M11                 = name == "M11"                 // ap: a merge restores values that the other side has deleted
 	M12                 = name == "M12"                 // ap: a restarted replica continues with its old actor
 	M13                 = name == "M13"                 // ap: of concurrent values only the newest is kept
-	M14                 = name == "M14"                 // ap: of values with equal stamps, the one that arrived last wins
+	M14                 = name == "M14"                 // ap: of values stamped in one millisecond, the one that arrived last wins
 	M15                 = name == "M15"                 // ap: the hybrid clock does not continue from its last stamp after a restart
 	M16                 = name == "M16"                 // ap: a merge leaves keys out, but takes over the whole vector
 	M17                 = name == "M17"                 // ap: with lww, a write deletes the concurrent values that it wins against
