@@ -34,7 +34,8 @@ func TestMutantsAreCaughtInRealTime(t *testing.T) {
 }
 
 // TestDocsRun runs the console blocks of the README and of docs, page by page. Each line "$ kvctl
-// …" must end with status 0, or with the status in its comment ("# exit 4").
+// …" must end with status 0, or with the status in its comment ("# exit 4"). A block may also compare
+// files with cmp, and wait for a command that ends with "&" ("$ wait  # prints no WORD").
 func TestDocsRun(t *testing.T) {
 	linktest.Long(t)
 	dir := t.TempDir()
@@ -72,24 +73,42 @@ func TestDocsRun(t *testing.T) {
 var (
 	consoleBlock   = regexp.MustCompile("(?s)```console\n(.*?)```")
 	expectedStatus = regexp.MustCompile(`\s+# exit (\d+)$`)
+	waitLine       = regexp.MustCompile(`^\$ wait\s+# prints no (\w+)$`)
 )
 
 // consoleScript returns the commands of a page as lines of a test script.
 func consoleScript(t *testing.T, page, text string) (script []string) {
 	for _, block := range consoleBlock.FindAllStringSubmatch(text, -1) {
 		for line := range strings.Lines(block[1]) {
-			command, ok := strings.CutPrefix(strings.TrimSpace(line), "$ ")
-			if !ok || !strings.HasPrefix(command, "kvctl ") {
+			steps := scriptLines(strings.TrimSpace(line))
+			if steps == nil {
 				t.Fatalf("%s: a console block has %q, which is not a kvctl command", page, line)
 			}
-			status := "0"
-			if m := expectedStatus.FindStringSubmatch(command); m != nil {
-				status, command = m[1], strings.TrimSuffix(command, m[0])
-			}
-			script = append(script, fmt.Sprintf("exits %s %s", status, strings.ReplaceAll(command, `"`, "'")))
+			script = append(script, steps...)
 		}
 	}
 	return script
+}
+
+// scriptLines translates a line of a console block. It returns nil if it cannot.
+func scriptLines(line string) []string {
+	if m := waitLine.FindStringSubmatch(line); m != nil {
+		return []string{"wait", "stdout .", "! stdout " + m[1]}
+	}
+	command := strings.ReplaceAll(strings.TrimPrefix(line, "$ "), `"`, "'")
+	switch {
+	case strings.HasPrefix(line, "$ cmp "):
+		return []string{command}
+	case !strings.HasPrefix(line, "$ kvctl "):
+		return nil
+	case strings.HasSuffix(line, " &"):
+		return []string{"exec " + command}
+	}
+	status := "0"
+	if m := expectedStatus.FindStringSubmatch(command); m != nil {
+		status, command = m[1], strings.TrimSuffix(command, m[0])
+	}
+	return []string{fmt.Sprintf("exits %s %s", status, command)}
 }
 
 // root is the directory of the module.
