@@ -156,8 +156,8 @@ func wantedColumns(o Options) (wanted, error) {
 // returns false if the sample does not have the columns.
 func (w wanted) locate(t *table, sample []record) (data []record, ok bool, err error) {
 	for i, r := range sample {
-		if w.header && r.filled() < 2 {
-			continue // a title
+		if w.header && r.isTitle() {
+			continue
 		}
 		if t.columns, err = w.columnsOf(r); err != nil {
 			return nil, false, err
@@ -179,6 +179,12 @@ func (w wanted) locate(t *table, sample []record) (data []record, ok bool, err e
 		return sample[i+1:], true, nil
 	}
 	return nil, false, nil
+}
+
+// isTitle reports whether a record has too few names to be a header. The first of two columns may
+// have no name, as the index in a file of pandas or R.
+func (r record) isTitle() bool {
+	return r.filled() < 2 && (len(r.cells) != 2 || !isBlank(r.cells[0]))
 }
 
 // columnsOf returns the wanted columns, or nil if the record lacks one.

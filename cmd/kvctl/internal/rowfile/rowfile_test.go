@@ -67,6 +67,8 @@ func TestColumnsAreSelectedAndBadInputIsNamed(t *testing.T) {
 	}{
 		{"id;x;price\na;1;2,5\n", Options{Key: "ID", Value: "3"}, "a=2,5"},
 		{"a;1,5\nb;2\n", Options{Header: NoHeader}, "a=1,5|b=2"},
+		{",price\na,1\nb,2\n", Options{Header: HasHeader}, "a=1|b=2"},
+		{",price\na,1\n", Options{Key: "1", Value: "price"}, "a=1"},
 		{"key,field,value\nu,town,Rome\n", Options{Kind: Fields}, "u=townRome"},
 		{"key,value\na,\xcf\xf0\xe8\xe2\xe5\xf2\n", Options{Encoding: "windows-1251"}, "a=Привет"},
 		{"key,value\na,\xcf\xf0\xe8\xe2\xe5\xf2\n", Options{}, "does not look like Windows-1252"},
