@@ -32,17 +32,17 @@ func (k *Keyspace) Export(ctx context.Context, emit func(rowfile.Row) error) err
 	}
 	var retry backoff
 	for {
-		from := e.last
-		e.progressed = time.Now()
+		from, began := e.last, time.Now()
 		err := e.scan(ctx)
 		if err == nil || e.emitFailed || !errors.Is(err, store.Compacted) && !store.AsError(err).Retryable() {
 			return err
 		}
 		if e.last != from {
-			retry = backoff{}
+			// The call for a page of a dead node has used the whole timeout, so the next scan gets its own.
+			retry, began = backoff{}, time.Now()
 			k.Warn(fmt.Sprintf("the keys after %.60q are read at a later instant: %v", e.last, err))
 		}
-		if !retry.wait(ctx, e.progressed, k.Timeout) {
+		if !retry.wait(ctx, began, k.Timeout) {
 			return err
 		}
 	}
@@ -56,7 +56,6 @@ type export struct {
 
 	leases     []leaseTable // cp: by shard
 	last       string       // the last key that was handled
-	progressed time.Time    // when that was, or when the scan began
 	emitFailed bool
 }
 
@@ -83,7 +82,7 @@ func (e *export) scan(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		e.last, e.progressed = item.Key, time.Now()
+		e.last = item.Key
 	}
 	return nil
 }
