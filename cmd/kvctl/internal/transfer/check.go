@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -50,6 +51,9 @@ func (k *Keyspace) Check(file *rowfile.File, progress func(rows int)) (*Checked,
 		}
 		c.Rows++
 		progress(c.Rows)
+	}
+	if c.Rows == 0 { // an export that was killed early looks like that of an empty keyspace
+		k.Warn("the file has no rows; if that is unexpected, check the exit status of the command that wrote it")
 	}
 	if spaced > 0 {
 		k.Warn(fmt.Sprintf("white space around a key is part of the key; rows with it: %d, the first in line %d", spaced, firstSpaced))
@@ -102,6 +106,12 @@ func (k *Keyspace) checkValues(row rowfile.Row) error {
 	for _, v := range row.Values {
 		if err := store.CheckValue(v.Data); err != nil {
 			return err
+		}
+	}
+	if size := row.Size(); size > protocol.MaxMessage { // a replica would accept the puts, and fail every read
+		return &store.Error{
+			Code: store.TooLarge, Try: "fewer or smaller siblings",
+			Msg: fmt.Sprintf("the key and its siblings have %d bytes, and a read returns at most %d", size, protocol.MaxMessage),
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -135,4 +137,24 @@ func TestExportGoesOnAfterItsViewIsGoneAndRereadsExpiredLeases(t *testing.T) {
 			t.Errorf("a key that was put again is exported as %+v", item)
 		}
 	})
+}
+
+func TestCheckWarnsOfAFileWithoutRows(t *testing.T) {
+	var warning string
+	k := &Keyspace{Options: Options{Warn: func(text string) { warning = text }}}
+	must(k.Check(must(rowfile.Open(strings.NewReader(""), rowfile.Options{})), noProgress))
+	if !strings.Contains(warning, "no rows") {
+		t.Errorf("the warning is %q", warning)
+	}
+}
+
+func TestSiblingsThatNoReadCouldReturnAreABadRow(t *testing.T) {
+	k := &Keyspace{info: shard.Keyspace{Mode: store.AP, Policy: store.Siblings}}
+	largest := []rowfile.Value{{Data: make([]byte, store.MaxValue)}}
+	for n, want := range map[int]error{4: nil, 5: store.TooLarge} {
+		row := rowfile.Row{Key: "k", Kind: rowfile.Siblings, Values: slices.Repeat(largest, n)}
+		if err := k.checkRow(row, nil); !errors.Is(err, want) {
+			t.Errorf("%d siblings: %v, want %v", n, err, want)
+		}
+	}
 }
