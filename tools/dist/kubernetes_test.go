@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
+	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -16,13 +17,13 @@ import (
 // Kubernetes refuses objects with unknown or repeated fields, and values of other types.
 func TestKubernetesKnowsEveryField(t *testing.T) {
 	types := runtime.NewScheme()
-	for _, add := range []func(*runtime.Scheme) error{appsv1.AddToScheme, corev1.AddToScheme, policyv1.AddToScheme} {
+	for _, add := range []func(*runtime.Scheme) error{appsv1.AddToScheme, batchv1.AddToScheme, corev1.AddToScheme, policyv1.AddToScheme} {
 		if err := add(types); err != nil {
 			t.Fatal(err)
 		}
 	}
 	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, types, types, json.SerializerOptions{Yaml: true, Strict: true})
-	for name, objects := range map[string]int{"dialkv.yaml": 4, "first-start.yaml": 2} {
+	for name, objects := range map[string]int{"backup.yaml": 2, "dialkv.yaml": 4, "first-start.yaml": 2} {
 		text, err := os.ReadFile(filepath.Join("..", root, "deploy", "kubernetes", name))
 		if err != nil {
 			t.Fatal(err)
