@@ -94,10 +94,11 @@ func (c *Catalog) RestoredFrom(ctx context.Context, backupID, name string) (uint
 func (c *Catalog) Publish(ctx context.Context, backupID, name string, id uint64) error {
 	staging := backup.StagingName(name)
 	for range idAttempts {
+		// The staging record is read first, because an earlier attempt may take effect between the two reads.
+		k, revision, err := c.recordOf(ctx, staging)
 		if restored, err := c.RestoredFrom(ctx, backupID, name); err != nil || restored == id {
 			return err
 		}
-		k, revision, err := c.recordOf(ctx, staging)
 		if errors.Is(err, store.NoSuchKeyspace) || err == nil && k.ID != id {
 			return &store.Error{Code: store.Conflict, Keyspace: name, Msg: "another restore of " + name + " has replaced this one, or " + staging + " was deleted"}
 		}

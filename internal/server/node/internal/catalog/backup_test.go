@@ -1,0 +1,40 @@
+package catalog
+
+import (
+	"context"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// changingShelf is a shelf whose records are replaced after the first Get.
+type changingShelf struct {
+	*shelf
+	later map[string][]byte
+}
+
+func (s *changingShelf) Get(ctx context.Context, key string) ([]byte, uint64, error) {
+	defer func() { s.values = s.later }()
+	return s.shelf.Get(ctx, key)
+}
+
+// A client repeats a call whose outcome is unknown, and the first attempt may still be on its way.
+func TestPublishSucceedsIfAnEarlierAttemptOvertakesIt(t *testing.T) {
+	record := func(name string) []byte {
+		b, err := encodeKeyspace(shard.Keyspace{ID: 7, Name: name, Mode: store.CP, Groups: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	staging := backup.StagingName("orders")
+	s := &changingShelf{
+		shelf: &shelf{values: map[string][]byte{keyspacePrefix + staging: record(staging)}},
+		later: map[string][]byte{keyspacePrefix + "orders": record("orders"), restoredPrefix + "orders": []byte(originRecord("B", 7))},
+	}
+	if err := New(s, s).Publish(t.Context(), "B", "orders", 7); err != nil {
+		t.Error(err)
+	}
+}
