@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
+	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
@@ -107,7 +108,7 @@ func (b *balancerTerm) round(ctx context.Context) <-chan time.Time {
 	if progress.WaitsFor = b.obstacle(t, statuses); progress.WaitsFor != "" {
 		return time.After(waitPause)
 	}
-	begun := b.begin(ctx, t, plan)
+	begun := b.begin(ctx, t, readyMoves(plan, statuses))
 	progress.Running, progress.Planned = progress.Running+begun, progress.Planned-begun
 	return time.After(roundPause)
 }
@@ -153,6 +154,21 @@ func (b *balancerTerm) obstacle(t shard.Topology, statuses map[string]*kvpb.Stat
 		return "the nodes have just changed"
 	}
 	return ""
+}
+
+// readyMoves returns the plan up to the first group of which a member reports no ready replica. A node is
+// ready as long as it has not learned of a new keyspace. If it then found the group moving already, it
+// would not found it, and a cp group could stay without a leader forever.
+func readyMoves(plan []shard.Relocation, statuses map[string]*kvpb.StatusResponse) []shard.Relocation {
+	plan = plan[:min(len(plan), maxMoves)] // no more can begin
+	for i, r := range plan {
+		for _, member := range r.Keyspace.Members(r.Shard) {
+			if !peers.ReplicaOf(statuses[member], r.Group()).GetReady() {
+				return plan[:i]
+			}
+		}
+	}
+	return plan
 }
 
 // begin begins the first moves of the plan for t, and returns their number. It skips none, because a
