@@ -82,7 +82,14 @@ func (r *Replica) Leave(ctx context.Context) error {
 		return nil
 	}
 	p := r.tracker.Current()
-	last, _, err := r.views.Peek()
+	// A replica that a restart has emptied must first get back the writes that it has acknowledged.
+	err := r.awaitHeirs(ctx, p, "this replica to be filled again", func() (bool, <-chan struct{}) {
+		return r.tracker.CountsInMajority() || !slices.Contains(p.Counted, r.cfg.Node), r.tracker.Whole()
+	})
+	var last causal.Vector
+	if err == nil {
+		last, _, err = r.views.Peek()
+	}
 	if err == nil {
 		// A new member needs the answer of a serving member to become complete, and this replica may be
 		// the last one that serves.

@@ -336,3 +336,57 @@ func TestWritesOfAMajoritySurviveRestartsInTurn(t *testing.T) {
 		}
 	})
 }
+
+// A write that two of three members acknowledged must be at a majority again when one of the two has
+// moved, even if a restart emptied that member during its move.
+func TestEmptiedMemberLeavesOnlyAfterItHasPassedOnWhatItForgot(t *testing.T) {
+	cfg := inMemory
+	cfg.LogBytes = 4 << 10 // n2 then answers n1 before it sends a snapshot
+	run(t, 3, cfg, func(w *world) {
+		time.Sleep(time.Second)
+		w.cut([]string{"n3"}, []string{"n1", "n2"})
+		w.putAll("n2", "a", 500, store.WMajority)
+		w.crash("n1")
+		w.newcomer("n4")
+		w.cut([]string{"n4"}, []string{"n2"})
+		w.next(func(p *Placement) { p.Joining, p.Leaving = nil, []string{"n1"} })
+		w.tell("n2", "n3", "n4")
+		time.Sleep(3 * time.Second)
+		w.heal([]string{"n1"}, []string{"n3"})
+		w.start("n1")
+		for began := time.Now(); w.leave("n1") != nil; {
+			if time.Since(began) > time.Minute {
+				t.Fatal("n1 does not leave")
+			}
+		}
+		w.expect("n3", "a0", "v")
+		w.expect("n4", "a0", "v")
+	})
+}
+
+// During a move four members count, and the new one may lack a write that two of the three old ones have
+// acknowledged. So two members are too few to vouch for a replica that forgot it.
+func TestQuorumReadDuringAMoveDoesNotCountAReplicaThatForgot(t *testing.T) {
+	run(t, 3, inMemory, func(w *world) {
+		time.Sleep(time.Second)
+		w.cut([]string{"n1"}, []string{"n2", "n3"})
+		w.putAll("n2", "a", 1, store.WMajority)
+		w.crash("n3")
+		w.newcomer("n4")
+		w.cut([]string{"n2"}, []string{"n3", "n4"})
+		w.next(func(p *Placement) { p.Joining, p.Leaving = nil, []string{"n1"} })
+		w.tell("n1", "n4")
+		w.heal([]string{"n1"}, []string{"n3"})
+		w.start("n3")
+		time.Sleep(5 * time.Second)
+		quorum := store.Query{Key: "a0", Level: store.Quorum}
+		_, err := w.readErr("n4", quorum)
+		w.fails(err, store.Unavailable)
+		w.tell("n2")
+		w.heal(w.names, w.names)
+		time.Sleep(5 * time.Second)
+		if page := w.read("n4", quorum); len(page.Items) != 1 {
+			t.Error("n4 does not see what a majority acknowledged")
+		}
+	})
+}

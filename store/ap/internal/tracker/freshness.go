@@ -237,7 +237,12 @@ func (f *Freshness) CoversEnough(members *Placed, have causal.Vector) (done bool
 			known++
 		}
 	}
-	return known == len(members.Others) || vouched >= (len(members.Counted)+1)/2, f.heard
+	enough := (len(members.Counted) + 1) / 2
+	if len(members.Leaving) > 0 {
+		// The successor of a leaving member counts too, but may lack the writes of earlier majorities.
+		enough = len(members.Counted)/2 + 1
+	}
+	return known == len(members.Others) || vouched >= enough, f.heard
 }
 
 // IsRunning reports whether a peer ran as this actor when it answered last.
