@@ -195,15 +195,22 @@ func decodeID(b []byte) (uint64, error) {
 // DeleteKeyspace deletes the record, even if it cannot be decoded. The nodes drop their replicas when they
 // learn of it.
 func (c *Catalog) DeleteKeyspace(ctx context.Context, name string) error {
-	_, revision, err := c.rawRecordOf(ctx, name)
-	if err != nil {
-		return err
+	var meant uint64
+	for attempt := range idAttempts { // moves of replicas change the record too
+		b, revision, err := c.rawRecordOf(ctx, name)
+		if err != nil {
+			return err
+		}
+		k, _ := decodeKeyspace(b) // a damaged record has the ID 0
+		if attempt > 0 && k.ID != meant {
+			return noSuch(name) // it was deleted, and another keyspace has the name now
+		}
+		meant = k.ID
+		if err = c.remote.Delete(ctx, keyspacePrefix+name, revision); !errors.Is(err, store.Conflict) {
+			return err
+		}
 	}
-	err = c.remote.Delete(ctx, keyspacePrefix+name, revision)
-	if errors.Is(err, store.Conflict) {
-		return noSuch(name) // it went, and if another has the name now, that is not the one that was meant
-	}
-	return err
+	return &store.Error{Code: store.Unavailable, Keyspace: name, Msg: "others changed the keyspace's record at the same moment"}
 }
 
 // Begin records that a member of a group changes. It returns Conflict if the record of the group
