@@ -31,10 +31,11 @@ type fake struct {
 	keepsRules      bool // rules cannot be removed
 	staysDown       bool // a killed node never comes back
 	pauseable       bool
-	endsLate        bool // nodes end only shortly after their failing disk was repaired
-	survivesBadDisk bool // nodes survive a failing disk, and do not answer for a while after its repair
-	crashesOnReturn bool // a node that a recovery has left behind ends for another reason
-	catalogLearner  bool // one node never becomes a voter of the catalog
+	endsLate        bool   // nodes end only shortly after their failing disk was repaired
+	survivesBadDisk bool   // nodes survive a failing disk, and do not answer for a while after its repair
+	crashesOnReturn bool   // a node that a recovery has left behind ends for another reason
+	catalogLearner  bool   // one node never becomes a voter of the catalog
+	moveTarget      string // the node to which a replica moves
 
 	rules     []link.Rule
 	held      uint64
@@ -376,7 +377,21 @@ func (a fakeAdmin) Status(ctx context.Context, _ *kvpb.StatusRequest, _ ...grpc.
 	if a.f.catalogLearner {
 		replicas = append(replicas, &kvpb.ReplicaStatus{Keyspace: store.CatalogName, Group: "1/0", Members: a.f.nodes, NonVoters: a.f.nodes[:1]})
 	}
+	if a.node == a.f.moveTarget {
+		replicas = append(replicas, &kvpb.ReplicaStatus{Keyspace: store.CatalogName, Group: "1/0", Members: a.f.nodes, Leader: a.f.led})
+	}
 	return &kvpb.StatusResponse{Node: a.node, Cluster: cluster, Ready: true, Start: start, Version: a.f.ran[a.node], Replicas: replicas}, nil
+}
+
+// BalancePlan moves a replica to the node that is asked.
+func (a fakeAdmin) BalancePlan(context.Context, *kvpb.BalancePlanRequest, ...grpc.CallOption) (*kvpb.BalancePlanResponse, error) {
+	a.f.mu.Lock()
+	defer a.f.mu.Unlock()
+	if a.f.ignoresFaults {
+		return new(kvpb.BalancePlanResponse), nil
+	}
+	a.f.moveTarget = a.node
+	return &kvpb.BalancePlanResponse{Running: []*kvpb.ReplicaMove{{Group: "7/0", From: a.f.nodes[0], To: a.node}}}, nil
 }
 
 // awake waits until the node can answer, and returns how often it was started.

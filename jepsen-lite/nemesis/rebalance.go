@@ -62,7 +62,7 @@ func (r *rebalancing) begin(ctx context.Context) (err error) {
 		return err
 	}
 	r.view.refresh()
-	if r.move, err = r.awaitMove(ctx); err != nil {
+	if r.move, err = r.awaitMove(ctx); r.move == nil {
 		return err
 	}
 	if r.pending = r.disturb(ctx); r.pending != nil {
@@ -73,7 +73,8 @@ func (r *rebalancing) begin(ctx context.Context) (err error) {
 	return err
 }
 
-// awaitMove returns the first move to the new node as soon as that has a replica.
+// awaitMove returns the first move to the new node as soon as that has a replica. It returns nil if
+// no such move is planned.
 func (r *rebalancing) awaitMove(ctx context.Context) (*kvpb.ReplicaMove, error) {
 	plan, err := clusterstate.Call(ctx, r.cluster, r.added, healLimit, kvpb.AdminClient.BalancePlan, &kvpb.BalancePlanRequest{})
 	if err != nil {
@@ -81,8 +82,11 @@ func (r *rebalancing) awaitMove(ctx context.Context) (*kvpb.ReplicaMove, error) 
 	}
 	moves := slices.Concat(plan.GetRunning(), plan.GetPlanned())
 	i := slices.IndexFunc(moves, func(m *kvpb.ReplicaMove) bool { return m.GetTo() == r.added && m.GetFrom() != "" })
-	if i < 0 || plan.GetPaused() {
-		return nil, errors.New("balancing is paused, or plans no move to " + r.added)
+	switch {
+	case plan.GetPaused():
+		return nil, errors.New("balancing is paused")
+	case i < 0:
+		return nil, nil
 	}
 	for range sleep.Ticks(ctx, movePoll) {
 		if len(r.view.status(ctx, r.added).GetReplicas()) > 1 { // one is of the catalog
