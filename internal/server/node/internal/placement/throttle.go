@@ -13,8 +13,8 @@ import (
 const (
 	maxMoves       = 8 // at a time in the cluster
 	maxMovesOfNode = 2 // at a time from or to one node
-	// A move that takes longer than quickMove has copied much data. Its nodes then rest for as long as it
-	// took more, at most maxRest, so that they can compact what they have received.
+	// A move that takes longer than quickMove has copied much data. Its nodes then pause for the time
+	// by which it exceeded quickMove, at most maxRest, so that they can compact the received data.
 	quickMove, maxRest = 3 * time.Second, time.Minute
 )
 
