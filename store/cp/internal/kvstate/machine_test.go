@@ -74,6 +74,38 @@ func applyAndWant(t *testing.T, m *Machine, want string, entries ...raftgroup.En
 	}
 }
 
+func TestRepeatedConflictHasALargeValue(t *testing.T) {
+	m, index := started(t), uint64(0)
+	apply := func(c *logpb.Command) *logpb.Answer {
+		t.Helper()
+		index++
+		data := encode(&logpb.Batch{Version: formatVersion, Commands: []*logpb.Command{c}})
+		answers, err := m.Apply([]raftgroup.Entry{{Index: index, Term: 2, Proposed: true, Data: data}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return answers[0].([]*logpb.Answer)[0]
+	}
+	session := apply(&logpb.Command{Op: logpb.Command_OP_OPEN_SESSION}).Revision
+	create := &logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Condition: logpb.Command_CONDITION_ABSENT, Session: session, Number: 1}
+	for _, letter := range []string{"a", "b"} {
+		value := bytes.Repeat([]byte(letter), maxKeptValue+1)
+		revision := apply(&logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Value: value}).Revision
+		for range 2 {
+			if a := apply(create); a.Code != string(store.Conflict) || !a.Found || a.Revision != revision || !bytes.Equal(a.Value, value) {
+				t.Errorf("got %s at revision %d with %d bytes, want the value %q of revision %d", a.Code, a.Revision, len(a.Value), letter, revision)
+			}
+		}
+	}
+	apply(&logpb.Command{Op: logpb.Command_OP_DELETE, Key: "k"})
+	if a := apply(create); a.Code != string(store.Unknown) {
+		t.Errorf("got %v when the condition holds, want Unknown", a)
+	}
+	if items, err := m.Current().Items(store.Query{Key: "k"}); err != nil || len(items) > 0 {
+		t.Errorf("the refused command was applied: %v, %v", items, err)
+	}
+}
+
 func TestReplayedEntriesAreSkipped(t *testing.T) {
 	m := started(t)
 	applyAndWant(t, m, "2", increment(1), increment(2))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -142,7 +143,7 @@ func (t *tx) sessionOf(c *logpb.Command) (*session, *logpb.Answer) {
 		return nil, &logpb.Answer{Code: string(store.SessionExpired), Msg: fmt.Sprintf("request %d is below %d, the lowest the session has open", c.Number, s.Lowest)}
 	}
 	if kept := s.answers[c.Number]; kept != nil && !mutant.M6 {
-		return nil, kept
+		return nil, t.repeatedAnswer(c, kept)
 	}
 	t.sessions[s.Id] = true
 	s.LastMs = t.s.meta.LeaderMs
@@ -160,9 +161,25 @@ func (t *tx) keepAnswer(s *session, number uint64, answer *logpb.Answer) {
 	t.answers[rowOf(s.Id, number)] = true
 }
 
-// withoutLargeValues returns the answer for repeated requests. After a failed
-// condition the revision is enough to find the value. The answer to a transaction is useless
-// without them, so a repetition gets an error that says that the transaction was applied.
+// valueNotKept ends the message of a kept Conflict whose value was removed. Stored sessions contain it.
+const valueNotKept = "bytes are not kept for a repeated request"
+
+// repeatedAnswer returns the answer to a repeated command. If its condition failed and the value that it
+// saw was not kept, the condition is checked again, so that the caller gets a value that the key has. The
+// command is not applied even if the condition holds now, because the caller may have the first answer.
+func (t *tx) repeatedAnswer(c *logpb.Command, kept *logpb.Answer) *logpb.Answer {
+	if kept.Code != string(store.Conflict) || !strings.HasSuffix(kept.Msg, valueNotKept) {
+		return kept
+	}
+	if conflict := t.checkCondition(c); conflict != nil {
+		return conflict
+	}
+	return &logpb.Answer{Code: string(store.Unknown), Revision: kept.Revision, Msg: "the condition failed at an earlier attempt: " + kept.Msg}
+}
+
+// withoutLargeValues returns the answer for repeated requests. For a failed condition see
+// repeatedAnswer. The answer to a transaction is useless without its values, so a repetition gets an
+// error that says that the transaction was applied.
 func withoutLargeValues(answer *logpb.Answer) *logpb.Answer {
 	size := len(answer.Value)
 	for _, s := range answer.Steps {
@@ -179,7 +196,7 @@ func withoutLargeValues(answer *logpb.Answer) *logpb.Answer {
 	}
 	return &logpb.Answer{
 		Number: answer.Number, Epoch: answer.Epoch, Code: answer.Code, Revision: answer.Revision, Found: answer.Found,
-		Msg: fmt.Sprintf("%s; its %d bytes are not kept for a repeated request", answer.Msg, size),
+		Msg: fmt.Sprintf("%s; its %d %s", answer.Msg, size, valueNotKept),
 	}
 }
 
