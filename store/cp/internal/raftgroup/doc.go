@@ -126,6 +126,10 @@
 // Invariant: the protocol is the same. Tests: TestEarlierReleasesUnderstandRequests,
 // TestRequestsOfEarlierReleasesAreUnderstood.
 //
+// Small appends of all groups between two nodes share a connection (raftnet's appendSender). Invariant:
+// Raft gets the same request, and a group's own connection takes it whenever the shared one does not.
+// Tests: TestAppendsOfManyGroupsShareAConnection, TestAppendsThatAreNotSharedArrive.
+//
 // Appends are not pipelined, because a pipeline can hang when its connection ends (hashicorp/raft#612).
 // Invariant: a follower has one append with entries in flight. Test: TestPipelineIsRefused.
 //

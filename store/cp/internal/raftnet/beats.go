@@ -24,8 +24,7 @@ import (
 // shared heartbeats (follower.go).
 //
 // Shared heartbeats use a connection of kind link.Raft whose header names beatGroup. The acceptor
-// answers with the byte beatHello; a node of an earlier release does not know this group and closes
-// the connection. Then the dialer sends beats and gets an answer to each:
+// answers with the byte sharedHello. Then the dialer sends beats and gets an answer to each:
 //
 //	beat    uint32 count, count × (keyspace uint64, shard uint32, and as uint64: lineage,
 //	        term, index and term of the last entry that the receiver has acknowledged, and
@@ -35,16 +34,14 @@ import (
 var beatGroup = store.GroupID{Keyspace: math.MaxUint64, Shard: math.MaxUint32}
 
 const (
-	beatHello = 1
 	sameAgain = math.MaxUint32
 	claimLen  = 52
 	maxClaims = 1 << 16
 
-	beatRedial   = 100 * time.Millisecond // between the end of a connection and the next one
-	beatAskAgain = 3 * time.Second        // after which a node may have been upgraded
-	beatProbe    = time.Second            // between beats to a node where this one leads no group
-	beatSilence  = 2 * time.Second        // without an answer, in addition to round trips, ends the connection
-	maxUnheard   = 128                    // unanswered beats, after which no more are sent
+	beatRedial  = 100 * time.Millisecond // between the end of a connection and the next one
+	beatProbe   = time.Second            // between beats to a node where this one leads no group
+	beatSilence = 2 * time.Second        // without an answer, in addition to round trips, ends the connection
+	maxUnheard  = 128                    // unanswered beats, after which no more are sent
 )
 
 // claim states that a node leads a group in a term, and up to where the receiver's log matches the
@@ -79,7 +76,7 @@ func (s *beatSender) run(ctx context.Context) {
 	for {
 		wait := beatRedial
 		if errors.Is(s.connect(ctx), errNoSharing) {
-			wait = beatAskAgain
+			wait = shareAgain
 		}
 		if sleep.For(ctx, wait) != nil {
 			return
@@ -87,13 +84,11 @@ func (s *beatSender) run(ctx context.Context) {
 	}
 }
 
-var errNoSharing = errors.New("cp: the node shares no heartbeats")
-
 // connect sends heartbeats over one connection until it ends.
 func (s *beatSender) connect(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	conn, err := s.dial(ctx)
+	conn, err := s.mux.dialShared(ctx, s.to, beatGroup)
 	if err != nil {
 		return err
 	}
@@ -110,21 +105,6 @@ func (s *beatSender) connect(ctx context.Context) error {
 		s.receive(conn)
 	}()
 	return s.send(ctx, conn)
-}
-
-func (s *beatSender) dial(ctx context.Context) (net.Conn, error) {
-	conn, err := s.mux.dial(ctx, s.to, beatGroup, 0)
-	if err != nil {
-		return nil, err
-	}
-	var hello [1]byte
-	_ = conn.SetReadDeadline(time.Now().Add(groupWait + RequestTimeout))
-	if _, err := io.ReadFull(conn, hello[:]); err != nil || hello[0] != beatHello {
-		_ = conn.Close()
-		return nil, errNoSharing
-	}
-	_ = conn.SetReadDeadline(time.Time{})
-	return conn, nil
 }
 
 // reset records that a connection has begun or ended. The next one may lead to another process, so
@@ -300,7 +280,7 @@ func answerLen(claims int) int { return max((claims+7)/8, 1) }
 // receiveBeats answers another node's heartbeats until the connection ends.
 func (m *Mux) receiveBeats(conn net.Conn) {
 	defer conn.Close()
-	if _, err := conn.Write([]byte{beatHello}); err != nil {
+	if _, err := conn.Write([]byte{sharedHello}); err != nil {
 		return
 	}
 	from := conn.RemoteAddr().String()

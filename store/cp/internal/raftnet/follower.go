@@ -182,7 +182,7 @@ func (f *follower) sendHeartbeat(send func(*raft.AppendEntriesResponse) error) *
 func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	for {
 		*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
-		fresh, shared := f.wanted(args.Term, t.cfg.Beat*3/2+t.mux.sender(string(id)).slack())
+		fresh, shared := f.wanted(args.Term, t.cfg.Beat*3/2+t.mux.peer(string(id)).beats.slack())
 		if fresh && shared {
 			return nil
 		}
@@ -233,7 +233,7 @@ func (t *Transport) Shares(member string) bool {
 // is extended on slow links. It also returns true if Raft has not sent the member a heartbeat in
 // that term yet.
 func (t *Transport) Answered(member string, term uint64, within time.Duration) bool {
-	f, slack := t.followers.get(member), t.mux.sender(member).slack()
+	f, slack := t.followers.get(member), t.mux.peer(member).beats.slack()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.term != term || time.Since(f.confirmedAt) <= within+slack

@@ -30,7 +30,8 @@ import (
 // Mux provides the connections of every group of a node, over the node's one link.Endpoint. A
 // connection begins with twenty bytes: its group and the group's lineage.
 //
-// Mux also sends and receives the shared heartbeats of the node's groups (beats.go).
+// Mux also sends and receives what the node's groups share: heartbeats (beats.go) and small appends
+// (appends.go).
 type Mux struct {
 	ep    *link.Endpoint
 	began time.Time
@@ -41,9 +42,15 @@ type Mux struct {
 
 	mu      sync.Mutex
 	byGroup map[store.GroupID]*Transport
-	ordered []*Transport           // the same transports, in the order in which they were opened
-	beat    time.Duration          // between two shared heartbeats; 0 stands for defaultBeat
-	senders map[string]*beatSender // by the name of the other node
+	ordered []*Transport    // the same transports, in the order in which they were opened
+	beat    time.Duration   // between two shared heartbeats; 0 stands for defaultBeat
+	peers   map[string]peer // by the name of the other node
+}
+
+// peer holds the senders to another node.
+type peer struct {
+	beats   *beatSender
+	appends *appendSender
 }
 
 const (
@@ -53,11 +60,16 @@ const (
 	// new group at different moments, and after a refusal the other node would pause before its
 	// next attempt.
 	groupWait = time.Second
+	// sharedHello is the first byte that a node sends on a connection that groups share. A node of an
+	// earlier release does not know the group in the header, and closes the connection.
+	sharedHello = 1
+	// shareAgain is the time after which such a node may have been upgraded.
+	shareAgain = 3 * time.Second
 )
 
 // NewMux returns the mux of a node. The groups can communicate only while Run runs.
 func NewMux(ep *link.Endpoint) *Mux {
-	return &Mux{ep: ep, began: time.Now(), byGroup: make(map[store.GroupID]*Transport), senders: make(map[string]*beatSender)}
+	return &Mux{ep: ep, began: time.Now(), byGroup: make(map[store.GroupID]*Transport), peers: make(map[string]peer)}
 }
 
 // Run passes incoming connections to their groups, and sends shared heartbeats, until ctx ends.
@@ -69,7 +81,7 @@ func (m *Mux) Run(ctx context.Context) error {
 	defer conns.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	conns.Go(func() { m.sendBeats(ctx) })
+	conns.Go(func() { m.runPeers(ctx) })
 	conns.Go(func() { m.watchLeaders(ctx) })
 	for {
 		conn, err := ln.Accept()
@@ -94,8 +106,12 @@ func (m *Mux) route(ctx context.Context, conn net.Conn) {
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	group := store.GroupID{Keyspace: binary.BigEndian.Uint64(head[:8]), Shard: binary.BigEndian.Uint32(head[8:])}
-	if group == beatGroup {
+	switch group {
+	case beatGroup:
 		m.receiveBeats(conn)
+		return
+	case appendGroup:
+		m.receiveAppends(ctx, conn)
 		return
 	}
 	t := m.await(ctx, group)
@@ -189,6 +205,26 @@ func (m *Mux) dial(ctx context.Context, to string, group store.GroupID, lineage 
 	return conn, nil
 }
 
+var errNoSharing = errors.New("cp: the node shares no connections")
+
+// dialShared opens a connection that groups share. kind is beatGroup or appendGroup.
+func (m *Mux) dialShared(ctx context.Context, to string, kind store.GroupID) (net.Conn, error) {
+	conn, err := m.dial(ctx, to, kind, 0)
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	var hello [1]byte
+	_ = conn.SetReadDeadline(time.Now().Add(groupWait + RequestTimeout))
+	if _, err := io.ReadFull(conn, hello[:]); err != nil || hello[0] != sharedHello {
+		_ = conn.Close()
+		return nil, errNoSharing
+	}
+	_ = conn.SetReadDeadline(time.Time{})
+	return conn, nil
+}
+
 // watchLeaders lets the members on this node check whether their leaders are silent, until ctx
 // ends.
 func (m *Mux) watchLeaders(ctx context.Context) {
@@ -260,7 +296,7 @@ func (m *Mux) UntilBeat() time.Duration { return UntilNext(m.pace()) }
 
 // RoundTrip returns the typical round trip to another node, or 0 while it is unknown.
 func (m *Mux) RoundTrip(to string) time.Duration {
-	s := m.sender(to)
+	s := m.peer(to).beats
 	if s == nil {
 		return 0
 	}
@@ -269,15 +305,15 @@ func (m *Mux) RoundTrip(to string) time.Duration {
 	return s.trip.typical
 }
 
-func (m *Mux) sender(to string) *beatSender {
+// peer returns the senders to another node. They are nil if it has no group in common with this one.
+func (m *Mux) peer(name string) peer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.senders[to]
+	return m.peers[name]
 }
 
-// sendBeats runs a beatSender for each node that has a group in common with this one, until ctx
-// ends.
-func (m *Mux) sendBeats(ctx context.Context) {
+// runPeers runs the senders to each node that has a group in common with this one, until ctx ends.
+func (m *Mux) runPeers(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	stops := make(map[string]context.CancelFunc)
@@ -291,18 +327,19 @@ func (m *Mux) sendBeats(ctx context.Context) {
 		}
 		for name := range needed {
 			if needed[name] && stops[name] == nil {
-				s := &beatSender{mux: m, to: name}
+				p := peer{&beatSender{mux: m, to: name}, newAppendSender(m, name)}
 				life, stop := context.WithCancel(ctx)
 				stops[name] = stop
-				m.setSender(name, s)
-				running.Go(func() { s.run(life) })
+				m.setPeer(name, p)
+				running.Go(func() { p.beats.run(life) })
+				running.Go(func() { p.appends.run(life) })
 			}
 		}
 		for name, stop := range stops {
 			if !needed[name] {
 				stop()
 				delete(stops, name)
-				m.setSender(name, nil)
+				m.setPeer(name, peer{})
 			}
 		}
 		select {
@@ -314,80 +351,15 @@ func (m *Mux) sendBeats(ctx context.Context) {
 	}
 }
 
-// beatLook is how often sendBeats checks which nodes the members of the groups are on.
+// beatLook is how often runPeers checks which nodes the members of the groups are on.
 const beatLook = time.Second
 
-func (m *Mux) setSender(to string, s *beatSender) {
+func (m *Mux) setPeer(name string, p peer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s == nil {
-		delete(m.senders, to)
+	if p.beats == nil {
+		delete(m.peers, name)
 	} else {
-		m.senders[to] = s
+		m.peers[name] = p
 	}
-}
-
-const (
-	tripSamples = 15
-	// maxTrip is the longest round trip by which time-outs are extended.
-	maxTrip = 2 * time.Second
-	// tripNoise is the usual difference between round trips on a busy machine.
-	tripNoise = 20 * time.Millisecond
-)
-
-// roundTrips keeps the last round trips to a node, and their median. A lost packet, a busy machine
-// or a paused process does not change the median. If the link has become slower, the median follows
-// after a few heartbeats.
-type roundTrips struct {
-	last    [tripSamples]time.Duration
-	count   int
-	typical time.Duration
-}
-
-// unsettled reports whether there are few samples, or the last one is far from the others:
-// the link may have changed.
-func (t *roundTrips) unsettled() bool {
-	if t.count < tripSamples {
-		return true
-	}
-	last := t.last[(t.count-1)%tripSamples]
-	return (last - t.typical).Abs() > t.typical/2+tripNoise
-}
-
-func (t *roundTrips) add(trip time.Duration) {
-	t.last[t.count%tripSamples] = trip
-	t.count++
-	known := t.last
-	sorted := known[:min(t.count, tripSamples)]
-	slices.Sort(sorted)
-	t.typical = min(sorted[len(sorted)/2], maxTrip)
-}
-
-// pauses records the longest recent pause between two messages of a node. The value decreases over
-// some hundred messages. It is high if machines are busy or packets are lost.
-type pauses struct {
-	last    time.Time
-	longest time.Duration
-}
-
-// longestPause is the longest pause that is recorded.
-const longestPause = time.Second
-
-// record records a message. expected is true if another one should follow soon.
-func (p *pauses) record(now time.Time, expected bool) {
-	if !p.last.IsZero() {
-		p.longest = max(min(now.Sub(p.last), longestPause), p.longest-p.longest/128)
-	}
-	if p.last = now; !expected {
-		p.last = time.Time{}
-	}
-}
-
-// expectPause records that the next message will follow after this pause.
-func (p *pauses) expectPause(pause time.Duration) { p.longest = max(p.longest, pause) }
-
-// beyond returns by how much the longest pause exceeds the time between two heartbeats, but at most
-// a heartbeat time-out.
-func (p *pauses) beyond(beat time.Duration) time.Duration {
-	return min(max(p.longest-beat, 0), BeatsPerTimeout*beat)
 }

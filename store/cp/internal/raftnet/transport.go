@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"context"
+	"errors"
 	"hash/fnv"
 	"slices"
 	"sync"
@@ -223,7 +224,10 @@ func (ids tappedEntries) contain(id tap.WriteID) bool { return slices.Contains(i
 func (t *Transport) sendAppend(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	entries := t.tapped(args)
 	t.cfg.Tap.SendEntries(string(id), entries)
-	err := t.network.AppendEntries(id, target, args, resp)
+	err := t.mux.peer(string(target)).appends.send(t, args, resp)
+	if errors.Is(err, errNotShared) {
+		err = t.network.AppendEntries(id, target, args, resp)
+	}
 	if entries != nil && err == nil && resp.Success {
 		t.cfg.Tap.ReceiveAck(string(id), entries.contain)
 	}

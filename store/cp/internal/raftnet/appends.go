@@ -1,0 +1,291 @@
+package raftnet
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"math"
+	"net"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/encoding/protodelim"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
+)
+
+// The small appends of all groups from one node to another share a connection. Appends that are
+// ready at the same time take one write, the receiver stores them with one sync, and their answers
+// take one write again. The receiver processes each append by itself, so a slow group delays no other.
+//
+// The connection begins like that of shared heartbeats, but its header names appendGroup. Then the
+// dialer sends messages of type logpb.Append, and gets a logpb.AppendAnswer for each.
+//
+// A group's own connection takes every append that the shared one does not: a large one, one that
+// finds it full or not yet open, and all appends for some seconds after it has failed.
+var appendGroup = store.GroupID{Keyspace: math.MaxUint64, Shard: math.MaxUint32 - 1}
+
+const (
+	// maxSharedAppend limits the size of an append, so that it does not delay those of other groups.
+	maxSharedAppend = 16 << 10
+	// maxUnanswered limits the number of appends on a connection, and maxUnansweredBytes their size.
+	maxUnanswered      = 1024
+	maxUnansweredBytes = 1 << 20
+)
+
+var (
+	// errNotShared means that an append must be sent over its group's own connection.
+	errNotShared = errors.New("cp: the append is not shared")
+	errNoAnswer  = errors.New("cp: an append was not answered")
+	errUnused    = errors.New("cp: the connection is not used")
+)
+
+// appendSender keeps the shared connection to one other node while appends need it.
+type appendSender struct {
+	mux    *Mux
+	to     string
+	wanted chan struct{}              // has a value if an append has found no connection
+	conn   atomic.Pointer[sharedConn] // nil while there is none
+}
+
+func newAppendSender(m *Mux, to string) *appendSender {
+	return &appendSender{mux: m, to: to, wanted: make(chan struct{}, 1)}
+}
+
+// run opens a connection whenever one is wanted, until ctx ends.
+func (s *appendSender) run(ctx context.Context) {
+	for {
+		select {
+		case <-s.wanted:
+		case <-ctx.Done():
+			return
+		}
+		if conn, err := s.mux.dialShared(ctx, s.to, appendGroup); err == nil {
+			s.use(ctx, conn)
+		}
+		if sleep.For(ctx, shareAgain) != nil {
+			return
+		}
+		select {
+		case <-s.wanted: // it may be from before the connection was open
+		default:
+		}
+	}
+}
+
+// use sends appends over conn until it fails or is no longer used, and closes it.
+func (s *appendSender) use(ctx context.Context, conn net.Conn) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	c := &sharedConn{
+		ctx: ctx, fail: cancel, queue: make(chan *logpb.Append, maxUnanswered),
+		unanswered: make(map[uint64]sentAppend),
+	}
+	s.conn.Store(c)
+	defer s.conn.Store(nil)
+	var running sync.WaitGroup
+	running.Go(func() { cancel(writeBatches(ctx, conn, c.queue, c.shared)) })
+	running.Go(func() { cancel(c.receive(conn)) })
+	c.awaitUnused()
+	_ = conn.Close()
+	running.Wait()
+}
+
+// send sends an append and waits for its answer, for RequestTimeout at most. It returns errNotShared
+// if the group's own connection must take the append. s may be nil.
+func (s *appendSender) send(t *Transport, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	size := sizeOf(args)
+	if s == nil || size > maxSharedAppend {
+		return errNotShared
+	}
+	c := s.conn.Load()
+	if c == nil {
+		select {
+		case s.wanted <- struct{}{}:
+		default:
+		}
+		return errNotShared
+	}
+	answered := c.enqueue(toAppend(t.cfg.Group, t.cfg.Lineage.Own(), args), size)
+	if answered == nil {
+		return errNotShared
+	}
+	s.mux.wake()
+	timeout := time.NewTimer(RequestTimeout)
+	defer timeout.Stop()
+	select {
+	case answer := <-answered:
+		return fromAnswer(answer, resp)
+	case <-timeout.C:
+		c.fail(errNoAnswer) // the node may have vanished, or the link is too slow for sharing
+		return errNoAnswer
+	case <-c.ctx.Done():
+		return context.Cause(c.ctx)
+	case <-t.ctx.Done():
+		return raft.ErrTransportShutdown
+	}
+}
+
+// sharedConn is the sending end of one shared connection.
+type sharedConn struct {
+	ctx   context.Context // ends with the connection
+	fail  context.CancelCauseFunc
+	queue chan *logpb.Append // not written yet
+
+	mu         sync.Mutex
+	last       uint64                // number of the newest append
+	unanswered map[uint64]sentAppend // by number
+	bytes      int                   // of unanswered
+}
+
+type sentAppend struct {
+	size     int
+	answered chan *logpb.AppendAnswer // has room for one
+}
+
+// enqueue numbers and queues an append. It returns the channel for the answer, or nil if the
+// connection is full.
+func (c *sharedConn) enqueue(a *logpb.Append, size int) <-chan *logpb.AppendAnswer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.unanswered) == maxUnanswered || c.bytes+size > maxUnansweredBytes {
+		return nil
+	}
+	c.last++
+	a.Number = c.last
+	select {
+	case c.queue <- a:
+	default: // the node has answered appends that were not written
+		return nil
+	}
+	sent := sentAppend{size, make(chan *logpb.AppendAnswer, 1)}
+	c.unanswered[c.last], c.bytes = sent, c.bytes+size
+	return sent.answered
+}
+
+// shared reports whether more than one append is in progress.
+func (c *sharedConn) shared() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.unanswered) > 1
+}
+
+// receive passes answers to their callers, and returns why the connection has ended.
+func (c *sharedConn) receive(conn net.Conn) error {
+	in := bufio.NewReader(conn)
+	for {
+		answer := new(logpb.AppendAnswer)
+		if err := sharedDecoding.UnmarshalFrom(in, answer); err != nil {
+			return err
+		}
+		c.mu.Lock()
+		sent, ok := c.unanswered[answer.Number]
+		delete(c.unanswered, answer.Number)
+		c.bytes -= sent.size
+		c.mu.Unlock()
+		if !ok {
+			return errors.New("cp: an answer to an append that was not sent")
+		}
+		sent.answered <- answer
+	}
+}
+
+// awaitUnused ends the connection when nothing was sent for keepConnections. It returns when the
+// connection has ended for any reason.
+func (c *sharedConn) awaitUnused() {
+	for before := uint64(0); sleep.For(c.ctx, keepConnections) == nil; {
+		c.mu.Lock()
+		last := c.last
+		c.mu.Unlock()
+		if last == before {
+			c.fail(errUnused)
+		}
+		before = last
+	}
+}
+
+// sharedDecoding leaves room for the fields that sizeOf does not count.
+var sharedDecoding = protodelim.UnmarshalOptions{MaxSize: 4 * maxSharedAppend}
+
+// writeBatches writes the queued messages until ctx ends or a write fails. Messages that are queued
+// together take one write. more reports whether other messages may be about to follow.
+func writeBatches[M proto.Message](ctx context.Context, conn io.Writer, queue <-chan M, more func() bool) error {
+	out := bufio.NewWriterSize(conn, requestBuffer)
+	for {
+		select {
+		case m := <-queue:
+			if _, err := protodelim.MarshalTo(out, m); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if len(queue) == 0 && more() {
+			runtime.Gosched() // lets the other groups add theirs
+		}
+		if len(queue) == 0 {
+			if err := out.Flush(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// receiveAppends answers the appends of a shared connection until it ends.
+func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
+	defer conn.Close()
+	if _, err := conn.Write([]byte{sharedHello}); err != nil {
+		return
+	}
+	running, ctx := errgroup.WithContext(ctx)
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	answers := make(chan *logpb.AppendAnswer, maxUnanswered)
+	slots := make(chan struct{}, maxUnanswered) // one for each append in progress
+	running.Go(func() error {
+		return writeBatches(ctx, steadyWriter{conn, maxSilence}, answers, func() bool { return len(slots) > 0 })
+	})
+	running.Go(func() error {
+		in := bufio.NewReaderSize(conn, requestBuffer)
+		for {
+			a := new(logpb.Append)
+			if err := sharedDecoding.UnmarshalFrom(in, a); err != nil {
+				return err
+			}
+			select {
+			case slots <- struct{}{}:
+			case <-ctx.Done():
+				return nil
+			}
+			go func() { // it ends with the group, which may outlive the connection
+				answer := m.answer(a)
+				select {
+				case answers <- answer:
+				case <-ctx.Done():
+				}
+				<-slots
+			}()
+		}
+	})
+	_ = running.Wait() // the sender notices the end by itself
+}
+
+// answer passes an append to the member of its group, and returns the answer.
+func (m *Mux) answer(a *logpb.Append) *logpb.AppendAnswer {
+	t := m.transport(store.GroupID{Keyspace: a.Keyspace, Shard: a.Shard})
+	if t != nil && t.ctx.Err() == nil && t.cfg.Lineage.Admits(a.Lineage) {
+		m.wake()
+		if resp, ok := t.receive(raft.RPC{Command: fromAppend(a)}); ok {
+			return toAnswer(a.Number, resp)
+		}
+	}
+	return &logpb.AppendAnswer{Number: a.Number, Refused: true}
+}
