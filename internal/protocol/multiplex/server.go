@@ -1,11 +1,13 @@
 package multiplex
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,7 +40,7 @@ type Place int
 
 const (
 	Alone    Place = iota // a worker of its own
-	Together              // a worker that serves all such requests of a message
+	Together              // a worker that serves all such requests of a message with the same Key
 	Quick                 // the goroutine that receives, because it takes microseconds
 	Done                  // nobody: it has been answered
 )
@@ -49,6 +51,7 @@ type Incoming struct {
 	Frame   protocol.Frame
 	Batch   *store.ReadBatch // shared by the requests of one message; nil if it had only one
 	Message any              // set by Open for Serve, or nil
+	Key     uint64           // set by Open for requests that wait for different things: see Together
 	answer  message
 	slot    bool
 }
@@ -118,7 +121,7 @@ func (s *server) dispatch(w *worker, in protocol.Frames) error {
 	}
 	now := time.Now()
 	var together []*Incoming
-	defer func() { s.serve(together) }()
+	defer func() { s.serveByKey(together) }()
 	for _, f := range in.List {
 		if f.Kind == protocol.Cancelled {
 			s.cancel(f.ID)
@@ -139,7 +142,7 @@ func (s *server) dispatch(w *worker, in protocol.Frames) error {
 		}
 		if len(s.slots) == cap(s.slots) {
 			w.answers = s.send(false, w.answers)
-			s.serve(together) // or their slots would never be free again
+			s.serveByKey(together) // or their slots would never be free again
 			together = nil
 		}
 		if err := s.admit(r); err != nil {
@@ -313,6 +316,19 @@ func (s *server) start(w *worker) {
 	w.timer = time.AfterFunc(time.Hour, w.checkProgress)
 	w.timer.Stop()
 	s.workers.Go(w.run)
+}
+
+// serveByKey hands the requests with the same key to one worker.
+func (s *server) serveByKey(requests []*Incoming) {
+	slices.SortStableFunc(requests, func(a, b *Incoming) int { return cmp.Compare(a.Key, b.Key) })
+	for len(requests) > 0 {
+		n := 1
+		for n < len(requests) && requests[n].Key == requests[0].Key {
+			n++
+		}
+		s.serve(requests[:n:n])
+		requests = requests[n:]
+	}
 }
 
 // serve hands requests to an idle worker, or to a new one.

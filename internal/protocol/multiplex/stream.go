@@ -90,7 +90,7 @@ type Reply struct {
 
 // Options are what a Stream needs to know of its transport.
 type Options struct {
-	Direct  bool // a caller may send its request itself, because that does not wait for the other end
+	Direct  bool // a lone caller may send its request itself, because that does not wait for the other end
 	Cancels bool // the other end gets a message when a caller has abandoned its request
 }
 
@@ -190,8 +190,9 @@ func (s *Stream) enqueue(ctx context.Context, r *request) bool {
 	s.pending[s.lastID] = r
 	s.schedule(ctx, r)
 	mine := s.push(&r.message)
+	direct := s.Direct && len(s.pending) == 1 // with others in progress, more may join the write
 	s.mu.Unlock()
-	if mine && (!s.Direct || s.sendBatch()) {
+	if mine && (!direct || s.sendBatch()) {
 		s.wake <- struct{}{} // others' requests must not keep this caller
 	}
 	return true

@@ -32,8 +32,8 @@ func (s *kv) Many(stream grpc.BidiStreamingServer[kvpb.ManyRequest, kvpb.ManyRes
 	return err
 }
 
-// streamServer serves the requests of a client's stream. Gets of one message share a worker, and so
-// a read index.
+// streamServer serves the requests of a client's stream. Gets of one message and group share a worker,
+// and so a read index. The rounds of different groups run at the same time, and share their messages.
 type streamServer struct{ kv *kv }
 
 // readMessages and writeMessages are reused, because they are most of what a request would allocate.
@@ -68,6 +68,7 @@ func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, protocol.Sea
 	if read.GetLevel() == eventual && read.GetLimit() == 0 && !read.GetCount() {
 		return multiplex.Quick, protocol.Sealed{}
 	}
+	r.Key = uint64(read.GetShard())
 	return multiplex.Together, protocol.Sealed{}
 }
 
