@@ -73,7 +73,7 @@ func Open(cfg Config) (*Replica, error) {
 	on := cfg.Events
 	a, err := state.Open(state.Config{
 		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability,
-		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Recent: cfg.Recent, Clock: cfg.Clock, Tap: cfg.Tap,
+		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Recent: cfg.Recent, Rounds: cfg.Rounds, Clock: cfg.Clock, Tap: cfg.Tap,
 		Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
 	})
 	if err != nil {
@@ -82,7 +82,7 @@ func Open(cfg Config) (*Replica, error) {
 	r := &Replica{cfg: cfg, applier: a, views: a.Views, tracker: a.Tracker, pins: engine.NewPins[pinned]()}
 	r.present = presenter{policy: cfg.Policy, now: a.Tracker.Clocks.Now, wall: cfg.Clock}
 	r.peers = replication.New(a, replication.Config{
-		Node: cfg.Node, Policy: cfg.Policy, Clock: cfg.Clock, Tap: cfg.Tap, Show: r.present.shown,
+		Node: cfg.Node, Policy: cfg.Policy, Clock: cfg.Clock, Tap: cfg.Tap, Rounds: cfg.Rounds, Show: r.present.shown,
 		Dial:      func(ctx context.Context, to string) (replication.Stream, error) { return cfg.Peers.Stream(ctx, to) },
 		Call:      func(ctx context.Context, to string, b []byte) ([]byte, error) { return cfg.Peers.Call(ctx, to, b) },
 		Connected: on.Connected, Disconnected: on.Disconnected, Sent: on.Sent, Installed: on.Installed, Refused: on.Refused,

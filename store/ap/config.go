@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/tracker"
@@ -44,6 +45,8 @@ type Config struct {
 	Memory *engine.Engine
 	// Recent limits the cache of recently written keys. It is optional.
 	Recent *recent.Budget
+	// Rounds makes the replicas of a node commit and send small batches together. It is optional.
+	Rounds *groupcommit.Rounds
 	// Peers connects to the other members. It may be nil if there are never any.
 	Peers Peers
 	// Clock is the wall clock for stamps, for the peers' comparison of clocks, and for TTLs.

@@ -24,7 +24,7 @@ func TestQueueForTheLogIsBoundedByCountAndByBytes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
-				r := &proposer{queue: newQueue()}
+				r := &proposer{queue: newQueue(nil)}
 				command := &logpb.Command{Op: logpb.Command_OP_PUT, Key: "k", Value: limit.value}
 				refused := func() bool {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -83,7 +83,7 @@ func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 		"the entry is full":   {last: 64, come: 2, size: batchBytes},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
-			r := &proposer{queue: newQueue()}
+			r := &proposer{queue: newQueue(nil)}
 			r.queue.Committed(c.last, took)
 			first := time.Now().Add(c.after + time.Millisecond)
 			time.AfterFunc(time.Until(first), func() {

@@ -10,6 +10,8 @@
 //     already, unless it begins 10 ms or more later.
 //   - The wait ends when these writes have come, when they fill a batch, or after the time that a
 //     caller loses by missing a batch. That timeout is kept between 0.8 and 3 ms.
+//
+// [Rounds] applies the rule to the small batches of many queues together.
 package groupcommit
 
 import (
@@ -37,6 +39,7 @@ type Queue[W any] struct {
 	limit, batch Limit
 	size         func(W) int
 	ready        chan struct{} // holds a value while the queue has the wanted writes
+	rounds       *Rounds       // may be nil
 
 	mu     sync.Mutex
 	list   []W
@@ -50,12 +53,13 @@ type Queue[W any] struct {
 	timeout   time.Duration
 	deadline  time.Time // zero until the next batch begins to wait
 	timer     *time.Timer
+	member    member // the batch in progress, if it belongs to a round
 }
 
 // New returns a queue that holds at most limit. A wait ends when the queued writes fill a batch.
-// The size of a write must not change while it is queued.
-func New[W any](limit, batch Limit, size func(W) int) *Queue[W] {
-	return &Queue[W]{limit: limit, batch: batch, size: size, ready: make(chan struct{}, 1), wanted: 1}
+// The size of a write must not change while it is queued. rounds may be nil.
+func New[W any](limit, batch Limit, size func(W) int, rounds *Rounds) *Queue[W] {
+	return &Queue[W]{limit: limit, batch: batch, size: size, rounds: rounds, ready: make(chan struct{}, 1), wanted: 1}
 }
 
 // Put adds a write, or returns false if the queue is full.
@@ -74,6 +78,9 @@ func (q *Queue[W]) Put(w W) bool {
 	q.list = append(q.list, w)
 	q.bytes += size
 	q.signal()
+	if q.rounds != nil {
+		q.rounds.noteWrite()
+	}
 	return true
 }
 
@@ -111,10 +118,12 @@ func (q *Queue[W]) Take() (w W) {
 // Committed reports a batch whose callers are about to be answered. The number of callers counts
 // those that are free to write again, and missed is the time that one loses by missing a batch.
 func (q *Queue[W]) Committed(callers int, missed time.Duration) {
+	timeout := min(max(missed, minWait), maxWait)
+	q.leaveRound(timeout)
 	if q.expected = 0; callers < manyWrites {
 		return
 	}
-	q.committed, q.timeout, q.deadline = time.Now(), min(max(missed, minWait), maxWait), time.Time{}
+	q.committed, q.timeout, q.deadline = time.Now(), timeout, time.Time{}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.expected = min(callers+len(q.list)-q.first, q.batch.Writes)

@@ -10,9 +10,7 @@ import (
 const ms = time.Millisecond
 
 // newQueue returns a queue whose writes are their own sizes.
-func newQueue() *Queue[int] {
-	return New(Limit{Writes: 200, Bytes: 10000}, Limit{Writes: 100, Bytes: 1000}, func(size int) int { return size })
-}
+func newQueue() *Queue[int] { return queueIn(nil) }
 
 func put(q *Queue[int], n, size int) {
 	for range n {
@@ -125,7 +123,7 @@ func TestQueueIsBounded(t *testing.T) {
 }
 
 func TestBusyQueueKeepsOrderAndDoesNotGrow(t *testing.T) {
-	q := New(Limit{Writes: 10}, Limit{Writes: 10, Bytes: 1}, func(int) int { return 0 })
+	q := New(Limit{Writes: 10}, Limit{Writes: 10, Bytes: 1}, func(int) int { return 0 }, nil)
 	for i := range 1000 {
 		if q.Put(i); i >= 5 && q.Take() != i-5 {
 			t.Fatalf("write %d is out of order", i-5)

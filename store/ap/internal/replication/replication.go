@@ -19,6 +19,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -39,6 +40,7 @@ type Config struct {
 	Policy store.Policy
 	Clock  func() time.Time
 	Tap    tap.Port
+	Rounds *groupcommit.Rounds
 	// Show presents the siblings of a key, for Tap.
 	Show func(key string, siblings []causal.Sibling, dots bool) store.Item
 

@@ -94,16 +94,29 @@ func TestBacklogOfOthersWritesWaitsOnce(t *testing.T) {
 func TestOnlyManyWritesDelayTheNext(t *testing.T) {
 	var p pace
 	now := time.Now()
-	p.sent(manyWrites-1, now)
+	p.sent(manyWrites-1, false, now)
 	if p.next.After(now) {
 		t.Errorf("a frame waits until %v behind a few writes", p.next)
 	}
 	for range 20 {
-		p.sent(manyWrites, now)
+		p.sent(manyWrites, false, now)
 		if wait := p.next.Sub(now); wait <= 0 || wait > batchDelay || p.next.UnixNano()%int64(batchDelay) != 0 {
 			t.Errorf("a frame waits %v, until %v", wait, p.next)
 		}
 		now = now.Add(1700 * time.Microsecond)
+	}
+}
+
+func TestStreamsOfBusyGroupsSendAtTheSameTime(t *testing.T) {
+	var first, second, idle pace
+	tick := time.Unix(0, 0).Add(1000 * sharedDelay)
+	first.sent(1, true, tick.Add(time.Millisecond))
+	second.sent(manyWrites, true, tick.Add(sharedDelay-time.Millisecond))
+	if want := tick.Add(sharedDelay); !first.next.Equal(want) || !second.next.Equal(want) {
+		t.Errorf("the streams send at %v and %v, want %v", first.next, second.next, want)
+	}
+	if idle.sent(0, true, tick); !idle.next.IsZero() {
+		t.Errorf("a frame waits until %v after the answer to a probe", idle.next)
 	}
 }
 

@@ -141,7 +141,7 @@ func (s *source) send() error {
 				return err
 			}
 			if !l.full {
-				s.pace.sent(len(l.frame.Writes), time.Now())
+				s.pace.sent(len(l.frame.Writes), s.e.cfg.Rounds.Busy(), time.Now())
 			}
 		}
 		switch {
@@ -375,6 +375,9 @@ const (
 	// members send at the same time.
 	batchDelay = 10 * time.Millisecond
 	manyWrites = 4
+	// sharedDelay takes the place of batchDelay while the node's writes are spread over many groups.
+	// Their frames then leave in one write, and the peer commits them with one sync.
+	sharedDelay = 3 * batchDelay
 )
 
 // pace delays the writes on a stream.
@@ -385,9 +388,13 @@ type pace struct {
 	due   bool // no other member sends the delayed writes, so they are sent without delay until none are left
 }
 
-// sent records a frame with this number of writes. After many writes, it delays the next frame.
-func (p *pace) sent(writes int, now time.Time) {
-	if writes >= manyWrites {
+// sent records a frame with this number of writes. It delays the next frame after many writes, or if
+// many groups of the node are busy.
+func (p *pace) sent(writes int, manyGroups bool, now time.Time) {
+	switch {
+	case writes > 0 && manyGroups:
+		p.next = now.Add(sharedDelay - time.Duration(now.UnixNano())%sharedDelay)
+	case writes >= manyWrites:
 		p.next = now.Add(batchDelay - time.Duration(now.UnixNano())%batchDelay)
 	}
 }

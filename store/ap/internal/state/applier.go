@@ -37,6 +37,7 @@ type Config struct {
 	LogBytes       uint64
 	Engine, Memory *engine.Engine
 	Recent         *recent.Budget
+	Rounds         *groupcommit.Rounds
 	Clock          func() time.Time
 	Tap            tap.Port
 
@@ -71,7 +72,7 @@ type Applier struct {
 func Open(cfg Config) (_ *Applier, err error) {
 	a := &Applier{
 		cfg: cfg, space: cfg.Engine.Space(cfg.Group, 'a'), Views: newViews(),
-		local: newWriteQueue(), remote: make(chan *remoteBatch), task: make(chan *task), stopped: make(chan struct{}),
+		local: newWriteQueue(cfg.Rounds), remote: make(chan *remoteBatch), task: make(chan *task), stopped: make(chan struct{}),
 	}
 	if cfg.Durability == store.Memory {
 		a.marks, a.space = a.space, cfg.Memory.Space(cfg.Group, 'a')
@@ -271,6 +272,7 @@ func (a *Applier) next(ctx context.Context, refresh <-chan time.Time, due *time.
 			return &group{due: true}, nil
 		case <-a.local.Ready():
 			runtime.Gosched() // lets the other writes of the same message queue up
+			a.awaitRound()
 			return new(group), nil
 		case b := <-a.fromPeers():
 			return &group{batches: []*remoteBatch{b}}, nil

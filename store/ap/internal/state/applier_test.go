@@ -31,7 +31,7 @@ func TestCommitWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 		"callers wait for others": {answered: 16, took: ms, come: 16, awaited: true},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
-			a := &Applier{local: newWriteQueue(), Tracker: tracker.New(tracker.NewPlaced(tracker.Placement{}, "n1", true), time.Now, nil, false)}
+			a := &Applier{local: newWriteQueue(nil), Tracker: tracker.New(tracker.NewPlaced(tracker.Placement{}, "n1", true), time.Now, nil, false)}
 			if c.awaited {
 				a.Tracker.Acks.Awaited.Add(1)
 			}

@@ -75,9 +75,9 @@ func (w *Write) withdraw(ctx context.Context, why error) (Result, error) {
 	}
 }
 
-func newWriteQueue() *groupcommit.Queue[*Write] {
+func newWriteQueue(rounds *groupcommit.Rounds) *groupcommit.Queue[*Write] {
 	return groupcommit.New(groupcommit.Limit{Writes: queueLen, Bytes: queueBytes},
-		groupcommit.Limit{Writes: queueLen, Bytes: batchBytes}, (*Write).size)
+		groupcommit.Limit{Writes: queueLen, Bytes: batchBytes}, (*Write).size, rounds)
 }
 
 // Write executes a write, and returns when it is as durable as the keyspace demands. The error is Unknown if
@@ -118,6 +118,14 @@ func (a *Applier) gatherLocal(g *group) error {
 		}
 	}
 	return nil
+}
+
+// awaitRound waits until the other groups of the node commit, if they are busy with small batches. It
+// does not wait if that would delay the writes of peers that callers wait for.
+func (a *Applier) awaitRound() {
+	if a.Tracker.Acks.Awaited.Load() == 0 {
+		a.local.AwaitRound(0)
+	}
 }
 
 // expect makes the next commit wait for the callers that are about to be answered. Callers who then

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
@@ -82,11 +83,12 @@ type Service struct {
 	Superseded func(lineages []uint64) error
 }
 
-// Mux is what the groups of a node share: their connections and heartbeats, and the clock of their
-// watchdogs.
+// Mux is what the groups of a node share: their connections and heartbeats, the rounds in which they
+// propose, and the clock of their watchdogs.
 type Mux struct {
-	net  *raftnet.Mux
-	dogs watchdogs
+	net    *raftnet.Mux
+	rounds groupcommit.Rounds
+	dogs   watchdogs
 }
 
 // NewMux returns the mux of a node. The groups can communicate only while Run runs.
@@ -94,6 +96,15 @@ func NewMux(ep *link.Endpoint) *Mux { return &Mux{net: raftnet.NewMux(ep)} }
 
 // Run passes incoming connections to their groups, and sends shared heartbeats, until ctx ends.
 func (m *Mux) Run(ctx context.Context) error { return m.net.Run(ctx) }
+
+// Rounds returns the rounds in which the groups of the node propose small entries together, or nil if
+// the member has no Mux.
+func (g *Group) Rounds() *groupcommit.Rounds {
+	if g.cfg.Mux == nil {
+		return nil
+	}
+	return &g.cfg.Mux.rounds
+}
 
 // Group is this node's member of one Raft group. It is safe for concurrent use. Methods with a
 // context wait until Run has started Raft, and return Unavailable once the member is ending.

@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -60,6 +61,7 @@ type Host struct {
 	stored datadir.Groups
 	memory memory
 	stuck  *stage.FirstError
+	rounds groupcommit.Rounds // of the ap groups, which must not wait for the network as those of cp do
 
 	mu   sync.Mutex
 	open map[store.GroupID]*group

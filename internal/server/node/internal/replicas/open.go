@@ -73,7 +73,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace) (Replica, error) 
 		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard),
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
 		Engine: h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id)}, Clock: h.cfg.Clock,
-		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
+		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
 	if k.Durability == store.Memory {
 		var err error
