@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -253,6 +254,45 @@ func TestStorageRowsCanBeChosenAlone(t *testing.T) {
 	}
 }
 
+func TestGrowthRowsCanBeChosenAlone(t *testing.T) {
+	table, err := parse([]string{"-growth"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := row{Op: "ap-import", Clients: 64, Value: 256, Keys: 1_000_000}
+	if o, err := parse([]string{"-ops", want.Op}); err != nil || !slices.Equal(o.rows, []row{want}) || !slices.Contains(table.rows, want) {
+		t.Errorf("%+v, %v; want %+v, which -growth has too", o.rows, err, want)
+	}
+}
+
+// One client can send only half of the requests, so each waits longer than the one before.
+func TestSteadyRateCountsTheWaitOfLateRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for clients, late := range map[int]bool{1: true, 4: false} {
+			c := &contender{system: &fake{takes: 2 * time.Second / steadyRate}, row: row{Op: "put", Clients: clients, Value: 8, Keys: 10}}
+			p := atSteadyRate(0)
+			p.during = func(ctx context.Context) error { return sleep(ctx, 3*time.Second) }
+			if err := c.measure(t.Context(), p, 1); err != nil {
+				t.Fatal(err)
+			}
+			if f := c.runs[0]; late != (f.P99 > 1000) || late == (math.Abs(f.Ops-steadyRate) < 5) || c.length.Round(time.Second) != 3*time.Second {
+				t.Errorf("%d clients: %.0f puts/s for %v, p99 %.0f ms", clients, f.Ops, c.length, f.P99)
+			}
+		}
+	})
+}
+
+func TestRunFailsWithItsCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &contender{system: &fake{takes: time.Millisecond}, row: row{Op: "put", Clients: 2, Value: 8, Keys: 10}}
+		p := atSteadyRate(0)
+		p.during = func(context.Context) error { return os.ErrPermission }
+		if err := c.measure(t.Context(), p, 1); !errors.Is(err, os.ErrPermission) {
+			t.Errorf("the command has failed, and the run returns %v", err)
+		}
+	})
+}
+
 func TestRowsCombineTheFlags(t *testing.T) {
 	o, err := parse([]string{"-ops", "put,stale", "-clients", "1,64", "-value", "256,16KiB", "-keys", "5"})
 	if err != nil {
@@ -270,7 +310,7 @@ func TestFlagsRefuse(t *testing.T) {
 	for _, args := range []string{
 		"-ops get", "-ops put,", "-clients 0", "-clients many", "-value 0", "-value 2MiB", "-keys 0",
 		"-rounds 0", "-time 0s", "-full -clients 3", "put",
-		"-wait 0s", "-full -storage", "-full -keys 5", "-storage -ops put",
+		"-wait 0s", "-full -storage", "-full -keys 5", "-storage -ops put", "-growth -ops put", "-growth -storage",
 	} {
 		if _, err := parse(strings.Fields(args)); err == nil {
 			t.Errorf("%s was accepted", args)

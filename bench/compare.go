@@ -13,15 +13,17 @@ type row struct {
 	Clients int     `json:"clients"`
 	Value   int     `json:"value_bytes"`
 	Keys    int     `json:"keys"`
-	Against string  `json:"against"` // "" if there is no peer
+	Phase   string  `json:"phase,omitempty"` // what happens to the cluster, in the rows of growth.go
+	Against string  `json:"against"`         // "" if there is no peer
 	Ours    figures `json:"dialkv"`
 	Peer    figures `json:"peer"`
 	ratios
 	// Failures are attempts that failed and were repeated, such as those that an overloaded
 	// server refused. A request's time includes them.
-	Failures     int    `json:"dialkv_failures"`
-	PeerFailures int    `json:"peer_failures"`
-	Crash        *crash `json:"crash,omitempty"`
+	Failures     int           `json:"dialkv_failures"`
+	PeerFailures int           `json:"peer_failures"`
+	Crash        *crash        `json:"crash,omitempty"`
+	Memory       *importMemory `json:"import_memory,omitempty"`
 }
 
 // figures are the results of one run. A request's CPU time is that of all server
@@ -56,7 +58,9 @@ type contender struct {
 	name     string
 	row      row    // the load, without results
 	profile  string // directory for CPU profiles, or ""
+	busiest  bool   // the servers' CPU time is that of the busiest one, and not the sum
 	runs     []figures
+	length   time.Duration // of the last run
 	failures int
 }
 
@@ -98,10 +102,9 @@ func compare(ctx context.Context, o options, r row, ours, peer system) (row, err
 // system finishes its background work before the other one runs, and is charged for it.
 func alternate(ctx context.Context, o options, all []*contender) error {
 	for _, c := range all {
-		if err := c.prepare(ctx); err != nil {
-			return fmt.Errorf("%s, writing the keys: %w", c.name, err)
+		if err := c.fill(ctx); err != nil {
+			return err
 		}
-		c.awaitIdle(ctx)
 	}
 	for round := range o.rounds {
 		for i := range all {
@@ -115,6 +118,15 @@ func alternate(ctx context.Context, o options, all []*contender) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// fill writes the keys, and waits for the background work that this causes.
+func (c *contender) fill(ctx context.Context) error {
+	if err := c.prepare(ctx); err != nil {
+		return fmt.Errorf("%s, writing the keys: %w", c.name, err)
+	}
+	c.awaitIdle(ctx)
+	return nil
 }
 
 // overwrite puts each key twice in each system, and measures the systems after o.wait. The peer
@@ -142,6 +154,9 @@ func overwrite(ctx context.Context, o options, all []*contender) error {
 // record adds the figures of a run. They include all that the servers have used since it began.
 func (c *contender) record(res result) {
 	used := c.usage().since(res.before)
+	if c.busiest {
+		used.cpu = slices.Max(used.cpus)
+	}
 	slices.Sort(res.took)
 	n := len(res.took)
 	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
@@ -156,7 +171,7 @@ func (c *contender) record(res result) {
 		f.Written = float64(used.mostWritten()) / (size * float64(res.requests))
 		f.Kept = float64(c.kept()) / (size * float64(c.row.Keys))
 	}
-	c.runs = append(c.runs, f)
+	c.runs, c.length = append(c.runs, f), res.length
 }
 
 func (f figures) over(g figures) figures {

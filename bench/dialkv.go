@@ -89,13 +89,18 @@ func (d *dialkv) findNodes(ctx context.Context) error {
 	return nil
 }
 
-func (d *dialkv) run(ctx context.Context, args ...string) ([]byte, error) {
+// command returns a command of kvctl for this cluster.
+func (d *dialkv) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, d.kvctl, args...)
 	cmd.Env = append(os.Environ(), "KV_HOME="+filepath.Join(d.dir, "home"), "KV_CLUSTER=bench")
 	if d.memory != "" {
 		cmd.Env = append(cmd.Env, "KV_MEMORY="+d.memory)
 	}
-	out, err := cmd.Output()
+	return cmd
+}
+
+func (d *dialkv) run(ctx context.Context, args ...string) ([]byte, error) {
+	out, err := d.command(ctx, args...).Output()
 	var failed *exec.ExitError
 	if errors.As(err, &failed) {
 		err = fmt.Errorf("kvctl %v: %w: %s", args, err, failed.Stderr)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,10 @@ const (
 type plan struct {
 	warmUp, time time.Duration // of a run with random keys
 	order        []int         // if not nil, the run uses these keys, and ends after the last
+	// If rate is not 0, so many requests are due in a second, and their times count from when they were due.
+	rate int
+	// If during is not nil, it is called after the warm-up, and the run ends when it returns.
+	during func(context.Context) error
 }
 
 func forTime(d time.Duration) plan { return plan{warmUp: warmUp, time: d} }
@@ -33,13 +38,15 @@ func forTime(d time.Duration) plan { return plan{warmUp: warmUp, time: d} }
 // eachKeyTwice goes through all keys in a random order, and then in another.
 func eachKeyTwice(keys int) plan { return plan{order: append(rand.Perm(keys), rand.Perm(keys)...)} }
 
-// load is one run: each client sends its next request when the last one has succeeded.
+// load is one run: each client sends its next request when the last one has succeeded, and the next one is due.
 type load struct {
+	plan
 	row          row
-	order        []int
 	conn         connection
 	counts, ends time.Time
+	finished     atomic.Bool  // plan.during has returned
 	next         atomic.Int64 // index in order
+	scheduled    atomic.Int64 // requests that have a due time
 	requests     atomic.Int64 // that succeeded, also during the warm-up
 	missing      atomic.Int64 // reads without the expected value
 	failures     atomic.Int64 // attempts that were repeated
@@ -71,7 +78,7 @@ func (c *contender) run(ctx context.Context, p plan) (result, error) {
 	}
 	res, own := result{length: p.time, before: c.usage()}, ownCPU()
 	counts := time.Now().Add(p.warmUp)
-	l := load{row: c.row, order: p.order, conn: conn, counts: counts, ends: counts.Add(p.time)}
+	l := load{plan: p, row: c.row, conn: conn, counts: counts, ends: counts.Add(p.time)}
 	if p.order != nil {
 		defer showProgress(c.name, &l.requests, len(p.order))()
 	}
@@ -80,12 +87,16 @@ func (c *contender) run(ctx context.Context, p plan) (result, error) {
 	for i := range took {
 		clients.Go(func() { took[i] = l.client(ctx, i) })
 	}
+	if p.during != nil {
+		err = cmp.Or(sleep(ctx, p.warmUp), p.during(ctx))
+		l.finished.Store(true)
+	}
 	clients.Wait()
-	if p.order != nil {
+	if p.order != nil || p.during != nil {
 		res.length = time.Since(counts)
 	}
 	res.took, res.requests, res.ownCPU = slices.Concat(took...), l.requests.Load(), ownCPU()-own
-	if err := errors.Join(ctx.Err(), stopProfiles()); err != nil {
+	if err := errors.Join(err, ctx.Err(), stopProfiles()); err != nil {
 		return result{}, err
 	}
 	if n := l.missing.Load(); n > 0 {
@@ -113,8 +124,8 @@ func (l *load) client(ctx context.Context, number int) (took []time.Duration) {
 		if method == put {
 			_, _ = random.Read(r.value)
 		}
-		began := time.Now()
-		if retry(ctx, deadline, func() error { return l.attempt(ctx, method, r) }) != nil {
+		began := l.awaitDue(ctx)
+		if ctx.Err() != nil || retry(ctx, deadline, func() error { return l.attempt(ctx, method, r) }) != nil {
 			return took
 		}
 		l.requests.Add(1)
@@ -124,9 +135,25 @@ func (l *load) client(ctx context.Context, number int) (took []time.Duration) {
 	}
 }
 
+// awaitDue waits until the next request is due, and returns the time from which it counts. That is now if
+// the client had to wait, because a late timer is not the system's fault.
+func (l *load) awaitDue(ctx context.Context) time.Time {
+	if l.rate > 0 {
+		due := l.counts.Add(time.Duration(l.scheduled.Add(1))*time.Second/time.Duration(l.rate) - l.warmUp)
+		if time.Now().After(due) {
+			return due
+		}
+		_ = sleep(ctx, time.Until(due)) // the caller checks ctx
+	}
+	return time.Now()
+}
+
 // nextKey returns the number of a key, and until when its request may be repeated. ok is false if
 // the run is over. With overtime, a timed run is never over.
 func (l *load) nextKey(overtime bool) (n int, deadline time.Time, ok bool) {
+	if l.during != nil {
+		return rand.IntN(l.row.Keys), time.Now().Add(patience), overtime || !l.finished.Load()
+	}
 	if l.order == nil {
 		return rand.IntN(l.row.Keys), l.ends, overtime || time.Now().Before(l.ends)
 	}

@@ -7,6 +7,7 @@
 //	go run . -ops put -clients 1  # one row
 //	go run . -full -markdown      # the first table of docs/speed.md
 //	go run . -storage -markdown   # large values, the last release, and bytes on disk
+//	go run . -growth -markdown    # many groups, new nodes, backups and imports
 //	go run . -ops large           # 10 million keys: puts, memory, and a restart
 //	go run . -ops tls-put,tls-strong,tls-stale  # the cost of TLS and of users
 //	go run . -ops groups-put,groups-ap-put,groups-strong  # the cost of many groups
@@ -82,12 +83,15 @@ func run(ctx context.Context, o options) (err error) {
 	versions := map[string]bool{}
 	for i, r := range o.rows {
 		began := time.Now()
-		if r, err = runRow(ctx, o, p, filepath.Join(dir, "row"), r, versions); err != nil {
+		var measured []row
+		if measured, err = runRow(ctx, o, p, filepath.Join(dir, "row"), r, versions); err != nil {
 			err = fmt.Errorf("%s, %d clients: %w", r.title(), r.Clients, err)
 			break
 		}
-		done = append(done, r)
-		fmt.Fprintf(os.Stderr, "%d of %d, %v: %s\n", i+1, len(o.rows), time.Since(began).Round(time.Second), strings.Join(cells(done)[i+1], " | "))
+		done = append(done, measured...)
+		for _, line := range cells(measured)[1:] {
+			fmt.Fprintf(os.Stderr, "%d of %d, %v: %s\n", i+1, len(o.rows), time.Since(began).Round(time.Second), strings.Join(line, " | "))
+		}
 	}
 	if len(done) == 0 {
 		return err
@@ -109,26 +113,34 @@ func withoutMissingPeers(rows []row) []row {
 	return slices.DeleteFunc(rows, needsRedis)
 }
 
-// runRow starts the systems of a row in dir, compares them, stops them and removes dir. It adds
-// the peer's version to versions.
-func runRow(ctx context.Context, o options, p programs, dir string, r row, versions map[string]bool) (_ row, err error) {
+// runRow starts the systems of a row in dir, compares them, stops them and removes dir. It returns the row with
+// its results, or two rows for a cluster that grows. It adds the peer's version to versions.
+func runRow(ctx context.Context, o options, p programs, dir string, r row, versions map[string]bool) (_ []row, err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	op := operations[r.Op]
 	ours, err := op.dialkv.start(ctx, p, filepath.Join(dir, "dialkv"))
 	if err != nil {
-		return r, err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, ours.stop()) }()
-	if op.peer.start == nil {
-		return compare(ctx, o, r, ours, nil)
+	switch op.kind {
+	case growing:
+		return addNodes(ctx, o, r, ours.(*dialkv))
+	case saving:
+		return saveBackups(ctx, o, r, ours.(*dialkv))
+	case importing:
+		return importRows(ctx, o, r, ours.(*dialkv))
 	}
-	peer, err := op.peer.start(ctx, p, filepath.Join(dir, "peer"))
-	if err != nil {
-		return r, err
+	var peer system
+	if op.peer.start != nil {
+		if peer, err = op.peer.start(ctx, p, filepath.Join(dir, "peer")); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, peer.stop()) }()
+		if v := peer.version(); v != "" {
+			versions[v] = true
+		}
 	}
-	defer func() { err = errors.Join(err, peer.stop()) }()
-	if v := peer.version(); v != "" {
-		versions[v] = true
-	}
-	return compare(ctx, o, r, ours, peer)
+	r, err = compare(ctx, o, r, ours, peer)
+	return []row{r}, err
 }

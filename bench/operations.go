@@ -37,6 +37,13 @@ var operations = map[string]operation{
 	"groups-ap-put": {"ap put into 16 groups", "ap put into one group", sharded("ap", 16), sharded("ap", 1), put, timed},
 	"groups-strong": {"strong get from 16 groups", "strong get from one group", sharded("cp", 16), sharded("cp", 1), get, timed},
 
+	"grow":      {"put into 16 groups", "put on 3 nodes", sharded("cp", 16), itself, put, growing},
+	"ap-grow":   {"ap put into 16 groups", "ap put on 3 nodes", sharded("ap", 16), itself, put, growing},
+	"backup":    {"put", "put without a backup", cp, itself, put, saving},
+	"ap-backup": {"ap put", "ap put without a backup", ap, itself, put, saving},
+	"import":    {"kvctl import", "kvctl bench --op put", cp, itself, put, importing},
+	"ap-import": {"kvctl import into ap", "kvctl bench --op put", ap, itself, put, importing},
+
 	"space":    {"load and overwrite", "put", cp, etcdCluster, put, space},
 	"ap-space": {"ap load and overwrite", "", ap, product{}, put, space},
 	"large":    {"put with --memory " + memoryLimit, "put with a tenth of the keys", limited, limited, put, large},
@@ -58,6 +65,7 @@ var (
 	limited    = product{"dialkv", cluster{mode: "cp", memory: memoryLimit}.start}
 	releasedCP = product{release, cluster{mode: "cp", released: true}.start}
 	releasedAP = product{release, cluster{mode: "ap", released: true}.start}
+	itself     = product{name: "dialkv"} // the row's own cluster at another time
 
 	etcdCluster     = product{"etcd", startEtcd}
 	redisAlone      = product{"Redis", redisReplicas(0).start}
@@ -92,9 +100,12 @@ func (m method) send(ctx context.Context, c connection, r request) error {
 type kind int
 
 const (
-	timed kind = iota // rounds of a fixed time, on keys that were written before
-	space             // one run that puts each key twice, and a wait
-	large             // as timed, but the peer has a tenth of the keys, and a node is killed at the end
+	timed     kind = iota // rounds of a fixed time, on keys that were written before
+	space                 // one run that puts each key twice, and a wait
+	large                 // as timed, but the peer has a tenth of the keys, and a node is killed at the end
+	growing               // a steady rate while three nodes become six, and afterwards: two rows
+	saving                // a steady rate during backups
+	importing             // one import of a file with a row for each key
 )
 
 // defaultValue returns the size of values if -value is not given.
@@ -115,6 +126,10 @@ func (k kind) defaultKeys(value int) int {
 		return 125_000
 	case large:
 		return 10_000_000
+	case growing, saving:
+		return min(400_000, 1<<30/value)
+	case importing:
+		return min(1_000_000, 1<<30/value)
 	}
 	return min(usualKeys, 250<<20/value) // more data would take long to write
 }
@@ -125,7 +140,7 @@ func explain() string {
 	for _, name := range slices.Sorted(maps.Keys(operations)) {
 		op := operations[name]
 		line := fmt.Sprintf("  %-17s %s", name, op.ours)
-		if op.peer.start != nil {
+		if op.peer.name != "" {
 			line += fmt.Sprintf(", beside %s's %s", op.peer.name, op.theirs)
 		}
 		lines = append(lines, line)

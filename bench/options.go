@@ -64,17 +64,21 @@ func storage(keys int) ([]row, error) {
 	return all, nil
 }
 
+// growth are the operations of the table about growing a cluster, backing it up and importing data.
+const growth = "groups-put,groups-ap-put,groups-strong,grow,ap-grow,backup,ap-backup,import,ap-import"
+
 func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	ops := f.String("ops", "put,strong,stale,local-put,eventual", "`operations`, a row for each:\n"+explain())
 	clients := f.String("clients", "64", "`numbers` of clients, a row for each; a client sends one request at a time")
 	values := f.String("value", "", "`sizes` of the values, a row for each, for example 256,16KiB (default: 256; 4KiB for space and ap-space)")
-	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large)")
+	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large; 400000 for grow and backup; 1000000 for import)")
 	fullTable := f.Bool("full", false, "run the first table of docs/speed.md, about 25 minutes, in place of -ops, -clients, -value and -keys")
 	storageTable := f.Bool("storage", false, "run the rows about storage, about 15 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s")
+	growthTable := f.Bool("growth", false, "run the rows about many groups, new nodes, backups and imports, about 10 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s -wait 20s")
 	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
 	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
-	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes")
+	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes, and grow after balancing")
 	f.BoolVar(&o.json, "json", false, "print JSON, and the table on stderr")
 	f.BoolVar(&o.markdown, "markdown", false, "print the table as Markdown")
 	f.StringVar(&o.dir, "dir", "", "`directory` where the servers keep their data, up to about 15 GB (default: the system's temporary directory)")
@@ -85,6 +89,9 @@ func parse(args []string) (o options, err error) {
 	given := map[string]bool{}
 	f.Visit(func(f *flag.Flag) { given[f.Name] = true })
 	chosen := given["ops"] || given["clients"] || given["value"]
+	if *storageTable || *growthTable {
+		o.shorten(given, *growthTable)
+	}
 	switch {
 	case f.NArg() > 0:
 		err = fmt.Errorf("%q is not a flag; see -help", f.Arg(0))
@@ -96,20 +103,31 @@ func parse(args []string) (o options, err error) {
 		err = errors.New("-full has rows of its own: leave out -ops, -clients, -value, -keys and -storage")
 	case *storageTable && chosen:
 		err = errors.New("-storage has rows of its own: leave out -ops, -clients and -value")
+	case *growthTable && (chosen || *fullTable || *storageTable):
+		err = errors.New("-growth has rows of its own: leave out -ops, -clients, -value, -full and -storage")
 	case *fullTable:
 		o.rows = full()
 	case *storageTable:
-		if !given["rounds"] {
-			o.rounds = 3
-		}
-		if !given["time"] {
-			o.time = 3 * time.Second
-		}
 		o.rows, err = storage(*keys)
+	case *growthTable:
+		o.rows, err = rows(growth, "", "64", *keys)
 	default:
 		o.rows, err = rows(*ops, *values, *clients, *keys)
 	}
 	return o, err
+}
+
+// shorten sets the defaults of a table with many rows, except for the flags that were given.
+func (o *options) shorten(given map[string]bool, growthTable bool) {
+	if !given["rounds"] {
+		o.rounds = 3
+	}
+	if !given["time"] {
+		o.time = 3 * time.Second
+	}
+	if !given["wait"] && growthTable {
+		o.wait = 20 * time.Second
+	}
 }
 
 // rows combines each operation with each size and each number of clients. If values is "" or keys

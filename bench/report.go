@@ -70,6 +70,9 @@ func notes(rows []row) string {
 		if r.Crash != nil {
 			fmt.Fprintf(&b, "%s: a node had at most %d MiB resident, and served %.1f s after kill -9.\n", r.title(), r.Crash.PeakMemory>>20, r.Crash.Restart)
 		}
+		if r.Memory != nil {
+			fmt.Fprintf(&b, "%s: kvctl had at most %d MiB resident, and %d MiB for a tenth of the rows.\n", r.title(), r.Memory.All>>20, r.Memory.Tenth>>20)
+		}
 		if r.Failures+r.PeerFailures > 0 {
 			fmt.Fprintf(&b, "%s, %s clients: %s attempts at dialkv and %s at %s failed and were repeated; their time counts.\n",
 				r.title(), count(int64(r.Clients)), count(int64(r.Failures)), count(int64(r.PeerFailures)), cmp.Or(r.Against, "a peer"))
@@ -108,7 +111,7 @@ func cells(rows []row) [][]string {
 // title names the operation, with the size of values and the number of keys where they are
 // not the usual ones.
 func (r row) title() string {
-	name := operations[r.Op].ours
+	name := strings.TrimSpace(operations[r.Op].ours + " " + r.Phase)
 	if r.Value != 256 {
 		name += ", " + strings.Replace(humanize.IBytes(uint64(r.Value)), ".0 ", " ", 1) + " values"
 	}
@@ -126,6 +129,9 @@ func (o options) machine(versions []string) string {
 	}
 	if slices.ContainsFunc(o.rows, func(r row) bool { return strings.HasSuffix(r.Op, "space") }) {
 		runs += fmt.Sprintf("; each load and overwrite runs once, and its bytes are counted %v later", o.wait)
+	}
+	if slices.ContainsFunc(o.rows, func(r row) bool { return operations[r.Op].kind == growing }) {
+		runs += fmt.Sprintf("; a cluster grows once, its server CPU is that of the busiest node, and its 6 nodes are measured %v later", o.wait)
 	}
 	with := ""
 	if len(versions) > 0 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -24,12 +25,16 @@ type server struct {
 
 // usage is the processor time and the disk writes of a system.
 type usage struct {
-	cpu     time.Duration // of all servers, user and system
-	written []int64       // bytes, by server
+	cpu     time.Duration   // of all servers, user and system
+	cpus    []time.Duration // by server
+	written []int64         // bytes, by server
 }
 
 func (u usage) since(before usage) usage {
 	d := usage{cpu: u.cpu - before.cpu}
+	for i, t := range u.cpus {
+		d.cpus = append(d.cpus, t-before.cpus[i])
+	}
 	for i, n := range u.written {
 		d.written = append(d.written, n-before.written[i])
 	}
@@ -68,7 +73,8 @@ func (s servers) pids() (pids []int) {
 
 func (s servers) usage() (u usage) {
 	for _, p := range s {
-		u.cpu += p.cpu()
+		cpu := p.cpu()
+		u.cpu, u.cpus = u.cpu+cpu, append(u.cpus, cpu)
 		u.written = append(u.written, p.field("io", "write_bytes"))
 	}
 	return u
@@ -96,6 +102,24 @@ func (s servers) peakMemory() (most int64) {
 		most = max(most, p.field("status", "VmHWM")<<10)
 	}
 	return most
+}
+
+// runForPeakMemory runs a command and returns its largest resident size. The figure of getrusage would include
+// that of this process, from which the child is forked.
+func runForPeakMemory(cmd *exec.Cmd) (peak int64, err error) {
+	if err := cmd.Start(); err != nil {
+		return 0, err
+	}
+	done := make(chan error, 1)
+	go func() { done <- cmd.Wait() }()
+	for {
+		select {
+		case err := <-done:
+			return peak, err
+		case <-time.After(20 * time.Millisecond):
+			peak = max(peak, servers{{pid: cmd.Process.Pid}}.peakMemory())
+		}
+	}
 }
 
 // cpu returns the time that the process and its finished children have run. Redis rewrites its log
