@@ -244,6 +244,33 @@ func TestWriteFindsALeaderThatHasJoinedTheGroup(t *testing.T) {
 	})
 }
 
+func TestWriteFollowsARedirectToANewMemberAtOnce(t *testing.T) {
+	world(t, store.CP, func(t *testing.T, w *cluster) {
+		w.place("n1", "n2")
+		ks := w.keyspace()
+		_, err := ks.Put(t.Context(), "k", value)
+		must(t, err)
+		w.place("n2", "n3")
+		w.led("n3")
+		began := time.Now()
+		result, err := ks.Put(t.Context(), "k", value)
+		if must(t, err); result.Proof.Node != "n3" || time.Since(began) >= 10*time.Millisecond {
+			t.Errorf("written at %s after %v", result.Proof.Node, time.Since(began))
+		}
+	})
+}
+
+func TestAPWriteLeavesAnUnavailableReplicaAtOnce(t *testing.T) {
+	world(t, store.AP, func(t *testing.T, w *cluster) {
+		w.nodes["n1"].write = func(context.Context, store.Command) (store.Result, error) { return store.Result{}, store.Unavailable }
+		ks, began := w.open(func(cfg *client.Config) { cfg.Near = "n1" }).Keyspace("ks"), time.Now()
+		_, err := ks.Put(t.Context(), "k", value)
+		if must(t, err); len(w.writes()) != 2 || time.Since(began) >= 10*time.Millisecond {
+			t.Errorf("the write went to %s, and took %v", w.puts(), time.Since(began))
+		}
+	})
+}
+
 func TestWriteLeavesALeaderThatKnowsNoOther(t *testing.T) {
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		w.led("n1")

@@ -55,6 +55,7 @@ func (k *call) next(ctx context.Context, err *store.Error) retry {
 	case err.Code == store.Unavailable:
 		k.noteUnavailable()
 		k.c.discovery.RenewSoon(ctx)
+		atOnce = k.keyspace.Mode == store.AP && k.othersLeft() // its replica may be moving, and the others do not need it
 	case refusesLevel(err):
 		k.refusal = err
 	}

@@ -133,7 +133,8 @@ func (k *call) seek(ctx context.Context) (next retry, ok bool) {
 // redirect makes the named leader the next to be tried. It returns false if the leader was tried
 // already: then the node that named it knows no more than this client.
 func (k *call) redirect(leader string) bool {
-	if leader == "" || slices.Contains(k.route[:k.tried], leader) || !slices.Contains(k.keyspace.Members(k.group.Shard), leader) {
+	// The leader may be a new member, which the topology does not list in the group yet.
+	if slices.Contains(k.route[:k.tried], leader) || k.c.router.Addr(leader) == "" {
 		k.forgetLeader() // another member may know the new one
 		return false
 	}
