@@ -241,6 +241,36 @@ func TestLeadershipGoesWhereItIsSent(t *testing.T) {
 	})
 }
 
+// The successor's disk is writing an entry when the transfer begins, so Raft waits for one more append.
+func TestTransferUnderLoadSucceedsAndRedirectsWrites(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		disks := paces{}
+		c := newClusterOn(t, 3, nil, disks.wrap)
+		c.put("k", "v1")
+		time.Sleep(time.Second) // the followers answer shared heartbeats
+		old := c.leader()
+		to := c.others(old)[0]
+		disks[to.name].Set(10 * time.Millisecond)
+		refused := make(chan error, 1)
+		go func() {
+			var err error
+			for err == nil {
+				_, err = old.replica.Write(within(t, time.Second), store.Command{Op: store.Put, Key: "k", Value: []byte("v2")})
+				time.Sleep(25 * time.Millisecond)
+			}
+			refused <- err
+		}()
+		time.Sleep(5 * time.Millisecond)
+		if err := old.replica.Transfer(within(t, 5*time.Second), to.name); err != nil {
+			t.Error(err)
+			c.crash(old) // ends the writes
+		}
+		if err := store.AsError(<-refused); err.Code != store.NotLeader || err.Leader != to.name {
+			t.Errorf("a write during the transfer to %s: %v", to.name, err)
+		}
+	})
+}
+
 func TestTransferToADeadMemberLeavesTheLeaderAtWork(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

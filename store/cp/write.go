@@ -21,7 +21,7 @@ import (
 func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Result, err error) {
 	defer func() {
 		if err != nil {
-			err = r.opError(err, c.Name())
+			err = r.opError(r.group.Redirect(ctx, err), c.Name())
 		}
 	}()
 	if err := r.admit(ctx, c); err != nil {

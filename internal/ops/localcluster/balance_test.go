@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -127,6 +129,73 @@ func TestOtherClustersGrow(t *testing.T) {
 	t.Run("16 groups with TLS", func(t *testing.T) { grow(t, localcluster.MemoryConfig{Certs: true}, 16, 3) })
 	t.Run("two replicas", func(t *testing.T) { grow(t, localcluster.MemoryConfig{}, 6, 2) })
 	t.Run("one replica", func(t *testing.T) { grow(t, localcluster.MemoryConfig{}, 12, 1) })
+}
+
+// timePuts starts a put every 5 ms, each at its own time. stop returns how long they took, in order.
+func timePuts(t *testing.T, c localcluster.Cluster, keyspace string) (stop func() []time.Duration) {
+	cl, err := c.Client(t.Context(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var (
+		puts    sync.WaitGroup
+		stopped atomic.Bool
+		mu      sync.Mutex
+		took    []time.Duration
+	)
+	puts.Go(func() {
+		for i := 0; !stopped.Load() && t.Context().Err() == nil; i++ {
+			puts.Go(func() {
+				began := time.Now()
+				if _, err := cl.Keyspace(keyspace).Put(t.Context(), fmt.Sprint("k", i), []byte("v")); err != nil {
+					t.Error(err)
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				took = append(took, time.Since(began))
+			})
+			time.Sleep(5 * time.Millisecond)
+		}
+	})
+	return func() []time.Duration {
+		stopped.Store(true)
+		puts.Wait()
+		_ = cl.Close()
+		slices.Sort(took)
+		return took
+	}
+}
+
+// A sync takes 5 ms, so that groups have writes in progress when their leaders change.
+func TestPutsDoNotStallDuringBalancing(t *testing.T) {
+	linktest.Long(t)
+	for mode, limit := range map[string]time.Duration{"cp": 250 * time.Millisecond, "ap": 700 * time.Millisecond} {
+		t.Run(mode, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3, Timing: node.Timing{Membership: membership.Classroom}})
+				create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: mode, Groups: 16})
+				pause(t, c, true)
+				for _, name := range []string{"n4", "n5", "n6"} {
+					add(t, c, name)
+				}
+				for _, name := range c.Nodes() {
+					if err := c.SlowDisk(t.Context(), name, 5*time.Millisecond); err != nil {
+						t.Fatal(err)
+					}
+				}
+				time.Sleep(5 * time.Second)
+				stop := timePuts(t, c, "orders")
+				time.Sleep(time.Second)
+				pause(t, c, false)
+				balanced(t, c)
+				took := stop()
+				if longest := took[len(took)-1]; longest > limit {
+					t.Errorf("a put took %v; the median is %v", longest, took[len(took)/2])
+				}
+				t.Logf("median %v, p99 %v, longest %v", took[len(took)/2], took[len(took)*99/100], took[len(took)-1])
+			})
+		})
+	}
 }
 
 // withSpareNode returns a cluster in which one move of each keyspace to the new node n4 is planned.

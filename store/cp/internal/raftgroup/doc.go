@@ -7,7 +7,7 @@
 //	propose     Propose, Result
 //	read index  ReadIndex
 //	members     Join, Demote, Remove, Members, Force
-//	transfer    Transfer, Drain
+//	transfer    Transfer, Drain, Redirect
 //	snapshot    Snapshot
 //	status      Status, Figures, Leads, TermOpen, LeaderChanged
 //
@@ -96,6 +96,10 @@
 // position. So no entry is committed by an invented answer. All else is sent, for example to nodes of
 // an earlier release. Tests: TestIdleGroupKeepsItsLeaderAndNoConnections,
 // TestOnlyAnAppendWithoutNewsIsAnsweredLocally.
+//
+// An empty append is answered only when there is a new entry, so that Raft does not repeat it. A transfer
+// of leadership may wait for one, and admits no entries. Invariant: during a transfer it is answered at once
+// (storage.Grown). Test: TestTransferUnderLoadSucceedsAndRedirectsWrites.
 //
 // A follower turns a shared heartbeat into an empty append (timers.Heartbeat), so that Raft learns the
 // commit index and does not campaign. Invariant: the append is from Raft's current leader and term, and

@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
+	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // Config opens this node's member of a group. All fields but Bootstrap, Tap, DiskLatency and the
@@ -121,6 +122,8 @@ type Group struct {
 
 	refused      chan struct{} // has room for one; filled when a transfer has caused a proposal to be refused
 	refusedSince atomic.Int64  // the time on the watchdog's clock when this first happened; 0 if the last proposal was not refused
+
+	transferEnded wake.Broadcast
 }
 
 // Open opens the member's log and snapshots and verifies them. It restores the state machine from a

@@ -152,6 +152,7 @@ func (g *Group) transfer(ctx context.Context, ra *raft.Raft, to string) error {
 		return err
 	}
 	defer g.timers.useFastTimers(ra)() // a failed transfer lasts for Raft's election time-out
+	defer g.beginTransfer()()
 	done := make(chan error, 1)
 	go func() {
 		done <- ra.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)).Error()
@@ -168,6 +169,37 @@ func (g *Group) transfer(ctx context.Context, ra *raft.Raft, to string) error {
 		return store.Expired(ctx, "leadership to go to "+to)
 	}
 	return g.awaitLeader(ctx, ra, to)
+}
+
+// beginTransfer notes that a transfer is in progress, until end is called.
+func (g *Group) beginTransfer() (end func()) {
+	g.log.transfers.Add(1)
+	g.log.grown.All()
+	return func() {
+		g.log.transfers.Add(-1)
+		g.transferEnded.All()
+	}
+}
+
+// Redirect adds the next leader to a NotLeader error that names none. If this replica is transferring its
+// leadership, it waits for that, at most for an election time-out. So the caller need not search for the
+// leader. Other errors are returned unchanged.
+func (g *Group) Redirect(ctx context.Context, err error) error {
+	ended := g.transferEnded.Next()
+	if refused := store.AsError(err); refused.Code != store.NotLeader || refused.Leader != "" {
+		return err
+	}
+	if g.log.transfers.Load() > 0 {
+		select {
+		case <-ended:
+		case <-time.After(g.timers.electionTimeout()):
+		case <-ctx.Done():
+		}
+	}
+	if leader := leaderOf(g.inst.raft.Load()); leader != "" && leader != g.cfg.Node {
+		return &store.Error{Code: store.NotLeader, Leader: leader}
+	}
+	return err
 }
 
 // successor returns to if it is a voter that answers. If to is "", it returns the voter with the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -50,6 +51,7 @@ type storage struct {
 
 	last        atomic.Uint64            // index of the newest entry that was stored since the member began
 	grown       wake.Broadcast           // entries were stored
+	transfers   atomic.Int32             // of leadership, in progress: see Grown
 	placeholder atomic.Pointer[raft.Log] // begins entries that are not stored: see inbox.rewind
 }
 
@@ -89,8 +91,15 @@ func (s *storage) mayPersistLater(logs []*raft.Log) bool {
 	return s.inst.leads() && !slices.ContainsFunc(logs, func(log *raft.Log) bool { return log.Type != raft.LogCommand })
 }
 
-// Grown implements raftnet.Log.
-func (s *storage) Grown() (next <-chan struct{}, last uint64) { return s.grown.Next(), s.last.Load() }
+// Grown implements raftnet.Log. During a transfer of leadership it returns the greatest index, so that the
+// transport holds no empty append back. Raft may wait for such an append, and accepts no entries meanwhile.
+func (s *storage) Grown() (next <-chan struct{}, last uint64) {
+	next = s.grown.Next()
+	if s.transfers.Load() > 0 {
+		return next, math.MaxUint64
+	}
+	return next, s.last.Load()
+}
 
 // awaitPersisted waits until the entries up to index are on this replica's disk. It returns false
 // if there is never anything to wait for.
