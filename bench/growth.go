@@ -18,7 +18,7 @@ import (
 
 const (
 	// steadyRate is the number of puts a second while a cluster grows or saves a backup.
-	steadyRate = 1000
+	steadyRate = 500
 	// balancerDelay is how long the balancer waits after the last new node, with a margin.
 	balancerDelay = 6 * time.Second
 )
