@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -49,6 +50,9 @@ func (r *Replica) caughtUp(ctx context.Context, p *tracker.Placed) (bool, error)
 	}
 }
 
+// adoptionTime is how long it usually takes until all members have adopted a new placement.
+const adoptionTime = 50 * time.Millisecond
+
 // awaitComplete makes this replica complete whenever it is a counting member that is not complete
 // yet. For that, it must hold what another member held after confirming the epoch in which this
 // replica counts. From then on, a reader that uses an answer of that member as a proof of freshness
@@ -64,7 +68,13 @@ func (r *Replica) awaitComplete(ctx context.Context) {
 			}
 			continue
 		}
+		ask := time.AfterFunc(adoptionTime, func() { // the node is not ready until an answer has come
+			for _, peer := range p.Others {
+				r.tracker.Fresh.AskNow(peer)
+			}
+		})
 		done, err := r.caughtUp(ctx, p)
+		ask.Stop()
 		if err != nil {
 			return
 		}
