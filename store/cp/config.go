@@ -39,6 +39,9 @@ type Config struct {
 	// DiskLatency measures the disk at start. If it is nil, the replica writes a few small files to
 	// do so, or measures nothing if the engine's file system is not the real one.
 	DiskLatency func() time.Duration
+	// Pace, if not nil, is called with the size of the entries and of the parts of snapshots that the replica
+	// receives. It may wait for a fraction of a second, to limit their rate.
+	Pace func(ctx context.Context, bytes int)
 
 	anyTrailing bool // for tests of the failure that validate prevents
 }

@@ -198,6 +198,37 @@ func TestPutsDoNotStallDuringBalancing(t *testing.T) {
 	}
 }
 
+func TestCopiesArePaced(t *testing.T) {
+	linktest.Long(t)
+	for _, mode := range []string{"cp", "ap"} {
+		t.Run(mode, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				c := memoryOf(t, localcluster.MemoryConfig{Nodes: 1, Timing: calm, Storage: node.Storage{MemTable: 16 << 20}})
+				create(t, c, &kvpb.CreateKeyspaceRequest{Name: "files", Mode: mode, Groups: 2, Replicas: 1})
+				cl, err := c.Client(t.Context(), "")
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer cl.Close()
+				for i := range 400 { // about 100 MiB for each group, which is more than its log keeps
+					if _, err := cl.Keyspace("files").Put(t.Context(), fmt.Sprint("k", i), make([]byte, 512<<10)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				add(t, c, "n2")
+				pause(t, c, true)
+				time.Sleep(6 * time.Second)
+				pause(t, c, false)
+				began := time.Now()
+				balanced(t, c)
+				if took := time.Since(began); took < 5*time.Second || took > 15*time.Second {
+					t.Errorf("the move took %v", took)
+				}
+			})
+		})
+	}
+}
+
 // withSpareNode returns a cluster in which one move of each keyspace to the new node n4 is planned.
 func withSpareNode(t *testing.T, cfg localcluster.MemoryConfig) *localcluster.Memory {
 	cfg.Nodes, cfg.Timing = 3, calm

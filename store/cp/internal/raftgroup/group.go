@@ -22,8 +22,8 @@ import (
 	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
-// Config opens this node's member of a group. All fields but Bootstrap, Tap, DiskLatency and the
-// functions of Events must be set. A member that is not run needs no Mux and no Peers.
+// Config opens this node's member of a group. All fields but Bootstrap, Tap, DiskLatency, Pace and
+// the functions of Events must be set. A member that is not run needs no Mux and no Peers.
 type Config struct {
 	Node        string
 	Group       store.GroupID
@@ -41,7 +41,8 @@ type Config struct {
 	DiskLatency func() time.Duration // measures the disk at start in place of a few small writes
 	// Cut is called when the log has lost the entries below an index, which are all applied, and at the
 	// start. The removal is committed to the log's store. Cut may be nil, and must not block.
-	Cut func(below uint64)
+	Cut  func(below uint64)
+	Pace func(ctx context.Context, bytes int) // see cp.Config
 }
 
 // Timing has Raft's time-outs for nodes that are close to each other: see cp.Timing.
@@ -236,7 +237,7 @@ func (g *Group) start(life context.Context) (*raft.Raft, error) {
 	in := newInbox(g.inst, g.log, g.cfg.Engine, life.Done())
 	trans, err := g.cfg.Mux.net.Open(life, raftnet.Config{
 		Node: g.cfg.Node, Group: g.cfg.Group, Beat: g.timers.beatEvery(), Lineage: g.cfg.Lineage, Member: g.timers, Log: g.log,
-		Tap: g.cfg.Tap, Process: in.process, Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
+		Tap: g.cfg.Tap, Process: withPace(life, g.cfg.Pace, in.process), Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
 	})
 	if err != nil {
 		return nil, err

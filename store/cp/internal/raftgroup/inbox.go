@@ -1,8 +1,10 @@
 package raftgroup
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"sync/atomic"
 	"time"
@@ -40,6 +42,41 @@ func (in *inbox) process(rpc raft.RPC) (raft.RPCResponse, bool) {
 		return raft.RPCResponse{Error: err}, true
 	}
 	return in.dispatch(rpc)
+}
+
+// processFunc is the type of inbox.process.
+type processFunc = func(raft.RPC) (raft.RPCResponse, bool)
+
+// withPace returns a function that passes the size of entries and snapshots to wait, and the request to process.
+func withPace(ctx context.Context, wait func(context.Context, int), process processFunc) processFunc {
+	if wait == nil {
+		return process
+	}
+	return func(rpc raft.RPC) (raft.RPCResponse, bool) {
+		if args, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && len(args.Entries) > 0 {
+			size := 0
+			for _, e := range args.Entries {
+				size += len(e.Data)
+			}
+			wait(ctx, size)
+		}
+		if rpc.Reader != nil {
+			rpc.Reader = pacedReader{rpc.Reader, func(n int) { wait(ctx, n) }}
+		}
+		return process(rpc)
+	}
+}
+
+// pacedReader calls wait after each read.
+type pacedReader struct {
+	io.Reader
+	wait func(bytes int)
+}
+
+func (r pacedReader) Read(b []byte) (int, error) {
+	n, err := r.Reader.Read(b)
+	r.wait(n)
+	return n, err
 }
 
 // errBehind is the answer to an append that was held back for too long. The leader then sends it

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -62,6 +64,7 @@ type Host struct {
 	memory memory
 	stuck  *stage.FirstError
 	rounds groupcommit.Rounds // of the ap groups, which must not wait for the network as those of cp do
+	copies *rate.Limiter      // for the pacers of all replicas
 
 	mu   sync.Mutex
 	open map[store.GroupID]*group
@@ -72,6 +75,7 @@ type group struct {
 	id       store.GroupID
 	keyspace shard.Keyspace // as it was when the group was placed here
 	stage    *stage.Stage
+	pacer    *pacer
 
 	running atomic.Pointer[Replica] // nil while it is not open
 	failed  atomic.Pointer[error]   // why not
@@ -90,11 +94,12 @@ var errNotYet = errors.New("it is about to be opened")
 // Open opens the replica of the catalog's group. The caller must run it, because only its Run closes it.
 func Open(cfg Config) (h *Host, err error) {
 	h = &Host{cfg: cfg, stored: datadir.OpenGroups(cfg.Engine), memory: newMemory(), stuck: stage.NewFirstError(), open: make(map[store.GroupID]*group)}
+	h.copies = rate.NewLimiter(copyRate, copyBurst)
 	var founders []string
 	if cfg.Founder {
 		founders = []string{cfg.Node}
 	}
-	h.system, err = h.openCP(store.CatalogGroup, founders)
+	h.system, err = h.openCP(store.CatalogGroup, founders, nil)
 	return h, err
 }
 
@@ -119,6 +124,9 @@ func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 		if err := h.start(ctx, id, wanted[id], time.Duration(i)*h.openDelay()); err != nil {
 			return err
 		}
+	}
+	for id, run := range h.list() {
+		run.pacer.active.Store(movesForBalance(t, wanted[id].Move(id.Shard), h.cfg.Node))
 	}
 	return nil
 }
@@ -159,7 +167,7 @@ func (h *Host) start(ctx context.Context, id store.GroupID, k shard.Keyspace, de
 	if err := h.stored.Add(id); err != nil {
 		return err
 	}
-	run := &group{id: id, keyspace: k}
+	run := &group{id: id, keyspace: k, pacer: &pacer{limiter: h.copies, began: time.Now()}}
 	run.failed.Store(&errNotYet)
 	h.mu.Lock()
 	h.open[id] = run
@@ -223,7 +231,7 @@ func (h *Host) supervise(ctx context.Context, g *group, delay time.Duration) err
 
 // runOnce opens and runs a replica once, together with the goroutine that manages its members.
 func (h *Host) runOnce(ctx context.Context, g *group) error {
-	r, err := h.openReplica(g.id, g.keyspace)
+	r, err := h.openReplica(g.id, g.keyspace, g.pacer)
 	if err != nil {
 		return err
 	}

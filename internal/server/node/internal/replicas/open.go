@@ -60,19 +60,19 @@ func (c *Counters) committed(writes, _ int, took time.Duration) {
 	c.APCommitTime.Add(int64(took))
 }
 
-func (h *Host) openReplica(id store.GroupID, k shard.Keyspace) (Replica, error) {
+func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replica, error) {
 	if k.Mode == store.CP {
 		var founders []string
 		if k.Move(id.Shard).Changes == 0 {
 			founders = k.Members(id.Shard)
 		}
-		r, err := h.openCP(id, founders)
+		r, err := h.openCP(id, founders, p.wait)
 		return CP{r}, err
 	}
 	cfg := ap.Config{
 		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard),
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
-		Engine: h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id)}, Clock: h.cfg.Clock,
+		Engine: h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id), p}, Clock: h.cfg.Clock,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
 	if k.Durability == store.Memory {
@@ -110,9 +110,9 @@ func (h *Host) apEvents(id store.GroupID) ap.Events {
 	}
 }
 
-func (h *Host) openCP(id store.GroupID, bootstrap []string) (*cp.Replica, error) {
+func (h *Host) openCP(id store.GroupID, bootstrap []string, pace func(context.Context, int)) (*cp.Replica, error) {
 	return cp.Open(cp.Config{
-		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap,
+		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap, Pace: pace,
 		Engine: h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction, Recent: h.cfg.Recent,
 		Events: cp.Events{Logger: telemetry.Raft(h.cfg.Logger, "node", h.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
@@ -125,10 +125,17 @@ func (h *Host) openCP(id store.GroupID, bootstrap []string) (*cp.Replica, error)
 }
 
 // streams is ap.Peers for one group.
-type streams struct{ rpc.Peers }
+type streams struct {
+	rpc.Peers
+	pacer *pacer
+}
 
 func (s streams) Stream(ctx context.Context, to string) (ap.Stream, error) {
-	return s.Peers.Stream(ctx, to)
+	stream, err := s.Peers.Stream(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	return pacedStream{stream, ctx, s.pacer}, nil
 }
 
 // PlacementOf returns the members of an ap group as its replica needs them.

@@ -1,0 +1,43 @@
+package replicas
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+)
+
+func TestOnlyMovesForBalanceArePaced(t *testing.T) {
+	cluster := shard.Topology{Nodes: []shard.Node{{Name: "n1"}, {Name: "n2", State: shard.Leaving}, {Name: "n3", State: shard.Dead}, {Name: "n4"}}}
+	for _, c := range []struct {
+		why  string
+		move shard.Move
+		want bool
+	}{
+		{"balance", shard.Move{Joining: []string{"n4"}, Leaving: []string{"n1"}}, true},
+		{"removal", shard.Move{Joining: []string{"n4"}, Leaving: []string{"n2"}}, false},
+		{"lost node", shard.Move{Joining: []string{"n4"}, Leaving: []string{"n3"}}, false},
+		{"missing member", shard.Move{Joining: []string{"n4"}}, false},
+		{"it has joined", shard.Move{Leaving: []string{"n1"}}, false},
+	} {
+		if got := movesForBalance(cluster, c.move, "n4"); got != c.want {
+			t.Errorf("%s: paced is %v", c.why, got)
+		}
+	}
+}
+
+func TestCopyIsPacedOnlyAtFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &pacer{limiter: rate.NewLimiter(copyRate, copyBurst), began: time.Now()}
+		p.active.Store(true)
+		for range 2 * int(pacedTime.Seconds()) * (copyRate / copyBurst) {
+			p.wait(t.Context(), copyBurst)
+		}
+		if took := time.Since(p.began).Round(time.Second); took != pacedTime {
+			t.Errorf("the copy took %v, want %v", took, pacedTime)
+		}
+	})
+}
