@@ -2,11 +2,11 @@ package replicas
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 )
 
@@ -30,7 +30,7 @@ func TestOnlyMovesForBalanceArePaced(t *testing.T) {
 }
 
 func TestCopyIsPacedOnlyAtFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		p := &pacer{limiter: rate.NewLimiter(copyRate, copyBurst), began: time.Now()}
 		p.active.Store(true)
 		for range 2 * int(pacedTime.Seconds()) * (copyRate / copyBurst) {
