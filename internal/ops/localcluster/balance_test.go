@@ -169,7 +169,7 @@ func timePuts(t *testing.T, c localcluster.Cluster, keyspace string) (stop func(
 // A sync takes 5 ms, so that groups have writes in progress when their leaders change.
 func TestPutsDoNotStallDuringBalancing(t *testing.T) {
 	linktest.Long(t)
-	for mode, limit := range map[string]time.Duration{"cp": 250 * time.Millisecond, "ap": 700 * time.Millisecond} {
+	for mode, limit := range map[string]time.Duration{"cp": 250 * time.Millisecond, "ap": 250 * time.Millisecond} {
 		t.Run(mode, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
 				c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3, Timing: node.Timing{Membership: membership.Classroom}})

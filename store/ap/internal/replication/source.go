@@ -157,7 +157,9 @@ func (s *source) send() error {
 		select {
 		case <-l.changed:
 		case <-s.news:
-			turn.progressed(s.confirmed())
+			if turn.progressed(s.confirmed()); turn.held() && s.lacksFew() {
+				turn.timer = nil // under load the peer always makes progress
+			}
 		case <-turn.timer:
 			turn.timer = nil
 		case <-l.later:
@@ -342,18 +344,22 @@ type turn struct {
 // turn returns the turn of a new stream.
 func (s *source) turn() *turn {
 	t := &turn{}
-	have := s.confirmed()
-	vector, _, err := s.e.views.Peek()
-	if err != nil || vector.Beyond(have) <= turnFew {
+	if s.lacksFew() {
 		return t
 	}
 	names := append(slices.Clone(s.e.tracker.Current().Peers), s.e.cfg.Node)
 	slices.Sort(names)
 	names = slices.DeleteFunc(names, func(name string) bool { return name == s.peer })
 	if t.wait = time.Duration(slices.Index(names, s.e.cfg.Node)) * turnWait; t.wait > 0 {
-		t.had, t.timer = have.Sum(), time.After(t.wait)
+		t.had, t.timer = s.confirmed().Sum(), time.After(t.wait)
 	}
 	return t
+}
+
+// lacksFew reports whether the peer lacks so few writes that members need not take turns.
+func (s *source) lacksFew() bool {
+	vector, _, err := s.e.views.Peek()
+	return err != nil || vector.Beyond(s.confirmed()) <= turnFew
 }
 
 func (t *turn) held() bool { return t.timer != nil }

@@ -80,7 +80,8 @@ type Log interface {
 	// Persisted returns that part of a commit index which is on this member's disk.
 	Persisted(commit uint64) uint64
 	// Grown returns a channel that is closed when entries are stored, and the index of the newest
-	// entry that was stored since the member began.
+	// entry that was stored since the member began. It returns a greater index while no empty append
+	// may be held back.
 	Grown() (next <-chan struct{}, last uint64)
 }
 
