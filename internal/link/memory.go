@@ -31,8 +31,7 @@ type Network struct {
 	mu    sync.Mutex
 	nodes map[string]*Endpoint // the newest at each address, perhaps over
 	lives map[string]uint64    // how many endpoints a name has had
-	dials map[route]uint64     // how many connections a route has had
-
+	usage map[route]*usage
 }
 
 // NewNetwork returns an empty network.
@@ -40,7 +39,7 @@ func NewNetwork(cfg NetworkConfig) *Network {
 	if cfg.Rules == nil {
 		cfg.Rules = new(Rules)
 	}
-	return &Network{cfg: cfg, nodes: map[string]*Endpoint{}, lives: map[string]uint64{}, dials: map[route]uint64{}}
+	return &Network{cfg: cfg, nodes: map[string]*Endpoint{}, lives: map[string]uint64{}, usage: map[route]*usage{}}
 }
 
 // Rules returns the fault rules of all endpoints.
@@ -93,17 +92,14 @@ func (n *Network) DialClientUnder(ctx context.Context, rules *Rules, name string
 
 // pair returns the two ends of a connection.
 func (n *Network) pair(r route, rules *Rules) (here, there *conn) {
-	n.mu.Lock()
-	count := n.dials[r]
-	n.dials[r]++
-	n.mu.Unlock()
+	count := n.usageOf(r).dials.Add(1) - 1
 	l := line{seed: n.cfg.Seed}
 	if r.from != r.to {
 		l.latency, l.jitter = n.cfg.Latency, n.cfg.Jitter
 	}
 	back := route{r.to, r.from, r.kind}
-	out := &pipe{route: r, rules: rules, line: l, late: true, rng: l.rng(r, count)}
-	in := &pipe{route: back, rules: rules, line: l, late: true, rng: l.rng(back, ^count)}
+	out := &pipe{route: r, rules: rules, line: l, late: true, rng: l.rng(r, count), usage: n.usageOf(r)}
+	in := &pipe{route: back, rules: rules, line: l, late: true, rng: l.rng(back, ^count), usage: n.usageOf(back)}
 	return &conn{in: in, out: out}, &conn{in: out, out: in}
 }
 
@@ -234,6 +230,7 @@ func (m *memory) ask(ctx context.Context, node, address string) (uint64, error) 
 }
 
 func (m *memory) send(to string, b []byte) error {
+	m.network.usageOf(route{m.endpoint.name, to, Packet}).addBytes(len(b))
 	_, address := m.where(to)
 	if target := m.network.alive(address); target != nil && target.name == to {
 		target.receive(m.endpoint.name, b)

@@ -27,7 +27,8 @@ type pipe struct {
 	route
 	rules *Rules // nil: faults do not apply
 	line  line
-	late  bool // whether this half serves delays; of a real connection only the sending half does
+	usage *usage // nil: bytes are not counted
+	late  bool   // whether this half serves delays; of a real connection only the sending half does
 
 	mu              sync.Mutex
 	rng             *rand.Rand
@@ -216,6 +217,7 @@ func (p *pipe) put(b []byte, v Verdict) (int, error) {
 	}
 	n := min(len(b), window-p.size)
 	if n > 0 {
+		p.usage.addBytes(n)
 		late, turn := p.delay(v, n)
 		p.push(chunk{data: bytes.Clone(b[:n]), at: now.Add(late), turn: turn}, n, v)
 	}

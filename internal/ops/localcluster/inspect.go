@@ -37,3 +37,17 @@ func (m *Memory) Peek(name, keyspace, key string) ([]store.Item, error) {
 func (m *Memory) Links() (rules []link.Rule, latency time.Duration) {
 	return m.net.Rules().List(), m.cfg.Latency
 }
+
+// Usage returns the dials and bytes of the links that match, as link.Network.Usage does.
+func (m *Memory) Usage(match func(from, to string, kind link.Kind) bool) link.Usage {
+	return m.net.Usage(match)
+}
+
+// Connections returns the number of open connections of a node, or 0 if it does not run.
+func (m *Memory) Connections(name string) int {
+	r, err := m.get(name)
+	if err != nil {
+		return 0
+	}
+	return r.endpoint.Connections()
+}
