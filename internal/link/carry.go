@@ -183,9 +183,6 @@ func (c *Carrier) forget(s *stream) {
 }
 
 func (c *Carrier) dial(ctx context.Context, to string, kind Kind) (ownedConn, error) {
-	if err := c.endpoint.rules.await(ctx, route{c.endpoint.name, to, kind}); err != nil {
-		return nil, err
-	}
 	s := newStream(c, streamID{peer: to, number: newRun(), dialed: true}, kind)
 	if _, err := c.add(s); err != nil {
 		return nil, err

@@ -16,9 +16,9 @@ import (
 
 // A data directory that was restored from a backup lacks votes, acknowledged entries and the names
 // of causal writes. So a node writes a number to its directory at each start, and a larger one
-// every minute. A process tells its peers which number it has found, and they keep the last one. If
-// it has found a smaller one, its directory is an old copy, and every peer that knows a larger
-// number refuses it.
+// at regular intervals. A process tells its peers which number it has found, and they keep the
+// last one. If it has found a smaller one, its directory is an old copy, and every peer that knows a
+// larger number refuses it.
 
 // Run describes the last process of a node that an endpoint has met.
 type Run struct {

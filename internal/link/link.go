@@ -151,6 +151,7 @@ type Endpoint struct {
 	life         life
 	listeners    [Packet]*listener // by Kind
 	packets      chan Datagram
+	outages      outages
 
 	work sync.WaitGroup // goroutines of real sockets; none in memory
 
@@ -235,7 +236,8 @@ func (e *Endpoint) Connections() int {
 }
 
 // Dial connects to a node by its name, which is the RemoteAddr of the connection. During a
-// partition it waits until ctx ends.
+// partition it waits until ctx ends. After several failures it may return the last error without a new
+// attempt: see outages.
 func (e *Endpoint) Dial(ctx context.Context, to string, kind Kind) (net.Conn, error) {
 	ctx, cancel := e.life.join(ctx)
 	defer cancel()
@@ -253,7 +255,10 @@ func (e *Endpoint) dial(ctx context.Context, to string, kind Kind) (ownedConn, e
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	return e.world.dial(ctx, to, kind)
+	if err := e.rules.await(ctx, route{e.name, to, kind}); err != nil {
+		return nil, err
+	}
+	return e.outages.dial(ctx, destination{to, kind}, func() (ownedConn, error) { return e.world.dial(ctx, to, kind) })
 }
 
 // Listener returns the listener for a kind of stream. The RemoteAddr of its connections is the
@@ -375,6 +380,7 @@ func (e *Endpoint) register(c ownedConn, with presence) bool {
 		return false
 	}
 	e.open[c] = with
+	e.outages.end(c.RemoteAddr().String())
 	return true
 }
 

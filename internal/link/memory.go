@@ -179,11 +179,7 @@ type memory struct {
 }
 
 func (m *memory) dial(ctx context.Context, to string, kind Kind) (ownedConn, error) {
-	r := route{m.endpoint.name, to, kind}
-	if err := m.endpoint.rules.await(ctx, r); err != nil {
-		return nil, err
-	}
-	here, there := m.network.pair(r, m.endpoint.rules)
+	here, there := m.network.pair(route{m.endpoint.name, to, kind}, m.endpoint.rules)
 	here.owner = m.endpoint
 	address, _ := m.where(to)
 	with, err := m.network.connect(ctx, address, here, there)

@@ -225,9 +225,6 @@ func (s *sockets) accept(l net.Listener, limit *ConnLimit) {
 }
 
 func (s *sockets) dial(ctx context.Context, to string, kind Kind) (ownedConn, error) {
-	if err := s.cfg.Rules.await(ctx, route{s.cfg.Node, to, kind}); err != nil {
-		return nil, err
-	}
 	address, err := s.address(to, kind)
 	if err != nil {
 		return nil, err
