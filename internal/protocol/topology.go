@@ -1,8 +1,11 @@
 package protocol
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -92,6 +95,61 @@ func ToTopology(t shard.Topology) *kvpb.TopologyResponse {
 		out.Keyspaces = append(out.Keyspaces, keyspace)
 	}
 	return out
+}
+
+// TopologyDigest returns a hash of the nodes and keyspaces that a client gets of t. It leaves out the
+// leaders, of which each node knows others, and the revision, which rises with every write to the catalog.
+func TopologyDigest(t shard.Topology) uint64 {
+	var b []byte
+	add := func(number uint64, texts ...string) {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, number), uint64(len(texts)))
+		for _, s := range texts {
+			b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
+		}
+	}
+	add(uint64(len(t.Nodes)), t.Cluster)
+	for _, n := range t.Nodes {
+		add(n.Disk, n.Name, n.Addr, n.Gossip, n.Admin, n.Zone)
+	}
+	for _, k := range t.Keyspaces {
+		add(k.ID, k.Name, orDefault(k.Mode))
+		if k.Mode == store.AP { // FromKeyspace ignores these for cp
+			add(0, orDefault(k.Policy), orDefault(k.W), orDefault(k.Durability))
+		}
+		add(uint64(k.Groups))
+		for s, members := range k.Placement {
+			if !k.Move(uint32(s)).Settled() {
+				members = k.Listed(uint32(s))
+			}
+			add(uint64(s), members...)
+		}
+	}
+	return xxhash.Sum64(b)
+}
+
+// ToTopologyUpdate is like ToTopology, but leaves out the nodes and keyspaces if known is their digest.
+func ToTopologyUpdate(t shard.Topology, known uint64) *kvpb.TopologyResponse {
+	if known == 0 || known != TopologyDigest(t) {
+		return ToTopology(t)
+	}
+	out := &kvpb.TopologyResponse{Cluster: t.Cluster, Epoch: t.Epoch, Revision: t.Revision, Node: t.Node, Unchanged: true}
+	for group, node := range t.Leaders {
+		out.Leaders = append(out.Leaders, &kvpb.GroupLeader{KeyspaceId: group.Keyspace, Shard: group.Shard, Node: node})
+	}
+	return out
+}
+
+// FromTopologyUpdate is like FromTopology, for the answer to a request with the digest of known.
+func FromTopologyUpdate(r *kvpb.TopologyResponse, known shard.Topology) (shard.Topology, error) {
+	t, err := FromTopology(r)
+	if err != nil || !r.GetUnchanged() {
+		return t, err
+	}
+	t.Nodes, t.Keyspaces = known.Nodes, known.Keyspaces
+	for _, l := range r.GetLeaders() {
+		t.Leaders[store.GroupID{Keyspace: l.GetKeyspaceId(), Shard: l.GetShard()}] = l.GetNode()
+	}
+	return t, nil
 }
 
 // FromTopology returns what a node knows of the cluster. It ignores Error, beside which the rest is

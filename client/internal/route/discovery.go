@@ -225,14 +225,16 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	if err != nil {
 		return health.TimedOut, err
 	}
+	known := d.router.Topology()
+	request := &kvpb.TopologyRequest{Keyspace: keyspace, Known: protocol.TopologyDigest(known)}
 	response, began := &kvpb.TopologyResponse{}, time.Now()
-	if _, err := cc.Unary(ctx, kvpb.KV_Topology_FullMethodName, &kvpb.TopologyRequest{Keyspace: keyspace}, response); errors.Is(err, store.Unsupported) {
+	if _, err := cc.Unary(ctx, kvpb.KV_Topology_FullMethodName, request, response); errors.Is(err, store.Unsupported) {
 		return health.TimedOut, cc.Unreachable(transport.ErrNoNode) // every node has this call
 	} else if err != nil {
 		return health.TimedOut, transport.AsRead(err)
 	}
 	took := time.Since(began)
-	t, err := protocol.FromTopology(response)
+	t, err := protocol.FromTopologyUpdate(response, known)
 	if err != nil {
 		return health.Answered, err
 	}
@@ -287,10 +289,10 @@ func (d *Discovery) SurveyIfDue(ctx context.Context) {
 	if !d.router.surveyDue() {
 		return
 	}
-	t := d.router.Topology()
+	nodes := d.router.toSurvey()
 	d.tasks.TryGo(func() {
 		defer d.router.surveyDone()
-		for _, n := range t.Nodes[:min(len(t.Nodes), mostSurveyed)] {
+		for _, n := range nodes {
 			if d.tasks.Closed() {
 				return
 			}

@@ -2,10 +2,12 @@ package route
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -40,6 +42,17 @@ func (r *Router) surveyDue() bool {
 	return age >= next && r.surveyed.CompareAndSwap(next, age+int64(surveyEvery))
 }
 
+// toSurvey returns the nodes that a survey asks. In a large cluster they begin at the client's offset, so
+// that not all clients connect to the same ones.
+func (r *Router) toSurvey() []shard.Node {
+	nodes := r.Topology().Nodes
+	if len(nodes) <= mostSurveyed {
+		return nodes
+	}
+	first := r.offset % len(nodes)
+	return slices.Concat(nodes[first:], nodes[:first])[:mostSurveyed]
+}
+
 // surveyDone is called after a survey. Until then the client prefers the node that answered first,
 // because it has no connection to others.
 func (r *Router) surveyDone() {
@@ -71,12 +84,14 @@ func (r *Router) updateDistances() {
 			least = min(least, p.roundTrip)
 		}
 	}
-	for name, p := range r.nodes {
+	for _, p := range r.nodes {
 		p.distance = near
 		if p.roundTrip > 2*least+equalWithin {
 			p.distance += slow
 		}
-		if n, ok := r.topology.ByName(name); ok && r.cfg.Zone != "" && n.Zone != r.cfg.Zone {
+	}
+	for _, n := range r.topology.Nodes {
+		if p := r.nodes[n.Name]; p != nil && r.cfg.Zone != "" && n.Zone != r.cfg.Zone {
 			p.distance += otherZone
 		}
 	}

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -40,5 +41,25 @@ func TestTheNearNodeComesAfterTheLeaderAndBeforeTheOthers(t *testing.T) {
 	leave.Done(health.TimedOutEarly)
 	if got, _, _ := r.Order(nil, store.CP, nodes, ""); got[4] != "n4" {
 		t.Errorf("after it was silent: %v", got)
+	}
+}
+
+func TestClientsOfALargeClusterSurveyDifferentNodes(t *testing.T) {
+	var cluster shard.Topology
+	for i := range 100 {
+		cluster.Nodes = append(cluster.Nodes, shard.Node{Name: strconv.Itoa(i)})
+	}
+	surveys := make(map[string]int)
+	for offset := range cluster.Nodes {
+		r := New(Config{})
+		r.offset, r.topology = offset, cluster
+		for _, n := range r.toSurvey() {
+			surveys[n.Name]++
+		}
+	}
+	for _, n := range cluster.Nodes {
+		if surveys[n.Name] != mostSurveyed {
+			t.Fatalf("%d of 100 clients survey node %s, want %d", surveys[n.Name], n.Name, mostSurveyed)
+		}
 	}
 }

@@ -197,7 +197,7 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 	if _, ok := topology.KeyspaceByID(asked.ID); asked.ID != 0 && !ok {
 		topology.Keyspaces = append(without(topology.Keyspaces, asked.Name), asked)
 	}
-	response := protocol.ToTopology(topology)
+	response := protocol.ToTopologyUpdate(topology, r.GetKnown())
 	response.Error = (&place{topology: topology}).explain("topology", r.GetKeyspace(), err)
 	return response, nil
 }
