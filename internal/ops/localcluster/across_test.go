@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -454,6 +455,44 @@ func TestProofsLeaveScansAlone(t *testing.T) {
 		}
 		if _, err := writer.c.Keyspace("alone").Read(within(t, time.Second), store.Query{Limit: 1, Page: page.Next}); err != nil {
 			t.Errorf("the second page: %v", err)
+		}
+	})
+}
+
+// A node that is down may have a replica of a group without knowing that it has left, but only if the members
+// of the group have changed.
+func TestDependencyWaitsForAnotherNodeOnlyAfterAMove(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memoryOf(t, localcluster.MemoryConfig{Nodes: 4, Timing: calm})
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "tasks", Mode: "cp", Replicas: 3})
+		if err := c.Kill(t.Context(), "n4"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second) // until gossip has dropped it
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "cp", Replicas: 3})
+		author := userAt(t, c, "n1")
+		dependencyEnds := func() bool {
+			author.put("tasks", "done")
+			author.put("notes", "told")
+			time.Sleep(7 * time.Second)
+			_, deps := author.get("notes", store.Strong)
+			return deps == nil
+		}
+		if !dependencyEnds() {
+			t.Error("a node that never was a member keeps the dependency")
+		}
+		if _, err := clusterstate.Call(t.Context(), c, "n1", 20*time.Second, kvpb.AdminClient.AlterKeyspace, &kvpb.AlterKeyspaceRequest{Name: "tasks", Replicas: 2}); err != nil {
+			t.Fatal(err)
+		}
+		if dependencyEnds() {
+			t.Error("the dependency has ended, although n4 was not asked after the move")
+		}
+		if err := c.Restart(t.Context(), "n4"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		if !dependencyEnds() {
+			t.Error("the dependency stays after n4 is back")
 		}
 	})
 }

@@ -2,8 +2,6 @@ package sessions
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -84,27 +82,30 @@ func inParallel(ctx context.Context, groups []store.GroupID, do func(store.Group
 }
 
 // findSettled returns the dependencies that nobody needs to wait for, among those noted just now
-// and those that were noted as long ago as ago. It returns what it has found after twice settleWait.
+// and those that were noted as long ago as ago. It asks groups for at most twice settleWait.
 func (s *Service) findSettled(ctx context.Context, noted, was token.Deps, ago time.Duration) token.Deps {
-	ctx, cancel := context.WithTimeout(ctx, 2*settleWait)
+	limited, cancel := context.WithTimeout(ctx, 2*settleWait)
 	defer cancel()
 	began, down := time.Now(), s.downNodes()
 	_, settled := s.deps.progress()
-	placed := s.locate(ctx, noted.Beyond(settled), settleWait)
+	placed := s.locate(limited, noted.Beyond(settled), settleWait)
+	t := s.cfg.Catalog.Topology()
 	var mu sync.Mutex
 	var found []token.Deps
 	// The order is that of a map, so that silent groups do not delay the same others in every round.
-	inParallel(ctx, slices.Collect(maps.Keys(s.maySettle(ctx, placed, down))), func(group store.GroupID) {
-		entry, _ := s.settledOf(ctx, group, was.Of(group), ago+time.Since(began), down) // the next round asks again
+	inParallel(limited, slices.Collect(maps.Keys(s.maySettle(limited, placed, down))), func(group store.GroupID) {
+		entry, _ := s.settledOf(limited, t, group, was.Of(group), ago+time.Since(began), down) // the next round asks again
 		if one, err := token.DepsOf(group, entry); err == nil {
 			mu.Lock()
 			defer mu.Unlock()
 			found = append(found, one)
 		}
 	})
-	t := s.cfg.Catalog.Topology()
-	return s.deps.addSettled(token.JoinAll(found), func(group store.GroupID) bool {
-		_, ok := t.KeyspaceByID(group.Keyspace)
+	settled = s.ofUnchangedGroups(ctx, t, token.JoinAll(found))
+	now := s.cfg.Catalog.Topology()
+	s.formers.forgetDeleted(now)
+	return s.deps.addSettled(settled, func(group store.GroupID) bool {
+		_, ok := now.KeyspaceByID(group.Keyspace)
 		return ok
 	}).Join(placed.deleted)
 }
@@ -125,19 +126,19 @@ func (s *Service) maySettle(ctx context.Context, placed *survey, down []string) 
 
 // downNodes returns the nodes of the catalog that gossip does not list as alive.
 func (s *Service) downNodes() []string {
-	down := catalog.NodeNames(s.cfg.Catalog.Topology())
+	alive := make(map[string]bool)
 	for _, m := range s.cfg.Members.List() {
-		down = slices.DeleteFunc(down, func(name string) bool { return name == m.Name })
+		alive[m.Name] = true
 	}
-	return down
+	return slices.DeleteFunc(catalog.NodeNames(s.cfg.Catalog.Topology()), func(name string) bool { return alive[name] })
 }
 
-// settledOf asks the members of a group one after the other, and all nodes that are no members: a
-// former member that does not know it has left would still serve what it has.
-func (s *Service) settledOf(ctx context.Context, group store.GroupID, was store.Entry, ago time.Duration, down []string) (store.Entry, error) {
+// settledOf asks the members that a group has in t, one after the other, unless a former member may still
+// have a replica.
+func (s *Service) settledOf(ctx context.Context, t shard.Topology, group store.GroupID, was store.Entry, ago time.Duration, down []string) (store.Entry, error) {
 	ctx, cancel := context.WithTimeout(ctx, settleWait)
 	defer cancel()
-	began, t := time.Now(), s.cfg.Catalog.Topology()
+	began := time.Now()
 	k, _ := t.KeyspaceByID(group.Keyspace)
 	members := k.Members(group.Shard)
 	ask := func(node string) (store.Entry, error) {
@@ -152,14 +153,8 @@ func (s *Service) settledOf(ctx context.Context, group store.GroupID, was store.
 		}
 		return s.cfg.Pool.Settled(ctx, node, group, was, ago, t.Revision)
 	}
-	for _, other := range t.Nodes {
-		gone := other.State == shard.Dead || other.State == shard.Removed
-		if gone || slices.Contains(members, other.Name) {
-			continue
-		}
-		if _, err := ask(other.Name); !errors.Is(err, store.NotFound) {
-			return nil, fmt.Errorf("%s may still have a replica: %w", other.Name, err)
-		}
+	if err := s.formers.check(t, group, down, func(node string) error { _, err := ask(node); return err }); err != nil {
+		return nil, err
 	}
 	if i := slices.Index(members, s.cfg.Topology.Get().Leaders[group]); i > 0 {
 		members = slices.Concat(members[i:], members[:i])

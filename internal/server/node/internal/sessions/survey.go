@@ -143,7 +143,11 @@ func (s *Service) askProgress(d token.Deps) *questions {
 	}
 	q.answers = make(chan nodeAnswer, len(q.pending))
 	for _, node := range q.pending {
-		s.peer(node).progress.add(d, func(_ token.Deps, err error) { q.answers <- nodeAnswer{node: node, err: err} })
+		hosted := d.Select(func(group store.GroupID) bool {
+			k, _ := t.KeyspaceByID(group.Keyspace)
+			return slices.Contains(k.Members(group.Shard), node)
+		})
+		s.peer(node).progress.add(hosted, func(_ token.Deps, err error) { q.answers <- nodeAnswer{node: node, err: err} })
 	}
 	return q
 }
