@@ -28,16 +28,22 @@ func (m *Member) save(id datadir.Identity) error {
 	return nil
 }
 
-// dateEvery is how often a running node dates its directory.
-const dateEvery = time.Minute
+// datesPerMinute limits how many nodes of a cluster date their directories in a minute. Every node hears of
+// each date by gossip, and syncs it to its disk.
+const datesPerMinute = 25
 
-// RenewIdentity writes the identity again every minute, and when the catalog has a later format than the
-// directory. Each time it writes a larger number of the start and tells the others. So they also
+// dateEvery returns how often a running node dates its directory, in a cluster of so many nodes.
+func dateEvery(nodes int) time.Duration {
+	return max(time.Minute, time.Duration(nodes)*time.Minute/datesPerMinute)
+}
+
+// RenewIdentity writes the identity again after each dateEvery, and when the catalog has a later format than
+// the directory. Each time it writes a larger number of the start and tells the others. So they also
 // recognize copies that were made since the last start, except for the latest.
 func (m *Member) RenewIdentity(ctx context.Context, c *catalog.Catalog, gossip *membership.Members) error {
 	for id := m.id; ; {
 		was := m.Format()
-		wait, cancel := context.WithTimeout(ctx, dateEvery)
+		wait, cancel := context.WithTimeout(ctx, dateEvery(len(c.Topology().Nodes)))
 		c.Await(wait, func() bool { return c.Format() > was })
 		cancel()
 		if ctx.Err() != nil {

@@ -50,3 +50,11 @@ func TestEmptyDirectoryStartsAClusterAndKeepsIt(t *testing.T) {
 		t.Errorf("another node on the same directory: %v, want Invalid", err)
 	}
 }
+
+func TestLargeClustersDateTheirDirectoriesLessOften(t *testing.T) {
+	for nodes, want := range map[int]time.Duration{0: time.Minute, 25: time.Minute, 100: 4 * time.Minute} {
+		if got := dateEvery(nodes); got != want {
+			t.Errorf("%d nodes: every %v, want %v", nodes, got, want)
+		}
+	}
+}
