@@ -212,21 +212,26 @@ func specOf(r *kvpb.CreateKeyspaceRequest) (catalog.Spec, error) {
 func (a *Server) awaitServing(ctx context.Context, k shard.Keyspace) {
 	ctx, cancel := context.WithTimeout(ctx, serveWait)
 	defer cancel()
+	groupsOf := make(map[string][]store.GroupID)
 	for i, members := range k.Placement {
-		id := store.GroupID{Keyspace: k.ID, Shard: uint32(i)}
 		for _, m := range members {
-			for ctx.Err() == nil && !a.serves(ctx, m, id) {
-				_ = sleep.For(ctx, servePause) // the loop checks ctx
-			}
+			groupsOf[m] = append(groupsOf[m], store.GroupID{Keyspace: k.ID, Shard: uint32(i)})
+		}
+	}
+	for member, groups := range groupsOf {
+		for ctx.Err() == nil && !a.serves(ctx, member, groups) {
+			_ = sleep.For(ctx, servePause) // the loop checks ctx
 		}
 	}
 }
 
-// serves reports whether a member serves the group, or cannot be reached.
-func (a *Server) serves(ctx context.Context, member string, id store.GroupID) bool {
+// serves reports whether a member serves the groups, or cannot be reached.
+func (a *Server) serves(ctx context.Context, member string, groups []store.GroupID) bool {
 	s := a.cfg.Peers.Call(ctx, member)
-	r := peers.ReplicaOf(s, id)
-	return s == nil || r.GetReady() && (r.GetMode() != store.CP.String() || r.GetLeader() != "")
+	return s == nil || !slices.ContainsFunc(groups, func(id store.GroupID) bool {
+		r := peers.ReplicaOf(s, id)
+		return !r.GetReady() || r.GetMode() == store.CP.String() && r.GetLeader() == ""
+	})
 }
 
 // AlterKeyspace changes the number of replicas of a keyspace and returns when its groups have that
