@@ -266,3 +266,17 @@ func TestDirectoryOfALaterReleaseIsRefusedAndNotTouched(t *testing.T) {
 		}
 	})
 }
+
+func TestManyGroupsNeedAFinishedUpgrade(t *testing.T) {
+	withUpgrading(t, true, []string{"n1"}, func(t *testing.T, c *upgrading) {
+		create := func() error {
+			_, err := c.nodes["n1"].Admin().CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "wide", Mode: "ap", Groups: 17})
+			return err
+		}
+		refused(t, create(), store.Unsupported, "the limit is 16 until the upgrade")
+		c.finish(false)
+		if err := create(); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -21,7 +22,8 @@ const (
 	maxReplicas     = 7
 	defaultReplicas = 5
 	maxGroups       = 256
-	idAttempts      = 8 // concurrent creations one may lose to before giving up
+	maxOldGroups    = 16 // until the upgrade is finished
+	idAttempts      = 8  // concurrent creations one may lose to before giving up
 )
 
 // Spec describes a keyspace to create. Zero fields have defaults.
@@ -42,6 +44,9 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 	t := c.Topology()
 	s = s.withDefaults(len(members(t.Nodes)))
 	if err := s.check(); err != nil {
+		return shard.Keyspace{}, err
+	}
+	if err := c.checkUpgraded(ctx, s); err != nil {
 		return shard.Keyspace{}, err
 	}
 	placement, err := shard.Place(t, alive, s.Replicas, s.Groups)
@@ -100,6 +105,22 @@ func (s Spec) check() error {
 		return invalid("%d groups, it must be between 1 and %d", s.Groups, maxGroups)
 	}
 	return nil
+}
+
+// checkUpgraded returns Unsupported for a keyspace with many groups while a node may run an earlier release.
+// Such a node does not know the floor, without which a session or a group can name at most 32 groups.
+func (c *Catalog) checkUpgraded(ctx context.Context, s Spec) error {
+	if s.Groups <= maxOldGroups || c.Format() >= datadir.NewFormat {
+		return nil
+	}
+	if format, err := c.ReadFormat(ctx); err != nil || format >= datadir.NewFormat {
+		return err
+	}
+	return &store.Error{
+		Code: store.Unsupported, Keyspace: s.Name,
+		Msg: fmt.Sprintf("%d groups: the limit is %d until the upgrade of the cluster is finished", s.Groups, maxOldGroups),
+		Try: fmt.Sprintf("kvctl cluster upgrade, or --groups %d", maxOldGroups),
+	}
 }
 
 // AlterKeyspace records how many members each group of a keyspace should have. The catalog's leader
