@@ -1,11 +1,13 @@
 package raftgroup
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
@@ -53,7 +55,7 @@ func (t *timers) roundTrip() time.Duration {
 		return 0
 	}
 	var longest time.Duration
-	for _, name := range t.Peers() {
+	for _, name := range t.others() {
 		longest = max(longest, t.mux.net.RoundTrip(name))
 	}
 	return longest
@@ -164,7 +166,7 @@ func (t *timers) useFastTimers(ra *raft.Raft) (end func()) {
 
 // sharesWithAll reports whether all followers answer shared heartbeats.
 func (t *timers) sharesWithAll() bool {
-	return !slices.ContainsFunc(t.Peers(), func(name string) bool { return !t.net.Shares(name) })
+	return !slices.ContainsFunc(t.others(), func(name string) bool { return !t.net.Shares(name) })
 }
 
 // LostMajority reports whether this replica leads but has had no answers from a majority for the
@@ -196,9 +198,34 @@ func (t *timers) stepDown(ra *raft.Raft) {
 	}
 }
 
-// Peers returns the names of the other members.
-func (t *timers) Peers() []string {
+// others returns the names of the other members.
+func (t *timers) others() []string {
 	return slices.DeleteFunc(t.log.confs.latest().names(), func(name string) bool { return name == t.inst.node })
+}
+
+// sampledPeers is how many members of a large group a follower measures, besides its leader.
+const sampledPeers = 8
+
+// Peers returns the members to which this node sends shared heartbeats. A follower does so only to measure
+// round trips. All nodes are members of the catalog's group, so it takes a sample; otherwise each node would
+// keep a connection to every other. On slow links it measures all, because as a new leader it could not keep
+// its majority without knowing their round trips.
+func (t *timers) Peers() []string {
+	others, ra := t.others(), t.inst.raft.Load()
+	if len(others) <= sampledPeers || ra != nil && ra.State() == raft.Leader || t.roundTrip() > t.beatEvery() {
+		return others
+	}
+	// Each node has another sample, which changes little when members come and go.
+	rank := func(name string) uint64 { return xxhash.Sum64String(t.inst.node + "/" + name) }
+	slices.SortFunc(others, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	sample := others[:sampledPeers]
+	if ra == nil {
+		return sample
+	}
+	if i := slices.Index(others, leaderOf(ra)); i >= sampledPeers {
+		sample = append(sample, others[i])
+	}
+	return sample
 }
 
 // LeadsIn returns the term in which this replica leads, or 0 if it does not lead.
