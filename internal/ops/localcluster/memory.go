@@ -135,13 +135,17 @@ func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
 	return m, nil
 }
 
-// seeds returns the nodes that a node is to join: all others, or none if no node runs yet, because
+// maxSeeds limits the seeds of a node, because it connects to each of them at its start.
+const maxSeeds = 8
+
+// seeds returns the nodes that a node is to join: the first others, or none if no node runs yet, because
 // the first one starts the cluster.
 func (m *Memory) seeds(name string) []string {
 	if len(m.all()) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(m.Nodes(), func(other string) bool { return other == name })
+	others := slices.DeleteFunc(m.Nodes(), func(other string) bool { return other == name })
+	return others[:min(len(others), maxSeeds)]
 }
 
 // start runs a node on a disk. The node runs until it is stopped, not until ctx ends.
