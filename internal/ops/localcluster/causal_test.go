@@ -76,6 +76,7 @@ func heldAt(t *testing.T, c localcluster.Cluster, node string, id store.GroupID)
 // a write to an ap group knows its outcome, and that node may be gone.
 func (w *writer) checkCausal(t *testing.T, c localcluster.Cluster, id store.GroupID, replicas int) {
 	t.Helper()
+	<-time.After(300 * time.Millisecond) // the change may have taken less time than ten writes
 	w.stop()
 	<-w.done
 	for _, err := range w.errs {
