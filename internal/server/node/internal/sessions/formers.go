@@ -26,8 +26,12 @@ type formerMembers struct {
 }
 
 // check returns nil if only the members in t have a replica of the group. ask must return NotFound for a
-// node that has none.
+// node that has none. It returns an error while any other node is down.
 func (f *formerMembers) check(t shard.Topology, group store.GroupID, down []string, ask func(node string) error) error {
+	others := nonMembers(t, group)
+	if i := slices.IndexFunc(others, func(node string) bool { return slices.Contains(down, node) }); i >= 0 {
+		return fmt.Errorf("%s is down, and may still have a replica", others[i])
+	}
 	k, _ := t.KeyspaceByID(group.Keyspace)
 	changes := k.Move(group.Shard).Changes
 	f.mu.Lock()
@@ -35,10 +39,6 @@ func (f *formerMembers) check(t shard.Topology, group store.GroupID, down []stri
 	f.mu.Unlock()
 	if known {
 		return nil
-	}
-	others := nonMembers(t, group)
-	if i := slices.IndexFunc(others, func(node string) bool { return slices.Contains(down, node) }); i >= 0 {
-		return fmt.Errorf("%s is down, and may still have a replica", others[i])
 	}
 	var asked errgroup.Group
 	for _, node := range others {

@@ -30,11 +30,12 @@ func TestOtherNodesAreAskedOnceAfterEachChangeOfMembers(t *testing.T) {
 		asked        []string
 		gone         bool
 	}{
-		{name: "a new group", down: "n2", gone: true},
+		{name: "a new group", gone: true},
 		{name: "a node is down after a move", changes: 2, down: "n2"},
 		{name: "a node has a replica", changes: 2, holder: "n3", asked: both},
 		{name: "it has closed the replica", changes: 2, asked: both, gone: true},
-		{name: "a node is down later", changes: 2, down: "n2", gone: true},
+		{name: "later", changes: 2, gone: true},
+		{name: "a node is down later", changes: 2, down: "n2"},
 		{name: "another move", changes: 4, holder: "n2", asked: both},
 	} {
 		var mu sync.Mutex
