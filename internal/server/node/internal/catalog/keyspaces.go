@@ -119,7 +119,7 @@ func (c *Catalog) checkUpgraded(ctx context.Context, s Spec) error {
 	return &store.Error{
 		Code: store.Unsupported, Keyspace: s.Name,
 		Msg: fmt.Sprintf("%d groups: the limit is %d until the upgrade of the cluster is finished", s.Groups, maxOldGroups),
-		Try: fmt.Sprintf("kvctl cluster upgrade, or --groups %d", maxOldGroups),
+		Try: fmt.Sprintf("kvctl cluster upgrade, or at most %d groups", maxOldGroups),
 	}
 }
 
