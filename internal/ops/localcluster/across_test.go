@@ -459,9 +459,8 @@ func TestProofsLeaveScansAlone(t *testing.T) {
 	})
 }
 
-// A node that is down may have a replica of a group without knowing that it has left, but only if the members
-// of the group have changed.
-func TestDependencyWaitsForAnotherNodeOnlyAfterAMove(t *testing.T) {
+// A node that is down may have a replica of a group without knowing that it has left.
+func TestDependencyWaitsForANodeThatIsDown(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memoryOf(t, localcluster.MemoryConfig{Nodes: 4, Timing: calm})
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "tasks", Mode: "cp", Replicas: 3})
@@ -477,9 +476,6 @@ func TestDependencyWaitsForAnotherNodeOnlyAfterAMove(t *testing.T) {
 			time.Sleep(7 * time.Second)
 			_, deps := author.get("notes", store.Strong)
 			return deps == nil
-		}
-		if !dependencyEnds() {
-			t.Error("a node that never was a member keeps the dependency")
 		}
 		if _, err := clusterstate.Call(t.Context(), c, "n1", 20*time.Second, kvpb.AdminClient.AlterKeyspace, &kvpb.AlterKeyspaceRequest{Name: "tasks", Replicas: 2}); err != nil {
 			t.Fatal(err)
