@@ -251,7 +251,7 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 	answers := make(chan *logpb.AppendAnswer, maxUnanswered)
 	slots := make(chan struct{}, maxUnanswered) // one for each append in progress
 	running.Go(func() error {
-		return writeBatches(ctx, steadyWriter{conn, maxSilence}, answers, func() bool { return len(slots) > 0 })
+		return writeBatches(ctx, conn, answers, func() bool { return len(slots) > 0 })
 	})
 	running.Go(func() error {
 		in := bufio.NewReaderSize(conn, requestBuffer)

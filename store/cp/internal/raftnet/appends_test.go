@@ -133,6 +133,24 @@ func TestAppendsOfManyGroupsShareAConnection(t *testing.T) {
 	})
 }
 
+func TestSharedConnectionEndsOnlyWhenUnused(t *testing.T) {
+	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
+		n.share()
+		trans, shared := n.open(0, acknowledge), n.muxes["n1"].peer("n2").appends
+		first := shared.conn.Load()
+		for range 3 {
+			mustAppend(t, trans, 1, 0)
+			<-time.After(keepConnections - time.Second)
+		}
+		if shared.conn.Load() != first {
+			t.Error("the connection has ended in a pause between two appends")
+		}
+		if <-time.After(2 * keepConnections); shared.conn.Load() != nil {
+			t.Error("the unused connection is kept")
+		}
+	})
+}
+
 func TestSharedAppendKeepsItsFields(t *testing.T) {
 	onTwoNodes(t, func(t *testing.T, n *twoNodes) {
 		n.share()
