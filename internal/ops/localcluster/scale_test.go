@@ -131,7 +131,7 @@ func (c *largeCluster) use(all []groupKey, value string) {
 			for _, k := range keys {
 				keyspace := c.client.Keyspace(k.keyspace)
 				if _, err := keyspace.Put(c.t.Context(), k.key, []byte(value)); err != nil {
-					c.t.Errorf("put %v: %v", k, err)
+					c.t.Errorf("put %q to %v: %v", value, k, err)
 					return
 				}
 				if item, err := keyspace.Get(c.t.Context(), k.key); err != nil || string(item.Value) != value {
@@ -232,10 +232,23 @@ func (c *largeCluster) busyCosts() []cost {
 	}
 }
 
+// awaitSuccessor waits until the catalog has another leader. A session that uses many groups needs one.
+func (c *largeCluster) awaitSuccessor(dead string) {
+	alive := slices.DeleteFunc(c.Nodes(), func(name string) bool { return name == dead })
+	for began := time.Now(); time.Since(began) < 30*time.Second; time.Sleep(100 * time.Millisecond) {
+		if leader := statusOf(c.t, c, alive[0]).GetReplicas()[0].GetLeader(); leader != "" && leader != dead {
+			c.t.Logf("the catalog of %d nodes has a new leader after %v", len(alive)+1, time.Since(began))
+			return
+		}
+	}
+	c.t.Fatal("the catalog has no new leader after 30 seconds")
+}
+
 // deadNodeCosts kills the catalog's leader, uses its groups and a tenth of the others, and starts it again.
 func (c *largeCluster) deadNodeCosts() []cost {
 	dead := c.catalogLeader()
 	c.check(c.Kill(c.t.Context(), dead))
+	c.awaitSuccessor(dead)
 	var keys []groupKey
 	for i, k := range c.keys {
 		if slices.Contains(k.members, dead) || i%10 == 0 {
