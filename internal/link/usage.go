@@ -2,7 +2,7 @@ package link
 
 import "sync/atomic"
 
-// Usage is what has been sent over links of a [Network].
+// Usage counts the dials and bytes on links of a [Network].
 type Usage struct {
 	Dials uint64 // including refused ones
 	Bytes uint64 // of streams and packets

@@ -15,10 +15,10 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// formerMembers finds out whether nodes that have left a group still have a replica. A node that does not
-// know that it has left would serve what it has, so no dependency on the group is settled until then.
+// formerMembers finds out whether nodes that have left a group still have a replica. Such a replica could
+// serve stale data, so no dependency on the group is settled until it is closed.
 //
-// The catalog does not record who has left, so all nodes are asked. That is needed only once after each
+// The catalog does not record former members, so all nodes are asked. That is needed only once after each
 // change of a group's members. The zero value is ready for use.
 type formerMembers struct {
 	mu   sync.Mutex
@@ -35,7 +35,7 @@ func (f *formerMembers) check(t shard.Topology, group store.GroupID, down []stri
 	k, _ := t.KeyspaceByID(group.Keyspace)
 	changes := k.Move(group.Shard).Changes
 	f.mu.Lock()
-	known := f.gone[group] == changes // nobody has left a group without changes
+	known := f.gone[group] == changes // a group with zero changes has no former members
 	f.mu.Unlock()
 	if known {
 		return nil
