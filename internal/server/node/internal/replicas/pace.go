@@ -3,12 +3,14 @@ package replicas
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
 
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store/ap"
 )
 
@@ -18,6 +20,14 @@ const (
 	copyRate, copyBurst = 16 << 20, 1 << 20
 	// pacedTime is how long a copy is limited. A group that is written faster could otherwise never be copied.
 	pacedTime = 10 * time.Minute
+
+	// A copy also rests restFactor times as long as each of its pieces took, so it yields on nodes that
+	// are slow or busy. A piece may also be late because the sender had nothing to send. So no rest is
+	// longer than the piece would take at slowestRate bytes a second, or than maxRest.
+	restFactor  = 9
+	slowestRate = 256 << 10
+	// Rests are added up until they reach minRest. maxRest is well below the timeouts of senders.
+	minRest, maxRest = 10 * time.Millisecond, 500 * time.Millisecond
 )
 
 // pacer limits the rate at which one replica receives its copy of a group.
@@ -25,13 +35,32 @@ type pacer struct {
 	limiter *rate.Limiter // shared by all replicas of the node
 	began   time.Time
 	active  atomic.Bool
+
+	mu      sync.Mutex
+	resumed time.Time     // when the last wait ended, or will end
+	owed    time.Duration // rest that has not been taken yet
 }
 
 // wait waits until the replica may process so many bytes, or until ctx ends.
 func (p *pacer) wait(ctx context.Context, bytes int) {
 	if p.active.Load() && time.Since(p.began) < pacedTime {
-		_ = p.limiter.WaitN(ctx, min(bytes, copyBurst)) // after an error the stream or the replica is ending
+		_ = sleep.For(ctx, p.restAfter(bytes)) // after an error the stream or the replica is ending
 	}
+}
+
+// restAfter returns how long to wait after a piece of so many bytes has arrived.
+func (p *pacer) restAfter(bytes int) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	took := min(max(now.Sub(p.resumed), 0), maxRest)
+	p.owed += min(restFactor*took, time.Duration(bytes)*time.Second/slowestRate, maxRest)
+	rest := p.limiter.ReserveN(now, min(bytes, copyBurst)).DelayFrom(now)
+	if p.owed >= minRest {
+		rest, p.owed = max(rest, p.owed), 0
+	}
+	p.resumed = now.Add(rest)
+	return rest
 }
 
 // movesForBalance reports whether node joins a group in place of a member whose node stays in the cluster.

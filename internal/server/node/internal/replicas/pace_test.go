@@ -41,3 +41,24 @@ func TestCopyIsPacedOnlyAtFirst(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyRestsLongerOnASlowNode(t *testing.T) {
+	for _, c := range []struct {
+		why        string
+		bytes      int
+		took, want time.Duration
+	}{
+		{"a fast node", 1 << 20, 2 * time.Millisecond, 18 * time.Millisecond},
+		{"a slow node", 1 << 20, 40 * time.Millisecond, 360 * time.Millisecond},
+		{"a stalled node", 1 << 20, time.Minute, maxRest},
+		{"a small write after a quiet time", 256, time.Second, 0},
+	} {
+		linktest.Bubble(t, func(t *testing.T) {
+			p := &pacer{limiter: rate.NewLimiter(copyRate, copyBurst), resumed: time.Now()}
+			time.Sleep(c.took)
+			if got := p.restAfter(c.bytes); got != c.want {
+				t.Errorf("%s: the copy rests for %v, want %v", c.why, got, c.want)
+			}
+		})
+	}
+}
