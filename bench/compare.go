@@ -59,6 +59,7 @@ type contender struct {
 	row      row    // the load, without results
 	profile  string // directory for CPU profiles, or ""
 	busiest  bool   // the servers' CPU time is that of the busiest one, and not the sum
+	ballast  int    // bytes of values that the load does not use
 	runs     []figures
 	length   time.Duration // of the last run
 	failures int
@@ -169,7 +170,7 @@ func (c *contender) record(res result) {
 	if operations[c.row.Op].request == put {
 		size := float64(c.row.Value)
 		f.Written = float64(used.mostWritten()) / (size * float64(res.requests))
-		f.Kept = float64(c.kept()) / (size * float64(c.row.Keys))
+		f.Kept = float64(c.kept()) / (size*float64(c.row.Keys) + float64(c.ballast))
 	}
 	c.runs, c.length = append(c.runs, f), res.length
 }

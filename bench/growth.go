@@ -17,8 +17,11 @@ import (
 // and while it does not.
 
 const (
-	// steadyRate is the number of puts a second while a cluster grows or saves a backup.
-	steadyRate = 500
+	// steadyRate is the number of puts a second while a cluster grows or saves a backup. It must leave time
+	// for other work when six nodes share two cores.
+	steadyRate = 200
+	// A cluster that grows has this many other values of this size, so that its replicas have something to copy.
+	ballastKeys, ballastValue = 40_000, 4 << 10
 	// balancerDelay is how long the balancer waits after the last new node, with a margin.
 	balancerDelay = 6 * time.Second
 )
@@ -64,9 +67,12 @@ func (r row) beside(ours, peer *contender) row {
 // addNodes measures three nodes, the time in which they become six, and the six nodes after o.wait. It
 // returns a row for each of the last two.
 func addNodes(ctx context.Context, o options, r row, d *dialkv) ([]row, error) {
-	phase := func() *contender { return &contender{system: d, name: "dialkv", row: r, busiest: true} }
-	three, balancing, six := phase(), phase(), phase()
-	if err := three.fill(ctx); err != nil {
+	phase := func() *contender {
+		return &contender{system: d, name: "dialkv", row: r, busiest: true, ballast: ballastKeys * ballastValue}
+	}
+	three, balancing, six, loading := phase(), phase(), phase(), phase()
+	loading.row.Keys, loading.row.Value = ballastKeys, ballastValue
+	if err := errors.Join(loading.prepare(ctx), three.fill(ctx)); err != nil {
 		return nil, err
 	}
 	if err := three.measure(ctx, atSteadyRate(o.time), o.rounds); err != nil {

@@ -126,8 +126,8 @@ func (k kind) defaultKeys(value int) int {
 		return 125_000
 	case large:
 		return 10_000_000
-	case growing, saving:
-		return min(400_000, 1<<30/value)
+	case saving:
+		return min(200_000, 1<<30/value)
 	case importing:
 		return min(1_000_000, 1<<30/value)
 	}
