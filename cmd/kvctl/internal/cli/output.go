@@ -92,7 +92,7 @@ func (o *OutputFile) replace(ctx context.Context, fill func(io.Writer) error) er
 		path = target
 	}
 	err := atomicfile.Write(path, 0o600, func(f *os.File) error {
-		if err := fill(f); err != nil {
+		if err := syncWhile(func() error { return fill(f) }, f.Sync); err != nil {
 			return err
 		}
 		return contextError(ctx)
