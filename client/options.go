@@ -31,6 +31,7 @@ type writeOptions struct {
 	blind   bool    // ap
 	If      store.Condition
 	ttl     *time.Duration // nil: the key stays
+	keepTTL bool
 	lease   *Lease
 	leased  bool // WithLease was given, perhaps with nil
 	fence   *Fence
@@ -80,16 +81,22 @@ func IfRevision(revision uint64) Option {
 	return func(o *options) { o.write.If = store.Condition{Kind: store.IfRevision, Revision: revision} }
 }
 
-// WithTTL deletes the key of a Put after d, and never earlier, unless it is put again before. On cp
-// the group creates a lease for it, which is Result.Lease. On ap the value is deleted, by the clock
-// of the node that took the write.
+// WithTTL deletes the key of a Put, or on cp of an Increment, after d, and never earlier, unless it is
+// put again or gets another TTL before. On cp the group creates a lease for it, which is Result.Lease.
+// On ap the value is deleted, by the clock of the node that took the write.
 func WithTTL(d time.Duration) Option { return func(o *options) { o.write.ttl = &d } }
+
+// KeepTTL makes a Put or an Increment leave the TTL or lease of an existing key as it is. WithTTL then
+// applies only if the write creates the key, as a rate limiter needs it. cp only.
+//
+//	hits, _, err := limits.Increment(ctx, user, 1, client.WithTTL(time.Minute), client.KeepTTL())
+func KeepTTL() Option { return func(o *options) { o.write.keepTTL = true } }
 
 // WithLease attaches the key of a Put to a lease, so that it is deleted when the lease ends. Both
 // must be in the same group of the same keyspace, and l must not be nil, or the put is Invalid. cp only.
 func WithLease(l *Lease) Option { return func(o *options) { o.write.lease, o.write.leased = l, true } }
 
-// Fenced makes a Put, Delete, CompareAndSwap, Increment or Txn fail with Conflict if the lock or
+// Fenced makes a write of a key or a Txn fail with Conflict if the lock or
 // the leadership of the fence was lost. So a holder that was paused cannot overwrite what its
 // successor has written. All keys must be in the group of the fence, or the write is Invalid. A
 // fenced Txn cannot write in its Else. cp only.

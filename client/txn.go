@@ -74,7 +74,8 @@ func ValueIs(key string, value []byte) store.Compare {
 	return store.Compare{Key: key, Target: store.TargetValue, Relation: store.Equal, Value: value}
 }
 
-// ChangedAt holds if the key was last written at this revision. For an absent key see IfRevision.
+// ChangedAt holds if the key was last written at this revision. A change of its TTL is a write. For an
+// absent key see IfRevision.
 func ChangedAt(key string, revision uint64) store.Compare {
 	return store.Compare{Key: key, Target: store.TargetChanged, Relation: store.Equal, Number: revision}
 }
@@ -84,7 +85,7 @@ func CreatedAt(key string, revision uint64) store.Compare {
 	return store.Compare{Key: key, Target: store.TargetCreated, Relation: store.Equal, Number: revision}
 }
 
-// Steps of a transaction. To attach a key to a lease, use store.Step.
+// Steps of a transaction. To give a put or an increment a TTL, or to attach a key to a lease, use store.Step.
 
 // GetStep reads a key, including the changes of earlier steps.
 func GetStep(key string) store.Step { return store.Step{Op: store.Get, Key: key} }

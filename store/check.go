@@ -115,7 +115,15 @@ func (c Condition) check() error {
 	return CheckValue(c.Value)
 }
 
-// CheckTTL accepts MinTTL to MaxTTL.
+// CheckKeyTTL accepts the TTL of a key: MinKeyTTL to MaxKeyTTL.
+func CheckKeyTTL(ttl time.Duration) error {
+	if ttl < MinKeyTTL || ttl > MaxKeyTTL {
+		return &Error{Code: Invalid, Msg: fmt.Sprintf("the TTL is %v, it must be between %v and 100 years", ttl, MinKeyTTL), Try: "10s, for example, or none at all"}
+	}
+	return nil
+}
+
+// CheckTTL accepts the TTL of a lease: MinTTL to MaxTTL.
 func CheckTTL(ttl time.Duration) error {
 	if ttl < MinTTL || ttl > MaxTTL {
 		return &Error{Code: Invalid, Msg: fmt.Sprintf("the TTL is %v, it must be between %v and %v", ttl, MinTTL, MaxTTL), Try: "10s, for example, or none at all"}

@@ -20,7 +20,8 @@ const (
 	OpenSession
 	// Increment adds Delta to the decimal integer of Key; an absent key counts as 0. Result.Value
 	// is the sum. If the value is no integer, or the sum has more than 64 bits, it is Invalid and
-	// changes nothing. For cp and counter keyspaces.
+	// changes nothing. The key keeps its TTL or lease, unless the command has a TTL. For cp and counter
+	// keyspaces.
 	Increment
 	// Transact applies Txn at one revision. cp only.
 	Transact
@@ -40,12 +41,19 @@ const (
 	// only comparisons, and unless all of them hold the command is Conflict. cp only. It is Unsupported
 	// until the upgrade of the cluster is finished, and Invalid at nodes of earlier releases.
 	DeletePrefix
+	// SetTTL makes Key expire after TTL, in place of its TTL or lease. It is a write of the value that
+	// the key has, so the key gets a new revision and version. If the key is absent, nothing changes,
+	// and Result.Found is false. cp only.
+	SetTTL
+	// RemoveTTL removes the TTL or the lease of Key, and is a write like SetTTL. If the key has
+	// neither, nothing changes, and Result.Replaced is 0. cp only.
+	RemoveTTL
 )
 
 var opNames = map[Op]string{
 	Put: "put", Delete: "delete", OpenSession: "open-session", Increment: "incr", Transact: "txn",
 	Grant: "lease-grant", KeepAlive: "lease-keepalive", Revoke: "lease-revoke", Get: "get",
-	CloseSession: "close-session", DeletePrefix: "delete-prefix",
+	CloseSession: "close-session", DeletePrefix: "delete-prefix", SetTTL: "set-ttl", RemoveTTL: "remove-ttl",
 }
 
 func (o Op) String() string {
@@ -72,14 +80,17 @@ type Command struct {
 	W       W    // ap: how many replicas must hold it; the zero W is the keyspace's
 
 	Delta int64 // of Increment
-	// TTL is the lifetime of the lease of a Grant, or of the key of a Put; 0 is unlimited. It is
-	// rounded up to milliseconds. On cp a Put with a TTL creates a lease, which ends with the write
-	// that leaves no key attached to it. On ap only the value of this Put ends, by a delete that
-	// the node writes which accepted the Put, or any other member ten seconds later. It ends early
-	// by no more than that node's clock is ahead.
-	TTL   time.Duration
-	Lease uint64 // Put: the lease the key is attached to, 0 none. KeepAlive, Revoke: which
-	Txn   *Txn   // of Transact, and optional for DeletePrefix
+	// TTL is the lifetime of the lease of a Grant, or of the key of a Put, a SetTTL or, on cp, an
+	// Increment; 0 is none. It is rounded up to milliseconds. On cp the group creates a lease for the
+	// key, which ends with the write that leaves no key attached to it. On ap only the value of this
+	// Put ends, by a delete that the node writes which accepted the Put, or any other member ten
+	// seconds later. It ends early by no more than that node's clock is ahead.
+	TTL time.Duration
+	// KeepTTL makes a Put or an Increment leave the TTL or lease of an existing key as it is, also if
+	// the key has none. TTL then applies only if the command creates the key. cp only.
+	KeepTTL bool
+	Lease   uint64 // Put: the lease the key is attached to, 0 none. KeepAlive, Revoke: which
+	Txn     *Txn   // of Transact, and optional for DeletePrefix
 	// Prefix selects the keys of a DeletePrefix. It is not empty.
 	Prefix string
 	// Owner is the user to whom the session or the lease of the command belongs; nodes set it. cp only.
@@ -156,13 +167,16 @@ func (r Relation) String() string {
 	return fmt.Sprintf("relation(%d)", uint8(r))
 }
 
-// Step is one operation of a Txn: Get, Put, Delete or Increment.
+// Step is one operation of a Txn: Get, Put, Delete, Increment, SetTTL or RemoveTTL. Its fields mean
+// the same as those of a Command.
 type Step struct {
-	Op    Op
-	Key   string
-	Value []byte
-	Delta int64
-	Lease uint64
+	Op      Op
+	Key     string
+	Value   []byte
+	Delta   int64
+	Lease   uint64
+	TTL     time.Duration
+	KeepTTL bool
 }
 
 // StepResult is the result of a Step.
@@ -171,6 +185,9 @@ type StepResult struct {
 	Value    []byte // of a Get; of an Increment, the sum
 	Revision uint64 // of a Get: that wrote the key last; of a write: the Txn's
 	Replaced uint64 // of a write: the revision it replaced, 0 if there was none
+	// Remaining is, of a Get, how long the key has left: 0 without a TTL or a lease, else at least a
+	// millisecond. Nodes of earlier releases leave it 0.
+	Remaining time.Duration
 }
 
 // Condition must hold for a command to be applied. Otherwise the command returns Conflict with the
@@ -362,7 +379,7 @@ type Result struct {
 	Deps     Deps   // and of other groups, as the answer may show what depends on them
 	Proof    Proof
 
-	Lease uint64        // of a Grant, or of the lease made for a Put with a TTL
+	Lease uint64        // of a Grant, or of the lease made for the TTL of the command's key
 	TTL   time.Duration // of a Grant and a KeepAlive: how long from when the call was made
 	Held  bool          // of a Txn: the comparisons held, and Then was done
 	Steps []StepResult  // of a Txn: one for each step that was done

@@ -15,11 +15,15 @@ const (
 	MaxField  = 4 << 10 // bytes of a set's member or of a field's name
 	MaxFields = 1024    // members of a set, or fields of a map; all with their values have MaxValue bytes
 
-	MaxSteps   = 128     // comparisons, and steps of each branch, of a Txn
-	MaxRequest = 3 << 20 // bytes of keys and values in a Txn
+	MaxTxnSteps = 1024    // comparisons, and steps of each branch, of a Txn
+	MaxSteps    = 128     // takes the place of MaxTxnSteps until the upgrade of the cluster is finished
+	MaxRequest  = 3 << 20 // bytes of keys and values in a Txn
 
-	MinTTL = 100 * time.Millisecond
-	MaxTTL = 365 * 24 * time.Hour
+	MinKeyTTL = time.Millisecond           // of a key
+	MaxKeyTTL = 100 * 365 * 24 * time.Hour // of a key
+
+	MinTTL = 100 * time.Millisecond // of a lease, and of a key at nodes of earlier releases
+	MaxTTL = 365 * 24 * time.Hour   // of a lease, and of a key at nodes of earlier releases
 )
 
 // CheckKey accepts non-empty UTF-8 of at most MaxKey bytes.

@@ -69,8 +69,9 @@ type Item struct {
 	Version  uint64    // cp: writes since it was created, that one included
 	Lease    uint64    // cp: the lease it is attached to, 0 if none
 	Siblings []Sibling // only if the query asked for them
-	// Remaining is, on ap, how long each of Values will live, by the clock of the node that
-	// answers: 0 without a TTL, else at least a millisecond. It is nil if no value has a TTL.
+	// Remaining is how long each of Values will live, by the clock of the node that answers: 0
+	// without a TTL, else at least a millisecond. It is nil if no value has a TTL. On cp it is the
+	// time of the key's lease, which nodes of earlier releases leave out.
 	Remaining []time.Duration
 }
 
