@@ -1010,6 +1010,7 @@ func TestOptionThatDoesNotApplyIsInvalid(t *testing.T) {
 			"blind":              client.Blind(),
 			"condition":          client.Create(),
 			"ttl":                client.WithTTL(time.Minute),
+			"keep":               client.KeepTTL(),
 			"lease":              client.WithLease(ks.Lease("k", 1)),
 			"fence":              client.Fenced(fence),
 		}
@@ -1018,7 +1019,7 @@ func TestOptionThatDoesNotApplyIsInvalid(t *testing.T) {
 			allows []string
 		}{
 			"get": {func(o client.Option) error { _, err := ks.Get(t.Context(), "k", o); return err }, []string{"session", "level", "steps"}},
-			"put": {func(o client.Option) error { _, err := ks.Put(t.Context(), "k", value, o); return err }, []string{"session", "group", "w", "context", "blind", "condition", "ttl", "lease", "fence"}},
+			"put": {func(o client.Option) error { _, err := ks.Put(t.Context(), "k", value, o); return err }, []string{"session", "group", "w", "context", "blind", "condition", "ttl", "keep", "lease", "fence"}},
 			"watch": {func(o client.Option) error {
 				_, err := ks.Watch(t.Context(), store.WatchQuery{Key: "k"}, o)
 				return err

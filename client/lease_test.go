@@ -138,7 +138,7 @@ func TestPutWithATTLTellsItsLease(t *testing.T) {
 			t.Errorf("sent was %v, the lease is %d", got, r.Lease)
 		}
 		_, del := ks.Delete(t.Context(), "k", client.WithTTL(time.Minute))
-		_, short := ks.Put(t.Context(), "k", value, client.WithTTL(time.Millisecond))
+		_, short := ks.Put(t.Context(), "k", value, client.WithTTL(time.Microsecond))
 		_, both := ks.Put(t.Context(), "k", value, client.WithTTL(time.Minute), client.WithLease(ks.Lease("", 5)))
 		_, zero := ks.Put(t.Context(), "k", value, client.WithTTL(0)) // and not a key that stays
 		_, ttls := ks.Write(t.Context(), store.Command{Op: store.Put, Key: "k", TTL: time.Hour}, client.WithTTL(time.Minute))

@@ -157,7 +157,7 @@ func (c *Client) getOptions(ctx context.Context, opts []Option) (options, error)
 	switch {
 	case err != nil:
 	case o.write.set():
-		err = invalid("a read has no w, no context to follow, no condition, no lease and no fence", "")
+		err = invalid("a read has no w, no context to follow, no condition, no TTL, no lease and no fence", "")
 	case o.forWatch() || o.anywhere:
 		err = invalid("a read takes no option of a watch or a restore", "")
 	}
@@ -211,7 +211,7 @@ func (o *options) forRead() bool { return o.level != store.LevelDefault || o.pre
 func (o *options) forWatch() bool { return o.progress || o.since != nil }
 
 func (o *writeOptions) set() bool {
-	return o.w != 0 || o.context != nil || o.blind || o.If.Kind != store.Always || o.ttl != nil || o.leased || o.fence != nil
+	return o.w != 0 || o.context != nil || o.blind || o.If.Kind != store.Always || o.ttl != nil || o.keepTTL || o.leased || o.fence != nil
 }
 
 // addTo adds the options to a command, except for the fence.
@@ -231,7 +231,7 @@ func (o *writeOptions) addTo(c *store.Command) error {
 	if o.context != nil {
 		c.Context = o.context
 	}
-	c.Blind = c.Blind || o.blind
+	c.Blind, c.KeepTTL = c.Blind || o.blind, c.KeepTTL || o.keepTTL
 	return o.addLife(c)
 }
 
@@ -239,15 +239,15 @@ func (o *writeOptions) addLife(c *store.Command) error {
 	if o.ttl == nil && o.lease == nil {
 		return nil
 	}
-	if c.Op != store.Put || c.TTL != 0 || c.Lease != 0 {
-		return invalid(fmt.Sprintf("a TTL or a lease was given beside a %v that takes none", c.Op), "a put with one TTL or one lease")
+	if c.Op != store.Put && c.Op != store.Increment || c.TTL != 0 || c.Lease != 0 {
+		return invalid(fmt.Sprintf("a TTL or a lease was given beside a %v that takes none", c.Op), "a put with one TTL or one lease, or an increment with one TTL")
 	}
 	if o.lease != nil {
 		c.Lease = o.lease.id
 	}
 	if o.ttl != nil {
 		c.TTL = *o.ttl
-		return store.CheckTTL(c.TTL) // a TTL of zero would mean none
+		return store.CheckKeyTTL(c.TTL) // a TTL of zero would mean none
 	}
 	return nil
 }

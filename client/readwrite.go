@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -121,10 +122,21 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 			return err
 		})
 	}
+	if c.Op != store.DeletePrefix && protocol.IsUnknownOp(err) {
+		err = needsUpgrade(c, err)
+	}
 	if fence != nil {
 		return fence.result(k.name, c, result, err)
 	}
 	return result, err
+}
+
+// needsUpgrade returns the error of a node that does not know an operation as one that the caller can act on.
+func needsUpgrade(c store.Command, err error) error {
+	e := *store.AsError(err)
+	e.Code, e.Op, e.Msg = store.Unsupported, c.Name(), "the node runs an earlier release, which does not know this use of a TTL"
+	e.Try = "kvctl cluster upgrade, when all nodes run this release"
+	return &e
 }
 
 // write writes to the group of the command.

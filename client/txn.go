@@ -16,7 +16,7 @@ import (
 
 // Increment adds delta to the decimal integer of a key and returns the sum. An absent key counts as
 // 0. If the value is no integer, or the sum has more than 64 bits, the call returns Invalid and
-// changes nothing. Retries count once.
+// changes nothing. Retries count once. On cp the key keeps its TTL or lease, unless the call has WithTTL.
 //
 // It works on cp keyspaces and on ap keyspaces with the policy counter. On ap, the sum is that of
 // the replica that accepted the increment; concurrent increments are added later. Delete removes
@@ -159,15 +159,15 @@ func fencedTxnOf(f Fence, c store.Command) (*store.Txn, error) {
 		t.If = append(t.If, c.Txn.If...)
 		t.Then = c.Txn.Then
 		t.Else = append(append(t.Else, c.Txn.Else...), GetStep(f.Key))
-	case store.Put, store.Delete, store.Increment:
-		if c.TTL != 0 || c.Context != nil || c.Blind || c.Field != "" || c.W != store.WDefault {
-			return nil, invalid("a fenced write has no TTL, no w, no context and no member or field, and is not blind", "a lease in place of the TTL")
+	case store.Put, store.Delete, store.Increment, store.SetTTL, store.RemoveTTL:
+		if c.Context != nil || c.Blind || c.Field != "" || c.W != store.WDefault {
+			return nil, invalid("a fenced write has no w, no context and no member or field, and is not blind", "")
 		}
 		t.If = append(t.If, compares(c)...)
-		t.Then = []store.Step{{Op: c.Op, Key: c.Key, Value: c.Value, Delta: c.Delta, Lease: c.Lease}}
+		t.Then = []store.Step{{Op: c.Op, Key: c.Key, Value: c.Value, Delta: c.Delta, Lease: c.Lease, TTL: c.TTL, KeepTTL: c.KeepTTL}}
 		t.Else = []store.Step{GetStep(c.Key), GetStep(f.Key)}
 	default:
-		return nil, invalid(fmt.Sprintf("a %v cannot be fenced", c.Op), "a put, a delete, an increment or a transaction")
+		return nil, invalid(fmt.Sprintf("a %v cannot be fenced", c.Op), "a write of a key, or a transaction")
 	}
 	return t, nil
 }
@@ -200,7 +200,7 @@ func (f Fence) txnResult(keyspace string, r store.Result) (store.Result, error) 
 
 // writeResult returns the result of the transaction as that of a plain write.
 func (f Fence) writeResult(keyspace string, c store.Command, r store.Result) (store.Result, error) {
-	out := store.Result{Revision: r.Revision, Entry: r.Entry, Proof: r.Proof}
+	out := store.Result{Revision: r.Revision, Entry: r.Entry, Proof: r.Proof, Lease: r.Lease, TTL: r.TTL}
 	if len(r.Steps) == 0 {
 		return out, &store.Error{Code: store.Unknown, Op: c.Name(), Keyspace: keyspace, Msg: "the answer has no steps"}
 	}

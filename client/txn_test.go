@@ -235,11 +235,11 @@ func TestFencedWritesThatCannotBeAreRefusedBeforeAnythingIsSent(t *testing.T) {
 		}
 		_, another := ks.Put(ctx, far, value, client.Fenced(fence))
 		_, empty := ks.Put(ctx, "{a}/x", value, client.Fenced(client.Fence{}))
-		_, ttl := ks.Put(ctx, "{a}/x", value, client.Fenced(fence), client.WithTTL(time.Second))
+		_, blind := ks.Put(ctx, "{a}/x", value, client.Fenced(fence), client.Blind())
 		_, otherwise := ks.Txn(ctx, store.Txn{If: []store.Compare{client.Present("{a}/x")}, Else: []store.Step{client.PutStep("{a}/x", value)}}, client.Fenced(fence))
 		_, grant := ks.Grant(ctx, "{a}", time.Second, client.Fenced(fence))
 		_, read := ks.Get(ctx, "{a}/x", client.Fenced(fence))
-		for name, err := range map[string]error{"another group": another, "empty": empty, "ttl": ttl, "else": otherwise, "grant": grant, "read": read} {
+		for name, err := range map[string]error{"another group": another, "empty": empty, "blind": blind, "else": otherwise, "grant": grant, "read": read} {
 			if !errors.Is(err, store.Invalid) {
 				t.Errorf("%s: %v", name, err)
 			}

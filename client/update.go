@@ -55,7 +55,7 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 		if cmd.Op == store.Delete && !item.Found {
 			return Result{Proof: item.Proof}, nil
 		}
-		if cmd.Op == store.Put && o.write.ttl == nil && o.write.lease == nil {
+		if cmd.Op == store.Put && o.write.ttl == nil && o.write.lease == nil && !o.write.keepTTL {
 			cmd.Lease, cmd.TTL = item.Lease, remainingTTL(item)
 		}
 		r, err := k.Write(ctx, cmd, forCommand(cmd, opts)...)
@@ -118,12 +118,13 @@ func superseding(mode store.Mode, item Item) store.Command {
 	return store.Command{Key: item.Key, If: store.Condition{Kind: store.IfAbsent}}
 }
 
-// remainingTTL returns how long the longest-lived value of an ap item lives; 0 if one has no TTL.
+// remainingTTL returns the TTL with which a put keeps that of an ap item, or 0. Nodes of earlier releases
+// refuse less than store.MinTTL.
 func remainingTTL(item Item) time.Duration {
-	if len(item.Remaining) == 0 || slices.Contains(item.Remaining, 0) {
+	if item.Lease != 0 || item.TTL() == 0 {
 		return 0
 	}
-	return min(max(slices.Max(item.Remaining), store.MinTTL), store.MaxTTL)
+	return min(max(item.TTL(), store.MinTTL), store.MaxKeyTTL)
 }
 
 // keyChanged reports whether a write failed because of its condition on the key, and not because

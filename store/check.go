@@ -15,22 +15,12 @@ func (c Command) Check() error {
 	switch c.Op {
 	case OpenSession:
 		return nil
-	case Put:
-		if c.TTL != 0 {
-			if c.Lease != 0 {
-				return &Error{Code: Invalid, Msg: "the put has both a TTL and a lease", Try: "one of them: a TTL makes a lease of its own"}
-			}
-			if err := CheckTTL(c.TTL); err != nil {
-				return err
-			}
-		}
-		return c.checkKey()
 	case CloseSession:
 		if c.Request.Session == 0 || c.Request.Named() {
 			return &Error{Code: Invalid, Msg: "a close-session names a session, and no request of it"}
 		}
 		return nil
-	case Delete, Increment:
+	case Put, Delete, Increment, SetTTL, RemoveTTL:
 		return c.checkKey()
 	case Transact:
 		return c.Txn.check()
@@ -56,10 +46,11 @@ func (c Command) checkOnly() error {
 		}
 		return nil
 	}
-	keyed := c.Op == Put || c.Op == Delete || c.Op == Increment
+	keyed := c.Op == Put || c.Op == Delete || c.Op == Increment || c.Op == SetTTL || c.Op == RemoveTTL
 	for _, err := range []error{
 		only("delta", c.Delta != 0, c.Op == Increment),
-		only("TTL", c.TTL != 0, c.Op == Put || c.Op == Grant),
+		only("TTL", c.TTL != 0, c.Op == Put || c.Op == Increment || c.Op == SetTTL || c.Op == Grant),
+		only("keep-ttl", c.KeepTTL, c.Op == Put || c.Op == Increment),
 		only("lease", c.Lease != 0, c.Op == Put || c.Op == KeepAlive || c.Op == Revoke),
 		only("txn", c.Txn != nil, c.Op == Transact || c.Op == DeletePrefix),
 		only("prefix", c.Prefix != "", c.Op == DeletePrefix),
@@ -75,9 +66,18 @@ func (c Command) checkOnly() error {
 	return c.If.check()
 }
 
+// checkKey checks a command on one key.
 func (c Command) checkKey() error {
 	if err := CheckKey(c.Key); err != nil {
 		return err
+	}
+	if c.Lease != 0 && (c.TTL != 0 || c.KeepTTL) {
+		return &Error{Code: Invalid, Msg: "the put has a lease, and also sets or keeps a TTL", Try: "one of them: a TTL makes a lease of its own"}
+	}
+	if c.TTL != 0 || c.Op == SetTTL {
+		if err := CheckKeyTTL(c.TTL); err != nil {
+			return err
+		}
 	}
 	if c.Field != "" {
 		if err := CheckField(c.Field); err != nil {
@@ -157,8 +157,8 @@ func (t *Txn) check() error {
 	if t == nil || len(t.If)+len(t.Then)+len(t.Else) == 0 {
 		return &Error{Code: Invalid, Msg: "the transaction is empty", Try: "at least one comparison or one step"}
 	}
-	if n := max(len(t.If), len(t.Then), len(t.Else)); n > MaxSteps {
-		return &Error{Code: TooLarge, Msg: fmt.Sprintf("the transaction has %d comparisons, %d steps in then and %d in else, the limit is %d of each", len(t.If), len(t.Then), len(t.Else), MaxSteps), Try: "several transactions, or one key for what changes together"}
+	if n := max(len(t.If), len(t.Then), len(t.Else)); n > MaxTxnSteps {
+		return &Error{Code: TooLarge, Msg: fmt.Sprintf("the transaction has %d comparisons, %d steps in then and %d in else, the limit is %d of each", len(t.If), len(t.Then), len(t.Else), MaxTxnSteps), Try: "several transactions, or one key for what changes together"}
 	}
 	size := 0
 	for i, x := range t.If {
@@ -206,11 +206,11 @@ func (x Compare) check() error {
 
 func (s Step) check() error {
 	switch s.Op {
-	case Get, Put, Delete, Increment:
+	case Get, Put, Delete, Increment, SetTTL, RemoveTTL:
 	default:
-		return &Error{Code: Invalid, Msg: "a transaction has no step " + s.Op.String(), Try: "get, put, delete or incr"}
+		return &Error{Code: Invalid, Msg: "a transaction has no step " + s.Op.String(), Try: "get, put, delete, incr, set-ttl or remove-ttl"}
 	}
-	c := Command{Op: s.Op, Key: s.Key, Value: s.Value, Delta: s.Delta, Lease: s.Lease}
+	c := Command{Op: s.Op, Key: s.Key, Value: s.Value, Delta: s.Delta, Lease: s.Lease, TTL: s.TTL, KeepTTL: s.KeepTTL}
 	if err := c.checkOnly(); err != nil {
 		return err
 	}

@@ -73,22 +73,23 @@ func TestCommandHasNoFieldThatMeansNothing(t *testing.T) {
 		store.Put: {Key: "k"}, store.Delete: {Key: "k"}, store.Increment: {Key: "k"}, store.OpenSession: {},
 		store.Transact: {Txn: &store.Txn{Then: []store.Step{put("k")}}},
 		store.Grant:    {TTL: time.Second}, store.KeepAlive: {Lease: 1}, store.Revoke: {Lease: 1},
-		store.DeletePrefix: {Prefix: "p"},
+		store.DeletePrefix: {Prefix: "p"}, store.SetTTL: {Key: "k", TTL: time.Second}, store.RemoveTTL: {Key: "k"},
 	}
 	fields := []struct {
 		name string
 		set  func(*store.Command)
 		of   []store.Op
 	}{
-		{"key", func(c *store.Command) { c.Key = "k" }, []store.Op{store.Put, store.Delete, store.Increment}},
+		{"key", func(c *store.Command) { c.Key = "k" }, []store.Op{store.Put, store.Delete, store.Increment, store.SetTTL, store.RemoveTTL}},
 		{"value", func(c *store.Command) { c.Value = []byte("v") }, []store.Op{store.Put}},
 		{"delta", func(c *store.Command) { c.Delta = 1 }, []store.Op{store.Increment}},
-		{"TTL", func(c *store.Command) { c.TTL = time.Second }, []store.Op{store.Put, store.Grant}},
+		{"TTL", func(c *store.Command) { c.TTL = time.Second }, []store.Op{store.Put, store.Increment, store.SetTTL, store.Grant}},
+		{"keep-ttl", func(c *store.Command) { c.KeepTTL = true }, []store.Op{store.Put, store.Increment}},
 		{"lease", func(c *store.Command) { c.Lease = 7 }, []store.Op{store.Put, store.KeepAlive, store.Revoke}},
 		{"txn", func(c *store.Command) { c.Txn = &store.Txn{Then: []store.Step{put("k")}} }, []store.Op{store.Transact}},
 		{"prefix", func(c *store.Command) { c.Prefix = "p" }, []store.Op{store.DeletePrefix}},
 		{"field", func(c *store.Command) { c.Field = "f" }, []store.Op{store.Put, store.Delete}},
-		{"condition", func(c *store.Command) { c.If.Kind = store.IfAbsent }, []store.Op{store.Put, store.Delete, store.Increment}},
+		{"condition", func(c *store.Command) { c.If.Kind = store.IfAbsent }, []store.Op{store.Put, store.Delete, store.Increment, store.SetTTL, store.RemoveTTL}},
 	}
 	for op, c := range whole {
 		c.Op = op
@@ -143,8 +144,17 @@ func TestTTLCheck(t *testing.T) {
 	} {
 		is(t, ttl.String(), store.CheckTTL(ttl), want)
 		is(t, "grant of "+ttl.String(), store.Command{Op: store.Grant, TTL: ttl}.Check(), want)
-		is(t, "put for "+ttl.String(), store.Command{Op: store.Put, Key: "k", TTL: ttl}.Check(), want)
 	}
+	for ttl, want := range map[time.Duration]store.Code{
+		store.MinKeyTTL: "", store.MaxKeyTTL: "", store.MinKeyTTL - 1: store.Invalid, store.MaxKeyTTL + 1: store.Invalid, -1 << 63: store.Invalid,
+	} {
+		for _, op := range []store.Op{store.Put, store.Increment, store.SetTTL} {
+			is(t, fmt.Sprint(op, " for ", ttl), store.Command{Op: op, Key: "k", TTL: ttl}.Check(), want)
+			txn := &store.Txn{Then: []store.Step{{Op: op, Key: "k", TTL: ttl}}}
+			is(t, fmt.Sprint("step ", op, " for ", ttl), store.Command{Op: store.Transact, Txn: txn}.Check(), want)
+		}
+	}
+	is(t, "put with a lease that keeps the TTL", store.Command{Op: store.Put, Key: "k", KeepTTL: true, Lease: 1}.Check(), store.Invalid)
 	is(t, "put for ever", store.Command{Op: store.Put, Key: "k", TTL: 0}.Check(), "")
 	is(t, "grant of nothing", store.Command{Op: store.Grant, TTL: 0}.Check(), store.Invalid)
 	is(t, "put with both", store.Command{Op: store.Put, Key: "k", TTL: time.Minute, Lease: 1}.Check(), store.Invalid)
@@ -163,10 +173,10 @@ func TestTxnCheck(t *testing.T) {
 		return many
 	}
 	var compares []store.Compare
-	for range store.MaxSteps {
+	for range store.MaxTxnSteps {
 		compares = append(compares, same)
 	}
-	full := steps(store.MaxSteps, put("k"))
+	full := steps(store.MaxTxnSteps, put("k"))
 	for _, c := range []struct {
 		what string
 		txn  store.Txn
@@ -177,9 +187,9 @@ func TestTxnCheck(t *testing.T) {
 		{"then alone", store.Txn{Then: full[:1]}, ""},
 		{"else alone", store.Txn{Else: full[:1]}, ""},
 		{"the most of each", store.Txn{If: compares, Then: full, Else: full}, ""},
-		{"a comparison too many", store.Txn{If: append(compares[:store.MaxSteps:store.MaxSteps], same)}, store.TooLarge},
-		{"a step too many", store.Txn{Then: append(full[:store.MaxSteps:store.MaxSteps], put("k"))}, store.TooLarge},
-		{"a step too many in else", store.Txn{Else: append(full[:store.MaxSteps:store.MaxSteps], put("k"))}, store.TooLarge},
+		{"a comparison too many", store.Txn{If: append(compares[:store.MaxTxnSteps:store.MaxTxnSteps], same)}, store.TooLarge},
+		{"a step too many", store.Txn{Then: append(full[:store.MaxTxnSteps:store.MaxTxnSteps], put("k"))}, store.TooLarge},
+		{"a step too many in else", store.Txn{Else: append(full[:store.MaxTxnSteps:store.MaxTxnSteps], put("k"))}, store.TooLarge},
 		{"a bad step in else", store.Txn{Then: full, Else: []store.Step{{Op: store.Put}}}, store.Invalid},
 	} {
 		is(t, c.what, store.Command{Op: store.Transact, Txn: &c.txn}.Check(), c.want)
@@ -415,7 +425,7 @@ func TestChecksNameTheLimit(t *testing.T) {
 		{store.Query{Limit: 1, To: longKey}.Check(), []string{"4097", "4096"}},
 		{store.Query{Limit: 1, Page: strings.Repeat("A", 20000)}.Check(), []string{"20000", "16384"}},
 		{store.WatchQuery{Prefix: longKey}.Check(), []string{"4097", "4096"}},
-		{store.Command{Op: store.Transact, Txn: &store.Txn{Then: make([]store.Step, 129)}}.Check(), []string{"129", "128"}},
+		{store.Command{Op: store.Transact, Txn: &store.Txn{Then: make([]store.Step, 1025)}}.Check(), []string{"1025", "1024"}},
 	} {
 		var e *store.Error
 		if !errors.As(c.err, &e) {

@@ -64,6 +64,9 @@ func (o Op) String() string {
 }
 
 // Command is one write to one group.
+//
+// On cp these are Unsupported until the upgrade of the cluster is finished: SetTTL, RemoveTTL, KeepTTL, the
+// TTL of an Increment or a Step, and more than MaxSteps steps or comparisons.
 type Command struct {
 	Op    Op
 	Key   string
@@ -111,6 +114,9 @@ func (c Command) Name() string {
 // Txn is a transaction on one group: if every comparison holds, all steps of Then are done, and
 // otherwise all of Else, at one revision. A step sees the changes of earlier ones. If a step cannot
 // be done, nothing is.
+//
+// The ID of a lease is a revision, so a branch with several TTLs takes a revision for each, and is done
+// at the last. The values that SetTTL and RemoveTTL write again count toward MaxRequest.
 type Txn struct {
 	If         []Compare
 	Then, Else []Step
@@ -379,7 +385,7 @@ type Result struct {
 	Deps     Deps   // and of other groups, as the answer may show what depends on them
 	Proof    Proof
 
-	Lease uint64        // of a Grant, or of the lease made for the TTL of the command's key
+	Lease uint64        // of a Grant, or the last one that the command made for the TTL of a key
 	TTL   time.Duration // of a Grant and a KeepAlive: how long from when the call was made
 	Held  bool          // of a Txn: the comparisons held, and Then was done
 	Steps []StepResult  // of a Txn: one for each step that was done

@@ -108,7 +108,8 @@ func TestEveryOperationHasAName(t *testing.T) {
 	for op, want := range map[store.Op]string{
 		store.Put: "put", store.Delete: "delete", store.OpenSession: "open-session", store.Increment: "incr", store.Transact: "txn",
 		store.Grant: "lease-grant", store.KeepAlive: "lease-keepalive", store.Revoke: "lease-revoke", store.Get: "get",
-		store.CloseSession: "close-session", store.DeletePrefix: "delete-prefix", store.DeletePrefix + 1: "op(12)", 0: "op(0)",
+		store.CloseSession: "close-session", store.DeletePrefix: "delete-prefix", store.SetTTL: "set-ttl", store.RemoveTTL: "remove-ttl",
+		store.RemoveTTL + 1: "op(14)", 0: "op(0)",
 	} {
 		if got := op.String(); got != want {
 			t.Errorf("operation %d: got %q, want %q", op, got, want)

@@ -79,6 +79,12 @@ func Flags(ctx context.Context, config *client.Keyspace) (func(name string) bool
 	}, nil
 }
 
+// Allow reports whether a user has made at most 100 calls in the minute since the first of them.
+func Allow(ctx context.Context, limits *client.Keyspace, user string) (bool, error) {
+	calls, _, err := limits.Increment(ctx, user, 1, client.WithTTL(time.Minute), client.KeepTTL())
+	return err == nil && calls <= 100, err
+}
+
 // Register keeps a key until ctx ends or the process dies. The channel is closed if it may be gone.
 func Register(ctx context.Context, ks *client.Keyspace, key, addr string) (lost <-chan struct{}, err error) {
 	lease, err := ks.Grant(ctx, key, 10*time.Second)
@@ -135,6 +141,20 @@ func TestGuideTakesTheLastPieceOnce(t *testing.T) {
 		must(t, Take(t.Context(), ks, "teapot"))
 		if err := Take(t.Context(), ks, "teapot"); !errors.Is(err, ErrSoldOut) {
 			t.Errorf("the second piece: %v", err)
+		}
+	})
+}
+
+func TestGuideLimitsTheCallsOfAMinute(t *testing.T) {
+	onCP(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		if _, _, err := ks.Increment(t.Context(), "ada", 99, client.WithTTL(time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+		for i, want := range []bool{true, false, true} {
+			if got, err := Allow(t.Context(), ks, "ada"); err != nil || got != want {
+				t.Errorf("call %d is allowed: %v, %v", i+1, got, err)
+			}
+			time.Sleep(31 * time.Second)
 		}
 	})
 }

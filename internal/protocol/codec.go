@@ -1,10 +1,12 @@
 package protocol
 
 import (
+	"encoding/binary"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -25,7 +27,7 @@ type plainCodec interface {
 
 // plainOverhead is an upper bound of the bytes of all tags, lengths, numbers and names of constants in
 // a plain message.
-const plainOverhead = 320
+const plainOverhead = 336
 
 // Message is a proto.Message, a *ReadAnswer or a *WriteAnswer.
 type Message any
@@ -134,7 +136,7 @@ func (m *readRequest) parsePlain(b []byte) bool {
 func (m *writeRequest) plainSize() (int, bool) {
 	size, valid := textSize(m.Keyspace, m.Key, m.W, m.Field, m.Cluster, m.User)
 	size += plainOverhead + len(m.Value) + len(m.Token) + len(m.Context)
-	return size, valid && m.Condition == nil && m.Delta == 0 && m.Txn == nil && m.Prefix == "" && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
+	return size, valid && m.Condition == nil && m.Delta == 0 && m.Txn == nil && m.Prefix == "" && !m.KeepTtl && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
 }
 
 func (m *writeRequest) appendPlain(b []byte) []byte {
@@ -180,7 +182,7 @@ func (a *ReadAnswer) plainSize() (int, bool) {
 	var value []byte
 	if len(a.Items) == 1 {
 		item := &a.Items[0]
-		if len(item.Values) != 1 || len(item.Fields)+len(item.Siblings)+len(item.Remaining) > 0 {
+		if len(item.Values) != 1 || len(item.Fields)+len(item.Siblings) > 0 || len(item.Remaining) > 1 {
 			return 0, false
 		}
 		key, value = item.Key, item.Values[0]
@@ -268,6 +270,11 @@ func appendItem(b []byte, f wire.Field, item *store.Item) []byte {
 	b = wire.AppendUint(b, 5, item.Created)
 	b = wire.AppendUint(b, 6, item.Version)
 	b = wire.AppendUint(b, 7, item.Lease)
+	if len(item.Remaining) == 1 { // a packed list
+		var list int
+		b, list = wire.Begin(b, 13)
+		b = wire.End(binary.AppendUvarint(b, uint64(item.Remaining[0])), list)
+	}
 	return wire.End(b, start)
 }
 
@@ -277,10 +284,18 @@ func parseItem(b []byte) []store.Item {
 	one := new(struct { // allocated together
 		item  [1]store.Item
 		value [1][]byte
+		left  [1]time.Duration
 	})
 	item := &one.item[0]
 	item.Key, one.value[0], item.Values = r.Text(1), r.Copy(2), one.value[:]
 	item.Revision, item.Created, item.Version, item.Lease = r.Uint(3), r.Uint(5), r.Uint(6), r.Uint(7)
+	if list := r.Bytes(13); list != nil {
+		left, size := protowire.ConsumeVarint(list)
+		if size != len(list) {
+			return nil
+		}
+		one.left[0], item.Remaining = time.Duration(left), one.left[:]
+	}
 	if !r.Done() || one.value[0] == nil {
 		return nil
 	}

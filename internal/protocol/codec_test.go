@@ -61,7 +61,7 @@ func FuzzWriteRequest(f *testing.F) {
 }
 
 func FuzzReadAnswer(f *testing.F) {
-	item := &kvpb.Item{Key: "k", Values: [][]byte{[]byte("v")}, Revision: 1 << 63, Created: 1<<63 + 1, Version: 1<<63 + 2, Lease: 1<<63 + 3}
+	item := &kvpb.Item{Key: "k", Values: [][]byte{[]byte("v")}, Revision: 1 << 63, Created: 1<<63 + 1, Version: 1<<63 + 2, Lease: 1<<63 + 3, RemainingNs: []int64{-1}}
 	usual := &kvpb.ReadResponse{Items: []*kvpb.Item{item}, Revision: 1<<63 + 4, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 1<<63 + 5}
 	fuzzPlain(f, new(ReadAnswer), usual, func(r *kvpb.ReadResponse) Message {
 		a := new(ReadAnswer)

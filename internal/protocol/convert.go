@@ -10,6 +10,7 @@ package protocol
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -28,6 +29,40 @@ var ops = map[store.Op]kvpb.Op{
 	store.Revoke:       kvpb.Op_OP_REVOKE,
 	store.Get:          kvpb.Op_OP_GET,
 	store.DeletePrefix: kvpb.Op_OP_DELETE_PREFIX,
+	store.SetTTL:       kvpb.Op_OP_SET_TTL,
+	store.RemoveTTL:    kvpb.Op_OP_REMOVE_TTL,
+}
+
+// toOp returns the operation of a command or a step. newTTL says that it has a TTL, or keeps one, in a
+// way that earlier releases do not know. They would ignore that, so it gets an operation that they refuse.
+func toOp(op store.Op, newTTL bool) kvpb.Op {
+	switch {
+	case newTTL && op == store.Put:
+		return kvpb.Op_OP_PUT_WITH_TTL
+	case newTTL && op == store.Increment:
+		return kvpb.Op_OP_INCREMENT_WITH_TTL
+	}
+	return ops[op]
+}
+
+func fromOp(op kvpb.Op) (store.Op, error) {
+	switch op {
+	case kvpb.Op_OP_PUT_WITH_TTL:
+		return store.Put, nil
+	case kvpb.Op_OP_INCREMENT_WITH_TTL:
+		return store.Increment, nil
+	}
+	known, ok := storeOps[op]
+	if !ok {
+		return 0, unknown("operation", op)
+	}
+	return known, nil
+}
+
+// IsUnknownOp reports whether err is the answer of a node that does not know an operation.
+func IsUnknownOp(err error) bool {
+	e := store.AsError(err)
+	return e != nil && e.Code == store.Invalid && strings.HasPrefix(e.Msg, "operation ") && strings.HasSuffix(e.Msg, " is not known")
 }
 
 var conditions = map[store.ConditionKind]kvpb.Condition_Kind{
@@ -122,7 +157,7 @@ func ToCommand(c store.Command) *kvpb.WriteRequest {
 // SetCommand replaces the request by one with the fields of a command.
 func SetCommand(m *kvpb.WriteRequest, c *store.Command) {
 	*m = kvpb.WriteRequest{
-		Op:        ops[c.Op],
+		Op:        toOp(c.Op, c.KeepTTL || c.TTL != 0 && c.Op != store.Put),
 		Key:       c.Key,
 		Field:     c.Field,
 		Value:     c.Value,
@@ -136,6 +171,7 @@ func SetCommand(m *kvpb.WriteRequest, c *store.Command) {
 		Retry:     c.Request.Retry,
 		Delta:     c.Delta,
 		TtlNs:     int64(c.TTL),
+		KeepTtl:   c.KeepTTL,
 		Lease:     c.Lease,
 		Txn:       toTxn(c.Txn),
 		Prefix:    c.Prefix,
@@ -145,9 +181,9 @@ func SetCommand(m *kvpb.WriteRequest, c *store.Command) {
 // FromCommand returns the command of a request. The caller sets After from the token, and opens
 // Context.
 func FromCommand(r *kvpb.WriteRequest) (store.Command, error) {
-	op, known := storeOps[r.GetOp()]
-	if !known {
-		return store.Command{}, unknown("operation", r.GetOp())
+	op, err := fromOp(r.GetOp())
+	if err != nil {
+		return store.Command{}, err
 	}
 	condition, err := fromCondition(r.GetCondition())
 	if err != nil {
@@ -172,6 +208,7 @@ func FromCommand(r *kvpb.WriteRequest) (store.Command, error) {
 		W:       w,
 		Delta:   r.GetDelta(),
 		TTL:     time.Duration(r.GetTtlNs()),
+		KeepTTL: r.GetKeepTtl(),
 		Lease:   r.GetLease(),
 		Txn:     txn,
 		Prefix:  r.GetPrefix(),

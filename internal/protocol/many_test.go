@@ -196,9 +196,9 @@ func TestLargeMessagesAreSealedWhole(t *testing.T) {
 func TestLargestTransactionFitsIntoAMessage(t *testing.T) {
 	key := string(bytes.Repeat([]byte("k"), 100))
 	var txn store.Txn
-	for range store.MaxSteps {
+	for range store.MaxTxnSteps {
 		txn.If = append(txn.If, store.Compare{Key: key, Target: store.TargetVersion, Relation: store.Equal, Number: 1 << 63})
-		txn.Then = append(txn.Then, store.Step{Op: store.Put, Key: key, Value: make([]byte, store.MaxRequest/store.MaxSteps-300), Lease: 1 << 63})
+		txn.Then = append(txn.Then, store.Step{Op: store.Put, Key: key, Value: make([]byte, store.MaxRequest/store.MaxTxnSteps-300), Lease: 1 << 63})
 		txn.Else = append(txn.Else, store.Step{Op: store.Increment, Key: key, Delta: -1 << 63})
 	}
 	c := store.Command{Op: store.Transact, Txn: &txn}

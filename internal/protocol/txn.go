@@ -61,7 +61,10 @@ func fromTxn(t *kvpb.Txn) (*store.Txn, error) {
 func toSteps(steps []store.Step) []*kvpb.Step {
 	var out []*kvpb.Step
 	for _, s := range steps {
-		out = append(out, &kvpb.Step{Op: ops[s.Op], Key: s.Key, Value: s.Value, Delta: s.Delta, Lease: s.Lease})
+		out = append(out, &kvpb.Step{
+			Op: toOp(s.Op, s.KeepTTL || s.TTL != 0), Key: s.Key, Value: s.Value, Delta: s.Delta,
+			Lease: s.Lease, TtlNs: int64(s.TTL), KeepTtl: s.KeepTTL,
+		})
 	}
 	return out
 }
@@ -69,11 +72,14 @@ func toSteps(steps []store.Step) []*kvpb.Step {
 func fromSteps(steps []*kvpb.Step) ([]store.Step, error) {
 	var out []store.Step
 	for _, s := range steps {
-		op, err := lookup(ops, s.GetOp(), "operation")
+		op, err := fromOp(s.GetOp())
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, store.Step{Op: op, Key: s.GetKey(), Value: s.GetValue(), Delta: s.GetDelta(), Lease: s.GetLease()})
+		out = append(out, store.Step{
+			Op: op, Key: s.GetKey(), Value: s.GetValue(), Delta: s.GetDelta(),
+			Lease: s.GetLease(), TTL: time.Duration(s.GetTtlNs()), KeepTTL: s.GetKeepTtl(),
+		})
 	}
 	return out, nil
 }
@@ -81,7 +87,7 @@ func fromSteps(steps []*kvpb.Step) ([]store.Step, error) {
 func toStepResults(steps []store.StepResult) []*kvpb.StepResult {
 	var out []*kvpb.StepResult
 	for _, s := range steps {
-		out = append(out, &kvpb.StepResult{Found: s.Found, Value: s.Value, Revision: s.Revision, Replaced: s.Replaced})
+		out = append(out, &kvpb.StepResult{Found: s.Found, Value: s.Value, Revision: s.Revision, Replaced: s.Replaced, RemainingNs: int64(s.Remaining)})
 	}
 	return out
 }
@@ -89,7 +95,10 @@ func toStepResults(steps []store.StepResult) []*kvpb.StepResult {
 func fromStepResults(steps []*kvpb.StepResult) []store.StepResult {
 	var out []store.StepResult
 	for _, s := range steps {
-		out = append(out, store.StepResult{Found: s.GetFound(), Value: s.GetValue(), Revision: s.GetRevision(), Replaced: s.GetReplaced()})
+		out = append(out, store.StepResult{
+			Found: s.GetFound(), Value: s.GetValue(), Revision: s.GetRevision(), Replaced: s.GetReplaced(),
+			Remaining: time.Duration(s.GetRemainingNs()),
+		})
 	}
 	return out
 }

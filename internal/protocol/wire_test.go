@@ -50,7 +50,7 @@ func keysOf[K comparable, V any](m map[K]V) []K { return slices.Collect(maps.Key
 func (d draw) step() store.Step {
 	return store.Step{
 		Op: one(d, "step", keysOf(ops)), Key: d.text("key"), Value: d.bytes("value"),
-		Delta: int64(d.number("delta")), Lease: d.number("lease"),
+		Delta: int64(d.number("delta")), Lease: d.number("lease"), TTL: d.span("ttl"), KeepTTL: d.yes("keep"),
 	}
 }
 
@@ -69,7 +69,7 @@ func (d draw) command() store.Command {
 	c := store.Command{
 		Op: one(d, "op", keysOf(ops)), Prefix: d.text("prefix"), Key: d.text("key"), Field: d.text("field"), Value: d.bytes("value"), Context: d.bytes("context"), Blind: d.yes("blind"),
 		W:     one(d, "w", []store.W{store.WDefault, store.WLocal, store.WMajority, store.WAll}),
-		Delta: int64(d.number("delta")), TTL: d.span("ttl"), Lease: d.number("lease"),
+		Delta: int64(d.number("delta")), TTL: d.span("ttl"), KeepTTL: d.yes("keep"), Lease: d.number("lease"),
 		Request: store.Request{Session: d.number("session"), Number: d.number("number"), Lowest: d.number("lowest"), Retry: d.yes("retry")},
 	}
 	if c.If.Kind = one(d, "if", keysOf(conditions)); c.If.Kind != store.Always {
@@ -118,7 +118,7 @@ func (d draw) result() store.Result {
 		Acked: 2, Wanted: 3, Entry: d.bytes("entry"), Deps: d.bytes("deps"), Proof: proof(), Lease: d.number("lease"), TTL: d.span("ttl"), Held: d.yes("held"),
 		Deleted: d.number("deleted"), More: d.yes("more"),
 		Steps: some(d, "steps", func() store.StepResult {
-			return store.StepResult{Found: d.yes("found"), Value: d.bytes("value"), Revision: d.number("revision"), Replaced: d.number("replaced")}
+			return store.StepResult{Found: d.yes("found"), Value: d.bytes("value"), Revision: d.number("revision"), Replaced: d.number("replaced"), Remaining: d.span("left")}
 		}),
 	}
 }
@@ -163,6 +163,20 @@ func again[M proto.Message](t *rapid.T, m M) M {
 func unchanged(t *rapid.T, got, want any, err error) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got  %#v (%v)\nwant %#v", got, err, want)
+	}
+}
+
+// Earlier releases know the operations up to OP_CLOSE_SESSION, and ignore fields that they do not know.
+func TestEarlierReleasesRefuseNewUsesOfTTLs(t *testing.T) {
+	for _, s := range []store.Step{{Op: store.Put, KeepTTL: true}, {Op: store.Put, TTL: 1}, {Op: store.Increment, KeepTTL: true}, {Op: store.Increment, TTL: 1}} {
+		r := ToCommand(store.Command{Op: s.Op, TTL: s.TTL, KeepTTL: s.KeepTTL, Txn: &store.Txn{Then: []store.Step{s}}})
+		released := s.Op == store.Put && !s.KeepTTL // as a command
+		if r.Txn.Then[0].Op <= kvpb.Op_OP_CLOSE_SESSION || (r.Op <= kvpb.Op_OP_CLOSE_SESSION) != released {
+			t.Errorf("%+v is sent as %v, and as the step %v", s, r.Op, r.Txn.Then[0].Op)
+		}
+	}
+	if _, err := FromCommand(&kvpb.WriteRequest{Op: 99}); !IsUnknownOp(err) {
+		t.Errorf("%v is not recognized", err)
 	}
 }
 

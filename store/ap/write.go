@@ -160,6 +160,8 @@ func (r *Replica) check(c store.Command) error {
 		return &store.Error{Code: store.Unsupported, Msg: "an ap keyspace has no " + c.Op.String() + ": it needs one order of all writes", Try: "a cp keyspace"}
 	case c.Lease != 0:
 		return noLease()
+	case c.KeepTTL || c.Op == store.Increment && c.TTL != 0:
+		return &store.Error{Code: store.Unsupported, Msg: "on an ap keyspace a TTL belongs to the value of one put: no write keeps it, and an increment has none", Try: "a cp keyspace"}
 	case c.If.Kind != store.Always:
 		return &store.Error{
 			Code: store.Unsupported, Msg: "an ap keyspace has no conditional writes: each side of a cut would grant them",

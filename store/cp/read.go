@@ -70,6 +70,9 @@ func (r *Replica) Read(ctx context.Context, q store.Query) (page store.Page, err
 	} else {
 		page.Items, err = v.Items(q)
 	}
+	if err == nil {
+		err = r.machine.Expiry().SetRemaining(v.View, page.Items)
+	}
 	if err != nil {
 		return page, err
 	}

@@ -3,6 +3,7 @@ package cp
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -38,7 +39,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	if err != nil {
 		return result, err
 	}
-	result = resultOf(answer)
+	result = resultOf(answer, r.machine.Expiry())
 	if v := r.machine.Current(); v != nil {
 		result.Deps = v.EncodedDeps
 	}
@@ -46,7 +47,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	result.Proof.Waited, result.Proof.WaitedFor = time.Since(began), "commit"
 	if answer.Code != "" {
 		code := store.Code(answer.Code)
-		return result, &store.Error{Code: code, Msg: answer.Msg, Try: leaseAdvice(c, code)}
+		return result, &store.Error{Code: code, Msg: answer.Msg, Try: advice(c, code)}
 	}
 	return result, nil
 }
@@ -59,10 +60,9 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 	if err := r.group.CheckLeader(ctx); err != nil {
 		return err
 	}
-	if c.Op == store.DeletePrefix && r.cfg.Engine.Legacy() {
-		return &store.Error{
-			Code: store.Unsupported, Msg: "the upgrade of the cluster is not finished, and earlier releases cannot apply this command",
-			Try: "a delete of each key",
+	if r.cfg.Engine.Legacy() {
+		if err := checkLegacy(c); err != nil {
+			return err
 		}
 	}
 	// The session may have seen the group before it was restored. A leader has everything else that
@@ -83,6 +83,28 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 		return nil
 	}
 	return r.cfg.Engine.Admit()
+}
+
+// checkLegacy returns Unsupported if a replica of an earlier release would not apply c as this one does.
+func checkLegacy(c store.Command) error {
+	var txn store.Txn
+	if c.Txn != nil {
+		txn = *c.Txn
+	}
+	usesTTL := func(s store.Step) bool { return hasTTL(s) || s.KeepTTL || s.Op == store.RemoveTTL }
+	what, try := "", "kvctl cluster upgrade, when all nodes run this release"
+	switch {
+	case c.Op == store.DeletePrefix:
+		what, try = "this command", "a delete of each key"
+	case c.Op == store.SetTTL, c.Op == store.RemoveTTL, c.KeepTTL, c.Op == store.Increment && c.TTL != 0,
+		slices.ContainsFunc(txn.Then, usesTTL), slices.ContainsFunc(txn.Else, usesTTL):
+		what = "this use of a TTL"
+	case max(len(txn.If), len(txn.Then), len(txn.Else)) > store.MaxSteps:
+		what = fmt.Sprintf("more than %d steps or comparisons", store.MaxSteps)
+	default:
+		return nil
+	}
+	return &store.Error{Code: store.Unsupported, Msg: "the upgrade of the cluster is not finished, and earlier releases cannot apply " + what, Try: try}
 }
 
 // checkCommand returns an error if c is invalid, or has options of ap keyspaces.
@@ -124,6 +146,8 @@ var ops = map[store.Op]logpb.Command_Op{
 	store.Revoke:       logpb.Command_OP_REVOKE,
 	store.Get:          logpb.Command_OP_GET,
 	store.DeletePrefix: logpb.Command_OP_DELETE_PREFIX,
+	store.SetTTL:       logpb.Command_OP_SET_TTL,
+	store.RemoveTTL:    logpb.Command_OP_REMOVE_TTL,
 }
 
 var targets = map[store.Target]logpb.Compare_Target{
@@ -141,14 +165,16 @@ var relations = map[store.Relation]logpb.Compare_Relation{
 	store.Greater:  logpb.Compare_RELATION_GREATER,
 }
 
-// commandOf returns c as it is stored in the log. The TTL is rounded up, because a lease may last
-// longer than requested, but not shorter.
+// ttlMS rounds a TTL up to milliseconds, because a lease may last longer than requested, but not shorter.
+func ttlMS(ttl time.Duration) int64 { return (ttl + time.Millisecond - 1).Milliseconds() }
+
+// commandOf returns c as it is stored in the log.
 func commandOf(c store.Command) *logpb.Command {
 	out := &logpb.Command{
 		Op: ops[c.Op], Key: c.Key, Value: c.Value,
 		Condition: conditions[c.If.Kind], ExpectValue: c.If.Value, ExpectRevision: c.If.Revision,
 		Session: c.Request.Session, Number: c.Request.Number, Lowest: c.Request.Lowest,
-		Delta: c.Delta, TtlMs: int64((c.TTL + time.Millisecond - 1) / time.Millisecond), Lease: c.Lease, Txn: txnOf(c.Txn),
+		Delta: c.Delta, TtlMs: ttlMS(c.TTL), KeepTtl: c.KeepTTL, Lease: c.Lease, Txn: txnOf(c.Txn),
 		Deps: c.Deps, Owner: c.Owner,
 	}
 	if c.Op == store.DeletePrefix {
@@ -171,12 +197,12 @@ func txnOf(t *store.Txn) *logpb.Txn {
 func stepsOf(steps []store.Step) []*logpb.Step {
 	var out []*logpb.Step
 	for _, s := range steps {
-		out = append(out, &logpb.Step{Op: ops[s.Op], Key: s.Key, Value: s.Value, Delta: s.Delta, Lease: s.Lease})
+		out = append(out, &logpb.Step{Op: ops[s.Op], Key: s.Key, Value: s.Value, Delta: s.Delta, Lease: s.Lease, TtlMs: ttlMS(s.TTL), KeepTtl: s.KeepTTL})
 	}
 	return out
 }
 
-func resultOf(a *logpb.Answer) store.Result {
+func resultOf(a *logpb.Answer, expiry *kvstate.Expiry) store.Result {
 	r := store.Result{
 		Revision: a.Revision, Replaced: a.Replaced, Found: a.Found, Value: a.Value,
 		Entry: kvstate.EntryOf(a.Epoch, a.Revision),
@@ -184,28 +210,47 @@ func resultOf(a *logpb.Answer) store.Result {
 		Deleted: a.Deleted, More: a.More,
 	}
 	for _, s := range a.Steps {
-		r.Steps = append(r.Steps, store.StepResult{Found: s.Found, Value: s.Value, Revision: s.Revision, Replaced: s.Replaced})
+		r.Steps = append(r.Steps, store.StepResult{
+			Found: s.Found, Value: s.Value, Revision: s.Revision, Replaced: s.Replaced, Remaining: remainingOf(s, expiry),
+		})
 	}
 	return r
 }
 
-// leaseAdvice returns what to try after the group has refused c because of a lease, or "". Refusals
+// remainingOf returns how long the key of a get step has left. The answer has the time by the lease clock,
+// which is slow after an election. So the time that a read would report counts if it is shorter.
+func remainingOf(s *logpb.StepAnswer, expiry *kvstate.Expiry) time.Duration {
+	if s.Lease == 0 {
+		return 0
+	}
+	left := time.Duration(s.RemainingMs) * time.Millisecond
+	if now, ok := expiry.Lookup(s.Lease); ok {
+		left = min(left, now)
+	}
+	return max(left, time.Millisecond)
+}
+
+// advice returns what to try after the group has refused c because of a lease or its size, or "". Refusals
 // for other reasons have other codes.
-func leaseAdvice(c store.Command, code store.Code) string {
+func advice(c store.Command, code store.Code) string {
 	switch {
+	case code == store.TooLarge && c.Op == store.Transact:
+		return "several transactions; a change of a TTL writes the value again"
 	case code == store.NotFound && c.Op == store.KeepAlive:
 		return "a new lease, and its keys put again"
 	case code == store.NotFound && c.Op == store.Revoke:
 		return "nothing, if it was granted in this group: it has ended"
 	case code == store.NotFound:
 		return "a new lease, granted in the group of the key"
-	case code == store.QuotaExceeded && (c.Op == store.Grant || c.TTL > 0):
+	case code == store.QuotaExceeded && (c.TTL > 0 || c.Txn != nil && slices.ContainsFunc(slices.Concat(c.Txn.Then, c.Txn.Else), hasTTL)):
 		return "one lease for several keys, or a revoke of those that nobody needs"
 	case code == store.QuotaExceeded:
 		return "a second lease for the other keys"
 	}
 	return ""
 }
+
+func hasTTL(s store.Step) bool { return s.TTL > 0 }
 
 // A node checks the owner of a session or a lease before it proposes a command. That is safe because
 // an owner never changes, and because an ID is the revision that created it: an ID up to the current

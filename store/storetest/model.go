@@ -41,6 +41,8 @@ type state struct {
 	keys   map[string][]cell // the lists are never empty
 	leases map[uint64]lease  // cp, by ID
 	deps   token.Deps        // of its writes, on other groups
+
+	made, nextLease uint64 // IDs of the last lease that the write has made, or 0, and of its next one
 }
 
 // cell is one value of a key. A cp key has exactly one.
@@ -54,7 +56,7 @@ type cell struct {
 
 // next returns a copy of the state for the next write.
 func (s *state) next() *state {
-	return &state{number: s.number + 1, keys: maps.Clone(s.keys), leases: maps.Clone(s.leases), deps: s.deps}
+	return &state{number: s.number + 1, nextLease: s.number + 1, keys: maps.Clone(s.keys), leases: maps.Clone(s.leases), deps: s.deps}
 }
 
 // addDeps adds the dependencies of a command to those of the group.
@@ -143,7 +145,8 @@ func (m *model) Write(ctx context.Context, c store.Command) (store.Result, error
 	if c.Field != "" && (m.mode == store.CP || !m.policy.Fields()) {
 		return store.Result{}, refusal(store.Unsupported, "there are no members and fields", "a key of its own")
 	}
-	if m.mode == store.AP && onlyCP(c) && (c.Op != store.Increment || m.policy != store.Counter || c.If.Kind != store.Always) {
+	counts := c.Op == store.Increment && m.policy == store.Counter && c.If.Kind == store.Always && c.TTL == 0 && !c.KeepTTL
+	if m.mode == store.AP && onlyCP(c) && !counts {
 		return store.Result{}, refusal(store.Unsupported, "an ap keyspace has no "+c.Op.String()+" with that", "a cp keyspace")
 	}
 	if err := m.lockAfter(ctx, c.After); err != nil {
@@ -165,7 +168,7 @@ func (m *model) Write(ctx context.Context, c store.Command) (store.Result, error
 
 // onlyCP reports whether the command needs a total order of the group's writes.
 func onlyCP(c store.Command) bool {
-	return c.Op != store.Put && c.Op != store.Delete || c.If.Kind != store.Always || c.Lease != 0
+	return c.Op != store.Put && c.Op != store.Delete || c.If.Kind != store.Always || c.Lease != 0 || c.KeepTTL
 }
 
 // applyOnce applies a command with a request number. If the request is repeated, it returns the
@@ -233,6 +236,9 @@ func (m *model) commit(s *state, expired bool) {
 	did := events
 	if m.mode == store.AP {
 		did = m.eventsAP
+	}
+	for uint64(len(m.history)) < s.number-1 { // revisions that only name leases
+		m.history = append(m.history, store.Change{})
 	}
 	m.history = append(m.history, store.Change{Revision: s.number, Events: did(m.state, s, expired), Entry: entry(s.number), Deps: s.deps.Encode()})
 	m.state = s

@@ -21,7 +21,8 @@ func (s *state) write(c store.Command) (store.Result, error) {
 	case store.DeletePrefix:
 		return s.deletePrefix(c)
 	case store.Grant:
-		return s.grant(c.TTL, false), nil
+		s.grant(c.TTL, false)
+		return s.result(), nil
 	case store.Revoke:
 		return store.Result{Revision: s.number}, s.endLease(c.Lease)
 	case store.OpenSession:
@@ -35,12 +36,8 @@ func (s *state) write(c store.Command) (store.Result, error) {
 		}
 		return seen, refusal(store.Conflict, "the condition did not hold", "")
 	}
-	result := store.Result{Revision: s.number}
-	if c.TTL != 0 {
-		result = s.grant(c.TTL, true)
-		c.Lease = result.Lease
-	}
-	did, err := s.step(store.Step{Op: c.Op, Key: c.Key, Value: c.Value, Delta: c.Delta, Lease: c.Lease})
+	did, err := s.step(store.Step{Op: c.Op, Key: c.Key, Value: c.Value, Delta: c.Delta, Lease: c.Lease, TTL: c.TTL, KeepTTL: c.KeepTTL})
+	result := s.result()
 	result.Found, result.Replaced, result.Value = did.Found, did.Replaced, did.Value
 	return result, err
 }
@@ -69,22 +66,37 @@ func conditionHolds(c store.Condition, here cell, found bool) bool {
 
 // transact executes one branch of a transaction. Later steps see the effects of earlier ones.
 func (s *state) transact(t *store.Txn) (store.Result, error) {
-	result := store.Result{Revision: s.number, Held: true}
-	for _, c := range t.If {
-		result.Held = result.Held && s.compare(c)
-	}
-	steps := t.Then
-	if !result.Held {
-		steps = t.Else
-	}
+	held := !slices.ContainsFunc(t.If, func(c store.Compare) bool { return !s.compare(c) })
+	steps := branchOf(t, held)
+	s.number += revisionsTaken(steps) - 1
+	var done []store.StepResult
 	for _, x := range steps {
 		did, err := s.step(x)
 		if err != nil {
 			return store.Result{}, err
 		}
-		result.Steps = append(result.Steps, did)
+		done = append(done, did)
 	}
+	result := s.result()
+	result.Held, result.Steps = held, done
 	return result, nil
+}
+
+func branchOf(t *store.Txn, held bool) []store.Step {
+	if held {
+		return t.Then
+	}
+	return t.Else
+}
+
+// revisionsTaken returns how many revisions the steps of a transaction take: one for each TTL, and at least one.
+func revisionsTaken(steps []store.Step) (n uint64) {
+	for _, x := range steps {
+		if x.TTL != 0 {
+			n++
+		}
+	}
+	return max(n, 1)
 }
 
 func (s *state) compare(c store.Compare) bool {
@@ -115,7 +127,10 @@ func (s *state) compare(c store.Compare) bool {
 func (s *state) step(x store.Step) (store.StepResult, error) {
 	before, found := s.at(x.Key)
 	if x.Op == store.Get {
-		return store.StepResult{Found: found, Value: bytes.Clone(before.value), Revision: before.number}, nil
+		return store.StepResult{Found: found, Value: bytes.Clone(before.value), Revision: before.number, Remaining: s.remaining(before.lease)}, nil
+	}
+	if x.Op == store.SetTTL && !found || x.Op == store.RemoveTTL && before.lease == 0 {
+		return store.StepResult{Found: found, Revision: s.number}, nil
 	}
 	did := store.StepResult{Found: found, Revision: s.number, Replaced: before.number}
 	after := cell{number: s.number, value: bytes.Clone(x.Value), created: before.created, version: before.version + 1, lease: x.Lease}
@@ -131,6 +146,14 @@ func (s *state) step(x store.Step) (store.StepResult, error) {
 			return did, err
 		}
 		after.value, after.lease, did.Value = sum, before.lease, bytes.Clone(sum)
+	}
+	if x.Op == store.SetTTL || x.Op == store.RemoveTTL {
+		after.value = before.value
+	}
+	if x.KeepTTL && found {
+		after.lease = before.lease
+	} else if x.TTL != 0 {
+		after.lease = s.grant(x.TTL, true)
 	}
 	if x.Op == store.Delete {
 		delete(s.keys, x.Key)
@@ -167,13 +190,29 @@ func (s *state) at(key string) (here cell, found bool) {
 type lease struct {
 	ttl     time.Duration
 	expires time.Time
-	own     bool // created for a single put; it ends when no key is attached any more
+	own     bool // created for the TTL of a key; it ends when no key is attached any more
 }
 
-// grant creates a lease. Its ID is the revision of s.
-func (s *state) grant(ttl time.Duration, own bool) store.Result {
-	s.leases[s.number] = lease{ttl: ttl, expires: time.Now().Add(ttl), own: own}
-	return store.Result{Revision: s.number, Lease: s.number, TTL: ttl}
+// grant creates a lease. Its ID is one of the revisions of the write.
+func (s *state) grant(ttl time.Duration, own bool) uint64 {
+	s.made = s.nextLease
+	s.nextLease++
+	s.leases[s.made] = lease{ttl: ttl, expires: time.Now().Add(ttl), own: own}
+	return s.made
+}
+
+// result returns the revision of the write, and the last lease that it has made.
+func (s *state) result() store.Result {
+	return store.Result{Revision: s.number, Lease: s.made, TTL: s.leases[s.made].ttl}
+}
+
+// remaining returns how long the keys of a lease have left; 0 if there is no such lease.
+func (s *state) remaining(id uint64) time.Duration {
+	l, lives := s.leases[id]
+	if !lives {
+		return 0
+	}
+	return max(time.Until(l.expires), time.Millisecond)
 }
 
 // keepAlive renews a lease. It has no revision, because it changes no key.
@@ -203,7 +242,7 @@ func (s *state) endLease(id uint64) error {
 	return nil
 }
 
-// endUnusedLeases removes the leases that were created for a single put and have no key left.
+// endUnusedLeases removes the leases that were created for the TTL of a key and have no key left.
 func (s *state) endUnusedLeases() {
 	maps.DeleteFunc(s.leases, func(id uint64, l lease) bool { return l.own && s.attached(id) == 0 })
 }

@@ -150,6 +150,9 @@ func (m *model) item(s *state, key string, q store.Query) store.Item {
 	shown := cells
 	if m.mode == store.CP {
 		item.Revision, item.Created, item.Version, item.Lease = cells[0].number, cells[0].created, cells[0].version, cells[0].lease
+		if item.Lease != 0 {
+			item.Remaining = []time.Duration{s.remaining(item.Lease)}
+		}
 	} else if m.policy == store.LWW {
 		shown = cells[len(cells)-1:] // with one node, the last write wins
 	}

@@ -68,7 +68,7 @@ func (d *comparison) run() {
 	defer theirs.Close()
 	for name, send := range map[string]func() commandPair{
 		"write": d.plain, "increment": d.increment, "txn": d.txn, "grant": d.grant, "put with lease": d.leased, "end or keep lease": d.renewal,
-		"delete prefix": d.deletePrefix,
+		"delete prefix": d.deletePrefix, "TTL": d.ttlWrite,
 	} {
 		actions[name] = func(*rapid.T) { d.write(d.withRequest(send()), true) }
 	}

@@ -72,6 +72,24 @@ func (d *comparison) leased() commandPair {
 	return both
 }
 
+// ttlStep draws a write that sets, keeps or removes the TTL of a key.
+func (d *comparison) ttlStep() store.Step {
+	s := store.Step{Op: rapid.SampledFrom([]store.Op{store.SetTTL, store.RemoveTTL, store.Put, store.Increment}).Draw(d.T, "write"), Key: d.key()}
+	if s.Op == store.Put {
+		s.Value = d.value()
+	}
+	s.KeepTTL = (s.Op == store.Put || s.Op == store.Increment) && rapid.Bool().Draw(d.T, "keep")
+	if s.Op != store.RemoveTTL && (!s.KeepTTL || rapid.Bool().Draw(d.T, "if new")) {
+		s.TTL = d.grant().group.TTL
+	}
+	return s
+}
+
+func (d *comparison) ttlWrite() commandPair {
+	s := d.ttlStep()
+	return d.conditional(store.Command{Op: s.Op, Key: s.Key, Value: s.Value, TTL: s.TTL, KeepTTL: s.KeepTTL})
+}
+
 func (d *comparison) renewal() commandPair {
 	if len(d.leases) == 0 {
 		return d.grant()
@@ -132,6 +150,10 @@ func (d *comparison) compare() (theirs, ours store.Compare) {
 }
 
 func (d *comparison) step() (theirs, ours store.Step) {
+	if rapid.IntRange(0, 2).Draw(d.T, "TTL if 0") == 0 {
+		s := d.ttlStep()
+		return s, s
+	}
 	s := store.Step{Op: rapid.SampledFrom([]store.Op{store.Put, store.Get, store.Delete, store.Increment}).Draw(d.T, "step"), Key: d.key()}
 	theirs, ours = s, s
 	switch s.Op {

@@ -43,7 +43,12 @@ func (d *comparison) recordRevision(c commandPair, got, want store.Result) {
 	}
 	d.last = got.Revision
 	d.revisions[want.Revision] = got.Revision
-	if c.group.Op == store.Grant || c.group.TTL != 0 { // later writes may also use the lease of a put
+	if c.group.Op == store.Transact {
+		for back := range revisionsTaken(branchOf(c.group.Txn, want.Held)) {
+			d.revisions[want.Revision-back] = got.Revision - back
+		}
+	}
+	if want.Lease != 0 { // later writes may also use the lease of a TTL
 		d.leases = append(d.leases, numberPair{group: got.Lease, model: want.Lease})
 	}
 }
@@ -51,14 +56,12 @@ func (d *comparison) recordRevision(c commandPair, got, want store.Result) {
 func (d *comparison) sameResult(c commandPair, got, want store.Result) {
 	d.sameRevision(got.Revision, want.Revision)
 	d.sameRevision(got.Replaced, want.Replaced)
-	if c.group.Op == store.Grant || c.group.TTL != 0 {
-		d.sameRevision(got.Lease, want.Lease)
-	}
+	d.sameRevision(got.Lease, want.Lease)
 	if got.TTL != want.TTL || got.Held != want.Held || got.Deleted != want.Deleted || got.More != want.More || len(got.Steps) != len(want.Steps) {
 		d.Fatalf("%+v: %+v; model: %+v", c.group, got, want)
 	}
 	for n, s := range got.Steps {
-		if s.Found != want.Steps[n].Found || !bytes.Equal(s.Value, want.Steps[n].Value) {
+		if w := want.Steps[n]; s.Found != w.Found || !bytes.Equal(s.Value, w.Value) || (s.Remaining > 0) != (w.Remaining > 0) {
 			d.Fatalf("%+v: step %d: %+v; model: %+v", c.group.Txn, n, s, want.Steps[n])
 		}
 		d.sameRevision(s.Revision, want.Steps[n].Revision)
@@ -78,6 +81,7 @@ func (d *comparison) sameItems(got, want []store.Item) {
 	}
 	for n, item := range got {
 		same := item.Key == want[n].Key && slices.EqualFunc(item.Values, want[n].Values, bytes.Equal) && item.Version == want[n].Version &&
+			len(item.Remaining) == len(want[n].Remaining) &&
 			slices.EqualFunc(item.Siblings, want[n].Siblings, func(a, b store.Sibling) bool { return bytes.Equal(a.Value, b.Value) })
 		if !same {
 			d.Fatalf("item %+v; model: %+v", item, want[n])

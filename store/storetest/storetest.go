@@ -56,7 +56,7 @@ func Run(t *testing.T, cfg Config) {
 	}
 	for _, l := range slices.Concat(
 		plainTests, sessionTests, scanTests, pageTests, levelTests, refusalTests, conditionTests, onceTests, causalTests,
-		incrementTests, txnTests, bankTests, leaseTests, expiryTests, watchTests, watchEventTests, watchAPTests, randomTests, typeTests, depsTests,
+		incrementTests, txnTests, bankTests, leaseTests, ttlTests, expiryTests, watchTests, watchEventTests, watchAPTests, randomTests, typeTests, depsTests,
 	) {
 		if l.mode != 0 && l.mode != cfg.Mode || l.policy != 0 && (cfg.Mode != store.AP || l.policy != cfg.Policy) {
 			continue

@@ -130,13 +130,13 @@ var txnTests = []contractTest{
 	}},
 	{name: "a txn at the limits is done, one past them is not", mode: store.CP, check: func(g *group) {
 		var full store.Txn
-		for n := range store.MaxSteps {
+		for n := range store.MaxTxnSteps {
 			key := fmt.Sprintf("k%d", n)
 			full.If = append(full.If, versionIs(key, 0))
 			full.Then = append(full.Then, putStep(key, "v"))
 			full.Else = append(full.Else, getStep(key))
 		}
-		if r := g.transact(full); !r.Held || len(r.Steps) != store.MaxSteps {
+		if r := g.transact(full); !r.Held || len(r.Steps) != store.MaxTxnSteps {
 			g.Errorf("held %v, %d steps done", r.Held, len(r.Steps))
 		}
 		large := store.Txn{Then: []store.Step{putStep("a", string(make([]byte, store.MaxValue))), putStep("b", string(make([]byte, store.MaxValue)))}}
@@ -149,8 +149,8 @@ var txnTests = []contractTest{
 			g.refused(store.TooLarge, store.Command{Op: store.Transact, Txn: &past})
 		}
 		g.refused(store.Invalid, store.Command{Op: store.Transact, Txn: &store.Txn{}})
-		if n := len(g.scanAll(g.home, store.Query{Limit: 50, KeysOnly: true})); n != store.MaxSteps+3 {
-			g.Errorf("%d keys, want %d", n, store.MaxSteps+3)
+		if n := len(g.scanAll(g.home, store.Query{Limit: 500, KeysOnly: true})); n != store.MaxTxnSteps+3 {
+			g.Errorf("%d keys, want %d", n, store.MaxTxnSteps+3)
 		}
 	}},
 }

@@ -29,7 +29,7 @@ const (
 )
 
 // ops are the operations that are counted by name, as in rpc.Served. All others are "other".
-var ops = [...]string{"get", "scan", "put", "cas", "delete", "delete-prefix", "incr", "txn", "lease-grant", "lease-keepalive", "lease-revoke", "open-session", "close-session", "other"}
+var ops = [...]string{"get", "scan", "put", "cas", "delete", "delete-prefix", "incr", "set-ttl", "remove-ttl", "txn", "lease-grant", "lease-keepalive", "lease-revoke", "open-session", "close-session", "other"}
 
 // outcomes are the outcomes of requests.
 var outcomes = [...]store.Outcome{store.OK, store.Failed, store.Unclear}

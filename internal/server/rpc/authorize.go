@@ -128,7 +128,7 @@ func rightsOf(op store.Op) auth.Rights {
 	switch op {
 	case store.Get:
 		return auth.Read
-	case store.Put, store.Delete:
+	case store.Put, store.Delete, store.SetTTL, store.RemoveTTL:
 		return auth.Write
 	}
 	return auth.Read | auth.Write
@@ -265,7 +265,7 @@ func (c Config) setOwner(ctx context.Context, user string, command *store.Comman
 	case c.Access == nil:
 	case command.Op == store.OpenSession:
 		command.Owner = sessionOwner(ctx)
-	case command.Op == store.Grant, command.Op == store.Put && command.TTL > 0:
+	case command.TTL > 0, command.Op == store.Transact: // its steps may have TTLs
 		command.Owner = leaseOwner(ctx, user)
 	}
 }

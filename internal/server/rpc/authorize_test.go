@@ -126,6 +126,16 @@ func TestNewOperationNeedsBothRightsToItsKey(t *testing.T) {
 	}
 }
 
+func TestLeaseOfATTLBelongsToTheWriter(t *testing.T) {
+	cfg := Config{Access: func() *auth.Table { return auth.NewTable([]auth.User{{Name: "alice"}}, nil) }}
+	ctx := cfg.identify(grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: link.Identity{User: "alice"}.Addr("10.0.0.9")}))
+	for _, c := range []store.Command{{Op: store.Put, TTL: 1}, {Op: store.Increment, TTL: 1}, {Op: store.SetTTL, TTL: 1}, {Op: store.Transact}} {
+		if cfg.setOwner(ctx, "", &c); c.Owner != "alice" {
+			t.Errorf("the lease of a %v belongs to %q", c.Op, c.Owner)
+		}
+	}
+}
+
 // BenchmarkAuthorize measures what the rights of a user add to each get. A get costs the servers about
 // 20 µs.
 func BenchmarkAuthorize(b *testing.B) {

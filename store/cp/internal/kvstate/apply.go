@@ -30,7 +30,7 @@ type tx struct {
 	answers  map[answerRow]bool // rows that have changed
 	leases   map[uint64]bool    // that have changed; one that state.leases lacks was deleted
 	attached map[attachment]bool
-	empty    []uint64  // leases of puts with a TTL that this command may have left without a key
+	empty    []uint64  // leases of keys with a TTL that this command may have left without a key
 	changes  []Change  // in the order of their revisions
 	trim     uint64    // the history below this revision is deleted
 	single   bool      // there is only one command
@@ -104,6 +104,8 @@ var effects = map[logpb.Command_Op]func(*tx, *logpb.Command) *logpb.Answer{
 	logpb.Command_OP_KEEP_ALIVE:    (*tx).keepAlive,
 	logpb.Command_OP_REVOKE:        (*tx).revoke,
 	logpb.Command_OP_DELETE_PREFIX: (*tx).deletePrefix,
+	logpb.Command_OP_SET_TTL:       (*tx).changeTTL,
+	logpb.Command_OP_REMOVE_TTL:    (*tx).changeTTL,
 }
 
 // command applies a command, unless it is refused, and returns its answer. A numbered command is
@@ -179,15 +181,15 @@ func (t *tx) nextRevision() uint64 {
 
 func (t *tx) put(c *logpb.Command) *logpb.Answer {
 	switch {
-	case c.TtlMs > 0:
-		return t.putWithTTL(c)
 	case c.Lease != 0 && t.s.leases[c.Lease] == nil:
 		return noLease(c.Lease)
 	case c.Lease != 0 && t.full(c.Lease, c.Key):
 		return fullLease(c.Lease)
 	}
-	return answerOf(t.set(c.Key, c.Value, c.Lease, t.nextRevision()))
+	return t.writeKey(c, c.Value)
 }
+
+func (t *tx) changeTTL(c *logpb.Command) *logpb.Answer { return t.writeKey(c, nil) }
 
 func (t *tx) delete(c *logpb.Command) *logpb.Answer {
 	revision := t.nextRevision()
@@ -197,37 +199,20 @@ func (t *tx) delete(c *logpb.Command) *logpb.Answer {
 }
 
 func (t *tx) increment(c *logpb.Command) *logpb.Answer {
-	rec := t.record(c.Key)
-	value, refused := sum(rec, c.Delta)
+	value, refused := sum(t.record(c.Key), c.Delta)
 	if refused != nil {
 		return refused
 	}
-	answer := answerOf(t.set(c.Key, value, rec.GetLease(), t.nextRevision()))
-	answer.Value = value
+	answer := t.writeKey(c, value)
+	if answer.Code == "" {
+		answer.Value = value
+	}
 	return answer
 }
 
 // answerOf returns the answer to a command that is a single step.
 func answerOf(step *logpb.StepAnswer) *logpb.Answer {
 	return &logpb.Answer{Revision: step.Revision, Replaced: step.Replaced, Found: step.Found}
-}
-
-// set writes a key at a revision.
-func (t *tx) set(key string, value []byte, lease, revision uint64) *logpb.StepAnswer {
-	was := t.recordMeta(key)
-	next := &logpb.Record{Value: value, CreateRevision: revision, ModifyRevision: revision, Version: was.version + 1, Lease: lease}
-	if was.exists() {
-		next.CreateRevision = was.created
-	}
-	if was.lease != lease {
-		t.detach(was.lease, key)
-		t.attach(lease, key)
-	}
-	t.release(was)
-	t.shared.claim(value)
-	t.records[key] = next
-	t.changed(revision, &logpb.ChangeEvent{Key: key, Value: value, Replaced: was.modified, Version: next.Version, Lease: lease})
-	return &logpb.StepAnswer{Found: was.exists(), Revision: revision, Replaced: was.modified}
 }
 
 // remove deletes a key at a revision. If the key does not exist, it changes nothing.

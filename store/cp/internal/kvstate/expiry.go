@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
@@ -16,8 +17,8 @@ import (
 // because the entries of a term are proposed before those of the next. Time without a leader does not
 // count. So the clock may be slow but is never fast, and no lease ends early.
 //
-// The clock only affects when a leader proposes the end of a lease. It need not be equal on all
-// replicas, and it stands still on those of releases that do not know it.
+// The clock only affects when a leader proposes the end of a lease, and the remaining time in answers. It
+// need not be equal on all replicas, and it stands still on those of releases that do not know it.
 
 // advanceLeaseClock adds the time of an entry. An entry that entered the log in a later term than it was
 // measured in may cover the time of another leader.
@@ -37,12 +38,16 @@ func (s *state) checkLeaseClock() {
 
 // timeLeft returns the TTL of a lease, less the time that the lease clock has counted since its renewal.
 func (s *state) timeLeft(l *logpb.Lease) time.Duration {
-	// The clock counts whole milliseconds, so the first one may have begun before the renewal.
-	elapsed := max(0, s.meta.LeaseClockMs-max(l.RenewedMs, s.meta.LeaseFloorMs)-1)
+	return time.Duration(l.TtlMs-elapsedMS(s.meta.LeaseClockMs, s.meta.LeaseFloorMs, l.RenewedMs)) * time.Millisecond
+}
+
+// elapsedMS returns the time that the lease clock has counted since a renewal.
+func elapsedMS(clockMS, floorMS, renewedMS int64) int64 {
 	if mutant.RestartTTLs {
-		elapsed = 0
+		return 0
 	}
-	return time.Duration(l.TtlMs-elapsed) * time.Millisecond
+	// The clock counts whole milliseconds, so the first one may have begun before the renewal.
+	return max(0, clockMS-max(renewedMS, floorMS)-1)
 }
 
 // MinLeaseTick is the shortest time between two entries that a leader proposes only for the lease clock.
@@ -59,8 +64,32 @@ type Expiry struct {
 	granted chan struct{}
 
 	mu     sync.Mutex
-	latest map[uint64]Deadline
-	queue  deadlines // the deadlines in latest, and outdated ones
+	timers map[uint64]*timer // one for each lease
+	queue  timerHeap         // the timers, except for those that Due has returned
+	clock  clockReading
+}
+
+// timer is the deadline of a lease at this replica.
+type timer struct {
+	Deadline
+	renewedMS, ttlMS int64 // as in the lease
+	index            int   // in the queue; -1 if it is not there
+}
+
+// clockReading is the lease clock of the state, and when this replica has applied the entry that set it.
+type clockReading struct {
+	ms, floorMS int64
+	at          time.Time
+}
+
+func readClock(s *state) clockReading {
+	return clockReading{s.meta.LeaseClockMs, s.meta.LeaseFloorMs, time.Now()}
+}
+
+// left returns a TTL, less the time that the lease clock has counted since the renewal and the time since
+// the reading. It is negative if the TTL is over.
+func (c clockReading) left(renewedMS, ttlMS int64) time.Duration {
+	return time.Duration(ttlMS-elapsedMS(c.ms, c.floorMS, renewedMS))*time.Millisecond - time.Since(c.at)
 }
 
 // Deadline is the end of a lease, unless it has more renewals by then.
@@ -86,21 +115,21 @@ func (k *Expiry) Granted() <-chan struct{} { return k.granted }
 func (k *Expiry) reset(s *state) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.latest, k.queue = make(map[uint64]Deadline, len(s.leases)), nil
+	k.timers, k.queue, k.clock = make(map[uint64]*timer, len(s.leases)), nil, readClock(s)
 	for _, l := range s.leases {
 		k.add(l, s.timeLeft(l))
 	}
 }
 
-// update updates the deadlines of leases that applied entries have changed.
+// update reads the lease clock, and updates the deadlines of leases that applied entries have changed.
 func (k *Expiry) update(s *state, changed map[uint64]bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.clock = readClock(s)
 	for id := range changed {
-		l := s.leases[id]
-		if l == nil {
-			delete(k.latest, id)
-		} else if d, ok := k.latest[id]; !ok || d.Renewals != l.Renewals {
+		if l, t := s.leases[id], k.timers[id]; l == nil {
+			k.remove(id)
+		} else if t == nil || t.Renewals != l.Renewals {
 			k.add(l, s.timeLeft(l))
 		}
 	}
@@ -113,21 +142,29 @@ func (k *Expiry) shorten(s *state) {
 	defer k.mu.Unlock()
 	now := time.Now()
 	for id, l := range s.leases {
-		if left := s.timeLeft(l); k.latest[id].at.Sub(now) > left+MinLeaseTick {
+		if left := s.timeLeft(l); k.timers[id].at.Sub(now) > left+MinLeaseTick {
 			k.add(l, left)
 		}
 	}
 }
 
+// add adds or replaces the timer of a lease.
 func (k *Expiry) add(l *logpb.Lease, left time.Duration) {
-	d := Deadline{l.Id, l.Renewals, time.Now().Add(left)}
-	k.latest[l.Id] = d
-	k.push(d)
+	k.remove(l.Id)
+	t := &timer{Deadline: Deadline{l.Id, l.Renewals, time.Now().Add(left)}, renewedMS: l.RenewedMs, ttlMS: l.TtlMs}
+	k.timers[l.Id] = t
+	k.push(t)
 }
 
-func (k *Expiry) push(d Deadline) {
-	heap.Push(&k.queue, d)
-	if k.queue[0] == d {
+func (k *Expiry) remove(id uint64) {
+	if t := k.timers[id]; t != nil && t.index >= 0 {
+		heap.Remove(&k.queue, t.index)
+	}
+	delete(k.timers, id)
+}
+
+func (k *Expiry) push(t *timer) {
+	if heap.Push(&k.queue, t); t.index == 0 {
 		wake.Notify(k.earlier)
 	}
 }
@@ -145,16 +182,14 @@ func (k *Expiry) Due(most int) (list []Deadline, next time.Duration) {
 	defer k.mu.Unlock()
 	now := time.Now()
 	for len(k.queue) > 0 {
-		d := k.queue[0]
+		d := k.queue[0].Deadline
 		switch {
-		case k.latest[d.Lease] != d:
 		case d.at.After(now):
 			return list, d.at.Sub(now)
 		case len(list) == most:
 			return list, 0
-		default:
-			list = append(list, d)
 		}
+		list = append(list, d)
 		heap.Pop(&k.queue)
 	}
 	return list, time.Hour
@@ -165,33 +200,75 @@ func (k *Expiry) PutBack(list []Deadline) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, d := range list {
-		if k.latest[d.Lease] == d {
-			k.push(d)
+		if t := k.timers[d.Lease]; t != nil && t.index < 0 {
+			k.push(t)
 		}
 	}
 }
 
 // Remaining returns the time until a lease is due, or 0 if there is no such lease.
 func (k *Expiry) Remaining(id uint64) time.Duration {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	d, ok := k.latest[id]
-	if !ok {
-		return 0
-	}
-	return max(0, time.Until(d.at))
+	left, _ := k.Lookup(id)
+	return left
 }
 
-// deadlines is a heap with the earliest deadline on top.
-type deadlines []Deadline
+// Lookup returns the time until a lease is due, and false if there is no such lease.
+//
+// The deadline is late if this replica has applied the lease late or was stopped, and the lease clock is
+// slow by the time without a leader. Neither is ever early, so the shorter time is the better one.
+func (k *Expiry) Lookup(id uint64) (left time.Duration, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	t := k.timers[id]
+	if t == nil {
+		return 0, false
+	}
+	return max(0, min(time.Until(t.at), k.clock.left(t.renewedMS, t.ttlMS))), true
+}
 
-func (q deadlines) Len() int           { return len(q) }
-func (q deadlines) Less(i, j int) bool { return q[i].at.Before(q[j].at) }
-func (q deadlines) Swap(i, j int)      { q[i], q[j] = q[j], q[i] }
-func (q *deadlines) Push(x any)        { *q = append(*q, x.(Deadline)) }
-func (q *deadlines) Pop() any {
-	old := *q
-	last := old[len(old)-1]
-	*q = old[:len(old)-1]
+// SetRemaining adds the remaining time to those items of a view that have a value and a lease.
+func (k *Expiry) SetRemaining(v *View, items []store.Item) error {
+	for i := range items {
+		item := &items[i]
+		if item.Lease == 0 || item.Values == nil {
+			continue
+		}
+		left, ok := k.Lookup(item.Lease)
+		if !ok { // the key has changed since the view
+			l, err := v.leaseRow(item.Lease)
+			if err != nil {
+				return err
+			}
+			k.mu.Lock()
+			left = k.clock.left(l.GetRenewedMs(), l.GetTtlMs())
+			k.mu.Unlock()
+		}
+		item.Remaining = []time.Duration{max(left, time.Millisecond)}
+	}
+	return nil
+}
+
+// timerHeap has the earliest deadline on top.
+type timerHeap []*timer
+
+func (q timerHeap) Len() int           { return len(q) }
+func (q timerHeap) Less(i, j int) bool { return q[i].at.Before(q[j].at) }
+
+func (q timerHeap) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].index, q[j].index = i, j
+}
+
+func (q *timerHeap) Push(x any) {
+	t := x.(*timer)
+	t.index = len(*q)
+	*q = append(*q, t)
+}
+
+func (q *timerHeap) Pop() any {
+	n := len(*q) - 1
+	last := (*q)[n]
+	(*q)[n], last.index = nil, -1
+	*q = (*q)[:n]
 	return last
 }

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	maxLeases    = 1 << 20 // in one group, including those of puts with a TTL
+	maxLeases    = 1 << 20 // in one group, including those of keys with a TTL
 	maxLeaseKeys = 4096    // attached to one lease, since they are deleted together
 )
 
@@ -50,11 +50,12 @@ func fullLease(id uint64) *logpb.Answer {
 	return &logpb.Answer{Code: string(store.QuotaExceeded), Msg: fmt.Sprintf("lease %d has %d keys, which is the limit", id, maxLeaseKeys)}
 }
 
-func (t *tx) tooManyLeases() *logpb.Answer {
-	if len(t.s.leases) < maxLeases {
+// tooManyLeases returns the answer to a command that would make n leases, if the group has no room for them.
+func (t *tx) tooManyLeases(n int) *logpb.Answer {
+	if len(t.s.leases)+n <= maxLeases {
 		return nil
 	}
-	return &logpb.Answer{Code: string(store.QuotaExceeded), Msg: fmt.Sprintf("the group has %d leases, which is the limit", maxLeases)}
+	return &logpb.Answer{Code: string(store.QuotaExceeded), Msg: fmt.Sprintf("the group has %d leases and keys with a TTL, the limit is %d", len(t.s.leases), maxLeases)}
 }
 
 // full reports whether the lease has too many keys to attach this one.
@@ -63,28 +64,15 @@ func (t *tx) full(id uint64, key string) bool {
 }
 
 func (t *tx) grant(c *logpb.Command) *logpb.Answer {
-	if refused := t.tooManyLeases(); refused != nil {
+	if refused := t.tooManyLeases(1); refused != nil {
 		return refused
 	}
-	l := t.newLease(t.nextRevision(), c)
+	l := t.newLease(t.nextRevision(), c.TtlMs, c.Owner)
 	return &logpb.Answer{Revision: l.Id, Lease: l.Id, TtlMs: l.TtlMs}
 }
 
-// putWithTTL writes a key with a lease that is made for it. That lease ends as soon as it has no
-// key.
-func (t *tx) putWithTTL(c *logpb.Command) *logpb.Answer {
-	if refused := t.tooManyLeases(); refused != nil {
-		return refused
-	}
-	l := t.newLease(t.nextRevision(), c)
-	l.Own = true
-	answer := answerOf(t.set(c.Key, c.Value, l.Id, l.Id))
-	answer.Lease, answer.TtlMs = l.Id, l.TtlMs
-	return answer
-}
-
-func (t *tx) newLease(id uint64, c *logpb.Command) *logpb.Lease {
-	l := &logpb.Lease{Id: id, TtlMs: c.TtlMs, Owner: c.Owner, RenewedMs: t.s.meta.LeaseClockMs}
+func (t *tx) newLease(id uint64, ttlMS int64, owner string) *logpb.Lease {
+	l := &logpb.Lease{Id: id, TtlMs: ttlMS, Owner: owner, RenewedMs: t.s.meta.LeaseClockMs}
 	t.s.leases[id] = l
 	t.leases[id] = true
 	t.s.meta.Leases = uint64(len(t.s.leases))
@@ -135,7 +123,7 @@ func (t *tx) end(l *logpb.Lease, revision uint64, expired bool) {
 	t.drop(l.Id)
 }
 
-// dropEmpty deletes leases that were made for a put with a TTL and that the command has left
+// dropEmpty deletes leases that were made for the TTL of a key and that the command has left
 // without a key.
 func (t *tx) dropEmpty() {
 	for _, id := range t.empty {
@@ -164,6 +152,9 @@ func (t *tx) keysOf(id uint64) []string {
 		}
 	}
 	for a, on := range t.attached {
+		if uint64(len(keys)) == t.s.leases[id].Keys {
+			break
+		}
 		if a.lease == id && on && !slices.Contains(keys, a.key) {
 			keys = append(keys, a.key)
 		}
@@ -186,7 +177,7 @@ func (t *tx) attach(lease uint64, key string) {
 	t.leases[lease] = true
 }
 
-// detach removes a key from its lease. If the lease was made for a put with a TTL and has no other
+// detach removes a key from its lease. If the lease was made for the TTL of a key and has no other
 // key, dropEmpty will delete it.
 func (t *tx) detach(lease uint64, key string) {
 	l := t.s.leases[lease]
@@ -218,14 +209,20 @@ func (s *state) loadLeases(view *engine.View) error {
 // NoLease returns the error for a lease that the group does not have.
 func NoLease(id uint64) error { return &store.Error{Code: store.NotFound, Msg: noLease(id).Msg} }
 
-// Lease returns the owner of a lease and its keys. Both are empty if there is no such lease.
-func (v *View) Lease(id uint64) (owner string, keys []string, err error) {
+// leaseRow returns a lease, or nil if the view has none with the ID.
+func (v *View) leaseRow(id uint64) (*logpb.Lease, error) {
 	b, ok, err := v.Get(v.key(keyLease, string(numberKey(id))))
 	if err != nil || !ok {
-		return "", nil, err
+		return nil, err
 	}
 	l := new(logpb.Lease)
-	if err := decodeRow("lease", b, l); err != nil {
+	return l, decodeRow("lease", b, l)
+}
+
+// Lease returns the owner of a lease and its keys. Both are empty if there is no such lease.
+func (v *View) Lease(id uint64) (owner string, keys []string, err error) {
+	l, err := v.leaseRow(id)
+	if err != nil || l == nil {
 		return "", nil, err
 	}
 	prefix := v.key(keyAttached, string(numberKey(id)))

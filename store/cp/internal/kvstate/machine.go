@@ -184,7 +184,7 @@ func (m *Machine) commit(tx *tx) error {
 	if tx.trim > 0 {
 		wake.Notify(m.sweep)
 	}
-	if len(tx.leases) > 0 {
+	if len(tx.leases) > 0 || len(m.state.leases) > 0 {
 		m.expiry.update(m.state, tx.leases)
 	}
 	return err

@@ -38,6 +38,22 @@ func TestRenewalRestartsTheTTLOfALease(t *testing.T) {
 	})
 }
 
+func TestReplacedTTLsLeaveNoTimers(t *testing.T) {
+	m := started(t)
+	for index := range uint64(20) {
+		batch := &logpb.Batch{Version: formatVersion, Commands: []*logpb.Command{
+			{Op: logpb.Command_OP_INCREMENT, Key: "a", TtlMs: 1 << 40}, {Op: logpb.Command_OP_PUT, Key: "b", TtlMs: 1 << 30, KeepTtl: true},
+			{Op: logpb.Command_OP_SET_TTL, Key: "b", TtlMs: 1 << 35},
+		}}
+		if _, err := m.Apply([]raftgroup.Entry{{Index: index + 1, Term: 2, Proposed: true, Data: encode(batch)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if k := m.Expiry(); len(k.timers) != 2 || len(k.queue) != 2 {
+		t.Errorf("two keys have %d timers, and the queue has %d", len(k.timers), len(k.queue))
+	}
+}
+
 func started(t *testing.T) *Machine {
 	t.Helper()
 	e, err := engine.Open(engine.Config{Memory: true})

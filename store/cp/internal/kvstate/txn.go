@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
 )
 
 // transact checks the comparisons of a transaction and then executes one of its two lists of steps,
@@ -24,32 +25,43 @@ func (t *tx) transact(c *logpb.Command) *logpb.Answer {
 	if refused := t.refuses(steps); refused != nil {
 		return refused
 	}
-	answer := &logpb.Answer{Revision: t.nextRevision(), Held: held}
+	w := t.newWriter(c, countTTLs(steps))
+	answer := &logpb.Answer{Revision: w.revision, Held: held}
 	for _, s := range steps {
-		answer.Steps = append(answer.Steps, t.step(s, answer.Revision))
+		answer.Steps = append(answer.Steps, w.step(s))
 	}
+	answer.Lease, answer.TtlMs = w.made.GetId(), w.made.GetTtlMs()
 	return answer
+}
+
+func countTTLs(steps []*logpb.Step) (n int) {
+	for _, s := range steps {
+		if s.TtlMs > 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // compare reports whether a comparison holds. If the key does not exist, all its numbers are 0, and
 // no comparison of its value holds.
 func (t *tx) compare(x *logpb.Compare) bool {
-	rec := t.record(x.Key)
+	m := t.recordMeta(x.Key)
 	var order int
 	switch x.Target {
 	case logpb.Compare_TARGET_VALUE:
-		if rec == nil {
+		if !m.exists() {
 			return false
 		}
-		order = bytes.Compare(rec.Value, x.Value)
+		order = bytes.Compare(t.record(x.Key).GetValue(), x.Value)
 	case logpb.Compare_TARGET_VERSION:
-		order = cmp.Compare(rec.GetVersion(), x.Number)
+		order = cmp.Compare(m.version, x.Number)
 	case logpb.Compare_TARGET_CREATED:
-		order = cmp.Compare(rec.GetCreateRevision(), x.Number)
+		order = cmp.Compare(m.created, x.Number)
 	case logpb.Compare_TARGET_CHANGED:
-		order = cmp.Compare(rec.GetModifyRevision(), x.Number)
+		order = cmp.Compare(m.modified, x.Number)
 	case logpb.Compare_TARGET_LEASE:
-		order = cmp.Compare(rec.GetLease(), x.Number)
+		order = cmp.Compare(m.lease, x.Number)
 	default:
 		t.err = fmt.Errorf("cp: the log compares %v, which this release does not know", x.Target)
 	}
@@ -70,7 +82,7 @@ func (t *tx) compare(x *logpb.Compare) bool {
 // refuses simulates the steps. It returns the answer if one of them cannot be done, and otherwise
 // nil.
 func (t *tx) refuses(steps []*logpb.Step) *logpb.Answer {
-	p := &simulation{t: t, records: make(map[string]*logpb.Record), attached: make(map[uint64]int)}
+	p := &simulation{t: t, keys: make(map[string]simulatedKey), attached: make(map[uint64]int)}
 	for i, s := range steps {
 		if refused := p.step(s); refused != nil {
 			refused.Msg = fmt.Sprintf("step %d, key %q: %s", i+1, s.Key, refused.Msg)
@@ -80,31 +92,82 @@ func (t *tx) refuses(steps []*logpb.Step) *logpb.Answer {
 	return nil
 }
 
+// maxTxnRead limits the bytes that the gets of a transaction copy. Earlier releases have no such limit, and
+// none of their transactions exceeds it.
+const maxTxnRead = store.MaxSteps * store.MaxValue
+
 // simulation is the simulated state after some of a transaction's steps.
 type simulation struct {
 	t        *tx
-	records  map[string]*logpb.Record // nil: deleted
-	attached map[uint64]int           // by how much a lease's number of keys changes
+	keys     map[string]simulatedKey // that steps have changed
+	attached map[uint64]int          // by how much a lease's number of keys changes
+	leases   int                     // made for TTLs
+
+	read    int // bytes of values that gets return
+	written int // bytes of keys and values in the events, which must fit into one message to a watcher
+}
+
+// simulatedKey is a key during a simulation. Of recordMeta it keeps the size, whether the key exists, and
+// its lease, unless a step has made that.
+type simulatedKey struct {
+	recordMeta
+	record *logpb.Record // with the value that a step has written; nil if none has
 }
 
 func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
-	rec, written := p.records[s.Key]
-	if !written {
-		rec = p.t.record(s.Key)
+	k, changed := p.keys[s.Key]
+	if !changed {
+		k.recordMeta = p.t.recordMeta(s.Key)
 	}
 	switch s.Op {
-	case logpb.Command_OP_PUT:
-		refused = p.attach(rec.GetLease(), s.Lease)
-		p.records[s.Key] = &logpb.Record{Value: s.Value, Lease: s.Lease}
+	case logpb.Command_OP_GET:
+		p.read += k.size
+		return tooLarge("read", p.read, maxTxnRead)
 	case logpb.Command_OP_DELETE:
-		p.attached[rec.GetLease()]--
-		p.records[s.Key] = nil
+		p.attached[k.lease]--
+		p.keys[s.Key] = simulatedKey{}
+		return nil
 	case logpb.Command_OP_INCREMENT:
-		var value []byte
-		value, refused = sum(rec, s.Delta)
-		p.records[s.Key] = &logpb.Record{Value: value, Lease: rec.GetLease()}
+		if k.record == nil && k.exists() {
+			k.record = p.t.record(s.Key)
+		}
+		value, refused := sum(k.record, s.Delta)
+		if refused != nil {
+			return refused
+		}
+		k.record, k.size = &logpb.Record{Value: value}, len(value)
+		return p.write(s, k)
+	case logpb.Command_OP_PUT:
+		k.record, k.size = &logpb.Record{Value: s.Value}, len(s.Value)
 	}
+	if doesNothing(s, k.recordMeta) && !changed { // after a change the key may have a lease that the simulation lacks
+		return nil
+	}
+	p.written += len(s.Key) + k.size
+	return cmp.Or(tooLarge("write", p.written, store.MaxRequest), p.write(s, k))
+}
+
+// write simulates what a step does to the lease of a key, and notes the key. k has the new value.
+func (p *simulation) write(s *logpb.Step, k simulatedKey) (refused *logpb.Answer) {
+	lease, own := leaseAfter(s, k.recordMeta)
+	if own {
+		p.leases++
+		refused = p.t.tooManyLeases(p.leases)
+	}
+	refused = cmp.Or(refused, p.attach(k.lease, lease))
+	if k.lease = lease; !changesOnlyTTL(s) {
+		k.version++
+	}
+	p.keys[s.Key] = k
 	return refused
+}
+
+// tooLarge returns the answer to a transaction whose steps read or write more bytes than the limit, or nil.
+func tooLarge(verb string, size, limit int) *logpb.Answer {
+	if size <= limit {
+		return nil
+	}
+	return &logpb.Answer{Code: string(store.TooLarge), Msg: fmt.Sprintf("the steps up to this one %s %d bytes, the limit is %d", verb, size, limit)}
 }
 
 // attach simulates that a key moves from one lease to another, where 0 stands for none. It returns
@@ -122,27 +185,37 @@ func (p *simulation) attach(from, to uint64) *logpb.Answer {
 	return nil
 }
 
-func (t *tx) step(s *logpb.Step, revision uint64) *logpb.StepAnswer {
+func (w *writer) step(s *logpb.Step) *logpb.StepAnswer {
 	switch s.Op {
 	case logpb.Command_OP_GET:
-		rec := t.record(s.Key)
-		return &logpb.StepAnswer{Found: rec != nil, Value: bytes.Clone(rec.GetValue()), Revision: rec.GetModifyRevision()}
+		return w.get(s.Key)
 	case logpb.Command_OP_PUT:
+		value := s.Value
 		if mutant.AppendTwice {
-			if old := t.record(s.Key).GetValue(); len(old) > 0 && bytes.HasPrefix(s.Value, old) {
-				return t.set(s.Key, slices.Concat(s.Value, s.Value[len(old):]), s.Lease, revision)
+			if old := w.record(s.Key).GetValue(); len(old) > 0 && bytes.HasPrefix(value, old) {
+				value = slices.Concat(value, value[len(old):])
 			}
 		}
-		return t.set(s.Key, s.Value, s.Lease, revision)
+		return w.write(s, w.recordMeta(s.Key), value)
+	case logpb.Command_OP_SET_TTL, logpb.Command_OP_REMOVE_TTL:
+		return w.write(s, w.recordMeta(s.Key), nil)
 	case logpb.Command_OP_DELETE:
-		return t.remove(s.Key, revision, false)
+		return w.remove(s.Key, w.revision, false)
 	case logpb.Command_OP_INCREMENT:
-		rec := t.record(s.Key)
-		value, _ := sum(rec, s.Delta) // refuses has checked this step
-		answer := t.set(s.Key, value, rec.GetLease(), revision)
+		value, _ := sum(w.record(s.Key), s.Delta) // refuses has checked this step
+		answer := w.write(s, w.recordMeta(s.Key), value)
 		answer.Value = value
 		return answer
 	}
-	t.err = fmt.Errorf("cp: the log holds step %v, which this release does not know", s.Op)
+	w.err = fmt.Errorf("cp: the log holds step %v, which this release does not know", s.Op)
 	return &logpb.StepAnswer{}
+}
+
+func (t *tx) get(key string) *logpb.StepAnswer {
+	rec := t.record(key)
+	answer := &logpb.StepAnswer{Found: rec != nil, Value: bytes.Clone(rec.GetValue()), Revision: rec.GetModifyRevision()}
+	if l := t.s.leases[rec.GetLease()]; l != nil {
+		answer.Lease, answer.RemainingMs = l.Id, max(1, t.s.timeLeft(l).Milliseconds())
+	}
+	return answer
 }

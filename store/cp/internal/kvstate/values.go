@@ -24,7 +24,7 @@ import (
 
 // sharedValues holds what a transaction does with values that have rows of their own.
 type sharedValues struct {
-	ids      map[*byte]engine.ValueID // by the first byte of the value in its decoded command
+	ids      map[*byte]engine.ValueID // by the first byte of the value in its decoded command or record
 	claimed  []engine.ValueID
 	released []recordMeta
 }
@@ -42,6 +42,18 @@ func (s *sharedValues) claim(value []byte) {
 	if id := s.idOf(value); id != (engine.ValueID{}) {
 		s.claimed = append(s.claimed, id)
 	}
+}
+
+// keep notes that a new record of a key has the value of the one that it replaces. It takes over the link,
+// so the value is neither released nor claimed again.
+func (s *sharedValues) keep(value []byte, was recordMeta) {
+	if !was.linked() || len(value) == 0 { // a linked value is empty if it could not be read
+		return
+	}
+	if s.ids == nil {
+		s.ids = make(map[*byte]engine.ValueID)
+	}
+	s.ids[&value[0]] = was.value
 }
 
 // release notes that a record is replaced or deleted.

@@ -54,7 +54,7 @@ func (s *sharing) command() *logpb.Command {
 	c := &logpb.Command{Op: logpb.Command_OP_PUT, Key: s.key(), Value: s.value()}
 	put := func() *logpb.Step { return &logpb.Step{Op: c.Op, Key: s.key(), Value: s.value()} }
 	revision := rapid.Uint64Range(1, s.plain.Current().Revision+2).Draw(s.T, "revision")
-	switch rapid.IntRange(0, 7).Draw(s.T, "kind") {
+	switch rapid.IntRange(0, 10).Draw(s.T, "kind") {
 	case 0:
 		c.Condition = logpb.Command_CONDITION_ABSENT
 	case 1:
@@ -70,6 +70,12 @@ func (s *sharing) command() *logpb.Command {
 			If:   []*logpb.Compare{{Key: c.Key, Target: logpb.Compare_TARGET_VALUE, Relation: logpb.Compare_RELATION_LESS, Value: c.Value}},
 			Then: []*logpb.Step{put(), put()}, Else: []*logpb.Step{put(), {Op: logpb.Command_OP_DELETE, Key: s.key()}},
 		}}
+	case 6, 7:
+		return &logpb.Command{Op: logpb.Command_OP_SET_TTL, Key: c.Key, TtlMs: 1000}
+	case 8:
+		return &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: &logpb.Txn{Then: []*logpb.Step{
+			{Op: logpb.Command_OP_REMOVE_TTL, Key: s.key()}, put(), {Op: logpb.Command_OP_SET_TTL, Key: s.key(), TtlMs: 1000},
+		}}}
 	}
 	return c
 }

@@ -1,0 +1,57 @@
+package client_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/store"
+)
+
+func TestTTLIsSetReadAndRemovedWithAFence(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		ctx := t.Context()
+		wantTTL := func(want time.Duration) {
+			t.Helper()
+			got, err := ks.GetMulti(ctx, []string{"{u}n"})
+			must(t, err)
+			if left := got[0].TTL(); left > want || left < want-time.Second {
+				t.Errorf("%v are left, want %v", left, want)
+			}
+		}
+		lock, err := ks.Lock(ctx, "{u}", time.Minute)
+		must(t, err)
+		fenced := client.Fenced(lock.Fence())
+		for _, ttl := range []time.Duration{time.Hour, 2 * time.Hour} {
+			_, r, err := ks.Increment(ctx, "{u}n", 1, client.WithTTL(ttl), client.KeepTTL(), fenced)
+			if must(t, err); (r.Lease != 0) != (ttl == time.Hour) {
+				t.Errorf("the increment with a TTL of %v has made lease %d", ttl, r.Lease)
+			}
+		}
+		wantTTL(time.Hour)
+		set, err := ks.SetTTL(ctx, "{u}n", 3*time.Hour, fenced)
+		must(t, err)
+		wantTTL(3 * time.Hour)
+
+		must(t, lock.Unlock(ctx))
+		_, err = ks.RemoveTTL(ctx, "{u}n", fenced)
+		wantCode(t, err, store.Conflict)
+		_, err = ks.RemoveTTL(ctx, "{u}n", client.IfRevision(set.Revision))
+		must(t, err)
+		wantTTL(0)
+		wantText(t, ks, "{u}n", "2")
+	}, shardedCP)
+}
+
+func TestTTLAtANodeOfAnEarlierReleaseIsUnsupported(t *testing.T) {
+	world(t, store.CP, func(t *testing.T, w *cluster) {
+		w.answers(func(store.Command) (store.Result, error) {
+			return store.Result{}, &store.Error{Code: store.Invalid, Msg: "operation 12 is not known"}
+		})
+		if _, err := w.keyspace().SetTTL(t.Context(), "k", time.Hour); !errors.Is(err, store.Unsupported) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
