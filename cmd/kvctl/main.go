@@ -185,7 +185,7 @@ func executeInShell(ctx context.Context, ui *cli.Console, demo localcluster.Clus
 func (c commandSet) dataCommands(inShell bool) []*cobra.Command {
 	commands := []*cobra.Command{
 		c.data.Put(), c.data.Get(), c.data.Delete(), c.data.Scan(), c.data.Watch(), c.data.CAS(), c.data.Incr(),
-		c.data.Txn(), c.data.Lease(),
+		c.data.TTL(), c.data.Txn(), c.data.Lease(),
 	}
 	if !inShell { // they run until they are interrupted, and start other programs
 		commands = append(commands, c.data.Lock(), c.data.Elect())

@@ -24,6 +24,7 @@ func ItemOf(item store.Item, role string, keysOnly bool) Item {
 		out.Revision, out.Created, out.Version, out.Lease = item.Revision, item.Created, item.Version, item.Lease
 		if len(item.Values) == 1 {
 			out.SetValue(item.Values[0])
+			out.setRemaining(item.Remaining...)
 		}
 	case !keysOnly:
 		out.SetValues(item.Values, item.Fields, item.Remaining)
@@ -108,6 +109,9 @@ func TxnOf(t store.Txn, result client.TxnResult) Txn {
 		s := Step{Op: steps[i].Op.String(), Key: steps[i].Key, Found: done.Found, Revision: done.Revision}
 		if steps[i].Op == store.Get && done.Found || steps[i].Op == store.Increment {
 			s.SetValue(done.Value)
+		}
+		if done.Remaining > 0 {
+			s.setRemaining(done.Remaining)
 		}
 		if steps[i].Op != store.Get {
 			s.Replaced = &done.Replaced

@@ -38,8 +38,8 @@ type Content struct {
 	ValueBase64 *string  `json:"value_base64,omitempty"`
 	Values      []string `json:"values,omitzero"`
 	Fields      []string `json:"fields,omitempty"` // of a map: the field of each entry of values
-	// RemainingMS is the remaining lifetime of each entry of values, 0 if it does not expire. It is
-	// absent if none expires.
+	// RemainingMS is the remaining lifetime of each entry of values, 0 if it does not expire, or on cp
+	// of the value. It is absent if none expires.
 	RemainingMS []float64 `json:"remaining_ms,omitempty"`
 	// ValuesBase64 is present in addition to values if one of them is not UTF-8.
 	ValuesBase64 []string `json:"values_base64,omitempty"`
@@ -102,11 +102,15 @@ func (c *Content) SetValues(values [][]byte, fields []string, remaining []time.D
 			c.ValuesBase64 = append(c.ValuesBase64, base64.StdEncoding.EncodeToString(v))
 		}
 	}
-	for _, d := range remaining {
-		c.RemainingMS = append(c.RemainingMS, format.Milliseconds(d))
-	}
+	c.setRemaining(remaining...)
 	if len(values) == 1 {
 		c.SetValue(values[0])
+	}
+}
+
+func (c *Content) setRemaining(remaining ...time.Duration) {
+	for _, d := range remaining {
+		c.RemainingMS = append(c.RemainingMS, format.Milliseconds(d))
 	}
 }
 
@@ -125,6 +129,7 @@ func Read(item client.Item) Reply {
 	if item.Found {
 		r.Created, r.Version, r.Lease = &item.Created, &item.Version, item.Lease
 		r.SetValue(item.Value)
+		r.setRemaining(item.Remaining...)
 	}
 	return r
 }

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -129,8 +128,11 @@ func (o *operation) found(r *reply) {
 		o.ui.Progress("(%d concurrent values; a put with --context %s replaces them)", len(r.Values), r.Context)
 	}
 	for i, left := range r.RemainingMS {
-		if left > 0 {
-			o.ui.Progress("(value %d of %d expires in %s unless it is put again)", i+1, len(r.Values), format.Duration(time.Duration(left*float64(time.Millisecond))))
+		switch {
+		case r.Lease != 0:
+			o.ui.Progress("(expires in %v, with lease %d)", expiresIn(left), r.Lease)
+		case left > 0:
+			o.ui.Progress("(value %d of %d expires in %v unless it is put again)", i+1, len(r.Values), expiresIn(left))
 		}
 	}
 }

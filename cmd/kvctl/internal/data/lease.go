@@ -57,7 +57,7 @@ func (cs *Commands) leaseGrantCommand() *cobra.Command {
   kvctl put config/node/n1 10.0.0.1 --lease "$(kvctl lease grant config 30s)"
   kvctl lease grant carts 30s --key '{u42}'`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if l.ttl, err = parseTTL(args[1]); err != nil {
+			if l.ttl, err = parseTTL(args[1], store.CheckTTL); err != nil {
 				return err
 			}
 			return l.do(cmd.Context(), args[0], func(ctx context.Context, k *client.Keyspace, opts []client.Option) (*client.Lease, error) {
@@ -68,14 +68,6 @@ func (cs *Commands) leaseGrantCommand() *cobra.Command {
 			})
 		},
 	})
-}
-
-func parseTTL(text string) (time.Duration, error) {
-	ttl, err := time.ParseDuration(text)
-	if err != nil {
-		return 0, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("the TTL %.40q is not a duration", text), Try: "30s, 5m, 24h"}
-	}
-	return ttl, store.CheckTTL(ttl)
 }
 
 func (cs *Commands) leaseKeepAliveCommand() *cobra.Command {
@@ -158,7 +150,7 @@ func (l *leases) advise(err error) error {
 func (cs *Commands) leaseListCommand() *cobra.Command {
 	l := &leases{access: cs.access()}
 	return l.leaseFlags(&cobra.Command{
-		Use: "list KEYSPACE", Short: "list the active leases, including those of puts with a TTL", Args: cli.RangeArgs(1, 1),
+		Use: "list KEYSPACE", Short: "list the active leases, including those of keys with a TTL", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl lease list config
   kvctl lease list config -o json`,
 		RunE: func(cmd *cobra.Command, args []string) error { return l.list(cmd.Context(), args[0]) },

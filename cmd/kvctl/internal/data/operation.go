@@ -38,6 +38,8 @@ type writing struct {
 	conditional   bool // --if-revision was given
 	ttl           time.Duration
 	expires       bool   // --ttl was given
+	keepTTL       bool
+	reportsFound  bool   // the reply says whether the key was there
 	valueFile     string // of a put
 	lease         uint64
 	fence         string
@@ -105,6 +107,9 @@ func (o *operation) writeOptions(k *client.Keyspace) ([]client.Option, error) {
 	}
 	if o.expires {
 		opts = append(opts, client.WithTTL(o.ttl))
+	}
+	if o.keepTTL {
+		opts = append(opts, client.KeepTTL())
 	}
 	if o.lease != 0 {
 		opts = append(opts, client.WithLease(k.Lease(o.key, o.lease)))

@@ -23,7 +23,8 @@ func (cs *Commands) Put() *cobra.Command {
 		Example: `  kvctl put orders/42 paid
   kvctl put pictures/cat --file cat.png
   kvctl put orders/42 paid --if-revision 17
-  kvctl put config/alive yes --ttl 10s`,
+  kvctl put config/alive yes --ttl 10s
+  kvctl put config/alive still --keep-ttl`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			value, err := o.value(args[1:])
 			if err != nil {
@@ -42,6 +43,7 @@ func (cs *Commands) Put() *cobra.Command {
 	f.BoolVar(&o.blind, "blind", false, "ap, siblings: add a sibling and replace no existing value")
 	f.BoolVar(&o.create, "create", false, "cp: only if the key is absent")
 	f.DurationVar(&o.ttl, "ttl", 0, "delete the value after this time, unless the key is put again")
+	f.BoolVar(&o.keepTTL, "keep-ttl", false, "cp: an existing key keeps its TTL or lease; --ttl applies only to a new key")
 	f.Uint64Var(&o.lease, "lease", 0, "cp: delete the key when this lease ends")
 	return cmd
 }
@@ -74,6 +76,7 @@ func (o *operation) value(args []string) ([]byte, error) {
 func (o *operation) put(r *reply) {
 	text := done(r)
 	switch {
+	case o.keepTTL && r.Lease == 0:
 	case o.ttl > 0 && r.Lease == 0:
 		text += fmt.Sprintf(", gone in %v unless it is put again", o.ttl)
 	case o.ttl > 0:
@@ -84,11 +87,12 @@ func (o *operation) put(r *reply) {
 	fmt.Fprintln(o.ui.Out, text)
 }
 
+// writeFunc writes a key with the options that the flags select.
+type writeFunc func(context.Context, *client.Keyspace, []client.Option) (client.Result, error)
+
 // write executes a write of one key. It checks the key and the fence, calls do with the options
 // that the flags select, and prints the reply, by table unless -o json is set.
-func (o *operation) write(
-	ctx context.Context, place string, do func(context.Context, *client.Keyspace, []client.Option) (client.Result, error), table func(*reply),
-) error {
+func (o *operation) write(ctx context.Context, place string, do writeFunc, table func(*reply)) error {
 	if err := o.place(place); err != nil {
 		return err
 	}
@@ -101,7 +105,11 @@ func (o *operation) write(
 			return nil, nil, err
 		}
 		result, err := do(ctx, k, append(opts, more...))
-		return writeReply(result, err), result.Context, err
+		r := writeReply(result, err)
+		if o.reportsFound && err == nil {
+			r.Found = &result.Found
+		}
+		return r, result.Context, err
 	}, table)
 }
 
@@ -144,6 +152,7 @@ func (cs *Commands) Incr() *cobra.Command {
 		Example: `  kvctl incr orders/next-id
   kvctl incr accounts/alice 30
   kvctl incr accounts/alice -- -30
+  kvctl incr limits/u42 --ttl 1m --keep-ttl
   kvctl incr likes/post-17 --w majority`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			delta := int64(1)
@@ -153,12 +162,14 @@ func (cs *Commands) Incr() *cobra.Command {
 					return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%.40q is not a 64-bit integer", args[1]), Try: cmd.UseLine()}
 				}
 			}
-			o.conditional = cmd.Flags().Changed("if-revision")
+			o.conditional, o.expires = cmd.Flags().Changed("if-revision"), cmd.Flags().Changed("ttl")
 			return o.incr(cmd.Context(), args[0], delta)
 		},
 	})
 	o.writeFlags(cmd)
 	o.wFlag(cmd)
+	cmd.Flags().DurationVar(&o.ttl, "ttl", 0, "cp: delete the key after this time; without it the key keeps its TTL or lease")
+	cmd.Flags().BoolVar(&o.keepTTL, "keep-ttl", false, "cp: --ttl applies only to a new key")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &store.Error{Code: store.Invalid, Msg: err.Error(), Try: cmd.CommandPath() + " KEYSPACE/KEY -- -30 for a negative number; " + cmd.CommandPath() + " --help"}
 	})

@@ -50,7 +50,8 @@ flags --if, --then and --else, which can be repeated:
   if value(a) = "1"          value, version, created, changed or lease
   if version(b) = 0          =  !=  <  >     (every number of an absent key is 0)
   then put a "two words"     put KEY VALUE [lease ID], delete KEY, get KEY, incr KEY DELTA
-  then incr d 5
+  then incr d 5 ttl 1m       put and incr take ttl TTL, keep-ttl, or both: then only a new key gets the TTL
+  then set-ttl e 30s         set-ttl KEY TTL, remove-ttl KEY
   else get a
 
 Values are compared byte by byte: 10 is less than 9. The other targets are compared as numbers. No
@@ -189,15 +190,20 @@ func stepSentence(s replies.Step) string {
 	case s.ValueBase64 != nil:
 		value = "= " + *s.ValueBase64 + " (base64)"
 	}
+	onlyTTL := s.Op == store.SetTTL.String() || s.Op == store.RemoveTTL.String()
 	switch {
-	case s.Replaced == nil && !s.Found:
+	case (s.Replaced == nil || onlyTTL) && !s.Found:
 		return "is absent"
+	case len(s.RemainingMS) > 0:
+		return fmt.Sprintf("%s, of revision %d, expires in %v", value, s.Revision, expiresIn(s.RemainingMS[0]))
 	case s.Replaced == nil:
 		return fmt.Sprintf("%s, of revision %d", value, s.Revision)
 	case value != "":
 		return value
 	case s.Op == store.Delete.String() && !s.Found:
 		return "was absent"
+	case *s.Replaced == 0 && onlyTTL:
+		return "had no TTL"
 	case *s.Replaced == 0:
 		return "created"
 	}

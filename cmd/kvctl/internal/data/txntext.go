@@ -135,7 +135,7 @@ func (s *statement) comparison() (x store.Compare, err error) {
 	return x, nil
 }
 
-const stepForm = "put KEY VALUE [lease ID], delete KEY, get KEY, or incr KEY DELTA"
+const stepForm = "put KEY VALUE [lease ID] [ttl TTL] [keep-ttl], incr KEY DELTA [ttl TTL] [keep-ttl], delete KEY, get KEY, set-ttl KEY TTL, or remove-ttl KEY"
 
 // step parses an operation, its key and its operands.
 func (s *statement) step() (x store.Step, err error) {
@@ -143,7 +143,7 @@ func (s *statement) step() (x store.Step, err error) {
 	if err != nil {
 		return x, cli.Invalid("the step is missing", stepForm)
 	}
-	for _, op := range []store.Op{store.Put, store.Delete, store.Get, store.Increment} {
+	for _, op := range []store.Op{store.Put, store.Delete, store.Get, store.Increment, store.SetTTL, store.RemoveTTL} {
 		if op.String() == name {
 			x.Op = op
 		}
@@ -156,29 +156,47 @@ func (s *statement) step() (x store.Step, err error) {
 	}
 	switch x.Op {
 	case store.Put:
-		err = s.putTail(&x)
+		var value string
+		value, err = s.word("")
+		x.Value = []byte(value)
 	case store.Increment:
 		err = s.number("the increment", func(word string) (err error) {
 			x.Delta, err = strconv.ParseInt(word, 10, 64)
 			return err
 		})
+	case store.SetTTL:
+		err = s.ttl(&x)
+	}
+	for s.space(); err == nil && s.rest != "" && (x.Op == store.Put || x.Op == store.Increment); s.space() {
+		err = s.option(&x)
 	}
 	return x, cmp.Or(err, s.end())
 }
 
-func (s *statement) putTail(x *store.Step) error {
-	value, err := s.word("")
-	x.Value = []byte(value)
-	if s.space(); err != nil || s.rest == "" {
-		return err
+// option parses one of the words that may follow the value of a put or an increment, each at most once.
+func (s *statement) option(x *store.Step) error {
+	switch word, _ := s.word(""); {
+	case word == "ttl" && x.TTL == 0:
+		return s.ttl(x)
+	case word == "keep-ttl" && !x.KeepTTL:
+		x.KeepTTL = true
+		return nil
+	case word == "lease" && x.Lease == 0:
+		return s.number("the lease", func(word string) (err error) {
+			x.Lease, err = strconv.ParseUint(word, 10, 64)
+			return err
+		})
+	default:
+		return cli.Invalid("unexpected %.40q after the value", `then put KEY "two words", then put KEY VALUE lease 17, then incr KEY 1 ttl 30s keep-ttl`, word)
 	}
-	if word, err := s.word(""); err != nil || word != "lease" {
-		return cli.Invalid("unexpected %.40q after the value", `then put KEY "two words", then put KEY VALUE lease 17`, word)
+}
+
+func (s *statement) ttl(x *store.Step) error {
+	word, err := s.word("")
+	if err == nil {
+		x.TTL, err = parseTTL(word, store.CheckKeyTTL)
 	}
-	return s.number("the lease", func(word string) (err error) {
-		x.Lease, err = strconv.ParseUint(word, 10, 64)
-		return err
-	})
+	return err
 }
 
 func (s *statement) number(what string, parse func(string) error) error {

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/store"
@@ -26,6 +27,9 @@ then get 'c d'
 then incr d -5
 then put lease ""
 else get a
+else incr n 1 ttl 1m keep-ttl
+else set-ttl a 2s
+else remove-ttl b
 `
 	want := store.Txn{
 		If: []store.Compare{
@@ -40,7 +44,10 @@ else get a
 			{Op: store.Put, Key: "a", Value: []byte("two words"), Lease: 5}, client.DeleteStep("b"), client.GetStep("c d"),
 			client.IncrementStep("d", -5), client.PutStep("lease", []byte{}),
 		},
-		Else: []store.Step{client.GetStep("a")},
+		Else: []store.Step{
+			client.GetStep("a"), {Op: store.Increment, Key: "n", Delta: 1, TTL: time.Minute, KeepTTL: true},
+			client.SetTTLStep("a", 2*time.Second), client.RemoveTTLStep("b"),
+		},
 	}
 	got, err := parseTxn(text)
 	if err != nil || !reflect.DeepEqual(got, want) {
@@ -79,6 +86,9 @@ func TestTxnErrorsNameTheLine(t *testing.T) {
 		"then put a 1 2":                  `unexpected "2" after the value`,
 		"then put a 1 lease":              "a word is missing",
 		"then put a 1 lease x":            `the lease is "x"`,
+		"then put a 1 ttl 0s":             "the TTL is 0s",
+		"then put a 1 ttl 1s ttl 2s":      `unexpected "ttl"`,
+		"then set-ttl a soon":             "is not a duration",
 		"then put '' 1":                   "the key is empty",
 		"then delete a b":                 `unexpected "b" at the end`,
 		"then incr a":                     "a word is missing",

@@ -182,7 +182,7 @@ func (j jsonValue) value(kind Kind) (v Value, _ *store.Error) {
 		}
 	}
 	if j.TTLMS != nil {
-		least, most := store.MinTTL.Milliseconds(), store.MaxTTL.Milliseconds()
+		least, most := store.MinKeyTTL.Milliseconds(), store.MaxKeyTTL.Milliseconds()
 		if *j.TTLMS < least || *j.TTLMS > most {
 			return v, invalid("no ttl_ms for a value that stays", `"ttl_ms" is %d, it must be between %d and %d`, *j.TTLMS, least, most)
 		}

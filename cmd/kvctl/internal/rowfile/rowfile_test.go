@@ -89,7 +89,7 @@ func TestColumnsAreSelectedAndBadInputIsNamed(t *testing.T) {
 		{`{"key":"a","value":"\ud83d\ude00\\ud800"}`, Options{}, `a=😀\ud800`},
 		{`{"key":"a","value":"\ud800"}`, Options{}, "line 1: the line is not valid Unicode"},
 		{`{"key":"a","value":"v","ttl":5}`, Options{}, `unknown field "ttl"`},
-		{`{"key":"a","value":"v","ttl_ms":5}`, Options{}, "it must be between 100 and"},
+		{`{"key":"a","value":"v","ttl_ms":0}`, Options{}, "it must be between 1 and"},
 		{`{"key":"a","value":7}`, Options{}, `"value" must not be the JSON number`},
 		{`{"key":"a"}`, Options{}, "must have either a value"},
 		{"{\"key\":\"a\",\"value\":\"\"}\n\n{\"key\":\"b\",\"val", Options{}, "a=|line 3: the line ends within its object"},

@@ -54,7 +54,7 @@ type export struct {
 	session *client.Session
 	emit    func(rowfile.Row) error
 
-	leases     []leaseTable // cp: by shard
+	leases     []leaseTable // cp: by shard; empty until a node of an earlier release returns a lease
 	last       string       // the last key that was handled
 	emitFailed bool
 }
@@ -69,12 +69,7 @@ func (e *export) scan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if e.info.Mode == store.CP {
-		e.leases = make([]leaseTable, e.info.Groups)
-		if err := e.eachGroup(ctx, e.listLeases); err != nil {
-			return err
-		}
-	}
+	e.leases = make([]leaseTable, e.info.Groups)
 	for item, err := range scanner.Items(ctx) {
 		if err == nil && item.Key != e.last {
 			err = e.handleItem(ctx, item)
@@ -88,7 +83,7 @@ func (e *export) scan(ctx context.Context) error {
 }
 
 func (e *export) handleItem(ctx context.Context, item client.Item) (err error) {
-	if item.Lease != 0 {
+	if item.Lease != 0 && item.Remaining == nil {
 		if item, err = e.withLeaseTTL(ctx, item); err != nil || !item.Found {
 			return err
 		}

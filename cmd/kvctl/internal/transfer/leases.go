@@ -14,8 +14,8 @@ import (
 // maxRereads limits how often a key is read again because its lease has ended.
 const maxRereads = 20
 
-// leaseTable lists the leases of a cp group in the order of their IDs. A scan returns only the ID of
-// a key's lease, and there is no read of a single lease.
+// leaseTable lists the leases of a cp group in the order of their IDs. A node of an earlier release returns
+// only the ID of a key's lease, and there is no read of a single lease.
 type leaseTable []lease
 
 type lease struct {
@@ -58,6 +58,11 @@ func (e *export) listLeases(ctx context.Context, shard uint32) error {
 // is read again, and the result may be a later item, or one that is not found.
 func (e *export) withLeaseTTL(ctx context.Context, item client.Item) (_ client.Item, err error) {
 	shard := e.info.Shard(item.Key)
+	if e.leases[shard] == nil {
+		if err := e.listLeases(ctx, shard); err != nil {
+			return item, err
+		}
+	}
 	l, listed := e.leases[shard].find(item.Lease)
 	for rereads := 0; !listed || l.due && rereads == 0; rereads++ {
 		if rereads == maxRereads {

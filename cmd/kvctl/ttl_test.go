@@ -1,0 +1,39 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestTTLCommands(t *testing.T) {
+	c := inMemory(t, 1)
+	for _, step := range []struct {
+		line   string // with _ for a space within a word
+		status int
+		want   string
+	}{
+		{"ttl get orders/k", 3, `^orders/k is absent\n$`},
+		{"ttl set orders/k 1h -o json", 3, `"found":false`},
+		{"incr orders/k --ttl 87600h --keep-ttl", 0, `^1\n$`},
+		{"incr orders/k --ttl 1h --keep-ttl", 0, `^2\n$`},
+		{"put orders/k 7 --keep-ttl", 0, `replaced \d+\n$`},
+		{"ttl get orders/k", 0, `^(87599h5|87600h)`},
+		{"ttl set orders/k 1h --if-revision 1", 1, `Conflict`},
+		{"ttl set orders/k 90m", 0, `gone in 1h30m0s\n$`},
+		{"get orders/k -o json", 0, `"value":"7","remaining_ms":\[5\d{6}`},
+		{"txn orders --then get_k --then put_k_v_ttl_2h --then get_k", 0, `(?s)expires in 1h[23].*expires in (1h5|2h)`},
+		{"ttl remove orders/k", 0, `the key stays\n$`},
+		{"ttl remove orders/k", 0, `had no TTL\n$`},
+		{"ttl get orders/k", 0, `^none\n$`},
+		{"ttl set orders/k 0s", 2, `between 1ms and 100 years`},
+	} {
+		words := strings.Fields(step.line)
+		for i, word := range words {
+			words[i] = strings.ReplaceAll(word, "_", " ")
+		}
+		if got := kvctl(t, c, step.status, words...); !regexp.MustCompile(step.want).MatchString(got) {
+			t.Errorf("kvctl %s: %q does not match %s", step.line, got, step.want)
+		}
+	}
+}
