@@ -40,6 +40,12 @@ const (
 	Op_OP_GET           Op = 9 // as a step only
 	Op_OP_CLOSE_SESSION Op = 10
 	Op_OP_DELETE_PREFIX Op = 11 // cp: the keys of one group; txn may have comparisons, which must hold
+	Op_OP_SET_TTL       Op = 12 // cp: replaces the TTL or lease of a key by ttl_ns, and keeps its value
+	Op_OP_REMOVE_TTL    Op = 13 // cp
+	// These mean OP_PUT and OP_INCREMENT. Use them with keep_ttl, and with ttl_ns in a step or an
+	// increment: nodes of earlier releases refuse them, where they would ignore these fields.
+	Op_OP_PUT_WITH_TTL       Op = 14
+	Op_OP_INCREMENT_WITH_TTL Op = 15
 )
 
 // Enum value maps for Op.
@@ -57,20 +63,28 @@ var (
 		9:  "OP_GET",
 		10: "OP_CLOSE_SESSION",
 		11: "OP_DELETE_PREFIX",
+		12: "OP_SET_TTL",
+		13: "OP_REMOVE_TTL",
+		14: "OP_PUT_WITH_TTL",
+		15: "OP_INCREMENT_WITH_TTL",
 	}
 	Op_value = map[string]int32{
-		"OP_UNSPECIFIED":   0,
-		"OP_PUT":           1,
-		"OP_DELETE":        2,
-		"OP_OPEN_SESSION":  3,
-		"OP_INCREMENT":     4,
-		"OP_TRANSACT":      5,
-		"OP_GRANT":         6,
-		"OP_KEEP_ALIVE":    7,
-		"OP_REVOKE":        8,
-		"OP_GET":           9,
-		"OP_CLOSE_SESSION": 10,
-		"OP_DELETE_PREFIX": 11,
+		"OP_UNSPECIFIED":        0,
+		"OP_PUT":                1,
+		"OP_DELETE":             2,
+		"OP_OPEN_SESSION":       3,
+		"OP_INCREMENT":          4,
+		"OP_TRANSACT":           5,
+		"OP_GRANT":              6,
+		"OP_KEEP_ALIVE":         7,
+		"OP_REVOKE":             8,
+		"OP_GET":                9,
+		"OP_CLOSE_SESSION":      10,
+		"OP_DELETE_PREFIX":      11,
+		"OP_SET_TTL":            12,
+		"OP_REMOVE_TTL":         13,
+		"OP_PUT_WITH_TTL":       14,
+		"OP_INCREMENT_WITH_TTL": 15,
 	}
 )
 
@@ -1048,6 +1062,7 @@ type WriteRequest struct {
 	User          string                 `protobuf:"bytes,27,opt,name=user,proto3" json:"user,omitempty"`                                           // as of reads
 	SessionWaitNs int64                  `protobuf:"varint,28,opt,name=session_wait_ns,json=sessionWaitNs,proto3" json:"session_wait_ns,omitempty"` // as of reads
 	Prefix        string                 `protobuf:"bytes,29,opt,name=prefix,proto3" json:"prefix,omitempty"`                                       // of OP_DELETE_PREFIX
+	KeepTtl       bool                   `protobuf:"varint,30,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`                     // cp: an existing key keeps its TTL or lease; ttl_ns is for a new key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1257,6 +1272,13 @@ func (x *WriteRequest) GetPrefix() string {
 	return ""
 }
 
+func (x *WriteRequest) GetKeepTtl() bool {
+	if x != nil {
+		return x.KeepTtl
+	}
+	return false
+}
+
 type Txn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	If            []*Compare             `protobuf:"bytes,1,rep,name=if,proto3" json:"if,omitempty"`
@@ -1400,6 +1422,8 @@ type Step struct {
 	Value         []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	Delta         int64                  `protobuf:"zigzag64,4,opt,name=delta,proto3" json:"delta,omitempty"`
 	Lease         uint64                 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
+	TtlNs         int64                  `protobuf:"varint,6,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
+	KeepTtl       bool                   `protobuf:"varint,7,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1469,12 +1493,27 @@ func (x *Step) GetLease() uint64 {
 	return 0
 }
 
+func (x *Step) GetTtlNs() int64 {
+	if x != nil {
+		return x.TtlNs
+	}
+	return 0
+}
+
+func (x *Step) GetKeepTtl() bool {
+	if x != nil {
+		return x.KeepTtl
+	}
+	return false
+}
+
 type StepResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Found         bool                   `protobuf:"varint,1,opt,name=found,proto3" json:"found,omitempty"`
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
 	Replaced      uint64                 `protobuf:"varint,4,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	RemainingNs   int64                  `protobuf:"varint,5,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"` // of a get: what the key has left, 0 if it stays
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1533,6 +1572,13 @@ func (x *StepResult) GetRevision() uint64 {
 func (x *StepResult) GetReplaced() uint64 {
 	if x != nil {
 		return x.Replaced
+	}
+	return 0
+}
+
+func (x *StepResult) GetRemainingNs() int64 {
+	if x != nil {
+		return x.RemainingNs
 	}
 	return 0
 }
@@ -1819,7 +1865,7 @@ type Item struct {
 	Version       uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"`
 	Lease         uint64                 `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`
 	Fields        []string               `protobuf:"bytes,12,rep,name=fields,proto3" json:"fields,omitempty"`                                      // of a map: what each of values is the value of
-	RemainingNs   []int64                `protobuf:"varint,13,rep,packed,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"` // ap: what each of values has left, 0 if it stays; none if all stay
+	RemainingNs   []int64                `protobuf:"varint,13,rep,packed,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"` // what each of values has left, 0 if it stays; none if all stay
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7957,7 +8003,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12!\n" +
 	"\fremaining_ns\x18\x03 \x01(\x03R\vremainingNs\x12\x12\n" +
-	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xad\x05\n" +
+	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xc8\x05\n" +
 	"\fWriteRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -7985,7 +8031,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\acluster\x18\x1a \x01(\tR\acluster\x12\x12\n" +
 	"\x04user\x18\x1b \x01(\tR\x04user\x12&\n" +
 	"\x0fsession_wait_ns\x18\x1c \x01(\x03R\rsessionWaitNs\x12\x16\n" +
-	"\x06prefix\x18\x1d \x01(\tR\x06prefix\"|\n" +
+	"\x06prefix\x18\x1d \x01(\tR\x06prefix\x12\x19\n" +
+	"\bkeep_ttl\x18\x1e \x01(\bR\akeepTtl\"|\n" +
 	"\x03Txn\x12%\n" +
 	"\x02if\x18\x01 \x03(\v2\x15.dialkv.kv.v1.CompareR\x02if\x12&\n" +
 	"\x04then\x18\x02 \x03(\v2\x12.dialkv.kv.v1.StepR\x04then\x12&\n" +
@@ -8009,19 +8056,22 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x12RELATION_NOT_EQUAL\x10\x02\x12\x11\n" +
 	"\rRELATION_LESS\x10\x03\x12\x14\n" +
 	"\x10RELATION_GREATER\x10\x04B\b\n" +
-	"\x06_value\"|\n" +
+	"\x06_value\"\xae\x01\n" +
 	"\x04Step\x12 \n" +
 	"\x02op\x18\x01 \x01(\x0e2\x10.dialkv.kv.v1.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x14\n" +
 	"\x05delta\x18\x04 \x01(\x12R\x05delta\x12\x14\n" +
-	"\x05lease\x18\x05 \x01(\x04R\x05lease\"p\n" +
+	"\x05lease\x18\x05 \x01(\x04R\x05lease\x12\x15\n" +
+	"\x06ttl_ns\x18\x06 \x01(\x03R\x05ttlNs\x12\x19\n" +
+	"\bkeep_ttl\x18\a \x01(\bR\akeepTtl\"\x93\x01\n" +
 	"\n" +
 	"StepResult\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x1a\n" +
-	"\breplaced\x18\x04 \x01(\x04R\breplaced\"\xa8\x01\n" +
+	"\breplaced\x18\x04 \x01(\x04R\breplaced\x12!\n" +
+	"\fremaining_ns\x18\x05 \x01(\x03R\vremainingNs\"\xa8\x01\n" +
 	"\tCondition\x120\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1c.dialkv.kv.v1.Condition.KindR\x04kind\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x1a\n" +
@@ -8530,7 +8580,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aanswers\x18\x02 \x01(\bR\aanswers\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12,\n" +
-	"\x06format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format*\xd3\x01\n" +
+	"\x06format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format*\xa6\x02\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -8546,7 +8596,12 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06OP_GET\x10\t\x12\x14\n" +
 	"\x10OP_CLOSE_SESSION\x10\n" +
 	"\x12\x14\n" +
-	"\x10OP_DELETE_PREFIX\x10\v*U\n" +
+	"\x10OP_DELETE_PREFIX\x10\v\x12\x0e\n" +
+	"\n" +
+	"OP_SET_TTL\x10\f\x12\x11\n" +
+	"\rOP_REMOVE_TTL\x10\r\x12\x13\n" +
+	"\x0fOP_PUT_WITH_TTL\x10\x0e\x12\x19\n" +
+	"\x15OP_INCREMENT_WITH_TTL\x10\x0f*U\n" +
 	"\x06Format\x12\x16\n" +
 	"\x12FORMAT_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

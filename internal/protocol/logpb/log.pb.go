@@ -42,6 +42,8 @@ const (
 	Command_OP_GET           Command_Op = 10 // as a step only
 	Command_OP_CLOSE_SESSION Command_Op = 14
 	Command_OP_DELETE_PREFIX Command_Op = 16 // the keys that begin with key, if the comparisons of txn hold; alone in its entry
+	Command_OP_SET_TTL       Command_Op = 17
+	Command_OP_REMOVE_TTL    Command_Op = 18
 	// What a leader proposes by itself.
 	Command_OP_EXPIRE  Command_Op = 11 // lease, if it was kept alive no more than renewals times
 	Command_OP_TRIM    Command_Op = 12 // drop the changes below expect_revision
@@ -65,6 +67,8 @@ var (
 		10: "OP_GET",
 		14: "OP_CLOSE_SESSION",
 		16: "OP_DELETE_PREFIX",
+		17: "OP_SET_TTL",
+		18: "OP_REMOVE_TTL",
 		11: "OP_EXPIRE",
 		12: "OP_TRIM",
 		13: "OP_RESTORE",
@@ -84,6 +88,8 @@ var (
 		"OP_GET":           10,
 		"OP_CLOSE_SESSION": 14,
 		"OP_DELETE_PREFIX": 16,
+		"OP_SET_TTL":       17,
+		"OP_REMOVE_TTL":    18,
 		"OP_EXPIRE":        11,
 		"OP_TRIM":          12,
 		"OP_RESTORE":       13,
@@ -433,10 +439,11 @@ type Command struct {
 	Renewals       uint64                 `protobuf:"varint,13,opt,name=renewals,proto3" json:"renewals,omitempty"`
 	Txn            *Txn                   `protobuf:"bytes,14,opt,name=txn,proto3" json:"txn,omitempty"`
 	Restore        *Restore               `protobuf:"bytes,15,opt,name=restore,proto3" json:"restore,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,16,opt,name=epoch,proto3" json:"epoch,omitempty"`   // of an expiry: the group's when the leader found it due
-	Deps           []byte                 `protobuf:"bytes,17,opt,name=deps,proto3" json:"deps,omitempty"`      // what the writer had seen of other groups
-	Owner          string                 `protobuf:"bytes,18,opt,name=owner,proto3" json:"owner,omitempty"`    // of the session or the lease that it creates
-	Budget         uint64                 `protobuf:"varint,19,opt,name=budget,proto3" json:"budget,omitempty"` // of OP_DELETE_PREFIX: it ends when the keys that it has deleted cost so much
+	Epoch          uint64                 `protobuf:"varint,16,opt,name=epoch,proto3" json:"epoch,omitempty"`                    // of an expiry: the group's when the leader found it due
+	Deps           []byte                 `protobuf:"bytes,17,opt,name=deps,proto3" json:"deps,omitempty"`                       // what the writer had seen of other groups
+	Owner          string                 `protobuf:"bytes,18,opt,name=owner,proto3" json:"owner,omitempty"`                     // of the session or the lease that it creates
+	Budget         uint64                 `protobuf:"varint,19,opt,name=budget,proto3" json:"budget,omitempty"`                  // of OP_DELETE_PREFIX: it ends when the keys that it has deleted cost so much
+	KeepTtl        bool                   `protobuf:"varint,20,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"` // an existing key keeps its lease; ttl_ms is for a new key
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -604,6 +611,13 @@ func (x *Command) GetBudget() uint64 {
 	return 0
 }
 
+func (x *Command) GetKeepTtl() bool {
+	if x != nil {
+		return x.KeepTtl
+	}
+	return false
+}
+
 type Txn struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	If            []*Compare             `protobuf:"bytes,1,rep,name=if,proto3" json:"if,omitempty"`
@@ -747,6 +761,8 @@ type Step struct {
 	Value         []byte                 `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
 	Delta         int64                  `protobuf:"zigzag64,4,opt,name=delta,proto3" json:"delta,omitempty"`
 	Lease         uint64                 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
+	TtlMs         int64                  `protobuf:"varint,6,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	KeepTtl       bool                   `protobuf:"varint,7,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -814,6 +830,20 @@ func (x *Step) GetLease() uint64 {
 		return x.Lease
 	}
 	return 0
+}
+
+func (x *Step) GetTtlMs() int64 {
+	if x != nil {
+		return x.TtlMs
+	}
+	return 0
+}
+
+func (x *Step) GetKeepTtl() bool {
+	if x != nil {
+		return x.KeepTtl
+	}
+	return false
 }
 
 // A piece of a snapshot on its way through the log. The pieces of one restore fill a
@@ -1192,7 +1222,7 @@ type Lease struct {
 	TtlMs         int64                  `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	Renewals      uint64                 `protobuf:"varint,3,opt,name=renewals,proto3" json:"renewals,omitempty"`                    // how often it was kept alive
 	Keys          uint64                 `protobuf:"varint,4,opt,name=keys,proto3" json:"keys,omitempty"`                            // attached to it
-	Own           bool                   `protobuf:"varint,5,opt,name=own,proto3" json:"own,omitempty"`                              // made for one put: it ends with its key
+	Own           bool                   `protobuf:"varint,5,opt,name=own,proto3" json:"own,omitempty"`                              // made for the TTL of one key: it ends with its key
 	Owner         string                 `protobuf:"bytes,6,opt,name=owner,proto3" json:"owner,omitempty"`                           // who may use it; empty: whoever knows it
 	RenewedMs     int64                  `protobuf:"varint,7,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"` // the lease clock at its grant or its last renewal
 	unknownFields protoimpl.UnknownFields
@@ -1737,6 +1767,8 @@ type StepAnswer struct {
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
 	Replaced      uint64                 `protobuf:"varint,4,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	Lease         uint64                 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`                                // of a get: the key's
+	RemainingMs   int64                  `protobuf:"varint,6,opt,name=remaining_ms,json=remainingMs,proto3" json:"remaining_ms,omitempty"` // of that lease, by the lease clock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1795,6 +1827,20 @@ func (x *StepAnswer) GetRevision() uint64 {
 func (x *StepAnswer) GetReplaced() uint64 {
 	if x != nil {
 		return x.Replaced
+	}
+	return 0
+}
+
+func (x *StepAnswer) GetLease() uint64 {
+	if x != nil {
+		return x.Lease
+	}
+	return 0
+}
+
+func (x *StepAnswer) GetRemainingMs() int64 {
+	if x != nil {
+		return x.RemainingMs
 	}
 	return 0
 }
@@ -4702,7 +4748,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tleader_ms\x18\x03 \x01(\x03R\bleaderMs\x12\x1d\n" +
 	"\n" +
 	"elapsed_ms\x18\x04 \x01(\x03R\telapsedMs\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"\xca\a\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\"\x88\b\n" +
 	"\aCommand\x12)\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x19.dialkv.log.v1.Command.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -4723,7 +4769,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05epoch\x18\x10 \x01(\x04R\x05epoch\x12\x12\n" +
 	"\x04deps\x18\x11 \x01(\fR\x04deps\x12\x14\n" +
 	"\x05owner\x18\x12 \x01(\tR\x05owner\x12\x16\n" +
-	"\x06budget\x18\x13 \x01(\x04R\x06budget\"\xa0\x02\n" +
+	"\x06budget\x18\x13 \x01(\x04R\x06budget\x12\x19\n" +
+	"\bkeep_ttl\x18\x14 \x01(\bR\akeepTtl\"\xc3\x02\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -4740,7 +4787,10 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x06OP_GET\x10\n" +
 	"\x12\x14\n" +
 	"\x10OP_CLOSE_SESSION\x10\x0e\x12\x14\n" +
-	"\x10OP_DELETE_PREFIX\x10\x10\x12\r\n" +
+	"\x10OP_DELETE_PREFIX\x10\x10\x12\x0e\n" +
+	"\n" +
+	"OP_SET_TTL\x10\x11\x12\x11\n" +
+	"\rOP_REMOVE_TTL\x10\x12\x12\r\n" +
 	"\tOP_EXPIRE\x10\v\x12\v\n" +
 	"\aOP_TRIM\x10\f\x12\x0e\n" +
 	"\n" +
@@ -4773,13 +4823,15 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x0eRELATION_EQUAL\x10\x01\x12\x16\n" +
 	"\x12RELATION_NOT_EQUAL\x10\x02\x12\x11\n" +
 	"\rRELATION_LESS\x10\x03\x12\x14\n" +
-	"\x10RELATION_GREATER\x10\x04\"\x85\x01\n" +
+	"\x10RELATION_GREATER\x10\x04\"\xb7\x01\n" +
 	"\x04Step\x12)\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x19.dialkv.log.v1.Command.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\fR\x05value\x12\x14\n" +
 	"\x05delta\x18\x04 \x01(\x12R\x05delta\x12\x14\n" +
-	"\x05lease\x18\x05 \x01(\x04R\x05lease\"\x9c\x01\n" +
+	"\x05lease\x18\x05 \x01(\x04R\x05lease\x12\x15\n" +
+	"\x06ttl_ms\x18\x06 \x01(\x03R\x05ttlMs\x12\x19\n" +
+	"\bkeep_ttl\x18\a \x01(\bR\akeepTtl\"\x9c\x01\n" +
 	"\aRestore\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05piece\x18\x02 \x01(\rR\x05piece\x12)\n" +
@@ -4860,13 +4912,15 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\adeleted\x18\r \x01(\x04R\adeleted\x12\x12\n" +
 	"\x04more\x18\x0e \x01(\bR\x04more\":\n" +
 	"\aAnswers\x12/\n" +
-	"\aanswers\x18\x01 \x03(\v2\x15.dialkv.log.v1.AnswerR\aanswers\"p\n" +
+	"\aanswers\x18\x01 \x03(\v2\x15.dialkv.log.v1.AnswerR\aanswers\"\xa9\x01\n" +
 	"\n" +
 	"StepAnswer\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x1a\n" +
-	"\breplaced\x18\x04 \x01(\x04R\breplaced\"\xe5\x01\n" +
+	"\breplaced\x18\x04 \x01(\x04R\breplaced\x12\x14\n" +
+	"\x05lease\x18\x05 \x01(\x04R\x05lease\x12!\n" +
+	"\fremaining_ms\x18\x06 \x01(\x03R\vremainingMs\"\xe5\x01\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1a\n" +
 	"\bkeyspace\x18\x02 \x01(\x04R\bkeyspace\x12\x14\n" +

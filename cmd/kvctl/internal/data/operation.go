@@ -37,7 +37,7 @@ type writing struct {
 	ifRevision    uint64
 	conditional   bool // --if-revision was given
 	ttl           time.Duration
-	expires       bool   // --ttl was given
+	expires       bool // --ttl was given
 	keepTTL       bool
 	reportsFound  bool   // the reply says whether the key was there
 	valueFile     string // of a put
