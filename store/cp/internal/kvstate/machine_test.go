@@ -3,6 +3,7 @@ package kvstate
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -52,6 +53,29 @@ func TestReplacedTTLsLeaveNoTimers(t *testing.T) {
 	if k := m.Expiry(); len(k.timers) != 2 || len(k.queue) != 2 {
 		t.Errorf("two keys have %d timers, and the queue has %d", len(k.timers), len(k.queue))
 	}
+}
+
+func TestSessionKeepsALimitedNumberOfSteps(t *testing.T) {
+	tx := started(t).state.begin()
+	id := tx.openSession("").Revision
+	send := func(number, lowest uint64, steps int) *logpb.Answer {
+		txn := &logpb.Txn{Then: slices.Repeat([]*logpb.Step{{Op: logpb.Command_OP_PUT, Key: "k"}}, steps)}
+		return tx.command(&logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: txn, Session: id, Number: number, Lowest: lowest})
+	}
+	wantRepeated := func(number, lowest uint64, steps int, want store.Code) {
+		t.Helper()
+		first, again := send(number, lowest, steps), send(number, lowest, steps)
+		if len(first.Steps) != steps || again.Revision != first.Revision || again.Code != string(want) || want == "" && len(again.Steps) != steps {
+			t.Errorf("request %d: %d steps, and at the repetition %d steps and %q", number, len(first.Steps), len(again.Steps), again.Code)
+		}
+	}
+	const fit = maxKeptSteps / store.MaxTxnSteps
+	for n := range uint64(fit) {
+		wantRepeated(n+1, 1, store.MaxTxnSteps, "")
+	}
+	wantRepeated(fit+1, 1, store.MaxSteps+1, store.Unknown)
+	wantRepeated(fit+2, 1, store.MaxSteps, "")
+	wantRepeated(fit+3, 3, store.MaxTxnSteps, "")
 }
 
 func started(t *testing.T) *Machine {

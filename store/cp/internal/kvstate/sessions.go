@@ -22,6 +22,7 @@ const (
 	maxSessions  = 64 << 10       // in one group
 	maxKept      = 1024           // answers that the group keeps for a session
 	maxKeptValue = 4 << 10        // bytes of values in a kept answer
+	maxKeptSteps = 16 << 10       // steps in the answers of a session, beyond which no long one is kept
 	answersInRow = 16             // how many consecutive numbers share a row
 	sessionIdle  = 60 * 60 * 1000 // milliseconds of leader-proposed time before a session may be evicted
 )
@@ -157,8 +158,28 @@ func (t *tx) sessionOf(c *logpb.Command) (*session, *logpb.Answer) {
 // keepAnswer stores the answer to a numbered command for repeated requests.
 func (t *tx) keepAnswer(s *session, number uint64, answer *logpb.Answer) {
 	answer.Number, answer.Epoch = number, t.s.meta.Epoch
+	// Earlier releases keep all answers of up to store.MaxSteps steps, and replicas must not differ.
+	if n := len(answer.Steps); n > store.MaxSteps && s.keptSteps()+n > maxKeptSteps {
+		answer = withoutSteps(answer, fmt.Sprintf("the results of its %d steps", n))
+	}
 	s.answers[number] = withoutLargeValues(answer)
 	t.answers[rowOf(s.Id, number)] = true
+}
+
+// keptSteps returns the number of steps in the answers of the session.
+func (s *session) keptSteps() (n int) {
+	for _, a := range s.answers {
+		n += len(a.Steps)
+	}
+	return n
+}
+
+// withoutSteps returns an error that says that a transaction was applied, and what is missing of its answer.
+func withoutSteps(answer *logpb.Answer, missing string) *logpb.Answer {
+	return &logpb.Answer{
+		Number: answer.Number, Epoch: answer.Epoch, Code: string(store.Unknown), Revision: answer.Revision,
+		Msg: fmt.Sprintf("the transaction was done at revision %d; %s are not kept for a repeated request", answer.Revision, missing),
+	}
 }
 
 // valueNotKept ends the message of a kept Conflict whose value was removed. Stored sessions contain it.
@@ -189,10 +210,7 @@ func withoutLargeValues(answer *logpb.Answer) *logpb.Answer {
 	case size <= maxKeptValue:
 		return answer
 	case len(answer.Steps) > 0:
-		return &logpb.Answer{
-			Number: answer.Number, Epoch: answer.Epoch, Code: string(store.Unknown), Revision: answer.Revision,
-			Msg: fmt.Sprintf("the transaction was done at revision %d; the %d bytes it read are not kept for a repeated request", answer.Revision, size),
-		}
+		return withoutSteps(answer, fmt.Sprintf("the %d bytes it read", size))
 	}
 	return &logpb.Answer{
 		Number: answer.Number, Epoch: answer.Epoch, Code: answer.Code, Revision: answer.Revision, Found: answer.Found,

@@ -84,7 +84,8 @@ func (t *tx) compare(x *logpb.Compare) bool {
 func (t *tx) refuses(steps []*logpb.Step) *logpb.Answer {
 	p := &simulation{t: t, keys: make(map[string]simulatedKey), attached: make(map[uint64]int)}
 	for i, s := range steps {
-		if refused := p.step(s); refused != nil {
+		refused := p.step(s)
+		if refused = cmp.Or(refused, tooLarge("write", p.written, store.MaxRequest)); refused != nil {
 			refused.Msg = fmt.Sprintf("step %d, key %q: %s", i+1, s.Key, refused.Msg)
 			return refused
 		}
@@ -126,6 +127,7 @@ func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
 	case logpb.Command_OP_DELETE:
 		p.attached[k.lease]--
 		p.keys[s.Key] = simulatedKey{}
+		p.written += len(s.Key)
 		return nil
 	case logpb.Command_OP_INCREMENT:
 		if k.record == nil && k.exists() {
@@ -136,6 +138,7 @@ func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
 			return refused
 		}
 		k.record, k.size = &logpb.Record{Value: value}, len(value)
+		p.written += len(s.Key) // not the sum, so that no transaction of an earlier release is refused
 		return p.write(s, k)
 	case logpb.Command_OP_PUT:
 		k.record, k.size = &logpb.Record{Value: s.Value}, len(s.Value)
@@ -144,7 +147,7 @@ func (p *simulation) step(s *logpb.Step) (refused *logpb.Answer) {
 		return nil
 	}
 	p.written += len(s.Key) + k.size
-	return cmp.Or(tooLarge("write", p.written, store.MaxRequest), p.write(s, k))
+	return p.write(s, k)
 }
 
 // write simulates what a step does to the lease of a key, and notes the key. k has the new value.
