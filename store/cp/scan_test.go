@@ -123,7 +123,10 @@ func TestItemTellsItsRevisionsVersionAndLease(t *testing.T) {
 				t.Fatalf("%+v: %v, %v", q, page, err)
 			}
 			got := page.Items[0]
-			got.Values = nil
+			if len(got.Remaining) != len(got.Values) {
+				t.Errorf("%+v: %d values have %v left", q, len(got.Values), got.Remaining)
+			}
+			got.Values, got.Remaining = nil, nil
 			if fmt.Sprint(got) != fmt.Sprint(want) || page.Revision != second.Revision {
 				t.Errorf("%+v: %+v at %d, want %+v at %d", q, got, page.Revision, want, second.Revision)
 			}
