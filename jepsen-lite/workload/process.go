@@ -214,6 +214,8 @@ func (s step) sendTo(ctx context.Context, k keyspace, opts []client.Option) (his
 		return s.read(k.Read(ctx, s.query(), opts...))
 	case s.kind == history.Scan:
 		return s.scan(ctx, k, opts)
+	case s.ttlSteps != nil:
+		return s.wrote(s.putBySteps(ctx, k, opts))
 	case s.lists != nil:
 		return retryConflicts(func() history.Answer { return s.lists.try(ctx, k, opts) }), observation{}
 	}

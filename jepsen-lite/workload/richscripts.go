@@ -234,12 +234,15 @@ func (m *leasedKeys) next() step {
 	lease := m.leases[key]
 	n := m.rng.IntN(100)
 	switch {
-	case n < 22:
-		s := m.put(key)
-		s.ttl = shortTTL + time.Duration(m.rng.Int64N(int64(longTTL-shortTTL)))
-		return s
 	case n < 24:
-		return m.put(key)
+		s := m.put(key)
+		if n < 22 {
+			s.ttl = shortTTL + time.Duration(m.rng.Int64N(int64(longTTL-shortTTL)))
+		}
+		if n%2 == 0 {
+			s.ttlSteps = m.ttlSteps(s)
+		}
+		return s
 	case n < 27:
 		s, _ := m.remove(key)
 		return s

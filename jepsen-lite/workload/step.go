@@ -37,6 +37,7 @@ type step struct {
 	lists    appending     // of a txn: what it does with lists; txn is then nil
 	page     int           // of a scan with prefix key: items per page
 	ttl      time.Duration // of a put or a lock
+	ttlSteps []store.Step  // of a put: a transaction that is sent in its place, or nil
 	lease    uint64        // of a keepalive or a revoke
 	guard    *guard        // of a fenced put
 	heldLock *client.Lock  // of an unlock
