@@ -71,6 +71,7 @@ func TestInterruptedImportReportsItsLinesAndCanBeRepeated(t *testing.T) {
 			}
 		}
 
+		c.Settle() // otherwise n3 may be the only replica with the writes
 		c.Kill("n3")
 		time.Sleep(time.Second)
 		if report, err := load(t.Context(), k, twoChunks(), noProgress); !errors.Is(err, store.TooStale) || report.Written.Rows > 0 {
