@@ -83,6 +83,15 @@ func (l *Lock) Lost() <-chan struct{} { return l.seat.life.Done() }
 // the lock is released when its lease ends.
 func (l *Lock) Unlock(ctx context.Context) error { return l.seat.release(ctx) }
 
+// Detach stops renewing the lock without releasing it, and returns its lease. The lock is then held until the
+// lease ends or is revoked. Another process can renew it: see Keyspace.Lease, with the key of the Fence. Lost is
+// closed, because this client no longer watches the lock.
+func (l *Lock) Detach() *Lease {
+	l.seat.leave()
+	l.seat.running.Wait()
+	return l.seat.lease
+}
+
 // Locks and elections are fair queues. They use only exported calls, so that an application can
 // copy and change them. Each candidate has a key under a common prefix, attached to a lease that it
 // keeps alive. The oldest key holds the lock. Each of the others watches the key created just

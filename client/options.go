@@ -35,6 +35,7 @@ type writeOptions struct {
 	lease   *Lease
 	leased  bool // WithLease was given, perhaps with nil
 	fence   *Fence
+	read    uint64 // the ID of the keyspace in which IfUnchanged has read the key, or 0
 	place   string // a key of the group, for a command that has none
 }
 
@@ -79,6 +80,17 @@ func IfRevision(revision uint64) Option {
 		return Create()
 	}
 	return func(o *options) { o.write.If = store.Condition{Kind: store.IfRevision, Revision: revision} }
+}
+
+// IfUnchanged makes a write fail with Conflict unless its key is as a Get has returned it, or still absent.
+// Unlike IfRevision it also fails if the keyspace was deleted and created again, where revisions begin anew; with
+// Config.At only once the client knows of that. cp only.
+func IfUnchanged(item Item) Option {
+	condition := Create()
+	if item.Found {
+		condition = IfRevision(item.Revision)
+	}
+	return func(o *options) { condition(o); o.write.read = item.Proof.Group.Keyspace }
 }
 
 // WithTTL deletes the key of a Put, or on cp of an Increment, after d, and never earlier, unless it is

@@ -114,7 +114,7 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 	}
 	timed := withTimeout(ctx, o.timeout, k.c.cfg.Timeout)
 	defer timed.Free()
-	if k.c.dispatch.findsGroups() && hasKey(sent) && sent.Prefix == "" && o.write.lease == nil {
+	if k.c.dispatch.findsGroups() && hasKey(sent) && sent.Prefix == "" && o.write.lease == nil && o.write.read == 0 {
 		result, err = k.writeGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, sent, o.session)
 	} else {
 		err = k.routed(timed, func(ks shard.Keyspace) error {
@@ -203,6 +203,8 @@ func groupOf(ks shard.Keyspace, c store.Command, o options) (store.GroupID, erro
 		return store.GroupID{Keyspace: ks.ID, Shard: list[0]}, nil
 	case o.shard != nil:
 		return store.GroupID{}, invalid("a write goes to the group of its key", "client.InGroup with a range")
+	case o.write.read != 0 && o.write.read != ks.ID:
+		return store.GroupID{}, &store.Error{Code: store.Conflict, Msg: "the key was read in another keyspace, or in an earlier one of this name", Try: "read it again"}
 	case lease != nil && lease.k.name != ks.Name:
 		return store.GroupID{}, invalid(fmt.Sprintf("the lease is of keyspace %q, not of %q", lease.k.name, ks.Name), "a lease of the key's keyspace")
 	case lease != nil && lease.k.replacedBy(ks):
