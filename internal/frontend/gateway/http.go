@@ -60,17 +60,6 @@ func ListenHTTP(flag, addr string) (*HTTP, error) {
 	return &HTTP{l: l, limit: strings.TrimPrefix(flag, "--")}, nil
 }
 
-// IsLocalName reports whether the Host header of a request is an IP address or localhost, so that no other
-// site can be meant.
-func IsLocalName(host string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	} else if len(host) > 2 && host[0] == '[' {
-		host = host[1 : len(host)-1]
-	}
-	return host == "localhost" || net.ParseIP(host) != nil
-}
-
 // Addr returns the address with the port that was bound.
 func (h *HTTP) Addr() string { return h.l.Addr().String() }
 

@@ -22,6 +22,13 @@ const (
 	retryAfter = time.Second      // for errors of the API itself that pass
 )
 
+// Media types of answers.
+const (
+	jsonType   = "application/json"
+	bytesType  = "application/octet-stream"
+	eventsType = "text/event-stream"
+)
+
 // problem is an error as RFC 9457 describes it, with what the call has found out.
 type problem struct {
 	Title        string     `json:"title"`
@@ -92,13 +99,14 @@ var hints = map[store.Code]string{
 // asRequests replaces commands and flags of kvctl in hints with requests and headers.
 var asRequests = strings.NewReplacer(
 	"--level ", "Kv-Level: ", "--timeout", "Kv-Timeout", "--context", "Kv-Context", " (--at NODE)", "", ", or --blind", "",
+	"Lock, which waits for it", `again later, or a longer "wait"`, "kvctl keyspace list", "GET /v1/keyspaces",
 	"KEYSPACE/KEY with", "/v1/keyspaces/KEYSPACE/keys/KEY with",
 	"kvctl set add: put a member", `POST {"add": "MEMBER"}`, "kvctl map put: put a field", `POST {"put_field": {"field": "FIELD", "value": "VALUE"}}`,
 )
 
 func hintOf(e *store.Error) string {
 	try := asRequests.Replace(e.Try)
-	if strings.Contains(try, "client.") || strings.Contains(try, "--") {
+	if strings.Contains(try, "client.") || strings.Contains(try, "--") && !strings.Contains(try, "kvnode --") {
 		try = ""
 	}
 	if e.Code == store.Invalid && (e.Op == store.Increment.String() || e.Op == store.Transact.String()) {
@@ -122,6 +130,10 @@ func problemOf(status int, seen *replies.Reply, err error) problem {
 // problem sends err as the answer. After a failed condition, seen is the current state of the key.
 func (c *call) problem(status int, seen *replies.Reply, err error) {
 	c.discardBody()
+	if (status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout) && c.isEventSource() {
+		c.askToReconnect(err)
+		return
+	}
 	if status == http.StatusUnauthorized {
 		c.w.Header().Set("WWW-Authenticate", "Bearer")
 	}
@@ -137,45 +149,38 @@ func (c *call) answer(result any, err error) {
 		c.w.Header().Set("Kv-Session", c.session.Token())
 	}
 	seen, _ := result.(*replies.Reply)
-	if exact, ok := result.(exactValue); ok {
-		seen = exact.Reply
+	exact, isVerbatim := result.(verbatim)
+	if isVerbatim {
+		seen = exact.seen
 	}
-	if seen != nil {
-		c.describeKey(seen)
-	}
-	if err != nil {
+	c.describeKey(seen)
+	switch {
+	case err != nil:
 		c.problem(statusOf(err), seen, err)
-		return
-	}
-	if etag := c.w.Header().Get("ETag"); c.isRead() && etag != "" && c.Header.Get("If-None-Match") == etag {
-		c.w.WriteHeader(http.StatusNotModified)
-		return
-	}
-	switch result := result.(type) {
-	case nil:
-	case exactValue:
-		c.send(http.StatusOK, "application/octet-stream", result.value)
+	case result == nil, c.isRead() && c.refuseRead():
+	case isVerbatim:
+		c.send(http.StatusOK, exact.kind, exact.body)
 	default:
-		c.send(http.StatusOK, "application/json", encode(result))
+		c.send(http.StatusOK, jsonType, encode(result))
 	}
 }
 
 func (c *call) isRead() bool { return c.Method == http.MethodGet || c.Method == http.MethodHead }
 
-// exactValue is the value of a key, which is sent as it is.
-type exactValue struct {
-	*replies.Reply
-	value []byte
+// verbatim is an answer that is sent as it is, such as the value of a key.
+type verbatim struct {
+	seen *replies.Reply // of a key, or nil
+	kind string
+	body []byte
 }
 
-// describeKey sets the headers by which a later write can refer to what the key holds.
+// describeKey sets the headers by which a later write can refer to what the key holds. r may be nil.
 func (c *call) describeKey(r *replies.Reply) {
-	if r.Context != "" {
+	if r != nil && r.Context != "" {
 		c.w.Header().Set("Kv-Context", r.Context)
 	}
-	absent := c.Method == http.MethodDelete || r.Found != nil && !*r.Found
-	if r.Revision != nil && !absent {
-		c.w.Header().Set("ETag", strconv.Quote(strconv.FormatUint(*r.Revision, 10)))
+	if c.version.etag != "" {
+		c.w.Header().Set("ETag", `"`+c.version.etag+`"`)
 	}
 }
 

@@ -70,5 +70,7 @@ func TestUnchangedKeysAreNotSent(t *testing.T) {
 		}
 		a.want(a.do("", method, key, `If-None-Match: "1"`), 200)
 	}
-	a.want(a.do("", "HEAD", "/keyspaces/orders/watch"), 405)
+	for _, path := range []string{"/openapi.yaml", "/keyspaces", "/keyspaces/orders/keys", "/keyspaces/orders/watch"} {
+		a.want(a.do("", "HEAD", path), 200)
+	}
 }

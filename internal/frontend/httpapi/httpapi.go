@@ -5,6 +5,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	_ "embed"
@@ -25,8 +26,8 @@ import (
 // Limits of a node. A request counts while the cluster works on it, not while it arrives or its answer is
 // sent, so clients that send or read slowly keep no others out.
 const (
-	maxRequests = 512
-	maxWatches  = 256
+	maxRequests    = 512
+	defaultWatches = 1024
 )
 
 // Document is the OpenAPI document of the API.
@@ -41,6 +42,10 @@ type Config struct {
 	Enter func(ctx context.Context, state *tls.ConnectionState, token string) (context.Context, *client.Client, error)
 	// Open is whether callers need neither a certificate nor a token.
 	Open bool
+	// Hosts are the names at which callers without a certificate or a token are served.
+	Hosts gateway.Hosts
+	// Watches limits the open watches, together with the requests that wait for a lock; 1024 if zero.
+	Watches int
 	// Memory, if set, limits large requests that arrive and large answers that are sent.
 	Memory *budget.Budget
 }
@@ -58,7 +63,7 @@ func New(cfg Config) *API {
 	return &API{
 		cfg: cfg, crossing: http.NewCrossOriginProtection(),
 		requests: slots{make(chan struct{}, maxRequests), "requests are in progress"},
-		watches:  slots{make(chan struct{}, maxWatches), "watches are open"},
+		watches:  slots{make(chan struct{}, cmp.Or(cfg.Watches, defaultWatches)), "watches are open or requests wait for locks"},
 	}
 }
 
@@ -72,25 +77,31 @@ type call struct {
 	keyspace      *client.Keyspace
 	key           string
 	opts          []client.Option
+	timeout       time.Duration // of Kv-Timeout, or 0
+	conditions    conditions
+	version       version // of what the answer shows
 }
 
-// handler serves a method of a route. It returns a value for a JSON answer, an exactValue, or nil if it has
+// handler serves a method of a route. It returns a value for a JSON answer, a verbatim, or nil if it has
 // answered. A reply that comes with an error is part of the problem.
 type handler func(*call) (any, error)
 
-// routes has the handlers by route and method.
+// routes has the handlers by route and method. Every route with GET also has HEAD (RFC 9110, section 9.1).
 var routes = map[string]map[string]handler{
-	"/v1/openapi.yaml":              {http.MethodGet: (*call).describe},
-	"/v1/keyspaces":                 {http.MethodGet: (*call).keyspaces},
-	"/v1/keyspaces/{keyspace}/keys": {http.MethodGet: (*call).scan},
+	"/v1/openapi.yaml":              {http.MethodGet: (*call).describe, http.MethodHead: (*call).describe},
+	"/v1/keyspaces":                 {http.MethodGet: (*call).keyspaces, http.MethodHead: (*call).keyspaces, http.MethodPost: (*call).createKeyspace},
+	"/v1/keyspaces/{keyspace}/keys": {http.MethodGet: (*call).scan, http.MethodHead: (*call).scan},
 	"/v1/keyspaces/{keyspace}/keys/{key...}": {
 		http.MethodGet: (*call).get, http.MethodHead: (*call).get, http.MethodPut: (*call).put, http.MethodDelete: (*call).remove, http.MethodPost: (*call).update,
 	},
 	"/v1/keyspaces/{keyspace}/leases":          {http.MethodPost: (*call).grant},
 	"/v1/keyspaces/{keyspace}/leases/{key...}": {http.MethodPost: (*call).renew, http.MethodDelete: (*call).revoke},
+	"/v1/keyspaces/{keyspace}/locks/{key...}":  {http.MethodPost: (*call).lock},
 	"/v1/keyspaces/{keyspace}/txn":             {http.MethodPost: (*call).txn},
-	"/v1/keyspaces/{keyspace}/watch":           {http.MethodGet: (*call).watch},
+	"/v1/keyspaces/{keyspace}/watch":           {http.MethodGet: (*call).watch, http.MethodHead: (*call).watch},
 }
+
+func (c *call) describe() (any, error) { return verbatim{kind: "application/yaml", body: Document}, nil }
 
 // split returns the route of a path, and its keyspace and key. http.ServeMux would redirect requests for
 // keys with empty segments or dots, such as a//b.
@@ -130,7 +141,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.problem(http.StatusMethodNotAllowed, nil, &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("the route has no method %.20q", r.Method), Try: list})
 	default:
 		c.keyspace, c.key = c.client.Keyspace(keyspace), key
-		if err := c.prepare(strings.Contains(route, "{keyspace}")); err != nil {
+		if err := c.prepare(route); err != nil {
 			c.answer(nil, err)
 			return
 		}
@@ -142,9 +153,8 @@ func allowedMethods(methods map[string]handler) string {
 	return strings.Join(slices.Sorted(maps.Keys(methods)), ", ")
 }
 
-// enter refuses requests of pages of other sites, and lets the client act for the caller. With DNS
-// rebinding a name of another site resolves to this machine. Where callers need no certificate and no
-// token, the Host header must therefore be an IP address or localhost.
+// enter refuses requests of pages of other sites, and lets the client act for the caller. Where callers
+// need no certificate and no token, the Host header must name this node: see gateway.Hosts.
 func (c *call) enter() error {
 	if err := c.api.crossing.Check(c.Request); err != nil {
 		return &store.Error{Code: store.Denied, Msg: "the request comes from another site's page", Try: "a program that is no browser"}
@@ -153,8 +163,10 @@ func (c *call) enter() error {
 	if err != nil {
 		return err
 	}
-	if (c.api.cfg.Open || c.TLS == nil && token == "") && !gateway.IsLocalName(c.Host) {
-		return &store.Error{Code: store.Denied, Msg: fmt.Sprintf("the node is not called %.80q", c.Host), Try: "an IP address or localhost"}
+	if c.api.cfg.Open || c.TLS == nil && token == "" {
+		if err := c.api.cfg.Hosts.Refuse(c.Host); err != nil {
+			return err
+		}
 	}
 	ctx, own, err := c.api.cfg.Enter(c.Context(), c.TLS, token)
 	if err == nil {

@@ -1,10 +1,11 @@
 package httpapi
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"net/http"
 	"strconv"
-	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
@@ -12,44 +13,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-func (c *call) describe() (any, error) {
-	c.send(http.StatusOK, "application/yaml", Document)
-	return nil, nil
-}
-
-// keyspaceJSON describes a keyspace.
-type keyspaceJSON struct {
-	Name       string `json:"name"`
-	Mode       string `json:"mode"`
-	Conflict   string `json:"conflict,omitempty"`
-	W          string `json:"w,omitempty"`
-	Durability string `json:"durability,omitempty"`
-	Groups     uint32 `json:"groups"`
-}
-
-func (c *call) keyspaces() (any, error) {
-	if err := c.parameters().err; err != nil {
-		return nil, err
-	}
-	known, err := c.client.Topology(c.Context())
-	if err != nil {
-		return nil, err
-	}
-	list := []keyspaceJSON{}
-	for _, k := range known.Keyspaces {
-		if k.ID == store.CatalogKeyspace {
-			continue
-		}
-		out := keyspaceJSON{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups}
-		if k.Mode == store.AP {
-			out.Conflict, out.W, out.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
-		}
-		list = append(list, out)
-	}
-	return map[string]any{"keyspaces": list}, nil
-}
-
 func (c *call) get() (any, error) {
+	c.w.Header().Set("Vary", "Accept")
 	if err := c.parameters().err; err != nil {
 		return nil, err
 	}
@@ -64,33 +29,41 @@ func (c *call) get() (any, error) {
 	}
 	r := replies.Read(item)
 	if !item.Found {
-		return &r, &store.Error{Code: store.NotFound, Op: "get", Keyspace: c.keyspace.Name(), Msg: "the key is absent", Try: "a PUT, which creates it"}
+		return &r, c.absent("get")
 	}
-	if !c.wantsBytes() {
-		return &r, nil
+	if r.Revision != nil {
+		c.version = versionOf(true, item.Revision, item.Value)
 	}
-	return c.exact(&r, item)
+	if ttl := item.TTL(); ttl > 0 {
+		c.w.Header().Set("Kv-Remaining-Ms", strconv.FormatInt(int64(ttl/time.Millisecond), 10))
+	}
+	return c.represent(&r, item)
 }
 
-func (c *call) wantsBytes() bool {
-	for kind := range strings.SplitSeq(c.Header.Get("Accept"), ",") {
-		if kind, _, _ = strings.Cut(kind, ";"); strings.TrimSpace(kind) == "application/octet-stream" {
-			return true
-		}
-	}
-	return false
+func (c *call) absent(op string) error {
+	return &store.Error{Code: store.NotFound, Op: op, Keyspace: c.keyspace.Name(), Msg: "the key is absent", Try: "a PUT, which creates it"}
 }
 
-// exact returns the value of a key that holds exactly one plain value.
-func (c *call) exact(r *replies.Reply, item client.Item) (any, error) {
+// represent returns the exact value of a key, unless the client prefers JSON. A key that does not hold exactly
+// one plain value has only JSON.
+func (c *call) represent(r *replies.Reply, item client.Item) (any, error) {
+	asBytes, asJSON := c.accepts(bytesType), c.accepts(jsonType)
+	if asBytes == 0 || asBytes < asJSON {
+		return r, nil
+	}
 	policy, err := c.keyspace.Policy(c.Context())
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
+	case len(item.Values) == 1 && !policy.Fields():
+		return verbatim{r, bytesType, item.Value}, nil
+	case asJSON > 0:
+		return r, nil
 	}
-	if len(item.Values) != 1 || policy.Fields() {
-		return r, &store.Error{Code: store.Conflict, Op: "get", Keyspace: c.keyspace.Name(), Msg: fmt.Sprintf("the key holds %s, not a single plain value", format.Count(len(item.Values), "value")), Try: "Accept: application/json"}
+	return r, &store.Error{
+		Code: store.Conflict, Op: "get", Keyspace: c.keyspace.Name(), Try: "Accept: application/json",
+		Msg: fmt.Sprintf("the key holds %s, not a single plain value", format.Count(len(item.Values), "value")),
 	}
-	return exactValue{r, item.Value}, nil
 }
 
 func (c *call) put() (any, error) {
@@ -98,24 +71,29 @@ func (c *call) put() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.write(func(opts []client.Option) (client.Result, error) {
-		return c.keyspace.Put(c.Context(), c.key, value, opts...)
+	return c.write(func(ctx context.Context, opts ...client.Option) (client.Result, error) {
+		result, err := c.keyspace.Put(ctx, c.key, value, opts...)
+		c.wrote(result, err, value)
+		return result, err
 	})
 }
 
 func (c *call) remove() (any, error) {
-	return c.write(func(opts []client.Option) (client.Result, error) {
-		return c.keyspace.Delete(c.Context(), c.key, opts...)
+	return c.write(func(ctx context.Context, opts ...client.Option) (client.Result, error) {
+		return c.keyspace.Delete(ctx, c.key, opts...)
 	})
 }
 
-// write makes a write with the conditions of the request.
-func (c *call) write(do func([]client.Option) (client.Result, error)) (*replies.Reply, error) {
-	if err := c.parameters().err; err != nil {
-		return nil, err
+// wrote notes the version for the answer to a write that has left the value in the key, if it succeeded on cp.
+func (c *call) wrote(result client.Result, err error, value []byte) {
+	if err == nil && result.Proof.Role != replies.APRole {
+		c.version = versionOf(true, result.Revision, value)
 	}
-	conditions, err := c.conditions()
-	if err != nil {
+}
+
+// write makes a write of the key with the conditions of the request.
+func (c *call) write(do writeFunc) (*replies.Reply, error) {
+	if err := c.parameters().err; err != nil {
 		return nil, err
 	}
 	release, err := c.api.requests.take()
@@ -123,26 +101,10 @@ func (c *call) write(do func([]client.Option) (client.Result, error)) (*replies.
 		return nil, err
 	}
 	defer release()
-	result, err := do(append(c.opts, conditions...))
+	result, err := c.writeIf(do)
 	r := replies.Write(result, err)
+	if errors.Is(err, store.Conflict) && r.Revision != nil {
+		c.version = versionOf(result.Found, result.Revision, result.Value)
+	}
 	return &r, err
-}
-
-// conditions returns the options for If-Match and If-None-Match.
-func (c *call) conditions() (opts []client.Option, err error) {
-	if match := c.Header.Get("If-Match"); match != "" {
-		revision, err := strconv.ParseUint(strings.Trim(match, `"`), 10, 64)
-		if err != nil {
-			return nil, invalid(`If-Match: "17"`, "If-Match is %.40q, and must be the revision of the key", match)
-		}
-		opts = append(opts, client.IfRevision(revision))
-	}
-	switch match := c.Header.Get("If-None-Match"); match {
-	case "":
-	case "*":
-		opts = append(opts, client.Create())
-	default:
-		return nil, invalid("If-None-Match: *", "If-None-Match is %.40q, and only * is supported", match)
-	}
-	return opts, nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/store"
 )
 
 // grantJSON asks for a lease.
@@ -14,14 +15,11 @@ type grantJSON struct {
 }
 
 func (c *call) grant() (any, error) {
-	if err := c.parameters().err; err != nil {
-		return nil, err
-	}
 	var in grantJSON
-	if err := c.decode(&in); err != nil {
+	if err := c.input(&in); err != nil {
 		return nil, err
 	}
-	ttl, err := parseTTL("ttl", in.TTL)
+	ttl, err := parseTTL("ttl", in.TTL, store.CheckTTL)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,8 @@ info:
 
     A key is the rest of the path. Escape its slashes as %2F; those that are not escaped are accepted, too.
     Errors are problem details (RFC 9457). A write whose problem has maybe_applied may have been done.
+    Every GET may also be a HEAD. If-Match and If-None-Match work on all reads and on the writes of one key.
+    Any other write with a condition is refused.
 servers:
   - {url: "http://127.0.0.1:7480"}
 security:
@@ -46,6 +48,29 @@ paths:
         "403": {$ref: "#/components/responses/Problem"}
         "500": {$ref: "#/components/responses/Problem"}
         "503": {$ref: "#/components/responses/Problem"}
+    post:
+      operationId: createKeyspace
+      summary: Create a keyspace
+      description: Needs the right to administer the cluster. It answers when all groups serve, within a minute.
+      parameters:
+        - {name: Kv-Timeout, in: header, description: "how long to try, up to 1m", schema: {type: string, default: 1m}}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/NewKeyspace"}}
+      responses:
+        "200":
+          description: the keyspace serves
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Done"}}
+        "400": {$ref: "#/components/responses/Problem"}
+        "401": {$ref: "#/components/responses/Problem"}
+        "403": {$ref: "#/components/responses/Problem"}
+        "409": {$ref: "#/components/responses/Problem"}
+        "413": {$ref: "#/components/responses/Problem"}
+        "500": {$ref: "#/components/responses/Problem"}
+        "503": {$ref: "#/components/responses/Problem"}
+        "504": {$ref: "#/components/responses/Problem"}
   /v1/keyspaces/{keyspace}/keys:
     parameters:
       - {$ref: "#/components/parameters/Keyspace"}
@@ -89,23 +114,26 @@ paths:
       operationId: get
       summary: Read a key
       description: |
-        With "Accept: application/octet-stream" the answer is the exact value. It is a Conflict if the key has
-        several values, or members or fields.
+        With "Accept: application/octet-stream" the answer is the exact value, unless application/json has a
+        higher weight. A key with several values, or with members or fields, has only JSON: it is a Conflict
+        unless Accept also names application/json.
       parameters:
         - {$ref: "#/components/parameters/Level"}
         - {$ref: "#/components/parameters/Session"}
         - {$ref: "#/components/parameters/Timeout"}
+        - {$ref: "#/components/parameters/IfMatch"}
         - {$ref: "#/components/parameters/IfChanged"}
       responses:
         "200":
           description: what the key holds
           headers:
+            Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
             ETag: {$ref: "#/components/headers/ETag"}
             Kv-Context: {$ref: "#/components/headers/Context"}
             Kv-Session: {$ref: "#/components/headers/Session"}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Reply"}}
-            application/octet-stream: {}
+            application/octet-stream: {schema: {type: string, format: binary}}
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/Problem"}
         "401": {$ref: "#/components/responses/Problem"}
@@ -113,6 +141,7 @@ paths:
         "404": {$ref: "#/components/responses/Problem"}
         "409": {$ref: "#/components/responses/Problem"}
         "410": {$ref: "#/components/responses/Problem"}
+        "412": {$ref: "#/components/responses/Problem"}
         "413": {$ref: "#/components/responses/Problem"}
         "500": {$ref: "#/components/responses/Problem"}
         "503": {$ref: "#/components/responses/Problem"}
@@ -123,11 +152,13 @@ paths:
         - {$ref: "#/components/parameters/Level"}
         - {$ref: "#/components/parameters/Session"}
         - {$ref: "#/components/parameters/Timeout"}
+        - {$ref: "#/components/parameters/IfMatch"}
         - {$ref: "#/components/parameters/IfChanged"}
       responses:
         "200":
           description: the key exists
           headers:
+            Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
             ETag: {$ref: "#/components/headers/ETag"}
             Kv-Context: {$ref: "#/components/headers/Context"}
             Kv-Session: {$ref: "#/components/headers/Session"}
@@ -135,6 +166,8 @@ paths:
         default:
           description: the request failed, with the status of a GET; 404 if the key is absent
           headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+            Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
             Kv-Context: {$ref: "#/components/headers/Context"}
             Kv-Session: {$ref: "#/components/headers/Session"}
             Retry-After: {$ref: "#/components/headers/RetryAfter"}
@@ -146,14 +179,15 @@ paths:
         - {$ref: "#/components/parameters/IfNoneMatch"}
         - {$ref: "#/components/parameters/Context"}
         - {$ref: "#/components/parameters/TTL"}
+        - {$ref: "#/components/parameters/KeepTTL"}
         - {$ref: "#/components/parameters/Lease"}
         - {$ref: "#/components/parameters/W"}
         - {$ref: "#/components/parameters/Session"}
         - {$ref: "#/components/parameters/Timeout"}
       requestBody:
-        description: the value, of up to 1 MiB
+        description: the value, of up to 1 MiB. It is stored as it is, whatever the Content-Type
         content:
-          "*/*": {}
+          application/octet-stream: {schema: {type: string, format: binary}}
       responses:
         "200":
           description: the write was done
@@ -178,6 +212,7 @@ paths:
       summary: Delete a key
       parameters:
         - {$ref: "#/components/parameters/IfMatch"}
+        - {$ref: "#/components/parameters/IfNoneMatch"}
         - {$ref: "#/components/parameters/Context"}
         - {$ref: "#/components/parameters/W"}
         - {$ref: "#/components/parameters/Session"}
@@ -205,10 +240,13 @@ paths:
       operationId: update
       summary: Change a key depending on what it holds
       description: |
-        Compares and sets, adds to a number, or changes a set or a map. For sets and maps, found tells whether
-        the member or the field was there before.
+        Compares and sets, adds to a number, sets or removes a TTL, or changes a set or a map. For sets and maps,
+        found tells whether the member or the field was there before. The TTL of an absent key is NotFound.
       parameters:
         - {$ref: "#/components/parameters/IfMatch"}
+        - {$ref: "#/components/parameters/IfNoneMatch"}
+        - {$ref: "#/components/parameters/TTL"}
+        - {$ref: "#/components/parameters/KeepTTL"}
         - {$ref: "#/components/parameters/W"}
         - {$ref: "#/components/parameters/Session"}
         - {$ref: "#/components/parameters/Timeout"}
@@ -266,7 +304,7 @@ paths:
   /v1/keyspaces/{keyspace}/leases/{lease}:
     parameters:
       - {$ref: "#/components/parameters/Keyspace"}
-      - {name: lease, in: path, required: true, schema: {type: integer, minimum: 1}}
+      - {name: lease, in: path, required: true, schema: {type: integer, format: int64, minimum: 1}}
       - {name: key, in: query, description: "a key or {tag} of the lease's group, if the keyspace has several", schema: {type: string}}
       - {$ref: "#/components/parameters/Session"}
       - {$ref: "#/components/parameters/Timeout"}
@@ -290,6 +328,40 @@ paths:
       summary: End a lease and delete its keys, at one revision
       responses:
         "200": {$ref: "#/components/responses/Lease"}
+        "400": {$ref: "#/components/responses/Problem"}
+        "401": {$ref: "#/components/responses/Problem"}
+        "403": {$ref: "#/components/responses/Problem"}
+        "404": {$ref: "#/components/responses/Problem"}
+        "409": {$ref: "#/components/responses/Problem"}
+        "410": {$ref: "#/components/responses/Problem"}
+        "413": {$ref: "#/components/responses/Problem"}
+        "500": {$ref: "#/components/responses/Problem"}
+        "503": {$ref: "#/components/responses/Problem"}
+        "504": {$ref: "#/components/responses/Problem"}
+  /v1/keyspaces/{keyspace}/locks/{name}:
+    parameters:
+      - {$ref: "#/components/parameters/Keyspace"}
+      - {name: name, in: path, required: true, schema: {type: string, minLength: 1}}
+    post:
+      operationId: lock
+      summary: Take a lock
+      description: |
+        Only for cp keyspaces. It is the same lock as that of the Go client and of kvctl lock. It is a Conflict if
+        others hold the lock. The caller renews its lease, and revokes the lease to release the lock, both with
+        the key of the answer as the parameter key.
+      parameters:
+        - {$ref: "#/components/parameters/Session"}
+        - {$ref: "#/components/parameters/Timeout"}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/Acquire"}}
+      responses:
+        "200":
+          description: the caller holds the lock
+          headers: {Kv-Session: {$ref: "#/components/headers/Session"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Lock"}}
         "400": {$ref: "#/components/responses/Problem"}
         "401": {$ref: "#/components/responses/Problem"}
         "403": {$ref: "#/components/responses/Problem"}
@@ -338,17 +410,23 @@ paths:
       summary: Follow changes as server-sent events
       description: |
         Each change comes once. The data of an event is a Change. An event without data has only an ID. An event
-        "problem" has a Problem and ends the stream. After Compacted read the present with a scan.
+        "progress" has a Change without events; the first event of a watch is one. An event "problem" has a
+        Problem and ends the stream. After Compacted read the present with a scan. After Unavailable, as without
+        a majority, continue with Last-Event-ID at any node.
+
+        With "Accept: text/event-stream", a watch that cannot begin for the moment gets a stream with only the
+        problem in place of 503, so that an EventSource reconnects.
       parameters:
         - {name: key, in: query, description: only this key, schema: {type: string}}
         - {name: prefix, in: query, description: only keys that begin with it, schema: {type: string}}
-        - {name: from, in: query, description: "the first revision; on ap 1, for all changes that the node still has", schema: {type: integer, minimum: 0}}
+        - {name: from, in: query, description: "the first revision; on ap 1, for all changes that the node still has", schema: {type: integer, format: int64, minimum: 0}}
         - {name: Last-Event-ID, in: header, description: "continue after this event; on ap also after a scan, with its Kv-Session", schema: {type: string}}
         - {$ref: "#/components/parameters/Session"}
         - {$ref: "#/components/parameters/Timeout"}
       responses:
         "200":
           description: a stream of events
+          headers: {Kv-Session: {$ref: "#/components/headers/Session"}}
           content:
             text/event-stream: {schema: {type: string}}
         "400": {$ref: "#/components/responses/Problem"}
@@ -373,15 +451,21 @@ components:
       schema: {type: string, pattern: "^(strong|quorum|causal|read-your-writes|monotonic|eventual|bounded:.+)$"}
     Session: {name: Kv-Session, in: header, description: "the Kv-Session of an earlier answer, at any node", schema: {type: string}}
     Context: {name: Kv-Context, in: header, description: "ap: the Kv-Context of a read, whose values the write replaces", schema: {type: string}}
-    W: {name: Kv-W, in: header, description: "ap: the replicas that must hold the write", schema: {enum: [local, majority, all]}}
+    W: {name: Kv-W, in: header, description: "ap: the replicas that must hold the write", schema: {type: string, enum: [local, majority, all]}}
     Timeout: {name: Kv-Timeout, in: header, description: "how long to try, up to 1m", schema: {type: string, default: 2s}}
-    TTL: {name: Kv-TTL, in: header, description: "delete the key after this time, such as 30s, unless it is put again", schema: {type: string}}
-    Lease: {name: Kv-Lease, in: header, description: "cp: delete the key when this lease ends", schema: {type: integer, minimum: 1}}
-    IfChanged: {name: If-None-Match, in: header, description: "cp: answer 304 if the key still has this ETag", schema: {type: string}}
-    IfMatch: {name: If-Match, in: header, description: "cp: only if the key has this ETag", schema: {type: string, pattern: '^"?[0-9]+"?$'}}
-    IfNoneMatch: {name: If-None-Match, in: header, description: "cp: only if the key is absent", schema: {const: "*"}}
+    TTL: {name: Kv-TTL, in: header, description: "delete the key after this time, such as 30s, unless it is put again or gets another TTL", schema: {type: string}}
+    KeepTTL:
+      name: Kv-Keep-TTL
+      in: header
+      description: "cp: leave the TTL or lease of an existing key as it is; Kv-TTL then applies only if the write creates the key"
+      schema: {type: boolean}
+    Lease: {name: Kv-Lease, in: header, description: "cp: delete the key when this lease ends", schema: {type: integer, format: int64, minimum: 1}}
+    IfChanged: {name: If-None-Match, in: header, description: "answer 304 if the key has one of these ETags, or for * if it exists", schema: {type: string}}
+    IfMatch: {name: If-Match, in: header, description: "only if the key has one of these ETags or revisions, or for * if it exists; on writes cp only", schema: {type: string}}
+    IfNoneMatch: {name: If-None-Match, in: header, description: "cp: for * only if the key is absent, or else only if it has none of these ETags", schema: {type: string}}
   headers:
-    ETag: {description: "cp: the revision of the key", schema: {type: string}}
+    ETag: {description: "cp: identifies the revision and the value of the key; it is opaque", schema: {type: string}}
+    Remaining: {description: "milliseconds until the key expires; missing if it does not", schema: {type: integer, format: int64}}
     Context: {description: "ap: for a write that replaces what was read", schema: {type: string}}
     Session: {description: for later requests that must see what this one has read or written, schema: {type: string}}
     RetryAfter: {description: seconds, schema: {type: integer}}
@@ -389,6 +473,7 @@ components:
     NotModified:
       description: the key still has the ETag
       headers:
+        Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
         ETag: {$ref: "#/components/headers/ETag"}
         Kv-Session: {$ref: "#/components/headers/Session"}
     Lease:
@@ -399,6 +484,7 @@ components:
     Problem:
       description: the request failed
       headers:
+        Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
         ETag: {$ref: "#/components/headers/ETag"}
         Kv-Context: {$ref: "#/components/headers/Context"}
         Kv-Session: {$ref: "#/components/headers/Session"}
@@ -425,7 +511,7 @@ components:
         node: {type: string}
         group: {type: string}
         role: {type: string}
-        term: {type: integer}
+        term: {type: integer, format: int64}
         waited_ms: {type: number}
         staleness_ms: {type: number}
         degraded: {type: boolean}
@@ -434,13 +520,13 @@ components:
       type: object
       required: [outcome]
       properties:
-        outcome: {enum: [ok, fail, unknown]}
+        outcome: {type: string, enum: [ok, fail, unknown]}
         found: {type: boolean}
-        revision: {type: integer, description: "cp: of the write that put the value there"}
-        replaced: {type: integer, description: "cp: the revision that the write replaced, or 0"}
-        created: {type: integer}
-        version: {type: integer}
-        lease: {type: integer}
+        revision: {type: integer, format: int64, description: "cp: of the write that put the value there"}
+        replaced: {type: integer, format: int64, description: "cp: the revision that the write replaced, or 0"}
+        created: {type: integer, format: int64}
+        version: {type: integer, format: int64}
+        lease: {type: integer, format: int64}
         context: {type: string}
         acked: {type: integer, description: "ap: replicas that hold the write"}
         wanted: {type: integer, description: "ap: replicas that had to"}
@@ -474,17 +560,35 @@ components:
             additionalProperties: false
             properties:
               name: {type: string}
-              mode: {enum: [cp, ap]}
-              conflict: {enum: [lww, siblings, counter, set, map]}
-              w: {enum: [local, majority, all]}
-              durability: {enum: [fsync, os, memory]}
+              mode: {type: string, enum: [cp, ap]}
+              conflict: {type: string, enum: [lww, siblings, counter, set, map]}
+              w: {type: string, enum: [local, majority, all]}
+              durability: {type: string, enum: [fsync, os, memory]}
               groups: {type: integer}
+    NewKeyspace:
+      type: object
+      required: [name, mode]
+      additionalProperties: false
+      properties:
+        name: {type: string, maxLength: 64}
+        mode: {type: string, enum: [cp, ap]}
+        groups: {type: integer, minimum: 0, description: "1 if it is missing; it cannot be changed later"}
+        replicas: {type: integer, minimum: 0, description: "of each group; as many as there are nodes, 5 at most, if it is missing"}
+        conflict: {type: string, enum: [lww, siblings, counter, set, map], description: "ap: lww if it is missing"}
+        w: {type: string, enum: [local, majority, all], description: "ap: local if it is missing"}
+        durability: {type: string, enum: [fsync, os, memory], description: "ap: fsync if it is missing"}
+    Done:
+      type: object
+      required: [outcome]
+      additionalProperties: false
+      properties:
+        outcome: {type: string, const: ok}
     Page:
       allOf: [{$ref: "#/components/schemas/Proof"}]
       type: object
       required: [outcome, items, one_instant]
       properties:
-        outcome: {const: ok}
+        outcome: {type: string, const: ok}
         items:
           type: array
           items:
@@ -493,15 +597,15 @@ components:
             required: [key]
             properties:
               key: {type: string}
-              revision: {type: integer}
-              created: {type: integer}
-              version: {type: integer}
-              lease: {type: integer}
+              revision: {type: integer, format: int64}
+              created: {type: integer, format: int64}
+              version: {type: integer, format: int64}
+              lease: {type: integer, format: int64}
             unevaluatedProperties: false
-        count: {type: integer, description: "of all keys in the range, for count=true"}
+        count: {type: integer, format: int64, description: "of all keys in the range, for count=true"}
         next: {type: string, description: the parameter page of the next request; missing at the end}
         one_instant: {type: boolean}
-        revision: {type: integer, description: "cp: of the view; a watch from the next one misses nothing"}
+        revision: {type: integer, format: int64, description: "cp: of the view; a watch from the next one misses nothing"}
         context: {type: string}
       unevaluatedProperties: false
     Update:
@@ -510,7 +614,9 @@ components:
       minProperties: 1
       maxProperties: 1
       properties:
-        incr: {type: integer, description: what to add to the decimal number in the key; an absent key is 0}
+        incr: {type: integer, format: int64, description: what to add to the decimal number in the key; an absent key is 0}
+        set_ttl: {type: string, description: "cp: delete the key after this time, such as 30s, in place of its TTL or lease"}
+        remove_ttl: {type: boolean, enum: [true], description: "cp: remove the TTL or lease of the key, so that it stays"}
         cas:
           description: "cp: set the key to value if it has the value expect"
           type: object
@@ -548,9 +654,28 @@ components:
       required: [outcome, lease]
       additionalProperties: false
       properties:
-        outcome: {const: ok}
-        lease: {type: integer, description: its ID}
+        outcome: {type: string, const: ok}
+        lease: {type: integer, format: int64, description: its ID}
         ttl_ms: {type: number}
+    Acquire:
+      type: object
+      required: [ttl]
+      additionalProperties: false
+      properties:
+        ttl: {type: string, description: "how long the lock is held without a renewal, such as 30s"}
+        wait: {type: string, description: "how long to wait in the queue of the lock, up to 1h; not at all if it is missing"}
+    Lock:
+      type: object
+      required: [outcome, lease, ttl_ms, valid_ms, path, key, revision]
+      additionalProperties: false
+      properties:
+        outcome: {type: string, const: ok}
+        lease: {type: integer, format: int64, description: its ID}
+        ttl_ms: {type: number}
+        valid_ms: {type: number, description: "the lease lives at least this long, counted from when the request was sent"}
+        path: {type: string, description: "of the lease: a POST renews the lock, and a DELETE releases it"}
+        key: {type: string, description: "of the holder; it exists while the lock is held"}
+        revision: {type: integer, format: int64, description: "the fencing token: it has created the key, and grows from holder to holder"}
     Txn:
       type: object
       additionalProperties: false
@@ -563,11 +688,11 @@ components:
             additionalProperties: false
             properties:
               key: {type: string}
-              target: {enum: [value, version, created, changed, lease]}
-              relation: {enum: ["=", "!=", "<", ">"]}
+              target: {type: string, enum: [value, version, created, changed, lease]}
+              relation: {type: string, enum: ["=", "!=", "<", ">"]}
               value: {type: string, description: for the target value}
               value_base64: {type: string}
-              number: {type: integer, minimum: 0, description: for all other targets; those of an absent key are 0}
+              number: {type: integer, format: int64, minimum: 0, description: for all other targets; those of an absent key are 0}
         then: {$ref: "#/components/schemas/Steps"}
         else: {$ref: "#/components/schemas/Steps"}
     Steps:
@@ -577,21 +702,23 @@ components:
         required: [op, key]
         additionalProperties: false
         properties:
-          op: {enum: [get, put, delete, incr]}
+          op: {type: string, enum: [get, put, delete, incr, set-ttl, remove-ttl]}
           key: {type: string}
           value: {type: string, description: of a put}
           value_base64: {type: string}
-          delta: {type: integer, description: of an incr}
-          lease: {type: integer, minimum: 0, description: "of a put: delete the key when this lease ends"}
+          delta: {type: integer, format: int64, description: of an incr}
+          lease: {type: integer, format: int64, minimum: 0, description: "of a put: delete the key when this lease ends"}
+          ttl: {type: string, description: "of a put, an incr or a set-ttl: delete the key after this time, such as 30s"}
+          keep_ttl: {type: boolean, description: "of a put or an incr: as the header Kv-Keep-TTL"}
     TxnReply:
       allOf: [{$ref: "#/components/schemas/Proof"}]
       type: object
       required: [outcome, held, branch, revision, steps]
       properties:
-        outcome: {const: ok}
+        outcome: {type: string, const: ok}
         held: {type: boolean, description: all comparisons held}
-        branch: {enum: [then, else]}
-        revision: {type: integer}
+        branch: {type: string, enum: [then, else]}
+        revision: {type: integer, format: int64}
         steps:
           type: array
           items:
@@ -602,8 +729,8 @@ components:
               op: {type: string}
               key: {type: string}
               found: {type: boolean, description: the key was there before the step}
-              revision: {type: integer}
-              replaced: {type: integer}
+              revision: {type: integer, format: int64}
+              replaced: {type: integer, format: int64}
             unevaluatedProperties: false
       unevaluatedProperties: false
     Change:
@@ -612,7 +739,7 @@ components:
       required: [revision, group, events]
       additionalProperties: false
       properties:
-        revision: {type: integer}
+        revision: {type: integer, format: int64}
         group: {type: string, description: revisions of different groups do not compare}
         events:
           type: array
@@ -624,8 +751,8 @@ components:
               key: {type: string}
               gone: {type: boolean, description: the key was deleted}
               expired: {type: boolean}
-              replaced: {type: integer}
-              version: {type: integer}
-              lease: {type: integer}
+              replaced: {type: integer, format: int64}
+              version: {type: integer, format: int64}
+              lease: {type: integer, format: int64}
               dot: {type: string, description: "ap: identifies the write"}
             unevaluatedProperties: false

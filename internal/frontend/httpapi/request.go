@@ -1,36 +1,24 @@
 package httpapi
 
 import (
-	"bytes"
 	"encoding/base64"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"mime"
-	"net/http"
 	"net/url"
-	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/store"
 )
 
+// Values of Kv-Timeout.
 const (
-	bodyTime   = 15 * time.Second // for the body of a request to arrive
-	maxTimeout = time.Minute      // of Kv-Timeout
-	maxJSON    = 2 * store.MaxRequest
-
-	maxDiscarded = 16 << 20 // bytes of a body that is not used
+	defaultTimeout = 2 * time.Second // as in the node's client
+	maxTimeout     = time.Minute
 )
 
 func invalid(try, format string, args ...any) error {
@@ -46,18 +34,31 @@ func misread(err error, header, try string) error {
 	return err
 }
 
-// prepare checks the name of the keyspace, if the route has one, and reads the headers that belong to dialkv.
-func (c *call) prepare(named bool) error {
-	if named {
+// prepare checks the name of the keyspace, if the route has one, and reads the headers.
+func (c *call) prepare(route string) (err error) {
+	if strings.Contains(route, "{keyspace}") {
 		if err := store.CheckName("keyspace", c.keyspace.Name()); err != nil {
 			return err
 		}
 	}
+	if c.isRead() {
+		c.conditions, err = readConditions(c.Header)
+	} else if c.conditions, err = writeConditions(c.Header); c.conditions.given() && !strings.HasSuffix(route, "/keys/{key...}") {
+		err = invalid(`the request without them; a transaction has its conditions in "if"`, "If-Match and If-None-Match apply only to writes of one key")
+	}
+	if err != nil {
+		return err
+	}
+	return c.readOptions()
+}
+
+// readOptions reads the headers that belong to dialkv.
+func (c *call) readOptions() error {
 	c.session = c.client.NewSession()
 	c.opts = append(c.opts, client.In(c.session))
 	known := map[string]func(string) (client.Option, error){
-		"Kv-Level": levelOption, "Kv-W": wOption, "Kv-Context": contextOption, "Kv-Timeout": timeoutOption, "Kv-Ttl": ttlOption,
-		"Kv-Lease": c.leaseOption, "Kv-Session": c.sessionOption,
+		"Kv-Level": levelOption, "Kv-W": wOption, "Kv-Context": contextOption, "Kv-Timeout": c.timeoutOption, "Kv-Ttl": ttlOption,
+		"Kv-Keep-Ttl": keepTTLOption, "Kv-Lease": c.leaseOption, "Kv-Session": c.sessionOption,
 	}
 	for name, values := range c.Header {
 		if !strings.HasPrefix(name, "Kv-") || len(values) == 1 && values[0] == "" {
@@ -74,7 +75,9 @@ func (c *call) prepare(named bool) error {
 		if err != nil {
 			return err
 		}
-		c.opts = append(c.opts, set)
+		if set != nil {
+			c.opts = append(c.opts, set)
+		}
 	}
 	return nil
 }
@@ -109,26 +112,39 @@ func contextOption(text string) (client.Option, error) {
 	return client.WithContext(context), nil
 }
 
-func timeoutOption(text string) (client.Option, error) {
+func (c *call) timeoutOption(text string) (client.Option, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 || d > maxTimeout {
 		return nil, invalid("Kv-Timeout: 2s", "Kv-Timeout: %.40q is no duration of up to %v", text, maxTimeout)
 	}
+	c.timeout = d
 	return client.WithTimeout(d), nil
 }
 
 func ttlOption(text string) (client.Option, error) {
-	ttl, err := parseTTL("Kv-TTL", text)
+	ttl, err := parseTTL("Kv-TTL", text, store.CheckKeyTTL)
 	return client.WithTTL(ttl), err
 }
 
-// parseTTL returns a lifetime that is in a header or a field.
-func parseTTL(name, text string) (time.Duration, error) {
+// keepTTLOption returns nil for false, which is the default.
+func keepTTLOption(text string) (client.Option, error) {
+	keep, err := strconv.ParseBool(text)
+	switch {
+	case err != nil:
+		return nil, invalid("Kv-Keep-TTL: true", "Kv-Keep-TTL: %.40q is neither true nor false", text)
+	case keep:
+		return client.KeepTTL(), nil
+	}
+	return nil, nil
+}
+
+// parseTTL returns a lifetime that is in a header or a field. check has the limits of a key or of a lease.
+func parseTTL(name, text string, check func(time.Duration) error) (time.Duration, error) {
 	ttl, err := time.ParseDuration(text)
 	if err != nil {
 		return 0, invalid("30s, 5m, 24h", "%s: %.40q is no duration", name, text)
 	}
-	return ttl, store.CheckTTL(ttl)
+	return ttl, check(ttl)
 }
 
 func (c *call) leaseOption(text string) (client.Option, error) {
@@ -143,6 +159,21 @@ func parseLease(text string) (uint64, error) {
 		return 0, invalid("the \"lease\" that POST /v1/keyspaces/KEYSPACE/leases has returned", "%.40q is not the ID of a lease", text)
 	}
 	return id, nil
+}
+
+// accepts returns the weight that the Accept header gives to a media type (RFC 9110, section 12.4.2), or 0 if
+// it does not name the type. Wildcards do not count, because they express no preference.
+func (c *call) accepts(kind string) (weight float64) {
+	for member := range strings.SplitSeq(strings.Join(c.Header.Values("Accept"), ","), ",") {
+		if name, params, _ := mime.ParseMediaType(member); name == kind {
+			q, err := strconv.ParseFloat(params["q"], 64)
+			if err != nil {
+				q = 1
+			}
+			weight = max(weight, q)
+		}
+	}
+	return weight
 }
 
 // parameters reads the parameters of a URL's query, and keeps the first error.
@@ -193,152 +224,3 @@ func (p *parameters) flag(name string) bool {
 	return yes
 }
 
-// readUntil sets the deadline for the rest of the request. The zero time is none.
-func (c *call) readUntil(t time.Time) {
-	_ = http.NewResponseController(c.w).SetReadDeadline(t) // fails only in tests without a connection
-}
-
-// body returns the body of the request, which has up to limit bytes.
-func (c *call) body(limit int64) ([]byte, error) {
-	c.readUntil(time.Now().Add(bodyTime))
-	var body bytes.Buffer
-	_, err := io.CopyN(&body, c.Body, budget.Small)
-	if err == nil {
-		size := limit
-		if c.ContentLength >= 0 {
-			size = min(limit, c.ContentLength)
-		}
-		account, ok := c.hold(size, (*call).readUntil)
-		if !ok {
-			return nil, budget.Refused()
-		}
-		_, err = io.Copy(&body, io.LimitReader(c.Body, limit+1-budget.Small))
-		account.Close()
-	}
-	switch {
-	case err != nil && !errors.Is(err, io.EOF): // io.EOF: the body is small
-		c.Body = http.NoBody // nothing more will arrive
-		return nil, invalid("the request again", "the body did not arrive completely: %v", err)
-	case int64(body.Len()) > limit:
-		return nil, &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the body has more than %d bytes", limit), Try: "a smaller value, or several requests"}
-	}
-	c.readUntil(time.Time{}) // the server would cancel the call at the deadline
-	return body.Bytes(), nil
-}
-
-// discardBody reads what is left of the body. Many clients read an answer only after they have sent
-// everything. If the server closed the connection before that, they would not see the answer.
-func (c *call) discardBody() {
-	if c.Body == http.NoBody || c.Header.Get("Expect") != "" { // who expects to be asked for the body reads the answer first
-		return
-	}
-	c.readUntil(time.Now().Add(bodyTime))
-	_, _ = io.CopyN(io.Discard, c.Body, maxDiscarded) // the answer is sent in any case
-}
-
-// Escapes in JSON: those that are complete, and halves of characters that need two.
-var (
-	escapes = regexp.MustCompile(`\\\\|\\u[dD][89abAB]..\\u[dD][c-fC-F]..`)
-	half    = regexp.MustCompile(`\\u[dD][89a-fA-F]`)
-)
-
-// decode reads a body that is one JSON object without unknown fields and without text that is not Unicode,
-// which package json would replace.
-func (c *call) decode(in any) error {
-	if kind, _, err := mime.ParseMediaType(c.Header.Get("Content-Type")); err != nil || kind != "application/json" {
-		return invalid("the header Content-Type: application/json", "the body is %.80q, and must be JSON", c.Header.Get("Content-Type"))
-	}
-	body, err := c.body(maxJSON)
-	if err != nil {
-		return err
-	}
-	if !utf8.Valid(body) || half.Match(body) && half.Match(escapes.ReplaceAll(body, nil)) {
-		return invalid("value_base64", "the body has text that is not Unicode")
-	}
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.DisallowUnknownFields()
-	if err := d.Decode(in); err != nil {
-		return explainJSON(err)
-	}
-	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return invalid("one JSON object", "something follows the JSON object")
-	}
-	return checkFields(json.NewDecoder(bytes.NewReader(body)))
-}
-
-// checkFields returns an error if the next value has a field twice, in capitals, or with null: package json
-// accepts these. The value must be valid and not nested deeply.
-func checkFields(d *json.Decoder) error {
-	start, _ := d.Token()
-	if start == nil {
-		return invalid("to leave the field out", "the body has a null")
-	}
-	if start != json.Delim('{') && start != json.Delim('[') {
-		return nil
-	}
-	names := make(map[json.Token]bool)
-	for d.More() {
-		if start == json.Delim('{') {
-			name, _ := d.Token()
-			if names[name] {
-				return invalid("one of them", "the field %q is there twice", name)
-			}
-			if strings.ContainsFunc(fmt.Sprint(name), func(r rune) bool { return unicode.IsUpper(r) || r > unicode.MaxASCII }) {
-				return explainJSON(fmt.Errorf("json: unknown field %q", name))
-			}
-			names[name] = true
-		}
-		if err := checkFields(d); err != nil {
-			return err
-		}
-	}
-	_, _ = d.Token() // the end of the object or array
-	return nil
-}
-
-// explainJSON returns a sentence that names the field.
-func explainJSON(err error) error {
-	const try = "the schema in /v1/openapi.yaml"
-	var wrong *json.UnmarshalTypeError
-	if errors.As(err, &wrong) && wrong.Field != "" {
-		return invalid(try, "the field %q must be %s, not %s", wrong.Field, kindOf(wrong.Type), wrong.Value)
-	} else if errors.As(err, &wrong) {
-		return invalid(try, "the body must be %s, not %s", kindOf(wrong.Type), wrong.Value)
-	}
-	if field, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
-		return invalid(try, "the field %s is not known", field)
-	}
-	return invalid(try, "the body is not JSON: %v", err)
-}
-
-func kindOf(t reflect.Type) string {
-	switch t.Kind() {
-	case reflect.String:
-		return "a string"
-	case reflect.Int64:
-		return "an integer"
-	case reflect.Uint64:
-		return "an integer of at least 0"
-	case reflect.Slice:
-		return "an array"
-	}
-	return "an object"
-}
-
-// bytesOf returns a value that is in one of two fields, as text or in base64. It is nil if both are
-// missing.
-func bytesOf(field string, text, encoded *string) ([]byte, error) {
-	switch {
-	case text != nil && encoded != nil:
-		return nil, invalid("one of them", "the fields %q and %q exclude each other", field, field+"_base64")
-	case text != nil:
-		return []byte(*text), nil
-	case encoded == nil:
-		return nil, nil
-	}
-	b, err := base64.StdEncoding.DecodeString(*encoded)
-	if err != nil {
-		return nil, invalid("standard base64 with padding", "the field %q is not base64", field+"_base64")
-	}
-	return b, nil
-}

@@ -128,9 +128,7 @@ func TestWatchersThatDoNotReadDelayNobody(t *testing.T) {
 		}
 	}
 	reads := a.watch("n1", "/keyspaces/orders/watch")
-	if _, err := reads.in.ReadString('\n'); err != nil { // it is established
-		t.Fatal(err)
-	}
+	reads.event() // it is established
 	for i := range 8 {
 		a.want(a.do(strings.Repeat("v", 500<<10), "PUT", fmt.Sprintf("/keyspaces/orders/keys/%d", i), "Kv-Timeout: 30s"), 200)
 		if data := reads.next(); !strings.Contains(data, fmt.Sprintf(`"key":"%d"`, i)) {

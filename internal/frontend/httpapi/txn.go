@@ -32,14 +32,13 @@ type stepJSON struct {
 	ValueBase64 *string `json:"value_base64"`
 	Delta       *int64  `json:"delta"`
 	Lease       uint64  `json:"lease"`
+	TTL *string `json:"ttl"`
+	KeepTTL bool `json:"keep_ttl"`
 }
 
 func (c *call) txn() (any, error) {
-	if err := c.parameters().err; err != nil {
-		return nil, err
-	}
 	var in txnJSON
-	if err := c.decode(&in); err != nil {
+	if err := c.input(&in); err != nil {
 		return nil, err
 	}
 	t, err := in.txn()
@@ -97,26 +96,36 @@ func (c compareJSON) compare(field string) (out store.Compare, err error) {
 
 func stepsOf(branch string, list []stepJSON) (steps []store.Step, err error) {
 	for i, s := range list {
-		field := fmt.Sprintf("%s[%d]", branch, i)
-		step := store.Step{Key: s.Key, Lease: s.Lease}
-		if step.Op, err = named(field+".op", s.Op, store.Get, store.Put, store.Delete, store.Increment); err != nil {
+		step, err := s.step(fmt.Sprintf("%s[%d]", branch, i))
+		if err != nil {
 			return nil, err
-		}
-		if step.Value, err = bytesOf(field+".value", s.Value, s.ValueBase64); err != nil {
-			return nil, err
-		}
-		if (step.Op == store.Put) != (step.Value != nil) {
-			return nil, invalid(`{"op": "put", "key": "a", "value": "1"}`, "the field %q must have a value if it is a put, and else none", field)
-		}
-		if (step.Op == store.Increment) != (s.Delta != nil) {
-			return nil, invalid(`{"op": "incr", "key": "n", "delta": 1}`, "the field %q must have a delta if it is an incr, and else none", field)
-		}
-		if s.Delta != nil {
-			step.Delta = *s.Delta
 		}
 		steps = append(steps, step)
 	}
 	return steps, nil
+}
+
+func (s stepJSON) step(field string) (out store.Step, err error) {
+	out = store.Step{Key: s.Key, Lease: s.Lease, KeepTTL: s.KeepTTL}
+	if out.Op, err = named(field+".op", s.Op, store.Get, store.Put, store.Delete, store.Increment, store.SetTTL, store.RemoveTTL); err != nil {
+		return out, err
+	}
+	if out.Value, err = bytesOf(field+".value", s.Value, s.ValueBase64); err != nil {
+		return out, err
+	}
+	if (out.Op == store.Put) != (out.Value != nil) {
+		return out, invalid(`{"op": "put", "key": "a", "value": "1"}`, "the field %q must have a value if it is a put, and else none", field)
+	}
+	if (out.Op == store.Increment) != (s.Delta != nil) {
+		return out, invalid(`{"op": "incr", "key": "n", "delta": 1}`, "the field %q must have a delta if it is an incr, and else none", field)
+	}
+	if s.Delta != nil {
+		out.Delta = *s.Delta
+	}
+	if s.TTL != nil {
+		out.TTL, err = parseTTL(field+".ttl", *s.TTL, store.CheckKeyTTL)
+	}
+	return out, err
 }
 
 // named returns the constant with the name.

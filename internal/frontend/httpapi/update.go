@@ -1,11 +1,19 @@
 package httpapi
 
-import "github.com/dialkv/dialkv/client"
+import (
+"context"
+
+"github.com/dialkv/dialkv/client"
+"github.com/dialkv/dialkv/internal/frontend/replies"
+"github.com/dialkv/dialkv/store"
+)
 
 // updateJSON is a write that depends on what the key holds. It has one of the fields.
 type updateJSON struct {
 	CAS         *casJSON   `json:"cas"`
 	Incr        *int64     `json:"incr"`
+	SetTTL *string `json:"set_ttl"`
+	RemoveTTL *bool `json:"remove_ttl"`
 	Add         *string    `json:"add"` // a member of a set
 	Remove      *string    `json:"remove"`
 	PutField    *fieldJSON `json:"put_field"` // of a map
@@ -25,73 +33,120 @@ type fieldJSON struct {
 	ValueBase64 *string `json:"value_base64"`
 }
 
-// update serves compare-and-swap, increments, and changes of sets and maps.
+// update serves compare-and-swap, increments, and changes of TTLs, sets and maps.
 func (c *call) update() (any, error) {
 	var in updateJSON
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+	change, err := c.change(in)
+	if err != nil {
+		return nil, err
+	}
+	var result client.Result
+	r, err := c.write(func(ctx context.Context, opts ...client.Option) (_ client.Result, err error) {
+		result, err = change(ctx, opts...)
+		return result, err
+	})
+	if err != nil || in.CAS != nil || in.Incr != nil {
+		return r, err
+	}
+	if !result.Found && (in.SetTTL != nil || in.RemoveTTL != nil) {
+		return &replies.Reply{Outcome: store.Failed, Found: &result.Found, Proof: r.Proof}, c.absent("")
+	}
+	r.Found = &result.Found // the key, member or field
+	return r, nil
+}
+
+// check returns an error unless the update has exactly one field.
+func (in updateJSON) check() error {
 	fields := 0
-	for _, given := range []bool{in.CAS != nil, in.Incr != nil, in.Add != nil, in.Remove != nil, in.PutField != nil, in.RemoveField != nil} {
+	for _, given := range []bool{
+		in.CAS != nil, in.Incr != nil, in.SetTTL != nil, in.RemoveTTL != nil, in.Add != nil, in.Remove != nil, in.PutField != nil, in.RemoveField != nil,
+	} {
 		if given {
 			fields++
 		}
 	}
-	if fields != 1 {
-		return nil, invalid(`{"incr": 1}`, `the body must have one of the fields "cas", "incr", "add", "remove", "put_field" and "remove_field"`)
+	switch {
+	case fields != 1:
+		return invalid(`{"incr": 1}`, `the body must have one of the fields "cas", "incr", "set_ttl", "remove_ttl", "add", "remove", "put_field" and "remove_field"`)
+	case in.RemoveTTL != nil && !*in.RemoveTTL:
+		return invalid(`{"remove_ttl": true}`, `the field "remove_ttl" must be true`)
 	}
-	var result client.Result
-	r, err := c.write(func(opts []client.Option) (_ client.Result, err error) {
-		result, err = c.change(in, opts)
-		return result, err
-	})
-	if err == nil && in.CAS == nil && in.Incr == nil {
-		r.Found = &result.Found // the member or field
-	}
-	return r, err
+	return nil
 }
 
-// change makes the write of the only field.
-func (c *call) change(in updateJSON, opts []client.Option) (client.Result, error) {
-	ctx, k := c.Context(), c.keyspace
+// change returns the write that an update asks for.
+func (c *call) change(in updateJSON) (writeFunc, error) {
+	if err := in.check(); err != nil {
+		return nil, err
+	}
 	switch {
 	case in.CAS != nil:
-		return c.swap(*in.CAS, opts)
+		return c.swap(*in.CAS)
 	case in.Incr != nil:
-		_, result, err := k.Increment(ctx, c.key, *in.Incr, opts...)
-		return result, err
+		return withArgument(c, c.increment, *in.Incr), nil
+	case in.SetTTL != nil:
+		ttl, err := parseTTL("set_ttl", *in.SetTTL, store.CheckKeyTTL)
+		return withArgument(c, c.keyspace.SetTTL, ttl), err
+	case in.RemoveTTL != nil:
+		return func(ctx context.Context, opts ...client.Option) (client.Result, error) {
+			return c.keyspace.RemoveTTL(ctx, c.key, opts...)
+		}, nil
 	case in.Add != nil:
-		return k.Add(ctx, c.key, *in.Add, opts...)
+		return withArgument(c, c.keyspace.Add, *in.Add), nil
 	case in.Remove != nil:
-		return k.Remove(ctx, c.key, *in.Remove, opts...)
+		return withArgument(c, c.keyspace.Remove, *in.Remove), nil
 	case in.PutField != nil:
-		return c.putField(*in.PutField, opts)
+		return c.putField(*in.PutField)
 	}
-	return k.RemoveField(ctx, c.key, *in.RemoveField, opts...)
+	return withArgument(c, c.keyspace.RemoveField, *in.RemoveField), nil
 }
 
-func (c *call) swap(in casJSON, opts []client.Option) (none client.Result, err error) {
+// withArgument returns a write that calls method with the key of the request and the argument.
+func withArgument[A any](c *call, method func(context.Context, string, A, ...client.Option) (client.Result, error), argument A) writeFunc {
+	return func(ctx context.Context, opts ...client.Option) (client.Result, error) {
+		return method(ctx, c.key, argument, opts...)
+	}
+}
+
+func (c *call) increment(ctx context.Context, key string, delta int64, opts ...client.Option) (client.Result, error) {
+	_, result, err := c.keyspace.Increment(ctx, key, delta, opts...)
+	c.wrote(result, err, result.Value)
+	return result, err
+}
+
+func (c *call) swap(in casJSON) (writeFunc, error) {
 	expect, err := bytesOf("cas.expect", in.Expect, in.ExpectBase64)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
 	value, err := bytesOf("cas.value", in.Value, in.ValueBase64)
-	if err != nil {
-		return none, err
+	switch {
+	case err != nil:
+		return nil, err
+	case expect == nil || value == nil:
+		return nil, invalid(`{"cas": {"expect": "open", "value": "paid"}}`, `the field "cas" must have "expect" and "value"`)
+	case c.conditions.given():
+		return nil, invalid("one of them", `the write has two conditions: "cas" and a header`)
 	}
-	if expect == nil || value == nil {
-		return none, invalid(`{"cas": {"expect": "open", "value": "paid"}}`, `the field "cas" must have "expect" and "value"`)
-	}
-	return c.keyspace.CompareAndSwap(c.Context(), c.key, expect, value, opts...)
+	return func(ctx context.Context, opts ...client.Option) (client.Result, error) {
+		result, err := c.keyspace.CompareAndSwap(ctx, c.key, expect, value, opts...)
+		c.wrote(result, err, value)
+		return result, err
+	}, nil
 }
 
-func (c *call) putField(in fieldJSON, opts []client.Option) (none client.Result, err error) {
+func (c *call) putField(in fieldJSON) (writeFunc, error) {
 	value, err := bytesOf("put_field.value", in.Value, in.ValueBase64)
 	if err != nil {
-		return none, err
+		return nil, err
 	}
 	if value == nil {
-		return none, invalid(`{"put_field": {"field": "town", "value": "London"}}`, `the field "put_field" must have "field" and "value"`)
+		return nil, invalid(`{"put_field": {"field": "town", "value": "London"}}`, `the field "put_field" must have "field" and "value"`)
 	}
-	return c.keyspace.PutField(c.Context(), c.key, in.Field, value, opts...)
+	return func(ctx context.Context, opts ...client.Option) (client.Result, error) {
+		return c.keyspace.PutField(ctx, c.key, in.Field, value, opts...)
+	}, nil
 }

@@ -9,20 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/frontend/replies"
-	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
-)
-
-const (
-	eventTime  = 10 * time.Second // for a client to read events
-	heartbeat  = 10 * time.Second // between comments that keep a connection open
-	checkUsers = time.Second      // between checks that the user may still connect
-	keptBuffer = 64 << 10         // bytes that a watch without changes may hold
 )
 
 // watch sends changes as server-sent events. A client that reconnects with the ID of the last event gets
@@ -53,6 +43,12 @@ func (c *call) watch() (any, error) {
 	if err := s.open(ctx, q); err != nil {
 		return nil, err
 	}
+	if c.refuseRead() {
+		return nil, nil
+	}
+	if c.w.Header().Set("Content-Type", eventsType); c.Method == http.MethodHead {
+		return nil, nil
+	}
 	for _, w := range s.watches {
 		go s.read(ctx, w)
 	}
@@ -77,6 +73,7 @@ type eventStream struct {
 	reached map[uint32]uint64 // cp: the last revision that was sent or skipped, by shard
 	out     bytes.Buffer
 	id      string // of the last event or notice
+	notice  *client.Change // the last progress notice, unless an event with data has had its ID
 }
 
 // open establishes the watches. An ap keyspace has one, whose changes tell how to continue it. A cp
@@ -124,7 +121,7 @@ func (s *eventStream) begin(ctx context.Context, q store.WatchQuery, opts ...cli
 	}
 	s.watches = append(s.watches, w)
 	first, err := w.Next(ctx) // a notice of where the watch begins
-	s.id = s.idAfter(first)
+	s.id, s.notice = s.idAfter(first), &first
 	return err
 }
 
@@ -189,93 +186,3 @@ func (s *eventStream) close() {
 	}
 }
 
-// read passes on the changes of a watch until it ends.
-func (s *eventStream) read(ctx context.Context, w *client.Watch) {
-	for {
-		change, err := w.Next(ctx)
-		select {
-		case s.changes <- changeOrError{change, err}:
-		case <-ctx.Done():
-			return
-		}
-		if err != nil && !store.AsError(err).Retryable() {
-			return
-		}
-	}
-}
-
-// run sends events until the client has gone, stops reading or may not connect any more, or a watch ends.
-func (s *eventStream) run(ctx context.Context) {
-	s.w.Header().Set("Content-Type", "text/event-stream")
-	fmt.Fprintf(&s.out, "id: %s\n\n", s.id)
-	beat, check := time.NewTicker(heartbeat), time.NewTicker(checkUsers)
-	defer beat.Stop()
-	defer check.Stop()
-	for err := error(nil); s.flush() && err == nil; {
-		select {
-		case c := <-s.changes:
-			switch {
-			case c.err == nil:
-				s.write(c.Change)
-			case store.AsError(c.err).Retryable(): // the watch goes on
-				s.out.WriteString(": no replica can be reached\n\n")
-			default:
-				err = c.err
-			}
-		case <-beat.C:
-			s.out.WriteString(": no news\n\n")
-		case <-check.C:
-			err = s.recheck()
-		case <-ctx.Done():
-			return
-		}
-		if err != nil {
-			s.writeProblem(err)
-		}
-	}
-}
-
-// recheck returns an error if the caller's certificate or token is not accepted any more.
-func (s *eventStream) recheck() error {
-	token, err := s.token()
-	if err == nil {
-		_, _, err = s.api.cfg.Enter(s.Context(), s.TLS, token)
-	}
-	return err
-}
-
-// write adds an event. A notice of progress has only an ID, which clients remember without an event.
-func (s *eventStream) write(c client.Change) {
-	before := s.id
-	if s.id = s.idAfter(c); s.id == before && len(c.Events) == 0 {
-		return
-	}
-	fmt.Fprintf(&s.out, "id: %s\n", s.id)
-	if len(c.Events) > 0 {
-		fmt.Fprintf(&s.out, "data: %s", encode(replies.ChangeOf(c, s.mode)))
-	}
-	s.out.WriteByte('\n')
-}
-
-// writeProblem adds the event that ends a watch.
-func (s *eventStream) writeProblem(err error) {
-	fmt.Fprintf(&s.out, "event: problem\ndata: %s\n", encode(problemOf(statusOf(err), nil, err)))
-}
-
-// flush sends the events, and reports whether the client has read them. If there is no memory for them, it
-// sends a problem in their place.
-func (s *eventStream) flush() bool {
-	s.writeUntil(time.Now().Add(eventTime))
-	account, ok := s.hold(int64(s.out.Len()), (*call).writeUntil)
-	defer account.Close()
-	if !ok {
-		s.out = bytes.Buffer{}
-		s.writeProblem(budget.Refused())
-	}
-	_, err := s.w.Write(s.out.Bytes())
-	s.out.Reset()
-	if s.out.Cap() > keptBuffer {
-		s.out = bytes.Buffer{}
-	}
-	return err == nil && http.NewResponseController(s.w).Flush() == nil && ok
-}

@@ -18,7 +18,7 @@ type events struct {
 	t    *testing.T
 	body io.ReadCloser
 	in   *bufio.Reader
-	id   string // of the last event or notice
+	id   string // of the last event with data
 }
 
 func (a *api) watch(node string, words ...string) *events {
@@ -35,33 +35,48 @@ func (a *api) watch(node string, words ...string) *events {
 	return &events{t: a.t, body: resp.Body, in: bufio.NewReader(resp.Body)}
 }
 
-// next returns the data of the next event, which must match the document.
-func (e *events) next() string {
+// event returns the name and the data of the next event that has data. Like some libraries, it ignores the IDs
+// of other events.
+func (e *events) event() (name, data string) {
 	e.t.Helper()
-	for {
+	for fields := map[string]string{}; ; {
 		line, err := e.in.ReadString('\n')
 		if err != nil {
 			e.t.Fatalf("the stream ends with %v", err)
 		}
-		if id, ok := strings.CutPrefix(line, "id: "); ok {
-			e.id = strings.TrimSpace(id)
+		field, text, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		switch fields[field] = text; {
+		case line != "\n":
+		case fields["data"] != "":
+			e.id = fields["id"]
+			return fields["event"], fields["data"]
+		default:
+			clear(fields)
 		}
-		if data, ok := strings.CutPrefix(line, "data: "); ok {
-			httpapitest.Schema(e.t, "Change", []byte(data))
+	}
+}
+
+// next returns the data of the next change, which must match the document.
+func (e *events) next() string {
+	e.t.Helper()
+	for {
+		name, data := e.event()
+		if httpapitest.Schema(e.t, "Change", []byte(data)); name != "progress" {
 			return data
 		}
 	}
 }
 
-// A client that reconnects at another node after each event gets each change once.
+// A client that reconnects at another node after each event gets each change once, also if it leaves before the
+// first one.
 func TestWatchContinuesAfterTheLastEvent(t *testing.T) {
 	a := start(t, 3)
 	for _, keyspace := range []string{"orders", "many", "carts"} {
-		path, last := "/keyspaces/"+keyspace+"/watch?prefix=k", ""
+		path := "/keyspaces/"+keyspace+"/watch?prefix=k"
 		first := a.watch("n1", path)
-		if _, err := first.in.ReadString('\n'); err != nil { // it is established
-			t.Fatal(err)
-		}
+		first.event() // it is established
+		_ = first.body.Close()
+		last := first.id
 		var want, got []string
 		for i := range 12 {
 			key := fmt.Sprintf("k%02d", i)
@@ -70,10 +85,7 @@ func TestWatchContinuesAfterTheLastEvent(t *testing.T) {
 			a.want(a.do("v", "PUT", "/keyspaces/"+keyspace+"/keys/other-"+key), 200)
 		}
 		for i := range want {
-			stream := first
-			if i > 0 {
-				stream = a.watch(a.Nodes()[i%3], path, "Last-Event-ID: "+last)
-			}
+			stream := a.watch(a.Nodes()[i%3], path, "Last-Event-ID: "+last)
 			data := stream.next()
 			last = stream.id
 			_, key, _ := strings.Cut(data, `"key":"`)
@@ -103,7 +115,7 @@ func TestWatchShowsDeletesAndOldChanges(t *testing.T) {
 // Watches have a limit of their own, and leave room for requests.
 func TestTooManyWatchesAreRefused(t *testing.T) {
 	a := start(t, 1)
-	for range 256 {
+	for range maxWatches {
 		a.watch("n1", "/keyspaces/orders/watch?key=k")
 	}
 	got := a.want(a.do("", "GET", "/keyspaces/orders/watch?key=k"), 503, `"code":"Overloaded"`, `"retry_after_ms":1000`)

@@ -100,7 +100,7 @@ func (c *Classroom) Handler() http.Handler {
 	}
 	mux.HandleFunc("GET /question", c.question)
 	mux.HandleFunc("POST /vote", c.vote)
-	return guard(false, c.limit(http.MaxBytesHandler(mux, maxVoteBody)))
+	return guard(false, nil, c.limit(http.MaxBytesHandler(mux, maxVoteBody)))
 }
 
 // limit refuses the requests of a host that sends too many.

@@ -38,7 +38,7 @@ func (p *Page) Handler() http.Handler {
 			mux.Handle(pattern, p.cfg.Challenges)
 		}
 	}
-	return guard(p.cfg.Logins != nil, p.cfg.Logins.protect(mux))
+	return guard(p.cfg.Logins != nil, p.cfg.Hosts, p.cfg.Logins.protect(mux))
 }
 
 // guard rejects requests that do not come from the page itself.
@@ -46,9 +46,9 @@ func (p *Page) Handler() http.Handler {
 // A page of another site can send requests to this server, although it cannot read the responses.
 // CrossOriginProtection therefore rejects changes from other origins. With DNS rebinding, a name of
 // the other site resolves to this machine, and that site counts as the same origin. The Host header
-// must therefore be an IP address or localhost, unless the page has logins: the browser sends the cookie
-// only to the name at which the page was opened.
-func guard(logins bool, next http.Handler) http.Handler {
+// must therefore name this server, unless the page has logins: the browser sends the cookie only to the
+// name at which the page was opened.
+func guard(logins bool, hosts gateway.Hosts, next http.Handler) http.Handler {
 	crossing := http.NewCrossOriginProtection()
 	crossing.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		writeError(w, http.StatusForbidden, &store.Error{Code: store.Denied, Msg: "the request comes from another site's page", Try: "the page that this address serves"})
@@ -62,8 +62,8 @@ func guard(logins bool, next http.Handler) http.Handler {
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
-		if !logins && !gateway.IsLocalName(r.Host) {
-			writeError(w, http.StatusForbidden, &store.Error{Code: store.Denied, Msg: fmt.Sprintf("the page is not called %.80q", r.Host), Try: "its address as it was printed: an IP address or localhost"})
+		if err := hosts.Refuse(r.Host); !logins && err != nil {
+			writeError(w, http.StatusForbidden, err)
 			return
 		}
 		inner.ServeHTTP(w, r)

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -68,6 +69,8 @@ type Config struct {
 	Cannot map[string]string
 	// Logins are the users who may open the page. If it is nil, everybody may.
 	Logins *Logins
+	// Hosts are the names at which a page without logins is served.
+	Hosts gateway.Hosts
 	// Lessons are the lessons that the page offers, or nil. They run on other clusters.
 	Lessons Lessons
 	// Challenges serves the paths that begin with /api/challenges, or is nil. They run on other clusters.

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -94,6 +95,9 @@ type Network struct {
 	// RedisKeyspace is the keyspace that clients of Redis use until they select another; "" is the only
 	// one that there is.
 	RedisKeyspace string
+	// HTTPHosts are names at which Web and API are served without a login, a certificate or a token, besides
+	// those of the node and its machine.
+	HTTPHosts []string
 	// PlainHTTP makes Admin, Web, API and Redis use no TLS, also where other machines can reach them.
 	PlainHTTP bool
 	// Advertise is the HOST or HOST:PORT at which others reach Listen. Its host is also used for
@@ -209,7 +213,7 @@ func (c Config) validate() error {
 	case c.Limits.Rate < 0:
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("at most %d requests a second from a host", c.Limits.Rate), Try: "--client-rate 10000, or none"}
 	}
-	return nil
+	return gateway.Hosts(c.Network.HTTPHosts).Check()
 }
 
 // logFor returns the factory of a group's Raft log.

@@ -23,7 +23,7 @@ func (s *Servers) ServePage(ctx context.Context) error {
 	if s.web == nil {
 		return nil
 	}
-	p := webui.New(webui.Config{Cluster: view{s}, From: s.cfg.Node, Judge: s.cfg.PageJudge, Cannot: s.missingFeatures(), Logins: s.logins})
+	p := webui.New(webui.Config{Cluster: view{s}, From: s.cfg.Node, Judge: s.cfg.PageJudge, Cannot: s.missingFeatures(), Logins: s.logins, Hosts: s.hosts()})
 	running := stage.Start(ctx, nil, p.Run)
 	defer running.Stop()
 	return s.serveHTTP(ctx, s.web, p.Handler(), "the page")
@@ -144,7 +144,7 @@ func (s *Servers) OpenPage(ctx context.Context, _ *kvpb.OpenPageRequest) (*kvpb.
 }
 
 // pageURL returns the URL of the page without a path. Its host is an IP address if the page has no logins,
-// because then it answers to no name but localhost.
+// because then it answers only to some names.
 func (s *Servers) pageURL(ctx context.Context) (string, error) {
 	host, port, err := net.SplitHostPort(s.reachable(s.web))
 	if err == nil && s.logins == nil && net.ParseIP(host) == nil {

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -35,6 +36,7 @@ type Config struct {
 	// Admin, Web, API and Redis are the addresses to listen at; "" is none.
 	Admin, Web, API, Redis string
 	RedisKeyspace          string // the default of Redis clients
+	Hosts []string // names at which the page and the HTTP API are served, besides those of the node
 	PlainHTTP              bool   // no TLS, also where other machines can connect
 	AllowFaults            bool
 	PageJudge              webui.Judge // may be nil
@@ -138,6 +140,24 @@ func (s *Servers) reachable(h *gateway.HTTP) string {
 	return net.JoinHostPort(host, strconv.Itoa(int(at.Port())))
 }
 
+// hosts returns the names of the node: those of Config.Hosts, its own, that of its machine, the hosts of its
+// addresses, and the names in its certificate.
+func (s *Servers) hosts() gateway.Hosts {
+	names := append(gateway.Hosts{s.cfg.Node}, s.cfg.Hosts...)
+	if machine, err := os.Hostname(); err == nil {
+		names = append(names, machine)
+	}
+	for _, addr := range []string{s.cfg.Endpoint.Addr(), s.cfg.API, s.cfg.Web} {
+		if host, _, err := net.SplitHostPort(addr); err == nil {
+			names = append(names, host)
+		}
+	}
+	if s.cfg.Certs != nil {
+		names = append(names, s.cfg.Certs.Config().Certificates[0].Leaf.DNSNames...)
+	}
+	return names
+}
+
 func scheme(h *gateway.HTTP) string {
 	if h.TLS != nil {
 		return "https://"
@@ -217,7 +237,7 @@ func (s *Servers) actFor(ctx context.Context, state *tls.ConnectionState, token 
 }
 
 const (
-	apiConns  = 1024
+	apiConns  = 4096
 	apiHeader = 32 << 10 // bytes: a key with escapes, a session and a context
 )
 
@@ -228,7 +248,10 @@ func (s *Servers) ServeAPI(ctx context.Context) error {
 	}
 	s.api.Conns, s.api.Header, s.api.Budget = min(apiConns, link.MaxFiles()/4), apiHeader, s.cfg.Files
 	s.cfg.Logger.Info("serving the HTTP API", "node", s.cfg.Node, "url", scheme(s.api)+s.reachable(s.api)+"/v1")
-	handler := httpapi.New(httpapi.Config{Enter: s.enterAPI, Open: s.cfg.Certs == nil, Memory: s.cfg.Buffers})
+	handler := httpapi.New(httpapi.Config{
+		Enter: s.enterAPI, Open: s.cfg.Certs == nil, Hosts: s.hosts(), Memory: s.cfg.Buffers,
+		Watches: s.api.Conns * 3 / 4, // the other connections are left for requests
+	})
 	return s.serveHTTP(ctx, s.api, handler, "the HTTP API")
 }
 

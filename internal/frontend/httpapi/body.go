@@ -1,0 +1,189 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"reflect"
+	"regexp"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	bodyTime     = 15 * time.Second // for the body of a request to arrive
+	maxJSON      = 2 * store.MaxRequest
+	maxDiscarded = 16 << 20 // bytes of a body that is not used
+)
+
+// readUntil sets the deadline for the rest of the request. The zero time is none.
+func (c *call) readUntil(t time.Time) {
+	_ = http.NewResponseController(c.w).SetReadDeadline(t) // fails only in tests without a connection
+}
+
+// body returns the body of the request, which has up to limit bytes.
+func (c *call) body(limit int64) ([]byte, error) {
+	c.readUntil(time.Now().Add(bodyTime))
+	var body bytes.Buffer
+	_, err := io.CopyN(&body, c.Body, budget.Small)
+	if err == nil {
+		size := limit
+		if c.ContentLength >= 0 {
+			size = min(limit, c.ContentLength)
+		}
+		account, ok := c.hold(size, (*call).readUntil)
+		if !ok {
+			return nil, budget.Refused()
+		}
+		_, err = io.Copy(&body, io.LimitReader(c.Body, limit+1-budget.Small))
+		account.Close()
+	}
+	switch {
+	case err != nil && !errors.Is(err, io.EOF): // io.EOF: the body is small
+		c.Body = http.NoBody // nothing more will arrive
+		return nil, invalid("the request again", "the body did not arrive completely: %v", err)
+	case int64(body.Len()) > limit:
+		return nil, &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the body has more than %d bytes", limit), Try: "a smaller value, or several requests"}
+	}
+	c.readUntil(time.Time{}) // the server would cancel the call at the deadline
+	return body.Bytes(), nil
+}
+
+// discardBody reads what is left of the body. Many clients read an answer only after they have sent
+// everything. If the server closed the connection before that, they would not see the answer.
+func (c *call) discardBody() {
+	if c.Body == http.NoBody || c.Header.Get("Expect") != "" { // who expects to be asked for the body reads the answer first
+		return
+	}
+	c.readUntil(time.Now().Add(bodyTime))
+	_, _ = io.CopyN(io.Discard, c.Body, maxDiscarded) // the answer is sent in any case
+}
+
+// Escapes in JSON: those that are complete, and halves of characters that need two.
+var (
+	escapes = regexp.MustCompile(`\\\\|\\u[dD][89abAB]..\\u[dD][c-fC-F]..`)
+	half    = regexp.MustCompile(`\\u[dD][89a-fA-F]`)
+)
+
+// input reads the body of a request that has no parameters: see decode.
+func (c *call) input(in any) error {
+	if err := c.parameters().err; err != nil {
+		return err
+	}
+	return c.decode(in)
+}
+
+// decode reads a body that is one JSON object without unknown fields and without text that is not Unicode,
+// which package json would replace.
+func (c *call) decode(in any) error {
+	if kind, _, err := mime.ParseMediaType(c.Header.Get("Content-Type")); err != nil || kind != jsonType {
+		return invalid("the header Content-Type: application/json", "the body is %.80q, and must be JSON", c.Header.Get("Content-Type"))
+	}
+	body, err := c.body(maxJSON)
+	if err != nil {
+		return err
+	}
+	if !utf8.Valid(body) || half.Match(body) && half.Match(escapes.ReplaceAll(body, nil)) {
+		return invalid("value_base64", "the body has text that is not Unicode")
+	}
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	if err := d.Decode(in); err != nil {
+		return explainJSON(err)
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return invalid("one JSON object", "something follows the JSON object")
+	}
+	return checkFields(json.NewDecoder(bytes.NewReader(body)))
+}
+
+// checkFields returns an error if the next value has a field twice, in capitals, or with null: package json
+// accepts these. The value must be valid and not nested deeply.
+func checkFields(d *json.Decoder) error {
+	start, _ := d.Token()
+	if start == nil {
+		return invalid("to leave the field out", "the body has a null")
+	}
+	if start != json.Delim('{') && start != json.Delim('[') {
+		return nil
+	}
+	names := make(map[json.Token]bool)
+	for d.More() {
+		if start == json.Delim('{') {
+			name, _ := d.Token()
+			if names[name] {
+				return invalid("one of them", "the field %q is there twice", name)
+			}
+			if strings.ContainsFunc(fmt.Sprint(name), func(r rune) bool { return unicode.IsUpper(r) || r > unicode.MaxASCII }) {
+				return explainJSON(fmt.Errorf("json: unknown field %q", name))
+			}
+			names[name] = true
+		}
+		if err := checkFields(d); err != nil {
+			return err
+		}
+	}
+	_, _ = d.Token() // the end of the object or array
+	return nil
+}
+
+// explainJSON returns a sentence that names the field.
+func explainJSON(err error) error {
+	const try = "the schema in /v1/openapi.yaml"
+	var wrong *json.UnmarshalTypeError
+	if errors.As(err, &wrong) && wrong.Field != "" {
+		return invalid(try, "the field %q must be %s, not %s", wrong.Field, kindOf(wrong.Type), wrong.Value)
+	} else if errors.As(err, &wrong) {
+		return invalid(try, "the body must be %s, not %s", kindOf(wrong.Type), wrong.Value)
+	}
+	if field, ok := strings.CutPrefix(err.Error(), "json: unknown field "); ok {
+		return invalid(try, "the field %s is not known", field)
+	}
+	return invalid(try, "the body is not JSON: %v", err)
+}
+
+func kindOf(t reflect.Type) string {
+	switch t.Kind() {
+	case reflect.String:
+		return "a string"
+	case reflect.Int64:
+		return "an integer"
+	case reflect.Uint64:
+		return "an integer of at least 0"
+	case reflect.Uint32:
+		return "an integer of at least 0 and up to 32 bits"
+	case reflect.Bool:
+		return "true or false"
+	case reflect.Slice:
+		return "an array"
+	}
+	return "an object"
+}
+
+// bytesOf returns a value that is in one of two fields, as text or in base64. It is nil if both are
+// missing.
+func bytesOf(field string, text, encoded *string) ([]byte, error) {
+	switch {
+	case text != nil && encoded != nil:
+		return nil, invalid("one of them", "the fields %q and %q exclude each other", field, field+"_base64")
+	case text != nil:
+		return []byte(*text), nil
+	case encoded == nil:
+		return nil, nil
+	}
+	b, err := base64.StdEncoding.DecodeString(*encoded)
+	if err != nil {
+		return nil, invalid("standard base64 with padding", "the field %q is not base64", field+"_base64")
+	}
+	return b, nil
+}

@@ -1,0 +1,157 @@
+package httpapi
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	eventTime  = 10 * time.Second // for a client to read events
+	heartbeat  = 10 * time.Second // between messages that keep a connection open
+	checkUsers = time.Second      // between checks that the user may still connect
+	// maxSilence is how long a watch may go without a change or a progress notice, which replicas send every
+	// second. The client needs less than this to replace a replica that hangs.
+	maxSilence = 8 * time.Second
+	keptBuffer = 64 << 10         // bytes that a watch without changes may hold
+)
+
+// isEventSource reports whether the request is a watch of a client that asks for events.
+func (c *call) isEventSource() bool {
+	route, _, _ := split(c.URL)
+	return c.Method == http.MethodGet && strings.HasSuffix(route, "}/watch") && c.accepts(eventsType) > 0
+}
+
+// askToReconnect answers a watch that cannot begin now with a stream that has only the problem. An EventSource
+// reconnects when a stream ends, and gives up for good after any status but 200 (HTML standard, 9.2.2).
+func (c *call) askToReconnect(err error) {
+	s := &eventStream{call: c}
+	if last := c.Header.Get("Last-Event-ID"); last != "" {
+		fmt.Fprintf(&s.out, "id: %s\n", last) // the first event of a stream would reset it otherwise (9.2.6)
+	}
+	s.writeProblem(err)
+	c.w.Header().Set("Content-Type", eventsType)
+	s.flush()
+}
+
+// read passes on the changes of a watch, and then its first error.
+func (s *eventStream) read(ctx context.Context, w *client.Watch) {
+	for {
+		change, err := s.next(ctx, w)
+		select {
+		case s.changes <- changeOrError{change, err}:
+		case <-ctx.Done():
+			return
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// next returns the next change or notice, or Unavailable if this node reaches no replica that serves the watch.
+// The watch itself would keep trying, but its silence would look like no news, and another node may do better.
+func (s *eventStream) next(ctx context.Context, w *client.Watch) (client.Change, error) {
+	ctx, cancel := context.WithTimeout(ctx, maxSilence)
+	defer cancel()
+	change, err := w.Next(ctx)
+	if err != nil && store.AsError(err).Retryable() {
+		err = &store.Error{
+			Code: store.Unavailable, Op: "watch", Keyspace: s.keyspace.Name(), Try: "again with Last-Event-ID, at this node or another",
+			Msg: fmt.Sprintf("no replica has served the watch for %v or more: this node reaches none or, on cp, no majority", maxSilence),
+		}
+	}
+	return change, err
+}
+
+// run sends events until the client has gone, stops reading or may not connect any more, or a watch fails.
+func (s *eventStream) run(ctx context.Context) {
+	s.writeProgress()
+	beat, check := time.NewTicker(heartbeat), time.NewTicker(checkUsers)
+	defer beat.Stop()
+	defer check.Stop()
+	for err := error(nil); s.flush() && err == nil; {
+		select {
+		case c := <-s.changes:
+			if err = c.err; err == nil {
+				s.write(c.Change)
+			}
+		case <-beat.C:
+			s.writeProgress()
+		case <-check.C:
+			err = s.recheck()
+		case <-ctx.Done():
+			return
+		}
+		if err != nil {
+			s.writeProblem(err)
+		}
+	}
+}
+
+// recheck returns an error if the caller's certificate or token is not accepted any more.
+func (s *eventStream) recheck() error {
+	token, err := s.token()
+	if err == nil {
+		_, _, err = s.api.cfg.Enter(s.Context(), s.TLS, token)
+	}
+	return err
+}
+
+// write adds an event. A notice of progress has only an ID, which clients remember without an event.
+func (s *eventStream) write(c client.Change) {
+	before := s.id
+	if s.id = s.idAfter(c); s.id == before && len(c.Events) == 0 {
+		return
+	}
+	fmt.Fprintf(&s.out, "id: %s\n", s.id)
+	if s.notice = &c; len(c.Events) > 0 {
+		s.notice = nil
+		fmt.Fprintf(&s.out, "data: %s", encode(replies.ChangeOf(c, s.mode)))
+	}
+	s.out.WriteByte('\n')
+}
+
+// writeProgress adds the last notice as an event with data, because some libraries ignore the ID of any other
+// event. Its data is a change without events, which does no harm in programs that ignore the names of events.
+// Without a new notice it adds a comment that keeps the connection open.
+func (s *eventStream) writeProgress() {
+	if s.notice == nil {
+		s.out.WriteString(": keep-alive\n\n")
+		return
+	}
+	fmt.Fprintf(&s.out, "id: %s\nevent: progress\ndata: %s\n", s.id, encode(replies.ChangeOf(*s.notice, s.mode)))
+	s.notice = nil
+}
+
+// writeProblem adds the event that ends a watch, and says when to reconnect.
+func (s *eventStream) writeProblem(err error) {
+	wait := max(retryAfter, store.AsError(err).RetryAfter)
+	fmt.Fprintf(&s.out, "retry: %d\nevent: problem\ndata: %s\n", wait.Milliseconds(), encode(problemOf(statusOf(err), nil, err)))
+}
+
+// flush sends the events, and reports whether the client has read them. If there is no memory for them, it
+// sends a problem in their place.
+func (s *eventStream) flush() bool {
+	s.writeUntil(time.Now().Add(eventTime))
+	account, ok := s.hold(int64(s.out.Len()), (*call).writeUntil)
+	defer account.Close()
+	if !ok {
+		s.out = bytes.Buffer{}
+		s.writeProblem(budget.Refused())
+	}
+	_, err := s.w.Write(s.out.Bytes())
+	s.out.Reset()
+	if s.out.Cap() > keptBuffer {
+		s.out = bytes.Buffer{}
+	}
+	return err == nil && http.NewResponseController(s.w).Flush() == nil && ok
+}

@@ -1,0 +1,55 @@
+package httpapi_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/store"
+)
+
+// In a keyspace that was created over HTTP, its locks and those of the Go client exclude each other.
+func TestLocksExcludeThoseOfTheGoClient(t *testing.T) {
+	a := start(t, 1)
+	a.want(a.do(`{"name":"jobs","mode":"cp","groups":2,"replicas":1}`, "POST", "/keyspaces"), 200)
+	a.want(a.do(`{"name":"hits","mode":"ap","conflict":"counter","w":"all","durability":"os"}`, "POST", "/keyspaces"), 200)
+	a.want(a.do("", "GET", "/keyspaces"), 200, `{"name":"jobs","mode":"cp","groups":2}`, `"conflict":"counter","w":"all","durability":"os","groups":1`)
+	const lock = "/keyspaces/jobs/locks/mail/eu"
+	ctx, jobs := t.Context(), a.Client().Keyspace("jobs")
+
+	first := a.want(a.do(`{"ttl":"1h"}`, "POST", lock), 200, `"ttl_ms":3600000`)
+	lease := strings.TrimPrefix(first.Path, "/v1")
+	if _, err := jobs.TryLock(ctx, "mail/eu", time.Hour); !errors.Is(err, store.Conflict) {
+		t.Fatalf("TryLock of a lock that is held over HTTP returns %v", err)
+	}
+	a.want(a.do("", "POST", lease), 200)
+	if _, err := jobs.Put(ctx, "{mail/eu}/sent", nil, client.Fenced(client.Fence{Key: first.Key, Revision: first.Revision})); err != nil {
+		t.Errorf("the fence is refused: %v", err)
+	}
+	a.want(a.do("", "DELETE", lease), 200)
+
+	second, err := jobs.TryLock(ctx, "mail/eu", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.want(a.do(`{"ttl":"1h"}`, "POST", lock), 409, `a longer \"wait\"`)
+	queue := a.watch("n1", "/keyspaces/jobs/watch?prefix=lock/")
+	waited := make(chan answer)
+	go func() { waited <- a.do(`{"ttl":"1h","wait":"1m"}`, "POST", lock) }()
+	queue.next() // the request waits
+	a.want(a.do(`{"ttl":"1h","wait":"50ms"}`, "POST", lock), 409, "is held")
+	if err := second.Unlock(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if third := a.want(<-waited, 200); first.Revision >= second.Fence().Revision || second.Fence().Revision >= third.Revision {
+		t.Errorf("the fences are %d, %d and %d", first.Revision, second.Fence().Revision, third.Revision)
+	}
+
+	// Nobody renews a lock for its holder.
+	a.want(a.do(`{"ttl":"300ms","wait":"1m"}`, "POST", "/keyspaces/jobs/locks/short"), 200)
+	a.want(a.do(`{"ttl":"1h","wait":"1m"}`, "POST", "/keyspaces/jobs/locks/short"), 200)
+	a.want(a.do("", "POST", lease), 404, fmt.Sprint(first.Lease))
+}
