@@ -189,6 +189,10 @@ func (c *call) writeUntil(t time.Time) {
 	_ = http.NewResponseController(c.w).SetWriteDeadline(t) // fails only in tests without a connection
 }
 
+// allowWork extends the time for the answer, so that the request may take d before it. HTTP/2 resets a stream at
+// its deadline, also if nothing is being written.
+func (c *call) allowWork(d time.Duration) { c.writeUntil(time.Now().Add(bodyTime + d + answerTime)) }
+
 // send sends an answer, or a problem if there is no memory for it. The answer is cut off if the client does
 // not read it.
 func (c *call) send(status int, kind string, body []byte) {

@@ -62,7 +62,7 @@ func (c *call) body(limit int64) ([]byte, error) {
 // discardBody reads what is left of the body. Many clients read an answer only after they have sent
 // everything. If the server closed the connection before that, they would not see the answer.
 func (c *call) discardBody() {
-	if c.Body == http.NoBody || c.Header.Get("Expect") != "" { // who expects to be asked for the body reads the answer first
+	if c.Body == http.NoBody || c.Header.Get("Expect") != "" { // such a client sends no body after a refusal
 		return
 	}
 	c.readUntil(time.Now().Add(bodyTime))

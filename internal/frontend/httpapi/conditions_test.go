@@ -172,12 +172,12 @@ func contentIsNegotiated(a *api) {
 	a.want(a.do(value, "PUT", plain, "Content-Type: "+asJSON), 200)
 	a.want(a.do(`{"add":"blue"}`, "POST", set), 200)
 	for accept, want := range map[string][2]string{
-		"*/*":                             {asJSON, asJSON},
-		asJSON + ", " + asBytes:           {asBytes, asJSON},
-		asJSON + ", " + asBytes + ";q=0":  {asJSON, asJSON},
-		asBytes + "; q=0.5, " + asJSON:    {asJSON, asJSON},
-		asJSON + ";q=0, " + asBytes:       {asBytes, asProblem},
-		"Application/Octet-Stream, */*":   {asBytes, asProblem},
+		"*/*":                            {asJSON, asJSON},
+		asJSON + ", " + asBytes:          {asBytes, asJSON},
+		asJSON + ", " + asBytes + ";q=0": {asJSON, asJSON},
+		asBytes + "; q=0.5, " + asJSON:   {asJSON, asJSON},
+		asJSON + ";q=0, " + asBytes:      {asBytes, asProblem},
+		"Application/Octet-Stream, */*":  {asBytes, asProblem},
 	} {
 		for i, key := range []string{plain, set} {
 			got := a.do("", "GET", key, "Accept: "+accept)

@@ -21,7 +21,7 @@ const (
 	// maxSilence is how long a watch may go without a change or a progress notice, which replicas send every
 	// second. The client needs less than this to replace a replica that hangs.
 	maxSilence = 8 * time.Second
-	keptBuffer = 64 << 10         // bytes that a watch without changes may hold
+	keptBuffer = 64 << 10 // bytes that a watch without changes may hold
 )
 
 // isEventSource reports whether the request is a watch of a client that asks for events.
@@ -113,7 +113,9 @@ func (s *eventStream) write(c client.Change) {
 		return
 	}
 	fmt.Fprintf(&s.out, "id: %s\n", s.id)
-	if s.notice = &c; len(c.Events) > 0 {
+	if len(c.Events) == 0 {
+		s.notice = &c
+	} else {
 		s.notice = nil
 		fmt.Fprintf(&s.out, "data: %s", encode(replies.ChangeOf(c, s.mode)))
 	}

@@ -79,7 +79,7 @@ type call struct {
 	opts          []client.Option
 	timeout       time.Duration // of Kv-Timeout, or 0
 	conditions    conditions
-	version       version // of what the answer shows
+	version       version // of the key, as the answer shows it
 }
 
 // handler serves a method of a route. It returns a value for a JSON answer, a verbatim, or nil if it has
@@ -101,7 +101,9 @@ var routes = map[string]map[string]handler{
 	"/v1/keyspaces/{keyspace}/watch":           {http.MethodGet: (*call).watch, http.MethodHead: (*call).watch},
 }
 
-func (c *call) describe() (any, error) { return verbatim{kind: "application/yaml", body: Document}, nil }
+func (c *call) describe() (any, error) {
+	return verbatim{kind: "application/yaml", body: Document}, nil
+}
 
 // split returns the route of a path, and its keyspace and key. http.ServeMux would redirect requests for
 // keys with empty segments or dots, such as a//b.
@@ -125,6 +127,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store")
 	c := &call{Request: r, w: w, api: a}
+	c.allowWork(maxTimeout)
 	if err := c.enter(); err != nil {
 		c.answer(nil, err)
 		return

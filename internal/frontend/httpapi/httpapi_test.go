@@ -29,15 +29,20 @@ type api struct {
 	urls map[string]string // by node
 }
 
+// handlerOf returns an API that lets everybody use the client.
+func handlerOf(own *client.Client) http.Handler {
+	enter := func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
+		return ctx, own, nil
+	}
+	return httpapi.New(httpapi.Config{Open: true, Watches: maxWatches, Enter: enter})
+}
+
 func start(t *testing.T, nodes int) *api {
 	t.Helper()
 	a := &api{t: t, Cluster: clienttest.Start(t, clienttest.Config{Nodes: nodes}), urls: make(map[string]string)}
 	a.web = &http.Client{Transport: httpapitest.Transport(t, http.DefaultTransport)}
 	for _, node := range a.Nodes() {
-		own := a.At(node)
-		server := httptest.NewServer(httpapi.New(httpapi.Config{Open: true, Watches: maxWatches, Enter: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
-			return ctx, own, nil
-		}}))
+		server := httptest.NewServer(handlerOf(a.At(node)))
 		t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
 		a.urls[node] = server.URL
 	}
@@ -56,13 +61,13 @@ type answer struct {
 	text   string
 
 	Outcome, Code, Detail, Try, Value, Next, Branch, Path, Key string
-	ValueBase64                                     string `json:"value_base64"`
-	Values                                          []string
-	Revision, Lease                                 uint64
-	Held, OneInstant                                bool
-	MaybeApplied                                    bool `json:"maybe_applied"`
-	Items                                           []struct{ Key, Value string }
-	Keyspaces                                       []struct{ Name, Mode string }
+	ValueBase64                                                string `json:"value_base64"`
+	Values                                                     []string
+	Revision, Lease                                            uint64
+	Held, OneInstant                                           bool
+	MaybeApplied                                               bool `json:"maybe_applied"`
+	Items                                                      []struct{ Key, Value string }
+	Keyspaces                                                  []struct{ Name, Mode string }
 }
 
 // request returns a request to a node. words are a method, a path below /v1 that is sent as it is, and

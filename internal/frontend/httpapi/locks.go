@@ -69,6 +69,7 @@ func (c *call) acquire(ttl time.Duration, waitText string) (*client.Lock, error)
 		return nil, err
 	}
 	defer release()
+	c.allowWork(wait + maxTimeout)
 	end := time.Now().Add(wait)
 	lock, err := c.keyspace.Lock(c.Context(), c.key, ttl, append(c.opts, client.WithTimeout(wait))...)
 	if err != nil && !time.Now().Before(end) {

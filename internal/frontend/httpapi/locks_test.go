@@ -3,11 +3,13 @@ package httpapi_test
 import (
 	"errors"
 	"fmt"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -52,4 +54,18 @@ func TestLocksExcludeThoseOfTheGoClient(t *testing.T) {
 	a.want(a.do(`{"ttl":"300ms","wait":"1m"}`, "POST", "/keyspaces/jobs/locks/short"), 200)
 	a.want(a.do(`{"ttl":"1h","wait":"1m"}`, "POST", "/keyspaces/jobs/locks/short"), 200)
 	a.want(a.do("", "POST", lease), 404, fmt.Sprint(first.Lease))
+}
+
+// Clients use HTTP/2 at a node with TLS. Its server resets a stream that has not been answered in time.
+func TestWaitForALockOutlastsTheWriteTimeout(t *testing.T) {
+	linktest.Long(t)
+	a := start(t, 1)
+	server := httptest.NewUnstartedServer(handlerOf(a.At("n1")))
+	server.EnableHTTP2, server.Config.WriteTimeout = true, 2*time.Second
+	server.StartTLS()
+	defer server.Close()
+	a.web, a.urls["n1"] = server.Client(), server.URL
+	for range 2 {
+		a.want(a.do(`{"ttl":"3s","wait":"1m"}`, "POST", "/keyspaces/orders/locks/a"), 200)
+	}
 }

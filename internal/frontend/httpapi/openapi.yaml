@@ -411,8 +411,8 @@ paths:
       description: |
         Each change comes once. The data of an event is a Change. An event without data has only an ID. An event
         "progress" has a Change without events; the first event of a watch is one. An event "problem" has a
-        Problem and ends the stream. After Compacted read the present with a scan. After Unavailable, as without
-        a majority, continue with Last-Event-ID at any node.
+        Problem and ends the stream. After Unavailable, as without a majority, continue with Last-Event-ID at any
+        node. After Compacted, as for an ID of a cp keyspace that was created again, read the present with a scan.
 
         With "Accept: text/event-stream", a watch that cannot begin for the moment gets a stream with only the
         problem in place of 503, so that an EventSource reconnects.
@@ -453,7 +453,7 @@ components:
     Context: {name: Kv-Context, in: header, description: "ap: the Kv-Context of a read, whose values the write replaces", schema: {type: string}}
     W: {name: Kv-W, in: header, description: "ap: the replicas that must hold the write", schema: {type: string, enum: [local, majority, all]}}
     Timeout: {name: Kv-Timeout, in: header, description: "how long to try, up to 1m", schema: {type: string, default: 2s}}
-    TTL: {name: Kv-TTL, in: header, description: "delete the key after this time, such as 30s, unless it is put again or gets another TTL", schema: {type: string}}
+    TTL: {name: Kv-TTL, in: header, description: "delete the key after this time, from 1ms to 876000h, unless it is put again or gets another TTL", schema: {type: string}}
     KeepTTL:
       name: Kv-Keep-TTL
       in: header
@@ -501,7 +501,7 @@ components:
         values: {type: array, items: {type: string}, description: "ap: all concurrent values, members of a set, or values of a map"}
         values_base64: {type: array, items: {type: string}}
         fields: {type: array, items: {type: string}, description: of a map}
-        remaining_ms: {type: array, items: {type: number}, description: "of each of values, 0 if it does not expire"}
+        remaining_ms: {type: array, items: {type: number}, description: "of each of values, 0 if it does not expire; on cp of the value"}
     Proof:
       description: Which replica has answered, and how old the answer may be.
       type: object
@@ -696,6 +696,7 @@ components:
         then: {$ref: "#/components/schemas/Steps"}
         else: {$ref: "#/components/schemas/Steps"}
     Steps:
+      description: Up to 1024 steps, or 128 until the upgrade of the cluster is finished.
       type: array
       items:
         type: object

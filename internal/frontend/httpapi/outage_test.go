@@ -28,10 +28,8 @@ func watchFor(t *testing.T, h http.Handler, limit time.Duration, header http.Hea
 func TestWatchWithoutMajoritySaysSoAndContinuesLater(t *testing.T) {
 	clienttest.Bubble(t, func(t *testing.T) {
 		c := clienttest.Start(t, clienttest.Config{})
-		orders, own := c.Create(clienttest.Keyspace{Name: "orders", Mode: store.CP}), c.At("n1")
-		h := httpapi.New(httpapi.Config{Enter: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
-			return ctx, own, nil
-		}})
+		orders := c.Create(clienttest.Keyspace{Name: "orders", Mode: store.CP})
+		h := handlerOf(c.At("n1"))
 		put := func(key string) {
 			if _, err := orders.Put(t.Context(), key, []byte("v"), client.WithTimeout(10*time.Second)); err != nil {
 				t.Fatal(err)
@@ -62,6 +60,22 @@ func TestWatchWithoutMajoritySaysSoAndContinuesLater(t *testing.T) {
 		c.Settle()
 		if got := watchFor(t, h, 2*time.Second, eventSource); !strings.Contains(got.Body.String(), `"key":"k"`) {
 			t.Errorf("after the outage the watch sends %s", got.Body)
+		}
+	})
+}
+
+// An ap replica serves a watch without the others, so a watch without changes must stay open.
+func TestQuietApWatchOutlastsAPartition(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{})
+		c.Create(clienttest.Keyspace{Name: "orders", Mode: store.AP})
+		h := handlerOf(c.At("n1"))
+		ended := make(chan string)
+		go func() { ended <- watchFor(t, h, 15*time.Second, http.Header{}).Body.String() }()
+		time.Sleep(time.Second)
+		c.Isolate("n1")
+		if stream := <-ended; strings.Contains(stream, "Unavailable") || !strings.Contains(stream, ": keep-alive\n") {
+			t.Errorf("the watch sends\n%s", stream)
 		}
 	})
 }

@@ -223,4 +223,3 @@ func (p *parameters) flag(name string) bool {
 	}
 	return yes
 }
-

@@ -32,8 +32,8 @@ type stepJSON struct {
 	ValueBase64 *string `json:"value_base64"`
 	Delta       *int64  `json:"delta"`
 	Lease       uint64  `json:"lease"`
-	TTL *string `json:"ttl"`
-	KeepTTL bool `json:"keep_ttl"`
+	TTL         *string `json:"ttl"`
+	KeepTTL     bool    `json:"keep_ttl"`
 }
 
 func (c *call) txn() (any, error) {

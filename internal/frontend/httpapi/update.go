@@ -1,19 +1,19 @@
 package httpapi
 
 import (
-"context"
+	"context"
 
-"github.com/dialkv/dialkv/client"
-"github.com/dialkv/dialkv/internal/frontend/replies"
-"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/replies"
+	"github.com/dialkv/dialkv/store"
 )
 
 // updateJSON is a write that depends on what the key holds. It has one of the fields.
 type updateJSON struct {
 	CAS         *casJSON   `json:"cas"`
 	Incr        *int64     `json:"incr"`
-	SetTTL *string `json:"set_ttl"`
-	RemoveTTL *bool `json:"remove_ttl"`
+	SetTTL      *string    `json:"set_ttl"`
+	RemoveTTL   *bool      `json:"remove_ttl"`
 	Add         *string    `json:"add"` // a member of a set
 	Remove      *string    `json:"remove"`
 	PutField    *fieldJSON `json:"put_field"` // of a map

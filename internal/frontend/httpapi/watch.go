@@ -46,7 +46,8 @@ func (c *call) watch() (any, error) {
 	if c.refuseRead() {
 		return nil, nil
 	}
-	if c.w.Header().Set("Content-Type", eventsType); c.Method == http.MethodHead {
+	c.w.Header().Set("Content-Type", eventsType)
+	if c.Method == http.MethodHead {
 		return nil, nil
 	}
 	for _, w := range s.watches {
@@ -72,8 +73,8 @@ type eventStream struct {
 	changes chan changeOrError
 	reached map[uint32]uint64 // cp: the last revision that was sent or skipped, by shard
 	out     bytes.Buffer
-	id      string // of the last event or notice
-	notice  *client.Change // the last progress notice, unless an event with data has had its ID
+	id      string         // of the last event or notice
+	notice  *client.Change // the last progress notice, until an event with data is sent
 }
 
 // open establishes the watches. An ap keyspace has one, whose changes tell how to continue it. A cp
@@ -83,14 +84,14 @@ func (s *eventStream) open(ctx context.Context, q store.WatchQuery) error {
 	if s.mode == store.AP {
 		return s.openAP(ctx, q, last)
 	}
-	shards, err := s.shards(ctx, q)
+	keyspaceID, shards, err := s.shards(ctx, q)
 	if err != nil {
 		return err
 	}
 	if last == "" && q.From > 1 && len(shards) > 1 {
 		return invalid("from=1, or a prefix with a {tag}", "the watch begins at revision %d, and it is of %d groups, each with revisions of its own", q.From, len(shards))
 	}
-	after, err := parseID(last, shards)
+	after, err := parseID(last, keyspaceID, shards)
 	for _, n := range shards {
 		if last != "" {
 			q.From = after[n] + 1
@@ -125,42 +126,47 @@ func (s *eventStream) begin(ctx context.Context, q store.WatchQuery, opts ...cli
 	return err
 }
 
-// shards returns the groups of a watch.
-func (s *eventStream) shards(ctx context.Context, q store.WatchQuery) (list []uint32, err error) {
+// shards returns the ID of the keyspace, and the groups of a watch.
+func (s *eventStream) shards(ctx context.Context, q store.WatchQuery) (keyspaceID uint64, list []uint32, err error) {
 	known, err := s.client.Topology(ctx)
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	k, ok := known.Keyspace(s.keyspace.Name())
 	switch {
 	case !ok:
-		return nil, &store.Error{Code: store.NoSuchKeyspace, Op: "watch", Keyspace: s.keyspace.Name()}
+		return 0, nil, &store.Error{Code: store.NoSuchKeyspace, Op: "watch", Keyspace: s.keyspace.Name()}
 	case q.Key != "":
-		return []uint32{k.Shard(q.Key)}, nil
+		return k.ID, []uint32{k.Shard(q.Key)}, nil
 	case shard.Tagged(q.Prefix):
-		return []uint32{k.Shard(q.Prefix)}, nil
+		return k.ID, []uint32{k.Shard(q.Prefix)}, nil
 	}
 	for i := range k.Groups {
 		list = append(list, i)
 	}
-	return list, nil
+	return k.ID, list, nil
 }
 
 // idAfter returns the ID of a change. On cp it is SHARD-REVISION for each group, with dots between them.
+//
+// Revisions begin anew in a keyspace that is created again. So the ID of the keyspace comes first, in the form of
+// a revision of the first shard. Nodes of earlier releases accept that, and use the last revision of each shard.
 func (s *eventStream) idAfter(c client.Change) string {
 	if s.mode == store.AP {
 		return c.Resume
 	}
 	s.reached[c.Group.Shard] = c.Revision
-	var parts []string
-	for _, n := range slices.Sorted(maps.Keys(s.reached)) {
-		parts = append(parts, fmt.Sprintf("%d-%d", n, s.reached[n]))
+	shards := slices.Sorted(maps.Keys(s.reached))
+	id := fmt.Appendf(nil, "%d-%d", shards[0], c.Group.Keyspace)
+	for _, n := range shards {
+		id = fmt.Appendf(id, ".%d-%d", n, s.reached[n])
 	}
-	return strings.Join(parts, ".")
+	return string(id)
 }
 
-// parseID returns the revision of each shard in an ID.
-func parseID(id string, shards []uint32) (map[uint32]uint64, error) {
+// parseID returns the revision of each shard in an ID. It returns Compacted if the ID names another keyspace. The
+// IDs of earlier releases name none.
+func parseID(id string, keyspaceID uint64, shards []uint32) (map[uint32]uint64, error) {
 	after := make(map[uint32]uint64)
 	if id == "" {
 		return after, nil
@@ -171,6 +177,9 @@ func parseID(id string, shards []uint32) (map[uint32]uint64, error) {
 		r, bad := strconv.ParseUint(revision, 10, 63)
 		if err != nil || bad != nil || !slices.Contains(shards, uint32(n)) {
 			return nil, invalid(ownEvent, "Last-Event-ID: %.40q is of another watch", id)
+		}
+		if named, ok := after[uint32(n)]; ok && named != keyspaceID {
+			return nil, &store.Error{Code: store.Compacted, Op: "watch", Msg: "Last-Event-ID is of another keyspace, or of an earlier one of this name"}
 		}
 		after[uint32(n)] = r
 	}
@@ -185,4 +194,3 @@ func (s *eventStream) close() {
 		w.Close()
 	}
 }
-

@@ -72,7 +72,7 @@ func (e *events) next() string {
 func TestWatchContinuesAfterTheLastEvent(t *testing.T) {
 	a := start(t, 3)
 	for _, keyspace := range []string{"orders", "many", "carts"} {
-		path := "/keyspaces/"+keyspace+"/watch?prefix=k"
+		path := "/keyspaces/" + keyspace + "/watch?prefix=k"
 		first := a.watch("n1", path)
 		first.event() // it is established
 		_ = first.body.Close()
@@ -97,6 +97,28 @@ func TestWatchContinuesAfterTheLastEvent(t *testing.T) {
 			t.Errorf("a watch of %s that was resumed shows %v", keyspace, got)
 		}
 	}
+}
+
+// The revisions of a keyspace that was created again are not those of the ID, so the watch would miss changes.
+func TestWatchRefusesTheIDOfADeletedKeyspace(t *testing.T) {
+	a := start(t, 1)
+	const watch = "/keyspaces/orders/watch"
+	put := a.want(a.do("old", "PUT", "/keyspaces/orders/keys/k"), 200)
+	stream := a.watch("n1", watch)
+	stream.event()
+	released := fmt.Sprintf("0-%d", put.Revision-1) // the form of earlier releases
+	if data := a.watch("n1", watch, "Last-Event-ID: "+released).next(); !strings.Contains(data, `"value":"old"`) {
+		t.Errorf("the watch after %s shows %s", released, data)
+	}
+
+	if err := a.Client().DeleteKeyspace(t.Context(), "orders"); err != nil {
+		t.Fatal(err)
+	}
+	a.want(a.do(`{"name":"orders","mode":"cp"}`, "POST", "/keyspaces"), 200)
+	for range 3 {
+		a.want(a.do("new", "PUT", "/keyspaces/orders/keys/k"), 200)
+	}
+	a.want(a.do("", "GET", watch, "Last-Event-ID: "+stream.id, "Accept: text/event-stream"), 410, "another keyspace", "a new scan")
 }
 
 func TestWatchShowsDeletesAndOldChanges(t *testing.T) {

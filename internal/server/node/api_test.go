@@ -16,10 +16,17 @@ import (
 // askAPI sends a request to the HTTP API of a node, with a token unless that is empty.
 func askAPI(t *testing.T, n *node.Node, token, method, path string) (int, string) {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.APIAddr()+"/v1"+path, strings.NewReader("v"))
+	return sendToAPI(t, n, token, method, path, "v")
+}
+
+// sendToAPI is askAPI with a body.
+func sendToAPI(t *testing.T, n *node.Node, token, method, path, sent string) (int, string) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.APIAddr()+"/v1"+path, strings.NewReader(sent))
 	if err != nil {
 		t.Fatal(err)
 	}
+	r.Header.Set("Content-Type", "application/json")
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -67,6 +74,28 @@ func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
 			t.Errorf("%s %s is answered %d %s", c.method, c.path, status, body)
 		}
 	}
+
+	admin, err := root.AddToken(ctx, &kvpb.AddTokenRequest{User: "root"})
+	must(t, err)
+	const keyspace, lock = `{"name":"new","mode":"cp"}`, `{"ttl":"1h"}`
+	for _, c := range []struct {
+		token, path, body string
+		status            int
+		says              string
+	}{
+		{"", "/keyspaces", keyspace, 401, "Unauthenticated"},
+		{alice, "/keyspaces", keyspace, 403, "alice has no right to admin"},
+		{admin.GetSecret(), "/keyspaces", keyspace, 200, `"ok"`}, // it did not exist
+		{alice, "/keyspaces/orders/locks/a", lock, 403, "alice has no right"},
+		{admin.GetSecret(), "/keyspaces/orders/locks/a", lock, 200, `"path"`},
+		{alice, "/keyspaces/orders/keys/eu/1", `{"set_ttl":"1h"}`, 200, `"found":true`},
+		{alice, "/keyspaces/orders/keys/us/1", `{"set_ttl":"1h"}`, 403, "alice has no right to write"},
+	} {
+		if status, body := sendToAPI(t, p.Node, c.token, "POST", c.path, c.body); status != c.status || !strings.Contains(body, c.says) {
+			t.Errorf("POST %s %s is answered %d %s", c.path, c.body, status, body)
+		}
+	}
+
 	_, err = root.RevokeToken(ctx, &kvpb.RevokeTokenRequest{User: "alice", Id: token.GetId()})
 	must(t, err)
 	if status, body := askAPI(t, p.Node, alice, "GET", "/keyspaces"); status != 401 {

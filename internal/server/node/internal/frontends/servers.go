@@ -35,9 +35,9 @@ type Config struct {
 	Node string
 	// Admin, Web, API and Redis are the addresses to listen at; "" is none.
 	Admin, Web, API, Redis string
-	RedisKeyspace          string // the default of Redis clients
-	Hosts []string // names at which the page and the HTTP API are served, besides those of the node
-	PlainHTTP              bool   // no TLS, also where other machines can connect
+	RedisKeyspace          string   // the default of Redis clients
+	Hosts                  []string // names at which the page and the HTTP API are served, besides those of the node
+	PlainHTTP              bool     // no TLS, also where other machines can connect
 	AllowFaults            bool
 	PageJudge              webui.Judge // may be nil
 
