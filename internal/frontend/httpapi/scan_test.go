@@ -123,7 +123,7 @@ func TestBadInputIsExplained(t *testing.T) {
 		{"v", []string{"PUT", key, "Kv-Keep-TTL: perhaps"}, 400, "Kv-Keep-TTL"},
 		{"v", []string{"PUT", key, "Kv-TTL: soon"}, 400, "Kv-TTL"},
 		{"v", []string{"PUT", key, "Kv-Lease: a"}, 400, "is not the ID of a lease"},
-		{"v", []string{"PUT", key, "Kv-Lease: 1", "Kv-TTL: 1s"}, 400, "both a TTL and a lease"},
+		{"v", []string{"PUT", key, "Kv-Lease: 1", "Kv-TTL: 1s"}, 400, "has a lease, and also sets or keeps a TTL"},
 		{"v", []string{"PUT", key, "Kv-Expires: 1s"}, 400, `the header \"Kv-Expires\" is not known`},
 		{"", []string{"DELETE", key, "Kv-TTL: 1s"}, 400, "TTL"},
 		{"v", []string{"PUT", "/keyspaces/orders/keys/%FF"}, 400, "is not UTF-8"},
