@@ -148,8 +148,8 @@ func TestKeysAreReadAndWritten(t *testing.T) {
 	if etag := put.header.Get("ETag"); etag == "" || got.header.Get("ETag") != etag {
 		t.Errorf("the ETag is %s after %s", got.header.Get("ETag"), etag)
 	}
-	if got := a.do("", "GET", key, "Accept: application/octet-stream"); got.text != "paid" {
-		t.Errorf("the exact value is %q", got.text)
+	if got := a.do("", "GET", key, "Accept: application/octet-stream"); got.text != "paid" || got.header.Get("Kv-Revision") != fmt.Sprint(put.Revision) {
+		t.Errorf("the exact value is %q at revision %q", got.text, got.header.Get("Kv-Revision"))
 	}
 
 	a.want(a.do("x", "PUT", key, "If-None-Match: *"), 409, `"code":"Conflict"`, `"value":"paid"`, `"maybe_applied":false`)

@@ -33,6 +33,7 @@ func (c *call) get() (any, error) {
 	}
 	if r.Revision != nil {
 		c.version = versionOf(true, item.Revision, item.Value)
+		c.w.Header().Set("Kv-Revision", strconv.FormatUint(item.Revision, 10)) // an exact value has no field for it
 	}
 	if ttl := item.TTL(); ttl > 0 {
 		c.w.Header().Set("Kv-Remaining-Ms", strconv.FormatInt(int64(ttl/time.Millisecond), 10))

@@ -128,6 +128,7 @@ paths:
           description: what the key holds
           headers:
             Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
+            Kv-Revision: {$ref: "#/components/headers/Revision"}
             ETag: {$ref: "#/components/headers/ETag"}
             Kv-Context: {$ref: "#/components/headers/Context"}
             Kv-Session: {$ref: "#/components/headers/Session"}
@@ -159,6 +160,7 @@ paths:
           description: the key exists
           headers:
             Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
+            Kv-Revision: {$ref: "#/components/headers/Revision"}
             ETag: {$ref: "#/components/headers/ETag"}
             Kv-Context: {$ref: "#/components/headers/Context"}
             Kv-Session: {$ref: "#/components/headers/Session"}
@@ -168,6 +170,7 @@ paths:
           headers:
             ETag: {$ref: "#/components/headers/ETag"}
             Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
+            Kv-Revision: {$ref: "#/components/headers/Revision"}
             Kv-Context: {$ref: "#/components/headers/Context"}
             Kv-Session: {$ref: "#/components/headers/Session"}
             Retry-After: {$ref: "#/components/headers/RetryAfter"}
@@ -465,6 +468,7 @@ components:
     IfNoneMatch: {name: If-None-Match, in: header, description: "cp: for * only if the key is absent, or else only if it has none of these ETags", schema: {type: string}}
   headers:
     ETag: {description: "cp: identifies the revision and the value of the key; it is opaque", schema: {type: string}}
+    Revision: {description: "cp: the revision of the key that was read", schema: {type: integer, format: int64}}
     Remaining: {description: "milliseconds until the key expires; missing if it does not", schema: {type: integer, format: int64}}
     Context: {description: "ap: for a write that replaces what was read", schema: {type: string}}
     Session: {description: for later requests that must see what this one has read or written, schema: {type: string}}
@@ -474,6 +478,7 @@ components:
       description: the key still has the ETag
       headers:
         Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
+        Kv-Revision: {$ref: "#/components/headers/Revision"}
         ETag: {$ref: "#/components/headers/ETag"}
         Kv-Session: {$ref: "#/components/headers/Session"}
     Lease:
@@ -485,6 +490,7 @@ components:
       description: the request failed
       headers:
         Kv-Remaining-Ms: {$ref: "#/components/headers/Remaining"}
+        Kv-Revision: {$ref: "#/components/headers/Revision"}
         ETag: {$ref: "#/components/headers/ETag"}
         Kv-Context: {$ref: "#/components/headers/Context"}
         Kv-Session: {$ref: "#/components/headers/Session"}
