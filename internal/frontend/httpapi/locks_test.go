@@ -3,12 +3,14 @@ package httpapi_test
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -49,11 +51,26 @@ func TestLocksExcludeThoseOfTheGoClient(t *testing.T) {
 	if third := a.want(<-waited, 200); first.Revision >= second.Fence().Revision || second.Fence().Revision >= third.Revision {
 		t.Errorf("the fences are %d, %d and %d", first.Revision, second.Fence().Revision, third.Revision)
 	}
-
-	// Nobody renews a lock for its holder.
-	a.want(a.do(`{"ttl":"300ms","wait":"1m"}`, "POST", "/keyspaces/jobs/locks/short"), 200)
-	a.want(a.do(`{"ttl":"1h","wait":"1m"}`, "POST", "/keyspaces/jobs/locks/short"), 200)
 	a.want(a.do("", "POST", lease), 404, fmt.Sprint(first.Lease))
+}
+
+func TestNodeDoesNotRenewALockForItsHolder(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{Nodes: 1})
+		c.Create(clienttest.Keyspace{Name: "jobs", Mode: store.CP})
+		h := handlerOf(c.At("n1"))
+		for _, step := range []struct {
+			body   string
+			status int
+		}{{`{"ttl":"2s"}`, 200}, {`{"ttl":"2s","wait":"1s"}`, 409}, {`{"ttl":"2s","wait":"5s"}`, 200}} {
+			r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/v1/keyspaces/jobs/locks/a", strings.NewReader(step.body))
+			r.Header.Set("Content-Type", "application/json")
+			w := httptest.NewRecorder()
+			if h.ServeHTTP(w, r); w.Code != step.status {
+				t.Fatalf("%s is answered %d %s", step.body, w.Code, w.Body)
+			}
+		}
+	})
 }
 
 // Clients use HTTP/2 at a node with TLS. Its server resets a stream that has not been answered in time.

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"bufio"
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -67,6 +68,8 @@ func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
 		{alice, "PUT", "/keyspaces/orders/keys/us/1", 403, "alice has no right to write"},
 		{alice, "GET", "/keyspaces/orders/keys", 403, "alice has no right to read"},
 		{alice, "GET", "/keyspaces/orders/watch", 403, "alice has no right to read"},
+		{alice, "GET", "/keyspaces", 200, `"name":"orders"`}, // as kvctl keyspace list: every user sees the names
+		{"", "GET", "/keyspaces", 401, "Unauthenticated"},
 		{"", "GET", "/keyspaces/orders/keys/eu/1", 401, "Unauthenticated"},
 		{alice + "x", "GET", "/keyspaces/orders/keys/eu/1", 401, "Unauthenticated"},
 	} {
@@ -93,6 +96,25 @@ func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
 	} {
 		if status, body := sendToAPI(t, p.Node, c.token, "POST", c.path, c.body); status != c.status || !strings.Contains(body, c.says) {
 			t.Errorf("POST %s %s is answered %d %s", c.path, c.body, status, body)
+		}
+	}
+
+	// A lock needs only the rights to its keys, and another user cannot release it.
+	_, err = root.Grant(ctx, &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "orders", Prefix: "lock/{b}/", Rights: []string{"read", "write"}}})
+	must(t, err)
+	leaseOf := func(token, name string) string {
+		var held struct{ Path string }
+		status, body := sendToAPI(t, p.Node, token, "POST", "/keyspaces/orders/locks/"+name, `{"ttl":"1h","wait":"1m"}`)
+		if err := json.Unmarshal([]byte(body), &held); err != nil || status != 200 {
+			t.Fatalf("the lock %s is answered %d %s", name, status, body)
+		}
+		return strings.TrimPrefix(held.Path, "/v1")
+	}
+	for lease, want := range map[string]int{leaseOf(alice, "b"): 200, leaseOf(admin.GetSecret(), "c"): 403} {
+		for _, method := range []string{"POST", "DELETE"} {
+			if status, body := askAPI(t, p.Node, alice, method, lease); status != want {
+				t.Errorf("%s %s is answered %d %s", method, lease, status, body)
+			}
 		}
 	}
 
