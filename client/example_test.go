@@ -634,6 +634,36 @@ func ExampleLock_Lost() {
 	// Output: stop at once
 }
 
+func ExampleLock_Detach() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := open(ctx)
+	defer c.Close()
+	orders := c.Keyspace("orders")
+	lock, err := orders.Lock(ctx, "handover", time.Minute)
+	check(err)
+	lease := lock.Detach()
+	_, err = orders.TryLock(ctx, "handover", time.Minute)
+	fmt.Println("still held:", errors.Is(err, store.Conflict))
+	check(lease.Revoke(ctx))
+	// Output: still held: true
+}
+
+func ExampleIfUnchanged() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := open(ctx)
+	defer c.Close()
+	orders := c.Keyspace("orders")
+	item, err := orders.Get(ctx, "draft")
+	check(err)
+	_, err = orders.Put(ctx, "draft", []byte("first"), client.IfUnchanged(item))
+	check(err)
+	_, err = orders.Put(ctx, "draft", []byte("second"), client.IfUnchanged(item))
+	fmt.Println(errors.Is(err, store.Conflict))
+	// Output: true
+}
+
 func ExampleKeyspace_Campaign() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
