@@ -1,0 +1,207 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/store"
+)
+
+// The language and its libraries are compared with those of Redis in the tests of package redis.
+
+func runnerWith(l limits) *Runner {
+	r := NewRunner()
+	r.limits = l
+	return r
+}
+
+// callOf returns a call of a script whose commands all answer with 1000 bytes.
+func callOf(t *testing.T, source string) Call {
+	t.Helper()
+	s, err := new(Cache).Load([]byte(source))
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer := []byte("$1000\r\n" + strings.Repeat("v", 1000) + "\r\n")
+	return Call{Script: s, Command: func([][]byte) ([]byte, error) { return answer, nil }, Log: func(string) {}}
+}
+
+func wantError(t *testing.T, r *Runner, c Call, want string) {
+	t.Helper()
+	if answer, err := r.Run(t.Context(), c); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %.100q and %.200v, want the error %q", answer, err, want)
+	}
+}
+
+// The test counts all bytes that Go allocates, also those that become garbage. That is more than is ever in use.
+func TestGreedyScriptsStayWithinTheirMemory(t *testing.T) {
+	limit := 4 << 20
+	if linktest.IsLong() {
+		limit = MaxMemory
+	}
+	const prelude = `local t, big = {}, ('x'):rep(1e5) `
+	for name, source := range map[string]string{
+		"rep":                 `return ('x'):rep(1e12)`,
+		"doubling":            `while true do big = big .. big end`,
+		"appending":           `local s = '' while true do s = s .. 'x' end`,
+		"array":               `for i = 1, 1e9 do t[i] = i + 0.5 end`,
+		"hash":                `for i = 1, 1e9 do t['k' .. i] = i end`,
+		"hash of numbers":     `for i = 1, 1e9 do t[-i] = tostring(t) end`,
+		"insert":              `while true do table.insert(t, 1) end`,
+		"rawset":              `for i = 1, 1e9 do rawset(t, i, i) end`,
+		"__newindex":          `local u = setmetatable({}, {__newindex = t}) for i = 1, 1e9 do u[i] = i end`,
+		"sparse arrays":       `while true do t = {t} t[2e4] = 1 end`,
+		"sparse constructors": `while true do t = {t, [2e4] = 1} end`,
+		"nested tables":       `while true do t = {next = t} end`,
+		"tables in a test":    `local function keep(u) u[1], t = t, u return true end while keep({}) do end`,
+		"unpack":              `local u = {big:byte(1, 5000)} while true do t = {t, unpack(u)} end`,
+		"closures":            `while true do local u = t t = function() return u end end`,
+		"iterators":           `for i = 1, 1e9 do t[i] = big:gmatch('x') end`,
+		"tail calls":          `local function f() return f() end pcall(f)`,
+		"gsub":                `return big:gsub('x', big)`,
+		"gsub of captures":    `return big:gsub('.+', ('%0'):rep(1e4))`,
+		"format":              `while true do big = string.format('%s%q', big, big) end`,
+		"upper":               `for i = 1, 1e9 do t[i] = big:upper() end`,
+		"table.concat":        `for i = 1, 5000 do t[i] = big end return table.concat(t)`,
+		"error messages":      `for i = 1, 1e9 do t[i] = select(2, pcall(error, big)) end`,
+		"caught limit":        `while true do pcall(string.rep, big, 1e4) end`,
+		"cjson.encode":        `t = {big} for i = 1, 40 do t = {t, t} end return cjson.encode(t)`,
+		"cjson.decode":        `return cjson.decode('[' .. ('{"a":1},'):rep(1e5) .. '1]')`,
+		"arguments":           `while true do redis.call('SET', 'k', big) end`,
+		"answers":             `for i = 1, 1e9 do t[i] = redis.call('GET', 'k') end`,
+		"result":              `t = {big} for i = 1, 40 do t = {t, t} end return t`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, c := runnerWith(limits{time: time.Hour, memory: limit}), callOf(t, prelude+source)
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			wantError(t, r, c, "the script allocated more than")
+			runtime.ReadMemStats(&after)
+			times := float64(after.TotalAlloc-before.TotalAlloc) / float64(limit)
+			t.Logf("%.1f times the limit", times)
+			if times > 8 {
+				t.Fail()
+			}
+		})
+	}
+}
+
+func TestDeepScriptsGetAnError(t *testing.T) {
+	for source, want := range map[string]string{
+		`local function f() return 1 + f() end f()`:                                                    "stack overflow",
+		`local function f() assert(pcall(f)) end f()`:                                                  "stack overflow",
+		`local function f() ('x'):gsub('x', f) end f()`:                                                "stack overflow",
+		`return setmetatable({}, {__index = function(t, k) return t[k] + 1 end}).x`:                    "stack overflow",
+		`local function f(...) return f(1, ...) end f(('x'):rep(9000):byte(1, -1))`:                    "overflow",
+		`return unpack({}, 1, 1e9)`:                                                                    "overflow",
+		`assert(pcall(unpack, {}, 1, 1e9))`:                                                            "overflow",
+		`local t = {} t[1] = t return t`:                                                               "stack limit",
+		`local t = {} t[1] = t return cjson.encode(t)`:                                                 "excessive nesting",
+		`return cjson.decode(('['):rep(5000) .. (']'):rep(5000))`:                                      "too many nested",
+		`return ('x'):rep(1000):match(('x?'):rep(1000))`:                                               "pattern too complex",
+		`local t = {} setmetatable(t, {__newindex = t}) t.x = 1`:                                       "loop in settable",
+		`local t = setmetatable({}, {__concat = function(a, b) return a .. b .. 1 end}) return t .. t`: "stack overflow",
+	} {
+		t.Run(source, func(t *testing.T) {
+			wantError(t, runnerWith(limits{time: time.Hour, memory: MaxMemory}), callOf(t, source), want)
+		})
+	}
+}
+
+func TestEndlessScriptsAreStopped(t *testing.T) {
+	for _, source := range []string{
+		`while true do end`,
+		`while true do pcall(function() while true do end end) end`,
+		`xpcall(function() while true do end end, function() while true do end end)`,
+		`return ('a'):rep(100):find(('a*'):rep(30) .. 'b')`,
+		`table.sort({3, 2, 1}, function() while true do end end)`,
+	} {
+		t.Run(source, func(t *testing.T) {
+			wantError(t, runnerWith(limits{time: 5 * time.Millisecond, memory: MaxMemory}), callOf(t, source), "ran for more than")
+		})
+	}
+}
+
+func TestTimeOfCommandsCountsOnlyBeyondItsLimit(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		slow := func(calls int) Call {
+			c := callOf(t, fmt.Sprintf(`for i = 1, %d do redis.call('PING') end`, calls))
+			c.Command = func([][]byte) ([]byte, error) {
+				time.Sleep(100 * time.Millisecond)
+				return []byte("+PONG\r\n"), nil
+			}
+			return c
+		}
+		if _, err := NewRunner().Run(t.Context(), slow(40)); err != nil {
+			t.Error(err)
+		}
+		wantError(t, NewRunner(), slow(100), "ran for more than")
+	})
+}
+
+func TestScriptsDrawOnTheMemoryOfTheNode(t *testing.T) {
+	memory := budget.New(4<<20, time.Hour)
+	for size, want := range map[int]error{500_000: nil, 5_000_000: store.Overloaded} {
+		c := callOf(t, fmt.Sprintf(`return #('x'):rep(%d)`, size))
+		c.Memory = memory.Open(func() bool { return false })
+		if _, err := NewRunner().Run(t.Context(), c); !errors.Is(err, want) || memory.Used() != 0 {
+			t.Errorf("%d bytes: got %v, want %v; %d bytes are still held", size, err, want, memory.Used())
+		}
+	}
+}
+
+func TestScriptsReachNothingOutside(t *testing.T) {
+	for name := range strings.FieldsSeq("io os debug package channel coroutine require module dofile loadfile load loadstring print getfenv setfenv collectgarbage newproxy _printregs") {
+		wantError(t, NewRunner(), callOf(t, "return "+name), "nonexistent global variable '"+name+"'")
+	}
+}
+
+// An interpreter is used again, perhaps for another user.
+func TestScriptsLeaveNothingBehind(t *testing.T) {
+	for _, source := range []string{
+		`x = 1`, `function f() end`, `_G.x = 1`, `rawset(_G, 'x', 1)`, `redis = nil`, `redis.call = nil`, `function string.f() end`, `function math:f() end`,
+		`table.insert(math, 1)`, `setmetatable(_G, nil)`, `setmetatable(cjson, {})`, `getmetatable('').__index = {}`, `getmetatable(_G).__index = nil`,
+		`setmetatable({}, {__newindex = redis}).x = 1`,
+	} {
+		t.Run(source, func(t *testing.T) { wantError(t, NewRunner(), callOf(t, source), "readonly table") })
+	}
+}
+
+func TestSourceHasLimits(t *testing.T) {
+	for source, want := range map[string]string{
+		strings.Repeat(" ", MaxSource+1):                                    "the limit is",
+		"return " + strings.Repeat("{", 30000) + strings.Repeat("}", 30000): "levels of nesting",
+		strings.Repeat("f(function() end) ", maxFunctions+1):                "functions",
+		"::again:: local t = {} goto again":                                 "no goto",
+		"return return":                                                     "Error compiling script",
+	} {
+		if _, err := new(Cache).Load([]byte(source)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.30s: got %v, want %q", source, err, want)
+		}
+	}
+}
+
+func TestCacheForgetsTheLeastRecentlyUsed(t *testing.T) {
+	var c Cache
+	load := func(i int) string {
+		s, err := c.Load(fmt.Appendf(nil, "return %d%s", i, strings.Repeat(" ", MaxSource-100)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s.SHA
+	}
+	used, unused := load(0), load(1)
+	for i := range maxCached / (compiledByte * MaxSource) {
+		c.Find(used)
+		load(2 + i)
+	}
+	if c.Find(used) == nil || c.Find(unused) != nil || c.size > maxCached {
+		t.Errorf("the cache has the used script: %t, the unused one: %t, and %d bytes", c.Find(used) != nil, c.Find(unused) != nil, c.size)
+	}
+}
