@@ -6,7 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -23,6 +25,8 @@ const (
 	errWrongPass  = refusal("WRONGPASS invalid username-password pair or user is disabled.")
 	errNoPassword = refusal("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 )
+
+var errNoMemory = budget.Refused()
 
 // maxFrame is how many bytes a bulk string has besides its value.
 const maxFrame = len("$1048576\r\n\r\n")
@@ -99,6 +103,25 @@ func (a *answer) dictionary(pairs int) {
 	a.array(2 * pairs)
 }
 
+// set begins a set. In RESP2 it is an array.
+func (a *answer) set(length int) {
+	if a.resp3 {
+		a.number('~', int64(length))
+		return
+	}
+	a.array(length)
+}
+
+// verbatim is text for people. In RESP2 it is a bulk string.
+func (a *answer) verbatim(text string) {
+	if !a.resp3 {
+		a.text(text)
+		return
+	}
+	a.number('=', int64(len("txt:")+len(text)))
+	a.b = append(a.b, "txt:"+text+"\r\n"...)
+}
+
 // fail replaces the answer by an error.
 func (a *answer) fail(err error) {
 	a.b = a.b[:0]
@@ -116,8 +139,11 @@ func oneLine(text string) string {
 
 // errorText returns an error with the word by which clients recognize its kind.
 func errorText(err error) string {
-	if known, ok := errors.AsType[refusal](err); ok {
+	if known, ok := errors.AsType[refusal](asRedis(err)); ok {
 		return string(known)
+	}
+	if failed, ok := errors.AsType[script.Error](err); ok {
+		return string(failed)
 	}
 	e := protocol.Served(err)
 	text := kindOf(e) + " " + e.Error()

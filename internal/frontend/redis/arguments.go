@@ -2,20 +2,22 @@ package redis
 
 import (
 	"math"
-	"strconv"
 	"strings"
+	"time"
 
-	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
 
-// arguments are the words of a command, beginning with its name. Their methods parse them, and translate them
-// into the steps of a transaction. They need no connection and no keyspace.
+// arguments are the words of a command, beginning with its name. Their methods need no connection and no keyspace.
 type arguments [][]byte
 
 func (args arguments) name() string { return strings.ToLower(string(args[0])) }
 
 func (args arguments) key() string { return string(args[1]) }
+
+// word returns an argument in capital letters.
+func (args arguments) word(i int) string { return strings.ToUpper(string(args[i])) }
 
 // texts returns the arguments from a position on.
 func (args arguments) texts(from int) []string {
@@ -26,128 +28,132 @@ func (args arguments) texts(from int) []string {
 	return out
 }
 
-// unitOf returns PX for a command whose name begins with p, and otherwise EX.
-func unitOf(name string) string {
-	if name[0] == 'p' {
-		return "PX"
+func (args arguments) integer(i int) (int64, error) {
+	n, ok := txn.ParseInteger(args[i])
+	if !ok {
+		return 0, errNoInteger
 	}
-	return "EX"
+	return n, nil
 }
 
 // delta returns by how much INCR, DECR, INCRBY or DECRBY changes the key.
-func (args arguments) delta(name string) (int64, error) {
-	n := int64(1)
-	if len(args) > 2 {
-		var err error
-		if n, err = strconv.ParseInt(string(args[2]), 10, 64); err != nil {
-			return 0, errNoInteger
-		}
+func (args arguments) delta() (n int64, err error) {
+	if n = 1; len(args) > 2 {
+		n, err = args.integer(2)
 	}
 	switch {
-	case name[0] != 'd':
-		return n, nil
+	case err != nil || args.name()[0] != 'd':
+		return n, err
 	case n == math.MinInt64:
 		return 0, refusal("ERR decrement would overflow")
 	}
 	return -n, nil
 }
 
-func (args arguments) getSteps() (part, error) {
-	return part{steps: []store.Step{client.GetStep(args.key())}, answer: func(a *answer, r []store.StepResult) { a.valueOr(r[0].Found, r[0].Value) }}, nil
-}
-
-func (args arguments) strlenSteps() (part, error) {
-	return part{steps: []store.Step{client.GetStep(args.key())}, answer: func(a *answer, r []store.StepResult) { a.integer(int64(len(r[0].Value))) }}, nil
-}
-
-func (args arguments) typeSteps() (part, error) {
-	return part{steps: []store.Step{client.GetStep(args.key())}, answer: func(a *answer, r []store.StepResult) {
-		if r[0].Found {
-			a.status("string")
-			return
-		}
-		a.status("none")
-	}}, nil
-}
-
-func (args arguments) getDelSteps() (part, error) {
-	p, err := args.getSteps()
-	p.steps = append(p.steps, client.DeleteStep(args.key()))
-	return p, err
-}
-
-func (args arguments) setSteps() (part, error) {
-	o, err := parseSet(args[3:])
-	if err == nil && (o.absent || o.held || o.keep) {
-		err = &store.Error{Code: store.Unsupported, Msg: "a SET in a transaction takes no NX, XX and KEEPTTL", Try: "WATCH, or the SET outside"}
-	}
-	put := part{steps: []store.Step{client.PutStep(args.key(), args[2])}, ttl: o.ttl, answer: answerOK}
-	if o.get {
-		put.steps = append([]store.Step{client.GetStep(args.key())}, put.steps...)
-		put.answer = func(a *answer, r []store.StepResult) { a.valueOr(r[0].Found, r[0].Value) }
-	}
-	return put, err
-}
-
-func (args arguments) setEXSteps() (part, error) {
-	ttl, err := parseTTL(args.name(), unitOf(args.name()), args[2])
-	return part{steps: []store.Step{client.PutStep(args.key(), args[3])}, ttl: ttl, answer: answerOK}, err
-}
-
-func answerOK(a *answer, _ []store.StepResult) { a.ok() }
-
-func (args arguments) incrementSteps() (part, error) {
-	delta, err := args.delta(args.name())
-	return part{steps: []store.Step{client.IncrementStep(args.key(), delta)}, answer: func(a *answer, r []store.StepResult) {
-		sum, _ := strconv.ParseInt(string(r[0].Value), 10, 64) // the group has made it
-		a.integer(sum)
-	}}, err
-}
-
-// msetSteps sets each key to the last of its values.
-func (args arguments) msetSteps() (part, error) {
+// pairs returns the steps of MSET or MSETNX: one for each key, with the last of its values.
+func (args arguments) pairs() ([]store.Step, error) {
 	if len(args)%2 == 0 {
-		return part{}, refusal("ERR wrong number of arguments for 'mset' command")
+		return nil, wrongArity(args.name())
 	}
-	p := part{answer: answerOK}
+	var steps []store.Step
 	at := make(map[string]int)
 	for i := 1; i < len(args); i += 2 {
-		step := client.PutStep(string(args[i]), args[i+1])
-		if n, known := at[step.Key]; known {
-			p.steps[n] = step
-			continue
+		key := string(args[i])
+		if _, known := at[key]; !known {
+			at[key], steps = len(steps), append(steps, store.Step{Op: store.Put, Key: key})
 		}
-		at[step.Key] = len(p.steps)
-		p.steps = append(p.steps, step)
+		steps[at[key]].Value = args[i+1]
 	}
-	return p, nil
+	return steps, nil
 }
 
-func (args arguments) mgetSteps() (part, error) {
-	return args.eachKey(store.Get, func(a *answer, results []store.StepResult) {
-		a.array(len(results))
-		for _, r := range results {
-			a.valueOr(r.Found, r.Value)
+// setOptions are the options of SET and GETEX.
+type setOptions struct {
+	life         string // EX, PX, EXAT, PXAT, KEEPTTL, PERSIST or ""
+	time         int    // the position of the number behind life, or 0
+	absent, held bool   // NX, XX
+	get          bool
+}
+
+// options parses the options of SET or GETEX, from a position on. An option may be repeated.
+func (args arguments) options(from int) (o setOptions, err error) {
+	isSet := args.name() == "set"
+	for i := from; i < len(args); i++ {
+		word := args.word(i)
+		timed := word == "EX" || word == "PX" || word == "EXAT" || word == "PXAT"
+		switch {
+		case isSet && word == "NX" && !o.held:
+			o.absent = true
+		case isSet && word == "XX" && !o.absent:
+			o.held = true
+		case isSet && word == "GET":
+			o.get = true
+		case o.life != "" && o.life != word:
+			return o, errSyntax
+		case isSet && word == "KEEPTTL", !isSet && word == "PERSIST":
+			o.life = word
+		case timed && i+1 < len(args):
+			i++
+			o.life, o.time = word, i
+		default:
+			return o, errSyntax
 		}
-	}), nil
+	}
+	return o, nil
 }
 
-func (args arguments) existsSteps() (part, error) { return args.eachKey(store.Get, answerFound), nil }
-func (args arguments) delSteps() (part, error)    { return args.eachKey(store.Delete, answerFound), nil }
-
-// eachKey returns a part with the same step for all keys.
-func (args arguments) eachKey(op store.Op, answer func(*answer, []store.StepResult)) part {
-	p := part{answer: answer}
-	for _, key := range args.texts(1) {
-		p.steps = append(p.steps, store.Step{Op: op, Key: key})
+// unitOf returns EX, PX, EXAT or PXAT for the time of SETEX, EXPIRE and their variants.
+func unitOf(name string) string {
+	unit := "EX"
+	if name[0] == 'p' {
+		unit = "PX"
 	}
-	return p
+	if strings.HasSuffix(name, "at") {
+		unit += "AT"
+	}
+	return unit
 }
 
-func answerFound(a *answer, results []store.StepResult) {
-	found := int64(0)
-	for _, r := range results {
-		found += oneIf(r.Found)
+// timeLeft returns the TTL that an argument gives in the unit, or 0 if that time has passed.
+func (args arguments) timeLeft(i int, unit string) (time.Duration, error) {
+	ms, err := args.integer(i)
+	if err != nil {
+		return 0, err
 	}
-	a.integer(found)
+	if unit[0] == 'E' {
+		if ms > math.MaxInt64/1000 || ms < math.MinInt64/1000 {
+			return 0, args.invalidTime()
+		}
+		ms *= 1000
+	}
+	if now := time.Now().UnixMilli(); strings.HasSuffix(unit, "AT") {
+		ms = max(ms, now) - now
+	} else if ms > math.MaxInt64-now {
+		return 0, args.invalidTime()
+	}
+	if ms > store.MaxKeyTTL.Milliseconds() {
+		return 0, args.invalidTime() + ": the limit is 100 years"
+	}
+	return time.Duration(max(ms, 0)) * time.Millisecond, nil
+}
+
+// positiveTimeLeft is timeLeft for the commands whose number must be above 0.
+func (args arguments) positiveTimeLeft(i int, unit string) (time.Duration, error) {
+	if n, err := args.integer(i); err == nil && n <= 0 {
+		return 0, args.invalidTime()
+	}
+	return args.timeLeft(i, unit)
+}
+
+func (args arguments) invalidTime() refusal {
+	return refusal("ERR invalid expire time in '" + args.name() + "' command")
+}
+
+func wrongArity(name string) error {
+	return refusal("ERR wrong number of arguments for '" + name + "' command")
+}
+
+// checkFlush checks the arguments of FLUSHDB or SCRIPT FLUSH from a position on.
+func (args arguments) checkFlush(from int) bool {
+	return len(args) == from || len(args) == from+1 && (args.word(from) == "SYNC" || args.word(from) == "ASYNC")
 }

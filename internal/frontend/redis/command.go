@@ -6,9 +6,9 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -27,11 +27,12 @@ type command struct {
 	immediate bool
 	// open commands need no identification.
 	open bool
-	run  func(*call) error
-	// steps does the command in a transaction. It is nil if that is not possible.
-	steps func(arguments) (part, error)
-	// constant commands use no key. A transaction runs them when it queues them, and needs no steps.
-	constant bool
+	// noScript commands cannot be called by a script.
+	noScript bool
+	// apply does the command with the keys of call.tx. It is nil if the command is not possible in a transaction.
+	apply func(*call) error
+	// run does the command outside of a transaction. If it is nil, apply does.
+	run func(*call) error
 }
 
 // call is one command that a client has sent.
@@ -41,6 +42,7 @@ type call struct {
 	ctx  context.Context
 	args arguments
 	target
+	tx  txn.Tx // for apply
 	out answer
 
 	done     chan struct{} // of a pipeline: closed when out is complete
@@ -110,7 +112,11 @@ func (k *call) asLost(err error) error {
 }
 
 // keysOf returns the keys among the arguments.
-func (c *command) keysOf(args [][]byte) (keys [][]byte) {
+func (c *command) keysOf(args arguments) (keys arguments) {
+	if c.isScript() && c.takes(len(args)) {
+		keys, _ = args.scriptKeys() // the command reports the error
+		return keys
+	}
 	last := c.last
 	if last < 0 {
 		last += len(args)
@@ -121,22 +127,36 @@ func (c *command) keysOf(args [][]byte) (keys [][]byte) {
 	return keys
 }
 
+func (c *command) isScript() bool { return c.name == "eval" || c.name == "evalsha" }
+
+// takes reports whether the command may have n words.
+func (c *command) takes(n int) bool { return n == c.arity || c.arity <= 0 && n >= -c.arity }
+
 // run answers the command.
 func (k *call) run() {
-	defer k.conn.server.recovered(k)
-	err, t := k.check(), k.conn.txn
-	switch {
-	case err != nil && t != nil:
-		t.refused = true
-	case t != nil && !k.immediate:
-		t.add(k)
-		return
-	case err == nil:
-		err = k.command.run(k)
-	}
-	if err != nil {
+	if err := k.dispatch(); err != nil {
 		k.out.fail(k.explain(k.asLost(err)))
 	}
+}
+
+// dispatch does the command, or queues it after MULTI.
+func (k *call) dispatch() (err error) {
+	defer k.recovered(&err)
+	err, t := k.check(), k.conn.txn
+	if t != nil && (err != nil || !k.immediate) {
+		if err == nil {
+			err = t.add(k)
+		}
+		t.refused = t.refused || err != nil
+		return err
+	}
+	switch {
+	case err != nil:
+		return err
+	case k.command.run != nil:
+		return k.command.run(k)
+	}
+	return k.applyAlone()
 }
 
 // check returns an error if the command must not be run. It completes the call.
@@ -144,8 +164,8 @@ func (k *call) check() error {
 	if k.command == &unknown {
 		return unknownCommand(k.args)
 	}
-	if n := len(k.args); k.arity > 0 && n != k.arity || n < -k.arity {
-		return refusal("ERR wrong number of arguments for '" + k.name + "' command")
+	if !k.takes(len(k.args)) {
+		return wrongArity(k.name)
 	}
 	if k.open {
 		return nil
@@ -177,18 +197,7 @@ func (k *call) explain(err error) error {
 	if k.write {
 		return err
 	}
-	return asRead(err)
-}
-
-// asRead replaces Unknown by Unavailable.
-func asRead(err error) error {
-	var e *store.Error
-	if !errors.As(err, &e) || !e.MaybeApplied() {
-		return err
-	}
-	read := *e
-	read.Code = store.Unavailable
-	return &read
+	return txn.AsRead(err)
 }
 
 func unknownCommand(args [][]byte) error {
@@ -220,47 +229,4 @@ func (k *call) noteWrite(r client.Result) {
 		return
 	}
 	k.conn.acked.Store(cmp.Or(int64(r.Acked), -1-int64(r.Proof.Group.Shard)))
-}
-
-// updateTime is how long a command may take that reads a key and then writes it.
-const updateTime = 5 * time.Second
-
-// change is what an update does with a key.
-type change struct {
-	keep   bool // leave it as it is
-	delete bool
-	value  []byte
-	opts   []client.Option
-}
-
-// update reads a key of a cp keyspace and changes it, at one revision. It repeats both if another client
-// has changed the key in between.
-func (k *call) update(decide func(client.Item) (change, error)) error {
-	ctx, cancel := context.WithTimeout(k.ctx, updateTime)
-	defer cancel()
-	key := k.args.key()
-	for {
-		item, err := k.keyspace.Get(ctx, key, client.In(k.session), client.At(client.Strong))
-		if err != nil {
-			return asRead(err)
-		}
-		next, err := decide(item)
-		if err != nil || next.keep || next.delete && !item.Found {
-			return err
-		}
-		opts := append(next.opts, client.In(k.session), client.Create())
-		if item.Found {
-			opts[len(opts)-1] = client.IfRevision(item.Revision)
-		}
-		var r client.Result
-		if next.delete {
-			r, err = k.keyspace.Delete(ctx, key, opts...)
-		} else {
-			r, err = k.keyspace.Put(ctx, key, next.value, opts...)
-		}
-		if !errors.Is(err, store.Conflict) {
-			k.noteWrite(r)
-			return err
-		}
-	}
 }

@@ -2,10 +2,11 @@ package redis_test
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
+	kv "github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -16,16 +17,17 @@ func TestCommandsOfACPKeyspace(t *testing.T) {
 		{"GET a", "nil"}, {"SET a 1", "+OK"}, {"GET a", "1"}, {"TYPE a", "+string"}, {"TYPE b", "+none"}, {"STRLEN a", ":1"}, {"STRLEN b", ":0"},
 		{"INCR a", ":2"}, {"DECR a", ":1"}, {"INCRBY a 10", ":11"}, {"DECRBY a 1", ":10"}, {"INCRBY a x", "-ERR value is not an integer or out of range"},
 		{"DECRBY a -9223372036854775808", "-ERR decrement would overflow"},
-		{"APPEND a bc", ":4"}, {"APPEND new x", ":1"}, {"GET a", "10bc"}, {"INCR a", "-ERR Invalid incr…"},
+		{"APPEND a bc", ":4"}, {"APPEND new x", ":1"}, {"GET a", "10bc"}, {"INCR a", "-ERR value is not an integer or out of range"}, {"GETRANGE a 1 -2", "0b"},
 
 		{"SET a 2 NX", "nil"}, {"SET b 2 XX", "nil"}, {"SET a 2 XX", "+OK"}, {"SET a 3 GET", "2"}, {"SET b 1 NX GET", "nil"}, {"GET b", "1"},
 		{"SET a 3 NX XX", "-ERR syntax error"}, {"SET a 3 EX", "-ERR syntax error"}, {"SET a 3 LATER", "-ERR syntax error"},
-		{"SET a 3 EX 0", "-ERR invalid expire time in 'set' command"}, {"SET a 3 EX x", "-ERR value is not an integer or out of range"}, {"SET a 3 PX 1", "-ERR Invalid…"},
+		{"SET a 3 EX 0", "-ERR invalid expire time in 'set' command"}, {"SET a 3 EX x", "-ERR value is not an integer or out of range"},
 		{"SETNX b 2", ":0"}, {"SETNX d 2", ":1"}, {"GETDEL d", "2"}, {"GETDEL d", "nil"},
 
 		{"TTL a", ":-1"}, {"TTL none", ":-2"}, {"SET a 3 EX 100", "+OK"}, {"TTL a", ":100"}, {"SET a 4 KEEPTTL", "+OK"}, {"TTL a", ":100"}, {"INCR a", ":5"}, {"TTL a", ":100"},
 		{"PERSIST a", ":1"}, {"PERSIST a", ":0"}, {"TTL a", ":-1"}, {"EXPIRE a 200", ":1"}, {"TTL a", ":200"}, {"EXPIRE a 300 NX", ":0"}, {"PEXPIRE a 300000 XX", ":1"}, {"TTL a", ":300"},
-		{"EXPIRE a 9 GT", "-ERR Unsupported…"}, {"SETEX a 50 v", "+OK"}, {"PSETEX a 60000 v", "+OK"}, {"TTL a", ":60"}, {"SET a v", "+OK"}, {"TTL a", ":-1"},
+		{"EXPIRE a 9 GT", ":0"}, {"EXPIRE a 315360000", ":1"}, {"TTL a", ":315360000"}, {"EXPIRE a 4000000000", "-ERR invalid expire time in 'expire' command: the limit is 100 years"},
+		{"SETEX a 50 v", "+OK"}, {"PSETEX a 60000 v", "+OK"}, {"TTL a", ":60"}, {"SET a v", "+OK"}, {"TTL a", ":-1"},
 		{"EXPIRE a -1", ":1"}, {"GET a", "nil"}, {"EXPIRE a 10", ":0"},
 
 		{"MSET {x}1 a {x}2 b {x}1 c", "+OK"}, {"MGET {x}1 none {x}2", "[c nil b]"}, {"MSET {x}1", "-ERR wrong number of arguments for 'mset' command"}, {"MSET {x}1 a {x}2", "-ERR wrong…"},
@@ -38,6 +40,8 @@ func TestCommandsOfACPKeyspace(t *testing.T) {
 
 func TestCommandsOfAPKeyspaces(t *testing.T) {
 	c := start(t, 2)
+	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "tags", Mode: "ap", Conflict: "set"})
+	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "hits", Mode: "ap", Conflict: "counter"})
 	r := c.connect(t, 0, "SELECT carts")
 	r.check([][2]string{
 		{"SET a 1", "+OK"}, {"WAIT 1 0", ":1"}, {"GET a", "1"}, {"SET a 2 PX 90000", "+OK"}, {"TTL a", ":90"}, {"TYPE a", "+string"},
@@ -45,6 +49,7 @@ func TestCommandsOfAPKeyspaces(t *testing.T) {
 		{"SET a 1 NX", "-ERR Unsupported…"}, {"SET a 1 XX", "-ERR Unsupported…"}, {"SETNX b 1", "-ERR Unsupported…"}, {"APPEND a 1", "-ERR Unsupported…"},
 		{"GETDEL a", "-ERR Unsupported…"}, {"EXPIRE a 1", "-ERR Unsupported…"}, {"PERSIST a", "-ERR Unsupported…"}, {"WATCH a", "-ERR Unsupported…"}, {"INCR a", "-ERR…"},
 		{"MULTI", "+OK"}, {"SET a 3", "+QUEUED"}, {"EXEC", "-ERR Unsupported…"}, {"GET a", "2"},
+		{"EVAL 'return 1' 0", "-ERR Unsupported…"}, {"GETSET a 1", "-ERR Unsupported…"}, {"MSETNX b 1", "-ERR Unsupported…"}, {"GETEX a PERSIST", "-ERR Unsupported…"},
 		{"SELECT hits", "+OK"}, {"INCR a", ":1"}, {"INCRBY a 4", ":5"}, {"GET a", "5"},
 		{"SELECT tags", "+OK"}, {"GET a", "nil"}, {"SET a 1", "-ERR…"},
 	}...)
@@ -75,7 +80,7 @@ func TestConnectionCommands(t *testing.T) {
 		{"GET a", "1"}, {"CLIENT GETNAME", "me"}, {"CLIENT SETNAME you", "+OK"}, {"CLIENT GETNAME", "you"}, {"CLIENT SETNAME 'a b'", "-ERR Client names…"},
 		{"CLIENT SETINFO LIB-NAME x", "+OK"}, {"CLIENT ID", ":…"}, {"CLIENT KILL", "-ERR unknown subcommand…"},
 		{"CONFIG GET save Append* save none", "[appendonly yes save ]"}, {"CONFIG SET save 1", "-ERR unknown subcommand…"},
-		{"COMMAND INFO get none", "[[get :2 [+readonly] :1 :1 :1] nil]"}, {"COMMAND DOCS", "[]"}, {"INFO", "# Server…"},
+		{"COMMAND INFO get none", "[[get :2 [+readonly] :1 :1 :1 [] [] [] []] nil]"}, {"COMMAND DOCS", "[]"}, {"INFO", "txt:# Server…"},
 		{"RESET", "+RESET"}, {"CLIENT GETNAME", "nil"}, {"GET a", "nil"}, {"QUIT", "+OK"},
 	}...)
 	if got := r.answer(); got != "closed" {
@@ -94,8 +99,9 @@ func TestTransactionIsDoneWholeOrNotAtAll(t *testing.T) {
 
 		{"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"MULTI", "-ERR MULTI calls can not be nested"}, {"WATCH {t}a", "-ERR WATCH inside MULTI is not allowed"}, {"EXEC", "[+OK]"}, {"GET {t}a", "9"},
 		{"MULTI", "+OK"}, {"SET {t}a 2", "+QUEUED"}, {"EXEC", "[+OK]"}, {"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"GET", "-ERR wrong…"}, {"EXEC", "-EXECABORT…"}, {"GET {t}a", "2"},
-		{"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"EXPIRE {t}a 5", "-ERR Unsupported…"}, {"EXEC", "-EXECABORT…"}, {"GET {t}a", "2"},
-		{"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"INCR {t}c", "+QUEUED"}, {"EXEC", "-ERR Invalid…"}, {"GET {t}a", "2"},
+		{"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"DBSIZE", "-ERR Unsupported…"}, {"EXEC", "-EXECABORT…"}, {"GET {t}a", "2"},
+		{"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"INCR {t}c", "+QUEUED"}, {"EXEC", "-ERR value is not an integer…"}, {"GET {t}a", "2"},
+		{"MULTI", "+OK"}, {"APPEND {t}a 9", "+QUEUED"}, {"INCR {t}c", "+QUEUED"}, {"EXEC", "-ERR value is not an integer…"}, {"GET {t}a", "2"},
 		{"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"DISCARD", "+OK"}, {"GET {t}a", "2"},
 	}...)
 	for _, key := range []string{"{t}a", "{t}new"} {
@@ -115,40 +121,47 @@ func TestTransactionWithAValueAboveTheLimitIsAborted(t *testing.T) {
 	r.check([][2]string{{"DEL {t}draft", "+QUEUED"}, {"EXEC", "-EXECABORT…"}, {"GET {t}draft", "kept"}}...)
 }
 
-func TestScanGoesOnAtAnyConnection(t *testing.T) {
+func TestTTLsInTransactionsLeaveNoLeases(t *testing.T) {
 	c := start(t, 1)
 	r := c.connect(t, 0)
-	var want []string
-	for i := range 35 {
-		key := fmt.Sprintf("user:%02d", i)
-		want = append(want, key)
-		r.check([][2]string{{"SET " + key + " v", "+OK"}, {fmt.Sprint("SET other:", i, " v"), "+OK"}}...)
+	for range 3 {
+		r.check([][2]string{{"MULTI", "+OK"}, {"SETEX a 50 v", "+QUEUED"}, {"EXPIRE a 100", "+QUEUED"}, {"TTL a", "+QUEUED"}, {"EXEC", "[+OK :1 :100]"}}...)
+		r.check([2]string{eval("return redis.call('SET', KEYS[1], 'v', 'EX', 100)", "1 a"), "+OK"})
 	}
-	var got []string
-	for cursor, calls := "0", 0; calls == 0 || cursor != "0"; calls++ {
-		answer := strings.Fields(strings.Trim(c.connect(t, 0).do("SCAN "+cursor+" MATCH user:?[0-9] COUNT 7"), "[]"))
-		cursor = answer[0]
-		for _, key := range answer[1:] {
-			got = append(got, strings.Trim(key, "[]"))
-		}
-		if calls > 10 {
-			t.Fatalf("no end: %q", answer)
-		}
+	r.check([2]string{"DEL a", ":1"})
+	for lease, err := range c.goClient(t).Keyspace("orders").Leases(t.Context()) {
+		t.Errorf("a lease is left: %+v, %v", lease, err)
 	}
-	got = slices.DeleteFunc(got, func(key string) bool { return key == "" })
-	if !slices.Equal(got, want) {
-		t.Errorf("got %q", got)
+}
+
+func TestMSetTakesAThousandKeys(t *testing.T) {
+	r := start(t, 1).connect(t, 0)
+	pairs := func(prefix string, n int) (out string) {
+		for i := range n {
+			out += fmt.Sprintf(" %s%d %d", prefix, i, i)
+		}
+		return out
 	}
 	r.check([][2]string{
-		{"SCAN 12345", "-ERR Compacted…"}, {"SCAN x", "-ERR invalid cursor"}, {"SCAN 0 COUNT 0", "-ERR syntax error"}, {"SCAN 0 COUNT x", "-ERR value is not…"}, {"SCAN 0 MATCH", "-ERR syntax error"},
-		{"SCAN 0 TYPE hash COUNT 1000", "[0 []]"},
+		{"MSET" + pairs("{t}a", 1000), "+OK"}, {"MSETNX" + pairs("{t}b", 1000), ":1"}, {"MSETNX {t}b999 x" + pairs("{t}c", 999), ":0"},
+		{"MSET" + pairs("{t}d", store.MaxTxnSteps+1), "-ERR TooLarge…"}, {"MSET" + pairs("untagged", 20), "-ERR…"},
+		{"DBSIZE", ":2000"}, {"MGET {t}a999 {t}b999", "[999 999]"},
 	}...)
 }
 
-func TestLongestKeyIsScannedPast(t *testing.T) {
+func TestKeysWithSiblingsAreSetAndDeleted(t *testing.T) {
 	c := start(t, 1)
-	long := strings.Repeat("k", store.MaxKey)
-	r := c.connect(t, 0, "SET "+long+" v", "SET z v")
-	cursor, _, _ := strings.Cut(strings.TrimPrefix(r.do("SCAN 0 COUNT 1"), "["), " ")
-	r.check([2]string{"SCAN " + cursor, "[0 [z]]"})
+	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "ap", Conflict: "siblings"})
+	notes, r := c.goClient(t).Keyspace("notes"), c.connect(t, 0, "SELECT notes")
+	for _, step := range [][3]string{ // a command, its answer, and the value after it
+		{"SET a 3", "+OK", "3"}, {"SETEX a 100 3", "+OK", "3"}, {"MSET a 3 b 4", "+OK", "3"},
+		{"DEL a", ":1", "nil"}, {"DEL a b", ":2", "nil"}, {"FLUSHDB", "+OK", "nil"},
+	} {
+		for _, value := range []string{"1", "2"} {
+			if _, err := notes.Put(t.Context(), "a", []byte(value), kv.Blind()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.check([][2]string{{"GET a", "-ERR Conflict…"}, {"EXISTS a", ":1"}, {step[0], step[1]}, {"GET a", step[2]}}...)
+	}
 }

@@ -23,21 +23,24 @@ const maxPipeline = 128
 // conn is a connection. Its fields belong to the goroutine that reads commands, except where they are
 // shared with the one that writes the answers of a pipeline.
 type conn struct {
-	server *Server
-	raw    net.Conn
-	tls    *tls.ConnectionState // nil: nothing is encrypted
-	id     int64
-	in     *reader
-	out    *bufio.Writer // of the pipeline while that has commands, else of the reader
-	buffer []byte        // for the answers of commands outside of a pipeline
+	server  *Server
+	raw     net.Conn
+	tls     *tls.ConnectionState // nil: nothing is encrypted
+	id      int64
+	in      *reader
+	out     *bufio.Writer // of the pipeline while that has commands, else of the reader
+	backlog *backlog
+	blocked *time.Timer // reads ahead if a write takes long
+	buffer  []byte      // for the answers of commands outside of a pipeline
 
 	memory  *budget.Account
-	writing atomic.Bool // a write waits for the client
+	writing atomic.Int64 // when the write in progress began, as the time since opened plus 1; 0 without one
 
 	pipeline pipeline
 	state
-	acked atomic.Int64 // replicas that hold the last write on ap, or -1 after one on cp
-	quit  bool
+	acked  atomic.Int64 // replicas that hold the last write on ap, or -1 after one on cp
+	quit   bool
+	opened time.Time
 }
 
 // state is what commands change, and RESET restores.
@@ -70,8 +73,11 @@ type pipeline struct {
 }
 
 func newConn(s *Server, raw net.Conn) *conn {
-	c := &conn{server: s, raw: raw, id: s.lastID.Add(1)}
+	c := &conn{server: s, raw: raw, id: s.lastID.Add(1), opened: time.Now()}
 	c.memory = s.cfg.Memory.Open(c.cut)
+	c.backlog = newBacklog(raw, c.memory)
+	c.blocked = time.AfterFunc(writeTime, c.readAhead)
+	c.blocked.Stop()
 	c.out = bufio.NewWriterSize(patient{c}, 16<<10)
 	c.in = &reader{in: bufio.NewReaderSize(source{c}, 16<<10), memory: c.memory}
 	c.in.identified.Store(!s.cfg.Tokens)
@@ -87,7 +93,7 @@ func (s source) Read(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return s.raw.Read(b)
+	return s.backlog.Read(b)
 }
 
 // patient writes to the connection, and fails if the client does not read.
@@ -97,15 +103,32 @@ func (p patient) Write(b []byte) (int, error) {
 	if err := p.raw.SetWriteDeadline(time.Now().Add(writeTime)); err != nil {
 		return 0, err
 	}
-	p.writing.Store(true)
-	defer p.writing.Store(false)
+	p.writing.Store(int64(time.Since(p.opened)) + 1)
+	defer p.writing.Store(0)
+	p.blocked.Reset(blockedTime)
+	defer p.blocked.Stop()
 	return p.raw.Write(b)
+}
+
+// blockedFor returns how long the write in progress has waited for the client, or 0 without one.
+func (c *conn) blockedFor() time.Duration {
+	began := c.writing.Load()
+	if began == 0 {
+		return 0
+	}
+	return max(1, time.Since(c.opened)-time.Duration(began))
+}
+
+func (c *conn) readAhead() {
+	if c.backlog.readAhead(c.blockedFor) {
+		c.blocked.Reset(10 * blockedTime)
+	}
 }
 
 // cut closes the connection if it waits for the client to read an answer, or to send the rest of a large
 // command. It reports whether it has done so.
 func (c *conn) cut() bool {
-	if !c.writing.Load() && c.in.held.Load() == 0 {
+	if c.writing.Load() == 0 && c.in.held.Load() == 0 {
 		return false
 	}
 	go func() { _ = c.raw.Close() }() // may block with TLS

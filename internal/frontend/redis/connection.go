@@ -1,12 +1,17 @@
 package redis
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/store"
 )
@@ -33,7 +38,7 @@ func (k *call) useKeyspace(text string) error {
 	keyspace := k.conn.server.cfg.Client().Keyspace(name)
 	policy, err := keyspace.Policy(k.ctx)
 	if err != nil {
-		return asRead(err)
+		return txn.AsRead(err)
 	}
 	at := client.At(level)
 	if level == store.Bounded {
@@ -63,7 +68,7 @@ func (k *call) defaultKeyspace() (string, error) {
 	}
 	t, err := cfg.Client().Topology(k.ctx)
 	if err != nil {
-		return "", asRead(err)
+		return "", txn.AsRead(err)
 	}
 	var names []string
 	for _, ks := range t.Keyspaces {
@@ -165,19 +170,19 @@ func (k *call) hello() error {
 }
 
 func (k *call) greet() {
+	pair := func(name, value string) {
+		k.out.text(name)
+		k.out.text(value)
+	}
 	k.out.dictionary(7)
-	protocol := int64(2)
-	if k.out.resp3 {
-		protocol = 3
-	}
-	for _, pair := range [][2]string{{"server", "redis"}, {"version", version}, {"mode", "standalone"}, {"role", "master"}} {
-		k.out.text(pair[0])
-		k.out.text(pair[1])
-	}
+	pair("server", "redis")
+	pair("version", version)
 	k.out.text("proto")
-	k.out.integer(protocol)
+	k.out.integer(2 + oneIf(k.out.resp3))
 	k.out.text("id")
 	k.out.integer(k.conn.id)
+	pair("mode", "standalone")
+	pair("role", "master")
 	k.out.text("modules")
 	k.out.array(0)
 }
@@ -203,14 +208,38 @@ func (k *call) client() error {
 		k.out.ok()
 	case sub == "SETINFO" && len(k.args) == 4:
 		k.out.ok()
+	case (sub == "INFO" || sub == "LIST") && len(k.args) == 2:
+		k.describeClient()
 	default:
-		return k.unknownSubcommand()
+		return k.unknownSubcommand("ID", "GETNAME", "SETNAME", "SETINFO", "INFO")
 	}
 	return nil
 }
 
-func (k *call) unknownSubcommand() error {
-	return refusal("ERR unknown subcommand or wrong number of arguments for '" + clip(k.args[1]) + "'. Try " + strings.ToUpper(k.name) + " HELP.")
+// describeClient answers with the fields of CLIENT INFO. Those that mean nothing here are 0.
+func (k *call) describeClient() {
+	c := k.conn
+	k.out.verbatim(fmt.Sprintf("id=%d addr=%s laddr=%s fd=0 name=%s age=%d idle=0 flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 "+
+		"qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd=client|%s user=%s redir=-1 resp=%d\n",
+		c.id, c.raw.RemoteAddr(), c.raw.LocalAddr(), c.name, time.Since(c.opened)/time.Second,
+		strings.ToLower(k.args.word(1)), cmp.Or(protocol.UserOf(k.ctx), "default"), 2+oneIf(c.resp3)))
+}
+
+// unknownSubcommand returns the error for a subcommand that is not known, or is one of known and has wrong arguments.
+func (k *call) unknownSubcommand(known ...string) error {
+	if sub := k.args.word(1); slices.Contains(known, sub) {
+		return wrongArity(k.name + "|" + strings.ToLower(sub))
+	}
+	return refusal("ERR unknown subcommand '" + clip(k.args[1]) + "'. Try " + strings.ToUpper(k.name) + " HELP.")
+}
+
+// time is TIME, by the clock of this node.
+func (k *call) time() error {
+	now := time.Now()
+	k.out.array(2)
+	k.out.text(strconv.FormatInt(now.Unix(), 10))
+	k.out.text(strconv.Itoa(now.Nanosecond() / 1000))
+	return nil
 }
 
 func (k *call) ping() error {
@@ -220,8 +249,14 @@ func (k *call) ping() error {
 	case 2:
 		k.out.bulk(k.args[1])
 	default:
-		return refusal("ERR wrong number of arguments for 'ping' command")
+		return wrongArity(k.name)
 	}
+	return nil
+}
+
+// ok is a command that has no effect in a transaction.
+func (k *call) ok() error {
+	k.out.ok()
 	return nil
 }
 
@@ -245,6 +280,7 @@ func (k *call) leave() error {
 }
 
 func (k *call) reset() error {
+	k.endTransaction()
 	k.conn.state = state{}
 	k.conn.in.identified.Store(!k.conn.server.cfg.Tokens)
 	k.out.status("RESET")
@@ -264,7 +300,7 @@ func (k *call) wait() error {
 	if acked < 0 { // on cp, a majority of the group
 		t, err := k.conn.server.cfg.Client().Topology(k.ctx)
 		if err != nil {
-			return asRead(err)
+			return txn.AsRead(err)
 		}
 		ks, _ := t.Keyspace(k.keyspace.Name())
 		if shard := -1 - acked; shard < int64(len(ks.Placement)) {

@@ -2,10 +2,12 @@ package redis
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // describe is COMMAND.
@@ -22,8 +24,32 @@ func (k *call) describe() error {
 		k.describeAll(k.args.texts(2))
 	case "DOCS": // redis-cli shows hints from it
 		k.out.dictionary(0)
+	case "GETKEYS":
+		return k.describeKeys(k.args[2:])
 	default:
 		return k.unknownSubcommand()
+	}
+	return nil
+}
+
+// describeKeys is COMMAND GETKEYS.
+func (k *call) describeKeys(args arguments) error {
+	if len(args) == 0 {
+		return wrongArity("command|getkeys")
+	}
+	c := k.conn.server.commands[args.name()]
+	switch {
+	case c == nil:
+		return refusal("ERR Invalid command specified")
+	case c.first == 0 && !c.isScript():
+		return refusal("ERR The command has no key arguments")
+	case !c.takes(len(args)):
+		return refusal("ERR Invalid number of arguments specified for command")
+	}
+	keys := c.keysOf(args)
+	k.out.array(len(keys))
+	for _, key := range keys {
+		k.out.bulk(key)
 	}
 	return nil
 }
@@ -36,10 +62,10 @@ func (k *call) describeAll(names []string) {
 			k.out.null()
 			continue
 		}
-		k.out.array(6)
+		k.out.array(10)
 		k.out.text(c.name)
 		k.out.integer(int64(c.arity))
-		k.out.array(1)
+		k.out.set(1)
 		if c.write {
 			k.out.status("write")
 		} else {
@@ -48,13 +74,16 @@ func (k *call) describeAll(names []string) {
 		for _, n := range []int{c.first, c.last, c.step} {
 			k.out.integer(int64(n))
 		}
+		for range 4 { // categories of ACL, tips, specifications of keys, and subcommands
+			k.out.set(0)
+		}
 	}
 }
 
 // config is CONFIG GET of the settings that clients ask for.
 func (k *call) config() error {
 	if !strings.EqualFold(string(k.args[1]), "GET") || len(k.args) < 3 {
-		return k.unknownSubcommand()
+		return k.unknownSubcommand("GET")
 	}
 	var found [][2]string
 	for _, setting := range [][2]string{{"appendonly", "yes"}, {"save", ""}} {
@@ -76,21 +105,55 @@ func (k *call) info() error {
 	s.mu.Lock()
 	open := len(s.open)
 	s.mu.Unlock()
-	k.out.text(strings.ReplaceAll(fmt.Sprintf(`# Server
-redis_version:%s
-redis_mode:standalone
-server_name:dialkv
-node:%s
-
-# Clients
-connected_clients:%d
-maxclients:%d
-
-# Persistence
-loading:0
-
-# Replication
-role:master
-`, version, s.cfg.Node, open, MaxConns), "\n", "\r\n"))
+	var sections []string
+	for _, section := range [][2]string{
+		{"Server", fmt.Sprintf("redis_version:%s\nredis_mode:standalone\nserver_name:dialkv\nnode:%s\n", version, s.cfg.Node)},
+		{"Clients", fmt.Sprintf("connected_clients:%d\nmaxclients:%d\n", open, MaxConns)},
+		{"Persistence", "loading:0\n"},
+		{"Replication", "role:master\n"},
+	} {
+		if len(k.args) == 1 || k.args.namesSection(section[0], "default", "all", "everything") {
+			sections = append(sections, "# "+section[0]+"\n"+section[1])
+		}
+	}
+	// Clients send INFO when they connect. That must not fail, or take long in a large keyspace.
+	named := k.args.namesSection("keyspace")
+	if named || len(k.args) == 1 || k.args.namesSection("default", "all", "everything") {
+		text, err := k.keyspaceSection(named)
+		if err != nil && named {
+			return err
+		}
+		sections = append(sections, "# Keyspace\n"+text)
+	}
+	k.out.verbatim(strings.ReplaceAll(strings.Join(sections, "\n"), "\n", "\r\n"))
 	return nil
 }
+
+func (args arguments) namesSection(names ...string) bool {
+	return slices.ContainsFunc(args[1:], func(arg []byte) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, string(arg)) })
+	})
+}
+
+// keyspaceSection returns the line of INFO for the connection's keyspace, or "" if it is empty. Unless all is set,
+// it also returns "" if the keyspace is large.
+func (k *call) keyspaceSection(all bool) (string, error) {
+	if !all {
+		var cancel context.CancelFunc
+		k.ctx, cancel = context.WithTimeout(k.ctx, censusTime)
+		defer cancel()
+	}
+	if k.keyspace == nil {
+		if err := k.useKeyspace("0"); err != nil {
+			return "", err
+		}
+	}
+	c, complete, err := k.takeCensus(all)
+	if !complete || c.keys == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("db0:keys=%d,expires=%d,avg_ttl=0\n", c.keys, c.expires), nil
+}
+
+// censusTime is how long an INFO waits for the keys if it has not asked for them by name.
+const censusTime = 200 * time.Millisecond

@@ -2,15 +2,45 @@ package redis
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/store"
 )
+
+// Outside of a transaction, commands with several keys use them one by one, so they may be in any groups.
+
+// eachKey does a step with each key of the command, and passes the results to use.
+func (k *call) eachKey(op store.Op, use func(store.StepResult)) error {
+	for _, key := range k.args.texts(1) {
+		r, err := k.tx.Do(store.Step{Op: op, Key: key})
+		if err != nil {
+			return err
+		}
+		if use(r); len(k.out.b) > maxBytes {
+			return errLargeAnswer
+		}
+	}
+	return nil
+}
+
+// countFound answers with the number of keys that a step has found.
+func (k *call) countFound(op store.Op) error {
+	found := int64(0)
+	err := k.eachKey(op, func(r store.StepResult) { found += oneIf(r.Found) })
+	k.out.integer(found)
+	return err
+}
+
+func (k *call) exists() error { return k.countFound(store.Get) }
+func (k *call) del() error    { return k.countFound(store.Delete) }
+
+func (k *call) mget() error {
+	k.out.array(len(k.args) - 1)
+	return k.eachKey(store.Get, func(r store.StepResult) { k.out.valueOr(r.Found, r.Value) })
+}
 
 // eachItem reads the keys of the command, of which some at a time, and calls use with the items in the
 // order of the keys. It ends at the first error.
@@ -29,7 +59,7 @@ func (k *call) eachItem(some int, use func(client.Item) error) error {
 	return nil
 }
 
-func (k *call) mget() error {
+func (k *call) mgetAlone() error {
 	size := 0
 	k.out.array(len(k.args) - 1)
 	return k.eachItem(client.MaxBatch, func(item client.Item) error {
@@ -42,8 +72,8 @@ func (k *call) mget() error {
 	})
 }
 
-// exists reads no more keys at a time than a batch has room for if all values are large.
-func (k *call) exists() error {
+// existsAlone reads no more keys at a time than a batch has room for if all values are large.
+func (k *call) existsAlone() error {
 	found := int64(0)
 	err := k.eachItem(client.MaxBatchBytes/store.MaxValue, func(item client.Item) error {
 		found += oneIf(item.Found)
@@ -53,13 +83,10 @@ func (k *call) exists() error {
 	return err
 }
 
-func (k *call) del() error {
+func (k *call) delAlone() error {
 	keys := k.args.texts(1)
 	if len(keys) == 1 {
-		r, err := k.keyspace.Delete(k.ctx, keys[0], k.writes...)
-		k.noteWrite(r)
-		k.out.integer(oneIf(r.Found))
-		return err
+		return k.applyAlone()
 	}
 	slices.Sort(keys)
 	commands := make([]store.Command, 0, len(keys))
@@ -77,7 +104,11 @@ func (k *call) writeMany(commands []store.Command) (found int64, err error) {
 	written := 0
 	for some := range slices.Chunk(commands, client.MaxBatch) {
 		done, failed := k.keyspace.Batch(k.ctx, some, k.writes...)
-		for _, d := range done {
+		for i, d := range done {
+			if k.policy == store.Siblings && errors.Is(d.Err, store.Conflict) {
+				r, err := k.replace(some[i])
+				d = client.Done{Result: client.Result{Found: r.Found, Acked: r.Acked, Proof: r.Proof}, Err: err}
+			}
 			if d.Err != nil {
 				if store.OutcomeOf(failed) != store.Unclear { // which must not be hidden by a definite error
 					failed = d.Err
@@ -98,171 +129,82 @@ func (k *call) writeMany(commands []store.Command) (found int64, err error) {
 	return found, err
 }
 
-// mset sets all keys at one revision on cp, and at the same time on ap.
+// mset sets all keys at one revision.
 func (k *call) mset() error {
-	mode, err := k.mode()
-	if err != nil {
-		return err
-	}
-	puts, err := k.args.msetSteps()
-	if err != nil {
-		return err
-	}
-	if mode == store.CP {
-		var r client.TxnResult
-		r, err = k.keyspace.Txn(k.ctx, store.Txn{Then: puts.steps}, k.writes...)
-		k.noteWrite(client.Result{Proof: r.Proof})
-	} else {
-		commands := make([]store.Command, 0, len(puts.steps))
-		for _, s := range puts.steps {
-			commands = append(commands, store.Command{Op: store.Put, Key: s.Key, Value: s.Value})
-		}
-		_, err = k.writeMany(commands)
+	puts, err := k.args.pairs()
+	if err == nil {
+		err = k.doAll(puts)
 	}
 	k.out.ok()
 	return err
 }
 
+func (k *call) doAll(steps []store.Step) error {
+	err := k.severalSteps()
+	for i := 0; err == nil && i < len(steps); i++ {
+		_, err = k.tx.Do(steps[i])
+	}
+	return err
+}
+
+// msetAlone is mset on cp. On ap it sets each key by itself.
+func (k *call) msetAlone() error {
+	puts, err := k.args.pairs()
+	if err != nil || k.policy == 0 {
+		return k.applyAlone()
+	}
+	commands := make([]store.Command, 0, len(puts))
+	for _, s := range puts {
+		commands = append(commands, store.Command{Op: store.Put, Key: s.Key, Value: s.Value})
+	}
+	_, err = k.writeMany(commands)
+	k.out.ok()
+	return err
+}
+
+func (k *call) msetNX() error {
+	puts, err := k.args.pairs()
+	if err != nil {
+		return err
+	}
+	for _, s := range puts {
+		if key, err := k.tx.Stat(s.Key); err != nil || key.Found {
+			k.out.integer(0)
+			return err
+		}
+	}
+	k.out.integer(1)
+	return k.doAll(puts)
+}
+
 func (k *call) typeOf() error {
+	r, err := k.tx.Do(client.GetStep(k.args.key()))
+	k.answerType(r.Found)
+	return err
+}
+
+// typeAlone is typeOf, also for keys with several values.
+func (k *call) typeAlone() error {
 	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
-	if err != nil {
-		return err
-	}
-	switch {
-	case !item.Found:
-		k.out.status("none")
-	case k.policy == store.Set:
-		k.out.status("set")
-	case k.policy == store.Map:
-		k.out.status("hash")
-	default:
-		k.out.status("string")
-	}
-	return nil
-}
-
-func (k *call) dbSize() error {
-	n, err := k.keyspace.Count(k.ctx, store.Query{}, k.reads...)
-	k.out.integer(int64(n))
+	k.answerType(item.Found)
 	return err
 }
 
-// expire is EXPIRE and PEXPIRE. It writes the value again, with a TTL.
-func (k *call) expire() error {
-	unset, set, err := parseExpire(k.args[3:])
-	if err != nil {
-		return err
+func (k *call) answerType(found bool) {
+	if found {
+		k.out.status(k.typeName())
+		return
 	}
-	n, err := strconv.ParseInt(string(k.args[2]), 10, 64)
-	if err != nil {
-		return errNoInteger
-	}
-	over, ttl := n <= 0, time.Duration(0)
-	if !over {
-		if ttl, err = parseTTL(k.name, unitOf(k.name), k.args[2]); err != nil {
-			return err
-		}
-	}
-	if err := k.onlyCP(strings.ToUpper(k.name), "SET with EX or PX"); err != nil {
-		return err
-	}
-	changed := false
-	err = k.update(func(item client.Item) (change, error) {
-		changed = item.Found && !(unset && item.Lease != 0) && !(set && item.Lease == 0)
-		next := change{keep: !changed, delete: over, value: item.Value}
-		if !over {
-			next.opts = append(next.opts, client.WithTTL(ttl))
-		}
-		return next, nil
-	})
-	k.out.integer(oneIf(changed))
-	return err
+	k.out.status("none")
 }
 
-// parseExpire returns whether the key must have no TTL, or must have one.
-func parseExpire(args [][]byte) (unset, set bool, err error) {
-	for _, arg := range args {
-		switch strings.ToUpper(string(arg)) {
-		case "NX":
-			unset = true
-		case "XX":
-			set = true
-		case "GT", "LT":
-			return false, false, &store.Error{Code: store.Unsupported, Msg: "GT and LT are not supported", Try: "NX, XX or none"}
-		default:
-			return false, false, refusal("ERR Unsupported option " + clip(arg))
-		}
+// typeName returns the type that all keys of the keyspace have.
+func (k *call) typeName() string {
+	switch k.policy {
+	case store.Set:
+		return "set"
+	case store.Map:
+		return "hash"
 	}
-	if unset && set {
-		return false, false, refusal("ERR NX and XX, GT or LT options at the same time are not compatible")
-	}
-	return unset, set, nil
+	return "string"
 }
-
-func (k *call) persist() error {
-	if err := k.onlyCP("PERSIST", "GET, then SET"); err != nil {
-		return err
-	}
-	changed := false
-	err := k.update(func(item client.Item) (change, error) {
-		changed = item.Found && item.Lease != 0
-		return change{keep: !changed, value: item.Value}, nil
-	})
-	k.out.integer(oneIf(changed))
-	return err
-}
-
-// Answers of TTL for keys without one.
-const (
-	ttlAbsent = -2
-	ttlNone   = -1
-)
-
-// ttl is TTL and PTTL.
-func (k *call) ttl() error {
-	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
-	if err != nil {
-		return err
-	}
-	left := time.Duration(0)
-	switch {
-	case !item.Found:
-		k.out.integer(ttlAbsent)
-		return nil
-	case item.Lease != 0:
-		if left, err = k.leaseLeft(item); err != nil {
-			return err
-		}
-	default:
-		for _, r := range item.Remaining {
-			left = max(left, r)
-		}
-	}
-	switch {
-	case left == 0:
-		k.out.integer(ttlNone)
-	case k.name[0] == 'p':
-		k.out.integer(int64(left / time.Millisecond))
-	default:
-		k.out.integer(int64(left.Round(time.Second) / time.Second))
-	}
-	return nil
-}
-
-// leaseLeft returns how long the lease of a key lives. Only the leader of the group knows that.
-func (k *call) leaseLeft(item client.Item) (time.Duration, error) {
-	leases := k.keyspace.Leases(k.ctx, client.In(k.session), client.At(client.Strong), client.InGroup(item.Proof.Group.Shard))
-	for lease, err := range leases {
-		switch {
-		case err != nil:
-			return 0, err
-		case lease.ID == item.Lease && lease.Remaining > 0:
-			return lease.Remaining, nil
-		case lease.ID >= item.Lease:
-			return 0, errLeaseUnknown
-		}
-	}
-	return 0, errLeaseUnknown
-}
-
-var errLeaseUnknown = &store.Error{Code: store.Unavailable, Msg: "the group's leader is not known to have the lease of the key", Try: "again"}

@@ -55,14 +55,6 @@ func TestTooLargeCommandIsRefusedAndTheNextOneServed(t *testing.T) {
 	c := start(t, 1)
 	r := c.connect(t, 0)
 	limit := strings.Repeat("v", store.MaxValue)
-	bulk := func(words ...string) string {
-		var out strings.Builder
-		fmt.Fprintf(&out, "*%d\r\n", len(words))
-		for _, w := range words {
-			fmt.Fprintf(&out, "$%d\r\n%s\r\n", len(w), w)
-		}
-		return out.String()
-	}
 	r.send(bulk("SET", "a", limit) + bulk("SET", "a", limit+"v") + bulk("STRLEN", "a") + bulk("GET", "a"))
 	for _, want := range []string{"+OK", "-ERR TooLarge: an argument has 1048577 bytes", fmt.Sprint(":", store.MaxValue), limit} {
 		if got := r.answer(); !strings.HasPrefix(got, want) {
@@ -117,10 +109,7 @@ func TestPipelineIsAnsweredInOrder(t *testing.T) {
 // serve serves a client of the cluster with act, and returns the address.
 func (c *cluster) serve(t *testing.T, act func(context.Context) (context.Context, error), change ...func(*redis.Server)) string {
 	t.Helper()
-	own, err := kv.Open(t.Context(), kv.Config{Seeds: []string{"n1"}, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.network.DialClient(ctx, "n1") }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	own := c.goClient(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -138,9 +127,6 @@ func (c *cluster) serve(t *testing.T, act func(context.Context) (context.Context
 	t.Cleanup(func() {
 		cancel()
 		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-		if err := own.Close(); err != nil {
 			t.Error(err)
 		}
 	})

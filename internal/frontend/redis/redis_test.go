@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -28,7 +29,7 @@ type cluster struct {
 }
 
 // start starts a cluster with the keyspaces orders (cp, two groups) and carts (ap, held by all nodes).
-func start(t *testing.T, size int) *cluster {
+func start(t *testing.T, size int, change ...func(*node.Config)) *cluster {
 	t.Helper()
 	c := &cluster{network: link.NewNetwork(link.NetworkConfig{})}
 	for i := range size {
@@ -44,24 +45,41 @@ func start(t *testing.T, size int) *cluster {
 		if i > 0 {
 			cfg.Join = []string{"n1"}
 		}
+		for _, f := range change {
+			f(&cfg)
+		}
 		c.run(t, cfg)
 	}
+	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2})
+	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: uint32(size), W: "all"})
+	return c
+}
+
+func (c *cluster) create(t *testing.T, r *kvpb.CreateKeyspaceRequest) {
+	t.Helper()
 	conn, err := protocol.Dial("n1", func(ctx context.Context, _ string) (net.Conn, error) { return c.network.DialClient(ctx, "n1") })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _, r := range []*kvpb.CreateKeyspaceRequest{
-		{Name: "orders", Mode: "cp", Groups: 2},
-		{Name: "carts", Mode: "ap", Replicas: uint32(size), W: "all"},
-		{Name: "tags", Mode: "ap", Conflict: "set"},
-		{Name: "hits", Mode: "ap", Conflict: "counter"},
-	} {
-		if _, err := kvpb.NewAdminClient(conn).CreateKeyspace(t.Context(), r); err != nil {
-			t.Fatal(err)
-		}
+	if _, err := kvpb.NewAdminClient(conn).CreateKeyspace(t.Context(), r); err != nil {
+		t.Fatal(err)
 	}
-	return c
+}
+
+// goClient returns a Go client of the cluster, which is closed when the test ends.
+func (c *cluster) goClient(t *testing.T) *kv.Client {
+	t.Helper()
+	own, err := kv.Open(t.Context(), kv.Config{Seeds: []string{"n1"}, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return c.network.DialClient(ctx, "n1") }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := own.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	return own
 }
 
 func (c *cluster) run(t *testing.T, cfg node.Config) {
@@ -134,8 +152,7 @@ func newClient(t *testing.T, conn net.Conn) *client {
 // do sends an inline command and returns the answer in short.
 func (c *client) do(command string) string {
 	c.t.Helper()
-	c.send(command + "\r\n")
-	return c.answer()
+	return c.ask(command).String()
 }
 
 func (c *client) send(bytes string) {
@@ -145,38 +162,86 @@ func (c *client) send(bytes string) {
 	}
 }
 
-// answer returns the next answer in short: a string as it is, a number with its colon, a status with its
-// plus, an error with its minus, nil, and arrays and maps in brackets. It returns "closed" at the end.
-func (c *client) answer() string {
+// reply is an answer as it was sent.
+type reply struct {
+	kind  byte   // its first byte; 0 if the connection is closed
+	text  string // a string, or else the rest of the first line
+	null  bool
+	items []reply // of an array or a set, or the keys and values of a map
+}
+
+func (c *client) reply() reply {
 	c.t.Helper()
 	line, err := c.in.ReadString('\n')
 	if err == io.EOF && line == "" {
-		return "closed"
+		return reply{}
 	}
 	if err != nil {
 		c.t.Fatalf("%q, %v", line, err)
 	}
-	line = strings.TrimSuffix(line, "\r\n")
-	size, _ := strconv.Atoi(line[1:])
+	r := reply{kind: line[0], text: strings.TrimSuffix(line[1:], "\r\n")}
+	size, _ := strconv.Atoi(r.text)
 	switch {
-	case line[0] == '_' || size < 0 && line[0] != ':':
-		return "nil"
-	case line[0] == '$':
+	case strings.IndexByte("+-:", r.kind) >= 0:
+	case r.kind == '_' || size < 0:
+		r.null = true
+	case r.kind == '$' || r.kind == '=':
 		value := make([]byte, size+2)
 		if _, err := io.ReadFull(c.in, value); err != nil {
 			c.t.Fatal(err)
 		}
-		return string(value[:size])
-	case line[0] == '%':
-		size *= 2
-	case line[0] != '*':
-		return line
+		r.text = string(value[:size])
+	default:
+		if r.kind == '%' {
+			size *= 2
+		}
+		for r.text = ""; size > 0; size-- {
+			r.items = append(r.items, c.reply())
+		}
 	}
-	items := make([]string, size)
-	for i := range items {
-		items[i] = c.answer()
+	return r
+}
+
+// String returns the reply in short: a string as it is, a number with its colon, a status with its plus, an
+// error with its minus, nil, arrays and maps in brackets, or "closed".
+func (r reply) String() string {
+	switch {
+	case r.kind == 0:
+		return "closed"
+	case r.null:
+		return "nil"
+	case r.kind == '$' || r.kind == '=':
+		return r.text
+	case strings.IndexByte("+-:", r.kind) >= 0:
+		return string(r.kind) + r.text
 	}
-	return "[" + strings.Join(items, " ") + "]"
+	return fmt.Sprint(r.items)
+}
+
+// answer returns the next answer in short.
+func (c *client) answer() string {
+	c.t.Helper()
+	return c.reply().String()
+}
+
+// ask sends an inline command and returns the reply.
+func (c *client) ask(command string) reply {
+	c.t.Helper()
+	c.send(command + "\r\n")
+	return c.reply()
+}
+
+// eval returns the inline command that runs a script. rest begins with the number of keys.
+func eval(script, rest string) string { return "EVAL " + strconv.Quote(script) + " " + rest }
+
+// bulk returns a command as an array.
+func bulk(words ...string) string {
+	var out strings.Builder
+	fmt.Fprintf(&out, "*%d\r\n", len(words))
+	for _, w := range words {
+		fmt.Fprintf(&out, "$%d\r\n%s\r\n", len(w), w)
+	}
+	return out.String()
 }
 
 // check sends each command and compares the answer. A wanted text that ends with … is the beginning.

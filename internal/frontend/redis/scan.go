@@ -3,9 +3,11 @@ package redis
 import (
 	"bytes"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -28,7 +30,7 @@ type cursors struct {
 // place is where a scan continues.
 type place struct {
 	keyspace string
-	after    string // the last key that was looked at
+	from     string // the first key that was not looked at
 }
 
 // add returns a new cursor. It is random, so that it means nothing at another node.
@@ -66,12 +68,12 @@ func (c *cursors) find(id uint64, keyspace string) (place, error) {
 
 // scanOptions are the options of a SCAN.
 type scanOptions struct {
-	pattern []byte // nil: every key
-	count   int
-	none    bool // of a type that no key has
+	pattern  []byte // nil: every key
+	count    int
+	typeName string // "": any
 }
 
-func parseScan(args [][]byte) (o scanOptions, err error) {
+func parseScan(args arguments) (o scanOptions, err error) {
 	o.count = defaultLooked
 	for ; len(args) > 0; args = args[2:] {
 		if len(args) == 1 {
@@ -81,19 +83,20 @@ func parseScan(args [][]byte) (o scanOptions, err error) {
 		case "MATCH":
 			o.pattern = value
 		case "COUNT":
-			if o.count, err = strconv.Atoi(string(value)); err != nil {
-				return o, errNoInteger
+			n, err := args.integer(1)
+			if err != nil {
+				return o, err
 			}
+			o.count = int(max(0, min(n, store.MaxPage)))
 			if o.count < 1 {
 				return o, errSyntax
 			}
 		case "TYPE":
-			o.none = !strings.EqualFold(string(value), "string")
+			o.typeName = strings.ToLower(string(value))
 		default:
 			return o, errSyntax
 		}
 	}
-	o.count = min(o.count, store.MaxPage)
 	return o, nil
 }
 
@@ -110,30 +113,22 @@ func (k *call) scan() error {
 	if err != nil {
 		return err
 	}
-	q := store.Query{Key: at.after, Prefix: literalPrefix(o.pattern), KeysOnly: true, Limit: o.count + 2}
-	var found []string
-	looked, last, next := 0, "", uint64(0)
-	for item, err := range k.keyspace.Scan(k.ctx, q, k.reads...) {
-		if err != nil {
-			return err
-		}
-		if item.Key == at.after {
-			continue
-		}
-		if looked == o.count {
-			next = k.conn.server.cursors.add(place{k.keyspace.Name(), last})
-			break
-		}
-		looked, last = looked+1, item.Key
-		if !o.none && (o.pattern == nil || matches(o.pattern, []byte(item.Key))) {
-			found = append(found, item.Key)
-		}
+	items, rest, err := k.firstItems(store.Query{Key: at.from, Prefix: literalPrefix(o.pattern), KeysOnly: true, Limit: o.count}, k.reads...)
+	if err != nil {
+		return err
 	}
+	next := uint64(0)
+	if rest != "" {
+		next = k.conn.server.cursors.add(place{k.keyspace.Name(), rest})
+	}
+	found := slices.DeleteFunc(items, func(item store.Item) bool {
+		return o.typeName != "" && o.typeName != k.typeName() || o.pattern != nil && !matches(o.pattern, []byte(item.Key))
+	})
 	k.out.array(2)
 	k.out.text(strconv.FormatUint(next, 10))
 	k.out.array(len(found))
-	for _, key := range found {
-		k.out.text(key)
+	for _, item := range found {
+		k.out.text(item.Key)
 	}
 	return nil
 }
@@ -143,7 +138,10 @@ func literalPrefix(pattern []byte) string {
 	if at := bytes.IndexAny(pattern, `*?[\`); at >= 0 {
 		pattern = pattern[:at]
 	}
-	return strings.ToValidUTF8(string(pattern), "")
+	for pattern = pattern[:min(len(pattern), store.MaxKey)]; !utf8.Valid(pattern); {
+		pattern = pattern[:len(pattern)-1]
+	}
+	return string(pattern)
 }
 
 // matches reports whether a key matches a pattern of Redis: * is any text, ? any byte, and [a-c] or [^a-c]
@@ -192,11 +190,12 @@ func matchClass(pattern []byte, b byte) (size int, ok bool) {
 		i++
 	}
 	for ; i < len(pattern) && pattern[i] != ']'; i++ {
-		if pattern[i] == '\\' && i+1 < len(pattern) {
+		escaped := pattern[i] == '\\' && i+1 < len(pattern)
+		if escaped {
 			i++
 		}
 		low, high := pattern[i], pattern[i]
-		if i+2 < len(pattern) && pattern[i+1] == '-' {
+		if !escaped && i+2 < len(pattern) && pattern[i+1] == '-' {
 			high = pattern[i+2]
 			i += 2
 		}

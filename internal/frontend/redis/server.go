@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
 )
@@ -56,6 +58,9 @@ type Server struct {
 	cfg      Config
 	commands map[string]*command
 	cursors  cursors
+	queues   txn.Queues
+	scripts  script.Cache
+	runner   *script.Runner
 	lastID   atomic.Int64 // of a connection
 
 	mu     sync.Mutex
@@ -65,7 +70,7 @@ type Server struct {
 
 // NewServer returns a server.
 func NewServer(cfg Config) *Server {
-	return &Server{cfg: cfg, commands: commands, open: make(map[*conn]struct{})}
+	return &Server{cfg: cfg, commands: commands, runner: script.NewRunner(), open: make(map[*conn]struct{})}
 }
 
 // Serve serves the connections of a listener until ctx ends, and then returns nil. Commands in progress
@@ -151,11 +156,12 @@ func (s *Server) serveConn(ctx context.Context, raw net.Conn) {
 	c.serve(ctx)
 }
 
-// recovered makes a panic of a handler the error of its command.
-func (s *Server) recovered(k *call) {
+// recovered makes a panic of a handler the error of its command. It must be deferred.
+func (k *call) recovered(err *error) {
 	if value := recover(); value != nil {
-		s.cfg.Logger.Error("a command panicked", "node", s.cfg.Node, "command", k.command.name, "value", value, "stack", string(debug.Stack()))
-		k.out.fail(errPanicked)
+		cfg := &k.conn.server.cfg
+		cfg.Logger.Error("a command panicked", "node", cfg.Node, "command", k.name, "value", value, "stack", string(debug.Stack()))
+		*err = errPanicked
 	}
 }
 

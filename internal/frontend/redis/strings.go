@@ -1,13 +1,15 @@
 package redis
 
 import (
+	"cmp"
 	"errors"
-	"math"
+	"math/big"
+	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -25,158 +27,133 @@ func (k *call) valueOf(item client.Item) ([]byte, error) {
 }
 
 func (k *call) get() error {
-	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
-	if err != nil {
-		return err
+	r, err := k.tx.Do(client.GetStep(k.args.key()))
+	k.out.valueOr(r.Found, r.Value)
+	return err
+}
+
+// getAnd answers with the value of the key, and then does a step.
+func (k *call) getAnd(s store.Step) error {
+	err := k.severalSteps()
+	if err == nil {
+		err = k.get()
 	}
-	value, err := k.valueOf(item)
-	k.out.valueOr(item.Found, value)
+	if err == nil {
+		_, err = k.tx.Do(s)
+	}
+	return err
+}
+
+func (k *call) getSet() error { return k.getAnd(client.PutStep(k.args.key(), k.args[2])) }
+func (k *call) getDel() error { return k.getAnd(client.DeleteStep(k.args.key())) }
+
+func (k *call) getEX() error {
+	o, err := k.args.options(2)
+	switch {
+	case err != nil:
+		return err
+	case o.life == "":
+		return k.get()
+	case o.life == "PERSIST":
+		return k.getAnd(client.RemoveTTLStep(k.args.key()))
+	}
+	ttl, invalid := k.args.positiveTimeLeft(o.time, o.life)
+	if invalid == nil {
+		return k.getAnd(expireStep(k.args.key(), ttl))
+	}
+	key, err := k.tx.Stat(k.args.key()) // Redis checks the time only if the key exists
+	if key.Found {
+		return invalid
+	}
+	k.out.null()
 	return err
 }
 
 func (k *call) strlen() error {
-	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
-	if err != nil {
-		return err
-	}
-	value, err := k.valueOf(item)
-	k.out.integer(int64(len(value)))
+	r, err := k.tx.Do(client.GetStep(k.args.key()))
+	k.out.integer(int64(len(r.Value)))
 	return err
 }
 
-// setOptions are the options of a SET.
-type setOptions struct {
-	ttl          time.Duration // 0: none
-	keep         bool          // the TTL that the key has
-	absent, held bool          // NX, XX
-	get          bool
-}
-
-// parseSet returns the options behind the value of a SET.
-func parseSet(args [][]byte) (o setOptions, err error) {
-	lives := 0
-	for i := 0; i < len(args) && err == nil; i++ {
-		switch word := strings.ToUpper(string(args[i])); word {
-		case "NX":
-			o.absent = true
-		case "XX":
-			o.held = true
-		case "GET":
-			o.get = true
-		case "KEEPTTL":
-			o.keep = true
-			lives++
-		case "EX", "PX", "EXAT", "PXAT":
-			if i++; i == len(args) {
-				return o, errSyntax
-			}
-			o.ttl, err = parseTTL("set", word, args[i])
-			lives++
-		default:
-			return o, errSyntax
+// getRange answers with the bytes between two offsets, both included. Negative ones count from the end.
+func (k *call) getRange() error {
+	first, errFirst := k.args.integer(2)
+	last, errLast := k.args.integer(3)
+	if err := cmp.Or(errFirst, errLast); err != nil {
+		return err
+	}
+	r, err := k.tx.Do(client.GetStep(k.args.key()))
+	length := int64(len(r.Value))
+	offset := func(n int64) int64 {
+		if n < 0 {
+			return max(0, length+n)
 		}
+		return n
 	}
-	if err == nil && (lives > 1 || o.absent && o.held) {
-		err = errSyntax
+	if from, to := offset(first), min(offset(last), length-1); from > to || first < 0 && first > last {
+		k.out.text("")
+	} else {
+		k.out.bulk(r.Value[from : to+1])
 	}
-	return o, err
-}
-
-// parseTTL returns the time that a number means behind EX, PX, EXAT or PXAT.
-func parseTTL(command, unit string, number []byte) (time.Duration, error) {
-	n, err := strconv.ParseInt(string(number), 10, 64)
-	if err != nil {
-		return 0, errNoInteger
-	}
-	ms := n
-	if unit[0] == 'E' {
-		if ms = n * 1000; n > math.MaxInt64/1000 {
-			ms = -1
-		}
-	}
-	if ms > 0 && strings.HasSuffix(unit, "AT") {
-		ms = max(1, ms-time.Now().UnixMilli())
-	}
-	if ms <= 0 || ms > math.MaxInt64/int64(time.Millisecond) {
-		return 0, refusal("ERR invalid expire time in '" + command + "' command")
-	}
-	return time.Duration(ms) * time.Millisecond, nil
+	return err
 }
 
 func (k *call) set() error {
-	o, err := parseSet(k.args[3:])
+	o, err := k.args.options(3)
 	if err != nil {
 		return err
 	}
-	if o.held || o.get || o.keep {
-		return k.setDepending(o)
-	}
-	return k.put(k.args[2], o.ttl, o.absent, func(written bool) {
-		if written {
-			k.out.ok()
-			return
-		}
-		k.out.null()
-	})
-}
-
-// put writes the key, unless it must be absent and is not.
-func (k *call) put(value []byte, ttl time.Duration, absent bool, done func(written bool)) error {
-	opts := k.writes
-	if ttl > 0 {
-		opts = append(opts[:len(opts):len(opts)], client.WithTTL(ttl))
-	}
-	if absent {
-		if err := k.onlyCP("a write only if the key is absent", "a cp keyspace for locks and unique keys"); err != nil {
+	step := store.Step{Op: store.Put, Key: k.args.key(), Value: k.args[2], KeepTTL: o.life == "KEEPTTL"}
+	if o.time > 0 {
+		if step.TTL, err = k.args.positiveTimeLeft(o.time, o.life); err != nil {
 			return err
 		}
-		opts = append(opts[:len(opts):len(opts)], client.Create())
-	}
-	r, err := k.keyspace.Put(k.ctx, k.args.key(), value, opts...)
-	if absent && errors.Is(err, store.Conflict) {
-		done(false)
-		return nil
-	}
-	k.noteWrite(r)
-	if err == nil {
-		done(true)
-	}
-	return err
-}
-
-// setDepending sets a key depending on what it has.
-func (k *call) setDepending(o setOptions) error {
-	if err := k.onlyCP("SET with XX, GET or KEEPTTL", "SET without them, and with EX or PX"); err != nil {
-		return err
-	}
-	var was client.Item
-	written := false
-	err := k.update(func(item client.Item) (change, error) {
-		was, written = item, !(o.absent && item.Found || o.held && !item.Found)
-		next := change{keep: !written, value: k.args[2]}
-		if o.ttl > 0 {
-			next.opts = append(next.opts, client.WithTTL(o.ttl))
+		if step.TTL == 0 {
+			step = client.DeleteStep(step.Key)
 		}
-		if o.keep && item.Lease != 0 {
-			next.opts = append(next.opts, client.WithLease(k.keyspace.Lease(k.args.key(), item.Lease)))
+	}
+	if o.get {
+		if err = k.severalSteps(); err == nil {
+			err = k.get()
 		}
-		return next, nil
-	})
+		if err != nil {
+			return err
+		}
+	}
+	written, err := k.doIf(step, o)
 	switch {
-	case err != nil:
-		return err
 	case o.get:
-		k.out.valueOr(was.Found, was.Value)
 	case written:
 		k.out.ok()
 	default:
 		k.out.null()
 	}
-	return nil
+	return err
+}
+
+// doIf does a step unless NX or XX forbids it, and reports whether it has done so.
+func (k *call) doIf(s store.Step, o setOptions) (bool, error) {
+	if _, plain := k.tx.(direct); plain && o.absent && s.Op == store.Put && k.policy == 0 {
+		r, err := k.keyspace.Write(k.ctx, store.Command{Op: s.Op, Key: s.Key, Value: s.Value, TTL: s.TTL, If: store.Condition{Kind: store.IfAbsent}}, k.writes...)
+		if errors.Is(err, store.Conflict) {
+			return false, nil
+		}
+		k.noteWrite(client.Result{Proof: r.Proof})
+		return true, err
+	}
+	if o.absent || o.held {
+		if key, err := k.tx.Stat(s.Key); err != nil || key.Found != o.held {
+			return false, err
+		}
+	}
+	_, err := k.tx.Do(s)
+	return true, err
 }
 
 func (k *call) setNX() error {
-	return k.put(k.args[2], 0, true, func(written bool) { k.out.integer(oneIf(written)) })
+	written, err := k.doIf(client.PutStep(k.args.key(), k.args[2]), setOptions{absent: true})
+	k.out.integer(oneIf(written))
+	return err
 }
 
 func oneIf(yes bool) int64 {
@@ -188,51 +165,84 @@ func oneIf(yes bool) int64 {
 
 // setEX is SETEX and PSETEX.
 func (k *call) setEX() error {
-	ttl, err := parseTTL(k.name, unitOf(k.name), k.args[2])
-	if err != nil {
-		return err
+	ttl, err := k.args.positiveTimeLeft(2, unitOf(k.name))
+	if err == nil {
+		_, err = k.tx.Do(store.Step{Op: store.Put, Key: k.args.key(), Value: k.args[3], TTL: ttl})
 	}
-	return k.put(k.args[3], ttl, false, func(bool) { k.out.ok() })
-}
-
-func (k *call) getDel() error {
-	if err := k.onlyCP("GETDEL", "GET, then DEL"); err != nil {
-		return err
-	}
-	var was client.Item
-	err := k.update(func(item client.Item) (change, error) {
-		was = item
-		return change{delete: true}, nil
-	})
-	k.out.valueOr(was.Found, was.Value)
+	k.out.ok()
 	return err
 }
 
-func (k *call) appendValue() error {
-	if err := k.onlyCP("APPEND", "GET, then SET"); err != nil {
-		return err
+// update replaces the value of the key by what change makes of it, and keeps its TTL.
+func (k *call) update(change func(txn.Key) ([]byte, error)) (value []byte, err error) {
+	key, err := k.tx.Read(k.args.key())
+	if err == nil {
+		value, err = change(key)
 	}
-	length := 0
-	err := k.update(func(item client.Item) (change, error) {
-		value := append(item.Value[:len(item.Value):len(item.Value)], k.args[2]...)
-		length = len(value)
-		next := change{value: value}
-		if item.Lease != 0 {
-			next.opts = append(next.opts, client.WithLease(k.keyspace.Lease(k.args.key(), item.Lease)))
-		}
-		return next, nil
-	})
-	k.out.integer(int64(length))
+	if err == nil {
+		_, err = k.tx.Do(store.Step{Op: store.Put, Key: k.args.key(), Value: value, KeepTTL: true})
+	}
+	return value, err
+}
+
+func (k *call) appendValue() error {
+	value, err := k.update(func(key txn.Key) ([]byte, error) { return slices.Concat(key.Value, k.args[2]), nil })
+	k.out.integer(int64(len(value)))
 	return err
 }
 
 func (k *call) increment() error {
-	delta, err := k.args.delta(k.name)
+	delta, err := k.args.delta()
 	if err != nil {
 		return err
 	}
-	sum, r, err := k.keyspace.Increment(k.ctx, k.args.key(), delta, k.writes...)
-	k.noteWrite(r)
-	k.out.integer(sum)
+	r, err := k.tx.Do(client.IncrementStep(k.args.key(), delta))
+	k.out.prefixed(':', string(r.Value))
 	return err
+}
+
+// Redis computes with the long double of x86-64, and prints 17 decimals.
+const (
+	floatBits     = 64
+	floatExponent = 16384
+	floatDecimals = 17
+	floatLength   = 5 << 10
+)
+
+func (k *call) incrementByFloat() error {
+	value, err := k.update(func(key txn.Key) ([]byte, error) {
+		if !key.Found {
+			key.Value = []byte("0")
+		}
+		return addFloats(key.Value, k.args[2])
+	})
+	k.out.bulk(value)
+	return err
+}
+
+func addFloats(a, b []byte) ([]byte, error) {
+	x, y := parseFloat(a), parseFloat(b)
+	if x == nil || y == nil {
+		return nil, refusal("ERR value is not a valid float")
+	}
+	if x.IsInf() || y.IsInf() || x.Add(x, y).MantExp(nil) > floatExponent {
+		return nil, refusal("ERR increment would produce NaN or Infinity")
+	}
+	text := strings.TrimSuffix(strings.TrimRight(x.Text('f', floatDecimals), "0"), ".")
+	if text == "-0" {
+		text = "0"
+	}
+	return []byte(text), nil
+}
+
+// parseFloat returns nil for a text that is no decimal number in the range of a long double.
+func parseFloat(text []byte) *big.Float {
+	if len(text) >= floatLength || slices.Contains(text, 'p') || slices.Contains(text, 'P') {
+		return nil
+	}
+	f, _, err := big.ParseFloat(string(text), 10, floatBits, big.ToNearestEven)
+	if err != nil || max(f.MantExp(nil), -f.MantExp(nil)) > floatExponent {
+		return nil
+	}
+	return f
 }

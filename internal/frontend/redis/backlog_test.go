@@ -1,0 +1,118 @@
+package redis_test
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	kv "github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/budget"
+)
+
+// withoutCluster runs f in virtual time with a connection that has no buffers, and that may use a quarter of the
+// memory. Only commands without keys work. In the end no memory must be held.
+func withoutCluster(t *testing.T, memory int64, f func(t *testing.T, r *client)) {
+	t.Helper()
+	linktest.Bubble(t, func(t *testing.T) {
+		limited := budget.New(memory, time.Hour)
+		server := redis.NewServer(redis.Config{
+			Memory: limited, Logger: slog.New(slog.DiscardHandler), Client: func() *kv.Client { return new(kv.Client) },
+			Act: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, error) { return ctx, nil },
+		})
+		here, there := net.Pipe()
+		go server.ServeConn(t.Context(), there)
+		f(t, newClient(t, here))
+		_ = here.Close()
+		if time.Sleep(time.Second); limited.Used() != 0 {
+			t.Errorf("%d bytes are still held", limited.Used())
+		}
+	})
+}
+
+func echoed(i int) string { return fmt.Sprintf("%01000d", i) }
+
+// echoes returns n commands of about 1 KB each.
+func echoes(n int) string {
+	var all strings.Builder
+	for i := range n {
+		all.WriteString(bulk("ECHO", echoed(i)))
+	}
+	return all.String()
+}
+
+// countEchoes reads up to n answers to echoes. It returns how many were right, and the first other one.
+func (c *client) countEchoes(n int) (int, string) {
+	c.t.Helper()
+	for i := range n {
+		if got := c.answer(); got != echoed(i) {
+			return i, got
+		}
+	}
+	return n, ""
+}
+
+func TestPipelineIsSentBeforeAnAnswerIsRead(t *testing.T) {
+	withoutCluster(t, 16<<20, func(t *testing.T, r *client) {
+		for range 3 { // together they exceed the memory of the connection
+			r.send(echoes(1500))
+			if n, other := r.countEchoes(1500); other != "" {
+				t.Fatalf("answer %d is %.100s", n, other)
+			}
+		}
+	})
+}
+
+func TestPipelineBeyondTheMemoryEndsWithAnError(t *testing.T) {
+	withoutCluster(t, 2<<20, func(t *testing.T, r *client) {
+		r.send(echoes(1000))
+		if n, other := r.countEchoes(1000); n < 200 || !strings.HasPrefix(other, "-ERR Protocol error: the pipeline is too large") {
+			t.Errorf("answer %d is %.100s", n, other)
+		}
+		if got := r.answer(); got != "closed" {
+			t.Errorf("after the error: %.100s", got)
+		}
+	})
+}
+
+func TestSlowReaderLosesNoCommand(t *testing.T) {
+	t.Run("it sends more than the memory", func(t *testing.T) {
+		withoutCluster(t, 2<<20, func(t *testing.T, r *client) {
+			go r.send(echoes(1000))
+			time.Sleep(3 * time.Second)
+			if n, other := r.countEchoes(1000); other != "" {
+				t.Errorf("answer %d is %.100s", n, other)
+			}
+		})
+	})
+	t.Run("there is no memory to read ahead", func(t *testing.T) {
+		withoutCluster(t, 1, func(t *testing.T, r *client) {
+			r.send("ECHO a\r\n")
+			time.Sleep(20 * time.Second)
+			if got := r.answer() + r.do("ECHO b"); got != "ab" {
+				t.Errorf("got %s", got)
+			}
+		})
+	})
+}
+
+func TestPipelineLargerThanTheSocketsIsAnswered(t *testing.T) {
+	linktest.Long(t)
+	r := start(t, 1).connect(t, 0)
+	const count = 1500
+	value := strings.Repeat("v", 16<<10)
+	for i := range count {
+		r.send(bulk("SET", fmt.Sprint(i), value) + bulk("GET", fmt.Sprint(i)))
+	}
+	for i := range count {
+		if got := r.answer() + r.answer(); got != "+OK"+value {
+			t.Fatalf("round %d: %.100s", i, got)
+		}
+	}
+}

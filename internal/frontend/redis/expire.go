@@ -1,0 +1,117 @@
+package redis
+
+import (
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
+	"github.com/dialkv/dialkv/store"
+)
+
+// expireStep returns the step that gives a key a TTL, or deletes it if no time is left.
+func expireStep(key string, ttl time.Duration) store.Step {
+	if ttl == 0 {
+		return client.DeleteStep(key)
+	}
+	return client.SetTTLStep(key, ttl)
+}
+
+// expireIf are the conditions of EXPIRE.
+type expireIf struct{ nx, xx, gt, lt bool }
+
+func (args arguments) expireIf() (c expireIf, err error) {
+	for i := 3; i < len(args); i++ {
+		switch args.word(i) {
+		case "NX":
+			c.nx = true
+		case "XX":
+			c.xx = true
+		case "GT":
+			c.gt = true
+		case "LT":
+			c.lt = true
+		default:
+			return c, refusal("ERR Unsupported option " + clip(args[i]))
+		}
+	}
+	switch {
+	case c.nx && (c.xx || c.gt || c.lt):
+		return c, refusal("ERR NX and XX, GT or LT options at the same time are not compatible")
+	case c.gt && c.lt:
+		return c, refusal("ERR GT and LT options at the same time are not compatible")
+	}
+	return c, nil
+}
+
+// allows reports whether a key with the TTL old may get the TTL next. An old TTL of 0 is infinite.
+func (c expireIf) allows(old, next time.Duration) bool {
+	if old == 0 {
+		return !c.xx && !c.gt
+	}
+	return !c.nx && (!c.gt || next > old) && (!c.lt || next < old)
+}
+
+// expire is EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT.
+func (k *call) expire() error {
+	conditions, err := k.args.expireIf()
+	if err != nil {
+		return err
+	}
+	ttl, err := k.args.timeLeft(2, unitOf(k.name))
+	if err != nil {
+		return err
+	}
+	if conditions != (expireIf{}) {
+		key, err := k.tx.Stat(k.args.key())
+		if key.TTL == txn.UnknownTTL && (conditions.gt || conditions.lt) {
+			return txn.ErrUnknownTTL
+		}
+		if err != nil || !conditions.allows(key.TTL, ttl) {
+			k.out.integer(0)
+			return err
+		}
+	}
+	r, err := k.tx.Do(expireStep(k.args.key(), ttl))
+	k.out.integer(oneIf(r.Found))
+	return err
+}
+
+func (k *call) persist() error {
+	r, err := k.tx.Do(client.RemoveTTLStep(k.args.key()))
+	k.out.integer(oneIf(r.Replaced != 0))
+	return err
+}
+
+// ttl is TTL and PTTL in a transaction.
+func (k *call) ttl() error {
+	r, err := k.tx.Do(client.GetStep(k.args.key()))
+	if r.Remaining == txn.UnknownTTL {
+		return txn.ErrUnknownTTL
+	}
+	k.answerTTL(r.Found, r.Remaining)
+	return err
+}
+
+// ttlAlone is TTL and PTTL, also for keys with several values.
+func (k *call) ttlAlone() error {
+	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
+	if err == nil {
+		item, err = txn.WithTTL(k.ctx, k.keyspace, k.session, item)
+	}
+	k.answerTTL(item.Found, item.TTL())
+	return err
+}
+
+func (k *call) answerTTL(found bool, left time.Duration) {
+	const absent, none = -2, -1
+	switch {
+	case !found:
+		k.out.integer(absent)
+	case left == 0:
+		k.out.integer(none)
+	case k.name[0] == 'p':
+		k.out.integer(left.Milliseconds())
+	default:
+		k.out.integer(int64(left.Round(time.Second) / time.Second))
+	}
+}

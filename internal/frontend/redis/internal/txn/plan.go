@@ -1,0 +1,61 @@
+package txn
+
+import (
+	"context"
+	"errors"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/store"
+)
+
+// plan is a Tx for a function that runs twice: first to collect its steps, and then with their results.
+type plan struct {
+	steps   []store.Step
+	results []store.StepResult // nil in the first run
+	next    int
+}
+
+func (p *plan) Do(s store.Step) (store.StepResult, error) {
+	if p.results == nil {
+		p.steps = append(p.steps, s)
+		return store.StepResult{}, nil
+	}
+	p.next++
+	return p.results[p.next-1], nil
+}
+
+func (*plan) Read(string) (Key, error) { return Key{}, ErrNeedsOverlay }
+func (*plan) Stat(string) (Key, error) { return Key{}, ErrNeedsOverlay }
+
+// runPlanned runs a job without reading first. It returns ErrNeedsOverlay if that is not possible.
+func (q *Queues) runPlanned(ctx context.Context, j Job) (store.Proof, error) {
+	p := new(plan)
+	err := j.Func(p)
+	switch {
+	case err != nil && len(j.Watched) > 0, len(p.steps) > store.MaxTxnSteps:
+		return store.Proof{}, ErrNeedsOverlay // it checks the watched keys first, and has one step for each key
+	case err != nil || len(p.steps)+len(j.Watched) == 0:
+		return store.Proof{}, err
+	}
+	t := store.Txn{Then: p.steps}
+	for key, revision := range j.Watched {
+		t.If = append(t.If, unchanged(key, revision))
+	}
+	for _, s := range p.steps {
+		q.GiveWay(j.Keyspace.Name(), s.Key)
+	}
+	r, err := j.Keyspace.Txn(ctx, t, client.In(j.Session))
+	switch {
+	case errors.Is(err, store.Unsupported):
+		return r.Proof, ErrNeedsOverlay // it can do without the steps that earlier releases lack
+	case err != nil:
+		return r.Proof, err
+	case !r.Held:
+		return r.Proof, ErrChanged
+	}
+	p.results = r.Steps
+	if err := j.Func(p); err != nil {
+		return r.Proof, &store.Error{Code: store.Unknown, Msg: "the transaction was applied, but its results cannot be returned: " + err.Error()}
+	}
+	return r.Proof, nil
+}

@@ -1,0 +1,95 @@
+// Package txn runs a function on keys of one cp group as one transaction.
+//
+// If the steps of the function do not depend on what it reads, they are sent as they are, and cannot
+// conflict (plan.go). Otherwise the function runs on an overlay, which reads keys and collects writes. The
+// writes are committed on the condition that the keys are still as they were read, and the function runs
+// again if they are not (overlay.go). No result, not even an error, is returned before that check.
+//
+// Functions with a common key wait in a queue, and those that wait together share one commit (queue.go).
+package txn
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Tx gives a function access to keys. Each call sees the steps before it.
+type Tx interface {
+	// Do does a step. Later steps must not depend on its result, which may be empty in a trial run.
+	Do(store.Step) (store.StepResult, error)
+	// Read returns a key. Later steps may depend on it.
+	Read(key string) (Key, error)
+	// Stat is Read without Value and Revision, so a change of the value is no conflict.
+	Stat(key string) (Key, error)
+}
+
+// Overlay is a Tx whose results are never empty, so later steps may depend on all of them.
+type Overlay interface {
+	Tx
+	isOverlay()
+}
+
+// Key is the state of a key.
+type Key struct {
+	Found    bool
+	Value    []byte
+	TTL      time.Duration // what is left; 0 is none
+	Revision uint64        // that wrote it last; 0 if it is absent
+}
+
+// ErrNeedsOverlay is returned by a Tx that cannot serve a call. The function must return it.
+var ErrNeedsOverlay = errors.New("txn: the steps depend on what is read")
+
+// Errors of an increment on an overlay.
+var (
+	ErrNoInteger = errors.New("the value is no integer")
+	ErrOverflow  = errors.New("the sum has more than 64 bits")
+)
+
+// ErrChanged is returned if a watched key has changed.
+var ErrChanged = errors.New("a watched key has changed")
+
+// Job is a transaction.
+type Job struct {
+	Keyspace *client.Keyspace
+	Session  *client.Session
+	// Keys are those that Func is expected to use. It may use others.
+	Keys []string
+	// Watched has the revisions that keys must have; 0 means absent.
+	Watched map[string]uint64
+	// Func may be called several times, also on other goroutines, and must not panic. The last call counts.
+	// If it returns an error, nothing is written.
+	Func func(Tx) error
+}
+
+// Run runs a job. It returns the proof of the commit, which is empty if there was none.
+func (q *Queues) Run(ctx context.Context, j Job) (store.Proof, error) {
+	proof, err := q.runPlanned(ctx, j)
+	if errors.Is(err, ErrNeedsOverlay) {
+		return q.enqueue(ctx, j)
+	}
+	return proof, err
+}
+
+// AsRead replaces the code of an error that says that a write may have been applied by Unavailable.
+func AsRead(err error) error {
+	var e *store.Error
+	if !errors.As(err, &e) || !e.MaybeApplied() {
+		return err
+	}
+	read := *e
+	read.Code = store.Unavailable
+	return &read
+}
+
+// unchanged returns the comparison that a key still has the revision.
+func unchanged(key string, revision uint64) store.Compare {
+	if revision == 0 {
+		return client.Absent(key)
+	}
+	return client.ChangedAt(key, revision)
+}

@@ -1,0 +1,183 @@
+package redis
+
+import (
+	"cmp"
+	"slices"
+	"unicode/utf8"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/store"
+)
+
+// pageReaders is how many groups firstItems asks at a time.
+const pageReaders = 16
+
+// firstItems returns up to q.Limit items from the beginning of a range, and the key at which the rest begins,
+// or "". Unlike a scan, it leaves no view open at the replicas, which keep only a few.
+func (k *call) firstItems(q store.Query, opts ...client.Option) (items []store.Item, next string, err error) {
+	shards, err := k.shardsOf(q.Prefix)
+	if err != nil {
+		return nil, "", err
+	}
+	found, rest := make([][]store.Item, len(shards)), make([]string, len(shards))
+	var readers errgroup.Group
+	readers.SetLimit(pageReaders)
+	for i, s := range shards {
+		readers.Go(func() (err error) {
+			found[i], rest[i], err = k.firstPage(q, append(slices.Clip(opts), client.InGroup(s)))
+			return err
+		})
+	}
+	if err := readers.Wait(); err != nil {
+		return nil, "", err
+	}
+	for _, key := range rest {
+		next = cmp.Or(min(next, key), next, key)
+	}
+	items = slices.DeleteFunc(slices.Concat(found...), func(item store.Item) bool { return next != "" && item.Key >= next })
+	slices.SortFunc(items, func(a, b store.Item) int { return cmp.Compare(a.Key, b.Key) })
+	if len(items) > q.Limit {
+		return items[:q.Limit], items[q.Limit].Key, nil
+	}
+	return items, next, nil
+}
+
+// firstPage is firstItems for one group.
+func (k *call) firstPage(q store.Query, opts []client.Option) (items []store.Item, next string, err error) {
+	page, err := k.keyspace.Read(k.ctx, q, opts...)
+	if err != nil || page.Next == "" {
+		return page.Items, "", err
+	}
+	at, err := token.ParsePage(page.Next)
+	if err != nil {
+		return nil, "", err
+	}
+	// A replica gives up a view after its last page. The byte 0xff follows all keys, which are UTF-8.
+	next, at.Key = at.Key, "\xff"
+	q.Page = at.Encode()
+	_, _ = k.keyspace.Read(k.ctx, q, opts...) // otherwise the view ends after a minute
+	return page.Items, next, nil
+}
+
+// shardsOf returns the groups that may have keys with the prefix.
+func (k *call) shardsOf(prefix string) ([]uint32, error) {
+	t, err := k.conn.server.cfg.Client().Topology(k.ctx)
+	if err != nil {
+		return nil, err
+	}
+	ks, _ := t.Keyspace(k.keyspace.Name())
+	if shard.Tagged(prefix) {
+		return []uint32{ks.Shard(prefix)}, nil
+	}
+	all := make([]uint32, max(1, ks.Groups)) // if the keyspace is gone, the read says so
+	for i := range all {
+		all[i] = uint32(i)
+	}
+	return all, nil
+}
+
+func (k *call) dbSize() error {
+	n, err := k.keyspace.Count(k.ctx, store.Query{}, k.reads...)
+	k.out.integer(int64(n))
+	return err
+}
+
+// keys is KEYS.
+func (k *call) keys() error {
+	var found answer
+	n := 0
+	for item, err := range k.keyspace.Scan(k.ctx, store.Query{Prefix: literalPrefix(k.args[1]), KeysOnly: true}, k.reads...) {
+		if err != nil {
+			return err
+		}
+		if matches(k.args[1], []byte(item.Key)) {
+			found.text(item.Key)
+			n++
+		}
+		if len(found.b) > maxBytes {
+			return &store.Error{Code: store.TooLarge, Msg: errLargeAnswer.Msg, Try: "SCAN"}
+		}
+	}
+	k.out.array(n)
+	k.out.b = append(k.out.b, found.b...)
+	return nil
+}
+
+// flushDB deletes the keys by their first character, because a prefix must not be empty.
+func (k *call) flushDB() error {
+	if !k.args.checkFlush(1) {
+		return errSyntax
+	}
+	deleted := 0
+	err := k.eachInitial(func(initial string) error {
+		r, err := k.keyspace.DeletePrefix(k.ctx, initial, k.writes...)
+		deleted += r.Deleted
+		return err
+	})
+	if err != nil && deleted > 0 {
+		return &store.Error{Code: store.Unknown, Msg: "only some keys were deleted", Cause: err, Try: "the command again"}
+	}
+	k.out.ok()
+	return err
+}
+
+// eachInitial calls use with each character with which a key begins.
+func (k *call) eachInitial(use func(string) error) error {
+	for from := rune(0); from <= utf8.MaxRune; {
+		for !utf8.ValidRune(from) {
+			from++
+		}
+		q := store.Query{Limit: 1, KeysOnly: true}
+		if from > 0 {
+			q.Key = string(from)
+		}
+		items, next, err := k.firstItems(q, client.In(k.session))
+		if len(items) > 0 {
+			next = items[0].Key
+		}
+		if err != nil || next == "" {
+			return txn.AsRead(err)
+		}
+		initial, _ := utf8.DecodeRuneInString(next)
+		if err := use(string(initial)); err != nil {
+			return err
+		}
+		from = initial + 1
+	}
+	return nil
+}
+
+// census counts keys for INFO.
+type census struct{ keys, expires int }
+
+func (c *census) add(expires bool) {
+	c.keys++
+	c.expires += int(oneIf(expires))
+}
+
+// takeCensus counts the keys at the nearest replicas. Unless all is set, it gives up after one page, and
+// reports whether it has counted all keys.
+func (k *call) takeCensus(all bool) (c census, complete bool, err error) {
+	q := store.Query{KeysOnly: k.policy == 0} // on ap only values show their TTLs
+	opts := []client.Option{client.In(k.session), client.At(client.Eventual)}
+	if !all {
+		q.Limit = store.MaxPage
+		items, next, err := k.firstItems(q, opts...)
+		for _, item := range items {
+			c.add(item.Lease != 0 || item.Remaining != nil)
+		}
+		return c, err == nil && next == "", err
+	}
+	for item, err := range k.keyspace.Scan(k.ctx, q, opts...) {
+		if err != nil {
+			return c, false, err
+		}
+		c.add(item.Lease != 0 || item.Remaining != nil)
+	}
+	return c, true, nil
+}

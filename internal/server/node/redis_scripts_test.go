@@ -1,0 +1,65 @@
+package node_test
+
+import (
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+)
+
+func TestRedisScriptsHaveTheRightsOfTheirCaller(t *testing.T) {
+	c := startSecured(t, "n1")
+	ctx, root := t.Context(), c.admin("root")
+	_, err := root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
+	must(t, err)
+	login := func(user, prefix string, rights ...string) func(string) string {
+		_, err := root.SetUser(ctx, &kvpb.SetUserRequest{Name: user})
+		must(t, err)
+		c.grant(root, user, "orders", prefix, rights...)
+		token, err := root.AddToken(ctx, &kvpb.AddTokenRequest{User: user})
+		must(t, err)
+		do := c.redisClient("n1")
+		await(t, "the token is not accepted", func() bool { return do("AUTH "+token.GetSecret()) == "+OK" })
+		return do
+	}
+	alice, carol := login("alice", "eu/", "read", "write"), login("carol", "us/", "read", "write")
+	reader, writer := login("reader", "eu/", "read"), login("writer", "eu/", "write")
+	check := func(do func(string) string, command, want string) {
+		t.Helper()
+		if got := do(command); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %s, want %s", command, got, want)
+		}
+	}
+	const (
+		read      = `EVAL "return redis.call('STRLEN', KEYS[1])" 1 eu/n`
+		write     = `EVAL "return redis.call('SET', KEYS[1], 100)" 1 eu/n`
+		increment = `EVAL "return redis.call('INCR', KEYS[1])" 1 eu/n`
+	)
+	check(c.redisClient("n1"), read, "-NOAUTH ")
+	check(c.redisClient("n1"), "SCRIPT LOAD return", "-NOAUTH ")
+	check(writer, write, "+OK")
+	check(writer, read, "-NOPERM ")
+	check(reader, write, "-NOPERM ")
+	check(alice, `EVAL "redis.call('INCR', KEYS[1]) redis.call('SET', 'us/1', 1)" 1 eu/n`, "-NOPERM ")
+	check(alice, `EVAL "redis.call('INCR', KEYS[1]) pcall(redis.pcall, 'GET', 'us/1')" 1 eu/n`, "-NOPERM ")
+	for _, command := range []string{"KEYS *", "FLUSHDB", "INFO keyspace", "GETEX us/1 PERSIST", "MSETNX eu/1 a us/1 b"} {
+		check(alice, command, "-NOPERM ")
+	}
+	check(reader, "FLUSHDB", "-NOPERM ")
+
+	// Scripts that wait for the same key share a commit only if they are of one user.
+	var all sync.WaitGroup
+	repeat := func(do func(string) string, command, want string) {
+		all.Go(func() {
+			for range 30 {
+				check(do, command, want)
+			}
+		})
+	}
+	repeat(alice, increment, ":")
+	repeat(reader, increment, "-NOPERM ")
+	repeat(carol, read, "-NOPERM ")
+	all.Wait()
+	check(reader, `EVAL "return 0 + redis.call('GET', KEYS[1])" 1 eu/n`, ":130")
+}
