@@ -115,7 +115,9 @@ func (k *call) replace(c store.Command) (store.Result, error) {
 // asRedis returns the error that Redis has for a failed increment, or else err. The store has one code for
 // both failures, so only its message tells them apart.
 func asRedis(err error) error {
-	refused := func(text string) bool { return errors.Is(err, store.Invalid) && strings.Contains(err.Error(), text) }
+	refused := func(text string) bool {
+		return errors.Is(err, store.Invalid) && strings.Contains(store.AsError(err).Msg, text)
+	}
 	switch {
 	case errors.Is(err, txn.ErrNoInteger), refused("bytes that are no decimal integer"):
 		return errNoInteger

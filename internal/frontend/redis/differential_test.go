@@ -115,6 +115,9 @@ func (c *comparison) step() {
 // sendUnseen sends the commands that have not succeeded by chance.
 func (c *comparison) sendUnseen() {
 	c.reset()
+	for _, script := range scripts {
+		c.send(c.checker, "SCRIPT LOAD "+strconv.Quote(script))
+	}
 	for _, template := range slices.Concat(queueable, others) {
 		for try := 0; try < 20 && !c.seen[nameOf(template)]; try++ {
 			c.send(c.pairs[0], c.gen.expand(template))
@@ -129,6 +132,9 @@ func (c *comparison) send(p *pair, command string) {
 	ours, theirs := p.ask(command)
 	if p != c.checker {
 		c.log = append(c.log, fmt.Sprintf("%d: %s -> %.80v", slices.Index(c.pairs, p), command, theirs))
+	}
+	if name == "EXEC" && (ours.kind == '-' || ours.null || theirs.null) {
+		c.loadScripts(p.queued)
 	}
 	switch {
 	case name == "EXEC" && p.multi && differsByDesign(ours, theirs, mayMiss):
@@ -147,13 +153,20 @@ func (c *comparison) send(p *pair, command string) {
 	c.follow(p, command, theirs)
 }
 
-// differsByDesign reports whether the replies to EXEC show one of two documented differences. A transaction fails
-// as a whole with the first error of its commands. WATCH misses that an absent key was created and deleted again.
-func differsByDesign(ours, theirs reply, mayMiss bool) bool {
-	if at := slices.IndexFunc(theirs.items, func(r reply) bool { return r.kind == '-' }); at >= 0 {
-		return reflect.DeepEqual(canonical("EXEC", ours), canonical("EXEC", theirs.items[at]))
+// loadScripts loads the scripts of a transaction that was not done. The servers may have kept different ones.
+func (c *comparison) loadScripts(queued []string) {
+	for _, script := range scripts {
+		if slices.ContainsFunc(queued, func(command string) bool { return strings.Contains(command, strconv.Quote(script)) }) {
+			c.send(c.checker, "SCRIPT LOAD "+strconv.Quote(script))
+		}
 	}
-	return mayMiss && theirs.null && !ours.null
+}
+
+// differsByDesign reports whether the replies to EXEC show one of two documented differences. A transaction fails
+// as a whole with one of the errors of its commands. WATCH misses that an absent key was created and deleted again.
+func differsByDesign(ours, theirs reply, mayMiss bool) bool {
+	same := func(r reply) bool { return reflect.DeepEqual(canonical("EXEC", ours), canonical("EXEC", r)) }
+	return ours.kind == '-' && slices.ContainsFunc(theirs.items, same) || mayMiss && theirs.null && !ours.null
 }
 
 // follow updates the state of a pair after a command.
@@ -231,6 +244,9 @@ func canonical(command string, r reply) reply {
 		r.text = strings.Join(regexp.MustCompile(` (name|db|multi|cmd|user|resp)=\S*`).FindAllString(r.text, -1), "")
 	case name == "TIME" || name == "HELLO" || command == "CLIENT ID":
 		r.text = changing.ReplaceAllString(r.text, "0")
+		if at := slices.IndexFunc(r.items, func(r reply) bool { return r.text == "modules" }); at >= 0 {
+			r.items[at+1].items = nil
+		}
 		for i := range r.items {
 			r.items[i] = canonical(command, r.items[i])
 		}

@@ -24,6 +24,13 @@ func TestScriptReleasesOnlyItsOwnLock(t *testing.T) {
 	other.check([2]string{"GET lock", "nil"})
 }
 
+// The rate limiters of the Python library limits are reset in this way.
+func TestScriptDeletesTheKeysOfAPattern(t *testing.T) {
+	const reset = `local keys = redis.call('KEYS', KEYS[1]) return {redis.call('DEL', unpack(keys)), #redis.call('KEYS', KEYS[1])}`
+	r := start(t, 1).connect(t, 0, "MSET {t}hits:1 1 {t}hits:2 2 {t}other 3")
+	r.check([][2]string{{eval(reset, "1 {t}hits:*"), "[:2 :0]"}, {"KEYS *", "[{t}other]"}}...)
+}
+
 func TestFailedScriptWritesNothing(t *testing.T) {
 	r := start(t, 1).connect(t, 0, "SET {t}a old EX 100", "SET {t}text x")
 	for rest, want := range map[string]string{

@@ -24,11 +24,11 @@ var (
 		"EXPIRE $key $s", "EXPIRE $key $s $if", "PEXPIRE $key $ms $if $if", "PEXPIRE $key $ms", "EXPIREAT $key $at", "PEXPIREAT $key $msat", "PEXPIREAT $key $msat $if",
 		"PERSIST $key", "TTL $key", "TTL $key", "PTTL $key", "PTTL $key",
 		"EVAL $script 2 $key $key $value $ms", "EVAL $script 2 $key $key $value $ms", "EVALSHA $sha 2 $key $key $value $ms",
-		"PING", "PING $value", "ECHO $value", "TIME", "UNWATCH",
+		"PING", "PING $value", "ECHO $value", "TIME", "UNWATCH", "KEYS $pattern",
 	}
 	others = []string{
-		"KEYS $pattern", "SCAN 0", "SCAN 0 MATCH $pattern COUNT 2", "SCAN 0 TYPE string", "SCAN 0 COUNT $int", "DBSIZE", "FLUSHDB", "WAIT 0 0",
-		"SCRIPT LOAD $script", "SCRIPT EXISTS $sha $sha", "EVAL 'return #KEYS' $int $key $key", "INFO keyspace", "CONFIG GET save",
+		"SCAN 0", "SCAN 0 MATCH $pattern COUNT 2", "SCAN 0 TYPE string", "SCAN 0 COUNT $int", "DBSIZE", "FLUSHDB", "WAIT 0 0",
+		"SCRIPT LOAD $script", "SCRIPT FLUSH", "SCRIPT EXISTS $sha $sha", "EVAL 'return #KEYS' $int $key $key", "INFO keyspace", "CONFIG GET save",
 		"CLIENT ID", "CLIENT INFO", "CLIENT GETNAME", "CLIENT SETNAME $value", "COMMAND INFO $name", "COMMAND GETKEYS MSET $key 1 $key 2",
 		"HELLO", "HELLO 2", "HELLO 3", "HELLO 3 SETNAME me", "HELLO 4", "AUTH default any", "AUTH any", "SELECT 0", "RESET", "QUIT",
 	}

@@ -87,20 +87,42 @@ func (k *call) dbSize() error {
 	return err
 }
 
-// keys is KEYS.
+// keysAlone is KEYS outside of a transaction.
+func (k *call) keysAlone() error { return k.listKeys(nil, k.reads...) }
+
+// keys is KEYS in a transaction. The commit does not check that the list is still the same.
 func (k *call) keys() error {
+	overlay, ok := k.tx.(txn.Overlay)
+	if !ok {
+		return txn.ErrNeedsOverlay
+	}
+	return txn.AsRead(k.listKeys(overlay.Written(), client.In(k.session), client.At(client.Strong)))
+}
+
+// listKeys answers with the keys that match the pattern. For the keys that it has, written says whether they exist.
+func (k *call) listKeys(written map[string]bool, opts ...client.Option) error {
 	var found answer
 	n := 0
-	for item, err := range k.keyspace.Scan(k.ctx, store.Query{Prefix: literalPrefix(k.args[1]), KeysOnly: true}, k.reads...) {
+	add := func(key string) {
+		if matches(k.args[1], []byte(key)) {
+			found.text(key)
+			n++
+		}
+	}
+	for item, err := range k.keyspace.Scan(k.ctx, store.Query{Prefix: literalPrefix(k.args[1]), KeysOnly: true}, opts...) {
 		if err != nil {
 			return err
 		}
-		if matches(k.args[1], []byte(item.Key)) {
-			found.text(item.Key)
-			n++
+		if _, known := written[item.Key]; !known {
+			add(item.Key)
 		}
 		if len(found.b) > maxBytes {
 			return &store.Error{Code: store.TooLarge, Msg: errLargeAnswer.Msg, Try: "SCAN"}
+		}
+	}
+	for key, exists := range written {
+		if exists {
+			add(key)
 		}
 	}
 	k.out.array(n)

@@ -41,7 +41,7 @@ var commands = byName([]command{
 	{name: "evalsha", arity: -3, keyed: true, write: true, alone: true, noScript: true, apply: (*call).eval},
 	{name: "script", arity: -2, alone: true, run: (*call).script},
 
-	{name: "keys", arity: 2, keyed: true, alone: true, run: (*call).keys},
+	{name: "keys", arity: 2, keyed: true, alone: true, apply: (*call).keys, run: (*call).keysAlone},
 	{name: "flushdb", arity: -1, keyed: true, write: true, alone: true, run: (*call).flushDB},
 	{name: "scan", arity: -2, keyed: true, alone: true, run: (*call).scan},
 	{name: "dbsize", arity: 1, keyed: true, alone: true, run: (*call).dbSize},

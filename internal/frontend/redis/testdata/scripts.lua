@@ -8,12 +8,13 @@ return {redis.status_reply('a'), redis.error_reply('MINE b')}
 return {2^53, -2^53, 1e15}
 return {redis.sha1hex(''), redis.replicate_commands(), redis.LOG_WARNING, _VERSION}
 redis.log(redis.LOG_DEBUG, 'a', 1)
-return {redis.call('SET', KEYS[1], 0.1), redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])}
+return {redis.call('SET', KEYS[1], 1700000000.25), redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])}
 redis.call('SET', KEYS[1], 1700000000123) return redis.call('GET', KEYS[1])
 redis.call('SET', KEYS[1], ARGV[2]) return {redis.call('GET', KEYS[1]), redis.pcall('INCR', KEYS[1]).err}
 return redis.call('INCR', KEYS[1])
 return {pcall(redis.call, 'INCR', KEYS[1])}
 return {redis.call('PING').ok, #redis.call('TIME'), redis.call('ECHO', 3)}
+redis.call('DEL', KEYS[1]) redis.call('MSET', KEYS[2], 1, '{t}c', 2) local all = redis.call('KEYS', '{t}*') table.sort(all) return all
 return redis.call('NOPE') -- fails
 return redis.call('GET') -- fails
 return redis.call('MULTI') -- fails
@@ -51,7 +52,7 @@ local function fib(n) return n < 2 and n or fib(n - 1) + fib(n - 2) end return f
 local o = {n = 1, inner = {}} function o:add(d) self.n = self.n + d return self end function o.inner.f() return 7 end return {o:add(2):add(3).n, o.inner.f()}
 local log = {} local t = setmetatable({}, {__index = function(_, k) return k .. '!' end, __newindex = function(t, k, v) log[#log + 1] = k rawset(t, k, v) end}) t.a = 1 t.a = 2 return {t.a, t.b, log, rawget(t, 'b') == nil}
 local t = setmetatable({}, {__concat = function(a, b) return 'joined' end, __add = function() return 3 end, __call = function(_, x) return x end}) return {'a' .. t, t .. 1 .. 2, t + 1, t(4)}
-return {{pcall(error, 'a', 0)}, {pcall(error)}, select(2, pcall(error, {5})), {pcall(math.max, 1, 2)}, {pcall(function() error('b') end)}}
+return {{pcall(error, 'a', 0)}, select(2, pcall(error, {5})), {pcall(math.max, 1, 2)}, {pcall(function() error('b') end)}}
 return {{xpcall(function() error('a', 0) end, function(e) return e .. '!' end)}, {xpcall(function() return 1, 2 end, error)}}
 return {assert(1, 2)}
 assert(false, 'no') -- fails

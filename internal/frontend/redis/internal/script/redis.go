@@ -9,9 +9,6 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// argumentDigits is the precision with which Redis passes a number to a command.
-const argumentDigits = 17
-
 var logLevels = []string{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"}
 
 // redisLibrary returns the table redis.
@@ -81,7 +78,7 @@ func (m *machine) command(l *lua.LState) lua.LValue {
 	for i := range args {
 		switch v := l.Get(i + 1).(type) {
 		case lua.LNumber:
-			args[i] = []byte(formatNumber(float64(v), argumentDigits))
+			args[i] = []byte(formatArgument(float64(v)))
 		case lua.LString:
 			m.charge(len(v))
 			args[i] = []byte(v)

@@ -73,6 +73,7 @@ func TestGreedyScriptsStayWithinTheirMemory(t *testing.T) {
 		"caught limit":        `while true do pcall(string.rep, big, 1e4) end`,
 		"cjson.encode":        `t = {big} for i = 1, 40 do t = {t, t} end return cjson.encode(t)`,
 		"cjson.decode":        `return cjson.decode('[' .. ('{"a":1},'):rep(1e5) .. '1]')`,
+		"tonumber":            `big = big:rep(10) while true do t = {t, tonumber(big), tonumber(big, 16), ('x'):rep(1e4)} end`,
 		"arguments":           `while true do redis.call('SET', 'k', big) end`,
 		"answers":             `for i = 1, 1e9 do t[i] = redis.call('GET', 'k') end`,
 		"result":              `t = {big} for i = 1, 40 do t = {t, t} end return t`,

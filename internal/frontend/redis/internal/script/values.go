@@ -15,6 +15,8 @@ import (
 const (
 	// luaDigits is the precision with which Lua prints numbers.
 	luaDigits = 14
+	// maxNumber is the length of the longest string that is read as a number. Reading copies it without a charge.
+	maxNumber = 4 << 10
 	spaces    = " \t\n\v\f\r"
 )
 
@@ -31,11 +33,19 @@ func formatNumber(n float64, digits int) string {
 	return strconv.FormatFloat(n, 'g', digits, 64)
 }
 
+// formatArgument formats a number for a command, with the fewest digits that identify it.
+func formatArgument(n float64) string {
+	if size := math.Abs(n); size >= 1 && size < 1e21 {
+		return strconv.FormatFloat(n, 'f', -1, 64)
+	}
+	return formatNumber(n, -1)
+}
+
 func parseNumber(text string) (float64, bool) {
-	text = strings.ToLower(strings.Trim(text, spaces))
-	if strings.Contains(text, "_") {
+	if len(text) > maxNumber || strings.Contains(text, "_") {
 		return 0, false
 	}
+	text = strings.ToLower(strings.Trim(text, spaces))
 	if strings.Contains(text, "x") && !strings.Contains(text, "p") {
 		text += "p0"
 	}
@@ -129,7 +139,11 @@ func luaToNumber(l *lua.LState) int {
 		}
 		return push(l, lua.LNil)
 	}
-	digits := strings.Trim(stringArg(l, 1), spaces)
+	digits := stringArg(l, 1)
+	if len(digits) > maxNumber {
+		return push(l, lua.LNil)
+	}
+	digits = strings.Trim(digits, spaces)
 	if base == 16 {
 		digits = strings.TrimPrefix(strings.ToLower(digits), "0x")
 	}

@@ -79,7 +79,15 @@ func (o *overlay) run(j Job) (wrote bool, err error) {
 	return err == nil && len(o.undo) > 0, err
 }
 
-func (*overlay) isOverlay() {}
+func (o *overlay) Written() map[string]bool {
+	exists := make(map[string]bool)
+	for _, e := range o.order {
+		if e.setValue {
+			exists[e.key] = !e.deleted
+		}
+	}
+	return exists
+}
 
 func (o *overlay) entry(key string) *entry {
 	e := o.entries[key]

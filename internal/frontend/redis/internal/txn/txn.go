@@ -30,7 +30,8 @@ type Tx interface {
 // Overlay is a Tx whose results are never empty, so later steps may depend on all of them.
 type Overlay interface {
 	Tx
-	isOverlay()
+	// Written returns the keys that were set or deleted and are not yet committed, and whether each exists.
+	Written() map[string]bool
 }
 
 // Key is the state of a key.
