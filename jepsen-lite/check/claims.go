@@ -117,9 +117,15 @@ func watchHasOrder(op *history.Op) bool {
 	return op.Mode == "cp" || op.Since != "" || slices.ContainsFunc(op.Changes, func(ch history.Change) bool { return ch.Vector != "" })
 }
 
+// hasLocks reports whether there are locks with fences. A lock that was refused does not show its kind.
 func (s *suite) hasLocks() bool {
-	return s.r.Any(func(op *history.Op) bool { return op.Kind == history.Lock || op.Lock != "" })
+	timed := s.hasTimedLocks()
+	return s.r.Any(func(op *history.Op) bool {
+		return op.Lock != "" || op.Kind == history.Lock && (!timed || op.OK() && !audit.IsTimedLock(op))
+	})
 }
+
+func (s *suite) hasTimedLocks() bool { return s.r.Any(audit.IsTimedLock) }
 
 func (s *suite) hasTTLs() bool {
 	return s.r.Any(func(op *history.Op) bool { return op.TTL > 0 })

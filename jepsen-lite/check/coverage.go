@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -69,8 +70,12 @@ func (c *coverage) judged(op *history.Op) bool {
 	switch {
 	case op.Kind == history.Txn && c.r.Lists[op.Keyspace]:
 		return c.isolation
-	case op.Kind == history.Lock || op.Kind == history.Unlock:
+	case audit.IsTimedLock(op):
+		return c.ran["exclusion"]
+	case op.Kind == history.Lock && op.OK():
 		return c.ran["lock"]
+	case op.Kind == history.Lock || op.Kind == history.Unlock:
+		return c.ran["lock"] || c.ran["exclusion"]
 	case c.r.Repeated[op]:
 		return c.ran["exactly-once"]
 	case !op.Write():

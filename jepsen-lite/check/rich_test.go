@@ -342,6 +342,35 @@ func TestLocks(t *testing.T) {
 	})
 }
 
+func TestLocksWithoutFences(t *testing.T) {
+	runCases(t, []scriptCase{
+		{"one holder after another", `
+			a 10-20 lock L ttl_ms=500 process=1
+			a 30-60 unlock L process=1
+			b 35-40 lock L ttl_ms=500 process=2`, map[string]Verdict{"exclusion": Pass}},
+		{"two holders", `
+			a 10-20 lock L ttl_ms=500 process=1
+			b 30-40 lock L ttl_ms=500 process=2
+			a 50-60 unlock L process=1`, map[string]Verdict{"exclusion": Fail}},
+		{"the first lock has expired", `
+			a 10-20 lock L ttl_ms=500 process=1
+			b 505-515 lock L ttl_ms=500 process=2
+			b 520-530 unlock L process=2`, map[string]Verdict{"exclusion": Pass}},
+		{"the first lock was extended", `
+			a 10-20 lock L ttl_ms=500 process=1
+			a 300-310 lock L ttl_ms=500 process=1
+			b 600-610 lock L ttl_ms=500 process=2
+			b 620-630 unlock L process=2`, map[string]Verdict{"exclusion": Fail}},
+		{"an answer that comes after its lock has expired", `
+			a 10-700 lock L ttl_ms=500 process=1
+			b 600-610 lock L ttl_ms=500 process=2
+			b 800-810 unlock L process=2`, map[string]Verdict{"exclusion": Pass}},
+		{"no lock is ever released", `
+			a 10-20 lock L ttl_ms=500 process=1
+			b 600-610 lock L ttl_ms=500 process=2`, map[string]Verdict{"exclusion": Invalid}},
+	})
+}
+
 func TestTTL(t *testing.T) {
 	runCases(t, []scriptCase{
 		{"gone behind its time", `

@@ -49,6 +49,7 @@ var checkers = []checker{
 	{"scan", "all pages of a scan show the state at one revision, on ap at one vector", floorFew, (*suite).hasScans, (*suite).scan},
 	{"watch", "a watch reports every change of its keys once and in order, on ap after its causes, and all changes of a revision together", floorFew, (*suite).hasWatches, (*suite).watch},
 	{"lock", "fences grow from holder to holder, and no write with an old fence succeeds", floorFew, (*suite).hasLocks, onRecord(audit.Lock)},
+	{"exclusion", "a lock without fences has one holder until it is released or its TTL ends", floorFew, (*suite).hasTimedLocks, onRecord(audit.Exclusion)},
 	{"ttl", "a key exists until its TTL has ended, and then stays absent", floorFew, (*suite).hasTTLs, (*suite).ttl},
 	{"rights", "a request that its user has no right to is refused and changes nothing", floorFew, (*suite).hasForbidden, onRecord(audit.Rights)},
 	{"staleness", "a bounded read shows what was acknowledged before its bound, a quorum read what a majority held", floorFew, (*suite).hasBounds, byCausal((*causal.Checker).Staleness)},

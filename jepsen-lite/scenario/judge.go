@@ -59,7 +59,8 @@ func (r *Recording) Judge() (Outcome, error) {
 // If the run allows such losses, claims leaves out the checkers that would report them.
 func (o Options) claims() []string {
 	claims := o.Entry.Claims(o.Load.Workload)
-	if len(o.Faults) > 0 && !slices.Contains(claims, "availability") {
+	onlyLocks := slices.Equal(claims, []string{"exclusion"}) // availability does not judge calls on locks
+	if len(o.Faults) > 0 && !onlyLocks && !slices.Contains(claims, "availability") {
 		claims = append(claims, "availability")
 	}
 	if o.Users && workload.TestsRights(o.Load.Workload) {

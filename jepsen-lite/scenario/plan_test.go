@@ -144,7 +144,12 @@ type pipeEnd struct {
 	stop   func()
 }
 
-func (e pipeEnd) Write(b []byte) (int, error) { return e.change.WriteString(e.Conn, string(b)) }
+func (e pipeEnd) Write(b []byte) (int, error) {
+	if _, err := e.change.WriteString(e.Conn, string(b)); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
 
 func (e pipeEnd) Close() error {
 	defer e.stop()
@@ -193,6 +198,16 @@ func TestRedisLoadEndsWithAReadOfEveryWrittenKey(t *testing.T) {
 		if read[key] < end {
 			t.Errorf("%s was not read after its last write", key)
 		}
+	}
+}
+
+// The library's SET loses its condition on the way to the Redis server.
+func TestTwoHoldersOfARedisLockAreCaught(t *testing.T) {
+	o := short("")
+	o.Entry, o.Faults, o.Load.Workload = workload.Redis, nil, "lock"
+	out := recorded(t, o, pipedWith("*6\r\n$3\r\nSET", "*5\r\n$3\r\nSET", "$2\r\nNX\r\n", ""))
+	if !slices.ContainsFunc(out.Checkers, func(r check.Result) bool { return r.Name == "exclusion" && r.Verdict == check.Fail }) {
+		t.Errorf("verdict %s", out.Verdict)
 	}
 }
 

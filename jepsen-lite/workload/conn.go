@@ -97,7 +97,7 @@ func (p *process) connTo(node string) *conn {
 	if c := p.conns[node]; c != nil {
 		return c
 	}
-	protocols := p.target.(entered).Target.(Protocols)
+	protocols := p.protocols()
 	dial := protocols.DialHTTP
 	if p.entry() == Redis {
 		dial = protocols.DialRedis

@@ -26,7 +26,8 @@
 //	              resumes where the last one ended, at a changing node.
 //	exactly-once  increments and reads of counters, and one client per team that repeats its
 //	              requests, at any node, soon or long after the first attempt
-//	lock          locks, writes with their fences, and writes with outdated fences
+//	lock          locks, writes with their fences, and writes with outdated fences. With the
+//	              Redis protocol, the locks of the library redsync.
 //	ttl           keys with a lease, which are kept alive, written again, revoked and read.
 //	              A few outlast several faults. With users, one more client asks for the
 //	              keys and leases of the others.

@@ -36,9 +36,9 @@ type Protocols interface {
 // NeedsProtocols reports whether the target of a load with this entry must implement Protocols.
 func (e Entry) NeedsProtocols() bool { return e == HTTP || e == Redis }
 
-// Workloads returns the workloads that the entry can express. The HTTP API has no locks, request
-// numbers or blind writes, and does not show the hidden siblings of lww. The Redis protocol also
-// lacks revisions, session tokens and w. A default client always chooses the nodes.
+// Workloads returns the workloads that the entry can express. The HTTP API has no request numbers or
+// blind writes, and does not show the hidden siblings of lww. The Redis protocol also lacks revisions,
+// session tokens and w, and its locks are those of a library. A default client always chooses the nodes.
 func (e Entry) Workloads() []string {
 	switch e {
 	case At:
@@ -46,7 +46,7 @@ func (e Entry) Workloads() []string {
 	case HTTP:
 		return []string{"register", "bank", "scan", "list-append", "counter", "set", "map"}
 	case Redis:
-		return []string{"register", "list-append"}
+		return []string{"register", "list-append", "lock"}
 	}
 	return Names
 }
@@ -71,6 +71,9 @@ func (e Entry) Check(workload string) error {
 // and resurrection need. In their place, each client ends with a read of every key that it has
 // written, so that linearizable finds a lost write or a value that has returned.
 func (e Entry) Claims(workload string) []string {
+	if e == Redis && workload == "lock" {
+		return []string{"exclusion"} // the locks have no fences, and nothing else is written
+	}
 	return slices.DeleteFunc(Claims(workload), func(name string) bool {
 		return e == Redis && (name == "raft" || name == "durability" || name == "resurrection")
 	})
@@ -106,6 +109,9 @@ func (e entered) KV(name string) (kvpb.KVClient, error) {
 	}
 	return nil, &store.Error{Code: store.Unsupported, Msg: "the nodes of this kind of cluster cannot be called directly"}
 }
+
+// protocols returns the target of a process whose entry needs protocols.
+func (p *process) protocols() Protocols { return p.target.(entered).Target.(Protocols) }
 
 func (p *process) entry() Entry {
 	e, _ := p.target.(entered)

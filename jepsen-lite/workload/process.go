@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"runtime/debug"
 	"slices"
@@ -37,6 +38,7 @@ type process struct {
 	rec       *history.Recorder
 	count     Stats
 
+	closers    []io.Closer                 // what onTick has opened
 	onTick     func(context.Context) error // called per tick in place of operate, if not nil
 	standalone func(context.Context) error // called once in place of the loop over ticks, if not nil
 }
@@ -246,6 +248,9 @@ func (p *process) close() error {
 		c.close()
 	}
 	var errs error
+	for _, c := range p.closers {
+		errs = errors.Join(errs, c.Close())
+	}
 	for _, c := range p.clients {
 		errs = errors.Join(errs, c.Close())
 	}

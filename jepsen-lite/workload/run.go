@@ -175,12 +175,16 @@ var expiryTime = map[string]time.Duration{"ttl": 2*longTTL + 6*time.Second, "ap-
 
 // assignTasks gives some clients another task than their script. In watch and ap-watch, the first
 // client of each team only watches. In exactly-once, the first client of each team repeats
-// requests, if the target allows direct calls to its nodes.
+// requests, if the target allows direct calls to its nodes. With the Redis protocol, all clients
+// of lock use a library.
 func (c Config) assignTasks(processes []*process, over <-chan struct{}) {
 	teams := c.teams()
-	for i, p := range processes[:min(teams, len(processes))] {
+	for i, p := range processes {
 		direct, ok := p.target.(Direct)
 		switch {
+		case c.Workload == "lock" && p.entry() == Redis:
+			p.onTick = newRedisLocker(p, &c.Keyspaces[0], teamPrefix(i%teams)).operate
+		case i >= teams:
 		case c.Workload == "watch" || c.Workload == "ap-watch":
 			w := &watcher{process: p, space: &c.Keyspaces[i%len(c.Keyspaces)], prefix: teamPrefix(i), over: over, next: c.Unwatched + 1}
 			p.endpoints, p.standalone = append(slices.Clone(p.target.Nodes()), ""), w.watch

@@ -20,7 +20,7 @@ func Lock(r *record.Record) verdict.Result {
 	holders, guarded := map[record.Ref][]*history.Op{}, map[record.Ref][]*history.Op{}
 	for _, op := range r.Ops {
 		switch {
-		case !op.OK():
+		case !op.OK() || IsTimedLock(op):
 		case op.Kind == history.Lock:
 			holders[record.KeyOf(op)] = append(holders[record.KeyOf(op)], op)
 		case op.Lock != "":

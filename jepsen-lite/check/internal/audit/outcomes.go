@@ -1,5 +1,6 @@
 // Package audit has the checkers that test a rule directly on the answers, without an order of the
-// operations to construct: outcomes, levels, raft, rights, bank and lock. They keep no state.
+// operations to construct: outcomes, levels, raft, rights, bank, lock and exclusion. They keep
+// no state.
 package audit
 
 import (
