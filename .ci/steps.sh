@@ -113,7 +113,8 @@ lint() (
 missing_packages() {
 	command -v chromium chromium-browser google-chrome >/dev/null || echo chromium
 	command -v redis-cli >/dev/null || echo redis-tools
-	/usr/bin/python3 -c 'import redis' 2>/dev/null || echo python3-redis
+	command -v redis-server >/dev/null || echo redis-server
+	/usr/bin/python3 -c 'import redis, limits, flask_session' 2>/dev/null || echo python3-redis python3-limits python3-flask-session
 	command -v ip >/dev/null || echo iproute2
 	command -v npm >/dev/null || echo npm
 	command -v gcc >/dev/null || echo gcc libc6-dev

@@ -12,11 +12,14 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
+// systemPython is the Python for which Debian's packages install their modules.
+const systemPython = "/usr/bin/python3"
+
 // needs skips the test if a program is not installed.
 func needs(t *testing.T, program string, args ...string) {
 	t.Helper()
 	if out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput(); err != nil {
-		t.Skipf("this test needs the packages redis-tools and python3-redis: %v %s", err, out)
+		t.Skipf("this test needs the packages that .ci/steps.sh installs: %v %s", err, out)
 	}
 }
 
@@ -70,9 +73,8 @@ func TestRedisClientsUseACluster(t *testing.T) {
 		t.Errorf("redis-benchmark prints %s", bench)
 	}
 	t.Run("python", func(t *testing.T) {
-		const python = "/usr/bin/python3" // for which the package installs it
-		needs(t, python, "-c", "import redis")
-		if got := string(output(t, dir, python, "-c", useRedisPy, port, "default@orders")); !strings.Contains(got, "content") {
+		needs(t, systemPython, "-c", "import redis")
+		if got := string(output(t, dir, systemPython, "-c", useRedisPy, port, "default@orders")); !strings.Contains(got, "content") {
 			t.Errorf("it prints %s", got)
 		}
 	})
