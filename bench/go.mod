@@ -5,6 +5,7 @@ go 1.26.0
 require (
 	github.com/dialkv/dialkv v0.0.0
 	github.com/dustin/go-humanize v1.0.1
+	github.com/go-redsync/redsync/v4 v4.18.1
 	github.com/redis/go-redis/v9 v9.24.0
 	go.etcd.io/etcd/api/v3 v3.7.3
 	go.etcd.io/etcd/client/v3 v3.7.3

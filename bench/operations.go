@@ -44,6 +44,8 @@ var operations = map[string]operation{
 	"import":    {"kvctl import", "kvctl bench --op put", cp, itself, put, importing},
 	"ap-import": {"kvctl import into ap", "kvctl bench --op put", ap, itself, put, importing},
 
+	"locks": {"lock and unlock with redsync", "put", product{"dialkv", startLockService}, cp, put, timed},
+
 	"space":    {"load and overwrite", "put", cp, etcdCluster, put, space},
 	"ap-space": {"ap load and overwrite", "", ap, product{}, put, space},
 	"large":    {"put with --memory " + memoryLimit, "put with a tenth of the keys", limited, limited, put, large},
