@@ -5,7 +5,10 @@ package systemtest
 import (
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,6 +49,17 @@ func TestRedisLibrariesWorkUnchanged(t *testing.T) {
 			output(t, t.TempDir(), systemPython, append([]string{script, check}, ports...)...)
 		})
 	}
+	t.Run("examples of the manual", func(t *testing.T) {
+		needs(t, systemPython, "-c", "import redis")
+		page, err := os.ReadFile("../../../docs/redis.md")
+		examples := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+		if len(examples) == 0 {
+			t.Fatalf("the page has no examples: %v", err)
+		}
+		for _, example := range examples {
+			output(t, t.TempDir(), systemPython, "-c", strings.ReplaceAll(example[1], "6379", ports[0]))
+		}
+	})
 	t.Run("redsync", func(t *testing.T) {
 		mine, other := redsyncMutex(t, ports[0]), redsyncMutex(t, ports[1])
 		if err := mine.TryLockContext(t.Context()); err != nil {
