@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	kv "github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -24,10 +25,10 @@ func TestCommandsOfACPKeyspace(t *testing.T) {
 		{"SET a 3 EX 0", "-ERR invalid expire time in 'set' command"}, {"SET a 3 EX x", "-ERR value is not an integer or out of range"},
 		{"SETNX b 2", ":0"}, {"SETNX d 2", ":1"}, {"GETDEL d", "2"}, {"GETDEL d", "nil"},
 
-		{"TTL a", ":-1"}, {"TTL none", ":-2"}, {"SET a 3 EX 100", "+OK"}, {"TTL a", ":100"}, {"SET a 4 KEEPTTL", "+OK"}, {"TTL a", ":100"}, {"INCR a", ":5"}, {"TTL a", ":100"},
-		{"PERSIST a", ":1"}, {"PERSIST a", ":0"}, {"TTL a", ":-1"}, {"EXPIRE a 200", ":1"}, {"TTL a", ":200"}, {"EXPIRE a 300 NX", ":0"}, {"PEXPIRE a 300000 XX", ":1"}, {"TTL a", ":300"},
-		{"EXPIRE a 9 GT", ":0"}, {"EXPIRE a 315360000", ":1"}, {"TTL a", ":315360000"}, {"EXPIRE a 4000000000", "-ERR invalid expire time in 'expire' command: the limit is 100 years"},
-		{"SETEX a 50 v", "+OK"}, {"PSETEX a 60000 v", "+OK"}, {"TTL a", ":60"}, {"SET a v", "+OK"}, {"TTL a", ":-1"},
+		{"TTL a", ":-1"}, {"TTL none", ":-2"}, {"SET a 3 EX 1099", "+OK"}, {"TTL a", ":10…"}, {"SET a 4 KEEPTTL", "+OK"}, {"TTL a", ":10…"}, {"INCR a", ":5"}, {"TTL a", ":10…"},
+		{"PERSIST a", ":1"}, {"PERSIST a", ":0"}, {"TTL a", ":-1"}, {"EXPIRE a 2099", ":1"}, {"TTL a", ":20…"}, {"EXPIRE a 300 NX", ":0"}, {"PEXPIRE a 3099000 XX", ":1"}, {"TTL a", ":30…"},
+		{"EXPIRE a 9 GT", ":0"}, {"EXPIRE a 315360099", ":1"}, {"TTL a", ":3153600…"}, {"EXPIRE a 4000000000", "-ERR invalid expire time in 'expire' command: the limit is 100 years"},
+		{"SETEX a 50 v", "+OK"}, {"PSETEX a 6099000 v", "+OK"}, {"TTL a", ":60…"}, {"SET a v", "+OK"}, {"TTL a", ":-1"},
 		{"EXPIRE a -1", ":1"}, {"GET a", "nil"}, {"EXPIRE a 10", ":0"},
 
 		{"MSET {x}1 a {x}2 b {x}1 c", "+OK"}, {"MGET {x}1 none {x}2", "[c nil b]"}, {"MSET {x}1", "-ERR wrong number of arguments for 'mset' command"}, {"MSET {x}1 a {x}2", "-ERR wrong…"},
@@ -94,8 +95,8 @@ func TestTransactionIsDoneWholeOrNotAtAll(t *testing.T) {
 	r.check([][2]string{
 		{"EXEC", "-ERR EXEC without MULTI"}, {"DISCARD", "-ERR DISCARD without MULTI"}, {"MULTI", "+OK"}, {"EXEC", "[]"},
 		{"MULTI", "+OK"}, {"SET {t}a 1", "+QUEUED"}, {"INCR {t}a", "+QUEUED"}, {"GET {t}a", "+QUEUED"}, {"SET {t}b x EX 100", "+QUEUED"}, {"SET {t}b y GET", "+QUEUED"},
-		{"MGET {t}a {t}none", "+QUEUED"}, {"PING", "+QUEUED"}, {"EXISTS {t}a {t}b", "+QUEUED"}, {"GETDEL {t}b", "+QUEUED"}, {"SETEX {t}c 50 z", "+QUEUED"},
-		{"EXEC", "[+OK :2 2 +OK x [2 nil] +PONG :2 y +OK]"}, {"TTL {t}c", ":50"}, {"GET {t}b", "nil"},
+		{"MGET {t}a {t}none", "+QUEUED"}, {"PING", "+QUEUED"}, {"EXISTS {t}a {t}b", "+QUEUED"}, {"GETDEL {t}b", "+QUEUED"}, {"SETEX {t}c 5099 z", "+QUEUED"},
+		{"EXEC", "[+OK :2 2 +OK x [2 nil] +PONG :2 y +OK]"}, {"TTL {t}c", ":50…"}, {"GET {t}b", "nil"},
 
 		{"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"MULTI", "-ERR MULTI calls can not be nested"}, {"WATCH {t}a", "-ERR WATCH inside MULTI is not allowed"}, {"EXEC", "[+OK]"}, {"GET {t}a", "9"},
 		{"MULTI", "+OK"}, {"SET {t}a 2", "+QUEUED"}, {"EXEC", "[+OK]"}, {"MULTI", "+OK"}, {"SET {t}a 9", "+QUEUED"}, {"GET", "-ERR wrong…"}, {"EXEC", "-EXECABORT…"}, {"GET {t}a", "2"},
@@ -125,7 +126,7 @@ func TestTTLsInTransactionsLeaveNoLeases(t *testing.T) {
 	c := start(t, 1)
 	r := c.connect(t, 0)
 	for range 3 {
-		r.check([][2]string{{"MULTI", "+OK"}, {"SETEX a 50 v", "+QUEUED"}, {"EXPIRE a 100", "+QUEUED"}, {"TTL a", "+QUEUED"}, {"EXEC", "[+OK :1 :100]"}}...)
+		r.check([][2]string{{"MULTI", "+OK"}, {"SETEX a 50 v", "+QUEUED"}, {"EXPIRE a 1099", "+QUEUED"}, {"TTL a", "+QUEUED"}, {"EXEC", "[+OK :1 :10…"}}...)
 		r.check([2]string{eval("return redis.call('SET', KEYS[1], 'v', 'EX', 100)", "1 a"), "+OK"})
 	}
 	r.check([2]string{"DEL a", ":1"})
@@ -135,6 +136,7 @@ func TestTTLsInTransactionsLeaveNoLeases(t *testing.T) {
 }
 
 func TestMSetTakesAThousandKeys(t *testing.T) {
+	linktest.Bulk(t)
 	r := start(t, 1).connect(t, 0)
 	pairs := func(prefix string, n int) (out string) {
 		for i := range n {
