@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"strings"
@@ -84,7 +85,7 @@ func TestPipelineBeyondTheMemoryEndsWithAnError(t *testing.T) {
 func TestSlowReaderLosesNoCommand(t *testing.T) {
 	t.Run("it sends more than the memory", func(t *testing.T) {
 		withoutCluster(t, 2<<20, func(t *testing.T, r *client) {
-			go r.send(echoes(1000))
+			go func() { _, _ = io.WriteString(r, echoes(1000)) }() // after an error answers are missing
 			time.Sleep(3 * time.Second)
 			if n, other := r.countEchoes(1000); other != "" {
 				t.Errorf("answer %d is %.100s", n, other)
