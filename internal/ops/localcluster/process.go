@@ -155,7 +155,7 @@ func (e Entry) join(id string) string {
 }
 
 // passed lists the settings that a node takes from our environment.
-var passed = []string{"KV_TRACE_TO", "KV_CLIENT_RATE", "KV_MAX_REQUESTS", "KV_MEMORY", "KV_API"}
+var passed = []string{"KV_TRACE_TO", "KV_CLIENT_RATE", "KV_MAX_REQUESTS", "KV_MEMORY", "KV_API", "KV_REDIS", "KV_REDIS_KEYSPACE"}
 
 // settings returns the settings for a node. What our environment does not set is as at the node's last
 // start, or as in the first node if it is new.
