@@ -25,6 +25,7 @@ func (s *Servers) ServeRedis(ctx context.Context) error {
 		},
 	})
 	s.redis.Budget = s.cfg.Files
+	s.cfg.Logger.Info("serving the Redis protocol", "node", s.cfg.Node, "address", s.reachable(s.redis))
 	if err := server.Serve(ctx, s.redis.Listener(min(redis.MaxConns, link.MaxFiles()/8), redis.Spare)); err != nil {
 		s.cfg.Logger.Error("clients of Redis are not served any more", "node", s.cfg.Node, "error", err)
 	}
