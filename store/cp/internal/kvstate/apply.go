@@ -279,6 +279,10 @@ func (t *tx) record(key string) *logpb.Record {
 	if rec, ok := t.records[key]; ok {
 		return rec
 	}
+	// The engine reads all older versions of a deleted key, of which a lock has many.
+	if m, ok := t.s.recent.Get(key); ok && !m.exists() {
+		return nil
+	}
 	return t.committed(key)
 }
 
