@@ -64,10 +64,11 @@ type waiter struct {
 	wake     chan struct{} // gets a value when the job is done, or has become the first
 	alone    bool          // a shared commit was refused, perhaps because of this job
 
-	done  bool
-	wrote bool
-	proof store.Proof
-	err   error
+	done    bool
+	wrote   bool
+	deleted bool // the commit has deleted the first key
+	proof   store.Proof
+	err     error
 }
 
 // streak is a series of commits to a key, each of which began right after the one before.
@@ -196,6 +197,7 @@ func attempt(batch []*waiter, keys []string) []*waiter {
 	if err == nil && !r.Held {
 		return nil
 	}
+	first.deleted = len(first.Keys) > 0 && o.entry(first.Keys[0]).deleted
 	for _, w := range batch {
 		w.conclude(first, r.Proof, err)
 	}
@@ -229,13 +231,14 @@ func (w *waiter) conclude(first *waiter, proof store.Proof, err error) {
 	}
 }
 
-// extendStreak notes a commit to the first key of a job, whose attempt began at that time.
+// extendStreak notes a commit to the first key of a job, whose attempt began at that time. A deletion ends
+// the streak, as when a lock is released: others can commit whenever they find the key absent again.
 func (q *Queues) extendStreak(w *waiter, began time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s, hash := q.streakOf(w)
 	now := time.Now()
-	if s.key != hash || began.Sub(s.ended) > 2*now.Sub(began) {
+	if s.key != hash || w.deleted || began.Sub(s.ended) > 2*now.Sub(began) {
 		*s = streak{key: hash, began: began}
 	}
 	s.ended = now
