@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
@@ -98,4 +99,22 @@ func TestKeyspaceThatDoesNotServeIsReported(t *testing.T) {
 			t.Errorf("there are %+v", list)
 		}
 	})
+}
+
+func TestLookUpPassesOverANodeThatLagsBehind(t *testing.T) {
+	for _, lagging := range []string{"n1", "n2", "n3"} {
+		t.Run(lagging, func(t *testing.T) {
+			clienttest.Bubble(t, func(t *testing.T) {
+				c := clienttest.Start(t, clienttest.Config{Nodes: 3})
+				c.Create(clienttest.Keyspace{Name: "ks", Mode: store.AP})
+				c.Settle()
+				c.Isolate(lagging)
+				time.Sleep(10 * time.Second)
+				must(t, c.Client().DeleteKeyspace(t.Context(), "ks"))
+				for range 5 {
+					wantCode(t, c.Client().DeleteKeyspace(t.Context(), "ks"), store.NoSuchKeyspace)
+				}
+			})
+		})
+	}
 }

@@ -352,7 +352,7 @@ func (c *Client) lookUp(ctx context.Context, name string) (shard.Keyspace, error
 	if k, ok := c.router.Topology().Keyspace(name); ok {
 		return k, nil
 	}
-	return shard.Keyspace{}, &store.Error{Code: store.Unavailable, Keyspace: name, Msg: "the node that answered knows the keyspace, but lags behind"}
+	return shard.Keyspace{}, &store.Error{Code: store.Unavailable, Keyspace: name, Msg: "the keyspace was just listed, and is missing from a later topology"}
 }
 
 // contact fetches the topology for a call that cannot go on without it. While no node answers,

@@ -85,7 +85,7 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 	}
 	began := time.Now()
 	defer func() {
-		if err != nil && ctx.Err() == nil && store.AsError(err).Code == store.Unavailable {
+		if err != nil && ctx.Err() == nil && store.AsError(err).Code == store.Unavailable && !errors.Is(err, errLagging) {
 			d.unanswered = failedFetch{began, err}
 		}
 	}()
@@ -99,6 +99,9 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 			}
 			began := time.Now()
 			err := d.fetchFrom(ctx, e, keyspace)
+			if err == nil && keyspace != "" {
+				err = d.checkListed(keyspace)
+			}
 			if err == nil || store.AsError(err).Code == store.NoSuchKeyspace {
 				return err
 			}
@@ -112,6 +115,17 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 		ask = late
 	}
 	return last
+}
+
+var errLagging = errors.New("another node has a later topology without it")
+
+// checkListed returns Unavailable unless the Router has a keyspace that a node has just confirmed. That node
+// may have missed its deletion.
+func (d *Discovery) checkListed(keyspace string) error {
+	if _, ok := d.router.Topology().Keyspace(keyspace); ok {
+		return nil
+	}
+	return &store.Error{Code: store.Unavailable, Keyspace: keyspace, Msg: "the node that answered knows the keyspace, but lags behind", Cause: errLagging}
 }
 
 // failedFetch is a fetch of the topology that no node answered. Callers that waited for it
