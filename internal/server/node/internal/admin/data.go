@@ -30,6 +30,11 @@ func (a *Server) Dump(ctx context.Context, r *kvpb.DumpRequest) (*kvpb.DumpRespo
 	if err != nil {
 		return nil, err
 	}
+	if held.Status().Mode == store.CP {
+		for i := range page.Items {
+			page.Items[i].Remaining = nil // it depends on the replica's clock, and dumps are compared
+		}
+	}
 	full := protocol.ToPage(page)
 	return &kvpb.DumpResponse{
 		Items: full.Items, Next: page.Next, Mode: held.Status().Mode.String(),
