@@ -116,7 +116,10 @@ func (c *replicaItems) read(ctx context.Context, cluster Replicas) error {
 		if err != nil {
 			return protocol.FromStatus(err)
 		}
-		c.items = append(c.items, c.last.GetItems()...)
+		for _, item := range c.last.GetItems() {
+			item.RemainingNs = nil // on ap it depends on when the replica was read, and on its clock
+			c.items = append(c.items, item)
+		}
 	}
 	return nil
 }

@@ -41,7 +41,8 @@ func (a copyAdmin) Dump(_ context.Context, r *kvpb.DumpRequest, _ ...grpc.CallOp
 		return nil, protocol.Status(&store.Error{Code: store.Unavailable})
 	}
 	if r.From == "" {
-		return &kvpb.DumpResponse{Items: []*kvpb.Item{{Key: "a", Values: [][]byte{[]byte("v1")}, Revision: 3}}, Next: "b"}, nil
+		left := map[string]int64{"n1": 5e9, "n2": 4e9}[a.node] // equal replicas differ in this
+		return &kvpb.DumpResponse{Items: []*kvpb.Item{{Key: "a", Values: [][]byte{[]byte("v1")}, Revision: 3, RemainingNs: []int64{left}}}, Next: "b"}, nil
 	}
 	value := "v2"
 	if a.node == "n2" && time.Since(a.began) < a.equal {
