@@ -117,7 +117,8 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 	return last
 }
 
-var errLagging = errors.New("another node has a later topology without it")
+// errLagging marks the error of checkListed. It concerns one keyspace, so other callers of Fetch do not get it.
+var errLagging = errors.New("a later topology does not list the keyspace")
 
 // checkListed returns Unavailable unless the Router has a keyspace that a node has just confirmed. That node
 // may have missed its deletion.

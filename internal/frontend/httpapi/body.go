@@ -59,7 +59,7 @@ func (c *call) body(limit int64) ([]byte, error) {
 	return body.Bytes(), nil
 }
 
-// discardBody reads what is left of the body. Many clients read an answer only after they have sent
+// discardBody reads the rest of the body. Many clients read an answer only after they have sent
 // everything. If the server closed the connection before that, they would not see the answer.
 func (c *call) discardBody() {
 	if c.Body == http.NoBody || c.Header.Get("Expect") != "" { // such a client sends no body after a refusal

@@ -31,7 +31,8 @@ func withoutCluster(t *testing.T, memory int64, f func(t *testing.T, r *client))
 		go server.ServeConn(t.Context(), there)
 		f(t, newClient(t, here))
 		_ = here.Close()
-		if time.Sleep(time.Second); limited.Used() != 0 {
+		time.Sleep(time.Second)
+		if limited.Used() != 0 {
 			t.Errorf("%d bytes are still held", limited.Used())
 		}
 	})

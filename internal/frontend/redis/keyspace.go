@@ -99,7 +99,8 @@ func (k *call) keys() error {
 	return txn.AsRead(k.listKeys(overlay.Written(), client.In(k.session), client.At(client.Strong)))
 }
 
-// listKeys answers with the keys that match the pattern. For the keys that it has, written says whether they exist.
+// listKeys answers with the keys that match the pattern. written has the uncommitted keys of the transaction, and
+// whether each exists.
 func (k *call) listKeys(written map[string]bool, opts ...client.Option) error {
 	var found answer
 	n := 0

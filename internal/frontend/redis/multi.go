@@ -16,7 +16,7 @@ const maxQueued = 1 << 14
 type transaction struct {
 	commands []queued
 	bytes    int64 // of the commands; the account of the connection holds those above bulkStep
-	refused  bool  // a command was, so EXEC does nothing
+	refused  bool  // a command was refused, so EXEC does nothing
 }
 
 type queued struct {

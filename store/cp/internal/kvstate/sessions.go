@@ -174,7 +174,7 @@ func (s *session) keptSteps() (n int) {
 	return n
 }
 
-// withoutSteps returns an error that says that a transaction was applied, and what is missing of its answer.
+// withoutSteps returns the Unknown answer for a transaction that was applied, but whose results are not kept.
 func withoutSteps(answer *logpb.Answer, missing string) *logpb.Answer {
 	return &logpb.Answer{
 		Number: answer.Number, Epoch: answer.Epoch, Code: string(store.Unknown), Revision: answer.Revision,

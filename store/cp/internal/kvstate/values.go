@@ -44,8 +44,8 @@ func (s *sharedValues) claim(value []byte) {
 	}
 }
 
-// keep notes that a new record of a key has the value of the one that it replaces. It takes over the link,
-// so the value is neither released nor claimed again.
+// keep notes that a key is written again with the same value. The new record takes over the link of the old
+// record, so the value is neither released nor claimed again.
 func (s *sharedValues) keep(value []byte, was recordMeta) {
 	if !was.linked() || len(value) == 0 { // a linked value is empty if it could not be read
 		return

@@ -108,7 +108,7 @@ func (o *overlay) commitWithLeases(t store.Txn) (r client.TxnResult, err error) 
 	return o.keyspace.Txn(o.ctx, t, client.In(o.session))
 }
 
-// revoke ends leases that have no keys. One that cannot be reached ends with its TTL.
+// revoke ends leases that have no keys. If a revocation fails, the lease ends with its TTL.
 func (o *overlay) revoke(leases []*client.Lease) {
 	ctx, cancel := context.WithTimeout(o.ctx, time.Second)
 	defer cancel()

@@ -1,6 +1,6 @@
 // Package txn runs a function on keys of one cp group as one transaction.
 //
-// If the steps of the function do not depend on what it reads, they are sent as they are, and cannot
+// If the steps of the function do not depend on the results of reads, they are sent in one request, and cannot
 // conflict (plan.go). Otherwise the function runs on an overlay, which reads keys and collects writes. The
 // writes are committed on the condition that the keys are still as they were read, and the function runs
 // again if they are not (overlay.go). No result, not even an error, is returned before that check.
@@ -38,12 +38,12 @@ type Overlay interface {
 type Key struct {
 	Found    bool
 	Value    []byte
-	TTL      time.Duration // what is left; 0 is none
+	TTL      time.Duration // the remaining time; 0 if the key does not expire
 	Revision uint64        // that wrote it last; 0 if it is absent
 }
 
 // ErrNeedsOverlay is returned by a Tx that cannot serve a call. The function must return it.
-var ErrNeedsOverlay = errors.New("txn: the steps depend on what is read")
+var ErrNeedsOverlay = errors.New("txn: the steps depend on the results of reads")
 
 // Errors of an increment on an overlay.
 var (
