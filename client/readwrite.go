@@ -253,14 +253,8 @@ func shards(ks shard.Keyspace, prefix string, only *uint32) ([]uint32, error) {
 		return nil, invalid(fmt.Sprintf("the keys with prefix %.60q are in shard %d, not %d", prefix, ks.Shard(prefix), *only), "")
 	case only != nil:
 		return []uint32{*only}, nil
-	case shard.Tagged(prefix):
-		return []uint32{ks.Shard(prefix)}, nil
 	}
-	all := make([]uint32, ks.Groups)
-	for i := range all {
-		all[i] = uint32(i)
-	}
-	return all, nil
+	return ks.Shards(prefix), nil
 }
 
 // oneShard returns the shard of a query for a key or for one page of a range.

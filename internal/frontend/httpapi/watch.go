@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -138,13 +137,8 @@ func (s *eventStream) shards(ctx context.Context, q store.WatchQuery) (keyspaceI
 		return 0, nil, &store.Error{Code: store.NoSuchKeyspace, Op: "watch", Keyspace: s.keyspace.Name()}
 	case q.Key != "":
 		return k.ID, []uint32{k.Shard(q.Key)}, nil
-	case shard.Tagged(q.Prefix):
-		return k.ID, []uint32{k.Shard(q.Prefix)}, nil
 	}
-	for i := range k.Groups {
-		list = append(list, i)
-	}
-	return k.ID, list, nil
+	return k.ID, k.Shards(q.Prefix), nil
 }
 
 // idAfter returns the ID of a change. On cp it is SHARD-REVISION for each group, with dots between them.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -70,15 +69,8 @@ func (k *call) shardsOf(prefix string) ([]uint32, error) {
 	if err != nil {
 		return nil, err
 	}
-	ks, _ := t.Keyspace(k.keyspace.Name())
-	if shard.Tagged(prefix) {
-		return []uint32{ks.Shard(prefix)}, nil
-	}
-	all := make([]uint32, max(1, ks.Groups)) // if the keyspace is gone, the read says so
-	for i := range all {
-		all[i] = uint32(i)
-	}
-	return all, nil
+	ks, _ := t.Keyspace(k.keyspace.Name()) // if the keyspace is gone, the read says so
+	return ks.Shards(prefix), nil
 }
 
 func (k *call) dbSize() error {

@@ -71,6 +71,18 @@ func Tagged(prefix string) bool {
 	return ok && closed && inner != ""
 }
 
+// Shards returns the numbers of the groups that may hold keys with the prefix. It returns at least one.
+func (k Keyspace) Shards(prefix string) []uint32 {
+	if Tagged(prefix) {
+		return []uint32{k.Shard(prefix)}
+	}
+	all := make([]uint32, max(1, k.Groups))
+	for i := range all {
+		all[i] = uint32(i)
+	}
+	return all
+}
+
 // Group returns the id of the group that holds the key.
 func (k Keyspace) Group(key string) store.GroupID {
 	return store.GroupID{Keyspace: k.ID, Shard: k.Shard(key)}
