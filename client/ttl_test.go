@@ -7,6 +7,8 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -52,6 +54,21 @@ func TestTTLAtANodeOfAnEarlierReleaseIsUnsupported(t *testing.T) {
 		})
 		if _, err := w.keyspace().SetTTL(t.Context(), "k", time.Hour); !errors.Is(err, store.Unsupported) {
 			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// Programs compare the dumps of replicas, so these must not have a time that each replica counts by itself.
+func TestDumpOfACPReplicaHasNoRemainingTime(t *testing.T) {
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
+		written, err := ks.Put(t.Context(), "k", value, client.WithTTL(time.Hour))
+		must(t, err)
+		admin, err := m.Admin(written.Proof.Node)
+		must(t, err)
+		dump, err := admin.Dump(t.Context(), &kvpb.DumpRequest{KeyspaceId: written.Proof.Group.Keyspace})
+		must(t, err)
+		if items := dump.GetItems(); len(items) != 1 || items[0].GetLease() != written.Lease || items[0].GetRemainingNs() != nil {
+			t.Errorf("the dump has %v, want one key with lease %d and no remaining time", items, written.Lease)
 		}
 	})
 }
