@@ -6,7 +6,7 @@
 //	go -C tools run ./compat commands   commands and flags
 //	go -C tools run ./compat proto      the protobuf API
 //	go -C tools run ./compat routes     the HTTP routes
-//	go -C tools run ./compat programs bb42c55
+//	go -C tools run ./compat programs 985fcee3
 //	                                    print the directory with kvctl and kvnode of that release
 //	go -C tools run ./compat types windows darwin
 //	                                    whether the code compiles for these systems
@@ -54,7 +54,7 @@ func execute(ctx context.Context, args []string) error {
 		}
 		return nil
 	case len(args) == 2 && args[0] == "programs":
-		i := slices.IndexFunc(releases, func(r release) bool { return r.String() == args[1] })
+		i := slices.IndexFunc(releases, func(r release) bool { return r.hasName(args[1]) })
 		if i < 0 {
 			return fmt.Errorf("%q is not one of the releases %s", args[1], releases)
 		}

@@ -18,10 +18,16 @@ type release string
 var releases = []release{
 	"31c890a696306417995d7e54509c5c4f6a84a919",
 	"bb42c55f4c077bb65251d8fee75e873181a31cf7",
+	"985fcee393a12529ca86d6700412667a5dd237dd",
 }
 
 // String returns the abbreviated hash.
 func (r release) String() string { return string(r[:7]) }
+
+// hasName reports whether name is the hash, abbreviated to seven or more digits.
+func (r release) hasName(name string) bool {
+	return len(name) >= len(r.String()) && strings.HasPrefix(string(r), name)
+}
 
 // pinned lists the modules whose versions a release takes from the working tree. The releases name
 // a version of raft that must not be used (ADR 0002).
