@@ -15,6 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/dialkv/dialkv/internal/clusterversion"
 )
 
 // Pebble keeps large rows in blob files beside its tables, so that compactions need not write them
@@ -33,8 +35,9 @@ const blobSuffix = ".blob"
 const blobGarbage = 0.3
 
 func (e *Engine) valueSeparation() pebble.ValueSeparationPolicy {
+	// The releases of the first cluster version can read blob files, but do not check them.
 	return pebble.ValueSeparationPolicy{
-		Enabled:               !e.Legacy(), // earlier releases can read blob files, but do not check them
+		Enabled:               e.cfg.Version.Allows(clusterversion.LargeValues),
 		MinimumSize:           LargeValue,
 		MaxBlobReferenceDepth: math.MaxInt32, // no row is written again only to be near its neighbors
 		TargetGarbageRatio:    blobGarbage,

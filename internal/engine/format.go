@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -44,20 +45,5 @@ func checkFormat(fs vfs.FS, dir string) error {
 	return e
 }
 
-// Legacy reports whether the engine and its users must write only what earlier releases can read. If
-// it is false, no node of the cluster runs such a release or can return to one.
-func (e *Engine) Legacy() bool {
-	select {
-	case <-e.upgraded:
-		return false
-	default:
-		return true
-	}
-}
-
-// Upgrade allows the current format from now on. The caller must have recorded this on disk, in a way
-// that makes earlier releases refuse the directory.
-func (e *Engine) Upgrade() { e.upgrade.Do(func() { close(e.upgraded) }) }
-
-// Upgraded returns a channel that is closed when Legacy has become false.
-func (e *Engine) Upgraded() <-chan struct{} { return e.upgraded }
+// CanLink reports whether rows may have links. If not, an earlier release may have to read them.
+func (e *Engine) CanLink() bool { return e.cfg.Version.Allows(clusterversion.LargeValues) }

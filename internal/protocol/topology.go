@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -83,7 +84,7 @@ func fromAP(k *kvpb.Keyspace, out *shard.Keyspace) (err error) {
 
 // ToTopology returns what a node knows of the cluster.
 func ToTopology(t shard.Topology) *kvpb.TopologyResponse {
-	out := &kvpb.TopologyResponse{Cluster: t.Cluster, Epoch: t.Epoch, Revision: t.Revision, Node: t.Node}
+	out := toTopologyHeader(t)
 	for _, n := range t.Nodes {
 		out.Nodes = append(out.Nodes, ToNode(n))
 	}
@@ -95,6 +96,13 @@ func ToTopology(t shard.Topology) *kvpb.TopologyResponse {
 		out.Keyspaces = append(out.Keyspaces, keyspace)
 	}
 	return out
+}
+
+// toTopologyHeader returns the fields that every answer has.
+func toTopologyHeader(t shard.Topology) *kvpb.TopologyResponse {
+	return &kvpb.TopologyResponse{
+		Cluster: t.Cluster, Epoch: t.Epoch, Revision: t.Revision, Node: t.Node, ClusterVersion: uint32(t.Version),
+	}
 }
 
 // TopologyDigest returns a hash of the nodes and keyspaces that a client gets of t. It leaves out the
@@ -132,7 +140,8 @@ func ToTopologyUpdate(t shard.Topology, known uint64) *kvpb.TopologyResponse {
 	if known == 0 || known != TopologyDigest(t) {
 		return ToTopology(t)
 	}
-	out := &kvpb.TopologyResponse{Cluster: t.Cluster, Epoch: t.Epoch, Revision: t.Revision, Node: t.Node, Unchanged: true}
+	out := toTopologyHeader(t)
+	out.Unchanged = true
 	for group, node := range t.Leaders {
 		out.Leaders = append(out.Leaders, &kvpb.GroupLeader{KeyspaceId: group.Keyspace, Shard: group.Shard, Node: node})
 	}
@@ -160,7 +169,7 @@ func FromTopology(r *kvpb.TopologyResponse) (shard.Topology, error) {
 	}
 	t := shard.Topology{
 		Cluster: r.GetCluster(), Epoch: r.GetEpoch(), Revision: r.GetRevision(), Node: r.GetNode(),
-		Leaders: make(map[store.GroupID]string),
+		Version: clusterversion.Version(r.GetClusterVersion()), Leaders: make(map[store.GroupID]string),
 	}
 	for _, n := range r.GetNodes() {
 		node, err := FromNode(n)

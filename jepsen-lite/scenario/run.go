@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -292,7 +293,8 @@ func (r *run) settled(s *kvpb.StatusResponse) string {
 		}
 	}
 	// The replicas are dumped next, so they must stay where they are.
-	if b := s.GetBalancing(); b.GetRunning() > 0 || b.GetPlanned() > 0 && !b.GetPaused() && s.GetFormat() == kvpb.Format_FORMAT_NEW {
+	allowed := protocol.StepOf(s).Version().Allows(clusterversion.Balancing)
+	if b := s.GetBalancing(); b.GetRunning() > 0 || b.GetPlanned() > 0 && !b.GetPaused() && allowed {
 		return "is still balancing the cluster"
 	}
 	return r.serves(s)

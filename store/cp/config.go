@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -36,6 +37,8 @@ type Config struct {
 	Recent     *recent.Budget // limits the cache of recently written keys; optional
 	Events     Events
 	Tap        tap.Port // takes reports about messages and values; optional
+	// Version limits the commands that the replica proposes, and the snapshots that it writes. nil is the newest.
+	Version *clusterversion.Local
 	// DiskLatency measures the disk at start. If it is nil, the replica writes a few small files to
 	// do so, or measures nothing if the engine's file system is not the real one.
 	DiskLatency func() time.Duration
@@ -74,7 +77,7 @@ type Compaction struct {
 	Trailing uint64
 	// Bytes is how much the log keeps, unless that is more than Trailing entries. It is at least an
 	// eighth of the group's size on disk. The log is cut whenever it has grown by a quarter of this.
-	// While the engine is Legacy, it is cut when it has grown by Bytes, and by twice the size of the
+	// In cluster version 1, it is cut when it has grown by Bytes, and by twice the size of the
 	// last snapshot. Default 64 MiB.
 	Bytes uint64
 	// Interval is how often Raft compares the log with Threshold. The actual time is random,

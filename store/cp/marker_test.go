@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
@@ -105,7 +106,7 @@ func TestUpgradeReplacesCopiesWithoutWrites(t *testing.T) {
 		stopped := c.follower()
 		disk := c.crash(stopped)
 		for _, m := range c.nodes {
-			m.engine.Upgrade()
+			m.version.Raise(clusterversion.Newest)
 		}
 		c.start(stopped.name, disk, c.names)
 		for _, m := range c.nodes {
@@ -167,7 +168,7 @@ func TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots(t *testing.T) {
 		crashes = nil
 		mu.Unlock()
 		c.legacy = nil
-		c.nodes["n3"].engine.Upgrade()
+		c.nodes["n3"].version.Raise(clusterversion.Newest)
 		c.nodes["n3"].wantOnlyMarkers(t)
 		c.advance(11, 100)
 		disk := c.crash(c.nodes["n3"])

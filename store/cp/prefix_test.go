@@ -10,10 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
-	"github.com/dialkv/dialkv/store/cp"
 )
 
 // putLongKeys writes 300 keys with the prefix, which have too many bytes for the events of one revision.
@@ -86,17 +85,12 @@ func TestLargeDeleteSurvivesAPowerCutOfAllMembers(t *testing.T) {
 
 func TestDeletePrefixIsProposedOnlyAfterTheUpgrade(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		legacy, err := engine.Open(engine.Config{Dir: "/data", FS: vfs.NewMem(), MemTable: 256 << 10, Legacy: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = legacy.Close() })
-		c := newCluster(t, 1, func(cfg *cp.Config) { cfg.Engine = legacy })
+		c := newLegacyCluster(t, 1, nil)
 		c.put("a", "v")
 		if _, err := c.write(store.Command{Op: store.DeletePrefix, Prefix: "a"}); !errors.Is(err, store.Unsupported) {
 			t.Errorf("before the upgrade: %v", err)
 		}
-		legacy.Upgrade()
+		c.leader().version.Raise(clusterversion.Newest)
 		if r, err := c.write(store.Command{Op: store.DeletePrefix, Prefix: "a"}); err != nil || r.Deleted != 1 {
 			t.Errorf("after the upgrade: %+v, %v", r, err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
@@ -193,7 +194,7 @@ func TestRestoreIsWholeOrNotAtAll(t *testing.T) {
 		<-in.reached
 		<-time.After(time.Second) // what was read has been proposed
 		for _, m := range c.nodes {
-			if err := m.replica.Snapshot(within(t, 10*time.Second)); (err != nil) != m.engine.Legacy() {
+			if err := m.replica.Snapshot(within(t, 10*time.Second)); (err == nil) != m.version.Allows(clusterversion.SnapshotMarkers) {
 				t.Errorf("a snapshot of %s between the pieces of a restore: %v", m.name, err)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -125,7 +126,7 @@ func TestNewUsesOfTTLsAndLongTransactionsWaitForTheUpgrade(t *testing.T) {
 		}
 		c.putFor("k", store.MaxKeyTTL)
 		c.do(transaction(gets[1:]...))
-		c.leader().engine.Upgrade()
+		c.leader().version.Raise(clusterversion.Newest)
 		for _, command := range commands {
 			c.do(command)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -60,10 +61,8 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 	if err := r.group.CheckLeader(ctx); err != nil {
 		return err
 	}
-	if r.cfg.Engine.Legacy() {
-		if err := checkLegacy(c); err != nil {
-			return err
-		}
+	if f, ok := clusterversion.NeededBy(c); ok && !r.cfg.Version.Allows(f) {
+		return f.Refusal()
 	}
 	// The session may have seen the group before it was restored. A leader has everything else that
 	// a session can have seen, or it cannot commit the command.
@@ -83,28 +82,6 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 		return nil
 	}
 	return r.cfg.Engine.Admit()
-}
-
-// checkLegacy returns Unsupported if a replica of an earlier release would not apply c as this one does.
-func checkLegacy(c store.Command) error {
-	var txn store.Txn
-	if c.Txn != nil {
-		txn = *c.Txn
-	}
-	usesTTL := func(s store.Step) bool { return hasTTL(s) || s.KeepTTL || s.Op == store.RemoveTTL }
-	what, try := "", "kvctl cluster upgrade, when all nodes run this release"
-	switch {
-	case c.Op == store.DeletePrefix:
-		what, try = "this command", "a delete of each key"
-	case c.Op == store.SetTTL, c.Op == store.RemoveTTL, c.KeepTTL, c.Op == store.Increment && c.TTL != 0,
-		slices.ContainsFunc(txn.Then, usesTTL), slices.ContainsFunc(txn.Else, usesTTL):
-		what = "this use of a TTL"
-	case max(len(txn.If), len(txn.Then), len(txn.Else)) > store.MaxSteps:
-		what = fmt.Sprintf("more than %d steps or comparisons", store.MaxSteps)
-	default:
-		return nil
-	}
-	return &store.Error{Code: store.Unsupported, Msg: "the upgrade of the cluster is not finished, and earlier releases cannot apply " + what, Try: try}
 }
 
 // checkCommand returns an error if c is invalid, or has options of ap keyspaces.

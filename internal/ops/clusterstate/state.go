@@ -10,6 +10,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -19,8 +21,10 @@ type State struct {
 	Name      string     `json:"name"` // of the cluster, for the caller to fill in
 	Nodes     []Node     `json:"nodes"`
 	Keyspaces []Keyspace `json:"keyspaces"` // by name, without the catalog
-	// Upgrading is set if a node that answers knows the new format of stored data, and does not use it yet.
+	// Upgrading is set if a node that answers knows a newer cluster version than it uses.
 	Upgrading bool `json:"upgrading,omitempty"`
+	// ClusterVersion is the highest cluster version that a node uses. It is 0 if none has answered.
+	ClusterVersion clusterversion.Version `json:"cluster_version,omitempty"`
 	// Balancing is as the catalog's leader reports it. It is zero if there is nothing to do, or no such report.
 	Balancing Balancing `json:"balancing,omitzero"`
 }
@@ -111,8 +115,10 @@ func New(nodes []string, statuses []*kvpb.StatusResponse) State {
 	s := State{Nodes: []Node{}, Keyspaces: []Keyspace{}}
 	for i, name := range nodes {
 		s.Nodes = append(s.Nodes, newNode(name, statuses[i]))
-		if f := statuses[i].GetFormat(); f == kvpb.Format_FORMAT_OLD || f == kvpb.Format_FORMAT_PREPARED {
-			s.Upgrading = true
+		if statuses[i] != nil {
+			v := protocol.StepOf(statuses[i]).Version()
+			s.ClusterVersion = max(s.ClusterVersion, v)
+			s.Upgrading = s.Upgrading || v < protocol.NewestOf(statuses[i])
 		}
 		if b := statuses[i].GetBalancing(); b != nil {
 			s.Balancing = Balancing{b.GetPaused(), int(b.GetRunning()), int(b.GetPlanned()), b.GetWaitsFor()}

@@ -49,7 +49,7 @@ type MemoryConfig struct {
 	// Certs gives the cluster certificates, which it needs to have users. Clients then use TLS. The
 	// certificates are in a temporary directory, which Close removes.
 	Certs bool
-	// OldFormat starts the cluster in the format of earlier releases, with an upgrade to finish.
+	// OldFormat starts the cluster at the first cluster version, with an upgrade to finish.
 	OldFormat bool
 }
 

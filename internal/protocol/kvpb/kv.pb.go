@@ -115,14 +115,15 @@ func (Op) EnumDescriptor() ([]byte, []int) {
 	return file_kv_v1_kv_proto_rawDescGZIP(), []int{0}
 }
 
-// Format is how far a node or a cluster has changed to the current format of stored data. It only grows.
+// Format is how far a node or a cluster is on the way to a cluster version. In FinishUpgradeResponse that is
+// newest_version.
 type Format int32
 
 const (
-	Format_FORMAT_UNSPECIFIED Format = 0 // the node is of an earlier release
-	Format_FORMAT_OLD         Format = 1 // earlier releases can run on the data directory
-	Format_FORMAT_PREPARED    Format = 2 // earlier releases refuse the directory, and the node still writes the old format
-	Format_FORMAT_NEW         Format = 3
+	Format_FORMAT_UNSPECIFIED Format = 0 // the node is of an earlier release, which does not know the version
+	Format_FORMAT_OLD         Format = 1 // an earlier release can run on the data directory
+	Format_FORMAT_PREPARED    Format = 2 // earlier releases refuse the directory, and the node does not use the version yet
+	Format_FORMAT_NEW         Format = 3 // the node uses the version
 )
 
 // Enum value maps for Format.
@@ -3143,10 +3144,11 @@ type TopologyResponse struct {
 	Node      string                 `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`   // who answers
 	Error     *Error                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"` // about the keyspace asked for; the rest is valid
 	// The request's digest is that of the current nodes and keyspaces, so both are left out.
-	Unchanged     bool           `protobuf:"varint,8,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	Leaders       []*GroupLeader `protobuf:"bytes,9,rep,name=leaders,proto3" json:"leaders,omitempty"` // only if unchanged
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unchanged      bool           `protobuf:"varint,8,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
+	Leaders        []*GroupLeader `protobuf:"bytes,9,rep,name=leaders,proto3" json:"leaders,omitempty"`                                       // only if unchanged
+	ClusterVersion uint32         `protobuf:"varint,10,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // at this revision; 0 from releases up to 985fcee3
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TopologyResponse) Reset() {
@@ -3240,6 +3242,13 @@ func (x *TopologyResponse) GetLeaders() []*GroupLeader {
 		return x.Leaders
 	}
 	return nil
+}
+
+func (x *TopologyResponse) GetClusterVersion() uint32 {
+	if x != nil {
+		return x.ClusterVersion
+	}
+	return 0
 }
 
 type GroupLeader struct {
@@ -4023,15 +4032,18 @@ type StatusResponse struct {
 	Start       uint64                 `protobuf:"varint,12,opt,name=start,proto3" json:"start,omitempty"`        // of this process: larger at each start of the node
 	// Nodes to which its own client sends nothing for now, because they have failed it: the
 	// calls that enter here go elsewhere.
-	OpenCircuits  []string `protobuf:"bytes,13,rep,name=open_circuits,json=openCircuits,proto3" json:"open_circuits,omitempty"`
-	Served        bool     `protobuf:"varint,14,opt,name=served,proto3" json:"served,omitempty"`                                 // this process has been ready before
-	Encrypted     bool     `protobuf:"varint,15,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                           // it has certificates
-	AcceptsPlain  bool     `protobuf:"varint,16,opt,name=accepts_plain,json=acceptsPlain,proto3" json:"accepts_plain,omitempty"` // it has, and lets in nodes without them
-	Rights        bool     `protobuf:"varint,17,opt,name=rights,proto3" json:"rights,omitempty"`                                 // it knows users and their rights
-	Users         bool     `protobuf:"varint,19,opt,name=users,proto3" json:"users,omitempty"`                                   // the cluster has users, so rights apply
-	Catalog       uint64   `protobuf:"varint,20,opt,name=catalog,proto3" json:"catalog,omitempty"`                               // the revision of the catalog that it knows
-	GossipKeys    uint64   `protobuf:"varint,18,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`       // the number of the gossip keys that it uses
-	Format        Format   `protobuf:"varint,21,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`        // of its data directory
+	OpenCircuits []string `protobuf:"bytes,13,rep,name=open_circuits,json=openCircuits,proto3" json:"open_circuits,omitempty"`
+	Served       bool     `protobuf:"varint,14,opt,name=served,proto3" json:"served,omitempty"`                                 // this process has been ready before
+	Encrypted    bool     `protobuf:"varint,15,opt,name=encrypted,proto3" json:"encrypted,omitempty"`                           // it has certificates
+	AcceptsPlain bool     `protobuf:"varint,16,opt,name=accepts_plain,json=acceptsPlain,proto3" json:"accepts_plain,omitempty"` // it has, and lets in nodes without them
+	Rights       bool     `protobuf:"varint,17,opt,name=rights,proto3" json:"rights,omitempty"`                                 // it knows users and their rights
+	Users        bool     `protobuf:"varint,19,opt,name=users,proto3" json:"users,omitempty"`                                   // the cluster has users, so rights apply
+	Catalog      uint64   `protobuf:"varint,20,opt,name=catalog,proto3" json:"catalog,omitempty"`                               // the revision of the catalog that it knows
+	GossipKeys   uint64   `protobuf:"varint,18,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`       // the number of the gossip keys that it uses
+	Format       Format   `protobuf:"varint,21,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`        // of its data directory, on the way to cluster version 2
+	// Of its data directory: 2v - 1 if it uses cluster version v, and 2v if it has also prepared v + 1.
+	UpgradeStep   uint32 `protobuf:"varint,22,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
+	NewestVersion uint32 `protobuf:"varint,23,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"` // the newest cluster version that its release knows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4218,6 +4230,20 @@ func (x *StatusResponse) GetFormat() Format {
 		return x.Format
 	}
 	return Format_FORMAT_UNSPECIFIED
+}
+
+func (x *StatusResponse) GetUpgradeStep() uint32 {
+	if x != nil {
+		return x.UpgradeStep
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetNewestVersion() uint32 {
+	if x != nil {
+		return x.NewestVersion
+	}
+	return 0
 }
 
 type ReplicaStatus struct {
@@ -4468,7 +4494,8 @@ type JoinRequest struct {
 	Node          *Node                  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                         // empty: not of any cluster yet
 	Rights        bool                   `protobuf:"varint,3,opt,name=rights,proto3" json:"rights,omitempty"`                                                          // the node knows users and their rights
-	NewestFormat  Format                 `protobuf:"varint,4,opt,name=newest_format,json=newestFormat,proto3,enum=dialkv.kv.v1.Format" json:"newest_format,omitempty"` // that its release knows
+	NewestFormat  Format                 `protobuf:"varint,4,opt,name=newest_format,json=newestFormat,proto3,enum=dialkv.kv.v1.Format" json:"newest_format,omitempty"` // FORMAT_NEW if its release knows cluster version 2
+	NewestVersion uint32                 `protobuf:"varint,5,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`                       // as in StatusResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4531,13 +4558,22 @@ func (x *JoinRequest) GetNewestFormat() Format {
 	return Format_FORMAT_UNSPECIFIED
 }
 
+func (x *JoinRequest) GetNewestVersion() uint32 {
+	if x != nil {
+		return x.NewestVersion
+	}
+	return 0
+}
+
 type JoinResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Nodes         []*Node                `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	Gossip        *GossipKeys            `protobuf:"bytes,4,opt,name=gossip,proto3" json:"gossip,omitempty"`                           // only over TLS
-	Format        Format                 `protobuf:"varint,5,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"` // that the node must give its directory before it takes part
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Cluster string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Epoch   uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Nodes   []*Node                `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Gossip  *GossipKeys            `protobuf:"bytes,4,opt,name=gossip,proto3" json:"gossip,omitempty"` // only over TLS
+	// The state that the node must give its directory before it takes part, as in StatusResponse.
+	Format        Format `protobuf:"varint,5,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`
+	UpgradeStep   uint32 `protobuf:"varint,6,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4605,6 +4641,13 @@ func (x *JoinResponse) GetFormat() Format {
 		return x.Format
 	}
 	return Format_FORMAT_UNSPECIFIED
+}
+
+func (x *JoinResponse) GetUpgradeStep() uint32 {
+	if x != nil {
+		return x.UpgradeStep
+	}
+	return 0
 }
 
 type CreateKeyspaceRequest struct {
@@ -7691,12 +7734,14 @@ func (x *FinishUpgradeRequest) GetDryRun() bool {
 }
 
 type FinishUpgradeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Format        Format                 `protobuf:"varint,1,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"` // of the cluster, to which the nodes change
-	Nodes         []*NodeFormat          `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`                             // all that are not marked dead
-	Finished      bool                   `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`                      // all of them have the new format
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Format         Format                 `protobuf:"varint,1,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`              // of the cluster, to which the nodes change
+	Nodes          []*NodeFormat          `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty"`                                          // all that are not marked dead
+	Finished       bool                   `protobuf:"varint,3,opt,name=finished,proto3" json:"finished,omitempty"`                                   // all of them use newest_version
+	ClusterVersion uint32                 `protobuf:"varint,4,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // that is in use
+	NewestVersion  uint32                 `protobuf:"varint,5,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"`    // that the answering node knows; 0 from release 985fcee3
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FinishUpgradeResponse) Reset() {
@@ -7750,14 +7795,29 @@ func (x *FinishUpgradeResponse) GetFinished() bool {
 	return false
 }
 
+func (x *FinishUpgradeResponse) GetClusterVersion() uint32 {
+	if x != nil {
+		return x.ClusterVersion
+	}
+	return 0
+}
+
+func (x *FinishUpgradeResponse) GetNewestVersion() uint32 {
+	if x != nil {
+		return x.NewestVersion
+	}
+	return 0
+}
+
 type NodeFormat struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Answers       bool                   `protobuf:"varint,2,opt,name=answers,proto3" json:"answers,omitempty"` // if not, the following fields are not set
-	Version       string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Format        Format                 `protobuf:"varint,4,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Node           string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Answers        bool                   `protobuf:"varint,2,opt,name=answers,proto3" json:"answers,omitempty"` // if not, the following fields are not set
+	Version        string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	Format         Format                 `protobuf:"varint,4,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`
+	ClusterVersion uint32                 `protobuf:"varint,5,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // that the node uses
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeFormat) Reset() {
@@ -7816,6 +7876,13 @@ func (x *NodeFormat) GetFormat() Format {
 		return x.Format
 	}
 	return Format_FORMAT_UNSPECIFIED
+}
+
+func (x *NodeFormat) GetClusterVersion() uint32 {
+	if x != nil {
+		return x.ClusterVersion
+	}
+	return 0
 }
 
 type Span_Attribute struct {
@@ -8235,7 +8302,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06answer\"C\n" +
 	"\x0fTopologyRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x14\n" +
-	"\x05known\x18\x02 \x01(\x06R\x05known\"\xd0\x02\n" +
+	"\x05known\x18\x02 \x01(\x06R\x05known\"\xf9\x02\n" +
 	"\x10TopologyResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -8245,7 +8312,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04node\x18\x06 \x01(\tR\x04node\x12)\n" +
 	"\x05error\x18\a \x01(\v2\x13.dialkv.kv.v1.ErrorR\x05error\x12\x1c\n" +
 	"\tunchanged\x18\b \x01(\bR\tunchanged\x123\n" +
-	"\aleaders\x18\t \x03(\v2\x19.dialkv.kv.v1.GroupLeaderR\aleaders\"X\n" +
+	"\aleaders\x18\t \x03(\v2\x19.dialkv.kv.v1.GroupLeaderR\aleaders\x12'\n" +
+	"\x0fcluster_version\x18\n" +
+	" \x01(\rR\x0eclusterVersion\"X\n" +
 	"\vGroupLeader\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +
@@ -8312,7 +8381,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x05 \x01(\tR\x02to\x12\x18\n" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"\x0f\n" +
-	"\rStatusRequest\"\xce\x05\n" +
+	"\rStatusRequest\"\x98\x06\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -8337,7 +8406,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\acatalog\x18\x14 \x01(\x04R\acatalog\x12\x1f\n" +
 	"\vgossip_keys\x18\x12 \x01(\x04R\n" +
 	"gossipKeys\x12,\n" +
-	"\x06format\x18\x15 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\"\xa4\x04\n" +
+	"\x06format\x18\x15 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12!\n" +
+	"\fupgrade_step\x18\x16 \x01(\rR\vupgradeStep\x12%\n" +
+	"\x0enewest_version\x18\x17 \x01(\rR\rnewestVersion\"\xa4\x04\n" +
 	"\rReplicaStatus\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1a\n" +
 	"\bkeyspace\x18\x02 \x01(\tR\bkeyspace\x12\x12\n" +
@@ -8365,18 +8436,20 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x14\n" +
-	"\x05state\x18\x03 \x01(\tR\x05state\"\xa2\x01\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\"\xc9\x01\n" +
 	"\vJoinRequest\x12&\n" +
 	"\x04node\x18\x01 \x01(\v2\x12.dialkv.kv.v1.NodeR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x16\n" +
 	"\x06rights\x18\x03 \x01(\bR\x06rights\x129\n" +
-	"\rnewest_format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\fnewestFormat\"\xc8\x01\n" +
+	"\rnewest_format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\fnewestFormat\x12%\n" +
+	"\x0enewest_version\x18\x05 \x01(\rR\rnewestVersion\"\xeb\x01\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12(\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x12.dialkv.kv.v1.NodeR\x05nodes\x120\n" +
 	"\x06gossip\x18\x04 \x01(\v2\x18.dialkv.kv.v1.GossipKeysR\x06gossip\x12,\n" +
-	"\x06format\x18\x05 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\"\xbd\x01\n" +
+	"\x06format\x18\x05 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12!\n" +
+	"\fupgrade_step\x18\x06 \x01(\rR\vupgradeStep\"\xbd\x01\n" +
 	"\x15CreateKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x1a\n" +
@@ -8570,17 +8643,20 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x19\n" +
 	"\bvalid_ns\x18\x02 \x01(\x03R\avalidNs\"/\n" +
 	"\x14FinishUpgradeRequest\x12\x17\n" +
-	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\x91\x01\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"\xe1\x01\n" +
 	"\x15FinishUpgradeResponse\x12,\n" +
 	"\x06format\x18\x01 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12.\n" +
 	"\x05nodes\x18\x02 \x03(\v2\x18.dialkv.kv.v1.NodeFormatR\x05nodes\x12\x1a\n" +
-	"\bfinished\x18\x03 \x01(\bR\bfinished\"\x82\x01\n" +
+	"\bfinished\x18\x03 \x01(\bR\bfinished\x12'\n" +
+	"\x0fcluster_version\x18\x04 \x01(\rR\x0eclusterVersion\x12%\n" +
+	"\x0enewest_version\x18\x05 \x01(\rR\rnewestVersion\"\xab\x01\n" +
 	"\n" +
 	"NodeFormat\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aanswers\x18\x02 \x01(\bR\aanswers\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12,\n" +
-	"\x06format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format*\xa6\x02\n" +
+	"\x06format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12'\n" +
+	"\x0fcluster_version\x18\x05 \x01(\rR\x0eclusterVersion*\xa6\x02\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +

@@ -745,9 +745,9 @@ type AdminClient interface {
 	// OpenPage returns a link to the page of this node. On a node with certificates it works
 	// once, and the browser that opens it acts for the caller.
 	OpenPage(ctx context.Context, in *OpenPageRequest, opts ...grpc.CallOption) (*OpenPageResponse, error)
-	// FinishUpgrade changes the cluster to the new format of stored data, which cannot be undone. It
-	// changes nothing unless all nodes answer and know that format. It waits for them only briefly;
-	// another call continues.
+	// FinishUpgrade raises the cluster to the newest version that the answering node knows, which cannot
+	// be undone. It changes nothing unless all nodes answer and know that version. It waits for them only
+	// briefly; another call continues.
 	FinishUpgrade(ctx context.Context, in *FinishUpgradeRequest, opts ...grpc.CallOption) (*FinishUpgradeResponse, error)
 }
 
@@ -1115,9 +1115,9 @@ type AdminServer interface {
 	// OpenPage returns a link to the page of this node. On a node with certificates it works
 	// once, and the browser that opens it acts for the caller.
 	OpenPage(context.Context, *OpenPageRequest) (*OpenPageResponse, error)
-	// FinishUpgrade changes the cluster to the new format of stored data, which cannot be undone. It
-	// changes nothing unless all nodes answer and know that format. It waits for them only briefly;
-	// another call continues.
+	// FinishUpgrade raises the cluster to the newest version that the answering node knows, which cannot
+	// be undone. It changes nothing unless all nodes answer and know that version. It waits for them only
+	// briefly; another call continues.
 	FinishUpgrade(context.Context, *FinishUpgradeRequest) (*FinishUpgradeResponse, error)
 	mustEmbedUnimplementedAdminServer()
 }

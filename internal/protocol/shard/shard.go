@@ -12,6 +12,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -100,8 +101,9 @@ func (k Keyspace) Members(shard uint32) []string {
 type Topology struct {
 	Cluster   string // 32 hex digits
 	Epoch     uint64
-	Revision  uint64 // of the catalog; a larger one is newer
-	Node      string // whose view it is
+	Revision  uint64                 // of the catalog; a larger one is newer
+	Node      string                 // whose view it is
+	Version   clusterversion.Version // 0 if the release of Node does not send it
 	Nodes     []Node
 	Keyspaces []Keyspace
 	Leaders   map[store.GroupID]string // cp, as far as Node knows

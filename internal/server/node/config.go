@@ -38,8 +38,8 @@ type Config struct {
 	// and without Join the node does the same, and logs a warning. It has no effect on a directory
 	// that belongs to a cluster.
 	NewCluster bool
-	// OldFormat makes a cluster that this node starts use the format of earlier releases, until its upgrade
-	// is finished. It is for tests of the upgrade.
+	// OldFormat makes a cluster that this node starts begin at the first cluster version. It is for tests of
+	// the upgrade.
 	OldFormat bool
 	// Expect is how many nodes the cluster must have had before this one counts as ready. Nodes
 	// that were removed since count.

@@ -25,7 +25,7 @@
 //	topology    the description of the cluster that clients get
 //	replicas    opens, runs and closes the replicas on this node
 //	gossipkeys  the keys that encrypt gossip
-//	join        starts or joins a cluster, refuses the wrong data directory, and upgrades its format
+//	join        starts or joins a cluster, refuses the wrong data directory, and records the cluster version
 //	catalog     the replicated records of nodes, keyspaces and users
 //	peers       the addresses and the status of other nodes
 //	datadir     the node's own records in its data directory

@@ -5,10 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/security/certs"
-	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
 )
 
 // StepGossipKeys records the next step of a rotation without asking whether all nodes use the keys of
@@ -26,13 +27,23 @@ func StepGossipKeys(ctx context.Context, n *Node) error {
 // Admin returns the handlers of the admin API of a node that has joined its cluster.
 func (n *Node) Admin() rpc.Admin { return n.handlers.Admin }
 
-// Legacy reports whether the node's engine writes the old format.
-func (n *Node) Legacy() bool { return n.engine.Legacy() }
+// ClusterVersion returns the version that the node's storage and replicas follow.
+func (n *Node) ClusterVersion() clusterversion.Version { return n.version.Get() }
 
-// RaiseFormat records a step of an upgrade without asking whether all nodes have taken the step before.
-func (n *Node) RaiseFormat(t *testing.T, f datadir.Format) {
+// RaiseStep records a step of an upgrade without asking whether all nodes have taken the step before.
+func (n *Node) RaiseStep(t *testing.T, s clusterversion.Step) {
 	t.Helper()
-	if err := n.catalog.RaiseFormat(t.Context(), f); err != nil {
+	if err := n.catalog.RaiseStep(t.Context(), s); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// CatalogHas reports whether the catalog's majority has a record.
+func (n *Node) CatalogHas(t *testing.T, key string) bool {
+	t.Helper()
+	page, err := n.replicas.System().Read(t.Context(), store.Query{Key: key, Level: store.Strong})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(page.Items) > 0
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
@@ -38,6 +39,7 @@ type Node struct {
 	certs     *certs.Files // nil: nothing is encrypted
 	endpoint  *link.Endpoint
 	frontends *frontends.Servers
+	version   *clusterversion.Local
 	engine    *engine.Engine
 	member    *join.Member
 	book      *peers.Book
@@ -94,7 +96,7 @@ func Open(cfg Config) (*Node, error) {
 	n.member, err = join.Open(join.Config{
 		Node: cfg.Node, Zone: cfg.Zone, Data: cfg.Data, Seeds: cfg.Join, NewCluster: cfg.NewCluster, DialSeed: n.cfg.Network.DialSeed,
 		AdminAddr: n.AdminAddr, Engine: n.engine, Endpoint: n.endpoint, Certs: n.certs, Book: n.book, Clock: cfg.Clock, Logger: cfg.Logger,
-		OldFormat: cfg.OldFormat, Moved: n.refresh, Recorded: n.checkReady,
+		Version: n.version, OldFormat: cfg.OldFormat, Moved: n.refresh, Recorded: n.checkReady,
 	})
 	if err != nil {
 		return nil, errors.Join(err, n.engine.Close(), n.endpoint.Close(), n.frontends.Close())
@@ -114,11 +116,12 @@ func (n *Node) openEngine() (*engine.Engine, error) {
 	if errors.Is(err, store.Corrupt) {
 		return nil, err
 	}
+	n.version = clusterversion.NewLocal(id.Step().Version())
 	answered := func() {}
 	defer func() { answered() }()
 	return engine.Open(engine.Config{
 		Dir: cfg.Data, FS: fs, MemTable: cfg.Storage.MemTable, Cache: cfg.Storage.Cache,
-		Legacy: id.Legacy(),
+		Version: n.version,
 		OnFull: func(err error) {
 			answered = n.frontends.AnswerFull(cfg.Data)
 			cfg.Logger.Warn("the disk is full: free space, and the start goes on", "node", cfg.Node, "data", cfg.Data, "error", err)
@@ -242,6 +245,7 @@ func (n *Node) serve(ctx context.Context) error {
 		n.followPlacement,
 		n.placement.ManageCatalog,
 		func(ctx context.Context) error { return n.member.Announce(ctx, n.catalog) },
+		func(ctx context.Context) error { return n.catalog.MirrorVersion(ctx, n.cfg.Node) },
 		n.member.FindSeeds,
 		n.catalog.SyncOnce,
 		n.placement.SpreadLeaders,

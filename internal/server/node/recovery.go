@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -63,7 +64,8 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 	if err != nil {
 		return Stock{}, err
 	}
-	e, err := engine.Open(engine.Config{Dir: dir, FS: fsys, Legacy: id.Legacy()})
+	version := clusterversion.NewLocal(id.Step().Version())
+	e, err := engine.Open(engine.Config{Dir: dir, FS: fsys, Version: version})
 	if err != nil {
 		return Stock{}, err
 	}
@@ -81,7 +83,7 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 		if !consensus {
 			continue
 		}
-		h, err := of(cp.Config{Node: id.Node, Group: group, Engine: e})
+		h, err := of(cp.Config{Node: id.Node, Group: group, Engine: e, Version: version})
 		if err != nil {
 			return Stock{}, err
 		}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -82,13 +83,13 @@ func (n *Node) checkReady() {
 
 // status returns the state of the node and its replicas. It asks nobody.
 func (n *Node) status() *kvpb.StatusResponse {
-	health := n.Health()
+	health, step := n.Health(), n.member.Step()
 	resp := &kvpb.StatusResponse{
 		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready, Reasons: health.Reasons,
 		Draining: n.placement.Draining(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
 		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: stage.IsClosed(n.ready),
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
-		Format: kvpb.Format(n.member.Format()),
+		Format: protocol.ToFormat(step), UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
 	}
 	resp.Balancing = n.balancer.Progress()
 	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, n.replicas.System().Status()))

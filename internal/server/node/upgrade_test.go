@@ -1,12 +1,15 @@
 package node_test
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -92,39 +95,69 @@ func (c *upgrading) finish(dryRun bool) *kvpb.FinishUpgradeResponse {
 	return resp
 }
 
-// expect checks the format that the directories have durably, and that the engines of running nodes agree.
-func (c *upgrading) expect(want datadir.Format, names ...string) {
+// expect checks the step that the directories have durably, and that running nodes use its version.
+func (c *upgrading) expect(want clusterversion.Step, names ...string) {
 	c.t.Helper()
 	for _, name := range names {
 		id, err := datadir.ReadIdentity(c.disks[name].CrashClone(vfs.CrashCloneCfg{}), "/"+name)
-		if err != nil || id.Format() != want || (id.Version == 1) != (want == datadir.OldFormat) {
-			c.t.Errorf("%s has the identity %+v (%v), want format %d", name, id, err, want)
+		if err != nil || id.Step() != want || id.Version != want.Required() {
+			c.t.Errorf("%s has the identity %+v (%v), want step %d", name, id, err, want)
 		}
-		if n := c.nodes[name]; n != nil && n.Legacy() != (want < datadir.NewFormat) {
-			c.t.Errorf("the engine of %s has Legacy %v in format %d", name, n.Legacy(), want)
+		if n := c.nodes[name]; n != nil && n.ClusterVersion() != want.Version() {
+			c.t.Errorf("%s uses version %d at step %d", name, n.ClusterVersion(), want)
 		}
 	}
 }
 
-// joinAsEarlierRelease asks n1 to admit the node "earlier", which never runs.
-func (c *upgrading) joinAsEarlierRelease() error {
-	_, err := c.nodes["n1"].Admin().Join(c.t.Context(), &kvpb.JoinRequest{Node: &kvpb.Node{Name: "earlier", Addr: "earlier", Disk: 1}, Rights: true})
+// reach takes all steps up to the given one.
+func (c *upgrading) reach(step clusterversion.Step) {
+	c.t.Helper()
+	for s := first; s <= step; s++ {
+		c.nodes["n1"].RaiseStep(c.t, s)
+		time.Sleep(time.Second)
+	}
+}
+
+// joinAs asks n1 to admit the node "earlier", which never runs. Its release knows the given version.
+func (c *upgrading) joinAs(newest clusterversion.Version) error {
+	r := &kvpb.JoinRequest{Node: &kvpb.Node{Name: "earlier", Addr: "earlier", Disk: 1}, Rights: true}
+	if newest > 1 {
+		r.NewestFormat = kvpb.Format_FORMAT_NEW
+	}
+	if newest > 2 {
+		r.NewestVersion = uint32(newest)
+	}
+	_, err := c.nodes["n1"].Admin().Join(c.t.Context(), r)
 	return err
 }
 
+// eachUpgrade runs a test for each version after the first. Its cluster has the version before.
+func eachUpgrade(t *testing.T, test func(t *testing.T, c *upgrading, to clusterversion.Version)) {
+	for to := clusterversion.First + 1; to <= clusterversion.Newest; to++ {
+		t.Run(fmt.Sprint("to version ", to), func(t *testing.T) {
+			withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
+				c.reach((to - 1).Step())
+				test(t, c, to)
+			})
+		})
+	}
+}
+
+var first, newest = clusterversion.First.Step(), clusterversion.Newest.Step()
+
 var threeNodes = []string{"n1", "n2", "n3"}
 
-func TestNewClusterHasTheNewFormat(t *testing.T) {
+func TestNewClusterHasTheNewestVersion(t *testing.T) {
 	withUpgrading(t, false, threeNodes, func(t *testing.T, c *upgrading) {
-		c.expect(datadir.NewFormat, threeNodes...)
-		refused(t, c.joinAsEarlierRelease(), store.Denied, "earlier release")
+		c.expect(newest, threeNodes...)
+		refused(t, c.joinAs(clusterversion.Newest-1), store.Denied, "earlier release")
 		if resp := c.finish(true); !resp.Finished || len(resp.Nodes) != 3 {
 			t.Errorf("got %v, want three finished nodes", resp)
 		}
 	})
 }
 
-func TestFounderThatEndedEarlyRecordsTheNewFormat(t *testing.T) {
+func TestFounderThatEndedEarlyRecordsItsVersion(t *testing.T) {
 	withUpgrading(t, false, nil, func(t *testing.T, c *upgrading) {
 		n, err := node.Open(c.config("n1"))
 		if err != nil {
@@ -135,7 +168,7 @@ func TestFounderThatEndedEarlyRecordsTheNewFormat(t *testing.T) {
 		if err := n.Run(ended); err != nil {
 			t.Fatal(err)
 		}
-		c.oldFormat = true // only the directory knows the format now
+		c.oldFormat = true // only the directory knows the version now
 		c.start("n1")
 		if resp := c.finish(true); !resp.Finished {
 			t.Errorf("got %v, want it finished", resp)
@@ -143,7 +176,7 @@ func TestFounderThatEndedEarlyRecordsTheNewFormat(t *testing.T) {
 	})
 }
 
-func TestOldClusterKeepsItsFormatUntilTheUpgradeIsFinished(t *testing.T) {
+func TestOldClusterKeepsItsVersionUntilTheUpgradeIsFinished(t *testing.T) {
 	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
 		c.oldFormat = false
 		c.crash("n1")
@@ -152,17 +185,17 @@ func TestOldClusterKeepsItsFormatUntilTheUpgradeIsFinished(t *testing.T) {
 		if resp := c.finish(true); resp.Finished || resp.Format != kvpb.Format_FORMAT_OLD {
 			t.Errorf("a dry run returns %v", resp)
 		}
-		c.expect(datadir.OldFormat, "n1", "n2", "n3", "n4")
+		c.expect(first, "n1", "n2", "n3", "n4")
 
 		for range 2 {
 			if resp := c.finish(false); !resp.Finished {
 				t.Errorf("got %v, want it finished", resp)
 			}
-			c.expect(datadir.NewFormat, "n1", "n2", "n3", "n4")
+			c.expect(newest, "n1", "n2", "n3", "n4")
 		}
 		c.start("n5")
 		time.Sleep(time.Minute) // each node writes its identity again
-		c.expect(datadir.NewFormat, "n1", "n2", "n3", "n4", "n5")
+		c.expect(newest, "n1", "n2", "n3", "n4", "n5")
 	})
 }
 
@@ -172,7 +205,7 @@ func TestUpgradeChangesNothingWhileANodeIsAway(t *testing.T) {
 		if resp := c.finish(false); resp.Format != kvpb.Format_FORMAT_OLD || resp.Nodes[2].Answers {
 			t.Errorf("got %v, want the old format and no answer of n3", resp)
 		}
-		c.expect(datadir.OldFormat, threeNodes...)
+		c.expect(first, threeNodes...)
 		if _, err := c.nodes["n1"].Admin().RemoveNode(t.Context(), &kvpb.RemoveNodeRequest{Node: "n3", Dead: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -183,55 +216,85 @@ func TestUpgradeChangesNothingWhileANodeIsAway(t *testing.T) {
 }
 
 // n3 ends between the check and the first step. It could come back with an earlier release.
-func TestNoNodeUsesTheNewFormatBeforeAllArePrepared(t *testing.T) {
-	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
+func TestNoNodeUsesAVersionBeforeAllArePrepared(t *testing.T) {
+	eachUpgrade(t, func(t *testing.T, c *upgrading, to clusterversion.Version) {
+		prepared := to.Step() - 1
 		c.crash("n3")
-		c.nodes["n1"].RaiseFormat(t, datadir.Prepared)
-		if resp := c.finish(false); resp.Format != kvpb.Format_FORMAT_PREPARED {
+		time.Sleep(3 * time.Second)
+		c.nodes["n1"].RaiseStep(t, prepared)
+		if resp := c.finish(false); resp.Finished || resp.ClusterVersion != uint32(to-1) {
 			t.Errorf("without n3: %v", resp)
 		}
-		refused(t, c.joinAsEarlierRelease(), store.Denied, "earlier release")
+		refused(t, c.joinAs(to-1), store.Denied, "earlier release")
 		c.crash("n2")
 		c.start("n2")
 		c.start("n4")
-		c.expect(datadir.Prepared, "n1", "n2", "n4")
-		c.expect(datadir.OldFormat, "n3")
+		c.expect(prepared, "n1", "n2", "n4")
+		c.expect(prepared-1, "n3")
 
 		c.start("n3")
 		if resp := c.finish(false); !resp.Finished {
 			t.Errorf("with n3: %v", resp)
 		}
-		c.expect(datadir.NewFormat, "n1", "n2", "n3", "n4")
+		c.expect(newest, "n1", "n2", "n3", "n4")
 	})
 }
 
 func TestUpgradeWaitsForAnEarlierReleaseThatHasJustJoined(t *testing.T) {
-	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
-		if err := c.joinAsEarlierRelease(); err != nil {
+	eachUpgrade(t, func(t *testing.T, c *upgrading, to clusterversion.Version) {
+		if err := c.joinAs(to - 1); err != nil {
 			t.Fatal(err)
 		}
-		c.nodes["n1"].RaiseFormat(t, datadir.Prepared)
-		if resp := c.finish(false); resp.Format != kvpb.Format_FORMAT_PREPARED {
+		c.nodes["n1"].RaiseStep(t, to.Step()-1)
+		if resp := c.finish(false); resp.Finished {
 			t.Errorf("got %v, want it to wait", resp)
 		}
-		c.expect(datadir.Prepared, threeNodes...)
+		c.expect(to.Step()-1, threeNodes...)
 	})
 }
 
 func TestNodeThatMissedTheLastStepTakesItByItself(t *testing.T) {
-	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
-		c.nodes["n1"].RaiseFormat(t, datadir.Prepared)
-		time.Sleep(time.Second)
+	eachUpgrade(t, func(t *testing.T, c *upgrading, to clusterversion.Version) {
+		c.reach(to.Step() - 1)
 		c.crash("n3")
-		c.nodes["n1"].RaiseFormat(t, datadir.NewFormat)
-		c.expect(datadir.Prepared, "n3")
+		time.Sleep(3 * time.Second)
+		c.nodes["n1"].RaiseStep(t, to.Step())
+		c.expect(to.Step()-1, "n3")
 		c.start("n3")
 		time.Sleep(time.Second)
-		c.expect(datadir.NewFormat, threeNodes...)
+		c.expect(to.Step(), threeNodes...)
 	})
 }
 
-func TestRecoveredClusterKeepsTheNewFormat(t *testing.T) {
+// Released callers of FinishUpgrade ask for confirmation if the format is old, and wait until it is new.
+func TestFormatTellsTheProgressToTheNewestVersion(t *testing.T) {
+	withUpgrading(t, true, []string{"n1"}, func(t *testing.T, c *upgrading) {
+		last := map[clusterversion.Step]kvpb.Format{newest - 1: kvpb.Format_FORMAT_PREPARED, newest: kvpb.Format_FORMAT_NEW}
+		for step := first; step <= newest; step++ {
+			c.nodes["n1"].RaiseStep(t, step)
+			resp, want := c.finish(true), cmp.Or(last[step], kvpb.Format_FORMAT_OLD)
+			if resp.Format != want || resp.Nodes[0].Format != want || resp.Finished != (step == newest) {
+				t.Errorf("step %d: got %v, want %v", step, resp, want)
+			}
+		}
+	})
+}
+
+// Nodes of release 985fcee3 use the floor if all nodes have a record.
+func TestFloorReaderRecordsExistOnlyAtVersionTwo(t *testing.T) {
+	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
+		for step := first; step <= newest; step++ {
+			c.reach(step)
+			for _, name := range threeNodes {
+				if found := c.nodes["n1"].CatalogHas(t, "floor-reader/"+name); found != (step.Version() == 2) {
+					t.Errorf("step %d: the record of %s exists: %v", step, name, found)
+				}
+			}
+		}
+	})
+}
+
+func TestRecoveredClusterKeepsItsVersion(t *testing.T) {
 	withUpgrading(t, true, threeNodes, func(t *testing.T, c *upgrading) {
 		c.finish(false)
 		for _, name := range threeNodes {
@@ -241,7 +304,7 @@ func TestRecoveredClusterKeepsTheNewFormat(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start("n1")
-		c.expect(datadir.NewFormat, "n1")
+		c.expect(newest, "n1")
 		if resp := c.finish(true); resp.Format != kvpb.Format_FORMAT_NEW {
 			t.Errorf("the catalog has %v", resp)
 		}
@@ -256,11 +319,11 @@ func TestDirectoryOfALaterReleaseIsRefusedAndNotTouched(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.Write([]byte(`{"version": 3, "node": "n1"}`)); err != nil {
+		if _, err := f.Write(fmt.Appendf(nil, `{"version": %d, "node": "n1"}`, clusterversion.Newest+1)); err != nil {
 			t.Fatal(err)
 		}
 		_, err = node.Open(cfg)
-		refused(t, err, store.Corrupt, "version 3")
+		refused(t, err, store.Corrupt, fmt.Sprint("version ", clusterversion.Newest+1))
 		if names, err := cfg.Storage.FS.List("/"); err != nil || len(names) != 1 {
 			t.Errorf("the directory has %q, %v", names, err)
 		}
@@ -273,7 +336,7 @@ func TestManyGroupsNeedAFinishedUpgrade(t *testing.T) {
 			_, err := c.nodes["n1"].Admin().CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "wide", Mode: "ap", Groups: 17})
 			return err
 		}
-		refused(t, create(), store.Unsupported, "the limit is 16 until the upgrade")
+		refused(t, create(), store.Unsupported, "version 2 is needed for more than 16 groups")
 		c.finish(false)
 		if err := create(); err != nil {
 			t.Error(err)

@@ -94,7 +94,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		return p, err
 	}
 	p.replicas, err = replicas.Open(replicas.Config{
-		Node: n.cfg.Node, Founder: id.Founder, Engine: n.engine, Mux: p.mux, Pool: p.pool,
+		Node: n.cfg.Node, Founder: id.Founder, Engine: n.engine, Version: n.version, Mux: p.mux, Pool: p.pool,
 		OpenLog: n.cfg.logFor, Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
 		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.faults.Clock(n.cfg.Clock),
 		Recent:  recent.NewBudget(divide(n.cfg.Memory).recent),

@@ -180,8 +180,8 @@ type holder interface {
 // Holdings describes the replicas of one node. It has only the groups that the node serves.
 type Holdings map[store.GroupID]token.Holding
 
-// Holdings compares the replicas of a node with the entries in d, in one call. The error is Unsupported
-// if the node is of a release without this call.
+// Holdings compares the replicas of a node with the entries in d, in one call. The cluster version
+// must allow that.
 func (p *Pool) Holdings(ctx context.Context, to string, d token.Deps) (Holdings, error) {
 	list := new(kvpb.Holdings)
 	for group, entry := range d.All() {
@@ -190,9 +190,6 @@ func (p *Pool) Holdings(ctx context.Context, to string, d token.Deps) (Holdings,
 	payload, err := proto.Marshal(list)
 	if err == nil {
 		payload, err = Peers{pool: p, holdings: true}.Call(ctx, to, payload)
-	}
-	if errors.Is(err, store.Unavailable) && store.AsError(err).Node == to { // it has no replica of group 0/0
-		return nil, &store.Error{Code: store.Unsupported, Op: "peer", Node: to, Msg: "the node is of an earlier release"}
 	}
 	if err != nil {
 		return nil, err

@@ -250,8 +250,9 @@ func (d *Diagnosis) versions(e Examination) {
 	}
 	if e.Upgrading {
 		d.add(Finding{
-			Severity: Warning, What: "the upgrade is not finished: nodes write the old format, which is slower with large values",
-			Try: "kvctl cluster upgrade, once all nodes run this release and none has to go back",
+			Severity: Warning,
+			What:     fmt.Sprintf("the upgrade is not finished: the cluster has version %d, and nodes know a newer one", e.ClusterVersion),
+			Try:      "kvctl cluster upgrade, once all nodes run this release and none has to go back",
 		})
 	}
 }

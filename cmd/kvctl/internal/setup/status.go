@@ -61,7 +61,8 @@ func (cs *Commands) statusTable(s clusterstate.State) {
 	fmt.Fprintf(cs.ui.Out, "cluster %s\n", s.Name)
 	cs.nodeTable(s.Nodes)
 	if s.Upgrading {
-		fmt.Fprintln(cs.ui.Out, "the upgrade is not finished; when all nodes run this release: kvctl cluster upgrade")
+		fmt.Fprintf(cs.ui.Out, "the upgrade is not finished (cluster version %d); ", s.ClusterVersion)
+		fmt.Fprintln(cs.ui.Out, "when all nodes run this release: kvctl cluster upgrade")
 	}
 	if s.Balancing != (clusterstate.Balancing{}) {
 		fmt.Fprintln(cs.ui.Out, describeBalancing(s.Balancing))

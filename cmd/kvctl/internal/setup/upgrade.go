@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -24,10 +25,10 @@ func (cs *Commands) upgradeCommand() *cobra.Command {
 	var patience time.Duration
 	var consent *cli.Confirmation
 	cmd := &cobra.Command{
-		Use: "upgrade", Short: "finish an upgrade: change all nodes to the new format of stored data", Args: cli.RangeArgs(0, 0),
-		Long: "Finish an upgrade, once all nodes run this release. Until then they write the format of the earlier\n" +
-			"releases, and the cluster can go back. Afterwards it cannot. Clients can go on reading and writing.\n" +
-			"Nothing is changed unless every node answers and knows the new format. If the command is\n" +
+		Use: "upgrade", Short: "finish an upgrade: raise the cluster version", Args: cli.RangeArgs(0, 0),
+		Long: "Finish an upgrade, once all nodes run this release. Until then the cluster keeps its version, uses only\n" +
+			"what that allows, and can go back. Afterwards it cannot. Clients can go on reading and writing.\n" +
+			"Nothing is changed unless every node answers and knows the new version. If the command is\n" +
 			"interrupted, repeat it.",
 		Example: `  kvctl cluster upgrade --dry-run
   kvctl cluster upgrade --yes --seeds 10.0.0.1:7400 --certs ./alice`,
@@ -54,9 +55,11 @@ func (cs *Commands) upgradeCommand() *cobra.Command {
 
 // upgrade is the state of an upgrade. Encoded as JSON it is what cluster upgrade prints.
 type upgrade struct {
-	Format   string       `json:"format"` // of the cluster: old, prepared or new
-	Finished bool         `json:"finished"`
-	Nodes    []nodeFormat `json:"nodes"`
+	Format         string       `json:"format"` // progress to NewestVersion: old, prepared or new
+	ClusterVersion uint32       `json:"cluster_version"`
+	NewestVersion  uint32       `json:"newest_version"`
+	Finished       bool         `json:"finished"`
+	Nodes          []nodeFormat `json:"nodes"`
 
 	begun   bool     // the cluster cannot go back
 	waiting []string // the nodes that the next step waits for, each with the reason
@@ -64,9 +67,10 @@ type upgrade struct {
 }
 
 type nodeFormat struct {
-	ID      string `json:"id"`
-	Version string `json:"version"`
-	Format  string `json:"format"`
+	ID             string `json:"id"`
+	Version        string `json:"version"`
+	Format         string `json:"format"`
+	ClusterVersion uint32 `json:"cluster_version"`
 }
 
 func formatName(f kvpb.Format) string {
@@ -74,10 +78,13 @@ func formatName(f kvpb.Format) string {
 }
 
 func upgradeOf(r *kvpb.FinishUpgradeResponse) upgrade {
-	u := upgrade{Format: formatName(r.GetFormat()), Finished: r.GetFinished(), begun: r.GetFormat() > kvpb.Format_FORMAT_OLD}
+	u := upgrade{
+		Format: formatName(r.GetFormat()), ClusterVersion: r.GetClusterVersion(), NewestVersion: r.GetNewestVersion(),
+		Finished: r.GetFinished(), begun: r.GetFormat() > kvpb.Format_FORMAT_OLD,
+	}
 	for _, n := range r.GetNodes() {
 		name := n.GetNode()
-		u.Nodes = append(u.Nodes, nodeFormat{name, n.GetVersion(), formatName(n.GetFormat())})
+		u.Nodes = append(u.Nodes, nodeFormat{name, n.GetVersion(), formatName(n.GetFormat()), n.GetClusterVersion()})
 		switch {
 		case !n.GetAnswers():
 			u.waiting = append(u.waiting, name+" does not answer")
@@ -85,7 +92,7 @@ func upgradeOf(r *kvpb.FinishUpgradeResponse) upgrade {
 		case n.GetFormat() == kvpb.Format_FORMAT_UNSPECIFIED:
 			u.waiting = append(u.waiting, name+" runs an earlier release")
 			u.try = append(u.try, "restart "+name+" with this release")
-		case n.GetFormat() < r.GetFormat():
+		case n.GetFormat() < r.GetFormat(), n.GetClusterVersion() < r.GetClusterVersion():
 			u.waiting = append(u.waiting, name+" has not changed its directory yet")
 		}
 	}
@@ -108,13 +115,15 @@ func (u upgrade) unfinished(cause error) error {
 	return &store.Error{Code: store.Unavailable, Op: "upgrade", Msg: msg, Cause: cause, Try: try}
 }
 
-// callUpgrade calls FinishUpgrade at any node that has this call.
+// callUpgrade calls FinishUpgrade at any node that knows the newest cluster version.
 func callUpgrade(ctx context.Context, c localcluster.Cluster, dryRun bool) (upgrade, error) {
 	var resp *kvpb.FinishUpgradeResponse
-	var failure error // of the last node that has the call
+	var failure error // of the last such node
 	err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
 		resp, err = admin.FinishUpgrade(ctx, &kvpb.FinishUpgradeRequest{DryRun: dryRun})
-		if err = protocol.FromStatus(err); !errors.Is(err, store.Unsupported) {
+		err = protocol.FromStatus(err)
+		knowsLess := err == nil && clusterversion.Version(resp.GetNewestVersion()) < clusterversion.Newest
+		if !knowsLess && !errors.Is(err, store.Unsupported) {
 			failure = err
 		} else if failure == nil {
 			return &store.Error{
@@ -152,12 +161,13 @@ func confirmUpgrade(cmd *cobra.Command, consent *cli.Confirmation, u upgrade) er
 // upgradePause is the time between two calls that continue an upgrade.
 const upgradePause = 500 * time.Millisecond
 
-// finishUpgrade continues the upgrade u until all nodes have the new format. It waits for nodes that fail
+// finishUpgrade continues the upgrade u until all nodes use the new version. It waits for nodes that fail
 // meanwhile.
 func (cs *Commands) finishUpgrade(ctx context.Context, c localcluster.Cluster, u upgrade, patience time.Duration) (upgrade, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	cs.ui.Progress("changing %s to the new format; earlier releases cannot run them afterwards", format.Count(len(u.Nodes), "node"))
+	cs.ui.Progress("raising %s to cluster version %d; earlier releases cannot run them afterwards",
+		format.Count(len(u.Nodes), "node"), u.NewestVersion)
 	for said := ""; ; {
 		next, err := callUpgrade(ctx, c, false)
 		switch {
@@ -179,14 +189,15 @@ func (cs *Commands) finishUpgrade(ctx context.Context, c localcluster.Cluster, u
 }
 
 func (cs *Commands) upgradeTable(u upgrade) {
-	rows := [][]string{{"NODE", "VERSION", "FORMAT"}}
+	rows := [][]string{{"NODE", "VERSION", "FORMAT", "CLUSTER VERSION"}}
 	for _, n := range u.Nodes {
-		rows = append(rows, []string{n.ID, n.Version, n.Format})
+		rows = append(rows, []string{n.ID, n.Version, n.Format, fmt.Sprint(n.ClusterVersion)})
 	}
 	cs.ui.Table(rows)
 	if u.Finished {
-		fmt.Fprintf(cs.ui.Out, "%s the upgrade is finished: all nodes use the new format\n", cs.ui.Green("✓"))
+		fmt.Fprintf(cs.ui.Out, "%s the upgrade is finished: all nodes use cluster version %d\n", cs.ui.Green("✓"), u.ClusterVersion)
 		return
 	}
-	fmt.Fprintln(cs.ui.Out, "all nodes are ready; kvctl cluster upgrade finishes the upgrade, and then there is no way back")
+	fmt.Fprintf(cs.ui.Out, "all nodes are ready; kvctl cluster upgrade raises the cluster to version %d, and then there is no way back\n",
+		u.NewestVersion)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
@@ -36,12 +37,15 @@ func TestUpgradeNamesANodeThatIsDownAndFinishesWithIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		u, err := checkUpgrade(ctx, c, time.Minute)
-		if err != nil || u.Format != "old" || !target.ReportedState(ctx, c).Upgrading {
+		if err != nil || u.Format != "old" || u.ClusterVersion != 1 || !target.ReportedState(ctx, c).Upgrading {
 			t.Fatalf("before the upgrade: %+v, %v", u, err)
 		}
 		u, err = New(&cli.Console{Out: io.Discard, Err: io.Discard, Getenv: func(string) string { return "" }}, nil).finishUpgrade(ctx, c, u, time.Minute)
-		if err != nil || !u.Finished || u.Nodes[2].Format != "new" || target.ReportedState(ctx, c).Upgrading {
+		if err != nil || !u.Finished || u.Nodes[2].Format != "new" {
 			t.Errorf("after the upgrade: %+v, %v", u, err)
+		}
+		if s := target.ReportedState(ctx, c); s.Upgrading || s.ClusterVersion != clusterversion.Newest {
+			t.Errorf("the state after the upgrade: %+v", s)
 		}
 	})
 }

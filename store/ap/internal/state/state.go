@@ -180,7 +180,7 @@ func (s *state) apply(e *codec.Entry) error {
 	after := s.pruned(causal.Apply(before, e.Write), e.Dot)
 	var links []engine.Link
 	var value engine.ValueID
-	if len(e.Value) >= engine.LargeValue && isSole(after) && after[0].Dot == e.Dot && !s.space.Engine().Legacy() {
+	if len(e.Value) >= engine.LargeValue && isSole(after) && after[0].Dot == e.Dot && s.space.Engine().CanLink() {
 		// A peer's entry may repeat a field, and then the last one counts.
 		if links = entryValues.Links(e.Raw, s.position+1); len(links) == 1 && links[0].Size == len(e.Value) {
 			value = links[0].Value

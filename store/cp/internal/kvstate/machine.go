@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -26,11 +27,12 @@ import (
 
 // Config opens the state of one replica.
 type Config struct {
-	Node   string
-	Group  store.GroupID
-	Engine *engine.Engine
-	Recent *recent.Budget // optional
-	Tap    tap.Port       // is told when entries were applied; optional
+	Node    string
+	Group   store.GroupID
+	Engine  *engine.Engine
+	Version *clusterversion.Local
+	Recent  *recent.Budget // optional
+	Tap     tap.Port       // is told when entries were applied; optional
 }
 
 // Machine is the replicated state machine. The log calls Apply and Restore from one

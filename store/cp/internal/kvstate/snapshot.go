@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -42,7 +43,7 @@ func (m *Machine) Snapshot() (raftgroup.Snapshot, error) {
 		return nil, err
 	}
 	meta, err := v.Meta()
-	if err == nil && meta.Restoring != 0 && m.cfg.Engine.Legacy() {
+	if err == nil && meta.Restoring != 0 && !m.cfg.Version.Allows(clusterversion.SnapshotMarkers) {
 		err = errRestoring
 	}
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -64,6 +65,7 @@ type fsm struct {
 	dog     *watchdog // writes of the state are not synced, but block if the disk does not answer
 	log     *storage
 	engine  *engine.Engine
+	version *clusterversion.Local
 
 	broken   error                             // the first error
 	applying wake.Broadcast                    // entries are being applied
@@ -133,7 +135,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	switch {
 	case f.broken != nil:
 		return nil, f.broken
-	case f.engine.Legacy():
+	case !f.version.Allows(clusterversion.SnapshotMarkers):
 		return f.captureCopy()
 	}
 	applied, _ := f.machine.Applied()

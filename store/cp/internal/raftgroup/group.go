@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -29,6 +30,7 @@ type Config struct {
 	Group       store.GroupID
 	Bootstrap   []string // the first members; ignored once there is a log
 	Engine      *engine.Engine
+	Version     *clusterversion.Local
 	OpenLog     raftlog.Factory
 	Mux         *Mux
 	Peers       Peers
@@ -134,7 +136,7 @@ func Open(cfg Config) (g *Group, err error) {
 	g = &Group{cfg: cfg, inst: inst, refused: make(chan struct{}, 1)}
 	g.dog = &watchdog{fail: inst.fail, progress: cfg.Engine.Progress}
 	g.log = &storage{inst: inst, dog: g.dog, machine: cfg.Machine, cut: cfg.Cut, retention: newRetention(cfg)}
-	g.fsm = &fsm{machine: cfg.Machine, inst: inst, dog: g.dog, log: g.log, engine: cfg.Engine}
+	g.fsm = &fsm{machine: cfg.Machine, inst: inst, dog: g.dog, log: g.log, engine: cfg.Engine, version: cfg.Version}
 	g.timers = &timers{timing: cfg.Timing, inst: inst, log: g.log, mux: cfg.Mux, logger: cfg.Events.Logger}
 	g.calls = &caller{peers: cfg.Peers, lineage: cfg.Lineage}
 	g.rounds = &rounds{inst: inst, machine: cfg.Machine, calls: g.calls, timers: g.timers, tap: cfg.Tap, requests: make(chan *indexRequest)}

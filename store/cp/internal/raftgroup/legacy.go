@@ -11,7 +11,7 @@ import (
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
-// Earlier releases know no markers. While the engine is Legacy, each snapshot that a member takes is
+// Until the cluster version allows markers, each snapshot that a member takes is
 // a copy of its whole state. This file has all that is needed only for that.
 
 // cutLegacyLog takes a snapshot if the log has grown by too many bytes, and then removes the entries

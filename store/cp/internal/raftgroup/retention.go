@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 	"github.com/dialkv/dialkv/store/cp/internal/wake"
@@ -68,10 +69,10 @@ func (g *Group) compact(ctx context.Context) {
 	r := g.log.retention
 	for {
 		var err error
-		var upgraded <-chan struct{}
+		upgraded := g.cfg.Version.Raised()
 		due, pause := r.due, reviewEvery
-		if g.cfg.Engine.Legacy() {
-			upgraded, pause = g.cfg.Engine.Upgraded(), g.cfg.Compaction.Interval
+		if !g.cfg.Version.Allows(clusterversion.SnapshotMarkers) {
+			pause = g.cfg.Compaction.Interval
 			err = g.cutLegacyLog(ctx)
 		} else {
 			err = errors.Join(g.replaceCopies(), g.cutLog(ctx))

@@ -1,6 +1,6 @@
 // Package admin serves the admin API of a node: keyspaces and leaders (server.go), the removal of nodes
 // (remove.go), balancing (balancing.go), users and gossip keys (security.go), the data of single replicas
-// (data.go), the format of stored data (upgrade.go), backups (backup.go), and injected faults (faults.go). A
+// (data.go), the cluster version (upgrade.go), backups (backup.go), and injected faults (faults.go). A
 // handler checks its request, calls the part that owns the state, and waits for the result.
 package admin
 

@@ -16,10 +16,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
-	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -35,7 +35,7 @@ const (
 	readerPrefix   = "floor-reader/"
 	nextIDKey      = "next-keyspace-id"
 	gossipKey      = "gossip-keys"
-	formatKey      = "format"
+	stepKey        = "format"
 	pausedKey      = "balancing-paused"
 	restoredPrefix = "restored/"
 	lastBackupKey  = "last-backup"
@@ -79,10 +79,10 @@ type view struct {
 	roles   []auth.Role
 	access  *auth.Table // of users and roles
 	gossip  GossipKeys
-	format  datadir.Format // 0 without a record
-	paused  bool           // balancing is paused
-	readers []string       // nodes whose release knows the floor
-	backup  time.Time      // when the last recorded backup began; zero without a record
+	step    clusterversion.Step // of which Topology.Version is the version
+	paused  bool                // balancing is paused
+	readers []string            // nodes with a record for release 985fcee3: see MirrorVersion
+	backup  time.Time           // when the last recorded backup began; zero without a record
 	floor   *Floor
 	next    chan struct{} // closed when there is a newer view that differs in more than the floor
 }
@@ -90,7 +90,10 @@ type view struct {
 // New returns a catalog over the node's own replica. Follow fills it.
 func New(local Local, remote Store) *Catalog {
 	c := &Catalog{local: local, remote: remote, synced: make(chan struct{})}
-	c.view.Store(&view{next: make(chan struct{}), access: auth.NewTable(nil, nil), floor: newFloor(nil, nil, token.Deps{})})
+	c.view.Store(&view{
+		next: make(chan struct{}), step: clusterversion.First.Step(),
+		access: auth.NewTable(nil, nil), floor: newFloor(nil, nil, token.Deps{}),
+	})
 	return c
 }
 
@@ -135,7 +138,10 @@ func (c *Catalog) advance(ctx context.Context) (*view, error) {
 }
 
 func (c *Catalog) load(ctx context.Context) (*view, error) {
-	v := &view{next: make(chan struct{}), closed: make(map[store.GroupID][]Closure), floor: new(Floor)}
+	v := &view{
+		next: make(chan struct{}), step: clusterversion.First.Step(),
+		closed: make(map[store.GroupID][]Closure), floor: new(Floor),
+	}
 	var state store.Entry
 	for from, more, first := "", true, true; more; first = false {
 		page, err := c.local.Read(ctx, store.Query{Page: from, Level: store.Eventual, Limit: store.MaxPage})
@@ -152,6 +158,7 @@ func (c *Catalog) load(ctx context.Context) (*view, error) {
 		}
 		from, more = page.Next, page.Next != ""
 	}
+	v.Version = v.step.Version()
 	v.access = auth.NewTable(v.users, v.roles)
 	slices.SortFunc(v.floor.records, func(a, b floorRecord) int { return cmp.Compare(a.created, b.created) })
 	v.floor = newFloor(state, v.floor.records, joinRecords(v.floor.records))
@@ -164,9 +171,9 @@ func (v *view) add(item store.Item) error {
 		g, err := decodeGossip(item.Values[0])
 		v.gossip = g
 		return err
-	case item.Key == formatKey:
-		f, err := decodeFormat(item.Values[0])
-		v.format = f
+	case item.Key == stepKey:
+		step, err := decodeStep(item.Values[0])
+		v.step = step
 		return err
 	case item.Key == pausedKey:
 		v.paused = true

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -123,23 +122,6 @@ func (f *Floor) RecordsAfter(revision uint64) int { return len(f.createdIn(revis
 // createdIn returns the records that were created after one revision, and up to another.
 func (f *Floor) createdIn(after, upTo uint64) []floorRecord {
 	return slices.DeleteFunc(slices.Clone(f.records), func(r floorRecord) bool { return r.created <= after || r.created > upTo })
-}
-
-// AddFloorReader records that the release of a node knows the floor.
-func (c *Catalog) AddFloorReader(ctx context.Context, node string) error {
-	if slices.Contains(c.view.Load().readers, node) {
-		return nil
-	}
-	return c.remote.Put(ctx, readerPrefix+node, nil, store.Condition{})
-}
-
-// FloorUsable reports whether all nodes know the floor. A node of an earlier release ignores marks, and
-// would show an effect without its cause.
-func (c *Catalog) FloorUsable() bool {
-	v := c.view.Load()
-	return len(v.Nodes) > 0 && !slices.ContainsFunc(v.Nodes, func(n shard.Node) bool {
-		return n.State != shard.Dead && !slices.Contains(v.readers, n.Name)
-	})
 }
 
 // Spill adds dependencies to the floor, and returns a mark that stands for them. The caller must have

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -76,7 +75,7 @@ func newHistory(t *testing.T) (*history, *Catalog) {
 	t.Helper()
 	h := &history{items: map[string]store.Item{}}
 	c := New(h, h)
-	catchUp(t, c, c.AddFloorReader(t.Context(), "n1"))
+	catchUp(t, c, h.Put(t.Context(), stepKey, []byte("3"), store.Condition{}))
 	return h, c
 }
 
@@ -105,7 +104,8 @@ func TestFloorChangesWithoutAReload(t *testing.T) {
 	if h.reads != reads || c.Next() != next {
 		t.Error("the catalog was read again")
 	}
-	if catchUp(t, c, c.AddFloorReader(t.Context(), "n2")); c.Next() == next || c.Floor().Deps.Len() != 2 {
+	catchUp(t, c, h.Put(t.Context(), pausedKey, nil, store.Condition{}))
+	if c.Next() == next || c.Floor().Deps.Len() != 2 {
 		t.Error("another change was not announced, or has changed the floor")
 	}
 }
@@ -118,22 +118,5 @@ func TestMarkEndsWithTheRecordsUpToIt(t *testing.T) {
 	catchUp(t, c, c.CompactFloor(t.Context(), 0, c.Floor().Revision(), first.Join(third)))
 	if f := c.Floor(); f.Needs(oldest) || !f.Needs(middle) || !f.Needs(newest) || f.Deps.Len() != 1 {
 		t.Errorf("needed: %v, %v, %v; the floor has %d groups", f.Needs(oldest), f.Needs(middle), f.Needs(newest), f.Deps.Len())
-	}
-}
-
-func TestFloorIsNotUsedWithANodeOfAnEarlierRelease(t *testing.T) {
-	h, c := newHistory(t)
-	for _, name := range []string{"n1", "n2"} {
-		record, err := encodeNode(shard.Node{Name: name})
-		if err == nil {
-			err = h.Put(t.Context(), nodePrefix+name, record, store.Condition{})
-		}
-		catchUp(t, c, err)
-	}
-	if c.FloorUsable() {
-		t.Error("the floor is usable although n2 does not know it")
-	}
-	if catchUp(t, c, c.AddFloorReader(t.Context(), "n2")); !c.FloorUsable() {
-		t.Error("the floor is not usable although all nodes know it")
 	}
 }

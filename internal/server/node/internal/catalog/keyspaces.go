@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
-	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -22,7 +22,7 @@ const (
 	maxReplicas     = 7
 	defaultReplicas = 5
 	maxGroups       = 256
-	maxOldGroups    = 16 // until the upgrade is finished
+	maxOldGroups    = 16 // without clusterversion.ManyGroups
 	idAttempts      = 8  // concurrent creations one may lose to before giving up
 )
 
@@ -107,20 +107,18 @@ func (s Spec) check() error {
 	return nil
 }
 
-// checkUpgraded returns Unsupported for a keyspace with many groups while a node may run an earlier release.
-// Such a node does not know the floor, without which a session or a group can name at most 32 groups.
+// checkUpgraded returns Unsupported for a keyspace with more groups than the cluster version allows. Without
+// the floor, a session or a group can name at most 32 groups.
 func (c *Catalog) checkUpgraded(ctx context.Context, s Spec) error {
-	if s.Groups <= maxOldGroups || c.Format() >= datadir.NewFormat {
+	if s.Groups <= maxOldGroups {
 		return nil
 	}
-	if format, err := c.ReadFormat(ctx); err != nil || format >= datadir.NewFormat {
+	if allowed, err := c.Allows(ctx, clusterversion.ManyGroups); err != nil || allowed {
 		return err
 	}
-	return &store.Error{
-		Code: store.Unsupported, Keyspace: s.Name,
-		Msg: fmt.Sprintf("%d groups: the limit is %d until the upgrade of the cluster is finished", s.Groups, maxOldGroups),
-		Try: fmt.Sprintf("kvctl cluster upgrade, or at most %d groups", maxOldGroups),
-	}
+	e := clusterversion.ManyGroups.Refusal()
+	e.Keyspace, e.Try = s.Name, fmt.Sprintf("kvctl cluster upgrade, or at most %d groups", maxOldGroups)
+	return e
 }
 
 // AlterKeyspace records how many members each group of a keyspace should have. The catalog's leader

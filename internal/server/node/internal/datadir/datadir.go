@@ -1,5 +1,5 @@
 // Package datadir stores what a node records about itself in its data directory, beside the data of its
-// replicas: its [Identity] with its [Format], the [Groups] of which it has data, and the [Runs] of other
+// replicas: its [Identity] with the cluster version, the [Groups] of which it has data, and the [Runs] of other
 // nodes that it has met.
 package datadir
 
@@ -17,6 +17,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/store"
@@ -25,7 +26,9 @@ import (
 // Identity identifies the node of a data directory. It is written when the node has started or
 // joined a cluster, and at every start.
 type Identity struct {
-	Version int    `json:"version"`
+	// Version is the cluster version that a release must know to open the directory.
+	Version clusterversion.Version `json:"version"`
+
 	Cluster string `json:"cluster"` // 32 hex digits
 	Node    string `json:"node"`
 	Disk    uint64 `json:"disk"`    // drawn with the directory: a wiped disk is another node
@@ -33,8 +36,26 @@ type Identity struct {
 	Start   uint64 `json:"start"`   // of the last process; see StartAfter
 	// Certified is set for a founder whose certificate has given the cluster its ID.
 	Certified bool `json:"certified,omitempty"`
-	// Upgraded and Version record the format of the directory: see Format.
+	// Upgraded is set if Version is in use, and not only prepared.
 	Upgraded bool `json:"upgraded,omitempty"`
+}
+
+// Step returns how far the directory is upgraded.
+func (id Identity) Step() clusterversion.Step {
+	switch {
+	case id.Version <= clusterversion.First:
+		return clusterversion.First.Step()
+	case !id.Upgraded:
+		return id.Version.Step() - 1
+	}
+	return id.Version.Step()
+}
+
+// RaiseStep sets the step, unless the directory is further already. The caller must save the identity.
+func (id *Identity) RaiseStep(s clusterversion.Step) {
+	if s > id.Step() {
+		id.Version, id.Upgraded = s.Required(), s.Version() == s.Required()
+	}
 }
 
 const identityFile = "identity.json"
@@ -45,7 +66,7 @@ func LoadIdentity(e *engine.Engine, node string) (Identity, error) {
 	id, err := readFile(e.FS(), e.Path(identityFile))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return Identity{Version: oldVersion, Node: node, Disk: rand.Uint64()}, nil
+		return Identity{Version: clusterversion.First, Node: node, Disk: rand.Uint64()}, nil
 	case err != nil:
 		return Identity{}, err
 	case id.Node != node:
@@ -92,7 +113,7 @@ func readFile(fsys vfs.FS, path string) (Identity, error) {
 		return Identity{}, fmt.Errorf("node: %w", err)
 	}
 	var id Identity
-	if err := json.Unmarshal(b, &id); err != nil || id.Version != oldVersion && id.Version != newVersion {
+	if err := json.Unmarshal(b, &id); err != nil || id.Version < clusterversion.First || id.Version > clusterversion.Newest {
 		return Identity{}, &store.Error{Code: store.Corrupt, Cause: err, Msg: fmt.Sprintf("%s does not say whose directory this is (version %d)", path, id.Version)}
 	}
 	return id, nil

@@ -2,8 +2,11 @@ package join
 
 import (
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
@@ -13,18 +16,16 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Format returns the format that the data directory has on disk.
-func (m *Member) Format() datadir.Format { return datadir.Format(m.format.Load()) }
+// Step returns the step of an upgrade that the data directory has on disk.
+func (m *Member) Step() clusterversion.Step { return clusterversion.Step(m.step.Load()) }
 
-// save writes the identity, and only then lets the engine use the format that it names.
+// save writes the identity, and only then lets the node use the version that it names.
 func (m *Member) save(id datadir.Identity) error {
 	if err := id.Save(m.cfg.Engine); err != nil {
 		return err
 	}
-	if !id.Legacy() {
-		m.cfg.Engine.Upgrade()
-	}
-	m.format.Store(uint32(id.Format()))
+	m.cfg.Version.Raise(id.Step().Version())
+	m.step.Store(uint32(id.Step()))
 	return nil
 }
 
@@ -37,27 +38,28 @@ func dateEvery(nodes int) time.Duration {
 	return max(time.Minute, time.Duration(nodes)*time.Minute/datesPerMinute)
 }
 
-// RenewIdentity writes the identity again after each dateEvery, and when the catalog has a later format than
+// RenewIdentity writes the identity again after each dateEvery, and when the catalog has a later step than
 // the directory. Each time it writes a larger number of the start and tells the others. So they also
 // recognize copies that were made since the last start, except for the latest.
 func (m *Member) RenewIdentity(ctx context.Context, c *catalog.Catalog, gossip *membership.Members) error {
 	for id := m.id; ; {
-		was := m.Format()
+		was := m.Step()
 		wait, cancel := context.WithTimeout(ctx, dateEvery(len(c.Topology().Nodes)))
-		c.Await(wait, func() bool { return c.Format() > was })
+		c.Await(wait, func() bool { return c.Step() > was })
 		cancel()
 		if ctx.Err() != nil {
 			return nil
 		}
 		id.Start = datadir.StartAfter(id.Start, m.cfg.Clock())
-		id.RaiseFormat(c.Format())
+		id.RaiseStep(c.Step())
 		if err := m.save(id); err != nil {
 			m.cfg.Logger.Warn("the identity could not be written to the data directory", "node", m.cfg.Node, "error", err)
 			_ = sleep.For(ctx, recordPause) // the loop checks ctx
 			continue
 		}
-		if id.Format() > was {
-			m.cfg.Logger.Info("the data directory was upgraded, and earlier releases refuse it", "node", m.cfg.Node, "format", kvpb.Format(id.Format()))
+		if id.Step() > was {
+			m.cfg.Logger.Info("the data directory was upgraded, and releases without the required version refuse it",
+				"node", m.cfg.Node, "cluster_version", id.Step().Version(), "required", id.Step().Required())
 		}
 		if err := gossip.SetMeta(peers.Meta{Start: m.id.Start, Written: id.Start}.Encode()); err != nil {
 			return err
@@ -65,23 +67,23 @@ func (m *Member) RenewIdentity(ctx context.Context, c *catalog.Catalog, gossip *
 	}
 }
 
-// formatFor returns the format that a joining node must give its directory. It returns Denied if the
-// node's release does not know that format.
-func (m *Member) formatFor(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequest) (datadir.Format, error) {
-	f := m.Format() // a founder has its format before the catalog has the record
-	if f < datadir.NewFormat {
-		recorded, err := c.ReadFormat(ctx)
+// stepFor returns the step that a joining node must give its directory. It returns Denied if the node's
+// release cannot run at that step.
+func (m *Member) stepFor(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequest) (clusterversion.Step, error) {
+	step := m.Step() // a founder has its step before the catalog has the record
+	if step < clusterversion.Newest.Step() {
+		recorded, err := c.ReadStep(ctx)
 		if err != nil {
 			return 0, err
 		}
-		f = max(f, recorded)
+		step = max(step, recorded)
 	}
-	if f > datadir.OldFormat && r.GetNewestFormat() < kvpb.Format_FORMAT_NEW {
+	if protocol.NewestOfJoiner(r) < step.Required() {
 		return 0, &store.Error{
 			Code: store.Denied, Op: "join", Node: m.cfg.Node,
-			Msg: "the joining node is of an earlier release, which cannot read the format of this cluster's data",
+			Msg: fmt.Sprintf("the joining node is of an earlier release, which does not know cluster version %d", step.Required()),
 			Try: "kvnode of the release that the other nodes run",
 		}
 	}
-	return f, nil
+	return step, nil
 }

@@ -1,6 +1,6 @@
 // Package join makes a node a member of a cluster, and keeps its record in the catalog current. It also
 // guards against the wrong data directory: an old copy, one of another cluster, or an empty one because a
-// disk is not mounted (guards.go). It raises the format of the directory when the cluster does (identity.go).
+// disk is not mounted (guards.go). It records the steps of an upgrade in the directory (identity.go).
 package join
 
 import (
@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -36,12 +37,13 @@ type Config struct {
 	Seeds []string
 	// NewCluster states that starting a cluster is intended.
 	NewCluster bool
-	// OldFormat makes a cluster that this node starts use the old format.
+	// OldFormat makes a cluster that this node starts begin at the first cluster version.
 	OldFormat bool
 	DialSeed  func(ctx context.Context, addr string) (net.Conn, error)
 	AdminAddr func() string
 
 	Engine   *engine.Engine
+	Version  *clusterversion.Local // is raised when the directory has a higher version
 	Endpoint *link.Endpoint
 	Certs    *certs.Files // nil if nothing is encrypted
 	Book     *peers.Book
@@ -65,7 +67,7 @@ type Member struct {
 	follows uint64 // id.Start, as it was in the directory
 	saved   bool   // id.Start is in the directory
 
-	format    atomic.Uint32 // the datadir.Format on disk, which may be further than that of id
+	step      atomic.Uint32 // the clusterversion.Step on disk, which may be further than that of id
 	alone     atomic.Bool   // it has started its cluster, and no other node has joined
 	confirmed atomic.Bool   // the catalog's majority has its record
 }
@@ -78,7 +80,7 @@ func Open(cfg Config) (*Member, error) {
 	}
 	m := &Member{cfg: cfg, runs: datadir.OpenRuns(cfg.Engine), id: id, follows: id.Start}
 	m.id.Start = datadir.StartAfter(id.Start, cfg.Clock())
-	m.format.Store(uint32(id.Format()))
+	m.step.Store(uint32(id.Step()))
 	m.introduce()
 	return m, nil
 }
@@ -125,7 +127,7 @@ func (m *Member) Enter(ctx context.Context) (*kvpb.GossipKeys, error) {
 		}
 		m.id.Cluster, m.id.Founder = m.newCluster(), true
 		if !m.cfg.OldFormat {
-			m.id.RaiseFormat(datadir.NewFormat)
+			m.id.RaiseStep(clusterversion.Newest.Step())
 		}
 	}
 	return nil, m.announceMember(ctx)
@@ -140,7 +142,7 @@ func (m *Member) join(ctx context.Context) (*kvpb.GossipKeys, error) {
 			if err == nil {
 				m.learn(resp.Nodes)
 				m.id.Cluster = resp.Cluster
-				m.id.RaiseFormat(datadir.Format(resp.GetFormat()))
+				m.id.RaiseStep(protocol.StepOf(resp))
 				return resp.GetGossip(), m.announceMember(ctx)
 			}
 			if !store.AsError(err).Retryable() {
@@ -172,7 +174,8 @@ func (m *Member) askSeed(ctx context.Context, addr string) (*kvpb.JoinResponse, 
 	}
 	defer cc.Close()
 	resp, err := kvpb.NewAdminClient(cc).Join(ctx, &kvpb.JoinRequest{
-		Node: protocol.ToNode(m.Self()), Cluster: m.id.Cluster, Rights: true, NewestFormat: kvpb.Format_FORMAT_NEW,
+		Node: protocol.ToNode(m.Self()), Cluster: m.id.Cluster, Rights: true,
+		NewestFormat: kvpb.Format_FORMAT_NEW, NewestVersion: uint32(clusterversion.Newest),
 	})
 	return resp, protocol.FromStatus(err)
 }
@@ -202,17 +205,14 @@ func (m *Member) isRecorded(c *catalog.Catalog) bool {
 // record writes the node's record through the catalog's majority, until it succeeds. The first node
 // of a cluster creates its own record in this way.
 //
-// It also records the format of the directory. That is ahead of the catalog only in a new cluster, and
+// It also records the step of the directory. That is ahead of the catalog only in a new cluster, and
 // after a recovery from a replica of the catalog that had missed the upgrade.
 func (m *Member) record(ctx context.Context, c *catalog.Catalog) error {
 	for {
 		try, cancel := context.WithTimeout(ctx, joinTimeout)
 		err := c.AddNode(try, m.Self())
 		if err == nil {
-			err = c.AddFloorReader(try, m.cfg.Node)
-		}
-		if err == nil {
-			err = c.RaiseFormat(try, m.Format())
+			err = c.RaiseStep(try, m.Step())
 		}
 		cancel()
 		if err == nil || errors.Is(err, store.AlreadyExists) || errors.Is(err, store.Denied) {
@@ -250,14 +250,14 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 	if err != nil {
 		return nil, err
 	}
-	if _, err := m.formatFor(ctx, c, r); err != nil { // a node that is refused leaves no record
+	if _, err := m.stepFor(ctx, c, r); err != nil { // a node that is refused leaves no record
 		return nil, err
 	}
 	if err := c.AddNode(ctx, joiner); err != nil {
 		return nil, err
 	}
 	// An upgrade that begins after this read finds the record, and waits for the node.
-	format, err := m.formatFor(ctx, c, r)
+	step, err := m.stepFor(ctx, c, r)
 	if err != nil {
 		return nil, err
 	}
@@ -265,7 +265,10 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 		return nil, err
 	}
 	m.cfg.Book.Learn([]shard.Node{joiner})
-	resp := &kvpb.JoinResponse{Cluster: m.id.Cluster, Format: kvpb.Format(format), Nodes: []*kvpb.Node{protocol.ToNode(m.Self())}}
+	resp := &kvpb.JoinResponse{
+		Cluster: m.id.Cluster, Nodes: []*kvpb.Node{protocol.ToNode(m.Self())},
+		Format: protocol.ToFormat(step), UpgradeStep: uint32(step),
+	}
 	for _, known := range c.Topology().Nodes {
 		if known.Name != m.cfg.Node && known.Name != joiner.Name {
 			resp.Nodes = append(resp.Nodes, protocol.ToNode(known))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
@@ -26,7 +27,10 @@ func TestEmptyDirectoryStartsAClusterAndKeepsIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer endpoint.Close()
-		m, err := Open(Config{Node: name, Engine: e, Endpoint: endpoint, Book: peers.NewBook(), Clock: time.Now, Logger: slog.New(slog.DiscardHandler)})
+		m, err := Open(Config{
+			Node: name, Engine: e, Version: clusterversion.NewLocal(clusterversion.First), Endpoint: endpoint,
+			Book: peers.NewBook(), Clock: time.Now, Logger: slog.New(slog.DiscardHandler),
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
-	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
@@ -144,7 +144,7 @@ func (b *balancerTerm) obstacle(t shard.Topology, statuses map[string]*kvpb.Stat
 		}
 	}
 	switch {
-	case b.cfg.Catalog.Format() < datadir.NewFormat: // earlier releases cannot call off a move
+	case !b.cfg.Catalog.Version().Allows(clusterversion.Balancing): // earlier releases cannot call off a move
 		return "the upgrade is not finished"
 	case len(b.cfg.FaultRules()) > 0: // experiments must show only the effect of their faults
 		return "links are cut or slowed on purpose"

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -35,6 +36,7 @@ type Config struct {
 	// Founder is set on the node that has started the cluster. It is the first member of the catalog's group.
 	Founder bool
 	Engine  *engine.Engine
+	Version *clusterversion.Local
 	Mux     *cp.Mux
 	Pool    *rpc.Pool
 

@@ -112,7 +112,7 @@ func (h *Host) apEvents(id store.GroupID) ap.Events {
 
 func (h *Host) openCP(id store.GroupID, bootstrap []string, pace func(context.Context, int)) (*cp.Replica, error) {
 	return cp.Open(cp.Config{
-		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap, Pace: pace,
+		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap, Pace: pace, Version: h.cfg.Version,
 		Engine: h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction, Recent: h.cfg.Recent,
 		Events: cp.Events{Logger: telemetry.Raft(h.cfg.Logger, "node", h.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
@@ -162,7 +162,7 @@ func (m memory) get(memTable uint64) (*engine.Engine, error) {
 		return e, nil
 	}
 	var err error
-	// All data is in memory, so a cache gains little. No earlier release ever reads it, so it is never Legacy.
+	// All data is in memory, so a cache gains little. No earlier release ever reads it, so it has no Version.
 	e, err = engine.Open(engine.Config{Memory: true, MemTable: memTable, Cache: 1 << 20})
 	return e, err
 }

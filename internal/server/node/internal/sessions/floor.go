@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -36,7 +37,7 @@ const (
 	tidyPeriod = 250 * time.Millisecond
 )
 
-var errNoFloor = &store.Error{Code: store.Unavailable, Msg: "the catalog has no leader, or a node is of an earlier release"}
+var errNoFloor = &store.Error{Code: store.Unavailable, Msg: "the catalog has no leader, or the upgrade is not finished"}
 
 // awaitMark returns the floor once this node's catalog has reached the mark.
 func (s *Service) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floor, error) {
@@ -157,7 +158,7 @@ func (s *Service) spill(ctx context.Context, d token.Deps, wait time.Duration) (
 	}
 	failed := s.spillFailed.Load()
 	paused := wait < floorWait && failed != nil && time.Since(*failed) < spillPause
-	if paused || !s.cfg.Catalog.FloorUsable() || !s.cfg.Catalog.HasLeader() {
+	if paused || !s.cfg.Catalog.Version().Allows(clusterversion.Floor) || !s.cfg.Catalog.HasLeader() {
 		return spilled, mark, errNoFloor
 	}
 	safe, deleted := s.replicated(ctx, d)

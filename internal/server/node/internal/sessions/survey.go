@@ -2,11 +2,11 @@ package sessions
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -49,15 +49,16 @@ func (s *Service) peer(node string) *peerState {
 func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.Holdings, error) {
 	ctx, cancel := context.WithTimeout(ctx, holdingsWait)
 	defer cancel()
-	held, err := s.cfg.Pool.Holdings(ctx, node, d)
-	if errors.Is(err, store.Unsupported) {
-		held, err = s.readHoldings(ctx, node, d)
+	ask := s.cfg.Pool.Holdings
+	if !s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
+		ask = s.readHoldings
 	}
+	held, err := ask(ctx, node, d)
 	s.peer(node).silent.Store(err != nil && ctx.Err() != nil)
 	return held, err
 }
 
-// readHoldings is holdings for a node of an earlier release. It reads from each replica.
+// readHoldings is holdings for a cluster version without that call. It reads from each replica.
 func (s *Service) readHoldings(ctx context.Context, node string, d token.Deps) (rpc.Holdings, error) {
 	kv, err := s.cfg.Pool.KV(node)
 	if err != nil {
