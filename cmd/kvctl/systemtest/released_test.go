@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -136,19 +137,19 @@ func upgradeWhileInUse(t *testing.T, released string) {
 	fails(t, home, "the joining node is of an earlier release", released, "cluster", "add")
 }
 
-// finishUnderKills finishes the upgrade. It kills n2 as soon as its directory shows the first step, and n3
-// as soon as its directory shows the second, and starts both again.
+// finishUnderKills finishes the upgrade. It kills n2 as soon as its directory has prepared the newest version,
+// and n3 as soon as its directory uses it, and starts both again.
 func finishUnderKills(t *testing.T, home string, p *localcluster.Procs) {
 	program, kills := kvctl(t), new(sync.WaitGroup)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer func() { cancel(); kills.Wait() }()
-	for node, step := range map[string]string{"n2": `"version": 2`, "n3": `"upgraded": true`} {
+	for node, uses := range map[string]bool{"n2": false, "n3": true} {
 		if !hasSnapshotFile(dataOf(t, p, node)) {
 			t.Errorf("%s has no snapshot file of the old format", node)
 		}
 		identity := filepath.Join(dataOf(t, p, node), "identity.json")
 		kills.Go(func() {
-			for b := []byte(nil); !bytes.Contains(b, []byte(step)); b, _ = os.ReadFile(identity) {
+			for !hasNewestVersion(identity, uses) {
 				if sleep.For(ctx, time.Millisecond) != nil {
 					return
 				}
@@ -164,6 +165,16 @@ func finishUnderKills(t *testing.T, home string, p *localcluster.Procs) {
 	if said := output(t, home, program, "cluster", "upgrade"); !bytes.Contains(said, []byte("the upgrade is finished")) {
 		t.Errorf("the repeated command says:\n%s", said)
 	}
+}
+
+// hasNewestVersion reports whether an identity file has prepared the newest version, or also uses it.
+func hasNewestVersion(file string, uses bool) bool {
+	var id struct {
+		Version  clusterversion.Version
+		Upgraded bool
+	}
+	b, err := os.ReadFile(file)
+	return err == nil && json.Unmarshal(b, &id) == nil && id.Version == clusterversion.Newest && (id.Upgraded || !uses)
 }
 
 func dataOf(t *testing.T, p *localcluster.Procs, node string) string {
@@ -197,7 +208,7 @@ func checkReleaseIsRefused(t *testing.T, home, released string, p *localcluster.
 	if err != nil {
 		t.Fatal(err)
 	}
-	fails(t, home, "(version 2)", released, "node", "restart", "n1")
+	fails(t, home, fmt.Sprintf("(version %d)", clusterversion.Newest), released, "node", "restart", "n1")
 	if is, err := os.ReadFile(identity); err != nil || !bytes.Equal(is, was) {
 		t.Errorf("the release has changed the identity from %s to %s (%v)", was, is, err)
 	}
