@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/revision"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -228,11 +229,11 @@ func (r *backupRestorer) fill(ctx context.Context, k *logpb.BackupKeyspace, stag
 // regroup distributes the rows of a keyspace over the groups of the staging keyspace. The caller must
 // close the result.
 func (r *backupRestorer) regroup(ctx context.Context, sections *archive.Reader, k *logpb.BackupKeyspace, staging shard.Keyspace) (*backup.Regrouper, error) {
-	var revision uint64
+	var saved uint64
 	for _, g := range k.Saved {
-		revision = max(revision, g.Revision)
+		saved = max(saved, g.Revision)
 	}
-	regrouped, err := backup.NewRegrouper(staging, revision)
+	regrouped, err := backup.NewRegrouper(staging, revision.After(saved, time.Now()))
 	if err != nil {
 		return nil, regroupError(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/revision"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -77,7 +78,8 @@ func (r *Replica) inspect() (Held, error) {
 // Force makes this member the only voter of its group. It applies every entry of the member's log,
 // including those that were not known to be committed, because some of them may have been committed
 // and acknowledged. Acknowledged writes that never reached this member are lost. Tokens, watches
-// and exactly-once sessions from before are refused from now on, as after a restore.
+// and exactly-once sessions from before are refused from now on, as after a restore. Revisions continue
+// above those of the lost members: see [revision.After].
 //
 // Force returns Unavailable for a member that has never caught up. After a crash during the call,
 // or an error, the group is unchanged or forced, or the replica cannot be opened until it is forced
@@ -102,7 +104,8 @@ func (r *Replica) force() (Held, error) {
 	}
 	members, _ := r.group.Members()
 	write := func(out io.Writer, index, term uint64) error {
-		return r.machine.WriteForced(out, index, term, randomID(), members)
+		next := revision.After(r.machine.Meta().Revision, time.Now())
+		return r.machine.WriteForced(out, index, term, next, randomID(), members)
 	}
 	if err := r.group.Force(write); err != nil {
 		return Held{}, err

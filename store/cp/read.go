@@ -286,13 +286,25 @@ func anotherEpoch(from, to uint64) *store.Error {
 // reachedBy reports whether the read can stop waiting, because the view includes everything that
 // was seen or never will.
 func (s seen) reachedBy(v *kvstate.View) bool {
-	return s.revision == 0 || v.Epoch > s.epoch || v.Epoch == s.epoch && v.Revision >= s.revision
+	return s.revision == 0 || v.Epoch > s.epoch || v.Epoch == s.epoch && v.Revision >= s.revision || s.skippedBy(v)
 }
 
-// check returns an error if s was seen before the group was restored.
+// skippedBy reports whether s was seen at members that a forcing has left behind. Its epoch does not always
+// tell, because they may have begun epochs that the forced member has missed.
+func (s seen) skippedBy(v *kvstate.View) bool {
+	return v.ForcedFrom < s.revision && s.revision < v.ForcedTo
+}
+
+// check returns an error if s was seen before the group was restored or forced.
 func (s seen) check(v *kvstate.View) error {
-	if s.revision > 0 && v.Epoch > s.epoch {
+	switch {
+	case s.revision > 0 && v.Epoch > s.epoch:
 		return anotherEpoch(s.epoch, v.Epoch)
+	case s.skippedBy(v):
+		return &store.Error{
+			Code: store.TokenMismatch, Try: "a new session",
+			Msg: fmt.Sprintf("the session has seen %v, which was lost when the group was recovered", s),
+		}
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/revision"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 )
@@ -86,6 +87,10 @@ type staging struct {
 func (s *staging) propose(ctx context.Context, piece *logpb.Restore) error {
 	piece.Id, piece.Piece = s.id, s.sent
 	s.sent++
+	if piece.State != nil {
+		// The group that was saved may have gone on, in a keyspace or a cluster that no longer exists.
+		piece.State.Revision = revision.After(piece.State.Revision, time.Now())
+	}
 	answer, err := s.proposer.submit(ctx, &logpb.Command{Op: logpb.Command_OP_RESTORE, Restore: piece})
 	if err == nil && answer.Code != "" {
 		err = &store.Error{Code: store.Code(answer.Code), Msg: answer.Msg, Try: "the restore once more, when no other is under way"}

@@ -70,8 +70,10 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 	if err != nil {
 		return err
 	}
-	if after.revision > 0 && after.epoch < r.machine.Epoch() {
-		return anotherEpoch(after.epoch, r.machine.Epoch())
+	if v := r.machine.Current(); v != nil {
+		if err := after.check(v); err != nil {
+			return err
+		}
 	}
 	if c.Op == store.OpenSession {
 		if err := r.machine.AdmitSession(c.Owner); err != nil {

@@ -37,10 +37,9 @@ type version struct {
 
 // versionOf returns the version of a cp key.
 //
-// The revision alone would not do as the ETag. It is used again in a keyspace that was created again, in
-// another cluster, and in a group that was forced to go on without its last writes. So a hash of the value
-// follows it. The ETag has only digits, because clients that were generated from earlier documents check that.
-// It is too large to be taken for a revision.
+// The revision alone would not do as the ETag, because another cluster at the same address may use it again. So
+// a hash of the value follows it. The ETag has only digits, because clients that were generated from earlier
+// documents check that. It is too large to be taken for a revision.
 func versionOf(found bool, revision uint64, value []byte) version {
 	if !found {
 		return version{absent: true}

@@ -23,7 +23,7 @@ const rowAttached = 'a'
 // rows in temporary files, and only the leases of one saved group in memory.
 //
 // cp keys keep their revisions, and each new group continues above the revisions of all saved groups.
-// So fences keep growing. Leases get new IDs, because those of different groups collide. A lease
+// Leases get new IDs, because those of different groups collide. A lease
 // is copied to each group that gets one of its keys, and a lease without keys is dropped.
 type Regrouper struct {
 	to       shard.Keyspace
@@ -39,8 +39,8 @@ type spool struct {
 	ended  bool
 }
 
-// NewRegrouper returns a Regrouper for the mode and the number of groups of a keyspace. revision is
-// the highest one of the saved groups. The caller must close it.
+// NewRegrouper returns a Regrouper for the mode and the number of groups of a keyspace. revision must
+// be above all that the saved groups have used, also after they were saved. The caller must close it.
 func NewRegrouper(to shard.Keyspace, revision uint64) (*Regrouper, error) {
 	r := &Regrouper{to: to, revision: revision}
 	for range to.Groups {

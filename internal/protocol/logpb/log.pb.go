@@ -1330,8 +1330,11 @@ type State struct {
 	LeaseClockIndex uint64                 `protobuf:"varint,17,opt,name=lease_clock_index,json=leaseClockIndex,proto3" json:"lease_clock_index,omitempty"`   // applied_index, when the lease clock was last kept
 	FormerLineages  []uint64               `protobuf:"varint,18,rep,packed,name=former_lineages,json=formerLineages,proto3" json:"former_lineages,omitempty"` // that forcings have superseded
 	FormerMembers   []string               `protobuf:"bytes,19,rep,name=former_members,json=formerMembers,proto3" json:"former_members,omitempty"`            // of the group in those lineages
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// If a forcing began this epoch, it skipped the revisions between these two, which lost members may have used.
+	ForcedFrom    uint64 `protobuf:"varint,20,opt,name=forced_from,json=forcedFrom,proto3" json:"forced_from,omitempty"`
+	ForcedTo      uint64 `protobuf:"varint,21,opt,name=forced_to,json=forcedTo,proto3" json:"forced_to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
@@ -1495,6 +1498,20 @@ func (x *State) GetFormerMembers() []string {
 		return x.FormerMembers
 	}
 	return nil
+}
+
+func (x *State) GetForcedFrom() uint64 {
+	if x != nil {
+		return x.ForcedFrom
+	}
+	return 0
+}
+
+func (x *State) GetForcedTo() uint64 {
+	if x != nil {
+		return x.ForcedTo
+	}
+	return 0
 }
 
 // An exactly-once session (Ongaro, "Consensus", 6.3). Its answers are kept beside it,
@@ -4263,8 +4280,9 @@ type CatalogKeyspace struct {
 	Conflict      string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`
 	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"`
-	Placement     []*CatalogGroup        `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"` // by shard
-	Replicas      uint32                 `protobuf:"varint,9,opt,name=replicas,proto3" json:"replicas,omitempty"`  // members each group shall have; 0: as many as it has
+	Placement     []*CatalogGroup        `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`                                // by shard
+	Replicas      uint32                 `protobuf:"varint,9,opt,name=replicas,proto3" json:"replicas,omitempty"`                                 // members each group shall have; 0: as many as it has
+	FirstRevision uint64                 `protobuf:"varint,10,opt,name=first_revision,json=firstRevision,proto3" json:"first_revision,omitempty"` // cp: of each group while it is empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4358,6 +4376,13 @@ func (x *CatalogKeyspace) GetPlacement() []*CatalogGroup {
 func (x *CatalogKeyspace) GetReplicas() uint32 {
 	if x != nil {
 		return x.Replicas
+	}
+	return 0
+}
+
+func (x *CatalogKeyspace) GetFirstRevision() uint64 {
+	if x != nil {
+		return x.FirstRevision
 	}
 	return 0
 }
@@ -4868,7 +4893,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x03own\x18\x05 \x01(\bR\x03own\x12\x14\n" +
 	"\x05owner\x18\x06 \x01(\tR\x05owner\x12\x1d\n" +
 	"\n" +
-	"renewed_ms\x18\a \x01(\x03R\trenewedMs\"\xd9\x04\n" +
+	"renewed_ms\x18\a \x01(\x03R\trenewedMs\"\x97\x05\n" +
 	"\x05State\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12!\n" +
@@ -4889,7 +4914,10 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x0elease_floor_ms\x18\x10 \x01(\x03R\fleaseFloorMs\x12*\n" +
 	"\x11lease_clock_index\x18\x11 \x01(\x04R\x0fleaseClockIndex\x12'\n" +
 	"\x0fformer_lineages\x18\x12 \x03(\x04R\x0eformerLineages\x12%\n" +
-	"\x0eformer_members\x18\x13 \x03(\tR\rformerMembers\"`\n" +
+	"\x0eformer_members\x18\x13 \x03(\tR\rformerMembers\x12\x1f\n" +
+	"\vforced_from\x18\x14 \x01(\x04R\n" +
+	"forcedFrom\x12\x1b\n" +
+	"\tforced_to\x18\x15 \x01(\x04R\bforcedTo\"`\n" +
 	"\aSession\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\x04R\x06lowest\x12\x17\n" +
@@ -5104,7 +5132,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\rSTATE_LEAVING\x10\x01\x12\x0e\n" +
 	"\n" +
 	"STATE_DEAD\x10\x02\x12\x11\n" +
-	"\rSTATE_REMOVED\x10\x03\"\x82\x02\n" +
+	"\rSTATE_REMOVED\x10\x03\"\xa9\x02\n" +
 	"\x0fCatalogKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5116,7 +5144,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"durability\x18\a \x01(\tR\n" +
 	"durability\x129\n" +
 	"\tplacement\x18\b \x03(\v2\x1b.dialkv.log.v1.CatalogGroupR\tplacement\x12\x1a\n" +
-	"\breplicas\x18\t \x01(\rR\breplicas\"v\n" +
+	"\breplicas\x18\t \x01(\rR\breplicas\x12%\n" +
+	"\x0efirst_revision\x18\n" +
+	" \x01(\x04R\rfirstRevision\"v\n" +
 	"\fCatalogGroup\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
 	"\ajoining\x18\x02 \x03(\tR\ajoining\x12\x18\n" +

@@ -108,13 +108,14 @@ func (c *capture) writeRows(w *backup.Writer, gen uint64, tag []byte, wanted fun
 // Release closes the view.
 func (c *capture) Release() { c.view.Close() }
 
-// WriteForced writes a snapshot that begins a new epoch and lineage at the given entry. It has the
-// keys and leases of the state, and records the members that are left behind.
-func (m *Machine) WriteForced(out io.Writer, index, term, lineage uint64, members []string) error {
+// WriteForced writes a snapshot that begins a new epoch and lineage at the given entry and revision. It has
+// the keys and leases of the state, and records the members that are left behind.
+func (m *Machine) WriteForced(out io.Writer, index, term, revision, lineage uint64, members []string) error {
 	was := m.state.meta
 	meta := &logpb.State{
 		Version: formatVersion, AppliedIndex: index, AppliedTerm: term, LeaderMs: was.LeaderMs,
-		Revision: was.Revision + 1, Epoch: was.Epoch + 1, Lineage: lineage, History: was.Revision + 2,
+		Revision: revision, Epoch: was.Epoch + 1, Lineage: lineage, History: revision + 1,
+		ForcedFrom: was.Revision, ForcedTo: revision,
 		Total: was.Total, Leases: was.Leases, Deps: was.Deps, LeaseClockMs: was.LeaseClockMs,
 		FormerLineages: append(FormerLineages(was), was.Lineage), FormerMembers: slices.Clone(was.FormerMembers),
 	}
@@ -352,8 +353,7 @@ func (s *state) stage(piece *logpb.Restore) (*logpb.Answer, error) {
 }
 
 // flip makes the next generation the current one. The new revision is above those of the old state
-// and of the snapshot, so none is used twice. The history of changes begins anew, and the old
-// sessions of clients are gone.
+// and of the last piece. The history of changes begins anew, and the old sessions of clients are gone.
 func (s *state) flip(next *state, saved *logpb.State, b *engine.Batch) (*logpb.Answer, error) {
 	revision := max(s.meta.Revision, saved.Revision) + 1
 	meta := &logpb.State{

@@ -26,6 +26,9 @@ type View struct {
 	EncodedDeps      store.Deps
 	Entry            store.Entry // of a session that has read the view
 
+	// If a forcing began the epoch, it skipped the revisions between these two.
+	ForcedFrom, ForcedTo uint64
+
 	History uint64 // the first revision whose change is kept
 	total   uint64 // bytes of all changes ever kept
 	// Recent holds all changes after the revision Since, so that watches need not read them from
@@ -42,6 +45,7 @@ func (s *state) view() *View {
 		View: s.space.View(), Generation: s.gen, Index: m.AppliedIndex, Term: m.AppliedTerm, Revision: m.Revision,
 		Epoch: m.Epoch, Lineage: m.Lineage, LeaderMS: m.LeaderMs, Sessions: m.Sessions, Leases: m.Leases,
 		Deps: s.deps, EncodedDeps: m.Deps, Entry: EntryOf(m.Epoch, m.Revision),
+		ForcedFrom: m.ForcedFrom, ForcedTo: m.ForcedTo,
 		History: m.History, total: m.Total, Since: m.Revision, Next: make(chan struct{}),
 	}
 }
