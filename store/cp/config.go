@@ -27,7 +27,11 @@ type Config struct {
 	// Bootstrap lists the group's first members. All of them must open the group with the same
 	// list. It is ignored once the replica has a log. It is empty on a node that joins the group
 	// later, which learns the members from the leader.
-	Bootstrap  []string
+	Bootstrap []string
+	// FirstRevision is the revision of the empty group. All members must have the same. It is ignored once
+	// the replica has a state.
+	FirstRevision uint64
+
 	Engine     *engine.Engine // state, snapshots and, unless OpenLog says otherwise, the log
 	Mux        *Mux           // Raft's connections
 	Peers      Peers          // calls to the group's other replicas

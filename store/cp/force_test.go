@@ -183,6 +183,25 @@ func TestForceRefusesAMemberThatNeverCaughtUp(t *testing.T) {
 	})
 }
 
+// The recovery does not read the catalog, so it does not know the first revision.
+func TestForcedMemberAppliesItsLogFromTheFirstRevision(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		const first = 1000
+		c := newCluster(t, 1, func(cfg *cp.Config) { cfg.FirstRevision = first })
+		put := c.put("k", "v")
+		disk := c.crash(c.nodes["n1"])
+		if _, err := onDisk(t, "n1", disk, cp.Force); err != nil {
+			t.Fatal(err)
+		}
+		c.start("n1", disk, nil)
+		c.leader()
+		again := store.Command{Op: store.Put, Key: "k", If: store.Condition{Kind: store.IfRevision, Revision: put.Revision}}
+		if _, err := c.write(again); err != nil || put.Revision <= first {
+			t.Errorf("a write on the condition of revision %d gets %v", put.Revision, err)
+		}
+	})
+}
+
 func TestMembersForcedApartStayApart(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

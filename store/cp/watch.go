@@ -72,6 +72,8 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 			Code: store.Invalid, Msg: fmt.Sprintf("the watch begins at revision %d, the group is at %d", q.From, v.Revision),
 			Try: "a revision that was read or watched before, plus one",
 		}
+	case q.From == 1 && v.History == r.cfg.FirstRevision+1: // all changes, wherever the revisions began
+		w.next = v.History
 	case q.From < v.History:
 		return nil, compacted(q.From, v.History)
 	}

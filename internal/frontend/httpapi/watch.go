@@ -143,8 +143,9 @@ func (s *eventStream) shards(ctx context.Context, q store.WatchQuery) (keyspaceI
 
 // idAfter returns the ID of a change. On cp it is SHARD-REVISION for each group, with dots between them.
 //
-// Revisions begin anew in a keyspace that is created again. So the ID of the keyspace comes first, in the form of
-// a revision of the first shard. Nodes of earlier releases accept that, and use the last revision of each shard.
+// Before an upgrade is finished, revisions begin anew in a keyspace that is created again. So the ID of the
+// keyspace comes first, in the form of a revision of the first shard. Nodes of earlier releases accept that,
+// and use the last revision of each shard.
 func (s *eventStream) idAfter(c client.Change) string {
 	if s.mode == store.AP {
 		return c.Resume

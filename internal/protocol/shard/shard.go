@@ -39,6 +39,8 @@ type Keyspace struct {
 	Placement  [][]string       // names of the nodes of each group, by shard
 	Replicas   int              // members that each group shall have; known to nodes only
 	Moves      []Move           // by shard; nil or shorter: nothing moves there; known to nodes only
+
+	FirstRevision uint64 // cp: of each group while it is empty; known to nodes only
 }
 
 // Shard returns the number of the group that holds the key: the XXH64 (seed 0) of the key's tag, or

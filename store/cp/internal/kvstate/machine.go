@@ -33,6 +33,8 @@ type Config struct {
 	Version *clusterversion.Local
 	Recent  *recent.Budget // optional
 	Tap     tap.Port       // is told when entries were applied; optional
+
+	FirstRevision uint64 // of a state to which nothing was applied
 }
 
 // Machine is the replicated state machine. The log calls Apply and Restore from one
@@ -60,6 +62,9 @@ var _ raftgroup.StateMachine = (*Machine)(nil)
 func Open(cfg Config) (*Machine, error) {
 	s, err := loadState(cfg.Engine, cfg.Group)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.startAt(cfg.FirstRevision); err != nil {
 		return nil, err
 	}
 	s.recent.Budget = cfg.Recent

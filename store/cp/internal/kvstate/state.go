@@ -81,6 +81,18 @@ func loadState(e *engine.Engine, group store.GroupID) (*state, error) {
 	return s, sweep.Commit(false)
 }
 
+// startAt sets the revision of a state to which nothing was applied. It syncs the state, because the log
+// can only be applied from this revision, also by a recovery that does not know it.
+func (s *state) startAt(revision uint64) error {
+	if s.meta.AppliedIndex > 0 || s.meta.Revision >= revision {
+		return nil
+	}
+	s.meta.Revision, s.meta.History = revision, revision+1
+	b := s.space.Batch()
+	s.setRow(b, keyState, "", s.meta)
+	return b.Commit(true)
+}
+
 func (s *state) prefix(gen uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{generations}, gen)
 }

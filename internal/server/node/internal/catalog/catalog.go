@@ -34,6 +34,7 @@ const (
 	floorPrefix    = "seen/"
 	readerPrefix   = "floor-reader/"
 	nextIDKey      = "next-keyspace-id"
+	namesKey       = "keyspace-names"
 	gossipKey      = "gossip-keys"
 	stepKey        = "format"
 	pausedKey      = "balancing-paused"

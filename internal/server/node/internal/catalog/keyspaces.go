@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -53,13 +53,18 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
-	id, err := c.nextID(ctx)
+	id, nameUsed, err := c.nextID(ctx, s.Name)
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
 	k := shard.Keyspace{
 		ID: id, Name: s.Name, Mode: s.Mode, Groups: uint32(s.Groups),
 		Policy: s.Policy, W: s.W, Durability: s.Durability, Placement: placement, Replicas: s.Replicas,
+	}
+	if nameUsed && k.Mode == store.CP {
+		if k.FirstRevision, err = c.firstRevision(ctx); err != nil {
+			return shard.Keyspace{}, err
+		}
 	}
 	value, err := encodeKeyspace(k)
 	if err != nil {
@@ -170,50 +175,22 @@ func (c *Catalog) checkAlter(k shard.Keyspace, replicas int) error {
 	return nil
 }
 
-// idsOfEpoch is the number of keyspace IDs that each epoch of the catalog has.
-const idsOfEpoch = 1 << 20
-
-// nextID takes the next keyspace ID. An ID that is not used afterwards is lost. None is ever used
-// twice, even by a catalog that was forced to go on without its majority and may lack keyspaces of
-// which other nodes have data.
-func (c *Catalog) nextID(ctx context.Context) (uint64, error) {
-	for range idAttempts {
-		b, revision, err := c.remote.Get(ctx, nextIDKey)
-		if err != nil {
-			return 0, err
-		}
-		id, err := decodeID(b)
-		if err != nil {
-			return 0, err
-		}
-		id = max(id, c.local.Status().Epoch*idsOfEpoch+store.CatalogKeyspace+1)
-		cond := store.Condition{Kind: store.IfAbsent}
-		if b != nil {
-			cond = store.Condition{Kind: store.IfRevision, Revision: revision}
-		}
-		err = c.remote.Put(ctx, nextIDKey, strconv.AppendUint(nil, id+1, 10), cond)
-		if err == nil || !errors.Is(err, store.Conflict) {
-			return id, err
-		}
-	}
-	return 0, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("%d others created keyspaces at the same moment", idAttempts)}
-}
-
-// decodeID reads the next ID. The first is the one after the catalog's own.
-func decodeID(b []byte) (uint64, error) {
-	if b == nil {
-		return store.CatalogKeyspace + 1, nil
-	}
-	id, err := strconv.ParseUint(string(b), 10, 64)
-	if err != nil {
-		return 0, &store.Error{Code: store.Corrupt, Msg: fmt.Sprintf("the catalog's next keyspace id is %q", b)}
-	}
-	return id, nil
-}
-
 // DeleteKeyspace deletes the record, even if it cannot be decoded. The nodes drop their replicas when they
 // learn of it.
+//
+// It also ends a restore of that name. The restore has begun before the keyspace was created, so it would
+// continue at lower revisions than the keyspace has used.
 func (c *Catalog) DeleteKeyspace(ctx context.Context, name string) error {
+	if _, _, err := c.rawRecordOf(ctx, name); err != nil {
+		return err
+	}
+	if err := c.deleteRecord(ctx, backup.StagingName(name)); err != nil && !errors.Is(err, store.NoSuchKeyspace) {
+		return err
+	}
+	return c.deleteRecord(ctx, name)
+}
+
+func (c *Catalog) deleteRecord(ctx context.Context, name string) error {
 	var meant uint64
 	for attempt := range idAttempts { // moves of replicas change the record too
 		b, revision, err := c.rawRecordOf(ctx, name)
@@ -318,7 +295,7 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 	if err := proto.Unmarshal(b, r); err != nil {
 		return shard.Keyspace{}, err
 	}
-	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas)}
+	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas), FirstRevision: r.FirstRevision}
 	for _, g := range r.Placement {
 		k.Placement = append(k.Placement, g.Members)
 		k.Moves = append(k.Moves, shard.Move{Joining: g.Joining, Leaving: g.Leaving, Changes: g.Changes})
@@ -335,7 +312,9 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 }
 
 func encodeKeyspace(k shard.Keyspace) ([]byte, error) {
-	r := &logpb.CatalogKeyspace{Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas)}
+	r := &logpb.CatalogKeyspace{
+		Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas), FirstRevision: k.FirstRevision,
+	}
 	if k.Mode == store.AP {
 		r.Conflict, r.W, r.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 	}

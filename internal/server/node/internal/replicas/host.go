@@ -101,7 +101,7 @@ func Open(cfg Config) (h *Host, err error) {
 	if cfg.Founder {
 		founders = []string{cfg.Node}
 	}
-	h.system, err = h.openCP(store.CatalogGroup, founders, nil)
+	h.system, err = h.openCP(store.CatalogGroup, founders, 0, nil)
 	return h, err
 }
 

@@ -66,7 +66,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 		if k.Move(id.Shard).Changes == 0 {
 			founders = k.Members(id.Shard)
 		}
-		r, err := h.openCP(id, founders, p.wait)
+		r, err := h.openCP(id, founders, k.FirstRevision, p.wait)
 		return CP{r}, err
 	}
 	cfg := ap.Config{
@@ -110,9 +110,9 @@ func (h *Host) apEvents(id store.GroupID) ap.Events {
 	}
 }
 
-func (h *Host) openCP(id store.GroupID, bootstrap []string, pace func(context.Context, int)) (*cp.Replica, error) {
+func (h *Host) openCP(id store.GroupID, bootstrap []string, firstRevision uint64, pace func(context.Context, int)) (*cp.Replica, error) {
 	return cp.Open(cp.Config{
-		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap, Pace: pace, Version: h.cfg.Version,
+		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap, FirstRevision: firstRevision, Pace: pace, Version: h.cfg.Version,
 		Engine: h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction, Recent: h.cfg.Recent,
 		Events: cp.Events{Logger: telemetry.Raft(h.cfg.Logger, "node", h.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
