@@ -86,7 +86,7 @@ func (f *follower) place(since *string) (err error) {
 	from := f.seen
 	switch {
 	case since != nil:
-		from, err = f.k.c.ResumeSession(*since)
+		from, err = f.k.c.resumePosition(*since, f.ks.ID)
 	case f.q.From == 1:
 		from = &Session{}
 	case f.q.From > 1:
@@ -103,6 +103,32 @@ func (f *follower) place(since *string) (err error) {
 	f.begin, err = f.since.progress(f.group)
 	f.next = 1
 	return err
+}
+
+// resumePosition returns the session of a token after which a watch of an ap keyspace continues. It returns
+// Compacted if the token has read nothing of that keyspace, but of an earlier one that was deleted. That one may
+// have had the same name, and the watch would not report that its keys are gone.
+func (c *Client) resumePosition(since string, keyspaceID uint64) (*Session, error) {
+	s, err := c.ResumeSession(since)
+	if err != nil {
+		return nil, err
+	}
+	topology, deleted := c.router.Topology(), false
+	for group := range s.tok.All().All() {
+		if group.Keyspace == keyspaceID {
+			return s, nil
+		}
+		if group.Keyspace != store.CatalogKeyspace && group.Keyspace < keyspaceID && !listed(topology, group.Keyspace) {
+			deleted = true
+		}
+	}
+	if deleted {
+		return nil, &store.Error{
+			Code: store.Compacted, Op: "watch", Msg: "the watch continues after a position in a keyspace that was deleted",
+			Try: "scan in a new session, and watch since its token",
+		}
+	}
+	return s, nil
 }
 
 // run passes on changes until life ends, or an error ends the watch.

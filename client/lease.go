@@ -139,12 +139,17 @@ func (l *Lease) renewUntilLost(ctx context.Context) {
 		switch {
 		case err == nil:
 			wait = l.Remaining() - 2*every
-		case errors.Is(err, store.NotFound) || errors.Is(err, store.NoSuchKeyspace):
+		case leaseEnded(err):
 			return
 		default:
 			wait = every / 4
 		}
 	}
+}
+
+// leaseEnded reports whether a call has failed because its lease, or the keyspace of the lease, is gone.
+func leaseEnded(err error) bool {
+	return errors.Is(err, store.NotFound) || errors.Is(err, store.NoSuchKeyspace)
 }
 
 // awaitExpiry returns when the lease may have ended, or ctx has. It reads the clocks every second,

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -74,9 +75,9 @@ func asCall(err error, op string) error {
 func (l *Lock) Fence() Fence { return l.seat.fence }
 
 // Lost returns a channel that is closed as soon as the lock may be lost: its lease was not renewed
-// in time, counted by the local clocks from before a renewal was sent, or its key was deleted. If
-// the machine was suspended for longer than the TTL, the channel is closed within a second. Unlock
-// and Client.Close close it, too.
+// in time, counted by the local clocks from before a renewal was sent, or its key is gone, for example
+// after a restore. If the machine was suspended for longer than the TTL, the channel is closed within a
+// second. Unlock and Client.Close close it, too.
 func (l *Lock) Lost() <-chan struct{} { return l.seat.life.Done() }
 
 // Unlock releases the lock. It returns NotFound if the lock was lost before. After any other error
@@ -195,6 +196,7 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 	if err != nil {
 		return nil, err
 	}
+	q.k = lease.k // the place does not outlive its keyspace
 	key := fmt.Sprintf("%s%016x", q.prefix, lease.ID())
 	r, err := q.k.Put(ctx, key, value, Create(), WithLease(lease), In(q.session))
 	s := &queuePlace{queue: q, lease: lease, fence: Fence{Key: key, Revision: r.Revision}}
@@ -215,15 +217,20 @@ func (s *queuePlace) keepAlive() { defer s.leave(); s.lease.renewUntilLost(s.lif
 // endInTime ends life when the lease may have ended.
 func (s *queuePlace) endInTime() { defer s.leave(); s.lease.awaitExpiry(s.life) }
 
-// keepWatch ends life when the key is deleted.
+// keepWatch ends life when the key is gone: it was deleted, with its keyspace or alone, or a restore has taken it.
 func (s *queuePlace) keepWatch() {
-	own := queue{s.k, s.prefix, s.k.c.NewSession()}
-	for wait := time.Duration(0); own.awaitDeletion(s.life, s.fence) != nil; {
-		if wait = backoff(wait); s.k.c.pause(s.life, wait) != nil {
+	defer s.leave()
+	for wait := time.Duration(0); ; {
+		// Each attempt has a new session, because a group refuses those from before a restore.
+		err := queue{s.k, s.prefix, s.k.c.NewSession()}.awaitDeletion(s.life, s.fence)
+		if err == nil || leaseEnded(err) {
+			return
+		}
+		wait = backoff(wait)
+		if s.k.c.pause(s.life, wait) != nil {
 			return
 		}
 	}
-	s.leave()
 }
 
 // await returns when every key before this one is gone.
@@ -332,7 +339,11 @@ func (q queue) awaitDeletion(ctx context.Context, f Fence) error {
 func (s *queuePlace) release(ctx context.Context) error {
 	s.leave()
 	s.running.Wait()
-	return s.lease.Revoke(ctx, In(s.k.c.NewSession()))
+	err := s.lease.Revoke(ctx, In(s.k.c.NewSession()))
+	if errors.Is(err, store.SessionExpired) { // after a restore; the client opens another write session
+		err = s.lease.Revoke(ctx, In(s.k.c.NewSession()))
+	}
+	return err
 }
 
 // abandon releases the place after an error, even if ctx has ended. If the group cannot be reached,

@@ -130,7 +130,7 @@ func OnProgress(report func(keys uint64)) Option { return func(o *options) { o.o
 // Since makes a Watch of an ap keyspace continue after a Change.Resume, or after everything that a
 // session has read, given as its Token. To follow a range, scan it in a new session and watch since
 // its token: no change is missing or returned twice. A group that the session has not read is
-// watched from its first write.
+// watched from its first write. A token from before the keyspace was deleted and created again is Compacted.
 func Since(token string) Option { return func(o *options) { o.since = &token } }
 
 // FromAnywhere allows a Restore from a snapshot of another cluster or keyspace.
