@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/store"
@@ -1044,7 +1045,8 @@ func TestSeedsAreTCPAddressesByDefault(t *testing.T) {
 		}
 		w := &cluster{t: t}
 		w.topology = shard.Topology{
-			Cluster: clusterID, Revision: 10, Nodes: []shard.Node{{Name: "n1", Addr: listener.Addr().String()}},
+			Cluster: clusterID, Revision: 10, Version: clusterversion.Newest,
+			Nodes:     []shard.Node{{Name: "n1", Addr: listener.Addr().String()}},
 			Keyspaces: []shard.Keyspace{{ID: 7, Name: "ks", Mode: store.AP, Groups: 1, Placement: [][]string{{"n1"}}}},
 		}
 		s := rpc.NewServer(rpc.Config{Node: &node{cluster: w, name: "n1"}})

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -36,7 +37,8 @@ type cluster struct {
 
 	mu       sync.Mutex
 	topology shard.Topology
-	calls    []called // every write that reached a replica
+	format   kvpb.Format // in the status of every node
+	calls    []called    // every write that reached a replica
 }
 
 type called struct {
@@ -81,7 +83,7 @@ func newCluster(t testing.TB, mode store.Mode) *cluster {
 	w := &cluster{t: t, nodes: make(map[string]*node)}
 	names := []string{"n1", "n2", "n3"}
 	w.topology = shard.Topology{
-		Cluster: clusterID, Epoch: 1, Revision: 10,
+		Cluster: clusterID, Epoch: 1, Revision: 10, Version: clusterversion.Newest,
 		Keyspaces: []shard.Keyspace{{ID: 7, Name: "ks", Mode: mode, Groups: 1, Placement: [][]string{names}}},
 	}
 	for _, name := range names {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -50,7 +51,7 @@ func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Opti
 	if err != nil {
 		return PrefixResult{}, err
 	}
-	d.timeout = o.timeout
+	d.timeout, d.fence = o.timeout, o.write.fence
 	if _, ok := ctx.Deadline(); !ok && o.timeout == 0 {
 		d.timeout = max(k.c.cfg.Timeout, prefixTimeout)
 	}
@@ -68,6 +69,7 @@ type prefixDelete struct {
 	command store.Command
 	opts    []Option
 	timeout time.Duration // of the command
+	fence   *Fence        // nil: none
 	deleted *keyCounter
 
 	mu      sync.Mutex
@@ -105,7 +107,7 @@ func (d *prefixDelete) inGroups(ctx context.Context, ks shard.Keyspace, s *Sessi
 	for _, shard := range list {
 		all.Go(func() error {
 			d.fail(d.k.branch(s, seen, func(in Option) error {
-				return d.inGroup(ctx, ks.Mode, shard, append(slices.Clip(d.opts), in))
+				return d.inGroup(ctx, ks, shard, append(slices.Clip(d.opts), in))
 			}))
 			return nil
 		})
@@ -114,14 +116,15 @@ func (d *prefixDelete) inGroups(ctx context.Context, ks shard.Keyspace, s *Sessi
 	d.k.c.compactIfDue(ctx, s, 0)
 }
 
-// inGroup deletes the keys of one group.
-func (d *prefixDelete) inGroup(ctx context.Context, mode store.Mode, shard uint32, opts []Option) error {
-	if mode == store.AP {
+// inGroup deletes the keys of one group. A fence in another group is an error only if this one has keys.
+func (d *prefixDelete) inGroup(ctx context.Context, ks shard.Keyspace, shard uint32, opts []Option) error {
+	if ks.Mode == store.AP || d.fence != nil && ks.Shard(d.fence.Key) != shard {
 		return d.keyByKey(ctx, shard, opts)
 	}
+	inGroup := append(forCommand(store.Command{Op: store.Delete}, slices.Clip(opts)), InGroup(shard), WithTimeout(d.timeout))
 	for !d.failed() {
-		r, err := d.k.Write(ctx, d.command, append(slices.Clip(opts), InGroup(shard), WithTimeout(d.timeout))...)
-		if err != nil && refusesCommand(store.AsError(err)) {
+		r, err := d.k.Write(ctx, d.command, inGroup...)
+		if clusterversion.Refused(d.command, err) {
 			return d.keyByKey(ctx, shard, opts)
 		}
 		if d.deleted.add(r.Deleted); err != nil || !r.More {
@@ -129,13 +132,6 @@ func (d *prefixDelete) inGroup(ctx context.Context, mode store.Mode, shard uint3
 		}
 	}
 	return nil
-}
-
-// refusesCommand reports whether a DeletePrefix was not applied, and deletes of single keys might be. It
-// is Unsupported before the upgrade is finished. It is Invalid at a node of an earlier release, and for
-// a group that does not hold the fence, which is no error if the group has none of the keys.
-func refusesCommand(e *store.Error) bool {
-	return e.Code == store.Unsupported || e.Code == store.Invalid
 }
 
 // keyByKey scans the keys of one group, and deletes what the scan shows of them.

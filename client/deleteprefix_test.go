@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/storetest"
@@ -98,9 +100,11 @@ func modelled(t *testing.T, w *cluster, intercept func(model store.Replica, c st
 	return model
 }
 
-func TestDeletePrefixGoesKeyByKeyWhereTheCommandIsRefused(t *testing.T) {
-	for _, refusal := range []store.Code{store.Unsupported, store.Invalid} {
+// At version 1 the leader is of an earlier release. At version 2 it has not yet taken the last step.
+func TestDeletePrefixGoesKeyByKeyUntilTheUpgradeIsFinished(t *testing.T) {
+	for version, refusal := range map[clusterversion.Version]store.Code{1: store.Invalid, 2: store.Unsupported} {
 		world(t, store.CP, func(t *testing.T, w *cluster) {
+			w.setVersion(version, 0)
 			model := modelled(t, w, func(model store.Replica, c store.Command) (err error) {
 				if c.Op == store.DeletePrefix {
 					return refusal
@@ -185,6 +189,22 @@ func TestFencedDeletePrefixHasOneRevision(t *testing.T) {
 				t.Errorf("the watch returns %d events, %v", len(change.Events), err)
 			}
 			w.Close()
+		}
+	}, shardedCP)
+}
+
+func TestFencedDeletePrefixFailsOnlyForKeysInOtherGroups(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		lock, err := ks.Lock(t.Context(), "{u}", time.Minute)
+		must(t, err)
+		putText(t, ks, "old/{u}", "v")
+		if r, err := ks.DeletePrefix(t.Context(), "old/", client.Fenced(lock.Fence())); err != nil || r.Deleted != 1 {
+			t.Errorf("with a key in the group of the fence: %+v, %v", r, err)
+		}
+		putMany(t, ks, "old/", 20)
+		_, err = ks.DeletePrefix(t.Context(), "old/", client.Fenced(lock.Fence()))
+		if err == nil || !strings.Contains(err.Error(), "not in the same group") {
+			t.Errorf("with keys in all groups: %v", err)
 		}
 	}, shardedCP)
 }

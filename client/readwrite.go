@@ -10,8 +10,8 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -114,6 +114,11 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 	}
 	timed := withTimeout(ctx, o.timeout, k.c.cfg.Timeout)
 	defer timed.Free()
+	if f, ok := clusterversion.NeededBy(sent); ok {
+		if err := k.checkVersion(timed, f); err != nil {
+			return store.Result{}, store.AsError(err).WithCall(c.Name(), k.name, store.GroupID{}, "")
+		}
+	}
 	if k.c.dispatch.findsGroups() && hasKey(sent) && sent.Prefix == "" && o.write.lease == nil && o.write.read == 0 {
 		result, err = k.writeGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, sent, o.session)
 	} else {
@@ -122,21 +127,26 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 			return err
 		})
 	}
-	if c.Op != store.DeletePrefix && protocol.IsUnknownOp(err) {
-		err = needsUpgrade(c, err)
-	}
 	if fence != nil {
 		return fence.result(k.name, c, result, err)
 	}
 	return result, err
 }
 
-// needsUpgrade returns the error of a node that does not know an operation as one that the caller can act on.
-func needsUpgrade(c store.Command, err error) error {
-	e := *store.AsError(err)
-	e.Code, e.Op, e.Msg = store.Unsupported, c.Name(), "the node runs an earlier release, which does not know this use of a TTL"
-	e.Try = "kvctl cluster upgrade, when all nodes run this release"
-	return &e
+// checkVersion returns the refusal of f if the keyspace is cp and the cluster version does not allow f. It
+// fetches the topology before it refuses, because the upgrade may have just been finished.
+func (k *Keyspace) checkVersion(ctx context.Context, f clusterversion.Feature) error {
+	if k.c.router.Topology().Version.Allows(f) {
+		return nil
+	}
+	ks, err := k.c.lookUp(ctx, k.name)
+	if err != nil {
+		return err
+	}
+	if v := k.c.router.Topology().Version; ks.Mode == store.CP && v != 0 && !v.Allows(f) {
+		return f.Refusal()
+	}
+	return nil
 }
 
 // write writes to the group of the command.

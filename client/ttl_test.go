@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"errors"
 	"testing"
 	"time"
 
@@ -45,17 +44,6 @@ func TestTTLIsSetReadAndRemovedWithAFence(t *testing.T) {
 		wantTTL(0)
 		wantText(t, ks, "{u}n", "2")
 	}, shardedCP)
-}
-
-func TestTTLAtANodeOfAnEarlierReleaseIsUnsupported(t *testing.T) {
-	world(t, store.CP, func(t *testing.T, w *cluster) {
-		w.answers(func(store.Command) (store.Result, error) {
-			return store.Result{}, &store.Error{Code: store.Invalid, Msg: "operation 12 is not known"}
-		})
-		if _, err := w.keyspace().SetTTL(t.Context(), "k", time.Hour); !errors.Is(err, store.Unsupported) {
-			t.Errorf("got %v", err)
-		}
-	})
 }
 
 // Programs compare the dumps of replicas, so these must not have a time that each replica counts by itself.

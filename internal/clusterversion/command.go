@@ -1,6 +1,7 @@
 package clusterversion
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -14,6 +15,17 @@ func (f Feature) Refusal() *store.Error {
 		Msg:  fmt.Sprintf("the upgrade of the cluster is not finished: cluster version %d is needed for %v", f.Since(), f),
 		Try:  "kvctl cluster upgrade, when all nodes run this release",
 	}
+}
+
+// Refused reports whether a write of c to a cp keyspace has failed with the Refusal of a feature that c needs.
+// A client refuses by the version in its topology. A leader refuses by that of its directory, which follows
+// a moment later. So a caller that can do without the feature tries c first, and then asks Refused.
+func Refused(c store.Command, err error) bool {
+	if !errors.Is(err, store.Unsupported) {
+		return false
+	}
+	_, needs := NeededBy(c)
+	return needs
 }
 
 // NeededBy returns the newest feature that a command needs in a cp group, if it needs one.

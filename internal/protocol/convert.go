@@ -10,7 +10,6 @@ package protocol
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -57,12 +56,6 @@ func fromOp(op kvpb.Op) (store.Op, error) {
 		return 0, unknown("operation", op)
 	}
 	return known, nil
-}
-
-// IsUnknownOp reports whether err is the answer of a node that does not know an operation.
-func IsUnknownOp(err error) bool {
-	e := store.AsError(err)
-	return e != nil && e.Code == store.Invalid && strings.HasPrefix(e.Msg, "operation ") && strings.HasSuffix(e.Msg, " is not known")
 }
 
 var conditions = map[store.ConditionKind]kvpb.Condition_Kind{

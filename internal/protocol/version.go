@@ -8,15 +8,20 @@ import (
 // This file reads the cluster version from the messages of all releases. Release 985fcee3 sends a Format
 // in place of the numbers, and the releases before it send nothing.
 
+// NewestUnsent is the newest version of the releases that leave the version out of the topology.
+const NewestUnsent clusterversion.Version = 2
+
 // ToFormat returns a step as release 985fcee3 reads it.
 func ToFormat(s clusterversion.Step) kvpb.Format { return min(kvpb.Format(s), kvpb.Format_FORMAT_NEW) }
 
-// StepOf returns the step of an upgrade in a status, or in the answer to a joining node.
-func StepOf(m interface {
+// stepMessage is a status, or the answer to a joining node.
+type stepMessage interface {
 	GetUpgradeStep() uint32
 	GetFormat() kvpb.Format
-},
-) clusterversion.Step {
+}
+
+// StepOf returns the step of an upgrade in a message.
+func StepOf(m stepMessage) clusterversion.Step {
 	return clusterversion.Step(max(m.GetUpgradeStep(), uint32(max(m.GetFormat(), kvpb.Format_FORMAT_OLD))))
 }
 
@@ -35,7 +40,7 @@ func newest(sent uint32, f kvpb.Format) clusterversion.Version {
 	case sent != 0:
 		return clusterversion.Version(sent)
 	case f != kvpb.Format_FORMAT_UNSPECIFIED:
-		return clusterversion.Step(kvpb.Format_FORMAT_NEW).Version()
+		return NewestUnsent
 	}
 	return clusterversion.First
 }

@@ -175,8 +175,8 @@ func TestEarlierReleasesRefuseNewUsesOfTTLs(t *testing.T) {
 			t.Errorf("%+v is sent as %v, and as the step %v", s, r.Op, r.Txn.Then[0].Op)
 		}
 	}
-	if _, err := FromCommand(&kvpb.WriteRequest{Op: 99}); !IsUnknownOp(err) {
-		t.Errorf("%v is not recognized", err)
+	if _, err := FromCommand(&kvpb.WriteRequest{Op: 99}); !errors.Is(err, store.Invalid) {
+		t.Errorf("an unknown operation: %v", err)
 	}
 }
 

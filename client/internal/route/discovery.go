@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/background"
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
@@ -253,6 +254,9 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	if err != nil {
 		return health.Answered, err
 	}
+	if t.Version == 0 && known.Version < protocol.NewestUnsent {
+		t.Version = versionOf(ctx, cc)
+	}
 	if err := d.router.learn(t); err != nil {
 		return health.Answered, err
 	}
@@ -267,6 +271,15 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 		return health.Answered, protocol.FromError(response.GetError())
 	}
 	return health.Answered, nil
+}
+
+// versionOf returns the cluster version in the status of a node, or 0 if the node does not answer.
+func versionOf(ctx context.Context, cc *transport.Conn) clusterversion.Version {
+	s := new(kvpb.StatusResponse)
+	if _, err := cc.Unary(ctx, kvpb.Admin_Status_FullMethodName, new(kvpb.StatusRequest), s); err != nil {
+		return 0
+	}
+	return protocol.StepOf(s).Version()
 }
 
 // Probe finds out in the background whether these nodes, which were silent or whose circuits were

@@ -127,6 +127,8 @@ func (r *Router) learn(t shard.Topology) error {
 		r.entry = t.Node
 	}
 	r.fetched = time.Now()
+	t.Version = max(t.Version, r.topology.Version) // it only grows, and not every node sends it
+	r.topology.Version = t.Version
 	if t.Epoch < r.topology.Epoch || t.Epoch == r.topology.Epoch && t.Revision < r.topology.Revision {
 		return nil
 	}

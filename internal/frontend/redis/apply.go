@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
@@ -90,8 +91,9 @@ func (d direct) Do(s store.Step) (store.StepResult, error) {
 		return store.StepResult{}, txn.ErrNeedsOverlay
 	}
 	d.conn.server.queues.GiveWay(d.keyspace.Name(), s.Key)
-	r, err := d.replace(store.Command{Op: s.Op, Key: s.Key, Value: s.Value, Delta: s.Delta, TTL: s.TTL, KeepTTL: s.KeepTTL})
-	if onlyCP && errors.Is(err, store.Unsupported) { // until the upgrade is finished
+	c := store.Command{Op: s.Op, Key: s.Key, Value: s.Value, Delta: s.Delta, TTL: s.TTL, KeepTTL: s.KeepTTL}
+	r, err := d.replace(c)
+	if onlyCP && clusterversion.Refused(c, err) {
 		return store.StepResult{}, txn.ErrNeedsOverlay
 	}
 	d.noteWrite(client.Result{Acked: r.Acked, Proof: r.Proof})

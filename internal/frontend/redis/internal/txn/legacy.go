@@ -7,10 +7,16 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/store"
 )
 
-// This file serves clusters whose upgrade is not finished. There only a put can give a key a TTL.
+// This file serves clusters whose version lacks clusterversion.TTLWrites. There only a put can give a key a TTL.
+
+// refusedByVersion reports whether t has failed because the cluster version does not allow it.
+func refusedByVersion(t store.Txn, err error) bool {
+	return clusterversion.Refused(store.Command{Op: store.Transact, Txn: &t}, err)
+}
 
 // UnknownTTL is the TTL of a key in an overlay if a node of an earlier release has left it out.
 const UnknownTTL = time.Duration(math.MaxInt64)
@@ -43,7 +49,7 @@ func WithTTL(ctx context.Context, keyspace *client.Keyspace, s *client.Session, 
 
 var errLeaseUnknown = &store.Error{Code: store.Unavailable, Msg: "the group's leader is not known to have the lease of the key", Try: "again"}
 
-// commitLegacy is commit with puts in place of the steps that earlier releases lack.
+// commitLegacy is commit with puts in place of the steps that need clusterversion.TTLWrites.
 func (o *overlay) commitLegacy() (client.TxnResult, error) {
 	var t store.Txn
 	for _, e := range o.order {

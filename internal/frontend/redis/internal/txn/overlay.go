@@ -281,7 +281,7 @@ func (o *overlay) commit() (r client.TxnResult, snapshot *overlay, err error) {
 		t.Else = reads
 	}
 	r, err = o.keyspace.Txn(o.ctx, t, client.In(o.session))
-	if errors.Is(err, store.Unsupported) {
+	if refusedByVersion(t, err) {
 		r, err = o.commitLegacy()
 	} else if err == nil && !r.Held && t.Else != nil {
 		snapshot = o.snapshotOf(reads, r.Steps)

@@ -2,7 +2,6 @@ package txn
 
 import (
 	"context"
-	"errors"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/store"
@@ -46,8 +45,8 @@ func (q *Queues) runPlanned(ctx context.Context, j Job) (store.Proof, error) {
 	}
 	r, err := j.Keyspace.Txn(ctx, t, client.In(j.Session))
 	switch {
-	case errors.Is(err, store.Unsupported):
-		return r.Proof, ErrNeedsOverlay // it can do without the steps that earlier releases lack
+	case refusedByVersion(t, err):
+		return r.Proof, ErrNeedsOverlay // it can do without the steps that the cluster version lacks
 	case err != nil:
 		return r.Proof, err
 	case !r.Held:

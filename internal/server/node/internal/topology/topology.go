@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -25,6 +26,7 @@ const Epoch = 1
 type Config struct {
 	Node, Cluster string
 	Catalog       *catalog.Catalog
+	Version       *clusterversion.Local
 	Replicas      *replicas.Host
 	Book          *peers.Book
 	// Refreshed is called at the end of each Refresh. It must not call Refresh.
@@ -98,6 +100,8 @@ func (v *View) Refresh() {
 	defer v.refreshing.Unlock()
 	t := v.cfg.Catalog.Topology()
 	t.Cluster, t.Epoch, t.Node = v.cfg.Cluster, Epoch, v.cfg.Node
+	// After a start, the copy of the catalog may be behind the directory.
+	t.Version = max(t.Version, v.cfg.Version.Get())
 	if !v.cfg.Catalog.HasLeader() { // nobody can tell the catalog that a node has moved
 		t.Nodes = v.cfg.Book.Correct(t.Nodes)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -44,7 +45,10 @@ func TestRefreshAddsTheCatalogsKeyspaceAndItsLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stage.Start(t.Context(), nil, h.System().Run).Stop()
-	v := New(Config{Node: "n1", Cluster: "cluster", Catalog: catalog.New(h.System(), nil), Replicas: h, Book: peers.NewBook(), Refreshed: func() {}})
+	v := New(Config{
+		Node: "n1", Cluster: "cluster", Catalog: catalog.New(h.System(), nil), Version: clusterversion.NewLocal(2),
+		Replicas: h, Book: peers.NewBook(), Refreshed: func() {},
+	})
 	if got := v.Get(); got.Node != "n1" || len(got.Keyspaces) > 0 {
 		t.Errorf("before Refresh: %+v", got)
 	}
@@ -57,6 +61,9 @@ func TestRefreshAddsTheCatalogsKeyspaceAndItsLeader(t *testing.T) {
 	got := v.Get()
 	if k, _ := got.Keyspace(store.CatalogName); got.Cluster != "cluster" || got.Epoch != Epoch || !slices.Equal(k.Members(0), []string{"n1"}) {
 		t.Errorf("after Refresh: %+v", got)
+	}
+	if got.Version != 2 {
+		t.Errorf("the version is %d, want that of the directory while the catalog is behind it", got.Version)
 	}
 }
 
