@@ -109,6 +109,23 @@ lint() (
 	linter=$(go -C tools tool -n golangci-lint) && cd "$1" && "$linter" run --timeout 0 --allow-parallel-runners "${@:2}"
 )
 
+# check_proto uses the package that the makers of buf publish, if npm can install it.
+check_proto() (
+	version=$(go -C tools list -m -f '{{.Version}}' github.com/bufbuild/buf) || return
+	if npm install --silent --no-save --prefix "$out/buf" "@bufbuild/buf@${version#v}"; then
+		export BUF=$out/buf/node_modules/.bin/buf
+	fi
+	go -C tools run ./compat proto "$@"
+)
+
+# check_compatibility [newest] compares the working tree with each release, or only with the newest.
+check_compatibility() {
+	buffered_step "compatibility: commands and flags" go -C tools run ./compat commands "$@"
+	buffered_step "compatibility: Go API" go -C tools run ./compat api "$@"
+	buffered_step "compatibility: RPCs" check_proto "$@"
+	buffered_step "compatibility: HTTP routes" go -C tools run ./compat routes "$@"
+}
+
 # missing_packages prints the Debian packages that the checks need and this machine lacks.
 missing_packages() {
 	command -v chromium chromium-browser google-chrome >/dev/null || echo chromium

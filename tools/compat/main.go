@@ -1,6 +1,6 @@
 // Command compat reports what a change breaks for users of dialkv: programs that import it, scripts
 // that call kvctl and kvnode, and clients of its protobuf API. It compares the working tree with
-// each release in the git history.
+// each release in the git history, or only with the newest if that word follows the name of a check.
 //
 //	go -C tools run ./compat api        the exported Go API
 //	go -C tools run ./compat commands   commands and flags
@@ -64,20 +64,27 @@ func execute(ctx context.Context, args []string) error {
 		}
 		return err
 	case len(args) == 1 && checks[args[0]] != nil:
-		var errs []error
-		for _, r := range slices.Backward(releases) { // a shallow clone may have only the newer ones
-			broken, err := checks[args[0]](ctx, root, r)
-			if errors.Is(err, errNoHistory) && errors.Join(errs...) != nil {
-				break // do not hide what was found
-			}
-			if err != nil {
-				return errors.Join(append(errs, fmt.Errorf("release %s: %w", r, err))...)
-			}
-			errs = append(errs, judge(r, broken))
-		}
-		return errors.Join(errs...)
+		return compare(ctx, root, args[0], releases)
+	case len(args) == 2 && checks[args[0]] != nil && args[1] == "newest":
+		return compare(ctx, root, args[0], releases[len(releases)-1:])
 	}
-	return fmt.Errorf("%q: api, commands, proto, routes, programs RELEASE, or types GOOS…", args)
+	return fmt.Errorf("%q: api|commands|proto|routes [newest], programs RELEASE, or types GOOS…", args)
+}
+
+// compare runs the named check against each of the given releases.
+func compare(ctx context.Context, root, check string, with []release) error {
+	var errs []error
+	for _, r := range slices.Backward(with) { // a shallow clone may have only the newer ones
+		broken, err := checks[check](ctx, root, r)
+		if errors.Is(err, errNoHistory) && errors.Join(errs...) != nil {
+			break // do not hide what was found
+		}
+		if err != nil {
+			return errors.Join(append(errs, fmt.Errorf("release %s: %w", r, err))...)
+		}
+		errs = append(errs, judge(r, broken))
+	}
+	return errors.Join(errs...)
 }
 
 var position = regexp.MustCompile(`^(\S+\.proto):\d+:\d+:`)

@@ -4,6 +4,7 @@ package systemtest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -27,14 +30,27 @@ import (
 const (
 	firstRelease  = "31c890a"
 	secondRelease = "bb42c55"
+	thirdRelease  = "985fcee3"
 )
+
+var releases = []string{firstRelease, secondRelease, thirdRelease}
 
 // withEachRelease runs a long test once with the kvctl of each release.
 func withEachRelease(t *testing.T, test func(t *testing.T, released string)) {
+	withReleasesSince(t, firstRelease, test)
+}
+
+// withReleasesSince is withEachRelease without the releases before oldest. The name of the last subtest ends
+// in "newest", by which .ci/run selects it.
+func withReleasesSince(t *testing.T, oldest string, test func(t *testing.T, released string)) {
 	linktest.Long(t)
 	t.Parallel()
-	for _, release := range []string{firstRelease, secondRelease} {
-		t.Run(release, func(t *testing.T) {
+	for _, release := range releases[slices.Index(releases, oldest):] {
+		name := release
+		if release == releases[len(releases)-1] {
+			name += "-newest"
+		}
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, releasedKvctl(t, release))
 		})
@@ -45,9 +61,33 @@ func withEachRelease(t *testing.T, test func(t *testing.T, released string)) {
 // while clients of both builds use it. Then the upgrade is finished while nodes are killed, and the
 // release refuses the cluster. No acknowledged write is lost, and the new kvctl reads the files of the
 // released one.
-func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) { withEachRelease(t, upgradeWhileInUse) }
+func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) {
+	withEachRelease(t, func(t *testing.T, released string) { upgradeWhileInUse(t, past{released: released}) })
+}
 
-func upgradeWhileInUse(t *testing.T, released string) {
+// The second release has started the cluster, and the third runs it, with or without a finished upgrade.
+func TestReleasedClusterIsUpgradedASecondTime(t *testing.T) {
+	linktest.Long(t)
+	t.Parallel()
+	for name, finished := range map[string]bool{"finished": true, "unfinished": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			upgradeWhileInUse(t, past{releasedKvctl(t, secondRelease), releasedKvctl(t, thirdRelease), finished})
+		})
+	}
+}
+
+var oneDeleted = regexp.MustCompile(`"count": ?1\b`)
+
+// past names the programs that have run a cluster.
+type past struct {
+	founder  string // has started it; "" if released has
+	released string // runs it
+	finished bool   // released has finished its own upgrade from founder
+}
+
+func upgradeWhileInUse(t *testing.T, past past) {
+	released := past.released
 	dir := t.TempDir()
 	home, session, snapshot := filepath.Join(dir, "home"), filepath.Join(dir, "session"), filepath.Join(dir, "orders.snap")
 	t.Cleanup(func() { stopClusters(t, home) })
@@ -57,7 +97,7 @@ func upgradeWhileInUse(t *testing.T, released string) {
 			return strings.TrimSpace(string(output(t, home, program, args...)))
 		}
 	}
-	before, now := runs(released), runs(kvctl(t))
+	before, now := runs(cmp.Or(past.founder, released)), runs(kvctl(t))
 
 	// A recovery writes snapshot files without a long log, and the nodes that are added get them too.
 	archived := string(valueOf("archived/0"))
@@ -79,6 +119,15 @@ func upgradeWhileInUse(t *testing.T, released string) {
 	before("snapshot", "save", "orders", snapshot)
 
 	p := openCluster(t, home, "u")
+	if past.founder != "" {
+		before = runs(released)
+		for _, node := range p.Nodes() {
+			before("node", "restart", node, "--timeout", "3m")
+		}
+	}
+	if past.finished {
+		before("cluster", "upgrade", "--yes", "--timeout", "3m")
+	}
 	c := connect(t, p)
 	writers := []*writers{startWriters(t, c, "orders", 1), startWriters(t, c, "carts", 1)}
 	for _, step := range []struct {
@@ -95,12 +144,22 @@ func upgradeWhileInUse(t *testing.T, released string) {
 				t.Errorf("after a restart of %s, the released kvctl reads %q from %s", step.node, got, key)
 			}
 		}
+		now("put", "orders/old/key", "v", "--timeout", "30s")
+		if said := now("delete", "orders", "--prefix", "old/", "--yes", "-o", "json"); !oneDeleted.MatchString(said) {
+			t.Errorf("after a restart of %s, the delete of a prefix says %s", step.node, said)
+		}
 		if step.earlier != "" {
 			fails(t, home, "nothing was changed: "+step.earlier+" runs an earlier release", kvctl(t), "cluster", "upgrade", "--yes")
 		}
 	}
-	if said := now("cluster", "status"); !strings.Contains(said, "the upgrade is not finished") {
-		t.Errorf("the status does not name the upgrade:\n%s", said)
+	status := now("cluster", "status")
+	if !strings.Contains(status, "the upgrade is not finished") {
+		t.Errorf("the status does not name the upgrade:\n%s", status)
+	}
+	for _, node := range []string{"n2", "n3"} {
+		if strings.Contains(status, "(cluster version 1)") && !hasSnapshotFile(dataOf(t, p, node)) {
+			t.Errorf("%s has no snapshot file of the old format", node)
+		}
 	}
 	fails(t, home, "cannot be undone", kvctl(t), "cluster", "upgrade")
 	finishUnderKills(t, home, p)
@@ -144,9 +203,6 @@ func finishUnderKills(t *testing.T, home string, p *localcluster.Procs) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer func() { cancel(); kills.Wait() }()
 	for node, uses := range map[string]bool{"n2": false, "n3": true} {
-		if !hasSnapshotFile(dataOf(t, p, node)) {
-			t.Errorf("%s has no snapshot file of the old format", node)
-		}
 		identity := filepath.Join(dataOf(t, p, node), "identity.json")
 		kills.Go(func() {
 			for !hasNewestVersion(identity, uses) {

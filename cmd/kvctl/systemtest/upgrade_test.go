@@ -82,13 +82,15 @@ func (c *securedCluster) get(node, certs, token, key string) error {
 	return err
 }
 
-// A cluster of the second release has certificates, a rotated gossip key, users, tokens and config
+// A released cluster has certificates, a rotated gossip key, users, tokens and config
 // files. It is upgraded node by node, one node goes back and forth, and the upgrade is finished. No call
 // fails, no write is lost, and each node grants and refuses what it did before.
 func TestReleasedSecuredClusterIsUpgradedWhileInUse(t *testing.T) {
-	linktest.Long(t)
-	t.Parallel()
-	before, now := releasedKvctl(t, secondRelease), kvctl(t)
+	withReleasesSince(t, secondRelease, upgradeSecured)
+}
+
+func upgradeSecured(t *testing.T, before string) {
+	now := kvctl(t)
 	c := startSecuredCluster(t, before)
 	admin := c.as("root", before)
 	admin("keyspace", "create", "orders", "--mode", "cp", "--groups", "2")
