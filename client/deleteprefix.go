@@ -36,7 +36,7 @@ type PrefixResult struct {
 // leases or large values. If a command deletes more than 4096 keys, or more than 1 MiB of them, watches
 // that overlap the prefix get no events for it, and end with Compacted.
 //
-// On ap, and on cp until the upgrade of the cluster is finished, it scans the keys and deletes them one
+// On ap, and on cp at cluster version 1, it scans the keys and deletes them one
 // by one, in batches. That also needs the right to read.
 //
 // It stops at the first error. If some keys may have been deleted by then, the error is one that

@@ -39,7 +39,7 @@ const (
 	// DeletePrefix removes the keys of the group that begin with Prefix, at one revision. It may stop
 	// at a limit, after the first keys in order, and then sets Result.More. If it has a Txn, that has
 	// only comparisons, and unless all of them hold the command is Conflict. cp only. It is Unsupported
-	// until the upgrade of the cluster is finished, and Invalid at nodes of earlier releases.
+	// at cluster version 1.
 	DeletePrefix
 	// SetTTL makes Key expire after TTL, in place of its TTL or lease. It is a write of the value that
 	// the key has, so the key gets a new revision and version. If the key is absent, nothing changes,
@@ -65,7 +65,7 @@ func (o Op) String() string {
 
 // Command is one write to one group.
 //
-// On cp these are Unsupported until the upgrade of the cluster is finished: SetTTL, RemoveTTL, KeepTTL, the
+// On cp these are Unsupported at cluster version 1: SetTTL, RemoveTTL, KeepTTL, the
 // TTL of an Increment or a Step, and more than MaxSteps steps or comparisons.
 type Command struct {
 	Op    Op

@@ -47,7 +47,7 @@ type Config struct {
 	Keyspaces []string // whose leaders may be cut off
 	// Leaderless is set if all keyspaces are ap. Faults that need a leader are then refused.
 	Leaderless bool
-	// FinishUpgrade finishes the upgrade of the cluster, which must have the old format, shortly before one
+	// FinishUpgrade finishes the upgrade of the cluster, which must have an older version, shortly before one
 	// of the faults. It is not a fault itself, and does not change the schedule.
 	FinishUpgrade bool
 	// Only selects steps of the drawn schedule, by number from 0; nil selects all. The selected

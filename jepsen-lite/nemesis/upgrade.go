@@ -87,7 +87,7 @@ func callUpgrade(ctx context.Context, cluster Cluster, node string, dryRun bool)
 func checkOldFormat(ctx context.Context, cluster Cluster) error {
 	resp, err := callUpgrade(ctx, cluster, cluster.Nodes()[0], true)
 	if err == nil && resp.GetFormat() != kvpb.Format_FORMAT_OLD {
-		return &store.Error{Code: store.Unsupported, Op: "nemesis", Msg: "the cluster has no upgrade to finish", Try: "a cluster that was started in the old format"}
+		return &store.Error{Code: store.Unsupported, Op: "nemesis", Msg: "the cluster has no upgrade to finish", Try: "a cluster that was started at cluster version 1"}
 	}
 	return err
 }

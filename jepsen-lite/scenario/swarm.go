@@ -27,7 +27,7 @@ type Combination struct {
 	ValueSize  int
 	Durability store.Durability
 	Duration   time.Duration // long enough for each fault to happen
-	// FinishUpgrade starts the cluster in the old format, and finishes its upgrade among the faults.
+	// FinishUpgrade starts the cluster at cluster version 1, and finishes its upgrade among the faults.
 	FinishUpgrade bool
 }
 

@@ -702,7 +702,7 @@ components:
         then: {$ref: "#/components/schemas/Steps"}
         else: {$ref: "#/components/schemas/Steps"}
     Steps:
-      description: Up to 1024 steps, or 128 until the upgrade of the cluster is finished.
+      description: Up to 1024 steps, or 128 at cluster version 1.
       type: array
       items:
         type: object

@@ -25,8 +25,8 @@ func (cs *Commands) Delete() *cobra.Command {
 		Long: `delete deletes a key. An absent key is no error. A * is a character of the key, not a pattern.
 
 With --prefix it counts the keys that have the prefix, asks for confirmation, and deletes them. On
-cp one command deletes up to a million keys of a group at one revision. On ap, and on cp until an
-upgrade is finished, the keys are deleted one by one. A key that is written meanwhile may stay or
+cp one command deletes up to a million keys of a group at one revision. On ap, and on cp at
+cluster version 1, the keys are deleted one by one. A key that is written meanwhile may stay or
 be deleted. --timeout limits each step, not the whole; without it a cp command has 30s. If the
 command is interrupted or fails, it prints how many keys were deleted. Run it again to
 delete the rest.`,

@@ -99,7 +99,7 @@ func (k *Keyspace) newChunk(rows []rowfile.Row) *chunk {
 			continue
 		}
 		shard := k.info.Shard(row.Key)
-		joins := k.info.Mode == store.CP && row.Values[0].TTL == 0 // a step has no TTL until an upgrade is finished
+		joins := k.info.Mode == store.CP && row.Values[0].TTL == 0 // a step has no TTL at cluster version 1
 		b := open[shard]
 		if !joins || b == nil || len(b.rows) == store.MaxSteps || b.bytes+row.Size() > batchBytes {
 			b = &batch{shard: shard, outcome: store.Failed}

@@ -64,7 +64,7 @@ func (t *tx) release(was recordMeta) {
 }
 
 // findValues notes which values of an entry's commands the log has stored. It has stored all large ones
-// or, in the old format and with bbolt, none.
+// or, at cluster version 1 and with bbolt, none.
 func (t *tx) findValues(entry raftgroup.Entry, batch *logpb.Batch) error {
 	values := largeValues(batch)
 	if len(values) == 0 {

@@ -62,8 +62,8 @@
 // A snapshot of the member's own state is a marker without content (marker.Persist), because the state
 // is on disk already. A received copy becomes one when the state includes it (Group.replaceCopies).
 // Invariant: the state is synced before its marker is written. Tests: TestNoMemberKeepsACopyOfItsState,
-// TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots. Until the upgrade is finished, a member writes
-// copies as earlier releases do (legacy.go).
+// TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots. At cluster version 1, a member writes
+// copies (legacy.go).
 //
 // Opening a marker returns a view of the current state, with a later index than Raft has listed
 // (snapshotStore.Open). The transport fills in its size. Invariant: no snapshot has an index below its
