@@ -23,6 +23,9 @@
 // A call that ends because its context was canceled, or because the client was closed, returns an
 // error that is not retryable and that matches [context.Canceled] or [ErrClosed]. Its code is
 // [store.Canceled], unless it is a write that may have been applied.
+//
+// A client belongs to the cluster that it has first reached. If that is rebuilt at the same addresses,
+// the client ends as by Close, but its errors have the code [store.ClusterReplaced]. Open a new one.
 package client
 
 import (
@@ -172,6 +175,7 @@ type Client struct {
 	budget    *retrybudget.Budget
 	tasks     *background.Group // closed when Close begins
 	close     sync.Once
+	replaced  atomic.Pointer[store.Error] // ClusterReplaced, once that has ended the client
 
 	session      atomic.Pointer[Session] // of calls that name no other
 	seen         seen                    // for LastSeen
@@ -210,8 +214,12 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		budget: retrybudget.New(cfg.Resilience.Budget),
 		tasks:  background.New(tracing.Apart(context.WithoutCancel(ctx))),
 	}
-	c.pool = transport.NewPool(transport.Config{Dial: cfg.Dial, Addr: c.router.Addr, TLS: secure, Token: cfg.Token, ErrClosed: errClientClosed})
-	c.discovery = route.NewDiscovery(c.router, c.pool, c.tasks, cfg.Seeds, c.tracer != nil)
+	connections := transport.Config{Dial: cfg.Dial, Addr: c.router.Addr, TLS: secure, Token: cfg.Token, ErrClosed: errClientClosed}
+	if c.local == nil { // the links of a node reach only its own cluster
+		connections.Cluster = c.router.Incarnation
+	}
+	c.pool = transport.NewPool(connections)
+	c.discovery = route.NewDiscovery(c.router, c.pool, c.tasks, cfg.Seeds, c.tracer != nil, c.endReplaced)
 	c.absent = newAbsentReads(c.router)
 	c.session.Store(c.newOwnSession())
 	switch {
@@ -339,6 +347,9 @@ func cloneTopology(t shard.Topology) shard.Topology {
 // resolve returns the keyspace with the name. If it is unknown here, a node is asked: it may have
 // been created since the topology was fetched.
 func (c *Client) resolve(ctx context.Context, name string) (shard.Keyspace, error) {
+	if c.replaced.Load() != nil {
+		return shard.Keyspace{}, c.endedError()
+	}
 	if k, ok := c.router.Topology().Keyspace(name); ok {
 		return k, nil
 	}

@@ -21,32 +21,52 @@ var (
 // forCaller returns the error of a call as the application gets it. nil stays nil.
 //
 // If ctx was canceled or the client was closed, an error that invites another attempt is replaced by
-// Canceled. A write that may have been applied keeps saying so, and has Canceled as its cause. Other
-// errors get their hint in the terms of Go.
+// Canceled, and by ClusterReplaced if that has ended the client. A write that may have been applied keeps
+// saying so, and has the other error as its cause. Other errors get their hint in the terms of Go.
 func (c *Client) forCaller(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
 	e := *store.AsError(err)
 	e.Try = hint.ForGo(e.Try)
-	var cause error
+	var ending *store.Error
 	switch {
-	case c.tasks.Closed() && (e.Retryable() || e.Code == store.SessionExpired): // Close ends the sessions of writes
-		cause = errClientClosed
+	case c.tasks.Closed() && (e.Retryable() || e.Code == store.SessionExpired), // Close ends the sessions of writes
+		c.replaced.Load() != nil && (e.Code == store.Canceled || errors.Is(&e, errClientClosed)):
+		ending = c.endedError()
 	case errors.Is(ctx.Err(), context.Canceled) && e.Retryable():
-		cause = causeOf(ctx)
+		ending = &store.Error{Code: store.Canceled, Cause: causeOf(ctx)}
 	default:
 		return &e
 	}
-	out := &store.Error{Code: store.Canceled, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Cause: cause}
 	if !e.MaybeApplied() {
-		return out
+		return ending.WithCall(e.Op, e.Keyspace, e.Group, "")
 	}
 	if e.Code != store.NotReplicated {
-		e.Code, e.Msg, e.Try = store.Unknown, "the write may have been applied", ""
+		e.Code, e.Msg, e.Try = store.Unknown, "the write may have been applied", ending.Try
 	}
-	e.Cause = &store.Error{Code: store.Canceled, Cause: cause}
+	e.Cause = ending
 	return &e
+}
+
+// endReplaced ends the client because its cluster was replaced, unless it has ended before. Unlike Close
+// it sends nothing, and does not wait for the tasks, because one of them may be the caller.
+func (c *Client) endReplaced(why *store.Error) {
+	if c.tasks.Closed() || !c.replaced.CompareAndSwap(nil, why) {
+		return
+	}
+	c.tasks.Close()
+	c.discovery.Stop()
+	c.pool.Close()
+}
+
+// endedError returns why the client has ended: ClusterReplaced, or Canceled with ErrClosed.
+func (c *Client) endedError() *store.Error {
+	if why := c.replaced.Load(); why != nil {
+		own := *why
+		return &own
+	}
+	return &store.Error{Code: store.Canceled, Cause: errClientClosed}
 }
 
 // causeOf returns why ctx has ended. The result matches both ctx.Err and context.Cause.
@@ -85,7 +105,7 @@ func (c *Client) pause(ctx context.Context, d time.Duration) error {
 		return store.Expired(ctx, "another attempt")
 	}
 	if c.tasks.Closed() {
-		return &store.Error{Code: store.Canceled, Cause: errClientClosed}
+		return c.endedError()
 	}
 	return nil
 }

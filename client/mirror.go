@@ -137,9 +137,9 @@ func (m *Mirror) Items() []Item {
 }
 
 // Err returns nil while the mirror follows changes, or tries to. Afterwards it returns why it ended:
-// TooLarge, NoSuchKeyspace, Denied, or Canceled. Canceled also matches the error of the mirror's
-// context, ErrClosed if the client was closed, or context.Canceled after Close. The last items remain
-// readable.
+// TooLarge, NoSuchKeyspace, ClusterReplaced, Denied, or Canceled. Canceled also matches the error of the
+// mirror's context, ErrClosed if the client was closed, or context.Canceled after Close. The last items
+// remain readable.
 func (m *Mirror) Err() error {
 	err := context.Cause(m.life)
 	if m.parent.Err() != nil && errors.Is(err, context.Cause(m.parent)) {

@@ -195,8 +195,8 @@ func (c *Client) checkLease(l *Lease) error {
 	if l == nil || l.id == 0 {
 		return invalid("the lease is nil or has no ID", "a lease that Keyspace.Grant has returned without an error")
 	}
-	if own, its := c.router.Cluster(), l.k.c.router.Cluster(); own != "" && its != "" && own != its {
-		return invalid(fmt.Sprintf("the lease is of cluster %.8s, not of %.8s", its, own), "a lease of the key's keyspace")
+	if own, its := c.router.Incarnation(), l.k.c.router.Incarnation(); own.Cluster != "" && its.Cluster != "" && own != its {
+		return invalid("the lease is of "+its.Versus(own), "a lease of the key's keyspace")
 	}
 	return nil
 }

@@ -163,7 +163,7 @@ func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, err
 //
 // Any other error ends the watch, is not retryable, and is returned by all later calls: Canceled, if
 // the watch or the client was closed (ErrClosed) or the context of the watch has ended; Compacted, if
-// the group no longer has the next changes; NoSuchKeyspace; TokenMismatch; Denied; Invalid.
+// the group no longer has the next changes; NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
 func (w *Watch) Next(ctx context.Context) (Change, error) {
 	for w.checkEnded(); w.err == nil; w.checkEnded() {
 		select {
@@ -201,7 +201,8 @@ func (w *Watch) checkEnded() {
 	case w.parent.Err() != nil:
 		cause = causeOf(w.parent)
 	case w.c.tasks.Closed():
-		cause = errClientClosed
+		w.err = w.c.endedError().WithCall("watch", "", store.GroupID{}, "")
+		return
 	case w.life.Err() != nil:
 		cause = errWatchClosed
 	default:

@@ -44,6 +44,10 @@ const (
 // done. Only the Go client returns it. Nodes never send it.
 const Canceled Code = "Canceled"
 
+// ClusterReplaced means that another cluster has taken the addresses of the client's own, and that the
+// client has ended; nothing was done. Only the Go client returns it. Nodes never send it.
+const ClusterReplaced Code = "ClusterReplaced"
+
 // Codes lists every code that a node may send.
 var Codes = []Code{
 	NotLeader, Unavailable, Unknown, NotReplicated, LevelUnsupported, Unsupported,
@@ -113,10 +117,12 @@ func (e *Error) Error() string {
 }
 
 // Retryable reports whether the same call may succeed later or elsewhere. It returns false for a write
-// whose outcome is unknown because it was canceled.
+// whose outcome is unknown because it was canceled, or because its cluster was replaced.
 func (e *Error) Retryable() bool {
-	if cause := e.cause(); e.MaybeApplied() && cause != nil && (cause.Code == Canceled || cause.Code == Unknown) {
-		return e.Code.Retryable() && cause.Retryable()
+	if cause := e.cause(); e.MaybeApplied() && cause != nil {
+		if cause.Code == Canceled || cause.Code == ClusterReplaced || cause.Code == Unknown {
+			return e.Code.Retryable() && cause.Retryable()
+		}
 	}
 	return e.Code.Retryable()
 }

@@ -1,8 +1,10 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -31,6 +33,9 @@ type Discovery struct {
 	seeds  []string
 	traced bool // a fetch for a traced call has a span
 
+	takeover takeover
+	replaced func(*store.Error)
+
 	fetching   chan struct{} // held by whoever fetches the topology
 	unanswered failedFetch   // the last one; guarded by fetching
 	renewing   atomic.Bool   // a task fetches it beside the calls
@@ -40,9 +45,14 @@ type Discovery struct {
 }
 
 // NewDiscovery returns a Discovery that asks nobody until it is used. Its goroutines are tasks of the
-// group.
-func NewDiscovery(r *Router, pool *transport.Pool, tasks *background.Group, seeds []string, traced bool) *Discovery {
-	return &Discovery{router: r, pool: pool, tasks: tasks, seeds: seeds, traced: traced, fetching: make(chan struct{}, 1)}
+// group. It calls replaced with ClusterReplaced when another cluster has taken the place of the Router's.
+func NewDiscovery(
+	r *Router, pool *transport.Pool, tasks *background.Group, seeds []string, traced bool, replaced func(*store.Error),
+) *Discovery {
+	return &Discovery{
+		router: r, pool: pool, tasks: tasks, seeds: seeds, traced: traced, replaced: replaced,
+		fetching: make(chan struct{}, 1),
+	}
 }
 
 // endpoints returns everybody who might know the topology, the likeliest first.
@@ -258,8 +268,10 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 		t.Version = versionOf(ctx, cc)
 	}
 	if err := d.router.learn(t); err != nil {
+		d.noteOtherCluster(e, t)
 		return health.Answered, err
 	}
+	d.takeover.reset()
 	if keyspace == "" { // otherwise the node may have asked others, which takes longer
 		d.router.noteRoundTrip(t.Node, took)
 	}
@@ -280,6 +292,23 @@ func versionOf(ctx context.Context, cc *transport.Conn) clusterversion.Version {
 		return 0
 	}
 	return protocol.StepOf(s).Version()
+}
+
+// noteOtherCluster records that a node of another cluster has answered at the endpoint.
+func (d *Discovery) noteOtherCluster(e transport.Endpoint, other shard.Topology) {
+	own := d.router.Topology()
+	if own.Cluster == "" {
+		return // the client waits for the cluster of Config.Cluster, and has nothing of it yet
+	}
+	addr := cmp.Or(e.Seed, d.router.Addr(e.Node))
+	if d.takeover.note(addr, other.Node, own, d.seeds) {
+		d.replaced(&store.Error{
+			Code: store.ClusterReplaced,
+			Msg: fmt.Sprintf("no node of the client's cluster answers, and the node at %s is of %s",
+				addr, other.Incarnation().Versus(own.Incarnation())),
+			Try: "a new client or a restart of the program, without the sessions, locks and watch positions of before",
+		})
+	}
 }
 
 // Probe finds out in the background whether these nodes, which were silent or whose circuits were

@@ -6,7 +6,6 @@ package route
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math/rand/v2"
 	"sync"
@@ -94,6 +93,9 @@ func (r *Router) Cluster() string {
 	return r.topology.Cluster
 }
 
+// Incarnation returns the cluster, or the zero value if it is not known yet.
+func (r *Router) Incarnation() shard.Incarnation { return r.Topology().Incarnation() }
+
 // Addr returns the address of a node, or "" if it is not in the topology.
 func (r *Router) Addr(node string) string {
 	n, _ := r.Topology().ByName(node)
@@ -117,9 +119,13 @@ func (r *Router) learn(t shard.Topology) error {
 	}()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if want := cmp.Or(r.topology.Cluster, r.cfg.Cluster); want != "" && t.Cluster != want {
+	want := r.topology.Incarnation()
+	if want.Cluster == "" {
+		want = shard.Incarnation{Cluster: cmp.Or(r.cfg.Cluster, t.Cluster), Epoch: t.Epoch}
+	}
+	if t.Incarnation() != want {
 		return OtherClusterError{&store.Error{
-			Code: store.Unavailable, Node: t.Node, Msg: fmt.Sprintf("the node is of cluster %.8s, and not of %.8s", t.Cluster, want),
+			Code: store.Unavailable, Node: t.Node, Msg: "the node is of " + t.Incarnation().Versus(want),
 			Try: "client.Config.Seeds of one cluster only; if that was made anew, to start again",
 		}}
 	}
@@ -129,7 +135,7 @@ func (r *Router) learn(t shard.Topology) error {
 	r.fetched = time.Now()
 	t.Version = max(t.Version, r.topology.Version) // it only grows, and not every node sends it
 	r.topology.Version = t.Version
-	if t.Epoch < r.topology.Epoch || t.Epoch == r.topology.Epoch && t.Revision < r.topology.Revision {
+	if t.Revision < r.topology.Revision {
 		return nil
 	}
 	r.topology = t

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/store"
 )
@@ -25,6 +26,7 @@ type Config struct {
 	Addr      func(node string) string                                       // "" for a node that is not in the cluster
 	TLS       func() *tls.Config                                             // nil: connections are not encrypted
 	Token     string                                                         // or ""
+	Cluster   func() shard.Incarnation                                       // for which calls are meant; nil: any
 	ErrClosed error                                                          // the cause of errors after Close
 }
 
@@ -60,7 +62,7 @@ func (p *Pool) get(e Endpoint) (*Conn, error) {
 			return nil, err
 		}
 		return wire{raw, cc}, nil
-	}, protocol.WithToken(p.cfg.Token))
+	}, protocol.WithToken(p.cfg.Token), protocol.WithIncarnation(p.cfg.Cluster))
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "the address " + e.String() + " cannot be dialled", Cause: err}
 	}

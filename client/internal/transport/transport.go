@@ -104,8 +104,8 @@ func (f Front) RoundTrip(ctx context.Context, x *Exchange) (err error) {
 	return err
 }
 
-// AsRead replaces Unknown by Unavailable, or by the Canceled that caused it, because a read without an
-// answer has changed nothing.
+// AsRead replaces Unknown by Unavailable, or by the Canceled or ClusterReplaced that caused it, because
+// a read without an answer has changed nothing.
 func AsRead(err error) error {
 	e := store.AsError(err)
 	if e == nil {
@@ -114,7 +114,7 @@ func AsRead(err error) error {
 	if e.Code != store.Unknown {
 		return e
 	}
-	if cause := store.AsError(e.Cause); cause != nil && cause.Code == store.Canceled {
+	if cause := store.AsError(e.Cause); cause != nil && (cause.Code == store.Canceled || cause.Code == store.ClusterReplaced) {
 		return cause.WithCall(e.Op, e.Keyspace, e.Group, "")
 	}
 	out := *e

@@ -101,8 +101,8 @@ func (k Keyspace) Members(shard uint32) []string {
 
 // Topology is what one node knows of the cluster. It is immutable.
 type Topology struct {
-	Cluster   string // 32 hex digits
-	Epoch     uint64
+	Cluster   string                 // 32 hex digits
+	Epoch     uint64                 // see Incarnation
 	Revision  uint64                 // of the catalog; a larger one is newer
 	Node      string                 // whose view it is
 	Version   clusterversion.Version // 0 if the release of Node does not send it

@@ -114,8 +114,8 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	others := peers.Client{Node: self, Local: n.status, Admin: p.pool.Admin}
 	p.catalog = catalog.New(p.replicas.System(), majority{p.own, p.own.Keyspace(store.CatalogName)})
 	p.topology = topology.New(topology.Config{
-		Node: self, Cluster: cluster, Catalog: p.catalog, Version: n.version, Replicas: p.replicas, Book: n.book,
-		Refreshed: n.checkReady,
+		Node: self, Cluster: cluster, Epoch: n.member.Identity().Incarnation().Epoch,
+		Catalog: p.catalog, Version: n.version, Replicas: p.replicas, Book: n.book, Refreshed: n.checkReady,
 	})
 	placing := placement.Config{
 		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Peers: others,

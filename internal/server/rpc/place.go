@@ -44,8 +44,11 @@ func (s *kv) find(ctx context.Context, r request, key string) (p place, err erro
 	if p.topology.Cluster == "" {
 		return p, errNoCluster
 	}
+	if err := checkIncarnation(ctx, p.topology.Incarnation()); err != nil {
+		return p, err
+	}
 	if asked := r.GetCluster(); asked != "" && asked != p.topology.Cluster {
-		// The address belonged to a node of that cluster before.
+		// Clients of earlier releases name their cluster only here.
 		return p, &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("this node is of cluster %.8s, and not of %.8s", p.topology.Cluster, asked)}
 	}
 	if err := s.cfg.authorize(ctx, r.GetUser(), 0, auth.Target{}); err != nil {

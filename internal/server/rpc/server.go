@@ -189,7 +189,12 @@ func NewServer(cfg Config) *Server {
 
 func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
 	defer func() { err = protocol.Status(c.recovered(ctx, recover(), err)) }()
-	ctx = c.identify(enter(ctx, req))
+	ctx, named := withIncarnation(c.identify(enter(ctx, req)))
+	if named {
+		if err := c.checkCallIncarnation(ctx, info.FullMethod); err != nil {
+			return c.refuseStranger(info.FullMethod, err)
+		}
+	}
 	if err = c.authorizeCall(ctx, info.FullMethod, req); err == nil {
 		resp, err = handler(c.forUser(ctx, info.FullMethod), req)
 	}
@@ -205,14 +210,28 @@ func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.Strea
 	if info.FullMethod == kvpb.KV_Watch_FullMethodName || info.FullMethod == kvpb.Front_Watch_FullMethodName {
 		stream = watchStream{stream}
 	}
-	if c.Access == nil {
-		return handler(srv, stream)
+	ctx, named := withIncarnation(stream.Context())
+	if named {
+		if err := c.checkCallIncarnation(ctx, info.FullMethod); err != nil {
+			return err
+		}
 	}
-	s := &identified{ServerStream: stream, ctx: c.forUser(c.identify(stream.Context()), info.FullMethod), cfg: c, method: info.FullMethod}
+	if c.Access == nil {
+		return handler(srv, streamWithContext{stream, ctx})
+	}
+	s := &identified{ServerStream: stream, ctx: c.forUser(c.identify(ctx), info.FullMethod), cfg: c, method: info.FullMethod}
 	err = handler(srv, s)
 	c.audit(s.ctx, info.FullMethod, s.first, err)
 	return err
 }
+
+// streamWithContext is a stream with another context.
+type streamWithContext struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+func (s streamWithContext) Context() context.Context { return s.ctx }
 
 // recovered returns the error of a handler that has panicked. How far it got is unknown.
 func (c Config) recovered(ctx context.Context, value any, err error) error {

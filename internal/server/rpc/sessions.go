@@ -82,6 +82,9 @@ func (s *kv) admitSession(ctx context.Context, at *place, user string, busy int6
 	if at.topology.Cluster == "" {
 		return errNoCluster
 	}
+	if err := checkIncarnation(ctx, at.topology.Incarnation()); err != nil {
+		return err
+	}
 	if err := s.cfg.authorize(ctx, user, 0, auth.Target{}); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (a *Server) Join(ctx context.Context, r *kvpb.JoinRequest) (*kvpb.JoinRespo
 	if err != nil {
 		return nil, err
 	}
-	if resp.Epoch = topology.Epoch; rpc.CallingNode(ctx) != "" {
+	if rpc.CallingNode(ctx) != "" {
 		resp.Gossip = toGossipKeys(a.cfg.GossipKeys.Used())
 	}
 	return resp, nil

@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -36,8 +37,15 @@ type Identity struct {
 	Start   uint64 `json:"start"`   // of the last process; see StartAfter
 	// Certified is set for a founder whose certificate has given the cluster its ID.
 	Certified bool `json:"certified,omitempty"`
+	// Epoch tells apart the clusters that have had this ID; 0 means shard.FirstEpoch.
+	Epoch uint64 `json:"epoch,omitempty"`
 	// Upgraded is set if Version is in use, and not only prepared.
 	Upgraded bool `json:"upgraded,omitempty"`
+}
+
+// Incarnation returns the cluster of the directory.
+func (id Identity) Incarnation() shard.Incarnation {
+	return shard.Incarnation{Cluster: id.Cluster, Epoch: max(id.Epoch, shard.FirstEpoch)}
 }
 
 // Step returns how far the directory is upgraded.

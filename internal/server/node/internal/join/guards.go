@@ -109,12 +109,16 @@ func (m *Member) contactKnownNodes(ctx context.Context, met map[string]link.Run)
 // refuse it, and it ends when a node connects that has not joined through it.
 
 // newCluster returns the ID for the cluster that this node starts: that of its certificate, or a
-// random one.
+// random one. An earlier cluster may have had the ID of the certificate, so the time becomes the epoch,
+// unless nodes of earlier releases may join: they know only the first epoch.
 func (m *Member) newCluster() string {
 	if m.cfg.Certs == nil || m.cfg.Certs.Cluster() == "" {
 		return certs.NewCluster()
 	}
 	m.id.Certified = true
+	if !m.cfg.OldFormat {
+		m.id.Epoch = uint64(time.Now().UnixMilli())
+	}
 	return m.cfg.Certs.Cluster()
 }
 

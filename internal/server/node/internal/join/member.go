@@ -141,7 +141,7 @@ func (m *Member) join(ctx context.Context) (*kvpb.GossipKeys, error) {
 			resp, err := m.askSeed(ctx, addr)
 			if err == nil {
 				m.learn(resp.Nodes)
-				m.id.Cluster = resp.Cluster
+				m.id.Cluster, m.id.Epoch = resp.Cluster, resp.Epoch
 				m.id.RaiseStep(protocol.StepOf(resp))
 				return resp.GetGossip(), m.announceMember(ctx)
 			}
@@ -266,7 +266,7 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 	}
 	m.cfg.Book.Learn([]shard.Node{joiner})
 	resp := &kvpb.JoinResponse{
-		Cluster: m.id.Cluster, Nodes: []*kvpb.Node{protocol.ToNode(m.Self())},
+		Cluster: m.id.Cluster, Epoch: m.id.Incarnation().Epoch, Nodes: []*kvpb.Node{protocol.ToNode(m.Self())},
 		Format: protocol.ToFormat(step), UpgradeStep: uint32(step),
 	}
 	for _, known := range c.Topology().Nodes {

@@ -19,12 +19,10 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Epoch is the epoch of a new cluster.
-const Epoch = 1
-
 // Config configures a View.
 type Config struct {
 	Node, Cluster string
+	Epoch         uint64
 	Catalog       *catalog.Catalog
 	Version       *clusterversion.Local
 	Replicas      *replicas.Host
@@ -99,7 +97,7 @@ func (v *View) Refresh() {
 	v.refreshing.Lock() // so that nobody stores an older one over a newer one
 	defer v.refreshing.Unlock()
 	t := v.cfg.Catalog.Topology()
-	t.Cluster, t.Epoch, t.Node = v.cfg.Cluster, Epoch, v.cfg.Node
+	t.Cluster, t.Epoch, t.Node = v.cfg.Cluster, v.cfg.Epoch, v.cfg.Node
 	// After a start, the copy of the catalog may be behind the directory.
 	t.Version = max(t.Version, v.cfg.Version.Get())
 	if !v.cfg.Catalog.HasLeader() { // nobody can tell the catalog that a node has moved

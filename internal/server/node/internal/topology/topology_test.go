@@ -46,7 +46,7 @@ func TestRefreshAddsTheCatalogsKeyspaceAndItsLeader(t *testing.T) {
 	}
 	defer stage.Start(t.Context(), nil, h.System().Run).Stop()
 	v := New(Config{
-		Node: "n1", Cluster: "cluster", Catalog: catalog.New(h.System(), nil), Version: clusterversion.NewLocal(2),
+		Node: "n1", Cluster: "cluster", Epoch: 7, Catalog: catalog.New(h.System(), nil), Version: clusterversion.NewLocal(2),
 		Replicas: h, Book: peers.NewBook(), Refreshed: func() {},
 	})
 	if got := v.Get(); got.Node != "n1" || len(got.Keyspaces) > 0 {
@@ -59,7 +59,7 @@ func TestRefreshAddsTheCatalogsKeyspaceAndItsLeader(t *testing.T) {
 	}
 
 	got := v.Get()
-	if k, _ := got.Keyspace(store.CatalogName); got.Cluster != "cluster" || got.Epoch != Epoch || !slices.Equal(k.Members(0), []string{"n1"}) {
+	if k, _ := got.Keyspace(store.CatalogName); got.Cluster != "cluster" || got.Epoch != 7 || !slices.Equal(k.Members(0), []string{"n1"}) {
 		t.Errorf("after Refresh: %+v", got)
 	}
 	if got.Version != 2 {

@@ -1,0 +1,28 @@
+package route
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+)
+
+func TestOneNodeReplacesOnlyAClusterOfOneNode(t *testing.T) {
+	nodes := []shard.Node{{Name: "n1", Addr: "a:1"}, {Name: "n2", Addr: "b:1"}}
+	for size, want := range map[int]bool{1: true, 2: false} {
+		synctest.Test(t, func(t *testing.T) {
+			own, seeds := shard.Topology{Nodes: nodes[:size]}, []string{"alias:1", "silent:1"}
+			var seen takeover
+			replaced := false
+			for range 2 * someTakenFor / refreshEvery {
+				seen.note("alias:1", "other", own, seeds)
+				replaced = seen.note("a:1", "other", own, seeds)
+				time.Sleep(refreshEvery)
+			}
+			if replaced != want {
+				t.Errorf("a cluster of %d nodes: replaced is %v, want %v", size, replaced, want)
+			}
+		})
+	}
+}

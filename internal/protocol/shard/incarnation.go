@@ -1,0 +1,38 @@
+package shard
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// FirstEpoch is the epoch of a cluster whose ID is random, and of clusters of earlier releases.
+const FirstEpoch = 1
+
+// Incarnation identifies a cluster from its first start to its end. The ID alone does not, because a
+// cluster that is rebuilt with the same certificates has the same ID. Keyspace IDs, revisions and
+// tokens mean nothing in another incarnation.
+type Incarnation struct {
+	Cluster string
+	Epoch   uint64
+}
+
+// Incarnation returns the cluster that the topology describes.
+func (t Topology) Incarnation() Incarnation { return Incarnation{t.Cluster, t.Epoch} }
+
+func (i Incarnation) String() string { return i.Cluster + "." + strconv.FormatUint(i.Epoch, 10) }
+
+// ParseIncarnation reverses String.
+func ParseIncarnation(s string) (_ Incarnation, ok bool) {
+	cluster, number, _ := strings.Cut(s, ".")
+	epoch, err := strconv.ParseUint(number, 10, 64)
+	return Incarnation{cluster, epoch}, err == nil
+}
+
+// Versus says how i differs from the expected incarnation, as in "the node is of ...".
+func (i Incarnation) Versus(expected Incarnation) string {
+	if i.Cluster == expected.Cluster {
+		return fmt.Sprintf("epoch %d of cluster %.8s, and not of epoch %d", i.Epoch, i.Cluster, expected.Epoch)
+	}
+	return fmt.Sprintf("cluster %.8s, and not of %.8s", i.Cluster, expected.Cluster)
+}
