@@ -32,7 +32,7 @@ const (
 type RestoreConfig struct {
 	// Keyspaces are the names of the keyspaces to restore; all if it is empty.
 	Keyspaces []string
-	// SkipUsers leaves out the users and roles.
+	// SkipUsers leaves out the saved users and roles.
 	SkipUsers bool
 	// Groups is the number of groups of each keyspace; as saved if zero. With another number the rows of
 	// one keyspace at a time are kept in os.TempDir, and its leases get new IDs.
@@ -49,6 +49,8 @@ type RestoredBackup struct {
 	Backup       Backup
 	Keyspaces    []RestoredKeyspace // those that are complete
 	Users, Roles int                // in the backup, if they were restored
+	// UsersSuperseded is set if they were asked for and left out, because the cluster has a later state of them.
+	UsersSuperseded bool
 }
 
 // RestoredKeyspace describes a keyspace that a restore has completed.
@@ -62,9 +64,12 @@ type RestoredKeyspace struct {
 // RestoreBackup creates the keyspaces of a backup with their data, and then adds its users and roles. It
 // needs the right admin on the whole cluster. It verifies all of in before it changes anything.
 //
-// It replaces nothing. If the cluster has a keyspace, a user or a role of a saved name, the error is
-// AlreadyExists and nothing was changed. The caller's own user is the exception: it keeps its rights and
+// It replaces nothing. If the cluster has a keyspace of a saved name, or a different user or role, the error
+// is AlreadyExists and nothing was changed. The caller's own user is the exception: it keeps its rights and
 // gains the saved ones. In a cluster without users the caller becomes an administrator.
+//
+// A keyspace that was deleted from this cluster gets back the grants that it had then, also with SkipUsers.
+// The cluster of the backup keeps its users and roles as they are, if it has a saved user besides the caller.
 //
 // Each keyspace is filled under another name, and appears whole or not at all. After an error the result
 // lists those that are complete. The call may then be repeated, and skips them.
@@ -86,6 +91,7 @@ type backupRestorer struct {
 	nodes  *backupNodes
 	cfg    RestoreConfig
 	file   io.ReadSeeker
+	access *logpb.BackupAccess
 	meter  meter
 	absent []string // nodes that members of ap groups have waited for in vain
 	done   RestoredBackup
@@ -100,9 +106,10 @@ func (r *backupRestorer) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.access = savedAccess(m)
 	request, begun := &kvpb.BeginRestoreRequest{Backup: m.Id}, new(kvpb.BeginRestoreResponse)
-	if !r.cfg.SkipUsers && len(m.GetAccess().GetUsers()) > 0 {
-		request.Access = m.Access
+	if !r.cfg.SkipUsers && len(r.access.Users) > 0 {
+		request.Access = r.access
 	}
 	for _, k := range chosen {
 		request.Keyspaces = append(request.Keyspaces, k.Name)
@@ -119,11 +126,27 @@ func (r *backupRestorer) restore(ctx context.Context) error {
 	if request.Access == nil {
 		return nil
 	}
-	err = r.nodes.unary(ctx, kvpb.Backup_RestoreAccess_FullMethodName, &kvpb.RestoreAccessRequest{Backup: m.Id, Access: m.Access}, new(kvpb.RestoreAccessResponse))
-	if err == nil {
+	return r.restoreUsers(ctx)
+}
+
+// savedAccess returns the users and roles of a backup with their origin, which release 985fcee3 does not save.
+func savedAccess(m *logpb.BackupManifest) *logpb.BackupAccess {
+	access := cmp.Or(m.Access, new(logpb.BackupAccess))
+	access.Origin = cmp.Or(access.Origin, shard.Incarnation{Cluster: m.Cluster, Epoch: shard.FirstEpoch}.String())
+	return access
+}
+
+func (r *backupRestorer) restoreUsers(ctx context.Context) error {
+	request := &kvpb.RestoreAccessRequest{Backup: r.done.Backup.ID, Access: r.access}
+	resp := new(kvpb.RestoreAccessResponse)
+	if err := r.nodes.unary(ctx, kvpb.Backup_RestoreAccess_FullMethodName, request, resp); err != nil {
+		return err
+	}
+	r.done.UsersSuperseded = resp.Superseded
+	if !resp.Superseded {
 		r.done.Users, r.done.Roles = r.done.Backup.Users, r.done.Backup.Roles
 	}
-	return err
+	return nil
 }
 
 func (r *backupRestorer) verify() (m *logpb.BackupManifest, err error) {
@@ -167,7 +190,10 @@ func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKey
 		return 0, &e
 	}
 	if clamped, err = r.fill(ctx, k, staging); err == nil {
-		request := &kvpb.PublishKeyspaceRequest{Backup: r.done.Backup.ID, Name: k.Name, StagingId: staging.ID}
+		request := &kvpb.PublishKeyspaceRequest{
+			Backup: r.done.Backup.ID, Name: k.Name, StagingId: staging.ID, SavedId: k.Id,
+			Access: &logpb.BackupAccess{Origin: r.access.Origin, Roles: r.access.Roles},
+		}
 		err = r.nodes.unary(ctx, kvpb.Backup_PublishKeyspace_FullMethodName, request, new(kvpb.PublishKeyspaceResponse))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)

@@ -574,6 +574,8 @@ type PublishKeyspaceRequest struct {
 	Backup        string                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	StagingId     uint64                 `protobuf:"varint,3,opt,name=staging_id,json=stagingId,proto3" json:"staging_id,omitempty"`
+	SavedId       uint64                 `protobuf:"varint,4,opt,name=saved_id,json=savedId,proto3" json:"saved_id,omitempty"` // of the keyspace in the backup
+	Access        *logpb.BackupAccess    `protobuf:"bytes,5,opt,name=access,proto3" json:"access,omitempty"`                   // users may be left out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -627,6 +629,20 @@ func (x *PublishKeyspaceRequest) GetStagingId() uint64 {
 		return x.StagingId
 	}
 	return 0
+}
+
+func (x *PublishKeyspaceRequest) GetSavedId() uint64 {
+	if x != nil {
+		return x.SavedId
+	}
+	return 0
+}
+
+func (x *PublishKeyspaceRequest) GetAccess() *logpb.BackupAccess {
+	if x != nil {
+		return x.Access
+	}
+	return nil
 }
 
 type PublishKeyspaceResponse struct {
@@ -719,6 +735,7 @@ func (x *RestoreAccessRequest) GetAccess() *logpb.BackupAccess {
 
 type RestoreAccessResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Superseded    bool                   `protobuf:"varint,1,opt,name=superseded,proto3" json:"superseded,omitempty"` // no user was added, because the cluster has a later state of these users
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -751,6 +768,13 @@ func (x *RestoreAccessResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RestoreAccessResponse.ProtoReflect.Descriptor instead.
 func (*RestoreAccessResponse) Descriptor() ([]byte, []int) {
 	return file_kv_v1_backup_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RestoreAccessResponse) GetSuperseded() bool {
+	if x != nil {
+		return x.Superseded
+	}
+	return false
 }
 
 var File_kv_v1_backup_proto protoreflect.FileDescriptor
@@ -792,17 +816,22 @@ const file_kv_v1_backup_proto_rawDesc = "" +
 	"\x06absent\x18\x05 \x03(\tR\x06absent\"J\n" +
 	"\x14RestoreGroupResponse\x12\x18\n" +
 	"\alagging\x18\x01 \x03(\tR\alagging\x12\x18\n" +
-	"\aclamped\x18\x02 \x01(\x04R\aclamped\"c\n" +
+	"\aclamped\x18\x02 \x01(\x04R\aclamped\"\xb3\x01\n" +
 	"\x16PublishKeyspaceRequest\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"staging_id\x18\x03 \x01(\x04R\tstagingId\"\x19\n" +
+	"staging_id\x18\x03 \x01(\x04R\tstagingId\x12\x19\n" +
+	"\bsaved_id\x18\x04 \x01(\x04R\asavedId\x123\n" +
+	"\x06access\x18\x05 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\"\x19\n" +
 	"\x17PublishKeyspaceResponse\"c\n" +
 	"\x14RestoreAccessRequest\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x123\n" +
-	"\x06access\x18\x02 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\"\x17\n" +
-	"\x15RestoreAccessResponse2\xed\x04\n" +
+	"\x06access\x18\x02 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\"7\n" +
+	"\x15RestoreAccessResponse\x12\x1e\n" +
+	"\n" +
+	"superseded\x18\x01 \x01(\bR\n" +
+	"superseded2\xed\x04\n" +
 	"\x06Backup\x12R\n" +
 	"\vBeginBackup\x12 .dialkv.kv.v1.BeginBackupRequest\x1a!.dialkv.kv.v1.BeginBackupResponse\x12N\n" +
 	"\tSaveGroup\x12\x1e.dialkv.kv.v1.SaveGroupRequest\x1a\x1f.dialkv.kv.v1.SaveGroupResponse0\x01\x12U\n" +
@@ -846,26 +875,27 @@ var file_kv_v1_backup_proto_goTypes = []any{
 var file_kv_v1_backup_proto_depIdxs = []int32{
 	14, // 0: dialkv.kv.v1.BeginBackupResponse.manifest:type_name -> dialkv.log.v1.BackupManifest
 	15, // 1: dialkv.kv.v1.BeginRestoreRequest.access:type_name -> dialkv.log.v1.BackupAccess
-	15, // 2: dialkv.kv.v1.RestoreAccessRequest.access:type_name -> dialkv.log.v1.BackupAccess
-	0,  // 3: dialkv.kv.v1.Backup.BeginBackup:input_type -> dialkv.kv.v1.BeginBackupRequest
-	2,  // 4: dialkv.kv.v1.Backup.SaveGroup:input_type -> dialkv.kv.v1.SaveGroupRequest
-	4,  // 5: dialkv.kv.v1.Backup.RecordBackup:input_type -> dialkv.kv.v1.RecordBackupRequest
-	6,  // 6: dialkv.kv.v1.Backup.BeginRestore:input_type -> dialkv.kv.v1.BeginRestoreRequest
-	8,  // 7: dialkv.kv.v1.Backup.RestoreGroup:input_type -> dialkv.kv.v1.RestoreGroupRequest
-	10, // 8: dialkv.kv.v1.Backup.PublishKeyspace:input_type -> dialkv.kv.v1.PublishKeyspaceRequest
-	12, // 9: dialkv.kv.v1.Backup.RestoreAccess:input_type -> dialkv.kv.v1.RestoreAccessRequest
-	1,  // 10: dialkv.kv.v1.Backup.BeginBackup:output_type -> dialkv.kv.v1.BeginBackupResponse
-	3,  // 11: dialkv.kv.v1.Backup.SaveGroup:output_type -> dialkv.kv.v1.SaveGroupResponse
-	5,  // 12: dialkv.kv.v1.Backup.RecordBackup:output_type -> dialkv.kv.v1.RecordBackupResponse
-	7,  // 13: dialkv.kv.v1.Backup.BeginRestore:output_type -> dialkv.kv.v1.BeginRestoreResponse
-	9,  // 14: dialkv.kv.v1.Backup.RestoreGroup:output_type -> dialkv.kv.v1.RestoreGroupResponse
-	11, // 15: dialkv.kv.v1.Backup.PublishKeyspace:output_type -> dialkv.kv.v1.PublishKeyspaceResponse
-	13, // 16: dialkv.kv.v1.Backup.RestoreAccess:output_type -> dialkv.kv.v1.RestoreAccessResponse
-	10, // [10:17] is the sub-list for method output_type
-	3,  // [3:10] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	15, // 2: dialkv.kv.v1.PublishKeyspaceRequest.access:type_name -> dialkv.log.v1.BackupAccess
+	15, // 3: dialkv.kv.v1.RestoreAccessRequest.access:type_name -> dialkv.log.v1.BackupAccess
+	0,  // 4: dialkv.kv.v1.Backup.BeginBackup:input_type -> dialkv.kv.v1.BeginBackupRequest
+	2,  // 5: dialkv.kv.v1.Backup.SaveGroup:input_type -> dialkv.kv.v1.SaveGroupRequest
+	4,  // 6: dialkv.kv.v1.Backup.RecordBackup:input_type -> dialkv.kv.v1.RecordBackupRequest
+	6,  // 7: dialkv.kv.v1.Backup.BeginRestore:input_type -> dialkv.kv.v1.BeginRestoreRequest
+	8,  // 8: dialkv.kv.v1.Backup.RestoreGroup:input_type -> dialkv.kv.v1.RestoreGroupRequest
+	10, // 9: dialkv.kv.v1.Backup.PublishKeyspace:input_type -> dialkv.kv.v1.PublishKeyspaceRequest
+	12, // 10: dialkv.kv.v1.Backup.RestoreAccess:input_type -> dialkv.kv.v1.RestoreAccessRequest
+	1,  // 11: dialkv.kv.v1.Backup.BeginBackup:output_type -> dialkv.kv.v1.BeginBackupResponse
+	3,  // 12: dialkv.kv.v1.Backup.SaveGroup:output_type -> dialkv.kv.v1.SaveGroupResponse
+	5,  // 13: dialkv.kv.v1.Backup.RecordBackup:output_type -> dialkv.kv.v1.RecordBackupResponse
+	7,  // 14: dialkv.kv.v1.Backup.BeginRestore:output_type -> dialkv.kv.v1.BeginRestoreResponse
+	9,  // 15: dialkv.kv.v1.Backup.RestoreGroup:output_type -> dialkv.kv.v1.RestoreGroupResponse
+	11, // 16: dialkv.kv.v1.Backup.PublishKeyspace:output_type -> dialkv.kv.v1.PublishKeyspaceResponse
+	13, // 17: dialkv.kv.v1.Backup.RestoreAccess:output_type -> dialkv.kv.v1.RestoreAccessResponse
+	11, // [11:18] is the sub-list for method output_type
+	4,  // [4:11] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_backup_proto_init() }

@@ -46,7 +46,8 @@ type BackupClient interface {
 	// RestoreGroup fills a group of a staging keyspace. A cp group is replaced, at its leader. An ap
 	// group must be empty; after the error Unknown it may hold a part of the data.
 	RestoreGroup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreGroupRequest, RestoreGroupResponse], error)
-	// PublishKeyspace gives a staging keyspace its name. It may be repeated.
+	// PublishKeyspace gives a staging keyspace its name, and the grants that it had when it was deleted
+	// from this cluster. It may be repeated.
 	PublishKeyspace(ctx context.Context, in *PublishKeyspaceRequest, opts ...grpc.CallOption) (*PublishKeyspaceResponse, error)
 	// RestoreAccess adds the users and roles of a backup. It may be repeated.
 	RestoreAccess(ctx context.Context, in *RestoreAccessRequest, opts ...grpc.CallOption) (*RestoreAccessResponse, error)
@@ -158,7 +159,8 @@ type BackupServer interface {
 	// RestoreGroup fills a group of a staging keyspace. A cp group is replaced, at its leader. An ap
 	// group must be empty; after the error Unknown it may hold a part of the data.
 	RestoreGroup(grpc.ClientStreamingServer[RestoreGroupRequest, RestoreGroupResponse]) error
-	// PublishKeyspace gives a staging keyspace its name. It may be repeated.
+	// PublishKeyspace gives a staging keyspace its name, and the grants that it had when it was deleted
+	// from this cluster. It may be repeated.
 	PublishKeyspace(context.Context, *PublishKeyspaceRequest) (*PublishKeyspaceResponse, error)
 	// RestoreAccess adds the users and roles of a backup. It may be repeated.
 	RestoreAccess(context.Context, *RestoreAccessRequest) (*RestoreAccessResponse, error)

@@ -303,11 +303,14 @@ func (x *BackupGroup) GetLacks() []string {
 	return nil
 }
 
-// BackupAccess has the users and the roles. A grant names its keyspace by name only.
+// BackupAccess has the users and the roles. The keyspace IDs of grants are those of the saved cluster.
 type BackupAccess struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Users         []*CatalogUser         `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`
-	Roles         []*CatalogRole         `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Users []*CatalogUser         `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`
+	Roles []*CatalogRole         `protobuf:"bytes,2,rep,name=roles,proto3" json:"roles,omitempty"`
+	// The ID and the epoch of their cluster, as "ID.EPOCH". Release 985fcee3 does not write it; its
+	// clusters have epoch 1.
+	Origin        string `protobuf:"bytes,3,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +359,13 @@ func (x *BackupAccess) GetRoles() []*CatalogRole {
 	return nil
 }
 
+func (x *BackupAccess) GetOrigin() string {
+	if x != nil {
+		return x.Origin
+	}
+	return ""
+}
+
 var File_log_v1_backup_proto protoreflect.FileDescriptor
 
 const file_log_v1_backup_proto_rawDesc = "" +
@@ -386,10 +396,11 @@ const file_log_v1_backup_proto_rawDesc = "" +
 	"\x04keys\x18\x03 \x01(\x04R\x04keys\x12\x16\n" +
 	"\x06leases\x18\x04 \x01(\x04R\x06leases\x12\x1a\n" +
 	"\brevision\x18\x05 \x01(\x04R\brevision\x12\x14\n" +
-	"\x05lacks\x18\x06 \x03(\tR\x05lacks\"r\n" +
+	"\x05lacks\x18\x06 \x03(\tR\x05lacks\"\x8a\x01\n" +
 	"\fBackupAccess\x120\n" +
 	"\x05users\x18\x01 \x03(\v2\x1a.dialkv.log.v1.CatalogUserR\x05users\x120\n" +
-	"\x05roles\x18\x02 \x03(\v2\x1a.dialkv.log.v1.CatalogRoleR\x05rolesB2Z0github.com/dialkv/dialkv/internal/protocol/logpbb\x06proto3"
+	"\x05roles\x18\x02 \x03(\v2\x1a.dialkv.log.v1.CatalogRoleR\x05roles\x12\x16\n" +
+	"\x06origin\x18\x03 \x01(\tR\x06originB2Z0github.com/dialkv/dialkv/internal/protocol/logpbb\x06proto3"
 
 var (
 	file_log_v1_backup_proto_rawDescOnce sync.Once

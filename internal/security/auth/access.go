@@ -65,6 +65,9 @@ type Grant struct {
 	Rights   Rights
 }
 
+// SameKeys reports whether both grants have the same keyspace name and prefix.
+func (g Grant) SameKeys(other Grant) bool { return g.Name == other.Name && g.Prefix == other.Prefix }
+
 // Role is a named set of grants.
 type Role struct {
 	Name   string

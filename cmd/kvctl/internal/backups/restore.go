@@ -22,10 +22,12 @@ func (cs *commands) restoreCommand() *cobra.Command {
 		Long: `restore creates the keyspaces of a backup with their data, and then adds its users and roles. It first
 verifies the whole file. The FILE - is standard input, which is copied to TMPDIR.
 
-restore replaces nothing: if a keyspace, a user or a role of a saved name exists, it changes nothing and
-fails. Each keyspace appears whole or not at all. If a restore is interrupted, repeat the command; it skips
-the keyspaces that are complete. You keep your rights, and in a cluster without users you become an
-administrator.`,
+restore replaces nothing: if a keyspace of a saved name exists, or a different user or role, it changes
+nothing and fails. Each keyspace appears whole or not at all. If a restore is interrupted, repeat the
+command; it skips the keyspaces that are complete. You keep your rights, and in a cluster without users you
+become an administrator.
+
+A keyspace that was deleted from this cluster gets back the grants that it had then, also without --users.`,
 		Example: `  kvctl backup restore cluster.backup
   kvctl backup restore cluster.backup --keyspace orders,carts --groups 8
   ssh vault cat cluster.backup | kvctl backup restore - --users=false`,
@@ -105,8 +107,11 @@ func (cs *commands) warnOfChanges(done client.RestoredBackup, cfg client.Restore
 		}
 	}
 	cs.warnOfGaps(restored)
-	if done.Users < done.Backup.Users {
-		cs.ui.Progress("the users and rights of the backup were left out; --users restores them")
+	switch {
+	case done.UsersSuperseded:
+		cs.ui.Progress("the backup is of this cluster, which keeps its users and their rights: they are newer")
+	case done.Users < done.Backup.Users:
+		cs.ui.Progress("the users and roles of the backup were left out; --users restores them in another cluster")
 	}
 }
 

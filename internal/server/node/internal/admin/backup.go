@@ -41,6 +41,7 @@ func (a backupServer) BeginBackup(ctx context.Context, _ *kvpb.BeginBackupReques
 	}
 	resp := &kvpb.BeginBackupResponse{Manifest: a.cfg.Catalog.Manifest()}
 	resp.Manifest.Cluster, resp.Manifest.BeganMs = a.cfg.Cluster, began.UnixMilli()
+	resp.Manifest.Access.Origin = a.origin()
 	if size := proto.Size(resp); size > protocol.MaxMessage {
 		return nil, &store.Error{
 			Code: store.TooLarge, Try: "kvctl user token NAME --revoke ID, for tokens that are not in use",
@@ -49,6 +50,9 @@ func (a backupServer) BeginBackup(ctx context.Context, _ *kvpb.BeginBackupReques
 	}
 	return resp, nil
 }
+
+// origin returns the name of this cluster in the users and roles of its backups.
+func (a backupServer) origin() string { return a.cfg.Topology.Get().Incarnation().String() }
 
 // RecordBackup records the time of a backup in the catalog, from which every node reports its age.
 func (a backupServer) RecordBackup(ctx context.Context, r *kvpb.RecordBackupRequest) (*kvpb.RecordBackupResponse, error) {
@@ -122,7 +126,7 @@ func (a backupServer) BeginRestore(ctx context.Context, r *kvpb.BeginRestoreRequ
 			resp.Nodes++
 		}
 	}
-	access := catalog.AccessRestore{Backup: r.GetBackup(), Saved: r.GetAccess(), Caller: rpc.CallerOf(ctx)}
+	access := a.accessRestore(ctx, r.GetBackup(), r.GetAccess())
 	for _, name := range r.GetKeyspaces() {
 		switch id, err := a.cfg.Catalog.RestoredFrom(ctx, r.GetBackup(), name); {
 		case err != nil:
@@ -133,10 +137,16 @@ func (a backupServer) BeginRestore(ctx context.Context, r *kvpb.BeginRestoreRequ
 			resp.Restored = append(resp.Restored, name)
 		}
 	}
-	if r.GetAccess() == nil {
+	if r.GetAccess() == nil || a.cfg.Catalog.Supersedes(access) {
 		return resp, nil
 	}
 	return resp, a.changeUsers(ctx, func() error { return a.prepareAccess(ctx, access) })
+}
+
+func (a backupServer) accessRestore(ctx context.Context, id string, saved *logpb.BackupAccess) catalog.AccessRestore {
+	return catalog.AccessRestore{
+		Backup: id, OwnBackup: saved.GetOrigin() == a.origin(), Saved: saved, Caller: rpc.CallerOf(ctx),
+	}
 }
 
 // prepareAccess returns an error if the users cannot be restored. Otherwise it makes rights apply, so
@@ -160,10 +170,15 @@ func (a backupServer) prepareAccess(ctx context.Context, r catalog.AccessRestore
 	return nil
 }
 
-// RestoreAccess adds the users and roles of a backup.
+// RestoreAccess adds the users and roles of a backup, unless the cluster has a later state of them.
 func (a backupServer) RestoreAccess(ctx context.Context, r *kvpb.RestoreAccessRequest) (*kvpb.RestoreAccessResponse, error) {
-	access := catalog.AccessRestore{Backup: r.GetBackup(), Saved: r.GetAccess(), Caller: rpc.CallerOf(ctx)}
-	return new(kvpb.RestoreAccessResponse), a.changeUsers(ctx, func() error {
+	access := a.accessRestore(ctx, r.GetBackup(), r.GetAccess())
+	resp := new(kvpb.RestoreAccessResponse)
+	return resp, a.changeUsers(ctx, func() error {
+		resp.Superseded = a.cfg.Catalog.Supersedes(access)
+		if resp.Superseded {
+			return a.cfg.Catalog.RestoreGrants(ctx, access)
+		}
 		if err := a.prepareAccess(ctx, access); err != nil {
 			return err
 		}
@@ -171,12 +186,16 @@ func (a backupServer) RestoreAccess(ctx context.Context, r *kvpb.RestoreAccessRe
 	})
 }
 
-// PublishKeyspace gives a staging keyspace its name, and returns when the nodes know it.
+// PublishKeyspace gives a staging keyspace its name and its grants, and returns when the nodes know them.
 func (a backupServer) PublishKeyspace(ctx context.Context, r *kvpb.PublishKeyspaceRequest) (*kvpb.PublishKeyspaceResponse, error) {
 	if !a.cfg.Catalog.Sync(ctx) {
 		return nil, a.noCatalog()
 	}
-	if err := a.cfg.Catalog.Publish(ctx, r.GetBackup(), r.GetName(), r.GetStagingId()); err != nil {
+	restored := catalog.KeyspaceRestore{
+		Backup: r.GetBackup(), OwnBackup: r.GetAccess().GetOrigin() == a.origin(), Name: r.GetName(),
+		ID: r.GetStagingId(), SavedID: r.GetSavedId(), Roles: r.GetAccess().GetRoles(),
+	}
+	if err := a.cfg.Catalog.Publish(ctx, restored); err != nil {
 		return nil, err
 	}
 	a.awaitKnown(ctx)

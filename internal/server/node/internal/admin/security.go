@@ -15,7 +15,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Access returns the users and the roles.
+// Access returns the users, and the roles with the grants that apply.
 func (a *Server) Access(ctx context.Context, _ *kvpb.AccessRequest) (*kvpb.AccessResponse, error) {
 	if !a.cfg.Catalog.Sync(ctx) {
 		return nil, a.noCatalog()
@@ -28,7 +28,7 @@ func (a *Server) Access(ctx context.Context, _ *kvpb.AccessRequest) (*kvpb.Acces
 		}
 		resp.Users = append(resp.Users, user)
 	}
-	for _, r := range t.Roles {
+	for _, r := range a.cfg.Catalog.ActiveRoles() {
 		role := &kvpb.Role{Name: r.Name}
 		for _, g := range r.Grants {
 			role.Grants = append(role.Grants, &kvpb.KeyRange{Keyspace: g.Name, Prefix: g.Prefix, Rights: g.Rights.Names()})

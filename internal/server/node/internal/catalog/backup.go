@@ -89,9 +89,21 @@ func (c *Catalog) RestoredFrom(ctx context.Context, backupID, name string) (uint
 	return k.ID, nil
 }
 
-// Publish renames the staging keyspace with the ID to name, and records the backup that it was restored
-// from, in one transaction. It succeeds if that was done before.
-func (c *Catalog) Publish(ctx context.Context, backupID, name string, id uint64) error {
+// KeyspaceRestore describes a keyspace that was filled from a backup.
+type KeyspaceRestore struct {
+	Backup    string               // its ID
+	OwnBackup bool                 // it was saved from this cluster
+	Name      string               // in the backup, and after Publish
+	ID        uint64               // in this cluster
+	SavedID   uint64               // in the backup
+	Roles     []*logpb.CatalogRole // of the backup
+}
+
+// Publish gives the staging keyspace the grants that it had when it was deleted from this cluster. Then it
+// renames it, and records the backup that it was restored from, in one transaction. It succeeds if that was
+// done before.
+func (c *Catalog) Publish(ctx context.Context, r KeyspaceRestore) error {
+	backupID, name, id := r.Backup, r.Name, r.ID
 	staging := backup.StagingName(name)
 	for range idAttempts {
 		// The staging record is read first, because an earlier attempt may take effect between the two reads.
@@ -103,6 +115,9 @@ func (c *Catalog) Publish(ctx context.Context, backupID, name string, id uint64)
 			return &store.Error{Code: store.Conflict, Keyspace: name, Msg: "another restore of " + name + " has replaced this one, or " + staging + " was deleted"}
 		}
 		if err != nil {
+			return err
+		}
+		if err := c.moveGrants(ctx, r); err != nil {
 			return err
 		}
 		k.Name = name

@@ -34,7 +34,7 @@ func TestPublishSucceedsIfAnEarlierAttemptOvertakesIt(t *testing.T) {
 		shelf: &shelf{values: map[string][]byte{keyspacePrefix + staging: record(staging)}},
 		later: map[string][]byte{keyspacePrefix + "orders": record("orders"), restoredPrefix + "orders": []byte(originRecord("B", 7))},
 	}
-	if err := New(s, s).Publish(t.Context(), "B", "orders", 7); err != nil {
+	if err := New(s, s).Publish(t.Context(), KeyspaceRestore{Backup: "B", Name: "orders", ID: 7}); err != nil {
 		t.Error(err)
 	}
 }

@@ -17,15 +17,27 @@ import (
 
 // AccessRestore is a request to add the users and roles of a backup.
 //
-// It changes no user or role of the cluster, except that the caller gains the roles, grants and tokens
-// that were saved under its name. So the caller keeps its rights.
+// It takes nothing from a user or role of the cluster, and gives them only what the backup has. The caller
+// gains the roles, grants and tokens that were saved under its name. So the caller keeps its rights.
 type AccessRestore struct {
-	Backup string // its ID
-	Saved  *logpb.BackupAccess
-	Caller string
+	Backup    string // its ID
+	OwnBackup bool   // it was saved from this cluster
+	Saved     *logpb.BackupAccess
+	Caller    string
 	// Pending are keyspaces that are about to be restored. Grants apply to them and to those that were
 	// restored from the backup. All other grants on keyspaces are left out.
 	Pending []string
+}
+
+// Supersedes reports whether the cluster has a later state of the saved users: it is the cluster of the backup,
+// and still has one of them besides the caller. They are not restored then, because that would bring back the
+// users, tokens and rights that were removed since.
+func (c *Catalog) Supersedes(r AccessRestore) bool {
+	now := c.view.Load().access
+	return r.OwnBackup && slices.ContainsFunc(r.Saved.GetUsers(), func(u *logpb.CatalogUser) bool {
+		_, exists := now.User(u.GetName())
+		return exists && u.GetName() != r.Caller
+	})
 }
 
 // CheckAccess returns the error that RestoreAccess would return for the current view.
@@ -55,8 +67,9 @@ func (c *Catalog) planAccess(ctx context.Context, r AccessRestore) (steps []stor
 	if err != nil {
 		return nil, err
 	}
-	now := c.view.Load().access
-	if err := checkNames(now, saved, r.Caller); err != nil {
+	v := c.view.Load()
+	now := v.access
+	if err := checkNames(auth.NewTable(v.users, v.activeRoles()), saved, r.Caller); err != nil {
 		return nil, err
 	}
 	put := func(key string, old, record proto.Message) {
@@ -154,8 +167,8 @@ func checkNames(now, saved *auth.Table, caller string) error {
 	return nil
 }
 
-// foreignNames returns the names of the users and roles that are not as in the backup, and of the roles
-// of such users. The caller does not count.
+// foreignNames returns the names of the users that are not as in the backup, of their roles, and of the
+// roles with a right that the backup does not give them. The caller does not count.
 func foreignNames(now, saved *auth.Table, caller string) map[string]bool {
 	names := make(map[string]bool)
 	for _, u := range now.Users {
@@ -166,7 +179,8 @@ func foreignNames(now, saved *auth.Table, caller string) map[string]bool {
 		}
 	}
 	for _, role := range now.Roles {
-		if same, _ := saved.Role(role.Name); !slices.Equal(role.Grants, same.Grants) {
+		same, _ := saved.Role(role.Name)
+		if slices.ContainsFunc(role.Grants, func(g auth.Grant) bool { return g.Rights&^rightsTo(same, g) != 0 }) {
 			names[role.Name] = true
 		}
 	}
@@ -178,10 +192,12 @@ func foreignNames(now, saved *auth.Table, caller string) map[string]bool {
 func joinRoles(old, saved auth.Role) auth.Role {
 	joined := auth.Role{Name: saved.Name, Grants: slices.Clone(old.Grants)}
 	for _, g := range saved.Grants {
-		i := slices.IndexFunc(joined.Grants, func(o auth.Grant) bool { return o.Keyspace == g.Keyspace && o.Prefix == g.Prefix })
-		if i < 0 {
+		switch i := slices.IndexFunc(joined.Grants, g.SameKeys); {
+		case i < 0:
 			joined.Grants = append(joined.Grants, g)
-		} else {
+		case joined.Grants[i].Keyspace != g.Keyspace: // the old grant is dormant
+			joined.Grants[i] = g
+		default:
 			joined.Grants[i].Rights |= g.Rights
 		}
 	}

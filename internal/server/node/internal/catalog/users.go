@@ -168,8 +168,11 @@ func (c *Catalog) Grant(ctx context.Context, role, keyspace, prefix string, righ
 			return nil, err
 		}
 		r.Name = role
-		r.Grants = slices.DeleteFunc(r.Grants, func(o auth.Grant) bool { return o.Name == keyspace && o.Prefix == prefix })
+		r.Grants = slices.DeleteFunc(r.Grants, g.SameKeys)
 		if rights != 0 {
+			if len(r.Grants) >= maxGrants {
+				r.Grants = slices.DeleteFunc(r.Grants, c.view.Load().dormant)
+			}
 			r.Grants = append(r.Grants, g)
 		}
 		if len(r.Grants) > maxGrants {
