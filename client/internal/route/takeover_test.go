@@ -2,16 +2,16 @@ package route
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 )
 
 func TestOneNodeReplacesOnlyAClusterOfOneNode(t *testing.T) {
 	nodes := []shard.Node{{Name: "n1", Addr: "a:1"}, {Name: "n2", Addr: "b:1"}}
 	for size, want := range map[int]bool{1: true, 2: false} {
-		synctest.Test(t, func(t *testing.T) {
+		linktest.Bubble(t, func(t *testing.T) {
 			own, seeds := shard.Topology{Nodes: nodes[:size]}, []string{"alias:1", "silent:1"}
 			var seen takeover
 			replaced := false
