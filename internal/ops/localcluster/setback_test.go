@@ -217,6 +217,55 @@ func TestWriteThatIsAcknowledgedAfterASetBackExists(t *testing.T) {
 	})
 }
 
+func codeOf(err error) store.Code {
+	if err == nil {
+		return ""
+	}
+	return store.AsError(err).Code
+}
+
+// outcomes are the errors that a running application gets after a set-back.
+type outcomes struct{ session, write, watch, mirror, lease store.Code }
+
+// The table in docs/backup.md has these outcomes.
+func TestRunningApplicationSeesWhatTheManualSays(t *testing.T) {
+	eachSetBack(t, func(t *testing.T, s *site, way string) {
+		s.save()
+		app := s.client()
+		k, session := app.Keyspace("jobs"), app.NewSession()
+		s.must(k.Put(s.ctx(), "lost", nil, client.In(session)))
+		watch, err := k.Watch(t.Context(), store.WatchQuery{Key: "other"}, client.In(session))
+		s.must(nil, err)
+		defer watch.Close()
+		mirror, err := k.Mirror(t.Context(), client.MirrorConfig{})
+		s.must(nil, err)
+		defer mirror.Close()
+		lease, err := k.Grant(s.ctx(), "lost", time.Hour)
+		s.must(nil, err)
+
+		setBacks[way].do(s)
+		time.Sleep(10 * time.Second)
+		_, readErr := k.Get(s.ctx(), "lost", client.In(session), client.At(client.ReadYourWrites))
+		_, watchErr := watch.Next(s.ctx())
+		_, writeErr := k.Put(s.ctx(), "new", nil, client.In(app.NewSession()))
+		leaseErr := lease.KeepAlive(s.ctx(), client.In(app.NewSession()))
+		got := outcomes{codeOf(readErr), codeOf(writeErr), codeOf(watchErr), codeOf(mirror.Err()), codeOf(leaseErr)}
+		want := outcomes{"", "", store.NoSuchKeyspace, store.NoSuchKeyspace, store.NotFound}
+		switch way {
+		case "recover":
+			want = outcomes{store.TokenMismatch, store.SessionExpired, store.TokenMismatch, "", store.NotFound}
+		case "snapshot restore":
+			want = outcomes{store.TokenMismatch, store.SessionExpired, store.Compacted, "", store.NotFound}
+		}
+		if got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		if mirror.Err() == nil && mirror.Get("lost").Found {
+			t.Error("the mirror still shows the lost key")
+		}
+	})
+}
+
 func (s *site) checkLostSoon(l *client.Lock) {
 	s.t.Helper()
 	select {

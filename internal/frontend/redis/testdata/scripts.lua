@@ -6,6 +6,7 @@ return {ok = 'fine'}
 return {err = 'MINE own error'}
 return {redis.status_reply('a'), redis.error_reply('MINE b')}
 return {2^53, -2^53, 1e15}
+local fence = tonumber('1798500000000001') return {fence + 1, fence + 1 > fence, string.format('%d', fence + 1), cjson.decode('[1798500000000001]')}
 return {redis.sha1hex(''), redis.replicate_commands(), redis.LOG_WARNING, _VERSION}
 redis.log(redis.LOG_DEBUG, 'a', 1)
 return {redis.call('SET', KEYS[1], 1700000000.25), redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])}
