@@ -97,6 +97,7 @@ type RestoredGroup struct {
 // the save is lost. Leases come back with their whole TTL. Each group begins a new epoch:
 // sessions of before get TokenMismatch, watches Compacted, and a write that was under way
 // SessionExpired. Go on in a new session; a client that was told so of its own begins one.
+// Revisions continue above all earlier ones, so fences keep growing.
 //
 // The keyspace must have as many groups as the one that was saved and, without
 // FromAnywhere, be the same one; else it is Invalid. All of in is verified before anything
