@@ -23,6 +23,9 @@ var orderFree = []string{
 	"strong-session-serializable", "strong-session-snapshot-isolation",
 }
 
+// acrossRestores has the checkers that judge a history as it was recorded, and need no timelines.
+var acrossRestores = []string{"restore", "rights", "availability"}
+
 // weakerClaims has what can be checked instead of a claim if only sessions are ordered.
 var weakerClaims = map[string]string{"linearizable": "sequential", "strict-serializable": "serializable"}
 
@@ -132,6 +135,8 @@ func (s *suite) hasTTLs() bool {
 }
 
 func (s *suite) hasForbidden() bool { return len(s.r.Forbidden) > 0 }
+
+func (s *suite) hasRestores() bool { return len(s.r.History.Restores) > 0 }
 
 func (s *suite) hasBounds() bool {
 	return s.r.Any(func(op *history.Op) bool { return causal.MustShow(op) != nil })

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/audit"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/epoch"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
@@ -93,6 +94,8 @@ func (c *coverage) linearized(op *history.Op) bool {
 
 func (c *coverage) judgedRead(op *history.Op) bool {
 	switch {
+	case op.Kind == history.Hold:
+		return c.ran["restore"]
 	case op.Kind == history.Watch:
 		return c.ran["watch"] && watchHasOrder(op)
 	case op.Kind == history.Scan:
@@ -188,7 +191,7 @@ func (c *coverage) whyUnjudged(op *history.Op) string {
 
 // addCoverage counts the lines that the checkers of the report have not judged. If an operation without a
 // model has succeeded, it replaces a pass by a refusal that names the operation.
-func (rep *Report) addCoverage(r *record.Record) {
+func (rep *Report) addCoverage(r *record.Record, epochs *epoch.Index) {
 	c := newCoverage(r, rep.Checkers)
 	skipped := skipCounter{h: r.History, list: slices.Clone(r.History.Skipped), index: map[string]int{}}
 	for _, op := range r.Forbidden {
@@ -199,6 +202,10 @@ func (rep *Report) addCoverage(r *record.Record) {
 	for i := range r.History.Ops {
 		op := &r.History.Ops[i]
 		if record.Initial(op) || !informs(op) {
+			continue
+		}
+		if epochs.InNoTimeline(op) {
+			skipped.add(op, "reads that may have been served before or after a restore")
 			continue
 		}
 		name := withoutModel(r, op)

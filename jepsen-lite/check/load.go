@@ -55,7 +55,7 @@ func latencies(h *history.History) []Latency {
 	took := map[kind][]time.Duration{}
 	for i := range h.Ops {
 		op := &h.Ops[i]
-		if !record.Served(op) || op.Kind == history.Watch {
+		if !record.Served(op) || op.Kind == history.Watch || op.Kind == history.Hold {
 			continue
 		}
 		k := kind{op: string(op.Kind)}

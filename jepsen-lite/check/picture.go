@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/epoch"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -52,8 +53,12 @@ type Order struct {
 
 // OrderOf searches for the longest order for up to two seconds. witness has the op ids of a
 // violation. Of a key with many operations, only the part around them is searched, or the beginning
-// if there are none.
+// if there are none. Of a restored keyspace, one timeline is searched.
 func OrderOf(h *history.History, keyspace, key string, witness []int64) Order {
+	epochs := epoch.New(h)
+	if timelines, undivided := epochs.Timelines(); undivided == nil {
+		h, keyspace = timelines, epochs.TimelineOf(timelines, keyspace, witness)
+	}
 	p := linear.PictureOf(record.New(h), record.Ref{Keyspace: keyspace, Key: key}, witness)
 	return Order{Points: p.Points, Lost: p.Lost, picture: p}
 }

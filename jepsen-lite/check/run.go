@@ -51,7 +51,7 @@ var checkers = []checker{
 	{"lock", "fences grow from holder to holder, and no write with an old fence succeeds", floorFew, (*suite).hasLocks, onRecord(audit.Lock)},
 	{"exclusion", "a lock without fences has one holder until it is released or its TTL ends", floorFew, (*suite).hasTimedLocks, onRecord(audit.Exclusion)},
 	{"ttl", "a key exists until its TTL has ended, and then stays absent", floorFew, (*suite).hasTTLs, (*suite).ttl},
-	{"rights", "a request that its user has no right to is refused and changes nothing", floorFew, (*suite).hasForbidden, onRecord(audit.Rights)},
+	{"rights", "a request that its user has no right to is refused and changes nothing", floorFew, (*suite).hasForbidden, onWhole(audit.Rights)},
 	{"staleness", "a bounded read shows what was acknowledged before its bound, a quorum read what a majority held", floorFew, (*suite).hasBounds, byCausal((*causal.Checker).Staleness)},
 	{"levels", "no read is served below the level it asked for, and every answer says which it was", floorFew, (*suite).hasLevels, onRecord(audit.Levels)},
 	{"counter", "a counter is the sum of its increments, each counted once, less those that a delete had seen", floorTypes, (*suite).hasCounters, onRecord(crdt.Counters)},
@@ -62,7 +62,8 @@ var checkers = []checker{
 	{"durability", "no acknowledged value is gone after the heal", floorFew, (*suite).hasDurableData, onDumps((*replicas.Checker).Durability)},
 	{"resurrection", "no deleted value is present after the heal", floorFew, (*suite).hasDeletes, onDumps((*replicas.Checker).Resurrection)},
 	{"siblings", "of concurrent writes on a siblings keyspace none is dropped for another", floorFew, (*suite).hasSiblings, onDumps((*replicas.Checker).Siblings)},
-	{"availability", "each side of a cut serves what it can and no more, and after the heal everything is served again", floor{}, (*suite).owesAvailability, onRecord(timing.Availability)},
+	{"restore", "after a restore or a recovery no revision or fence is used again, and watches and holders of locks notice it", floorFew, (*suite).hasRestores, (*suite).restore},
+	{"availability", "each side of a cut serves what it can and no more, and after the heal everything is served again", floor{}, (*suite).owesAvailability, onWhole(timing.Availability)},
 }
 
 // Names returns the names of the checkers in the order of the report.
@@ -97,7 +98,7 @@ func guarded(judge func() Report) (rep Report) {
 
 func run(h *history.History, o Options) Report {
 	s := newSuite(h, o)
-	rec := s.r
+	rec := s.whole
 	table := Availability(rec.History)
 	rep := Report{
 		Availability: table.Rows, RecoveryMS: table.recoveryMS(),
@@ -127,7 +128,7 @@ func run(h *history.History, o Options) Report {
 		}
 	}
 	rep.Verdict, rep.options = Worst(rep.Checkers), &o
-	rep.addCoverage(rec)
+	rep.addCoverage(rec, s.epochs)
 	return rep
 }
 
@@ -159,6 +160,9 @@ func (c checker) wanted(s *suite, claims []string) bool {
 	if AlwaysRuns(c.name) || slices.Contains(claims, c.name) {
 		return true
 	}
+	if c.name == "restore" { // the other checkers rely on it
+		return s.hasRestores()
+	}
 	return len(claims) == 0 && c.applies(s)
 }
 
@@ -179,6 +183,8 @@ func (c checker) run(s *suite, o Options) (res verdict.Result) {
 	switch {
 	case !s.r.RealTime() && !slices.Contains(orderFree, c.name):
 		return withoutRealTime(c.name)
+	case s.undivided != nil && !slices.Contains(acrossRestores, c.name):
+		return verdict.Result{Verdict: verdict.Invalid, Sentence: s.undivided.Text(), Witness: s.undivided.Witness()}
 	case s.r.Timeless && c.name == "ttl":
 		return verdict.WithoutClock
 	}

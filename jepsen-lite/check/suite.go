@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/causal"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/epoch"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/ledger"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -19,7 +20,13 @@ import (
 // suite has the checkers of one history. Claims that need the same ledgers, causal order or verdicts
 // on keys share them through it.
 type suite struct {
-	r        *record.Record
+	whole *record.Record // the history as it was recorded
+	// r is whole with the timelines of each restored keyspace in its place. If there can be no timelines, it is
+	// whole, and undivided has the reason.
+	r         *record.Record
+	epochs    *epoch.Index
+	undivided *verdict.Violation
+
 	handmade bool          // all floors are 0, so that missing parts are intended
 	timeout  time.Duration // for the searches of one claim
 
@@ -30,9 +37,15 @@ type suite struct {
 }
 
 func newSuite(h *history.History, o Options) *suite {
-	r := record.New(h)
+	whole, epochs := record.New(h), epoch.New(h)
+	r := whole
+	timelines, undivided := epochs.Timelines()
+	if undivided == nil && timelines != h {
+		r = record.New(timelines)
+	}
 	s := &suite{
-		r: r, handmade: o.Floor != nil && *o.Floor == 0, timeout: cmp.Or(o.PorcupineTimeout, 10*time.Second),
+		whole: whole, r: r, epochs: epochs, undivided: undivided,
+		handmade: o.Floor != nil && *o.Floor == 0, timeout: cmp.Or(o.PorcupineTimeout, 10*time.Second),
 		ledgers: ledger.NewIndex(r), causal: causal.New(r),
 	}
 	s.linear = linear.New(r, s.ledgers, s.timeout)
@@ -45,12 +58,16 @@ func newSuite(h *history.History, o Options) *suite {
 	return s
 }
 
-// judge checks one claim. The next four functions make one from a function or a method of the
+// judge checks one claim. The next functions make one from a function or a method of the
 // packages below internal.
 type judge func(*suite) verdict.Result
 
 func onRecord(f func(*record.Record) verdict.Result) judge {
 	return func(s *suite) verdict.Result { return f(s.r) }
+}
+
+func onWhole(f func(*record.Record) verdict.Result) judge {
+	return func(s *suite) verdict.Result { return f(s.whole) }
 }
 
 func byLinear(f func(*linear.Checker) verdict.Result) judge {
@@ -64,6 +81,8 @@ func byCausal(f func(*causal.Checker) verdict.Result) judge {
 func onDumps(f func(*replicas.Checker) verdict.Result) judge {
 	return func(s *suite) verdict.Result { return f(s.replicas()) }
 }
+
+func (s *suite) restore() verdict.Result { return s.epochs.Check() }
 
 // The remaining methods check the claims that have one part for cp and another for ap.
 

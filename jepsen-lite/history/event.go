@@ -19,6 +19,7 @@ const (
 	DumpKey  Type = "dump"
 	DumpEnd  Type = "dump-end"
 	WatchAt  Type = "watch-event"
+	Restored Type = "restore"
 )
 
 // Kind is the kind of an operation.
@@ -36,6 +37,7 @@ const (
 	Remove Kind = "remove" // a member from a set
 	Lock   Kind = "lock"
 	Unlock Kind = "unlock"
+	Hold   Kind = "hold" // lasts as long as a client believes that it holds a lock
 	Watch  Kind = "watch"
 	Append Kind = "append" // an element to a list, in a txn only
 
@@ -46,12 +48,12 @@ const (
 
 var kinds = map[Kind]bool{
 	Get: true, Put: true, Delete: true, CAS: true, Incr: true, Scan: true,
-	Txn: true, Add: true, Remove: true, Lock: true, Unlock: true, Watch: true,
+	Txn: true, Add: true, Remove: true, Lock: true, Unlock: true, Hold: true, Watch: true,
 	Grant: true, KeepAlive: true, Revoke: true,
 }
 
 // keyed has the kinds of operations on a single key.
-var keyed = map[Kind]bool{Get: true, Put: true, Delete: true, CAS: true, Incr: true, Add: true, Remove: true, Lock: true, Unlock: true}
+var keyed = map[Kind]bool{Get: true, Put: true, Delete: true, CAS: true, Incr: true, Add: true, Remove: true, Lock: true, Unlock: true, Hold: true}
 
 // Call is the request of an operation.
 type Call struct {
@@ -156,8 +158,8 @@ type Sibling struct {
 	Value string `json:"value"`
 }
 
-// Event is one line. Depending on Type, exactly one of Call, Answer, Change, Fault and Dump is set.
-// Line is the original line, including unknown fields.
+// Event is one line. Depending on Type, exactly one of Call, Answer, Change, Fault, Restore and Dump is
+// set. Line is the original line, including unknown fields.
 type Event struct {
 	Seq  int64
 	T    time.Duration
@@ -169,6 +171,8 @@ type Event struct {
 	Change *Change
 	Fault  *Fault
 	Dump   *Dump
+
+	Restore *Restore
 
 	Line []byte
 }
@@ -194,6 +198,8 @@ func (e Event) encode() ([]byte, error) {
 		h.OpID, body = &e.OpID, e.Change
 	case FaultAt:
 		body = e.Fault
+	case Restored:
+		body = e.Restore
 	default:
 		body = e.Dump
 	}
@@ -234,7 +240,7 @@ func (o *Op) Unclear() bool { return !o.OK() && !o.Failed() }
 // Write reports whether the operation changes state if it happens.
 func (o *Op) Write() bool {
 	switch o.Kind {
-	case Get, Scan, Watch:
+	case Get, Scan, Watch, Hold:
 		return false
 	case Txn:
 		return slices.ContainsFunc(slices.Concat(o.Then, o.Else), func(s Step) bool { return s.Kind != Get })

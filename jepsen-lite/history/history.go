@@ -18,6 +18,7 @@ type History struct {
 	Events   []Event // empty after Load; see Position
 	Ops      []Op    // by Begin
 	Faults   []Window
+	Restores []Restore
 	Replicas []Replica
 	Torn     bool // the last line was incomplete and is not in Events
 	Order    Order

@@ -51,6 +51,9 @@ func (b *builder) joinEvent(at entry, dumps *dumps) error {
 		b.h.Ops[i].Changes = append(b.h.Ops[i].Changes, *e.Change)
 	case FaultAt:
 		b.h.joinFault(at, e.Fault)
+	case Restored:
+		e.Restore.Seq, e.Restore.T = at.seq, at.t
+		b.h.Restores = append(b.h.Restores, *e.Restore)
 	default:
 		if dumps.add(at, e.Type, e.Dump); len(dumps.order) > maxReplicas {
 			return tooLarge("more than %d replicas", maxReplicas)

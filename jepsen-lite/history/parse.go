@@ -100,11 +100,14 @@ func (e *Event) body(line []byte, mode string) error {
 	case FaultAt:
 		e.Fault = new(Fault)
 		return decode(line, e.Fault, e.Fault.check)
+	case Restored:
+		e.Restore = new(Restore)
+		return decode(line, e.Restore, e.Restore.check)
 	case DumpKey, DumpEnd:
 		e.Dump = new(Dump)
 		return decode(line, e.Dump, func() error { return e.Dump.check(e.Type) })
 	}
-	return fmt.Errorf("type %q is none of invoke, complete, watch-event, fault, dump, dump-end", e.Type)
+	return fmt.Errorf("type %q is none of invoke, complete, watch-event, fault, restore, dump, dump-end", e.Type)
 }
 
 func decode(line []byte, into any, check func() error) error {

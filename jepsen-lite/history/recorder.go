@@ -62,6 +62,9 @@ func (r *Recorder) Healed(name, detail string, since, until int64) {
 	r.add(Event{Type: FaultAt, Fault: &Fault{Name: name, Phase: End, Detail: detail, Since: since, Until: until}})
 }
 
+// Restore records what a restore or a recovery has announced. Call it after the command has ended.
+func (r *Recorder) Restore(announced Restore) { r.add(Event{Type: Restored, Restore: &announced}) }
+
 // Seq returns the seq of the last line.
 func (r *Recorder) Seq() int64 {
 	r.mu.Lock()

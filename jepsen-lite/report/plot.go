@@ -96,7 +96,7 @@ func countCalls(h *history.History, end time.Duration) []bucket {
 		}
 		if check.Served(op) {
 			b.served[kind]++
-			if op.Kind != history.Watch {
+			if op.Kind != history.Watch && op.Kind != history.Hold {
 				b.took = append(b.took, max(0, op.Stop-op.Start))
 			}
 		}

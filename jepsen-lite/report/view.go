@@ -43,6 +43,7 @@ type view struct {
 	Length       string
 	Torn         bool
 	Faults       int
+	Restores     []string  // what each restore has announced
 	Wrong        []failure // checkers that did not pass, the worst verdict first
 	Timeline     timeline
 	Diagram      diagram
@@ -79,6 +80,9 @@ func newView(h *history.History, rep check.Report, run Run) view {
 		Length: fmt.Sprintf("%.1f s", h.Length().Seconds()), Wrong: failures(h, rep),
 		Plots: plots(h), Staleness: staleness(rep.Staleness),
 		Recovery: "not measured: no fault ended, or some operation never succeeded again",
+	}
+	for _, r := range limitRows(h.Restores) {
+		v.Restores = append(v.Restores, at(r.T)+": "+shorten(r.String(), 400))
 	}
 	if !run.Began.IsZero() {
 		v.Began = run.Began.UTC().Format("2006-01-02 15:04:05 UTC")

@@ -4,6 +4,7 @@ package checktest
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,6 +32,7 @@ type T interface {
 //	s1 9-10 get x a,b         siblings
 //	s1 1-2 incr x 3 sum=5     s1 1-2 scan - call{…} answer{…}
 //	w1 told 7 of 3 {…}        a line of the watch in row 3
+//	ks restore 7-8 4>100      keeps revision 4 and goes on at 100; one such pair for each group
 //	n1 dump x a,b     n1 dump x a rev=4     n1 end
 //	n1 sum x 5        n1 members x a,b      n1 fields x f:a,g:b
 //
@@ -73,6 +75,10 @@ func Lines(t T, mode, text string) []byte {
 			add(changeLine(t, f))
 			continue
 		}
+		if f[1] == "restore" {
+			add(restoreLine(t, f))
+			continue
+		}
 		call, answer := opLines(t, mode, f, i+1)
 		add(call)
 		if answer != nil {
@@ -91,6 +97,29 @@ func changeLine(t T, f []string) map[string]any {
 	seq, _ := strconv.Atoi(f[2])
 	m["seq"], m["t_ns"], m["type"] = seq, seq*1e6, "watch-event"
 	m["op_id"], _ = strconv.Atoi(f[4])
+	return m
+}
+
+func restoreLine(t T, f []string) map[string]any {
+	t.Helper()
+	numbers := func(text, format string) (a, b int) {
+		if _, err := fmt.Sscanf(text, format, &a, &b); err != nil {
+			t.Fatalf("script: %s: %v", text, err)
+		}
+		return a, b
+	}
+	since, seq := numbers(f[2], "%d-%d")
+	m := map[string]any{"seq": seq, "t_ns": seq * 1e6, "type": "restore", "keyspace": f[0], "since": since}
+	var groups []map[string]int
+	for _, a := range f[3:] {
+		if copied, ok := strings.CutPrefix(a, "copied="); ok {
+			m["copied"] = json.Number(copied)
+			continue
+		}
+		kept, next := numbers(a, "%d>%d")
+		groups = append(groups, map[string]int{"shard": len(groups), "kept": kept, "next": next})
+	}
+	m["groups"] = groups
 	return m
 }
 
@@ -207,7 +236,7 @@ func fill(op string, refused bool, args []string, call, answer map[string]any) {
 	switch op {
 	case "get":
 		saw(args[0])
-	case "scan", "txn", "watch", "lock", "unlock", "lease-keepalive", "lease-revoke":
+	case "scan", "txn", "watch", "lock", "hold", "unlock", "lease-keepalive", "lease-revoke":
 	case "incr":
 		call["delta"], _ = strconv.Atoi(args[0])
 	case "cas":

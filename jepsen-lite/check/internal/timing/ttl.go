@@ -315,5 +315,10 @@ func countsSince(r *record.Record, l lifetime, seq int64) (since time.Duration) 
 			since = max(since, w.Stop)
 		}
 	}
+	for _, restore := range r.History.Restores {
+		if restore.Since < seq {
+			since = max(since, restore.T)
+		}
+	}
 	return since
 }
