@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -31,6 +32,7 @@ const maxQuiet = 10 * time.Second
 type nemesis struct {
 	cluster Cluster
 	view    *view
+	rec     *history.Recorder
 	dice    dice
 	links   string // see Config.Links
 	program string // see Config.Program

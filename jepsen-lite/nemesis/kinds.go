@@ -62,6 +62,10 @@ const (
 	Wipe       = "wipe"       // a node and its disk are lost, and a new node takes its place
 	Recover    = "recover"    // a majority is lost and the rest is recovered; then the lost nodes come back
 
+	RecoverLossy    = "recover-lossy"    // as Recover, from nodes that lack acknowledged writes
+	SnapshotRestore = "snapshot-restore" // the keyspaces are saved, and later set back to that state
+	BackupRestore   = "backup-restore"   // the keyspaces are saved in a backup, and later deleted and restored
+
 	Unmounted = "unmounted" // a node starts without its disk and bootstraps a new cluster; later it gets its disk back
 	Backup    = "backup"    // a node starts on an old copy of its disk; later it gets its own disk back
 )
@@ -103,6 +107,8 @@ func programs(c Cluster) bool    { _, ok := c.(Programs); return ok }
 func mounts(c Cluster) bool      { _, ok := c.(Mounts); return ok }
 func replaceable(c Cluster) bool { return disks(c) && members(c) }
 func recoverable(c Cluster) bool { _, ok := c.(Recoverer); return ok && disks(c) }
+func callable(c Cluster) bool    { _, ok := c.(Callable); return ok }
+func setsBack(c Cluster) bool    { _, ok := c.(Inspector); return ok && recoverable(c) && callable(c) }
 func shaped(c Cluster) bool      { _, silent := c.(Kernel); return !silent }
 func stallable(c Cluster) bool   { return disks(c) && shaped(c) }
 
@@ -155,6 +161,9 @@ var kinds = []kind{
 	{name: Recover, nodes: 3, on: one, slot: 14 * time.Second, hold: 0.5, links: true, needs: recoverable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.recoverFrom(s.Nodes[0]) }},
 	{name: Down, nodes: 3, on: one, slot: 10 * time.Second, hold: 0.7, links: true, make: func(n *nemesis, _ context.Context, s Step) fault { return n.down(s.Nodes[0]) }},
 	{name: Rebalance, nodes: 3, on: one, slot: 12 * time.Second, links: true, needs: members, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.rebalance() }},
+	{name: RecoverLossy, nodes: 3, slot: 16 * time.Second, needs: setsBack, make: func(n *nemesis, _ context.Context, s Step) fault { return n.recoverWithLoss(s.Nodes) }},
+	{name: SnapshotRestore, nodes: 1, slot: 10 * time.Second, needs: callable, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.restore(n.saveSnapshots) }},
+	{name: BackupRestore, nodes: 1, slot: 10 * time.Second, needs: callable, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.restore(n.saveBackup) }},
 }
 
 // Names lists the faults. Parse also accepts "none", for a run without faults.
@@ -173,7 +182,12 @@ func kindOf(name string) kind {
 // Wipes reports whether a fault destroys a disk, and with it the data that no other node has.
 func Wipes(fault string) bool { return fault == Wipe || fault == Corrupt || fault == LogLost }
 
+// Restores reports whether a fault sets cp keyspaces back, and so loses acknowledged writes.
+func Restores(fault string) bool {
+	return fault == RecoverLossy || fault == SnapshotRestore || fault == BackupRestore
+}
+
 // Crashes reports whether a fault ends nodes before they can write buffered data to disk.
 func Crashes(fault string) bool {
-	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover, Rebalance}, fault)
+	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover, RecoverLossy, Rebalance}, fault)
 }

@@ -105,7 +105,7 @@ func unfit(fault string) error {
 func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder) Result {
 	v := &view{cluster: cluster, keyspaces: cfg.Keyspaces, nodes: cluster.Nodes()}
 	n := &nemesis{
-		cluster: cluster, view: v, links: cfg.Links, program: cfg.Program,
+		cluster: cluster, view: v, rec: rec, links: cfg.Links, program: cfg.Program,
 		dice: dice{rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6c6561646572))},
 	}
 	r := &runner{cfg: cfg, rec: rec, view: v, nemesis: n}
@@ -178,7 +178,7 @@ func (r *runner) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 		if d.Effect == "" { // it may never have been in force
 			since, until = 0, 0
 		}
-		if err := r.heal(ctx, f); err != nil {
+		if err := retry(context.WithoutCancel(ctx), f.heal); err != nil {
 			r.fail("%s %s was not healed: %v", s.Fault, f.detail, err)
 			return
 		}
@@ -215,16 +215,17 @@ func (r *runner) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 // healLimit is how long a heal may take. A node that starts again reads its whole log.
 const healLimit = 30 * time.Second
 
-// heal undoes a fault even if ctx has ended.
-func (r *runner) heal(ctx context.Context, f fault) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healLimit)
+// retry calls try until it succeeds, for at most healLimit. It returns the last error that the limit has not
+// caused.
+func retry(ctx context.Context, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, healLimit)
 	defer cancel()
 	for why := error(nil); ; {
-		err := f.heal(ctx)
+		err := try(ctx)
 		if err == nil {
 			return nil
 		}
-		if why == nil || ctx.Err() == nil { // an error caused by the timeout does not replace an earlier one
+		if why == nil || ctx.Err() == nil {
 			why = err
 		}
 		if sleep.For(ctx, pollInterval) != nil {

@@ -720,8 +720,8 @@ func TestWhatTheKernelCannotDoToLinksIsRefusedBeforehand(t *testing.T) {
 		nemesis.Bandwidth, nemesis.Stall, nemesis.Succession, nemesis.Late,
 	}
 	for _, fault := range nemesis.Names {
-		if fault == nemesis.Matrix || fault == nemesis.Upgrade {
-			continue // they need further options
+		if fault == nemesis.Matrix || fault == nemesis.Upgrade || nemesis.Restores(fault) {
+			continue // they need further options, or clients
 		}
 		err := nemesis.Check(t.Context(), c, nemesis.Config{Faults: []string{fault}, Duration: time.Minute})
 		if refused := errors.Is(err, store.Unsupported); refused != slices.Contains(cannot, fault) || !refused && err != nil {
@@ -762,6 +762,15 @@ func TestAPowerCutTellsWhatItTook(t *testing.T) {
 			t.Errorf("the effect is %q", seen)
 		}
 	})
+}
+
+func TestRestoresNeedClients(t *testing.T) {
+	for _, fault := range []string{nemesis.RecoverLossy, nemesis.SnapshotRestore, nemesis.BackupRestore} {
+		err := nemesis.Check(t.Context(), newFake(), nemesis.Config{Faults: []string{fault}, Duration: time.Minute})
+		if !errors.Is(err, store.Unsupported) {
+			t.Errorf("%s: %v", fault, err)
+		}
+	}
 }
 
 func TestRecoverNeedsNodesToEndAsSuperseded(t *testing.T) {

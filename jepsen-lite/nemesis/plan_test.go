@@ -12,8 +12,10 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// others are the faults that need no further options.
-var others = slices.DeleteFunc(slices.Clone(nemesis.Names), func(name string) bool { return name == nemesis.Matrix || name == nemesis.Upgrade })
+// others are the faults that need no further options, and no clients. Package sim tests those that restore.
+var others = slices.DeleteFunc(slices.Clone(nemesis.Names), func(name string) bool {
+	return name == nemesis.Matrix || name == nemesis.Upgrade || nemesis.Restores(name)
+})
 
 var five = []string{"n1", "n2", "n3", "n4", "n5"}
 

@@ -8,7 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/store"
 )
 
 // Recoverer is a cluster that can be recovered after the loss of a majority.
@@ -17,30 +21,80 @@ type Recoverer interface {
 	Recover(survivors ...string) error
 }
 
+// Inspector is a cluster that can read the disks of nodes that are down.
+type Inspector interface {
+	// Revisions returns the highest revision of each cp group on the named nodes.
+	Revisions(nodes ...string) (map[store.GroupID]uint64, error)
+}
+
 // supersedeLimit is how long a recovered cluster may take to stop a node that it has left behind.
 const supersedeLimit = 5 * time.Second
 
-// recoverFrom ends all nodes and recovers the cluster from half of them, rounded down. Of these, only
-// best has every acknowledged write, so a correct recovery loses none. Then the nodes that were thought
-// lost come back one at a time. Each must end, before they are enough to elect a second leader. The heal
-// recovers the cluster again with all nodes, which makes them members again.
+// recoverFrom recovers the cluster from half of its nodes, rounded down. Of these, only best has every
+// acknowledged write, so a correct recovery loses none.
 func (n *nemesis) recoverFrom(best string) fault {
 	first, _ := n.view.quorums(best)
 	side := append(slices.Clone(first), best)
 	survivors := append(n.view.without(side...)[:len(n.view.nodes)/2-1], best)
+	return n.recovery(survivors, func(ctx context.Context) error {
+		if err := n.runPhases(ctx, phase{n.view.isolateSide(side), exchangeTime}); err != nil {
+			return err
+		}
+		if err := n.view.awaitApplied(ctx, best); err != nil {
+			return err
+		}
+		return n.recoverStopped(ctx, survivors)
+	})
+}
+
+// recoverWithLoss kills a minority, lets the others acknowledge writes, and recovers the cluster from the
+// minority.
+func (n *nemesis) recoverWithLoss(survivors []string) fault {
+	f := n.recovery(survivors, func(ctx context.Context) error {
+		return n.withKeyspaces(ctx, func(_ *client.Client, keyspaces []shard.Keyspace) error {
+			kept := n.view.revisions(ctx, survivors)
+			if err := concurrently(survivors, func(node string) error { return n.cluster.Kill(ctx, node) }); err != nil {
+				return err
+			}
+			copied := n.rec.Seq()
+			if err := n.awaitWrites(ctx, keyspaces); err != nil {
+				return err
+			}
+			since := n.rec.Seq()
+			err := n.recoverStopped(ctx, survivors)
+			var next revisions
+			if err == nil {
+				next, err = n.cluster.(Inspector).Revisions(survivors...)
+			}
+			for _, k := range keyspaces {
+				r := history.Restore{Keyspace: k.Name, Since: since, Copied: copied}
+				for i := uint32(0); err == nil && i < k.Groups; i++ {
+					id := store.GroupID{Keyspace: k.ID, Shard: i}
+					r.Groups = append(r.Groups, history.RestoredGroup{Shard: i, Kept: kept[id], Next: next[id]})
+				}
+				n.rec.Restore(r)
+			}
+			return err
+		})
+	})
+	f.healAfter = afterRestore
+	return f
+}
+
+// recovery returns a fault in which lose ends all nodes and recovers the survivors, which then start. The nodes
+// that were thought lost come back one at a time. Each must end, before they are enough to elect a second
+// leader. The heal recovers the cluster again with all nodes, which makes them members again.
+func (n *nemesis) recovery(survivors []string, lose func(context.Context) error) fault {
 	lost := n.view.without(survivors...)
 	var ended []string
 	rejoined := false
 	return fault{
 		detail: fmt.Sprintf("from %s, without %s", strings.Join(survivors, ","), strings.Join(lost, ",")),
 		begin: func(ctx context.Context) error {
-			if err := n.runPhases(ctx, phase{n.view.isolateSide(side), exchangeTime}); err != nil {
+			if err := lose(ctx); err != nil {
 				return err
 			}
-			if err := n.view.awaitApplied(ctx, best); err != nil {
-				return err
-			}
-			if err := n.recoverWith(ctx, survivors); err != nil {
+			if err := n.startRecovered(ctx, survivors); err != nil {
 				return err
 			}
 			ended = slices.DeleteFunc(slices.Clone(lost), func(node string) bool { return !n.endsSuperseded(ctx, node) })
@@ -57,7 +111,10 @@ func (n *nemesis) recoverFrom(best string) fault {
 				return errors.Join(n.cluster.SetFaults(ctx, nil), n.power(n.view.nodes).heal(ctx))
 			}
 			if !rejoined {
-				if err := n.recoverWith(ctx, n.view.nodes); err != nil {
+				if err := n.recoverStopped(ctx, n.view.nodes); err != nil {
+					return err
+				}
+				if err := n.startRecovered(ctx, n.view.nodes); err != nil {
 					return err
 				}
 				rejoined = true
@@ -67,14 +124,17 @@ func (n *nemesis) recoverFrom(best string) fault {
 	}
 }
 
-// recoverWith ends all nodes, heals the links, recovers the cluster from the survivors, and starts these.
-func (n *nemesis) recoverWith(ctx context.Context, survivors []string) error {
+// recoverStopped ends all nodes, heals the links, and recovers the cluster from the survivors.
+func (n *nemesis) recoverStopped(ctx context.Context, survivors []string) error {
 	ctx, cancel := context.WithTimeout(ctx, healLimit)
 	defer cancel()
 	_ = concurrently(n.view.nodes, func(node string) error { return n.cluster.Kill(ctx, node) }) // Recover checks that they are down
-	if err := errors.Join(n.cluster.SetFaults(ctx, nil), n.cluster.(Recoverer).Recover(survivors...)); err != nil {
-		return err
-	}
+	return errors.Join(n.cluster.SetFaults(ctx, nil), n.cluster.(Recoverer).Recover(survivors...))
+}
+
+func (n *nemesis) startRecovered(ctx context.Context, survivors []string) error {
+	ctx, cancel := context.WithTimeout(ctx, healLimit)
+	defer cancel()
 	return concurrently(survivors, func(node string) error { return n.cluster.Restart(ctx, node) })
 }
 

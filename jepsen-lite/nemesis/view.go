@@ -209,6 +209,22 @@ func (v *view) furthestAhead(ctx context.Context) (best string) {
 	return best
 }
 
+// revisions has a revision for each group.
+type revisions = map[store.GroupID]uint64
+
+// revisions returns the highest revision of each group that one of the nodes has applied.
+func (v *view) revisions(ctx context.Context, nodes []string) revisions {
+	applied := revisions{}
+	for _, node := range nodes {
+		for _, r := range v.status(ctx, node).GetReplicas() {
+			if id, err := store.ParseGroupID(r.GetGroup()); err == nil {
+				applied[id] = max(applied[id], r.GetRevision())
+			}
+		}
+	}
+	return applied
+}
+
 // awaitApplied waits until a node has applied every entry that any node had applied at the call.
 func (v *view) awaitApplied(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, healLimit)

@@ -63,6 +63,9 @@ func (o Options) claims() []string {
 	if len(o.Faults) > 0 && !onlyLocks && !slices.Contains(claims, "availability") {
 		claims = append(claims, "availability")
 	}
+	if o.restores() {
+		claims = append(claims, "restore")
+	}
 	if o.Users && workload.TestsRights(o.Load.Workload) {
 		claims = append(claims, "rights")
 	}
@@ -95,6 +98,9 @@ func needsSeveralDisks(op history.Op) bool {
 func (o Options) losesUnsynced() bool {
 	return o.Durability == store.Memory || o.Durability == store.OS && slices.ContainsFunc(o.Faults, nemesis.Crashes)
 }
+
+// restores reports whether a fault of the run sets keyspaces back.
+func (o Options) restores() bool { return slices.ContainsFunc(o.Faults, nemesis.Restores) }
 
 // wipes reports whether a fault of the run destroys disks.
 func (o Options) wipes() bool { return slices.ContainsFunc(o.Faults, nemesis.Wipes) }

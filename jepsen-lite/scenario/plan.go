@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
@@ -17,7 +19,36 @@ func (o Options) CheckPlan(nodes int) error {
 	if err := o.checkReplicas(nodes); err != nil {
 		return err
 	}
+	if err := o.checkRestores(); err != nil {
+		return err
+	}
 	return o.Entry.Check(o.Load.Workload)
+}
+
+// restorable has the workloads that the checkers can judge across restores: those with only a cp keyspace.
+var restorable = slices.DeleteFunc(slices.Clone(workload.Names), func(name string) bool {
+	return slices.ContainsFunc(workload.Keyspaces(name, ""), func(k shard.Keyspace) bool { return k.Mode == store.AP })
+})
+
+// checkRestores returns Unsupported if a fault sets keyspaces back, and the checkers could not tell what it
+// may lose.
+func (o Options) checkRestores() error {
+	i := slices.IndexFunc(o.Faults, nemesis.Restores)
+	if i < 0 {
+		return nil
+	}
+	refuse := func(fault, with, try string) error {
+		return &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("the fault %s cannot be judged with %s", fault, with), Try: try}
+	}
+	switch {
+	case !slices.Contains(restorable, o.Load.Workload):
+		return refuse(o.Faults[i], "the workload "+o.Load.Workload+", which has ap keyspaces", "one of the workloads "+strings.Join(restorable, ", "))
+	case o.Entry == workload.Redis:
+		return refuse(o.Faults[i], "the entry redis, whose answers have no revisions", "another entry")
+	case o.Backups && slices.Contains(o.Faults, nemesis.RecoverLossy):
+		return refuse(nemesis.RecoverLossy, "--backups, which requires all acknowledged writes", "the same without --backups")
+	}
+	return nil
 }
 
 func (o Options) checkReplicas(nodes int) error {
@@ -52,7 +83,7 @@ func replicasFor(fault string, nodes int) (replicas int, why string) {
 		nemesis.Delay, nemesis.Jitter, nemesis.Loss, nemesis.Duplicate, nemesis.Reorder, nemesis.Bandwidth, nemesis.Matrix,
 		nemesis.Late, nemesis.ClientCut, nemesis.Zone, nemesis.Power, nemesis.Restart, nemesis.Pause, nemesis.Revive, nemesis.Down,
 		nemesis.Skew, nemesis.Hours, nemesis.Strobe, nemesis.Jump, nemesis.Flood, nemesis.CPU, nemesis.Memory, nemesis.Upgrade,
-		nemesis.Transfer, nemesis.Membership, nemesis.Rebalance:
+		nemesis.Transfer, nemesis.Membership, nemesis.Rebalance, nemesis.SnapshotRestore, nemesis.BackupRestore:
 		return minReplicas, ""
 	case nemesis.Wipe, nemesis.Corrupt, nemesis.LogLost, nemesis.Stall, nemesis.Succession:
 		return 3, "a group must have a majority without one of its replicas"

@@ -222,3 +222,23 @@ func TestLostWritesAreCaughtThroughEachProtocol(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoresThatCannotBeJudgedAreRefused(t *testing.T) {
+	for name, c := range map[string]struct {
+		workload, fault string
+		entry           workload.Entry
+		backups         bool
+		want            error
+	}{
+		"cp":                 {"lock", nemesis.BackupRestore, workload.Mixed, true, nil},
+		"ap":                 {"causal", nemesis.BackupRestore, workload.Mixed, false, store.Unsupported},
+		"cp and ap":          {"across", nemesis.SnapshotRestore, workload.Mixed, false, store.Unsupported},
+		"no revisions":       {"register", nemesis.SnapshotRestore, workload.Redis, false, store.Unsupported},
+		"backups are judged": {"register", nemesis.RecoverLossy, workload.Mixed, true, store.Unsupported},
+	} {
+		o := scenario.Options{Load: workload.Config{Workload: c.workload}, Faults: []string{c.fault}, Entry: c.entry, Backups: c.backups}
+		if err := o.CheckPlan(5); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v, want %v", name, err, c.want)
+		}
+	}
+}

@@ -96,6 +96,11 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 			return err
 		}
 	}
+	mirror, err := r.startMirror(ctx)
+	if err != nil {
+		return err
+	}
+	defer mirror.stop()
 	backups, err := r.loadWithBackups(ctx, n)
 	if err != nil {
 		return err
@@ -107,8 +112,12 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 	if n.settled = unsettled == nil; !n.settled {
 		r.progress("the cluster has not settled: %v", unsettled)
 	}
-	if err := r.dump(ctx, n); err != nil || backups == nil {
+	if err := r.dump(ctx, n); err != nil {
 		return err
+	}
+	mirror.dump(ctx, r.rec)
+	if backups == nil {
+		return nil
 	}
 	return r.judgeBackups(ctx, backups, n)
 }
@@ -153,7 +162,8 @@ func (r *run) create(ctx context.Context) error {
 func (r *run) load(ctx context.Context, n *findings) error {
 	cfg, plan, loadEnds := r.Load, r.nemesis(r.keyspaces), make(chan struct{})
 	cfg.Keyspaces, cfg.Until = r.keyspaces, loadEnds
-	cfg.Lossy, cfg.Recovers = r.losesUnsynced() || r.wipes(), slices.Contains(r.Faults, nemesis.Recover)
+	cfg.Lossy, cfg.Restores = r.losesUnsynced() || r.wipes(), r.restores()
+	cfg.Recovers = cfg.Restores || slices.Contains(r.Faults, nemesis.Recover)
 	r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)
 	measured := measureDelays()
 	defer func() { n.delays = measured() }()
@@ -197,7 +207,8 @@ func (r *run) dump(ctx context.Context, n *findings) error {
 	return nil
 }
 
-// updatePlacement updates the placement of the keyspaces, since their members may have changed.
+// updatePlacement updates the placement of the keyspaces, since their members may have changed. A keyspace
+// that was deleted and restored also has a new ID.
 func (r *run) updatePlacement(ctx context.Context) error {
 	c, err := r.cluster.Client(ctx, "")
 	if err != nil {
@@ -212,8 +223,8 @@ func (r *run) updatePlacement(ctx context.Context) error {
 	}
 	for i := range r.keyspaces {
 		for _, k := range t.Keyspaces {
-			if k.ID == r.keyspaces[i].ID {
-				r.keyspaces[i].Placement = k.Placement
+			if k.Name == r.keyspaces[i].Name {
+				r.keyspaces[i].ID, r.keyspaces[i].Placement = k.ID, k.Placement
 			}
 		}
 	}

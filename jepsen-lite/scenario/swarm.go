@@ -46,7 +46,22 @@ const (
 )
 
 // Draw returns the combination of a seed.
-func Draw(seed int64) Combination {
+func Draw(seed int64) Combination { return draw(seed, "") }
+
+// DrawRestore is Draw for a combination with a fault that sets keyspaces back.
+func DrawRestore(seed int64) Combination {
+	rng := rand.New(rand.NewPCG(uint64(seed), 0x726573746f7265))
+	faults := slices.DeleteFunc(slices.Clone(nemesis.Names), func(fault string) bool { return !nemesis.Restores(fault) })
+	fault := faults[rng.IntN(len(faults))]
+	for { // more than one combination in ten fits
+		if c := draw(rng.Int64(), fault); slices.Contains(c.Faults, fault) {
+			return c
+		}
+	}
+}
+
+// draw returns the combination of a seed. Its first fault is the given one, if that is not empty and fits.
+func draw(seed int64, first string) Combination {
 	rng := rand.New(rand.NewPCG(uint64(seed), 0x737761726d))
 	c := Combination{
 		Workload: workload.Names[rng.IntN(len(workload.Names))], Nodes: 3 + rng.IntN(3),
@@ -69,8 +84,11 @@ func Draw(seed int64) Combination {
 		excluded = slices.Concat(neverDrawn, onlyInMemory)
 	}
 	wanted := 1 + rng.IntN(maxSwarmFaults)
+	if first != "" {
+		c.add(first, seed)
+	}
 	for _, i := range rng.Perm(len(nemesis.Names)) {
-		if fault := nemesis.Names[i]; len(c.Faults) < wanted && !slices.Contains(excluded, fault) {
+		if fault := nemesis.Names[i]; len(c.Faults) < wanted && !slices.Contains(excluded, fault) && fault != first {
 			c.add(fault, seed)
 		}
 	}
@@ -111,12 +129,14 @@ func (c *Combination) drawStorage(seed int64) {
 	}
 }
 
-// add adds a fault and the time that it needs, unless the workload, the nodes or the replicas do not
-// allow it.
+// add adds a fault and the time that it needs, unless the rest of the combination does not allow it.
 func (c *Combination) add(fault string, seed int64) {
 	nodes := []string{"n1", "n2", "n3", "n4", "n5"}[:c.Nodes]
-	o := Options{Faults: append(slices.Clone(c.Faults), fault), Replicas: c.Replicas, FinishUpgrade: c.FinishUpgrade, Load: workload.Config{Seed: seed}}
-	if o.checkReplicas(c.Nodes) != nil {
+	o := Options{
+		Faults: append(slices.Clone(c.Faults), fault), Load: workload.Config{Workload: c.Workload, Seed: seed},
+		Replicas: c.Replicas, Entry: c.Entry, Backups: c.Backups, FinishUpgrade: c.FinishUpgrade,
+	}
+	if o.CheckPlan(c.Nodes) != nil {
 		return
 	}
 	for o.Load.Duration = c.Duration; o.Load.Duration <= maxSwarmTime; o.Load.Duration += 5 * time.Second {

@@ -19,7 +19,7 @@ func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
 		if len(c.Faults) == 0 || len(c.Faults) > maxSwarmFaults {
 			t.Errorf("seed %d draws the faults %q", seed, c.Faults)
 		}
-		o := Options{Load: workload.Config{Workload: c.Workload}, Faults: c.Faults, Replicas: c.Replicas, Entry: c.Entry}
+		o := Options{Load: workload.Config{Workload: c.Workload}, Faults: c.Faults, Replicas: c.Replicas, Entry: c.Entry, Backups: c.Backups}
 		if err := o.CheckPlan(c.Nodes); err != nil || c.Entry.NeedsProtocols() && !c.Processes {
 			t.Errorf("seed %d draws %+v: %v", seed, c, err)
 		}

@@ -93,7 +93,7 @@ func TestEveryFault(t *testing.T) {
 	linktest.Long(t)
 	processes := []string{nemesis.Pause, nemesis.CPU, nemesis.Memory, nemesis.Upgrade}
 	plan := bugs.Plan{Workload: "register", Short: true, Faults: slices.DeleteFunc(slices.Clone(nemesis.Names), func(fault string) bool { return slices.Contains(processes, fault) })}
-	o := plan.Options(bugs.Pace{Length: 5 * time.Minute, Rate: 40}, *seed)
+	o := plan.Options(bugs.Pace{Length: 6 * time.Minute, Rate: 40}, *seed)
 	o.Links = "*" // no node can be named, since nodes leave
 	if outcome := judge(t, record(t, o, plan.Cluster(*seed))); outcome.Verdict != check.Pass {
 		t.Errorf("verdict %s", outcome.Verdict)

@@ -31,9 +31,12 @@ type Config struct {
 	// Lossy means that the faults may lose acknowledged writes of ap keyspaces. Only then does a session
 	// give up writes that are lost or unreachable.
 	Lossy bool
-	// Recovers means that the cluster is recovered during the load, and then refuses earlier sessions. Only
-	// then does a client begin a new session after a TokenMismatch.
+	// Recovers means that the cluster is recovered or restored during the load, and then refuses earlier
+	// sessions and positions of watches. Only then do clients begin new ones.
 	Recovers bool
+	// Restores means that the faults set cp keyspaces back. The workload lock then has one more client, which
+	// holds locks with a long TTL.
+	Restores bool
 	// Tokens, if not nil, has the token of a user for each team of clients: see Prefixes. The target must
 	// implement Users.
 	Tokens []string `json:"-"`

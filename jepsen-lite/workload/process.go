@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type process struct {
 	token     string                    // of the session, after the last operation
 	restarts  int                       // sessions that were given up
 	refusals  int                       // SessionUnreachable errors since the last success
+	newID     uint64                    // of the keyspace that direct calls name, if it was deleted and restored
 	userToken string                    // "" if the client is no user of its own
 	rec       *history.Recorder
 	count     Stats
@@ -89,16 +91,42 @@ func (p *process) operate(ctx context.Context) error {
 	}
 	s := p.script.next()
 	if direct, ok := p.target.(Direct); ok && p.readsReplica(s, at) {
-		s.direct, s.at, s.timeout = direct, at, p.timeout
+		s.directCall = directCall{direct: direct, at: at, keyspace: cmp.Or(p.newID, s.space.ID), timeout: p.timeout}
 	}
 	id := p.invokeAt(at, s)
 	a, saw := s.send(ctx, c, client.In(session), client.WithTimeout(p.timeout))
 	p.token = session.Token()
 	p.completeStep(id, s, a, saw)
+	if s.direct != nil {
+		p.followKeyspace(ctx, s.space.Name, a)
+	}
 	if p.isStuck(a) {
 		p.giveUpLostWrites(ctx, c, session)
 	}
 	return nil
+}
+
+// followKeyspace looks up the ID of a keyspace after a direct call was not served. After an error the next
+// such call leads here again.
+func (p *process) followKeyspace(ctx context.Context, name string, a history.Answer) {
+	if !p.recovers || a.Code != store.NoSuchKeyspace {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	c, err := p.open(ctx, "")
+	if err != nil {
+		return
+	}
+	t, err := c.Topology(ctx)
+	if err != nil {
+		return
+	}
+	for _, k := range t.Keyspaces {
+		if k.Name == name {
+			p.newID = k.ID
+		}
+	}
 }
 
 // maxRefusals is the number of SessionUnreachable errors without a success after which a session is stuck.

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -80,10 +81,12 @@ func (r *repeater) newRequest(bogus bool) pastRequest {
 // openSession opens the exactly-once session, which the history does not record. If it fails, the
 // next tick tries again.
 func (r *repeater) openSession(ctx context.Context) error {
-	result, err := r.call(ctx, r.script.next().space.ID, store.Command{Op: store.OpenSession})
+	space := r.script.next().space
+	result, err := r.call(ctx, space.ID, store.Command{Op: store.OpenSession})
 	if err == nil {
 		r.session = result.Revision
 	}
+	r.followKeyspace(ctx, space.Name, answer(result.Proof, err))
 	return nil
 }
 
@@ -99,6 +102,10 @@ func (r *repeater) send(ctx context.Context, s pastRequest) {
 	a, _ := s.wrote(result, err)
 	r.rec.Complete(id, a)
 	r.count.add(a)
+	r.followKeyspace(ctx, s.space.Name, a)
+	if r.recovers && a.Code == store.SessionExpired && s.request.Session == r.session {
+		r.session = 0 // its requests are still repeated
+	}
 }
 
 // call sends the command once, to the last known leader or to a random node.
@@ -115,7 +122,7 @@ func (r *repeater) call(ctx context.Context, keyspace uint64, c store.Command) (
 		return store.Result{}, &store.Error{Code: store.Unavailable, Cause: err}
 	}
 	request := protocol.ToCommand(c)
-	request.KeyspaceId = keyspace
+	request.KeyspaceId = cmp.Or(r.newID, keyspace)
 	response, err := kv.Write(ctx, request)
 	if err != nil {
 		r.node = ""

@@ -48,6 +48,9 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 	}
 	over := make(chan struct{})
 	cfg.assignTasks(processes, over)
+	if cfg.Restores && cfg.Workload == "lock" {
+		processes = append(processes, cfg.newHolder(target, rec, over))
+	}
 	ticks := make(chan struct{})
 	done := make(chan error, len(processes))
 	for _, p := range processes {

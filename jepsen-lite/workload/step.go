@@ -48,9 +48,10 @@ type step struct {
 
 // directCall is a call to one node, without a client that would route it to the leader.
 type directCall struct {
-	direct  Direct
-	at      string
-	timeout time.Duration
+	direct   Direct
+	at       string
+	keyspace uint64 // its ID
+	timeout  time.Duration
 }
 
 // guard is a lock and the fence that a write carries.

@@ -13,8 +13,8 @@ import (
 )
 
 // watcher is a client that only watches. Each watch resumes where the last one ended, at a changing
-// node. If an ap group no longer keeps the changes after that point, the watcher scans the current
-// data and watches from there.
+// node. If an ap group no longer keeps the changes after that point, or a cp group was restored, the
+// watcher scans the current data and watches from there.
 type watcher struct {
 	*process
 	space  *shard.Keyspace
@@ -23,7 +23,7 @@ type watcher struct {
 
 	next  uint64 // cp: the first revision not received yet
 	since string // ap: token that covers all received changes; "" if none
-	lost  bool   // ap: the changes after since are no longer kept
+	lost  bool   // the changes after next or since are no longer kept
 }
 
 // Durations of a watcher.
@@ -80,10 +80,17 @@ func (w *watcher) read(ctx context.Context, c *client.Client) error {
 		return err
 	}
 	s := step{kind: history.Scan, space: w.space, key: w.prefix, level: store.Causal, page: watchPage}
+	if w.space.Mode == store.CP {
+		s.level = store.Strong
+	}
 	id := w.invoke(s.call())
 	a, _ := s.scan(ctx, c.Keyspace(w.space.Name), []client.Option{client.In(session), client.WithTimeout(w.timeout)})
 	w.complete(id, a)
-	if a.Outcome == store.OK {
+	switch {
+	case a.Outcome != store.OK:
+	case w.space.Mode == store.CP:
+		w.next, w.lost = *a.Revision+1, false
+	default:
 		w.since, w.lost = session.Token(), false
 	}
 	return nil
@@ -113,7 +120,7 @@ func (w *watcher) watchOnce(ctx context.Context, c *client.Client, last bool) bo
 		watch.Close()
 	}
 	a := answer(store.Proof{}, err)
-	w.lost = a.Code == store.Compacted && w.space.Mode == store.AP
+	w.lost = a.Code == store.Compacted && (w.space.Mode == store.AP || w.recovers)
 	w.complete(id, a)
 	return err == nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/store"
 )
 
 // Recover plans a recovery from the named nodes, which must be down, and applies it to them.
@@ -13,17 +14,48 @@ func (m *Memory) Recover(survivors ...string) error { return recoverFrom(survivo
 // Recover plans a recovery from the named nodes, which must be down, and applies it to them.
 func (p *Procs) Recover(survivors ...string) error { return recoverFrom(survivors, p.Damage) }
 
-// recoverFrom recovers a cluster. onDisk calls a function with the directory of a node that is down.
-func recoverFrom(survivors []string, onDisk func(name string, do engine.Damage) (string, error)) error {
-	stocks := make([]node.Stock, len(survivors))
-	for i, name := range survivors {
+// Revisions returns the highest revision of each cp group on the named nodes, which must be down.
+func (m *Memory) Revisions(names ...string) (map[store.GroupID]uint64, error) {
+	return revisionsOn(names, m.Damage)
+}
+
+// Revisions returns the highest revision of each cp group on the named nodes, which must be down.
+func (p *Procs) Revisions(names ...string) (map[store.GroupID]uint64, error) {
+	return revisionsOn(names, p.Damage)
+}
+
+// diskAccess calls a function with the directory of a node that is down.
+type diskAccess func(name string, do engine.Damage) (string, error)
+
+func revisionsOn(names []string, onDisk diskAccess) (map[store.GroupID]uint64, error) {
+	stocks, err := takeStocks(names, onDisk)
+	revisions := make(map[store.GroupID]uint64)
+	for _, stock := range stocks {
+		for _, held := range stock.Groups {
+			revisions[held.Group] = max(revisions[held.Group], held.Revision)
+		}
+	}
+	return revisions, err
+}
+
+func takeStocks(names []string, onDisk diskAccess) ([]node.Stock, error) {
+	stocks := make([]node.Stock, len(names))
+	for i, name := range names {
 		_, err := onDisk(name, func(disk vfs.FS, dir string) (_ string, err error) {
 			stocks[i], err = node.Inspect(dir, disk)
 			return "", err
 		})
 		if err != nil {
-			return err
+			return nil, err
 		}
+	}
+	return stocks, nil
+}
+
+func recoverFrom(survivors []string, onDisk diskAccess) error {
+	stocks, err := takeStocks(survivors, onDisk)
+	if err != nil {
+		return err
 	}
 	plans, err := node.PlanRecovery(stocks)
 	for i := 0; err == nil && i < len(survivors); i++ {

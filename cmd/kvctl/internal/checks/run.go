@@ -52,10 +52,10 @@ type world struct {
 
 // runFlags holds the flags of check run.
 type runFlags struct {
-	world              world
-	options            scenario.Options
-	faults, durability string
-	swarm              bool
+	world                world
+	options              scenario.Options
+	faults, durability   string
+	swarm, swarmRestores bool
 }
 
 func (cs *Commands) checkRunCommand() *cobra.Command {
@@ -76,10 +76,8 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
   kvctl check run --world procs --nemesis upgrade --other-binary ./next/kvnode
   sudo kvctl check run --world netns --nemesis partition,oneway`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if r.swarm {
-				if err := drawFlags(cs.ui, cmd.Flags(), r.options.Load.Seed); err != nil {
-					return err
-				}
+			if err := r.draw(cs.ui, cmd.Flags()); err != nil {
+				return err
 			}
 			if err := r.parse(cmd.Flags()); err != nil {
 				return err
@@ -120,6 +118,7 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
 	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
 	f.BoolVar(&r.swarm, "swarm", false, "draw the workload, the faults and the cluster from the seed, unless flags name them")
+	f.BoolVar(&r.swarmRestores, "swarm-restores", false, "as --swarm, and one of the faults is recover-lossy, snapshot-restore or backup-restore")
 	f.StringVar(&o.Dir, "report", "report", "directory for the report")
 }
 
@@ -283,13 +282,20 @@ func withLatency(cfg localcluster.MemoryConfig, latency time.Duration) localclus
 	return cfg
 }
 
-// drawFlags sets the flags of check run to the combination that the seed draws, and prints the command
+// draw sets the flags of a swarm run to the combination that the seed draws, and prints the command
 // that repeats it. A flag that the user has given keeps its value, which may not fit the others.
-func drawFlags(ui *cli.Console, flags *pflag.FlagSet, seed int64) error {
+func (r *runFlags) draw(ui *cli.Console, flags *pflag.FlagSet) error {
+	combination, seed := scenario.Draw, r.options.Load.Seed
+	switch {
+	case r.swarmRestores:
+		combination = scenario.DrawRestore
+	case !r.swarm:
+		return nil
+	}
 	for seed == 0 {
 		seed = rand.Int64()
 	}
-	c, world := scenario.Draw(seed), "local"
+	c, world := combination(seed), "local"
 	if c.Processes {
 		world = "procs"
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/scenario"
 	"github.com/dialkv/dialkv/store"
 )
@@ -52,8 +53,8 @@ func parsed(t *testing.T, args ...string) (r runFlags, printed string) {
 	r.define(flags)
 	var out strings.Builder
 	err := flags.Parse(args)
-	if err == nil && r.swarm {
-		err = drawFlags(&cli.Console{Err: &out}, flags, r.options.Load.Seed)
+	if err == nil {
+		err = r.draw(&cli.Console{Err: &out}, flags)
 	}
 	if err = errors.Join(err, r.parse(flags)); err != nil {
 		t.Fatalf("%q: %v", args, err)
@@ -71,6 +72,20 @@ func TestSwarmPrintsTheCommandThatRepeatsIt(t *testing.T) {
 		if again.world != drawn.world || !reflect.DeepEqual(again.options, drawn.options) {
 			t.Errorf("%s runs %+v, want %+v", printed, again, drawn)
 		}
+	}
+}
+
+func TestSwarmRestoresAlwaysRestores(t *testing.T) {
+	seen := map[string]bool{}
+	for seed := 1; seed <= 50; seed++ {
+		drawn, printed := parsed(t, "--swarm-restores", "--seed", strconv.Itoa(seed))
+		if !nemesis.Restores(drawn.options.Faults[0]) {
+			t.Errorf("seed %d draws %s", seed, printed)
+		}
+		seen[drawn.options.Faults[0]] = true
+	}
+	if len(seen) != 3 {
+		t.Errorf("the first faults are %v, want all three", seen)
 	}
 }
 
