@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/revision"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -259,7 +260,11 @@ func (r *backupRestorer) regroup(ctx context.Context, sections *archive.Reader, 
 	for _, g := range k.Saved {
 		saved = max(saved, g.Revision)
 	}
-	regrouped, err := backup.NewRegrouper(staging, revision.After(saved, time.Now()))
+	next := revision.After(saved, time.Now())
+	if mutant.RestoreLowersFences {
+		next = saved
+	}
+	regrouped, err := backup.NewRegrouper(staging, next)
 	if err != nil {
 		return nil, regroupError(err)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -222,7 +223,11 @@ func (s *queuePlace) keepWatch() {
 	defer s.leave()
 	for wait := time.Duration(0); ; {
 		// Each attempt has a new session, because a group refuses those from before a restore.
-		err := queue{s.k, s.prefix, s.k.c.NewSession()}.awaitDeletion(s.life, s.fence)
+		own := queue{s.k, s.prefix, s.k.c.NewSession()}
+		if mutant.LockMissesRestore {
+			own.session = s.session
+		}
+		err := own.awaitDeletion(s.life, s.fence)
 		if err == nil || leaseEnded(err) {
 			return
 		}

@@ -57,6 +57,9 @@ func TestRowsCanBeRun(t *testing.T) {
 		if row.Plan.Users && workload.TestsRights(row.Plan.Workload) {
 			judges = append(judges, "rights")
 		}
+		if slices.ContainsFunc(row.Plan.Faults, nemesis.Restores) {
+			judges = append(judges, "restore")
+		}
 		if row.Plan.Backups {
 			judges = append(judges, "backup")
 		}

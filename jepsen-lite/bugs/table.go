@@ -10,6 +10,9 @@ import (
 // quick is for bugs that are caught within a second or two.
 var quick = Pace{Length: 10 * time.Second}
 
+// fewRestores leaves time for a restore or two, and for the clients to notice them.
+var fewRestores = Pace{Length: 30 * time.Second}
+
 // withOutsider is the plan for bugs of rights. One of its users sends forbidden requests.
 var withOutsider = Plan{Workload: "ttl", Latency: 5 * time.Millisecond, Users: true}
 
@@ -123,6 +126,10 @@ var Table = []Row{
 	// leave time for the cut. Later writes often hide the loss, so it takes several cuts.
 	{Bug: "DropSourceEarly", Plan: Plan{Workload: "causal", Faults: faults{nemesis.Rebalance}, Latency: 10 * time.Millisecond}, Must: []Need{Faults}, Virtual: Pace{Length: 4 * time.Minute, Rate: 200}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"durability", "causal", "convergence"}},
 	{Bug: "SaveStaleReplica", Plan: Plan{Workload: "causal", Faults: faults{nemesis.Partition}, Backups: true}, Must: []Need{Backups}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"backup"}},
+	{Bug: "ReuseLostRevisions", Plan: Plan{Workload: "lock", Faults: faults{nemesis.RecoverLossy}}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"restore"}},
+	{Bug: "RestoreLowersFences", Plan: Plan{Workload: "lock", Faults: faults{nemesis.BackupRestore}}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"restore"}},
+	// A lock must be taken after the snapshot, and no fault may follow for five seconds.
+	{Bug: "LockMissesRestore", Plan: Plan{Workload: "lock", Faults: faults{nemesis.SnapshotRestore}}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"restore"}},
 }
 
 // Short names that make the table easier to read.

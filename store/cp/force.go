@@ -105,6 +105,9 @@ func (r *Replica) force() (Held, error) {
 	members, _ := r.group.Members()
 	write := func(out io.Writer, index, term uint64) error {
 		next := revision.After(r.machine.Meta().Revision, time.Now())
+		if mutant.ReuseLostRevisions {
+			next = r.machine.Meta().Revision + 1
+		}
 		return r.machine.WriteForced(out, index, term, next, randomID(), members)
 	}
 	if err := r.group.Force(write); err != nil {

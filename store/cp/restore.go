@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/revision"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 )
@@ -87,7 +88,7 @@ type staging struct {
 func (s *staging) propose(ctx context.Context, piece *logpb.Restore) error {
 	piece.Id, piece.Piece = s.id, s.sent
 	s.sent++
-	if piece.State != nil {
+	if piece.State != nil && !mutant.RestoreLowersFences {
 		// The group that was saved may have gone on, in a keyspace or a cluster that no longer exists.
 		piece.State.Revision = revision.After(piece.State.Revision, time.Now())
 	}

@@ -80,6 +80,9 @@ var Bugs = []Bug{
 	{"CutBeforeDurable", "cp: the log is given up as soon as it is applied, before the state is on disk"},
 	{"DropSourceEarly", "placement: the old member of an ap group is dropped as soon as the new one has joined"},
 	{"SaveStaleReplica", "ap: a backup is saved from one replica without the writes that only other members have"},
+	{"ReuseLostRevisions", "cp: a recovery continues at the survivor's revision, and uses those of lost writes again"},
+	{"RestoreLowersFences", "cp: a restored keyspace continues at the revision of its backup, below later fences"},
+	{"LockMissesRestore", "client: a lock is watched in one session, which a restore refuses, so only a renewal reveals its loss"},
 }
 
 // Names returns the names of the planted bugs.

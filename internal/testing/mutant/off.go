@@ -77,6 +77,9 @@ const (
 	CutBeforeDurable    = false // cp: the log is given up as soon as it is applied, before the state is on disk
 	DropSourceEarly     = false // placement: the old member of an ap group is dropped as soon as the new one has joined
 	SaveStaleReplica    = false // ap: a backup is saved from one replica without the writes that only other members have
+	ReuseLostRevisions  = false // cp: a recovery continues at the survivor's revision, and uses those of lost writes again
+	RestoreLowersFences = false // cp: a restored keyspace continues at the revision of its backup, below later fences
+	LockMissesRestore   = false // client: a lock is watched in one session, which a restore refuses, so only a renewal reveals its loss
 )
 
 // Name returns the selected bug; in this build "".

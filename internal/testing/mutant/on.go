@@ -85,6 +85,9 @@ var (
 	CutBeforeDurable    = name == "CutBeforeDurable"    // cp: the log is given up as soon as it is applied, before the state is on disk
 	DropSourceEarly     = name == "DropSourceEarly"     // placement: the old member of an ap group is dropped as soon as the new one has joined
 	SaveStaleReplica    = name == "SaveStaleReplica"    // ap: a backup is saved from one replica without the writes that only other members have
+	ReuseLostRevisions  = name == "ReuseLostRevisions"  // cp: a recovery continues at the survivor's revision, and uses those of lost writes again
+	RestoreLowersFences = name == "RestoreLowersFences" // cp: a restored keyspace continues at the revision of its backup, below later fences
+	LockMissesRestore   = name == "LockMissesRestore"   // client: a lock is watched in one session, which a restore refuses, so only a renewal reveals its loss
 )
 
 // variable is the environment variable that selects the bug.
