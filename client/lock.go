@@ -98,7 +98,8 @@ func (l *Lock) Detach() *Lease {
 // copy and change them. Each candidate has a key under a common prefix, attached to a lease that it
 // keeps alive. The oldest key holds the lock. Each of the others watches the key created just
 // before its own, so that only one candidate wakes up when a key is deleted (Hunt et al.,
-// "ZooKeeper", USENIX ATC 2010, 2.4).
+// "ZooKeeper", USENIX ATC 2010, 2.4). A restore or a recovery keeps only the oldest key of a queue. It
+// recognizes the keys by their names, so their format must not change.
 
 // queue is the queue of a lock or an election, in the session of one call.
 type queue struct {

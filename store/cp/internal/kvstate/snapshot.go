@@ -72,9 +72,9 @@ func (c *capture) header() *logpb.SnapshotHeader {
 func (c *capture) write(out io.Writer, header *logpb.SnapshotHeader, wanted func(kind byte) bool) error {
 	w := backup.NewWriter(out)
 	w.Part(encode(header))
-	err := c.writeRows(w, c.view.Generation, nil, wanted)
+	err := c.emitRows(rowWriter(w), c.view.Generation, nil, wanted)
 	if err == nil && c.meta.Restoring != 0 && wanted(stagedRow) {
-		err = c.writeRows(w, c.view.Generation+1, []byte{stagedRow}, kept)
+		err = c.emitRows(rowWriter(w), c.view.Generation+1, []byte{stagedRow}, kept)
 	}
 	if err != nil {
 		return err
@@ -82,8 +82,20 @@ func (c *capture) write(out io.Writer, header *logpb.SnapshotHeader, wanted func
 	return w.Close()
 }
 
-// writeRows writes the rows of a generation, with tag in front of each key.
-func (c *capture) writeRows(w *backup.Writer, gen uint64, tag []byte, wanted func(kind byte) bool) error {
+// emitRow receives a row.
+type emitRow func(key, value []byte) error
+
+// rowWriter returns a function that writes rows to w.
+func rowWriter(w *backup.Writer) emitRow {
+	return func(key, value []byte) error {
+		w.Part(key)
+		w.Part(value)
+		return w.Err()
+	}
+}
+
+// emitRows passes the rows of a generation to emit, with tag in front of each key. emit must not keep the slices.
+func (c *capture) emitRows(emit emitRow, gen uint64, tag []byte, wanted func(kind byte) bool) error {
 	prefix := binary.BigEndian.AppendUint64([]byte{generations}, gen)
 	name := slices.Clone(tag)
 	var failed error
@@ -96,20 +108,18 @@ func (c *capture) writeRows(w *backup.Writer, gen uint64, tag []byte, wanted fun
 			return err
 		}
 		name = append(name[:len(tag)], key[len(prefix):]...)
-		w.Part(name)
-		w.Part(value)
-		if w.Err() != nil {
-			break
+		if err := emit(name, value); err != nil {
+			return err
 		}
 	}
-	return errors.Join(failed, w.Err())
+	return failed
 }
 
 // Release closes the view.
 func (c *capture) Release() { c.view.Close() }
 
 // WriteForced writes a snapshot that begins a new epoch and lineage at the given entry and revision. It has
-// the keys and leases of the state, and records the members that are left behind.
+// the keys and leases of the state except for waiters (see waiterFilter), and records the members that are left behind.
 func (m *Machine) WriteForced(out io.Writer, index, term, revision, lineage uint64, members []string) error {
 	was := m.state.meta
 	meta := &logpb.State{
@@ -126,7 +136,16 @@ func (m *Machine) WriteForced(out io.Writer, index, term, revision, lineage uint
 	}
 	c := &capture{m.state.view(), meta, m.cfg.Group}
 	defer c.Release()
-	return c.write(out, c.header(), kept)
+	w := backup.NewWriter(out)
+	w.Part(encode(c.header()))
+	rows := newWaiterFilter(rowWriter(w))
+	if err := c.emitRows(rows.add, c.view.Generation, nil, kept); err != nil {
+		return err
+	}
+	if err := rows.flush(); err != nil {
+		return err
+	}
+	return w.Close()
 }
 
 // FormerLineages returns a copy of the lineages that the state has superseded. A forcing by an earlier
@@ -280,7 +299,7 @@ func (m *Machine) Save(out io.Writer, v *View, cluster, keyspace string) error {
 // Split reads a saved snapshot, passes its header to check and its pieces to propose, and returns
 // the number of keys. The last piece has a State, and is passed only after the checksum at the end of
 // the snapshot was verified. Split returns Corrupt for a damaged snapshot, and the first error of
-// check or propose.
+// check or propose. It leaves out waiters: see waiterFilter.
 func Split(saved io.Reader, check func(*logpb.SnapshotHeader) error, propose func(*logpb.Restore) error) (keys uint64, err error) {
 	in := backup.NewReader(saved)
 	header, err := readHeader(in)
@@ -290,27 +309,42 @@ func Split(saved io.Reader, check func(*logpb.SnapshotHeader) error, propose fun
 	if err := check(header); err != nil {
 		return 0, err
 	}
-	for piece, size := new(logpb.Restore), 0; ; {
-		key, value, err := readPair(in)
-		switch {
-		case err == io.EOF:
-			if err := propose(piece); err != nil {
-				return 0, err
-			}
-			return keys, propose(&logpb.Restore{State: header.State})
-		case err != nil:
-			return 0, unreadable(err)
-		case !kept(key[0]):
-			continue
-		case key[0] == keyRecord:
+	piece, size := new(logpb.Restore), 0
+	rows := newWaiterFilter(func(key, value []byte) error {
+		if key[0] == keyRecord {
 			keys++
 		}
 		piece.Pairs = append(piece.Pairs, &logpb.Pair{Key: key, Value: value})
-		if size += len(key) + len(value); size >= pieceBytes {
-			if err := propose(piece); err != nil {
-				return 0, err
-			}
-			piece, size = new(logpb.Restore), 0
+		if size += len(key) + len(value); size < pieceBytes {
+			return nil
+		}
+		full := piece
+		piece, size = new(logpb.Restore), 0
+		return propose(full)
+	})
+	if err := filterSaved(in, rows); err != nil {
+		return 0, err
+	}
+	if err := propose(piece); err != nil {
+		return 0, err
+	}
+	return keys, propose(&logpb.Restore{State: header.State})
+}
+
+// filterSaved passes all rows that a restore keeps through a filter.
+func filterSaved(in *backup.Reader, rows *waiterFilter) error {
+	for {
+		key, value, err := readPair(in)
+		switch {
+		case err == io.EOF:
+			return rows.flush()
+		case err != nil:
+			return unreadable(err)
+		case !kept(key[0]):
+			continue
+		}
+		if err := rows.add(key, value); err != nil {
+			return err
 		}
 	}
 }
