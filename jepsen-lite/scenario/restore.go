@@ -10,6 +10,8 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/jepsen-lite/workload"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -37,7 +39,12 @@ func (r *run) restore(ctx context.Context) error {
 			return fmt.Errorf("save and restore %s: %w", k.Name, err)
 		}
 	}
-	return nil
+	for { // a follower may not have applied the last deletes yet
+		err := workload.Empty(ctx, r.cluster, r.keyspaces)
+		if err == nil || sleep.For(ctx, pollInterval) != nil {
+			return err
+		}
+	}
 }
 
 // restoreKeyspace saves keys, deletes them, and restores them. It returns an error if they are not
