@@ -311,6 +311,7 @@ func TestFlagsRefuse(t *testing.T) {
 		"-ops get", "-ops put,", "-clients 0", "-clients many", "-value 0", "-value 2MiB", "-keys 0",
 		"-rounds 0", "-time 0s", "-full -clients 3", "put",
 		"-wait 0s", "-full -storage", "-full -keys 5", "-storage -ops put", "-growth -ops put", "-growth -storage",
+		"-calls -clients 3", "-calls -full", "-calls -ops put", "-ops watch -value 7",
 	} {
 		if _, err := parse(strings.Fields(args)); err == nil {
 			t.Errorf("%s was accepted", args)

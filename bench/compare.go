@@ -20,10 +20,13 @@ type row struct {
 	ratios
 	// Failures are attempts that failed and were repeated, such as those that an overloaded
 	// server refused. A request's time includes them.
-	Failures     int           `json:"dialkv_failures"`
-	PeerFailures int           `json:"peer_failures"`
-	Crash        *crash        `json:"crash,omitempty"`
-	Memory       *importMemory `json:"import_memory,omitempty"`
+	Failures        int           `json:"dialkv_failures"`
+	PeerFailures    int           `json:"peer_failures"`
+	Crash           *crash        `json:"crash,omitempty"`
+	Memory          *importMemory `json:"import_memory,omitempty"`
+	WatchErrors     watchErrors   `json:"dialkv_watch_errors,omitzero"`
+	PeerWatchErrors watchErrors   `json:"peer_watch_errors,omitzero"`
+	Idle            *idleCost     `json:"idle,omitempty"`
 }
 
 // figures are the results of one run. A request's CPU time is that of all server
@@ -63,19 +66,29 @@ type contender struct {
 	runs     []figures
 	length   time.Duration // of the last run
 	failures int
+
+	watched     []string // the prefixes of the watches that are open during a run
+	watchErrors watchErrors
 }
 
 // compare measures dialkv and the peer, which is nil if the row has none.
 func compare(ctx context.Context, o options, r row, ours, peer system) (row, error) {
 	op := operations[r.Op]
-	all := []*contender{{system: ours, name: "dialkv", row: r, profile: o.profile}}
+	all := []*contender{{system: ours, name: "dialkv", row: r, profile: o.profile, watched: watchedPrefixes(r)}}
 	if peer != nil {
 		all = append(all, &contender{system: peer, name: op.peer.name, row: r})
 	}
 	var err error
 	switch op.kind {
-	case timed:
+	case timed, ranging:
 		err = alternate(ctx, o, all)
+	case watchingAll, watchingEach:
+		all[1].watched = all[0].watched
+		err = alternate(ctx, o, all)
+	case watchingNone:
+		if err = alternate(ctx, o, all); err == nil {
+			r.Idle, err = all[0].measureIdle(ctx)
+		}
 	case space:
 		err = overwrite(ctx, o, all)
 	case large:
@@ -87,10 +100,11 @@ func compare(ctx context.Context, o options, r row, ours, peer system) (row, err
 	if err != nil {
 		return r, err
 	}
-	r.Ours, r.Failures = medians(all[0].runs), all[0].failures
+	r.Ours, r.Failures, r.WatchErrors = medians(all[0].runs), all[0].failures, all[0].watchErrors
 	if peer == nil {
 		return r, nil
 	}
+	r.PeerWatchErrors = all[1].watchErrors
 	quotients := make([]figures, len(all[0].runs))
 	for i := range quotients {
 		quotients[i] = all[0].runs[i].over(all[1].runs[i])
@@ -167,7 +181,7 @@ func (c *contender) record(res result) {
 		P50: ms(res.took[n/2]), P99: ms(res.took[n*99/100]),
 		CPU: each(used.cpu), ClientCPU: each(res.ownCPU),
 	}
-	if operations[c.row.Op].request == put {
+	if op := operations[c.row.Op]; op.request == put && !op.kind.measuresEvents() {
 		size := float64(c.row.Value)
 		f.Written = float64(used.mostWritten()) / (size * float64(res.requests))
 		f.Kept = float64(c.kept()) / (size*float64(c.row.Keys) + float64(c.ballast))

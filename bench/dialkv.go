@@ -137,10 +137,14 @@ func (d *dialkv) restart(ctx context.Context, read request) error {
 
 func (*dialkv) version() string { return "" }
 
-func (d *dialkv) connect(ctx context.Context, _ int) (connection, error) { return d.connectAt(ctx, "") }
+func (d *dialkv) connect(ctx context.Context, clients int) (connection, error) {
+	conn, err := d.connectAt(ctx, "")
+	conn.leases = make([]*client.Lease, clients)
+	return conn, err
+}
 
 // connectAt returns connections that use only the named node, or all nodes if node is "".
-func (d *dialkv) connectAt(ctx context.Context, node string) (connection, error) {
+func (d *dialkv) connectAt(ctx context.Context, node string) (dialkvConnection, error) {
 	conn, clients := dialkvConnection{transactional: d.mode == "cp" && d.groups <= 1}, shared
 	if d.groups > 0 {
 		clients = 1
@@ -149,7 +153,7 @@ func (d *dialkv) connectAt(ctx context.Context, node string) (connection, error)
 		c, err := client.Open(ctx, client.Config{Seeds: []string{d.seeds[i%len(d.seeds)]}, At: node, Certs: d.certs, Timeout: 10 * time.Second})
 		if err != nil {
 			conn.close()
-			return nil, err
+			return dialkvConnection{}, err
 		}
 		conn.clients, conn.keyspaces = append(conn.clients, c), append(conn.keyspaces, c.Keyspace(d.mode))
 	}
@@ -162,13 +166,14 @@ func (d *dialkv) connectAt(ctx context.Context, node string) (connection, error)
 type dialkvConnection struct {
 	clients   []*client.Client
 	keyspaces []*client.Keyspace
+	leases    []*client.Lease // by client of the load
 	// Options of writes. A cp keyspace needs none: a majority holds every write.
 	local, everywhere []client.Option
 	transactional     bool // a transaction can have any keys
 }
 
 func (d dialkvConnection) put(ctx context.Context, r request) error {
-	_, err := d.keyspaces[r.client%len(d.keyspaces)].Put(ctx, r.key, r.value, d.local...)
+	_, err := d.keyspace(r).Put(ctx, r.key, r.value, d.local...)
 	return err
 }
 
@@ -181,7 +186,7 @@ func (d dialkvConnection) staleGet(ctx context.Context, r request) error {
 }
 
 func (d dialkvConnection) read(ctx context.Context, r request, level store.Level) error {
-	item, err := d.keyspaces[r.client%len(d.keyspaces)].Get(ctx, r.key, client.At(level))
+	item, err := d.keyspace(r).Get(ctx, r.key, client.At(level))
 	if err != nil {
 		return err
 	}
@@ -189,7 +194,7 @@ func (d dialkvConnection) read(ctx context.Context, r request, level store.Level
 }
 
 func (d dialkvConnection) fill(ctx context.Context, puts []request) error {
-	keyspace := d.keyspaces[puts[0].client%len(d.keyspaces)]
+	keyspace := d.keyspace(puts[0])
 	if d.transactional {
 		steps := make([]store.Step, len(puts))
 		for i, r := range puts {

@@ -17,6 +17,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/version"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 )
@@ -117,12 +118,12 @@ func (e *etcd) client() (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: e.endpoints, DialTimeout: 5 * time.Second, Logger: zap.NewNop()})
 }
 
-func (e *etcd) connect(ctx context.Context, _ int) (connection, error) {
+func (e *etcd) connect(ctx context.Context, clients int) (connection, error) {
 	leader, err := e.leader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var c etcdConnection
+	c := etcdConnection{sessions: make([]*concurrency.Session, clients)}
 	for i := range shared {
 		l, err1 := clientv3.New(clientv3.Config{Endpoints: []string{leader}})
 		a, err2 := clientv3.New(clientv3.Config{Endpoints: []string{e.endpoints[i%len(e.endpoints)]}})
@@ -137,7 +138,10 @@ func (e *etcd) connect(ctx context.Context, _ int) (connection, error) {
 
 // etcdConnection sends writes and linearizable reads to the leader, as dialkv's client does,
 // and spreads serializable reads over all servers.
-type etcdConnection struct{ leader, any []*clientv3.Client }
+type etcdConnection struct {
+	leader, any []*clientv3.Client
+	sessions    []*concurrency.Session // by client of the load
+}
 
 func (e etcdConnection) put(ctx context.Context, r request) error {
 	_, err := e.leader[r.client%shared].Put(ctx, r.key, string(r.value))

@@ -58,7 +58,7 @@ type failure struct{ error }
 
 // result is a finished run.
 type result struct {
-	took     []time.Duration // by each request after the warm-up; not empty
+	took     []time.Duration // by each request or event after the warm-up; not empty
 	length   time.Duration   // without the warm-up
 	requests int64           // with the warm-up
 	ownCPU   time.Duration   // with the warm-up
@@ -72,6 +72,11 @@ func (c *contender) run(ctx context.Context, p plan) (result, error) {
 		return result{}, fmt.Errorf("%s: %w", c.name, err)
 	}
 	defer conn.close()
+	watches, err := openWatches(ctx, conn, c.watched)
+	if err != nil {
+		return result{}, fmt.Errorf("%s: %w", c.name, err)
+	}
+	defer watches.close()
 	stopProfiles, err := c.startProfiles()
 	if err != nil {
 		return result{}, err
@@ -79,6 +84,7 @@ func (c *contender) run(ctx context.Context, p plan) (result, error) {
 	res, own := result{length: p.time, before: c.usage()}, ownCPU()
 	counts := time.Now().Add(p.warmUp)
 	l := load{plan: p, row: c.row, conn: conn, counts: counts, ends: counts.Add(p.time)}
+	watches.countBetween(l.counts, l.ends)
 	if p.order != nil {
 		defer showProgress(c.name, &l.requests, len(p.order))()
 	}
@@ -99,6 +105,13 @@ func (c *contender) run(ctx context.Context, p plan) (result, error) {
 	if err := errors.Join(err, ctx.Err(), stopProfiles()); err != nil {
 		return result{}, err
 	}
+	c.watchErrors.add(watches.close())
+	switch kind := operations[c.row.Op].kind; {
+	case kind.measuresEvents():
+		res.took, res.requests = watches.events()
+	case kind == ranging: // the run has few requests, so a part of one matters
+		res.length = sum(res.took) / time.Duration(c.row.Clients)
+	}
 	if n := l.missing.Load(); n > 0 {
 		fmt.Fprintf(os.Stderr, "%s, %s: %d reads found no value\n", c.name, c.row.title(), n)
 	}
@@ -110,22 +123,32 @@ func (c *contender) run(ctx context.Context, p plan) (result, error) {
 	return res, nil
 }
 
+func sum(all []time.Duration) (total time.Duration) {
+	for _, d := range all {
+		total += d
+	}
+	return total
+}
+
 // client returns how long each request took that began after the warm-up. The first client
 // sends at least one, so that a short run on a slow machine has a result.
 func (l *load) client(ctx context.Context, number int) (took []time.Duration) {
-	method, random := operations[l.row.Op].request, newRandom()
-	r := request{client: number, value: make([]byte, l.row.Value)}
+	op, random := operations[l.row.Op], newRandom()
+	r := request{client: number, value: make([]byte, l.row.Value*max(1, op.request.values()))}
 	for {
 		n, deadline, ok := l.nextKey(number == 0 && len(took) == 0)
 		if !ok {
 			return took
 		}
 		r.key = key(l.row.Value, n)
-		if method == put {
+		if op.request.values() > 0 {
 			_, _ = random.Read(r.value)
 		}
+		if op.kind.measuresEvents() {
+			stamp(r.value)
+		}
 		began := l.awaitDue(ctx)
-		if ctx.Err() != nil || retry(ctx, deadline, func() error { return l.attempt(ctx, method, r) }) != nil {
+		if ctx.Err() != nil || retry(ctx, deadline, func() error { return l.attempt(ctx, op.request, n, r) }) != nil {
 			return took
 		}
 		l.requests.Add(1)
@@ -165,8 +188,8 @@ func (l *load) nextKey(overtime bool) (n int, deadline time.Time, ok bool) {
 }
 
 // attempt sends a request once, and counts what went wrong. A read that finds no value is done.
-func (l *load) attempt(ctx context.Context, m method, r request) error {
-	err := m.send(ctx, l.conn, r)
+func (l *load) attempt(ctx context.Context, m method, n int, r request) error {
+	err := m.send(ctx, l.conn, l.row, n, r)
 	if errors.Is(err, errNoValue) {
 		l.missing.Add(1)
 		return nil

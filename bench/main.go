@@ -8,6 +8,8 @@
 //	go run . -full -markdown      # the first table of docs/speed.md
 //	go run . -storage -markdown   # large values, the last release, and bytes on disk
 //	go run . -growth -markdown    # many groups, new nodes, backups and imports
+//	go run . -calls -markdown     # watches, locks, scans and other calls, about 8 minutes
+//	go run . -calls -ops scan     # one of these rows
 //	go run . -ops large           # 10 million keys: puts, memory, and a restart
 //	go run . -ops tls-put,tls-strong,tls-stale  # the cost of TLS and of users
 //	go run . -ops groups-put,groups-ap-put,groups-strong  # the cost of many groups

@@ -46,6 +46,27 @@ var operations = map[string]operation{
 
 	"locks": {"lock and unlock with redsync", "put", product{"dialkv", startLockService}, cp, put, timed},
 
+	"watch":         {"events for 1 000 watches of a prefix", "watch", cp, etcdCluster, put, watchingAll},
+	"ap-watch":      {"ap events for 1 000 watches of a prefix", "watch", ap, etcdCluster, put, watchingAll},
+	"watch-each":    {"events for a watch of each key", "watch", cp, etcdCluster, put, watchingEach},
+	"ap-watch-each": {"ap events for a watch of each key", "watch", ap, etcdCluster, put, watchingEach},
+	"watch-idle":    {"put beside 5 000 idle watches", "put without watches", cp, cp, put, watchingNone},
+	"ap-watch-idle": {"ap put beside 5 000 idle watches", "ap put without watches", ap, ap, put, watchingNone},
+
+	"scan":        {"scan of 100 keys", "range", cp, etcdCluster, scanShort, timed},
+	"ap-scan":     {"ap scan of 100 keys", "range", ap, etcdCluster, scanShort, timed},
+	"scan-all":    {"scan", "range", cp, etcdCluster, scanAll, ranging},
+	"ap-scan-all": {"ap scan", "range", ap, etcdCluster, scanAll, ranging},
+	"count":       {"count", "count", cp, etcdCluster, countAll, ranging},
+	"ap-count":    {"ap count", "count", ap, etcdCluster, countAll, ranging},
+
+	"lock":        {"lock and unlock, a lock each", "mutex", cp, etcdCluster, lockOwn, timed},
+	"lock-shared": {"lock and unlock, one lock", "mutex", cp, etcdCluster, lockShared, timed},
+	"update":      {"Update of one key", "STM", cp, etcdCluster, updateShared, timed},
+	"txn":         {"transaction of ten puts", "transaction", cp, etcdCluster, putTxn, timed},
+	"keep-alive":  {"keep-alive", "keep-alive", cp, etcdCluster, keepAlive, timed},
+	"ttl-put":     {"put with a TTL", "grant and put", cp, etcdCluster, putWithTTL, timed},
+
 	"space":    {"load and overwrite", "put", cp, etcdCluster, put, space},
 	"ap-space": {"ap load and overwrite", "", ap, product{}, put, space},
 	"large":    {"put with --memory " + memoryLimit, "put with a tenth of the keys", limited, limited, put, large},
@@ -79,36 +100,24 @@ func sharded(mode string, groups int) product {
 	return product{"dialkv", cluster{mode: mode, groups: groups}.start}
 }
 
-// method is the method of a connection that a load calls.
-type method int
-
-const (
-	put method = iota
-	get
-	staleGet
-)
-
-func (m method) send(ctx context.Context, c connection, r request) error {
-	switch m {
-	case put:
-		return c.put(ctx, r)
-	case get:
-		return c.get(ctx, r)
-	}
-	return c.staleGet(ctx, r)
-}
-
 // kind is the way in which a row is measured.
 type kind int
 
 const (
-	timed     kind = iota // rounds of a fixed time, on keys that were written before
-	space                 // one run that puts each key twice, and a wait
-	large                 // as timed, but the peer has a tenth of the keys, and a node is killed at the end
-	growing               // a steady rate while three nodes become six, and afterwards: two rows
-	saving                // a steady rate during backups
-	importing             // one import of a file with a row for each key
+	timed        kind = iota // rounds of a fixed time, on keys that were written before
+	space                    // one run that puts each key twice, and a wait
+	large                    // as timed, but the peer has a tenth of the keys, and a node is killed at the end
+	growing                  // a steady rate while three nodes become six, and afterwards: two rows
+	saving                   // a steady rate during backups
+	importing                // one import of a file with a row for each key
+	ranging                  // as timed, but each request reads all keys
+	watchingAll              // as timed, with watches that each follow all keys; their events are measured
+	watchingEach             // as watchingAll, with one watch for each key
+	watchingNone             // as timed, with watches of other keys, which the peer does not have
 )
+
+// measuresEvents reports whether the figures of a row are those of events, and not of requests.
+func (k kind) measuresEvents() bool { return k == watchingAll || k == watchingEach }
 
 // defaultValue returns the size of values if -value is not given.
 func (k kind) defaultValue() string {
@@ -128,6 +137,10 @@ func (k kind) defaultKeys(value int) int {
 		return 125_000
 	case large:
 		return 10_000_000
+	case ranging:
+		return min(100_000, 250<<20/value)
+	case watchingEach:
+		return min(5000, 250<<20/value)
 	case saving:
 		return min(200_000, 1<<30/value)
 	case importing:

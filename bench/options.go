@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -64,6 +65,33 @@ func storage(keys int) ([]row, error) {
 	return all, nil
 }
 
+// calls returns the rows about watches, locks, scans and other calls, or those with one of the operations in only.
+// keys is as for rows.
+func calls(only []string, keys int) ([]row, error) {
+	var all []row
+	for _, part := range []struct{ ops, clients string }{
+		{"watch,ap-watch", "4"},
+		{"watch-each,ap-watch-each,watch-idle,ap-watch-idle", "64"},
+		{"lock", "1,64"},
+		{"lock-shared,scan,ap-scan", "16"},
+		{"scan-all,ap-scan-all,count,ap-count", "1"},
+		{"update", "16"},
+		{"txn,keep-alive,ttl-put", "64"},
+	} {
+		more, err := rows(part.ops, "", part.clients, keys)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, more...)
+	}
+	for _, name := range only {
+		if !slices.ContainsFunc(all, func(r row) bool { return r.Op == name }) {
+			return nil, fmt.Errorf("-ops %s: -calls has no such row; see -help", name)
+		}
+	}
+	return slices.DeleteFunc(all, func(r row) bool { return only != nil && !slices.Contains(only, r.Op) }), nil
+}
+
 // growth are the operations of the table about growing a cluster, backing it up and importing data.
 const growth = "groups-put,groups-ap-put,groups-strong,grow,ap-grow,backup,ap-backup,import,ap-import"
 
@@ -72,10 +100,11 @@ func parse(args []string) (o options, err error) {
 	ops := f.String("ops", "put,strong,stale,local-put,eventual", "`operations`, a row for each:\n"+explain())
 	clients := f.String("clients", "64", "`numbers` of clients, a row for each; a client sends one request at a time")
 	values := f.String("value", "", "`sizes` of the values, a row for each, for example 256,16KiB (default: 256; 4KiB for space and ap-space)")
-	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large; 200000 for backup; 1000000 for import)")
+	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large; 200000 for backup; 1000000 for import; 100000 for scan-all and count; 5000 for watch-each)")
 	fullTable := f.Bool("full", false, "run the first table of docs/speed.md, about 25 minutes, in place of -ops, -clients, -value and -keys")
 	storageTable := f.Bool("storage", false, "run the rows about storage, about 15 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s")
 	growthTable := f.Bool("growth", false, "run the rows about many groups, new nodes, backups and imports, about 12 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s -wait 20s")
+	callsTable := f.Bool("calls", false, "run the rows about watches, locks, scans and other calls, about 8 minutes, in place of -clients and -value; -ops selects among them; the defaults are then -rounds 3 -time 1.5s")
 	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
 	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
 	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes, and grow after balancing")
@@ -89,8 +118,8 @@ func parse(args []string) (o options, err error) {
 	given := map[string]bool{}
 	f.Visit(func(f *flag.Flag) { given[f.Name] = true })
 	chosen := given["ops"] || given["clients"] || given["value"]
-	if *storageTable || *growthTable {
-		o.shorten(given, *growthTable)
+	if *storageTable || *growthTable || *callsTable {
+		o.shorten(given, *growthTable, *callsTable)
 	}
 	switch {
 	case f.NArg() > 0:
@@ -105,6 +134,12 @@ func parse(args []string) (o options, err error) {
 		err = errors.New("-storage has rows of its own: leave out -ops, -clients and -value")
 	case *growthTable && (chosen || *fullTable || *storageTable):
 		err = errors.New("-growth has rows of its own: leave out -ops, -clients, -value, -full and -storage")
+	case *callsTable && (given["clients"] || given["value"] || *fullTable || *storageTable || *growthTable):
+		err = errors.New("-calls has rows of its own: leave out -clients, -value, -full, -storage and -growth")
+	case *callsTable && given["ops"]:
+		o.rows, err = calls(strings.Split(*ops, ","), *keys)
+	case *callsTable:
+		o.rows, err = calls(nil, *keys)
 	case *fullTable:
 		o.rows = full()
 	case *storageTable:
@@ -118,12 +153,15 @@ func parse(args []string) (o options, err error) {
 }
 
 // shorten sets the defaults of a table with many rows, except for the flags that were given.
-func (o *options) shorten(given map[string]bool, growthTable bool) {
+func (o *options) shorten(given map[string]bool, growthTable, callsTable bool) {
 	if !given["rounds"] {
 		o.rounds = 3
 	}
 	if !given["time"] {
 		o.time = 3 * time.Second
+		if callsTable {
+			o.time = 1500 * time.Millisecond
+		}
 	}
 	if !given["wait"] && growthTable {
 		o.wait = 20 * time.Second
@@ -143,6 +181,9 @@ func rows(ops, values, clients string, keys int) ([]row, error) {
 			size, err := humanize.ParseBytes(value)
 			if err != nil || size < 1 || size > store.MaxValue {
 				return nil, fmt.Errorf("-value %s: a size between 1 and 1MiB", value)
+			}
+			if op.kind.measuresEvents() && size < stampSize {
+				return nil, fmt.Errorf("-value %s: %s needs at least %d bytes, for the time of the put", value, name, stampSize)
 			}
 			for number := range strings.SplitSeq(clients, ",") {
 				n, err := strconv.Atoi(number)

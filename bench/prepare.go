@@ -14,6 +14,9 @@ import (
 // key returns a key of 20 bytes. Values of another size have other keys.
 func key(value, n int) string { return fmt.Sprintf("%07d/%012d", value, n) }
 
+// keyPrefix returns the prefix of all keys whose values have this size.
+func keyPrefix(value int) string { return fmt.Sprintf("%07d/", value) }
+
 // newRandom returns a source of values for one goroutine. Values share no bytes and cannot be
 // compressed, which some storage engines would do and others not.
 func newRandom() *rand.ChaCha8 {

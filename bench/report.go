@@ -33,7 +33,8 @@ func (o options) print(rows []row, versions []string) error {
 
 // legend explains a cell, such as "1.28 × (7 264 : 5 671)".
 const legend = "Each cell is the ratio, then dialkv's figure and the peer's. Bytes are those of one server:\n" +
-	"written for each byte that was put, and kept on disk for each byte of the current values."
+	"written for each byte that was put, and kept on disk for each byte of the current values.\n" +
+	"A row of events counts each delivery as a request, which lasts from the put to the arrival."
 
 func (o options) text(to io.Writer, rows []row, versions []string) error {
 	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
@@ -63,7 +64,7 @@ func (o options) markdownTable(to io.Writer, rows []row, versions []string) erro
 	return err
 }
 
-// notes has a line for each row with a crash, and for each row with attempts that failed.
+// notes has a line for each result that does not fit the table, such as attempts that failed.
 func notes(rows []row) string {
 	var b strings.Builder
 	for _, r := range rows {
@@ -72,6 +73,14 @@ func notes(rows []row) string {
 		}
 		if r.Memory != nil {
 			fmt.Fprintf(&b, "%s: kvctl had at most %d MiB resident, and %d MiB for a tenth of the rows.\n", r.title(), r.Memory.All>>20, r.Memory.Tenth>>20)
+		}
+		if len(watchedPrefixes(r)) > 0 {
+			fmt.Fprintf(&b, "%s: watches reported Unavailable %s times, and %s other errors; the peer's reported %s errors.\n",
+				r.title(), count(r.WatchErrors.Unavailable), count(r.WatchErrors.Other), count(r.PeerWatchErrors.Other))
+		}
+		if r.Idle != nil {
+			fmt.Fprintf(&b, "%s: without puts, all nodes together used %.1f %% of a core with %s watches, and %.1f %% with none.\n",
+				r.title(), r.Idle.Watched, count(mostWatches), r.Idle.Unwatched)
 		}
 		if r.Failures+r.PeerFailures > 0 {
 			fmt.Fprintf(&b, "%s, %s clients: %s attempts at dialkv and %s at %s failed and were repeated; their time counts.\n",
@@ -94,9 +103,13 @@ func cells(rows []row) [][]string {
 			}
 			return fmt.Sprintf("%.2f × (%s : %s)", ratio, number(ours, digits), number(peer, digits))
 		}
+		rateDigits := 0
+		if r.Ours.Ops < 100 {
+			rateDigits = 1
+		}
 		table = append(table, []string{
 			r.title(), strings.TrimSpace(r.Against + " " + operations[r.Op].theirs), count(int64(r.Clients)),
-			cell(r.ratios.Ops, r.Ours.Ops, r.Peer.Ops, 0),
+			cell(r.ratios.Ops, r.Ours.Ops, r.Peer.Ops, rateDigits),
 			cell(r.ratios.P50, r.Ours.P50, r.Peer.P50, 2),
 			cell(r.ratios.P99, r.Ours.P99, r.Peer.P99, 2),
 			cell(r.ratios.CPU, r.Ours.CPU, r.Peer.CPU, 0),
