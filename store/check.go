@@ -52,6 +52,7 @@ func (c Command) checkOnly() error {
 		only("TTL", c.TTL != 0, c.Op == Put || c.Op == Increment || c.Op == SetTTL || c.Op == Grant),
 		only("keep-ttl", c.KeepTTL, c.Op == Put || c.Op == Increment),
 		only("lease", c.Lease != 0, c.Op == Put || c.Op == KeepAlive || c.Op == Revoke),
+		only("queue", c.Enqueue, c.Op == Put),
 		only("txn", c.Txn != nil, c.Op == Transact || c.Op == DeletePrefix),
 		only("prefix", c.Prefix != "", c.Op == DeletePrefix),
 		only("key of its own", c.Key != "", keyed || c.Op == Get),
@@ -73,6 +74,9 @@ func (c Command) checkKey() error {
 	}
 	if c.Lease != 0 && (c.TTL != 0 || c.KeepTTL) {
 		return &Error{Code: Invalid, Msg: "the put has a lease, and also sets or keeps a TTL", Try: "one of them: a TTL makes a lease of its own"}
+	}
+	if c.Enqueue && (c.If.Kind != IfAbsent || c.QueuePrefix() == "") {
+		return &Error{Code: Invalid, Msg: "a put that enqueues needs a key with a slash, and the condition that it is absent"}
 	}
 	if c.TTL != 0 || c.Op == SetTTL {
 		if err := CheckKeyTTL(c.TTL); err != nil {

@@ -96,6 +96,10 @@ type Command struct {
 	Txn     *Txn   // of Transact, and optional for DeletePrefix
 	// Prefix selects the keys of a DeletePrefix. It is not empty.
 	Prefix string
+	// Enqueue makes a Put with IfAbsent ask for Result.Ahead. The keys that differ from Key only after its last
+	// slash form a queue, in the order in which they were created. The caller needs the right to read them.
+	// Once the upgrade of the cluster is finished, the lease for TTL outlives the key, like one of a Grant.
+	Enqueue bool
 	// Owner is the user to whom the session or the lease of the command belongs; nodes set it. cp only.
 	Owner string
 
@@ -110,6 +114,9 @@ func (c Command) Name() string {
 	}
 	return c.Op.String()
 }
+
+// QueuePrefix returns Key up to and including its last slash, or "" if it has none: see Enqueue.
+func (c Command) QueuePrefix() string { return c.Key[:strings.LastIndexByte(c.Key, '/')+1] }
 
 // Txn is a transaction on one group: if every comparison holds, all steps of Then are done, and
 // otherwise all of Else, at one revision. A step sees the changes of earlier ones. If a step cannot
@@ -392,4 +399,11 @@ type Result struct {
 
 	Deleted uint64 // of a DeletePrefix: the number of keys
 	More    bool   // of a DeletePrefix: keys are left, and another command must delete them
+
+	// Queued reports that Ahead is known. It is false unless the command has Enqueue, and also if the key is
+	// gone already, if its queue has more than MaxPage keys, or if the node runs an earlier release.
+	Queued bool
+	// Ahead is the key just before the new one in its queue, at some time after the write. It is "" if the new
+	// key was the first.
+	Ahead string
 }

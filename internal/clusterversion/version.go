@@ -30,6 +30,7 @@ const (
 	Floor
 	Holdings
 	Balancing
+	LockLeases
 	FirstRevision
 )
 
@@ -46,6 +47,7 @@ var table = [...]struct {
 	Floor:            {2, "moving the dependencies of sessions to the catalog"},
 	Holdings:         {2, "asking a node about many groups with one call"},
 	Balancing:        {2, "balancing replicas"},
+	LockLeases:       {3, "keeping the lease of a lock when somebody deletes its key"},
 	FirstRevision:    {3, "high revisions in a keyspace whose name was deleted before"},
 }
 

@@ -136,7 +136,8 @@ func (m *readRequest) parsePlain(b []byte) bool {
 func (m *writeRequest) plainSize() (int, bool) {
 	size, valid := textSize(m.Keyspace, m.Key, m.W, m.Field, m.Cluster, m.User)
 	size += plainOverhead + len(m.Value) + len(m.Token) + len(m.Context)
-	return size, valid && m.Condition == nil && m.Delta == 0 && m.Txn == nil && m.Prefix == "" && !m.KeepTtl && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
+	rare := m.Condition != nil || m.Delta != 0 || m.Txn != nil || m.Prefix != "" || m.KeepTtl || m.Enqueue
+	return size, valid && !rare && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
 }
 
 func (m *writeRequest) appendPlain(b []byte) []byte {
@@ -226,7 +227,7 @@ func (a *ReadAnswer) parsePlain(b []byte) bool {
 
 func (a *WriteAnswer) plainSize() (int, bool) {
 	p := &a.Proof
-	size, valid := textSize(a.Mode, p.Node, p.Role, p.Vector, p.WaitedFor)
+	size, valid := textSize(a.Mode, a.Ahead, p.Node, p.Role, p.Vector, p.WaitedFor)
 	size += plainOverhead + len(a.Value) + len(a.Context) + len(a.Entry) + len(a.Deps)
 	return size, valid && a.Error == nil && len(a.Spans) == 0 && !a.Held && len(a.Steps) == 0 && a.Deleted == 0 && !a.More
 }
@@ -246,7 +247,9 @@ func (a *WriteAnswer) appendPlain(b []byte) []byte {
 	b = wire.AppendUint(b, 13, uint64(a.Group.Shard))
 	b = wire.AppendUint(b, 15, a.Lease)
 	b = wire.AppendUint(b, 16, uint64(a.TTL))
-	return wire.AppendBytes(b, 19, a.Deps)
+	b = wire.AppendBytes(b, 19, a.Deps)
+	b = wire.AppendBool(b, 23, a.Queued)
+	return wire.AppendBytes(b, 24, a.Ahead)
 }
 
 func (a *WriteAnswer) parsePlain(b []byte) bool {
@@ -258,6 +261,7 @@ func (a *WriteAnswer) parsePlain(b []byte) bool {
 	proof := r.Bytes(9)
 	a.Envelope = Envelope{Mode: r.Name(11), Group: store.GroupID{Keyspace: r.Uint(12), Shard: uint32(r.Uint(13))}}
 	a.Lease, a.TTL, a.Deps = r.Uint(15), time.Duration(r.Uint(16)), r.Copy(19)
+	a.Queued, a.Ahead = r.Bool(23), r.Text(24)
 	return r.Done() && parseProof(proof, &a.Proof)
 }
 

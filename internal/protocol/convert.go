@@ -168,6 +168,7 @@ func SetCommand(m *kvpb.WriteRequest, c *store.Command) {
 		Lease:     c.Lease,
 		Txn:       toTxn(c.Txn),
 		Prefix:    c.Prefix,
+		Enqueue:   c.Enqueue,
 	}
 }
 
@@ -205,6 +206,7 @@ func FromCommand(r *kvpb.WriteRequest) (store.Command, error) {
 		Lease:   r.GetLease(),
 		Txn:     txn,
 		Prefix:  r.GetPrefix(),
+		Enqueue: r.GetEnqueue(),
 		Request: store.Request{Session: r.GetSession(), Number: r.GetNumber(), Lowest: r.GetLowest(), Retry: r.GetRetry()},
 	}, nil
 }
@@ -324,6 +326,8 @@ func ToResult(r store.Result) *kvpb.WriteResponse {
 		Steps:    toStepResults(r.Steps),
 		Deleted:  r.Deleted,
 		More:     r.More,
+		Queued:   r.Queued,
+		Ahead:    r.Ahead,
 	}
 }
 
@@ -346,6 +350,8 @@ func FromResult(r *kvpb.WriteResponse) (store.Result, error) {
 		Steps:    fromStepResults(r.GetSteps()),
 		Deleted:  r.GetDeleted(),
 		More:     r.GetMore(),
+		Queued:   r.GetQueued(),
+		Ahead:    r.GetAhead(),
 	}
 	var err error
 	result.Proof, err = FromProof(r.GetProof())

@@ -69,7 +69,7 @@ func (d draw) command() store.Command {
 	c := store.Command{
 		Op: one(d, "op", keysOf(ops)), Prefix: d.text("prefix"), Key: d.text("key"), Field: d.text("field"), Value: d.bytes("value"), Context: d.bytes("context"), Blind: d.yes("blind"),
 		W:     one(d, "w", []store.W{store.WDefault, store.WLocal, store.WMajority, store.WAll}),
-		Delta: int64(d.number("delta")), TTL: d.span("ttl"), KeepTTL: d.yes("keep"), Lease: d.number("lease"),
+		Delta: int64(d.number("delta")), TTL: d.span("ttl"), KeepTTL: d.yes("keep"), Lease: d.number("lease"), Enqueue: d.yes("enqueue"),
 		Request: store.Request{Session: d.number("session"), Number: d.number("number"), Lowest: d.number("lowest"), Retry: d.yes("retry")},
 	}
 	if c.If.Kind = one(d, "if", keysOf(conditions)); c.If.Kind != store.Always {
@@ -116,7 +116,7 @@ func (d draw) result() store.Result {
 	return store.Result{
 		Revision: d.number("revision"), Replaced: d.number("replaced"), Found: d.yes("found"), Value: d.bytes("value"), Context: d.bytes("context"),
 		Acked: 2, Wanted: 3, Entry: d.bytes("entry"), Deps: d.bytes("deps"), Proof: proof(), Lease: d.number("lease"), TTL: d.span("ttl"), Held: d.yes("held"),
-		Deleted: d.number("deleted"), More: d.yes("more"),
+		Deleted: d.number("deleted"), More: d.yes("more"), Queued: d.yes("queued"), Ahead: d.text("ahead"),
 		Steps: some(d, "steps", func() store.StepResult {
 			return store.StepResult{Found: d.yes("found"), Value: d.bytes("value"), Revision: d.number("revision"), Replaced: d.number("replaced"), Remaining: d.span("left")}
 		}),

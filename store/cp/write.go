@@ -30,7 +30,9 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 		return result, err
 	}
 	began := time.Now()
-	p := newPending(ctx, commandOf(c))
+	command := commandOf(c)
+	command.Grant = c.Enqueue && r.cfg.Version.Allows(clusterversion.LockLeases)
+	p := newPending(ctx, command)
 	if len(c.Deps) > 0 {
 		if err := r.reserve(ctx, p, token.Deps{}); err != nil {
 			return result, err
@@ -50,7 +52,32 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 		code := store.Code(answer.Code)
 		return result, &store.Error{Code: code, Msg: answer.Msg, Try: advice(c, code)}
 	}
+	if c.Enqueue {
+		r.addAhead(c, &result)
+	}
 	return result, nil
+}
+
+// addAhead adds to the result of c which key is ahead of the one that c has created. That is read after the
+// write, so the log and the replicated state do not depend on it. After an error the result stays as it is,
+// because the write has succeeded; the caller then reads the queue itself.
+func (r *Replica) addAhead(c store.Command, result *store.Result) {
+	if r.machine.Enter() != nil {
+		return
+	}
+	defer r.machine.Leave()
+	v, err := r.machine.Latest()
+	if err != nil {
+		return
+	}
+	defer v.Close()
+	ahead, known, err := v.Ahead(c.QueuePrefix(), c.Key, result.Revision)
+	if err != nil || !known {
+		return
+	}
+	result.Ahead, result.Queued = ahead, true
+	// The last holder of a lock may have written and left since the put. The next one must see its writes.
+	result.Entry, result.Deps = slices.Clone(v.Entry), v.EncodedDeps
 }
 
 // admit returns an error if this replica cannot write c now. Then nothing was done.

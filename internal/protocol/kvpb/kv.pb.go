@@ -1064,6 +1064,7 @@ type WriteRequest struct {
 	SessionWaitNs int64                  `protobuf:"varint,28,opt,name=session_wait_ns,json=sessionWaitNs,proto3" json:"session_wait_ns,omitempty"` // as of reads
 	Prefix        string                 `protobuf:"bytes,29,opt,name=prefix,proto3" json:"prefix,omitempty"`                                       // of OP_DELETE_PREFIX
 	KeepTtl       bool                   `protobuf:"varint,30,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`                     // cp: an existing key keeps its TTL or lease; ttl_ns is for a new key
+	Enqueue       bool                   `protobuf:"varint,31,opt,name=enqueue,proto3" json:"enqueue,omitempty"`                                    // cp, a put if absent: asks for queued and ahead; earlier releases ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1276,6 +1277,13 @@ func (x *WriteRequest) GetPrefix() string {
 func (x *WriteRequest) GetKeepTtl() bool {
 	if x != nil {
 		return x.KeepTtl
+	}
+	return false
+}
+
+func (x *WriteRequest) GetEnqueue() bool {
+	if x != nil {
+		return x.Enqueue
 	}
 	return false
 }
@@ -1668,6 +1676,8 @@ type WriteResponse struct {
 	Spans         []*Span                `protobuf:"bytes,20,rep,name=spans,proto3" json:"spans,omitempty"`      // of a request whose trace has echo
 	Deleted       uint64                 `protobuf:"varint,21,opt,name=deleted,proto3" json:"deleted,omitempty"` // of OP_DELETE_PREFIX: the number of keys
 	More          bool                   `protobuf:"varint,22,opt,name=more,proto3" json:"more,omitempty"`       // of OP_DELETE_PREFIX: keys are left for another command
+	Queued        bool                   `protobuf:"varint,23,opt,name=queued,proto3" json:"queued,omitempty"`   // of a put with enqueue: ahead is known
+	Ahead         string                 `protobuf:"bytes,24,opt,name=ahead,proto3" json:"ahead,omitempty"`      // the youngest older key that differs only after the last slash; empty if there is none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1854,6 +1864,20 @@ func (x *WriteResponse) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *WriteResponse) GetQueued() bool {
+	if x != nil {
+		return x.Queued
+	}
+	return false
+}
+
+func (x *WriteResponse) GetAhead() string {
+	if x != nil {
+		return x.Ahead
+	}
+	return ""
 }
 
 type Item struct {
@@ -8070,7 +8094,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12!\n" +
 	"\fremaining_ns\x18\x03 \x01(\x03R\vremainingNs\x12\x12\n" +
-	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xc8\x05\n" +
+	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xe2\x05\n" +
 	"\fWriteRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -8099,7 +8123,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04user\x18\x1b \x01(\tR\x04user\x12&\n" +
 	"\x0fsession_wait_ns\x18\x1c \x01(\x03R\rsessionWaitNs\x12\x16\n" +
 	"\x06prefix\x18\x1d \x01(\tR\x06prefix\x12\x19\n" +
-	"\bkeep_ttl\x18\x1e \x01(\bR\akeepTtl\"|\n" +
+	"\bkeep_ttl\x18\x1e \x01(\bR\akeepTtl\x12\x18\n" +
+	"\aenqueue\x18\x1f \x01(\bR\aenqueue\"|\n" +
 	"\x03Txn\x12%\n" +
 	"\x02if\x18\x01 \x03(\v2\x15.dialkv.kv.v1.CompareR\x02if\x12&\n" +
 	"\x04then\x18\x02 \x03(\v2\x12.dialkv.kv.v1.StepR\x04then\x12&\n" +
@@ -8149,7 +8174,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05VALUE\x10\x01\x12\f\n" +
 	"\bREVISION\x10\x02\x12\n" +
 	"\n" +
-	"\x06ABSENT\x10\x03\"\xe5\x04\n" +
+	"\x06ABSENT\x10\x03\"\x93\x05\n" +
 	"\rWriteResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1a\n" +
 	"\breplaced\x18\x02 \x01(\x04R\breplaced\x12\x14\n" +
@@ -8174,7 +8199,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04deps\x18\x13 \x01(\fR\x04deps\x12(\n" +
 	"\x05spans\x18\x14 \x03(\v2\x12.dialkv.kv.v1.SpanR\x05spans\x12\x18\n" +
 	"\adeleted\x18\x15 \x01(\x04R\adeleted\x12\x12\n" +
-	"\x04more\x18\x16 \x01(\bR\x04more\"\x84\x02\n" +
+	"\x04more\x18\x16 \x01(\bR\x04more\x12\x16\n" +
+	"\x06queued\x18\x17 \x01(\bR\x06queued\x12\x14\n" +
+	"\x05ahead\x18\x18 \x01(\tR\x05ahead\"\x84\x02\n" +
 	"\x04Item\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\fR\x06values\x12\x1a\n" +

@@ -43,6 +43,7 @@ func TestUsersReachOnlyWhatTheyMay(t *testing.T) {
 	c.grant(root, "alice", "orders", "eu/", "read", "write")
 	c.grant(root, "alice", "carts", "eu/", "read", "write")
 	c.grant(root, "alice", "orders", "lock/{eu/", "read", "write")
+	c.grant(root, "alice", "orders", "queue/alice", "read", "write")
 	token, err := root.AddToken(ctx, &kvpb.AddTokenRequest{User: "alice"})
 	must(t, err)
 	onlyCA := t.TempDir()
@@ -181,6 +182,10 @@ func (r *secured) tryAs(t *testing.T, alice *client.Client, lease uint64) {
 	}
 	if err != nil {
 		t.Errorf("a lock within the rights: %v", err)
+	}
+	enqueue := store.Command{Op: store.Put, Key: "queue/alice", Enqueue: true}
+	if _, err := orders.Write(ctx, enqueue, client.Create()); !errors.Is(err, store.Denied) {
+		t.Errorf("a put that asks for a key of a queue that is wider than the rights: %v", err)
 	}
 	if _, err := alice.Keyspace(store.CatalogName).Get(ctx, "user/alice"); !errors.Is(err, store.Denied) {
 		t.Errorf("the catalog can be read: %v", err)

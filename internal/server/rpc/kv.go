@@ -129,6 +129,9 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 		s.cfg.setOwner(ctx, r.GetUser(), &c)
 		err = s.authorizeWrite(ctx, &at, r.GetUser(), c)
 	}
+	if err == nil && c.Enqueue { // the answer names another key
+		err = s.authorizeRead(ctx, &at, r.GetUser(), store.Query{Prefix: c.QueuePrefix(), Limit: 1})
+	}
 	var deps token.Deps
 	if err == nil {
 		at.wait.limit = time.Duration(r.GetSessionWaitNs())

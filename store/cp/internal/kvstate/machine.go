@@ -45,6 +45,7 @@ type Machine struct {
 	state  *state
 	expiry *Expiry
 	views  atomic.Pointer[View] // the latest state, for readers
+	heads  queueHeads
 
 	writing chan struct{} // held while the state or the view changes; a mutex would block virtual time
 	broken  bool          // a change has failed, so state may be ahead of the rows; guarded by writing
@@ -215,6 +216,8 @@ func decode(entry raftgroup.Entry) (*logpb.Batch, error) {
 
 // publish makes a view of the state visible to readers.
 func (m *Machine) publish(v *View) {
+	m.heads.advance(v)
+	v.heads = &m.heads
 	if old := m.views.Swap(v); old != nil {
 		close(old.Next)
 		old.Close()

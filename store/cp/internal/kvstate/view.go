@@ -37,6 +37,8 @@ type View struct {
 	Recent []Change
 
 	Next chan struct{} // closed when there is a newer view, or none
+
+	heads *queueHeads // nil unless the view was published
 }
 
 func (s *state) view() *View {
@@ -93,6 +95,7 @@ func itemOf(q store.Query, key string, rec *logpb.Record) store.Item {
 // lack their remaining time.
 func (v *View) Page(ctx context.Context, q store.Query, after string) (page store.Page, more string, err error) {
 	left := rows{scan.RangeOf(q), v, keyRecord}
+	left.From = max(left.From, v.heads.start(v, q.Prefix))
 	if q.Leases {
 		left = rows{scan.Range{Reverse: q.Reverse}, v, keyLease}
 	}

@@ -63,6 +63,9 @@ func (t *tx) writeKey(c *logpb.Command, value []byte) *logpb.Answer {
 	}
 	w := t.newWriter(c, 1)
 	answer := answerOf(w.write(c, was, value))
+	if c.Grant && w.made != nil {
+		w.made.Own = false
+	}
 	answer.Lease, answer.TtlMs = w.made.GetId(), w.made.GetTtlMs()
 	return answer
 }
