@@ -290,6 +290,7 @@ func (d *direct) close() {
 
 func (d *direct) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, last string) (stream *transport.WatchStream, node string, err error) {
 	k := &call{operation: operation{c: d.c, op: "watch", keyspace: d.c.router.Current(ks), group: store.GroupID{Keyspace: ks.ID, Shard: r.GetShard()}}}
+	k.prefersLeader = leaderPreferred(ctx)
 	k.pick = func(route []string) []string {
 		if i := slices.Index(route, last); i >= 0 {
 			route = append(slices.Delete(route, i, i+1), last)

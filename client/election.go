@@ -15,11 +15,13 @@ import (
 // leader should write with Fenced: see Lock.
 type Leadership struct{ seat *queuePlace }
 
-// Leader describes the current leader. Found is false if nobody leads.
+// Leader describes the current leader. Found is false if nobody leads, or if Unknown is set.
 type Leader struct {
 	Found bool
 	Value []byte // of its Campaign
 	Fence Fence
+	// Unknown reports that Observe has lost contact with the group. Anybody may lead, or nobody.
+	Unknown bool
 }
 
 // Campaign takes part in the election with the name and returns when it has won, which is when all
@@ -60,15 +62,20 @@ func (k *Keyspace) Leader(ctx context.Context, name string, opts ...Option) (Lea
 // Observe yields the current leader, and then each change, including that nobody leads. Leaders of a
 // moment are yielded, too, unless the group no longer has the changes. The sequence goes on until ctx
 // ends or the loop breaks; an error is its last element. WithTimeout limits the whole sequence.
+//
+// Within half a minute after it has lost contact with the group, Observe yields a Leader with Unknown, and
+// no error. It keeps trying, and yields the leader when it has contact again, even if that has not changed.
 func (k *Keyspace) Observe(ctx context.Context, name string, opts ...Option) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		var last *Leader
 		show := func(l Leader) bool {
-			if last != nil && l.Fence == last.Fence && bytes.Equal(l.Value, last.Value) {
+			if last != nil && l.Unknown == last.Unknown && l.Fence == last.Fence && bytes.Equal(l.Value, last.Value) {
 				return true
 			}
 			last = &l
-			return yield(Leader{Found: l.Found, Value: bytes.Clone(l.Value), Fence: l.Fence}, nil)
+			own := l
+			own.Value = bytes.Clone(l.Value)
+			return yield(own, nil)
 		}
 		ctx, cancel, q, err := k.queue(ctx, "election", name, opts)
 		if err != nil {
@@ -91,18 +98,23 @@ func (q queue) observe(ctx context.Context, show func(Leader) bool) error {
 	if err != nil {
 		return err
 	}
-	w, err := q.k.Watch(ctx, store.WatchQuery{Prefix: q.prefix, From: revision + 1}, In(q.session))
+	w, err := q.k.Watch(ctx, store.WatchQuery{Prefix: q.prefix, From: revision + 1}, In(q.session), Progress())
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	for show(candidates.leader()) {
-		change, err := q.next(ctx, w)
-		if err != nil {
+	for leader := candidates.leader(); show(leader); {
+		change, err := nextChange(ctx, w)
+		switch {
+		case err == nil: // a progress notice, too, ends an outage
+			change.Events = slices.DeleteFunc(change.Events, func(e store.Event) bool { return !q.has(e.Key) })
+			candidates.apply(change)
+			leader = candidates.leader()
+		case isOutage(ctx, err):
+			leader = Leader{Unknown: true}
+		default:
 			return err
 		}
-		change.Events = slices.DeleteFunc(change.Events, func(e store.Event) bool { return !q.has(e.Key) })
-		candidates.apply(change)
 	}
 	return nil
 }
@@ -112,7 +124,7 @@ type candidates map[string]Leader
 
 func (q queue) candidates(ctx context.Context) (candidates, uint64, error) {
 	all := make(candidates)
-	revision, err := q.each(ctx, false, func(item store.Item) {
+	revision, err := q.each(ctx, store.Query{Level: Strong}, func(item store.Item) {
 		if len(item.Values) == 1 {
 			all[item.Key] = Leader{Found: true, Value: item.Values[0], Fence: Fence{Key: item.Key, Revision: item.Created}}
 		}

@@ -63,7 +63,8 @@ func (r *groupRead) run(ctx context.Context) (err error) {
 	defer k.free()
 	k.operation = operation{
 		c: c, op: opOf(r.query), keyspace: r.keyspace, group: r.group, level: level,
-		hosts: r.hosts, prefersLeader: ledBest(level, r.keyspace.Mode), hedge: r.hedge, sessionWait: r.wait,
+		hosts: r.hosts, hedge: r.hedge, sessionWait: r.wait,
+		prefersLeader: ledBest(level, r.keyspace.Mode) || leaderPreferred(ctx),
 	}
 	if r.hedge {
 		k.pick = func(route []string) []string { return route[min(1, len(route)):] } // the other read is at the first

@@ -40,10 +40,14 @@ func (k *Keyspace) Grant(ctx context.Context, key string, ttl time.Duration, opt
 	if err != nil {
 		return nil, err
 	}
-	l := k.Lease(key, r.Lease)
-	l.k = k.withID(r.Proof.Group.Keyspace)
+	return k.granted(key, r, sent, ttl), nil
+}
+
+// granted returns a handle on the lease that a write has created. The write was sent at that time.
+func (k *Keyspace) granted(key string, r store.Result, sent time.Time, ttl time.Duration) *Lease {
+	l := k.withID(r.Proof.Group.Keyspace).Lease(key, r.Lease)
 	l.renewed(sent, cmp.Or(r.TTL, ttl))
-	return l, nil
+	return l
 }
 
 // Lease returns a handle on a lease that was granted elsewhere, by its ID and a key of its group.
@@ -131,21 +135,23 @@ func (l *Lease) AutoRenew(ctx context.Context) (lost <-chan struct{}, err error)
 
 // renewUntilLost renews the lease until it or ctx has ended, or the client is closed.
 func (l *Lease) renewUntilLost(ctx context.Context) {
-	every := l.TTL() / 3
-	for wait := l.Remaining() - 2*every; l.k.c.pause(ctx, wait) == nil; {
+	for wait := l.untilRenewal(); l.k.c.pause(ctx, wait) == nil; {
 		timed, cancel := context.WithTimeout(ctx, l.Remaining())
 		err := l.KeepAlive(timed, In(l.k.c.NewSession())) // the caller's session is only for its own calls
 		cancel()
 		switch {
 		case err == nil:
-			wait = l.Remaining() - 2*every
+			wait = l.untilRenewal()
 		case leaseEnded(err):
 			return
 		default:
-			wait = every / 4
+			wait = l.TTL() / 12
 		}
 	}
 }
+
+// untilRenewal returns the time until a third of the TTL has passed. It is negative afterwards.
+func (l *Lease) untilRenewal() time.Duration { return l.Remaining() - l.TTL()/3*2 }
 
 // leaseEnded reports whether a call has failed because its lease, or the keyspace of the lease, is gone.
 func leaseEnded(err error) bool {

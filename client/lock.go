@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -46,12 +48,17 @@ func (k *Keyspace) TryLock(ctx context.Context, name string, ttl time.Duration, 
 	if held, err := q.occupied(ctx); err != nil || held {
 		return nil, asCall(taken(name, err), "lock")
 	}
-	s, err := q.enqueue(ctx, nil, ttl)
+	s, at, err := q.enqueue(ctx, nil, ttl)
 	if err != nil {
 		return nil, asCall(err, "lock")
 	}
-	before, err := s.predecessor(ctx)
-	if err != nil || before.Revision > 0 {
+	if !at.known() {
+		at, err = s.locate(ctx, Strong)
+	}
+	if err == nil {
+		err = s.checkHeld()
+	}
+	if err != nil || at.ahead != "" {
 		s.abandon(ctx)
 		return nil, asCall(taken(name, k.c.forCaller(ctx, err)), "lock")
 	}
@@ -89,17 +96,27 @@ func (l *Lock) Unlock(ctx context.Context) error { return l.seat.release(ctx) }
 // lease ends or is revoked. Another process can renew it: see Keyspace.Lease, with the key of the Fence. Lost is
 // closed, because this client no longer watches the lock.
 func (l *Lock) Detach() *Lease {
-	l.seat.leave()
-	l.seat.running.Wait()
+	l.seat.stop()
 	return l.seat.lease
 }
 
-// Locks and elections are fair queues. They use only exported calls, so that an application can
-// copy and change them. Each candidate has a key under a common prefix, attached to a lease that it
-// keeps alive. The oldest key holds the lock. Each of the others watches the key created just
-// before its own, so that only one candidate wakes up when a key is deleted (Hunt et al.,
-// "ZooKeeper", USENIX ATC 2010, 2.4). A restore or a recovery keeps only the oldest key of a queue. It
-// recognizes the keys by their names, so their format must not change.
+// Locks and elections are fair queues. Each candidate has a key under a common prefix, attached to a
+// lease that it keeps alive. The oldest key holds the lock, whatever its name. Each of the others watches
+// the key created just before its own, so that only one candidate wakes up when a key is deleted (Hunt et
+// al., "ZooKeeper", USENIX ATC 2010, 2.4).
+//
+// One put creates the key and its lease, and its answer names the key ahead. So a free lock takes one
+// request. Earlier releases grant the lease first and name the key after it; both kinds share a queue.
+//
+// A restore or a recovery keeps only the oldest key of a queue. It recognizes the keys by their names, so
+// their format must not change.
+
+const (
+	// upkeepDelay is how long a place exists before it is renewed and watched. Most locks are released earlier.
+	upkeepDelay = 100 * time.Millisecond
+	// latePutWait is how long a put that got no answer is given to arrive, before its key is deleted again.
+	latePutWait = time.Second
+)
 
 // queue is the queue of a lock or an election, in the session of one call.
 type queue struct {
@@ -142,26 +159,21 @@ func queuePrefix(kind, name string) (string, error) {
 // nested name have the prefix, too, and another slash after it.
 func (q queue) has(key string) bool { return !strings.Contains(key[len(q.prefix):], "/") }
 
+// newKey returns a key for a new candidate. It begins with the time, so that the deleted keys of earlier
+// candidates come before it, where a scan of the queue skips them at no cost.
+func (q queue) newKey() string {
+	const digits, base, limit = 8, 32, 1 << 40
+	now, random := uint64(time.Now().UnixMilli())%limit, rand.Uint64N(limit)
+	return fmt.Sprintf("%s%0*s%0*s", q.prefix, digits, strconv.FormatUint(now, base), digits, strconv.FormatUint(random, base))
+}
+
 // occupied reports whether the queue has a candidate.
 func (q queue) occupied(ctx context.Context) (found bool, err error) {
 	if n, err := q.k.Count(ctx, store.Query{Prefix: q.prefix}, In(q.session)); err != nil || n == 0 {
 		return false, err
 	}
-	_, err = q.each(ctx, true, func(store.Item) { found = true })
+	_, err = q.each(ctx, store.Query{KeysOnly: true, Level: Strong}, func(store.Item) { found = true })
 	return found, err
-}
-
-// next returns the next change of a watch that lives as long as ctx. It waits through outages.
-func (q queue) next(ctx context.Context, w *Watch) (Change, error) {
-	for {
-		change, err := w.Next(ctx)
-		switch {
-		case err != nil && ctx.Err() != nil:
-			return change, expired(ctx, "a change of the queue")
-		case err == nil || !store.AsError(err).Retryable():
-			return change, err
-		}
-	}
 }
 
 // queuePlace is the place of one candidate in a queue.
@@ -171,8 +183,17 @@ type queuePlace struct {
 	fence   Fence
 	life    context.Context    // ends when the place may be lost
 	leave   context.CancelFunc // ends life
-	running sync.WaitGroup     // its goroutines
+	upkeep  *time.Timer        // starts its goroutines
+	running sync.WaitGroup     // counts them, and upkeep until that has fired or was stopped
 }
+
+// standing is the position of a place in its queue. The zero value means that it is not known.
+type standing struct {
+	ahead    string // the key that was created just before its own; "" if it is first
+	revision uint64 // at which that key existed
+}
+
+func (at standing) known() bool { return at.revision > 0 }
 
 // acquire takes a place in a queue and waits until it is the first.
 func (k *Keyspace) acquire(ctx context.Context, kind, name string, value []byte, ttl time.Duration, opts []Option) (*queuePlace, error) {
@@ -181,11 +202,11 @@ func (k *Keyspace) acquire(ctx context.Context, kind, name string, value []byte,
 		return nil, err
 	}
 	defer cancel()
-	s, err := q.enqueue(ctx, value, ttl)
+	s, at, err := q.enqueue(ctx, value, ttl)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.await(ctx); err != nil {
+	if err := s.await(ctx, at); err != nil {
 		s.abandon(ctx)
 		return nil, k.c.forCaller(ctx, err)
 	}
@@ -193,24 +214,57 @@ func (k *Keyspace) acquire(ctx context.Context, kind, name string, value []byte,
 }
 
 // enqueue takes a place at the end of the queue. The caller must release or abandon it.
-func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*queuePlace, error) {
-	lease, err := q.k.Grant(ctx, q.prefix, ttl, In(q.session))
-	if err != nil {
-		return nil, err
+func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*queuePlace, standing, error) {
+	if err := store.CheckTTL(ttl); err != nil {
+		return nil, standing{}, err
 	}
+	key, sent := q.newKey(), time.Now()
+	put := store.Command{Op: store.Put, Key: key, Value: value, TTL: ttl, Enqueue: true}
+	r, err := q.k.Write(ctx, put, Create(), In(q.session))
+	if err != nil {
+		if store.AsError(err).MaybeApplied() {
+			q.cleanUp(ctx, ttl, func(ctx context.Context) { q.withdraw(ctx, key) })
+		}
+		return nil, standing{}, err
+	}
+	lease := q.k.granted(key, r, sent, ttl)
 	q.k = lease.k // the place does not outlive its keyspace
-	key := fmt.Sprintf("%s%016x", q.prefix, lease.ID())
-	r, err := q.k.Put(ctx, key, value, Create(), WithLease(lease), In(q.session))
 	s := &queuePlace{queue: q, lease: lease, fence: Fence{Key: key, Revision: r.Revision}}
 	s.life, s.leave = q.k.c.whileOpen(tracing.Apart(context.WithoutCancel(ctx)))
-	if err != nil {
-		s.abandon(ctx)
-		return nil, err
+	s.running.Add(1)
+	s.upkeep = time.AfterFunc(min(upkeepDelay, lease.untilRenewal()), s.startUpkeep)
+	if !r.Queued {
+		return s, standing{}, nil
 	}
+	return s, standing{r.Ahead, r.Revision}, nil
+}
+
+// withdraw deletes the key of a put whose outcome is unknown. The delete may overtake the put, so if it
+// finds no key, it is repeated after a pause.
+func (q queue) withdraw(ctx context.Context, key string) {
+	r, err := q.k.Delete(ctx, key, In(q.k.c.NewSession()))
+	if err == nil && r.Found {
+		return
+	}
+	_ = q.k.c.pause(ctx, latePutWait) // Close shortens the pause, and waits for the delete
+	_, _ = q.k.Delete(ctx, key, In(q.k.c.NewSession()))
+}
+
+// startUpkeep starts the goroutines that keep the place and notice its loss.
+func (s *queuePlace) startUpkeep() {
+	defer s.running.Done()
 	for _, f := range []func(){s.keepAlive, s.endInTime, s.keepWatch} {
-		q.k.c.tasks.GoLoop(&s.running, f)
+		s.k.c.tasks.GoLoop(&s.running, f)
 	}
-	return s, nil
+}
+
+// stop ends life, and returns when the goroutines of the place have ended.
+func (s *queuePlace) stop() {
+	s.leave()
+	if s.upkeep.Stop() {
+		s.running.Done()
+	}
+	s.running.Wait()
 }
 
 // keepAlive renews the lease, and ends life when that is no longer possible.
@@ -240,19 +294,20 @@ func (s *queuePlace) keepWatch() {
 }
 
 // await returns when every key before this one is gone.
-func (s *queuePlace) await(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
+func (s *queuePlace) await(ctx context.Context, at standing) error {
+	if at.known() && at.ahead == "" {
+		return s.checkHeld()
+	}
+	ctx, cancel := context.WithCancel(preferLeader(ctx))
 	defer cancel()
 	defer context.AfterFunc(s.life, cancel)()
 	for wait := time.Duration(0); ; {
-		before, err := s.predecessor(ctx)
-		if err == nil && before.Revision == 0 {
+		var err error
+		if at, err = s.advance(ctx, at); err == nil && at.ahead == "" {
 			return s.checkHeld()
 		}
 		if err == nil {
-			wait, err = 0, s.awaitDeletion(ctx, before)
-		}
-		if err == nil {
+			wait = 0
 			continue
 		}
 		if lost := s.checkHeld(); lost != nil {
@@ -265,9 +320,22 @@ func (s *queuePlace) await(ctx context.Context) error {
 	}
 }
 
+// advance waits until the key ahead is gone, if that key is known, and returns the position afterwards. The
+// queue must be read again, because the candidate ahead may have left before its turn.
+func (s *queuePlace) advance(ctx context.Context, at standing) (standing, error) {
+	if !at.known() {
+		return s.locate(ctx, Strong)
+	}
+	if err := s.awaitDeletionAfter(ctx, at.ahead, at.revision); err != nil {
+		return standing{}, err
+	}
+	// Any state that has the own key will do, because no older key is created later.
+	return s.locate(ctx, Causal)
+}
+
 // checkHeld returns an error once the place may be lost.
 func (s *queuePlace) checkHeld() error {
-	if s.life.Err() == nil {
+	if s.life.Err() == nil && s.lease.Remaining() > 0 {
 		return nil
 	}
 	return &store.Error{
@@ -276,27 +344,30 @@ func (s *queuePlace) checkHeld() error {
 	}
 }
 
-// predecessor returns the key that was created just before this one, or the zero Fence if this one is
-// first.
-func (s *queuePlace) predecessor(ctx context.Context) (Fence, error) {
-	var last Fence
+// locate reads the position of the place. It returns an error if its key is gone.
+func (s *queuePlace) locate(ctx context.Context, level store.Level) (standing, error) {
+	var ahead store.Item
 	own := false
-	_, err := s.each(ctx, true, func(item store.Item) {
+	revision, err := s.each(ctx, store.Query{KeysOnly: true, Level: level}, func(item store.Item) {
 		own = own || item.Key == s.fence.Key
-		if item.Created < s.fence.Revision && item.Created > last.Revision {
-			last = Fence{Key: item.Key, Revision: item.Created}
+		if item.Created < s.fence.Revision && item.Created > ahead.Created {
+			ahead = item
 		}
 	})
-	if err == nil && !own {
-		s.leave()
-		err = s.checkHeld()
+	if err != nil {
+		return standing{}, err
 	}
-	return last, err
+	if !own {
+		s.leave()
+		return standing{}, s.checkHeld()
+	}
+	return standing{ahead.Key, revision}, nil
 }
 
-// each calls f for each key of the queue, as of the revision that it returns.
-func (q queue) each(ctx context.Context, keysOnly bool, f func(store.Item)) (uint64, error) {
-	query := store.Query{Prefix: q.prefix, KeysOnly: keysOnly, Level: Strong}
+// each calls f for each key of the queue, as of the revision that it returns. query gives the level, and says
+// whether values are read.
+func (q queue) each(ctx context.Context, query store.Query, f func(store.Item)) (uint64, error) {
+	query.Prefix = q.prefix
 	query.Limit = pageSize(query)
 	for {
 		page, err := q.k.Read(ctx, query, In(q.session))
@@ -323,14 +394,19 @@ func (q queue) awaitDeletion(ctx context.Context, f Fence) error {
 	if len(page.Items) == 0 || page.Items[0].Created != f.Revision {
 		return nil
 	}
-	w, err := q.k.Watch(ctx, store.WatchQuery{Key: f.Key, From: page.Revision + 1}, In(q.session))
+	return q.awaitDeletionAfter(ctx, f.Key, page.Revision)
+}
+
+// awaitDeletionAfter returns nil once a later revision has deleted the key. It waits through outages.
+func (q queue) awaitDeletionAfter(ctx context.Context, key string, revision uint64) error {
+	w, err := q.k.Watch(ctx, store.WatchQuery{Key: key, From: revision + 1}, In(q.session))
 	if err != nil {
 		return err
 	}
 	defer w.Close()
 	for {
-		change, err := q.next(ctx, w)
-		if err != nil {
+		change, err := nextChange(ctx, w)
+		if err != nil && !isOutage(ctx, err) {
 			return err
 		}
 		for _, e := range change.Events {
@@ -341,10 +417,23 @@ func (q queue) awaitDeletion(ctx context.Context, f Fence) error {
 	}
 }
 
+// nextChange returns the next change of a watch that lives as long as ctx.
+func nextChange(ctx context.Context, w *Watch) (Change, error) {
+	change, err := w.Next(ctx)
+	if err != nil && ctx.Err() != nil {
+		return change, expired(ctx, "a change of the queue")
+	}
+	return change, err
+}
+
+// isOutage reports whether an error of nextChange means that the watch reaches no node, and keeps trying.
+func isOutage(ctx context.Context, err error) bool {
+	return ctx.Err() == nil && store.AsError(err).Retryable()
+}
+
 // release gives up the place. Its lease is no longer renewed, even if release fails.
 func (s *queuePlace) release(ctx context.Context) error {
-	s.leave()
-	s.running.Wait()
+	s.stop()
 	err := s.lease.Revoke(ctx, In(s.k.c.NewSession()))
 	if errors.Is(err, store.SessionExpired) { // after a restore; the client opens another write session
 		err = s.lease.Revoke(ctx, In(s.k.c.NewSession()))
@@ -355,14 +444,21 @@ func (s *queuePlace) release(ctx context.Context) error {
 // abandon releases the place after an error, even if ctx has ended. If the group cannot be reached,
 // the place remains until its lease ends.
 func (s *queuePlace) abandon(ctx context.Context) {
+	s.leave()
+	s.cleanUp(ctx, s.lease.TTL(), func(ctx context.Context) { _ = s.release(ctx) })
+}
+
+// cleanUp calls remove in the background, with a context that outlives ctx by up to the TTL of the place. It
+// returns when remove has, or when ctx has ended.
+func (q queue) cleanUp(ctx context.Context, ttl time.Duration, remove func(context.Context)) {
 	gone := make(chan struct{})
-	if !s.k.c.tasks.TryGo(func() {
+	started := q.k.c.tasks.TryGo(func() {
 		defer close(gone)
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(s.lease.TTL(), s.k.c.cfg.Timeout))
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(ttl, q.k.c.cfg.Timeout))
 		defer cancel()
-		_ = s.release(ctx)
-	}) {
-		s.leave()
+		remove(ctx)
+	})
+	if !started {
 		return
 	}
 	select {

@@ -25,6 +25,17 @@ type routing struct {
 	searching     bool      // another call was looking for the leader when the route was made
 }
 
+type preferLeaderKey struct{}
+
+// preferLeader returns a context whose reads and watches go to the leader of their group first. On an idle
+// group the other replicas learn of a commit only with the next heartbeat.
+func preferLeader(ctx context.Context) context.Context {
+	return context.WithValue(ctx, preferLeaderKey{}, true)
+}
+
+// leaderPreferred reports whether ctx comes from preferLeader.
+func leaderPreferred(ctx context.Context) bool { return ctx.Value(preferLeaderKey{}) != nil }
+
 // onlySameNode reports whether the call may only be repeated at the node of the last attempt.
 func (k *call) onlySameNode() bool { return k.maybeApplied && k.repeatable == atSameNode }
 

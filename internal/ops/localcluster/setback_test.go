@@ -399,47 +399,55 @@ func TestWatchOfAnAPKeyspaceRefusesAPositionInADeletedOne(t *testing.T) {
 
 // The saved state has a holder and a waiter, which gets the lock afterwards. Only one of them may hold it again.
 func TestRestoredLockHasOneHolder(t *testing.T) {
-	eachSetBack(t, func(t *testing.T, s *site, way string) {
-		first, waiter, acquired := s.lock(s.jobs(), "a"), s.jobs(), make(chan *client.Lock, 1)
-		go func() {
-			l, err := waiter.Lock(t.Context(), "a", time.Hour)
-			if err != nil {
-				t.Error(err)
-			}
-			acquired <- l
-		}()
-		time.Sleep(time.Second)
-		// These keys only look like those of a queue.
-		for _, key := range []string{"lock/{b}/0000000000000001", "lock/{b}/0000000000000002"} {
-			s.must(s.jobs().Put(s.ctx(), key, nil, client.WithTTL(time.Hour)))
-		}
-		s.save()
-		s.must(nil, first.Unlock(s.ctx()))
-		second := <-acquired
-		if second == nil {
-			return
-		}
-
-		setBacks[way].do(s)
-
-		if _, err := s.jobs().Put(s.ctx(), "{a}/run", nil, client.Fenced(second.Fence())); !errors.Is(err, store.Conflict) {
-			t.Errorf("a write with the fence of the waiter gets %v, want Conflict", err)
-		}
-		select {
-		case <-second.Lost():
-		case <-time.After(10 * time.Second):
-			t.Error("the waiter still believes that it holds the lock")
-		}
-		if way == "create again" {
-			return
-		}
-		s.must(s.jobs().Put(s.ctx(), "{a}/run", nil, client.Fenced(first.Fence())))
-		if n, err := s.jobs().Count(s.ctx(), store.Query{Prefix: "lock/{b}/"}); err != nil || n != 2 {
-			t.Errorf("%d of 2 keys with a TTL are restored: %v", n, err)
-		}
-		held, err := s.jobs().Get(s.ctx(), first.Fence().Key)
-		s.must(nil, err)
-		s.must(nil, s.jobs().Lease("{a}", held.Lease).Revoke(s.ctx()))
-		s.must(s.jobs().TryLock(s.ctx(), "a", time.Hour))
+	linktest.Bubble(t, func(t *testing.T) {
+		s := &site{Memory: memoryOf(t, localcluster.MemoryConfig{Nodes: 3, OldFormat: true}), t: t}
+		s.operator = s.client()
+		s.create()
+		checkOneHolder(t, s, "snapshot restore")
 	})
+	eachSetBack(t, checkOneHolder)
+}
+
+func checkOneHolder(t *testing.T, s *site, way string) {
+	first, waiter, acquired := s.lock(s.jobs(), "a"), s.jobs(), make(chan *client.Lock, 1)
+	go func() {
+		l, err := waiter.Lock(t.Context(), "a", time.Hour)
+		if err != nil {
+			t.Error(err)
+		}
+		acquired <- l
+	}()
+	time.Sleep(time.Second)
+	// These keys only look like those of a queue.
+	for _, key := range []string{"lock/{b}/0000000000000001", "lock/{b}/0000000000000002"} {
+		s.must(s.jobs().Put(s.ctx(), key, nil, client.WithTTL(time.Hour)))
+	}
+	s.save()
+	s.must(nil, first.Unlock(s.ctx()))
+	second := <-acquired
+	if second == nil {
+		return
+	}
+
+	setBacks[way].do(s)
+
+	if _, err := s.jobs().Put(s.ctx(), "{a}/run", nil, client.Fenced(second.Fence())); !errors.Is(err, store.Conflict) {
+		t.Errorf("a write with the fence of the waiter gets %v, want Conflict", err)
+	}
+	select {
+	case <-second.Lost():
+	case <-time.After(10 * time.Second):
+		t.Error("the waiter still believes that it holds the lock")
+	}
+	if way == "create again" {
+		return
+	}
+	s.must(s.jobs().Put(s.ctx(), "{a}/run", nil, client.Fenced(first.Fence())))
+	if n, err := s.jobs().Count(s.ctx(), store.Query{Prefix: "lock/{b}/"}); err != nil || n != 2 {
+		t.Errorf("%d of 2 keys with a TTL are restored: %v", n, err)
+	}
+	held, err := s.jobs().Get(s.ctx(), first.Fence().Key)
+	s.must(nil, err)
+	s.must(nil, s.jobs().Lease("{a}", held.Lease).Revoke(s.ctx()))
+	s.must(s.jobs().TryLock(s.ctx(), "a", time.Hour))
 }

@@ -80,7 +80,8 @@ func heldByOther(err error) error {
 // leaderLine is the line that --observe prints with -o json.
 type leaderLine struct {
 	Outcome store.Outcome `json:"outcome"`
-	Found   bool          `json:"found"` // false if nobody leads
+	Found   bool          `json:"found"`             // false if nobody leads, or with Unknown
+	Unknown bool          `json:"unknown,omitempty"` // no node serves the election
 	replies.Content
 	Fence    string `json:"fence,omitempty"`
 	Revision uint64 `json:"revision,omitempty"` // of the fence
@@ -158,15 +159,18 @@ func (h *holder) observe(ctx context.Context, most int) error {
 }
 
 func (h *holder) leads(l client.Leader) {
-	line := leaderLine{Outcome: store.OK, Found: l.Found, Name: h.name}
+	line := leaderLine{Outcome: store.OK, Found: l.Found, Unknown: l.Unknown, Name: h.name}
 	if l.Found {
 		line.SetValue(l.Value)
 		line.Fence, line.Revision = fenceText(l.Fence), l.Fence.Revision
 	}
 	_ = h.ui.Show(line, func() {
-		if l.Found {
+		switch {
+		case l.Found:
 			fmt.Fprintf(h.ui.Out, "%s leads\t%s\n", shown(l.Value), line.Fence)
-		} else {
+		case l.Unknown:
+			fmt.Fprintln(h.ui.Out, "the leader is unknown: no node answers")
+		default:
 			fmt.Fprintln(h.ui.Out, "nobody leads")
 		}
 	})

@@ -10,8 +10,8 @@ import (
 )
 
 // candidateKey matches the keys that package client writes for the candidates of a lock or an election. Its
-// submatch is the prefix of the queue.
-var candidateKey = regexp.MustCompile(`(?s)^((?:lock|election)/.*\{.+\}.*/)00[0-9a-f]{14}$`)
+// submatches are the prefix of the queue, and the ID of the lease in a key of release 985fcee3 or earlier.
+var candidateKey = regexp.MustCompile(`(?s)^((?:lock|election)/.*\{.+\}.*/)(?:(00[0-9a-f]{14})|[0-9a-v]{16})$`)
 
 // waiterFilter passes on the rows of a state that is restored or forced, without the keys of the candidates that
 // wait for a lock or an election.
@@ -30,6 +30,7 @@ type waiterFilter struct {
 type candidate struct {
 	key, queue string
 	record     *logpb.Record
+	mayHaveTTL bool // in place of a granted lease; so it is before cluster version 3
 }
 
 func newWaiterFilter(emit emitRow) *waiterFilter {
@@ -55,7 +56,7 @@ func (f *waiterFilter) add(key, value []byte) error {
 		}
 	case keyRecord:
 		if match := candidateKey.FindSubmatch(key[1:]); match != nil {
-			c := candidate{key: string(match[0]), queue: string(match[1]), record: new(logpb.Record)}
+			c := candidate{key: string(match[0]), queue: string(match[1]), record: new(logpb.Record), mayHaveTTL: match[2] == nil}
 			if err := decodeRow("record", value, c.record); err != nil {
 				return unreadable(err)
 			}
@@ -66,21 +67,23 @@ func (f *waiterFilter) add(key, value []byte) error {
 	return f.emit(key, value)
 }
 
-// flush passes on the oldest candidate of each queue, and the granted leases. A key without such a lease is no
-// candidate, and stays.
+// flush passes on the oldest candidate of each queue, and the granted leases. A key without a lease is no
+// candidate, and stays. The TTL of a key that is left out stays until it has ended.
 func (f *waiterFilter) flush() error {
 	slices.SortStableFunc(f.candidates, func(a, b candidate) int {
 		return cmp.Compare(a.record.CreateRevision, b.record.CreateRevision)
 	})
 	held := map[string]bool{} // by queue
 	for _, c := range f.candidates {
-		if lease := f.leases[c.record.Lease]; lease != nil {
-			if held[c.queue] {
+		lease := f.leases[c.record.Lease]
+		queued := lease != nil || c.mayHaveTTL && c.record.Lease != 0
+		if queued && held[c.queue] {
+			if lease != nil {
 				lease.Keys--
-				continue
 			}
-			held[c.queue] = true
+			continue
 		}
+		held[c.queue] = held[c.queue] || queued
 		if err := f.emitCandidate(c); err != nil {
 			return err
 		}
