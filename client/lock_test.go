@@ -128,13 +128,14 @@ func TestReleasedAndNewClientsShareAFairQueue(t *testing.T) {
 	})
 }
 
-// recordCalls returns the keyspace "ks" of a new client, and a function that returns the operations of its
-// calls since the function was last called.
-func recordCalls(t *testing.T, m *localcluster.Memory) (*client.Keyspace, func() []string) {
+// recordCalls returns the keyspace "ks" of a new client that is near a node, and a function that returns the
+// operations of its calls since the function was last called.
+func recordCalls(t *testing.T, m *localcluster.Memory, near string) (*client.Keyspace, func() []string) {
 	var mu sync.Mutex
 	var ops []string
 	cfg, err := m.Outside()
 	must(t, err)
+	cfg.Near = near
 	cfg.Observe.Call = func(e client.CallEvent) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -153,7 +154,7 @@ func recordCalls(t *testing.T, m *localcluster.Memory) (*client.Keyspace, func()
 
 func TestFreeLockTakesOneRequestAndItsReleaseOne(t *testing.T) {
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
-		ks, calls := recordCalls(t, m)
+		ks, calls := recordCalls(t, m, "")
 		before, err := ks.Put(t.Context(), "lock/{job}/nested/key", nil)
 		must(t, err)
 		calls()
@@ -174,8 +175,8 @@ func TestFreeLockTakesOneRequestAndItsReleaseOne(t *testing.T) {
 // A follower would learn of the release only with the next heartbeat.
 func TestHandoverTakesOneReadAndNoTimer(t *testing.T) {
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
-		for i := range 12 { // with several nearest replicas, at several times between two heartbeats
-			other, calls := recordCalls(t, m)
+		for i := range 12 { // near each node, at several times between two heartbeats
+			other, calls := recordCalls(t, m, m.Nodes()[i%3])
 			first, err := ks.Lock(t.Context(), "job", time.Hour)
 			must(t, err)
 			next := make(chan *client.Lock)
