@@ -42,6 +42,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 	"github.com/dialkv/dialkv/store/ap/internal/replication"
@@ -58,6 +59,7 @@ type Replica struct {
 	peers   *replication.Endpoint
 	present presenter
 	pins    *engine.Pins[pinned] // views of scans between their pages
+	watches *feed.Hub            // wakes the watches of the keys that were written
 	running atomic.Bool
 }
 
@@ -81,6 +83,7 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	r := &Replica{cfg: cfg, applier: a, views: a.Views, tracker: a.Tracker, pins: engine.NewPins[pinned]()}
 	r.present = presenter{policy: cfg.Policy, now: a.Tracker.Clocks.Now, wall: cfg.Clock}
+	r.watches = feed.NewHub(r.latestCursor, func(err error) error { return r.annotate("watch", err) })
 	r.peers = replication.New(a, replication.Config{
 		Node: cfg.Node, Policy: cfg.Policy, Clock: cfg.Clock, Tap: cfg.Tap, Rounds: cfg.Rounds, Show: r.present.shown,
 		Dial:      func(ctx context.Context, to string) (replication.Stream, error) { return cfg.Peers.Stream(ctx, to) },

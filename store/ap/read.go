@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -276,7 +277,7 @@ func (r *Replica) Watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 	return w, nil
 }
 
-func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*watch.Changes, error) {
+func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*feed.Watch, error) {
 	if err := cmp.Or(q.Check(), r.tracker.CheckServing()); err != nil {
 		return nil, err
 	}
@@ -294,8 +295,23 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*watch.Changes
 	if _, err := r.await(ctx, "watch", needed); err != nil {
 		return nil, err
 	}
-	return watch.Open(watch.Config{Views: r.views, Tracker: r.tracker, Show: r.present.shown, Annotate: r.annotate}, q, since, given)
+	var cursor feed.Cursor
+	if given {
+		cursor, err = watch.After(r.watchConfig(), q, since)
+	} else {
+		cursor, err = r.latestCursor()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.watches.Watch(cursor, q), nil
 }
+
+func (r *Replica) watchConfig() watch.Config {
+	return watch.Config{Views: r.views, Tracker: r.tracker, Show: r.present.shown}
+}
+
+func (r *Replica) latestCursor() (feed.Cursor, error) { return watch.Latest(r.watchConfig()) }
 
 // sinceOf returns the state after which a watch starts. given is false if the watch starts at the
 // present.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
-	"github.com/dialkv/dialkv/store/ap/internal/watch"
 )
 
 // sizeOf is the length of a token of a session that has read just this.
@@ -214,7 +214,7 @@ func TestWatchGoesOnBehindANumber(t *testing.T) {
 			if !token.HasClosed(since) {
 				want = []string{"k2=[v]", "k3=[v]", "k4=[v]", "k5=[v]"}
 			}
-			if passed := again.(*watch.Changes).Passed(); passed != 6-uint64(len(want)) {
+			if passed := again.(*feed.Watch).Passed(); passed != 6-uint64(len(want)) {
 				t.Errorf("it goes on behind %d writes", passed)
 			}
 			list := w.changesOf(again, len(want))

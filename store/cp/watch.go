@@ -2,13 +2,14 @@ package cp
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"iter"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/feed"
+	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -17,10 +18,8 @@ import (
 )
 
 const (
-	watchBatch    = 256             // that a watch reads at once
-	watchProgress = time.Second     // without changes, after which Next reports how far the watch is
-	watchProofs   = 5               // times Timing.Proof without a proof of freshness end a watch
-	watchOpen     = 5 * time.Second // for a replica to reach the revision a watch begins at
+	watchProofs = 5               // times Timing.Proof without a proof of freshness end a watch
+	watchOpen   = 5 * time.Second // for a replica to reach the revision a watch begins at
 )
 
 // Watch returns the changes of a key or a range. Any replica that has caught up can serve it. The
@@ -63,26 +62,26 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (store.Changes,
 		}
 	}
 	defer v.Close()
-	w := &changes{group: r.group, machine: r.machine, fresh: r.fresh, opError: r.opError, stopping: r.stopping(), q: q, next: q.From, epoch: v.Epoch}
+	next := q.From
 	switch {
 	case q.From == 0:
-		w.next = v.Revision + 1
+		next = v.Revision + 1
 	case q.From > v.Revision+1:
 		return nil, &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the watch begins at revision %d, the group is at %d", q.From, v.Revision),
 			Try: "a revision that was read or watched before, plus one",
 		}
 	case q.From == 1 && v.History == r.cfg.FirstRevision+1: // all changes, wherever the revisions began
-		w.next = v.History
+		next = v.History
 	case q.From < v.History:
 		return nil, compacted(q.From, v.History)
 	}
-	return w, nil
+	return r.watches.Watch(r.cursorAt(v.View, next), q), nil
 }
 
 // ChangesAfter returns the changes after the state that the entry names, and the entry of the current
 // state. Unlike Watch it needs no contact with the group. It returns Compacted if the history does not
-// reach back that far, or if there are more than watchBatch changes.
+// reach back that far, or if there are more than feed.BatchChanges changes.
 func (r *Replica) ChangesAfter(ctx context.Context, e store.Entry) (list []store.Change, current store.Entry, err error) {
 	after, err := seenIn(e)
 	if err != nil {
@@ -97,19 +96,17 @@ func (r *Replica) ChangesAfter(ctx context.Context, e store.Entry) (list []store
 		return nil, nil, err
 	}
 	defer v.Close()
-	if after.epoch != v.Epoch || after.revision+1 < v.History || v.Revision-after.revision > watchBatch {
+	if after.epoch != v.Epoch || after.revision+1 < v.History || v.Revision-after.revision > feed.BatchChanges {
 		return nil, nil, compacted(after.revision+1, v.History)
 	}
-	w := changes{q: store.WatchQuery{All: true}, next: after.revision + 1}
-	for c, err := range v.ChangesFrom(w.next) {
+	for c := r.cursorAt(v, after.revision+1); c.next <= v.Revision; {
+		batch, err := c.readView(v, keyindex.Range{Prefix: true}, v.Revision)
 		if err != nil {
 			return nil, nil, err
 		}
-		if w.take(v, c); w.gap != nil {
-			return nil, nil, w.gap
-		}
+		list = append(list, batch...)
 	}
-	return w.queue, v.Entry, nil
+	return list, v.Entry, nil
 }
 
 // watchLimit returns how old the proof of freshness of a replica with watches may be.
@@ -137,127 +134,139 @@ func deletedWithoutEvents(revision uint64) error {
 	}
 }
 
-// changes is one watch.
-type changes struct {
+// latestCursor returns a cursor after the latest revision.
+func (r *Replica) latestCursor() (feed.Cursor, error) {
+	v := r.machine.Current()
+	if v == nil {
+		return nil, r.stopping()
+	}
+	return r.cursorAt(v, v.Revision+1), nil
+}
+
+// cursorAt returns a cursor before the revision next, in the epoch of the view.
+func (r *Replica) cursorAt(v *kvstate.View, next uint64) *cursor {
+	return &cursor{group: r.group, machine: r.machine, fresh: r.fresh, stopping: r.stopping, next: next, opened: v.Revision, epoch: v.Epoch}
+}
+
+// cursor is a feed.Cursor in the history of changes. Its index is the revision.
+type cursor struct {
 	group    *raftgroup.Group
 	machine  *kvstate.Machine
 	fresh    *freshness
-	opError  func(err error, op string) error
-	stopping error
+	stopping func() *store.Error
 
-	q     store.WatchQuery
-	next  uint64 // the first revision not looked at yet
-	epoch uint64
-	queue []store.Change
-	gap   error      // ends the watch after the queue, because the history lacks events that match it
-	told  token.Deps // the dependencies that were returned last
+	next   uint64 // the first revision not looked at yet
+	opened uint64
+	epoch  uint64
+	told   token.Deps // the dependencies that were returned
 }
 
-// Close does nothing, because a watch holds no resources between two calls of Next.
-func (w *changes) Close() {}
+func (c *cursor) Index() uint64      { return c.next - 1 }
+func (c *cursor) Passed() uint64     { return c.next - 1 }
+func (c *cursor) Opened() uint64     { return c.opened }
+func (c *cursor) Mark() feed.Mark    { return feed.Mark{Index: c.Index()} }
+func (c *cursor) SkipTo(m feed.Mark) { c.next = m.Index + 1 }
 
-// Next returns the next change. After a second without any, it returns the revision up to which the
-// watch has seen all changes.
-func (w *changes) Next(ctx context.Context) (store.Change, error) {
-	silence := time.NewTimer(watchProgress)
-	defer silence.Stop()
-	for {
-		if len(w.queue) > 0 {
-			c := w.queue[0]
-			w.queue = w.queue[1:]
-			return c, nil
-		}
-		if w.gap != nil {
-			return store.Change{}, w.opError(w.gap, "watch")
-		}
-		v := w.machine.Current()
-		if v == nil {
-			return store.Change{}, w.opError(w.stopping, "watch")
-		}
-		if v.Epoch != w.epoch || v.Revision >= w.next {
-			if err := w.look(v); err != nil {
-				return store.Change{}, w.opError(err, "watch")
-			}
-			continue
-		}
-		select {
-		case <-v.Next:
-		case <-silence.C:
-			return w.progress(v)
-		case <-ctx.Done():
-			return store.Change{}, w.opError(store.Expired(ctx, "a change"), "watch")
-		}
+func (c *cursor) Progress() (store.Change, error) {
+	if proof := c.fresh.proof(); proof == nil || time.Since(*proof) > c.fresh.watchLimit() {
+		return store.Change{}, c.fresh.noProof()
 	}
+	return store.Change{Revision: c.Index(), Entry: kvstate.EntryOf(c.epoch, c.Index())}, nil
 }
 
-// progress returns the revision up to which the watch has seen all changes. It returns an error if
-// this replica has no recent proof of freshness.
-func (w *changes) progress(v *kvstate.View) (store.Change, error) {
-	if proof := w.fresh.proof(); proof == nil || time.Since(*proof) > w.fresh.watchLimit() {
-		return store.Change{}, w.opError(w.fresh.noProof(), "watch")
+func (c *cursor) Read(f feed.Filter, until uint64) ([]store.Change, <-chan struct{}, error) {
+	v := c.machine.Current()
+	switch {
+	case v == nil:
+		return nil, nil, c.stopping()
+	case v.Epoch != c.epoch:
+		return nil, nil, &store.Error{
+			Code: store.Compacted, Msg: "the group was restored from a snapshot", Try: "read what there is now, and watch from behind its revision",
+		}
+	case c.next > v.Revision:
+		return nil, v.Next, nil
+	case c.next < v.History:
+		return nil, nil, compacted(c.next, v.History)
 	}
-	return store.Change{Revision: w.next - 1, Entry: kvstate.EntryOf(v.Epoch, w.next-1)}, nil
-}
-
-// look queues the changes in a view that the watch has not seen yet.
-func (w *changes) look(v *kvstate.View) error {
-	if err := w.machine.Enter(); err != nil {
-		return err
+	if err := c.machine.Enter(); err != nil {
+		return nil, nil, err
 	}
-	defer w.machine.Leave()
+	defer c.machine.Leave()
 	if !v.Retain() {
-		return nil // replaced meanwhile
+		return nil, feed.More, nil // replaced meanwhile
 	}
 	defer v.Close()
-	switch {
-	case v.Epoch != w.epoch:
-		return &store.Error{Code: store.Compacted, Msg: "the group was restored from a snapshot", Try: "read what there is now, and watch from behind its revision"}
-	case w.next < v.History:
-		return compacted(w.next, v.History)
-	case w.next > v.Since:
-		for _, c := range v.Recent {
-			w.take(v, c)
-		}
-	default:
-		n := 0
-		for c, err := range v.ChangesFrom(w.next) {
-			if err != nil {
-				w.group.Fail(err)
-				return err
-			}
-			w.take(v, c)
-			w.next = c.Revision + 1
-			if n++; n == watchBatch {
-				return nil
-			}
-		}
+	changes, err := c.readView(v, f, min(until, v.Revision))
+	if c.next <= v.Revision {
+		return changes, feed.More, err
 	}
-	w.next = v.Revision + 1
-	return nil
+	return changes, v.Next, err
 }
 
-// take queues those parts of a change that match the watch.
-func (w *changes) take(v *kvstate.View, c kvstate.Change) {
-	if c.Revision < w.next || w.gap != nil {
-		return
+// readView returns one batch of the changes up to a revision of the view.
+func (c *cursor) readView(v *kvstate.View, f feed.Filter, until uint64) (changes []store.Change, _ error) {
+	history := v.ChangesFrom(c.next)
+	if c.next > v.Since {
+		history = recentFrom(v, c.next)
 	}
-	var events []store.Event
-	for _, e := range c.Events {
+	count, size := 0, 0
+	for row, err := range history {
 		switch {
-		case e.Prefix && (w.q.Matches(e.Key) || strings.HasPrefix(cmp.Or(w.q.Key, w.q.Prefix), e.Key)):
-			w.gap = deletedWithoutEvents(c.Revision)
-			return
-		case w.q.Matches(e.Key):
+		case err != nil:
+			c.group.Fail(err)
+			return changes, err
+		case row.Revision > until:
+			c.next = until + 1
+			return changes, nil
+		case count == feed.BatchChanges || size >= feed.BatchBytes:
+			return changes, nil
+		}
+		change, err := c.changeOf(v, row, f)
+		if err != nil {
+			return changes, err
+		}
+		if change.Events != nil {
+			changes = append(changes, change)
+		}
+		c.next, count = row.Revision+1, count+1
+		for _, e := range row.Events {
+			size += len(e.Key) + len(e.Value)
+		}
+	}
+	c.next = until + 1
+	return changes, nil
+}
+
+// recentFrom is like ChangesFrom, for the changes that the view has in memory.
+func recentFrom(v *kvstate.View, revision uint64) iter.Seq2[kvstate.Change, error] {
+	return func(yield func(kvstate.Change, error) bool) {
+		for _, c := range v.Recent {
+			if c.Revision >= revision && !yield(c, nil) {
+				return
+			}
+		}
+	}
+}
+
+// changeOf returns those parts of a change that pass the filter. The result has no events if none does.
+func (c *cursor) changeOf(v *kvstate.View, row kvstate.Change, f feed.Filter) (store.Change, error) {
+	var events []store.Event
+	for _, e := range row.Events {
+		switch {
+		case e.Prefix && f.Overlaps(e.Key):
+			return store.Change{}, deletedWithoutEvents(row.Revision)
+		case !e.Prefix && f.Matches(e.Key):
 			events = append(events, eventOf(e))
 		}
 	}
-	if events != nil {
-		change := store.Change{Revision: c.Revision, Events: events, Entry: kvstate.EntryOf(v.Epoch, c.Revision)}
-		if news := v.Deps.Beyond(w.told); !news.Empty() {
-			change.Deps, w.told = news.Encode(), w.told.Join(news)
-		}
-		w.queue = append(w.queue, change)
+	if events == nil {
+		return store.Change{}, nil
 	}
+	change := store.Change{Revision: row.Revision, Events: events, Entry: kvstate.EntryOf(v.Epoch, row.Revision)}
+	if news := v.Deps.Beyond(c.told); !news.Empty() {
+		change.Deps, c.told = news.Encode(), c.told.Join(news)
+	}
+	return change, nil
 }
 
 func eventOf(e *logpb.ChangeEvent) store.Event {

@@ -79,6 +79,7 @@ var Bugs = []Bug{
 	{"AppendTwice", "cp: a transaction that extends a value appends the new part twice"},
 	{"CutBeforeDurable", "cp: the log is given up as soon as it is applied, before the state is on disk"},
 	{"DropSourceEarly", "placement: the old member of an ap group is dropped as soon as the new one has joined"},
+	{"WakeForLastKeyOnly", "feed: a commit wakes only the watches of its last key"},
 	{"SaveStaleReplica", "ap: a backup is saved from one replica without the writes that only other members have"},
 	{"ReuseLostRevisions", "cp: a recovery continues at the survivor's revision, and uses those of lost writes again"},
 	{"RestoreLowersFences", "cp: a restored keyspace continues at the revision of its backup, below later fences"},

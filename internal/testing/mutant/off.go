@@ -76,6 +76,7 @@ const (
 	AppendTwice         = false // cp: a transaction that extends a value appends the new part twice
 	CutBeforeDurable    = false // cp: the log is given up as soon as it is applied, before the state is on disk
 	DropSourceEarly     = false // placement: the old member of an ap group is dropped as soon as the new one has joined
+	WakeForLastKeyOnly  = false // feed: a commit wakes only the watches of its last key
 	SaveStaleReplica    = false // ap: a backup is saved from one replica without the writes that only other members have
 	ReuseLostRevisions  = false // cp: a recovery continues at the survivor's revision, and uses those of lost writes again
 	RestoreLowersFences = false // cp: a restored keyspace continues at the revision of its backup, below later fences

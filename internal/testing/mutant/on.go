@@ -84,6 +84,7 @@ var (
 	AppendTwice         = name == "AppendTwice"         // cp: a transaction that extends a value appends the new part twice
 	CutBeforeDurable    = name == "CutBeforeDurable"    // cp: the log is given up as soon as it is applied, before the state is on disk
 	DropSourceEarly     = name == "DropSourceEarly"     // placement: the old member of an ap group is dropped as soon as the new one has joined
+	WakeForLastKeyOnly  = name == "WakeForLastKeyOnly"  // feed: a commit wakes only the watches of its last key
 	SaveStaleReplica    = name == "SaveStaleReplica"    // ap: a backup is saved from one replica without the writes that only other members have
 	ReuseLostRevisions  = name == "ReuseLostRevisions"  // cp: a recovery continues at the survivor's revision, and uses those of lost writes again
 	RestoreLowersFences = name == "RestoreLowersFences" // cp: a restored keyspace continues at the revision of its backup, below later fences

@@ -193,9 +193,12 @@ func (v *View) CursorOf(have causal.Vector) (uint64, error) {
 	return max(cursor, v.base.position), nil
 }
 
-// CutBefore returns the position and the vector of the last place in the log, among those where it can be cut,
-// that since covers. since must cover the beginning of the log.
-func (v *View) CutBefore(since causal.Vector) (uint64, causal.Vector) {
+// PositionBefore returns a late position in the log whose vector since covers, and that vector. since must cover
+// the beginning of the log.
+func (v *View) PositionBefore(since causal.Vector) (uint64, causal.Vector) {
+	if position, vector, ok := v.recentBefore(since); ok {
+		return position, vector
+	}
 	place := v.base
 	for _, c := range v.cuts {
 		if !since.Covers(c.vector) {
@@ -204,6 +207,33 @@ func (v *View) CutBefore(since causal.Vector) (uint64, causal.Vector) {
 		place = c
 	}
 	return place.position, place.vector
+}
+
+// recentBefore is PositionBefore for the part of the log that is in memory. It goes back until it has passed
+// all writes that since lacks.
+func (v *View) recentBefore(since causal.Vector) (position uint64, vector causal.Vector, ok bool) {
+	var lacking uint64
+	for actor, n := range v.Vector {
+		lacking += n - min(n, since[actor])
+	}
+	if lacking > uint64(len(v.recent)) {
+		return 0, nil, false
+	}
+	position, vector = v.Position, v.Vector.Clone()
+	for _, l := range slices.Backward(v.recent) {
+		if lacking == 0 {
+			break
+		}
+		d, merged, err := codec.NameOf(l.raw)
+		if err != nil || merged != nil {
+			return 0, nil, false
+		}
+		if !since.Has(d) {
+			lacking--
+		}
+		position, vector[d.Actor] = l.position-1, d.N-1
+	}
+	return position, vector, lacking == 0 && position >= v.base.position
 }
 
 // SiblingsAfter returns the siblings of the entry's key right after the entry at this position.

@@ -1,13 +1,13 @@
-// Package watch follows the log of a replica of an ap group. A watch is a cursor: it has no goroutine, and
-// holds no view between two calls, so a slow watcher delays nothing.
+// Package watch follows the log of a replica of an ap group, for the watches of package feed.
 package watch
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/feed"
+	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -17,174 +17,174 @@ import (
 	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
 
-const (
-	watchBatch    = 256             // changes that are queued for the client
-	watchBytes    = 1 << 20         // size of the log entries read at a time; a single one may be larger
-	watchProgress = time.Second     // without a change, until Next reports progress
-	watchDeaf     = 5 * time.Second // a watch ends if no peer was heard for this time
-)
+// watchDeaf is the time after which a watch ends if no peer was heard.
+const watchDeaf = 5 * time.Second
 
-// Config is what a watch needs of its replica.
+// Config is what a cursor needs of its replica.
 type Config struct {
 	Views   *state.Views
 	Tracker *tracker.Tracker
 	// Show presents the siblings of a key.
 	Show func(key string, siblings []causal.Sibling, dots bool) store.Item
-	// Annotate adds the operation and the names of the replica to an error. It returns nil for nil.
-	Annotate func(op string, err error) error
 }
 
-// Changes is one watch. One goroutine at a time may use it.
-type Changes struct {
+// Cursor is a feed.Cursor whose index is the position in the log.
+type Cursor struct {
 	cfg    Config
-	q      store.WatchQuery
 	seen   causal.Vector // all writes that were returned or skipped, and those before the start
 	count  uint64        // number of writes in seen
 	cursor uint64        // last log position that was read
 	known  *causal.Closures
 	closed uint64 // seen includes all closures up to this number
 	bridge bridge
-	queue  []store.Change
-	opened time.Time
 	told   token.Deps // dependencies that were returned already
+
+	opened   uint64 // the latest position at that time
+	openedAt time.Time
 }
 
-// Open starts a watch after since, which the current view must cover, or at the present if since is not
-// given. It returns Compacted if the log lacks writes after since.
-func Open(cfg Config, q store.WatchQuery, since codec.Need, given bool) (*Changes, error) {
+var _ feed.Cursor = (*Cursor)(nil)
+
+// Latest returns a cursor after the latest write.
+func Latest(cfg Config) (*Cursor, error) {
+	v, _, err := cfg.Views.Latest()
+	if err != nil {
+		return nil, err
+	}
+	w := &Cursor{cfg: cfg, seen: v.Vector.Clone(), count: v.Vector.Sum(), cursor: v.Position, opened: v.Position, openedAt: time.Now()}
+	w.updateClosures(v)
+	return w, nil
+}
+
+// After returns a cursor after since, which the current view must cover. Its reads may ask only for keys
+// that match q. It returns Compacted if the log lacks writes after since.
+func After(cfg Config, q store.WatchQuery, since codec.Need) (*Cursor, error) {
 	v, _, err := cfg.Views.Acquire()
 	if err != nil {
 		return nil, err
 	}
 	defer cfg.Views.Release(v)
-	w := &Changes{cfg: cfg, q: q, opened: time.Now()}
-	if given {
-		all, _ := v.Closures.Up(since.Closed)
-		all.Join(since.Vector)
-		return w, w.resume(v, all)
-	}
-	w.seen, w.count, w.cursor = v.Vector.Clone(), v.Vector.Sum(), v.Position
-	w.updateClosures(v)
-	return w, nil
+	w := &Cursor{cfg: cfg, opened: v.Position, openedAt: time.Now()}
+	all, _ := v.Closures.Up(since.Closed)
+	all.Join(since.Vector)
+	return w, w.resume(v, q, all)
 }
 
-// Close does nothing: a watch holds no resources between two calls of Next.
-func (w *Changes) Close() {}
+// Index returns the last log position that was read.
+func (w *Cursor) Index() uint64 { return w.cursor }
 
-// Next returns the next change. After a second without any, it returns the progress of the watch.
-func (w *Changes) Next(ctx context.Context) (store.Change, error) {
-	silent := time.NewTimer(watchProgress)
-	defer silent.Stop()
-	for {
-		if len(w.queue) > 0 {
-			c := w.queue[0]
-			w.queue = w.queue[1:]
-			return c, nil
-		}
-		v, changed, err := w.cfg.Views.Acquire()
-		if err != nil {
-			return store.Change{}, w.cfg.Annotate("watch", err)
-		}
-		more := v.Position > w.cursor
-		if more {
-			err = w.look(v)
-		}
-		w.cfg.Views.Release(v)
-		if err != nil {
-			return store.Change{}, w.cfg.Annotate("watch", codec.Unreadable(err))
-		}
-		if more {
-			continue
-		}
-		select {
-		case <-changed:
-		case <-silent.C:
-			return w.progress()
-		case <-ctx.Done():
-			return store.Change{}, w.cfg.Annotate("watch", store.Expired(ctx, "a change"))
-		}
-	}
+// Opened returns the latest log position when the cursor was opened.
+func (w *Cursor) Opened() uint64 { return w.opened }
+
+// Passed returns the number of writes that the cursor has passed, including those before its start.
+func (w *Cursor) Passed() uint64 { return w.count }
+
+// Mark returns the log position with the writes up to there.
+func (w *Cursor) Mark() feed.Mark { return feed.Mark{Index: w.cursor, State: w.seen.Clone()} }
+
+// SkipTo moves to a mark.
+func (w *Cursor) SkipTo(m feed.Mark) {
+	w.seen.Join(m.State.(causal.Vector))
+	w.cursor, w.count = m.Index, w.seen.Sum()
 }
 
-// progress returns a change without events, with the current entry of the watch. It returns
+// Progress returns a change without events, with the current entry of the cursor. It returns
 // Unavailable if no peer was heard for too long.
-func (w *Changes) progress() (store.Change, error) {
-	if time.Since(w.opened) > watchDeaf && w.cfg.Tracker.IsolatedFor(watchDeaf) {
-		return store.Change{}, w.cfg.Annotate("watch", &store.Error{
+func (w *Cursor) Progress() (store.Change, error) {
+	if time.Since(w.openedAt) > watchDeaf && w.cfg.Tracker.IsolatedFor(watchDeaf) {
+		return store.Change{}, &store.Error{
 			Code: store.Unavailable, Msg: fmt.Sprintf("this replica has heard of none of the others for %v", watchDeaf), Try: "another node, or this one again",
-		})
+		}
 	}
 	v, _, err := w.cfg.Views.Latest()
 	if err != nil {
-		return store.Change{}, w.cfg.Annotate("watch", err)
+		return store.Change{}, err
 	}
 	w.updateClosures(v) // closures arrive without a log entry
 	return w.change(nil), nil
 }
 
-func (w *Changes) change(events []store.Event) store.Change {
+func (w *Cursor) change(events []store.Event) store.Change {
 	return store.Change{Revision: w.count, Events: events, Entry: codec.EncodeDots(codec.Shortened(w.seen, w.known, w.closed).EntryDots(w.known))}
 }
 
 // updateClosures updates the closures from a view, so that returned entries can name a closure
 // number in place of actors.
-func (w *Changes) updateClosures(v *state.View) {
+func (w *Cursor) updateClosures(v *state.View) {
 	w.known = v.Closures
 	w.closed = w.known.Covered(w.seen, w.closed)
 }
 
-// Passed returns the number of writes that the watch has passed, including those before its start.
-func (w *Changes) Passed() uint64 { return w.count }
+// Read returns the changes in the next part of the log: see feed.Cursor.
+func (w *Cursor) Read(f feed.Filter, until uint64) (changes []store.Change, next <-chan struct{}, err error) {
+	v, next, err := w.cfg.Views.Acquire()
+	if err != nil {
+		return nil, nil, err
+	}
+	defer w.cfg.Views.Release(v)
+	if v.Position <= w.cursor {
+		return nil, next, nil
+	}
+	if changes, err = w.readView(v, f, until); err != nil {
+		return changes, nil, codec.Unreadable(err)
+	}
+	if v.Position > w.cursor {
+		next = feed.More
+	}
+	return changes, next, nil
+}
 
-// look reads the next part of the log after the cursor and queues its changes.
-func (w *Changes) look(v *state.View) error {
+// readView returns one batch of the changes up to a position.
+func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) (changes []store.Change, failed error) {
 	w.updateClosures(v)
 	var ok bool
 	if w.cursor, ok = v.SkipCut(w.cursor, w.seen); !ok {
-		return compacted(v)
+		return nil, compacted(v)
 	}
 	size := 0
-	var failed error
 	for position, raw := range v.Entries(w.cursor+1, &failed) {
+		if position > until || len(changes) >= feed.BatchChanges || size >= feed.BatchBytes {
+			break
+		}
 		d, merged, err := codec.NameOf(raw)
 		switch {
 		case err != nil:
-			return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
-		case merged != nil && !w.seen.Covers(merged) && len(w.queue) > 0:
-			return nil // return the changes from before the snapshot first
+			return changes, codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
 		case merged != nil && !w.seen.Covers(merged):
-			return compacted(v)
+			return changes, compacted(v)
 		case merged == nil && !w.seen.Has(d):
-			if err := w.take(v, position, raw); err != nil {
-				return err
+			change, err := w.take(v, position, raw, f)
+			if err != nil {
+				return changes, err
+			}
+			if change.Events != nil {
+				changes = append(changes, change)
+				size += keyindex.Size(change.Events) // siblings may be much larger than the entry
 			}
 		}
-		w.cursor = position
-		if size += len(raw); len(w.queue) >= watchBatch || size >= watchBytes {
-			break
-		}
+		w.cursor, size = position, size+len(raw)
 	}
-	return failed
+	return changes, failed
 }
 
-// take queues the change of the write at a position, if it matches the watch.
-func (w *Changes) take(v *state.View, position uint64, raw []byte) error {
+// take passes the write at a position, and returns its change. That has no events unless it passes the filter.
+func (w *Cursor) take(v *state.View, position uint64, raw []byte, f feed.Filter) (change store.Change, err error) {
 	e, err := codec.DecodeEntry(raw)
 	if err != nil {
-		return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
+		return change, codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
 	}
 	w.seen[e.Dot.Actor] = e.Dot.N
 	w.count++
-	if !w.q.Matches(e.Key) || e.Delete && len(e.Supersedes) == 0 {
-		return nil // a delete without siblings changes nothing at any replica
+	if !f.Matches(e.Key) || e.Delete && len(e.Supersedes) == 0 {
+		return change, nil // a delete without siblings changes nothing at any replica
 	}
 	e.Value = bytes.Clone(e.Value) // the caller owns the event, and raw is shared
 	siblings, err := v.SiblingsAfter(position, &e)
 	if err != nil {
-		return err
+		return change, err
 	}
 	if siblings, err = w.bridge.over(v, position, e.Key, siblings); err != nil {
-		return err
+		return change, err
 	}
 	event := store.Event{Key: e.Key, Dot: e.Dot.String(), Deleted: true, Expired: e.Expired}
 	if alive := causal.Alive(siblings); len(alive) > 0 {
@@ -194,21 +194,20 @@ func (w *Changes) take(v *state.View, position uint64, raw []byte) error {
 	if len(event.Values) == 1 {
 		event.Value = event.Values[0]
 	}
-	change := w.change([]store.Event{event})
+	change = w.change([]store.Event{event})
 	if news := v.Deps.Beyond(w.told); !news.Empty() {
 		change.Deps, w.told = news.Encode(), w.told.Join(news)
 	}
-	w.queue = append(w.queue, change)
-	return nil
+	return change, nil
 }
 
 // resume sets the cursor so that all writes that since lacks lie after it. The view must cover
 // since.
-func (w *Changes) resume(v *state.View, since causal.Vector) error {
+func (w *Cursor) resume(v *state.View, q store.WatchQuery, since causal.Vector) error {
 	if !v.Reaches(since) {
 		return compacted(v)
 	}
-	at, had := v.CutBefore(since)
+	at, had := v.PositionBefore(since)
 	w.seen, w.count, w.cursor = since.Clone(), since.Sum(), at
 	have, n := had.Clone(), 0
 	unseen := false // the log had a write that the watch has not seen
@@ -235,7 +234,7 @@ func (w *Changes) resume(v *state.View, since causal.Vector) error {
 			unseen = true
 		case merged == nil && unseen:
 			n++
-			if err := w.remember(at, raw); err != nil {
+			if err := w.remember(q, at, raw); err != nil {
 				return err
 			}
 		}
@@ -249,12 +248,12 @@ func (w *Changes) resume(v *state.View, since causal.Vector) error {
 
 // remember records the position of a write that the watch has seen and that comes after unseen
 // ones.
-func (w *Changes) remember(position uint64, raw []byte) error {
+func (w *Cursor) remember(q store.WatchQuery, position uint64, raw []byte) error {
 	e, err := codec.DecodeEntry(raw)
 	if err != nil {
 		return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
 	}
-	if !w.q.Matches(e.Key) {
+	if !q.Matches(e.Key) {
 		return nil
 	}
 	if w.bridge.seen == nil {
@@ -310,5 +309,3 @@ func (b *bridge) over(v *state.View, position uint64, key string, siblings []cau
 	}
 	return siblings, nil
 }
-
-var _ store.Changes = (*Changes)(nil)

@@ -1,9 +1,9 @@
 package watch
 
 import (
-	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,21 +12,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
-	"github.com/dialkv/dialkv/store/ap/internal/codec"
 	"github.com/dialkv/dialkv/store/ap/internal/state"
 	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
 
-func TestSlowWatcherHoldsNothingUp(t *testing.T) {
+func TestSlowCursorReadsInBatches(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		a := start(t, "n1", "n1")
-		changes, err := Open(Config{
-			Views: a.Views, Tracker: a.Tracker, Annotate: func(_ string, err error) error { return err },
+		cursor, err := Latest(Config{
+			Views: a.Views, Tracker: a.Tracker,
 			Show: func(_ string, s []causal.Sibling, _ bool) store.Item { return store.Item{Values: [][]byte{s[0].Value}} },
-		}, store.WatchQuery{All: true}, codec.Need{}, false)
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -37,22 +38,19 @@ func TestSlowWatcherHoldsNothingUp(t *testing.T) {
 		for range 700 {
 			put(t, a, "small", "v")
 		}
-		for n := range 800 {
-			if _, err := changes.Next(t.Context()); err != nil {
+		for read := 0; read < 800; {
+			changes, next, err := cursor.Read(keyindex.Range{Prefix: true}, math.MaxUint64)
+			if err != nil {
 				t.Fatal(err)
 			}
 			size := 0
-			for _, c := range changes.queue {
+			for _, c := range changes {
 				size += len(c.Events[0].Value)
 			}
-			if len(changes.queue) >= watchBatch || size > watchBytes+len(big) {
-				t.Fatalf("at %d, %d changes of %d bytes wait", n, len(changes.queue), size)
+			read += len(changes)
+			if len(changes) > feed.BatchChanges || size > feed.BatchBytes+len(big) || (next == feed.More) != (read < 800) {
+				t.Fatalf("up to %d, a batch has %d changes of %d bytes; more follow: %v", read, len(changes), size, next == feed.More)
 			}
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-		defer cancel()
-		if _, err := changes.Next(ctx); !errors.Is(err, store.Unavailable) {
-			t.Errorf("the error is %v, want %s", err, store.Unavailable)
 		}
 	})
 }

@@ -1,0 +1,60 @@
+// Package feed serves the watches of a replica, on cp and ap alike, so that a write costs only its own watchers.
+//
+// A [Feed] is a [Cursor] in the log of the replica with a set of key ranges. One feed serves all watches that
+// a client has of a group, and a [Watch] is a feed with one range. Nothing is queued for a feed, so a slow one
+// only falls behind.
+//
+// A feed that has read everything parks at the [Hub] of its replica. The hub reads each write once, looks its
+// key up in an index, and wakes the feeds that have it. It also tells them how far they may skip.
+package feed
+
+import "github.com/dialkv/dialkv/store"
+
+// A Read of a Cursor ends when it has reached one of these limits.
+const (
+	BatchChanges = 256
+	BatchBytes   = 1 << 20 // of log entries; a single one may be larger
+)
+
+// Cursor is a position in the log of a replica. Its methods do not wait, and it holds no resources between
+// two calls. One goroutine at a time may use it.
+type Cursor interface {
+	// Read moves forward, at most to the index until, and returns the changes that pass the filter. next is
+	// closed when there is more to read. An error ends the cursor, after the changes that come with it.
+	Read(f Filter, until uint64) (changes []store.Change, next <-chan struct{}, err error)
+	// Index returns the index of the last entry that was passed. Only indexes of one replica can be compared.
+	Index() uint64
+	// Opened returns the index of the latest entry when the cursor was opened. From there on, two cursors with
+	// the same index have passed the same writes, wherever they began.
+	Opened() uint64
+	// Passed returns the Revision that Progress would return.
+	Passed() uint64
+	// Mark returns the position, for SkipTo.
+	Mark() Mark
+	// SkipTo moves to the later position of another cursor. Both must have reached their Opened.
+	SkipTo(Mark)
+	// Progress returns the position as a change without events. It returns Unavailable if the replica cannot
+	// prove that it learns of changes.
+	Progress() (store.Change, error)
+}
+
+// Mark is the position of a Cursor. It is immutable.
+type Mark struct {
+	Index uint64
+	State any // belongs to the kind of replica
+}
+
+// Filter selects the keys whose changes a Cursor returns.
+type Filter interface {
+	Matches(key string) bool
+	// Overlaps is called with a prefix that was deleted without a list of its keys. If it returns true, the
+	// cursor ends with Compacted.
+	Overlaps(prefix string) bool
+}
+
+// More is the closed channel that Read returns if it has not reached the latest entry.
+var More = func() <-chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()

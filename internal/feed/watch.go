@@ -1,0 +1,91 @@
+package feed
+
+import (
+	"context"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol/keyindex"
+	"github.com/dialkv/dialkv/store"
+)
+
+// ProgressInterval is the time between two progress notices.
+const ProgressInterval = time.Second
+
+// Watch is the watch of one range. It uses its hub from the first call of Next until Close.
+type Watch struct {
+	hub    *Hub
+	cursor Cursor
+	keys   keyindex.Range
+
+	feed  *Feed // nil before Next and after Close
+	queue []store.Change
+	err   error // ends the watch after the queue
+}
+
+var _ store.Changes = (*Watch)(nil)
+
+// Watch returns a watch of the keys of q that begins at the cursor.
+func (h *Hub) Watch(cursor Cursor, q store.WatchQuery) *Watch {
+	return &Watch{hub: h, cursor: cursor, keys: keyindex.RangeOf(q)}
+}
+
+// Next returns the next change. After a second without any, it returns the progress of the watch.
+func (w *Watch) Next(ctx context.Context) (store.Change, error) {
+	if len(w.queue) == 0 && w.err == nil {
+		if err := w.fill(ctx); err != nil {
+			return store.Change{}, err
+		}
+	}
+	if len(w.queue) == 0 {
+		return store.Change{}, w.err
+	}
+	c := w.queue[0]
+	w.queue = w.queue[1:]
+	return c, nil
+}
+
+// fill waits until it has set queue or err. The watch can go on after an error that fill returns.
+func (w *Watch) fill(ctx context.Context) (err error) {
+	if w.feed == nil {
+		if w.feed, err = New(w); err != nil {
+			return err
+		}
+		w.feed.Add(0, w.keys)
+	}
+	silence := time.NewTimer(ProgressInterval)
+	defer silence.Stop()
+	for due := false; ; {
+		w.queue, w.err = w.feed.Read()
+		if len(w.queue) > 0 || w.err != nil {
+			return nil
+		}
+		if due {
+			notice, err := w.feed.Progress()
+			if err == nil {
+				w.queue = append(w.queue, notice)
+			}
+			return err
+		}
+		select {
+		case <-w.feed.Ready():
+		case <-silence.C:
+			due = true
+		case <-ctx.Done():
+			return w.hub.annotate(store.Expired(ctx, "a change"))
+		}
+	}
+}
+
+// Range returns the keys of the watch.
+func (w *Watch) Range() keyindex.Range { return w.keys }
+
+// Passed returns the number of revisions or writes before the position of the watch.
+func (w *Watch) Passed() uint64 { return w.cursor.Passed() }
+
+// Close ends the watch.
+func (w *Watch) Close() {
+	if w.feed != nil {
+		w.feed.Close()
+		w.feed = nil
+	}
+}
