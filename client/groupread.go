@@ -79,10 +79,15 @@ func (r *groupRead) run(ctx context.Context) (err error) {
 	request.Cluster, request.Keyspace, request.KeyspaceId, request.Shard = c.router.Cluster(), r.keyspace.Name, r.group.Keyspace, r.group.Shard
 	request.Token, request.SessionWaitNs = r.token, int64(k.waitAtNode())
 	k.Request, k.Response = request, &k.answer
-	if err = k.run(ctx); err == nil {
-		r.page = k.Response.(*protocol.ReadAnswer).Page
+	if err = k.run(ctx); err != nil {
+		return err
 	}
-	return err
+	answer := k.Response.(*protocol.ReadAnswer)
+	r.page = answer.Page
+	if answer.Leader != "" { // only a write would be redirected
+		c.router.SetLeader(r.group, answer.Leader)
+	}
+	return nil
 }
 
 // Hedge sends a read of one key again, to another replica, when it takes longer than most such

@@ -23,7 +23,8 @@ func (e *Envelope) GetSpans() []*kvpb.Span { return e.Spans }
 // and decoded into it directly.
 type ReadAnswer struct {
 	Envelope
-	store.Page // ignored if there is an error
+	store.Page        // ignored if there is an error
+	Leader     string // of the group, if a follower has served a strong read
 }
 
 // Response converts the answer.
@@ -32,13 +33,13 @@ func (a *ReadAnswer) Response() *kvpb.ReadResponse {
 	if a.Error == nil {
 		r = ToPage(a.Page)
 	}
-	r.Mode, r.KeyspaceId, r.Shard, r.Spans = a.Mode, a.Group.Keyspace, a.Group.Shard, a.Spans
+	r.Mode, r.KeyspaceId, r.Shard, r.Spans, r.Leader = a.Mode, a.Group.Keyspace, a.Group.Shard, a.Spans, a.Leader
 	return r
 }
 
 func (a *ReadAnswer) set(r *kvpb.ReadResponse) {
 	page, err := FromPage(r)
-	*a = ReadAnswer{envelopeOf(r, err), page}
+	*a = ReadAnswer{envelopeOf(r, err), page, r.GetLeader()}
 }
 
 // WriteAnswer is a WriteResponse in the types of package store. The answer to a put is encoded from it

@@ -176,7 +176,7 @@ func (m *writeRequest) parsePlain(b []byte) bool {
 }
 
 func (a *ReadAnswer) plainSize() (int, bool) {
-	if a.Error != nil || len(a.Spans) > 0 || len(a.Items) > 1 || len(a.Leases) > 0 || a.Count != 0 || a.Next != "" {
+	if a.Error != nil || len(a.Spans) > 0 || len(a.Items) > 1 || len(a.Leases) > 0 || a.Count != 0 || a.Next != "" || a.Leader != "" {
 		return 0, false
 	}
 	var key string

@@ -27,6 +27,7 @@ const (
 	KV_Write_FullMethodName          = "/dialkv.kv.v1.KV/Write"
 	KV_Topology_FullMethodName       = "/dialkv.kv.v1.KV/Topology"
 	KV_Watch_FullMethodName          = "/dialkv.kv.v1.KV/Watch"
+	KV_Feed_FullMethodName           = "/dialkv.kv.v1.KV/Feed"
 	KV_Many_FullMethodName           = "/dialkv.kv.v1.KV/Many"
 	KV_CompactSession_FullMethodName = "/dialkv.kv.v1.KV/CompactSession"
 	KV_CheckSession_FullMethodName   = "/dialkv.kv.v1.KV/CheckSession"
@@ -45,6 +46,10 @@ type KVClient interface {
 	// Every change of a key or a range of one group, in order, from this node's
 	// replica. It ends with an error in the last response.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
+	// Feed serves many watches of one group at one position. Each change is sent once, with
+	// the events that match any of them. The first response is a progress notice, and
+	// another follows every second. It needs cluster version 3.
+	Feed(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FeedRequest, FeedResponse], error)
 	// Reads and writes of one client, many at a time, answered as they are done. What
 	// it says is what the unary calls say; it costs a fraction of them.
 	Many(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ManyRequest, ManyResponse], error)
@@ -112,9 +117,22 @@ func (c *kVClient) Watch(ctx context.Context, in *WatchRequest, opts ...grpc.Cal
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type KV_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 
+func (c *kVClient) Feed(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FeedRequest, FeedResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &KV_ServiceDesc.Streams[1], KV_Feed_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[FeedRequest, FeedResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type KV_FeedClient = grpc.BidiStreamingClient[FeedRequest, FeedResponse]
+
 func (c *kVClient) Many(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ManyRequest, ManyResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &KV_ServiceDesc.Streams[1], KV_Many_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &KV_ServiceDesc.Streams[2], KV_Many_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -158,6 +176,10 @@ type KVServer interface {
 	// Every change of a key or a range of one group, in order, from this node's
 	// replica. It ends with an error in the last response.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
+	// Feed serves many watches of one group at one position. Each change is sent once, with
+	// the events that match any of them. The first response is a progress notice, and
+	// another follows every second. It needs cluster version 3.
+	Feed(grpc.BidiStreamingServer[FeedRequest, FeedResponse]) error
 	// Reads and writes of one client, many at a time, answered as they are done. What
 	// it says is what the unary calls say; it costs a fraction of them.
 	Many(grpc.BidiStreamingServer[ManyRequest, ManyResponse]) error
@@ -187,6 +209,9 @@ func (UnimplementedKVServer) Topology(context.Context, *TopologyRequest) (*Topol
 }
 func (UnimplementedKVServer) Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error {
 	return status.Error(codes.Unimplemented, "method Watch not implemented")
+}
+func (UnimplementedKVServer) Feed(grpc.BidiStreamingServer[FeedRequest, FeedResponse]) error {
+	return status.Error(codes.Unimplemented, "method Feed not implemented")
 }
 func (UnimplementedKVServer) Many(grpc.BidiStreamingServer[ManyRequest, ManyResponse]) error {
 	return status.Error(codes.Unimplemented, "method Many not implemented")
@@ -283,6 +308,13 @@ func _KV_Watch_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type KV_WatchServer = grpc.ServerStreamingServer[WatchResponse]
 
+func _KV_Feed_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(KVServer).Feed(&grpc.GenericServerStream[FeedRequest, FeedResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type KV_FeedServer = grpc.BidiStreamingServer[FeedRequest, FeedResponse]
+
 func _KV_Many_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(KVServer).Many(&grpc.GenericServerStream[ManyRequest, ManyResponse]{ServerStream: stream})
 }
@@ -359,6 +391,12 @@ var KV_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "Watch",
 			Handler:       _KV_Watch_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "Feed",
+			Handler:       _KV_Feed_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
 		},
 		{
 			StreamName:    "Many",

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	grpcpeer "google.golang.org/grpc/peer"
@@ -25,6 +26,7 @@ type kv struct {
 	admission admission
 	writes    writeLoads
 	tokens    token.Cache
+	feeds     atomic.Int64 // that are open
 	began     time.Time
 }
 
@@ -73,6 +75,9 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, batch *store.ReadBat
 		a.Page, err = at.replica.Read(ctx, q)
 		a.Deps = s.shorten(&at, a.Deps)
 		at.wait.describe(&a.Proof)
+	}
+	if err == nil && a.Proof.Served == store.Strong {
+		a.Leader = at.otherLeader()
 	}
 	if key != "" && len(a.Items) == 1 {
 		s.cfg.Tap.SetAnswer(ctx, a.Items[0])

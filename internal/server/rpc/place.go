@@ -130,6 +130,14 @@ func (p *place) envelope(op, keyspace string, err error, spans []*kvpb.Span) pro
 	return protocol.Envelope{Error: p.explain(op, keyspace, err), Mode: p.mode(), Group: p.group, Spans: spans}
 }
 
+// otherLeader returns the leader of the group, or "" if it is unknown or this node.
+func (p *place) otherLeader() string {
+	if leader := p.topology.Leaders[p.group]; leader != p.topology.Node {
+		return leader
+	}
+	return ""
+}
+
 func (p *place) mode() string {
 	if p.keyspace.ID == 0 {
 		return ""
