@@ -1,10 +1,12 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -87,18 +89,78 @@ func (t Typed[T]) Put(ctx context.Context, key string, v T, opts ...Option) (Res
 }
 
 // Update is Keyspace.Update with decoded values. It does not replace a value that it cannot decode.
+//
+// If the key has siblings, change must merge old.Values, because old.Value is zero. Update finds out whether it does
+// by calling it with variants of the item, so change must then return the same for the same item. Update returns
+// Conflict and writes nothing if the result would be based on old.Value alone.
 func (t Typed[T]) Update(ctx context.Context, key string, change func(TypedItem[T]) (T, error), opts ...Option) (Result, error) {
-	return t.Keyspace.Update(ctx, key, func(item Item) ([]byte, error) {
-		old, err := t.Decode(item)
-		if err != nil {
-			return nil, err
+	var unmerged error
+	r, err := t.Keyspace.Update(ctx, key, func(item Item) ([]byte, error) {
+		if len(item.Values) < 2 {
+			return t.apply(change, item, nil)
 		}
-		v, err := change(old)
-		if err != nil {
-			return nil, err
+		result := t.outcome(change, item, nil)
+		if t.dropsSiblings(change, item, result) {
+			unmerged = &store.Error{
+				Code: store.Conflict, Op: "update", Keyspace: t.Keyspace.name,
+				Msg: fmt.Sprintf("%.60q has %d concurrent values, and the function does not merge them", key, len(item.Values)),
+				Try: "a function that merges old.Values and returns the same for the same item, or Keyspace.Update with Decode",
+			}
+			return nil, unmerged
 		}
-		return t.encode(key, v)
+		return []byte(result.value), result.err
 	}, opts...)
+	return r, cmp.Or(unmerged, err)
+}
+
+// apply calls change with the decoded item, and encodes the result. If value is not nil, it becomes old.Value.
+func (t Typed[T]) apply(change func(TypedItem[T]) (T, error), item Item, value []byte) ([]byte, error) {
+	old, err := t.Decode(item)
+	if err == nil && value != nil {
+		err = t.codec().Unmarshal(value, &old.Value)
+	}
+	if err != nil {
+		return nil, err
+	}
+	v, err := change(old)
+	if err != nil {
+		return nil, err
+	}
+	return t.encode(item.Key, v)
+}
+
+// changeOutcome is the result of the function of an Update.
+type changeOutcome struct {
+	value string
+	err   error
+}
+
+func (a changeOutcome) equal(b changeOutcome) bool {
+	return a.value == b.value && fmt.Sprint(a.err) == fmt.Sprint(b.err)
+}
+
+func (t Typed[T]) outcome(change func(TypedItem[T]) (T, error), item Item, value []byte) changeOutcome {
+	data, err := t.apply(change, item, value)
+	return changeOutcome{string(data), err}
+}
+
+// dropsSiblings reports whether the result of change for an item with siblings depends on old.Value and not
+// on old.Values. It also returns true if it cannot tell, because change returns something else each time.
+func (t Typed[T]) dropsSiblings(change func(TypedItem[T]) (T, error), item Item, result changeOutcome) bool {
+	usesValue := slices.ContainsFunc(item.Values, func(sibling []byte) bool {
+		return !t.outcome(change, item, sibling).equal(result)
+	})
+	if !usesValue {
+		return false
+	}
+	if !t.outcome(change, item, nil).equal(result) {
+		return true
+	}
+	return !slices.ContainsFunc(item.Values, func(sibling []byte) bool {
+		other := item
+		other.Values = slices.Repeat([][]byte{sibling}, len(item.Values))
+		return !t.outcome(change, other, nil).equal(result)
+	})
 }
 
 // Scan is Keyspace.Scan with decoded values. An item that cannot be decoded is yielded with its

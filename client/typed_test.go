@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/dialkv/dialkv/client"
@@ -63,4 +64,43 @@ func TestTypedReportsValuesOfAnotherType(t *testing.T) {
 		_, err = client.Typed[chan int]{Keyspace: ks}.Put(t.Context(), "c", make(chan int))
 		wantCode(t, err, store.Invalid)
 	}, plainCP)
+}
+
+func TestTypedUpdateReplacesSiblingsOnlyIfItsFunctionMergesThem(t *testing.T) {
+	type item = client.TypedItem[int]
+	calls := 0
+	sum := func(n int, all []int) int {
+		for _, v := range all {
+			n += v
+		}
+		return n
+	}
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		for name, c := range map[string]struct {
+			change func(item) (int, error)
+			want   string
+		}{
+			"only Value":       {func(old item) (int, error) { return old.Value + 1, nil }, "[2 3]"},
+			"Value and a time": {func(old item) (int, error) { calls++; return old.Value + calls, nil }, "[2 3]"},
+			"deletes if zero": {func(old item) (int, error) {
+				if old.Value == 0 {
+					return 0, client.ErrDeleteKey
+				}
+				return old.Value, nil
+			}, "[2 3]"},
+			"only Values": {func(old item) (int, error) { return sum(1, old.Values), nil }, "[6]"},
+			"both":        {func(old item) (int, error) { return sum(old.Value, old.Values), nil }, "[5]"},
+			"a constant":  {func(item) (int, error) { return 9, nil }, "[9]"},
+		} {
+			numbers := client.Typed[int]{Keyspace: ks}
+			must(t, errOf(numbers.Put(t.Context(), name, 2, client.Blind())))
+			must(t, errOf(numbers.Put(t.Context(), name, 3, client.Blind())))
+			_, refused := numbers.Update(t.Context(), name, c.change)
+			got, err := numbers.Get(t.Context(), name)
+			slices.Sort(got.Values)
+			if err != nil || fmt.Sprint(got.Values) != c.want || errors.Is(refused, store.Conflict) != (c.want == "[2 3]") {
+				t.Errorf("%s: Update returns %v and leaves %v (%v), want %s", name, refused, got.Values, err, c.want)
+			}
+		}
+	}, siblingsAP)
 }

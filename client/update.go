@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -21,7 +22,8 @@ var ErrDeleteKey = errors.New("delete the key")
 //   - On cp the write succeeds only if the key has not changed since the read. Otherwise Update
 //     waits for a random time and begins again, so no update is lost.
 //   - On a siblings keyspace change gets all concurrent values in Item.Values, and its result
-//     replaces exactly these. Concurrent updates become siblings for the next one to merge.
+//     replaces exactly these. Concurrent updates become siblings for the next one to merge. If the key has
+//     too many of them, Update waits and begins again.
 //   - On an lww keyspace conflicts are not detected: one of several concurrent updates wins.
 //   - Counters, sets and maps return Unsupported. Their own methods merge concurrent writes.
 //
@@ -56,11 +58,11 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 			return Result{Proof: item.Proof}, nil
 		}
 		if cmd.Op == store.Put && o.write.ttl == nil && o.write.lease == nil && !o.write.keepTTL {
-			cmd.Lease, cmd.TTL = item.Lease, remainingTTL(item)
+			k.keepExpiry(&cmd, item)
 		}
 		r, err := k.Write(ctx, cmd, forCommand(cmd, opts)...)
 		leaseEnded := cmd.Lease != 0 && errors.Is(err, store.NotFound) // and the key was deleted with it
-		if !keyChanged(err) && !leaseEnded {
+		if !keyChanged(err) && !leaseEnded && !errors.Is(err, store.TooManySiblings) {
 			return resultOf(r), err
 		}
 		wait = backoff(wait)
@@ -116,6 +118,15 @@ func superseding(mode store.Mode, item Item) store.Command {
 		return store.Command{Key: item.Key, If: store.Condition{Kind: store.IfRevision, Revision: item.Revision}}
 	}
 	return store.Command{Key: item.Key, If: store.Condition{Kind: store.IfAbsent}}
+}
+
+// keepExpiry makes a put keep the lease or the TTL of the item.
+func (k *Keyspace) keepExpiry(put *store.Command, item Item) {
+	if item.Lease != 0 && k.c.router.Topology().Version.Allows(clusterversion.TTLWrites) {
+		put.KeepTTL = true // unlike naming the lease, this needs no right to it
+		return
+	}
+	put.Lease, put.TTL = item.Lease, remainingTTL(item)
 }
 
 // remainingTTL returns the TTL with which a put keeps that of an ap item, or 0. Nodes of earlier releases

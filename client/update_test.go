@@ -240,3 +240,17 @@ func TestCanceledUpdateEnds(t *testing.T) {
 		}
 	}, plainCP)
 }
+
+func TestBurstOfUpdatesStaysWithinTheLimitOfSiblings(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		var all sync.WaitGroup
+		for range 200 {
+			all.Go(func() {
+				if _, err := ks.Update(t.Context(), "k", addOne); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		all.Wait()
+	}, siblingsAP)
+}

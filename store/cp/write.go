@@ -286,8 +286,8 @@ func (r *Replica) ConfirmedSessionOwner(ctx context.Context, id uint64) (string,
 }
 
 // LeaseOwner returns to whom a lease belongs, and the keys attached to it, which a Revoke would delete.
-// The owner is "" if the lease has ended, or was granted to nobody in particular. It returns NotFound if
-// the lease may still be granted.
+// The owner is "" if the lease has ended, is the TTL of a key, or was granted to nobody in particular. It
+// returns NotFound if the lease may still be granted.
 func (r *Replica) LeaseOwner(ctx context.Context, id uint64) (owner string, keys []string, err error) {
 	err = r.withRevision(ctx, id, kvstate.NoLease(id), func(v *kvstate.View) (err error) {
 		owner, keys, err = v.Lease(id)

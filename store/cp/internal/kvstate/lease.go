@@ -219,7 +219,8 @@ func (v *View) leaseRow(id uint64) (*logpb.Lease, error) {
 	return l, decodeRow("lease", b, l)
 }
 
-// Lease returns the owner of a lease and its keys. Both are empty if there is no such lease.
+// Lease returns the owner of a lease and its keys. Both are empty if there is no such lease. The TTL of a key
+// has no owner: it belongs to the key, whoever has set it.
 func (v *View) Lease(id uint64) (owner string, keys []string, err error) {
 	l, err := v.leaseRow(id)
 	if err != nil || l == nil {
@@ -228,6 +229,9 @@ func (v *View) Lease(id uint64) (owner string, keys []string, err error) {
 	prefix := v.key(keyAttached, string(numberKey(id)))
 	for key := range v.Scan(prefix, v.key(keyAttached, string(numberKey(id+1))), &err) {
 		keys = append(keys, string(key[len(prefix):]))
+	}
+	if l.Own {
+		return "", keys, err
 	}
 	return l.Owner, keys, err
 }
