@@ -10,43 +10,44 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
-// watchOutage is how long a follower may be without a working stream before Next says so. Elections
-// and restarts take less time.
-const watchOutage = 10 * time.Second
+// A watch with a stream of its own tries to join a feed at growing intervals.
+const minRejoin, maxRejoin = time.Second, time.Minute
 
-// follower receives the changes of one group, from one node after the other, and passes on each
-// change exactly once. It belongs to one goroutine.
+// follower gets the changes of one group into the inbox of a watch, each exactly once. While the watch keeps
+// up, it is a member of a feed. Otherwise it has a stream of its own, which waits for the application. It
+// belongs to one goroutine.
 type follower struct {
+	cursor
 	k     *Keyspace
-	ks    shard.Keyspace
-	group store.GroupID
 	q     store.WatchQuery
-	seen  *Session // the caller's session when the watch began, and everything since
+	inbox *inbox
+	retry reconnector
 
-	begin  uint64   // the revision after which it began
-	next   uint64   // the first revision that was not passed on
-	since  *Session // ap: covers all changes of the group that were passed on or skipped
-	node   string   // of the current stream, or of the last
-	stream *transport.WatchStream
-	wait   time.Duration // before the next attempt to connect; 0 after a stream has worked
-
-	outages   chan error // of the Watch
-	downSince time.Time  // when the last working stream ended, or the outage was last reported; zero while one works
+	member *member                // nil while it has a stream
+	stream *transport.WatchStream // nil while it is a member
+	node   string                 // of the current stream, or of the last
+	rejoin time.Duration          // see minRejoin
 }
 
 // follow establishes a watch of one group. ctx limits that, and life how long the watch goes on.
-func (k *Keyspace) follow(life, ctx context.Context, ks shard.Keyspace, n uint32, q store.WatchQuery, o options) (*follower, error) {
+func (k *Keyspace) follow(life, ctx context.Context, ks shard.Keyspace, n uint32, q store.WatchQuery, o options, in *inbox) (*follower, error) {
 	if ks.Mode == store.CP && o.since != nil {
 		return nil, invalid("a watch of a cp keyspace goes on at a revision", "the one behind the last that was seen, as From")
 	}
-	f := &follower{k: k, ks: ks, group: store.GroupID{Keyspace: ks.ID, Shard: n}, q: q, next: q.From}
+	group := store.GroupID{Keyspace: ks.ID, Shard: n}
+	f := &follower{
+		cursor: cursor{c: k.c, ks: ks, group: group, next: q.From}, k: k, q: q, inbox: in, rejoin: minRejoin,
+		retry: reconnector{c: k.c, keyspace: ks.Name, group: group, report: in.setOutage},
+	}
 	a := access{group: f.group, keys: []needs.Span{needs.SpanOf(position(q))}, level: store.Causal}
 	if q.Key != "" {
 		a.keys[0] = needs.Span{From: q.Key}
@@ -61,17 +62,17 @@ func (k *Keyspace) follow(life, ctx context.Context, ks shard.Keyspace, n uint32
 		}
 		return err
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case ks.Mode == store.AP:
-		if err := f.place(o.since); err != nil {
+	}
+	f.next = cmp.Or(q.From, page.Revision+1)
+	begin := f.next - 1
+	if ks.Mode == store.AP {
+		if begin, err = f.place(o.since); err != nil {
 			return nil, err
 		}
-	default:
-		f.next = cmp.Or(q.From, page.Revision+1)
-		f.begin = f.next - 1
 	}
+	in.put(&update{Change: Change{Group: group, Revision: begin}})
 	return f, f.connect(life, ctx)
 }
 
@@ -81,12 +82,12 @@ func position(q store.WatchQuery) store.Query {
 	return store.Query{Prefix: cmp.Or(q.Key, q.Prefix), Limit: 1, KeysOnly: true, Level: store.Causal}
 }
 
-// place sets what a watch of an ap keyspace begins after.
-func (f *follower) place(since *string) (err error) {
+// place sets what a watch of an ap keyspace begins after, and returns the number of these writes.
+func (f *follower) place(since *string) (begin uint64, err error) {
 	from := f.seen
 	switch {
 	case since != nil:
-		from, err = f.k.c.resumePosition(*since, f.ks.ID)
+		from, err = f.c.resumePosition(*since, f.ks.ID)
 	case f.q.From == 1:
 		from = &Session{}
 	case f.q.From > 1:
@@ -96,13 +97,12 @@ func (f *follower) place(since *string) (err error) {
 		f.since, err = from.forGroup(f.group)
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
+	f.next = 1
 	// The node counts the writes that the session covers. A session with both a number of closed
 	// actors and one of these actors would count its writes twice.
-	f.begin, err = f.since.progress(f.group)
-	f.next = 1
-	return err
+	return f.since.progress(f.group)
 }
 
 // resumePosition returns the session of a token after which a watch of an ap keyspace continues. It returns
@@ -132,136 +132,167 @@ func (c *Client) resumePosition(since string, keyspaceID uint64) (*Session, erro
 }
 
 // run passes on changes until life ends, or an error ends the watch.
-func (f *follower) run(life context.Context, out chan<- update) {
-	begin := update{Change: Change{Group: f.group, Revision: f.begin}}
-	for err := f.hand(life, out, begin); life.Err() == nil; err = f.relay(life, out) {
-		if err == nil {
-			continue // the first stream is open already
+func (f *follower) run(life context.Context) {
+	connect := func(ctx context.Context) error { return f.connect(life, ctx) }
+	for life.Err() == nil {
+		var err error
+		if f.member != nil {
+			err = f.stay(life)
+		} else {
+			err = f.relay(life)
 		}
-		if err = f.reconnect(life, err); err != nil {
-			_ = f.hand(life, out, update{err: f.k.explain(f.k.c.forCaller(life, err))})
-			return
+		if err != nil {
+			err = f.retry.reconnect(life, err, connect)
+		}
+		if err != nil {
+			f.inbox.put(&update{err: f.k.explain(f.c.forCaller(life, err))})
+			break
 		}
 	}
+	f.close()
 }
 
-// reconnect opens a new stream after an error, at another node if possible. It returns an error
-// that ends the watch.
-func (f *follower) reconnect(life context.Context, why error) error {
-	for store.AsError(why).Retryable() {
-		f.noteOutage(why)
-		if err := f.k.c.pause(life, max(f.wait, store.AsError(why).RetryAfter)); err != nil {
-			return err
-		}
-		f.wait = backoff(f.wait)
-		ctx, cancel := context.WithTimeout(life, f.k.c.cfg.Timeout)
-		why = f.connect(life, ctx)
-		cancel()
-		if why == nil {
-			return nil
-		}
+// close leaves the feed, or closes the stream.
+func (f *follower) close() {
+	if f.member != nil {
+		f.member.leave()
 	}
-	return why
+	if f.stream != nil {
+		f.stream.Close()
+	}
+	f.member, f.stream = nil, nil
 }
 
-// noteOutage reports an outage to the Watch once every watchOutage. It does not wait for a call of Next.
-func (f *follower) noteOutage(why error) {
-	if f.downSince.IsZero() {
-		f.downSince = time.Now()
-	}
-	if time.Since(f.downSince) < watchOutage {
-		return
-	}
-	f.downSince = time.Now()
+// errLeftFeed makes a follower connect again.
+var errLeftFeed = &store.Error{Code: store.Unavailable, Msg: "the watch has left its feed"}
+
+// stay waits while the feed delivers the changes, and then until the application has taken enough of them.
+func (f *follower) stay(life context.Context) error {
+	defer f.close()
 	select {
-	case f.outages <- &store.Error{
-		Code: store.Unavailable, Op: "watch", Keyspace: f.ks.Name, Group: f.group, Cause: why,
-		Msg: fmt.Sprintf("no node has served the watch for %v; it keeps trying", watchOutage), Try: "to go on waiting: no change is lost",
-	}:
-	default:
-	}
-}
-
-// endOutage notes that the stream works, and withdraws a report that Next has not returned.
-func (f *follower) endOutage() {
-	if !f.downSince.IsZero() {
-		select {
-		case <-f.outages: //nolint:errcheck // the report is out of date
-		default:
+	case <-life.Done():
+		return store.Expired(life, "a change")
+	case end := <-f.member.removed:
+		if end.err != nil {
+			return end.err
 		}
+		f.retry.worked()
+		return cmp.Or(f.advance(end.after), f.inbox.awaitRoom(life), error(errLeftFeed))
 	}
-	f.wait, f.downSince = 0, time.Time{}
 }
 
-// relay passes on the changes of the stream until that ends.
-func (f *follower) relay(life context.Context, out chan<- update) error {
-	defer f.stream.Close()
-	for {
-		r, err := f.stream.Receive()
+// relay passes on the changes of the stream until that ends. It returns nil if the watch has joined a feed.
+func (f *follower) relay(life context.Context) error {
+	stream := f.stream
+	defer stream.Close()
+	f.stream = nil
+	for tried := time.Now(); ; {
+		r, err := stream.Receive()
 		if err != nil {
 			return transport.AsRead(err)
 		}
-		c, err := protocol.FromChange(r)
+		u, err := updateOf(f.group, r)
 		if err != nil {
 			return err
 		}
-		if f.endOutage(); c.Revision < f.next && (len(c.Events) > 0 || c.Revision+1 < f.next) {
+		f.retry.worked()
+		if u.Revision < f.next && (len(u.Events) > 0 || u.Revision+1 < f.next) {
 			continue // it was passed on before
 		}
-		u := update{
-			Change: Change{Group: f.group, Revision: c.Revision, Events: c.Events}, entry: c.Entry, deps: c.Deps,
-			token: r.GetToken(), since: r.GetSince(),
-		}
-		if err := f.hand(life, out, u); err != nil {
+		if err := f.inbox.awaitRoom(life); err != nil {
 			return err
 		}
-		f.next = c.Revision + 1
-		if err := f.seen.saw(f.k.c, u); err != nil {
+		f.inbox.put(u)
+		if err := f.advance(u); err != nil {
 			return err
 		}
-		if f.since == nil {
-			continue
-		}
-		if err := f.since.passed(f.k.c, u); err != nil {
-			return err
+		if time.Since(tried) >= f.rejoin && f.inbox.keepsUp() {
+			if f.join(life) {
+				return nil
+			}
+			tried, f.rejoin = time.Now(), min(2*f.rejoin, maxRejoin)
 		}
 	}
 }
 
-func (f *follower) hand(life context.Context, out chan<- update, u update) error {
-	select {
-	case out <- u:
-		return nil
-	case <-life.Done():
-		return store.Expired(life, "somebody to take the change")
-	}
-}
-
-// connect opens a stream that begins at f.next.
+// connect joins a feed, or else opens a stream.
 func (f *follower) connect(life, ctx context.Context) error {
-	tok, err := f.seen.encodeFor(f.group)
+	if f.join(ctx) {
+		f.retry.worked()
+		return nil
+	}
+	r, err := f.request(f.q, f.node != "")
 	if err == nil {
-		f.stream, f.node, err = f.k.c.dispatch.watch(life, ctx, f.ks, f.request(tok), f.node)
+		f.stream, f.node, err = f.c.dispatch.watch(life, ctx, f.ks, r, f.node)
 	}
 	return err
 }
 
-func (f *follower) request(tok []byte) *kvpb.WatchRequest {
-	r := protocol.ToWatch(f.q)
-	r.Cluster, r.Keyspace, r.KeyspaceId, r.Shard, r.Token = f.k.c.router.Cluster(), f.ks.Name, f.group.Keyspace, f.group.Shard, tok
-	r.From = f.next
-	if f.since != nil {
-		r.From, r.Since = 0, proto.String(f.since.Token())
+// join tries to join a feed. It leaves half of the time of ctx for opening a stream.
+func (f *follower) join(ctx context.Context) bool {
+	r, err := f.request(f.q, f.node != "")
+	if err != nil || !f.c.router.Topology().Version.Allows(clusterversion.SharedWatches) {
+		return false
 	}
-	if mutant.M26 && f.node != "" {
+	limit := f.c.cfg.Timeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline))
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit/2)
+	defer cancel()
+	f.member = f.c.dispatch.join(ctx, f.ks, r, f.inbox)
+	if f.member != nil {
+		f.rejoin = minRejoin
+	}
+	return f.member != nil
+}
+
+// updateOf returns the change in a message, or the error that ends the watch.
+func updateOf(group store.GroupID, r *kvpb.WatchResponse) (*update, error) {
+	c, err := protocol.FromChange(r)
+	return &update{
+		Change: Change{Group: group, Revision: c.Revision, Events: c.Events}, entry: c.Entry, deps: c.Deps,
+		token: r.GetToken(), since: r.GetSince(), size: keyindex.Size(c.Events),
+	}, err
+}
+
+// cursor is the position of a watch or a feed in a group, from which any member can continue.
+type cursor struct {
+	c     *Client
+	ks    shard.Keyspace
+	group store.GroupID
+	seen  *Session // the caller's session when the watch began, and everything since
+	next  uint64   // the first revision that was not passed on
+	since *Session // ap: covers all changes of the group that were passed on or skipped
+}
+
+// advance moves the cursor behind a change or a notice.
+func (c *cursor) advance(u *update) error {
+	c.next = u.Revision + 1
+	if err := c.seen.saw(c.c, u); err != nil || c.since == nil {
+		return err
+	}
+	return c.since.passed(c.c, u)
+}
+
+// request returns a watch that begins at the cursor. again reports that it replaces a stream.
+func (c *cursor) request(q store.WatchQuery, again bool) (r *kvpb.WatchRequest, err error) {
+	r = protocol.ToWatch(q)
+	r.Cluster, r.Keyspace, r.KeyspaceId, r.Shard = c.c.router.Cluster(), c.ks.Name, c.group.Keyspace, c.group.Shard
+	r.From = c.next
+	if c.since != nil {
+		r.From, r.Since = 0, proto.String(c.since.Token())
+	}
+	if mutant.M26 && again {
 		r.From, r.Since = 0, nil
 	}
-	return r
+	r.Token, err = c.seen.encodeFor(c.group)
+	return r, err
 }
 
 // passed adds a change to what the watch has passed, which covers everything that it has read of the
 // group.
-func (s *Session) passed(c *Client, u update) error {
+func (s *Session) passed(c *Client, u *update) error {
 	if u.since != "" {
 		return s.Join(u.since)
 	}
@@ -273,7 +304,7 @@ func (s *Session) passed(c *Client, u update) error {
 }
 
 // saw adds a change to the session.
-func (s *Session) saw(c *Client, u update) error {
+func (s *Session) saw(c *Client, u *update) error {
 	if s.own != nil {
 		for _, e := range u.Events {
 			s.own.note(u.Group, []needs.Span{{From: e.Key}}, needs.Need{Read: u.entry})

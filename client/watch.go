@@ -23,28 +23,16 @@ type Change struct {
 
 // Watch is a watch in progress. It belongs to one goroutine, but for Close.
 type Watch struct {
-	c        *Client
-	session  *Session
-	since    *Session // ap: covers all changes that were returned or skipped, and those before the watch
-	progress bool
-	updates  chan update
-	outages  chan error // holds the latest report of a follower that reaches no node
-	err      error      // that has ended it
+	c       *Client
+	session *Session
+	since   *Session // ap: covers all changes that were returned or skipped, and those before the watch
+	inbox   *inbox
+	err     error // that has ended it
 
 	parent  context.Context // given to Keyspace.Watch
 	life    context.Context // ends with parent, with the client, and by end
 	end     context.CancelFunc
 	running sync.WaitGroup
-}
-
-// update is a change with what the session must remember of it, or the error that ends the watch.
-type update struct {
-	Change
-	entry store.Entry
-	deps  store.Deps
-	token []byte // of a watch with Config.At
-	since string // of a watch of an ap keyspace with Config.At
-	err   error
 }
 
 // Watch follows the changes of a key, of a prefix, or of the whole keyspace. When it returns, the
@@ -85,15 +73,15 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 		}
 		return nil, err
 	}
-	w := &Watch{c: k.c, session: o.session, progress: o.progress, updates: make(chan update), outages: make(chan error, 1)}
+	w := &Watch{c: k.c, session: o.session, inbox: followers[0].inbox}
 	w.parent, w.life, w.end = ctx, life, end
 	if err := w.begin(followers); err != nil {
 		end()
+		closeAll(followers)
 		return nil, k.explain(err)
 	}
 	for _, f := range followers {
-		f.outages = w.outages
-		k.c.tasks.GoLoop(&w.running, func() { f.run(life, w.updates) })
+		k.c.tasks.GoLoop(&w.running, func() { f.run(life) })
 	}
 	return w, nil
 }
@@ -132,12 +120,26 @@ func (k *Keyspace) followers(life, ctx context.Context, q store.WatchQuery, o op
 			return err
 		}
 		list = make([]*follower, len(groups))
-		return parallel(len(groups), func(i int) (err error) {
-			list[i], err = k.follow(life, ctx, ks, groups[i], q, o)
+		in := newInbox(o.progress)
+		err = parallel(len(groups), func(i int) (err error) {
+			list[i], err = k.follow(life, ctx, ks, groups[i], q, o, in)
 			return err
 		})
+		if err != nil {
+			closeAll(list)
+		}
+		return err
 	})
 	return list, err
+}
+
+// closeAll closes followers that do not run. Some may be nil.
+func closeAll(list []*follower) {
+	for _, f := range list {
+		if f != nil {
+			f.close()
+		}
+	}
 }
 
 // watched returns the groups of a watch.
@@ -166,22 +168,18 @@ func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, err
 // the group no longer has the next changes; NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
 func (w *Watch) Next(ctx context.Context) (Change, error) {
 	for w.checkEnded(); w.err == nil; w.checkEnded() {
+		u, outage := w.inbox.take()
+		if outage != nil {
+			return Change{}, outage
+		}
+		if u != nil {
+			if w.take(ctx, u); w.err == nil && (len(u.Events) > 0 || w.inbox.progress) {
+				return w.changeOf(u), nil
+			}
+			continue
+		}
 		select {
-		case u := <-w.updates:
-			w.take(u)
-			if w.since == nil { // on ap the token of the session may be the Since of another watch
-				w.c.compactIfDue(ctx, w.session, 0)
-			} else {
-				w.c.compactIfDue(ctx, w.session, u.Group.Keyspace)
-			}
-			if w.err == nil && (len(u.Events) > 0 || w.progress) {
-				if w.since != nil {
-					u.Resume = w.since.Token()
-				}
-				return u.Change, nil
-			}
-		case err := <-w.outages:
-			return Change{}, err
+		case <-w.inbox.filled:
 		case <-w.life.Done():
 		case <-ctx.Done():
 			if w.checkEnded(); w.err == nil { // ctx may be that of the watch
@@ -211,7 +209,8 @@ func (w *Watch) checkEnded() {
 	w.err = &store.Error{Code: store.Canceled, Op: "watch", Cause: cause}
 }
 
-func (w *Watch) take(u update) {
+// take adds an update to the sessions of the watch, or sets err.
+func (w *Watch) take(ctx context.Context, u *update) {
 	if w.checkEnded(); w.err != nil {
 		return // u.err may be a consequence of that
 	}
@@ -224,9 +223,23 @@ func (w *Watch) take(u update) {
 	if w.err == nil && w.since != nil {
 		_, w.err = w.since.encode() // fails if Resume would be too long
 	}
-	if w.err != nil {
+	switch {
+	case w.err != nil:
 		w.end()
+	case w.since == nil:
+		w.c.compactIfDue(ctx, w.session, 0)
+	default: // on ap the token of the session may be the Since of another watch
+		w.c.compactIfDue(ctx, w.session, u.Group.Keyspace)
 	}
+}
+
+// changeOf returns an update that was taken, as the application gets it.
+func (w *Watch) changeOf(u *update) Change {
+	c := Change{Group: u.Group, Revision: u.Revision, Events: u.ownEvents()}
+	if w.since != nil {
+		c.Resume = w.since.Token()
+	}
+	return c
 }
 
 // Close ends the watch and returns when its goroutines have ended.

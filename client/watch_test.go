@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
@@ -29,7 +30,9 @@ type feed struct {
 	since  []store.Entry
 }
 
+// feed makes the nodes serve watches. Each has a stream of its own, because only real replicas can share one.
 func (w *cluster) feed() *feed {
+	w.setVersion(clusterversion.SharedWatches.Since()-1, 0)
 	f := &feed{last: 3, more: make(chan struct{})}
 	w.each(func(n *node) {
 		n.scan = func(store.GroupID, store.Query) (store.Page, error) {

@@ -32,6 +32,7 @@ const (
 	Balancing
 	LockLeases
 	FirstRevision
+	SharedWatches
 )
 
 var table = [...]struct {
@@ -49,6 +50,7 @@ var table = [...]struct {
 	Balancing:        {2, "balancing replicas"},
 	LockLeases:       {3, "keeping the lease of a lock when somebody deletes its key"},
 	FirstRevision:    {3, "high revisions in a keyspace whose name was deleted before"},
+	SharedWatches:    {3, "one stream for many watches of a Go client"},
 }
 
 // Allows reports whether a cluster of version v may use f.

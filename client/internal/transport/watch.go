@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -19,31 +20,64 @@ const WatchSilence = 5 * time.Second
 
 var watchDesc = grpc.StreamDesc{StreamName: "Watch", ServerStreams: true}
 
-// WatchStream is the stream of one watch from a node.
-type WatchStream struct {
+// stream is a stream of changes from a node.
+type stream struct {
 	grpc.ClientStream
 	Close context.CancelFunc // ends the stream
 	quiet *time.Timer
 }
 
-// OpenWatch opens a stream and waits until the watch is established. ctx limits that, and life the
+// open opens the stream and calls begin, which exchanges the first messages. ctx limits that, and life the
 // duration of the stream.
-func (cc *Conn) OpenWatch(life, ctx context.Context, method string, r *kvpb.WatchRequest) (*WatchStream, Reach, error) {
-	r.User = protocol.UserOf(life)
+func (s *stream) open(life, ctx context.Context, cc *Conn, desc *grpc.StreamDesc, method string, begin func() (Reach, error)) (Reach, error) {
 	life, end := context.WithCancel(life)
 	inTime := context.AfterFunc(ctx, end)
-	raw, err := cc.NewStream(life, &watchDesc, method)
+	raw, err := cc.NewStream(life, desc, method)
 	if err != nil {
 		end()
-		return nil, Unsent, cc.Unreachable(err)
+		return Unsent, cc.Unreachable(err)
 	}
-	s := &WatchStream{ClientStream: raw, Close: end, quiet: time.AfterFunc(WatchSilence, end)}
-	came, err := s.begin(r)
+	*s = stream{ClientStream: raw, Close: end, quiet: time.AfterFunc(WatchSilence, end)}
+	came, err := begin()
 	if !inTime() && err == nil {
 		err = store.Expired(ctx, "the watch to begin")
 	}
 	if err != nil {
 		end()
+	}
+	return came, err
+}
+
+// exchange sends a request and receives the next message.
+func (s *stream) exchange(request, response proto.Message) error {
+	if err := s.SendMsg(request); err != nil && !errors.Is(err, io.EOF) { // after io.EOF, RecvMsg returns the reason
+		return protocol.FromStatus(err)
+	}
+	return s.receive(response)
+}
+
+func (s *stream) receive(m proto.Message) error {
+	s.quiet.Reset(WatchSilence)
+	defer s.quiet.Stop()
+	switch err := s.RecvMsg(m); {
+	case errors.Is(err, io.EOF):
+		return &store.Error{Code: store.Unavailable, Op: "watch", Msg: "the node ended the watch without a word"}
+	case err != nil:
+		return protocol.FromStatus(err)
+	}
+	return nil
+}
+
+// WatchStream is the stream of one watch from a node.
+type WatchStream struct{ stream }
+
+// OpenWatch opens a stream and waits until the watch is established. ctx limits that, and life the
+// duration of the stream.
+func (cc *Conn) OpenWatch(life, ctx context.Context, method string, r *kvpb.WatchRequest) (*WatchStream, Reach, error) {
+	r.User = protocol.UserOf(life)
+	s := new(WatchStream)
+	came, err := s.open(life, ctx, cc, &watchDesc, method, func() (Reach, error) { return s.begin(r) })
+	if err != nil {
 		return nil, came, err
 	}
 	return s, came, nil
@@ -51,15 +85,12 @@ func (cc *Conn) OpenWatch(life, ctx context.Context, method string, r *kvpb.Watc
 
 // begin sends the request and waits for the first message, which has no events.
 func (s *WatchStream) begin(r *kvpb.WatchRequest) (Reach, error) {
-	if err := s.SendMsg(r); err != nil && !errors.Is(err, io.EOF) {
-		return Unanswered, protocol.FromStatus(err)
-	}
-	_ = s.CloseSend() // never fails: RecvMsg returns the reason
-	first, err := s.Receive()
-	if err != nil {
+	first := new(kvpb.WatchResponse)
+	if err := s.exchange(r, first); err != nil {
 		return Unanswered, err
 	}
-	if _, err = protocol.FromChange(first); err == nil && first.GetKeyspaceId() != r.GetKeyspaceId() {
+	_, err := protocol.FromChange(first)
+	if err == nil && first.GetKeyspaceId() != r.GetKeyspaceId() {
 		// A node that serves calls of clients with Config.At finds the keyspace by its name.
 		err = &store.Error{Code: store.NoSuchKeyspace, Op: "watch", Keyspace: r.GetKeyspace(), Msg: "the keyspace was deleted, and another has its name now"}
 	}
@@ -68,14 +99,6 @@ func (s *WatchStream) begin(r *kvpb.WatchRequest) (Reach, error) {
 
 // Receive returns the next message. It fails if the node was silent for too long.
 func (s *WatchStream) Receive() (*kvpb.WatchResponse, error) {
-	s.quiet.Reset(WatchSilence)
-	defer s.quiet.Stop()
 	r := new(kvpb.WatchResponse)
-	switch err := s.RecvMsg(r); {
-	case errors.Is(err, io.EOF):
-		return nil, &store.Error{Code: store.Unavailable, Op: "watch", Msg: "the node ended the watch without a word"}
-	case err != nil:
-		return nil, protocol.FromStatus(err)
-	}
-	return r, nil
+	return r, s.receive(r)
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -17,7 +18,7 @@ import (
 const (
 	eventTime  = 10 * time.Second // for a client to read events
 	heartbeat  = 10 * time.Second // between messages that keep a connection open
-	checkUsers = time.Second      // between checks that the user may still connect
+	checkUsers = time.Second / 2  // between checks that the user may still connect, at the next change or notice
 	// maxSilence is how long a watch may go without a change or a progress notice, which replicas send every
 	// second. The client needs less than this to replace a replica that hangs.
 	maxSilence = 8 * time.Second
@@ -75,19 +76,19 @@ func (s *eventStream) next(ctx context.Context, w *client.Watch) (client.Change,
 // run sends events until the client has gone, stops reading or may not connect any more, or a watch fails.
 func (s *eventStream) run(ctx context.Context) {
 	s.writeProgress()
-	beat, check := time.NewTicker(heartbeat), time.NewTicker(checkUsers)
+	beat, checked := time.NewTicker(heartbeat), time.Now()
 	defer beat.Stop()
-	defer check.Stop()
 	for err := error(nil); s.flush() && err == nil; {
 		select {
 		case c := <-s.changes:
-			if err = c.err; err == nil {
+			if err = c.err; time.Since(checked) >= checkUsers {
+				checked, err = time.Now(), cmp.Or(s.recheck(), err)
+			}
+			if err == nil {
 				s.write(c.Change)
 			}
 		case <-beat.C:
 			s.writeProgress()
-		case <-check.C:
-			err = s.recheck()
 		case <-ctx.Done():
 			return
 		}
@@ -143,6 +144,9 @@ func (s *eventStream) writeProblem(err error) {
 // flush sends the events, and reports whether the client has read them. If there is no memory for them, it
 // sends a problem in their place.
 func (s *eventStream) flush() bool {
+	if s.out.Len() == 0 {
+		return true
+	}
 	s.writeUntil(time.Now().Add(eventTime))
 	account, ok := s.hold(int64(s.out.Len()), (*call).writeUntil)
 	defer account.Close()

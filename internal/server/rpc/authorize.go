@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -112,14 +112,14 @@ func (p *place) target() auth.Target {
 }
 
 // authorizeWatch checks the whole range of a watch.
-func (s *kv) authorizeWatch(ctx context.Context, at *place, r *kvpb.WatchRequest) error {
+func (s *kv) authorizeWatch(ctx context.Context, at *place, user string, r keyindex.Range) error {
 	of := at.target()
-	if r.GetKey() != "" {
-		of.Key = r.GetKey()
+	if r.Prefix {
+		of.Range = scan.RangeOf(store.Query{Prefix: r.Text})
 	} else {
-		of.Range = scan.RangeOf(store.Query{Prefix: r.GetPrefix()})
+		of.Key = r.Text
 	}
-	return s.cfg.authorize(ctx, r.GetUser(), auth.Read, of)
+	return s.cfg.authorize(ctx, user, auth.Read, of)
 }
 
 // rightsOf returns the rights that an operation needs to its key. The default is both rights, because

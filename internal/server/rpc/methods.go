@@ -34,6 +34,7 @@ var requirements = map[string]requirement{
 	kvpb.KV_Read_FullMethodName:     {checkedByHandler: true},
 	kvpb.KV_Write_FullMethodName:    {checkedByHandler: true},
 	kvpb.KV_Watch_FullMethodName:    {checkedByHandler: true},
+	kvpb.KV_Feed_FullMethodName:     {checkedByHandler: true},
 	kvpb.KV_Many_FullMethodName:     {checkedByHandler: true},
 	kvpb.KV_Topology_FullMethodName: {},
 

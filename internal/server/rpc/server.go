@@ -207,7 +207,8 @@ func (c Config) answerUnary(ctx context.Context, req any, info *grpc.UnaryServer
 
 func (c Config) answerStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
 	defer func() { err = protocol.Status(c.recovered(stream.Context(), recover(), err)) }()
-	if info.FullMethod == kvpb.KV_Watch_FullMethodName || info.FullMethod == kvpb.Front_Watch_FullMethodName {
+	switch info.FullMethod {
+	case kvpb.KV_Watch_FullMethodName, kvpb.KV_Feed_FullMethodName, kvpb.Front_Watch_FullMethodName:
 		stream = watchStream{stream}
 	}
 	ctx, named := withIncarnation(stream.Context())

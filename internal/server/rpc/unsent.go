@@ -101,8 +101,14 @@ func chargeUnary(ctx context.Context, answer any) any {
 // ends the watch with that error.
 type watchStream struct{ grpc.ServerStream }
 
+// watchMessage is a response of Watch or Feed.
+type watchMessage interface {
+	proto.Message
+	GetError() *kvpb.Error
+}
+
 func (s watchStream) SendMsg(m any) error {
-	if change, ok := m.(*kvpb.WatchResponse); ok && change.GetError() == nil {
+	if change, ok := m.(watchMessage); ok && change.GetError() == nil {
 		if m, ok = charge(s.Context(), change); !ok {
 			return budget.Refused()
 		}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -16,6 +17,14 @@ import (
 
 // maxWatches is how many watches a node serves at a time.
 const maxWatches = 10_000
+
+func tooManyWatches() error {
+	return &store.Error{
+		Code: store.Overloaded, RetryAfter: time.Second,
+		Msg: fmt.Sprintf("this node serves %d watches, which is the limit", maxWatches),
+		Try: "another member of the group, or fewer watches of larger ranges",
+	}
+}
 
 // watchSessionWait is how long the start of a watch waits for what the session's mark stands for.
 const watchSessionWait = 5 * time.Second
@@ -28,7 +37,7 @@ func (s *kv) Watch(r *kvpb.WatchRequest, stream grpc.ServerStreamingServer[kvpb.
 	place := brought(stream.Context())
 	ctx, traced := s.cfg.begin(protocol.FromTrace(stream.Context(), place), place, "kv.node.", "watch")
 	at, err := s.find(ctx, r, r.GetKey())
-	allowed := func() error { return s.authorizeWatch(ctx, &at, r) }
+	allowed := func() error { return s.authorizeWatch(ctx, &at, r.GetUser(), keyindex.RangeOf(protocol.FromWatch(r))) }
 	if err == nil {
 		err = allowed()
 	}
@@ -58,10 +67,7 @@ func (s *kv) Watch(r *kvpb.WatchRequest, stream grpc.ServerStreamingServer[kvpb.
 func (s *kv) watch(stream grpc.ServerStreamingServer[kvpb.WatchResponse], at *place, allowed func() error, open func() (store.Changes, store.Change, error)) error {
 	if s.traffic.Watches.Add(1) > maxWatches {
 		s.traffic.Watches.Add(-1)
-		return &store.Error{
-			Code: store.Overloaded, RetryAfter: time.Second,
-			Msg: fmt.Sprintf("this node serves %d watches, which is the limit", maxWatches), Try: "another member of the group, or fewer watches of larger ranges",
-		}
+		return tooManyWatches()
 	}
 	defer s.traffic.Watches.Add(-1)
 	changes, begin, err := open()
