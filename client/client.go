@@ -178,6 +178,7 @@ type Client struct {
 	replaced  atomic.Pointer[store.Error] // ClusterReplaced, once that has ended the client
 
 	session      atomic.Pointer[Session] // of calls that name no other
+	marks        marks                   // for mirrors
 	seen         seen                    // for LastSeen
 	absent       absentReads
 	ownRefusedAt atomic.Pointer[time.Time] // when local last refused a read that needs no quorum; nil: never

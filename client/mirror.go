@@ -49,16 +49,18 @@ type Mirror struct {
 	mu       sync.RWMutex // guards the following fields and the groups
 	bytes    int          // of the items of all groups
 	scanning int          // bytes of the scans in progress
+	changed  signal       // fires when items have changed
+	moved    signal       // fires when the mark of a group has
 }
 
 // mirrorGroup is the copy of one group.
 type mirrorGroup struct {
 	items   map[string]Item // the slices of an item are never changed
 	bytes   int
-	scanned string    // token of the session that scanned the items
-	at      mark      // the state that the items show; its time is zero without a proof
-	pending *mark     // a later state that the watch has not reached yet
-	loaded  time.Time // when the scan ended
+	scanned string // token of the session that scanned the items
+	at      mark   // the state that the items show; its time is zero without a proof
+	pending *mark  // a later state that the watch has not reached yet
+	epoch   uint64 // cp: of the scan
 }
 
 // Mirror scans the keys with a prefix and returns a copy that follows their changes, until ctx ends
@@ -189,7 +191,7 @@ func (m *Mirror) load(ctx context.Context, n uint32, session *Session) error {
 	if session, err = session.forGroup(m.groupID(n)); err != nil {
 		return err
 	}
-	fresh := mirrorGroup{items: make(map[string]Item), scanned: session.Token()}
+	fresh := mirrorGroup{items: make(map[string]Item), scanned: session.Token(), epoch: m.epochOf(s.scan.parts[0].page)}
 	fresh.at = mark{revision: s.Revision(), token: fresh.scanned}
 	if proof := s.scan.parts[0].page.Proof; proof.Fresh {
 		fresh.at.time = began.Add(-proof.Staleness)
@@ -210,8 +212,9 @@ func (m *Mirror) load(ctx context.Context, n uint32, session *Session) error {
 	if err := m.grow(fresh.bytes - m.groups[n].bytes); err != nil {
 		return err
 	}
-	fresh.loaded = time.Now()
 	*m.groups[n] = fresh
+	m.changed.fire()
+	m.moved.fire()
 	return nil
 }
 
@@ -292,6 +295,9 @@ func (m *Mirror) apply(n uint32, change Change) error {
 		}
 	}
 	g.bytes, g.at.revision, g.at.token = g.bytes+delta, change.Revision, change.Resume
+	if len(after) > 0 {
+		m.changed.fire()
+	}
 	m.advance(n)
 	return nil
 }

@@ -195,3 +195,44 @@ func TestCanceledMirrorIsNotRetryable(t *testing.T) {
 		wantEnded(t, "deadline", late.Err(), store.Canceled, context.DeadlineExceeded)
 	}, plainCP)
 }
+
+func TestMirrorsShareTheirStreamAndTheProofOfTheirAge(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, _ *client.Keyspace) {
+		app := openCounting(t, c)
+		var m *client.Mirror
+		for i := range 100 {
+			m = openMirror(t, app.Keyspace("ks"), client.MirrorConfig{Prefix: fmt.Sprint(i, "/")})
+		}
+		app.scans.Store(0)
+		wantRecent(t, m)
+		if streams, reads := app.streams.Load(), app.scans.Load(); streams != 1 || reads > 30 {
+			t.Errorf("100 mirrors have opened %d streams, and made %d reads in 6 s", streams, reads)
+		}
+	}, plainCP, plainAP)
+}
+
+func TestMirrorTellsOfChangesAndOfItsEnd(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
+		m := openMirror(t, ks, client.MirrorConfig{Prefix: "a/"})
+		changed := m.Changed()
+		for _, writer := range []*client.Client{c.Client(), c.At("n2")} {
+			must(t, m.Await(within(t, 5*time.Second), putText(t, writer.Keyspace("ks"), "other", "v")))
+		}
+		select {
+		case <-changed:
+			t.Error("a write outside the prefix counts as a change")
+		case <-m.Done():
+			t.Error("the mirror has ended")
+		default:
+		}
+		for i := range 20 {
+			must(t, m.Await(within(t, 500*time.Millisecond), putText(t, ks, "a/k", fmt.Sprint(i))))
+			wantMirrored(t, m, fmt.Sprint("a/k=", i))
+		}
+		<-changed
+		wantCode(t, m.Await(t.Context(), client.Result{}), store.Invalid)
+		must(t, c.Client().DeleteKeyspace(t.Context(), "ks"))
+		<-m.Done()
+		wantCode(t, m.Err(), store.NoSuchKeyspace)
+	}, plainCP, plainAP, shardedCP, shardedAP)
+}

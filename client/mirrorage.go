@@ -2,14 +2,18 @@ package client
 
 import (
 	"math"
+	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 
 const (
 	markInterval = time.Second            // between the reads that prove the age
 	markBound    = 500 * time.Millisecond // of these reads
+	markShared   = 250 * time.Millisecond // for how long other mirrors of the client use such a read
 )
 
 // mark is a state of a group that includes all writes acknowledged before a time.
@@ -17,14 +21,53 @@ type mark struct {
 	time     time.Time
 	revision uint64 // cp
 	token    string // ap
+	epoch    uint64 // cp: of a mark that was read
+}
+
+// marks has the latest read of each group, so that the load of a node does not grow with the number of mirrors.
+type marks struct {
+	mu    sync.Mutex
+	reads map[feedKey]*markRead
+}
+
+// markRead is a read of a mark. Its result is set when done is closed.
+type markRead struct {
+	done chan struct{}
+	mark mark
+	err  error
+}
+
+// get returns the result of a read that is in progress or has just ended, or else calls read.
+func (ms *marks) get(key feedKey, read func() (mark, error)) *markRead {
+	ms.mu.Lock()
+	r, shared := ms.reads[key]
+	if !shared {
+		if ms.reads == nil {
+			ms.reads = make(map[feedKey]*markRead)
+		}
+		r = &markRead{done: make(chan struct{})}
+		ms.reads[key] = r
+	}
+	ms.mu.Unlock()
+	if shared {
+		return r
+	}
+	r.mark, r.err = read()
+	close(r.done)
+	time.AfterFunc(markShared, func() {
+		ms.mu.Lock()
+		defer ms.mu.Unlock()
+		delete(ms.reads, key)
+	})
+	return r
 }
 
 // Age returns how old the copy may be: later reads of the mirror show every write that was
 // acknowledged more than Age ago. It returns the largest Duration if there is no such proof.
 //
-// The proof is a bounded read of each group every second. So Age is up to three seconds in a healthy
-// cluster, although changes arrive at once. It grows while a cp group has no leader, while any
-// replica of an ap group is unreachable, and after the mirror has ended.
+// The proof is a bounded read of each group every second, which the mirrors of a client share. So Age
+// is up to three seconds in a healthy cluster, although changes arrive at once. It grows while a cp group has no
+// leader, while any replica of an ap group is unreachable, and after the mirror has ended.
 func (m *Mirror) Age() time.Duration {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -62,28 +105,46 @@ func (m *Mirror) mark(n uint32) error {
 	if g.pending != nil && time.Since(g.pending.time) < mirrorSilence {
 		return nil
 	}
-	session, err := m.k.c.ResumeSession(g.scanned) // makes the read fail after a restore
-	if err != nil {
-		return err
-	}
-	began := time.Now()
-	q := position(store.WatchQuery{Prefix: m.cfg.Prefix})
-	page, err := m.k.Read(m.life, q, InGroup(n), In(session), Bounded(markBound), WithTimeout(m.k.c.cfg.Timeout))
-	if err != nil {
-		return err
+	r := m.k.c.marks.get(feedKey{group: m.groupID(n), user: protocol.UserOf(m.life)}, func() (mark, error) { return m.readMark(n) })
+	select {
+	case <-r.done:
+	case <-m.life.Done():
+		return store.Expired(m.life, "the state of the group")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if page.Proof.Group == m.groupID(n) && m.groups[n].loaded.Equal(g.loaded) {
-		m.groups[n].pending = &mark{time: began.Add(-markBound), revision: page.Revision, token: session.Token()}
+	// After a restore the revisions of the group say nothing about the items, until they are scanned again.
+	if r.err == nil && r.mark.epoch == m.groups[n].epoch {
+		m.groups[n].pending = &r.mark
 		m.advance(n)
 	}
-	return nil
+	return r.err
+}
+
+// readMark reads the present state of a group.
+func (m *Mirror) readMark(n uint32) (mark, error) {
+	began, session := time.Now(), &Session{isBranch: true}
+	q := position(store.WatchQuery{Prefix: m.cfg.Prefix})
+	page, err := m.k.Read(m.life, q, InGroup(n), In(session), Bounded(markBound), WithTimeout(m.k.c.cfg.Timeout))
+	if err == nil && page.Proof.Group != m.groupID(n) {
+		err = m.replaced()
+	}
+	return mark{time: began.Add(-markBound), revision: page.Revision, token: session.Token(), epoch: m.epochOf(page)}, err
+}
+
+// epochOf returns the epoch of a page on cp, and 0 on ap.
+func (m *Mirror) epochOf(page store.Page) uint64 {
+	components, _ := token.DecodeEntry(page.Entry) // the session has decoded it
+	if m.ks.Mode != store.CP || len(components) == 0 {
+		return 0
+	}
+	return components[0].ID
 }
 
 // advance takes the time of a group's pending mark once its items include the mark. The caller holds
 // mu.
 func (m *Mirror) advance(n uint32) {
+	defer m.moved.fire()
 	g := m.groups[n]
 	if g.pending == nil || !m.includes(n, g.at, *g.pending) {
 		return

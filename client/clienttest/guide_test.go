@@ -68,14 +68,15 @@ func Follow(ctx context.Context, ks *client.Keyspace, prefix string, handle func
 	}
 }
 
-// Flags returns a function that tells whether a feature is on, without a request.
-func Flags(ctx context.Context, config *client.Keyspace) (func(name string) bool, error) {
+// Flags returns a function that tells whether a feature is on, without a request. During an outage it
+// keeps the last answer. It also returns an error once the flags are no longer followed.
+func Flags(ctx context.Context, config *client.Keyspace) (func(name string) (bool, error), error) {
 	flags, err := config.Mirror(ctx, client.MirrorConfig{Prefix: "flags/"})
 	if err != nil {
 		return nil, err
 	}
-	return func(name string) bool {
-		return flags.Age() < time.Minute && string(flags.Get("flags/"+name).Value) == "on"
+	return func(name string) (bool, error) {
+		return string(flags.Get("flags/"+name).Value) == "on", flags.Err()
 	}, nil
 }
 
@@ -199,8 +200,19 @@ func TestGuideFlagsFollowTheKeyspace(t *testing.T) {
 		must(t, err)
 		put(t, c.Client(), "ks", "flags/dark", "on")
 		time.Sleep(time.Second)
-		if !on("dark") || on("other") {
-			t.Errorf("dark is %v, other %v", on("dark"), on("other"))
+		if other, err := on("other"); other || err != nil {
+			t.Errorf("a flag that was never set is %v, %v", other, err)
+		}
+		c.Kill("n1")
+		c.Kill("n2")
+		time.Sleep(2 * time.Minute)
+		if dark, err := on("dark"); !dark || err != nil {
+			t.Errorf("during an outage the flag is %v, %v", dark, err)
+		}
+		must(t, c.Client().Close())
+		time.Sleep(time.Second)
+		if dark, err := on("dark"); !dark || !errors.Is(err, client.ErrClosed) {
+			t.Errorf("after the end the flag is %v, %v", dark, err)
 		}
 	})
 }
