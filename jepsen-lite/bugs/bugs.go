@@ -39,6 +39,7 @@ const (
 	Unsynced Need = "no fsync"
 	Users    Need = "users"
 	Backups  Need = "backups"
+	Watches  Need = "many watches"
 )
 
 // Plan is a workload, the faults, and the configuration of the nodes.
@@ -50,6 +51,7 @@ type Plan struct {
 	Unsynced bool          `json:"unsynced"`          // ap keyspaces acknowledge writes before they are synced
 	Users    bool          `json:"users,omitempty"`   // the clients are users with rights only to their own keys
 	Backups  bool          `json:"backups,omitempty"` // backups are saved during the load, and judged
+	Watches  int           `json:"watches,omitempty"` // further watches in one shared client
 }
 
 // Pace is the length of a run and its operations per second.
@@ -92,7 +94,10 @@ func (p Pace) or(q Pace) Pace {
 // Needs returns the needs of the plan.
 func (p Plan) Needs() []Need {
 	var needs []Need
-	for need, has := range map[Need]bool{Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users, Backups: p.Backups} {
+	for need, has := range map[Need]bool{
+		Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users, Backups: p.Backups,
+		Watches: p.Watches > 0,
+	} {
 		if has {
 			needs = append(needs, need)
 		}
@@ -116,6 +121,8 @@ func (p Plan) Without(need Need) Plan {
 		p.Users = false
 	case Backups:
 		p.Backups = false
+	case Watches:
+		p.Watches = 0
 	}
 	return p
 }
@@ -143,7 +150,7 @@ func (p Plan) String() string {
 // Options returns the options of a scenario that runs the plan.
 func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	o := scenario.Options{
-		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed},
+		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed, Watches: p.Watches},
 		Faults: p.Faults, Durability: store.Fsync, Users: p.Users, Backups: p.Backups,
 	}
 	if p.Unsynced {

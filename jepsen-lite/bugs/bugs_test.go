@@ -60,6 +60,9 @@ func TestRowsCanBeRun(t *testing.T) {
 		if slices.ContainsFunc(row.Plan.Faults, nemesis.Restores) {
 			judges = append(judges, "restore")
 		}
+		if row.Plan.Watches > 0 {
+			judges = append(judges, "watch")
+		}
 		if row.Plan.Backups {
 			judges = append(judges, "backup")
 		}

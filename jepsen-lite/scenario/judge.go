@@ -59,6 +59,9 @@ func (r *Recording) Judge() (Outcome, error) {
 // If the run allows such losses, claims leaves out the checkers that would report them.
 func (o Options) claims() []string {
 	claims := o.Entry.Claims(o.Load.Workload)
+	if o.Load.Watches > 0 && !slices.Contains(claims, "watch") {
+		claims = append(claims, "watch")
+	}
 	onlyLocks := slices.Equal(claims, []string{"exclusion"}) // availability does not judge calls on locks
 	if len(o.Faults) > 0 && !onlyLocks && !slices.Contains(claims, "availability") {
 		claims = append(claims, "availability")

@@ -209,6 +209,9 @@ func (o Options) about(nodes int) report.Run {
 	if o.Load.ValueSize > 0 {
 		command = append(command, "--value-size", strconv.Itoa(o.Load.ValueSize))
 	}
+	if o.Load.Watches > 0 {
+		command = append(command, "--watches", strconv.Itoa(o.Load.Watches))
+	}
 	command = append(command, o.Flags...)
 	return report.Run{
 		Title: title, Began: time.Now(),

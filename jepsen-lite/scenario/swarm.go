@@ -25,6 +25,7 @@ type Combination struct {
 	Entry      workload.Entry
 	Groups     uint32
 	ValueSize  int
+	Watches    int
 	Durability store.Durability
 	Duration   time.Duration // long enough for each fault to happen
 	// FinishUpgrade starts the cluster at cluster version 1, and finishes its upgrade among the faults.
@@ -41,6 +42,7 @@ var (
 const (
 	maxSwarmFaults = 4
 	swarmReplicas  = 3 // if not every node has one
+	swarmWatches   = 200
 	minSwarmTime   = 20 * time.Second
 	maxSwarmTime   = time.Minute
 )
@@ -76,6 +78,9 @@ func draw(seed int64, first string) Combination {
 	c.Users, c.ValueSize = c.Processes && rng.IntN(3) > 0, []int{0, 0, 0, 512, 4 << 10}[rng.IntN(5)]
 	c.drawStorage(seed)
 	c.Backups = rand.New(rand.NewPCG(uint64(seed), 0x6261636b7570)).IntN(3) == 0 // its own source: see drawStorage
+	if workload.TakesWatches(c.Workload) && c.Entry != workload.Redis {
+		c.Watches = swarmWatches * rand.New(rand.NewPCG(uint64(seed), 0x77617463686573)).IntN(2)
+	}
 	if c.Workload == "register" {
 		c.Groups = 1 << rng.IntN(4)
 	}

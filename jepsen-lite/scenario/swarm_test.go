@@ -29,6 +29,7 @@ func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
 			}
 		}
 		drawn["backups"] = drawn["backups"] || c.Backups
+		drawn["watches"] = drawn["watches"] || c.Watches > 0
 		if c.Replicas > 0 {
 			drawn["fewer replicas"] = true
 		}
@@ -36,7 +37,7 @@ func TestSwarmDrawsEveryWorkloadAndFault(t *testing.T) {
 			drawn[name] = true
 		}
 	}
-	for _, name := range slices.Concat(workload.Names, nemesis.Names, workload.EntryNames, []string{"fewer replicas", "backups"}) {
+	for _, name := range slices.Concat(workload.Names, nemesis.Names, workload.EntryNames, []string{"fewer replicas", "backups", "watches"}) {
 		if drawn[name] == slices.Contains(neverDrawn, name) {
 			t.Errorf("%s was drawn: %v", name, drawn[name])
 		}

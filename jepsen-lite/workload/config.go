@@ -25,6 +25,8 @@ type Config struct {
 	Timeout   time.Duration    // of one operation; 1 s if zero
 	Seed      int64            // of all random choices
 	ValueSize int              // least number of bytes of the value of a put; see WithoutPadding
+	// Watches is the number of further watchers, which share one client: see TakesWatches.
+	Watches int
 	// Unwatched is the revision after which watches of the cp keyspace begin. A restored keyspace has no
 	// earlier changes.
 	Unwatched uint64
@@ -47,6 +49,7 @@ type Config struct {
 // Limits of a Config. For each operation, a checker keeps a clock with an entry for every session.
 const (
 	maxClients   = 100
+	maxWatches   = 500
 	maxRate      = 20_000
 	maxValueSize = 64 << 10 // each value that is written or read passes through the one recorder
 )
@@ -77,6 +80,10 @@ func (c Config) Check() error {
 		return invalid("a rate of %v per second is out of range: it must be above 0 and at most %d", c.Rate, maxRate)
 	case c.ValueSize < 0 || c.ValueSize > maxValueSize:
 		return invalid("values of %d bytes are out of range: the limit is %d", c.ValueSize, maxValueSize)
+	case c.Watches < 0 || c.Watches > maxWatches:
+		return invalid("%d watches are out of range: the limit is %d", c.Watches, maxWatches)
+	case c.Watches > 0 && !TakesWatches(c.Workload):
+		return invalid("the workload %s takes no further watches: watch, ap-watch and lock do", c.Workload)
 	case c.Duration <= 0 || c.Timeout <= 0:
 		return invalid("duration %v and timeout %v must be above 0", c.Duration, c.Timeout)
 	}
@@ -88,7 +95,7 @@ func (c Config) Check() error {
 // the workload must be able to resume after any fault.
 func (c Config) ShortHistory() uint64 {
 	const values = 64
-	if c.Workload == "watch" {
+	if c.Workload == "watch" || c.Watches > 0 {
 		return 0
 	}
 	return values * uint64(c.ValueSize)

@@ -43,13 +43,14 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 		return Stats{}, errors.New("workload: the config has no keyspaces")
 	}
 	processes := cfg.newProcesses(target, rec)
-	if err := openShared(ctx, processes); err != nil {
-		return Stats{}, errors.Join(err, closeShared(processes))
-	}
 	over := make(chan struct{})
 	cfg.assignTasks(processes, over)
 	if cfg.Restores && cfg.Workload == "lock" {
 		processes = append(processes, cfg.newHolder(target, rec, over))
+	}
+	processes = append(processes, cfg.newCrowd(target, rec, over)...)
+	if err := openShared(ctx, processes); err != nil {
+		return Stats{}, errors.Join(err, closeShared(processes))
 	}
 	ticks := make(chan struct{})
 	done := make(chan error, len(processes))

@@ -38,6 +38,33 @@ const (
 // watchPage is the page size of the scan after a gap.
 const watchPage = 256
 
+// TakesWatches reports whether Config.Watches may be set for a workload.
+func TakesWatches(workload string) bool {
+	return workload == "watch" || workload == "ap-watch" || workload == "lock"
+}
+
+// crowdPrefixes is the number of different prefixes that the watchers of a crowd have.
+const crowdPrefixes = 40
+
+// newCrowd returns the watchers that share a client. They watch prefixes of the first team's keys, some of
+// which overlap. So their stream skips the writes of other teams, and watches join and leave it all the time.
+func (c Config) newCrowd(target Target, rec *history.Recorder, over <-chan struct{}) []*process {
+	crowd, shared := make([]*process, c.Watches), &sharedClient{name: "watches"}
+	for i := range crowd {
+		p := &process{
+			id: c.Clients + 2 + i, rng: c.random("watcher " + strconv.Itoa(i)), timeout: c.Timeout, // the holder comes before
+			target: target, rec: rec, shared: shared, recovers: c.Recovers,
+		}
+		if c.Tokens != nil {
+			p.userToken = c.Tokens[0]
+		}
+		prefix := teamPrefix(0) + strconv.Itoa(1+i%crowdPrefixes)
+		p.standalone = (&watcher{process: p, space: &c.Keyspaces[0], prefix: prefix, over: over, next: c.Unwatched + 1}).watch
+		crowd[i] = p
+	}
+	return crowd
+}
+
 // watch runs one watch after another. The last one begins when the load has ended.
 func (w *watcher) watch(ctx context.Context) error {
 	for ended := false; !ended && ctx.Err() == nil; {
@@ -46,7 +73,7 @@ func (w *watcher) watch(ctx context.Context) error {
 			ended = true
 		default:
 		}
-		c, err := w.open(ctx, w.chooseNode())
+		c, err := w.client(ctx)
 		if err == nil && w.lost {
 			err = w.read(ctx, c)
 		}
@@ -58,6 +85,13 @@ func (w *watcher) watch(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func (w *watcher) client(ctx context.Context) (*client.Client, error) {
+	if w.shared != nil {
+		return w.shared.client, nil
+	}
+	return w.open(ctx, w.chooseNode())
 }
 
 func (w *watcher) invoke(c history.Call) (id int64) {

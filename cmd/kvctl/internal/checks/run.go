@@ -114,6 +114,7 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys; not with --world local")
 	f.Uint32Var(&o.Groups, "groups", 0, "number of groups of the workload register (default: two)")
 	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of puts to this many bytes; reads verify the padding")
+	f.IntVar(&o.Load.Watches, "watches", 0, "number of further watches, in one shared client (workloads watch, ap-watch and lock)")
 	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time")
 	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
 	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
@@ -303,7 +304,7 @@ func (r *runFlags) draw(ui *cli.Console, flags *pflag.FlagSet) error {
 		"workload": c.Workload, "nemesis": strings.Join(c.Faults, ","), "nodes": c.Nodes, "world": world, "time": c.Duration,
 		"durability": c.Durability, "short-logs": c.ShortLogs, "restored": c.Restored, "users": c.Users, "groups": c.Groups,
 		"value-size": c.ValueSize, "replicas": c.Replicas, "entry": c.Entry, "finish-upgrade": c.FinishUpgrade,
-		"backups": c.Backups,
+		"backups": c.Backups, "watches": c.Watches,
 	}
 	for name, value := range drawn {
 		if !flags.Changed(name) {
