@@ -38,7 +38,16 @@ func (r *Replica) scan(ctx context.Context, v *state.View, q store.Query, keys s
 		page.Count, next, err = r.count(ctx, v, q.CountStep, keys)
 		return page, next, err
 	}
-	return scan.Page(q, v.Rows(keys), func(page *store.Page, key string, row []byte) error {
+	showsStoredValues := !q.Siblings && (r.cfg.Policy == store.LWW || r.cfg.Policy == store.Siblings)
+	return scan.Page(q, v.Rows(keys), func(page *scan.Collector, key string, row []byte) error {
+		if only, ok := codec.PeekSibling(row); ok && showsStoredValues {
+			item := store.Item{Key: key}
+			if !q.KeysOnly {
+				item.Values = page.Values(only.Value)
+			}
+			page.AddItem(item)
+			return nil
+		}
 		item, found, err := r.present.item(key, row, q.Siblings)
 		if err != nil || !found {
 			return err
@@ -46,7 +55,7 @@ func (r *Replica) scan(ctx context.Context, v *state.View, q store.Query, keys s
 		if q.KeysOnly {
 			item.Values, item.Fields, item.Remaining = nil, nil, nil
 		}
-		page.Items = append(page.Items, item)
+		page.AddItem(item)
 		return nil
 	})
 }

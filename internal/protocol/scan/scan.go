@@ -14,9 +14,6 @@ import (
 )
 
 const (
-	// maxPage is the size in bytes at which a page ends early, with Next set. A page has at least
-	// one item, whatever its size.
-	maxPage = 1 << 20
 	// Stride is the number of rows that are counted between two checks of the context.
 	Stride = 1024
 	// stepTime is the time after which a page of a count ends. Rows with large values, or on a slow
@@ -116,27 +113,4 @@ func Keys(keys func(lo, hi []byte, failed *error) iter.Seq2[[]byte, int], lo, hi
 			}
 		}
 	}
-}
-
-// Page collects rows with add until the page is full. next is the key for the next page's token, or
-// "" if there is no next page.
-func Page(q store.Query, rows Rows, add func(page *store.Page, key string, value []byte) error) (page store.Page, next string, err error) {
-	size, last := 0, ""
-	for row, value := range rows(&err) {
-		key := string(row)
-		if size += len(key); !q.KeysOnly {
-			size += len(value)
-		}
-		if n := len(page.Items) + len(page.Leases); n == q.Limit || n > 0 && size > maxPage {
-			if next = last; !q.Reverse {
-				next = key
-			}
-			break
-		}
-		last = key
-		if err := add(&page, key, value); err != nil {
-			return store.Page{}, "", err
-		}
-	}
-	return page, next, err
 }

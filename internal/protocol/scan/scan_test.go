@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -91,8 +92,8 @@ func TestCountEndsAfterItsStepOrItsTime(t *testing.T) {
 }
 
 func TestPageEnds(t *testing.T) {
-	add := func(page *store.Page, key string, value []byte) error {
-		page.Items = append(page.Items, store.Item{Key: key, Values: [][]byte{value}})
+	add := func(page *Collector, key string, value []byte) error {
+		page.AddItem(store.Item{Key: key, Values: page.Values(value)})
 		return nil
 	}
 	for what, c := range map[string]struct {
@@ -111,6 +112,38 @@ func TestPageEnds(t *testing.T) {
 		page, next, err := Page(c.query, c.rows, add)
 		if err != nil || len(page.Items) != c.items || next != c.next {
 			t.Errorf("%s: %d items, next %q, %v; want %d and %q", what, len(page.Items), next, err, c.items, c.next)
+		}
+	}
+}
+
+func TestItemsOfAPageShareNoBytes(t *testing.T) {
+	keyOf := func(n int) string { return fmt.Sprintf("%0*d", 4+n%50, n) }
+	valueOf := func(n int) []byte { return bytes.Repeat([]byte{byte(n)}, n*3%(maxChunk/4)) }
+	rows := func(*error) iter.Seq2[[]byte, []byte] {
+		return func(yield func(key, value []byte) bool) {
+			var key, value []byte // reused, as by the engine
+			for n := range store.MaxPage {
+				key, value = append(key[:0], keyOf(n)...), append(value[:0], valueOf(n)...)
+				if !yield(key, value) {
+					return
+				}
+			}
+		}
+	}
+	page, _, err := Page(store.Query{Limit: store.MaxPage}, rows, func(c *Collector, key string, row []byte) error {
+		c.AddItem(store.Item{Key: key, Values: c.Values(row)})
+		return nil
+	})
+	if err != nil || len(page.Items) != store.MaxPage {
+		t.Fatalf("%d items, %v", len(page.Items), err)
+	}
+	for _, item := range page.Items {
+		_ = append(item.Values[0], "overwrites"...)
+		_ = append(item.Values, []byte("overwrites"))
+	}
+	for n, item := range page.Items {
+		if item.Key != keyOf(n) || len(item.Values) != 1 || !bytes.Equal(item.Values[0], valueOf(n)) {
+			t.Fatalf("item %d has the key %q and the values %.20q", n, item.Key, item.Values)
 		}
 	}
 }

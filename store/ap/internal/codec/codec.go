@@ -242,14 +242,20 @@ func ProtoSiblings(siblings []causal.Sibling) []*logpb.Sibling {
 
 // DecodeSiblings decodes the result of AppendSiblings. The siblings do not refer to b.
 func DecodeSiblings(b []byte) ([]causal.Sibling, error) {
-	// Most keys have one value without a field or a TTL.
-	row := wire.NewReader(b)
-	r := wire.NewReader(row.Bytes(1))
-	dot, stamp, value := readDot(&r), causal.Stamp(r.Fixed(3)), r.Bytes(4)
-	if row.Done() && r.Done() && value != nil {
-		return []causal.Sibling{{Dot: dot, Stamp: stamp, Value: bytes.Clone(value)}}, nil
+	if only, ok := PeekSibling(b); ok {
+		only.Value = bytes.Clone(only.Value)
+		return []causal.Sibling{only}, nil
 	}
 	return decodeAnySiblings(b)
+}
+
+// PeekSibling decodes the row of a key that has one value without a field or a TTL, as most keys do. It
+// returns false for other rows. The value refers to b.
+func PeekSibling(b []byte) (causal.Sibling, bool) {
+	row := wire.NewReader(b)
+	r := wire.NewReader(row.Bytes(1))
+	only := causal.Sibling{Dot: readDot(&r), Stamp: causal.Stamp(r.Fixed(3)), Value: r.Bytes(4)}
+	return only, row.Done() && r.Done() && only.Value != nil
 }
 
 func decodeAnySiblings(b []byte) ([]causal.Sibling, error) {

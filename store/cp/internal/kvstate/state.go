@@ -161,10 +161,12 @@ func (s *state) advance(entry raftgroup.Entry) {
 func decodeRecord(b []byte) (*logpb.Record, error) {
 	rec := new(logpb.Record)
 	if err := logcodec.ParseRecord(b, rec); err != nil {
-		return nil, fmt.Errorf("%w: cp record: %w", engine.ErrCorrupt, err)
+		return nil, corruptRecord(err)
 	}
 	return rec, nil
 }
+
+func corruptRecord(err error) error { return fmt.Errorf("%w: cp record: %w", engine.ErrCorrupt, err) }
 
 // encode marshals a message of this package, which cannot fail.
 func encode(m proto.Message) []byte { return logcodec.Append(nil, m) }

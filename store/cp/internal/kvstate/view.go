@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 )
 
 // View is an immutable snapshot of the state after a log entry.
@@ -79,15 +80,16 @@ func (v *View) Items(q store.Query) ([]store.Item, error) {
 	if err != nil || !found {
 		return nil, err
 	}
-	return []store.Item{itemOf(q, q.Key, rec)}, nil
-}
-
-func itemOf(q store.Query, key string, rec *logpb.Record) store.Item {
-	item := store.Item{Key: key, Revision: rec.ModifyRevision, Created: rec.CreateRevision, Version: rec.Version, Lease: rec.Lease}
+	item := itemOf(q.Key, rec)
 	if !q.KeysOnly {
 		item.Values = [][]byte{rec.Value}
 	}
-	return item
+	return []store.Item{item}, nil
+}
+
+// itemOf returns the item of a record without its value.
+func itemOf(key string, rec *logpb.Record) store.Item {
+	return store.Item{Key: key, Revision: rec.ModifyRevision, Created: rec.CreateRevision, Version: rec.Version, Lease: rec.Lease}
 }
 
 // Page returns one page of the keys or the leases that q asks for, and the name after which the next
@@ -114,24 +116,29 @@ func (v *View) Page(ctx context.Context, q store.Query, after string) (page stor
 	if !q.KeysOnly {
 		records = func(failed *error) iter.Seq2[[]byte, []byte] { return v.ExpandAll(left.all(failed), failed) }
 	}
-	return scan.Page(q, records, func(page *store.Page, name string, row []byte) error {
+	var rec logpb.Record
+	return scan.Page(q, records, func(page *scan.Collector, name string, row []byte) error {
 		row, _, err := engine.Hollow(row)
 		if err != nil {
 			return err
 		}
-		rec, err := decodeRecord(row)
-		if err == nil {
-			page.Items = append(page.Items, itemOf(q, name, rec))
+		if err := logcodec.PeekRecord(row, &rec); err != nil {
+			return corruptRecord(err)
 		}
-		return err
+		item := itemOf(name, &rec)
+		if !q.KeysOnly {
+			item.Values = page.Values(rec.Value)
+		}
+		page.AddItem(item)
+		return nil
 	})
 }
 
-func addLease(page *store.Page, _ string, value []byte) error {
+func addLease(page *scan.Collector, _ string, value []byte) error {
 	l := new(logpb.Lease)
 	err := decodeRow("lease", value, l)
 	if err == nil {
-		page.Leases = append(page.Leases, store.Lease{ID: l.Id, TTL: time.Duration(l.TtlMs) * time.Millisecond, Keys: l.Keys})
+		page.AddLease(store.Lease{ID: l.Id, TTL: time.Duration(l.TtlMs) * time.Millisecond, Keys: l.Keys})
 	}
 	return err
 }

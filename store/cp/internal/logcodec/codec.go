@@ -84,8 +84,15 @@ func appendAnswer(b []byte, f wire.Field, m *logpb.Answer) []byte {
 
 // ParseRecord replaces m by the record in b. The value is copied.
 func ParseRecord(b []byte, m *logpb.Record) error {
+	err := PeekRecord(b, m)
+	m.Value = append([]byte(nil), m.Value...)
+	return err
+}
+
+// PeekRecord replaces m by the record in b. The value may refer to b.
+func PeekRecord(b []byte, m *logpb.Record) error {
 	r := wire.NewReader(b)
-	*m = logpb.Record{Value: r.Copy(1), CreateRevision: r.Uint(2), ModifyRevision: r.Uint(3), Version: r.Uint(4), Lease: r.Uint(5)}
+	*m = logpb.Record{Value: r.Bytes(1), CreateRevision: r.Uint(2), ModifyRevision: r.Uint(3), Version: r.Uint(4), Lease: r.Uint(5)}
 	if r.Done() {
 		return nil
 	}
