@@ -19,8 +19,8 @@ func (e *Envelope) GetError() *kvpb.Error { return e.Error }
 // GetSpans returns the spans that the request has asked for.
 func (e *Envelope) GetSpans() []*kvpb.Span { return e.Spans }
 
-// ReadAnswer is a ReadResponse in the types of package store. The answer to a get is encoded from it
-// and decoded into it directly.
+// ReadAnswer is a ReadResponse in the types of package store. The answer to a get or a scan is encoded
+// from it and decoded into it directly.
 type ReadAnswer struct {
 	Envelope
 	store.Page        // ignored if there is an error

@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"bytes"
 	"encoding/binary"
 	"strconv"
 	"time"
@@ -15,7 +16,8 @@ import (
 )
 
 // plainCodec is a message that is encoded and decoded without package proto if it is plain: a get or an
-// unconditional write of one key, or its successful answer, without a trace. The bytes are the same.
+// unconditional write of one key, or the successful answer to one of these or to a scan, without a trace. The
+// bytes are the same.
 type plainCodec interface {
 	// plainSize returns an upper bound of the encoded size, or false if the message is not plain.
 	plainSize() (int, bool)
@@ -28,6 +30,9 @@ type plainCodec interface {
 // plainOverhead is an upper bound of the bytes of all tags, lengths, numbers and names of constants in
 // a plain message.
 const plainOverhead = 336
+
+// itemOverhead is the same for each item of an answer.
+const itemOverhead = 80
 
 // Message is a proto.Message, a *ReadAnswer or a *WriteAnswer.
 type Message any
@@ -176,27 +181,30 @@ func (m *writeRequest) parsePlain(b []byte) bool {
 }
 
 func (a *ReadAnswer) plainSize() (int, bool) {
-	if a.Error != nil || len(a.Spans) > 0 || len(a.Items) > 1 || len(a.Leases) > 0 || a.Count != 0 || a.Next != "" || a.Leader != "" {
+	if a.Error != nil || len(a.Spans) > 0 || len(a.Leases) > 0 || a.Leader != "" {
 		return 0, false
 	}
-	var key string
-	var value []byte
-	if len(a.Items) == 1 {
-		item := &a.Items[0]
-		if len(item.Values) != 1 || len(item.Fields)+len(item.Siblings) > 0 || len(item.Remaining) > 1 {
+	p := &a.Proof
+	size, valid := textSize(a.Next, a.Mode, p.Node, p.Role, p.Vector, p.WaitedFor)
+	for i := range a.Items {
+		item := &a.Items[i]
+		if len(item.Values) > 1 || len(item.Remaining) > 1 || len(item.Fields)+len(item.Siblings) > 0 {
 			return 0, false
 		}
-		key, value = item.Key, item.Values[0]
+		valid = valid && utf8.ValidString(item.Key)
+		size += itemOverhead + len(item.Key)
+		if len(item.Values) == 1 {
+			size += len(item.Values[0])
+		}
 	}
-	p := &a.Proof
-	size, valid := textSize(key, a.Mode, p.Node, p.Role, p.Vector, p.WaitedFor)
-	return plainOverhead + size + len(value) + len(a.Context) + len(a.Entry) + len(a.Deps) + len(a.KeyEntry), valid
+	return plainOverhead + size + len(a.Context) + len(a.Entry) + len(a.Deps) + len(a.KeyEntry), valid
 }
 
 func (a *ReadAnswer) appendPlain(b []byte) []byte {
-	if len(a.Items) == 1 {
-		b = appendItem(b, 1, &a.Items[0])
+	for i := range a.Items {
+		b = appendItem(b, 1, &a.Items[i])
 	}
+	b = wire.AppendBytes(b, 2, a.Next)
 	b = wire.AppendUint(b, 3, a.Revision)
 	b = wire.AppendBytes(b, 4, a.Context)
 	b = wire.AppendBytes(b, 5, a.Entry)
@@ -204,25 +212,19 @@ func (a *ReadAnswer) appendPlain(b []byte) []byte {
 	b = wire.AppendBytes(b, 8, a.Mode)
 	b = wire.AppendUint(b, 9, a.Group.Keyspace)
 	b = wire.AppendUint(b, 10, uint64(a.Group.Shard))
+	b = wire.AppendUint(b, 12, a.Count)
 	b = wire.AppendBytes(b, 14, a.Deps)
 	return wire.AppendBytes(b, 16, a.KeyEntry)
 }
 
 func (a *ReadAnswer) parsePlain(b []byte) bool {
 	r := wire.NewReader(b)
-	item := r.Bytes(1)
-	a.Page = store.Page{Revision: r.Uint(3), Context: r.Copy(4), Entry: r.Copy(5)}
+	items, ok := parseItems(&r)
+	a.Page = store.Page{Items: items, Next: r.Text(2), Revision: r.Uint(3), Context: r.Copy(4), Entry: r.Copy(5)}
 	proof := r.Bytes(6)
 	a.Envelope = Envelope{Mode: r.Name(8), Group: store.GroupID{Keyspace: r.Uint(9), Shard: uint32(r.Uint(10))}}
-	a.Deps, a.KeyEntry = r.Copy(14), r.Copy(16)
-	if !r.Done() || !parseProof(proof, &a.Proof) {
-		return false
-	}
-	if item == nil {
-		return true
-	}
-	a.Items = parseItem(item)
-	return a.Items != nil
+	a.Count, a.Deps, a.KeyEntry = r.Uint(12), r.Copy(14), r.Copy(16)
+	return ok && r.Done() && parseProof(proof, &a.Proof)
 }
 
 func (a *WriteAnswer) plainSize() (int, bool) {
@@ -265,11 +267,13 @@ func (a *WriteAnswer) parsePlain(b []byte) bool {
 	return r.Done() && parseProof(proof, &a.Proof)
 }
 
-// appendItem appends an item that has one value.
+// appendItem appends an item that has at most one value.
 func appendItem(b []byte, f wire.Field, item *store.Item) []byte {
 	b, start := wire.Begin(b, f)
 	b = wire.AppendBytes(b, 1, item.Key)
-	b = wire.AppendElement(b, 2, item.Values[0])
+	if len(item.Values) == 1 {
+		b = wire.AppendElement(b, 2, item.Values[0])
+	}
 	b = wire.AppendUint(b, 3, item.Revision)
 	b = wire.AppendUint(b, 5, item.Created)
 	b = wire.AppendUint(b, 6, item.Version)
@@ -282,28 +286,48 @@ func appendItem(b []byte, f wire.Field, item *store.Item) []byte {
 	return wire.End(b, start)
 }
 
-// parseItem returns a list of one item that has one value, or nil if b is anything else.
-func parseItem(b []byte) []store.Item {
+// parseItems reads the items of an answer, and returns false if one is not plain. Each item has memory of
+// its own, so that a caller who keeps a few does not keep their page.
+func parseItems(r *wire.Reader) ([]store.Item, bool) {
+	count := 0
+	for ahead := *r; ahead.Bytes(1) != nil; {
+		count++
+	}
+	switch count {
+	case 0:
+		return nil, true
+	case 1:
+		one := new(struct { // allocated together
+			item  [1]store.Item
+			value [1][]byte
+		})
+		return one.item[:], parseItem(r.Bytes(1), &one.item[0], one.value[:0])
+	}
+	items := make([]store.Item, count)
+	for i := range items {
+		if !parseItem(r.Bytes(1), &items[i], nil) {
+			return nil, false
+		}
+	}
+	return items, true
+}
+
+// parseItem fills in an empty item, and returns false if b is not plain. It appends the value to values.
+func parseItem(b []byte, item *store.Item, values [][]byte) bool {
 	r := wire.NewReader(b)
-	one := new(struct { // allocated together
-		item  [1]store.Item
-		value [1][]byte
-		left  [1]time.Duration
-	})
-	item := &one.item[0]
-	item.Key, one.value[0], item.Values = r.Text(1), r.Copy(2), one.value[:]
+	item.Key = r.Text(1)
+	if value := r.Bytes(2); value != nil {
+		item.Values = append(values, bytes.Clone(value))
+	}
 	item.Revision, item.Created, item.Version, item.Lease = r.Uint(3), r.Uint(5), r.Uint(6), r.Uint(7)
 	if list := r.Bytes(13); list != nil {
 		left, size := protowire.ConsumeVarint(list)
 		if size != len(list) {
-			return nil
+			return false
 		}
-		one.left[0], item.Remaining = time.Duration(left), one.left[:]
+		item.Remaining = []time.Duration{time.Duration(left)}
 	}
-	if !r.Done() || one.value[0] == nil {
-		return nil
-	}
-	return one.item[:]
+	return r.Done()
 }
 
 func appendProof(b []byte, f wire.Field, p *store.Proof) []byte {

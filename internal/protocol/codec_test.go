@@ -70,6 +70,22 @@ func FuzzReadAnswer(f *testing.F) {
 	})
 }
 
+func FuzzScanAnswer(f *testing.F) {
+	usual := &kvpb.ReadResponse{Next: "page", Count: 1 << 63, Proof: longestProof, Context: []byte("c"), Mode: "ap"}
+	usual.Items = []*kvpb.Item{{Key: "only a key"}, {Key: "empty", Values: [][]byte{{}}}}
+	for range 8 { // enough to exceed plainOverhead, if itemOverhead is too small
+		usual.Items = append(usual.Items, &kvpb.Item{
+			Key: "k", Values: [][]byte{[]byte("v")}, RemainingNs: []int64{-1},
+			Revision: 1 << 63, Created: 1 << 63, Version: 1 << 63, Lease: 1 << 63,
+		})
+	}
+	fuzzPlain(f, new(ReadAnswer), usual, func(r *kvpb.ReadResponse) Message {
+		a := new(ReadAnswer)
+		a.set(r)
+		return a
+	})
+}
+
 func FuzzWriteAnswer(f *testing.F) {
 	usual := &kvpb.WriteResponse{Revision: 1 << 63, Replaced: 1<<63 + 1, Found: true, Entry: []byte("e"), Proof: longestProof, Mode: "cp", KeyspaceId: 2}
 	fuzzPlain(f, new(WriteAnswer), usual, func(r *kvpb.WriteResponse) Message {

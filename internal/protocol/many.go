@@ -299,7 +299,27 @@ func (f *Frame) field(number protowire.Number, kind protowire.Type, b []byte) (i
 	return protowire.ConsumeFieldValue(number, kind, b), nil
 }
 
-// Codec is the codec of protobuf, which also encodes Batch and Frames as messages of Many, and
+// Encoded is the encoded answer to a unary call. It must be sent once, or freed.
+type Encoded struct{ buffer *[]byte }
+
+// EncodePlain encodes a message without package proto. It returns false if the message is not plain.
+func EncodePlain(m Message) (Encoded, bool) {
+	plain, size := asPlain(m)
+	if plain == nil {
+		return Encoded{}, false
+	}
+	b := buffers.Get(size)
+	*b = plain.appendPlain((*b)[:0])
+	return Encoded{b}, true
+}
+
+// Cap returns the size of the buffer.
+func (e Encoded) Cap() int { return cap(*e.buffer) }
+
+// Free frees an answer that was not sent.
+func (e Encoded) Free() { buffers.Put(e.buffer) }
+
+// Codec is the codec of protobuf, which also encodes Batch and Frames as messages of Many, sends Encoded, and
 // decodes ReadAnswer and WriteAnswer. The bytes on the wire are the same.
 type Codec struct{ encoding.CodecV2 }
 
@@ -308,8 +328,11 @@ func NewCodec() Codec { return Codec{encoding.GetCodecV2("proto")} }
 
 // Marshal encodes a message.
 func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
-	if m, ok := v.(Batch); ok {
+	switch m := v.(type) {
+	case Batch:
 		return m.encode(), nil
+	case Encoded:
+		return mem.BufferSlice{mem.NewBuffer(m.buffer, buffers)}, nil
 	}
 	return c.CodecV2.Marshal(v)
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -30,7 +31,28 @@ type kv struct {
 	began     time.Time
 }
 
-func (s *kv) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse, error) {
+// register adds the service to a server. It replaces the generated handler of Read, which can only send
+// a *kvpb.ReadResponse.
+func (s *kv) register(server *grpc.Server) {
+	service := kvpb.KV_ServiceDesc
+	service.Methods = slices.Clone(service.Methods)
+	read := slices.IndexFunc(service.Methods, func(m grpc.MethodDesc) bool { return m.MethodName == "Read" })
+	service.Methods[read].Handler = s.handleRead
+	server.RegisterService(&service, s)
+}
+
+//nolint:revive // gRPC sets the order of the parameters
+func (s *kv) handleRead(_ any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+	r := new(kvpb.ReadRequest)
+	if err := decode(r); err != nil {
+		return nil, err
+	}
+	info := &grpc.UnaryServerInfo{Server: s, FullMethod: kvpb.KV_Read_FullMethodName}
+	return intercept(ctx, r, info, func(ctx context.Context, _ any) (any, error) { return s.readUnary(ctx, r), nil })
+}
+
+// readUnary serves a call of Read. It returns a protocol.Encoded or a *kvpb.ReadResponse.
+func (s *kv) readUnary(ctx context.Context, r *kvpb.ReadRequest) any {
 	if r.GetWaitNs() > 0 {
 		limited, cancel := context.WithTimeout(ctx, time.Duration(r.GetWaitNs()))
 		defer cancel()
@@ -40,7 +62,10 @@ func (s *kv) Read(ctx context.Context, r *kvpb.ReadRequest) (*kvpb.ReadResponse,
 	defer cancel()
 	var a protocol.ReadAnswer
 	s.read(ctx, r, nil, &a)
-	return fit(&a, asResponse), nil
+	if encoded, ok := protocol.EncodePlain(&a); ok {
+		return encoded
+	}
+	return fit(&a, asResponse)
 }
 
 // read serves a read within ctx and fills in the empty answer, which may be larger than a message.

@@ -177,7 +177,7 @@ func NewServer(cfg Config) *Server {
 		cfg.Traffic = new(Traffic)
 	}
 	data := &kv{cfg: cfg, node: cfg.Node, traffic: cfg.Traffic, admission: admission{Limits: cfg.Limits}, began: time.Now()}
-	kvpb.RegisterKVServer(s, data)
+	data.register(s)
 	kvpb.RegisterPeerServer(s, &peer{node: cfg.Node, traffic: cfg.Traffic})
 	kvpb.RegisterAdminServer(s, &admin{Admin: cfg.Admin})
 	healthpb.RegisterHealthServer(s, &health{admin: cfg.Admin})

@@ -71,7 +71,11 @@ func accountOf(ctx context.Context) *budget.Account {
 
 // charge returns the message to send for an answer, and false if there is no memory for it.
 func charge(ctx context.Context, answer proto.Message) (any, bool) {
-	size := int64(proto.Size(answer))
+	return chargeBytes(ctx, answer, int64(proto.Size(answer)))
+}
+
+// chargeBytes is charge for an answer that takes size bytes.
+func chargeBytes(ctx context.Context, answer any, size int64) (any, bool) {
 	if size <= smallAnswer {
 		return answer, true
 	}
@@ -83,6 +87,12 @@ func charge(ctx context.Context, answer proto.Message) (any, bool) {
 // answer to a read or a write, that is an answer with only an error.
 func chargeUnary(ctx context.Context, answer any) any {
 	switch answer := answer.(type) {
+	case protocol.Encoded: // of a read
+		if m, ok := chargeBytes(ctx, answer, int64(answer.Cap())); ok {
+			return m
+		}
+		answer.Free()
+		return &kvpb.ReadResponse{Error: protocol.ToError(budget.Refused())}
 	case *kvpb.ReadResponse:
 		if m, ok := charge(ctx, answer); ok {
 			return m
@@ -135,7 +145,7 @@ func (s manyStream) Send(batch protocol.Batch) error {
 // that it learns when gRPC frees that.
 type unsent struct {
 	mem.NopBufferPool
-	message  any // a proto.Message, or a protocol.Batch
+	message  any // a proto.Message, a protocol.Encoded or a protocol.Batch
 	account  *budget.Account
 	size     int64
 	encoded  mem.BufferSlice
