@@ -287,6 +287,9 @@ func oneShard(ks shard.Keyspace, q store.Query, only *uint32) (uint32, error) {
 
 // parallel runs f for 0 to n-1 at the same time, and returns the first error.
 func parallel(n int, f func(i int) error) error {
+	if n == 1 {
+		return f(0)
+	}
 	var all errgroup.Group
 	for i := range n {
 		all.Go(func() error { return f(i) })

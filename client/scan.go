@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
@@ -17,15 +18,21 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// scanPage is how many items with values a Scan requests at a time. A node returns fewer if they
-// have too many bytes.
-const scanPage = 256
+const (
+	// scanPage is how many items with values a Scan requests at first. A node returns fewer if they
+	// have too many bytes.
+	scanPage = 256
+	// quickPage is the time within which a page must be fetched and consumed for a Scan to request larger
+	// ones. Slow callers keep small pages, because a node drops a view that is not read for a minute.
+	quickPage = 500 * time.Millisecond
+)
 
 // Scan yields the items of a range in the order of their keys: those with q.Prefix, from q.Key up
 // to and not including q.To, or in the opposite order with q.Reverse. q.Limit limits the number of
 // items; 0 is no limit. q.KeysOnly leaves out the values.
 //
-// Scan holds one page of each group in memory. All pages of a group show the same state, at one
+// Scan holds at most two pages of each group in memory: from the second page on, it fetches the next
+// one while the caller consumes the current one. All pages of a group show the same state, at one
 // revision or, on ap, at one version vector, whatever is written meanwhile. Different groups are
 // shown at different moments. The writes of one transaction are in one group, so they are seen
 // together.
@@ -40,14 +47,16 @@ func (k *Keyspace) Scan(ctx context.Context, q store.Query, opts ...Option) iter
 			yield(Item{}, err)
 			return
 		}
-		s.Items(ctx)(yield)
+		ctx, cancel := context.WithCancel(ctx)
+		defer s.scan.awaitFetches()
+		defer cancel()
+		s.yieldItems(ctx, yield)
 	}
 }
 
 // Scanner is a scan whose state is fixed. It belongs to one goroutine, and need not be closed.
 type Scanner struct {
 	scan      scan
-	limit     int // 0 is none
 	yielded   int
 	revisions map[uint32]uint64
 }
@@ -55,7 +64,7 @@ type Scanner struct {
 // BeginScan is Scan for callers that need its revision, for example to watch the range from the next
 // one. It reads the first page of each group.
 func (k *Keyspace) BeginScan(ctx context.Context, q store.Query, opts ...Option) (*Scanner, error) {
-	s := &Scanner{scan: scan{k: k, q: q}, limit: q.Limit}
+	s := &Scanner{scan: scan{k: k, q: q, limit: q.Limit}}
 	if err := s.scan.begin(ctx, opts); err != nil {
 		return nil, err
 	}
@@ -80,18 +89,26 @@ func (s *Scanner) Revision() uint64 {
 // Revisions returns the revision of each scanned cp group by its shard, as InGroup takes it.
 func (s *Scanner) Revisions() map[uint32]uint64 { return maps.Clone(s.revisions) }
 
-// Items yields the items that it has not yielded before, as Scan does.
+// Items yields the items that it has not yielded before, as Scan does. If the caller ends the loop while
+// a page is being fetched, Items waits for that page, from which a later call continues.
 func (s *Scanner) Items(ctx context.Context) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
-		for s.limit == 0 || s.yielded < s.limit {
-			item, ok, err := s.scan.next(ctx)
-			if err != nil {
-				yield(Item{}, err)
-				return
-			}
-			if s.yielded++; !ok || !yield(item, nil) {
-				return
-			}
+		// A canceled request could be for the last page, after which the node soon drops the view.
+		defer s.scan.awaitFetches()
+		s.yieldItems(ctx, yield)
+	}
+}
+
+// yieldItems is the loop of Items. The caller must call awaitFetches afterwards.
+func (s *Scanner) yieldItems(ctx context.Context, yield func(Item, error) bool) {
+	for s.scan.limit == 0 || s.yielded < s.scan.limit {
+		item, ok, err := s.scan.next(ctx)
+		if err != nil {
+			yield(Item{}, err)
+			return
+		}
+		if s.yielded++; !ok || !yield(item, nil) {
+			return
 		}
 	}
 }
@@ -126,7 +143,7 @@ func (s *scan) count(ctx context.Context, p *part, counter *keyCounter) error {
 		if p.page.Next == "" {
 			return nil
 		}
-		if err := s.fetch(ctx, p); err != nil {
+		if err := s.turnPage(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -160,7 +177,8 @@ func (c *keyCounter) add(keys uint64) {
 // scan is a Scan in progress.
 type scan struct {
 	k     *Keyspace
-	q     store.Query // of every page, except for its Page
+	q     store.Query // of every page, except for its Page and Limit
+	limit int         // of the items of all pages; 0 is none
 	o     options
 	ks    shard.Keyspace
 	parts []*part
@@ -168,8 +186,18 @@ type scan struct {
 
 // part holds the rest of the current page of one group.
 type part struct {
-	shard uint32
-	page  store.Page
+	shard    uint32
+	page     store.Page
+	received int        // items of this page and all before
+	turned   time.Time  // when the caller began with this page
+	ahead    *pageFetch // of the next page, or nil
+}
+
+// pageFetch is the request for a page, which runs while the page before it is consumed.
+type pageFetch struct {
+	done chan struct{} // closed when page and err are set
+	page store.Page
+	err  error
 }
 
 // begin fetches the first page of every group.
@@ -200,8 +228,9 @@ func (s *scan) begin(ctx context.Context, opts []Option) (err error) {
 		}
 		s.ks, s.parts = ks, make([]*part, len(list))
 		return parallel(len(list), func(i int) (err error) {
-			s.parts[i] = &part{shard: list[i]}
-			s.parts[i].page, err = s.k.readPage(ctx, ks, s.q, options{shard: &list[i], session: s.o.session})
+			p := &part{shard: list[i], turned: time.Now()}
+			p.page, err = s.k.readPage(ctx, ks, s.q, options{shard: &list[i], session: s.o.session})
+			s.parts[i], p.received = p, len(p.page.Items)
 			return err
 		})
 	})
@@ -217,7 +246,7 @@ func checkBounds(bounds ...string) error {
 	return nil
 }
 
-// pageSize returns the number of items in a page. It must be the same for all pages of a scan.
+// pageSize returns the number of items in the first page.
 func pageSize(q store.Query) int {
 	most := scanPage
 	if q.KeysOnly {
@@ -248,31 +277,86 @@ func (s *scan) next(ctx context.Context) (Item, bool, error) {
 	return item, true, nil
 }
 
-// fill fetches the next page of the group when the current one is empty.
+// fill moves to the next page of the group when the current one is empty, and requests the one after it.
+// Nothing is requested ahead during the first page, because many callers need only a few items.
 func (s *scan) fill(ctx context.Context, p *part) error {
 	for len(p.page.Items) == 0 && p.page.Next != "" {
-		if err := s.fetch(ctx, p); err != nil {
+		if err := s.turnPage(ctx, p); err != nil {
 			return err
 		}
+		if p.page.Next != "" && (s.limit == 0 || p.received < s.limit) {
+			s.fetchAhead(ctx, p)
+		}
+		p.turned = time.Now()
 	}
 	return nil
 }
 
-// fetch replaces the current page of the group by the next one.
-func (s *scan) fetch(ctx context.Context, p *part) error {
+// turnPage replaces the current page of the group by the next one.
+func (s *scan) turnPage(ctx context.Context, p *part) (err error) {
+	var page store.Page
+	if f := p.ahead; f != nil {
+		<-f.done
+		page, err, p.ahead = f.page, f.err, nil
+	} else {
+		page, err = s.fetch(ctx, p.shard, s.nextQuery(p))
+	}
+	if err != nil {
+		return err
+	}
+	page.Proof.Unordered = p.page.Proof.Unordered // it shows the view of the first page
+	p.page, p.received = page, p.received+len(page.Items)
+	return nil
+}
+
+// nextQuery returns the query of the group's next page.
+func (s *scan) nextQuery(p *part) store.Query {
 	q := s.q
 	q.Page = p.page.Next
+	if !q.Count && time.Since(p.turned) < quickPage {
+		q.Limit = store.MaxPage
+	}
+	if s.limit > p.received {
+		q.Limit = min(q.Limit, s.limit-p.received)
+	}
+	return q
+}
+
+// fetchAhead starts the request for the next page of the group.
+func (s *scan) fetchAhead(ctx context.Context, p *part) {
+	f, q := &pageFetch{done: make(chan struct{})}, s.nextQuery(p)
+	p.ahead = f
+	go func() {
+		defer close(f.done)
+		f.page, f.err = s.fetch(ctx, p.shard, q)
+	}()
+}
+
+// awaitFetches waits for the requests of fetchAhead. It forgets those that have failed, so that a later
+// loop repeats them with its own context.
+func (s *scan) awaitFetches() {
+	for _, p := range s.parts {
+		if p.ahead == nil {
+			continue
+		}
+		<-p.ahead.done
+		if p.ahead.err != nil {
+			p.ahead = nil
+		}
+	}
+}
+
+// fetch reads a page after the first.
+func (s *scan) fetch(ctx context.Context, shard uint32, q store.Query) (store.Page, error) {
 	ctx, traced := s.k.begin(ctx, "scan")
 	ctx, cancel := s.k.c.bounded(ctx, s.o.timeout)
-	page, err := s.k.readPage(ctx, s.ks, q, options{shard: &p.shard, session: s.o.session})
+	page, err := s.k.readPage(ctx, s.ks, q, options{shard: &shard, session: s.o.session})
 	cancel()
 	tracing.End(traced, err)
 	if err != nil {
-		return s.k.explain(err)
+		return store.Page{}, s.k.explain(err)
 	}
-	page.Proof.Unordered = p.page.Proof.Unordered // it shows the view of the first page
-	p.page = page
-	return nil
+	return page, nil
 }
 
 // pageRoute returns the route of a page after the first: only the node that has the state.

@@ -32,6 +32,7 @@ func (w *cluster) shelve(n int) *shelf {
 	for i := range n {
 		s.keys = append(s.keys, fmt.Sprintf("k%03d", i))
 	}
+	slices.Sort(s.keys)
 	w.each(func(n *node) {
 		n.scan = func(group store.GroupID, q store.Query) (store.Page, error) { return s.page(n.name, group, q) }
 	})
@@ -93,7 +94,7 @@ func TestScanStaysWithTheNodeThatKeepsItsView(t *testing.T) {
 		keys, err := collect(w.keyspace(), t, store.Query{})
 		must(t, err)
 		home := s.pages[0]
-		if want := []string{home, home + "+", home + "+"}; !slices.Equal(s.pages, want) || !slices.Equal(keys, s.keys) {
+		if want := []string{home, home + "+"}; !slices.Equal(s.pages, want) || !slices.Equal(keys, s.keys) {
 			t.Errorf("%d keys from pages of %v", len(keys), s.pages)
 		}
 	})
@@ -129,9 +130,9 @@ func TestScanMergesGroupsInKeyOrder(t *testing.T) {
 }
 
 func TestEachPageOfAScanHasTheWholeTimeout(t *testing.T) {
-	for _, slow := range []int{0, 1, 2} { // the page that takes longer than that
+	for slow, before := range []int{0, 256, 1256} { // the page that takes longer than that, and the keys before it
 		world(t, store.AP, func(t *testing.T, w *cluster) {
-			s := w.shelve(700)
+			s := w.shelve(2000)
 			pages := 0
 			w.each(func(n *node) {
 				n.scan = func(group store.GroupID, q store.Query) (store.Page, error) {
@@ -145,7 +146,7 @@ func TestEachPageOfAScanHasTheWholeTimeout(t *testing.T) {
 			began := time.Now()
 			keys, err := collect(w.keyspace(), t, store.Query{}, client.WithTimeout(100*time.Millisecond))
 			wantCode(t, err, store.Unavailable)
-			if took := time.Since(began); len(keys) != slow*256 || took != time.Duration(slow)*60*time.Millisecond+100*time.Millisecond {
+			if took := time.Since(began); len(keys) != before || took != time.Duration(slow)*60*time.Millisecond+100*time.Millisecond {
 				t.Errorf("slow page %d: %d keys after %v", slow, len(keys), took)
 			}
 		})
