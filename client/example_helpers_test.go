@@ -82,7 +82,20 @@ func ExampleKeyspace_Mirror() {
 	if flags.Age() < time.Hour {
 		fmt.Printf("%s\n", flags.Get("mirrored/dark-mode").Value)
 	}
-	// Output: on
+
+	changed := flags.Changed()
+	written, err := orders.Put(ctx, "mirrored/dark-mode", []byte("off"))
+	check(err)
+	select {
+	case <-changed:
+	case <-flags.Done():
+		check(flags.Err())
+	}
+	check(flags.Await(ctx, written)) // the change might have been another one
+	fmt.Printf("%s\n", flags.Get("mirrored/dark-mode").Value)
+	// Output:
+	// on
+	// off
 }
 
 func ExampleKeyspace_DeletePrefix() {

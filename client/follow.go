@@ -303,6 +303,15 @@ func (s *Session) passed(c *Client, u *update) error {
 	return s.read(c.router.Topology(), answer{group: u.Group, entry: u.entry, token: before})
 }
 
+// resumeAfter is passed, and returns the token from which another watch continues.
+func (s *Session) resumeAfter(c *Client, u *update) (string, error) {
+	if err := s.passed(c, u); err != nil {
+		return "", err
+	}
+	_, err := s.encode() // fails if the token would be too long
+	return s.Token(), err
+}
+
 // saw adds a change to the session.
 func (s *Session) saw(c *Client, u *update) error {
 	if s.own != nil {

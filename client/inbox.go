@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/store"
@@ -17,7 +18,7 @@ const (
 )
 
 // update is a change with what the session must remember of it, or the error that ends the watch. The watches
-// of a feed share it, so it is never changed.
+// of a feed share it, so only its caches are changed.
 type update struct {
 	Change
 	entry store.Entry
@@ -26,12 +27,38 @@ type update struct {
 	since string // of a watch of an ap keyspace with Config.At
 	size  int    // of the events
 	err   error
+
+	seenBy atomic.Pointer[Session] // the last session that it was added to; watches often share one
+	resume atomic.Pointer[string]  // ap: see resumeToken
 }
 
-// withEvents returns a copy of u with other events.
-func (u update) withEvents(events []store.Event) *update {
-	u.Events, u.size = events, keyindex.Size(events)
-	return &u
+// withEvents returns a change of a feed with other events.
+func (u *update) withEvents(events []store.Event) *update {
+	return &update{Change: Change{Group: u.Group, Revision: u.Revision, Events: events}, entry: u.entry, size: keyindex.Size(events)}
+}
+
+// addTo adds the update to the session of a watch.
+func (u *update) addTo(c *Client, s *Session) error {
+	if u.seenBy.Load() == s {
+		return nil
+	}
+	err := s.saw(c, u)
+	if err == nil {
+		u.seenBy.Store(s)
+	}
+	return err
+}
+
+// resumeToken returns the Resume of a watch of one ap group. The entry covers all that such a watch has passed.
+func (u *update) resumeToken(c *Client) (string, error) {
+	if cached := u.resume.Load(); cached != nil {
+		return *cached, nil
+	}
+	token, err := new(Session).resumeAfter(c, u)
+	if err == nil {
+		u.resume.Store(&token)
+	}
+	return token, err
 }
 
 // ownEvents returns a deep copy of the events, for the application.
@@ -54,7 +81,7 @@ func (u *update) ownEvents() []store.Event {
 // inbox holds the updates of all groups of a watch until Next takes them. It is safe for concurrent use.
 type inbox struct {
 	progress bool          // Next returns progress notices, so they must wake it
-	filled   chan struct{} // has room for one; receives when Next has something to return
+	filled   chan struct{} // has room for one; receives when Next has something to return, or the watch has ended
 
 	mu      sync.Mutex
 	updates []*update // from head on

@@ -23,9 +23,10 @@ type reconnector struct {
 	downSince time.Time     // when the last working stream ended, or the outage was last reported; zero while one works
 }
 
-// reconnect calls connect until it succeeds. It returns why, or a later error, if another attempt cannot help.
+// reconnect calls connect until it succeeds. It returns why, or a later error, if another attempt cannot help
+// or life has ended.
 func (r *reconnector) reconnect(life context.Context, why error, connect func(context.Context) error) error {
-	for why != nil && store.AsError(why).Retryable() {
+	for why != nil && store.AsError(why).Retryable() && life.Err() == nil {
 		r.noteOutage(why)
 		if err := r.c.pause(life, max(r.wait, store.AsError(why).RetryAfter)); err != nil {
 			return err

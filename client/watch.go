@@ -23,11 +23,12 @@ type Change struct {
 
 // Watch is a watch in progress. It belongs to one goroutine, but for Close.
 type Watch struct {
-	c       *Client
-	session *Session
-	since   *Session // ap: covers all changes that were returned or skipped, and those before the watch
-	inbox   *inbox
-	err     error // that has ended it
+	c        *Client
+	session  *Session
+	since    *Session // ap: covers all changes that were returned or skipped, and those before the watch
+	oneGroup bool     // then the entry of each change replaces since
+	inbox    *inbox
+	err      error // that has ended it
 
 	parent  context.Context // given to Keyspace.Watch
 	life    context.Context // ends with parent, with the client, and by end
@@ -73,7 +74,8 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 		}
 		return nil, err
 	}
-	w := &Watch{c: k.c, session: o.session, inbox: followers[0].inbox}
+	w := &Watch{c: k.c, session: o.session, inbox: followers[0].inbox, oneGroup: len(followers) == 1}
+	context.AfterFunc(life, w.inbox.signal)
 	w.parent, w.life, w.end = ctx, life, end
 	if err := w.begin(followers); err != nil {
 		end()
@@ -173,14 +175,14 @@ func (w *Watch) Next(ctx context.Context) (Change, error) {
 			return Change{}, outage
 		}
 		if u != nil {
-			if w.take(ctx, u); w.err == nil && (len(u.Events) > 0 || w.inbox.progress) {
-				return w.changeOf(u), nil
+			resume := w.take(ctx, u)
+			if w.err == nil && (len(u.Events) > 0 || w.inbox.progress) {
+				return Change{Group: u.Group, Revision: u.Revision, Events: u.ownEvents(), Resume: resume}, nil
 			}
 			continue
 		}
 		select {
 		case <-w.inbox.filled:
-		case <-w.life.Done():
 		case <-ctx.Done():
 			if w.checkEnded(); w.err == nil { // ctx may be that of the watch
 				return Change{}, expired(ctx, "the next change")
@@ -209,37 +211,29 @@ func (w *Watch) checkEnded() {
 	w.err = &store.Error{Code: store.Canceled, Op: "watch", Cause: cause}
 }
 
-// take adds an update to the sessions of the watch, or sets err.
-func (w *Watch) take(ctx context.Context, u *update) {
+// take adds an update to the sessions of the watch, and returns its Resume. It sets err if the watch ends.
+func (w *Watch) take(ctx context.Context, u *update) (resume string) {
 	if w.checkEnded(); w.err != nil {
-		return // u.err may be a consequence of that
+		return "" // u.err may be a consequence of that
 	}
 	if w.err = u.err; w.err == nil {
-		w.err = w.session.saw(w.c, u)
+		w.err = u.addTo(w.c, w.session)
 	}
+	var keep uint64
 	if w.err == nil && w.since != nil {
-		w.err = w.since.passed(w.c, u)
+		keep = u.Group.Keyspace // on ap the token of the session may be the Since of another watch
+		if w.oneGroup && len(u.entry) > 0 {
+			resume, w.err = u.resumeToken(w.c)
+		} else {
+			resume, w.err = w.since.resumeAfter(w.c, u)
+		}
 	}
-	if w.err == nil && w.since != nil {
-		_, w.err = w.since.encode() // fails if Resume would be too long
-	}
-	switch {
-	case w.err != nil:
+	if w.err != nil {
 		w.end()
-	case w.since == nil:
-		w.c.compactIfDue(ctx, w.session, 0)
-	default: // on ap the token of the session may be the Since of another watch
-		w.c.compactIfDue(ctx, w.session, u.Group.Keyspace)
+		return ""
 	}
-}
-
-// changeOf returns an update that was taken, as the application gets it.
-func (w *Watch) changeOf(u *update) Change {
-	c := Change{Group: u.Group, Revision: u.Revision, Events: u.ownEvents()}
-	if w.since != nil {
-		c.Resume = w.since.Token()
-	}
-	return c
+	w.c.compactIfDue(ctx, w.session, keep)
+	return resume
 }
 
 // Close ends the watch and returns when its goroutines have ended.

@@ -182,7 +182,7 @@ func TestWatchMissesNothingWhenItsFirstStreamSaysNothing(t *testing.T) {
 		defer watch.Close()
 		w.each(func(n *node) { n.unreachable(refused) })
 		f.write(5)
-		time.Sleep(10 * time.Second)
+		time.Sleep(5 * time.Second) // a longer outage is reported
 		w.each(func(n *node) { n.unreachable(nil) })
 		began := time.Now()
 		wants(t, watch, 4, 8)
