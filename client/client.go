@@ -178,6 +178,7 @@ type Client struct {
 	replaced  atomic.Pointer[store.Error] // ClusterReplaced, once that has ended the client
 
 	session      atomic.Pointer[Session] // of calls that name no other
+	turns        turns                   // for Update
 	marks        marks                   // for mirrors
 	seen         seen                    // for LastSeen
 	absent       absentReads
@@ -330,6 +331,14 @@ func withTimeout(ctx context.Context, timeout, usual time.Duration) *deadline.Co
 
 func (c *Client) bounded(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	return limited(ctx, timeout, c.cfg.Timeout)
+}
+
+// halfOfCall returns half of the timeout of a call, or of the time that ctx has left if that is less.
+func (c *Client) halfOfCall(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(c.cfg.Timeout, time.Until(deadline)) / 2
+	}
+	return c.cfg.Timeout / 2
 }
 
 // cloneTopology returns a copy that shares no memory with t.

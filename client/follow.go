@@ -234,11 +234,7 @@ func (f *follower) join(ctx context.Context) bool {
 	if err != nil || !f.c.router.Topology().Version.Allows(clusterversion.SharedWatches) {
 		return false
 	}
-	limit := f.c.cfg.Timeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline))
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit/2)
+	ctx, cancel := context.WithTimeout(ctx, f.c.halfOfCall(ctx))
 	defer cancel()
 	f.member = f.c.dispatch.join(ctx, f.ks, r, f.inbox)
 	if f.member != nil {

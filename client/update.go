@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -20,7 +21,7 @@ var ErrDeleteKey = errors.New("delete the key")
 // is written, and Update returns Invalid with that error as the cause, for errors.Is.
 //
 //   - On cp the write succeeds only if the key has not changed since the read. Otherwise Update
-//     waits for a random time and begins again, so no update is lost.
+//     waits for a random time and begins again, so no update is lost. The updates of one client then take turns.
 //   - On a siblings keyspace change gets all concurrent values in Item.Values, and its result
 //     replaces exactly these. Concurrent updates become siblings for the next one to merge. If the key has
 //     too many of them, Update waits and begins again.
@@ -44,7 +45,13 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 	if err != nil {
 		return Result{}, asCall(k.explain(err), "update")
 	}
-	for wait := time.Duration(0); ; {
+	var release func() // of its turn
+	for conflicts := 0; ; conflicts++ {
+		if id := (turnKey{k.name, key}); release == nil && (conflicts > 0 || k.c.turns.contended(id)) {
+			if release = k.awaitTurn(ctx, id); release != nil {
+				defer release()
+			}
+		}
 		began := time.Now()
 		item, err := k.Get(ctx, key, forReading(opts)...)
 		if err != nil {
@@ -65,13 +72,29 @@ func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]
 		if !keyChanged(err) && !leaseEnded && !errors.Is(err, store.TooManySiblings) {
 			return resultOf(r), err
 		}
-		wait = backoff(wait)
+		wait := conflictWait(conflicts, time.Since(began))
 		// A write that the deadline interrupts has an unknown outcome, so a round needs enough time.
 		if end, ok := ctx.Deadline(); ok && time.Until(end) < wait+2*time.Since(began) {
 			return Result{}, k.contended(key)
 		}
 		_ = k.c.pause(ctx, wait) // if ctx or the client has ended, the next read says so
 	}
+}
+
+// awaitTurn is turns.take with a limit. After that the update goes on out of turn, so a function that is slow,
+// or updates the same key, blocks nobody.
+func (k *Keyspace) awaitTurn(ctx context.Context, id turnKey) (release func()) {
+	ctx, cancel := context.WithTimeout(ctx, k.c.halfOfCall(ctx))
+	defer cancel()
+	return k.c.turns.take(ctx, id)
+}
+
+// conflictWait returns a random wait after some conflicts, whose last read and write have taken the time round.
+// It grows slowly at first, or an update that has lost a few times would keep losing to new ones.
+func conflictWait(conflicts int, round time.Duration) time.Duration {
+	const slowConflicts, maxDoublings = 8, 10
+	rounds := (conflicts + 1) << min(max(conflicts-slowConflicts, 0), maxDoublings)
+	return rand.N(min(time.Duration(rounds)*max(round, time.Millisecond), time.Second))
 }
 
 // updateMode returns the mode of the keyspace, or Unsupported if its keys are not plain values.

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -253,4 +254,30 @@ func TestBurstOfUpdatesStaysWithinTheLimitOfSiblings(t *testing.T) {
 		}
 		all.Wait()
 	}, siblingsAP)
+}
+
+func TestContendedUpdatesOfAClientTakeTurns(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		const callers, each = 16, 10
+		var rounds atomic.Int64
+		var all sync.WaitGroup
+		for range callers {
+			all.Go(func() {
+				for range each {
+					_, err := ks.Update(t.Context(), "k", func(item client.Item) ([]byte, error) {
+						rounds.Add(1)
+						return addOne(item)
+					})
+					if err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		all.Wait()
+		wantText(t, ks, "k", fmt.Sprint(callers*each))
+		if n := rounds.Load(); n > callers*(each+2) {
+			t.Errorf("%d updates have taken %d rounds", callers*each, n)
+		}
+	}, plainCP)
 }

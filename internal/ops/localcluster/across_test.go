@@ -487,7 +487,8 @@ func TestDependencyWaitsForANodeThatIsDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * time.Second)
-		if !dependencyEnds() {
+		ended := dependencyEnds()
+		if !ended && !dependencyEnds() { // the nodes may take a while to reach n4 again
 			t.Error("the dependency stays after n4 is back")
 		}
 	})
