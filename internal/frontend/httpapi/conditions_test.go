@@ -138,7 +138,8 @@ func oneWriterWins(a *api) {
 	}
 }
 
-// A keyspace that is created again, or restored from the snapshot of an earlier one, has the same revisions.
+// An old ETag matches nothing in a keyspace that is created again, or restored from the snapshot of an earlier one.
+// That holds even if another cluster uses its revision again.
 func etagsAreNotReused(a *api) {
 	const key = "/keyspaces/again/keys/k"
 	ctx := a.t.Context()
@@ -149,8 +150,12 @@ func etagsAreNotReused(a *api) {
 	}
 	refuses := func(old answer, value string) {
 		a.t.Helper()
-		a.want(a.do("", "GET", key, "If-None-Match: "+old.header.Get("ETag")), 200, value, fmt.Sprintf(`"revision":%d,`, old.Revision))
-		a.want(a.do("lost update", "PUT", key, "If-Match: "+old.header.Get("ETag")), 409, value)
+		etag, now := old.header.Get("ETag"), a.want(a.do("", "GET", key), 200, value)
+		sameRevision := strings.Replace(etag, fmt.Sprint(old.Revision), fmt.Sprint(now.Revision), 1)
+		for _, tag := range []string{etag, sameRevision} {
+			a.want(a.do("", "GET", key, "If-None-Match: "+tag), 200, value)
+			a.want(a.do("lost update", "PUT", key, "If-Match: "+tag), 409, value)
+		}
 	}
 	first := recreate("first")
 	var snapshot bytes.Buffer
