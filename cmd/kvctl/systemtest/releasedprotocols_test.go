@@ -34,8 +34,8 @@ func startProtocolNode(t *testing.T, program string) *protocolNode {
 		"--api", n.api, "--redis", n.redis, "--redis-keyspace", "orders",
 	}
 	n.start(t, program)
-	for name, mode := range map[string]string{"orders": "cp", "carts": "ap"} {
-		n.want(http.StatusOK, httpCall{"POST", "", fmt.Sprintf(`{"name":%q,"mode":%q}`, name, mode), ""})
+	for _, keyspace := range []string{`{"name":"orders","mode":"cp"}`, `{"name":"carts","mode":"ap"}`} {
+		n.want(http.StatusOK, httpCall{"POST", "", keyspace, ""}) // their order decides their IDs
 	}
 	return n
 }
