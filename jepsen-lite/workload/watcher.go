@@ -44,10 +44,10 @@ func TakesWatches(workload string) bool {
 }
 
 // crowdPrefixes is the number of different prefixes that the watchers of a crowd have.
-const crowdPrefixes = 40
+const crowdPrefixes = 20
 
-// newCrowd returns the watchers that share a client. They watch prefixes of the first team's keys, some of
-// which overlap. So their stream skips the writes of other teams, and watches join and leave it all the time.
+// newCrowd returns the watchers that share a client. They watch prefixes of about half of the first team's
+// keys, some of which overlap. So their stream skips many writes, and watches join and leave it all the time.
 func (c Config) newCrowd(target Target, rec *history.Recorder, over <-chan struct{}) []*process {
 	crowd, shared := make([]*process, c.Watches), &sharedClient{name: "watches"}
 	for i := range crowd {
@@ -58,7 +58,7 @@ func (c Config) newCrowd(target Target, rec *history.Recorder, over <-chan struc
 		if c.Tokens != nil {
 			p.userToken = c.Tokens[0]
 		}
-		prefix := teamPrefix(0) + strconv.Itoa(1+i%crowdPrefixes)
+		prefix := teamPrefix(0) + strconv.Itoa(1+2*(i%crowdPrefixes))
 		p.standalone = (&watcher{process: p, space: &c.Keyspaces[0], prefix: prefix, over: over, next: c.Unwatched + 1}).watch
 		crowd[i] = p
 	}
