@@ -95,7 +95,7 @@ func TestEndOfAScanCancelsItsFetch(t *testing.T) {
 		world(t, store.CP, func(t *testing.T, w *cluster) {
 			s, ks := w.shelve(3000), w.keyspace()
 			var pages atomic.Int64
-			limits := w.delayPages(s, func() time.Duration { return time.Duration(pages.Add(1)/3) * time.Hour })
+			limits := w.delayPages(s, func() time.Duration { return time.Duration(pages.Add(1)/3) * time.Minute })
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			began := time.Now()
@@ -114,7 +114,7 @@ func TestEndOfAScanCancelsItsFetch(t *testing.T) {
 				wantCode(t, last, store.Canceled)
 			}
 			took := time.Since(began)
-			time.Sleep(2 * time.Hour)
+			time.Sleep(2 * time.Minute)
 			if got := limits(); took > 0 || len(got) != 3 {
 				t.Errorf("the loop took %v, and the requests were for %v items", took, got)
 			}
