@@ -3396,7 +3396,8 @@ type Hello struct {
 	Epoch   uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`     // of the placement the sender knows
 	// Of who opens the stream: actors that it knows to have run, and not to be closed.
 	Lives         []uint64 `protobuf:"fixed64,5,rep,packed,name=lives,proto3" json:"lives,omitempty"`
-	Closed        uint64   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"` // number of the newest closure that the sender has learned
+	Closed        uint64   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`                        // number of the newest closure that the sender has learned
+	JoinsRows     bool     `protobuf:"varint,7,opt,name=joins_rows,json=joinsRows,proto3" json:"joins_rows,omitempty"` // the sender accepts a row of a snapshot in parts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3471,6 +3472,13 @@ func (x *Hello) GetClosed() uint64 {
 		return x.Closed
 	}
 	return 0
+}
+
+func (x *Hello) GetJoinsRows() bool {
+	if x != nil {
+		return x.JoinsRows
+	}
+	return false
 }
 
 type Entries struct {
@@ -3728,10 +3736,12 @@ func (x *Snapshot) GetDeps() []byte {
 }
 
 type SnapshotRow struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Siblings      []byte                 `protobuf:"bytes,2,opt,name=siblings,proto3" json:"siblings,omitempty"` // encoded Siblings
-	Held          []*Dot                 `protobuf:"bytes,3,rep,name=held,proto3" json:"held,omitempty"`         // instead: their names, where the receiver has had all of them
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Key      string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Siblings []byte                 `protobuf:"bytes,2,opt,name=siblings,proto3" json:"siblings,omitempty"` // encoded Siblings
+	Held     []*Dot                 `protobuf:"bytes,3,rep,name=held,proto3" json:"held,omitempty"`         // instead: their names, where the receiver has had all of them
+	// The bytes of siblings continue in the next row, which has the same key. Each part counts as a row.
+	Continued     bool `protobuf:"varint,4,opt,name=continued,proto3" json:"continued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3785,6 +3795,13 @@ func (x *SnapshotRow) GetHeld() []*Dot {
 		return x.Held
 	}
 	return nil
+}
+
+func (x *SnapshotRow) GetContinued() bool {
+	if x != nil {
+		return x.Continued
+	}
+	return false
 }
 
 // A quorum read's question to another replica of an ap group, and the answer.
@@ -5070,14 +5087,16 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\aentries\x18\x02 \x01(\v2\x16.dialkv.log.v1.EntriesH\x00R\aentries\x12&\n" +
 	"\x03ack\x18\x03 \x01(\v2\x12.dialkv.log.v1.AckH\x00R\x03ack\x125\n" +
 	"\bsnapshot\x18\x04 \x01(\v2\x17.dialkv.log.v1.SnapshotH\x00R\bsnapshotB\x06\n" +
-	"\x04kind\"\xaa\x01\n" +
+	"\x04kind\"\xc9\x01\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12-\n" +
 	"\x06vector\x18\x02 \x01(\v2\x15.dialkv.log.v1.VectorR\x06vector\x12\x14\n" +
 	"\x05actor\x18\x03 \x01(\x06R\x05actor\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05lives\x18\x05 \x03(\x06R\x05lives\x12\x16\n" +
-	"\x06closed\x18\x06 \x01(\x04R\x06closed\"\xdd\x01\n" +
+	"\x06closed\x18\x06 \x01(\x04R\x06closed\x12\x1d\n" +
+	"\n" +
+	"joins_rows\x18\a \x01(\bR\tjoinsRows\"\xdd\x01\n" +
 	"\aEntries\x12\x16\n" +
 	"\x06writes\x18\x01 \x03(\fR\x06writes\x12\x14\n" +
 	"\x05probe\x18\x02 \x01(\x04R\x05probe\x12-\n" +
@@ -5099,11 +5118,12 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x04last\x18\x03 \x01(\bR\x04last\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x04R\x05count\x12\x1a\n" +
 	"\bchecksum\x18\x05 \x01(\x06R\bchecksum\x12\x12\n" +
-	"\x04deps\x18\x06 \x01(\fR\x04deps\"c\n" +
+	"\x04deps\x18\x06 \x01(\fR\x04deps\"\x81\x01\n" +
 	"\vSnapshotRow\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\bsiblings\x18\x02 \x01(\fR\bsiblings\x12&\n" +
-	"\x04held\x18\x03 \x03(\v2\x12.dialkv.log.v1.DotR\x04held\"~\n" +
+	"\x04held\x18\x03 \x03(\v2\x12.dialkv.log.v1.DotR\x04held\x12\x1c\n" +
+	"\tcontinued\x18\x04 \x01(\bR\tcontinued\"~\n" +
 	"\tAPRequest\x12/\n" +
 	"\x03get\x18\x01 \x01(\v2\x1b.dialkv.log.v1.APGetRequestH\x00R\x03get\x128\n" +
 	"\x06report\x18\x02 \x01(\v2\x1e.dialkv.log.v1.APReportRequestH\x00R\x06reportB\x06\n" +
