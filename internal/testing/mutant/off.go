@@ -75,6 +75,7 @@ const (
 	WaitForOtherKeys    = false // client: calls without a session wait for all that the client has seen, of any key
 	AppendTwice         = false // cp: a transaction that extends a value appends the new part twice
 	CutBeforeDurable    = false // cp: the log is given up as soon as it is applied, before the state is on disk
+	IgnoreFreeSpace     = false // placement: replicas are copied to a node whatever space its disk has left
 	DropSourceEarly     = false // placement: the old member of an ap group is dropped as soon as the new one has joined
 	WakeForLastKeyOnly  = false // feed: a commit wakes only the watches of its last key
 	SaveStaleReplica    = false // ap: a backup is saved from one replica without the writes that only other members have

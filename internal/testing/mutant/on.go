@@ -83,6 +83,7 @@ var (
 	WaitForOtherKeys    = name == "WaitForOtherKeys"    // client: calls without a session wait for all that the client has seen, of any key
 	AppendTwice         = name == "AppendTwice"         // cp: a transaction that extends a value appends the new part twice
 	CutBeforeDurable    = name == "CutBeforeDurable"    // cp: the log is given up as soon as it is applied, before the state is on disk
+	IgnoreFreeSpace     = name == "IgnoreFreeSpace"     // placement: replicas are copied to a node whatever space its disk has left
 	DropSourceEarly     = name == "DropSourceEarly"     // placement: the old member of an ap group is dropped as soon as the new one has joined
 	WakeForLastKeyOnly  = name == "WakeForLastKeyOnly"  // feed: a commit wakes only the watches of its last key
 	SaveStaleReplica    = name == "SaveStaleReplica"    // ap: a backup is saved from one replica without the writes that only other members have
