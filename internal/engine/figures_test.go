@@ -2,11 +2,14 @@ package engine
 
 import (
 	"maps"
+	"runtime"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -49,6 +52,69 @@ func TestFiguresCountSyncs(t *testing.T) {
 	}
 	if f := e.Figures(); f.Bytes != 0 || f.Syncs.Count != 0 {
 		t.Errorf("of a closed engine: %+v", f)
+	}
+}
+
+func TestSizesAreTrueAfterARestartAndADeletion(t *testing.T) {
+	for _, rowSize := range []int{LargeValue / 2, 4 * LargeValue} {
+		linktest.Bubble(t, func(t *testing.T) {
+			disk := vfs.NewCrashableMem()
+			s := loaded(t, disk, rowSize)
+			check := func(when string, e *Engine, want uint64) {
+				t.Helper()
+				const slack = loadedBytes / 2 // for the logs
+				for name, got := range map[string]uint64{"Bytes": e.Figures().Bytes, "GroupSize": e.GroupSize(s.group)} {
+					if got < want || got > want+slack {
+						t.Errorf("%s, with rows of %d bytes: %s is %d, want about %d", when, rowSize, name, got, want)
+					}
+				}
+			}
+			check("loaded", s.e, loadedBytes)
+
+			restarted := inMemory(t, disk.CrashClone(vfs.CrashCloneCfg{}))
+			check("restarted", restarted, loadedBytes)
+
+			if err := restarted.Drop(s.group); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(3 * reclaimEvery)
+			check("deleted", restarted, 0)
+		})
+	}
+}
+
+func TestFiguresCountFilesBesideTheDatabase(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		e := inMemory(t, vfs.NewMem())
+		before := e.Figures().Bytes
+		if _, err := e.Folder("snapshots", "group"); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"raft.db", "snapshots/group/1.part"} {
+			if err := e.overwrite(name, make([]byte, 1000)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if grown := e.Figures().Bytes - before; grown != 2000 {
+			t.Errorf("two files of 1000 bytes count as %d", grown)
+		}
+	})
+}
+
+func TestFiguresCountPreallocatedSpace(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("Pebble preallocates files only on Linux")
+	}
+	e, err := Open(Config{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closed(t, e)
+	if err := e.KeepBallast(); err != nil {
+		t.Fatal(err)
+	}
+	if got := e.Figures().Bytes; got < e.BallastSize() {
+		t.Errorf("the files take %d bytes, and the ballast alone has %d", got, e.BallastSize())
 	}
 }
 

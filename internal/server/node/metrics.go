@@ -72,9 +72,9 @@ var balanceMetrics = []telemetry.Row[*Node]{
 		func(n *Node) uint64 { return n.balancer.Begun() }),
 }
 
-// storageMetrics are the metrics of the node's storage, without the catalog's log in a bolt file.
+// storageMetrics are the metrics of the node's storage.
 var storageMetrics = []telemetry.Row[*scrape]{
-	telemetry.Gauge("kv_node_disk_used_bytes", "Size of the storage's files.",
+	telemetry.Gauge("kv_node_disk_used_bytes", "Size of the files in the data directory.",
 		func(s *scrape) uint64 { return s.disk.Bytes }),
 	telemetry.Gauge("kv_node_disk_free_bytes", "What is left of the disk they are on; absent where nobody can say.",
 		func(s *scrape) float64 { return ifKnown(float64(s.disk.Disk.Free), s.disk.Disk.Total > 0) }),
