@@ -71,6 +71,8 @@ type Memory struct {
 	troubles map[string]*engine.Trouble
 	clones   []*running
 
+	capacities map[string]*capacity // of the disks of all nodes
+
 	unmounted map[string]*vfs.MemFS // original disks that Unmount or MountBackup replaced
 	backups   map[string]*vfs.MemFS // disks that Backup copied
 }
@@ -109,6 +111,7 @@ func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
 		clients: new(link.Rules),
 		nodes:   make(map[string]*running), disks: make(map[string]*vfs.MemFS), paces: make(map[string]*engine.Pace), troubles: make(map[string]*engine.Trouble),
 		unmounted: make(map[string]*vfs.MemFS), backups: make(map[string]*vfs.MemFS),
+		capacities: make(map[string]*capacity),
 	}
 	network := link.NetworkConfig{Seed: cfg.Seed, Latency: cfg.Latency, Jitter: cfg.Jitter}
 	if cfg.Certs {
@@ -182,7 +185,7 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 		Storage: m.cfg.Storage,
 		Timing:  m.cfg.Timing, Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,
 	}
-	cfg.Storage.FS = engine.Slow(engine.Failing(disk, m.troubleOf(name)), m.paceOf(name))
+	cfg.Storage.FS = engine.Slow(engine.Failing(newSizedDisk(disk, m.capacityOf(name)), m.troubleOf(name)), m.paceOf(name))
 	if m.cfg.Clock != nil {
 		cfg.Clock = m.cfg.Clock(name)
 	}

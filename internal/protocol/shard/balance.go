@@ -54,7 +54,8 @@ func Relocating(t Topology) (running []Relocation) {
 
 // Balance returns the relocations that balance a cluster, in the order in which they must begin. It takes
 // changes in progress as complete, and leaves groups to [Repair] that do not have their intended members.
-// It ignores which nodes are alive, so a restart does not change the plan.
+// It ignores which nodes are alive, so a restart does not change the plan. It leaves out relocations for
+// which t.Space has no room.
 //
 // The goals are, by priority:
 //
@@ -99,6 +100,8 @@ type movable struct {
 	pending  int // relocations that are in progress or planned
 }
 
+func (g *movable) id() store.GroupID { return store.GroupID{Keyspace: g.keyspace.ID, Shard: g.shard} }
+
 func newBalancer(t Topology) *balancer {
 	b := &balancer{layout: newLayout(t), on: make([][]*movable, len(t.Nodes))}
 	leaves := func(n int) bool { return t.Nodes[n].State != Member }
@@ -124,7 +127,7 @@ func newBalancer(t Topology) *balancer {
 // spreadOverZones plans a relocation from the group's fullest zone to one with at least two members fewer.
 // It reports whether there is one.
 func (b *balancer) spreadOverZones(g *movable) bool {
-	to, ok := b.best(g.held, g.members, b.staying)
+	to, ok := b.best(g.held, g.members, b.withRoom(b.staying, g.id()))
 	if !ok {
 		return false
 	}
@@ -166,7 +169,8 @@ func (b *balancer) relieve(from int, targets []int, eligible func(*movable) bool
 		}
 		var best *movable
 		for _, g := range groups {
-			if g.held[from] > g.held[to] && !slices.Contains(g.members, to) && (best == nil || g.movesBefore(best)) {
+			improves := g.held[from] > g.held[to] && !slices.Contains(g.members, to)
+			if improves && (best == nil || g.movesBefore(best)) && b.room.fits(b.nodes[to].Name, g.id()) {
 				best = g
 			}
 		}
@@ -196,5 +200,6 @@ func (b *balancer) relocate(g *movable, from, to int) {
 	b.on[to] = append(b.on[to], g)
 	b.count(g.held, from, -1)
 	b.count(g.held, to, +1)
+	b.room.take(b.nodes[to].Name, g.id())
 	b.plan = append(b.plan, Relocation{Keyspace: *g.keyspace, Shard: g.shard, From: b.nodes[from].Name, To: b.nodes[to].Name})
 }

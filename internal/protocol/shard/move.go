@@ -139,8 +139,10 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 		}
 	}
 	if len(without(joining, leaving)) == 0 && len(target) < k.Replicas {
-		if name, ok := p.choose(k, step.Members, target); ok {
+		if name, ok := p.choose(k, s, step.Members, target); ok {
 			step.Members, joining = append(step.Members, name), append(joining, name)
+		} else if len(p.outsiders(step.Members)) > 0 {
+			leaving = p.waitForSpace(joining, leaving)
 		}
 	}
 	if slices.Equal(step.Members, k.Members(s)) && slices.Equal(joining, k.Move(s).Joining) && slices.Equal(leaving, k.Move(s).Leaving) {
@@ -215,12 +217,18 @@ func (p *planner) spare(k Keyspace, target []string) (string, bool) {
 }
 
 // choose chooses the node that gets a replica of a group. target are the members that stay.
-func (p *planner) choose(k Keyspace, members, target []string) (string, bool) {
-	others := slices.DeleteFunc(slices.Clone(p.candidates), func(n int) bool { return slices.Contains(members, p.nodes[n].Name) })
-	n, ok := p.best(p.held[k.ID], p.indexes(target), others)
+func (p *planner) choose(k Keyspace, s uint32, members, target []string) (string, bool) {
+	id := store.GroupID{Keyspace: k.ID, Shard: s}
+	n, ok := p.best(p.held[k.ID], p.indexes(target), p.withRoom(p.outsiders(members), id))
 	if !ok {
 		return "", false
 	}
 	p.count(p.held[k.ID], n, +1)
+	p.room.take(p.nodes[n].Name, id)
 	return p.nodes[n].Name, true
+}
+
+// outsiders returns the candidates that are not among the members.
+func (p *planner) outsiders(members []string) []int {
+	return slices.DeleteFunc(slices.Clone(p.candidates), func(n int) bool { return slices.Contains(members, p.nodes[n].Name) })
 }

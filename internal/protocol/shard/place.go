@@ -64,10 +64,12 @@ type layout struct {
 	zone    []int            // by node: the first node of its zone
 	total   []int            // by node: its replicas
 	held    map[uint64][]int // by keyspace and node: its replicas of that keyspace
+	room    *room
 }
 
 func newLayout(t Topology) *layout {
 	l := &layout{nodes: t.Nodes, index: make(map[string]int), total: make([]int, len(t.Nodes)), held: make(map[uint64][]int)}
+	l.room = newRoom(t)
 	for i, n := range t.Nodes {
 		l.index[n.Name] = i
 		l.zone = append(l.zone, slices.IndexFunc(t.Nodes, func(other Node) bool { return other.Zone == n.Zone }))

@@ -109,6 +109,7 @@ type Topology struct {
 	Nodes     []Node
 	Keyspaces []Keyspace
 	Leaders   map[store.GroupID]string // cp, as far as Node knows
+	Space     Space                    // set only by the caller of Balance or Repair
 }
 
 // ByName returns the node with the name.

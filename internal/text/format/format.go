@@ -28,6 +28,11 @@ func Milliseconds(d time.Duration) float64 {
 	return math.Round(float64(d)/float64(time.Microsecond)) / 1000
 }
 
+// Bytes returns a number of bytes in MiB, rounded up so that a few bytes do not look like none.
+func Bytes[N int64 | uint64](bytes N) string {
+	return fmt.Sprintf("%.1f MiB", math.Ceil(float64(bytes)*10/(1<<20))/10)
+}
+
 // Count returns a number with its noun: 1 node, 2 nodes.
 func Count(n int, noun string) string {
 	if n == 1 {

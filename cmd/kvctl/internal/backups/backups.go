@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"strconv"
 	"time"
 
@@ -108,7 +107,7 @@ func (cs *commands) progress(verb string) func(client.BackupProgress) {
 	return func(p client.BackupProgress) {
 		if now := time.Now(); now.After(next) {
 			next = now.Add(time.Second)
-			cs.ui.Progress("%s %s: %d of %s in all, %s", verb, p.Keyspace, p.Done, format.Count(p.Groups, "group"), size(p.Bytes))
+			cs.ui.Progress("%s %s: %d of %s in all, %s", verb, p.Keyspace, p.Done, format.Count(p.Groups, "group"), format.Bytes(p.Bytes))
 		}
 	}
 }
@@ -156,18 +155,13 @@ func (cs *commands) listContents(name string, b client.Backup) {
 
 func number[N uint32 | uint64](n N) string { return strconv.FormatUint(uint64(n), 10) }
 
-// size returns a number of bytes in MiB, rounded up so that a small file does not look empty.
-func size(bytes int64) string {
-	return fmt.Sprintf("%.1f MiB", math.Ceil(float64(bytes)*10/mebibyte)/10)
-}
-
 // contents describes a backup in a few words.
 func contents(b client.Backup) string {
 	keys := 0
 	for _, k := range b.Keyspaces {
 		keys += int(k.Keys)
 	}
-	return fmt.Sprintf("%s in %s, %s, %s", format.Count(keys, "key"), format.Count(len(b.Keyspaces), "keyspace"), format.Count(b.Users, "user"), size(b.Bytes))
+	return fmt.Sprintf("%s in %s, %s, %s", format.Count(keys, "key"), format.Count(len(b.Keyspaces), "keyspace"), format.Count(b.Users, "user"), format.Bytes(b.Bytes))
 }
 
 // backupJSON describes a backup in -o json.

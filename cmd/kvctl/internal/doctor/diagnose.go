@@ -61,8 +61,6 @@ const FarBehind = 1000
 // Further limits beyond which there is a finding.
 const (
 	slowSync    = 50 * time.Millisecond // on average: every write waits for one
-	littleDisk  = 0.10                  // of a disk that is free
-	noDisk      = 0.03
 	longUnheard = 10 * time.Second
 	manyLosses  = 10 // of leaders, in an hour
 )
@@ -150,6 +148,8 @@ func (d *Diagnosis) node(e Examination, i int) {
 	if f := e.Faults[i]; f.GetSkewNs() != 0 {
 		say(Warning, fmt.Sprintf("the clock of %s is set wrong by %v on purpose", n.ID, time.Duration(f.GetSkewNs())), "kvctl net heal")
 	}
+	diskSpace(n, e.Metrics[i], say)
+	d.shortages(n.Status.GetBalancing())
 	switch {
 	case n.Status == nil || e.InProcess:
 	case e.Metrics[i] == nil:
@@ -172,14 +172,6 @@ func firstReasons(reasons []string) string {
 
 // figures calls say with the findings that the metrics of a node show.
 func figures(node string, m Metrics, say func(severity, what, try string)) {
-	if size := m.Sum("kv_node_disk_size_bytes"); size > 0 {
-		switch left := m.Sum("kv_node_disk_free_bytes") / size; {
-		case left < noDisk:
-			say(Fault, fmt.Sprintf("the disk of %s has %.1f %% left: a node whose disk is full stops", node, 100*left), "make room there, or add a node: kvctl cluster add")
-		case left < littleDisk:
-			say(Warning, fmt.Sprintf("the disk of %s has %.1f %% left", node, 100*left), "make room there before it is full")
-		}
-	}
 	if took := m.syncs(); took > slowSync {
 		say(Warning, fmt.Sprintf("the disk of %s takes %s for a sync on average, and every write waits for one", node, format.Duration(took)), "a faster disk, or one that nothing else writes to")
 	}

@@ -34,6 +34,8 @@ import (
 type Snapshots struct {
 	fs  vfs.FS
 	dir string
+	// checkWrite returns an error if the group may not write so many bytes.
+	checkWrite func(bytes int) error
 
 	newest  atomic.Uint64
 	created atomic.Uint64 // counts the sinks, because two may write the same snapshot
@@ -60,6 +62,7 @@ func OpenSnapshots(e *engine.Engine, group store.GroupID, completed func(*raft.S
 		return nil, err
 	}
 	s := &Snapshots{fs: e.FS(), dir: dir, completed: completed, damaged: damaged}
+	s.checkWrite = func(bytes int) error { return e.CheckWrite(group, bytes) }
 	names, err := s.fs.List(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("cp: snapshots: %w", err)
@@ -129,6 +132,9 @@ func (k *Sink) ID() string { return k.meta.ID }
 // Write appends b to the content.
 func (k *Sink) Write(b []byte) (int, error) {
 	if err := k.begin(copyMagic); err != nil {
+		return 0, err
+	}
+	if err := k.store.checkWrite(len(b)); err != nil {
 		return 0, err
 	}
 	// A vfs.File may change the bytes that it writes, and these may belong to the engine.

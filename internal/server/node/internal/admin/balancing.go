@@ -13,6 +13,9 @@ func (a *Server) BalancePlan(ctx context.Context, _ *kvpb.BalancePlanRequest) (*
 		return nil, a.noCatalog()
 	}
 	t := a.cfg.Catalog.Topology()
+	if len(shard.Balance(t)) > 0 { // otherwise no node has to be asked
+		t.Space = a.cfg.Placement.Space(ctx, t)
+	}
 	return &kvpb.BalancePlanResponse{Paused: a.cfg.Catalog.BalancingPaused(), Running: toMoves(shard.Relocating(t)), Planned: toMoves(shard.Balance(t))}, nil
 }
 

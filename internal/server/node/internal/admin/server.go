@@ -68,8 +68,12 @@ var _ rpc.Admin = (*Server)(nil)
 func New(cfg Config) *Server { return &Server{cfg} }
 
 // Status returns the state of the node and its replicas. It asks nobody.
-func (a *Server) Status(context.Context, *kvpb.StatusRequest) (*kvpb.StatusResponse, error) {
-	return a.cfg.Peers.Local(), nil
+func (a *Server) Status(_ context.Context, r *kvpb.StatusRequest) (*kvpb.StatusResponse, error) {
+	status := a.cfg.Peers.Local()
+	if r.GetGroupSizes() {
+		status.GroupSizes = a.cfg.Replicas.Sizes()
+	}
+	return status, nil
 }
 
 // Join admits a node to the cluster. Only a caller with the certificate of a node gets the gossip keys.
@@ -167,8 +171,8 @@ func (a *Server) CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceReque
 	if err != nil {
 		return nil, err
 	}
-	down := a.downNodes(ctx)
-	k, err := a.cfg.Catalog.CreateKeyspace(ctx, spec, func(node string) bool { return !slices.Contains(down, node) })
+	unfit := a.unfitNodes(ctx)
+	k, err := a.cfg.Catalog.CreateKeyspace(ctx, spec, func(node string) bool { return !slices.Contains(unfit, node) })
 	if err != nil {
 		return nil, err
 	}
@@ -176,15 +180,20 @@ func (a *Server) CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceReque
 	return &kvpb.CreateKeyspaceResponse{Keyspace: protocol.ToKeyspace(k)}, nil
 }
 
-// downNodes returns the nodes that gossip does not list and that do not answer. Gossip alone would miss a
-// node that has just started.
-func (a *Server) downNodes(ctx context.Context) []string {
+// unfitNodes returns the nodes that are down or have no room on their disks. A node is down if gossip does
+// not list it and it does not answer. Gossip alone would miss a node that has just started.
+func (a *Server) unfitNodes(ctx context.Context) (unfit []string) {
 	alive := a.cfg.Peers.Local().GetMembers()
-	unlisted := slices.DeleteFunc(a.livingNodes(), func(node string) bool {
-		return slices.ContainsFunc(alive, func(m *kvpb.Member) bool { return m.GetName() == node })
-	})
-	answers := a.cfg.Peers.Statuses(ctx, unlisted)
-	return slices.DeleteFunc(unlisted, func(node string) bool { return answers[node] != nil })
+	nodes := a.livingNodes()
+	answers := a.cfg.Peers.Statuses(ctx, nodes)
+	for _, node := range nodes {
+		listed := slices.ContainsFunc(alive, func(m *kvpb.Member) bool { return m.GetName() == node })
+		disk := answers[node].GetDisk()
+		if answers[node] == nil && !listed || disk != nil && disk.GetRoom() == 0 {
+			unfit = append(unfit, node)
+		}
+	}
+	return unfit
 }
 
 func specOf(r *kvpb.CreateKeyspaceRequest) (catalog.Spec, error) {

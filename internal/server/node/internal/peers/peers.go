@@ -134,6 +134,8 @@ type Client struct {
 	Node  string                      // the name of this node
 	Local func() *kvpb.StatusResponse // returns the status of this node
 	Admin func(node string) (kvpb.AdminClient, error)
+	// GroupSizes makes other nodes add the sizes of their replicas.
+	GroupSizes bool
 }
 
 // Status returns the status of a node, or nil if it does not answer. This node always answers.
@@ -152,7 +154,7 @@ func (c Client) Call(ctx context.Context, name string) *kvpb.StatusResponse {
 	if err != nil {
 		return nil
 	}
-	s, _ := admin.Status(ctx, &kvpb.StatusRequest{}) // nil after an error
+	s, _ := admin.Status(ctx, &kvpb.StatusRequest{GroupSizes: c.GroupSizes}) // nil after an error
 	return s
 }
 

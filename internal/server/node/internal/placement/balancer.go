@@ -10,7 +10,6 @@ import (
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
-	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
@@ -78,8 +77,6 @@ func (b *Balancer) Run(ctx context.Context) error {
 type balancerTerm struct {
 	*Balancer
 	throttle    *throttle
-	plan        []shard.Relocation
-	revision    uint64       // of the catalog for which the plan was made
 	nodes       []shard.Node // at the last round
 	steadySince time.Time
 	silentSince map[string]time.Time // of the nodes that did not answer at the last round
@@ -92,18 +89,26 @@ func (b *balancerTerm) round(ctx context.Context) <-chan time.Time {
 	if !slices.Equal(t.Nodes, b.nodes) {
 		b.nodes, b.steadySince = t.Nodes, time.Now()
 	}
-	if t.Revision != b.revision {
-		b.plan, b.revision = shard.Balance(t), t.Revision
-	}
-	running, plan := shard.Relocating(t), b.plan
+	running := shard.Relocating(t)
 	b.throttle.observe(running, time.Now())
-	progress := &kvpb.Balancing{Paused: b.cfg.Catalog.BalancingPaused(), Running: uint32(len(running)), Planned: uint32(len(plan))}
+	progress := &kvpb.Balancing{Paused: b.cfg.Catalog.BalancingPaused(), Running: uint32(len(running))}
 	defer b.progress.Store(progress)
-	if len(running) == 0 && (len(plan) == 0 || progress.Paused) {
+	if len(running) == 0 && len(shard.Balance(t)) == 0 && len(shard.Repair(t, func(string) bool { return true })) == 0 {
 		clear(b.silentSince)
 		return nil
 	}
 	statuses := b.survey(ctx, t)
+	t.Space = spaceOf(statuses)
+	plan := shard.Balance(t)
+	progress.Planned = uint32(len(plan))
+	if len(running) == 0 { // copies in progress take more room than they will keep
+		progress.Shortages = shortages(t, plan)
+	}
+	if len(running) == 0 && (len(plan) == 0 || progress.Paused) {
+		clear(b.silentSince)
+		return time.After(spacePause)
+	}
+	b.callOffStopped(ctx, running, statuses)
 	b.callOffSilent(ctx, t, running)
 	if progress.WaitsFor = b.obstacle(t, statuses); progress.WaitsFor != "" {
 		return time.After(waitPause)
@@ -115,7 +120,7 @@ func (b *balancerTerm) round(ctx context.Context) <-chan time.Time {
 
 // survey asks all nodes for their status, and notes which are silent.
 func (b *balancerTerm) survey(ctx context.Context, t shard.Topology) map[string]*kvpb.StatusResponse {
-	statuses := b.cfg.Peers.Statuses(ctx, catalog.NodeNames(t))
+	statuses := b.cfg.statuses(ctx, t)
 	maps.DeleteFunc(b.silentSince, func(name string, _ time.Time) bool { return statuses[name] != nil })
 	for _, n := range t.Nodes {
 		if statuses[n.Name] != nil {

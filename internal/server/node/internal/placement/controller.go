@@ -2,6 +2,7 @@
 // central controller: the leader of the catalog's group plans the changes (controller.go). The leader of a
 // cp group carries out those of its group, and each member of an ap group records its own steps
 // (members.go). The catalog's leader also moves replicas to balance the nodes (balancer.go, throttle.go).
+// It plans only copies for which the disks have room (space.go).
 // Every node spreads its leaderships (spread.go), and gives them up when it is drained (leaders.go).
 package placement
 
@@ -216,9 +217,10 @@ func (c *Controller) plan(ctx context.Context, t shard.Topology) ([]shard.Step, 
 	if len(wish) == 0 {
 		return nil, nil
 	}
-	there := c.cfg.Peers.Statuses(ctx, catalog.NodeNames(t))
+	there := c.cfg.statuses(ctx, t)
+	t.Space = spaceOf(there)
 	steps := shard.Repair(t, func(name string) bool { return there[name] != nil })
-	if len(there) < len(t.Nodes) {
+	if len(there) < len(t.Nodes) || len(shard.RepairShortages(t)) > 0 {
 		return steps, errLater
 	}
 	return steps, nil

@@ -68,6 +68,8 @@ type Host struct {
 	rounds groupcommit.Rounds // of the ap groups, which must not wait for the network as those of cp do
 	copies *rate.Limiter      // for the pacers of all replicas
 
+	space *space
+
 	mu   sync.Mutex
 	open map[store.GroupID]*group
 }
@@ -78,6 +80,7 @@ type group struct {
 	keyspace shard.Keyspace // as it was when the group was placed here
 	stage    *stage.Stage
 	pacer    *pacer
+	guard    *copyGuard
 
 	running atomic.Pointer[Replica] // nil while it is not open
 	failed  atomic.Pointer[error]   // why not
@@ -97,6 +100,7 @@ var errNotYet = errors.New("it is about to be opened")
 func Open(cfg Config) (h *Host, err error) {
 	h = &Host{cfg: cfg, stored: datadir.OpenGroups(cfg.Engine), memory: newMemory(), stuck: stage.NewFirstError(), open: make(map[store.GroupID]*group)}
 	h.copies = rate.NewLimiter(copyRate, copyBurst)
+	h.space = &space{engine: cfg.Engine}
 	var founders []string
 	if cfg.Founder {
 		founders = []string{cfg.Node}
@@ -121,6 +125,7 @@ func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 			}
 		}
 	}
+	h.guardCopies(wanted)
 	missing := slices.DeleteFunc(slices.Collect(maps.Keys(wanted)), func(id store.GroupID) bool { return h.get(id) != nil })
 	for i, id := range openingOrder(missing, wanted, h.cfg.Node) {
 		if err := h.start(ctx, id, wanted[id], time.Duration(i)*h.openDelay()); err != nil {
@@ -170,6 +175,7 @@ func (h *Host) start(ctx context.Context, id store.GroupID, k shard.Keyspace, de
 		return err
 	}
 	run := &group{id: id, keyspace: k, pacer: &pacer{limiter: h.copies, began: time.Now()}}
+	run.guard = &copyGuard{space: h.space, spare: h.space.spare(), phase: phaseOf(k.Move(id.Shard), h.cfg.Node)}
 	run.failed.Store(&errNotYet)
 	h.mu.Lock()
 	h.open[id] = run
@@ -212,7 +218,7 @@ func (h *Host) supervise(ctx context.Context, g *group, delay time.Duration) err
 			return nil
 		}
 		began := time.Now()
-		err := h.runOnce(ctx, g)
+		err := h.runGuarded(ctx, g)
 		if errors.Is(err, cp.ErrStuck) {
 			h.stuck.Set(err)
 		}

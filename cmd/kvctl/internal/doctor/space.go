@@ -1,0 +1,60 @@
+package doctor
+
+import (
+	"fmt"
+
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/text/format"
+)
+
+// The free shares of a disk below which there is a warning and a fault.
+const littleDisk, noDisk = 0.10, 0.03
+
+// diskSpace calls say with the findings about the free space of a node. m may be nil.
+func diskSpace(n clusterstate.Node, m Metrics, say func(severity, what, try string)) {
+	disk := n.Status.GetDisk()
+	size, free := float64(disk.GetSize()), float64(disk.GetFree())
+	if disk == nil && n.Status != nil { // releases up to 985fcee3 show their disks only in the metrics
+		size, free = m.Sum("kv_node_disk_size_bytes"), m.Sum("kv_node_disk_free_bytes")
+	}
+	if size == 0 {
+		return
+	}
+	left := fmt.Sprintf("the disk of %s has %.1f %% left", n.ID, 100*free/size)
+	try := "make room there, or replace the node: kvctl cluster add, then kvctl cluster remove " + n.ID
+	switch {
+	case free/size < noDisk:
+		say(Fault, left+": a node whose disk is full stops", try)
+	case disk.GetFree() < disk.GetReserve():
+		say(Warning, fmt.Sprintf("the disk of %s has %s left, and the node may need %s for its logs and compactions",
+			n.ID, format.Bytes(disk.GetFree()), format.Bytes(disk.GetReserve())), try)
+	case free/size < littleDisk:
+		say(Warning, left, try)
+	}
+	if stopped := len(disk.GetStoppedCopies()); stopped > 0 {
+		say(Warning, fmt.Sprintf("%s has stopped copying %s for lack of disk space", n.ID, format.Count(stopped, "group")),
+			"make room there, or wait until the moves are called off; that needs a finished upgrade")
+	}
+}
+
+// shortages adds a finding for the replicas that wait for space on a node. b may be nil.
+func (d *Diagnosis) shortages(b *kvpb.Balancing) {
+	for _, s := range b.GetShortages() {
+		f := Finding{Severity: Warning, Node: s.GetNode(), Keyspace: s.GetKeyspace()}
+		lack := fmt.Sprintf("%s has too little disk space for %s", s.GetNode(), format.Count(int(s.GetReplicas()), "replica"))
+		f.Try = fmt.Sprintf("make room there, at least %s", format.Bytes(s.GetBytes()))
+		switch {
+		case s.GetLeaving() != "":
+			f.What = fmt.Sprintf("the removal of %s waits for space: %s", s.GetLeaving(), lack)
+			f.Try += ", or add a node: kvctl cluster add"
+		case s.GetKeyspace() != "":
+			f.What = fmt.Sprintf("%s lacks replicas, which wait for space: %s", s.GetKeyspace(), lack)
+			f.Try += ", or add a node: kvctl cluster add"
+		default:
+			f.What = "balancing waits for space: " + lack
+			f.Try += ", or leave it so: the other nodes keep these replicas"
+		}
+		d.add(f)
+	}
+}
