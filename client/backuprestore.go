@@ -96,6 +96,8 @@ type backupRestorer struct {
 	meter  meter
 	absent []string // nodes that members of ap groups have waited for in vain
 	done   RestoredBackup
+	// generation is that of the groups which a recovery has reset. It is 0 for staging keyspaces.
+	generation uint64
 }
 
 func (r *backupRestorer) restore(ctx context.Context) error {
@@ -190,7 +192,7 @@ func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKey
 		e.Keyspace, e.Msg = k.Name, "the staging keyspace for "+k.Name+" cannot be created: "+e.Msg
 		return 0, &e
 	}
-	if clamped, err = r.fill(ctx, k, staging); err == nil {
+	if clamped, err = r.fill(ctx, k, staging, staging.Shards("")); err == nil {
 		request := &kvpb.PublishKeyspaceRequest{
 			Backup: r.done.Backup.ID, Name: k.Name, StagingId: staging.ID, SavedId: k.Id,
 			Access: &logpb.BackupAccess{Origin: r.access.Origin, Roles: r.access.Roles},
@@ -220,8 +222,8 @@ func (r *backupRestorer) createStaging(ctx context.Context, cfg KeyspaceConfig) 
 	return r.c.resolve(ctx, cfg.Name)
 }
 
-// fill sends the saved groups to the staging keyspace.
-func (r *backupRestorer) fill(ctx context.Context, k *logpb.BackupKeyspace, staging shard.Keyspace) (clamped uint64, err error) {
+// fill sends their saved data to these groups of the staging keyspace.
+func (r *backupRestorer) fill(ctx context.Context, k *logpb.BackupKeyspace, staging shard.Keyspace, shards []uint32) (clamped uint64, err error) {
 	sections, err := archive.NewReader()
 	if err != nil {
 		return 0, err
@@ -242,7 +244,7 @@ func (r *backupRestorer) fill(ctx context.Context, k *logpb.BackupKeyspace, stag
 		defer regrouped.Close()
 		write = regrouped.WriteGroup
 	}
-	for shard := range staging.Groups {
+	for _, shard := range shards {
 		resp, err := r.fillGroup(ctx, staging, shard, func(out io.Writer) error { return write(out, shard) })
 		if err != nil {
 			return 0, inGroupError(err, k.Name, shard, "restored")
@@ -306,7 +308,9 @@ func (f writerFunc) Write(b []byte) (int, error) {
 
 // fillGroup sends the stream that write produces to a member of the group.
 func (r *backupRestorer) fillGroup(ctx context.Context, staging shard.Keyspace, shard uint32, write func(io.Writer) error) (resp *kvpb.RestoreGroupResponse, err error) {
-	first := &kvpb.RestoreGroupRequest{Cluster: r.c.router.Cluster(), KeyspaceId: staging.ID, Shard: shard, Absent: r.absent}
+	first := &kvpb.RestoreGroupRequest{
+		Cluster: r.c.router.Cluster(), KeyspaceId: staging.ID, Shard: shard, Absent: r.absent, Generation: r.generation,
+	}
 	send := func(ctx context.Context, cc *transport.Conn, w watchdog, _ int) (err error) {
 		resp, err = r.sendGroup(ctx, cc, w, first, write)
 		if err != nil && staging.Mode == store.AP && store.AsError(err).MaybeApplied() {

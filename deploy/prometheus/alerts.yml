@@ -27,6 +27,13 @@ groups:
         annotations:
           summary: "the last backup of {{ $labels.job }} is more than 30 hours old"
           description: "Look at the log of dialkv-backup, or run kvctl backup save. Before the first backup this alert cannot fire."
+      - alert: GroupLost
+        expr: max by (keyspace, group) (kv_node_group_lost) == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "no replica of group {{ $labels.group }} of {{ $labels.keyspace }} is alive"
+          description: "Bring one of its nodes back. If they are gone for good, kvctl keyspace recover."
       - alert: NoLeader
         expr: sum by (keyspace, group) (kv_node_raft_leader) == 0
         for: 30s

@@ -142,7 +142,11 @@ type (
 	faults = []string
 )
 
-const fixedRights = "no user loses a right or a token during a run"
+const (
+	fixedRights  = "no user loses a right or a token during a run"
+	noOperator   = "the faults of a run never overlap with commands of an operator, and follow no advice"
+	operatorTest = "cmd/kvctl/operatortest"
+)
 
 // Missed lists the planted bugs that no plan catches.
 var Missed = []Unseen{
@@ -182,6 +186,10 @@ var Missed = []Unseen{
 		"M48", "the bug breaks no promise about the data: clients only send more requests while the cluster is overloaded",
 		"client", "TestTotalOutageIsAmplifiedByAFifthAtMost",
 	},
+	{"RemoveLastCopy", noOperator, operatorTest, "TestOperator"},
+	{"DrainedLeaderIdles", noOperator, operatorTest, "TestOperator"},
+	{"HideLostGroups", noOperator, operatorTest, "TestOperator"},
+	{"IgnoreFreeSpace", "the disks of a run have no size", operatorTest, "TestOperator"},
 	{"M51", "the users of a workload make no administrative calls", "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M52", fixedRights, "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M55", fixedRights, "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},

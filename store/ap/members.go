@@ -266,6 +266,10 @@ func (r *Replica) Closure(number uint64) ([]byte, error) {
 	return closure, r.annotate("close", err)
 }
 
+// ForgoClosed counts the writes of all closed actors as applied, without their values. The first member of a
+// group that has lost all replicas calls it. Otherwise no replica could ever serve a session that names a closure.
+func (r *Replica) ForgoClosed() error { return r.annotate("close", r.applier.ForgoClosed()) }
+
 // Learn stores a closure from Ended under the number by which it was recorded. It ignores a closure
 // that is already known, and returns Invalid if closures before it are missing. The replica stops
 // if its own state contradicts the closure, because then its disk is an old copy.

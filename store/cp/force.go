@@ -63,6 +63,23 @@ func withStopped(cfg Config, do func(*Replica) (Held, error)) (Held, error) {
 // uses the node, the group and the engine. It returns the same errors as Open.
 func Inspect(cfg Config) (Held, error) { return withStopped(cfg, (*Replica).inspect) }
 
+// ScanStopped returns the items with a prefix in the state of a stopped member. It uses cfg as Inspect does.
+func ScanStopped(cfg Config, prefix string) (items []store.Item, err error) {
+	_, err = withStopped(cfg, func(r *Replica) (Held, error) {
+		r.machine.Start()
+		defer r.machine.Close()
+		for q := (store.Query{Prefix: prefix, Limit: store.MaxPage}); ; {
+			page, more, err := r.machine.Current().Page(context.Background(), q, q.Page)
+			items = append(items, page.Items...)
+			if err != nil || more == "" {
+				return Held{}, err
+			}
+			q.Page = more
+		}
+	})
+	return items, err
+}
+
 func (r *Replica) inspect() (Held, error) {
 	m := r.machine.Meta()
 	h := Held{Group: r.cfg.Group, Applied: m.AppliedIndex, Revision: m.Revision, Epoch: m.Epoch, CaughtUp: r.fresh.ready()}
@@ -84,9 +101,34 @@ func (r *Replica) inspect() (Held, error) {
 // Force returns Unavailable for a member that has never caught up. After a crash during the call,
 // or an error, the group is unchanged or forced, or the replica cannot be opened until it is forced
 // again.
-func Force(cfg Config) (Held, error) { return withStopped(cfg, (*Replica).force) }
+func Force(cfg Config) (Held, error) {
+	return withStopped(cfg, func(r *Replica) (Held, error) { return r.force(r.machine.Meta().Epoch + 1) })
+}
 
-func (r *Replica) force() (Held, error) {
+// Refound makes an empty member the only voter of a group that has lost all replicas. It forces an empty
+// state, so that everything from before is refused as after [Force]. epoch must be above all epochs that the
+// group has had. Refound does nothing if it was completed before.
+func Refound(cfg Config, epoch uint64) error {
+	r, err := load(cfg)
+	if err != nil {
+		return err
+	}
+	return errors.Join(r.refound(epoch), r.group.Close())
+}
+
+func (r *Replica) refound(epoch uint64) error {
+	held, err := r.inspect()
+	if err != nil || held.Lineage != 0 && !held.Forcing {
+		return err
+	}
+	if err := cmp.Or(r.group.BootstrapAlone(), r.fresh.markCaughtUp()); err != nil {
+		return err
+	}
+	_, err = r.force(epoch)
+	return err
+}
+
+func (r *Replica) force(epoch uint64) (Held, error) {
 	before, err := r.inspect()
 	switch {
 	case err != nil:
@@ -108,7 +150,9 @@ func (r *Replica) force() (Held, error) {
 		if mutant.ReuseLostRevisions {
 			next = r.machine.Meta().Revision + 1
 		}
-		return r.machine.WriteForced(out, index, term, next, randomID(), members)
+		return r.machine.WriteForced(out, kvstate.Forced{
+			Index: index, Term: term, Revision: next, Epoch: epoch, Lineage: randomID(), Members: members,
+		})
 	}
 	if err := r.group.Force(write); err != nil {
 		return Held{}, err

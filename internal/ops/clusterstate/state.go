@@ -64,17 +64,20 @@ type Node struct {
 	Zone    string `json:"zone"`
 	Groups  int    `json:"groups"`            // of which it has a replica
 	Drained bool   `json:"drained,omitempty"` // it leads no group until it restarts
+	Removal string `json:"removal,omitempty"` // "leaving" or "dead" during its removal, then "removed"; see AddPlacement
 
 	Reasons []string             `json:"-"` // why it is not ready, or warnings of a ready node
 	Status  *kvpb.StatusResponse `json:"-"` // nil if it did not answer
 }
 
-// Keyspace is a keyspace of which at least one node that answers has a replica.
+// Keyspace is a keyspace of which at least one node that answers has a replica, or which has a lost group.
 type Keyspace struct {
 	ID     uint64  `json:"-"`
 	Name   string  `json:"name"`
 	Mode   string  `json:"mode"`
 	Groups []Group `json:"groups"` // by shard
+
+	Replicas int `json:"-"` // that each group should have; 0 without AddPlacement
 }
 
 // Group is one group of a keyspace.
@@ -85,11 +88,17 @@ type Group struct {
 	Term   uint64 `json:"term"`   // the latest that a replica knows
 	// Replicas are those of all members, also of members that did not answer, by node.
 	Replicas []Replica `json:"replicas"`
+	// Lost is set if no node that answers has the group's data, or if its recovery is not finished.
+	Lost bool `json:"lost,omitempty"`
 
+	Recovering bool     `json:"-"` // it is lost because its recovery is not finished
+	Placed     []string `json:"-"` // the members in the catalog, without those that leave
+	NonVoters  []string `json:"-"` // of Members
 	LeaderTerm uint64   `json:"-"` // the term in which Leader leads
-	Members    []string `json:"-"` // as the leader knows them, or any replica if there is no leader
+	Members    []string `json:"-"` // as the leader knows them, or the most recent replica if there is no leader
 
-	behind map[string]uint64 // by node, as the other members count it
+	applied uint64            // of the replica that Members is from
+	behind  map[string]uint64 // by node, as the other members count it
 }
 
 // Replica is the copy of a group on one node.
@@ -129,6 +138,12 @@ func New(nodes []string, statuses []*kvpb.StatusResponse) State {
 			}
 		}
 	}
+	s.complete()
+	return s
+}
+
+// complete sorts the keyspaces and the groups, and completes the groups.
+func (s *State) complete() {
 	slices.SortFunc(s.Keyspaces, func(a, b Keyspace) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	for _, k := range s.Keyspaces {
 		slices.SortFunc(k.Groups, func(a, b Group) int { return cmp.Compare(a.Shard, b.Shard) })
@@ -136,7 +151,6 @@ func New(nodes []string, statuses []*kvpb.StatusResponse) State {
 			k.Groups[i].complete()
 		}
 	}
-	return s
 }
 
 func newNode(name string, s *kvpb.StatusResponse) Node {
@@ -174,24 +188,34 @@ func leaderless(r *kvpb.ReplicaStatus) bool {
 // a leader.
 func Serves(r *kvpb.ReplicaStatus) bool { return r.GetReady() && !leaderless(r) }
 
+// keyspaceOf returns the keyspace with the ID, and adds it if necessary.
+func (s *State) keyspaceOf(id uint64, name, mode string) *Keyspace {
+	i := slices.IndexFunc(s.Keyspaces, func(k Keyspace) bool { return k.ID == id })
+	if i < 0 {
+		i = len(s.Keyspaces)
+		s.Keyspaces = append(s.Keyspaces, Keyspace{ID: id, Name: name, Mode: mode})
+	}
+	return &s.Keyspaces[i]
+}
+
+// groupOf returns the group of a shard, and adds it if necessary.
+func (k *Keyspace) groupOf(shard uint32) *Group {
+	i := slices.IndexFunc(k.Groups, func(g Group) bool { return g.Shard == shard })
+	if i < 0 {
+		i = len(k.Groups)
+		id := store.GroupID{Keyspace: k.ID, Shard: shard}
+		k.Groups = append(k.Groups, Group{ID: id.String(), Shard: shard, Replicas: []Replica{}, behind: make(map[string]uint64)})
+	}
+	return &k.Groups[i]
+}
+
 // add adds the replica of a node to its group.
 func (s *State) add(node string, r *kvpb.ReplicaStatus) {
 	id, err := store.ParseGroupID(r.GetGroup())
 	if err != nil {
 		return // of a later release
 	}
-	i := slices.IndexFunc(s.Keyspaces, func(k Keyspace) bool { return k.ID == id.Keyspace })
-	if i < 0 {
-		i = len(s.Keyspaces)
-		s.Keyspaces = append(s.Keyspaces, Keyspace{ID: id.Keyspace, Name: r.GetKeyspace(), Mode: r.GetMode()})
-	}
-	k := &s.Keyspaces[i]
-	i = slices.IndexFunc(k.Groups, func(g Group) bool { return g.Shard == id.Shard })
-	if i < 0 {
-		i = len(k.Groups)
-		k.Groups = append(k.Groups, Group{ID: r.GetGroup(), Shard: id.Shard, behind: make(map[string]uint64)})
-	}
-	g := &k.Groups[i]
+	g := s.keyspaceOf(id.Keyspace, r.GetKeyspace(), r.GetMode()).groupOf(id.Shard)
 	g.Replicas = append(g.Replicas, Replica{
 		Node: node, Role: r.GetRole(), Ready: r.GetReady(), Revision: r.GetRevision(), Detail: r.GetDetail(),
 		Emptied: r.GetEmptied(), Lost: r.GetLost(), Applied: r.GetApplied(), Leader: r.GetLeader(), Term: r.GetTerm(), Vector: r.GetVector(),
@@ -204,8 +228,8 @@ func (s *State) add(node string, r *kvpb.ReplicaStatus) {
 	if leads {
 		g.Leader, g.LeaderTerm = node, r.GetTerm()
 	}
-	if leads || g.Leader == "" {
-		g.Members = r.GetMembers()
+	if leads || g.Leader == "" && r.GetApplied() >= g.applied {
+		g.Members, g.NonVoters, g.applied = r.GetMembers(), r.GetNonVoters(), r.GetApplied()
 	}
 }
 

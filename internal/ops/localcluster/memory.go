@@ -64,6 +64,7 @@ type Memory struct {
 
 	mu       sync.Mutex
 	names    []string
+	added    []string // names of the nodes that Add has started
 	removed  []string // names of removed nodes
 	nodes    map[string]*running
 	disks    map[string]*vfs.MemFS   // of nodes that are down
@@ -142,9 +143,12 @@ func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
 const maxSeeds = 8
 
 // seeds returns the nodes that a node is to join: the first others, or none if no node runs yet, because
-// the first one starts the cluster.
+// the first one starts the cluster. A node that was added never does.
 func (m *Memory) seeds(name string) []string {
-	if len(m.all()) == 0 {
+	m.mu.Lock()
+	mayFound := len(m.nodes) == 0 && !slices.Contains(m.added, name)
+	m.mu.Unlock()
+	if mayFound {
 		return nil
 	}
 	others := slices.DeleteFunc(m.Nodes(), func(other string) bool { return other == name })
@@ -425,7 +429,7 @@ func (m *Memory) Add(ctx context.Context, name string) (string, error) {
 	}
 	err := checkNew(name, m.names, m.removed)
 	if err == nil {
-		m.names = append(m.names, name)
+		m.names, m.added = append(m.names, name), append(m.added, name)
 	}
 	m.mu.Unlock()
 	if err != nil {
@@ -444,7 +448,7 @@ func (m *Memory) Add(ctx context.Context, name string) (string, error) {
 // Remove takes a node out of the cluster.
 func (m *Memory) Remove(ctx context.Context, name string, dead bool, progress func(string)) ([]string, error) {
 	moved, err := Retire(ctx, m, name, dead, progress)
-	if err != nil {
+	if err != nil && !errors.Is(err, store.NotFound) { // the cluster never admitted the node
 		return nil, err
 	}
 	if r := m.forget(name); r != nil {

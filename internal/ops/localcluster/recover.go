@@ -14,6 +14,15 @@ func (m *Memory) Recover(survivors ...string) error { return recoverFrom(survivo
 // Recover plans a recovery from the named nodes, which must be down, and applies it to them.
 func (p *Procs) Recover(survivors ...string) error { return recoverFrom(survivors, p.Damage) }
 
+// PlanRecovery returns the plan that Recover would apply.
+func (m *Memory) PlanRecovery(survivors ...string) ([]node.GroupPlan, error) {
+	stocks, err := takeStocks(survivors, m.Damage)
+	if err != nil {
+		return nil, err
+	}
+	return node.PlanRecovery(stocks)
+}
+
 // Revisions returns the highest revision of each cp group on the named nodes, which must be down.
 func (m *Memory) Revisions(names ...string) (map[store.GroupID]uint64, error) {
 	return revisionsOn(names, m.Damage)

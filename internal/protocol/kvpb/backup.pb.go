@@ -447,7 +447,8 @@ type RestoreGroupRequest struct {
 	Cluster       string   `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	KeyspaceId    uint64   `protobuf:"varint,3,opt,name=keyspace_id,json=keyspaceId,proto3" json:"keyspace_id,omitempty"`
 	Shard         uint32   `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
-	Absent        []string `protobuf:"bytes,5,rep,name=absent,proto3" json:"absent,omitempty"` // as in SaveGroupRequest
+	Absent        []string `protobuf:"bytes,5,rep,name=absent,proto3" json:"absent,omitempty"`          // as in SaveGroupRequest
+	Generation    uint64   `protobuf:"varint,6,opt,name=generation,proto3" json:"generation,omitempty"` // of a group that was reset; 0 in a staging keyspace
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -515,6 +516,13 @@ func (x *RestoreGroupRequest) GetAbsent() []string {
 		return x.Absent
 	}
 	return nil
+}
+
+func (x *RestoreGroupRequest) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 type RestoreGroupResponse struct {
@@ -777,6 +785,214 @@ func (x *RestoreAccessResponse) GetSuperseded() bool {
 	return false
 }
 
+type ResetGroupsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Keyspace      string                 `protobuf:"bytes,1,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
+	KeyspaceId    uint64                 `protobuf:"varint,2,opt,name=keyspace_id,json=keyspaceId,proto3" json:"keyspace_id,omitempty"`
+	Shards        []uint32               `protobuf:"varint,3,rep,packed,name=shards,proto3" json:"shards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResetGroupsRequest) Reset() {
+	*x = ResetGroupsRequest{}
+	mi := &file_kv_v1_backup_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResetGroupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResetGroupsRequest) ProtoMessage() {}
+
+func (x *ResetGroupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_backup_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResetGroupsRequest.ProtoReflect.Descriptor instead.
+func (*ResetGroupsRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_backup_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ResetGroupsRequest) GetKeyspace() string {
+	if x != nil {
+		return x.Keyspace
+	}
+	return ""
+}
+
+func (x *ResetGroupsRequest) GetKeyspaceId() uint64 {
+	if x != nil {
+		return x.KeyspaceId
+	}
+	return 0
+}
+
+func (x *ResetGroupsRequest) GetShards() []uint32 {
+	if x != nil {
+		return x.Shards
+	}
+	return nil
+}
+
+type ResetGroupsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // identifies this reset of the groups
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResetGroupsResponse) Reset() {
+	*x = ResetGroupsResponse{}
+	mi := &file_kv_v1_backup_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResetGroupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResetGroupsResponse) ProtoMessage() {}
+
+func (x *ResetGroupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_backup_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResetGroupsResponse.ProtoReflect.Descriptor instead.
+func (*ResetGroupsResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_backup_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ResetGroupsResponse) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+type PublishGroupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	KeyspaceId    uint64                 `protobuf:"varint,2,opt,name=keyspace_id,json=keyspaceId,proto3" json:"keyspace_id,omitempty"`
+	Shard         uint32                 `protobuf:"varint,3,opt,name=shard,proto3" json:"shard,omitempty"`
+	Generation    uint64                 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishGroupRequest) Reset() {
+	*x = PublishGroupRequest{}
+	mi := &file_kv_v1_backup_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishGroupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishGroupRequest) ProtoMessage() {}
+
+func (x *PublishGroupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_backup_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishGroupRequest.ProtoReflect.Descriptor instead.
+func (*PublishGroupRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_backup_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *PublishGroupRequest) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *PublishGroupRequest) GetKeyspaceId() uint64 {
+	if x != nil {
+		return x.KeyspaceId
+	}
+	return 0
+}
+
+func (x *PublishGroupRequest) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *PublishGroupRequest) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+type PublishGroupResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishGroupResponse) Reset() {
+	*x = PublishGroupResponse{}
+	mi := &file_kv_v1_backup_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishGroupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishGroupResponse) ProtoMessage() {}
+
+func (x *PublishGroupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_backup_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishGroupResponse.ProtoReflect.Descriptor instead.
+func (*PublishGroupResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_backup_proto_rawDescGZIP(), []int{17}
+}
+
 var File_kv_v1_backup_proto protoreflect.FileDescriptor
 
 const file_kv_v1_backup_proto_rawDesc = "" +
@@ -806,14 +1022,17 @@ const file_kv_v1_backup_proto_rawDesc = "" +
 	"\x06access\x18\x03 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\"H\n" +
 	"\x14BeginRestoreResponse\x12\x1a\n" +
 	"\brestored\x18\x01 \x03(\tR\brestored\x12\x14\n" +
-	"\x05nodes\x18\x02 \x01(\rR\x05nodes\"\x92\x01\n" +
+	"\x05nodes\x18\x02 \x01(\rR\x05nodes\"\xb2\x01\n" +
 	"\x13RestoreGroupRequest\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1f\n" +
 	"\vkeyspace_id\x18\x03 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +
 	"\x05shard\x18\x04 \x01(\rR\x05shard\x12\x16\n" +
-	"\x06absent\x18\x05 \x03(\tR\x06absent\"J\n" +
+	"\x06absent\x18\x05 \x03(\tR\x06absent\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x06 \x01(\x04R\n" +
+	"generation\"J\n" +
 	"\x14RestoreGroupResponse\x12\x18\n" +
 	"\alagging\x18\x01 \x03(\tR\alagging\x12\x18\n" +
 	"\aclamped\x18\x02 \x01(\x04R\aclamped\"\xb3\x01\n" +
@@ -831,7 +1050,25 @@ const file_kv_v1_backup_proto_rawDesc = "" +
 	"\x15RestoreAccessResponse\x12\x1e\n" +
 	"\n" +
 	"superseded\x18\x01 \x01(\bR\n" +
-	"superseded2\xed\x04\n" +
+	"superseded\"i\n" +
+	"\x12ResetGroupsRequest\x12\x1a\n" +
+	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
+	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
+	"keyspaceId\x12\x16\n" +
+	"\x06shards\x18\x03 \x03(\rR\x06shards\"5\n" +
+	"\x13ResetGroupsResponse\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\"\x86\x01\n" +
+	"\x13PublishGroupRequest\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1f\n" +
+	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
+	"keyspaceId\x12\x14\n" +
+	"\x05shard\x18\x03 \x01(\rR\x05shard\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x04R\n" +
+	"generation\"\x16\n" +
+	"\x14PublishGroupResponse2\x98\x06\n" +
 	"\x06Backup\x12R\n" +
 	"\vBeginBackup\x12 .dialkv.kv.v1.BeginBackupRequest\x1a!.dialkv.kv.v1.BeginBackupResponse\x12N\n" +
 	"\tSaveGroup\x12\x1e.dialkv.kv.v1.SaveGroupRequest\x1a\x1f.dialkv.kv.v1.SaveGroupResponse0\x01\x12U\n" +
@@ -839,7 +1076,9 @@ const file_kv_v1_backup_proto_rawDesc = "" +
 	"\fBeginRestore\x12!.dialkv.kv.v1.BeginRestoreRequest\x1a\".dialkv.kv.v1.BeginRestoreResponse\x12W\n" +
 	"\fRestoreGroup\x12!.dialkv.kv.v1.RestoreGroupRequest\x1a\".dialkv.kv.v1.RestoreGroupResponse(\x01\x12^\n" +
 	"\x0fPublishKeyspace\x12$.dialkv.kv.v1.PublishKeyspaceRequest\x1a%.dialkv.kv.v1.PublishKeyspaceResponse\x12X\n" +
-	"\rRestoreAccess\x12\".dialkv.kv.v1.RestoreAccessRequest\x1a#.dialkv.kv.v1.RestoreAccessResponseB1Z/github.com/dialkv/dialkv/internal/protocol/kvpbb\x06proto3"
+	"\rRestoreAccess\x12\".dialkv.kv.v1.RestoreAccessRequest\x1a#.dialkv.kv.v1.RestoreAccessResponse\x12R\n" +
+	"\vResetGroups\x12 .dialkv.kv.v1.ResetGroupsRequest\x1a!.dialkv.kv.v1.ResetGroupsResponse\x12U\n" +
+	"\fPublishGroup\x12!.dialkv.kv.v1.PublishGroupRequest\x1a\".dialkv.kv.v1.PublishGroupResponseB1Z/github.com/dialkv/dialkv/internal/protocol/kvpbb\x06proto3"
 
 var (
 	file_kv_v1_backup_proto_rawDescOnce sync.Once
@@ -853,7 +1092,7 @@ func file_kv_v1_backup_proto_rawDescGZIP() []byte {
 	return file_kv_v1_backup_proto_rawDescData
 }
 
-var file_kv_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_kv_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_kv_v1_backup_proto_goTypes = []any{
 	(*BeginBackupRequest)(nil),      // 0: dialkv.kv.v1.BeginBackupRequest
 	(*BeginBackupResponse)(nil),     // 1: dialkv.kv.v1.BeginBackupResponse
@@ -869,14 +1108,18 @@ var file_kv_v1_backup_proto_goTypes = []any{
 	(*PublishKeyspaceResponse)(nil), // 11: dialkv.kv.v1.PublishKeyspaceResponse
 	(*RestoreAccessRequest)(nil),    // 12: dialkv.kv.v1.RestoreAccessRequest
 	(*RestoreAccessResponse)(nil),   // 13: dialkv.kv.v1.RestoreAccessResponse
-	(*logpb.BackupManifest)(nil),    // 14: dialkv.log.v1.BackupManifest
-	(*logpb.BackupAccess)(nil),      // 15: dialkv.log.v1.BackupAccess
+	(*ResetGroupsRequest)(nil),      // 14: dialkv.kv.v1.ResetGroupsRequest
+	(*ResetGroupsResponse)(nil),     // 15: dialkv.kv.v1.ResetGroupsResponse
+	(*PublishGroupRequest)(nil),     // 16: dialkv.kv.v1.PublishGroupRequest
+	(*PublishGroupResponse)(nil),    // 17: dialkv.kv.v1.PublishGroupResponse
+	(*logpb.BackupManifest)(nil),    // 18: dialkv.log.v1.BackupManifest
+	(*logpb.BackupAccess)(nil),      // 19: dialkv.log.v1.BackupAccess
 }
 var file_kv_v1_backup_proto_depIdxs = []int32{
-	14, // 0: dialkv.kv.v1.BeginBackupResponse.manifest:type_name -> dialkv.log.v1.BackupManifest
-	15, // 1: dialkv.kv.v1.BeginRestoreRequest.access:type_name -> dialkv.log.v1.BackupAccess
-	15, // 2: dialkv.kv.v1.PublishKeyspaceRequest.access:type_name -> dialkv.log.v1.BackupAccess
-	15, // 3: dialkv.kv.v1.RestoreAccessRequest.access:type_name -> dialkv.log.v1.BackupAccess
+	18, // 0: dialkv.kv.v1.BeginBackupResponse.manifest:type_name -> dialkv.log.v1.BackupManifest
+	19, // 1: dialkv.kv.v1.BeginRestoreRequest.access:type_name -> dialkv.log.v1.BackupAccess
+	19, // 2: dialkv.kv.v1.PublishKeyspaceRequest.access:type_name -> dialkv.log.v1.BackupAccess
+	19, // 3: dialkv.kv.v1.RestoreAccessRequest.access:type_name -> dialkv.log.v1.BackupAccess
 	0,  // 4: dialkv.kv.v1.Backup.BeginBackup:input_type -> dialkv.kv.v1.BeginBackupRequest
 	2,  // 5: dialkv.kv.v1.Backup.SaveGroup:input_type -> dialkv.kv.v1.SaveGroupRequest
 	4,  // 6: dialkv.kv.v1.Backup.RecordBackup:input_type -> dialkv.kv.v1.RecordBackupRequest
@@ -884,15 +1127,19 @@ var file_kv_v1_backup_proto_depIdxs = []int32{
 	8,  // 8: dialkv.kv.v1.Backup.RestoreGroup:input_type -> dialkv.kv.v1.RestoreGroupRequest
 	10, // 9: dialkv.kv.v1.Backup.PublishKeyspace:input_type -> dialkv.kv.v1.PublishKeyspaceRequest
 	12, // 10: dialkv.kv.v1.Backup.RestoreAccess:input_type -> dialkv.kv.v1.RestoreAccessRequest
-	1,  // 11: dialkv.kv.v1.Backup.BeginBackup:output_type -> dialkv.kv.v1.BeginBackupResponse
-	3,  // 12: dialkv.kv.v1.Backup.SaveGroup:output_type -> dialkv.kv.v1.SaveGroupResponse
-	5,  // 13: dialkv.kv.v1.Backup.RecordBackup:output_type -> dialkv.kv.v1.RecordBackupResponse
-	7,  // 14: dialkv.kv.v1.Backup.BeginRestore:output_type -> dialkv.kv.v1.BeginRestoreResponse
-	9,  // 15: dialkv.kv.v1.Backup.RestoreGroup:output_type -> dialkv.kv.v1.RestoreGroupResponse
-	11, // 16: dialkv.kv.v1.Backup.PublishKeyspace:output_type -> dialkv.kv.v1.PublishKeyspaceResponse
-	13, // 17: dialkv.kv.v1.Backup.RestoreAccess:output_type -> dialkv.kv.v1.RestoreAccessResponse
-	11, // [11:18] is the sub-list for method output_type
-	4,  // [4:11] is the sub-list for method input_type
+	14, // 11: dialkv.kv.v1.Backup.ResetGroups:input_type -> dialkv.kv.v1.ResetGroupsRequest
+	16, // 12: dialkv.kv.v1.Backup.PublishGroup:input_type -> dialkv.kv.v1.PublishGroupRequest
+	1,  // 13: dialkv.kv.v1.Backup.BeginBackup:output_type -> dialkv.kv.v1.BeginBackupResponse
+	3,  // 14: dialkv.kv.v1.Backup.SaveGroup:output_type -> dialkv.kv.v1.SaveGroupResponse
+	5,  // 15: dialkv.kv.v1.Backup.RecordBackup:output_type -> dialkv.kv.v1.RecordBackupResponse
+	7,  // 16: dialkv.kv.v1.Backup.BeginRestore:output_type -> dialkv.kv.v1.BeginRestoreResponse
+	9,  // 17: dialkv.kv.v1.Backup.RestoreGroup:output_type -> dialkv.kv.v1.RestoreGroupResponse
+	11, // 18: dialkv.kv.v1.Backup.PublishKeyspace:output_type -> dialkv.kv.v1.PublishKeyspaceResponse
+	13, // 19: dialkv.kv.v1.Backup.RestoreAccess:output_type -> dialkv.kv.v1.RestoreAccessResponse
+	15, // 20: dialkv.kv.v1.Backup.ResetGroups:output_type -> dialkv.kv.v1.ResetGroupsResponse
+	17, // 21: dialkv.kv.v1.Backup.PublishGroup:output_type -> dialkv.kv.v1.PublishGroupResponse
+	13, // [13:22] is the sub-list for method output_type
+	4,  // [4:13] is the sub-list for method input_type
 	4,  // [4:4] is the sub-list for extension type_name
 	4,  // [4:4] is the sub-list for extension extendee
 	0,  // [0:4] is the sub-list for field type_name
@@ -909,7 +1156,7 @@ func file_kv_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_backup_proto_rawDesc), len(file_kv_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

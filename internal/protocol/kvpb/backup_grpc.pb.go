@@ -28,6 +28,8 @@ const (
 	Backup_RestoreGroup_FullMethodName    = "/dialkv.kv.v1.Backup/RestoreGroup"
 	Backup_PublishKeyspace_FullMethodName = "/dialkv.kv.v1.Backup/PublishKeyspace"
 	Backup_RestoreAccess_FullMethodName   = "/dialkv.kv.v1.Backup/RestoreAccess"
+	Backup_ResetGroups_FullMethodName     = "/dialkv.kv.v1.Backup/ResetGroups"
+	Backup_PublishGroup_FullMethodName    = "/dialkv.kv.v1.Backup/PublishGroup"
 )
 
 // BackupClient is the client API for Backup service.
@@ -43,14 +45,19 @@ type BackupClient interface {
 	// BeginRestore returns an error if a restore would meet keyspaces or users that are in use.
 	// If users will be restored into a cluster without any, the caller becomes its administrator.
 	BeginRestore(ctx context.Context, in *BeginRestoreRequest, opts ...grpc.CallOption) (*BeginRestoreResponse, error)
-	// RestoreGroup fills a group of a staging keyspace. A cp group is replaced, at its leader. An ap
-	// group must be empty; after the error Unknown it may hold a part of the data.
+	// RestoreGroup fills a group of a staging keyspace, or one that was reset. A cp group is replaced, at
+	// its leader. An ap group must be empty; after the error Unknown it may hold a part of the data.
 	RestoreGroup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreGroupRequest, RestoreGroupResponse], error)
 	// PublishKeyspace gives a staging keyspace its name, and the grants that it had when it was deleted
 	// from this cluster. It may be repeated.
 	PublishKeyspace(ctx context.Context, in *PublishKeyspaceRequest, opts ...grpc.CallOption) (*PublishKeyspaceResponse, error)
 	// RestoreAccess adds the users and roles of a backup. It may be repeated.
 	RestoreAccess(ctx context.Context, in *RestoreAccessRequest, opts ...grpc.CallOption) (*RestoreAccessResponse, error)
+	// ResetGroups gives up the data of groups that have lost all replicas, and gives each an empty one. It
+	// changes nothing unless all of them are lost. They serve after PublishGroup. It may be repeated until then.
+	ResetGroups(ctx context.Context, in *ResetGroupsRequest, opts ...grpc.CallOption) (*ResetGroupsResponse, error)
+	// PublishGroup lets a group serve that was reset. Only its member takes the call. It may be repeated.
+	PublishGroup(ctx context.Context, in *PublishGroupRequest, opts ...grpc.CallOption) (*PublishGroupResponse, error)
 }
 
 type backupClient struct {
@@ -143,6 +150,26 @@ func (c *backupClient) RestoreAccess(ctx context.Context, in *RestoreAccessReque
 	return out, nil
 }
 
+func (c *backupClient) ResetGroups(ctx context.Context, in *ResetGroupsRequest, opts ...grpc.CallOption) (*ResetGroupsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ResetGroupsResponse)
+	err := c.cc.Invoke(ctx, Backup_ResetGroups_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *backupClient) PublishGroup(ctx context.Context, in *PublishGroupRequest, opts ...grpc.CallOption) (*PublishGroupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PublishGroupResponse)
+	err := c.cc.Invoke(ctx, Backup_PublishGroup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // BackupServer is the server API for Backup service.
 // All implementations must embed UnimplementedBackupServer
 // for forward compatibility.
@@ -156,14 +183,19 @@ type BackupServer interface {
 	// BeginRestore returns an error if a restore would meet keyspaces or users that are in use.
 	// If users will be restored into a cluster without any, the caller becomes its administrator.
 	BeginRestore(context.Context, *BeginRestoreRequest) (*BeginRestoreResponse, error)
-	// RestoreGroup fills a group of a staging keyspace. A cp group is replaced, at its leader. An ap
-	// group must be empty; after the error Unknown it may hold a part of the data.
+	// RestoreGroup fills a group of a staging keyspace, or one that was reset. A cp group is replaced, at
+	// its leader. An ap group must be empty; after the error Unknown it may hold a part of the data.
 	RestoreGroup(grpc.ClientStreamingServer[RestoreGroupRequest, RestoreGroupResponse]) error
 	// PublishKeyspace gives a staging keyspace its name, and the grants that it had when it was deleted
 	// from this cluster. It may be repeated.
 	PublishKeyspace(context.Context, *PublishKeyspaceRequest) (*PublishKeyspaceResponse, error)
 	// RestoreAccess adds the users and roles of a backup. It may be repeated.
 	RestoreAccess(context.Context, *RestoreAccessRequest) (*RestoreAccessResponse, error)
+	// ResetGroups gives up the data of groups that have lost all replicas, and gives each an empty one. It
+	// changes nothing unless all of them are lost. They serve after PublishGroup. It may be repeated until then.
+	ResetGroups(context.Context, *ResetGroupsRequest) (*ResetGroupsResponse, error)
+	// PublishGroup lets a group serve that was reset. Only its member takes the call. It may be repeated.
+	PublishGroup(context.Context, *PublishGroupRequest) (*PublishGroupResponse, error)
 	mustEmbedUnimplementedBackupServer()
 }
 
@@ -194,6 +226,12 @@ func (UnimplementedBackupServer) PublishKeyspace(context.Context, *PublishKeyspa
 }
 func (UnimplementedBackupServer) RestoreAccess(context.Context, *RestoreAccessRequest) (*RestoreAccessResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RestoreAccess not implemented")
+}
+func (UnimplementedBackupServer) ResetGroups(context.Context, *ResetGroupsRequest) (*ResetGroupsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ResetGroups not implemented")
+}
+func (UnimplementedBackupServer) PublishGroup(context.Context, *PublishGroupRequest) (*PublishGroupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PublishGroup not implemented")
 }
 func (UnimplementedBackupServer) mustEmbedUnimplementedBackupServer() {}
 func (UnimplementedBackupServer) testEmbeddedByValue()                {}
@@ -324,6 +362,42 @@ func _Backup_RestoreAccess_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Backup_ResetGroups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ResetGroupsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServer).ResetGroups(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Backup_ResetGroups_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServer).ResetGroups(ctx, req.(*ResetGroupsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Backup_PublishGroup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PublishGroupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupServer).PublishGroup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Backup_PublishGroup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupServer).PublishGroup(ctx, req.(*PublishGroupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Backup_ServiceDesc is the grpc.ServiceDesc for Backup service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -350,6 +424,14 @@ var Backup_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RestoreAccess",
 			Handler:    _Backup_RestoreAccess_Handler,
+		},
+		{
+			MethodName: "ResetGroups",
+			Handler:    _Backup_ResetGroups_Handler,
+		},
+		{
+			MethodName: "PublishGroup",
+			Handler:    _Backup_PublishGroup_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -6955,6 +6955,370 @@ func (x *ReplicaMove) GetTo() string {
 	return ""
 }
 
+type CancelRemovalRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelRemovalRequest) Reset() {
+	*x = CancelRemovalRequest{}
+	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelRemovalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelRemovalRequest) ProtoMessage() {}
+
+func (x *CancelRemovalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelRemovalRequest.ProtoReflect.Descriptor instead.
+func (*CancelRemovalRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *CancelRemovalRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+type CancelRemovalResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelRemovalResponse) Reset() {
+	*x = CancelRemovalResponse{}
+	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelRemovalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelRemovalResponse) ProtoMessage() {}
+
+func (x *CancelRemovalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelRemovalResponse.ProtoReflect.Descriptor instead.
+func (*CancelRemovalResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{82}
+}
+
+type PlacementRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacementRequest) Reset() {
+	*x = PlacementRequest{}
+	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacementRequest) ProtoMessage() {}
+
+func (x *PlacementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacementRequest.ProtoReflect.Descriptor instead.
+func (*PlacementRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{83}
+}
+
+type PlacementResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Nodes         []*PlacedNode          `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Keyspaces     []*PlacedKeyspace      `protobuf:"bytes,2,rep,name=keyspaces,proto3" json:"keyspaces,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacementResponse) Reset() {
+	*x = PlacementResponse{}
+	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacementResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacementResponse) ProtoMessage() {}
+
+func (x *PlacementResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacementResponse.ProtoReflect.Descriptor instead.
+func (*PlacementResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *PlacementResponse) GetNodes() []*PlacedNode {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *PlacementResponse) GetKeyspaces() []*PlacedKeyspace {
+	if x != nil {
+		return x.Keyspaces
+	}
+	return nil
+}
+
+type PlacedNode struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	State         uint32                 `protobuf:"varint,2,opt,name=state,proto3" json:"state,omitempty"` // 0: it stays; 1: it is being removed; 2: it was declared dead
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacedNode) Reset() {
+	*x = PlacedNode{}
+	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacedNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacedNode) ProtoMessage() {}
+
+func (x *PlacedNode) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacedNode.ProtoReflect.Descriptor instead.
+func (*PlacedNode) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *PlacedNode) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PlacedNode) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+type PlacedKeyspace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Mode          string                 `protobuf:"bytes,3,opt,name=mode,proto3" json:"mode,omitempty"`
+	Replicas      uint32                 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"` // that each group should have
+	Groups        []*PlacedGroup         `protobuf:"bytes,5,rep,name=groups,proto3" json:"groups,omitempty"`      // by shard
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacedKeyspace) Reset() {
+	*x = PlacedKeyspace{}
+	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacedKeyspace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacedKeyspace) ProtoMessage() {}
+
+func (x *PlacedKeyspace) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacedKeyspace.ProtoReflect.Descriptor instead.
+func (*PlacedKeyspace) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{86}
+}
+
+func (x *PlacedKeyspace) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PlacedKeyspace) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *PlacedKeyspace) GetMode() string {
+	if x != nil {
+		return x.Mode
+	}
+	return ""
+}
+
+func (x *PlacedKeyspace) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
+}
+
+func (x *PlacedKeyspace) GetGroups() []*PlacedGroup {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+type PlacedGroup struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Members       []string               `protobuf:"bytes,1,rep,name=members,proto3" json:"members,omitempty"` // including those that join and leave
+	Joining       []string               `protobuf:"bytes,2,rep,name=joining,proto3" json:"joining,omitempty"`
+	Leaving       []string               `protobuf:"bytes,3,rep,name=leaving,proto3" json:"leaving,omitempty"`
+	Recovering    bool                   `protobuf:"varint,4,opt,name=recovering,proto3" json:"recovering,omitempty"` // it was reset, and does not serve yet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlacedGroup) Reset() {
+	*x = PlacedGroup{}
+	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlacedGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlacedGroup) ProtoMessage() {}
+
+func (x *PlacedGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlacedGroup.ProtoReflect.Descriptor instead.
+func (*PlacedGroup) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{87}
+}
+
+func (x *PlacedGroup) GetMembers() []string {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *PlacedGroup) GetJoining() []string {
+	if x != nil {
+		return x.Joining
+	}
+	return nil
+}
+
+func (x *PlacedGroup) GetLeaving() []string {
+	if x != nil {
+		return x.Leaving
+	}
+	return nil
+}
+
+func (x *PlacedGroup) GetRecovering() bool {
+	if x != nil {
+		return x.Recovering
+	}
+	return false
+}
+
 type PauseBalancingRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Paused        bool                   `protobuf:"varint,1,opt,name=paused,proto3" json:"paused,omitempty"` // false resumes
@@ -6964,7 +7328,7 @@ type PauseBalancingRequest struct {
 
 func (x *PauseBalancingRequest) Reset() {
 	*x = PauseBalancingRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	mi := &file_kv_v1_kv_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6976,7 +7340,7 @@ func (x *PauseBalancingRequest) String() string {
 func (*PauseBalancingRequest) ProtoMessage() {}
 
 func (x *PauseBalancingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[81]
+	mi := &file_kv_v1_kv_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6989,7 +7353,7 @@ func (x *PauseBalancingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseBalancingRequest.ProtoReflect.Descriptor instead.
 func (*PauseBalancingRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{81}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PauseBalancingRequest) GetPaused() bool {
@@ -7007,7 +7371,7 @@ type PauseBalancingResponse struct {
 
 func (x *PauseBalancingResponse) Reset() {
 	*x = PauseBalancingResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	mi := &file_kv_v1_kv_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7019,7 +7383,7 @@ func (x *PauseBalancingResponse) String() string {
 func (*PauseBalancingResponse) ProtoMessage() {}
 
 func (x *PauseBalancingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[82]
+	mi := &file_kv_v1_kv_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7032,7 +7396,7 @@ func (x *PauseBalancingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseBalancingResponse.ProtoReflect.Descriptor instead.
 func (*PauseBalancingResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{82}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{89}
 }
 
 type SaveSnapshotRequest struct {
@@ -7045,7 +7409,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	mi := &file_kv_v1_kv_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7057,7 +7421,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[83]
+	mi := &file_kv_v1_kv_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7070,7 +7434,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{83}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SaveSnapshotRequest) GetKeyspaceId() uint64 {
@@ -7100,7 +7464,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	mi := &file_kv_v1_kv_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7112,7 +7476,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[84]
+	mi := &file_kv_v1_kv_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7125,7 +7489,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{84}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SnapshotChunk) GetData() []byte {
@@ -7167,7 +7531,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	mi := &file_kv_v1_kv_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7179,7 +7543,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[85]
+	mi := &file_kv_v1_kv_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7192,7 +7556,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{85}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RestoreSnapshotResponse) GetEpoch() uint64 {
@@ -7224,7 +7588,7 @@ type AccessRequest struct {
 
 func (x *AccessRequest) Reset() {
 	*x = AccessRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	mi := &file_kv_v1_kv_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7600,7 @@ func (x *AccessRequest) String() string {
 func (*AccessRequest) ProtoMessage() {}
 
 func (x *AccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[86]
+	mi := &file_kv_v1_kv_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7613,7 @@ func (x *AccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRequest.ProtoReflect.Descriptor instead.
 func (*AccessRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{86}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{93}
 }
 
 type AccessResponse struct {
@@ -7263,7 +7627,7 @@ type AccessResponse struct {
 
 func (x *AccessResponse) Reset() {
 	*x = AccessResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7275,7 +7639,7 @@ func (x *AccessResponse) String() string {
 func (*AccessResponse) ProtoMessage() {}
 
 func (x *AccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[87]
+	mi := &file_kv_v1_kv_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7288,7 +7652,7 @@ func (x *AccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessResponse.ProtoReflect.Descriptor instead.
 func (*AccessResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{87}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AccessResponse) GetUsers() []*User {
@@ -7323,7 +7687,7 @@ type User struct {
 
 func (x *User) Reset() {
 	*x = User{}
-	mi := &file_kv_v1_kv_proto_msgTypes[88]
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7335,7 +7699,7 @@ func (x *User) String() string {
 func (*User) ProtoMessage() {}
 
 func (x *User) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[88]
+	mi := &file_kv_v1_kv_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7348,7 +7712,7 @@ func (x *User) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use User.ProtoReflect.Descriptor instead.
 func (*User) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{88}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *User) GetName() string {
@@ -7382,7 +7746,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_kv_v1_kv_proto_msgTypes[89]
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7394,7 +7758,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[89]
+	mi := &file_kv_v1_kv_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7407,7 +7771,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{89}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Token) GetId() string {
@@ -7434,7 +7798,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_kv_v1_kv_proto_msgTypes[90]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7446,7 +7810,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[90]
+	mi := &file_kv_v1_kv_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7459,7 +7823,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{90}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Role) GetName() string {
@@ -7488,7 +7852,7 @@ type KeyRange struct {
 
 func (x *KeyRange) Reset() {
 	*x = KeyRange{}
-	mi := &file_kv_v1_kv_proto_msgTypes[91]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7500,7 +7864,7 @@ func (x *KeyRange) String() string {
 func (*KeyRange) ProtoMessage() {}
 
 func (x *KeyRange) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[91]
+	mi := &file_kv_v1_kv_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7513,7 +7877,7 @@ func (x *KeyRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRange.ProtoReflect.Descriptor instead.
 func (*KeyRange) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{91}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *KeyRange) GetKeyspace() string {
@@ -7547,7 +7911,7 @@ type SetUserRequest struct {
 
 func (x *SetUserRequest) Reset() {
 	*x = SetUserRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[92]
+	mi := &file_kv_v1_kv_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7559,7 +7923,7 @@ func (x *SetUserRequest) String() string {
 func (*SetUserRequest) ProtoMessage() {}
 
 func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[92]
+	mi := &file_kv_v1_kv_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7572,7 +7936,7 @@ func (x *SetUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserRequest.ProtoReflect.Descriptor instead.
 func (*SetUserRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{92}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SetUserRequest) GetName() string {
@@ -7599,7 +7963,7 @@ type SetUserResponse struct {
 
 func (x *SetUserResponse) Reset() {
 	*x = SetUserResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[93]
+	mi := &file_kv_v1_kv_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7611,7 +7975,7 @@ func (x *SetUserResponse) String() string {
 func (*SetUserResponse) ProtoMessage() {}
 
 func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[93]
+	mi := &file_kv_v1_kv_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7624,7 +7988,7 @@ func (x *SetUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUserResponse.ProtoReflect.Descriptor instead.
 func (*SetUserResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{93}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *SetUserResponse) GetYou() string {
@@ -7643,7 +8007,7 @@ type RemoveUserRequest struct {
 
 func (x *RemoveUserRequest) Reset() {
 	*x = RemoveUserRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7655,7 +8019,7 @@ func (x *RemoveUserRequest) String() string {
 func (*RemoveUserRequest) ProtoMessage() {}
 
 func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[94]
+	mi := &file_kv_v1_kv_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7668,7 +8032,7 @@ func (x *RemoveUserRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserRequest.ProtoReflect.Descriptor instead.
 func (*RemoveUserRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{94}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RemoveUserRequest) GetName() string {
@@ -7686,7 +8050,7 @@ type RemoveUserResponse struct {
 
 func (x *RemoveUserResponse) Reset() {
 	*x = RemoveUserResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7698,7 +8062,7 @@ func (x *RemoveUserResponse) String() string {
 func (*RemoveUserResponse) ProtoMessage() {}
 
 func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[95]
+	mi := &file_kv_v1_kv_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7711,7 +8075,7 @@ func (x *RemoveUserResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveUserResponse.ProtoReflect.Descriptor instead.
 func (*RemoveUserResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{95}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{102}
 }
 
 type AddTokenRequest struct {
@@ -7723,7 +8087,7 @@ type AddTokenRequest struct {
 
 func (x *AddTokenRequest) Reset() {
 	*x = AddTokenRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	mi := &file_kv_v1_kv_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7735,7 +8099,7 @@ func (x *AddTokenRequest) String() string {
 func (*AddTokenRequest) ProtoMessage() {}
 
 func (x *AddTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[96]
+	mi := &file_kv_v1_kv_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7748,7 +8112,7 @@ func (x *AddTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTokenRequest.ProtoReflect.Descriptor instead.
 func (*AddTokenRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{96}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AddTokenRequest) GetUser() string {
@@ -7768,7 +8132,7 @@ type AddTokenResponse struct {
 
 func (x *AddTokenResponse) Reset() {
 	*x = AddTokenResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[97]
+	mi := &file_kv_v1_kv_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7780,7 +8144,7 @@ func (x *AddTokenResponse) String() string {
 func (*AddTokenResponse) ProtoMessage() {}
 
 func (x *AddTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[97]
+	mi := &file_kv_v1_kv_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7793,7 +8157,7 @@ func (x *AddTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTokenResponse.ProtoReflect.Descriptor instead.
 func (*AddTokenResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{97}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *AddTokenResponse) GetId() string {
@@ -7820,7 +8184,7 @@ type RevokeTokenRequest struct {
 
 func (x *RevokeTokenRequest) Reset() {
 	*x = RevokeTokenRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[98]
+	mi := &file_kv_v1_kv_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7832,7 +8196,7 @@ func (x *RevokeTokenRequest) String() string {
 func (*RevokeTokenRequest) ProtoMessage() {}
 
 func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[98]
+	mi := &file_kv_v1_kv_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7845,7 +8209,7 @@ func (x *RevokeTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokenRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{98}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *RevokeTokenRequest) GetUser() string {
@@ -7870,7 +8234,7 @@ type RevokeTokenResponse struct {
 
 func (x *RevokeTokenResponse) Reset() {
 	*x = RevokeTokenResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[99]
+	mi := &file_kv_v1_kv_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7882,7 +8246,7 @@ func (x *RevokeTokenResponse) String() string {
 func (*RevokeTokenResponse) ProtoMessage() {}
 
 func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[99]
+	mi := &file_kv_v1_kv_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7895,7 +8259,7 @@ func (x *RevokeTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokenResponse.ProtoReflect.Descriptor instead.
 func (*RevokeTokenResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{99}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{106}
 }
 
 type GrantRequest struct {
@@ -7908,7 +8272,7 @@ type GrantRequest struct {
 
 func (x *GrantRequest) Reset() {
 	*x = GrantRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[100]
+	mi := &file_kv_v1_kv_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7920,7 +8284,7 @@ func (x *GrantRequest) String() string {
 func (*GrantRequest) ProtoMessage() {}
 
 func (x *GrantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[100]
+	mi := &file_kv_v1_kv_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7933,7 +8297,7 @@ func (x *GrantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRequest.ProtoReflect.Descriptor instead.
 func (*GrantRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{100}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *GrantRequest) GetRole() string {
@@ -7958,7 +8322,7 @@ type GrantResponse struct {
 
 func (x *GrantResponse) Reset() {
 	*x = GrantResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[101]
+	mi := &file_kv_v1_kv_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7970,7 +8334,7 @@ func (x *GrantResponse) String() string {
 func (*GrantResponse) ProtoMessage() {}
 
 func (x *GrantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[101]
+	mi := &file_kv_v1_kv_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7983,7 +8347,7 @@ func (x *GrantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantResponse.ProtoReflect.Descriptor instead.
 func (*GrantResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{101}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{108}
 }
 
 type GossipKeys struct {
@@ -7996,7 +8360,7 @@ type GossipKeys struct {
 
 func (x *GossipKeys) Reset() {
 	*x = GossipKeys{}
-	mi := &file_kv_v1_kv_proto_msgTypes[102]
+	mi := &file_kv_v1_kv_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8008,7 +8372,7 @@ func (x *GossipKeys) String() string {
 func (*GossipKeys) ProtoMessage() {}
 
 func (x *GossipKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[102]
+	mi := &file_kv_v1_kv_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8021,7 +8385,7 @@ func (x *GossipKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeys.ProtoReflect.Descriptor instead.
 func (*GossipKeys) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{102}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *GossipKeys) GetNumber() uint64 {
@@ -8046,7 +8410,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[103]
+	mi := &file_kv_v1_kv_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8058,7 +8422,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[103]
+	mi := &file_kv_v1_kv_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8071,7 +8435,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{103}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{110}
 }
 
 type GossipKeysResponse struct {
@@ -8083,7 +8447,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[104]
+	mi := &file_kv_v1_kv_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8095,7 +8459,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[104]
+	mi := &file_kv_v1_kv_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8108,7 +8472,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{104}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *GossipKeysResponse) GetGossip() *GossipKeys {
@@ -8127,7 +8491,7 @@ type RotateGossipKeyRequest struct {
 
 func (x *RotateGossipKeyRequest) Reset() {
 	*x = RotateGossipKeyRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[105]
+	mi := &file_kv_v1_kv_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8139,7 +8503,7 @@ func (x *RotateGossipKeyRequest) String() string {
 func (*RotateGossipKeyRequest) ProtoMessage() {}
 
 func (x *RotateGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[105]
+	mi := &file_kv_v1_kv_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8152,7 +8516,7 @@ func (x *RotateGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{105}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RotateGossipKeyRequest) GetResume() bool {
@@ -8173,7 +8537,7 @@ type RotateGossipKeyResponse struct {
 
 func (x *RotateGossipKeyResponse) Reset() {
 	*x = RotateGossipKeyResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[106]
+	mi := &file_kv_v1_kv_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8185,7 +8549,7 @@ func (x *RotateGossipKeyResponse) String() string {
 func (*RotateGossipKeyResponse) ProtoMessage() {}
 
 func (x *RotateGossipKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[106]
+	mi := &file_kv_v1_kv_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8198,7 +8562,7 @@ func (x *RotateGossipKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateGossipKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateGossipKeyResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{106}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RotateGossipKeyResponse) GetNumber() uint64 {
@@ -8230,7 +8594,7 @@ type OpenPageRequest struct {
 
 func (x *OpenPageRequest) Reset() {
 	*x = OpenPageRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[107]
+	mi := &file_kv_v1_kv_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8242,7 +8606,7 @@ func (x *OpenPageRequest) String() string {
 func (*OpenPageRequest) ProtoMessage() {}
 
 func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[107]
+	mi := &file_kv_v1_kv_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8255,7 +8619,7 @@ func (x *OpenPageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageRequest.ProtoReflect.Descriptor instead.
 func (*OpenPageRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{107}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{114}
 }
 
 type OpenPageResponse struct {
@@ -8268,7 +8632,7 @@ type OpenPageResponse struct {
 
 func (x *OpenPageResponse) Reset() {
 	*x = OpenPageResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[108]
+	mi := &file_kv_v1_kv_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8280,7 +8644,7 @@ func (x *OpenPageResponse) String() string {
 func (*OpenPageResponse) ProtoMessage() {}
 
 func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[108]
+	mi := &file_kv_v1_kv_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8293,7 +8657,7 @@ func (x *OpenPageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPageResponse.ProtoReflect.Descriptor instead.
 func (*OpenPageResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{108}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *OpenPageResponse) GetUrl() string {
@@ -8319,7 +8683,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_kv_v1_kv_proto_msgTypes[109]
+	mi := &file_kv_v1_kv_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8331,7 +8695,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[109]
+	mi := &file_kv_v1_kv_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8344,7 +8708,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{109}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *FinishUpgradeRequest) GetDryRun() bool {
@@ -8367,7 +8731,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_kv_v1_kv_proto_msgTypes[110]
+	mi := &file_kv_v1_kv_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8379,7 +8743,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[110]
+	mi := &file_kv_v1_kv_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8392,7 +8756,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{110}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *FinishUpgradeResponse) GetFormat() Format {
@@ -8443,7 +8807,7 @@ type NodeFormat struct {
 
 func (x *NodeFormat) Reset() {
 	*x = NodeFormat{}
-	mi := &file_kv_v1_kv_proto_msgTypes[111]
+	mi := &file_kv_v1_kv_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8455,7 +8819,7 @@ func (x *NodeFormat) String() string {
 func (*NodeFormat) ProtoMessage() {}
 
 func (x *NodeFormat) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[111]
+	mi := &file_kv_v1_kv_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8468,7 +8832,7 @@ func (x *NodeFormat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeFormat.ProtoReflect.Descriptor instead.
 func (*NodeFormat) Descriptor() ([]byte, []int) {
-	return file_kv_v1_kv_proto_rawDescGZIP(), []int{111}
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *NodeFormat) GetNode() string {
@@ -8516,7 +8880,7 @@ type Span_Attribute struct {
 
 func (x *Span_Attribute) Reset() {
 	*x = Span_Attribute{}
-	mi := &file_kv_v1_kv_proto_msgTypes[112]
+	mi := &file_kv_v1_kv_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8528,7 +8892,7 @@ func (x *Span_Attribute) String() string {
 func (*Span_Attribute) ProtoMessage() {}
 
 func (x *Span_Attribute) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[112]
+	mi := &file_kv_v1_kv_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8569,7 +8933,7 @@ type Span_Note struct {
 
 func (x *Span_Note) Reset() {
 	*x = Span_Note{}
-	mi := &file_kv_v1_kv_proto_msgTypes[113]
+	mi := &file_kv_v1_kv_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8581,7 +8945,7 @@ func (x *Span_Note) String() string {
 func (*Span_Note) ProtoMessage() {}
 
 func (x *Span_Note) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[113]
+	mi := &file_kv_v1_kv_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9234,7 +9598,31 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
-	"\x02to\x18\x04 \x01(\tR\x02to\"/\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\"*\n" +
+	"\x14CancelRemovalRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\"\x17\n" +
+	"\x15CancelRemovalResponse\"\x12\n" +
+	"\x10PlacementRequest\"\x7f\n" +
+	"\x11PlacementResponse\x12.\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x18.dialkv.kv.v1.PlacedNodeR\x05nodes\x12:\n" +
+	"\tkeyspaces\x18\x02 \x03(\v2\x1c.dialkv.kv.v1.PlacedKeyspaceR\tkeyspaces\"6\n" +
+	"\n" +
+	"PlacedNode\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\rR\x05state\"\x97\x01\n" +
+	"\x0ePlacedKeyspace\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04mode\x18\x03 \x01(\tR\x04mode\x12\x1a\n" +
+	"\breplicas\x18\x04 \x01(\rR\breplicas\x121\n" +
+	"\x06groups\x18\x05 \x03(\v2\x19.dialkv.kv.v1.PlacedGroupR\x06groups\"{\n" +
+	"\vPlacedGroup\x12\x18\n" +
+	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
+	"\ajoining\x18\x02 \x03(\tR\ajoining\x12\x18\n" +
+	"\aleaving\x18\x03 \x03(\tR\aleaving\x12\x1e\n" +
+	"\n" +
+	"recovering\x18\x04 \x01(\bR\n" +
+	"recovering\"/\n" +
 	"\x15PauseBalancingRequest\x12\x16\n" +
 	"\x06paused\x18\x01 \x01(\bR\x06paused\"\x18\n" +
 	"\x16PauseBalancingResponse\"L\n" +
@@ -9371,7 +9759,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05Write\x12\x1a.dialkv.kv.v1.WriteRequest\x1a\x1b.dialkv.kv.v1.WriteResponse\x12B\n" +
 	"\x05Watch\x12\x1a.dialkv.kv.v1.WatchRequest\x1a\x1b.dialkv.kv.v1.WatchResponse0\x012J\n" +
 	"\x04Peer\x12B\n" +
-	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\xa1\x11\n" +
+	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\xc9\x12\n" +
 	"\x05Admin\x12C\n" +
 	"\x06Status\x12\x1b.dialkv.kv.v1.StatusRequest\x1a\x1c.dialkv.kv.v1.StatusResponse\x12=\n" +
 	"\x04Join\x12\x19.dialkv.kv.v1.JoinRequest\x1a\x1a.dialkv.kv.v1.JoinResponse\x12[\n" +
@@ -9385,7 +9773,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04Dump\x12\x19.dialkv.kv.v1.DumpRequest\x1a\x1a.dialkv.kv.v1.DumpResponse\x12C\n" +
 	"\x06Digest\x12\x1b.dialkv.kv.v1.DigestRequest\x1a\x1c.dialkv.kv.v1.DigestResponse\x12O\n" +
 	"\n" +
-	"RemoveNode\x12\x1f.dialkv.kv.v1.RemoveNodeRequest\x1a .dialkv.kv.v1.RemoveNodeResponse\x12[\n" +
+	"RemoveNode\x12\x1f.dialkv.kv.v1.RemoveNodeRequest\x1a .dialkv.kv.v1.RemoveNodeResponse\x12X\n" +
+	"\rCancelRemoval\x12\".dialkv.kv.v1.CancelRemovalRequest\x1a#.dialkv.kv.v1.CancelRemovalResponse\x12L\n" +
+	"\tPlacement\x12\x1e.dialkv.kv.v1.PlacementRequest\x1a\x1f.dialkv.kv.v1.PlacementResponse\x12[\n" +
 	"\x0eTransferLeader\x12#.dialkv.kv.v1.TransferLeaderRequest\x1a$.dialkv.kv.v1.TransferLeaderResponse\x12@\n" +
 	"\x05Drain\x12\x1a.dialkv.kv.v1.DrainRequest\x1a\x1b.dialkv.kv.v1.DrainResponse\x12R\n" +
 	"\vBalancePlan\x12 .dialkv.kv.v1.BalancePlanRequest\x1a!.dialkv.kv.v1.BalancePlanResponse\x12[\n" +
@@ -9418,7 +9808,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 117)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(Op)(0),                         // 0: dialkv.kv.v1.Op
 	(Format)(0),                     // 1: dialkv.kv.v1.Format
@@ -9506,42 +9896,49 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*BalancePlanRequest)(nil),      // 83: dialkv.kv.v1.BalancePlanRequest
 	(*BalancePlanResponse)(nil),     // 84: dialkv.kv.v1.BalancePlanResponse
 	(*ReplicaMove)(nil),             // 85: dialkv.kv.v1.ReplicaMove
-	(*PauseBalancingRequest)(nil),   // 86: dialkv.kv.v1.PauseBalancingRequest
-	(*PauseBalancingResponse)(nil),  // 87: dialkv.kv.v1.PauseBalancingResponse
-	(*SaveSnapshotRequest)(nil),     // 88: dialkv.kv.v1.SaveSnapshotRequest
-	(*SnapshotChunk)(nil),           // 89: dialkv.kv.v1.SnapshotChunk
-	(*RestoreSnapshotResponse)(nil), // 90: dialkv.kv.v1.RestoreSnapshotResponse
-	(*AccessRequest)(nil),           // 91: dialkv.kv.v1.AccessRequest
-	(*AccessResponse)(nil),          // 92: dialkv.kv.v1.AccessResponse
-	(*User)(nil),                    // 93: dialkv.kv.v1.User
-	(*Token)(nil),                   // 94: dialkv.kv.v1.Token
-	(*Role)(nil),                    // 95: dialkv.kv.v1.Role
-	(*KeyRange)(nil),                // 96: dialkv.kv.v1.KeyRange
-	(*SetUserRequest)(nil),          // 97: dialkv.kv.v1.SetUserRequest
-	(*SetUserResponse)(nil),         // 98: dialkv.kv.v1.SetUserResponse
-	(*RemoveUserRequest)(nil),       // 99: dialkv.kv.v1.RemoveUserRequest
-	(*RemoveUserResponse)(nil),      // 100: dialkv.kv.v1.RemoveUserResponse
-	(*AddTokenRequest)(nil),         // 101: dialkv.kv.v1.AddTokenRequest
-	(*AddTokenResponse)(nil),        // 102: dialkv.kv.v1.AddTokenResponse
-	(*RevokeTokenRequest)(nil),      // 103: dialkv.kv.v1.RevokeTokenRequest
-	(*RevokeTokenResponse)(nil),     // 104: dialkv.kv.v1.RevokeTokenResponse
-	(*GrantRequest)(nil),            // 105: dialkv.kv.v1.GrantRequest
-	(*GrantResponse)(nil),           // 106: dialkv.kv.v1.GrantResponse
-	(*GossipKeys)(nil),              // 107: dialkv.kv.v1.GossipKeys
-	(*GossipKeysRequest)(nil),       // 108: dialkv.kv.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),      // 109: dialkv.kv.v1.GossipKeysResponse
-	(*RotateGossipKeyRequest)(nil),  // 110: dialkv.kv.v1.RotateGossipKeyRequest
-	(*RotateGossipKeyResponse)(nil), // 111: dialkv.kv.v1.RotateGossipKeyResponse
-	(*OpenPageRequest)(nil),         // 112: dialkv.kv.v1.OpenPageRequest
-	(*OpenPageResponse)(nil),        // 113: dialkv.kv.v1.OpenPageResponse
-	(*FinishUpgradeRequest)(nil),    // 114: dialkv.kv.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),   // 115: dialkv.kv.v1.FinishUpgradeResponse
-	(*NodeFormat)(nil),              // 116: dialkv.kv.v1.NodeFormat
-	(*Span_Attribute)(nil),          // 117: dialkv.kv.v1.Span.Attribute
-	(*Span_Note)(nil),               // 118: dialkv.kv.v1.Span.Note
-	nil,                             // 119: dialkv.kv.v1.StatusResponse.GroupSizesEntry
-	nil,                             // 120: dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	nil,                             // 121: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	(*CancelRemovalRequest)(nil),    // 86: dialkv.kv.v1.CancelRemovalRequest
+	(*CancelRemovalResponse)(nil),   // 87: dialkv.kv.v1.CancelRemovalResponse
+	(*PlacementRequest)(nil),        // 88: dialkv.kv.v1.PlacementRequest
+	(*PlacementResponse)(nil),       // 89: dialkv.kv.v1.PlacementResponse
+	(*PlacedNode)(nil),              // 90: dialkv.kv.v1.PlacedNode
+	(*PlacedKeyspace)(nil),          // 91: dialkv.kv.v1.PlacedKeyspace
+	(*PlacedGroup)(nil),             // 92: dialkv.kv.v1.PlacedGroup
+	(*PauseBalancingRequest)(nil),   // 93: dialkv.kv.v1.PauseBalancingRequest
+	(*PauseBalancingResponse)(nil),  // 94: dialkv.kv.v1.PauseBalancingResponse
+	(*SaveSnapshotRequest)(nil),     // 95: dialkv.kv.v1.SaveSnapshotRequest
+	(*SnapshotChunk)(nil),           // 96: dialkv.kv.v1.SnapshotChunk
+	(*RestoreSnapshotResponse)(nil), // 97: dialkv.kv.v1.RestoreSnapshotResponse
+	(*AccessRequest)(nil),           // 98: dialkv.kv.v1.AccessRequest
+	(*AccessResponse)(nil),          // 99: dialkv.kv.v1.AccessResponse
+	(*User)(nil),                    // 100: dialkv.kv.v1.User
+	(*Token)(nil),                   // 101: dialkv.kv.v1.Token
+	(*Role)(nil),                    // 102: dialkv.kv.v1.Role
+	(*KeyRange)(nil),                // 103: dialkv.kv.v1.KeyRange
+	(*SetUserRequest)(nil),          // 104: dialkv.kv.v1.SetUserRequest
+	(*SetUserResponse)(nil),         // 105: dialkv.kv.v1.SetUserResponse
+	(*RemoveUserRequest)(nil),       // 106: dialkv.kv.v1.RemoveUserRequest
+	(*RemoveUserResponse)(nil),      // 107: dialkv.kv.v1.RemoveUserResponse
+	(*AddTokenRequest)(nil),         // 108: dialkv.kv.v1.AddTokenRequest
+	(*AddTokenResponse)(nil),        // 109: dialkv.kv.v1.AddTokenResponse
+	(*RevokeTokenRequest)(nil),      // 110: dialkv.kv.v1.RevokeTokenRequest
+	(*RevokeTokenResponse)(nil),     // 111: dialkv.kv.v1.RevokeTokenResponse
+	(*GrantRequest)(nil),            // 112: dialkv.kv.v1.GrantRequest
+	(*GrantResponse)(nil),           // 113: dialkv.kv.v1.GrantResponse
+	(*GossipKeys)(nil),              // 114: dialkv.kv.v1.GossipKeys
+	(*GossipKeysRequest)(nil),       // 115: dialkv.kv.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),      // 116: dialkv.kv.v1.GossipKeysResponse
+	(*RotateGossipKeyRequest)(nil),  // 117: dialkv.kv.v1.RotateGossipKeyRequest
+	(*RotateGossipKeyResponse)(nil), // 118: dialkv.kv.v1.RotateGossipKeyResponse
+	(*OpenPageRequest)(nil),         // 119: dialkv.kv.v1.OpenPageRequest
+	(*OpenPageResponse)(nil),        // 120: dialkv.kv.v1.OpenPageResponse
+	(*FinishUpgradeRequest)(nil),    // 121: dialkv.kv.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),   // 122: dialkv.kv.v1.FinishUpgradeResponse
+	(*NodeFormat)(nil),              // 123: dialkv.kv.v1.NodeFormat
+	(*Span_Attribute)(nil),          // 124: dialkv.kv.v1.Span.Attribute
+	(*Span_Note)(nil),               // 125: dialkv.kv.v1.Span.Note
+	nil,                             // 126: dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	nil,                             // 127: dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	nil,                             // 128: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	22,  // 0: dialkv.kv.v1.ReadRequest.trace:type_name -> dialkv.kv.v1.Trace
@@ -9569,8 +9966,8 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	16,  // 22: dialkv.kv.v1.WriteResponse.steps:type_name -> dialkv.kv.v1.StepResult
 	23,  // 23: dialkv.kv.v1.WriteResponse.spans:type_name -> dialkv.kv.v1.Span
 	20,  // 24: dialkv.kv.v1.Item.siblings:type_name -> dialkv.kv.v1.Sibling
-	117, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	118, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
+	124, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	125, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
 	33,  // 27: dialkv.kv.v1.WatchResponse.events:type_name -> dialkv.kv.v1.Event
 	24,  // 28: dialkv.kv.v1.WatchResponse.error:type_name -> dialkv.kv.v1.Error
 	28,  // 29: dialkv.kv.v1.FeedRequest.open:type_name -> dialkv.kv.v1.FeedOpen
@@ -9605,13 +10002,13 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	40,  // 58: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
 	81,  // 59: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
 	50,  // 60: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
-	119, // 61: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	126, // 61: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
 	1,   // 62: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
-	120, // 63: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	127, // 63: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
 	40,  // 64: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
 	1,   // 65: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
 	40,  // 66: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
-	107, // 67: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	114, // 67: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
 	1,   // 68: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
 	41,  // 69: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
 	41,  // 70: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
@@ -9622,102 +10019,109 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	82,  // 75: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
 	85,  // 76: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
 	85,  // 77: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
-	93,  // 78: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
-	95,  // 79: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
-	94,  // 80: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
-	96,  // 81: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
-	96,  // 82: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
-	107, // 83: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	121, // 84: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
-	1,   // 85: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
-	116, // 86: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
-	1,   // 87: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
-	117, // 88: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	5,   // 89: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 90: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	37,  // 91: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	25,  // 92: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	27,  // 93: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	34,  // 94: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	7,   // 95: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	7,   // 96: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	5,   // 97: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 98: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	25,  // 99: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	47,  // 100: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	48,  // 101: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	53,  // 102: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	55,  // 103: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	59,  // 104: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	57,  // 105: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	61,  // 106: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	63,  // 107: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	65,  // 108: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	67,  // 109: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	70,  // 110: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	72,  // 111: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	75,  // 112: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	77,  // 113: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	79,  // 114: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	83,  // 115: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
-	86,  // 116: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
-	88,  // 117: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	89,  // 118: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	91,  // 119: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	97,  // 120: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	99,  // 121: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	101, // 122: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	103, // 123: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	105, // 124: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	108, // 125: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	110, // 126: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	112, // 127: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	114, // 128: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
-	6,   // 129: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 130: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	38,  // 131: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	26,  // 132: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	31,  // 133: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	36,  // 134: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	8,   // 135: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	9,   // 136: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	6,   // 137: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 138: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	26,  // 139: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	47,  // 140: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	49,  // 141: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	54,  // 142: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	56,  // 143: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	60,  // 144: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	58,  // 145: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	62,  // 146: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	64,  // 147: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	66,  // 148: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	68,  // 149: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	71,  // 150: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	73,  // 151: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	76,  // 152: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	78,  // 153: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	80,  // 154: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	84,  // 155: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
-	87,  // 156: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
-	89,  // 157: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	90,  // 158: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	92,  // 159: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	98,  // 160: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	100, // 161: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	102, // 162: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	104, // 163: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	106, // 164: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	109, // 165: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	111, // 166: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	113, // 167: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	115, // 168: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
-	129, // [129:169] is the sub-list for method output_type
-	89,  // [89:129] is the sub-list for method input_type
-	89,  // [89:89] is the sub-list for extension type_name
-	89,  // [89:89] is the sub-list for extension extendee
-	0,   // [0:89] is the sub-list for field type_name
+	90,  // 78: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
+	91,  // 79: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
+	92,  // 80: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
+	100, // 81: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
+	102, // 82: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
+	101, // 83: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
+	103, // 84: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
+	103, // 85: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
+	114, // 86: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	128, // 87: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	1,   // 88: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
+	123, // 89: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
+	1,   // 90: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
+	124, // 91: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	5,   // 92: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 93: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	37,  // 94: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	25,  // 95: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	27,  // 96: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	34,  // 97: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	7,   // 98: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	7,   // 99: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	5,   // 100: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 101: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	25,  // 102: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	47,  // 103: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	48,  // 104: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	53,  // 105: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	55,  // 106: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	59,  // 107: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	57,  // 108: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	61,  // 109: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	63,  // 110: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	65,  // 111: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	67,  // 112: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	70,  // 113: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	72,  // 114: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	75,  // 115: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	86,  // 116: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
+	88,  // 117: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
+	77,  // 118: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	79,  // 119: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	83,  // 120: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
+	93,  // 121: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
+	95,  // 122: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	96,  // 123: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	98,  // 124: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	104, // 125: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	106, // 126: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	108, // 127: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	110, // 128: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	112, // 129: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	115, // 130: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	117, // 131: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	119, // 132: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	121, // 133: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	6,   // 134: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 135: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	38,  // 136: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	26,  // 137: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	31,  // 138: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	36,  // 139: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	8,   // 140: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	9,   // 141: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	6,   // 142: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 143: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	26,  // 144: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	47,  // 145: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	49,  // 146: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	54,  // 147: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	56,  // 148: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	60,  // 149: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	58,  // 150: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	62,  // 151: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	64,  // 152: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	66,  // 153: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	68,  // 154: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	71,  // 155: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	73,  // 156: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	76,  // 157: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	87,  // 158: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
+	89,  // 159: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
+	78,  // 160: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	80,  // 161: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	84,  // 162: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
+	94,  // 163: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
+	96,  // 164: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	97,  // 165: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	99,  // 166: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	105, // 167: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	107, // 168: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	109, // 169: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	111, // 170: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	113, // 171: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	116, // 172: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	118, // 173: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	120, // 174: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	122, // 175: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	134, // [134:176] is the sub-list for method output_type
+	92,  // [92:134] is the sub-list for method input_type
+	92,  // [92:92] is the sub-list for extension type_name
+	92,  // [92:92] is the sub-list for extension extendee
+	0,   // [0:92] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -9747,7 +10151,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   117,
+			NumMessages:   124,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

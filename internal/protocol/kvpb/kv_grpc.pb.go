@@ -701,6 +701,8 @@ const (
 	Admin_Dump_FullMethodName            = "/dialkv.kv.v1.Admin/Dump"
 	Admin_Digest_FullMethodName          = "/dialkv.kv.v1.Admin/Digest"
 	Admin_RemoveNode_FullMethodName      = "/dialkv.kv.v1.Admin/RemoveNode"
+	Admin_CancelRemoval_FullMethodName   = "/dialkv.kv.v1.Admin/CancelRemoval"
+	Admin_Placement_FullMethodName       = "/dialkv.kv.v1.Admin/Placement"
 	Admin_TransferLeader_FullMethodName  = "/dialkv.kv.v1.Admin/TransferLeader"
 	Admin_Drain_FullMethodName           = "/dialkv.kv.v1.Admin/Drain"
 	Admin_BalancePlan_FullMethodName     = "/dialkv.kv.v1.Admin/BalancePlan"
@@ -750,6 +752,10 @@ type AdminClient interface {
 	// RemoveNode takes a node out of the cluster: its replicas move to other nodes
 	// first, unless it is dead.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
+	// CancelRemoval lets a node stay that is being removed, unless it was declared dead.
+	CancelRemoval(ctx context.Context, in *CancelRemovalRequest, opts ...grpc.CallOption) (*CancelRemovalResponse, error)
+	// Placement returns the members of all groups, as this node's copy of the catalog has them.
+	Placement(ctx context.Context, in *PlacementRequest, opts ...grpc.CallOption) (*PlacementResponse, error)
 	// TransferLeader hands a cp group's leadership to a member.
 	TransferLeader(ctx context.Context, in *TransferLeaderRequest, opts ...grpc.CallOption) (*TransferLeaderResponse, error)
 	// Drain moves all leadership off this node and keeps it off, until it restarts.
@@ -911,6 +917,26 @@ func (c *adminClient) RemoveNode(ctx context.Context, in *RemoveNodeRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RemoveNodeResponse)
 	err := c.cc.Invoke(ctx, Admin_RemoveNode_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) CancelRemoval(ctx context.Context, in *CancelRemovalRequest, opts ...grpc.CallOption) (*CancelRemovalResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CancelRemovalResponse)
+	err := c.cc.Invoke(ctx, Admin_CancelRemoval_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) Placement(ctx context.Context, in *PlacementRequest, opts ...grpc.CallOption) (*PlacementResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlacementResponse)
+	err := c.cc.Invoke(ctx, Admin_Placement_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1120,6 +1146,10 @@ type AdminServer interface {
 	// RemoveNode takes a node out of the cluster: its replicas move to other nodes
 	// first, unless it is dead.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
+	// CancelRemoval lets a node stay that is being removed, unless it was declared dead.
+	CancelRemoval(context.Context, *CancelRemovalRequest) (*CancelRemovalResponse, error)
+	// Placement returns the members of all groups, as this node's copy of the catalog has them.
+	Placement(context.Context, *PlacementRequest) (*PlacementResponse, error)
 	// TransferLeader hands a cp group's leadership to a member.
 	TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error)
 	// Drain moves all leadership off this node and keeps it off, until it restarts.
@@ -1202,6 +1232,12 @@ func (UnimplementedAdminServer) Digest(context.Context, *DigestRequest) (*Digest
 }
 func (UnimplementedAdminServer) RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveNode not implemented")
+}
+func (UnimplementedAdminServer) CancelRemoval(context.Context, *CancelRemovalRequest) (*CancelRemovalResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CancelRemoval not implemented")
+}
+func (UnimplementedAdminServer) Placement(context.Context, *PlacementRequest) (*PlacementResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Placement not implemented")
 }
 func (UnimplementedAdminServer) TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TransferLeader not implemented")
@@ -1484,6 +1520,42 @@ func _Admin_RemoveNode_Handler(srv interface{}, ctx context.Context, dec func(in
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).RemoveNode(ctx, req.(*RemoveNodeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_CancelRemoval_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CancelRemovalRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).CancelRemoval(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_CancelRemoval_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).CancelRemoval(ctx, req.(*CancelRemovalRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_Placement_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlacementRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).Placement(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_Placement_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).Placement(ctx, req.(*PlacementRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1812,6 +1884,14 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveNode",
 			Handler:    _Admin_RemoveNode_Handler,
+		},
+		{
+			MethodName: "CancelRemoval",
+			Handler:    _Admin_CancelRemoval_Handler,
+		},
+		{
+			MethodName: "Placement",
+			Handler:    _Admin_Placement_Handler,
 		},
 		{
 			MethodName: "TransferLeader",

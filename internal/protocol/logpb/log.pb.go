@@ -4420,6 +4420,8 @@ type CatalogGroup struct {
 	// 0: as it was made, and its members found the group; else a new member joins it
 	// and never founds one. Of an ap group it is the epoch of the placement.
 	Changes       uint64 `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"`
+	Generation    uint64 `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"` // 0 until the group has lost all replicas and was reset
+	Recovering    bool   `protobuf:"varint,6,opt,name=recovering,proto3" json:"recovering,omitempty"` // it was reset and does not serve yet; its only member founds it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4480,6 +4482,20 @@ func (x *CatalogGroup) GetChanges() uint64 {
 		return x.Changes
 	}
 	return 0
+}
+
+func (x *CatalogGroup) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *CatalogGroup) GetRecovering() bool {
+	if x != nil {
+		return x.Recovering
+	}
+	return false
 }
 
 // CatalogUser is the record of a user in the catalog.
@@ -5175,12 +5191,18 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tplacement\x18\b \x03(\v2\x1b.dialkv.log.v1.CatalogGroupR\tplacement\x12\x1a\n" +
 	"\breplicas\x18\t \x01(\rR\breplicas\x12%\n" +
 	"\x0efirst_revision\x18\n" +
-	" \x01(\x04R\rfirstRevision\"v\n" +
+	" \x01(\x04R\rfirstRevision\"\xb6\x01\n" +
 	"\fCatalogGroup\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
 	"\ajoining\x18\x02 \x03(\tR\ajoining\x12\x18\n" +
 	"\aleaving\x18\x03 \x03(\tR\aleaving\x12\x18\n" +
-	"\achanges\x18\x04 \x01(\x04R\achanges\"l\n" +
+	"\achanges\x18\x04 \x01(\x04R\achanges\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x05 \x01(\x04R\n" +
+	"generation\x12\x1e\n" +
+	"\n" +
+	"recovering\x18\x06 \x01(\bR\n" +
+	"recovering\"l\n" +
 	"\vCatalogUser\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05roles\x18\x02 \x03(\tR\x05roles\x123\n" +

@@ -109,7 +109,7 @@ func newBalancer(t Topology) *balancer {
 		k := &t.Keyspaces[i]
 		for s := range uint32(len(k.Placement)) {
 			g := &movable{keyspace: k, shard: s, held: b.held[k.ID], members: b.indexes(k.Target(s))}
-			if len(g.members) != k.Replicas || slices.ContainsFunc(g.members, leaves) {
+			if len(g.members) != k.Replicas || slices.ContainsFunc(g.members, leaves) || k.Move(s).Recovering {
 				continue
 			}
 			if !k.Move(s).Settled() {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -39,6 +40,11 @@ type Move struct {
 	// Changes counts the changes since the group was created. Its first members found the group
 	// while it is 0; later ones join. It is also the epoch of an ap group's placement.
 	Changes uint64
+	// Generation is 0 until the group has lost all replicas and was reset. It is then the time of the last
+	// reset, in seconds since 1970. A node drops the data of an earlier generation.
+	Generation uint64
+	// Recovering is set from a reset until the group may serve. Meanwhile it has one member, which founds it.
+	Recovering bool
 }
 
 // Settled reports whether no change is in progress.
@@ -92,7 +98,8 @@ func (m Move) Newcomers() []string { return without(m.Joining, m.Leaving) }
 // leaving nodes are replaced, and groups with too few members get one. A group changes one member
 // at a time, with two exceptions: a newcomer that is lost is replaced, and a dead member of an ap
 // group is removed at once, because the others would wait for it. A member that was to leave for the
-// sake of balance stays if the group would lack one. alive reports whether a node may get a replica now.
+// sake of balance stays if the group would lack one. A living member also stays until a member on a node
+// that is not being removed can take over. alive reports whether a node may get a replica now.
 func Repair(t Topology, alive func(node string) bool) []Step {
 	p := planner{layout: newLayout(t)}
 	p.candidates = slices.DeleteFunc(slices.Clone(p.staying), func(n int) bool { return !alive(t.Nodes[n].Name) })
@@ -115,14 +122,16 @@ type planner struct {
 // next plans the next change of one group.
 func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 	step := Step{Keyspace: k, Shard: s, Members: slices.Clone(k.Members(s)), Move: k.Move(s)}
+	if step.Move.Recovering {
+		return Step{}, false
+	}
 	if k.Mode == store.AP {
 		step = p.bury(step)
 	}
 	joining, leaving := slices.Clone(step.Move.Joining), slices.Clone(step.Move.Leaving)
-	lost := func(name string) bool { return p.state(name) != Member }
 	// A lost newcomer is removed even while another change is in progress.
 	for _, name := range step.Move.Newcomers() {
-		if lost(name) {
+		if !p.stays(name) {
 			leaving = append(leaving, name)
 		}
 	}
@@ -144,6 +153,11 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 		} else if len(p.outsiders(step.Members)) > 0 {
 			leaving = p.waitForSpace(joining, leaving)
 		}
+	}
+	if !slices.ContainsFunc(without(step.Members, leaving), p.stays) && !mutant.RemoveLastCopy {
+		leaving = slices.DeleteFunc(leaving, func(name string) bool {
+			return p.state(name) == Leaving && !slices.Contains(joining, name)
+		})
 	}
 	if slices.Equal(step.Members, k.Members(s)) && slices.Equal(joining, k.Move(s).Joining) && slices.Equal(leaving, k.Move(s).Leaving) {
 		return Step{}, false
@@ -183,6 +197,9 @@ func (p *planner) state(name string) State {
 	}
 	return Removed
 }
+
+// stays reports whether a node is not being removed.
+func (p *planner) stays(name string) bool { return p.state(name) == Member }
 
 // firstLost returns the index of the member to replace first, or -1. Members that are gone come
 // before leaving ones that still serve.

@@ -175,6 +175,7 @@ var (
 	readyMetric   = telemetry.Define("gauge", "kv_node_ready", "1 if the node serves, as /readyz says.")
 	infoMetric    = telemetry.Define("gauge", "kv_node_info", "1; what the node is stands in the labels.", "node", "cluster", "zone", "version")
 	backlogMetric = telemetry.Define("gauge", "kv_node_ap_backlog_writes", "Of the writes that are here, those that a peer has not confirmed to hold.", "keyspace", "group", "peer")
+	lostMetric    = telemetry.Define("gauge", "kv_node_group_lost", "1 for a group of the cluster of which gossip counts no replica as alive, or whose recovery is not finished; absent for others.", perGroup...)
 	fsyncsMetric  = telemetry.Define("histogram", "kv_node_fsync_seconds", "Syncs of the storage's log.")
 )
 
@@ -235,6 +236,7 @@ func (n *Node) collectState(out telemetry.Scrape) {
 	for _, g := range s.groups[:min(len(s.groups), maxGroups)] {
 		n.collectGroup(out, g)
 	}
+	n.collectLost(out)
 	keyspaces := n.Topology().Keyspaces
 	n.metrics.requests.Keep(func(name string) bool {
 		return slices.ContainsFunc(keyspaces, func(k shard.Keyspace) bool { return k.Name == name })
@@ -242,6 +244,22 @@ func (n *Node) collectState(out telemetry.Scrape) {
 	n.metrics.replicas.Leaderless.Keep(func(id store.GroupID) bool {
 		return slices.ContainsFunc(s.groups, func(g replicas.State) bool { return g.Status.Group == id })
 	})
+}
+
+// collectLost puts the first maxGroups lost groups. It asks nobody, so it relies on gossip.
+func (n *Node) collectLost(out telemetry.Scrape) {
+	alive, lost := make(map[string]bool), 0
+	for _, m := range n.members.List() {
+		alive[m.Name] = true
+	}
+	for _, k := range n.catalog.Topology().Keyspaces {
+		for s := uint32(0); s < k.Groups && lost < maxGroups; s++ {
+			if k.Move(s).Recovering || !slices.ContainsFunc(k.Serving(s), func(node string) bool { return alive[node] }) {
+				out.Put(lostMetric, 1, k.Name, store.GroupID{Keyspace: k.ID, Shard: s}.String())
+				lost++
+			}
+		}
+	}
 }
 
 func (n *Node) collectGroup(out telemetry.Scrape, g replicas.State) {

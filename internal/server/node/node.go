@@ -18,7 +18,6 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/admin"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
@@ -290,9 +289,6 @@ func (n *Node) followPlacement(ctx context.Context) error {
 			return err
 		}
 		t := n.catalog.Topology()
-		if me, ok := t.ByName(n.cfg.Node); ok && me.State == shard.Leaving {
-			n.placement.BeginDrain()
-		}
 		n.sessions.NoteKeyspaces(t)
 		n.book.Learn(t.Nodes)
 		n.book.Forget(n.catalog.Removed)

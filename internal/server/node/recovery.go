@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/store"
@@ -26,6 +27,15 @@ type Held = cp.Held
 type Stock struct {
 	Node, Cluster string
 	Groups        []Held
+	Placed        []PlacedGroup // all groups of the cluster, as the node's copy of the catalog has them
+}
+
+// PlacedGroup is a group of either mode, with the members that serve it.
+type PlacedGroup struct {
+	Group    store.GroupID
+	Keyspace string
+	Mode     store.Mode
+	Members  []string
 }
 
 // Inspect reads a node's directory. fsys is nil for the real disk.
@@ -58,7 +68,7 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 		fsys = vfs.Default
 	}
 	id, err := datadir.ReadIdentity(fsys, dir)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && id.Cluster == "" {
 		return Stock{}, &store.Error{Code: store.Invalid, Msg: dir + " is not the directory of a node that belongs to a cluster", Try: "the --data directory of a node"}
 	}
 	if err != nil {
@@ -89,12 +99,28 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 		}
 		s.Groups = append(s.Groups, h)
 	}
-	return s, nil
+	s.Placed, err = readPlaced(cp.Config{Node: id.Node, Group: store.CatalogGroup, Engine: e, Version: version})
+	return s, err
 }
 
-// GroupPlan says what the recovery of a cluster does with one cp group.
+// readPlaced returns the groups in a stopped replica of the catalog. It returns none if there is no such replica.
+func readPlaced(cfg cp.Config) (placed []PlacedGroup, err error) {
+	if held, err := cp.Holds(cfg.Engine, cfg.Group); err != nil || !held {
+		return nil, err
+	}
+	keyspaces, err := catalog.ReadKeyspaces(func(prefix string) ([]store.Item, error) { return cp.ScanStopped(cfg, prefix) })
+	for _, k := range keyspaces {
+		for s := range k.Groups {
+			placed = append(placed, PlacedGroup{store.GroupID{Keyspace: k.ID, Shard: s}, k.Name, k.Mode, k.Serving(s)})
+		}
+	}
+	return placed, err
+}
+
+// GroupPlan says what the recovery of a cluster does with a cp group, or that a group of either mode is lost.
 type GroupPlan struct {
 	Group     store.GroupID
+	Keyspace  string   // "" for the catalog, and if no remaining node knows the name
 	Voters    []string // as the most recent replica knows them
 	Survivors []string // the voters that are left
 	// Force is the node that becomes the only voter. It is "" if the group has a majority, or is Lost.
@@ -131,11 +157,32 @@ func PlanRecovery(stocks []Stock) ([]GroupPlan, error) {
 			}
 		}
 	}
-	var plans []GroupPlan
-	for _, id := range slices.SortedFunc(maps.Keys(byGroup), replicas.CompareIDs) {
-		plans = append(plans, planGroup(id, byGroup[id]))
+	plans := make(map[store.GroupID]GroupPlan)
+	for id, survivors := range byGroup {
+		plans[id] = planGroup(id, survivors)
 	}
-	return plans, nil
+	for _, g := range newestPlacement(stocks) {
+		plan, held := plans[g.Group]
+		if g.Mode == store.AP && slices.ContainsFunc(g.Members, func(node string) bool { return seen[node] }) {
+			continue
+		}
+		if !held || plan.Lost {
+			plan = GroupPlan{Group: g.Group, Voters: slices.Sorted(slices.Values(g.Members)), Lost: true}
+		}
+		plan.Keyspace = g.Keyspace
+		plans[g.Group] = plan
+	}
+	return slices.SortedFunc(maps.Values(plans), func(a, b GroupPlan) int { return replicas.CompareIDs(a.Group, b.Group) }), nil
+}
+
+// newestPlacement returns the groups in the most recent copy of the catalog.
+func newestPlacement(stocks []Stock) []PlacedGroup {
+	if len(stocks) == 0 {
+		return nil
+	}
+	return slices.MaxFunc(stocks, func(a, b Stock) int {
+		return cmp.Or(cmp.Compare(a.held(store.CatalogGroup).Revision, b.held(store.CatalogGroup).Revision), cmp.Compare(b.Node, a.Node))
+	}).Placed
 }
 
 func planGroup(id store.GroupID, all []survivor) GroupPlan {

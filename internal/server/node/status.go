@@ -3,10 +3,12 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"runtime/debug"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -125,29 +127,34 @@ func (n *Node) Peek(keyspace, key string) ([]store.Item, error) {
 	return nil, nil
 }
 
+// circuitMemory is how long an open circuit is reported without news. Only a call tests a circuit again, so one
+// to a node that is no longer needed would stay open forever.
+const circuitMemory = time.Minute
+
 // circuits holds the open circuits of the node's own client, which routes calls that enter here.
 type circuits struct {
 	mu   sync.Mutex
-	open []string // nodes, sorted
+	open map[string]time.Time // by node: when the circuit has changed last
 }
 
 // changed is a client.Observer.Breaker.
 func (c *circuits) changed(e client.BreakerEvent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	i, known := slices.BinarySearch(c.open, e.Node)
-	switch open := e.To != client.CircuitClosed; {
-	case open && !known:
-		c.open = slices.Insert(c.open, i, e.Node)
-	case !open && known:
-		c.open = slices.Delete(c.open, i, i+1)
+	if c.open == nil {
+		c.open = make(map[string]time.Time)
+	}
+	c.open[e.Node] = time.Now()
+	if e.To == client.CircuitClosed {
+		delete(c.open, e.Node)
 	}
 }
 
 func (c *circuits) list() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.open)
+	maps.DeleteFunc(c.open, func(_ string, changed time.Time) bool { return time.Since(changed) > circuitMemory })
+	return slices.Sorted(maps.Keys(c.open))
 }
 
 // release is the name of the build. Set it with go build -ldflags "-X

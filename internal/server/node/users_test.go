@@ -225,18 +225,19 @@ func (r *secured) tryOthersSessions(t *testing.T, root kvpb.AdminClient) {
 func (r *secured) administerAs(t *testing.T, root, alice kvpb.AdminClient) {
 	ctx := t.Context()
 	for what, err := range map[string]error{
-		"add a keyspace": second(alice.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "mine", Mode: "cp"})),
-		"delete one":     second(alice.DeleteKeyspace(ctx, &kvpb.DeleteKeyspaceRequest{Name: "orders"})),
-		"cut links":      second(alice.SetFaults(ctx, &kvpb.SetFaultsRequest{})),
-		"upgrade":        second(alice.FinishUpgrade(ctx, &kvpb.FinishUpgradeRequest{})),
-		"pause":          second(alice.PauseBalancing(ctx, &kvpb.PauseBalancingRequest{Paused: true})),
-		"list users":     second(alice.Access(ctx, &kvpb.AccessRequest{})),
-		"become admin":   second(alice.Grant(ctx, &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "*", Rights: []string{"admin"}}})),
-		"dump a replica": second(alice.Dump(ctx, &kvpb.DumpRequest{KeyspaceId: store.CatalogKeyspace})),
-		"join":           second(alice.Join(ctx, &kvpb.JoinRequest{})),
-		"as a stranger":  second(r.admin("mallory").Status(ctx, &kvpb.StatusRequest{})),
-		"the last admin": second(root.RemoveUser(ctx, &kvpb.RemoveUserRequest{Name: "root"})),
-		"missing":        second(root.Grant(ctx, &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "gone", Rights: []string{"read"}}})),
+		"add a keyspace":   second(alice.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "mine", Mode: "cp"})),
+		"delete one":       second(alice.DeleteKeyspace(ctx, &kvpb.DeleteKeyspaceRequest{Name: "orders"})),
+		"cut links":        second(alice.SetFaults(ctx, &kvpb.SetFaultsRequest{})),
+		"upgrade":          second(alice.FinishUpgrade(ctx, &kvpb.FinishUpgradeRequest{})),
+		"pause":            second(alice.PauseBalancing(ctx, &kvpb.PauseBalancingRequest{Paused: true})),
+		"cancel a removal": second(alice.CancelRemoval(ctx, &kvpb.CancelRemovalRequest{Node: "n1"})),
+		"list users":       second(alice.Access(ctx, &kvpb.AccessRequest{})),
+		"become admin":     second(alice.Grant(ctx, &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "*", Rights: []string{"admin"}}})),
+		"dump a replica":   second(alice.Dump(ctx, &kvpb.DumpRequest{KeyspaceId: store.CatalogKeyspace})),
+		"join":             second(alice.Join(ctx, &kvpb.JoinRequest{})),
+		"as a stranger":    second(r.admin("mallory").Status(ctx, &kvpb.StatusRequest{})),
+		"the last admin":   second(root.RemoveUser(ctx, &kvpb.RemoveUserRequest{Name: "root"})),
+		"missing":          second(root.Grant(ctx, &kvpb.GrantRequest{Role: "alice", Range: &kvpb.KeyRange{Keyspace: "gone", Rights: []string{"read"}}})),
 	} {
 		want := store.Denied
 		switch what {

@@ -52,6 +52,7 @@ var requirements = map[string]requirement{
 
 	kvpb.Admin_Status_FullMethodName:          {},
 	kvpb.Admin_BalancePlan_FullMethodName:     {},
+	kvpb.Admin_Placement_FullMethodName:       {},
 	kvpb.Admin_Faults_FullMethodName:          {},
 	kvpb.Admin_Dump_FullMethodName:            {rights: auth.Read},
 	kvpb.Admin_Digest_FullMethodName:          {rights: auth.Read},
@@ -62,6 +63,7 @@ var requirements = map[string]requirement{
 	kvpb.Admin_RestoreSnapshot_FullMethodName: {rights: auth.Admin},
 	kvpb.Admin_TransferLeader_FullMethodName:  {rights: auth.Admin},
 	kvpb.Admin_RemoveNode_FullMethodName:      {rights: auth.Admin},
+	kvpb.Admin_CancelRemoval_FullMethodName:   {rights: auth.Admin},
 	kvpb.Admin_Drain_FullMethodName:           {rights: auth.Admin},
 	kvpb.Admin_PauseBalancing_FullMethodName:  {rights: auth.Admin},
 	kvpb.Admin_Access_FullMethodName:          {rights: auth.Admin},
@@ -83,6 +85,8 @@ var requirements = map[string]requirement{
 	kvpb.Backup_BeginRestore_FullMethodName:    {rights: auth.Admin},
 	kvpb.Backup_RestoreGroup_FullMethodName:    {rights: auth.Admin},
 	kvpb.Backup_PublishKeyspace_FullMethodName: {rights: auth.Admin},
+	kvpb.Backup_ResetGroups_FullMethodName:     {rights: auth.Admin},
+	kvpb.Backup_PublishGroup_FullMethodName:    {rights: auth.Admin},
 	kvpb.Backup_RestoreAccess_FullMethodName:   {rights: auth.Admin},
 }
 

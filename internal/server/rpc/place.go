@@ -68,6 +68,12 @@ func (s *kv) find(ctx context.Context, r request, key string) (p place, err erro
 		return p, p.wrongGroup()
 	}
 	replica, ok := s.node.Replica(p.group)
+	if !ok && p.keyspace.Move(p.group.Shard).Recovering {
+		return p, &store.Error{
+			Code: store.Unavailable, Try: "kvctl doctor",
+			Msg: "group " + p.group.String() + " has lost all replicas, and its recovery is not finished",
+		}
+	}
 	if !ok && p.keyspace.Mode == store.CP {
 		// The group has moved. NotLeader costs the client no attempt.
 		return p, &store.Error{Code: store.NotLeader, Leader: p.topology.Leaders[p.group], Msg: "this node holds no replica of group " + p.group.String()}

@@ -95,6 +95,8 @@ type Admin interface {
 	Dump(ctx context.Context, r *kvpb.DumpRequest) (*kvpb.DumpResponse, error)
 	Digest(ctx context.Context, r *kvpb.DigestRequest) (*kvpb.DigestResponse, error)
 	RemoveNode(ctx context.Context, r *kvpb.RemoveNodeRequest) (*kvpb.RemoveNodeResponse, error)
+	CancelRemoval(ctx context.Context, r *kvpb.CancelRemovalRequest) (*kvpb.CancelRemovalResponse, error)
+	Placement(ctx context.Context, r *kvpb.PlacementRequest) (*kvpb.PlacementResponse, error)
 	TransferLeader(ctx context.Context, r *kvpb.TransferLeaderRequest) (*kvpb.TransferLeaderResponse, error)
 	Drain(ctx context.Context, r *kvpb.DrainRequest) (*kvpb.DrainResponse, error)
 	BalancePlan(ctx context.Context, r *kvpb.BalancePlanRequest) (*kvpb.BalancePlanResponse, error)

@@ -78,12 +78,16 @@ var Bugs = []Bug{
 	{"WaitForOtherKeys", "client: calls without a session wait for all that the client has seen, of any key"},
 	{"AppendTwice", "cp: a transaction that extends a value appends the new part twice"},
 	{"CutBeforeDurable", "cp: the log is given up as soon as it is applied, before the state is on disk"},
+	{"IgnoreFreeSpace", "placement: replicas are copied to a node whatever space its disk has left"},
 	{"DropSourceEarly", "placement: the old member of an ap group is dropped as soon as the new one has joined"},
 	{"WakeForLastKeyOnly", "feed: a commit wakes only the watches of its last key"},
 	{"SaveStaleReplica", "ap: a backup is saved from one replica without the writes that only other members have"},
 	{"ReuseLostRevisions", "cp: a recovery continues at the survivor's revision, and uses those of lost writes again"},
 	{"RestoreLowersFences", "cp: a restored keyspace continues at the revision of its backup, below later fences"},
 	{"LockMissesRestore", "client: a lock is watched in one session, which a restore refuses, so only a renewal reveals its loss"},
+	{"RemoveLastCopy", "placement: removals do not see each other, and together take the last replica of a group"},
+	{"DrainedLeaderIdles", "placement: a drained leader that finds no successor changes no members"},
+	{"HideLostGroups", "clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery"},
 }
 
 // Names returns the names of the planted bugs.

@@ -82,6 +82,9 @@ const (
 	ReuseLostRevisions  = false // cp: a recovery continues at the survivor's revision, and uses those of lost writes again
 	RestoreLowersFences = false // cp: a restored keyspace continues at the revision of its backup, below later fences
 	LockMissesRestore   = false // client: a lock is watched in one session, which a restore refuses, so only a renewal reveals its loss
+	RemoveLastCopy      = false // placement: removals do not see each other, and together take the last replica of a group
+	DrainedLeaderIdles  = false // placement: a drained leader that finds no successor changes no members
+	HideLostGroups      = false // clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery
 )
 
 // Name returns the selected bug; in this build "".

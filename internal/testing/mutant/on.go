@@ -90,6 +90,9 @@ var (
 	ReuseLostRevisions  = name == "ReuseLostRevisions"  // cp: a recovery continues at the survivor's revision, and uses those of lost writes again
 	RestoreLowersFences = name == "RestoreLowersFences" // cp: a restored keyspace continues at the revision of its backup, below later fences
 	LockMissesRestore   = name == "LockMissesRestore"   // client: a lock is watched in one session, which a restore refuses, so only a renewal reveals its loss
+	RemoveLastCopy      = name == "RemoveLastCopy"      // placement: removals do not see each other, and together take the last replica of a group
+	DrainedLeaderIdles  = name == "DrainedLeaderIdles"  // placement: a drained leader that finds no successor changes no members
+	HideLostGroups      = name == "HideLostGroups"      // clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery
 )
 
 // variable is the environment variable that selects the bug.

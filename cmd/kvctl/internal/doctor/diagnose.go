@@ -10,8 +10,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
-	"github.com/dialkv/dialkv/store"
 )
 
 // The severities of a finding.
@@ -75,6 +75,12 @@ func Diagnose(e Examination) Diagnosis {
 		d.add(Finding{Severity: Fault, What: "the cluster does not know its nodes yet: the first one is starting", Try: "wait a moment"})
 	}
 	d.versions(e)
+	if b := e.Balancing; b.Paused && b.Planned > 0 {
+		d.add(Finding{
+			Severity: Warning, Try: "kvctl cluster balance resume",
+			What: "balancing is paused, and the nodes are " + format.Count(b.Planned, "move") + " from their shares",
+		})
+	}
 	for _, k := range e.Keyspaces {
 		d.Groups += len(k.Groups)
 		for _, g := range k.Groups {
@@ -92,6 +98,10 @@ func (d *Diagnosis) add(f Finding) { d.Findings = append(d.Findings, f) }
 func (d *Diagnosis) node(e Examination, i int) {
 	n := e.Nodes[i]
 	say := func(severity, what, try string) { d.add(Finding{Severity: severity, Node: n.ID, What: what, Try: try}) }
+	if n.Removal == shard.Removed.String() {
+		say(Warning, n.ID+" is no member of the cluster, but is still listed on this machine", "kvctl cluster remove "+n.ID+" --dead")
+		return
+	}
 	again := "kvctl node restart " + n.ID
 	if !e.OwnProcesses && !e.InProcess {
 		again = "kvnode on its machine, with the --id and --data it had"
@@ -103,7 +113,11 @@ func (d *Diagnosis) node(e Examination, i int) {
 			say(Warning, n.ID+" reports: "+detail, "kvctl cluster status")
 		}
 	case clusterstate.NoQuorum:
-		say(Fault, n.ID+" has lost its quorum: "+firstReasons(n.Reasons), "bring the other nodes back, or heal the cut between them; it serves again by itself")
+		try := "bring the other nodes back, or heal the cut between them; it serves again by itself"
+		if 2*len(e.silent()) >= len(e.Nodes) {
+			try += "; if they are gone for good, kvctl cluster recover"
+		}
+		say(Fault, n.ID+" has lost its quorum: "+firstReasons(n.Reasons), try)
 	case "starting":
 		try := "wait a moment; the log has more: kvctl cluster logs " + n.ID
 		if slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }) {
@@ -128,7 +142,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 			f.CausedBy, f.general = silent, "the quorum is lost"
 		}
 	}
-	if open := n.Status.GetOpenCircuits(); len(open) > 0 {
+	if open := e.listed(n.Status.GetOpenCircuits()); len(open) > 0 {
 		f := Finding{
 			Severity: Warning, Node: n.ID, general: "the circuit to " + format.List(open) + " is open",
 			What: fmt.Sprintf("%s sends no calls to %s for now: the circuit is open, because too many failed", n.ID, format.List(open)),
@@ -139,7 +153,9 @@ func (d *Diagnosis) node(e Examination, i int) {
 		}
 		d.add(f)
 	}
-	if n.Drained {
+	if n.Removal != "" {
+		d.removal(e, n)
+	} else if n.Drained {
 		say(Warning, n.ID+" is drained: it leads no group until it is restarted", again)
 	}
 	if f := e.Faults[i]; len(f.GetRules()) > 0 {
@@ -226,13 +242,14 @@ func (d *Diagnosis) staleness(e Examination, node string, m Metrics) {
 func (d *Diagnosis) versions(e Examination) {
 	users := slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.Status.GetUsers() })
 	for _, n := range e.Nodes {
-		if users && n.Status != nil && !n.Status.GetRights() {
+		if users && n.Status.GetVersion() != "" && !n.Status.GetRights() {
 			d.add(Finding{Severity: Fault, Node: n.ID, What: n.ID + " is of an earlier release, which does not check the rights of users", Try: "kvnode of the release that the other nodes have"})
 		}
 	}
 	var all []string
 	for _, n := range e.Nodes {
-		if v := n.Status.GetVersion(); n.Status != nil && !slices.Contains(all, v) {
+		// A node that is down, or waits for disk space, does not tell its release.
+		if v := n.Status.GetVersion(); v != "" && !slices.Contains(all, v) {
 			all = append(all, v)
 		}
 	}
@@ -249,40 +266,15 @@ func (d *Diagnosis) versions(e Examination) {
 	}
 }
 
-// group adds the findings of one group.
-func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate.Group) {
-	var causes []string // of what is said next
-	say := func(severity, node, what, try string) {
-		d.add(Finding{
-			Severity: severity, Node: node, Keyspace: k.Name, Group: g.ID, What: fmt.Sprintf("%s group %s: %s", k.Name, g.ID, what), Try: try,
-			CausedBy: causes, general: what,
-		})
-	}
-	answer := 0
-	for _, r := range g.Replicas {
-		if r.Role != clusterstate.Unreachable {
-			answer++
-		}
-		switch {
-		case r.Lost > 0:
-			say(Warning, r.Node, fmt.Sprintf("%s that %s held in memory were lost in a restart", format.Count(int(r.Lost), "write"), r.Node), "durability fsync or os, for data that must survive a restart")
-		case r.Role != clusterstate.Unreachable && r.Behind > FarBehind:
-			say(Warning, r.Node, fmt.Sprintf("%s answers but lacks %s", r.Node, format.Count(int(r.Behind), "write")), "wait; if the number does not fall, check its links and its disk")
+// removal adds the finding of a node that is being removed.
+func (d *Diagnosis) removal(e Examination, n clusterstate.Node) {
+	f := Finding{Severity: Warning, Node: n.ID, What: n.ID + " is being removed", Try: "wait; it needs the other members of its groups"}
+	if n.Removal == shard.Leaving.String() {
+		f.Try += "; kvctl cluster remove " + n.ID + " --cancel lets it stay"
+		if e.staying() == 0 {
+			f.What += ", and no node stays that could take its replicas"
+			f.Try = "kvctl cluster add, or kvctl cluster remove " + n.ID + " --cancel"
 		}
 	}
-	majority := len(g.Members)/2 + 1
-	causes = e.failed(g.Members)
-	switch {
-	case k.Mode == store.CP.String() && g.Leader == "" && answer < majority:
-		say(Fault, "", fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, len(g.Members), majority),
-			"restart the others; if they are gone for good: kvctl cluster recover, or with one node left kvctl node recover")
-	case k.Mode == store.CP.String() && g.Leader == "":
-		say(Fault, "", fmt.Sprintf("no leader, though %d of %d members answer; no writes, no strong reads", answer, len(g.Members)),
-			"wait a moment, because an election may be in progress; then check with kvctl net show whether they can reach each other")
-	case k.Mode == store.CP.String() && answer == majority && answer < len(g.Members):
-		say(Warning, "", fmt.Sprintf("%d of %d members answer; with one less there is no majority", answer, len(g.Members)), "restart the others")
-	case len(g.Members) == 2 && len(e.Nodes) > 2 && k.Mode == store.CP.String():
-		causes = nil
-		say(Warning, "", "it has 2 members and needs both", "kvctl keyspace alter "+k.Name+" --replicas 3")
-	}
+	d.add(f)
 }

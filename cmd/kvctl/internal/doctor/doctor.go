@@ -52,6 +52,23 @@ func (e Examination) silent() (names []string) {
 	return names
 }
 
+// listed returns those of the names that are nodes of the cluster.
+func (e Examination) listed(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return !slices.ContainsFunc(e.Nodes, func(n clusterstate.Node) bool { return n.ID == name })
+	})
+}
+
+// staying counts the nodes that are not being removed.
+func (e Examination) staying() (count int) {
+	for _, n := range e.Nodes {
+		if n.Removal == "" {
+			count++
+		}
+	}
+	return count
+}
+
 // failed returns those of the named nodes that did not answer or, if all did, those that do not serve.
 func (e Examination) failed(names []string) []string {
 	var silent, unready []string

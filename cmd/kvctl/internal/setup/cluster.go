@@ -4,6 +4,7 @@ package setup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -14,6 +15,8 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -271,32 +274,63 @@ type removedJSON struct {
 
 // ClusterRemove returns the command kvctl cluster remove.
 func (cs *Commands) ClusterRemove() *cobra.Command {
-	var dead bool
+	var dead, cancel bool
 	var patience time.Duration
 	cmd := &cobra.Command{
-		Use: "remove NODE [--dead]", Short: "remove a node permanently", Args: cli.RangeArgs(1, 1),
+		Use: "remove NODE [--dead | --cancel]", Short: "remove a node permanently", Args: cli.RangeArgs(1, 1),
 		Long: "Remove a node. Its leaderships and its replicas move to other nodes first; then its process\n" +
 			"ends. Its name and its data directory cannot be used again. With --dead nothing waits for the\n" +
-			"node. A removal is refused if a group would lose its majority or its only copy.",
+			"node, and the ap writes that only it holds are lost. A removal is refused if a group would lose\n" +
+			"its majority or its only copy. Until the node is out, --cancel lets it stay, except after --dead.",
 		Example: `  kvctl cluster remove n2
+  kvctl cluster remove n2 --cancel
   kvctl cluster remove n2 --dead`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if dead && cancel {
+				return cli.Invalid("--dead and --cancel exclude each other", "only one of them")
+			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
+				if cancel {
+					return cs.cancelRemoval(ctx, c, args[0])
+				}
 				moved, err := c.Remove(ctx, args[0], dead, func(step string) { cs.ui.Progress("%s", step) })
 				if err != nil {
 					return err
 				}
 				out := removedJSON{Removed: args[0], Moved: append([]string{}, moved...), Nodes: c.Nodes()}
-				return cs.ui.Show(out, func() { cs.removed(out) })
+				return cs.ui.Show(out, func() { cs.removed(out, dead) })
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&dead, "dead", false, "the node is lost and will not come back")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "end a removal that is in progress, and let the node stay")
 	cmd.Flags().DurationVar(&patience, "timeout", 2*time.Minute, "how long to wait; the removal continues after that")
 	return cmd
 }
 
-func (cs *Commands) removed(r removedJSON) {
+func (cs *Commands) cancelRemoval(ctx context.Context, c localcluster.Cluster, node string) error {
+	err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
+		_, err := admin.CancelRemoval(ctx, &kvpb.CancelRemovalRequest{Node: node})
+		if err = protocol.FromStatus(err); errors.Is(err, store.Unsupported) {
+			return &store.Error{
+				Code: store.Unavailable, Op: "remove", Try: "restart a node with this release",
+				Msg: "a node runs an earlier release, which cannot cancel a removal",
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return cs.ui.Show(map[string]string{"stays": node}, func() {
+		fmt.Fprintf(cs.ui.Out, "%s %s stays in the cluster\n", cs.ui.Green("✓"), node)
+	})
+}
+
+func (cs *Commands) removed(r removedJSON, dead bool) {
+	if dead {
+		cs.ui.Progress("ap writes that only %s held are lost", r.Removed)
+	}
 	fmt.Fprintf(cs.ui.Out, "%s %s is out: %s left", cs.ui.Green("✓"), r.Removed, format.Count(len(r.Nodes), "node"))
 	if len(r.Moved) > 0 {
 		fmt.Fprintf(cs.ui.Out, "; moved: %s", strings.Join(r.Moved, ", "))

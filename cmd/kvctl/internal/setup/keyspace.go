@@ -22,7 +22,8 @@ import (
 // Keyspace returns the command kvctl keyspace.
 func (cs *Commands) Keyspace() *cobra.Command {
 	return cli.Group("keyspace", "create, show, change and delete keyspaces",
-		cs.createCommand(), cs.KeyspaceList(), cs.keyspaceShowCommand(), cs.alterCommand(), cs.scrubCommand(), cs.keyspaceDeleteCommand())
+		cs.createCommand(), cs.KeyspaceList(), cs.keyspaceShowCommand(), cs.alterCommand(), cs.scrubCommand(),
+		cs.keyspaceRecoverCommand(), cs.keyspaceDeleteCommand())
 }
 
 // keyspaceJSON describes a keyspace with -o json.

@@ -28,6 +28,26 @@ type recoveredJSON struct {
 	Cluster string      `json:"cluster"`
 	Changed bool        `json:"changed"`
 	Groups  []groupHeld `json:"groups"`
+	// Placed lists all groups of the cluster, so that a plan can name those that no remaining node holds.
+	Placed []groupPlaced `json:"placed"`
+}
+
+type groupPlaced struct {
+	Group    string   `json:"group"`
+	Keyspace string   `json:"keyspace"`
+	Mode     string   `json:"mode"`
+	Members  []string `json:"members"`
+}
+
+// placed returns the group, or an error if one of its names is not valid.
+func (g groupPlaced) placed() (node.PlacedGroup, error) {
+	id, err := store.ParseGroupID(g.Group)
+	mode, invalid := store.ParseMode(g.Mode)
+	err = cmp.Or(err, invalid, store.CheckName("keyspace", g.Keyspace))
+	for _, member := range g.Members {
+		err = cmp.Or(err, store.CheckName("node", member))
+	}
+	return node.PlacedGroup{Group: id, Keyspace: g.Keyspace, Mode: mode, Members: g.Members}, err
 }
 
 type groupHeld struct {
@@ -95,9 +115,12 @@ func (cs *Commands) NodeRecover() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			out := recoveredJSON{Node: stock.Node, Cluster: stock.Cluster, Changed: yes, Groups: []groupHeld{}}
+			out := recoveredJSON{Node: stock.Node, Cluster: stock.Cluster, Changed: yes, Groups: []groupHeld{}, Placed: []groupPlaced{}}
 			for _, h := range stock.Groups {
 				out.Groups = append(out.Groups, heldOf(h))
+			}
+			for _, g := range stock.Placed {
+				out.Placed = append(out.Placed, groupPlaced{g.Group.String(), g.Keyspace, g.Mode.String(), append([]string{}, g.Members...)})
 			}
 			return cs.ui.Show(out, func() { cs.recovered(out) })
 		},
@@ -167,6 +190,7 @@ type recoveryJSON struct {
 
 type groupPlanJSON struct {
 	Group     string   `json:"group"`
+	Keyspace  string   `json:"keyspace,omitempty"`
 	Voters    []string `json:"voters"`
 	Survivors []string `json:"survivors"`
 	Force     string   `json:"force,omitempty"`
@@ -182,7 +206,8 @@ func (cs *Commands) clusterRecoverCommand() *cobra.Command {
 		Long: "Name all nodes that are left, and stop them first. Each cp group that has lost its majority continues\n" +
 			"from the most recent of its remaining replicas, and the others get their data from that one. Writes\n" +
 			"that only lost nodes had are lost. Groups that still have a majority are not changed.\n" +
-			"Without --yes nothing is changed, and the output shows the plan.\n\n" +
+			"Without --yes nothing is changed, and the output shows the plan. It also names the groups that\n" +
+			"have no replica left: see kvctl keyspace recover.\n\n" +
 			"If the nodes are on several machines, write what each one holds to a file, with\n" +
 			"kvctl node recover --data DIR -o json. Then run this command on each machine, with all files.\n\n" +
 			"Afterwards start the nodes, add new ones, and remove the lost ones (kvctl cluster remove NODE --dead).",
@@ -242,7 +267,7 @@ func (cs *Commands) recoverCluster(dirs, files []string, apply bool) error {
 	}
 	out := recoveryJSON{Cluster: stocks[0].Cluster, Changed: []string{}, Groups: []groupPlanJSON{}}
 	for _, p := range plans {
-		out.Groups = append(out.Groups, groupPlanJSON{p.Group.String(), append([]string{}, p.Voters...), append([]string{}, p.Survivors...), p.Force, append([]string{}, p.Discard...), p.Lost})
+		out.Groups = append(out.Groups, groupPlanJSON{p.Group.String(), p.Keyspace, append([]string{}, p.Voters...), append([]string{}, p.Survivors...), p.Force, append([]string{}, p.Discard...), p.Lost})
 	}
 	for i := 0; apply && i < len(dirs); i++ {
 		if err := node.ApplyRecovery(dirs[i], nil, planned[i], plans); err != nil {
@@ -253,7 +278,7 @@ func (cs *Commands) recoverCluster(dirs, files []string, apply bool) error {
 	return cs.ui.Show(out, func() { cs.showRecovery(out) })
 }
 
-// maxStockBytes limits a file of --from. A group takes about 200 bytes.
+// maxStockBytes limits a file of --from. A group takes about 400 bytes.
 const maxStockBytes = 16 << 20
 
 // readStock reads the output of node recover -o json, also in UTF-16, as PowerShell saves it.
@@ -279,6 +304,13 @@ func readStock(path string) (node.Stock, error) {
 		}
 		stock.Groups = append(stock.Groups, held)
 	}
+	for _, g := range in.Placed {
+		placed, err := g.placed()
+		if err != nil {
+			return invalid(err)
+		}
+		stock.Placed = append(stock.Placed, placed)
+	}
 	return stock, nil
 }
 
@@ -288,10 +320,12 @@ func (cs *Commands) showRecovery(out recoveryJSON) {
 		name, plan := g.Group, "keeps its majority"
 		if name == store.CatalogGroup.String() {
 			name += " (catalog)"
+		} else if g.Keyspace != "" {
+			name += " (" + g.Keyspace + ")"
 		}
 		switch {
 		case g.Lost:
-			plan = "no complete replica is left: restore the keyspace from a snapshot"
+			plan = "no complete replica is left; once the nodes run: kvctl keyspace recover " + g.Keyspace
 		case g.Force != "":
 			plan = "continues from " + g.Force
 			forced++

@@ -85,6 +85,11 @@ func (cs *Commands) statusTable(s clusterstate.State) {
 	}
 	cs.ui.Table(rows)
 	cs.losses(s.Keyspaces)
+	for _, k := range s.Keyspaces {
+		if lost := k.LostGroups(); len(lost) > 0 {
+			fmt.Fprintf(cs.ui.Out, "%s has %s; bring a member back, or see kvctl keyspace recover --help\n", k.Name, format.Count(len(lost), "lost group"))
+		}
+	}
 }
 
 // losses prints how many writes the replicas that keep their data in memory lost in restarts.
@@ -123,6 +128,9 @@ func replicaList(g clusterstate.Group) string {
 		}
 		names = append(names, name)
 	}
+	if g.Lost {
+		return "lost: " + strings.Join(names, ",")
+	}
 	return strings.Join(names, ",")
 }
 
@@ -131,7 +139,9 @@ func (cs *Commands) nodeTable(nodes []clusterstate.Node) {
 	for _, n := range nodes {
 		pid := format.Dash(strings.TrimPrefix(strconv.Itoa(n.PID), "0"))
 		state := n.State
-		if n.Drained {
+		if n.Removal != "" {
+			state += " (" + n.Removal + ")"
+		} else if n.Drained {
 			state += " (drained)"
 		}
 		if len(n.Reasons) > 0 {

@@ -64,6 +64,7 @@ func overHTTP(ctx context.Context, c localcluster.Cluster, name string) *kvpb.St
 // processes show it.
 func Survey(ctx context.Context, c localcluster.Cluster) (clusterstate.State, error) {
 	s := ReportedState(ctx, c)
+	s.AddPlacement(ctx, c, StatusTimeout)
 	switch c := c.(type) {
 	case *localcluster.Procs:
 		e, err := c.Entry()

@@ -94,6 +94,22 @@ func (a *Applier) Learn(number uint64, closure []byte) error {
 	})
 }
 
+// ForgoClosed joins the ends of all closed actors into the vector, as the merge of an empty state would.
+func (a *Applier) ForgoClosed() error {
+	return a.run(func() error {
+		ends, _ := a.state.closures.Up(a.state.closures.Number())
+		if a.state.vector.Covers(ends) {
+			return nil
+		}
+		a.state.begin()
+		if err := a.state.installed(Summary{Vector: ends}, a.syncs()); err != nil {
+			return storageError{err}
+		}
+		a.publish()
+		return nil
+	})
+}
+
 // Closure returns the stored closure with this number.
 func (a *Applier) Closure(number uint64) (closure []byte, found bool, err error) {
 	return a.space.Get(numbered(rowClosure, number))

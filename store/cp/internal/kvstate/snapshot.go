@@ -118,18 +118,25 @@ func (c *capture) emitRows(emit emitRow, gen uint64, tag []byte, wanted func(kin
 // Release closes the view.
 func (c *capture) Release() { c.view.Close() }
 
-// WriteForced writes a snapshot that begins a new epoch and lineage at the given entry and revision. It has
+// Forced describes the state with which a forced group continues.
+type Forced struct {
+	Index, Term              uint64 // of its last log entry
+	Revision, Epoch, Lineage uint64
+	Members                  []string // before the forcing
+}
+
+// WriteForced writes a snapshot that begins a new epoch and lineage. It has
 // the keys and leases of the state except for waiters (see waiterFilter), and records the members that are left behind.
-func (m *Machine) WriteForced(out io.Writer, index, term, revision, lineage uint64, members []string) error {
+func (m *Machine) WriteForced(out io.Writer, f Forced) error {
 	was := m.state.meta
 	meta := &logpb.State{
-		Version: formatVersion, AppliedIndex: index, AppliedTerm: term, LeaderMs: was.LeaderMs,
-		Revision: revision, Epoch: was.Epoch + 1, Lineage: lineage, History: revision + 1,
-		ForcedFrom: was.Revision, ForcedTo: revision,
+		Version: formatVersion, AppliedIndex: f.Index, AppliedTerm: f.Term, LeaderMs: was.LeaderMs,
+		Revision: f.Revision, Epoch: f.Epoch, Lineage: f.Lineage, History: f.Revision + 1,
+		ForcedFrom: was.Revision, ForcedTo: f.Revision,
 		Total: was.Total, Leases: was.Leases, Deps: was.Deps, LeaseClockMs: was.LeaseClockMs,
 		FormerLineages: append(FormerLineages(was), was.Lineage), FormerMembers: slices.Clone(was.FormerMembers),
 	}
-	for _, member := range members {
+	for _, member := range f.Members {
 		if !slices.Contains(meta.FormerMembers, member) {
 			meta.FormerMembers = append(meta.FormerMembers, member)
 		}

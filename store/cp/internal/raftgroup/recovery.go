@@ -178,6 +178,11 @@ func (s *storage) bootstrap(members []string, written func() error) error {
 	return written()
 }
 
+// BootstrapAlone makes a member that is not run the only voter of a new group, unless it has a log.
+func (g *Group) BootstrapAlone() error {
+	return g.log.bootstrap([]string{g.cfg.Node}, func() error { return nil })
+}
+
 // Last returns the index and the term of the last entry that a member which is not run has in its
 // log or its state, committed or not.
 func (g *Group) Last() (index, term uint64, err error) {

@@ -65,9 +65,9 @@ func (a backupServer) RecordBackup(ctx context.Context, r *kvpb.RecordBackupRequ
 	return new(kvpb.RecordBackupResponse), a.cfg.Catalog.RecordBackup(ctx, time.UnixMilli(r.GetBeganMs()))
 }
 
-// replica returns this node's replica of a group, except for the catalog, and its keyspace.
-func (a backupServer) replica(cluster string, id store.GroupID) (replicas.Replica, shard.Keyspace, error) {
-	held, open := a.cfg.Replicas.Find(id)
+// replica returns the replica that find returns for a group, except for the catalog, and its keyspace.
+func (a backupServer) replica(cluster string, id store.GroupID, find func(store.GroupID) (replicas.Replica, bool)) (replicas.Replica, shard.Keyspace, error) {
+	held, open := find(id)
 	k, known := a.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
 	if !open || !known || cluster != a.cfg.Cluster {
 		return nil, k, &store.Error{Code: store.Unavailable, Node: a.cfg.Node, Group: id, Msg: "this node holds no replica of the group"}
@@ -77,7 +77,7 @@ func (a backupServer) replica(cluster string, id store.GroupID) (replicas.Replic
 
 // SaveGroup streams one state of this node's replica of a group.
 func (a backupServer) SaveGroup(r *kvpb.SaveGroupRequest, stream grpc.ServerStreamingServer[kvpb.SaveGroupResponse]) error {
-	held, k, err := a.replica(r.GetCluster(), store.GroupID{Keyspace: r.GetKeyspaceId(), Shard: r.GetShard()})
+	held, k, err := a.replica(r.GetCluster(), store.GroupID{Keyspace: r.GetKeyspaceId(), Shard: r.GetShard()}, a.cfg.Replicas.Serving)
 	if err != nil {
 		return err
 	}
@@ -202,18 +202,22 @@ func (a backupServer) PublishKeyspace(ctx context.Context, r *kvpb.PublishKeyspa
 	return new(kvpb.PublishKeyspaceResponse), nil
 }
 
-// RestoreGroup fills a group of a staging keyspace from the stream.
+// RestoreGroup fills a group of a staging keyspace, or one that was reset, from the stream.
 func (a backupServer) RestoreGroup(stream grpc.ClientStreamingServer[kvpb.RestoreGroupRequest, kvpb.RestoreGroupResponse]) error {
 	first, err := stream.Recv()
 	if err != nil {
 		return err
 	}
-	held, k, err := a.replica(first.GetCluster(), store.GroupID{Keyspace: first.GetKeyspaceId(), Shard: first.GetShard()})
+	id := store.GroupID{Keyspace: first.GetKeyspaceId(), Shard: first.GetShard()}
+	if err := a.checkGeneration(id, first.GetGeneration()); err != nil {
+		return err
+	}
+	held, k, err := a.replica(first.GetCluster(), id, a.cfg.Replicas.Find)
 	if err != nil {
 		return err
 	}
-	if !backup.IsStaging(k.Name) {
-		return &store.Error{Code: store.Invalid, Keyspace: k.Name, Msg: "a backup is restored only into a staging keyspace"}
+	if !backup.IsStaging(k.Name) && !k.Move(id.Shard).Recovering {
+		return &store.Error{Code: store.Invalid, Keyspace: k.Name, Msg: "a backup is restored only into a staging keyspace or a lost group"}
 	}
 	resp, err := restoreGroup(stream.Context(), held, first, dataOf(stream.Recv))
 	if err != nil {

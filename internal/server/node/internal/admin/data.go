@@ -85,7 +85,7 @@ func (a *Server) SaveSnapshot(r *kvpb.SaveSnapshotRequest, stream grpc.ServerStr
 
 // ofCP returns this node's replica of a cp group, except for the catalog.
 func (a *Server) ofCP(id store.GroupID) (*cp.Replica, error) {
-	held, ok := a.cfg.Replicas.Find(id)
+	held, ok := a.cfg.Replicas.Serving(id)
 	if !ok || id == store.CatalogGroup {
 		return nil, &store.Error{Code: store.Unavailable, Op: "snapshot", Node: a.cfg.Node, Group: id, Msg: "this node holds no replica of the group", Try: "one of its members"}
 	}

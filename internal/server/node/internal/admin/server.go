@@ -1,7 +1,7 @@
 // Package admin serves the admin API of a node: keyspaces and leaders (server.go), the removal of nodes
-// (remove.go), balancing (balancing.go), users and gossip keys (security.go), the data of single replicas
-// (data.go), the cluster version (upgrade.go), backups (backup.go), and injected faults (faults.go). A
-// handler checks its request, calls the part that owns the state, and waits for the result.
+// (remove.go, removalcheck.go), balancing (balancing.go), users and gossip keys (security.go), the data of single
+// replicas (data.go), the cluster version (upgrade.go), backups (backup.go), lost groups (reset.go), and injected
+// faults (faults.go). A handler checks its request, calls the part that owns the state, and waits for the result.
 package admin
 
 import (
@@ -32,6 +32,7 @@ const (
 	serveWait  = 10 * time.Second       // for a new keyspace's groups to serve
 	servePause = 20 * time.Millisecond  // between looks at a member that is not there yet
 	retryPause = 200 * time.Millisecond // between two rounds of questions to all nodes
+	answerTime = 500 * time.Millisecond // for an answer to reach its caller
 	drainWait  = 30 * time.Second       // for a drain that nobody gave a deadline
 )
 
@@ -97,6 +98,8 @@ func (a *Server) OpenPage(ctx context.Context, r *kvpb.OpenPageRequest) (*kvpb.O
 func (a *Server) Drain(ctx context.Context, _ *kvpb.DrainRequest) (*kvpb.DrainResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, drainWait)
 	defer cancel()
+	ctx, stop := leaveAnswerTime(ctx)
+	defer stop()
 	return a.cfg.Placement.Drain(ctx)
 }
 
@@ -250,6 +253,8 @@ func (a *Server) AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := leaveAnswerTime(ctx)
+	defer cancel()
 	var now shard.Keyspace
 	done := a.cfg.Catalog.Await(ctx, func() (exists bool) {
 		now, exists = a.cfg.Catalog.Topology().KeyspaceByID(k.ID)
@@ -262,6 +267,16 @@ func (a *Server) AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest
 		}
 	}
 	return &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(now)}, nil
+}
+
+// leaveAnswerTime returns a context that ends shortly before the caller's deadline. The caller then still gets the
+// error that says how the work goes on.
+func leaveAnswerTime(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return context.WithCancel(ctx)
+	}
+	return context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/10, answerTime)))
 }
 
 // complete reports whether each group has its intended number of members.

@@ -37,6 +37,7 @@ const (
 	namesKey       = "keyspace-names"
 	gossipKey      = "gossip-keys"
 	stepKey        = "format"
+	statesKey      = "node-states"
 	pausedKey      = "balancing-paused"
 	restoredPrefix = "restored/"
 	lastBackupKey  = "last-backup"

@@ -247,16 +247,26 @@ func without(list []string, name string) []string {
 // keyspace may change at the same time.
 func (c *Catalog) changeGroup(ctx context.Context, k shard.Keyspace, s uint32, change func(shard.Move) ([]string, shard.Move)) error {
 	_, err := c.changeKeyspace(ctx, k.Name, func(now *shard.Keyspace) (bool, error) {
-		if now.ID != k.ID {
-			return false, noSuch(k.Name)
+		if err := checkUnchanged(k, *now, s); err != nil {
+			return false, err
 		}
-		if now.Move(s).Changes != k.Move(s).Changes || !slices.Equal(now.Members(s), k.Members(s)) {
-			return false, &store.Error{Code: store.Conflict, Keyspace: k.Name, Msg: "the group's members changed at the same moment"}
-		}
-		now.Placement[s], now.Moves[s] = change(now.Move(s))
+		before := now.Move(s)
+		now.Placement[s], now.Moves[s] = change(before)
+		now.Moves[s].Generation = before.Generation
 		return true, nil
 	})
 	return err
+}
+
+// checkUnchanged returns an error unless a group has the same record in both states of its keyspace.
+func checkUnchanged(before, now shard.Keyspace, s uint32) error {
+	if now.ID != before.ID {
+		return noSuch(before.Name)
+	}
+	if now.Move(s).Changes != before.Move(s).Changes || !slices.Equal(now.Members(s), before.Members(s)) {
+		return &store.Error{Code: store.Conflict, Keyspace: now.Name, Msg: "the group's members changed at the same moment"}
+	}
+	return nil
 }
 
 // Fresh returns the keyspace as the majority has it now. If it was deleted, or created again under
@@ -298,7 +308,9 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas), FirstRevision: r.FirstRevision}
 	for _, g := range r.Placement {
 		k.Placement = append(k.Placement, g.Members)
-		k.Moves = append(k.Moves, shard.Move{Joining: g.Joining, Leaving: g.Leaving, Changes: g.Changes})
+		k.Moves = append(k.Moves, shard.Move{
+			Joining: g.Joining, Leaving: g.Leaving, Changes: g.Changes, Generation: g.Generation, Recovering: g.Recovering,
+		})
 	}
 	if k.Replicas == 0 && len(k.Placement) > 0 {
 		k.Replicas = len(k.Target(0))
@@ -320,7 +332,10 @@ func encodeKeyspace(k shard.Keyspace) ([]byte, error) {
 	}
 	for i, members := range k.Placement {
 		m := k.Move(uint32(i))
-		r.Placement = append(r.Placement, &logpb.CatalogGroup{Members: members, Joining: m.Joining, Leaving: m.Leaving, Changes: m.Changes})
+		r.Placement = append(r.Placement, &logpb.CatalogGroup{
+			Members: members, Joining: m.Joining, Leaving: m.Leaving, Changes: m.Changes,
+			Generation: m.Generation, Recovering: m.Recovering,
+		})
 	}
 	return proto.Marshal(r)
 }

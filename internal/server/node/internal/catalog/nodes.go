@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -93,20 +94,40 @@ func retryable(err error) error {
 	return err
 }
 
-// SetState changes the state of a node, in the order member, leaving, dead, removed. It never
-// changes it back.
-func (c *Catalog) SetState(ctx context.Context, name string, state shard.State) error {
+// SetState changes the state of a node. seen is the revision of the catalog on which the caller has decided.
+// If the state of any node has changed since, SetState changes nothing and returns Conflict. So of two removals
+// that are safe only alone, one is decided again.
+func (c *Catalog) SetState(ctx context.Context, seen uint64, name string, state shard.State) error {
 	n, revision, err := c.node(ctx, name)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case revision == 0:
+	}
+	if revision == 0 {
 		return &store.Error{Code: store.Invalid, Node: name, Msg: "the cluster has no node " + name, Try: "kvctl node list"}
-	case n.State >= state:
-		return nil
 	}
 	n.State = state
-	return c.putNode(ctx, n, store.Condition{Kind: store.IfRevision, Revision: revision})
+	value, err := encodeNode(n)
+	if err != nil {
+		return err
+	}
+	unchanged := func(key string) store.Compare {
+		return store.Compare{Key: key, Target: store.TargetChanged, Relation: store.Less, Number: seen + 1}
+	}
+	txn := &store.Txn{
+		If: []store.Compare{unchanged(nodePrefix + name), unchanged(statesKey)},
+		Then: []store.Step{
+			{Op: store.Put, Key: nodePrefix + name, Value: value},
+			{Op: store.Put, Key: statesKey, Value: []byte(name)},
+		},
+	}
+	if mutant.RemoveLastCopy {
+		txn.If = txn.If[:1]
+	}
+	result, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: txn})
+	if err == nil && !result.Held {
+		return &store.Error{Code: store.Conflict, Node: name, Msg: "the nodes changed at the same moment; nothing was changed"}
+	}
+	return err
 }
 
 func decodeNode(b []byte) (shard.Node, error) {

@@ -170,14 +170,21 @@ func groupKey(id store.GroupID) []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, id.Keyspace), id.Shard)
 }
 
+// Generation returns the generation of a group's data. known is false if the group is not listed, or if an
+// earlier release has added it.
+func (g Groups) Generation(id store.GroupID) (generation uint64, known bool, err error) {
+	value, _, err := g.space.Get(groupKey(id))
+	if err != nil || len(value) != 8 {
+		return 0, false, err
+	}
+	return binary.BigEndian.Uint64(value), true, nil
+}
+
 // Add adds a group before any of its data is written. It needs no sync, because a crash keeps a
 // prefix of the engine's writes.
-func (g Groups) Add(id store.GroupID) error {
-	if _, ok, err := g.space.Get(groupKey(id)); ok || err != nil {
-		return err
-	}
+func (g Groups) Add(id store.GroupID, generation uint64) error {
 	b := g.space.Batch()
-	b.Set(groupKey(id), nil)
+	b.Set(groupKey(id), binary.BigEndian.AppendUint64(nil, generation))
 	return b.Commit(false)
 }
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
@@ -43,7 +44,7 @@ type Config struct {
 // Controller does one node's part in changing the members and the leaders of groups.
 type Controller struct {
 	cfg      Config
-	draining atomic.Bool   // the node leads nothing any more
+	draining atomic.Bool   // Drain was called
 	drain    chan struct{} // closed when draining is set
 	held     holds
 	// removedAt holds since when each removed node is known to be still a member of the catalog's group.
@@ -75,7 +76,9 @@ const (
 func (c *Controller) Manage(ctx context.Context, id store.GroupID, r replicas.Replica) {
 	switch r := r.(type) {
 	case replicas.CP:
-		c.onChange(ctx, id, r.LeaderChanged, never, func(ctx context.Context) error { return c.manageGroup(ctx, id, r.Replica) })
+		c.onChange(ctx, id, r.LeaderChanged, never, func(ctx context.Context) error {
+			return c.lead(ctx, r.Replica, func() error { return c.manageGroup(ctx, id, r.Replica) })
+		})
 	case replicas.AP:
 		c.placeReplica(ctx, id, r.Replica)
 	}
@@ -160,13 +163,7 @@ const catalogJoinWait = 5 * time.Second
 func (c *Controller) ManageCatalog(ctx context.Context) error {
 	c.onChange(ctx, store.CatalogGroup, c.cfg.Replicas.System().LeaderChanged, c.cfg.GossipChanged, func(ctx context.Context) error {
 		c.cfg.Woken()
-		if c.cfg.Replicas.System().Status().Role != "leader" {
-			return nil
-		}
-		if c.draining.Load() && len(otherVoters(c.cfg.Replicas.System().Status())) > 0 {
-			return c.transferLeadership(ctx, c.cfg.Replicas.System())
-		}
-		return c.repairCluster(ctx)
+		return c.lead(ctx, c.cfg.Replicas.System(), func() error { return c.repairCluster(ctx) })
 	})
 	return nil
 }
@@ -184,7 +181,7 @@ func (c *Controller) repairCluster(ctx context.Context) error {
 	}
 	for _, node := range t.Nodes {
 		if removable(t, node) {
-			errs = append(errs, withRecordWait(ctx, func(ctx context.Context) error { return c.recordRemoval(ctx, node) }))
+			errs = append(errs, withRecordWait(ctx, func(ctx context.Context) error { return c.recordRemoval(ctx, t, node) }))
 		}
 	}
 	if more, err := c.cfg.Catalog.ForgetClosed(ctx); err != nil || more {
@@ -193,21 +190,26 @@ func (c *Controller) repairCluster(ctx context.Context) error {
 	return errors.Join(append(errs, c.manageVoters(ctx, t))...)
 }
 
-// removable reports whether a leaving or dead node can be removed now.
+// removable reports whether a leaving or dead node can be removed now. A leaving node waits while no other
+// node is to stay.
 func removable(t shard.Topology, node shard.Node) bool {
-	return node.State != shard.Member && len(replicas.PlacedOn(t, node.Name)) == 0
+	stays := func(n shard.Node) bool { return n.State == shard.Member }
+	if stays(node) || node.State == shard.Leaving && !slices.ContainsFunc(t.Nodes, stays) {
+		return false
+	}
+	return len(replicas.PlacedOn(t, node.Name)) == 0
 }
 
 // recordRemoval records that a node is removed, which ends it. Its vote in the catalog is removed
 // before: of two voters the other could not record it alone.
-func (c *Controller) recordRemoval(ctx context.Context, node shard.Node) error {
+func (c *Controller) recordRemoval(ctx context.Context, t shard.Topology, node shard.Node) error {
 	if node.State < shard.Dead {
 		if err := c.cfg.Replicas.System().Demote(ctx, node.Name); err != nil {
 			return err
 		}
 	}
 	c.cfg.Logger.Info("a node is removed", "member", node.Name)
-	return c.cfg.Catalog.SetState(ctx, node.Name, shard.Removed)
+	return c.cfg.Catalog.SetState(ctx, t.Revision, node.Name, shard.Removed)
 }
 
 // plan returns the repairs that are needed now. It asks nodes whether they can take a replica only
@@ -220,35 +222,48 @@ func (c *Controller) plan(ctx context.Context, t shard.Topology) ([]shard.Step, 
 	there := c.cfg.statuses(ctx, t)
 	t.Space = spaceOf(there)
 	steps := shard.Repair(t, func(name string) bool { return there[name] != nil })
-	if len(there) < len(t.Nodes) || len(shard.RepairShortages(t)) > 0 {
+	planned := len(steps)
+	steps = slices.DeleteFunc(steps, func(step shard.Step) bool { return !isFounded(step.Keyspace, step.Shard, there) })
+	if len(there) < len(t.Nodes) || len(steps) < planned || len(shard.RepairShortages(t)) > 0 {
 		return steps, errLater
 	}
 	return steps, nil
 }
 
-// manageVoters makes the members of the catalog's group those that the catalog lists.
+// isFounded reports whether a group is known to exist on a node. The members of a new cp group found it only
+// until its first change, so an earlier change would leave it without a leader forever.
+func isFounded(k shard.Keyspace, s uint32, statuses map[string]*kvpb.StatusResponse) bool {
+	ready := func(member string) bool {
+		return peers.ReplicaOf(statuses[member], store.GroupID{Keyspace: k.ID, Shard: s}).GetReady()
+	}
+	return k.Mode != store.CP || k.Move(s).Changes > 0 || slices.ContainsFunc(k.Members(s), ready)
+}
+
+// manageVoters makes the members of the catalog's group those that the catalog lists. A node that is about to
+// be removed stays a member until it has heard of that, and does not delay other changes.
 func (c *Controller) manageVoters(ctx context.Context, t shard.Topology) error {
-	var target []string
+	if _, recorded := t.ByName(c.cfg.Node); !recorded {
+		return nil // a founder that has only begun
+	}
+	change := memberChange{patience: catalogJoinWait}
 	for _, node := range t.Nodes {
 		if node.State < shard.Dead && !removable(t, node) {
-			target = append(target, node.Name)
+			change.target = append(change.target, node.Name)
 		}
 	}
-	status := c.cfg.Replicas.System().Status()
-	if !slices.Contains(target, c.cfg.Node) {
-		return nil // not recorded yet: a founder that has only begun
-	}
-	for _, name := range status.Members {
+	var later error
+	for _, name := range c.cfg.Replicas.System().Status().Members {
 		known, ok := t.ByName(name)
-		if ok && known.State < shard.Dead && removable(t, known) || c.cfg.Catalog.Removed(name) && !c.knowsOfRemoval(ctx, name) {
-			return errLater // it is on its way out, and still has to hear of it
+		switch {
+		case slices.Contains(change.target, name):
+		case ok && known.State < shard.Dead, c.cfg.Catalog.Removed(name) && !c.knowsOfRemoval(ctx, name):
+			later = errLater
+		default:
+			change.extra = append(change.extra, name)
 		}
 	}
-	if len(status.NonVoters) == 0 && sameNames(status.Members, target) {
-		return nil
-	}
-	absent, err := c.changeMembers(ctx, c.cfg.Replicas.System(), target, nil, catalogJoinWait)
-	return errors.Join(err, absent)
+	absent, err := c.changeMembers(ctx, c.cfg.Replicas.System(), change)
+	return errors.Join(err, absent, later)
 }
 
 // knowsOfRemoval reports whether a removed node has ended, or has had the time to learn of its

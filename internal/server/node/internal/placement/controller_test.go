@@ -17,7 +17,7 @@ func TestFailedWorkIsRetriedWithGrowingPausesAndAtOnceOnADrain(t *testing.T) {
 		c := New(Config{Catalog: catalog.New(nil, nil), Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		time.AfterFunc(10*time.Second, c.BeginDrain)
+		time.AfterFunc(10*time.Second, c.beginDrain)
 
 		var calls []time.Duration
 		began := time.Now()

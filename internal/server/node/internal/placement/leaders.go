@@ -2,12 +2,15 @@ package placement
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -19,6 +22,19 @@ func otherVoters(s store.Status) []string {
 	return slices.DeleteFunc(slices.Clone(s.Members), func(name string) bool {
 		return name == s.Node || slices.Contains(s.NonVoters, name)
 	})
+}
+
+// lead calls work if this node leads the group. A drained node first tries to transfer the leadership. If no
+// other voter can take it, the work must still be done, because it may add such a voter.
+func (c *Controller) lead(ctx context.Context, r *cp.Replica, work func() error) error {
+	var kept error
+	if status := r.Status(); status.Role == "leader" && c.Draining() && len(otherVoters(status)) > 0 {
+		kept = c.transferLeadership(ctx, r)
+	}
+	if r.Status().Role != "leader" || kept != nil && mutant.DrainedLeaderIdles {
+		return kept
+	}
+	return errors.Join(kept, work())
 }
 
 // transferLeadership transfers leadership to a voter that is not drained. If there is none, this
@@ -48,7 +64,7 @@ func (c *Controller) transferLeadership(ctx context.Context, r *cp.Replica) erro
 // could lead. Until it restarts, the node transfers each new leadership at once.
 func (c *Controller) Drain(ctx context.Context) (*kvpb.DrainResponse, error) {
 	led := c.led()
-	c.BeginDrain()
+	c.beginDrain()
 	for _, r := range led {
 		if err := awaitHandedOver(ctx, r); err != nil {
 			return nil, err
@@ -57,16 +73,19 @@ func (c *Controller) Drain(ctx context.Context) (*kvpb.DrainResponse, error) {
 	return &kvpb.DrainResponse{Moved: uint32(len(led))}, nil
 }
 
-// BeginDrain is like Drain, but does not wait.
-func (c *Controller) BeginDrain() {
+// beginDrain is like Drain, but does not wait.
+func (c *Controller) beginDrain() {
 	if c.draining.CompareAndSwap(false, true) {
 		close(c.drain)
 		c.cfg.Logger.Info("drained from now on", "node", c.cfg.Node)
 	}
 }
 
-// Draining reports whether the drain of the node has begun.
-func (c *Controller) Draining() bool { return c.draining.Load() }
+// Draining reports whether the node gives up its leaderships, because it was drained or is being removed.
+func (c *Controller) Draining() bool {
+	self, _ := c.cfg.Catalog.Topology().ByName(c.cfg.Node)
+	return c.draining.Load() || self.State != shard.Member
+}
 
 // drained returns a channel that is closed when the drain of the node begins, or nil if it has
 // begun.

@@ -16,14 +16,8 @@ import (
 	"github.com/dialkv/dialkv/store/cp"
 )
 
-// manageGroup makes the next changes to a cp group if this node leads it.
+// manageGroup makes the next changes to a cp group that this node leads.
 func (c *Controller) manageGroup(ctx context.Context, id store.GroupID, r *cp.Replica) error {
-	if r.Status().Role != "leader" {
-		return nil
-	}
-	if c.draining.Load() && len(otherVoters(r.Status())) > 0 {
-		return c.transferLeadership(ctx, r)
-	}
 	k, ok := c.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
 	if !ok || asRecorded(r.Status(), k, id.Shard) {
 		return nil
@@ -36,11 +30,15 @@ func (c *Controller) manageGroup(ctx context.Context, id store.GroupID, r *cp.Re
 	if err != nil {
 		return err
 	}
-	move := k.Move(id.Shard)
-	if len(move.Newcomers()) > 0 && slices.Contains(move.Leaving, c.cfg.Node) && c.handOver(ctx, r, k.Target(id.Shard)) {
+	move, target := k.Move(id.Shard), k.Target(id.Shard)
+	if move.Generation > c.cfg.Replicas.Generation(id) {
+		return nil // the group was reset without this replica, which is about to be dropped
+	}
+	if len(move.Newcomers()) > 0 && slices.Contains(move.Leaving, c.cfg.Node) && c.handOver(ctx, r, target) {
 		return errLater
 	}
-	absent, err := c.changeMembers(ctx, r, k.Target(id.Shard), move.Joining, moveWait)
+	extra := slices.DeleteFunc(slices.Clone(r.Status().Members), func(name string) bool { return slices.Contains(target, name) })
+	absent, err := c.changeMembers(ctx, r, memberChange{target: target, extra: extra, newcomers: move.Joining, patience: moveWait})
 	if err != nil || move.Settled() {
 		return errors.Join(err, absent)
 	}
@@ -69,38 +67,45 @@ func sameNames(a, b []string) bool {
 	return slices.Equal(a, b)
 }
 
+// memberChange describes the intended configuration of a cp group.
+type memberChange struct {
+	target    []string // the voters afterwards
+	extra     []string // the members to remove
+	newcomers []string // of target: those that are waited for even if they do not answer
+	// patience limits how long one newcomer may take to catch up. It is tried again later, and continues
+	// where it was.
+	patience time.Duration
+}
+
 // changeMembers changes the group's configuration, one member at a time, until its voters are the
 // target. First members that are dead or have no vote go, then new ones come, then the others go,
 // which serve until then. A leader that has to go hands over first, and the next one continues.
-// patience limits how long one newcomer may take to catch up; it is tried again later and continues
-// where it was.
 //
 // absent names members of the target that have no vote and do not answer. After a group was forced
 // to go on without its majority, these are the lost ones. Only changes that need them as newcomers
 // wait for them.
-func (c *Controller) changeMembers(ctx context.Context, r *cp.Replica, target, newcomers []string, patience time.Duration) (absent, err error) {
-	if len(target) == 0 {
+func (c *Controller) changeMembers(ctx context.Context, r *cp.Replica, change memberChange) (absent, err error) {
+	if len(change.target) == 0 {
 		return nil, nil // of a record that nobody should have written
 	}
 	status := r.Status()
-	extra := slices.DeleteFunc(slices.Clone(status.Members), func(name string) bool { return slices.Contains(target, name) })
 	useless := func(name string) bool { return slices.Contains(status.NonVoters, name) || c.isGone(name) }
-	for _, name := range extra {
+	for _, name := range change.extra {
 		if useless(name) && name != c.cfg.Node {
 			if err := removeVoter(ctx, r, name); err != nil {
 				return nil, err
 			}
 		}
 	}
-	for _, name := range target {
+	for _, name := range change.target {
 		if slices.Contains(status.Members, name) && !slices.Contains(status.NonVoters, name) {
 			continue
 		}
-		if !slices.Contains(newcomers, name) && !c.cfg.Peers.Answers(ctx, name) {
+		if !slices.Contains(change.newcomers, name) && !c.cfg.Peers.Answers(ctx, name) {
 			absent = errors.Join(absent, fmt.Errorf("node: %s has no vote and does not answer", name))
 			continue
 		}
-		switch refused := c.addVoter(ctx, r, name, patience); {
+		switch refused := c.addVoter(ctx, r, name, change.patience); {
 		case errors.Is(refused, store.Denied):
 			absent = errors.Join(absent, refused) // one of before the forcing is there, with its data
 		default:
@@ -110,7 +115,7 @@ func (c *Controller) changeMembers(ctx context.Context, r *cp.Replica, target, n
 	if err != nil {
 		return absent, err
 	}
-	for _, name := range extra {
+	for _, name := range change.extra {
 		if err := removeVoter(ctx, r, name); err != nil {
 			return absent, err
 		}
@@ -140,13 +145,13 @@ func removeVoter(ctx context.Context, r *cp.Replica, name string) error {
 func (c *Controller) placeReplica(ctx context.Context, id store.GroupID, r *ap.Replica) {
 	c.onChange(ctx, id, never, never, func(ctx context.Context) error {
 		k, ok := c.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
-		if !ok {
-			return nil
+		if !ok || k.Move(id.Shard).Generation > c.cfg.Replicas.Generation(id) {
+			return nil // the replica is about to be dropped
 		}
 		if err := r.Adopt(replicas.PlacementOf(k, id.Shard)); err != nil {
 			return err
 		}
-		return errors.Join(c.learnClosed(id, r), c.advanceMember(ctx, k, id.Shard, r))
+		return errors.Join(c.LearnClosed(id, r), c.advanceMember(ctx, k, id.Shard, r))
 	})
 }
 
@@ -256,8 +261,8 @@ func (c *Controller) recordMissingClosures(ctx context.Context, id store.GroupID
 	return nil
 }
 
-// learnClosed passes new closures to a replica.
-func (c *Controller) learnClosed(id store.GroupID, r *ap.Replica) error {
+// LearnClosed passes new closures to a replica.
+func (c *Controller) LearnClosed(id store.GroupID, r *ap.Replica) error {
 	closed := c.cfg.Catalog.Closed(id)
 	known := r.Closed(0)
 	for _, c := range closed {

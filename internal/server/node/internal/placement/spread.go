@@ -30,7 +30,7 @@ const (
 func (c *Controller) SpreadLeaders(ctx context.Context) error {
 	for pause := spreadPeriod; sleep.For(ctx, pause) == nil; {
 		pause = spreadPeriod
-		if !c.draining.Load() && len(c.cfg.FaultRules()) == 0 && !c.cfg.Catalog.BalancingPaused() && c.spreadOne(ctx) {
+		if !c.Draining() && len(c.cfg.FaultRules()) == 0 && !c.cfg.Catalog.BalancingPaused() && c.spreadOne(ctx) {
 			pause = spreadPause
 		}
 	}

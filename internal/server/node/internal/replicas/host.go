@@ -82,6 +82,9 @@ type group struct {
 	pacer    *pacer
 	guard    *copyGuard
 
+	generation uint64      // of its data
+	recovering atomic.Bool // it must not serve clients yet
+
 	running atomic.Pointer[Replica] // nil while it is not open
 	failed  atomic.Pointer[error]   // why not
 }
@@ -113,13 +116,13 @@ func Open(cfg Config) (h *Host, err error) {
 func (h *Host) Stuck() *stage.FirstError { return h.stuck }
 
 // Reconcile makes the open replicas those that the catalog places here. One that is
-// placed here no more is closed and its data is dropped: its keyspace is gone, or its
-// group's configuration has gone on without it.
+// placed here no more is closed and its data is dropped: its keyspace is gone, its
+// group's configuration has gone on without it, or its group was reset.
 func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 	wanted := PlacedOn(t, h.cfg.Node)
 	h.cfg.Recent.Divide(len(wanted))
-	for _, id := range h.IDs() {
-		if _, ok := wanted[id]; !ok {
+	for id, run := range h.list() {
+		if k, ok := wanted[id]; !ok || k.Move(id.Shard).Generation > run.generation {
 			if err := h.drop(id); err != nil {
 				return err
 			}
@@ -133,6 +136,7 @@ func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 		}
 	}
 	for id, run := range h.list() {
+		run.recovering.Store(wanted[id].Move(id.Shard).Recovering)
 		run.pacer.active.Store(movesForBalance(t, wanted[id].Move(id.Shard), h.cfg.Node))
 	}
 	return nil
@@ -171,17 +175,36 @@ func (h *Host) openDelay() time.Duration {
 
 // start keeps a replica open from now on, the first time after a delay.
 func (h *Host) start(ctx context.Context, id store.GroupID, k shard.Keyspace, delay time.Duration) error {
-	if err := h.stored.Add(id); err != nil {
+	generation, err := h.prepare(id, k.Move(id.Shard))
+	if err != nil {
 		return err
 	}
 	run := &group{id: id, keyspace: k, pacer: &pacer{limiter: h.copies, began: time.Now()}}
 	run.guard = &copyGuard{space: h.space, spare: h.space.spare(), phase: phaseOf(k.Move(id.Shard), h.cfg.Node)}
+	run.generation = generation
+	run.recovering.Store(k.Move(id.Shard).Recovering)
 	run.failed.Store(&errNotYet)
 	h.mu.Lock()
 	h.open[id] = run
 	h.mu.Unlock()
 	run.stage = stage.Start(context.WithoutCancel(ctx), nil, func(ctx context.Context) error { return h.supervise(ctx, run, delay) })
 	return nil
+}
+
+// prepare lists a group among those with data here, and returns the generation of that data. It deletes
+// data from before a reset of the group.
+func (h *Host) prepare(id store.GroupID, m shard.Move) (generation uint64, err error) {
+	stored, known, err := h.stored.Generation(id)
+	if err != nil || known && stored >= m.Generation {
+		return stored, err
+	}
+	// Data of an unknown generation is from an earlier release, which may have joined the current one.
+	if known || m.Recovering {
+		if err := h.deleteData(id); err != nil {
+			return 0, err
+		}
+	}
+	return m.Generation, h.stored.Add(id, m.Generation)
 }
 
 // drop stops a replica and deletes what it kept.

@@ -28,6 +28,24 @@ func (h *Host) Find(id store.GroupID) (Replica, bool) {
 	return nil, false
 }
 
+// Serving is like Find, but leaves out a group whose recovery is not finished.
+func (h *Host) Serving(id store.GroupID) (Replica, bool) {
+	run := h.get(id)
+	if run == nil {
+		return CP{h.system}, id == store.CatalogGroup
+	}
+	r, open := run.replica()
+	return r, open && !run.recovering.Load()
+}
+
+// Generation returns the generation of the node's data of a group, or 0 if it has none.
+func (h *Host) Generation(id store.GroupID) uint64 {
+	if run := h.get(id); run != nil {
+		return run.generation
+	}
+	return 0
+}
+
 // Leader returns the node's replica of a cp group if it is the leader.
 func (h *Host) Leader(id store.GroupID) (*cp.Replica, bool) {
 	found, _ := h.Find(id)

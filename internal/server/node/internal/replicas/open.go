@@ -63,8 +63,14 @@ func (c *Counters) committed(writes, _ int, took time.Duration) {
 func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replica, error) {
 	if k.Mode == store.CP {
 		var founders []string
-		if k.Move(id.Shard).Changes == 0 {
+		switch m := k.Move(id.Shard); {
+		case m.Changes == 0:
 			founders = k.Members(id.Shard)
+		case m.Recovering:
+			cfg := cp.Config{Node: h.cfg.Node, Group: id, Engine: h.cfg.Engine, Version: h.cfg.Version, OpenLog: h.cfg.OpenLog(id)}
+			if err := cp.Refound(cfg, m.Generation); err != nil {
+				return nil, err
+			}
 		}
 		r, err := h.openCP(id, founders, k.FirstRevision, p.wait)
 		return CP{r}, err

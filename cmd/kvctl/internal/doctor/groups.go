@@ -1,0 +1,87 @@
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// group adds the findings of one group.
+func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate.Group) {
+	add := func(f Finding) {
+		f.Keyspace, f.Group, f.general = k.Name, g.ID, f.What
+		f.What = fmt.Sprintf("%s group %s: %s", k.Name, g.ID, f.What)
+		d.add(f)
+	}
+	for _, r := range g.Replicas {
+		if f, ok := replicaFinding(r); ok {
+			add(f)
+		}
+	}
+	if f, ok := availabilityFinding(k, g); ok {
+		f.CausedBy = e.failed(g.Members)
+		add(f)
+	} else if f, ok := redundancyFinding(k, g, e.staying()); ok {
+		add(f)
+	}
+}
+
+func replicaFinding(r clusterstate.Replica) (f Finding, ok bool) {
+	f = Finding{Severity: Warning, Node: r.Node}
+	switch {
+	case r.Lost > 0:
+		f.What = fmt.Sprintf("%s that %s held in memory were lost in a restart", format.Count(int(r.Lost), "write"), r.Node)
+		f.Try = "durability fsync or os, for data that must survive a restart"
+	case r.Role != clusterstate.Unreachable && r.Behind > FarBehind:
+		f.What = fmt.Sprintf("%s answers but lacks %s", r.Node, format.Count(int(r.Behind), "write"))
+		f.Try = "wait; if the number does not fall, check its links and its disk"
+	}
+	return f, f.What != ""
+}
+
+// availabilityFinding returns the finding of a group that does not serve, or would not after one more failure.
+func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group) (f Finding, ok bool) {
+	voters, answer := len(g.Members)-len(g.NonVoters), 0
+	for _, r := range g.Replicas {
+		if r.Role != clusterstate.Unreachable && slices.Contains(g.Members, r.Node) && !slices.Contains(g.NonVoters, r.Node) {
+			answer++
+		}
+	}
+	recovery := fmt.Sprintf("kvctl keyspace recover %s --from FILE, or without a backup kvctl keyspace recover %[1]s --empty", k.Name)
+	f.Severity = Fault
+	switch majority := voters/2 + 1; {
+	case g.Recovering:
+		f.What, f.Try = "lost, and the recovery is not finished; no reads, no writes", "if it was interrupted: "+recovery
+	case g.Lost:
+		f.What = "lost: no node that answers has the data; no reads, no writes"
+		f.Try = "bring back a member; if all are gone for good: " + recovery
+	case k.Mode != store.CP.String():
+	case g.Leader == "" && answer < majority:
+		f.What = fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, voters, majority)
+		f.Try = "restart the others; if they are gone for good: kvctl cluster recover, or with one node left kvctl node recover"
+	case g.Leader == "":
+		f.What = fmt.Sprintf("no leader, though %d of %d members answer; no writes, no strong reads", answer, voters)
+		f.Try = "wait a moment, because an election may be in progress; then check with kvctl net show whether they can reach each other"
+	case answer == majority && answer < voters:
+		f.Severity, f.Try = Warning, "restart the others"
+		f.What = fmt.Sprintf("%d of %d members answer; with one less there is no majority", answer, voters)
+	}
+	return f, f.What != ""
+}
+
+// redundancyFinding returns the finding of a group that has too few members. nodes counts those that stay.
+func redundancyFinding(k clusterstate.Keyspace, g clusterstate.Group, nodes int) (f Finding, ok bool) {
+	f.Severity = Warning
+	switch {
+	case len(g.Placed) < k.Replicas && nodes < k.Replicas && nodes > 0:
+		f.What = fmt.Sprintf("it should have %d replicas, and the cluster has %s", k.Replicas, format.Count(nodes, "node"))
+		f.Try = fmt.Sprintf("kvctl cluster add, or kvctl keyspace alter %s --replicas %d", k.Name, nodes)
+	case len(g.Members) == 2 && cmp.Or(k.Replicas, 2) == 2 && nodes > 2 && k.Mode == store.CP.String():
+		f.What, f.Try = "it has 2 members and needs both", "kvctl keyspace alter "+k.Name+" --replicas 3"
+	}
+	return f, f.What != ""
+}

@@ -1,0 +1,142 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// groupRecovery is the work of keyspace recover. Encoded as JSON it is what the command prints.
+type groupRecovery struct {
+	Keyspace string    `json:"keyspace"`
+	Groups   []string  `json:"groups"`
+	File     string    `json:"file,omitempty"`    // of the backup
+	SavedAt  time.Time `json:"saved_at,omitzero"` // when the backup began
+
+	shards []uint32
+}
+
+func (cs *Commands) keyspaceRecoverCommand() *cobra.Command {
+	var r groupRecovery
+	var empty bool
+	var chosen []uint
+	var consent *cli.Confirmation
+	cmd := &cobra.Command{
+		Use: "recover NAME --from FILE | --empty", Short: "start the groups again that have lost all replicas", Args: cli.RangeArgs(1, 1),
+		Long: `recover starts the lost groups of a keyspace again, with their data in a backup or empty. The other
+groups keep their data and go on serving. A group is lost if no node that answers has its data.
+
+All writes of these groups that are not in the backup are lost, even if a former member returns. So bring a
+member back if you can. A group serves once it has all of its saved data. If the command is interrupted,
+repeat it. Afterwards remove the lost nodes, with kvctl cluster remove NODE --dead.`,
+		Example: `  kvctl keyspace recover orders --from cluster.backup
+  kvctl keyspace recover cache --empty --group 2,5 --yes`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Keyspace = args[0]
+			if empty == (r.File != "") {
+				return cli.Invalid("either a backup or --empty must be given",
+					fmt.Sprintf("kvctl keyspace recover %s --from FILE, or kvctl keyspace recover %[1]s --empty", r.Keyspace))
+			}
+			return cs.target.With(func(c localcluster.Cluster) error {
+				if err := r.findLost(cmd.Context(), c, chosen); err != nil {
+					return err
+				}
+				if err := consent.Ask(cmd.Context(), "give up "+r.loss()+"?"); err != nil {
+					return err
+				}
+				return cs.recoverGroups(cmd.Context(), c, r)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&r.File, "from", "", "file of kvctl backup save; - is standard input")
+	cmd.Flags().BoolVar(&empty, "empty", false, "start the groups without data")
+	cmd.Flags().UintSliceVar(&chosen, "group", nil, "only these groups, from 0 (default: all that are lost)")
+	consent = cs.ui.RequireConfirmation(cmd)
+	return cmd
+}
+
+// findLost sets the groups to those chosen or, if none are, to all that are lost.
+func (r *groupRecovery) findLost(ctx context.Context, c localcluster.Cluster, chosen []uint) error {
+	state, err := target.Survey(ctx, c)
+	if err != nil {
+		return err
+	}
+	k, ok := state.Keyspace(r.Keyspace)
+	if !ok {
+		return &store.Error{Code: store.NoSuchKeyspace, Keyspace: r.Keyspace, Msg: "no node that answers knows a keyspace " + r.Keyspace}
+	}
+	lost := k.LostGroups()
+	for _, number := range chosen {
+		if !slices.ContainsFunc(lost, func(s uint32) bool { return uint(s) == number }) {
+			return cli.Invalid(fmt.Sprintf("%s has no lost group %d; nothing was changed", k.Name, number), "kvctl doctor")
+		}
+	}
+	for _, s := range lost {
+		if len(chosen) == 0 || slices.Contains(chosen, uint(s)) {
+			r.shards, r.Groups = append(r.shards, s), append(r.Groups, k.Group(s).ID)
+		}
+	}
+	if len(r.shards) == 0 {
+		return cli.Invalid(k.Name+" has no lost group; nothing was changed", "kvctl doctor")
+	}
+	return nil
+}
+
+// loss describes the writes that the recovery gives up.
+func (r *groupRecovery) loss() string {
+	groups := fmt.Sprintf("%s of %s (%s)", format.Count(len(r.Groups), "group"), r.Keyspace, format.List(r.Groups))
+	if r.File == "" {
+		return "all writes of " + groups
+	}
+	return "the writes of " + groups + " that are not in the backup"
+}
+
+func (cs *Commands) recoverGroups(ctx context.Context, c localcluster.Cluster, r groupRecovery) error {
+	cfg := client.RecoverConfig{Keyspace: r.Keyspace, Groups: r.shards}
+	if r.File != "" {
+		f, err := cs.ui.OpenSeekableInput(ctx, r.File)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		next := time.Now().Add(time.Second)
+		cfg.Backup, cfg.Progress = f, func(p client.BackupProgress) {
+			if now := time.Now(); now.After(next) {
+				next = now.Add(time.Second)
+				cs.ui.Progress("restoring %s: %d of %s, %d MiB", p.Keyspace, p.Done, format.Count(p.Groups, "group"), p.Bytes>>20)
+			}
+		}
+	}
+	cl, err := c.Client(ctx, "")
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	cs.ui.Progress("giving up %s", r.loss())
+	saved, err := cl.RecoverGroups(ctx, cfg)
+	if err != nil {
+		e := *store.AsError(cli.OrInterrupted(ctx, err))
+		if e.Retryable() || e.Code == store.Canceled {
+			e.Try = "the same command again, or kvctl doctor"
+		}
+		return &e
+	}
+	from := "empty"
+	if r.File != "" {
+		r.SavedAt = saved.Began.UTC()
+		from = "from the backup of " + r.SavedAt.Format(time.RFC3339)
+	}
+	return cs.ui.Show(r, func() {
+		fmt.Fprintf(cs.ui.Out, "%s %s: %s started again, %s\n", cs.ui.Green("✓"), r.Keyspace, format.Count(len(r.Groups), "group"), from)
+	})
+}

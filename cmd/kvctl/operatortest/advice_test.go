@@ -1,0 +1,168 @@
+package operatortest
+
+import (
+	"encoding/json"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
+	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/store"
+)
+
+// The limits of following advice.
+const (
+	maxSteps  = 25              // that succeed
+	maxWait   = 2 * time.Minute // without such a step
+	lookPause = 3 * time.Second // before each call of doctor
+	maxDepth  = 3               // of advice that comes from the error of an advised command
+)
+
+func (w *world) diagnose() (d doctor.Diagnosis) {
+	r := w.execute([]string{"doctor", "-o", "json"})
+	if err := json.Unmarshal([]byte(r.out), &d); err != nil {
+		w.t.Fatalf("doctor has printed no diagnosis: %v", r.err)
+	}
+	return d
+}
+
+// isBalanced reports whether no replica moves or has to.
+func (w *world) isBalanced() bool {
+	var plan struct{ Moves []any }
+	r := w.execute([]string{"cluster", "balance", "plan", "-o", "json"})
+	return r.err == nil && json.Unmarshal([]byte(r.out), &plan) == nil && len(plan.Moves) == 0
+}
+
+// followAdvice does what doctor advises until it finds nothing, and the cluster is balanced.
+func (w *world) followAdvice(r *rand.Rand) {
+	for steps, last := 0, time.Now(); ; {
+		time.Sleep(lookPause)
+		d := w.diagnose()
+		if len(d.Findings) == 0 && w.isBalanced() {
+			w.logf("doctor finds nothing after %d steps", steps)
+			return
+		}
+		if steps == maxSteps || time.Since(last) > maxWait {
+			w.t.Fatalf("the advice leads nowhere after %d steps:\n%s%s%s", steps, w.execute([]string{"doctor"}).out,
+				w.execute([]string{"cluster", "status"}).out, w.execute([]string{"cluster", "balance", "plan"}).out)
+		}
+		tried := make(map[string]bool)
+		for _, f := range d.Findings {
+			if w.follow(r, f.Try, tried, 0) {
+				w.logf("that was the advice for: %s", f.What)
+				steps, last = steps+1, time.Now()
+				break
+			}
+		}
+	}
+}
+
+// advicePattern matches the steps that an advice can name. Commands that only show something are left out.
+var advicePattern = regexp.MustCompile(`bring back|bring the other nodes back|restart the others|make room|` +
+	`kvctl (node restart n\d+|cluster (add|recover|upgrade|balance resume|remove n\d+ --(dead|cancel))|` +
+	`keyspace (alter \S+ --replicas \d+|recover [\w-]+( --from FILE| --empty)?))`)
+
+// follow takes the first step of an advice that is possible and succeeds, and reports whether there is one. Of two
+// steps that "or" joins it may take either. If a command fails, it follows the advice of the error.
+func (w *world) follow(r *rand.Rand, advice string, tried map[string]bool, depth int) bool {
+	if strings.HasPrefix(advice, "wait") || depth == maxDepth {
+		return false
+	}
+	steps := advicePattern.FindAllString(advice, -1)
+	if len(steps) == 2 && strings.Contains(advice, steps[0]+", or "+steps[1]) && r.IntN(2) == 0 {
+		slices.Reverse(steps)
+	}
+	for _, step := range steps {
+		if tried[step] {
+			continue
+		}
+		tried[step] = true
+		possible, err := w.take(strings.TrimPrefix(step, "kvctl "))
+		if possible && (err == nil || w.follow(r, store.AsError(err).Try, tried, depth+1)) {
+			return true
+		}
+	}
+	return false
+}
+
+// take takes a step, unless its condition does not hold: a machine that is gone cannot be started, and one
+// that can be started is not given up.
+func (w *world) take(step string) (possible bool, err error) {
+	words, stopped := strings.Fields(step), w.stopped()
+	switch {
+	case step == "make room":
+		return w.makeRoom(), nil
+	case words[0] == "bring", words[0] == "restart":
+		for _, name := range stopped {
+			w.restart(name)
+		}
+		return len(stopped) > 0, nil
+	case words[0] == "node":
+		if w.isGone(words[2]) || w.wasRemoved(words[2]) {
+			return false, nil
+		}
+		w.restart(words[2])
+		return true, nil
+	case slices.Contains(words, "--dead") && slices.Contains(stopped, words[2]), words[1] == "recover" && len(stopped) > 0:
+		return false, nil
+	case step == "cluster recover":
+		w.recoverCluster()
+		return true, nil
+	case strings.HasSuffix(step, "FILE") && w.ledger.lastBackup() == "":
+		return false, nil
+	case step == "cluster add":
+		step += " " + w.nextName()
+	case words[1] == "recover", words[1] == "upgrade":
+		step = strings.Replace(step, "FILE", w.ledger.lastBackup(), 1) + " --yes"
+	}
+	if words[1] != "recover" && words[1] != "balance" {
+		step += " --timeout 15s"
+	}
+	return true, w.kvctl("%s", step).err
+}
+
+// makeRoom enlarges the small disk, and reports whether there is one that was not enlarged before.
+func (w *world) makeRoom() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.small == "" || w.enlarged {
+		return false
+	}
+	w.logf("the disk of %s is enlarged", w.small)
+	w.cluster.SetDiskSize(w.small, 1<<30)
+	w.enlarged = true
+	return true
+}
+
+// recoverCluster does what kvctl cluster recover does, which needs directories on a real disk. It stops the
+// remaining nodes, applies the plan, and starts them. It ends the test if none of them has the catalog.
+func (w *world) recoverCluster() {
+	unheld := w.unheldWrites()
+	var left, members []string
+	var plans []node.GroupPlan
+	var err error
+	w.withPower(func() {
+		left = slices.DeleteFunc(w.remaining(), w.wasRemoved)
+		for _, name := range left {
+			_ = w.cluster.Stop(w.t.Context(), name) // it may be down already
+			if _, err := w.cluster.PlanRecovery(name); err == nil {
+				members = append(members, name) // others have never joined
+			}
+		}
+		if plans, err = w.cluster.PlanRecovery(members...); err == nil {
+			err = w.cluster.Recover(members...)
+		}
+	})
+	must(w.t, err)
+	w.logf("$ kvctl cluster recover %s --yes: %+v", strings.Join(members, " "), plans)
+	if len(plans) == 0 || plans[0].Group != store.CatalogGroup || plans[0].Lost {
+		w.t.Skip("all nodes that had the catalog are lost")
+	}
+	w.ledger.forgiveForced(unheld, plans)
+	for _, name := range left {
+		w.restart(name)
+	}
+}

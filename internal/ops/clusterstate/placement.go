@@ -1,0 +1,67 @@
+package clusterstate
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+)
+
+// AddPlacement adds what only the catalog tells: the removals in progress, the intended members of each group, and
+// the groups that have no replica on the nodes that answer. It asks the nodes with the most recent copy first, and
+// each may take limit to answer. It adds nothing if all of them run earlier releases.
+func (s *State) AddPlacement(ctx context.Context, c Cluster, limit time.Duration) {
+	nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return n.Status.GetCatalog() == 0 })
+	slices.SortStableFunc(nodes, func(a, b Node) int { return cmp.Compare(b.Status.GetCatalog(), a.Status.GetCatalog()) })
+	for _, n := range nodes {
+		resp, err := Call(ctx, c, n.ID, limit, kvpb.AdminClient.Placement, &kvpb.PlacementRequest{})
+		if err == nil {
+			s.place(protocol.FromPlacement(resp))
+			return
+		}
+	}
+}
+
+func (s *State) place(t shard.Topology) {
+	statuses := make(map[string]*kvpb.StatusResponse)
+	for i, n := range s.Nodes {
+		statuses[n.ID] = n.Status
+		switch known, ok := t.ByName(n.ID); {
+		case ok && known.State != shard.Member:
+			s.Nodes[i].Removal = known.State.String()
+		case !ok && n.Status == nil:
+			s.Nodes[i].Removal = shard.Removed.String()
+		}
+	}
+	for _, placed := range t.Keyspaces {
+		for number := range placed.Groups {
+			lost := protocol.IsLost(placed, number, statuses) && !mutant.HideLostGroups
+			listed := slices.ContainsFunc(s.Keyspaces, func(k Keyspace) bool { return k.ID == placed.ID && k.Group(number).ID != "" })
+			if !lost && !listed {
+				continue
+			}
+			k := s.keyspaceOf(placed.ID, placed.Name, placed.Mode.String())
+			g := k.groupOf(number)
+			k.Replicas, g.Placed = placed.Replicas, placed.Target(number)
+			if lost {
+				g.Lost, g.Recovering, g.Members = true, placed.Move(number).Recovering, placed.Members(number)
+			}
+		}
+	}
+	s.complete()
+}
+
+// LostGroups returns the shards of the groups that are lost.
+func (k Keyspace) LostGroups() (shards []uint32) {
+	for _, g := range k.Groups {
+		if g.Lost {
+			shards = append(shards, g.Shard)
+		}
+	}
+	return shards
+}
