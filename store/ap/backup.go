@@ -257,20 +257,28 @@ func (l *loader) parseSum(value []byte) (int64, error) {
 	return sum, err
 }
 
-// flush commits the batch and waits until a majority holds it. So the log is not cut before the
-// members have read it.
+// flush commits the batch.
 func (l *loader) flush(ctx context.Context) error {
-	if len(l.batch) == 0 {
-		return nil
+	for len(l.batch) > 0 {
+		if err := l.commit(ctx); err != nil {
+			return err
+		}
 	}
-	last, err := l.r.applier.Load(l.batch)
+	l.batch, l.bytes = nil, 0
+	return nil
+}
+
+// commit commits the beginning of the batch, and waits until a majority holds it. So the log is not cut
+// before the members have read it.
+func (l *loader) commit(ctx context.Context) error {
+	last, rest, err := l.r.applier.Load(l.batch)
 	if last.N > 0 {
 		l.last = last
 	}
 	if err != nil {
 		return err
 	}
-	l.batch, l.bytes = nil, 0
+	l.batch = rest
 	ctx, cancel := context.WithTimeout(ctx, majorityWait)
 	defer cancel()
 	return l.r.replicated(ctx, "restore", last, store.WMajority, new(store.Result))

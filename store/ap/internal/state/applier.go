@@ -126,8 +126,8 @@ func (a *Applier) Stopped() <-chan struct{} { return a.stopped }
 // Queued returns the bytes of the clients' writes that wait for the applier.
 func (a *Applier) Queued() int64 { return a.local.Bytes() }
 
-// batchBytes limits the keys and values of one commit, and so the time that a write waits for
-// others.
+// batchBytes limits what one commit adds to the log, and so its memory and the time that a write waits for
+// others. A small write to a key with many siblings adds all of them.
 const batchBytes = 2 << 20
 
 // viewAge is the longest time for which a view stays current. The engine keeps all data that was
@@ -139,7 +139,9 @@ type remoteBatch struct {
 	peer    string
 	entries []codec.Entry
 
-	err  error // written by the applier before it closes done
+	// The applier sets these before it closes done.
+	rest []codec.Entry // that did not fit into the commit
+	err  error
 	done chan struct{}
 }
 
@@ -183,10 +185,10 @@ type group struct {
 	now     time.Time // for the stamps of the group's writes
 	due     bool      // a deadline may have passed
 	idle    bool
-	bytes   int64
-	applied int // entries
-	local   int // entries of this replica's own
-	swept   int // deleted rows of deadlines
+	bytes   uint64 // added to the log
+	applied int    // entries
+	local   int    // entries of this replica's own
+	swept   int    // deleted rows of deadlines
 	writes  []*Write
 	batches []*remoteBatch
 }
@@ -343,24 +345,35 @@ func (a *Applier) publish() {
 // Replicate applies the entries of a peer, in their order, and returns when they are committed. It skips
 // entries that have arrived from other peers.
 func (a *Applier) Replicate(peer string, entries []codec.Entry) error {
-	b := &remoteBatch{peer: peer, entries: entries, done: make(chan struct{})}
-	select {
-	case a.remote <- b:
+	for len(entries) > 0 {
+		b := &remoteBatch{peer: peer, entries: entries, done: make(chan struct{})}
+		select {
+		case a.remote <- b:
+		case <-a.stopped:
+			return ErrStopped
+		}
 		<-b.done // the applier answers each batch that it has taken
-		return b.err
-	case <-a.stopped:
-		return ErrStopped
+		if b.err != nil {
+			return b.err
+		}
+		entries = b.rest
 	}
+	return nil
 }
 
-// applyRemote applies the writes of a peer's batch. It skips the writes that have already arrived
-// from other peers.
+// applyRemote applies the writes of a peer's batch, up to batchBytes. It skips the writes that have
+// already arrived from other peers.
 func (a *Applier) applyRemote(g *group, b *remoteBatch) error {
 	if !a.Tracker.Current().IsPeer(b.peer) {
 		b.err = tracker.ErrStranger
 		return nil
 	}
+	limit := g.bytes + batchBytes // the writes of clients must not slow a stream down
 	for i := range b.entries {
+		if g.bytes >= limit {
+			b.rest = b.entries[i:]
+			break
+		}
 		e := &b.entries[i]
 		have := a.state.vector[e.Dot.Actor]
 		if e.Dot.N <= have {
@@ -401,7 +414,9 @@ func (a *Applier) writeAgain(g *group, old *codec.Entry) error {
 }
 
 func (a *Applier) applyEntry(g *group, e *codec.Entry) error {
+	before := a.state.bytes
+	err := a.state.apply(e)
 	g.applied++
-	g.bytes += int64(len(e.Raw))
-	return a.state.apply(e)
+	g.bytes += a.state.bytes - before
+	return err
 }

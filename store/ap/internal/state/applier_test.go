@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
+	"github.com/dialkv/dialkv/store/ap/internal/codec"
 	"github.com/dialkv/dialkv/store/ap/internal/tracker"
 )
 
@@ -166,6 +168,93 @@ func TestDeadlineIsNeverBeforeTheTTLIsOver(t *testing.T) {
 			t.Fatalf("put at %v for %v, it ends at %v", now, ttl, ends)
 		}
 	})
+}
+
+// smallWrites is the number of small values that a test adds to a key with a large one.
+const smallWrites = 10
+
+// Each write to a key puts all its siblings into the batch, so the size of the writes does not bound a commit.
+func TestCommitsToALargeKeyAreBounded(t *testing.T) {
+	linktest.Bulk(t)
+	for name, c := range map[string]struct {
+		members []string
+		write   func(t *testing.T, a *Applier)
+		want    int // siblings in the end
+	}{
+		"clients": {[]string{"n1"}, func(t *testing.T, a *Applier) { putSmall(t, a, 0) }, 1 + smallWrites},
+		"expiry":  {[]string{"n1"}, func(t *testing.T, a *Applier) { putSmall(t, a, time.Second) }, 1},
+		"peer": {[]string{"n1", "n2"}, func(t *testing.T, a *Applier) {
+			if err := a.Replicate("n2", smallEntries()); err != nil {
+				t.Error(err)
+			}
+		}, 1 + smallWrites},
+		"backup": {[]string{"n1"}, loadSmall, 1 + smallWrites},
+	} {
+		t.Run(name, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				a := start(t, "n1", c.members...)
+				a.cfg.Committed = func(writes, _ int, _ time.Duration) {
+					if writes > batchBytes/store.MaxValue {
+						t.Errorf("a commit has %d writes", writes)
+					}
+				}
+				put(t, a, "k", string(make([]byte, store.MaxValue)))
+				c.write(t, a)
+				time.Sleep(2 * time.Second)
+				v, _, err := a.Views.Acquire()
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer a.Views.Release(v)
+				if siblings, err := v.Siblings("k"); len(siblings) != c.want {
+					t.Errorf("the key has %d siblings, want %d: %v", len(siblings), c.want, err)
+				}
+			})
+		})
+	}
+}
+
+// putSmall adds small values to the key k. All puts are queued before the applier takes the first.
+func putSmall(t *testing.T, a *Applier, ttl time.Duration) {
+	var puts sync.WaitGroup
+	defer puts.Wait()
+	err := a.run(func() error {
+		for range smallWrites {
+			puts.Go(func() {
+				c := store.Command{Op: store.Put, Key: "k", Value: []byte("v"), Blind: true, TTL: ttl}
+				if _, err := a.Write(t.Context(), &Write{Cmd: c}); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		return nil
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// smallEntries returns concurrent puts of another actor to the key k.
+func smallEntries() []codec.Entry {
+	entries := make([]codec.Entry, smallWrites)
+	for i := range entries {
+		entries[i] = codec.Entry{Key: "k", Write: causal.Write{Dot: causal.Dot{Actor: 5, N: uint64(i + 1)}, Value: []byte("v")}}
+		entries[i].Encode()
+	}
+	return entries
+}
+
+// loadSmall restores small values of the key k, and reports each commit.
+func loadSmall(t *testing.T, a *Applier) {
+	for entries := smallEntries(); len(entries) > 0; {
+		_, rest, err := a.Load(entries)
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.cfg.Committed(len(entries)-len(rest), 0, 0)
+		entries = rest
+	}
 }
 
 // start runs the applier of a node until the test ends. The test must be in a bubble.

@@ -145,6 +145,10 @@ func (a *Applier) expire(g *group) error {
 		return err
 	}
 	for _, o := range list {
+		if g.bytes >= batchBytes {
+			a.state.next = now // the next commit continues
+			break
+		}
 		g.swept++
 		a.state.batch.Delete(o.row)
 		siblings, err := a.state.siblings(o.key)

@@ -132,6 +132,9 @@ func (s *state) store(key string, before, siblings []causal.Sibling, value engin
 		copy(name[1:], key)
 		copy(row, s.row)
 	}
+	if cap(s.row) > batchBytes {
+		s.row = nil // the group would keep it for ever
+	}
 	if slices.ContainsFunc(siblings, causal.Sibling.Gone) {
 		s.batch.Set(goneRow(key), nil)
 	}

@@ -5,20 +5,21 @@ import (
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 )
 
-// Load logs values from a backup as writes of this replica, in one commit, and returns the dot of the
-// last one. The entries must supersede nothing. They keep their stamps and deadlines, and the limits
-// on the siblings of a key do not apply, because a partition may have exceeded them.
-func (a *Applier) Load(entries []codec.Entry) (last causal.Dot, err error) {
+// Load logs values from a backup as writes of this replica, as many as fit into one commit. It returns the
+// dot of the last one, and the entries that are left. The entries must supersede nothing. They keep their
+// stamps and deadlines, and the limits on the siblings of a key do not apply, because a partition may have
+// exceeded them.
+func (a *Applier) Load(entries []codec.Entry) (last causal.Dot, rest []codec.Entry, err error) {
 	if err := a.space.Engine().Admit(); err != nil {
-		return last, err
+		return last, entries, err
 	}
 	err = a.run(func() error {
 		if !a.Tracker.Current().TakesWrites() {
 			return notTaken()
 		}
 		a.state.begin()
-		for i := range entries {
-			e := &entries[i]
+		for limit := a.state.bytes + batchBytes; len(entries) > 0 && a.state.bytes < limit; entries = entries[1:] {
+			e := &entries[0]
 			last = a.nextDot()
 			e.Dot = last
 			e.Encode()
@@ -33,5 +34,5 @@ func (a *Applier) Load(entries []codec.Entry) (last causal.Dot, err error) {
 		a.publish()
 		return nil
 	})
-	return last, err
+	return last, entries, err
 }
