@@ -3,6 +3,7 @@ package ap
 import (
 	"context"
 	"errors"
+	"hash/crc64"
 	"strings"
 	"testing"
 	"time"
@@ -68,6 +69,21 @@ func snapshotOf(piece *logpb.Snapshot) *logpb.Frame {
 	return &logpb.Frame{Kind: &logpb.Frame_Snapshot{Snapshot: piece}}
 }
 
+// wholeSnapshot returns a snapshot of the write 5:1 with the right count and checksum.
+func wholeSnapshot(t *testing.T, rows ...*logpb.SnapshotRow) *logpb.Frame {
+	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+	for _, row := range rows {
+		b, err := proto.Marshal(row)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, _ = sum.Write(b)
+	}
+	return snapshotOf(&logpb.Snapshot{
+		Vector: codec.ProtoVector(causal.Vector{5: 1}), Rows: rows, Last: true, Count: uint64(len(rows)), Checksum: sum.Sum64(),
+	})
+}
+
 func encodedSibling(t *testing.T, actor, n uint64) []byte {
 	row := codec.AppendSiblings(nil, []causal.Sibling{{Dot: causal.Dot{Actor: causal.Actor(actor), N: n}}})
 	return row
@@ -87,6 +103,7 @@ func named(actor, n uint64, key string) *codec.Entry {
 
 func TestGarbageFromAPeerIsReportedAndNotApplied(t *testing.T) {
 	tooLong := named(5, 1, strings.Repeat("k", store.MaxKey+1))
+	row := encodedSibling(t, 5, 1)
 	for name, frames := range map[string][][]byte{
 		"no frame":              {[]byte("\xff\xff\xff")},
 		"no hello":              framesOf(t, entriesOf(t, named(5, 1, "k")))[1:],
@@ -107,6 +124,15 @@ func TestGarbageFromAPeerIsReportedAndNotApplied(t *testing.T) {
 		"a name that nobody had": framesOf(t, snapshotOf(&logpb.Snapshot{
 			Vector: codec.ProtoVector(causal.Vector{5: 1}), Rows: []*logpb.SnapshotRow{{Key: "a", Held: []*logpb.Dot{{Actor: 5, Number: 1}}}},
 		})),
+		"a snapshot that ends within a row": framesOf(t, wholeSnapshot(t,
+			&logpb.SnapshotRow{Key: "a", Siblings: row, Continued: true},
+		)),
+		"parts of two keys": framesOf(t, wholeSnapshot(t,
+			&logpb.SnapshotRow{Key: "a", Siblings: row[:1], Continued: true}, &logpb.SnapshotRow{Key: "b", Siblings: row[1:]},
+		)),
+		"an empty part": framesOf(t, wholeSnapshot(t,
+			&logpb.SnapshotRow{Key: "a", Continued: true}, &logpb.SnapshotRow{Key: "a", Siblings: row},
+		)),
 		"entries inside a snapshot": framesOf(t, snapshotOf(&logpb.Snapshot{Vector: codec.ProtoVector(causal.Vector{5: 1})}), entriesOf(t, named(5, 1, "k"))),
 		"a probe of nobody":         framesOf(t, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: &logpb.Entries{Probe: 1 << 60, Vector: &logpb.Vector{}}}}),
 		"a number that was not named": framesOf(t, &logpb.Frame{Kind: &logpb.Frame_Entries{Entries: &logpb.Entries{

@@ -260,6 +260,9 @@ func (p peersOf) Stream(ctx context.Context, to string) (Stream, error) {
 	return end{ctx, there, back}, nil
 }
 
+// maxCallAnswer is the limit of the calls between nodes.
+const maxCallAnswer = 5 << 20
+
 // Call reaches a member that lives. Over a link that is cut it waits.
 func (p peersOf) Call(ctx context.Context, to string, payload []byte) ([]byte, error) {
 	if err := p.w.travel(ctx, p.node, to); err != nil {
@@ -275,6 +278,9 @@ func (p peersOf) Call(ctx context.Context, to string, payload []byte) ([]byte, e
 	answer, err := replica.ServeCall(ctx, p.node, payload)
 	if err != nil {
 		return nil, err
+	}
+	if len(answer) > maxCallAnswer {
+		return nil, &store.Error{Code: store.TooLarge, Msg: "the answer does not fit into a message"}
 	}
 	return answer, p.w.travel(ctx, to, p.node)
 }

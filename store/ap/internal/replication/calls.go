@@ -29,6 +29,13 @@ type KeyState struct {
 	Deps     token.Deps // dependencies in other groups of the writes that it includes
 }
 
+// merge returns the state after the writes of both. It does not change either.
+func (s KeyState) merge(other KeyState) KeyState {
+	vector := s.Vector.Clone()
+	vector.Join(other.Vector)
+	return KeyState{vector, causal.Merge(s.Siblings, s.Vector, other.Siblings, other.Vector), s.Deps.Join(other.Deps)}
+}
+
 // reply is a peer's answer to a quorum read.
 type reply struct {
 	peer string
@@ -63,7 +70,7 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 	for _, peer := range peers {
 		go func() { replies <- e.askUntil(ctx, peer, question) }()
 	}
-	merged := KeyState{own.Vector.Clone(), own.Siblings, own.Deps}
+	merged := own
 	silent := slices.Clone(peers)
 	for range peers {
 		var got reply
@@ -78,9 +85,7 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 		if !own.Vector.Covers(got.Vector) {
 			e.tracker.Fresh.AskNow(got.peer)
 		}
-		merged.Siblings = causal.Merge(merged.Siblings, merged.Vector, got.Siblings, got.Vector)
-		merged.Vector.Join(got.Vector)
-		merged.Deps = merged.Deps.Join(got.Deps)
+		merged = merged.merge(got.KeyState)
 		silent = slices.DeleteFunc(silent, func(p string) bool { return p == got.peer })
 		if need--; need == 0 {
 			break
@@ -103,6 +108,9 @@ const askPause = 50 * time.Millisecond
 func (e *Endpoint) askUntil(ctx context.Context, peer string, question *logpb.APGetRequest) reply {
 	for {
 		saw, err := e.askGet(ctx, peer, question)
+		if errors.Is(err, store.TooLarge) {
+			saw, err = e.askFromLatest(ctx, peer, question.Key)
+		}
 		if err == nil {
 			return reply{peer, saw, nil}
 		}
@@ -110,6 +118,27 @@ func (e *Endpoint) askUntil(ctx context.Context, peer string, question *logpb.AP
 			return reply{peer, KeyState{}, fmt.Errorf("%s: %w", peer, err)}
 		}
 	}
+}
+
+// askFromLatest asks a peer only for the values that the latest view lacks, and merges the answer with that view.
+// Values that are too large for an answer arrive through the stream, so they are in the view sooner or later.
+func (e *Endpoint) askFromLatest(ctx context.Context, peer, key string) (KeyState, error) {
+	e.tracker.Fresh.AskNow(peer)
+	v, _, err := e.views.Acquire()
+	if err != nil {
+		return KeyState{}, err
+	}
+	siblings, err := v.Siblings(key)
+	own := KeyState{v.Vector, siblings, v.Deps}
+	e.views.Release(v)
+	if err != nil {
+		return KeyState{}, codec.Unreadable(err)
+	}
+	saw, err := e.askGet(ctx, peer, &logpb.APGetRequest{Key: key, Vector: codec.ProtoVector(own.Vector)})
+	if err != nil {
+		return KeyState{}, err
+	}
+	return own.merge(saw), nil
 }
 
 // ask sends a question to another member and returns the answer.

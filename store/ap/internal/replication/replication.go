@@ -149,7 +149,7 @@ func decodeFrame(b []byte) (*logpb.Frame, error) {
 }
 
 func sendHello(s Stream, actor causal.Actor, epoch uint64, held *state.View, lives []causal.Actor) error {
-	hello := &logpb.Hello{Version: wireVersion, Actor: uint64(actor), Epoch: epoch}
+	hello := &logpb.Hello{Version: wireVersion, Actor: uint64(actor), Epoch: epoch, JoinsRows: true}
 	if held != nil {
 		hello.Vector, hello.Closed = codec.ProtoVector(held.Vector), held.Closures.Number()
 	}

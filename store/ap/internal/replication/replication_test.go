@@ -1,9 +1,11 @@
 package replication
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -204,6 +206,77 @@ func TestLateSnapshotOfAnEarlierLifeUndoesNothing(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLargeRowIsSentInPartsToPeersThatJoinThem(t *testing.T) {
+	linktest.Bulk(t)
+	for _, joinsRows := range []bool{true, false} {
+		linktest.Bubble(t, func(t *testing.T) {
+			n1, n2 := start(t, "n1", "n1", "n2"), start(t, "n2", "n1", "n2")
+			for i := range 4 {
+				value := bytes.Repeat([]byte{byte(i)}, store.MaxValue)
+				c := store.Command{Op: store.Put, Key: "large", Value: value, Blind: true}
+				if _, err := n1.Write(t.Context(), &state.Write{Cmd: c}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			last := put(t, n1, "small", "v")
+			var sent recorder
+			e := New(n1, Config{Sent: func(string, int, time.Duration) {}})
+			sender := &source{e: e, stream: &sent, joinsRows: joinsRows}
+			if err := sendHello(&sent, last.Actor, 0, nil, nil); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := sender.snapshot(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			whole := slices.ContainsFunc(sent.frames, func(f []byte) bool { return len(f) > 2*frameBytes })
+			if whole == joinsRows {
+				t.Errorf("the peer joins rows: %v; the row is sent whole: %v", joinsRows, whole)
+			}
+
+			err := New(n2, Config{
+				Dial:      func(ctx context.Context, _ string) (Stream, error) { return &player{ctx, sent.frames}, nil },
+				Connected: func(string) {},
+				Installed: func(string, int, int, time.Duration) {},
+			}).pullOnce(t.Context(), "n1")
+			if !errors.Is(err, ErrSilent) {
+				t.Fatal(err)
+			}
+			for _, key := range []string{"large", "small"} {
+				if !reflect.DeepEqual(siblingsAt(t, n2, key), siblingsAt(t, n1, key)) {
+					t.Errorf("the replicas differ in the key %s", key)
+				}
+			}
+		})
+	}
+}
+
+func siblingsAt(t *testing.T, a *state.Applier, key string) []causal.Sibling {
+	t.Helper()
+	v, _, err := a.Views.Acquire()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Views.Release(v)
+	siblings, err := v.Siblings(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return siblings
+}
+
+func TestPartsOfARowAreLimited(t *testing.T) {
+	in := &incoming{sum: newChecksum()}
+	part := &logpb.SnapshotRow{Key: "k", Siblings: make([]byte, 1<<20), Continued: true}
+	for range maxRow >> 20 {
+		if _, err := in.join(part); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := in.take(part); !errors.As(err, new(codec.GarbageError)) {
+		t.Errorf("a part beyond the limit returns %v", err)
+	}
 }
 
 func TestSlowSnapshotIsNotSilent(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash"
 	"hash/crc64"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -22,6 +23,15 @@ import (
 // writes that are missing from this log.
 const patience = 2 * time.Second
 
+const (
+	// partBytes is the size of the parts in which a larger row is sent. In one frame it might take longer to
+	// arrive than the peer waits. A row with a single value is never divided.
+	partBytes = store.MaxValue + 1<<10
+	// maxRow limits the parts of one row together. All members on different sides of a partition write less
+	// than half as much to a key.
+	maxRow = 1 << 30
+)
+
 // newChecksum returns the hash for the encoded rows of a snapshot, in order.
 func newChecksum() hash.Hash64 { return crc64.New(crc64.MakeTable(crc64.ECMA)) }
 
@@ -36,6 +46,10 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 	first := &logpb.Snapshot{Vector: codec.ProtoVector(v.Vector), Deps: v.EncodedDeps()}
 	first.Vector.Stamp = uint64(v.Stamp)
 	began, out := time.Now(), &pieces{stream: s.stream, sum: newChecksum(), piece: first, sent: time.Now()}
+	add := out.add
+	if s.joinsRows {
+		add = out.addInParts
+	}
 	have := s.confirmed()
 	var failed error
 	for key, row := range v.Rows(scan.Range{})(&failed) {
@@ -46,7 +60,7 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		if err := out.add(snapshotRow(string(key), row, siblings, have)); err != nil {
+		if err := add(snapshotRow(string(key), row, siblings, have)); err != nil {
 			return 0, err
 		}
 	}
@@ -96,6 +110,17 @@ func (p *pieces) add(row *logpb.SnapshotRow) error {
 	return p.send()
 }
 
+// addInParts adds a row in parts of at most partBytes.
+func (p *pieces) addInParts(row *logpb.SnapshotRow) error {
+	for len(row.Siblings) > partBytes {
+		if err := p.add(&logpb.SnapshotRow{Key: row.Key, Siblings: row.Siblings[:partBytes], Continued: true}); err != nil {
+			return err
+		}
+		row.Siblings = row.Siblings[partBytes:]
+	}
+	return p.add(row)
+}
+
 func (p *pieces) send() error {
 	err := send(p.stream, &logpb.Frame{Kind: &logpb.Frame_Snapshot{Snapshot: p.piece}})
 	p.piece, p.size, p.sent = &logpb.Snapshot{}, 0, time.Now()
@@ -114,7 +139,9 @@ type incoming struct {
 	policy store.Policy
 	sum    hash.Hash64
 	count  uint64
-	last   string // the last key received
+	last   string   // the last key received
+	parts  [][]byte // of the row of that key, while it is incomplete
+	size   int      // of parts, in bytes
 	began  time.Time
 }
 
@@ -145,6 +172,9 @@ func (p *puller) takeSnapshot(piece *logpb.Snapshot) error {
 	if !piece.Last {
 		return nil
 	}
+	if len(in.parts) > 0 {
+		return codec.Garbage("a snapshot ends within a row")
+	}
 	if piece.Count != in.count || piece.Checksum != in.sum.Sum64() {
 		return codec.Garbage("a snapshot ends after %d rows with the sum %x; it says %d and %x", in.count, in.sum.Sum64(), piece.Count, piece.Checksum)
 	}
@@ -164,7 +194,7 @@ func (p *puller) dropSnapshot() {
 	}
 }
 
-// take checks a row and passes it to the merger.
+// take checks a row, and passes it to the merger once it is complete.
 func (in *incoming) take(row *logpb.SnapshotRow) error {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(row)
 	if err != nil {
@@ -174,15 +204,36 @@ func (in *incoming) take(row *logpb.SnapshotRow) error {
 	if err := store.CheckKey(row.Key); err != nil {
 		return codec.GarbageError{Cause: err}
 	}
-	if in.count > 0 && row.Key <= in.last {
+	continues := len(in.parts) > 0
+	if continues && row.Key != in.last || !continues && in.count > 0 && row.Key <= in.last {
 		return codec.Garbage("the rows of a snapshot are out of order")
 	}
 	in.count, in.last = in.count+1, row.Key
+	if continues || row.Continued {
+		if complete, err := in.join(row); !complete {
+			return err
+		}
+	}
 	siblings, err := in.siblings(row)
 	if err != nil {
 		return err
 	}
 	return in.merger.Add(row.Key, siblings)
+}
+
+// join collects a part of a row, and reports whether it was the last. That one gets the siblings of all parts.
+func (in *incoming) join(part *logpb.SnapshotRow) (complete bool, err error) {
+	if len(part.Siblings) == 0 || len(part.Siblings) > maxRow-in.size {
+		return false, codec.Garbage("a part of a row has %d bytes after %d, the limit is %d together",
+			len(part.Siblings), in.size, maxRow)
+	}
+	in.parts, in.size = append(in.parts, part.Siblings), in.size+len(part.Siblings)
+	if part.Continued {
+		return false, nil
+	}
+	part.Siblings = slices.Concat(in.parts...)
+	in.parts, in.size = nil, 0
+	return true, nil
 }
 
 func (in *incoming) siblings(row *logpb.SnapshotRow) ([]causal.Sibling, error) {

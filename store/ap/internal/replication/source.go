@@ -30,7 +30,8 @@ type source struct {
 	quiet  *time.Timer   // ends the stream when the peer is silent for too long
 	news   chan struct{} // has room for one; gets a value when the fields below have changed
 
-	pace pace // only used by send
+	pace      pace // only used by send
+	joinsRows bool // the peer accepts a row of a snapshot in parts; set before the first news
 
 	mu     sync.Mutex
 	have   causal.Vector // writes that the peer has confirmed
@@ -83,6 +84,7 @@ func (s *source) receive() error {
 	if err != nil {
 		return err
 	}
+	s.joinsRows = hello.JoinsRows
 	s.e.noteActors(hello)
 	s.tapReceived(durable, 0)
 	if !s.e.tracker.Acks.Confirm(s.peer, s.number, durable, hello.Epoch) {
