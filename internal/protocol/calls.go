@@ -34,7 +34,7 @@ func SealCallAnswer(r *kvpb.CallResponse) (Sealed, error) { return sealFrame(res
 
 func sealFrame(fields callFields, m proto.Message) (s Sealed, err error) {
 	size := proto.Size(m)
-	if err := checkSize(size + trailer); err != nil {
+	if err := checkSize(size+trailer, MaxMessage); err != nil {
 		return s, err
 	}
 	s = sealed(FrameHead + size + trailer)

@@ -11,9 +11,15 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
-// MaxMessage is the maximum size of a message in both directions: the largest value, or a page of
-// several, with everything else.
-const MaxMessage = 5 << 20
+const (
+	// MaxMessage is the maximum size of a request, and of most answers: the largest value, or a page of
+	// several, with everything else.
+	MaxMessage = 5 << 20
+	// MaxAnswer is the maximum size of the answer to a read and of a change, if it has a gRPC stream to
+	// itself. It may hold all siblings of an ap key, twice if their dots were asked for. Seven replicas that
+	// cannot reach each other may each accept 64 of 1 MiB.
+	MaxAnswer = 1 << 30
+)
 
 // Flow-control windows of a stream and of a connection. They are fixed, because gRPC measures its
 // own with pings, and waking both ends for those costs more than small messages do. With a round
@@ -53,7 +59,7 @@ func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, er
 		}),
 		// A connection whose peer is silent ends after 13 s; 10 s is gRPC's minimum.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: KeepaliveTimeout, PermitWithoutStream: true}),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessage)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxAnswer)),
 	)...)
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/wire"
 	"github.com/dialkv/dialkv/store"
 )
@@ -56,8 +57,8 @@ type Sealed struct {
 	fields callFields
 }
 
-// Seal encodes a request or an answer. The error is TooLarge if the other end would not accept the
-// message, and Invalid if it cannot be encoded.
+// Seal encodes a request or an answer. The error is TooLarge if the message exceeds MaxMessage, and Invalid
+// if it cannot be encoded.
 func Seal(kind Kind, message Message) (s Sealed, err error) {
 	if plain, size := asPlain(message); plain != nil {
 		s = sealed(size + trailer)
@@ -67,7 +68,7 @@ func Seal(kind Kind, message Message) (s Sealed, err error) {
 	}
 	m := asProto(message)
 	size := proto.Size(m)
-	if err := checkSize(size + trailer); err != nil {
+	if err := checkSize(size+trailer, MaxMessage); err != nil {
 		return s, err
 	}
 	number := protowire.Number(kind)
@@ -355,13 +356,18 @@ func CheckSize(m Message) error {
 	if plain, _ := asPlain(m); plain != nil {
 		return nil
 	}
-	return checkSize(proto.Size(asProto(m)))
+	message, limit := asProto(m), MaxMessage
+	switch message.(type) {
+	case *kvpb.ReadResponse, *kvpb.WatchResponse:
+		limit = MaxAnswer
+	}
+	return checkSize(proto.Size(message), limit)
 }
 
-func checkSize(size int) error {
-	if size > MaxMessage {
+func checkSize(size, limit int) error {
+	if size > limit {
 		return &store.Error{
-			Code: store.TooLarge, Msg: fmt.Sprintf("the message has %d bytes, the limit is %d", size, MaxMessage),
+			Code: store.TooLarge, Msg: fmt.Sprintf("the message has %d bytes, the limit is %d", size, limit),
 			Try: "smaller values, or fewer at a time",
 		}
 	}

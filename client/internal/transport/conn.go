@@ -86,16 +86,12 @@ var errStreamEnds = errors.New("the stream ends as soon as it is opened")
 // exchange sends a read or a write, and decodes the answer into response. The requests of a connection
 // share one stream, which costs less than a unary call for each. Large requests, and requests with
 // large answers, are unary calls: on the stream all others would wait until they have passed.
-func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, response protocol.Message) (Reach, error) {
+func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, response Response) (Reach, error) {
 	ask, want := protocol.ReadAsked, protocol.ReadAnswered
 	switch r := request.(type) {
 	case *kvpb.ReadRequest:
 		if r.GetLimit() > 0 {
-			r.WaitNs = 0 // of the attempt before
-			if !w.Until.IsZero() {
-				r.WaitNs = int64(max(time.Until(w.Until), 1))
-			}
-			return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response)
+			return cc.readAlone(ctx, w, r, response)
 		}
 	case *kvpb.WriteRequest:
 		ask, want = protocol.WriteAsked, protocol.WriteAnswered
@@ -132,10 +128,22 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 	if err := got.Frame.Open(response); err != nil {
 		return Unanswered, protocol.FromStatus(err)
 	}
+	if r, ok := request.(*kvpb.ReadRequest); ok && response.GetError().GetCode() == string(store.TooLarge) {
+		return cc.readAlone(ctx, w, r, response) // the siblings of a key may be too large for the stream
+	}
 	return Answered, nil
 }
 
-// exchangeAlone does the same by a unary call.
+// readAlone sends a read as a unary call.
+func (cc *Conn) readAlone(ctx context.Context, w *Wait, r *kvpb.ReadRequest, response Response) (Reach, error) {
+	if !w.Until.IsZero() {
+		r.WaitNs = int64(max(time.Until(w.Until), 1))
+		defer func() { r.WaitNs = 0 }() // it is the time of this attempt only
+	}
+	return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response)
+}
+
+// exchangeAlone is exchange by a unary call.
 func (cc *Conn) exchangeAlone(ctx context.Context, w *Wait, method string, request proto.Message, response protocol.Message) (Reach, error) {
 	w.Err = nil
 	ctx, end := w.watched(ctx)

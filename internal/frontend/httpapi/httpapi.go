@@ -197,7 +197,7 @@ func (c *call) hold(size int64, setDeadline func(*call, time.Time)) (*budget.Acc
 		setDeadline(c, time.Unix(1, 0))
 		return true
 	})
-	return account, account.Take(size)
+	return account, account.TakeMessage(size)
 }
 
 // slots limits how many of something there are at a time.

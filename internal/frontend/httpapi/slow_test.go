@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/httpapi"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/store"
 )
 
 // serve makes all requests go to a server of the API at n1 that has limits for the test. Its connections
@@ -176,4 +177,26 @@ func TestAnErrorArrivesAfterALargeBody(t *testing.T) {
 			t.Errorf("%s: %q, %v, want %s", head, line, err, want)
 		}
 	}
+}
+
+func TestSiblingsAboveTheBudgetAreRead(t *testing.T) {
+	linktest.Bulk(t)
+	a := start(t, 1)
+	a.serve(budget.New(4<<20, time.Hour))
+	carts, value := a.At("n1").Keyspace("carts"), strings.Repeat("v", store.MaxValue)
+	for range 5 {
+		if _, err := carts.Put(t.Context(), "k", []byte(value), client.Blind(), client.WithTimeout(time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const key, patient = "/keyspaces/carts/keys/k", "Kv-Timeout: 30s"
+	got := a.do("", "GET", key, "Accept: application/json", patient)
+	if got.status != 200 || len(got.Values) != 5 || got.Values[4] != value {
+		t.Fatalf("the key is answered %d %.200s", got.status, got.text)
+	}
+	if page := a.do("", "GET", "/keyspaces/carts/keys", patient); strings.Count(page.text, value) != 5 {
+		t.Errorf("the scan is answered %d %.200s", page.status, page.text)
+	}
+	a.want(a.do("merged", "PUT", key, "Kv-Context: "+got.header.Get("Kv-Context"), patient), 200)
+	a.want(a.do("", "GET", key, patient), 200, "merged")
 }

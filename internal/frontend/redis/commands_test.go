@@ -167,3 +167,16 @@ func TestKeysWithSiblingsAreSetAndDeleted(t *testing.T) {
 		r.check([][2]string{{"GET a", "-ERR Conflict…"}, {"EXISTS a", ":1"}, {step[0], step[1]}, {"GET a", step[2]}}...)
 	}
 }
+
+func TestKeyWithLargeSiblingsIsReplaced(t *testing.T) {
+	linktest.Bulk(t)
+	c := start(t, 1)
+	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "ap", Conflict: "siblings"})
+	notes, r := c.goClient(t).Keyspace("notes"), c.connect(t, 0, "SELECT notes")
+	for range 5 {
+		if _, err := notes.Put(t.Context(), "a", make([]byte, store.MaxValue), kv.Blind()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.check([][2]string{{"GET a", "-ERR Conflict…"}, {"EXISTS a", ":1"}, {"SET a 1", "+OK"}, {"GET a", "1"}}...)
+}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -76,6 +77,22 @@ func (a *Account) Take(n int64) bool {
 	a.budget.mu.Lock()
 	defer a.budget.mu.Unlock()
 	ok := a.makeRoom(n)
+	if ok {
+		a.add(n)
+	}
+	return ok
+}
+
+// TakeMessage is Take for a whole message. The siblings of an ap key may exceed the budget, and must still be
+// readable. So a message above protocol.MaxMessage needs at most three quarters of the budget to be free. It
+// counts in full, which keeps out a second one.
+func (a *Account) TakeMessage(n int64) bool {
+	if a == nil || n <= protocol.MaxMessage {
+		return a.Take(n)
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	ok := a.makeRoom(min(n, a.budget.highWater()))
 	if ok {
 		a.add(n)
 	}

@@ -104,3 +104,22 @@ func TestReservationsLeaveRoomForTheNextRequest(t *testing.T) {
 		}
 	})
 }
+
+func TestMessagesAboveTheBudgetPassOneAtATime(t *testing.T) {
+	run(t, func(n *node) {
+		n.holder("small", 4*mib)
+		other, first, second := n.holder("other", mib), n.holder("first", 0), n.holder("second", 0)
+		if first.TakeMessage(64 * mib) {
+			t.Error("a message passes while more than a quarter is in use")
+		}
+		other.Close()
+		if !first.TakeMessage(64*mib) || second.TakeMessage(64*mib) {
+			t.Error("not exactly one of two messages passes")
+		}
+		n.expect(68 * mib)
+		first.Release(64 * mib)
+		if !second.TakeMessage(64 * mib) {
+			t.Error("the second message does not follow the first")
+		}
+	})
+}

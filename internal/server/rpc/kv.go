@@ -241,9 +241,8 @@ func without(keyspaces []shard.Keyspace, name string) []shard.Keyspace {
 }
 
 // fit returns the answer to a read or a write in the form that encode gives it: asResponse for a
-// unary call, asFrame for a stream, and asIs for the node's own client. All answers pass through it,
-// so every caller gets the same one. If encode refuses the answer, fit shrinks it and encodes it
-// again.
+// unary call, asFrame for a stream, and asIs for the node's own client. If encode refuses the answer,
+// fit shrinks it and encodes it again.
 func fit[A, M any](answer A, encode func(A) (M, error)) M {
 	m, err := encode(answer)
 	if err != nil {
@@ -259,7 +258,8 @@ func shrink(answer any, why error) {
 	switch a := answer.(type) {
 	case *protocol.ReadAnswer:
 		e := *store.AsError(why)
-		e.Op, e.Node, e.Group, e.Try = "read", a.Proof.Node, a.Group, "fewer items a page"
+		e.Op, e.Node, e.Group = "read", a.Proof.Node, a.Group
+		e.Try = "a client of this release, or a put with the context of a scan without values"
 		*a = protocol.ReadAnswer{Envelope: protocol.Envelope{Error: protocol.ToError(&e), Mode: a.Mode, Group: a.Group}}
 	case *protocol.WriteAnswer:
 		if a.GetError() == nil {

@@ -95,12 +95,10 @@ func TestRequestOfTheOwnClientEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// A page of several large values does not fit into a message, wherever the caller is.
+// A page above protocol.MaxAnswer is refused, wherever the caller is.
 func TestAnswerToTheOwnClientIsLimited(t *testing.T) {
 	f := newFake()
-	for range 6 {
-		f.page.Items = append(f.page.Items, store.Item{Key: "k", Values: [][]byte{make([]byte, store.MaxValue)}})
-	}
+	f.page = oversizedPage()
 	r := localOf(t, Config{Node: f}).Read(t.Context(), readOf(keyOf(f, 1), ""))
 	if codeOf(r.GetError()) != store.TooLarge || len(r.Items) > 0 {
 		t.Errorf("%v with %d items", r.GetError(), len(r.Items))

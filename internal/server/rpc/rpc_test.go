@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -301,11 +302,15 @@ func TestWhatIsDecidedAtTheDeadlineStillArrives(t *testing.T) {
 	})
 }
 
+// oversizedPage returns a page that exceeds protocol.MaxAnswer. Its values share their memory.
+func oversizedPage() store.Page {
+	values := slices.Repeat([][]byte{make([]byte, store.MaxValue)}, protocol.MaxAnswer/store.MaxValue)
+	return store.Page{Items: []store.Item{{Key: "k", Values: values}}}
+}
+
 func TestAnswerThatDoesNotFitIsTooLarge(t *testing.T) {
 	f := newFake()
-	for range 6 {
-		f.page.Items = append(f.page.Items, store.Item{Values: [][]byte{make([]byte, store.MaxValue)}})
-	}
+	f.page = oversizedPage()
 	onKV(t, f, func(t *testing.T, kv kvpb.KVClient) {
 		r, err := kv.Read(t.Context(), &kvpb.ReadRequest{Keyspace: "ks", Shard: 1, Limit: 6})
 		if err != nil || r.Error.GetCode() != string(store.TooLarge) {

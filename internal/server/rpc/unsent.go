@@ -80,7 +80,7 @@ func chargeBytes(ctx context.Context, answer any, size int64) (any, bool) {
 		return answer, true
 	}
 	account := accountOf(ctx)
-	return &unsent{message: answer, account: account, size: size}, account.Take(size)
+	return &unsent{message: answer, account: account, size: size}, account.TakeMessage(size)
 }
 
 // chargeUnary returns the message to send for the answer of a unary call. If there is no memory for the
