@@ -3,10 +3,12 @@ package ap
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -82,6 +84,71 @@ func TestWatchReadsReplacedLargeValuesFromTheLog(t *testing.T) {
 			if got := c.Events[0].Values; len(got) != 1 || string(got[0]) != largeValue(i) {
 				t.Errorf("change %d has %.20q", i, got)
 			}
+		}
+	})
+}
+
+// putLargest adds n concurrent values of the largest size to the key k, and returns the result of the last put.
+func (w *world) putLargest(node string, n int) (last store.Result) {
+	w.t.Helper()
+	for range n {
+		last = w.write(node, blind(put("k", strings.Repeat("v", store.MaxValue))))
+	}
+	return last
+}
+
+func TestSiblingsAreLimitedTo5MiB(t *testing.T) {
+	linktest.Bulk(t)
+	run(t, 1, Config{Policy: store.Siblings}, func(w *world) {
+		last := w.putLargest("n1", 5)
+		_, err := w.writeErr("n1", blind(put("k", "v")))
+		w.fails(err, store.TooManySiblings)
+		w.write("n1", with(put("k", strings.Repeat("w", store.MaxValue)), last.Context)) // replaces one of them
+		w.write("n1", with(put("k", "merged"), w.context("n1", "k")))
+		w.expect("n1", "k", "merged")
+	})
+}
+
+func TestQuorumReadGetsLargeValuesFromTheStream(t *testing.T) {
+	linktest.Bulk(t)
+	run(t, 2, Config{Policy: store.LWW}, func(w *world) {
+		w.late(200 * time.Millisecond)
+		w.putLargest("n1", 7)
+		w.write("n1", blind(put("k", "last")))
+		page := w.read("n2", store.Query{Key: "k", Level: store.Quorum, Siblings: true})
+		if len(page.Items) != 1 || string(page.Items[0].Values[0]) != "last" || len(page.Items[0].Siblings) != 8 {
+			t.Fatalf("the read shows %.20q", valuesOf(page))
+		}
+		for _, s := range page.Items[0].Siblings[:7] {
+			if len(s.Value) != store.MaxValue {
+				t.Errorf("the sibling %s has %d bytes", s.Dot, len(s.Value))
+			}
+		}
+	})
+}
+
+func TestFullSetsOfAllSidesAreMergedAndDeleted(t *testing.T) {
+	linktest.Long(t)
+	cfg, _ := shortLog(Config{Policy: store.Set})
+	run(t, 7, cfg, func(w *world) {
+		w.cut(w.names, w.names)
+		for _, name := range w.names {
+			for i := range store.MaxFields {
+				w.write(name, putField("k", fmt.Sprint(name, "-", i), ""))
+			}
+		}
+		w.heal(w.names, w.names)
+		time.Sleep(30 * time.Second)
+		w.converged()
+		if n := len(w.get("n1", "k")); n != 7*store.MaxFields {
+			t.Errorf("the set has %d members", n)
+		}
+		_, err := w.writeErr("n1", putField("k", "more", ""))
+		w.fails(err, store.TooLarge)
+		w.delete("n1", "k")
+		time.Sleep(time.Second)
+		for _, name := range w.names {
+			w.expect(name, "k")
 		}
 	})
 }

@@ -8,15 +8,17 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
 // MaxBadRows is how many bad rows Check keeps.
 const MaxBadRows = 20
 
-// maxSiblings is the number of values to which a replica adds no more.
-const maxSiblings = 64
+// A replica refuses a put that would leave more siblings under a key, or more bytes in them.
+const (
+	maxSiblings     = 64
+	maxSiblingBytes = 5 << 20
+)
 
 // Checked is a file that was read to its end, and can be imported if it has no bad rows.
 type Checked struct {
@@ -108,10 +110,10 @@ func (k *Keyspace) checkValues(row rowfile.Row) error {
 			return err
 		}
 	}
-	if size := row.Size(); size > protocol.MaxMessage { // a replica would accept the puts, and fail every read
+	if size := row.Size() - len(row.Key); size > maxSiblingBytes {
 		return &store.Error{
 			Code: store.TooLarge, Try: "fewer or smaller siblings",
-			Msg: fmt.Sprintf("the key and its siblings have %d bytes, and a read returns at most %d", size, protocol.MaxMessage),
+			Msg: fmt.Sprintf("the siblings have %d bytes together, the limit is %d", size, maxSiblingBytes),
 		}
 	}
 	return nil

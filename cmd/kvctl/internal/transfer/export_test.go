@@ -52,7 +52,7 @@ func TestLargestRowsAreImportedAndExported(t *testing.T) {
 	}
 	name := strings.Repeat("n", store.MaxField)
 	var siblings []rowfile.Value
-	for b := range byte(4) {
+	for b := range byte(5) {
 		siblings = append(siblings, value("", 'a'+b, store.MaxValue))
 	}
 	for _, c := range []struct {

@@ -149,10 +149,10 @@ func TestCheckWarnsOfAFileWithoutRows(t *testing.T) {
 	}
 }
 
-func TestSiblingsThatNoReadCouldReturnAreABadRow(t *testing.T) {
+func TestSiblingsThatAReplicaWouldRefuseAreABadRow(t *testing.T) {
 	k := &Keyspace{info: shard.Keyspace{Mode: store.AP, Policy: store.Siblings}}
 	largest := []rowfile.Value{{Data: make([]byte, store.MaxValue)}}
-	for n, want := range map[int]error{4: nil, 5: store.TooLarge} {
+	for n, want := range map[int]error{5: nil, 6: store.TooLarge} {
 		row := rowfile.Row{Key: "k", Kind: rowfile.Siblings, Values: slices.Repeat(largest, n)}
 		if err := k.checkRow(row, nil); !errors.Is(err, want) {
 			t.Errorf("%d siblings: %v, want %v", n, err, want)

@@ -26,10 +26,16 @@ const (
 	queueBytes = 64 << 20
 )
 
-// maxSiblings limits the concurrent values of a key. A replica refuses to add another one. Replicas
-// on different sides of a partition may exceed it together, because writes of other replicas are
-// always applied.
-const maxSiblings = 64
+// A replica refuses a put that would leave more than maxSiblings concurrent values under a key or, with the
+// policy siblings, more than maxSiblingBytes. Replicas on different sides of a partition may exceed both
+// together, because writes of other replicas are always applied.
+//
+// Earlier releases could read keys up to maxSiblingBytes, and lww keys of any size. So neither a lower limit
+// nor one for lww is possible without refusing writes that have worked.
+const (
+	maxSiblings     = 64
+	maxSiblingBytes = 5 << 20
+)
 
 // maxCounting limits the siblings of a counter to which a coordinator adds another one. Each start
 // of a node that has incremented the counter since its last delete has one sibling.
@@ -261,30 +267,33 @@ func (a *Applier) superseded(w *Write, siblings []causal.Sibling) ([]causal.Dot,
 
 // room returns an error if a put would leave too many values under the key.
 func (a *Applier) room(w *Write, siblings []causal.Sibling, supersedes []causal.Dot) error {
-	if !a.cfg.Policy.Fields() {
-		if len(siblings)-len(supersedes) < maxSiblings {
-			return nil
-		}
-		return &store.Error{
-			Code: store.TooManySiblings,
-			Msg:  fmt.Sprintf("the key has %d concurrent values, the limit is %d", len(siblings), maxSiblings),
-			Try:  "read the key, merge, and put with the context of that read",
-		}
-	}
 	count, size := 1, len(w.Cmd.Field)+len(w.Cmd.Value)
 	for _, s := range siblings {
 		if !slices.Contains(supersedes, s.Dot) {
 			count, size = count+1, size+len(s.Field)+len(s.Value)
 		}
 	}
-	if count <= store.MaxFields && size <= store.MaxValue {
-		return nil
+	switch policy := a.cfg.Policy; {
+	case policy.Fields() && (count > store.MaxFields || size > store.MaxValue):
+		return &store.Error{
+			Code: store.TooLarge,
+			Msg: fmt.Sprintf("the %v would have %d members or fields of %d bytes, the limits are %d and %d",
+				policy, count, size, store.MaxFields, store.MaxValue),
+			Try: "several keys, or a key for each and a scan of their prefix",
+		}
+	case !policy.Fields() && count > maxSiblings:
+		return tooManySiblings("the key has %d concurrent values, the limit is %d", len(siblings), maxSiblings)
+	case policy == store.Siblings && size > maxSiblingBytes:
+		return tooManySiblings("the key would have %d concurrent values of %d bytes together, the limit is %d bytes",
+			count, size, maxSiblingBytes)
 	}
+	return nil
+}
+
+func tooManySiblings(format string, args ...any) error {
 	return &store.Error{
-		Code: store.TooLarge,
-		Msg: fmt.Sprintf("the %v would have %d members or fields of %d bytes, the limits are %d and %d",
-			a.cfg.Policy, count, size, store.MaxFields, store.MaxValue),
-		Try: "several keys, or a key for each and a scan of their prefix",
+		Code: store.TooManySiblings, Msg: fmt.Sprintf(format, args...),
+		Try: "read the key, merge, and put with the context of that read",
 	}
 }
 
