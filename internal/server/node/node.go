@@ -122,6 +122,9 @@ func (n *Node) openEngine() (*engine.Engine, error) {
 		Dir: cfg.Data, FS: fs, MemTable: cfg.Storage.MemTable, Cache: cfg.Storage.Cache,
 		Version: n.version,
 		OnFull: func(err error) {
+			if cfg.Storage.FS == nil {
+				err = errors.Join(err, datadir.TrimLogs(cfg.Data))
+			}
 			answered = n.frontends.AnswerFull(cfg.Data)
 			cfg.Logger.Warn("the disk is full: free space, and the start goes on", "node", cfg.Node, "data", cfg.Data, "error", err)
 		},

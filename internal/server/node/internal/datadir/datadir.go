@@ -1,6 +1,6 @@
 // Package datadir stores what a node records about itself in its data directory, beside the data of its
 // replicas: its [Identity] with the cluster version, the [Groups] of which it has data, and the [Runs] of other
-// nodes that it has met.
+// nodes that it has met. [TrimLogs] frees space in the directory.
 package datadir
 
 import (
