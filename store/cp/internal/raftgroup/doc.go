@@ -137,9 +137,13 @@
 // Appends are not pipelined, because a pipeline can hang when its connection ends (hashicorp/raft#612).
 // Invariant: a follower has one append with entries in flight. Test: TestPipelineIsRefused.
 //
-// An outgoing append is cut to about a megabyte, because Raft limits only the number of entries.
-// Invariant: it keeps at least one, and Raft counts only those that remain. Test:
+// An outgoing append is cut to a megabyte (storage.Load), because Raft limits only the number of
+// entries. Invariant: it keeps at least one, and Raft counts only those that remain. Test:
 // TestAppendIsCutByBytesAndKeepsOneEntry.
+//
+// Raft gets applied commands without their data (outlinedLog), because it would read 64 entries for each
+// append. Invariant: the transport loads those that it sends, and the state machine skips the others.
+// Tests: TestLeaderReadsMissedEntriesOnce, TestOnlyAppliedCommandsAreOutlined.
 //
 // The transport repeats a failed append and hides the error, after which Raft would pause for up to
 // ten seconds. Invariant: it stops when the term or the membership ends. Test:

@@ -32,7 +32,8 @@ type Entry struct {
 // methods.
 type StateMachine interface {
 	// Apply applies entries in order, and returns a result for each. After a start it must skip those
-	// that the state includes already. Indexes have gaps, because Raft keeps its no-ops to itself.
+	// that the state includes already, which come without their data. Indexes have gaps, because Raft
+	// keeps its no-ops to itself.
 	// The changes need not be synced, if they are in the group's engine.
 	Apply(entries []Entry) (results []any, err error)
 	// Snapshot captures the state. After an error Raft tries again later.

@@ -276,7 +276,7 @@ func (g *Group) newRaft(trans raft.Transport) (*raft.Raft, error) {
 	g.inst.starting.Store(true)
 	go func() {
 		defer close(done)
-		ra, err = raft.NewRaft(conf, g.fsm, g.log, g.log, snapshotStore{g.log.snaps, g.log}, trans)
+		ra, err = raft.NewRaft(conf, g.fsm, outlinedLog{g.log}, g.log, snapshotStore{g.log.snaps, g.log}, trans)
 	}()
 	if <-done; ra == nil && err == nil {
 		err = <-g.inst.broken

@@ -142,11 +142,12 @@ func (s *storage) cutHead(hi uint64) error {
 	return s.DeleteRange(first, hi)
 }
 
-// logSizes knows how much data the entries in the log have.
+// logSizes knows how much data the entries in the log have, and the terms of the commands.
 type logSizes struct {
-	mu   sync.Mutex
-	base uint64   // the index before the first entry
-	sums []uint64 // sums[i] - sums[0] is the size of the entries up to base+i
+	mu    sync.Mutex
+	base  uint64   // the index before the first entry
+	sums  []uint64 // sums[i] - sums[0] is the size of the entries up to base+i
+	terms []uint64 // terms[i] is the term of entry base+i+1, or 0 if that is no command
 }
 
 // stored records entries that were appended.
@@ -155,9 +156,14 @@ func (l *logSizes) stored(logs []*raft.Log) {
 	defer l.mu.Unlock()
 	for _, log := range logs {
 		if len(l.sums) == 0 || log.Index != l.base+uint64(len(l.sums)) { // the log was empty
-			l.base, l.sums = log.Index-1, []uint64{0}
+			l.base, l.sums, l.terms = log.Index-1, []uint64{0}, nil
 		}
 		l.sums = append(l.sums, l.sums[len(l.sums)-1]+uint64(len(log.Data)))
+		var term uint64
+		if log.Type == raft.LogCommand {
+			term = log.Term
+		}
+		l.terms = append(l.terms, term)
 	}
 }
 
@@ -169,10 +175,22 @@ func (l *logSizes) removed(lo, hi uint64) {
 	case len(l.sums) == 0:
 	case lo <= l.base+1:
 		n := l.offset(hi)
-		l.base, l.sums = l.base+n, l.sums[n:]
+		l.base, l.sums, l.terms = l.base+n, l.sums[n:], l.terms[n:]
 	default:
-		l.sums = l.sums[:l.offset(lo-1)+1]
+		n := l.offset(lo - 1)
+		l.sums, l.terms = l.sums[:n+1], l.terms[:n]
 	}
+}
+
+// commandTerm returns the term of an entry. It returns false unless the entry is a command in the log.
+func (l *logSizes) commandTerm(index uint64) (term uint64, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if index <= l.base || index-l.base > uint64(len(l.terms)) {
+		return 0, false
+	}
+	term = l.terms[index-l.base-1]
+	return term, term != 0
 }
 
 // offset returns the place in sums that is closest to an index. The caller holds mu.

@@ -73,9 +73,13 @@ func (t *recentEntries) get(index uint64, log *raft.Log) bool {
 // readAhead caches entries that follow an entry that was read from the store. The log is read from
 // end to end at a start, more than once, and for a member that was away. To look up each entry
 // separately takes ten times as long as to continue with the next one.
+//
+// Several members may lag at different places, so there are several runs. A run is dropped when its
+// last entry has been read.
 type readAhead struct {
-	read atomic.Pointer[entryRun]
-	cuts atomic.Uint64 // number of removals from the store; what was read before the last one may be outdated
+	runs    [maxRuns]atomic.Pointer[entryRun]
+	evicted atomic.Uint64 // number of runs that were replaced because no place was free
+	cuts    atomic.Uint64 // number of removals from the store; what was read before the last one may be outdated
 }
 
 // entryRun is a run of consecutive entries. It is immutable.
@@ -86,17 +90,37 @@ type entryRun struct {
 }
 
 const (
+	maxRuns           = 4
 	maxReadAhead      = 256      // entries
 	maxReadAheadBytes = 64 << 10 // after which no further entry is read
 )
 
 func (a *readAhead) get(index uint64, log *raft.Log) bool {
-	s := a.read.Load()
-	if s == nil || s.cuts != a.cuts.Load() || index < s.first || index-s.first >= uint64(len(s.entries)) {
-		return false
+	for i := range a.runs {
+		s := a.runs[i].Load()
+		if s == nil || s.cuts != a.cuts.Load() || index < s.first || index-s.first >= uint64(len(s.entries)) {
+			continue
+		}
+		*log = s.entries[index-s.first]
+		if index-s.first == uint64(len(s.entries)-1) {
+			a.runs[i].CompareAndSwap(s, nil)
+		}
+		return true
 	}
-	*log = s.entries[index-s.first]
-	return true
+	return false
+}
+
+// keep adds a run whose first entry has been read.
+func (a *readAhead) keep(s *entryRun) {
+	if len(s.entries) == 1 {
+		return
+	}
+	for i := range a.runs {
+		if a.runs[i].CompareAndSwap(nil, s) {
+			return
+		}
+	}
+	a.runs[a.evicted.Add(1)%maxRuns].Store(s)
 }
 
 // fill reads the entry at index from the store, and caches the ones after it. If one of these
@@ -124,7 +148,7 @@ func (a *readAhead) fill(from *engine.Space, index uint64, log *raft.Log) error 
 	switch {
 	case len(s.entries) > 0:
 		*log = s.entries[0]
-		a.read.Store(s)
+		a.keep(s)
 		return nil
 	case failed != nil:
 		return failed
@@ -138,5 +162,7 @@ func (a *readAhead) fill(from *engine.Space, index uint64, log *raft.Log) error 
 // others replace them.
 func (a *readAhead) cut() {
 	a.cuts.Add(1)
-	a.read.Store(nil)
+	for i := range a.runs {
+		a.runs[i].Store(nil)
+	}
 }

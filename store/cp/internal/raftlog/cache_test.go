@@ -79,3 +79,41 @@ func TestLargeEntriesAreKeptUntilTheNextCollection(t *testing.T) {
 		t.Error("after a collection the small one is gone, or the large one is not")
 	}
 }
+
+func TestReadersAtDifferentPlacesKeepTheirRuns(t *testing.T) {
+	e, err := engine.Open(engine.Config{Memory: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	log, _, err := OpenEngine(e, store.GroupID{Keyspace: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const distance = 3 * maxReadAhead
+	var entries []*raft.Log
+	for i := range uint64(maxRuns * distance) {
+		entries = append(entries, &raft.Log{Index: i + 1, Term: 1})
+	}
+	if err := log.StoreLogs(entries); err != nil {
+		t.Fatal(err)
+	}
+	var ahead readAhead
+	fills := 0
+	for step := range uint64(distance) {
+		for reader := range uint64(maxRuns) {
+			var got raft.Log
+			index := 1 + reader*distance + step
+			if !ahead.get(index, &got) {
+				fills++
+				err = ahead.fill(log.(*engineLog).log, index, &got)
+			}
+			if err != nil || got.Index != index {
+				t.Fatalf("entry %d is read as %d: %v", index, got.Index, err)
+			}
+		}
+	}
+	if want := len(entries) / maxReadAhead; fills != want {
+		t.Errorf("the store was read %d times, want %d", fills, want)
+	}
+}

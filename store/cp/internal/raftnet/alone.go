@@ -68,6 +68,9 @@ func (l lonely) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args
 }
 
 func (l lonely) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := l.load(args); err != nil {
+		return err
+	}
 	own, err := ask(l, resp, func(to *raft.AppendEntriesResponse) error {
 		copied := *args // Raft reuses its request
 		return l.network.AppendEntries(id, target, &copied, to)

@@ -77,6 +77,10 @@ type Member interface {
 
 // Log is what a leader's transport needs to know of its log.
 type Log interface {
+	// Load returns the first of the entries of an append: as many as have limit bytes, but at least one.
+	// Raft may have got them without their data, which Load reads. It returns raft.ErrLogNotFound if
+	// one has left the log since.
+	Load(entries []*raft.Log, limit uint64) ([]*raft.Log, error)
 	// Persisted returns that part of a commit index which is on this member's disk.
 	Persisted(commit uint64) uint64
 	// Grown returns a channel that is closed when entries are stored, and the index of the newest
@@ -140,7 +144,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if IsHeartbeat(args) {
 		return t.heartbeat(f, id, target, args, resp)
 	}
-	args.Entries = limitBytes(args.Entries)
+	if err := t.load(args); err != nil {
+		return err
+	}
 	args.LeaderCommitIndex = t.cfg.Log.Persisted(args.LeaderCommitIndex)
 	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
 		process, changed := f.beginAppend(args)
@@ -187,17 +193,13 @@ func (t *Transport) awaitEntries(last uint64, changed <-chan struct{}) {
 	}
 }
 
-// limitBytes returns the first of the entries, as many as fit into a request of limited size, but
-// at least one. Raft limits the number of entries and not their size. It sends the others
-// afterwards.
-func limitBytes(entries []*raft.Log) []*raft.Log {
-	size := 0
-	for i, e := range entries {
-		if size += len(e.Data); size > maxAppendBytes && i > 0 {
-			return entries[:i]
-		}
+// load cuts an append to maxAppendBytes, and reads the data of the entries that remain. Raft sends the
+// others afterwards.
+func (t *Transport) load(args *raft.AppendEntriesRequest) (err error) {
+	if len(args.Entries) > 0 {
+		args.Entries, err = t.cfg.Log.Load(args.Entries, maxAppendBytes)
 	}
-	return entries
+	return err
 }
 
 // EntryID identifies an entry by its data, because its index is not known when it is proposed.

@@ -12,28 +12,6 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-func TestAppendIsCutByBytesAndKeepsOneEntry(t *testing.T) {
-	entry := func(size int) *raft.Log { return &raft.Log{Data: make([]byte, size)} }
-	for _, c := range []struct {
-		sizes []int
-		want  int
-	}{
-		{nil, 0},
-		{[]int{10, 10, 10}, 3},
-		{[]int{3 * maxAppendBytes, 10}, 1},
-		{[]int{maxAppendBytes / 2, maxAppendBytes / 2, 1}, 2},
-		{[]int{10, 3 * maxAppendBytes}, 1},
-	} {
-		var entries []*raft.Log
-		for _, s := range c.sizes {
-			entries = append(entries, entry(s))
-		}
-		if got := len(limitBytes(entries)); got != c.want {
-			t.Errorf("%v: %d entries, want %d", c.sizes, got, c.want)
-		}
-	}
-}
-
 // The log may be cut faster than a snapshot can be sent.
 func TestSnapshotsThatHelpNothingAreReportedAndSlowedDown(t *testing.T) {
 	linktest.Bubble(t, testSnapshotLoop)
