@@ -132,8 +132,14 @@ func (s *source) send() error {
 	}
 	turn := s.turn()
 	var lost <-chan time.Time // fires when it is time to send a snapshot
-	for ctx.Err() == nil {
-		l, err := s.look(cursor, turn.held())
+	for held := turn.held(); ctx.Err() == nil; {
+		if held && !turn.held() {
+			held = false
+			if cursor, err = s.skipConfirmed(cursor); err != nil {
+				return err
+			}
+		}
+		l, err := s.look(cursor, held)
 		if err != nil {
 			return err
 		}
@@ -224,9 +230,21 @@ func (s *source) begin() (uint64, error) {
 	return cursor, sendHello(s.stream, s.life, s.e.tracker.Current().Epoch, v, nil)
 }
 
+// skipConfirmed advances the cursor past the writes that other members have sent during their turn.
+func (s *source) skipConfirmed(cursor uint64) (uint64, error) {
+	v, _, err := s.e.views.Acquire()
+	if err != nil {
+		return 0, err
+	}
+	defer s.e.views.Release(v)
+	next, err := v.CursorOf(s.confirmed())
+	return max(cursor, next), err
+}
+
 // look is the result of reading the log after the cursor.
 type look struct {
 	frame   *logpb.Entries   // to be sent; nil if there is nothing to send
+	writes  []state.Outline  // of the frame; their large values are read only when it is certain that they are sent
 	next    uint64           // the new cursor
 	first   uint64           // position of the frame's first write
 	own     uint64           // position of the last write in the frame that this replica accepted, 0 if there is none
@@ -262,16 +280,19 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 	}
 	l.full = l.next < v.Position
 	if l.own > 0 && !l.full && !s.pace.due { // delay the later writes of other members
-		l.frame.Writes, l.next = l.frame.Writes[:l.upToOwn], l.own
+		l.writes, l.next = l.writes[:l.upToOwn], l.own
 	}
 	switch {
-	case len(l.frame.Writes) == 0:
+	case len(l.writes) == 0:
 		s.pace.due = false
 	case probe != 0, l.own > 0:
 	default:
 		if wait := s.pace.delay(l.first, time.Now()); wait > 0 {
-			l.frame.Writes, l.next, l.later = nil, l.first-1, time.After(wait)
+			l.writes, l.next, l.later = nil, l.first-1, time.After(wait)
 		}
+	}
+	if l.frame.Writes, err = v.Fill(l.writes); err != nil {
+		return look{}, err
 	}
 	switch {
 	case probe != 0:
@@ -285,7 +306,7 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 	return l, nil
 }
 
-// collect adds log entries to the frame. It stops, and sets behind, at the mark of a snapshot or at
+// collect adds log entries to l.writes. It stops, and sets behind, at the mark of a snapshot or at
 // the beginning of the log if the peer lacks writes from before it.
 func (s *source) collect(l *look, v *state.View) error {
 	have, size := s.confirmed(), 0
@@ -294,8 +315,8 @@ func (s *source) collect(l *look, v *state.View) error {
 		return nil
 	}
 	var failed error
-	for position, raw := range v.Entries(l.next+1, &failed) {
-		d, merged, err := codec.NameOf(raw)
+	for position, entry := range v.Outlines(l.next+1, &failed) {
+		d, merged, err := codec.NameOf(entry.Raw)
 		if err != nil {
 			return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
 		}
@@ -304,7 +325,7 @@ func (s *source) collect(l *look, v *state.View) error {
 			break
 		}
 		skip := merged != nil || s.has(have, d) || mutant.M9 && d.Actor != s.e.tracker.Actors.Own()
-		if !skip && len(l.frame.Writes) > 0 && size+len(raw) > frameBytes {
+		if !skip && len(l.writes) > 0 && size+len(entry.Raw) > frameBytes {
 			break
 		}
 		l.next++
@@ -313,15 +334,15 @@ func (s *source) collect(l *look, v *state.View) error {
 			s.pace.due = s.pace.due && (merged != nil || d.Actor == s.author)
 			continue
 		}
-		if len(l.frame.Writes) == 0 {
+		if len(l.writes) == 0 {
 			l.first = l.next
 		}
-		size += len(raw)
-		l.frame.Writes = append(l.frame.Writes, raw)
+		size += len(entry.Raw)
+		l.writes = append(l.writes, entry)
 		if d.Actor == s.life {
-			l.own, l.upToOwn = l.next, len(l.frame.Writes)
+			l.own, l.upToOwn = l.next, len(l.writes)
 		}
-		if len(l.frame.Writes) == frameEntries {
+		if len(l.writes) == frameEntries {
 			break
 		}
 	}

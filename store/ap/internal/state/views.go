@@ -276,6 +276,56 @@ func (v *View) Entries(from uint64, failed *error) iter.Seq2[uint64, []byte] {
 	}
 }
 
+// Outline is an entry of the log whose large value may not have been read.
+type Outline struct {
+	Raw    []byte // the entry; if linked is set, with zeros in place of the value
+	linked []byte // the stored row, if it links to the value
+}
+
+// Outlines is like Entries, but reads no large values. Fill returns the entries that the caller needs.
+func (v *View) Outlines(from uint64, failed *error) iter.Seq2[uint64, Outline] {
+	return func(yield func(uint64, Outline) bool) {
+		if recent, all := v.recently(from); all {
+			for _, l := range recent {
+				if !yield(l.position, Outline{Raw: l.raw}) {
+					return
+				}
+			}
+			return
+		}
+		for key, row := range v.snap.Scan(numbered(rowLog, from), []byte{rowLog + 1}, failed) {
+			row = slices.Clone(row)
+			raw, links, err := engine.Hollow(row)
+			if err != nil {
+				*failed = err
+				return
+			}
+			o := Outline{Raw: raw}
+			if len(links) > 0 {
+				o.linked = row
+			}
+			if !yield(binary.BigEndian.Uint64(key[1:]), o) {
+				return
+			}
+		}
+	}
+}
+
+// Fill returns the whole entries for outlines of this view. The caller must not change the bytes.
+func (v *View) Fill(outlines []Outline) (entries [][]byte, err error) {
+	entries = make([][]byte, len(outlines))
+	for i, o := range outlines {
+		entries[i] = o.Raw
+		if o.linked == nil {
+			continue
+		}
+		if entries[i], err = v.snap.Expand(o.linked); err != nil {
+			return nil, err
+		}
+	}
+	return entries, nil
+}
+
 // siblingsRow returns the siblings row of the entry at a position, or nil if there is none.
 func (v *View) siblingsRow(position uint64) ([]byte, error) {
 	if recent, all := v.recently(position); all && len(recent) > 0 {
