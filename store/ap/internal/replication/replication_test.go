@@ -279,6 +279,31 @@ func TestPartsOfARowAreLimited(t *testing.T) {
 	}
 }
 
+func TestSecondSnapshotIsRefusedBeforeAnyRow(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		n1, n2 := start(t, "n1", "n1", "n2"), start(t, "n2", "n1", "n2")
+		put(t, n1, "k", "v")
+		var out recorder
+		sender := &source{e: New(n1, Config{Sent: func(string, int, time.Duration) {}}), stream: &out}
+		if _, err := sender.snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		frame, err := decodeFrame(out.frames[0])
+		if err != nil || len(frame.GetSnapshot().GetRows()) > 0 {
+			t.Fatalf("the first frame is %v: %v", frame, err)
+		}
+
+		first, second := &puller{e: New(n2, Config{})}, &puller{e: New(n2, Config{})}
+		defer first.dropSnapshot()
+		if err := first.takeSnapshot(frame.GetSnapshot()); err != nil {
+			t.Fatal(err)
+		}
+		if second.takeSnapshot(frame.GetSnapshot()) == nil {
+			t.Error("a second snapshot is accepted during the first")
+		}
+	})
+}
+
 func TestSlowSnapshotIsNotSilent(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		var out recorder

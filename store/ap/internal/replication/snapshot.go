@@ -51,6 +51,11 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 		add = out.addInParts
 	}
 	have := s.confirmed()
+	// The first piece has no rows. A peer that is merging the snapshot of another member then ends the
+	// stream before much has been read for it.
+	if err := out.send(); err != nil {
+		return 0, err
+	}
 	var failed error
 	for key, row := range v.Rows(scan.Range{})(&failed) {
 		if ctx.Err() != nil {
