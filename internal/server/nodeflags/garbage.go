@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/server/node"
+	_ "github.com/dialkv/dialkv/internal/sys/malloc" // HeapLimit assumes that malloc wastes little memory
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
