@@ -9,9 +9,7 @@
 
 x-node: &node
   image: dialkv
-  build:
-    context: ../..
-    dockerfile: deploy/container/Containerfile
+  pull_policy: never # n1 builds the image
   environment:
     KV_LISTEN: ":7400"
     KV_GOSSIP: ":7401"
@@ -24,12 +22,15 @@ x-node: &node
     interval: 10s
     timeout: 6s
     start_period: 30s
-  restart: on-failure
+  restart: unless-stopped # on-failure would not start the nodes after a reboot
   stop_grace_period: 60s # a node hands over what it leads before it ends
 
 services:
   n1:
     <<: *node
+    build:
+      context: ../..
+      dockerfile: deploy/container/Containerfile
     command: [--id=n1, --advertise=n1, "--join=n2:7400,n3:7400"]
     volumes: ["n1:/var/lib/dialkv"]
   n2:

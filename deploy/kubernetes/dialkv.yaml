@@ -1,8 +1,21 @@
 # Three nodes. first-start.yaml says how to create the cluster; later changes need only this file.
 #
 # A node that lost its volume is refused under its old name, because it may have forgotten a vote.
-# To replace it: kvctl cluster remove dialkv-1 --dead, give it another id in the ConfigMap below,
-# and delete its claim data-dialkv-1 and its pod.
+# To replace the node of the pod dialkv-1, change its id in the ConfigMap below to a name that was
+# never used, such as dialkv-1b. Then:
+#
+#   kvctl cluster remove dialkv-1 --dead
+#
+#   # Only with --certs. A certificate names the id, and the Secret keeps the name of the pod.
+#   kvctl cert node dialkv-1b --ca ca --out dialkv-1b
+#   kubectl delete secret dialkv-1
+#   kubectl create secret generic dialkv-1 --from-file dialkv-1b
+#
+#   kubectl apply -f dialkv.yaml
+#   kubectl delete pvc data-dialkv-1 --wait=false   # the claim remains until its pod is deleted
+#   kubectl delete pod dialkv-1
+#
+# If the new pod stays Pending because its claim is gone, delete the pod again.
 
 apiVersion: v1
 kind: ConfigMap

@@ -88,6 +88,31 @@ func TestServicesOfComposeHaveValidSettings(t *testing.T) {
 	}
 }
 
+func TestComposeBuildsOnceAndRestartsAfterAReboot(t *testing.T) {
+	var file struct {
+		Services map[string]struct {
+			Build      any
+			Restart    string
+			PullPolicy string `yaml:"pull_policy"`
+		}
+	}
+	if err := yaml.Unmarshal([]byte(read(t, "container/compose.yaml")), &file); err != nil {
+		t.Fatal(err)
+	}
+	builds := 0
+	for name, service := range file.Services {
+		if service.Build != nil {
+			builds++
+		}
+		if service.Restart != "unless-stopped" || service.PullPolicy != "never" {
+			t.Errorf("%s: %+v", name, service)
+		}
+	}
+	if builds != 1 {
+		t.Errorf("%d services build the image, want 1", builds)
+	}
+}
+
 // Go ends with status 2 after a panic, and after the SIGABRT of systemd's watchdog.
 func TestServiceOfSystemdRestartsAfterAPanic(t *testing.T) {
 	_, rest, _ := strings.Cut(read(t, "systemd/dialkv.service"), "\nRestartPreventExitStatus=")
