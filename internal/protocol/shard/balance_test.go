@@ -171,12 +171,13 @@ func TestBalanceLeavesRepairsAlone(t *testing.T) {
 }
 
 func TestCalledOffRelocationKeepsTheOldMember(t *testing.T) {
-	for mode, want := range map[store.Mode]string{store.CP: "[n1 n2 n3] {[n3] [n3] 2}", store.AP: "[n1 n2] {[] [] 2}"} {
+	for mode, want := range map[store.Mode]string{store.CP: "[n1 n2 n3] [n3] [n3] 2", store.AP: "[n1 n2] [] [] 2"} {
 		top := cluster(Member, Member, Member)
 		top.Keyspaces = []Keyspace{keyspace(2, Move{Joining: []string{"n3"}, Leaving: []string{"n1"}, Changes: 1}, "n1", "n2", "n3")}
 		top.Keyspaces[0].Mode = mode
-		if step := Relocating(top)[0].CallOff(); fmt.Sprint(step.Members, step.Move) != want {
-			t.Errorf("%s: %v %v, want %s", mode, step.Members, step.Move, want)
+		step := Relocating(top)[0].CallOff()
+		if got := fmt.Sprint(step.Members, step.Move.Joining, step.Move.Leaving, step.Move.Changes); got != want {
+			t.Errorf("%v: %s, want %s", mode, got, want)
 		}
 	}
 }

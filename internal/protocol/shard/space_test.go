@@ -55,21 +55,21 @@ func TestRepairWaitsForSpace(t *testing.T) {
 		first     State
 		replicas  int
 		room      map[string]uint64
-		move      string // "": no step
+		move      string // the joining and the leaving members; "" if there is no step
 		shortages []Shortage
 	}{
 		"a removal takes the node with room": {
-			first: Leaving, replicas: 2, room: map[string]uint64{"n3": 300, "n4": 301}, move: "{[n4] [n1] 1}",
+			first: Leaving, replicas: 2, room: map[string]uint64{"n3": 300, "n4": 301}, move: "[n4] [n1]",
 		},
 		"a node that reports no disk has room": {
-			first: Leaving, replicas: 2, room: map[string]uint64{"n3": 0}, move: "{[n4] [n1] 1}",
+			first: Leaving, replicas: 2, room: map[string]uint64{"n3": 0}, move: "[n4] [n1]",
 		},
 		"a leaving member stays": {
 			first: Leaving, replicas: 2, room: map[string]uint64{"n3": 200, "n4": 0},
 			shortages: []Shortage{{Node: "n3", Replicas: 1, Bytes: 101, Leaving: "n1"}},
 		},
 		"a dead member goes": {
-			first: Dead, replicas: 2, room: map[string]uint64{"n3": 0, "n4": 0}, move: "{[] [n1] 1}",
+			first: Dead, replicas: 2, room: map[string]uint64{"n3": 0, "n4": 0}, move: "[] [n1]",
 			shortages: []Shortage{{Node: "n3", Replicas: 1, Bytes: 301, Keyspace: "k"}},
 		},
 		"a further replica waits": {
@@ -83,7 +83,7 @@ func TestRepairWaitsForSpace(t *testing.T) {
 			top.Space = Space{Room: c.room, Sizes: map[store.GroupID]uint64{{Keyspace: 2}: 100}}
 			var move string
 			for _, step := range Repair(top, everybody) {
-				move += fmt.Sprint(step.Move)
+				move += fmt.Sprint(step.Move.Joining, step.Move.Leaving)
 			}
 			if got := RepairShortages(top); move != c.move || !slices.Equal(got, c.shortages) {
 				t.Errorf("move %q and shortages %+v, want %q and %+v", move, got, c.move, c.shortages)
