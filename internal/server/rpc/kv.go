@@ -259,7 +259,7 @@ func shrink(answer any, why error) {
 	case *protocol.ReadAnswer:
 		e := *store.AsError(why)
 		e.Op, e.Node, e.Group = "read", a.Proof.Node, a.Group
-		e.Try = "a client of this release, or a put with the context of a scan without values"
+		e.Try = "a newer client, or a put with the context of a scan without values"
 		*a = protocol.ReadAnswer{Envelope: protocol.Envelope{Error: protocol.ToError(&e), Mode: a.Mode, Group: a.Group}}
 	case *protocol.WriteAnswer:
 		if a.GetError() == nil {
