@@ -2,6 +2,7 @@ package operatortest
 
 import (
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"regexp"
 	"slices"
@@ -46,8 +47,7 @@ func (w *world) followAdvice(r *rand.Rand) {
 			return
 		}
 		if steps == maxSteps || time.Since(last) > maxWait {
-			w.t.Fatalf("the advice leads nowhere after %d steps:\n%s%s%s", steps, w.execute([]string{"doctor"}).out,
-				w.execute([]string{"cluster", "status"}).out, w.execute([]string{"cluster", "balance", "plan"}).out)
+			w.giveUp(steps)
 		}
 		tried := make(map[string]bool)
 		for _, f := range d.Findings {
@@ -60,9 +60,19 @@ func (w *world) followAdvice(r *rand.Rand) {
 	}
 }
 
+// giveUp fails the seed, unless the accidents have left nothing to repair.
+func (w *world) giveUp(steps int) {
+	var state strings.Builder
+	for _, command := range []string{"doctor", "cluster status", "cluster balance plan"} {
+		state.WriteString(w.execute(strings.Fields(command)).out)
+	}
+	w.withPower(func() { w.stopAndPlan() })
+	w.t.Fatalf("the advice leads nowhere after %d steps:\n%s", steps, &state)
+}
+
 // advicePattern matches the steps that an advice can name. Commands that only show something are left out.
 var advicePattern = regexp.MustCompile(`bring back|bring the other nodes back|restart the others|make room|` +
-	`kvctl (node restart n\d+|cluster (add|recover|upgrade|balance resume|remove n\d+ --(dead|cancel))|` +
+	`kvctl (node restart n\d+|cluster (add|recover|upgrade|balance resume|remove n\d+ --dead|remove --cancel)|` +
 	`keyspace (alter \S+ --replicas \d+|recover [\w-]+( --from FILE| --empty)?))`)
 
 // follow takes the first step of an advice that is possible and succeeds, and reports whether there is one. Of two
@@ -138,31 +148,34 @@ func (w *world) makeRoom() bool {
 }
 
 // recoverCluster does what kvctl cluster recover does, which needs directories on a real disk. It stops the
-// remaining nodes, applies the plan, and starts them. It ends the test if none of them has the catalog.
+// remaining nodes, applies the plan, and starts them.
 func (w *world) recoverCluster() {
 	unheld := w.unheldWrites()
-	var left, members []string
-	var plans []node.GroupPlan
-	var err error
 	w.withPower(func() {
-		left = slices.DeleteFunc(w.remaining(), w.wasRemoved)
-		for _, name := range left {
-			_ = w.cluster.Stop(w.t.Context(), name) // it may be down already
-			if _, err := w.cluster.PlanRecovery(name); err == nil {
-				members = append(members, name) // others have never joined
-			}
-		}
-		if plans, err = w.cluster.PlanRecovery(members...); err == nil {
-			err = w.cluster.Recover(members...)
-		}
+		members, plans := w.stopAndPlan()
+		w.logf("$ kvctl cluster recover %s --yes: %+v", strings.Join(members, " "), plans)
+		must(w.t, w.cluster.Recover(members...))
+		w.ledger.forgiveForced(unheld, plans)
 	})
-	must(w.t, err)
-	w.logf("$ kvctl cluster recover %s --yes: %+v", strings.Join(members, " "), plans)
-	if len(plans) == 0 || plans[0].Group != store.CatalogGroup || plans[0].Lost {
-		w.t.Skip("all nodes that had the catalog are lost")
-	}
-	w.ledger.forgiveForced(unheld, plans)
-	for _, name := range left {
+	for _, name := range w.stopped() {
 		w.restart(name)
 	}
+}
+
+// stopAndPlan stops the remaining nodes. It returns those that are members, and the plan of a recovery from them.
+// It skips the seed if none of them has the catalog: only a new cluster and a backup help then.
+func (w *world) stopAndPlan() (members []string, plans []node.GroupPlan) {
+	for _, name := range slices.DeleteFunc(w.remaining(), w.wasRemoved) {
+		_ = w.cluster.Stop(w.t.Context(), name) // it may be down already
+		if _, err := w.cluster.PlanRecovery(name); !errors.Is(err, store.Invalid) {
+			members = append(members, name) // the others have never joined
+		}
+	}
+	plans, err := w.cluster.PlanRecovery(members...)
+	must(w.t, err)
+	hasCatalog := len(plans) > 0 && plans[0].Group == store.CatalogGroup && !plans[0].Lost
+	if !hasCatalog && slices.ContainsFunc(w.cluster.Nodes(), w.isGone) {
+		w.t.Skip("all nodes that had the catalog are lost")
+	}
+	return members, plans
 }

@@ -38,6 +38,7 @@ type world struct {
 	late  sync.WaitGroup
 
 	mu       sync.Mutex
+	joined   []string
 	gone     map[string]bool // machines that the operator cannot bring back
 	small    string          // the node that was added with a small disk, if any
 	enlarged bool            // the operator has made room on it
@@ -56,7 +57,10 @@ func newWorld(t *testing.T, seed uint64, r *rand.Rand) *world {
 	}
 	cluster, err := localcluster.NewMemory(t.Context(), cfg)
 	must(t, err)
-	w := &world{t: t, cluster: cluster, began: time.Now(), power: make(chan struct{}, 1), gone: map[string]bool{}, added: cfg.Nodes}
+	w := &world{
+		t: t, cluster: cluster, began: time.Now(), power: make(chan struct{}, 1),
+		joined: cluster.Nodes(), gone: map[string]bool{}, added: cfg.Nodes,
+	}
 	t.Cleanup(func() {
 		w.late.Wait()
 		_ = cluster.Close() // it reports the nodes that have ended because they were removed
@@ -113,6 +117,11 @@ func (w *world) kvctl(format string, args ...any) result {
 	announced := w.expectLosses(words)
 	r := w.execute(words)
 	announced(r)
+	if r.err == nil && words[1] == "add" {
+		w.mu.Lock()
+		w.joined = append(w.joined, words[2])
+		w.mu.Unlock()
+	}
 	if r.err != nil {
 		w.logf("  %s: %v; try: %s", line, r.err, store.AsError(r.err).Try)
 	} else {
@@ -159,6 +168,13 @@ func (w *world) isGone(node string) bool {
 // remaining returns the nodes whose machines are not gone.
 func (w *world) remaining() []string { return slices.DeleteFunc(w.cluster.Nodes(), w.isGone) }
 
+// hasJoined reports whether the node is one of the first ones, or the command that added it has succeeded.
+func (w *world) hasJoined(node string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Contains(w.joined, node)
+}
+
 func (w *world) runs(node string) bool { return w.cluster.Ended(node) == nil }
 
 // wasRemoved reports whether the node has ended because the cluster refuses it.
@@ -176,10 +192,11 @@ func (w *world) kill(node string) {
 	})
 }
 
-// lose destroys the machine of a node, unless it is the last one.
+// lose destroys the machine of a node, unless it is the last one that is known to be a member.
 func (w *world) lose(node string) (lost bool) {
 	w.withPower(func() {
-		if len(w.remaining()) < 2 || w.isGone(node) {
+		isOtherMember := func(other string) bool { return other != node && w.hasJoined(other) && !w.wasRemoved(other) }
+		if w.isGone(node) || !slices.ContainsFunc(w.remaining(), isOtherMember) {
 			return
 		}
 		w.logf("%s is lost", node)

@@ -184,7 +184,7 @@ func dataOf(name string) string { return "/" + name }
 // open opens a node on a disk, with an endpoint of the network, and runs it.
 func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoint *link.Endpoint, seeds []string) (*running, error) {
 	cfg := node.Config{
-		Node: name, Data: dataOf(name), Expect: len(m.Nodes()), AllowFaults: true, Join: seeds, OldFormat: m.cfg.OldFormat,
+		Node: name, Data: dataOf(name), Expect: m.cfg.Nodes, AllowFaults: true, Join: seeds, OldFormat: m.cfg.OldFormat,
 		Network: node.Network{Endpoint: endpoint, DialSeed: m.net.DialClient},
 		Storage: m.cfg.Storage,
 		Timing:  m.cfg.Timing, Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,

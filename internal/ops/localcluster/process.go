@@ -107,7 +107,10 @@ func (e Entry) spawn(command []string, p *Process) error {
 		command = append([]string{"ip", "netns", "exec", p.Netns}, command...)
 	}
 	args := append(command[1:len(command):len(command)],
-		"--id", p.ID, "--data", e.data(p.ID), "--listen", p.Listen, "--gossip", p.Gossip, "--admin", p.Admin, "--expect", strconv.Itoa(len(e.Nodes)))
+		"--id", p.ID, "--data", e.data(p.ID), "--listen", p.Listen, "--gossip", p.Gossip, "--admin", p.Admin)
+	if !e.Founded { // later the list may have a node that has never joined
+		args = append(args, "--expect", strconv.Itoa(len(e.Nodes)))
+	}
 	args = append(args, p.protocolFlags()...)
 	if !e.Bare {
 		args = append(args, "--allow-faults")

@@ -147,23 +147,29 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 			leaving = append(leaving, name)
 		}
 	}
-	if len(without(joining, leaving)) == 0 && len(target) < k.Replicas {
+	stranded := !slices.ContainsFunc(target, p.stays)
+	if len(without(joining, leaving)) == 0 && (len(target) < k.Replicas || stranded) {
 		if name, ok := p.choose(k, s, step.Members, target); ok {
 			step.Members, joining = append(step.Members, name), append(joining, name)
 		} else if len(p.outsiders(step.Members)) > 0 {
-			leaving = p.waitForSpace(joining, leaving)
+			leaving = p.keepServing(joining, leaving) // until one of them has room
 		}
 	}
 	if !slices.ContainsFunc(without(step.Members, leaving), p.stays) && !mutant.RemoveLastCopy {
-		leaving = slices.DeleteFunc(leaving, func(name string) bool {
-			return p.state(name) == Leaving && !slices.Contains(joining, name)
-		})
+		leaving = p.keepServing(joining, leaving)
 	}
 	if slices.Equal(step.Members, k.Members(s)) && slices.Equal(joining, k.Move(s).Joining) && slices.Equal(leaving, k.Move(s).Leaving) {
 		return Step{}, false
 	}
 	step.Move = Move{Joining: joining, Leaving: leaving, Changes: step.Move.Changes + 1}
 	return step, true
+}
+
+// keepServing returns the leaving members without those that still serve on a leaving node.
+func (p *planner) keepServing(joining, leaving []string) []string {
+	return slices.DeleteFunc(leaving, func(name string) bool {
+		return p.state(name) == Leaving && !slices.Contains(joining, name)
+	})
 }
 
 // recall returns the leaving members without one that can stay, if the group would have too few without it.

@@ -66,6 +66,17 @@ func TestRepairPlansOneChangeOfAGroup(t *testing.T) {
 			k:       keyspace(3, Move{Joining: []string{"n4"}, Leaving: []string{"n2"}}, "n1", "n2", "n3", "n4"),
 			members: []string{"n1", "n2", "n3", "n4"}, joining: []string{"n4"}, leaving: []string{"n4"},
 		},
+		"no node stays": {states: []State{Leaving, Leaving}, k: keyspace(2, Move{}, "n1", "n2")},
+		"the only node that was to stay is lost": {
+			states:  []State{Leaving, Dead},
+			k:       keyspace(1, Move{Joining: []string{"n2"}, Leaving: []string{"n1"}}, "n1", "n2"),
+			members: []string{"n1", "n2"}, joining: []string{"n2"}, leaving: []string{"n2"},
+		},
+		"enough members, but none stays": {
+			states: []State{Leaving, Leaving, 0}, k: keyspace(1, Move{}, "n1", "n2"),
+			members: []string{"n1", "n2", "n3"}, joining: []string{"n3"}, leaving: []string{"n1"},
+		},
+		"its recovery is not finished": {states: []State{0, 0, 0}, k: keyspace(3, Move{Recovering: true}, "n1")},
 		"one too many": {
 			states: []State{0, 0, 0}, down: "n2", k: keyspace(2, Move{}, "n1", "n2", "n3"),
 			members: []string{"n1", "n2", "n3"}, leaving: []string{"n2"},

@@ -50,14 +50,6 @@ func (l *layout) withRoom(nodes []int, id store.GroupID) []int {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return !l.room.fits(l.nodes[n].Name, id) })
 }
 
-// waitForSpace returns the leaving members without those that still serve on a leaving node. These stay
-// until another node has room for their replica.
-func (p *planner) waitForSpace(joining, leaving []string) []string {
-	return slices.DeleteFunc(leaving, func(name string) bool {
-		return p.state(name) == Leaving && !slices.Contains(joining, name)
-	})
-}
-
 // Shortage describes replicas that a node would get if it had room for them.
 type Shortage struct {
 	Node     string

@@ -123,7 +123,8 @@ func (d *Diagnosis) node(e Examination, i int) {
 		if slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }) {
 			try = "free space there; nothing that it acknowledged is lost"
 		}
-		say(Fault, fmt.Sprintf("%s answers but does not serve: %s", n.ID, firstReasons(n.Reasons)), try)
+		reasons, advice := splitAdvice(n.Reasons)
+		say(Fault, fmt.Sprintf("%s answers but does not serve: %s", n.ID, firstReasons(reasons)), cmp.Or(advice, try))
 	case "paused":
 		say(Fault, n.ID+" is paused: its process was stopped, and has not ended", "kvctl node resume "+n.ID)
 	case "unreachable":
@@ -175,6 +176,15 @@ func (d *Diagnosis) node(e Examination, i int) {
 		d.leaderLosses(e, n.ID, e.Metrics[i])
 		d.staleness(e, n.ID, e.Metrics[i])
 	}
+}
+
+// splitAdvice returns the reasons of a node without the advice that some of them end with, and the first advice.
+func splitAdvice(reasons []string) (plain []string, advice string) {
+	for _, r := range reasons {
+		reason, try, _ := strings.Cut(r, "; try: ")
+		plain, advice = append(plain, reason), cmp.Or(advice, try)
+	}
+	return plain, advice
 }
 
 // firstReasons joins the first few reasons of a node, which may have one for each of its groups.
@@ -273,7 +283,7 @@ func (d *Diagnosis) removal(e Examination, n clusterstate.Node) {
 		f.Try += "; kvctl cluster remove " + n.ID + " --cancel lets it stay"
 		if e.staying() == 0 {
 			f.What += ", and no node stays that could take its replicas"
-			f.Try = "kvctl cluster add, or kvctl cluster remove " + n.ID + " --cancel"
+			f.Try = "kvctl cluster add, or kvctl cluster remove --cancel"
 		}
 	}
 	d.add(f)

@@ -48,6 +48,24 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"one without a quorum": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, []string{"a"}
 		}, doctor.Fault, "n1 has lost its quorum: a", "heal the cut"},
+		"one whose replica says what to do": {func(e *doctor.Examination) {
+			e.Nodes[0].State, e.Nodes[0].Reasons = "starting", []string{"a", "b; try: c"}
+		}, doctor.Fault, "does not serve: a; b", "c"},
+		"one that waits for space, and so names no release": {func(e *doctor.Examination) {
+			e.Nodes[0].State, e.Nodes[0].Status, e.Nodes[1].Status.Users = "starting", new(kvpb.StatusResponse), true
+			e.Nodes[1].Status.Rights, e.Nodes[2].Status.Rights = true, true
+		}, doctor.Fault, "n1 answers but does not serve", "wait"},
+		"one that is being removed": {func(e *doctor.Examination) {
+			e.Nodes[1].Removal, e.Nodes[1].Drained = "leaving", true
+		}, doctor.Warning, "n2 is being removed", "--cancel"},
+		"one that was removed": {func(e *doctor.Examination) {
+			e.Nodes[2].State, e.Nodes[2].Status, e.Nodes[2].Removal = "down", nil, "removed"
+		}, doctor.Warning, "n3 is no member", "remove n3 --dead"},
+		"a lost group":  {func(e *doctor.Examination) { carts(e).Lost = true }, doctor.Fault, "carts group 3/0: lost", "keyspace recover carts"},
+		"too few nodes": {func(e *doctor.Examination) { e.Keyspaces[0].Replicas = 4 }, doctor.Warning, "should have 4 replicas", "cluster add"},
+		"a pause that holds moves back": {func(e *doctor.Examination) {
+			e.Balancing = clusterstate.Balancing{Paused: true, Planned: 2}
+		}, doctor.Warning, "balancing is paused", "resume"},
 		"one that has to say a lot": {func(e *doctor.Examination) { e.Nodes[0].Reasons = []string{"its clock is wrong"} }, doctor.Warning, "n1 reports: its clock is wrong", "status"},
 		"one that gave another up":  {func(e *doctor.Examination) { e.Nodes[0].Status.OpenCircuits = []string{"n2", "n3"} }, doctor.Warning, "n1 sends no calls to n2 and n3", "by itself"},
 		"one that is drained":       {func(e *doctor.Examination) { e.Nodes[1].Drained = true }, doctor.Warning, "n2 is drained", "restart n2"},

@@ -3,6 +3,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -277,11 +278,12 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 	var dead, cancel bool
 	var patience time.Duration
 	cmd := &cobra.Command{
-		Use: "remove NODE [--dead | --cancel]", Short: "remove a node permanently", Args: cli.RangeArgs(1, 1),
+		Use: "remove NODE [--dead] | [NODE] --cancel", Short: "remove a node permanently", Args: cli.RangeArgs(0, 1),
 		Long: "Remove a node. Its leaderships and its replicas move to other nodes first; then its process\n" +
 			"ends. Its name and its data directory cannot be used again. With --dead nothing waits for the\n" +
 			"node, and the ap writes that only it holds are lost. A removal is refused if a group would lose\n" +
-			"its majority or its only copy. Until the node is out, --cancel lets it stay, except after --dead.",
+			"its majority or its only copy. Until the node is out, --cancel lets it stay, except after --dead.\n" +
+			"Without NODE it cancels all removals at once.",
 		Example: `  kvctl cluster remove n2
   kvctl cluster remove n2 --cancel
   kvctl cluster remove n2 --dead`,
@@ -289,9 +291,12 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 			if dead && cancel {
 				return cli.Invalid("--dead and --cancel exclude each other", "only one of them")
 			}
+			if len(args) == 0 && !cancel {
+				return cli.Invalid("a node must be given", "kvctl cluster remove n2")
+			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
 				if cancel {
-					return cs.cancelRemoval(ctx, c, args[0])
+					return cs.cancelRemoval(ctx, c, strings.Join(args, ""))
 				}
 				moved, err := c.Remove(ctx, args[0], dead, func(step string) { cs.ui.Progress("%s", step) })
 				if err != nil {
@@ -308,6 +313,7 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 	return cmd
 }
 
+// cancelRemoval cancels the removal of a node, or all removals if node is empty.
 func (cs *Commands) cancelRemoval(ctx context.Context, c localcluster.Cluster, node string) error {
 	err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
 		_, err := admin.CancelRemoval(ctx, &kvpb.CancelRemovalRequest{Node: node})
@@ -322,8 +328,8 @@ func (cs *Commands) cancelRemoval(ctx context.Context, c localcluster.Cluster, n
 	if err != nil {
 		return err
 	}
-	return cs.ui.Show(map[string]string{"stays": node}, func() {
-		fmt.Fprintf(cs.ui.Out, "%s %s stays in the cluster\n", cs.ui.Green("✓"), node)
+	return cs.ui.Show(map[string]string{"canceled": cmp.Or(node, "*")}, func() {
+		fmt.Fprintf(cs.ui.Out, "%s %s stays in the cluster\n", cs.ui.Green("✓"), cmp.Or(node, "every node that was leaving"))
 	})
 }
 

@@ -30,15 +30,16 @@ func (a *Server) RemoveNode(ctx context.Context, r *kvpb.RemoveNodeRequest) (*kv
 		state = shard.Dead
 	}
 	var before shard.Topology
-	err := a.decideState(ctx, r.Node, func(t shard.Topology, now shard.State) error {
+	err := a.decideStates(ctx, func(t shard.Topology) error {
 		before = t
-		if now >= state {
-			return nil
+		node, err := a.findNode(t, r.Node)
+		if err != nil || node.State >= state {
+			return err
 		}
 		if err := a.mayLeave(ctx, t, r); err != nil {
 			return err
 		}
-		return a.cfg.Catalog.SetState(ctx, t.Revision, r.Node, state)
+		return a.cfg.Catalog.SetState(ctx, t.Revision, state, node)
 	})
 	if err != nil {
 		return nil, err
@@ -46,30 +47,35 @@ func (a *Server) RemoveNode(ctx context.Context, r *kvpb.RemoveNodeRequest) (*kv
 	return a.awaitRemoved(ctx, before, r.Node)
 }
 
-// CancelRemoval makes a node a member again that is being removed. It does nothing for a member. The replicas
-// that have moved already return by balancing.
+// CancelRemoval makes a leaving node a member again or, if the request names none, all of them. It does nothing for
+// a member. The replicas that have moved already return by balancing.
 func (a *Server) CancelRemoval(ctx context.Context, r *kvpb.CancelRemovalRequest) (*kvpb.CancelRemovalResponse, error) {
-	err := a.decideState(ctx, r.Node, func(t shard.Topology, now shard.State) error {
-		switch now {
-		case shard.Member:
+	err := a.decideStates(ctx, func(t shard.Topology) error {
+		nodes := slices.Clone(t.Nodes)
+		if r.GetNode() != "" {
+			node, err := a.findNode(t, r.GetNode())
+			if err != nil {
+				return err
+			}
+			if node.State >= shard.Dead {
+				return &store.Error{
+					Code: store.Invalid, Op: "remove", Node: node.Name, Try: "kvctl cluster add",
+					Msg: node.Name + " is out or was declared dead, which cannot be undone",
+				}
+			}
+			nodes = []shard.Node{node}
+		}
+		nodes = slices.DeleteFunc(nodes, func(n shard.Node) bool { return n.State != shard.Leaving })
+		if len(nodes) == 0 {
 			return nil
-		case shard.Leaving:
-			return a.cfg.Catalog.SetState(ctx, t.Revision, r.Node, shard.Member)
 		}
-		return &store.Error{
-			Code: store.Invalid, Op: "remove", Node: r.Node, Try: "kvctl cluster add",
-			Msg: r.Node + " is out or was declared dead, which cannot be undone",
-		}
+		return a.cfg.Catalog.SetState(ctx, t.Revision, shard.Member, nodes...)
 	})
 	return new(kvpb.CancelRemovalResponse), err
 }
 
-// decideState calls decide with the current catalog and the state of a node in it. It begins again if decide
-// returns Conflict.
-func (a *Server) decideState(ctx context.Context, node string, decide func(shard.Topology, shard.State) error) error {
-	if err := store.CheckName("node", node); err != nil {
-		return err
-	}
+// decideStates calls decide with the current catalog, and again if it returns Conflict.
+func (a *Server) decideStates(ctx context.Context, decide func(shard.Topology) error) error {
 	for {
 		if !a.cfg.Catalog.Sync(ctx) {
 			return &store.Error{
@@ -77,20 +83,28 @@ func (a *Server) decideState(ctx context.Context, node string, decide func(shard
 				Msg: "the catalog's majority cannot be reached from here; nothing was changed",
 			}
 		}
-		t := a.cfg.Catalog.Topology()
-		known, ok := t.ByName(node)
-		if a.cfg.Catalog.Removed(node) {
-			known.State = shard.Removed
-		} else if !ok {
-			return &store.Error{
-				Code: store.NotFound, Op: "remove", Msg: fmt.Sprintf("the cluster has no node %q", node),
-				Try: "one of " + strings.Join(catalog.NodeNames(t), ", "),
-			}
-		}
-		if err := decide(t, known.State); !errors.Is(err, store.Conflict) {
+		if err := decide(a.cfg.Catalog.Topology()); !errors.Is(err, store.Conflict) {
 			return err
 		}
 	}
+}
+
+// findNode returns a node of t, or one that was removed.
+func (a *Server) findNode(t shard.Topology, name string) (shard.Node, error) {
+	if err := store.CheckName("node", name); err != nil {
+		return shard.Node{}, err
+	}
+	if a.cfg.Catalog.Removed(name) {
+		return shard.Node{Name: name, State: shard.Removed}, nil
+	}
+	node, ok := t.ByName(name)
+	if !ok {
+		return node, &store.Error{
+			Code: store.NotFound, Op: "remove", Msg: fmt.Sprintf("the cluster has no node %q", name),
+			Try: "one of " + strings.Join(catalog.NodeNames(t), ", "),
+		}
+	}
+	return node, nil
 }
 
 // electionWait is how long a removal waits for groups that are electing a leader, for example

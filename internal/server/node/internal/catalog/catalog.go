@@ -37,7 +37,7 @@ const (
 	namesKey       = "keyspace-names"
 	gossipKey      = "gossip-keys"
 	stepKey        = "format"
-	statesKey      = "node-states"
+	statesKey      = "node-states" // is written with each change of a node's state
 	pausedKey      = "balancing-paused"
 	restoredPrefix = "restored/"
 	lastBackupKey  = "last-backup"

@@ -94,38 +94,29 @@ func retryable(err error) error {
 	return err
 }
 
-// SetState changes the state of a node. seen is the revision of the catalog on which the caller has decided.
+// SetState changes the state of nodes. seen is the revision of the catalog on which the caller has decided.
 // If the state of any node has changed since, SetState changes nothing and returns Conflict. So of two removals
 // that are safe only alone, one is decided again.
-func (c *Catalog) SetState(ctx context.Context, seen uint64, name string, state shard.State) error {
-	n, revision, err := c.node(ctx, name)
-	if err != nil {
-		return err
+func (c *Catalog) SetState(ctx context.Context, seen uint64, state shard.State, nodes ...shard.Node) error {
+	txn := new(store.Txn)
+	replace := func(key string, value []byte) {
+		txn.If = append(txn.If, store.Compare{Key: key, Target: store.TargetChanged, Relation: store.Less, Number: seen + 1})
+		txn.Then = append(txn.Then, store.Step{Op: store.Put, Key: key, Value: value})
 	}
-	if revision == 0 {
-		return &store.Error{Code: store.Invalid, Node: name, Msg: "the cluster has no node " + name, Try: "kvctl node list"}
+	if !mutant.RemoveLastCopy {
+		replace(statesKey, []byte(state.String()))
 	}
-	n.State = state
-	value, err := encodeNode(n)
-	if err != nil {
-		return err
-	}
-	unchanged := func(key string) store.Compare {
-		return store.Compare{Key: key, Target: store.TargetChanged, Relation: store.Less, Number: seen + 1}
-	}
-	txn := &store.Txn{
-		If: []store.Compare{unchanged(nodePrefix + name), unchanged(statesKey)},
-		Then: []store.Step{
-			{Op: store.Put, Key: nodePrefix + name, Value: value},
-			{Op: store.Put, Key: statesKey, Value: []byte(name)},
-		},
-	}
-	if mutant.RemoveLastCopy {
-		txn.If = txn.If[:1]
+	for _, n := range nodes {
+		n.State = state
+		value, err := encodeNode(n)
+		if err != nil {
+			return err
+		}
+		replace(nodePrefix+n.Name, value)
 	}
 	result, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: txn})
 	if err == nil && !result.Held {
-		return &store.Error{Code: store.Conflict, Node: name, Msg: "the nodes changed at the same moment; nothing was changed"}
+		return &store.Error{Code: store.Conflict, Msg: "the nodes changed at the same moment; nothing was changed"}
 	}
 	return err
 }

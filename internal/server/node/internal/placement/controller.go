@@ -209,7 +209,7 @@ func (c *Controller) recordRemoval(ctx context.Context, t shard.Topology, node s
 		}
 	}
 	c.cfg.Logger.Info("a node is removed", "member", node.Name)
-	return c.cfg.Catalog.SetState(ctx, t.Revision, node.Name, shard.Removed)
+	return c.cfg.Catalog.SetState(ctx, t.Revision, shard.Removed, node)
 }
 
 // plan returns the repairs that are needed now. It asks nodes whether they can take a replica only

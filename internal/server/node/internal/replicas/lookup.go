@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -131,12 +132,21 @@ func (h *Host) States(t shard.Topology) []State {
 		} else if r, ok := run.replica(); ok {
 			g.Status = r.Status()
 		} else {
-			g.closed = fmt.Sprintf("is not open: %v", *run.failed.Load())
+			g.closed = whyClosed(*run.failed.Load())
 		}
 		all = append(all, g)
 	}
 	slices.SortFunc(all, func(a, b State) int { return CompareIDs(a.Status.Group, b.Status.Group) })
 	return all
+}
+
+// whyClosed describes a replica that has failed with err. It ends with the advice of err, which doctor shows.
+func whyClosed(err error) string {
+	text := fmt.Sprintf("is not open: %v", err)
+	if e, ok := errors.AsType[*store.Error](err); ok && e.Try != "" {
+		text += "; try: " + e.Try
+	}
+	return text
 }
 
 // Statuses returns the status of the open replicas, except that of the catalog. The names of

@@ -1,0 +1,221 @@
+package localcluster_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// thinSite is a cluster with a keyspace of three groups. Each has one replica, and n3 has that of one group.
+type thinSite struct {
+	*site
+	stock *client.Keyspace
+	k     shard.Keyspace
+	lost  uint32 // the group of n3
+}
+
+func eachThinSite(t *testing.T, test func(*thinSite)) {
+	for _, mode := range []store.Mode{store.CP, store.AP} {
+		t.Run(mode.String(), func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				g := &thinSite{site: newSite(t)}
+				g.must(g.operator.CreateKeyspace(g.ctx(), client.KeyspaceConfig{Name: "stock", Mode: mode, Groups: 3, Replicas: 1}))
+				topology, err := g.operator.Topology(g.ctx())
+				g.must(nil, err)
+				g.stock = g.client().Keyspace("stock")
+				g.k, _ = topology.Keyspace("stock")
+				g.lost = uint32(slices.IndexFunc(g.k.Placement, func(members []string) bool { return members[0] == "n3" }))
+				test(g)
+			})
+		})
+	}
+}
+
+// key returns a key of the shard that begins with the prefix.
+func (g *thinSite) key(prefix string, s uint32) string {
+	for i := 0; ; i++ {
+		if key := fmt.Sprint(prefix, i); g.k.Shard(key) == s {
+			return key
+		}
+	}
+}
+
+// putAll writes a key with the prefix to each group.
+func (g *thinSite) putAll(prefix string) {
+	for s := range g.k.Groups {
+		g.must(g.stock.Put(g.ctx(), g.key(prefix, s), []byte("v")))
+	}
+}
+
+// wantKeys checks that new sessions find the keys with the prefix, that of the lost group only if inLost is set.
+func (g *thinSite) wantKeys(prefix string, inLost bool) {
+	g.t.Helper()
+	stock := g.client().Keyspace("stock")
+	for s := range g.k.Groups {
+		item, err := stock.Get(g.ctx(), g.key(prefix, s), client.In(g.operator.NewSession()))
+		if want := s != g.lost || inLost; err != nil || item.Found != want {
+			g.t.Errorf("%s of group %d: found %v, want %v; %v", prefix, s, item.Found, want, err)
+		}
+	}
+}
+
+func (g *thinSite) lostGroups() []uint32 {
+	state := clusterstate.Ask(g.ctx(), g, g.Nodes(), time.Second)
+	state.AddPlacement(g.ctx(), g, time.Second)
+	k, _ := state.Keyspace("stock")
+	return k.LostGroups()
+}
+
+func (g *thinSite) saveBackup() *bytes.Reader {
+	var file bytes.Buffer
+	g.must(g.operator.SaveBackup(g.ctx(), &file, client.BackupConfig{}))
+	return bytes.NewReader(file.Bytes())
+}
+
+func (g *thinSite) recovery() client.RecoverConfig {
+	return client.RecoverConfig{Keyspace: "stock", Groups: []uint32{g.lost}}
+}
+
+func TestLostGroupIsRecoveredFromABackupAndOthersKeepTheirWrites(t *testing.T) {
+	eachThinSite(t, func(g *thinSite) {
+		g.putAll("saved")
+		cfg := g.recovery()
+		cfg.Backup = g.saveBackup()
+		g.putAll("later")
+		g.must(nil, g.Kill(g.ctx(), "n3"))
+		if lost := g.lostGroups(); !slices.Equal(lost, cfg.Groups) {
+			g.t.Fatalf("the lost groups are %v, want %v", lost, cfg.Groups)
+		}
+
+		g.must(g.operator.RecoverGroups(g.ctx(), cfg))
+
+		g.wantKeys("saved", true)
+		g.wantKeys("later", false)
+		mustRemove(g.t, g, "n3", true)
+	})
+}
+
+func TestGroupThatIsNotLostIsNotRecovered(t *testing.T) {
+	eachThinSite(t, func(g *thinSite) {
+		g.putAll("k")
+		g.must(nil, g.Kill(g.ctx(), "n3"))
+		cfg := g.recovery()
+		for _, other := range []uint32{(g.lost + 1) % 3, 3} {
+			cfg.Groups = []uint32{g.lost, other}
+			if _, err := g.operator.RecoverGroups(g.ctx(), cfg); !errors.Is(err, store.Invalid) {
+				g.t.Errorf("with group %d: %v, want Invalid", other, err)
+			}
+		}
+		g.must(nil, g.Restart(g.ctx(), "n3"))
+		g.wantKeys("k", true)
+	})
+}
+
+func TestInterruptedRecoveryServesNothing(t *testing.T) {
+	eachThinSite(t, func(g *thinSite) {
+		g.putAll("saved")
+		cfg := g.recovery()
+		cfg.Backup = g.saveBackup()
+		g.must(nil, g.Kill(g.ctx(), "n3"))
+		ctx, interrupt := context.WithCancel(g.ctx())
+		defer interrupt()
+		cfg.Progress = func(client.BackupProgress) { interrupt() }
+		if _, err := g.operator.RecoverGroups(ctx, cfg); err == nil {
+			g.t.Fatal("the recovery was not interrupted")
+		}
+
+		item, err := g.client().Keyspace("stock").Get(g.ctx(), g.key("saved", g.lost), client.WithTimeout(2*time.Second))
+		if !errors.Is(err, store.Unavailable) || len(g.lostGroups()) != 1 {
+			g.t.Errorf("found %v with %v, and the lost groups are %v", item.Found, err, g.lostGroups())
+		}
+		cfg.Progress = nil
+		g.must(g.operator.RecoverGroups(g.ctx(), cfg))
+		g.wantKeys("saved", true)
+	})
+}
+
+// The former member has more writes than the new one, and closed actors or a later term.
+func TestFormerMemberOfARecoveredGroupJoinsWithoutItsData(t *testing.T) {
+	eachThinSite(t, func(g *thinSite) {
+		g.putAll("old")
+		g.must(nil, g.Restart(g.ctx(), "n3"))
+		time.Sleep(30 * time.Second)
+		g.putAll("old")
+		g.must(nil, g.Kill(g.ctx(), "n3"))
+		g.must(g.operator.RecoverGroups(g.ctx(), g.recovery()))
+		g.must(g.client().Keyspace("stock").Put(g.ctx(), g.key("new", g.lost), []byte("v")))
+
+		g.must(nil, g.Restart(g.ctx(), "n3"))
+		g.must(clusterstate.Call(g.ctx(), g, "n1", time.Minute, kvpb.AdminClient.AlterKeyspace, &kvpb.AlterKeyspaceRequest{Name: "stock", Replicas: 3}))
+
+		time.Sleep(time.Second)
+		for _, node := range g.Nodes() {
+			old, _ := g.Peek(node, "stock", g.key("old", g.lost))
+			fresh, err := g.Peek(node, "stock", g.key("new", g.lost))
+			if len(old) != 0 || len(fresh) != 1 {
+				g.t.Errorf("%s has %d old and %d new keys: %v", node, len(old), len(fresh), err)
+			}
+		}
+	})
+}
+
+func TestRecoveredGroupRefusesOldSessionsAndUsesNoRevisionAgain(t *testing.T) {
+	eachThinSite(t, func(g *thinSite) {
+		g.putAll("first")
+		g.must(nil, g.Restart(g.ctx(), "n3"))
+		time.Sleep(30 * time.Second) // until an ap group has closed its first actor
+		key, session := g.key("k", g.lost), g.operator.NewSession()
+		stock := g.operator.Keyspace("stock")
+		g.must(stock.Get(g.ctx(), key, client.In(session)))
+		before, err := stock.Put(g.ctx(), key, []byte("v"), client.In(session))
+		g.must(nil, err)
+		g.must(stock.Put(g.ctx(), g.key("effect", (g.lost+1)%3), []byte("v"), client.In(session)))
+		g.must(nil, g.Kill(g.ctx(), "n3"))
+
+		g.must(g.operator.RecoverGroups(g.ctx(), g.recovery()))
+
+		_, err = stock.Get(g.ctx(), key, client.In(session), client.At(store.Causal), client.WithTimeout(2*time.Second))
+		if !slices.Contains([]store.Code{store.TokenMismatch, store.WritesLost, store.SessionUnreachable}, codeOf(err)) {
+			g.t.Errorf("the old session reads with %v", err)
+		}
+		mustRemove(g.t, g, "n3", true)
+		time.Sleep(20 * time.Second) // until the other group has dropped its dependency
+		stock = g.client().Keyspace("stock")
+		g.must(stock.Get(g.ctx(), g.key("effect", (g.lost+1)%3), client.At(store.Causal)))
+		g.must(stock.Get(g.ctx(), key, client.At(store.Causal)))
+		after, err := stock.Put(g.ctx(), key, []byte("v"))
+		if err != nil || g.k.Mode == store.CP && after.Revision <= before.Revision {
+			g.t.Errorf("revision %d after %d: %v", after.Revision, before.Revision, err)
+		}
+	})
+}
+
+func TestRecoveryPlanNamesLostGroups(t *testing.T) {
+	eachThinSite(t, func(g *thinSite) {
+		for _, node := range g.Nodes() {
+			g.must(nil, g.Stop(g.ctx(), node))
+		}
+		plans, err := g.PlanRecovery("n1", "n2")
+		g.must(nil, err)
+		var lost []string
+		for _, p := range plans {
+			if p.Lost {
+				lost = append(lost, fmt.Sprint(p.Keyspace, p.Group.Shard, p.Voters))
+			}
+		}
+		if want := fmt.Sprint("stock", g.lost, []string{"n3"}); !slices.Equal(lost, []string{want}) {
+			g.t.Errorf("the plan names %q as lost, want %q", lost, want)
+		}
+	})
+}
