@@ -14,7 +14,7 @@ type event func(*world, *rand.Rand)
 func drawEvent(r *rand.Rand) event {
 	return pick(r, []event{
 		(*world).add, (*world).add, (*world).addSmallDisk, (*world).remove, (*world).remove, (*world).removeAll,
-		(*world).migrate, (*world).cancel, (*world).drain, (*world).alter, (*world).alter, (*world).pause,
+		(*world).migrate, (*world).cancelRemoval, (*world).drain, (*world).alter, (*world).alter, (*world).pause,
 		(*world).upgrade, (*world).backUp, (*world).backUp, (*world).deleteKeyspace, (*world).restore,
 		(*world).crash, (*world).crash, (*world).loseOne, (*world).loseOne, (*world).loseMajority, (*world).returnLate,
 	})
@@ -99,8 +99,8 @@ func (w *world) migrate(r *rand.Rand) {
 	w.removeTogether(r, old)
 }
 
-// cancel begins a removal and cancels it.
-func (w *world) cancel(r *rand.Rand) {
+// cancelRemoval begins a removal and cancels it.
+func (w *world) cancelRemoval(r *rand.Rand) {
 	node, delay := w.anyNode(r), moment(r)
 	var removal sync.WaitGroup
 	defer removal.Wait()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -263,13 +262,6 @@ func (m *Memory) Nodes() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.names)
-}
-
-// all returns the running nodes, by name.
-func (m *Memory) all() map[string]*running {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return maps.Clone(m.nodes)
 }
 
 // Client returns a client outside of the nodes' network.

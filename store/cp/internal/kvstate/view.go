@@ -96,6 +96,16 @@ func itemOf(key string, rec *logpb.Record) store.Item {
 // page begins, or "". If q has a page token, after is that name from the page before. The leases
 // lack their remaining time.
 func (v *View) Page(ctx context.Context, q store.Query, after string) (page store.Page, more string, err error) {
+	if !q.Count {
+		return v.List(q, after)
+	}
+	lo, hi := v.rowsOf(q, after).bounds()
+	page.Count, more, err = scan.Count(ctx, q.CountStep, scan.Keys(v.Keys, lo, hi, len(v.key(keyRecord, ""))), nil)
+	return page, more, err
+}
+
+// rowsOf returns the rows that are left for a page.
+func (v *View) rowsOf(q store.Query, after string) rows {
 	left := rows{scan.RangeOf(q), v, keyRecord}
 	left.From = max(left.From, v.heads.start(v, q.Prefix))
 	if q.Leases {
@@ -104,12 +114,13 @@ func (v *View) Page(ctx context.Context, q store.Query, after string) (page stor
 	if q.Page != "" {
 		left.Range = left.Rest(after)
 	}
-	switch {
-	case q.Count:
-		lo, hi := left.bounds()
-		page.Count, more, err = scan.Count(ctx, q.CountStep, scan.Keys(v.Keys, lo, hi, len(v.key(keyRecord, ""))), nil)
-		return page, more, err
-	case q.Leases:
+	return left
+}
+
+// List is Page for a query that does not count.
+func (v *View) List(q store.Query, after string) (page store.Page, more string, err error) {
+	left := v.rowsOf(q, after)
+	if q.Leases {
 		return scan.Page(q, left.all, addLease)
 	}
 	records := left.all
