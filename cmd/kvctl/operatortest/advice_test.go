@@ -51,6 +51,7 @@ func (w *world) followAdvice(r *rand.Rand) {
 		}
 		tried := make(map[string]bool)
 		for _, f := range d.Findings {
+			w.broken = ""
 			if w.follow(r, f.Try, tried, 0) {
 				w.logf("that was the advice for: %s", f.What)
 				steps, last = steps+1, time.Now()
@@ -101,7 +102,8 @@ func (w *world) follow(r *rand.Rand, advice string, tried map[string]bool, depth
 // take takes a step, unless its condition does not hold: a machine that is gone cannot be started, and one
 // that can be started is not given up.
 func (w *world) take(step string) (possible bool, err error) {
-	words, stopped := strings.Fields(step), w.stopped()
+	words := strings.Fields(step)
+	stopped := slices.DeleteFunc(w.stopped(), func(name string) bool { return name == w.broken })
 	switch {
 	case step == "make room":
 		return w.makeRoom(), nil
@@ -114,8 +116,7 @@ func (w *world) take(step string) (possible bool, err error) {
 		if w.isGone(words[2]) || w.wasRemoved(words[2]) {
 			return false, nil
 		}
-		w.restart(words[2])
-		return true, nil
+		return true, w.restartAndWatch(words[2])
 	case slices.Contains(words, "--dead") && slices.Contains(stopped, words[2]), words[1] == "recover" && len(stopped) > 0:
 		return false, nil
 	case step == "cluster recover":
@@ -132,6 +133,18 @@ func (w *world) take(step string) (possible bool, err error) {
 		step += " --timeout 15s"
 	}
 	return true, w.kvctl("%s", step).err
+}
+
+// restartAndWatch restarts a node, and returns its error if it ends at once.
+func (w *world) restartAndWatch(name string) error {
+	w.restart(name)
+	time.Sleep(time.Second)
+	err := w.cluster.Ended(name)
+	if err != nil {
+		w.logf("%s has ended: %v; try: %s", name, err, store.AsError(err).Try)
+		w.broken = name
+	}
+	return err
 }
 
 // makeRoom enlarges the small disk, and reports whether there is one that was not enlarged before.
