@@ -203,7 +203,13 @@ func TestCopiesArePaced(t *testing.T) {
 	for _, mode := range []string{"cp", "ap"} {
 		t.Run(mode, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
-				c := memoryOf(t, localcluster.MemoryConfig{Nodes: 1, Timing: calm, Storage: node.Storage{MemTable: 16 << 20}})
+				// A copy rests in proportion to its time, so the link must be slow.
+				cfg := localcluster.MemoryConfig{Nodes: 1, Timing: calm, Latency: 10 * time.Millisecond, Storage: node.Storage{MemTable: 16 << 20}}
+				c, err := localcluster.NewMemory(t.Context(), cfg)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer c.Close()
 				create(t, c, &kvpb.CreateKeyspaceRequest{Name: "files", Mode: mode, Groups: 2, Replicas: 1})
 				cl, err := c.Client(t.Context(), "")
 				if err != nil {
@@ -221,8 +227,10 @@ func TestCopiesArePaced(t *testing.T) {
 				pause(t, c, false)
 				began := time.Now()
 				balanced(t, c)
-				if took := time.Since(began); took < 5*time.Second || took > 15*time.Second {
-					t.Errorf("the move took %v", took)
+				paced := time.Since(began)
+				mustRemove(t, c, "n2", false)
+				if back := time.Since(began) - paced; paced < 2*back {
+					t.Errorf("the move took %v, and %v back for a removal", paced, back)
 				}
 			})
 		})

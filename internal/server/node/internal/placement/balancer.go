@@ -56,7 +56,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 		var again <-chan time.Time
 		if system.Status().Role == "leader" {
 			if term == nil {
-				term = &balancerTerm{Balancer: b, throttle: newThrottle(), silentSince: make(map[string]time.Time)}
+				term = &balancerTerm{Balancer: b, silentSince: make(map[string]time.Time)}
 			}
 			again = term.round(ctx)
 		} else {
@@ -76,7 +76,6 @@ func (b *Balancer) Run(ctx context.Context) error {
 // balancerTerm is what the balancer has observed since its node became the leader.
 type balancerTerm struct {
 	*Balancer
-	throttle    *throttle
 	nodes       []shard.Node // at the last round
 	steadySince time.Time
 	silentSince map[string]time.Time // of the nodes that did not answer at the last round
@@ -90,7 +89,6 @@ func (b *balancerTerm) round(ctx context.Context) <-chan time.Time {
 		b.nodes, b.steadySince = t.Nodes, time.Now()
 	}
 	running := shard.Relocating(t)
-	b.throttle.observe(running, time.Now())
 	progress := &kvpb.Balancing{Paused: b.cfg.Catalog.BalancingPaused(), Running: uint32(len(running))}
 	defer b.progress.Store(progress)
 	if len(running) == 0 && len(shard.Balance(t)) == 0 && len(shard.Repair(t, func(string) bool { return true })) == 0 {
@@ -179,12 +177,13 @@ func readyMoves(plan []shard.Relocation, statuses map[string]*kvpb.StatusRespons
 // begin begins the first moves of the plan for t, and returns their number. It skips none, because a
 // move may be an improvement only after those before it.
 func (b *balancerTerm) begin(ctx context.Context, t shard.Topology, plan []shard.Relocation) (begun uint32) {
+	limits := newThrottle(shard.Relocating(t))
 	// The plan of an outdated copy would not count the moves of the last round.
-	if len(plan) == 0 || !b.cfg.Catalog.Sync(ctx) || !b.throttle.knows(shard.Relocating(b.cfg.Catalog.Topology())) {
+	if len(plan) == 0 || !b.cfg.Catalog.Sync(ctx) || !limits.knows(shard.Relocating(b.cfg.Catalog.Topology())) {
 		return 0
 	}
 	for _, r := range plan {
-		if b.cfg.Catalog.BalancingPaused() || !slices.Equal(b.cfg.Catalog.Topology().Nodes, t.Nodes) || !b.throttle.admit(r, time.Now()) {
+		if b.cfg.Catalog.BalancingPaused() || !slices.Equal(b.cfg.Catalog.Topology().Nodes, t.Nodes) || !limits.admit(r) {
 			break
 		}
 		if !b.record(ctx, "a replica moves for balance", r, r.Step()) {

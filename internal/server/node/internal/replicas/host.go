@@ -14,8 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -66,7 +64,6 @@ type Host struct {
 	memory memory
 	stuck  *stage.FirstError
 	rounds groupcommit.Rounds // of the ap groups, which must not wait for the network as those of cp do
-	copies *rate.Limiter      // for the pacers of all replicas
 
 	space *space
 
@@ -102,7 +99,6 @@ var errNotYet = errors.New("it is about to be opened")
 // Open opens the replica of the catalog's group. The caller must run it, because only its Run closes it.
 func Open(cfg Config) (h *Host, err error) {
 	h = &Host{cfg: cfg, stored: datadir.OpenGroups(cfg.Engine), memory: newMemory(), stuck: stage.NewFirstError(), open: make(map[store.GroupID]*group)}
-	h.copies = rate.NewLimiter(copyRate, copyBurst)
 	h.space = &space{engine: cfg.Engine}
 	var founders []string
 	if cfg.Founder {
@@ -179,7 +175,7 @@ func (h *Host) start(ctx context.Context, id store.GroupID, k shard.Keyspace, de
 	if err != nil {
 		return err
 	}
-	run := &group{id: id, keyspace: k, pacer: &pacer{limiter: h.copies, began: time.Now()}}
+	run := &group{id: id, keyspace: k, pacer: &pacer{began: time.Now()}}
 	run.guard = &copyGuard{space: h.space, spare: h.space.spare(), phase: phaseOf(k.Move(id.Shard), h.cfg.Node)}
 	run.generation = generation
 	run.recovering.Store(k.Move(id.Shard).Recovering)

@@ -7,21 +7,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store/ap"
 )
 
 const (
-	// copyRate is how many bytes a second a node receives for the replicas that move to it for balance.
-	// copyBurst is about the size of the largest message.
-	copyRate, copyBurst = 16 << 20, 1 << 20
 	// pacedTime is how long a copy is limited. A group that is written faster could otherwise never be copied.
 	pacedTime = 10 * time.Minute
 
-	// A copy also rests restFactor times as long as each of its pieces took, so it yields on nodes that
+	// A copy rests restFactor times as long as each of its pieces took, so it yields on nodes that
 	// are slow or busy. A piece may also be late because the sender had nothing to send. So no rest is
 	// longer than the piece would take at slowestRate bytes a second, or than maxRest.
 	restFactor  = 9
@@ -32,9 +27,8 @@ const (
 
 // pacer limits the rate at which one replica receives its copy of a group.
 type pacer struct {
-	limiter *rate.Limiter // shared by all replicas of the node
-	began   time.Time
-	active  atomic.Bool
+	began  time.Time
+	active atomic.Bool
 
 	mu      sync.Mutex
 	resumed time.Time     // when the last wait ended, or will end
@@ -55,9 +49,9 @@ func (p *pacer) restAfter(bytes int) time.Duration {
 	now := time.Now()
 	took := min(max(now.Sub(p.resumed), 0), maxRest)
 	p.owed += min(restFactor*took, time.Duration(bytes)*time.Second/slowestRate, maxRest)
-	rest := p.limiter.ReserveN(now, min(bytes, copyBurst)).DelayFrom(now)
+	var rest time.Duration
 	if p.owed >= minRest {
-		rest, p.owed = max(rest, p.owed), 0
+		rest, p.owed = p.owed, 0
 	}
 	p.resumed = now.Add(rest)
 	return rest

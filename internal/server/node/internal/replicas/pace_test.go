@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 )
@@ -31,13 +29,15 @@ func TestOnlyMovesForBalanceArePaced(t *testing.T) {
 
 func TestCopyIsPacedOnlyAtFirst(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		p := &pacer{limiter: rate.NewLimiter(copyRate, copyBurst), began: time.Now()}
+		p := &pacer{began: time.Now()}
 		p.active.Store(true)
-		for range 2 * int(pacedTime.Seconds()) * (copyRate / copyBurst) {
-			p.wait(t.Context(), copyBurst)
-		}
-		if took := time.Since(p.began).Round(time.Second); took != pacedTime {
-			t.Errorf("the copy took %v, want %v", took, pacedTime)
+		for _, want := range []time.Duration{maxRest, 0} {
+			began := time.Now()
+			p.wait(t.Context(), 1<<20)
+			if rest := time.Since(began); rest != want {
+				t.Errorf("after %v the copy rests for %v, want %v", began.Sub(p.began), rest, want)
+			}
+			time.Sleep(pacedTime)
 		}
 	})
 }
@@ -54,7 +54,7 @@ func TestCopyRestsLongerOnASlowNode(t *testing.T) {
 		{"a small write after a quiet time", 256, time.Second, 0},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
-			p := &pacer{limiter: rate.NewLimiter(copyRate, copyBurst), resumed: time.Now()}
+			p := &pacer{resumed: time.Now()}
 			time.Sleep(c.took)
 			if got := p.restAfter(c.bytes); got != c.want {
 				t.Errorf("%s: the copy rests for %v, want %v", c.why, got, c.want)
