@@ -546,3 +546,30 @@ func TestLeaderWithoutAMajorityStepsDownAtOnce(t *testing.T) {
 		}
 	})
 }
+
+// A member votes without consulting its configuration (Ongaro, 4.1).
+func TestMemberThatMissedAJoinVotesForTheNewMember(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.leader()
+		away, replaced := c.others(leader)[0], c.others(leader)[1]
+		c.put("k", "v1")
+		<-time.After(time.Second) // until all members have the write
+		disk := c.crash(away)
+		c.start("n4", vfs.NewCrashableMem(), nil)
+		ctx := within(t, time.Minute)
+		if err := errors.Join(leader.replica.Join(ctx, "n4"), leader.replica.Remove(ctx, replaced.name)); err != nil {
+			t.Fatal(err)
+		}
+		c.put("k", "v2")
+		c.crash(replaced)
+		c.crash(leader)
+
+		m := c.start(away.name, disk, nil)
+
+		c.leader(away.name, "n4")
+		if got, err := m.get(ctx, "k", store.Strong); err != nil || got != "v2" {
+			t.Errorf("%q, %v", got, err)
+		}
+	})
+}

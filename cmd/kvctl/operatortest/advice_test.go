@@ -19,7 +19,7 @@ const (
 	maxSteps  = 25              // that succeed
 	maxWait   = 2 * time.Minute // without such a step
 	lookPause = 3 * time.Second // before each call of doctor
-	maxDepth  = 3               // of advice that comes from the error of an advised command
+	maxDepth  = 4               // of advice that comes from the error of an advised command
 )
 
 func (w *world) diagnose() (d doctor.Diagnosis) {
@@ -74,7 +74,7 @@ func (w *world) giveUp(steps int) {
 // advicePattern matches the steps that an advice can name. Commands that only show something are left out.
 var advicePattern = regexp.MustCompile(`bring back|bring the other nodes back|restart the others|make room|` +
 	`kvctl (node restart n\d+|cluster (add|recover|upgrade|balance resume|remove n\d+ --dead|remove --cancel)|` +
-	`keyspace (alter \S+ --replicas \d+|recover [\w-]+( --from FILE| --empty)?))`)
+	`keyspace (alter \S+ --replicas \d+|recover [\w-]+ --(from FILE|empty)))`)
 
 // follow takes the first step of an advice that is possible and succeeds, and reports whether there is one. Of two
 // steps that "or" joins it may take either. If a command fails, it follows the advice of the error.

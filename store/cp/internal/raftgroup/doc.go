@@ -181,6 +181,11 @@
 // TimeoutNow is refused if another leader is known (inbox.dispatch), because the request has no term.
 // Invariant: a late request does not depose the next leader. Test: TestOnlyTheLeaderMayStartAnElection.
 //
+// A request for a vote may get the ID of a voter (inbox.admitCandidate). Raft refuses candidates that are no
+// voters in its configuration, so a member that has missed a join and the new member could not form a
+// majority. Invariant: Raft still compares the logs, and gives one vote in a term. Test:
+// TestMemberThatMissedAJoinVotesForTheNewMember.
+//
 // # Reads, members and transfers
 //
 // The read index does not use VerifyLeader (rounds.confirmLeader), which counts non-voters and replies

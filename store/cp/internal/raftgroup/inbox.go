@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -122,6 +123,10 @@ func (in *inbox) dispatch(rpc raft.RPC) (raft.RPCResponse, bool) {
 		}
 	case *raft.InstallSnapshotRequest:
 		return in.changeLog(func() (raft.RPCResponse, bool) { return in.receiveSnapshot(rpc, args) })
+	case *raft.RequestVoteRequest:
+		in.admitCandidate(&args.RPCHeader, args.LastLogIndex, args.LastLogTerm)
+	case *raft.RequestPreVoteRequest:
+		in.admitCandidate(&args.RPCHeader, args.LastLogIndex, args.LastLogTerm)
 	case *raft.TimeoutNowRequest:
 		// The request has no term. It would make the next leader's follower, or that leader itself,
 		// begin an election that ignores the leader.
@@ -130,6 +135,19 @@ func (in *inbox) dispatch(rpc raft.RPC) (raft.RPCResponse, bool) {
 		}
 	}
 	return in.deliver(rpc)
+}
+
+// admitCandidate lets Raft consider a candidate that is no voter in this member's configuration, if this member
+// lacks the candidate's last entry, and so may lack the entry that made it a voter (Ongaro, 4.1). Raft uses the
+// ID of the request only to look it up among the voters. It records the vote under the address.
+func (in *inbox) admitCandidate(header *raft.RPCHeader, lastIndex, lastTerm uint64) {
+	voters := in.log.confs.latest().voters()
+	if len(voters) == 0 || slices.Contains(voters, string(header.ID)) {
+		return
+	}
+	if has, err := in.log.hasEntry(lastIndex, lastTerm); err == nil && !has {
+		header.ID = []byte(voters[0])
+	}
 }
 
 // changeLog runs a request that may change the log, after all earlier ones. So the log does not

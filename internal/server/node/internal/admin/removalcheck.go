@@ -69,7 +69,8 @@ func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 		return v.refuse(store.Invalid, v.node+" has the only replica of "+name, "kvctl cluster add first")
 	case lost:
 		return v.refuse(store.Invalid, "no node that answers has the data of "+name,
-			fmt.Sprintf("bring back one of its members; if they are gone for good, kvctl keyspace recover %s", k.Name))
+			fmt.Sprintf("bring back one of its members; if they are gone for good, kvctl keyspace recover %s "+
+				"--from FILE, or without a backup kvctl keyspace recover %[1]s --empty", k.Name))
 	case k.Mode == store.CP && !v.led(id):
 		e := v.refuse(store.Unavailable, name+" cannot change its members now", tryMajority)
 		e.Cause = errNoLeader
