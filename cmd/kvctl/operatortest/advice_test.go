@@ -51,7 +51,6 @@ func (w *world) followAdvice(r *rand.Rand) {
 		}
 		tried := make(map[string]bool)
 		for _, f := range d.Findings {
-			w.broken = ""
 			if w.follow(r, f.Try, tried, 0) {
 				w.logf("that was the advice for: %s", f.What)
 				steps, last = steps+1, time.Now()
@@ -91,7 +90,7 @@ func (w *world) follow(r *rand.Rand, advice string, tried map[string]bool, depth
 			continue
 		}
 		tried[step] = true
-		possible, err := w.take(strings.TrimPrefix(step, "kvctl "))
+		possible, err := w.take(strings.TrimPrefix(step, "kvctl "), strings.Contains(advice, "if "))
 		if possible && (err == nil || w.follow(r, store.AsError(err).Try, tried, depth+1)) {
 			return true
 		}
@@ -99,25 +98,23 @@ func (w *world) follow(r *rand.Rand, advice string, tried map[string]bool, depth
 	return false
 }
 
-// take takes a step, unless its condition does not hold: a machine that is gone cannot be started, and one
-// that can be started is not given up.
-func (w *world) take(step string) (possible bool, err error) {
+// take takes a step, unless it is impossible. If the advice has a condition, which is that machines are gone for
+// good, it gives up none that can be started.
+func (w *world) take(step string, conditional bool) (possible bool, err error) {
 	words := strings.Fields(step)
-	stopped := slices.DeleteFunc(w.stopped(), func(name string) bool { return name == w.broken })
+	stopped := w.stopped()
 	switch {
 	case step == "make room":
 		return w.makeRoom(), nil
 	case words[0] == "bring", words[0] == "restart":
-		for _, name := range stopped {
-			w.restart(name)
-		}
-		return len(stopped) > 0, nil
+		return len(stopped) > 0, w.restartAndWatch(stopped...)
 	case words[0] == "node":
 		if w.isGone(words[2]) || w.wasRemoved(words[2]) {
 			return false, nil
 		}
 		return true, w.restartAndWatch(words[2])
-	case slices.Contains(words, "--dead") && slices.Contains(stopped, words[2]), words[1] == "recover" && len(stopped) > 0:
+	case conditional && slices.Contains(words, "--dead") && slices.Contains(stopped, words[2]),
+		conditional && words[1] == "recover" && len(stopped) > 0:
 		return false, nil
 	case step == "cluster recover":
 		w.recoverCluster()
@@ -135,16 +132,19 @@ func (w *world) take(step string) (possible bool, err error) {
 	return true, w.kvctl("%s", step).err
 }
 
-// restartAndWatch restarts a node, and returns its error if it ends at once.
-func (w *world) restartAndWatch(name string) error {
-	w.restart(name)
-	time.Sleep(time.Second)
-	err := w.cluster.Ended(name)
-	if err != nil {
-		w.logf("%s has ended: %v; try: %s", name, err, store.AsError(err).Try)
-		w.broken = name
+// restartAndWatch restarts nodes, and returns the error of the first that ends at once.
+func (w *world) restartAndWatch(names ...string) error {
+	for _, name := range names {
+		w.restart(name)
 	}
-	return err
+	for _, name := range names {
+		time.Sleep(time.Second)
+		if err := w.cluster.Ended(name); err != nil {
+			w.logf("%s has ended: %v; try: %s", name, err, store.AsError(err).Try)
+			return err
+		}
+	}
+	return nil
 }
 
 // makeRoom enlarges the small disk, and reports whether there is one that was not enlarged before.

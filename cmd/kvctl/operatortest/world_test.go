@@ -33,7 +33,6 @@ type world struct {
 	client  *client.Client // lives as long as the world
 	ledger  *ledger
 	began   time.Time
-	broken  string // the node that has just failed to start while an advice is followed
 
 	power chan struct{} // held while a node is started or stopped; a mutex would stop the virtual clock
 	late  sync.WaitGroup

@@ -27,17 +27,36 @@ func (s *State) AddPlacement(ctx context.Context, c Cluster, limit time.Duration
 	}
 }
 
-func (s *State) place(t shard.Topology) {
+// placeNodes compares the nodes with those of the catalog, and returns the statuses of all that are alive. A node
+// that was not asked is added unless gossip counts it as alive.
+func (s *State) placeNodes(t shard.Topology) map[string]*kvpb.StatusResponse {
 	statuses := make(map[string]*kvpb.StatusResponse)
+	for _, n := range s.Nodes {
+		for _, m := range n.Status.GetMembers() {
+			statuses[m.GetName()] = new(kvpb.StatusResponse)
+		}
+	}
+	for _, known := range t.Nodes {
+		asked := slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ID == known.Name })
+		if !asked && statuses[known.Name] == nil {
+			s.Nodes = append(s.Nodes, newNode(known.Name, nil))
+		}
+	}
 	for i, n := range s.Nodes {
 		statuses[n.ID] = n.Status
+		joining := n.Status != nil && n.Status.GetCluster() == ""
 		switch known, ok := t.ByName(n.ID); {
 		case ok && known.State != shard.Member:
 			s.Nodes[i].Removal = known.State.String()
-		case !ok && n.Status == nil:
+		case !ok && n.State != Ready && !joining:
 			s.Nodes[i].Removal = shard.Removed.String()
 		}
 	}
+	return statuses
+}
+
+func (s *State) place(t shard.Topology) {
+	statuses := s.placeNodes(t)
 	for _, placed := range t.Keyspaces {
 		for number := range placed.Groups {
 			lost := protocol.IsLost(placed, number, statuses) && !mutant.HideLostGroups

@@ -55,6 +55,9 @@ func (p *Procs) Add(ctx context.Context, name string) (string, error) {
 // Remove takes a node out of the cluster, ends its process, and removes it from the registry. Its
 // directory stays.
 func (p *Procs) Remove(ctx context.Context, name string, dead bool, progress func(string)) ([]string, error) {
+	if !slices.Contains(p.Nodes(), name) {
+		return Retire(ctx, p, name, dead, progress)
+	}
 	n, err := p.process(name)
 	if err != nil {
 		return nil, err

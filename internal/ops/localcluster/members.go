@@ -47,9 +47,10 @@ func checkNew(name string, nodes, removed []string) error {
 }
 
 // Retire asks the other nodes to remove a node from the cluster. Unless dead is set, the node first
-// transfers its leaderships and replicas. Retire returns the groups that other nodes took over.
+// transfers its leaderships and replicas. Retire returns the groups that other nodes took over. The cluster
+// may have a node that c does not list.
 func Retire(ctx context.Context, c Cluster, name string, dead bool, progress func(string)) ([]string, error) {
-	if !slices.Contains(c.Nodes(), name) {
+	if !slices.Contains(c.Nodes(), name) && !isRecorded(ctx, c, name) {
 		_, err := c.Admin(name)
 		return nil, err
 	}
@@ -79,6 +80,14 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 		}
 	}
 	return nil, last
+}
+
+// isRecorded reports whether the catalog has the node.
+func isRecorded(ctx context.Context, c Cluster, name string) bool {
+	return slices.ContainsFunc(c.Nodes(), func(at string) bool {
+		placed, _ := clusterstate.Call(ctx, c, at, askWait, kvpb.AdminClient.Placement, &kvpb.PlacementRequest{}) // nil without an answer
+		return slices.ContainsFunc(placed.GetNodes(), func(n *kvpb.PlacedNode) bool { return n.GetName() == name })
+	})
 }
 
 // report calls progress every second with the number of replicas that a node still has, until stop
