@@ -36,3 +36,18 @@ func ExampleClient_SaveBackup() {
 	check(c.DeleteKeyspace(ctx, "saved-notes"))
 	// Output: buy tea
 }
+
+func ExampleClient_RecoverGroups() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := open(ctx)
+	defer c.Close()
+	_, err := c.CreateKeyspace(ctx, client.KeyspaceConfig{Name: "thumbnails", Mode: store.AP, Groups: 4})
+	check(err)
+
+	// Without a backup the group begins empty. That is refused here, because its replicas answer.
+	_, err = c.RecoverGroups(ctx, client.RecoverConfig{Keyspace: "thumbnails", Groups: []uint32{2}})
+	fmt.Println(store.AsError(err).Msg)
+	check(c.DeleteKeyspace(ctx, "thumbnails"))
+	// Output: thumbnails has no lost group 2; nothing was changed
+}

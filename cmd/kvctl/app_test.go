@@ -80,7 +80,7 @@ func TestAlmostACommand(t *testing.T) {
 		"del --prefix=orders/eu/":     "kvctl delete orders --prefix eu/",
 		"get --prefix orders/e --raw": "kvctl scan orders --prefix e",
 
-		"keyspace creat x --mode cp": "kvctl keyspace create, list, show, alter, scrub, delete",
+		"keyspace creat x --mode cp": "kvctl keyspace create, list, show, alter, scrub, recover, delete",
 		"keyspace --mode cp":         "kvctl keyspace --help",
 		"keyspace list --mode cp":    "kvctl keyspace list --help",
 		"explain":                    "kvctl explain eventual|bounded|monotonic|read-your-writes|causal|quorum|strong [flags]",
@@ -94,7 +94,7 @@ func TestAlmostACommand(t *testing.T) {
 }
 
 func TestWhatCannotBeUndoneNeedsAYes(t *testing.T) {
-	for _, line := range []string{"cluster destroy", "cluster destroy --name nosuch", "keyspace delete orders", "snapshot restore nosuch.snap"} {
+	for _, line := range []string{"cluster destroy", "cluster destroy --name nosuch", "keyspace delete orders", "keyspace recover orders --empty", "snapshot restore nosuch.snap"} {
 		a, _, stderr := quiet(map[string]string{"KV_HOME": t.TempDir()})
 		a.ui.In = strings.NewReader("yes\n") // of a script, which may be meant for something else
 		if status := a.execute(t.Context(), strings.Fields(line)); status != 2 || lastLine(stderr.String()) != "try: the same with --yes" {

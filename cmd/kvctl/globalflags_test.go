@@ -28,7 +28,7 @@ func exampleOf(t *testing.T, cmd *cobra.Command) []string {
 func TestNoCommandIgnoresTheSelectedCluster(t *testing.T) {
 	t.Chdir(t.TempDir())
 	// These would start the cluster, or end with another error before they open it.
-	skipped := []string{"cluster start", "cluster destroy", "keyspace delete", "snapshot restore", "lock", "elect"}
+	skipped := []string{"cluster start", "cluster destroy", "keyspace delete", "keyspace recover", "snapshot restore", "lock", "elect"}
 	a, _, _ := quiet(nil)
 	walk(a.root(), func(cmd *cobra.Command) {
 		if cmd.HasSubCommands() || slices.Contains(skipped, strings.TrimPrefix(cmd.CommandPath(), "kvctl ")) || cmd.LocalFlags().Lookup("cluster") != nil {

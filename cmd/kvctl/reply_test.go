@@ -42,6 +42,19 @@ func firstLineOfHolder(t *testing.T, c localcluster.Cluster, line string) string
 	return out.text.String()
 }
 
+// recoverLostGroup loses the only replica of a group, recovers it from a backup, and returns the JSON output.
+func recoverLostGroup(t *testing.T) string {
+	t.Helper()
+	c, backup := inMemory(t, 3), filepath.Join(t.TempDir(), "stock.backup")
+	kvctl(t, c, 0, strings.Fields("keyspace create stock --mode ap --groups 3 --replicas 1")...)
+	kvctl(t, c, 0, "backup", "save", backup)
+	kvctl(t, c, 0, "node", "kill", "n3")
+	if status := kvctl(t, c, 0, "status"); !strings.Contains(status, "lost: n3") || !strings.Contains(status, "stock has 1 lost group") {
+		t.Errorf("the status does not name the lost group:\n%s", status)
+	}
+	return kvctl(t, c, 0, "keyspace", "recover", "stock", "--from", backup, "--yes", "-o", "json")
+}
+
 func TestJSONHasTheDocumentedFields(t *testing.T) {
 	c := inMemory(t, 1)
 	run := func(lines ...string) (said string) {
@@ -78,6 +91,7 @@ func TestJSONHasTheDocumentedFields(t *testing.T) {
 		t.Fatal(err)
 	}
 	outputs["`elect --observe`"] = []string{firstLineOfHolder(t, c, "elect --observe one boss --count 1")}
+	outputs["`keyspace recover`"] = []string{recoverLostGroup(t)}
 
 	page, err := os.ReadFile("../../docs/kvctl.md")
 	if err != nil {

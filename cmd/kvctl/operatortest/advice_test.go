@@ -138,7 +138,7 @@ func (w *world) restartAndWatch(names ...string) error {
 		w.restart(name)
 	}
 	for _, name := range names {
-		time.Sleep(time.Second)
+		<-time.After(time.Second)
 		if err := w.cluster.Ended(name); err != nil {
 			w.logf("%s has ended: %v; try: %s", name, err, store.AsError(err).Try)
 			return err

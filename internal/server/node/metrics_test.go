@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -189,6 +190,34 @@ func checkBackupAge(ctx context.Context, t *testing.T, c *client.Client, n *node
 	}
 	if age := scrape(t, n).sum(name); age < 3600 || age > 2*3600 {
 		t.Errorf("a backup that began an hour ago has the age %v", age)
+	}
+}
+
+func TestMetricNamesALostGroup(t *testing.T) {
+	network, nodes := trio(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	request := &kvpb.CreateKeyspaceRequest{Name: "stock", Mode: "ap", Groups: 3, Replicas: 1}
+	if _, err := nodes[0].Admin().CreateKeyspace(ctx, request); err != nil {
+		t.Fatal(err)
+	}
+	for _, cut := range []bool{true, false} {
+		rules, want := []link.Rule(nil), 0.0
+		if cut {
+			rules, want = link.Isolate("n3", []string{"n1", "n2", "n3"}), 1
+		}
+		if err := network.Rules().Set(rules); err != nil {
+			t.Fatal(err)
+		}
+		lost := -1.0
+		for range sleep.Ticks(ctx, 50*time.Millisecond) {
+			if lost = scrape(t, nodes[0]).sum("kv_node_group_lost", "keyspace=stock"); lost == want {
+				break
+			}
+		}
+		if lost != want {
+			t.Fatalf("%v groups are lost, want %v", lost, want)
+		}
 	}
 }
 
