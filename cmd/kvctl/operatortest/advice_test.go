@@ -27,6 +27,12 @@ func (w *world) diagnose() (d doctor.Diagnosis) {
 	if err := json.Unmarshal([]byte(r.out), &d); err != nil {
 		w.t.Fatalf("doctor has printed no diagnosis: %v", r.err)
 	}
+	// The advice would announce this loss, but only after it has happened.
+	for _, f := range d.Findings {
+		if strings.Contains(f.What, "no node that answers has the data") && len(f.CausedBy) == 0 {
+			w.t.Fatalf("no member has failed, and yet: %s", f.What)
+		}
+	}
 	return d
 }
 
