@@ -96,8 +96,8 @@ func (m Move) Newcomers() []string { return without(m.Joining, m.Leaving) }
 
 // Repair plans the next change of each group that does not have its intended members. Members on
 // leaving nodes are replaced, and groups with too few members get one. A group changes one member
-// at a time, with two exceptions: a newcomer that is lost is replaced, and a dead member of an ap
-// group is removed at once, because the others would wait for it. A member that was to leave for the
+// at a time, with two exceptions: a newcomer that is lost is replaced, and a dead member is
+// removed even during another change, which might wait for it. A member that was to leave for the
 // sake of balance stays if the group would lack one. A living member also stays until a member on a node
 // that is not being removed can take over. alive reports whether a node may get a replica now.
 func Repair(t Topology, alive func(node string) bool) []Step {
@@ -139,6 +139,8 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 		if i := p.firstLost(step.Members); i >= 0 {
 			leaving = append(leaving, step.Members[i])
 		}
+	} else if k.Mode == store.CP {
+		leaving = p.withDead(step.Members, leaving)
 	}
 	leaving = p.recall(k, step.Members, joining, leaving)
 	target := without(step.Members, leaving)
@@ -163,6 +165,17 @@ func (p *planner) next(k Keyspace, s uint32) (Step, bool) {
 	}
 	step.Move = Move{Joining: joining, Leaving: leaving, Changes: step.Move.Changes + 1}
 	return step, true
+}
+
+// withDead returns the leaving members of a cp group together with the dead ones. While these have votes, the
+// group may lack the majority to let a living member go. Its leader removes them first, one at a time.
+func (p *planner) withDead(members, leaving []string) []string {
+	for _, name := range without(members, leaving) {
+		if p.state(name) >= Dead {
+			leaving = append(leaving, name)
+		}
+	}
+	return leaving
 }
 
 // keepServing returns the leaving members without those that still serve on a leaving node.

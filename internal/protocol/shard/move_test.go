@@ -66,6 +66,10 @@ func TestRepairPlansOneChangeOfAGroup(t *testing.T) {
 			k:       keyspace(3, Move{Joining: []string{"n4"}, Leaving: []string{"n2"}}, "n1", "n2", "n3", "n4"),
 			members: []string{"n1", "n2", "n3", "n4"}, joining: []string{"n4"}, leaving: []string{"n4"},
 		},
+		"one dies while another leaves": {
+			states: []State{Dead, Leaving, 0}, k: keyspace(3, Move{Leaving: []string{"n2"}}, "n1", "n2", "n3"),
+			members: []string{"n1", "n2", "n3"}, leaving: []string{"n2", "n1"},
+		},
 		"no node stays": {states: []State{Leaving, Leaving}, k: keyspace(2, Move{}, "n1", "n2")},
 		"the only node that was to stay is lost": {
 			states:  []State{Leaving, Dead},
