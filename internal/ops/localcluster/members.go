@@ -57,11 +57,8 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 	stop := report(ctx, c, name, progress)
 	defer stop()
 	var last error = &store.Error{Code: store.Unavailable, Op: "remove", Node: name, Msg: "no other node answers; nothing was changed", Try: "kvctl cluster status"}
-	others := slices.DeleteFunc(c.Nodes(), func(n string) bool { return n == name })
-	if len(others) == 0 {
-		others = []string{name} // its error says why it cannot be removed
-	}
-	for _, at := range others {
+	nodes := slices.DeleteFunc(c.Nodes(), func(n string) bool { return n == name })
+	for _, at := range append(nodes, name) { // if only the node itself answers, it says why it cannot be removed
 		if _, err := clusterstate.Status(ctx, c, at, askWait); err != nil {
 			continue
 		}
@@ -73,10 +70,14 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 		if err == nil {
 			return resp.GetMoved(), nil
 		}
-		// If this node could not be reached, ask the next one. Any other error is final, also the
-		// one that says that the removal is still in progress.
-		if last = protocol.FromStatus(err); !errors.Is(last, store.Unavailable) || ctx.Err() != nil {
-			break
+		// The call may be repeated, so the next node is asked if this one has failed, or was removed itself.
+		// An error that names the operation and is Unknown says that the removal is still in progress.
+		e := store.AsError(protocol.FromStatus(err))
+		if ctx.Err() != nil || e.Code != store.Unavailable && (e.Code != store.Unknown || e.Op == "remove") {
+			return nil, e
+		}
+		if !errors.Is(last, store.Unknown) { // "nothing was changed" might be false after that
+			last = e
 		}
 	}
 	return nil, last

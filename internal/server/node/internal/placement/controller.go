@@ -161,8 +161,13 @@ const catalogJoinWait = 5 * time.Second
 // ManageCatalog manages the members of the catalog's group and, on its leader, the cluster: every
 // recorded node becomes a member, leaving nodes are removed, and groups that lack a member get one.
 func (c *Controller) ManageCatalog(ctx context.Context) error {
+	drained := false
 	c.onChange(ctx, store.CatalogGroup, c.cfg.Replicas.System().LeaderChanged, c.cfg.GossipChanged, func(ctx context.Context) error {
 		c.cfg.Woken()
+		if now := c.Draining(); now != drained {
+			drained = now
+			c.logDrain(now)
+		}
 		return c.lead(ctx, c.cfg.Replicas.System(), func() error { return c.repairCluster(ctx) })
 	})
 	return nil

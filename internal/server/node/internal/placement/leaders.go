@@ -77,7 +77,14 @@ func (c *Controller) Drain(ctx context.Context) (*kvpb.DrainResponse, error) {
 func (c *Controller) beginDrain() {
 	if c.draining.CompareAndSwap(false, true) {
 		close(c.drain)
+	}
+}
+
+func (c *Controller) logDrain(drained bool) {
+	if drained {
 		c.cfg.Logger.Info("drained from now on", "node", c.cfg.Node)
+	} else {
+		c.cfg.Logger.Info("the removal was canceled, and the node may lead again", "node", c.cfg.Node)
 	}
 }
 
