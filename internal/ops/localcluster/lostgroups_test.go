@@ -106,6 +106,32 @@ func TestLostGroupIsRecoveredFromABackupAndOthersKeepTheirWrites(t *testing.T) {
 	})
 }
 
+func TestLostGroupIsRecoveredFromABackupWithAnotherNumberOfGroups(t *testing.T) {
+	eachThinSite(t, func(g *thinSite) {
+		source := newSite(g.t)
+		source.must(source.operator.CreateKeyspace(source.ctx(), client.KeyspaceConfig{Name: "stock", Mode: g.k.Mode, Groups: 2}))
+		stock := source.client().Keyspace("stock")
+		for s := range g.k.Groups {
+			source.must(stock.Put(source.ctx(), g.key("saved", s), []byte("v")))
+		}
+		var file bytes.Buffer
+		source.must(source.operator.SaveBackup(source.ctx(), &file, client.BackupConfig{}))
+		cfg := g.recovery()
+		cfg.Backup = bytes.NewReader(file.Bytes())
+		g.must(nil, g.Kill(g.ctx(), "n3"))
+
+		g.must(g.operator.RecoverGroups(g.ctx(), cfg))
+
+		stock = g.client().Keyspace("stock")
+		for s := range g.k.Groups {
+			item, err := stock.Get(g.ctx(), g.key("saved", s))
+			if want := s == g.lost; err != nil || item.Found != want {
+				g.t.Errorf("key of group %d: found %v, want %v; %v", s, item.Found, want, err)
+			}
+		}
+	})
+}
+
 func TestGroupThatIsNotLostIsNotRecovered(t *testing.T) {
 	eachThinSite(t, func(g *thinSite) {
 		g.putAll("k")
