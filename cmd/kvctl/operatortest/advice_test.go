@@ -153,7 +153,7 @@ func (w *world) restartAndWatch(names ...string) error {
 	return nil
 }
 
-// makeRoom enlarges the small disk, and reports whether there is one that was not enlarged before.
+// makeRoom enlarges the small disk. It returns false if no disk is small or the disk is already enlarged.
 func (w *world) makeRoom() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

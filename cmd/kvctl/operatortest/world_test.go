@@ -192,7 +192,7 @@ func (w *world) kill(node string) {
 	})
 }
 
-// lose destroys the machine of a node, unless it is the last one that is known to be a member.
+// lose destroys the machine of a node and reports whether it did. It spares the last member of the cluster.
 func (w *world) lose(node string) (lost bool) {
 	w.withPower(func() {
 		isOtherMember := func(other string) bool { return other != node && w.hasJoined(other) && !w.wasRemoved(other) }
