@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/store"
@@ -81,18 +82,20 @@ func (u *update) ownEvents() []store.Event {
 // inbox holds the updates of all groups of a watch until Next takes them. It is safe for concurrent use.
 type inbox struct {
 	progress bool          // Next returns progress notices, so they must wake it
+	interval time.Duration // at least, between two notices that wake it
 	filled   chan struct{} // has room for one; receives when Next has something to return, or the watch has ended
 
 	mu      sync.Mutex
 	updates []*update // from head on
 	head    int
 	bytes   int
+	noticed time.Time     // when a notice last woke Next
 	outage  error         // the latest report of a group that no node serves, until Next returns it
 	room    chan struct{} // closed when the inbox is half empty; nil if nobody waits for that
 }
 
-func newInbox(progress bool) *inbox {
-	return &inbox{progress: progress, filled: make(chan struct{}, 1)}
+func newInbox(progress bool, interval time.Duration) *inbox {
+	return &inbox{progress: progress, interval: interval, filled: make(chan struct{}, 1)}
 }
 
 // put adds an update, even if the inbox is full.
@@ -121,6 +124,7 @@ func (in *inbox) notice(u *update) {
 	for i := len(in.updates) - 1; i >= in.head && len(in.updates[i].Events) == 0; i-- {
 		if old := in.updates[i]; old.Group == u.Group && old.entry != nil {
 			in.updates[i] = u
+			in.signalNotice()
 			return
 		}
 	}
@@ -132,7 +136,17 @@ func (in *inbox) add(u *update) {
 		in.updates, in.head = slices.Delete(in.updates, 0, in.head), 0
 	}
 	in.updates, in.bytes = append(in.updates, u), in.bytes+u.size
-	if in.progress || len(u.Events) > 0 || u.err != nil || in.exceeds(2) {
+	if len(u.Events) > 0 || u.err != nil || in.exceeds(2) {
+		in.signal()
+	} else {
+		in.signalNotice()
+	}
+}
+
+// signalNotice wakes Next for a progress notice, if one is due. The caller holds mu.
+func (in *inbox) signalNotice() {
+	if in.progress && time.Since(in.noticed) >= in.interval {
+		in.noticed = time.Now()
 		in.signal()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -122,7 +123,7 @@ func (k *Keyspace) followers(life, ctx context.Context, q store.WatchQuery, o op
 			return err
 		}
 		list = make([]*follower, len(groups))
-		in := newInbox(o.progress)
+		in := newInbox(o.progress, protocol.NoticeIntervalOf(ctx))
 		err = parallel(len(groups), func(i int) (err error) {
 			list[i], err = k.follow(life, ctx, ks, groups[i], q, o, in)
 			return err

@@ -111,6 +111,20 @@ func SessionWaitOf(ctx context.Context) time.Duration {
 	return d
 }
 
+type noticeIntervalKey struct{}
+
+// WithNoticeInterval returns a context in which progress notices wake a watch of a node's own client at most once
+// in d. The watch then returns the latest notice of each group.
+func WithNoticeInterval(ctx context.Context, d time.Duration) context.Context {
+	return context.WithValue(ctx, noticeIntervalKey{}, d)
+}
+
+// NoticeIntervalOf returns the interval that WithNoticeInterval has set, or zero.
+func NoticeIntervalOf(ctx context.Context) time.Duration {
+	d, _ := ctx.Value(noticeIntervalKey{}).(time.Duration)
+	return d
+}
+
 // Local serves the requests of a client in its own process, which calls it as a function. Neither side
 // changes a message, or what it refers to, after the other has it.
 type Local interface {

@@ -16,13 +16,12 @@ import (
 )
 
 const (
-	eventTime  = 10 * time.Second // for a client to read events
-	heartbeat  = 10 * time.Second // between messages that keep a connection open
-	checkUsers = time.Second / 2  // between checks that the user may still connect, at the next change or notice
-	// maxSilence is how long a watch may go without a change or a progress notice, which replicas send every
-	// second. The client needs less than this to replace a replica that hangs.
-	maxSilence = 8 * time.Second
-	keptBuffer = 64 << 10 // bytes that a watch without changes may hold
+	eventTime = 10 * time.Second // for a client to read events
+	heartbeat = 9 * time.Second  // at least, between messages that keep a connection open
+	// noticeInterval is the least time between two progress notices that wake an idle watch. They also trigger its
+	// heartbeats, so the watches of a group wake together and need no timers.
+	noticeInterval = heartbeat + time.Second/2
+	keptBuffer     = 64 << 10 // bytes that a watch without changes may hold
 )
 
 // isEventSource reports whether the request is a watch of a client that asks for events.
@@ -61,13 +60,11 @@ func (s *eventStream) read(ctx context.Context, w *client.Watch) {
 // next returns the next change or notice, or Unavailable if this node reaches no replica that serves the watch.
 // The watch itself would keep trying, but its silence would look like no news, and another node may do better.
 func (s *eventStream) next(ctx context.Context, w *client.Watch) (client.Change, error) {
-	ctx, cancel := context.WithTimeout(ctx, maxSilence)
-	defer cancel()
 	change, err := w.Next(ctx)
 	if err != nil && store.AsError(err).Retryable() {
 		err = &store.Error{
 			Code: store.Unavailable, Op: "watch", Keyspace: s.keyspace.Name(), Try: "again with Last-Event-ID, at this node or another",
-			Msg: fmt.Sprintf("no replica has served the watch for %v or more: this node reaches none or, on cp, no majority", maxSilence),
+			Msg: "no replica serves the watch: this node reaches none or, on cp, no majority",
 		}
 	}
 	return change, err
@@ -75,36 +72,36 @@ func (s *eventStream) next(ctx context.Context, w *client.Watch) (client.Change,
 
 // run sends events until the client has gone, stops reading or may not connect any more, or a watch fails.
 func (s *eventStream) run(ctx context.Context) {
+	refused, release := s.monitorCaller()
+	defer release()
 	s.writeProgress()
-	beat, checked := time.NewTicker(heartbeat), time.Now()
-	defer beat.Stop()
 	for err := error(nil); s.flush() && err == nil; {
 		select {
 		case c := <-s.changes:
-			if err = c.err; time.Since(checked) >= checkUsers {
-				checked, err = time.Now(), cmp.Or(s.recheck(), err)
-			}
-			if err == nil {
+			if err = cmp.Or(context.Cause(refused), c.err); err == nil {
 				s.write(c.Change)
 			}
-		case <-beat.C:
-			s.writeProgress()
+		case <-refused.Done():
+			err = context.Cause(refused)
 		case <-ctx.Done():
 			return
 		}
 		if err != nil {
 			s.writeProblem(err)
+		} else if time.Since(s.lastBeat) >= heartbeat {
+			s.writeProgress()
 		}
 	}
 }
 
-// recheck returns an error if the caller's certificate or token is not accepted any more.
-func (s *eventStream) recheck() error {
-	token, err := s.token()
-	if err == nil {
-		_, _, err = s.api.cfg.Enter(s.Context(), s.TLS, token)
-	}
-	return err
+// monitorCaller returns a context that ends when the caller's certificate or token is not accepted any more.
+func (s *eventStream) monitorCaller() (refused context.Context, release func()) {
+	token, _ := s.token() // it was valid when the request entered
+	enter, state := s.api.cfg.Enter, s.TLS
+	return s.api.callers.monitor(credentialsOf(state, token), func(ctx context.Context) error {
+		_, _, err := enter(ctx, state, token)
+		return err
+	})
 }
 
 // write adds an event. A notice of progress has only an ID, which clients remember without an event.
@@ -127,6 +124,7 @@ func (s *eventStream) write(c client.Change) {
 // event. Its data is a change without events, which does no harm in programs that ignore the names of events.
 // Without a new notice it adds a comment that keeps the connection open.
 func (s *eventStream) writeProgress() {
+	s.lastBeat = time.Now()
 	if s.notice == nil {
 		s.out.WriteString(": keep-alive\n\n")
 		return

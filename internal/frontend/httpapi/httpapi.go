@@ -56,6 +56,7 @@ type API struct {
 	crossing *http.CrossOriginProtection
 	requests slots
 	watches  slots
+	callers  callers
 }
 
 // New returns the API of a node.

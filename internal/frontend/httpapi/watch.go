@@ -9,8 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -35,7 +37,7 @@ func (c *call) watch() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(c.Context())
+	ctx, cancel := context.WithCancel(protocol.WithNoticeInterval(c.Context(), noticeInterval))
 	defer cancel()
 	s := &eventStream{call: c, mode: mode, changes: make(chan changeOrError), reached: make(map[uint32]uint64)}
 	defer s.close()
@@ -74,6 +76,8 @@ type eventStream struct {
 	out     bytes.Buffer
 	id      string         // of the last event or notice
 	notice  *client.Change // the last progress notice, until an event with data is sent
+
+	lastBeat time.Time // of the last call of writeProgress
 }
 
 // open establishes the watches. An ap keyspace has one, whose changes tell how to continue it. A cp

@@ -84,7 +84,7 @@ func Open(cfg Config) (*Node, error) {
 		Node: cfg.Node, Admin: cfg.Network.Admin, Web: cfg.Network.Web, API: cfg.Network.API, Redis: cfg.Network.Redis,
 		RedisKeyspace: cfg.Network.RedisKeyspace, PlainHTTP: cfg.Network.PlainHTTP, AllowFaults: cfg.AllowFaults, PageJudge: cfg.PageJudge,
 		Hosts: cfg.Network.HTTPHosts, Endpoint: n.endpoint, Certs: n.certs, RPC: n.services(), Files: n.files, Buffers: n.buffers,
-		Health: n.Health, Metrics: n.metrics.Handler(), Limited: n.limited, Logger: cfg.Logger,
+		Memory: cfg.Memory, Health: n.Health, Metrics: n.metrics.Handler(), Limited: n.limited, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return nil, errors.Join(err, n.endpoint.Close())

@@ -38,6 +38,7 @@ type Config struct {
 	Hosts                  []string // names at which the page and the HTTP API are served, besides those of the node
 	PlainHTTP              bool     // no TLS, also where other machines can connect
 	AllowFaults            bool
+	Memory                 int64       // of the node, in bytes; 0 if it is not limited
 	PageJudge              webui.Judge // may be nil
 
 	Endpoint *link.Endpoint
@@ -236,20 +237,29 @@ func (s *Servers) actFor(ctx context.Context, state *tls.ConnectionState, token 
 }
 
 const (
-	apiConns  = 4096
-	apiHeader = 32 << 10 // bytes: a key with escapes, a session and a context
+	minAPIConns, maxAPIConns = 4096, 16384
+	apiConnMemory            = 128 << 10 // bytes of Config.Memory for each connection; a watch takes about half of that
+	maxAPIWatches            = 10_000
+	apiHeader                = 32 << 10 // bytes: a key with escapes, a session and a context
 )
+
+// apiLimits returns how many connections and watches the HTTP API accepts in a process with so many bytes of
+// memory and open files. Watches leave a quarter of the connections to requests.
+func apiLimits(memory int64, files int) (conns, watches int) {
+	conns = min(max(int(memory/apiConnMemory), minAPIConns), maxAPIConns, files/4)
+	return conns, min(conns*3/4, maxAPIWatches)
+}
 
 // ServeAPI serves the HTTP API until ctx ends. The node goes on if that fails.
 func (s *Servers) ServeAPI(ctx context.Context) error {
 	if s.api == nil {
 		return nil
 	}
-	s.api.Conns, s.api.Header, s.api.Budget = min(apiConns, link.MaxFiles()/4), apiHeader, s.cfg.Files
+	conns, watches := apiLimits(s.cfg.Memory, link.MaxFiles())
+	s.api.Conns, s.api.Header, s.api.Budget = conns, apiHeader, s.cfg.Files
 	s.cfg.Logger.Info("serving the HTTP API", "node", s.cfg.Node, "url", scheme(s.api)+s.reachable(s.api)+"/v1")
 	handler := httpapi.New(httpapi.Config{
-		Enter: s.enterAPI, Open: s.cfg.Certs == nil, Hosts: s.hosts(), Memory: s.cfg.Buffers,
-		Watches: s.api.Conns * 3 / 4, // the other connections are left for requests
+		Enter: s.enterAPI, Open: s.cfg.Certs == nil, Hosts: s.hosts(), Memory: s.cfg.Buffers, Watches: watches,
 	})
 	return s.serveHTTP(ctx, s.api, handler, "the HTTP API")
 }
