@@ -36,35 +36,60 @@ func (r Range) Overlaps(prefix string) bool {
 // Index maps ranges to sets of values. A search looks up the key, and its prefix of each length that a range
 // has. The zero value is empty. It is not safe for concurrent use.
 type Index[T comparable] struct {
-	values   map[Range]map[T]struct{}
-	lengths  []int       // of the prefixes, in ascending order
-	prefixes map[int]int // how many have each length
+	keys, prefixes map[string][]T
+	positions      map[entry[T]]int // in the list of the range
+	lengths        []int            // of the prefixes, in ascending order
+	perLength      map[int]int      // how many prefixes have each length
+}
+
+// entry is a value of a range.
+type entry[T comparable] struct {
+	keys  Range
+	value T
+}
+
+// lists returns the map to which r belongs.
+func (x *Index[T]) lists(r Range) map[string][]T {
+	if r.Prefix {
+		return x.prefixes
+	}
+	return x.keys
 }
 
 // Add adds a value to a range, and reports whether the range is new.
 func (x *Index[T]) Add(r Range, v T) (added bool) {
-	if set := x.values[r]; set != nil {
-		set[v] = struct{}{}
+	if x.positions == nil {
+		x.keys, x.prefixes = make(map[string][]T), make(map[string][]T)
+		x.positions, x.perLength = make(map[entry[T]]int), make(map[int]int)
+	}
+	if _, exists := x.positions[entry[T]{r, v}]; exists {
 		return false
 	}
-	if x.values == nil {
-		x.values, x.prefixes = make(map[Range]map[T]struct{}), make(map[int]int)
-	}
-	x.values[r] = map[T]struct{}{v: {}}
-	if r.Prefix {
+	list := x.lists(r)[r.Text]
+	x.positions[entry[T]{r, v}] = len(list)
+	x.lists(r)[r.Text] = append(list, v)
+	if r.Prefix && len(list) == 0 {
 		x.countPrefix(len(r.Text), 1)
 	}
-	return true
+	return len(list) == 0
 }
 
 // Remove removes a value from a range, and reports whether that has removed the range.
 func (x *Index[T]) Remove(r Range, v T) (removed bool) {
-	set := x.values[r]
-	delete(set, v)
-	if set == nil || len(set) > 0 {
+	i, exists := x.positions[entry[T]{r, v}]
+	if !exists {
 		return false
 	}
-	delete(x.values, r)
+	list := x.lists(r)[r.Text]
+	last := len(list) - 1
+	list[i] = list[last]
+	x.positions[entry[T]{r, list[i]}] = i
+	delete(x.positions, entry[T]{r, v})
+	if last > 0 {
+		x.lists(r)[r.Text] = slices.Delete(list, last, last+1)
+		return false
+	}
+	delete(x.lists(r), r.Text)
 	if r.Prefix {
 		x.countPrefix(len(r.Text), -1)
 	}
@@ -72,21 +97,26 @@ func (x *Index[T]) Remove(r Range, v T) (removed bool) {
 }
 
 func (x *Index[T]) countPrefix(length, change int) {
-	x.prefixes[length] += change
+	x.perLength[length] += change
 	switch i, listed := slices.BinarySearch(x.lengths, length); {
 	case !listed:
 		x.lengths = slices.Insert(x.lengths, i, length)
-	case x.prefixes[length] == 0:
+	case x.perLength[length] == 0:
 		x.lengths = slices.Delete(x.lengths, i, i+1)
-		delete(x.prefixes, length)
+		delete(x.perLength, length)
 	}
 }
 
 // Ranges yields each range once.
 func (x *Index[T]) Ranges() iter.Seq[Range] {
 	return func(yield func(Range) bool) {
-		for r := range x.values {
-			if !yield(r) {
+		for key := range x.keys {
+			if !yield(Range{Text: key}) {
+				return
+			}
+		}
+		for prefix := range x.prefixes {
+			if !yield(Range{Text: prefix, Prefix: true}) {
 				return
 			}
 		}
@@ -97,19 +127,19 @@ func (x *Index[T]) Ranges() iter.Seq[Range] {
 // change meanwhile.
 func (x *Index[T]) Match(key string) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		if !yieldAll(x.values[Range{Text: key}], yield) {
+		if !yieldAll(x.keys[key], yield) {
 			return
 		}
 		for _, n := range x.lengths {
-			if n > len(key) || !yieldAll(x.values[Range{Text: key[:n], Prefix: true}], yield) {
+			if n > len(key) || !yieldAll(x.prefixes[key[:n]], yield) {
 				return
 			}
 		}
 	}
 }
 
-func yieldAll[T comparable](set map[T]struct{}, yield func(T) bool) bool {
-	for v := range set {
+func yieldAll[T any](list []T, yield func(T) bool) bool {
+	for _, v := range list {
 		if !yield(v) {
 			return false
 		}
