@@ -60,6 +60,7 @@ type feed struct {
 	encoded store.Deps
 	version int // of deps
 	matched []*member
+	toWake  []*member // have got changes of the message that is being delivered
 }
 
 // member is the place of a watch in a feed.
@@ -73,6 +74,7 @@ type member struct {
 
 	// These are guarded by the mutex of the feed.
 	joined  bool
+	waking  bool          // it is in toWake
 	version int           // of the dependencies that it has got
 	events  []store.Event // of the change that is being delivered
 }
@@ -333,6 +335,7 @@ func (f *feed) send(stream *transport.FeedStream) {
 func (f *feed) deliver(r *kvpb.FeedResponse) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	defer f.wakeMembers()
 	for _, change := range r.GetChanges() {
 		u, err := updateOf(f.key.group, change)
 		if err == nil {
@@ -388,10 +391,23 @@ func (f *feed) deliverUpdate(u *update) error {
 		if m.events = nil; !m.inbox.offer(own) {
 			f.dismiss(m, nil)
 		}
+		if !m.waking {
+			m.waking, f.toWake = true, append(f.toWake, m)
+		}
 	}
 	clear(f.matched)
 	f.matched = f.matched[:0]
 	return nil
+}
+
+// wakeMembers wakes each member once for all changes of a message. The caller holds mu.
+func (f *feed) wakeMembers() {
+	for _, m := range f.toWake {
+		m.waking = false
+		m.inbox.signal()
+	}
+	clear(f.toWake)
+	f.toWake = f.toWake[:0]
 }
 
 // takeDeps moves the dependencies of a change to the feed. The node tells them once, and each member needs

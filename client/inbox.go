@@ -105,14 +105,14 @@ func (in *inbox) put(u *update) {
 	in.add(u)
 }
 
-// offer adds an update, unless the inbox is full.
+// offer adds a change, unless the inbox is full. The caller must call signal after its last offer.
 func (in *inbox) offer(u *update) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.exceeds(1) {
 		return false
 	}
-	in.add(u)
+	in.push(u)
 	return true
 }
 
@@ -131,11 +131,17 @@ func (in *inbox) notice(u *update) {
 	in.add(u)
 }
 
-func (in *inbox) add(u *update) {
+// push adds an update without waking Next. The caller holds mu.
+func (in *inbox) push(u *update) {
 	if in.head > 0 && len(in.updates) == cap(in.updates) {
 		in.updates, in.head = slices.Delete(in.updates, 0, in.head), 0
 	}
 	in.updates, in.bytes = append(in.updates, u), in.bytes+u.size
+}
+
+// add adds an update, and wakes Next if that has to take it. The caller holds mu.
+func (in *inbox) add(u *update) {
+	in.push(u)
 	if len(u.Events) > 0 || u.err != nil || in.exceeds(2) {
 		in.signal()
 	} else {
