@@ -81,6 +81,12 @@ func large(r *kvpb.WriteRequest) bool {
 	return len(r.GetValue()) > maxShared || r.GetTxn() != nil && proto.Size(r) > maxShared
 }
 
+// largePage reports whether a read asks for a page that is likely to be large. The first page of a list of keys,
+// as locks and watches read it, is small as a rule, and never larger than a value.
+func largePage(r *kvpb.ReadRequest) bool {
+	return r.GetLimit() > 0 && (!r.GetKeysOnly() || r.GetPage() != "")
+}
+
 var errStreamEnds = errors.New("the stream ends as soon as it is opened")
 
 // exchange sends a read or a write, and decodes the answer into response. The requests of a connection
@@ -90,7 +96,7 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 	ask, want := protocol.ReadAsked, protocol.ReadAnswered
 	switch r := request.(type) {
 	case *kvpb.ReadRequest:
-		if r.GetLimit() > 0 {
+		if largePage(r) {
 			return cc.readAlone(ctx, w, r, response)
 		}
 	case *kvpb.WriteRequest:
