@@ -244,6 +244,7 @@ func TestStorageRowsCanBeChosenAlone(t *testing.T) {
 	}
 	for args, want := range map[string]row{
 		"-ops put -value 256KiB": {Op: "put", Clients: 64, Value: 256 << 10, Keys: 1000},
+		"-ops release-count":     {Op: "release-count", Clients: 64, Value: 256, Keys: 100_000},
 		"-ops release-put":       {Op: "release-put", Clients: 64, Value: 256, Keys: 10_000},
 		"-ops space":             {Op: "space", Clients: 64, Value: 4096, Keys: 125_000},
 	} {

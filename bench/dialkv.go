@@ -17,11 +17,10 @@ import (
 
 // cluster describes three nodes with one keyspace, which is named after its mode.
 type cluster struct {
-	mode     string
-	secured  bool   // with TLS and users, whose rights are checked
-	released bool   // the release runs the nodes; the client is always that of this checkout
-	memory   string // --memory of the nodes, or "" for the default
-	groups   int    // of the keyspace, which a single client then uses; 0: one group and several clients
+	mode    string
+	secured bool   // with TLS and users, whose rights are checked
+	memory  string // --memory of the nodes, or "" for the default
+	groups  int    // of the keyspace, which a single client then uses; 0: one group and several clients
 }
 
 // dialkv is a running cluster.
@@ -36,9 +35,6 @@ type dialkv struct {
 
 func (c cluster) start(ctx context.Context, p programs, dir string) (system, error) {
 	d := &dialkv{cluster: c, kvctl: p.current, dir: dir}
-	if c.released {
-		d.kvctl = p.released
-	}
 	_, err := d.run(ctx, "cluster", "start", "-n", "3", "--no-faults", fmt.Sprintf("--plain=%v", !c.secured), "--dir", filepath.Join(dir, "nodes"))
 	if err == nil {
 		_, err = d.run(ctx, "keyspace", "create", c.mode, "--mode", c.mode, fmt.Sprint("--groups=", max(c.groups, 1)))

@@ -16,7 +16,7 @@ type operation struct {
 	kind         kind
 }
 
-var operations = map[string]operation{
+var operations = withRelease(map[string]operation{
 	"put":            {"put", "put", cp, etcdCluster, put, timed},
 	"strong":         {"strong get", "linearizable get", cp, etcdCluster, get, timed},
 	"stale":          {"eventual get", "serializable get", cp, etcdCluster, staleGet, timed},
@@ -27,11 +27,6 @@ var operations = map[string]operation{
 	"tls-put":    {"put with TLS and users", "put without TLS", secured, cp, put, timed},
 	"tls-strong": {"strong get with TLS and users", "strong get without TLS", secured, cp, get, timed},
 	"tls-stale":  {"eventual get with TLS and users", "eventual get without TLS", secured, cp, staleGet, timed},
-
-	"release-put":      {"put", "put", cp, releasedCP, put, timed},
-	"release-strong":   {"strong get", "strong get", cp, releasedCP, get, timed},
-	"release-stale":    {"eventual get", "eventual get", cp, releasedCP, staleGet, timed},
-	"release-eventual": {"ap eventual get", "ap eventual get", ap, releasedAP, staleGet, timed},
 
 	"groups-put":    {"put into 16 groups", "put into one group", sharded("cp", 16), sharded("cp", 1), put, timed},
 	"groups-ap-put": {"ap put into 16 groups", "ap put into one group", sharded("ap", 16), sharded("ap", 1), put, timed},
@@ -70,6 +65,26 @@ var operations = map[string]operation{
 	"space":    {"load and overwrite", "put", cp, etcdCluster, put, space},
 	"ap-space": {"ap load and overwrite", "", ap, product{}, put, space},
 	"large":    {"put with --memory " + memoryLimit, "put with a tenth of the keys", limited, limited, put, large},
+})
+
+// releasePrefix begins the name of an operation whose peer is the last release.
+const releasePrefix = "release-"
+
+// withRelease adds a comparison with the last release for each operation that runs beside another system. The
+// release runs the nodes of the peer; the client is always that of this checkout.
+func withRelease(ops map[string]operation) map[string]operation {
+	all := maps.Clone(ops)
+	for name, op := range ops {
+		if op.peer.start == nil && op.kind != space || op.kind == large || op.kind == watchingNone {
+			continue // it compares two loads
+		}
+		op.theirs = op.ours
+		op.peer = product{release, func(ctx context.Context, p programs, dir string) (system, error) {
+			return op.dialkv.start(ctx, programs{current: p.released}, dir)
+		}}
+		all[releasePrefix+name] = op
+	}
+	return all
 }
 
 // product is a system that can be started in an empty directory.
@@ -82,13 +97,11 @@ type product struct {
 const memoryLimit = "1GiB"
 
 var (
-	cp         = product{"dialkv", cluster{mode: "cp"}.start}
-	ap         = product{"dialkv", cluster{mode: "ap"}.start}
-	secured    = product{"dialkv", cluster{mode: "cp", secured: true}.start}
-	limited    = product{"dialkv", cluster{mode: "cp", memory: memoryLimit}.start}
-	releasedCP = product{release, cluster{mode: "cp", released: true}.start}
-	releasedAP = product{release, cluster{mode: "ap", released: true}.start}
-	itself     = product{name: "dialkv"} // the row's own cluster at another time
+	cp      = product{"dialkv", cluster{mode: "cp"}.start}
+	ap      = product{"dialkv", cluster{mode: "ap"}.start}
+	secured = product{"dialkv", cluster{mode: "cp", secured: true}.start}
+	limited = product{"dialkv", cluster{mode: "cp", memory: memoryLimit}.start}
+	itself  = product{name: "dialkv"} // the row's own cluster at another time
 
 	etcdCluster     = product{"etcd", startEtcd}
 	redisAlone      = product{"Redis", redisReplicas(0).start}
@@ -153,6 +166,9 @@ func (k kind) defaultKeys(value int) int {
 func explain() string {
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(operations)) {
+		if strings.HasPrefix(name, releasePrefix) {
+			continue
+		}
 		op := operations[name]
 		line := fmt.Sprintf("  %-17s %s", name, op.ours)
 		if op.peer.name != "" {
@@ -160,5 +176,6 @@ func explain() string {
 		}
 		lines = append(lines, line)
 	}
+	lines = append(lines, fmt.Sprintf("  %-17s OP beside the same at %s; not for grow, backup, import, large and watch-idle", releasePrefix+"OP", release))
 	return strings.Join(lines, "\n")
 }
