@@ -159,10 +159,6 @@ type Server struct {
 	kv *kv
 }
 
-// streamWorkers is the number of goroutines that are reused for calls. A new goroutine spends a tenth of a short
-// scan on growing its stack. While all workers are busy, each call gets a new one.
-const streamWorkers = 64
-
 // NewServer returns a server with these services. The caller may register more. It must end the
 // server with Stop, because GracefulStop waits for peers that may be unreachable.
 func NewServer(cfg Config) *Server {
@@ -170,7 +166,6 @@ func NewServer(cfg Config) *Server {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 30 * time.Second, Timeout: 20 * time.Second, MaxConnectionIdle: 10 * time.Minute}),
 		grpc.WaitForHandlers(true),
-		grpc.NumStreamWorkers(streamWorkers),
 		grpc.ConnectionTimeout(5*time.Second),
 		grpc.MaxRecvMsgSize(protocol.MaxMessage),
 		grpc.StaticStreamWindowSize(protocol.StreamWindow),
