@@ -41,3 +41,21 @@ func TestAPIIsUnavailableUntilTheNodeHasJoined(t *testing.T) {
 		t.Errorf("servers without an address listen at %s", others)
 	}
 }
+
+func TestAPILimitsFollowMemoryAndFiles(t *testing.T) {
+	for _, c := range []struct {
+		memory                int64
+		files, conns, watches int
+	}{
+		{2 << 30, 65536, 16384, 10_000},
+		{64 << 30, 1 << 20, 16384, 10_000},
+		{1 << 30, 65536, 8192, 6144},
+		{128 << 20, 65536, 4096, 3072},
+		{0, 65536, 4096, 3072},
+		{2 << 30, 1024, 256, 192},
+	} {
+		if conns, watches := apiLimits(c.memory, c.files); conns != c.conns || watches != c.watches {
+			t.Errorf("got %d connections and %d watches, want %+v", conns, watches, c)
+		}
+	}
+}
