@@ -154,6 +154,9 @@ func (s *eventStream) idAfter(c client.Change) string {
 	if s.mode == store.AP {
 		return c.Resume
 	}
+	if revision, ok := s.reached[c.Group.Shard]; ok && revision == c.Revision {
+		return s.id
+	}
 	s.reached[c.Group.Shard] = c.Revision
 	shards := slices.Sorted(maps.Keys(s.reached))
 	id := fmt.Appendf(nil, "%d-%d", shards[0], c.Group.Keyspace)
