@@ -178,6 +178,25 @@ func (b *backupNodes) unary(ctx context.Context, method string, request, respons
 	}})
 }
 
+// change is like unary, for a request that changes the cluster. Once an attempt may have been applied, the
+// error is Unknown unless a later attempt succeeds, because a refusal says nothing about earlier attempts.
+func (b *backupNodes) change(ctx context.Context, method string, request, response proto.Message) error {
+	var unknown error
+	send := func(ctx context.Context, cc *transport.Conn, _ watchdog, _ int) error {
+		_, err := cc.Unary(ctx, method, request, response)
+		if store.OutcomeOf(err) == store.Unclear {
+			unknown = err
+		}
+		return err
+	}
+	catalog, _ := b.c.router.Topology().KeyspaceByID(store.CatalogKeyspace)
+	err := b.run(ctx, backupStep{keyspace: catalog, leader: true, send: send})
+	if unknown != nil && store.OutcomeOf(err) == store.Failed {
+		return &store.Error{Code: store.Unknown, Msg: "an earlier attempt may have been applied", Cause: unknown, Try: "the same again"}
+	}
+	return err
+}
+
 // union returns the names that are in a or b, in order.
 func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))

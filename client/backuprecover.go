@@ -30,7 +30,7 @@ type RecoverConfig struct {
 //
 // It verifies the whole backup first. If a node that answers has the data of one of the groups, the error is
 // Invalid and nothing was changed. A group serves only once it has all of its saved data. After another error,
-// the groups that do not serve yet still count as lost.
+// the groups that do not serve yet still count as lost. After Unknown their writes may have been given up.
 func (c *Client) RecoverGroups(ctx context.Context, cfg RecoverConfig) (Backup, error) {
 	nodes, err := c.newBackupNodes(ctx)
 	if err != nil {
@@ -55,7 +55,7 @@ func (r *backupRestorer) recoverGroups(ctx context.Context, name string, shards 
 		}
 	}
 	request, reset := &kvpb.ResetGroupsRequest{Keyspace: k.Name, KeyspaceId: k.ID, Shards: shards}, new(kvpb.ResetGroupsResponse)
-	if err := r.nodes.unary(ctx, kvpb.Backup_ResetGroups_FullMethodName, request, reset); err != nil {
+	if err := r.nodes.change(ctx, kvpb.Backup_ResetGroups_FullMethodName, request, reset); err != nil {
 		return err
 	}
 	r.generation, r.meter.Keyspace, r.meter.Groups = reset.GetGeneration(), k.Name, len(shards)

@@ -142,7 +142,7 @@ func savedAccess(m *logpb.BackupManifest) *logpb.BackupAccess {
 func (r *backupRestorer) restoreUsers(ctx context.Context) error {
 	request := &kvpb.RestoreAccessRequest{Backup: r.done.Backup.ID, Access: r.access}
 	resp := new(kvpb.RestoreAccessResponse)
-	if err := r.nodes.unary(ctx, kvpb.Backup_RestoreAccess_FullMethodName, request, resp); err != nil {
+	if err := r.nodes.change(ctx, kvpb.Backup_RestoreAccess_FullMethodName, request, resp); err != nil {
 		return err
 	}
 	r.done.UsersSuperseded = resp.Superseded
@@ -197,7 +197,7 @@ func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKey
 			Backup: r.done.Backup.ID, Name: k.Name, StagingId: staging.ID, SavedId: k.Id,
 			Access: &logpb.BackupAccess{Origin: r.access.Origin, Roles: r.access.Roles},
 		}
-		err = r.nodes.unary(ctx, kvpb.Backup_PublishKeyspace_FullMethodName, request, new(kvpb.PublishKeyspaceResponse))
+		err = r.nodes.change(ctx, kvpb.Backup_PublishKeyspace_FullMethodName, request, new(kvpb.PublishKeyspaceResponse))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()

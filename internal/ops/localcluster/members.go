@@ -1,8 +1,8 @@
 package localcluster
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -48,7 +48,7 @@ func checkNew(name string, nodes, removed []string) error {
 
 // Retire asks the other nodes to remove a node from the cluster. Unless dead is set, the node first
 // transfers its leaderships and replicas. Retire returns the groups that other nodes took over. The cluster
-// may have a node that c does not list.
+// may have a node that c does not list. The error is Unknown if the removal may have begun.
 func Retire(ctx context.Context, c Cluster, name string, dead bool, progress func(string)) ([]string, error) {
 	if !slices.Contains(c.Nodes(), name) && !isRecorded(ctx, c, name) {
 		_, err := c.Admin(name)
@@ -56,7 +56,7 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 	}
 	stop := report(ctx, c, name, progress)
 	defer stop()
-	var last error = &store.Error{Code: store.Unavailable, Op: "remove", Node: name, Msg: "no other node answers; nothing was changed", Try: "kvctl cluster status"}
+	last := &store.Error{Code: store.Unavailable, Op: "remove", Node: name, Msg: "no other node answers; nothing was changed", Try: "kvctl cluster status"}
 	nodes := slices.DeleteFunc(c.Nodes(), func(n string) bool { return n == name })
 	for _, at := range append(nodes, name) { // if only the node itself answers, it says why it cannot be removed
 		if _, err := clusterstate.Status(ctx, c, at, askWait); err != nil {
@@ -73,14 +73,28 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 		// The call may be repeated, so the next node is asked if this one has failed, or was removed itself.
 		// An error that names the operation and is Unknown says that the removal is still in progress.
 		e := store.AsError(protocol.FromStatus(err))
+		last = removalError(name, last, e)
 		if ctx.Err() != nil || e.Code != store.Unavailable && (e.Code != store.Unknown || e.Op == "remove") {
-			return nil, e
-		}
-		if !errors.Is(last, store.Unknown) { // "nothing was changed" might be false after that
-			last = e
+			break
 		}
 	}
 	return nil, last
+}
+
+// removalError returns the error of a removal over all its attempts, given that of the earlier attempts and
+// that of the latest one.
+func removalError(name string, earlier, latest *store.Error) *store.Error {
+	switch {
+	case latest.MaybeApplied():
+		e := latest.WithCall("remove", "", store.GroupID{}, "")
+		e.Try = cmp.Or(e.Try, "the same again, which waits for the removal of "+name+" if it has begun")
+		return e
+	case latest.Code == store.NotFound, latest.Code == store.Conflict:
+		return latest // the node was never a member, or its removal was canceled
+	case earlier.MaybeApplied():
+		return earlier // a refusal says nothing about earlier attempts
+	}
+	return latest
 }
 
 // isRecorded reports whether the catalog has the node.
