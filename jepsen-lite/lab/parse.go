@@ -1,18 +1,13 @@
 package lab
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"regexp"
 	"slices"
-	"strconv"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/yamlfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -28,9 +23,6 @@ func Parse(name string, data []byte) (*Experiment, error) {
 	if !ok {
 		return nil, r.err()
 	}
-	if err := typographyError(name, root); err != nil {
-		return nil, err
-	}
 	r.expandShortForms(root)
 	e := r.experiment(root)
 	if err := r.err(); err != nil {
@@ -39,49 +31,23 @@ func Parse(name string, data []byte) (*Experiment, error) {
 	return e, nil
 }
 
-// yamlLine matches the errors of the YAML decoder about the syntax. Those about the first line have
-// no line number.
-var yamlLine = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)$`)
+// proseWords are the fields that are only shown.
+var proseWords = []string{"title", "description", "tags", "remember", "name", "say", "ask", "choices", "answer", "why"}
 
 // document returns the only YAML document of a file.
 func document(name string, data []byte) (*yaml.Node, error) {
+	file := yamlfile.File{Name: name, Op: "lab", Try: "kvctl lab new, which writes a file to begin with", Prose: proseWords}
 	invalid := func(format string, args ...any) error {
-		return &store.Error{Code: store.Invalid, Op: "lab", Msg: name + ": " + fmt.Sprintf(format, args...), Try: "kvctl lab new, which writes a file to begin with"}
+		return &store.Error{Code: store.Invalid, Op: file.Op, Msg: name + ": " + fmt.Sprintf(format, args...), Try: file.Try}
 	}
 	if len(data) > MaxFile {
 		return nil, invalid("the file has %d bytes; at most %d are allowed", len(data), MaxFile)
 	}
-	data, err := decodeText(name, data)
-	if err != nil {
-		return nil, err
-	}
-	if json.Valid(data) {
-		// YAML does not allow tabs for indentation. Valid JSON has tabs only between tokens, so
-		// they can be replaced.
-		data = joinSurrogates(bytes.ReplaceAll(data, []byte("\t"), []byte(" ")))
-	}
-	decoder := yaml.NewDecoder(bytes.NewReader(data))
-	var doc, more yaml.Node
-	switch err := decoder.Decode(&doc); {
-	case errors.Is(err, io.EOF) || err == nil && len(doc.Content) == 0:
+	doc, err := file.Parse(data)
+	if err == nil && doc.Root == nil {
 		return nil, invalid("the file is empty")
-	case err != nil:
-		if at := yamlLine.FindStringSubmatch(err.Error()); at != nil {
-			line := 1
-			if at[1] != "" {
-				line, _ = strconv.Atoi(at[1]) // the pattern allows only digits
-			}
-			if cause := syntaxCause(name, data, line); cause != nil {
-				return nil, cause
-			}
-			name += fmt.Sprint(":", line)
-			return nil, invalid("%s", at[2])
-		}
-		return nil, invalid("%v", err)
-	case !errors.Is(decoder.Decode(&more), io.EOF):
-		return nil, invalid("the file holds more than one document")
 	}
-	return doc.Content[0], nil
+	return doc.Root, err
 }
 
 func (r *reader) experiment(n *yaml.Node) *Experiment {

@@ -1,25 +1,24 @@
 package nodeflags
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dialkv/dialkv/internal/yamlfile"
 	"github.com/dialkv/dialkv/store"
 )
 
 // maxFile is the largest size of a file of settings, in bytes.
 const maxFile = 1 << 20
+
+const tryPrintConfig = "kvnode --print-config, which prints all settings as such a file"
 
 // notSettings are flags that say what kvnode does, so a file can't set them.
 var notSettings = []string{"config", "print-config", "health"}
@@ -32,11 +31,7 @@ type setting struct {
 
 // fromFile sets the flags that the file names and that nothing else has set.
 func (f *flags) fromFile(name string) error {
-	text, err := readFile(name)
-	if err != nil {
-		return err
-	}
-	root, err := parseYAML(name, text)
+	root, err := readFile(name)
 	if err != nil || root == nil {
 		return err
 	}
@@ -138,142 +133,35 @@ func typeName(flag *pflag.Flag) string {
 	return "a number"
 }
 
-// parseYAML returns the only document of a file, or nil if the file has only comments.
-func parseYAML(name, text string) (*yaml.Node, error) {
-	if at := tabbed.FindStringIndex(text); at != nil {
-		return nil, badLine(name, lineAt(text, at[1]-1), "there is a tab; YAML needs spaces")
-	}
-	decoder := yaml.NewDecoder(strings.NewReader(text))
-	var doc, more yaml.Node
-	switch err := decoder.Decode(&doc); {
-	case errors.Is(err, io.EOF):
-		return nil, nil
-	case err != nil:
-		if at := typographic.FindStringSubmatchIndex(text); at != nil && parsesWithStraightQuotes(text) {
-			return nil, badQuote(name, lineAt(text, at[2]), text[at[2]:at[3]])
-		}
-		return nil, badYAML(name, err)
-	}
-	if err := checkQuotes(name, &doc); err != nil {
-		return nil, err
-	}
-	if err := decoder.Decode(&more); !errors.Is(err, io.EOF) {
-		if err != nil {
-			return nil, badYAML(name, err)
-		}
-		return nil, badLine(name, more.Line, "a second document begins; a file has one")
-	}
-	if len(doc.Content) == 0 || doc.Content[0].ShortTag() == "!!null" {
-		return nil, nil
-	}
-	return doc.Content[0], nil
-}
-
-var (
-	tabbed   = regexp.MustCompile(`(?m)^[^#\n]*?\t`) // a tab that is not in a comment
-	yamlLine = regexp.MustCompile(`^yaml: line (\d+): (.*)$`)
-)
-
-// typographicQuotes are the characters that word processors and chat programs put in place of ' and ".
-const typographicQuotes = "“”„‟‘’‚‛«»"
-
-// typographic matches a typographic quote outside a comment that stands where YAML could have a quote.
-// It does not match an apostrophe within a word.
-var typographic = regexp.MustCompile(`(?m)^[^#\n]*?([“”„‟‘‚‛«»]|’\B)`)
-
-// parsesWithStraightQuotes reports whether the text is YAML once its typographic quotes are replaced.
-func parsesWithStraightQuotes(text string) bool {
-	straight := strings.NewReplacer("“", `"`, "”", `"`, "„", `"`, "‟", `"`, "«", `"`, "»", `"`, "‘", "'", "’", "'", "‚", "'", "‛", "'")
-	return yaml.Unmarshal([]byte(straight.Replace(text)), new(yaml.Node)) == nil
-}
-
-func beginsWithTypographicQuote(text string) bool {
-	return strings.IndexAny(text, typographicQuotes) == 0
-}
-
-// checkQuotes returns an error if an unquoted key or value begins with a typographic quote, which
-// YAML would keep as a part of the text.
-func checkQuotes(name string, n *yaml.Node) error {
-	if n.Kind == yaml.ScalarNode && n.Style == 0 && beginsWithTypographicQuote(n.Value) {
-		return badQuote(name, n.Line, string([]rune(n.Value)[0]))
-	}
-	for _, below := range n.Content {
-		if err := checkQuotes(name, below); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func badQuote(name string, line int, quote string) error {
-	return &store.Error{
-		Code: store.Invalid, Msg: fmt.Sprintf("%s:%d: %s is a typographic quote, which does not quote in YAML", name, line, quote),
-		Try: `straight quotes, ' or ", in its place or around the text that has it`,
-	}
-}
-
-func badYAML(name string, err error) error {
-	if at := yamlLine.FindStringSubmatch(err.Error()); at != nil {
-		return badFile("%s:%s: %s", name, at[1], at[2])
-	}
-	return badFile("%s: %v", name, err)
-}
-
 func badLine(name string, line int, format string, args ...any) error {
 	return badFile("%s:%d: %s", name, line, fmt.Sprintf(format, args...))
 }
 
 func badFile(format string, args ...any) error {
-	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf(format, args...), Try: "kvnode --print-config, which prints all settings as such a file"}
+	return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf(format, args...), Try: tryPrintConfig}
 }
 
-// lineAt returns the number of the line of a position in text.
-func lineAt(text string, at int) int { return 1 + strings.Count(text[:at], "\n") }
-
-// readFile returns the text of a file in UTF-8 or, if a byte order mark says so, in UTF-16. Lines
-// of the text end with "\n".
-func readFile(name string) (string, error) {
+// readFile returns the only document of a file, or nil if the file has no settings.
+func readFile(name string) (*yaml.Node, error) {
 	file, err := os.Open(name)
 	if err != nil {
-		return "", unreadable(name, err)
+		return nil, unreadable(name, err)
 	}
 	defer file.Close()
 	data, err := io.ReadAll(io.LimitReader(file, maxFile+1))
 	if err != nil {
-		return "", unreadable(name, err)
+		return nil, unreadable(name, err)
 	}
 	if len(data) > maxFile {
-		return "", badFile("%s has more than %d bytes", name, maxFile)
+		return nil, badFile("%s has more than %d bytes", name, maxFile)
 	}
-	text := strings.TrimPrefix(fromUTF16(data), "\ufeff")
-	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
-	for i, r := range text {
-		if r == utf8.RuneError && !strings.HasPrefix(text[i:], string(utf8.RuneError)) {
-			return "", badLine(name, lineAt(text, i), "there is a character that is not in UTF-8; save the file as UTF-8")
-		}
+	doc, err := yamlfile.File{Name: name, Try: tryPrintConfig, StrictQuotes: true}.Parse(data)
+	if err != nil || doc.Root == nil || doc.Root.ShortTag() == "!!null" {
+		return nil, err
 	}
-	return text, nil
+	return doc.Root, nil
 }
 
 func unreadable(name string, err error) error {
 	return &store.Error{Code: store.Invalid, Msg: "the file of --config can't be read", Cause: err, Try: "--config with a file that the user of kvnode may read, and not " + name}
-}
-
-// fromUTF16 returns data in UTF-8 if it begins with a byte order mark of UTF-16, and otherwise as
-// it is.
-func fromUTF16(data []byte) string {
-	high, low := 0, 1
-	switch {
-	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
-		high, low = 1, 0
-	case !bytes.HasPrefix(data, []byte{0xfe, 0xff}):
-		return string(data)
-	}
-	units := make([]uint16, 0, len(data)/2)
-	for pair := range slices.Chunk(data, 2) {
-		if len(pair) == 2 {
-			units = append(units, uint16(pair[high])<<8|uint16(pair[low]))
-		}
-	}
-	return string(utf16.Decode(units))
 }

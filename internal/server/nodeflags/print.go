@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/dialkv/dialkv/internal/yamlfile"
 )
 
 // printSettings writes all settings as a file for --config. Each line has a comment with the
@@ -49,7 +51,7 @@ func valueNode(flag *pflag.Flag) *yaml.Node {
 func textNode(text string) *yaml.Node {
 	n := &yaml.Node{}
 	n.SetString(text)
-	if n.Style == yaml.LiteralStyle || beginsWithTypographicQuote(text) {
+	if n.Style == yaml.LiteralStyle || yamlfile.NeedsQuotes(text) {
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	return n

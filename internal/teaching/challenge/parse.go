@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/dialkv/dialkv/internal/yamlfile"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -31,6 +32,9 @@ const (
 // levels are the levels that a challenge may offer. The result of bounded would depend on the time
 // between two actions.
 var levels = []string{"eventual", "monotonic", "read-your-writes", "causal", "quorum", "strong"}
+
+// proseFields are the fields that are only shown.
+var proseFields = []string{"title", "task", "hint", "solved", "remember", "missing", "values"}
 
 // readText returns the text of a file, which may be in UTF-8 or UTF-16 with a byte-order mark.
 func readText(r io.Reader) ([]byte, error) {
@@ -52,16 +56,18 @@ func Parse(file string, r io.Reader) (*Challenge, error) {
 	if err != nil {
 		return nil, invalid("%s: %s", file, message(err))
 	}
-	c, v := new(Challenge), validator{file: file}
-	decoder := yaml.NewDecoder(bytes.NewReader(data))
-	decoder.KnownFields(true)
-	switch err := cmp.Or(yaml.Unmarshal(data, &v.root), decoder.Decode(c)); {
-	case errors.Is(err, io.EOF):
+	doc, err := yamlfile.File{Name: file, Prose: proseFields}.Parse(data)
+	if err != nil {
+		return nil, err
+	}
+	if doc.Root == nil {
 		return nil, invalid("%s: the file is empty", file)
-	case err != nil:
+	}
+	c, v := new(Challenge), validator{file: file, root: doc.Root}
+	decoder := yaml.NewDecoder(bytes.NewReader(doc.Text)) // Node.Decode would accept unknown fields
+	decoder.KnownFields(true)
+	if err := decoder.Decode(c); err != nil {
 		return nil, yamlError(file, err)
-	case !errors.Is(decoder.Decode(new(yaml.Node)), io.EOF):
-		return nil, invalid("%s: the file has more than one document; give each challenge its own file", file)
 	}
 	// Each part refers to the ones before it.
 	for _, validate := range []func(*Challenge){v.texts, v.keyspace, v.clients, v.rules, v.scripts, v.goal} {
@@ -105,7 +111,7 @@ func yamlError(file string, err error) error {
 // validator collects the mistakes of a challenge, with their lines.
 type validator struct {
 	file     string
-	root     yaml.Node
+	root     *yaml.Node
 	mistakes []string
 }
 
@@ -115,7 +121,7 @@ func (v *validator) report(err error, field string, index ...int) {
 	if err == nil {
 		return
 	}
-	top := v.root.Content[0]
+	top := v.root
 	line := top.Line
 	for i := 0; i+1 < len(top.Content); i += 2 {
 		if name, value := top.Content[i], top.Content[i+1]; name.Value == field {
