@@ -132,13 +132,15 @@ missing_packages() {
 	command -v redis-cli >/dev/null || echo redis-tools
 	command -v redis-server >/dev/null || echo redis-server
 	/usr/bin/python3 -c 'import redis, limits, flask_session' 2>/dev/null || echo python3-redis python3-limits python3-flask-session
+	command -v etcd >/dev/null || echo etcd-server
+	command -v etcdctl >/dev/null || echo etcd-client
 	command -v ip >/dev/null || echo iproute2
 	command -v npm >/dev/null || echo npm
 	command -v gcc >/dev/null || echo gcc libc6-dev
 }
 
 # install_packages installs the missing packages if it runs as root. Tests skip themselves without
-# a browser or clients of Redis, so in CI a package that is still missing is a failure.
+# a browser, etcd or clients of Redis, so in CI a package that is still missing is a failure.
 install_packages() {
 	local missing
 	missing=$(missing_packages | xargs)

@@ -65,3 +65,20 @@ func TestImportWritesNothingOfABadFileOrInADryRun(t *testing.T) {
 		t.Errorf("the keyspace holds %s", got)
 	}
 }
+
+func TestImportCountsSkippedLinesAndRepeatedKeys(t *testing.T) {
+	c := inMemory(t, 1)
+	const file, line = "Prices\na\t1\nkey\tvalue\n\nb\t2\na\t\"3\"\n", "import orders - --skip-lines 1 --no-quotes"
+	said, _ := piped(t, c, 0, file, line)
+	for _, want := range []string{"3 rows", "skipped: 2 lines", "repeated keys: 1 row;"} {
+		if !strings.Contains(said, want) {
+			t.Errorf("the summary lacks %q: %s", want, said)
+		}
+	}
+	if said, _ := piped(t, c, 0, file, line+" -o json"); !strings.Contains(said, `"skipped_lines":2,"repeated_keys":1`) {
+		t.Errorf("the summary is %s", said)
+	}
+	if got := kvctl(t, c, 0, "get", "orders/a"); got != "\"3\"\n" {
+		t.Errorf("the value is %s", got)
+	}
+}

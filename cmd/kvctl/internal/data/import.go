@@ -21,6 +21,8 @@ type importing struct {
 	transferring
 	options                  rowfile.Options
 	header, noHeader, dryRun bool
+	quotes, noQuotes         bool
+	skipLines                int
 }
 
 // importedJSON is the output of import with -o json.
@@ -34,6 +36,8 @@ type importedJSON struct {
 	Written    transfer.Lines `json:"written"`
 	Unknown    transfer.Lines `json:"unknown"`
 	NotWritten int            `json:"not_written"`
+	Skipped    int            `json:"skipped_lines"`
+	Repeated   int            `json:"repeated_keys"`
 	Bad        int            `json:"bad"`
 	BadRows    []badRowJSON   `json:"bad_rows,omitempty"` // the first ones
 	Error      *cli.ErrorJSON `json:"error,omitempty"`
@@ -41,6 +45,7 @@ type importedJSON struct {
 
 type badRowJSON struct {
 	Line    int    `json:"line"`
+	Object  int    `json:"object,omitempty"`
 	Message string `json:"message"`
 }
 
@@ -48,10 +53,11 @@ type badRowJSON struct {
 func (cs *Commands) Import() *cobra.Command {
 	im := &importing{transferring: transferring{access: cs.access()}}
 	cmd := &cobra.Command{
-		Use: "import KEYSPACE FILE", Short: "load JSON lines, CSV or TSV", Args: cli.RangeArgs(2, 2),
+		Use: "import KEYSPACE FILE", Short: "load JSON, CSV, TSV, or an export of Consul or etcd", Args: cli.RangeArgs(2, 2),
 		Long: `import writes the rows of a file to a keyspace that exists. It reads the JSON lines of kvctl export,
-and CSV and TSV as spreadsheets save them. It finds the encoding, the delimiter and the header by
-itself. The FILE - is standard input, which is first copied to a temporary file (TMPDIR).
+JSON arrays, the exports of Consul and etcd, and CSV and TSV as spreadsheets save them. It finds the
+format, the encoding, the delimiter and the header by itself.
+The FILE - is standard input, which is first copied to a temporary file (TMPDIR).
 
 The whole file is checked first: if a row is bad, nothing is written. A row replaces the content of
 its key, the last row of a key wins, and other keys stay. So an import can be repeated, also one of
@@ -61,8 +67,15 @@ In a keyspace of sets, a row of a table adds its value as a member. In one of ma
 		Example: `  kvctl import orders orders.jsonl
   kvctl import prices prices.csv --key Article --value Price --dry-run
   kvctl import prices prices.tsv --no-header --key 1 --value 3
+  consul kv export | kvctl import config -
+  etcdctl get "" --prefix -w json | kvctl import config -
   gunzip <orders.jsonl.gz | kvctl import orders -`,
-		RunE: func(cmd *cobra.Command, args []string) error { return im.run(cmd.Context(), args[0], args[1]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := im.setOptions(cmd); err != nil {
+				return err
+			}
+			return im.run(cmd.Context(), args[0], args[1])
+		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&im.options.Key, "key", "", `column of the keys: its name, or its number from 1 (default "key")`)
@@ -70,6 +83,9 @@ In a keyspace of sets, a row of a table adds its value as a member. In one of ma
 	f.StringVar(&im.options.Field, "field", "", `maps: column of the names of the fields (default "field")`)
 	f.BoolVar(&im.header, "header", false, "the table has a header; needed only if no column is given by name")
 	f.BoolVar(&im.noHeader, "no-header", false, "every row of the table is data")
+	f.IntVar(&im.skipLines, "skip-lines", 0, "number of title lines at the top; other rows above the header are data (default: detected)")
+	f.BoolVar(&im.quotes, "quotes", false, "quotes enclose cells, also where a row of TSV has another reading")
+	f.BoolVar(&im.noQuotes, "no-quotes", false, "quotes are a part of the text, as in the output of awk or paste")
 	f.StringVar(&im.options.Delimiter, "delimiter", "", "character between the cells, or tab (default: detected among tab , ; |)")
 	f.StringVar(&im.options.Encoding, "encoding", "", "of a file without a byte-order mark, such as windows-1250 (default: detected)")
 	f.BoolVar(&im.dryRun, "dry-run", false, "check the file and show how it is read; write nothing")
@@ -79,7 +95,8 @@ In a keyspace of sets, a row of a table adds its value as a member. In one of ma
 	return cmd
 }
 
-func (im *importing) run(ctx context.Context, keyspace, path string) error {
+// setOptions completes im.options from the flags. It returns Invalid if they are not valid together.
+func (im *importing) setOptions(cmd *cobra.Command) error {
 	switch {
 	case im.header && im.noHeader:
 		return cli.Invalid("--header and --no-header exclude each other", "only one of them")
@@ -88,6 +105,24 @@ func (im *importing) run(ctx context.Context, keyspace, path string) error {
 	case im.noHeader:
 		im.options.Header = rowfile.NoHeader
 	}
+	switch {
+	case im.quotes && im.noQuotes:
+		return cli.Invalid("--quotes and --no-quotes exclude each other", "only one of them")
+	case im.quotes:
+		im.options.Quoting = rowfile.HasQuotes
+	case im.noQuotes:
+		im.options.Quoting = rowfile.NoQuotes
+	}
+	if im.skipLines < 0 {
+		return cli.Invalid("--skip-lines is %d, it must be at least 0", "--skip-lines 1", im.skipLines)
+	}
+	if cmd.Flags().Changed("skip-lines") {
+		im.options.SkipLines = &im.skipLines
+	}
+	return nil
+}
+
+func (im *importing) run(ctx context.Context, keyspace, path string) error {
 	return im.withKeyspace(ctx, keyspace, func(k *transfer.Keyspace) error {
 		in, err := im.ui.OpenSeekableInput(ctx, path)
 		if err != nil {
@@ -115,8 +150,8 @@ func (im *importing) check(k *transfer.Keyspace, in io.ReadSeeker, out *imported
 	if err != nil {
 		return nil, err
 	}
-	if file.Layout.Format == rowfile.CSV && !im.ui.WantsJSON() {
-		im.ui.Progress("(%s)", describeTable(file.Layout))
+	if text := describeLayout(file.Layout); text != "" && !im.ui.WantsJSON() {
+		im.ui.Progress("(%s)", text)
 	}
 	if file.Layout.Guessed {
 		im.warn("the file is not UTF-8 and is read as " + file.Layout.Encoding + "; --encoding selects another")
@@ -127,7 +162,21 @@ func (im *importing) check(k *transfer.Keyspace, in io.ReadSeeker, out *imported
 		return nil, err
 	}
 	out.Layout, out.Rows, out.NotWritten, out.Bad = file.Layout, checked.Rows, checked.Rows, checked.Bad
+	out.Skipped, out.Repeated = checked.Skipped, checked.Repeated
 	return checked, nil
+}
+
+// describeLayout returns in words how a file is read, or "" if it has the objects of kvctl export.
+func describeLayout(l rowfile.Layout) string {
+	switch l.Format {
+	case rowfile.CSV:
+		return describeTable(l)
+	case rowfile.Consul:
+		return "export of Consul, values decoded from base64"
+	case rowfile.Etcd:
+		return "export of etcd, keys and values decoded from base64"
+	}
+	return ""
 }
 
 // describeTable returns in words how a table is read.
@@ -150,7 +199,7 @@ func describeTable(l rowfile.Layout) string {
 func badRowsError(checked *transfer.Checked, out *importedJSON) error {
 	msg := fmt.Sprintf("%s has %s of %d; nothing was written", cli.InputName(out.File), format.Count(checked.Bad, "bad row"), checked.Rows)
 	for _, bad := range checked.FirstBad {
-		out.BadRows = append(out.BadRows, badRowJSON{bad.Line, bad.Err.Msg})
+		out.BadRows = append(out.BadRows, badRowJSON{bad.Line, bad.Object, bad.Err.Msg})
 		msg += "\n" + bad.Error()
 	}
 	if more := checked.Bad - len(checked.FirstBad); more > 0 {
@@ -194,7 +243,7 @@ func printOutcomes(w io.Writer, out *importedJSON) {
 		fmt.Fprintf(w, "perhaps written, or in part: %s, %v\n", format.Count(out.Unknown.Rows, "row"), out.Unknown)
 	}
 	if out.NotWritten > 0 {
-		fmt.Fprintf(w, "not written: %s, all other lines\n", format.Count(out.NotWritten, "row"))
+		fmt.Fprintf(w, "not written: %s, all others\n", format.Count(out.NotWritten, "row"))
 	}
 }
 
@@ -207,5 +256,19 @@ func (im *importing) finish(out *importedJSON, err error) error {
 			text = "%s %s of %s can be imported into keyspace %s; nothing was written\n"
 		}
 		fmt.Fprintf(im.ui.Out, text, im.ui.Green("✓"), format.Count(out.Rows, "row"), cli.InputName(out.File), out.Keyspace)
+		printCounts(im.ui.Out, out)
 	})
+}
+
+// printCounts prints why a file has more lines than it gives keys.
+func printCounts(w io.Writer, out *importedJSON) {
+	if out.Skipped > 0 {
+		fmt.Fprintf(w, "skipped: %s, empty or titles\n", format.Count(out.Skipped, "line"))
+	}
+	switch repeated := format.Count(out.Repeated, "row"); {
+	case out.Rows > transfer.MaxCompared:
+		fmt.Fprintf(w, "repeated keys: %s among the first %d; the last row of a key wins\n", repeated, transfer.MaxCompared)
+	case out.Repeated > 0:
+		fmt.Fprintf(w, "repeated keys: %s; the last row of a key wins\n", repeated)
+	}
 }

@@ -16,8 +16,10 @@ const cellOverhead = 32
 
 // record is a row of a table before its columns have a meaning.
 type record struct {
-	line  int
-	cells [][]byte
+	line   int  // at which it begins
+	lines  int  // more than one if a quoted cell has line breaks
+	quoted bool // a cell was in quotes
+	cells  [][]byte
 }
 
 // filled returns the number of cells that are not blank.
@@ -51,30 +53,33 @@ type scanner struct {
 	in        *bufio.Reader
 	delimiter byte
 	padded    bool // spaces around a cell are not part of it
+	noQuotes  bool // quotes are ordinary characters
 
-	lines int    // that were read completely
-	text  []byte // of the cells of the current record
-	ends  []int  // of each cell in text
-	cells [][]byte
-	err   error // why nothing more is read: io.EOF, errTooLong or an error of in
+	skipped int    // lines that were blank or titles
+	lines   int    // that were read completely
+	text    []byte // of the cells of the current record
+	ends    []int  // of each cell in text
+	cells   [][]byte
+	err     error // why nothing more is read: io.EOF, errTooLong or an error of in
 }
 
-var errTooLong = invalid("a closing quote, or a smaller value", "the row has more than %d MiB, or a quote in it is never closed", maxRecord>>20)
+var errTooLong = invalid("a closing quote, --no-quotes, or a smaller value", "the row has more than %d MiB, or a quote in it is never closed", maxRecord>>20)
 
 // next returns the next record that is not blank, a *BadRow, or io.EOF. The cells are valid until
 // the next call.
 func (s *scanner) next() (record, error) {
-	for s.err == nil {
+	for s.fill() {
 		r := record{line: s.lines + 1}
-		malformed := s.readRecord()
+		malformed := s.readRecord(&r)
+		r.lines = 1 + bytes.Count(s.text, []byte("\n"))
 		switch {
 		case s.err == errTooLong:
 			s.err = io.EOF // the next record cannot be found
-			return r, &BadRow{r.line, errTooLong}
+			return r, badLine(r.line, errTooLong)
 		case s.err != nil && s.err != io.EOF:
 			return r, s.err
 		case malformed != "":
-			return r, &BadRow{r.line, invalid(`quotes around the whole cell, and "" for each quote within it`, "%s", malformed)}
+			return r, badLine(r.line, invalid(`quotes around the whole cell, and "" for each quote within it; or --no-quotes if quotes are a part of the text`, "%s", malformed))
 		}
 		s.cells = s.cells[:0]
 		start := 0
@@ -84,18 +89,29 @@ func (s *scanner) next() (record, error) {
 		if r.cells = s.cells; r.width() > 0 {
 			return r, nil
 		}
+		s.skipped += r.lines
 	}
 	return record{}, s.err
 }
 
-// readRecord reads the cells up to the end of a line. It returns what is wrong with their quotes,
-// or "".
-func (s *scanner) readRecord() (malformed string) {
+// skipLines skips n lines, whatever quotes they have.
+func (s *scanner) skipLines(n int) {
+	for s.lines < n && s.fill() {
+		s.text = s.text[:0]
+		s.readUntil(0)
+	}
+	s.skipped = s.lines
+}
+
+// readRecord reads the cells up to the end of a line, and sets r.quoted. It returns what is wrong with
+// their quotes, or "".
+func (s *scanner) readRecord(r *record) (malformed string) {
 	s.text, s.ends = s.text[:0], s.ends[:0]
 	for {
 		for s.padded && s.skip(' ') {
 		}
-		quoted := s.skip('"')
+		quoted := !s.noQuotes && s.skip('"')
+		r.quoted = r.quoted || quoted
 		if quoted && !s.readQuoted() {
 			return "a quote is never closed"
 		}

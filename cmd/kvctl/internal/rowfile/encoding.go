@@ -181,8 +181,8 @@ func (f *File) text() (*bufio.Reader, error) {
 // checkDecoded returns a *BadRow if the decoder has replaced bytes of a row of a table.
 func (f *File) checkDecoded(row Row) error {
 	const replacement = string(utf8.RuneError)
-	if v := row.Values[0]; f.table != nil && (strings.Contains(row.Key+v.Name, replacement) || bytes.Contains(v.Data, []byte(replacement))) {
-		return &BadRow{row.Line, invalid(tryEncoding, "the row is not valid %s", f.Layout.Encoding)}
+	if v := row.Values[0]; strings.Contains(row.Key+v.Name, replacement) || bytes.Contains(v.Data, []byte(replacement)) {
+		return badLine(row.Line, invalid(tryEncoding, "the row is not valid %s", f.Layout.Encoding))
 	}
 	return nil
 }

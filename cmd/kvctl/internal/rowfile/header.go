@@ -44,7 +44,7 @@ func findTable(text func() (*bufio.Reader, error), head []byte, o Options) (*tab
 	var found, fitting []*table
 	var widest record
 	for _, delimiter := range []byte(candidates) {
-		t := &table{kind: o.Kind, delimiter: delimiter, sepLine: sep != nil}
+		t := newTable(o, delimiter, sep != nil)
 		sample, err := t.sample(text)
 		if err != nil {
 			return nil, err
@@ -74,7 +74,23 @@ func findTable(text func() (*bufio.Reader, error), head []byte, o Options) (*tab
 	case len(found) > 1 && found[0].delimiter != '\t':
 		return nil, invalid("--delimiter with one of them", "the delimiter could be %q or %q", found[0].delimiter, found[1].delimiter)
 	}
-	return found[0], nil
+	sample, err := found[0].sample(text)
+	if err != nil {
+		return nil, err
+	}
+	return found[0], found[0].checkTitles(sample, w.named)
+}
+
+// newTable returns a table whose header and columns are not known yet.
+func newTable(o Options, delimiter byte, hasSepLine bool) *table {
+	t := &table{kind: o.Kind, delimiter: delimiter, quoting: o.Quoting}
+	if o.SkipLines != nil {
+		t.skipLines, t.dataAbove = *o.SkipLines, true
+	}
+	if hasSepLine {
+		t.skipLines = max(t.skipLines, 1)
+	}
+	return t
 }
 
 // candidateDelimiters returns the delimiter of the flag or of the match of sepLine, or else all.
@@ -119,6 +135,7 @@ type wanted struct {
 	roles     []string // key, field for a map, and value
 	selectors []string // a name or a number for each role
 	header    bool
+	named     bool // a selector is a name, by which the header is recognized
 	onlyThese bool // the user has selected no columns, so none may be left out
 }
 
@@ -130,7 +147,6 @@ func wantedColumns(o Options) (wanted, error) {
 		return w, invalid("the same without --field", "--field is for keyspaces of maps")
 	}
 	w.onlyThese = o.Header != HeaderIfNamed && o.Key+o.Field+o.Value == ""
-	named := false
 	for i, role := range w.roles {
 		if w.onlyThese {
 			w.selectors[i] = strconv.Itoa(i + 1)
@@ -143,9 +159,9 @@ func wantedColumns(o Options) (wanted, error) {
 		case err == nil && number < 1:
 			return w, invalid("--"+role+" 1, for the first column", "there is no column %d", number)
 		}
-		named = named || err != nil
+		w.named = w.named || err != nil
 	}
-	if !named && o.Header == HeaderIfNamed {
+	if !w.named && o.Header == HeaderIfNamed {
 		return w, invalid("--header if the first row has the names of the columns, or --no-header if it is data",
 			"the columns are given by number, so it is not known whether the file has a header")
 	}
@@ -155,8 +171,12 @@ func wantedColumns(o Options) (wanted, error) {
 // locate sets the header and the columns of t, and returns the records below the header. It
 // returns false if the sample does not have the columns.
 func (w wanted) locate(t *table, sample []record) (data []record, ok bool, err error) {
+	headerIsFirst := w.header && !w.named && t.dataAbove
 	for i, r := range sample {
-		if w.header && r.isTitle() {
+		if headerIsFirst && i > 0 {
+			break
+		}
+		if w.header && !headerIsFirst && r.isTitle() {
 			continue
 		}
 		if t.columns, err = w.columnsOf(r); err != nil {
@@ -175,6 +195,9 @@ func (w wanted) locate(t *table, sample []record) (data []record, ok bool, err e
 			return sample, true, nil
 		}
 		t.headerLine = r.line
+		if r.quoted && r.lines == 1 && t.quoting == QuotesIfClear {
+			t.quoting = HasQuotes
+		}
 		t.padded = !slices.ContainsFunc(r.cells[1:max(r.width(), 1)], func(cell []byte) bool { return !bytes.HasPrefix(cell, []byte(" ")) })
 		return sample[i+1:], true, nil
 	}
@@ -216,7 +239,7 @@ func (w wanted) columnsOf(r record) (columns []Column, err error) {
 // likely is the header.
 func (w wanted) notFound(widest record) error {
 	if widest.filled() < 2 {
-		return invalid("--delimiter, or a file with a key and a value in each row", "the file has neither JSON lines nor rows with several cells")
+		return invalid("--delimiter, or a file with a key and a value in each row", "the file has neither JSON objects nor rows with several cells")
 	}
 	const most = 12
 	var cells []string

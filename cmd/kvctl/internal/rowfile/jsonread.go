@@ -3,6 +3,7 @@ package rowfile
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -15,12 +16,16 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// maxLine limits a JSON line. It is enough for the most siblings of the largest size, with escapes.
-const maxLine = 256 << 20
+// maxCommas limits the parts of an object, each of which takes memory when it is decoded. A field of a
+// map has up to four.
+const maxCommas = 8 * store.MaxFields
 
-const tryLine = `one object on each line, such as {"key":"k","value":"v"}`
+const (
+	tryLine   = `one object on each line, such as {"key":"k","value":"v"}`
+	tryRename = `objects such as {"key":"k","value":"v"}; jq can rename and drop fields`
+)
 
-// jsonRow is a line of the file.
+// jsonRow is a row as kvctl export writes it.
 type jsonRow struct {
 	Key *string `json:"key"`
 	jsonValue
@@ -37,69 +42,123 @@ type jsonValue struct {
 	TTLMS       *int64  `json:"ttl_ms"`
 }
 
-// jsonReader reads JSON lines.
-type jsonReader struct {
-	in    *bufio.Reader
-	lines int
-	long  []byte // holds a line that does not fit into the buffer of in
-	ended bool
+// detectJSON sets the framing and the format of a JSON file. Its first object decides the format.
+func (f *File) detectJSON(head []byte) error {
+	f.framing = framingOf(head)
+	switch f.framing {
+	case inEtcdResponses:
+		f.Layout.Format = Etcd
+		return nil
+	case inArrays, inSequence:
+		f.Layout.Format = JSON
+	}
+	text, err := f.text()
+	if err != nil {
+		return err
+	}
+	for first, err := range f.objects(text) {
+		if err != nil && !isBadRow(err) {
+			return err
+		}
+		f.Layout.Format = cmp.Or(storeOf(first), f.Layout.Format)
+		break
+	}
+	return nil
 }
 
-// next returns the next row, a *BadRow, or io.EOF.
-func (r *jsonReader) next() (Row, error) {
-	for !r.ended {
-		line, err := r.readLine()
-		if err != nil {
-			return Row{}, err
+// jsonRows yields the rows of a JSON file.
+func (f *File) jsonRows(text *bufio.Reader, yield func(Row, error) bool) {
+	p := &jsonParser{format: f.Layout.Format, summary: &f.Summary}
+	for o, err := range f.objects(text) {
+		var row Row
+		if err == nil {
+			row, err = p.parse(o)
 		}
-		// Files that were joined have a byte-order mark at the beginning of each part.
-		if line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte(byteOrderMark))); len(line) == 0 {
-			continue
+		if !yield(row, err) {
+			return
 		}
-		row, bad := parseLine(line)
-		if row.Line = r.lines; bad != nil {
-			return Row{}, &BadRow{r.lines, bad}
-		}
-		return row, nil
 	}
-	return Row{}, io.EOF
 }
 
-// readLine returns the next line, which is valid until the next call.
-func (r *jsonReader) readLine() ([]byte, error) {
-	r.lines++
-	line, err := r.in.ReadSlice('\n')
-	if err == bufio.ErrBufferFull {
-		r.long = append(r.long[:0], line...)
-		for err == bufio.ErrBufferFull && len(r.long) <= maxLine {
-			line, err = r.in.ReadSlice('\n')
-			r.long = append(r.long, line...)
-		}
-		line = r.long
-	}
-	switch r.ended = err != nil; err {
-	case io.EOF:
-		return line, nil
-	case bufio.ErrBufferFull:
-		return nil, &BadRow{r.lines, invalid(tryLine, "the line has more than %d MiB", maxLine>>20)}
-	}
-	return line, err
+// jsonParser converts the objects of a file to rows.
+type jsonParser struct {
+	format  string
+	summary *Summary
+
+	text    bytes.Reader
+	decoder *json.Decoder // reads text, and keeps its buffer from one object to the next; nil after an error
 }
 
-func parseLine(line []byte) (Row, *store.Error) {
-	// Package json would replace both silently.
-	if !utf8.Valid(line) || hasLoneSurrogate(line) {
-		return Row{}, invalid("value_base64 for binary values, or --encoding", "the line is not valid Unicode")
+// parse returns the row of an object, or a *BadRow.
+func (p *jsonParser) parse(o object) (Row, error) {
+	var row Row
+	var err *store.Error
+	switch p.format {
+	case Consul:
+		row, err = p.consulRow(o)
+	case Etcd:
+		row, err = p.etcdRow(o)
+	default:
+		row, err = p.exportedRow(o)
 	}
-	var j jsonRow
-	d := json.NewDecoder(bytes.NewReader(line))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&j); err != nil {
-		return Row{}, describeJSONError(err)
+	if err != nil {
+		p.decoder = nil
+		return Row{}, &BadRow{o.Position, err}
 	}
+	row.Position = o.Position
+	return row, nil
+}
+
+// decode stores an object in the struct v, which must have all of its fields.
+func (p *jsonParser) decode(text []byte, v any) *store.Error {
 	switch {
-	case d.InputOffset() < int64(len(line)):
-		return Row{}, invalid(tryLine, "the line goes on after its object")
+	case text[0] != '{':
+		return invalid(tryLine, "%.30q is not a JSON object", text)
+	case !utf8.Valid(text) || hasLoneSurrogate(text): // package json would replace both silently
+		return invalid("value_base64 for binary values, or --encoding", "the row is not valid Unicode")
+	case hasTooManyParts(text):
+		return invalid("several keys", "the row has more than %d siblings, members or fields", store.MaxFields)
+	}
+	p.text.Reset(text)
+	if p.decoder == nil {
+		p.decoder = json.NewDecoder(&p.text)
+		p.decoder.DisallowUnknownFields()
+	}
+	end := p.decoder.InputOffset() + int64(len(text))
+	if err := p.decoder.Decode(v); err != nil {
+		return describeJSONError(err)
+	}
+	if p.decoder.InputOffset() < end {
+		return invalid(tryLine, "the line goes on after its object")
+	}
+	return nil
+}
+
+// hasTooManyParts reports whether JSON has more than maxCommas commas outside its strings.
+func hasTooManyParts(text []byte) bool {
+	if bytes.Count(text, []byte(",")) <= maxCommas {
+		return false
+	}
+	commas, inString := 0, false
+	for i := 0; i < len(text); i++ {
+		switch {
+		case text[i] == '\\':
+			i++
+		case text[i] == '"':
+			inString = !inString
+		case text[i] == ',' && !inString:
+			commas++
+		}
+	}
+	return commas > maxCommas
+}
+
+// exportedRow returns the row of an object in the format of kvctl export.
+func (p *jsonParser) exportedRow(o object) (Row, *store.Error) {
+	var j jsonRow
+	switch err := p.decode(o.text, &j); {
+	case err != nil:
+		return Row{}, err
 	case j.Incomplete != nil:
 		return Row{}, invalid("the export again", "the export that wrote the file has failed here: %.200q", *j.Incomplete)
 	case j.Key == nil:
@@ -132,10 +191,10 @@ func describeJSONError(err error) *store.Error {
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return invalid("the whole file, with "+tryLine, "the line ends within its object")
 	}
-	return invalid(tryLine, "the line is not a row: %.200s", strings.TrimPrefix(err.Error(), "json: "))
+	return invalid(tryRename, "the object is not a row: %.200s", strings.TrimPrefix(err.Error(), "json: "))
 }
 
-// row returns the row that the line describes.
+// row returns the row that the object describes.
 func (j *jsonRow) row() (Row, *store.Error) {
 	row, kinds := Row{Key: *j.Key}, 0
 	var values []jsonValue

@@ -1,6 +1,6 @@
 // Package rowfile reads and writes the files of kvctl export and kvctl import: JSON lines, which
-// hold every value exactly, and CSV and TSV as spreadsheets save them. It holds one row in memory
-// at a time, and knows no cluster.
+// hold every value exactly, JSON arrays, the exports of Consul and etcd, and CSV and TSV as spreadsheets
+// save them. It holds one row in memory at a time, and knows no cluster.
 package rowfile
 
 import (
@@ -23,9 +23,25 @@ const (
 // String returns the name of the kind in JSON lines.
 func (k Kind) String() string { return [...]string{"value", "siblings", "members", "fields"}[k] }
 
+// Position says where a row begins in its file.
+type Position struct {
+	Line int // from 1
+	// Object is the number of the row, from 1, in JSON that may have many rows on one line. It is 0 in
+	// tables and in JSON lines.
+	Object int
+}
+
+// Where returns the position in words.
+func (p Position) Where() string {
+	if p.Object == 0 {
+		return fmt.Sprintf("line %d", p.Line)
+	}
+	return fmt.Sprintf("line %d (object %d)", p.Line, p.Object)
+}
+
 // Row is a key with its content.
 type Row struct {
-	Line   int // at which the row begins in its file, from 1
+	Position
 	Key    string
 	Kind   Kind
 	Values []Value // never empty
@@ -52,14 +68,17 @@ func (r Row) Size() int {
 
 // BadRow is the error for a row that cannot be read or imported.
 type BadRow struct {
-	Line int
-	Err  *store.Error
+	Position
+	Err *store.Error
 }
 
-func (b *BadRow) Error() string { return fmt.Sprintf("line %d: %s", b.Line, b.Err.Msg) }
+func (b *BadRow) Error() string { return b.Where() + ": " + b.Err.Msg }
 
 // Unwrap returns the error without its line.
 func (b *BadRow) Unwrap() error { return b.Err }
+
+// badLine returns a *BadRow for the row that begins at a line.
+func badLine(line int, err *store.Error) error { return &BadRow{Position{Line: line}, err} }
 
 // invalid returns an error with the code Invalid and the hint try.
 func invalid(try, format string, args ...any) *store.Error {

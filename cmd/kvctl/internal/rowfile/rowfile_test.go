@@ -85,9 +85,9 @@ func TestColumnsAreSelectedAndBadInputIsNamed(t *testing.T) {
 		{"key,value\na,1\nkey,value\n", Options{}, "line 3: the row repeats the header"},
 		{"key,value\na,\"" + strings.Repeat("x", maxRecord+2*bufferBytes), Options{Delimiter: ","}, "line 2: the row has more than 16 MiB"},
 		{"PK\x03\x04", Options{}, "a workbook"},
-		{`[{"key":"a"}]`, Options{}, "a JSON array"},
+		{`[{"key":"a"}]`, Options{}, "line 1 (object 1): the object must have either"},
 		{`{"key":"a","value":"\ud83d\ude00\\ud800"}`, Options{}, `a=😀\ud800`},
-		{`{"key":"a","value":"\ud800"}`, Options{}, "line 1: the line is not valid Unicode"},
+		{`{"key":"a","value":"\ud800"}`, Options{}, "line 1: the row is not valid Unicode"},
 		{`{"key":"a","value":"v","ttl":5}`, Options{}, `unknown field "ttl"`},
 		{`{"key":"a","value":"v","ttl_ms":0}`, Options{}, "it must be between 1 and"},
 		{`{"key":"a","value":7}`, Options{}, `"value" must not be the JSON number`},
@@ -103,7 +103,7 @@ func TestColumnsAreSelectedAndBadInputIsNamed(t *testing.T) {
 
 func TestJSONLinesAreReadBackExactly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		want := Row{Line: 1, Key: rapid.String().Draw(t, "key"), Kind: rapid.SampledFrom([]Kind{Single, Siblings, Members, Fields}).Draw(t, "kind")}
+		want := Row{Position: Position{Line: 1}, Key: rapid.String().Draw(t, "key"), Kind: rapid.SampledFrom([]Kind{Single, Siblings, Members, Fields}).Draw(t, "kind")}
 		for range min(1+int(want.Kind), 2) {
 			v := Value{TTL: rapid.SampledFrom([]time.Duration{0, time.Second}).Draw(t, "ttl")}
 			if want.Kind >= Members {

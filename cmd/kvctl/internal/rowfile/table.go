@@ -12,34 +12,50 @@ import (
 type table struct {
 	kind       Kind
 	delimiter  byte
-	sepLine    bool // the first line names the delimiter
+	quoting    Quoting
+	skipLines  int  // lines at the top that are not read
+	dataAbove  bool // other rows above the header are data, and not titles
 	padded     bool // the header has a space after each delimiter, and so have the rows
 	headerLine int  // 0 if there is no header
 	width      int  // cells beyond it must be blank
 	columns    []Column
+	warning    string // about the titles, or empty
 }
 
 // scanner returns a scanner for the text of the file, from its beginning.
 func (t *table) scanner(text *bufio.Reader) *scanner {
-	s := &scanner{in: text, delimiter: t.delimiter, padded: t.padded}
-	if t.sepLine {
-		s.readUntil(0)
-	}
+	s := &scanner{in: text, delimiter: t.delimiter, padded: t.padded, noQuotes: t.quoting == NoQuotes}
+	s.skipLines(t.skipLines)
 	return s
 }
 
-// next returns the next row below the header, a *BadRow, or io.EOF.
-func (t *table) next(s *scanner) (Row, error) {
+// next returns the next row, a *BadRow, or io.EOF. It adds warnings about the row to the summary.
+func (t *table) next(s *scanner, summary *Summary) (Row, error) {
+	r, err := t.nextRecord(s)
+	if err != nil {
+		return Row{}, err
+	}
+	if err := t.checkQuotes(r, summary); err != nil {
+		return Row{}, err
+	}
+	row, err := t.row(r)
+	if row.Key != strings.TrimSpace(row.Key) {
+		summary.note("white space around a key is part of the key", row.Position)
+	}
+	return row, err
+}
+
+// nextRecord returns the next record that is neither a title nor the header, a *BadRow, or io.EOF.
+func (t *table) nextRecord(s *scanner) (record, error) {
 	for {
 		r, err := s.next()
 		switch {
 		case err != nil && !isBadRow(err):
-			return Row{}, err
-		case r.line <= t.headerLine:
-		case err != nil:
-			return Row{}, err
-		default:
-			return t.row(r)
+			return r, err
+		case r.line < t.headerLine && !t.dataAbove:
+			s.skipped += r.lines
+		case r.line != t.headerLine:
+			return r, err
 		}
 	}
 }
@@ -59,27 +75,27 @@ func (t *table) row(r record) (Row, error) {
 	default:
 		v.Data = bytes.Clone(cell(1))
 	}
-	return Row{Line: r.line, Key: string(cell(0)), Kind: t.kind, Values: []Value{v}, Partial: t.kind != Single}, nil
+	return Row{Position: Position{Line: r.line}, Key: string(cell(0)), Kind: t.kind, Values: []Value{v}, Partial: t.kind != Single}, nil
 }
 
 // check returns a *BadRow if a record does not fit the table.
 func (t *table) check(r record) error {
 	if r.width() > t.width {
-		return &BadRow{r.line, invalid("quotes around cells that contain the delimiter, or --delimiter",
-			"the row has %d cells, the table has %d columns", r.width(), t.width)}
+		return badLine(r.line, invalid("quotes around cells that contain the delimiter, or --delimiter",
+			"the row has %d cells, the table has %d columns", r.width(), t.width))
 	}
 	for _, c := range t.columns {
 		switch {
 		case c.Number > len(r.cells):
-			return &BadRow{r.line, invalid("the file without notes between and below the rows, and with a cell for each column",
-				"the row ends before column %d, which has the %s", c.Number, c.Role)}
+			return badLine(r.line, invalid("the file without notes between and below the rows, and with a cell for each column",
+				"the row ends before column %d, which has the %s", c.Number, c.Role))
 		case !utf8.Valid(r.cells[c.Number-1]):
-			return &BadRow{r.line, invalid(tryEncoding, "the %s is not valid UTF-8", c.Role)}
+			return badLine(r.line, invalid(tryEncoding, "the %s is not valid UTF-8", c.Role))
 		}
 	}
 	differs := func(c Column) bool { return !strings.EqualFold(columnName(r.cells[c.Number-1]), c.Name) }
 	if t.headerLine > 0 && !slices.ContainsFunc(t.columns, differs) {
-		return &BadRow{r.line, invalid("the file with one header", "the row repeats the header")}
+		return badLine(r.line, invalid("the file with one header", "the row repeats the header"))
 	}
 	return nil
 }

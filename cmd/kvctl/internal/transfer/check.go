@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -13,6 +15,9 @@ import (
 
 // MaxBadRows is how many bad rows Check keeps.
 const MaxBadRows = 20
+
+// MaxCompared is the number of rows in which Check looks for repeated keys. Each takes 8 bytes.
+const MaxCompared = 5_000_000
 
 // A replica refuses a put that would leave more siblings under a key, or more bytes in them.
 const (
@@ -25,6 +30,9 @@ type Checked struct {
 	Rows     int               // including the bad ones
 	Bad      int               // rows that cannot be imported
 	FirstBad []*rowfile.BadRow // at most MaxBadRows
+	Skipped  int               // lines that are empty or titles
+	// Repeated counts the rows that replace an earlier row, among the first MaxCompared rows.
+	Repeated int
 
 	file   *rowfile.File
 	probes map[uint32]string // a key of each shard that the file writes to
@@ -34,7 +42,7 @@ type Checked struct {
 // called with the number of rows so far.
 func (k *Keyspace) Check(file *rowfile.File, progress func(rows int)) (*Checked, error) {
 	c := &Checked{file: file, probes: make(map[uint32]string)}
-	var spaced, firstSpaced int
+	targets := repeatCounter{seed: maphash.MakeSeed()}
 	for row, err := range file.Rows() {
 		err = k.checkRow(row, err)
 		bad, isBad := errors.AsType[*rowfile.BadRow](err)
@@ -47,9 +55,7 @@ func (k *Keyspace) Check(file *rowfile.File, progress func(rows int)) (*Checked,
 			return nil, err
 		default:
 			c.probes[k.info.Shard(row.Key)] = row.Key
-			if file.Layout.Format == rowfile.CSV && row.Key != strings.TrimSpace(row.Key) {
-				spaced, firstSpaced = spaced+1, cmp.Or(firstSpaced, row.Line)
-			}
+			targets.add(targetOf(row))
 		}
 		c.Rows++
 		progress(c.Rows)
@@ -57,10 +63,30 @@ func (k *Keyspace) Check(file *rowfile.File, progress func(rows int)) (*Checked,
 	if c.Rows == 0 { // an export that was killed early looks like that of an empty keyspace
 		k.Warn("the file has no rows; if that is unexpected, check the exit status of the command that wrote it")
 	}
-	if spaced > 0 {
-		k.Warn(fmt.Sprintf("white space around a key is part of the key; rows with it: %d, the first in line %d", spaced, firstSpaced))
+	for _, warning := range file.Summary.Warnings() {
+		k.Warn(warning)
 	}
+	c.Skipped, c.Repeated = file.Summary.Skipped, targets.repeats()
 	return c, nil
+}
+
+// repeatCounter counts repeated targets by their hashes. The chance that two of MaxCompared targets
+// have the same hash is below one in a million.
+type repeatCounter struct {
+	seed   maphash.Seed
+	hashes []uint64
+}
+
+func (c *repeatCounter) add(t target) {
+	if len(c.hashes) < MaxCompared {
+		c.hashes = append(c.hashes, maphash.Comparable(c.seed, t))
+	}
+}
+
+// repeats returns the number of targets that equal an earlier one. It may be called once.
+func (c *repeatCounter) repeats() int {
+	slices.Sort(c.hashes)
+	return len(c.hashes) - len(slices.Compact(c.hashes))
 }
 
 // checkRow returns the error with which a row was read, or else a *rowfile.BadRow if the keyspace
@@ -70,7 +96,7 @@ func (k *Keyspace) checkRow(row rowfile.Row, readErr error) error {
 		return readErr
 	}
 	if err := cmp.Or(store.CheckKey(row.Key), k.checkKind(row), k.checkValues(row)); err != nil {
-		return &rowfile.BadRow{Line: row.Line, Err: store.AsError(err)}
+		return &rowfile.BadRow{Position: row.Position, Err: store.AsError(err)}
 	}
 	return nil
 }

@@ -18,10 +18,10 @@ const (
 
 // chunk is a part of a file whose writes may be concurrent.
 type chunk struct {
-	lines   []int    // of its rows, in order
-	writers []*batch // for each row, the batch that writes it or a later row that replaces it
-	batches []*batch
-	err     error // why the file cannot be read on; the chunk then has no rows
+	positions []rowfile.Position // of its rows, in order
+	writers   []*batch           // for each row, the batch that writes it or a later row that replaces it
+	batches   []*batch
+	err       error // why the file cannot be read on; the chunk then has no rows
 }
 
 // batch is rows of one group that are written together: a transaction on cp, or a single row.
@@ -35,9 +35,9 @@ type batch struct {
 // describe adds the lines of the batch to the error of its write.
 func (b *batch) describe(err error) *store.Error {
 	e := *store.AsError(err)
-	where := fmt.Sprintf("line %d", b.rows[0].Line)
+	where := b.rows[0].Where()
 	if n := len(b.rows); n > 1 {
-		where = fmt.Sprintf("%d rows from line %d to line %d", n, b.rows[0].Line, b.rows[n-1].Line)
+		where = fmt.Sprintf("%d rows from %s to %s", n, where, b.rows[n-1].Where())
 	}
 	if e.Msg != "" {
 		where += ": "
@@ -88,10 +88,10 @@ func targetOf(row rowfile.Row) target {
 
 // newChunk divides rows into batches. Of several rows with one target, only the last is in a batch.
 func (k *Keyspace) newChunk(rows []rowfile.Row) *chunk {
-	c := &chunk{lines: make([]int, len(rows)), writers: make([]*batch, len(rows))}
+	c := &chunk{positions: make([]rowfile.Position, len(rows)), writers: make([]*batch, len(rows))}
 	last := make(map[target]int, len(rows))
 	for i, row := range rows {
-		c.lines[i], last[targetOf(row)] = row.Line, i
+		c.positions[i], last[targetOf(row)] = row.Position, i
 	}
 	open := make(map[uint32]*batch) // the transaction of each shard that takes more rows
 	for i, row := range rows {

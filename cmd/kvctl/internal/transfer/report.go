@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -24,13 +25,13 @@ func (r *Report) NotWritten() int { return max(0, r.rows-r.Written.Rows-r.Unknow
 
 // add records the outcomes of the next chunk.
 func (r *Report) add(c *chunk) {
-	for i, line := range c.lines {
+	for i, at := range c.positions {
 		outcome := c.writers[i].outcome
 		switch outcome {
 		case store.OK:
-			r.Written.add(line, outcome == r.last)
+			r.Written.add(at, outcome == r.last)
 		case store.Unclear:
-			r.Unknown.add(line, outcome == r.last)
+			r.Unknown.add(at, outcome == r.last)
 		}
 		r.last = outcome
 	}
@@ -41,27 +42,43 @@ type Lines struct {
 	Rows int `json:"rows"`
 	// Ranges has the lines at which the first and the last row of each run of rows begin.
 	Ranges [][2]int `json:"lines,omitempty"`
+	// Objects has the numbers of the same rows, if the file is JSON that may have many rows on one line.
+	Objects [][2]int `json:"objects,omitempty"`
 }
 
-// add adds the row that begins at a line. If it follows the last one, it extends the last range.
-func (l *Lines) add(line int, follows bool) {
-	if l.Rows++; follows {
-		l.Ranges[len(l.Ranges)-1][1] = line
-	} else {
-		l.Ranges = append(l.Ranges, [2]int{line, line})
+// add adds a row. follows reports whether it comes directly after the last one.
+func (l *Lines) add(at rowfile.Position, follows bool) {
+	l.Rows++
+	l.Ranges = extend(l.Ranges, at.Line, follows)
+	if at.Object > 0 {
+		l.Objects = extend(l.Objects, at.Object, follows)
 	}
 }
 
-// String returns the ranges, such as "lines 2-40, 42".
+// extend adds n to the last range if follows is set, and otherwise as a new range.
+func extend(ranges [][2]int, n int, follows bool) [][2]int {
+	if !follows {
+		return append(ranges, [2]int{n, n})
+	}
+	ranges[len(ranges)-1][1] = n
+	return ranges
+}
+
+// String returns the ranges, such as "lines 2-40, 42" or "objects 1-39".
 func (l Lines) String() string {
-	list := make([]string, len(l.Ranges))
-	for i, r := range l.Ranges {
-		if list[i] = fmt.Sprint(r[0]); r[1] > r[0] {
+	unit, ranges := "line", l.Ranges
+	if l.Objects != nil {
+		unit, ranges = "object", l.Objects
+	}
+	list := make([]string, len(ranges))
+	for i, r := range ranges {
+		list[i] = fmt.Sprint(r[0])
+		if r[1] > r[0] {
 			list[i] = fmt.Sprintf("%d-%d", r[0], r[1])
 		}
 	}
-	if l.Rows == 1 {
-		return "line " + list[0]
+	if l.Rows != 1 {
+		unit += "s"
 	}
-	return "lines " + strings.Join(list, ", ")
+	return unit + " " + strings.Join(list, ", ")
 }

@@ -1,0 +1,91 @@
+package rowfile
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	rowA    = `{"key":"a","value":"1"}`
+	rowB    = "{\n \"key\": \"b\",\n \"value\": \"Mg==\"\n}"
+	consulA = `{"key":"a","flags":0,"value":"MQ=="}`
+	etcdA   = `{"key":"YQ==","create_revision":2,"mod_revision":2,"version":1,"value":"MQ=="}`
+	etcdOfA = `{"header":{"revision":2},"kvs":[` + etcdA + `],"count":1}`
+)
+
+func TestJSONIsReadInEveryArrangement(t *testing.T) {
+	for _, r := range []reading{
+		{text: "[" + rowA + ",\n" + rowB + "]", rows: "a=1|b=Mg=="},
+		{text: "[]\n[" + rowA + "]\n[" + rowB + "]\n", rows: "a=1|b=Mg=="},
+		{text: rowB + "\n" + rowA, rows: "b=Mg==|a=1"},
+		{text: rowA + "\r" + rowA + "\r", rows: "a=1|a=1"},
+		{text: "\n" + rowA + "\n \n", rows: "a=1", skipped: 2},
+		{text: "[]\n"},
+		{text: rowA + rowA + "\n" + rowA, rows: "a=1", says: "line 1: the line goes on"},
+		{text: "[" + rowB + ",\n7," + rowA + "]", rows: "b=Mg==|a=1", says: `line 5 (object 2): "7" is not a JSON object`},
+		{text: "[" + rowA + ",\n\n{key:1}]", rows: "a=1", says: "line 3: the JSON is not valid"},
+		{text: "[" + rowA + ",]", rows: "a=1", says: "no comma before"},
+		{text: "[" + rowA + "]]", rows: "a=1", says: "not valid"},
+		{text: "[" + rowA + "]" + rowA, rows: "a=1", says: "another kind"},
+		{text: "```json\n" + rowA, says: "code fence"},
+		{text: "// rows\n" + rowA, says: "a comment"},
+	} {
+		r.check(t)
+	}
+}
+
+func TestExportsOfOtherStoresAreDecoded(t *testing.T) {
+	for _, r := range []reading{
+		{text: "[\n\t" + consulA + `,{"key":"dir/","flags":0,"value":""}]`, rows: "a=1|dir/="},
+		{text: consulA + "\n", rows: "a=1"},
+		{text: `[{"key":"a","flags":18446744073709551615,"value":"/wA="}]`, rows: "a=\xff\x00", says: "flags is not imported"},
+		{text: `[{"key":"a","flags":0,"value":"","namespace":"x"}]`, rows: "a=", says: "namespace"},
+		{text: `[{"key":"a","flags":0,"value":"a b"}]`, says: "base64"},
+		{text: "[" + consulA + "," + rowB + "]", rows: "a=1", says: `lacks "flags"`},
+		{text: etcdOfA + "\n" + etcdOfA, rows: "a=1|a=1"},
+		{text: "[" + etcdA + "]", rows: "a=1"},
+		{text: `{"header":{"revision":1}}`},
+		{text: `{"count":2,"header":{},"kvs":[` + etcdA + `],"more":true}`, rows: "a=1", says: "--limit"},
+		{text: `{"header":{},"kvs":[{"key":"YQ=="}]}`, rows: "a=", says: "--keys-only"},
+		{text: `{"header":{},"members":[]}`, says: "another kind"},
+	} {
+		r.check(t)
+	}
+}
+
+func TestTruncatedJSONIsNeverTakenForWhole(t *testing.T) {
+	for _, text := range []string{etcdOfA, "[" + consulA + ", " + consulA + "\n]", rowB} {
+		for n := 5; n < len(text); n++ {
+			if got := read(text[:n], Options{}); !strings.Contains(got, "ends within") {
+				t.Errorf("%q is read as %q", text[:n], got)
+			}
+		}
+	}
+}
+
+func TestRowWithTooManyMembersIsRefusedBeforeItIsDecoded(t *testing.T) {
+	text := `{"key":"k","members":[` + strings.Repeat("{},", 300_000) + "{}]}"
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	reading{text: text, says: "more than 1024"}.check(t)
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 20*uint64(len(text)) {
+		t.Errorf("%d bytes were allocated for a line of %d", allocated, len(text))
+	}
+}
+
+func TestLimitsOfJSONAdmitTheLargestRows(t *testing.T) {
+	commas := strings.Repeat(`",`, 3*maxCommas)
+	reading{text: fmt.Sprintf(`{"key":"k","value":%q}`, commas), rows: "k=" + commas}.check(t)
+	fields := slices.Repeat([]Value{{Name: "n", TTL: store.MinTTL}}, store.MaxFields)
+	reading{text: string(AppendJSON(nil, Row{Key: "k", Kind: Fields, Values: fields})), rows: "k="}.check(t)
+
+	large := `{"key":"k","value":"` + strings.Repeat("x", maxObject) + `"}`
+	reading{text: rowA + "\n" + large + "\n" + rowA, rows: "a=1|a=1", says: "line 2: the row has more than 32 MiB"}.check(t)
+	reading{text: "[" + rowA + ",\n" + large + "]", rows: "a=1", says: "line 2: the row has more than 32 MiB"}.check(t)
+}

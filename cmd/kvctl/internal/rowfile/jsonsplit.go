@@ -1,0 +1,224 @@
+package rowfile
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io"
+	"iter"
+	"regexp"
+)
+
+// maxObject limits the JSON of one row. It is enough for 5 MiB of siblings in which every byte is escaped.
+const maxObject = 32 << 20
+
+var errLargeObject = invalid("several keys, or a smaller value", "the row has more than %d MiB", maxObject>>20)
+
+// framing says how the objects of a JSON file are arranged.
+type framing uint8
+
+const (
+	onePerLine framing = iota
+	inSequence         // one after the other, with line breaks anywhere
+	inArrays
+	inEtcdResponses
+)
+
+// etcdStart matches the beginning of a response of etcd, whatever the order of its fields is.
+var etcdStart = regexp.MustCompile(`^\{\s*("(count|more)"\s*:\s*"?\w+"?\s*,\s*)*("header"\s*:\s*\{|"kvs"\s*:\s*\[)`)
+
+// framingOf returns the framing of a file whose head matches jsonStart.
+func framingOf(head []byte) framing {
+	head = bytes.TrimSpace(head)
+	line, _, complete := bytes.Cut(head, []byte("\n"))
+	line = bytes.TrimSpace(line)
+	switch {
+	case head[0] == '[':
+		return inArrays
+	case etcdStart.Match(head):
+		return inEtcdResponses
+	case complete && !bytes.HasSuffix(line, []byte("}")), bytes.ContainsRune(line, '\r'):
+		return inSequence
+	}
+	return onePerLine
+}
+
+// object is the JSON of one row. Its text is valid until the next object is read.
+type object struct {
+	Position
+	text []byte
+}
+
+// objects yields the objects of a JSON file. Only in JSON lines does it go on after a *BadRow.
+func (f *File) objects(text *bufio.Reader) iter.Seq2[object, error] {
+	return func(yield func(object, error) bool) {
+		if f.framing == onePerLine {
+			splitLines(text, &f.Summary, yield)
+			return
+		}
+		d := &document{in: lineCounter{in: text}, summary: &f.Summary, yield: yield}
+		d.decoder = json.NewDecoder(&d.in)
+		if err := d.read(f.framing); err != nil && err != errStopped {
+			yield(object{}, d.describe(err))
+		}
+	}
+}
+
+// splitLines yields the lines that are not blank, and counts the others in the summary.
+func splitLines(in *bufio.Reader, summary *Summary, yield func(object, error) bool) {
+	var line []byte
+	var err error
+	for n, more := 1, true; more && err == nil; n++ {
+		line, err = readLine(in, line[:0])
+		// Files that were joined have a byte-order mark at the beginning of each part.
+		text := bytes.TrimSpace(bytes.TrimPrefix(line, []byte(byteOrderMark)))
+		switch {
+		case err != nil && err != io.EOF:
+			more = yield(object{}, err)
+		case len(line) > maxObject:
+			more = yield(object{}, badLine(n, errLargeObject))
+		case len(text) > 0:
+			more = yield(object{Position{Line: n}, text}, nil)
+		case len(line) > 0:
+			summary.Skipped++
+		}
+	}
+}
+
+// readLine appends the next line to b. It drops the rest of the line once b is longer than maxObject.
+func readLine(in *bufio.Reader, b []byte) ([]byte, error) {
+	for {
+		part, err := in.ReadSlice('\n')
+		if len(b) <= maxObject {
+			b = append(b, part...)
+		}
+		if err != bufio.ErrBufferFull {
+			return b, err
+		}
+	}
+}
+
+// lineCounter is the input of a json.Decoder. It finds the lines of the decoder's offsets, and limits how
+// far the decoder reads ahead.
+type lineCounter struct {
+	in      io.Reader
+	offset  int64
+	breaks  int          // line breaks before offset
+	pending bytes.Buffer // the bytes from offset on that were read
+}
+
+func (c *lineCounter) Read(b []byte) (int, error) {
+	room := maxObject - c.pending.Len()
+	if room == 0 {
+		return 0, errLargeObject
+	}
+	n, err := c.in.Read(b[:min(len(b), room)])
+	c.pending.Write(b[:n])
+	return n, err
+}
+
+// advance moves on to an offset, and returns its line.
+func (c *lineCounter) advance(offset int64) int {
+	c.breaks += countBreaks(c.pending.Next(int(offset - c.offset)))
+	c.offset = offset
+	return c.breaks + 1
+}
+
+func countBreaks(text []byte) int { return bytes.Count(text, []byte("\n")) }
+
+var (
+	errStopped = errors.New("the caller wants no more objects")
+	errMixed   = invalid("a file for each part", "the JSON goes on with a value of another kind")
+)
+
+// document splits JSON whose line breaks have no meaning. It holds one object in memory at a time.
+type document struct {
+	in      lineCounter
+	decoder *json.Decoder
+	summary *Summary
+	yield   func(object, error) bool
+
+	value   json.RawMessage // the value that was read last
+	objects int             // that were yielded
+}
+
+// read yields all objects. The file may have several values at the top, as after cat.
+func (d *document) read(f framing) error {
+	readPart := d.readObject
+	switch f {
+	case inArrays:
+		readPart = d.readArray
+	case inEtcdResponses:
+		readPart = d.readEtcdResponse
+	}
+	for d.decoder.More() {
+		if err := readPart(); err != nil {
+			return err
+		}
+	}
+	switch _, err := d.decoder.Token(); err {
+	case io.EOF:
+		return nil
+	case nil: // More hides a read that has failed only once
+		return io.ErrUnexpectedEOF
+	default:
+		return err
+	}
+}
+
+// readObject yields the next value.
+func (d *document) readObject() error {
+	if err := d.decoder.Decode(&d.value); err != nil {
+		return err
+	}
+	d.objects++
+	line := d.in.advance(d.decoder.InputOffset()) - countBreaks(d.value)
+	if !d.yield(object{Position{line, d.objects}, d.value}, nil) {
+		return errStopped
+	}
+	return nil
+}
+
+// readArray yields the elements of an array.
+func (d *document) readArray() error { return d.readBetween('[', ']', d.readObject) }
+
+// readBetween reads an array or an object, and calls readPart for each element or field.
+func (d *document) readBetween(opening, closing json.Delim, readPart func() error) error {
+	if err := d.expect(opening); err != nil {
+		return err
+	}
+	for d.decoder.More() {
+		if err := readPart(); err != nil {
+			return err
+		}
+	}
+	return d.expect(closing)
+}
+
+// expect reads a bracket or a brace.
+func (d *document) expect(want json.Delim) error {
+	token, err := d.decoder.Token()
+	if err == nil && token != want {
+		return errMixed
+	}
+	return err
+}
+
+// describe returns a *BadRow for an error in the JSON, and an error of the input as it is.
+func (d *document) describe(err error) error {
+	d.decoder.More() // skips the white space before the value that has the error
+	line := d.in.advance(d.decoder.InputOffset())
+	switch {
+	case err == io.EOF, err == io.ErrUnexpectedEOF:
+		return badLine(line, invalid("the whole file; check the exit status of the command that wrote it", "the file ends within its JSON"))
+	case err == errLargeObject:
+		return badLine(line, errLargeObject)
+	case err == errMixed, errors.As(err, new(*json.UnmarshalTypeError)):
+		return badLine(line, errMixed)
+	case errors.As(err, new(*json.SyntaxError)):
+		return badLine(line, invalid("JSON with straight double quotes, no comments, and no comma before ] or }",
+			"the JSON is not valid from here on: %v", err))
+	}
+	return err
+}

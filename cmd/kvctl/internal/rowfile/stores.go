@@ -1,0 +1,119 @@
+package rowfile
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// storeOf returns Consul or Etcd if an object has a field that this store writes for every key, and otherwise "".
+func storeOf(o object) string {
+	var fields struct {
+		Flags       *uint64     `json:"flags"`
+		ModRevision json.Number `json:"mod_revision"`
+	}
+	switch err := json.Unmarshal(o.text, &fields); {
+	case err == nil && fields.Flags != nil:
+		return Consul
+	case err == nil && fields.ModRevision != "":
+		return Etcd
+	}
+	return ""
+}
+
+// consulEntry is an element of the array that consul kv export prints.
+type consulEntry struct {
+	Key       string  `json:"key"`
+	Flags     *uint64 `json:"flags"`
+	Value     *string `json:"value"` // in base64
+	Namespace string  `json:"namespace"`
+	Partition string  `json:"partition"`
+}
+
+// consulRow returns the row of an entry of Consul.
+func (p *jsonParser) consulRow(o object) (Row, *store.Error) {
+	var e consulEntry
+	if err := p.decode(o.text, &e); err != nil {
+		return Row{}, err
+	}
+	if e.Flags == nil || e.Value == nil {
+		return Row{}, invalid(tryUnchanged, `the file begins like an export of Consul, but this object lacks "flags" or "value"`)
+	}
+	if *e.Flags != 0 {
+		p.summary.note("a number in Consul's flags is not imported", o.Position)
+	}
+	if e.Namespace+e.Partition != "" {
+		p.summary.note("a namespace or partition of Consul is not imported", o.Position)
+	}
+	value, err := fromBase64("value", *e.Value)
+	return Row{Key: e.Key, Values: []Value{{Data: value}}}, err
+}
+
+// etcdEntry is an element of "kvs" in a response of etcd. Fields that are empty or 0 are left out.
+type etcdEntry struct {
+	Key            string      `json:"key"`   // in base64
+	Value          string      `json:"value"` // in base64
+	Lease          json.Number `json:"lease"`
+	Version        json.Number `json:"version"`
+	CreateRevision json.Number `json:"create_revision"`
+	ModRevision    json.Number `json:"mod_revision"`
+}
+
+// etcdRow returns the row of an entry of etcd.
+func (p *jsonParser) etcdRow(o object) (Row, *store.Error) {
+	var e etcdEntry
+	if err := p.decode(o.text, &e); err != nil {
+		return Row{}, err
+	}
+	if e.Lease != "" && e.Lease != "0" {
+		p.summary.note("a lease of etcd is not imported, so its key does not expire", o.Position)
+	}
+	if e.Value == "" {
+		p.summary.note("a key has an empty value, as all have after etcdctl get --keys-only", o.Position)
+	}
+	key, err := fromBase64("key", e.Key)
+	if err != nil {
+		return Row{}, err
+	}
+	value, err := fromBase64("value", e.Value)
+	return Row{Key: string(key), Values: []Value{{Data: value}}}, err
+}
+
+// readEtcdResponse yields the entries of a response of etcd. It warns if the response has fewer than its range.
+func (d *document) readEtcdResponse() error {
+	before, count := d.objects, 0
+	err := d.readBetween('{', '}', func() error {
+		name, err := d.decoder.Token()
+		switch {
+		case err != nil:
+			return err
+		case name == "kvs":
+			return d.readArray()
+		case name != "header" && name != "more" && name != "count":
+			return errMixed
+		}
+		err = d.decoder.Decode(&d.value)
+		if name == "count" {
+			count, _ = strconv.Atoi(strings.Trim(string(d.value), `"`)) // only the warning depends on it
+		}
+		return err
+	})
+	if count > d.objects-before {
+		d.summary.warn("etcd has counted more keys than the file has, as after etcdctl get --limit")
+	}
+	return err
+}
+
+const tryUnchanged = `the export as the store wrote it, or objects with only "key" and "value" for plain text`
+
+// fromBase64 decodes a field of the export of another store.
+func fromBase64(field, text string) ([]byte, *store.Error) {
+	data, err := base64.StdEncoding.DecodeString(text)
+	if err != nil {
+		return nil, invalid(tryUnchanged, "%q cannot be decoded: %v", field, err)
+	}
+	return data, nil
+}
