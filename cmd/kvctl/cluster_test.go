@@ -63,3 +63,19 @@ func TestStatusTellsANodeWithoutAQuorumFromOneThatStarts(t *testing.T) {
 		t.Error(said)
 	}
 }
+
+func TestErrorOfAForwardedRequestNamesTheNodeOfAt(t *testing.T) {
+	c := inMemory(t, 2)
+	kvctl(t, c, 0, "keyspace", "create", "single", "--mode", "cp", "--replicas", "1")
+	forwarded := 0
+	for _, node := range c.Nodes() {
+		said := kvctl(t, c, 5, "cas", "single/k", "old", "new", "--at", node, "--timeout", "30s")
+		if !strings.Contains(said, "Conflict cas at "+node) {
+			t.Errorf("--at %s: %s", node, said)
+		}
+		forwarded += strings.Count(said, ", forwarding to n")
+	}
+	if forwarded != 1 {
+		t.Errorf("%d errors name a second node, want 1", forwarded)
+	}
+}

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 	"unicode"
 	"unicode/utf16"
 
@@ -26,6 +28,7 @@ type Console struct {
 	Out, Err io.Writer
 	Getenv   func(string) string
 	Output   string  // the value of -o: table or json
+	At       string  // the value of --at, for errors
 	Prompt   *Prompt // the prompt of the demo's shell, which also reads answers to questions; nil outside it
 }
 
@@ -70,8 +73,14 @@ func (ui *Console) Finish(v any, err error, table func()) error {
 // Table prints rows in columns; the first is the header.
 func (ui *Console) Table(rows [][]string) { format.Table(ui.Out, rows) }
 
-// Progress prints a message about a running command to stderr.
+// Progress prints a message about a running command to stderr. If that is a pipe whose reader has gone, the
+// message is dropped, because SIGPIPE would end the command with its work half done.
 func (ui *Console) Progress(format string, args ...any) {
+	if _, isFile := ui.Err.(*os.File); isFile {
+		brokenPipe := make(chan os.Signal, 1)
+		signal.Notify(brokenPipe, syscall.SIGPIPE)
+		defer signal.Stop(brokenPipe)
+	}
 	fmt.Fprintf(ui.Err, format+"\n", args...)
 }
 

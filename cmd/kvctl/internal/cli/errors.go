@@ -64,8 +64,20 @@ func (ui *Console) Report(err error) {
 		}{OutcomeOf(err), Describe(err)})
 		return
 	}
-	fmt.Fprintf(ui.Err, "%s %s\n", ui.Red("error:"), EscapeFor(ui.Err, lines(err)))
+	fmt.Fprintf(ui.Err, "%s %s\n", ui.Red("error:"), EscapeFor(ui.Err, lines(ui.AtEntry(err))))
 	fmt.Fprintf(ui.Err, "try: %s\n", EscapeFor(ui.Err, Advice(err)))
+}
+
+// AtEntry returns an error for printing. If the node of --at has forwarded the request, it names that node
+// first, and then the node that err names.
+func (ui *Console) AtEntry(err error) error {
+	e, ok := errors.AsType[*store.Error](err)
+	if !ok || ui.At == "" || e.Node == "" || e.Node == ui.At {
+		return err
+	}
+	both := *e
+	both.Node = ui.At + ", forwarding to " + e.Node
+	return errors.New(strings.Replace(err.Error(), e.Error(), both.Error(), 1)) // err may join several errors
 }
 
 // OutcomeOf returns store.OutcomeOf(err) for errors of a cluster. All other errors are Failed,
@@ -149,6 +161,9 @@ func Advice(err error) string {
 	if e, ok := errors.AsType[*store.Error](err); ok {
 		if e.Try != "" {
 			return asFlags.Replace(hint.ForKvctl(e.Try))
+		}
+		if e.Code == store.Unknown && (e.Keyspace == "" || e.Keyspace == store.CatalogName) {
+			return "kvctl cluster status, and a check whether the change was made before you repeat it"
 		}
 		if known := defaultHints[e.Code]; known != "" {
 			return known

@@ -77,6 +77,7 @@ func (d *access) printProof(proof replies.Proof) {
 // answer.
 func (d *access) enter(ctx context.Context, keyspace string, do func(*client.Client, *client.Keyspace, []client.Option) error) error {
 	return d.target.WithClient(ctx, d.at, func(c *client.Client) error {
+		d.ui.At = d.at
 		opts, err := d.options(c)
 		if err != nil {
 			return err

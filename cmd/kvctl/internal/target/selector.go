@@ -106,13 +106,22 @@ func (s *Selector) Procs(own string) (*localcluster.Procs, error) {
 	}
 	name := s.clusterName(r, own)
 	if name == "" {
-		return nil, &store.Error{Code: store.Invalid, Msg: "no cluster is selected", Try: "kvctl cluster start, or --cluster NAME"}
+		return nil, noneSelected(r)
 	}
 	p, err := r.Open(name, nodeCommandLine())
 	if err != nil || s.certs == "" {
 		return p, err
 	}
 	return p, p.UseCerts(s.certs)
+}
+
+// noneSelected returns the error of a command that has no cluster. It names the clusters that exist.
+func noneSelected(r *localcluster.Registry) error {
+	e := &store.Error{Code: store.Invalid, Msg: "no cluster is selected", Try: "kvctl cluster start, or --seeds HOST:PORT"}
+	if names, err := r.Names(); err == nil && len(names) > 0 {
+		e.Try = "kvctl use " + strings.Join(names, ", or ")
+	}
+	return e
 }
 
 // Start starts a cluster of processes, or a stopped one again. It sets cfg.Name, if that is empty,

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"slices"
@@ -18,6 +19,10 @@ import (
 
 // maxContexts is the largest number of keys whose contexts a session file keeps.
 const maxContexts = 100
+
+// maxSessionFile limits the bytes of a session file. It leaves room for maxContexts keys of the largest
+// size, each with a context of thousands of actors.
+const maxSessionFile = 32 << 20
 
 // Session is a client session that several commands share. It holds the session's token and the
 // contexts of the keys read last, which the next write of each key needs.
@@ -37,7 +42,7 @@ type seenContext struct {
 // OpenSession reads a session file. If it does not exist, the session is new and empty.
 func OpenSession(path string) (*Session, error) {
 	s := &Session{path: path}
-	b, err := os.ReadFile(path)
+	b, err := readHead(path, maxSessionFile+1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
@@ -50,9 +55,22 @@ func OpenSession(path string) (*Session, error) {
 	return s, nil
 }
 
+// readHead returns the first n bytes of a file, or all of a shorter one.
+func readHead(path string, n int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, n))
+}
+
 // decode reads the content of a file. It refuses other JSON, which Save would overwrite. An empty file,
 // as mktemp creates it, is a new session.
 func (s *Session) decode(b []byte) error {
+	if len(b) > maxSessionFile {
+		return fmt.Errorf("it has more than %d MiB", maxSessionFile>>20)
+	}
 	if len(bytes.TrimSpace(b)) == 0 {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/dialkv/dialkv/client"
@@ -15,18 +16,19 @@ import (
 func TestOnlyASessionFileIsOpenedAsOne(t *testing.T) {
 	for text, want := range map[string]error{
 		`{"token": "", "contexts": [{"key": "a/b", "context": "c"}]}`: nil,
-		"":                               nil,
-		`{"theme": "dark"}`:              store.Invalid,
-		`{"token": "", "user": "alice"}`: store.Invalid,
-		"{}\n{\"line\": 2}\n":            store.Invalid,
-		`[1, 2]`:                         store.Invalid,
+		"":                                    nil,
+		`{"theme": "dark"}`:                   store.Invalid,
+		`{"token": "", "user": "alice"}`:      store.Invalid,
+		"{}\n{\"line\": 2}\n":                 store.Invalid,
+		strings.Repeat(" ", maxSessionFile+1): store.Invalid,
+		`[1, 2]`:                              store.Invalid,
 	} {
 		path := filepath.Join(t.TempDir(), "file.json")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := OpenSession(path); !errors.Is(err, want) {
-			t.Errorf("%q: got %v, want %v", text, err, want)
+			t.Errorf("%.80q: got %v, want %v", text, err, want)
 		}
 	}
 }

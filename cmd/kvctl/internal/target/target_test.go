@@ -1,10 +1,13 @@
 package target
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/store"
 )
 
 func TestSeedsOfTheEnvironmentYieldToFlags(t *testing.T) {
@@ -18,6 +21,20 @@ func TestSeedsOfTheEnvironmentYieldToFlags(t *testing.T) {
 		if got := strings.Join(s.selectedSeeds(), " "); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestMissingSelectionNamesTheClustersThatExist(t *testing.T) {
+	home := t.TempDir()
+	s := NewSelector(func(name string) string { return map[string]string{"KV_HOME": home}[name] })
+	if _, err := s.Procs(""); !strings.HasPrefix(store.AsError(err).Try, "kvctl cluster start") {
+		t.Errorf("without clusters: %#v", err)
+	}
+	if err := os.WriteFile(filepath.Join(home, "clusters", "shop.json"), []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Procs(""); store.AsError(err).Try != "kvctl use shop" {
+		t.Errorf("with a cluster: %#v", err)
 	}
 }
 
