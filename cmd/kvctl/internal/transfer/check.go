@@ -95,6 +95,9 @@ func (k *Keyspace) checkRow(row rowfile.Row, readErr error) error {
 	if readErr != nil {
 		return readErr
 	}
+	if row.Key == "" { // the hint of CheckKey is for a command line
+		return &rowfile.BadRow{Position: row.Position, Err: &store.Error{Code: store.Invalid, Msg: "the key is empty", Try: "a key in every row"}}
+	}
 	if err := cmp.Or(store.CheckKey(row.Key), k.checkKind(row), k.checkValues(row)); err != nil {
 		return &rowfile.BadRow{Position: row.Position, Err: store.AsError(err)}
 	}
