@@ -1,175 +1,174 @@
 package script
 
 import (
-	"bytes"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
-	"time"
+	"sync"
 
-	lua "github.com/yuin/gopher-lua"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/lua"
+)
+
+// The release of Redis that scripts see. INFO reports the same one.
+const (
+	redisVersion       = "7.0.15"
+	redisVersionNumber = 0x07_00_0f
 )
 
 var logLevels = []string{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"}
 
-// redisLibrary returns the table redis.
-func (m *machine) redisLibrary(l *lua.LState) *lua.LTable {
-	t := m.library(l, functions{
-		"call":         m.redisCall,
-		"pcall":        func(l *lua.LState) int { return push(l, m.command(l)) },
-		"log":          m.redisLog,
-		"sha1hex":      m.redisSHA1,
-		"status_reply": func(l *lua.LState) int { return push(l, m.tagged(l, "ok", stringArg(l, 1))) },
-		"error_reply":  m.redisErrorReply,
-		// Scripts for Redis before 5 call this to replicate their writes, and not themselves.
-		"replicate_commands": func(l *lua.LState) int { return push(l, lua.LTrue) },
-	}, "", "")
-	for level, name := range logLevels {
-		t.RawSetString(name, lua.LNumber(level))
+// unsupportedGlobals exist in Redis. A script that reads one is ended, because it would go on with another
+// result than in Redis if it could catch the error.
+var unsupportedGlobals = []string{
+	"bit", "cmsgpack", "collectgarbage", "coroutine", "gcinfo", "load", "loadstring", "struct",
+}
+
+// globals returns the globals of all scripts, without KEYS and ARGV.
+var globals = sync.OnceValue(func() *lua.Table {
+	t := lua.NewGlobals()
+	t.Define("cjson", jsonLibrary())
+	t.Define("redis", redisLibrary())
+	t.Meta = lua.NewLibrary(lua.Functions{"__index": refuseUnknownGlobal})
+	return t
+})
+
+func refuseUnknownGlobal(l *lua.State) int {
+	name := l.StringArg(2)
+	if slices.Contains(unsupportedGlobals, name) {
+		stopUnsupported(l, name)
 	}
+	l.RaiseError("Script attempted to access nonexistent global variable '%s'", clip(name))
+	return 0
+}
+
+// stopUnsupported ends a script that uses the named feature of Redis.
+func stopUnsupported(l *lua.State, name string) {
+	runOf(l).stop(Error("ERR '" + name + "' is not supported in scripts"))
+}
+
+// redisLibrary returns the table redis.
+func redisLibrary() *lua.Table {
+	t := lua.NewLibrary(lua.Functions{
+		"call":         redisCall,
+		"pcall":        func(l *lua.State) int { return l.Push(command(l)) },
+		"log":          redisLog,
+		"sha1hex":      redisSHA1,
+		"status_reply": replying("ok", func(text string) string { return text }),
+		"error_reply":  replying("err", withErrorCode),
+		"setresp":      redisSetResp,
+		// Scripts for Redis before 5 call this to replicate their writes, and not themselves.
+		"replicate_commands": func(l *lua.State) int { return l.Push(true) },
+	})
+	for level, name := range logLevels {
+		t.Define(name, float64(level))
+	}
+	t.Define("REDIS_VERSION", redisVersion)
+	t.Define("REDIS_VERSION_NUM", float64(redisVersionNumber))
 	return t
 }
 
 // tagged returns a table with one field, which stands for a status or an error.
-func (m *machine) tagged(l *lua.LState, name, text string) *lua.LTable {
-	m.charge(tableCost + len(text))
-	t := l.CreateTable(0, 1)
-	t.RawSetString(name, lua.LString(text))
+func tagged(l *lua.State, name, text string) *lua.Table {
+	l.Charge(len(text))
+	t := l.NewTable(0, 1)
+	l.RawSet(t, name, text)
 	return t
 }
 
-func (m *machine) redisErrorReply(l *lua.LState) int {
-	text := strings.TrimPrefix(stringArg(l, 1), "-")
-	if !strings.Contains(text, " ") {
-		text = "ERR " + text
+// replying returns a function that converts its argument, and returns it in the named field of a table.
+func replying(name string, convert func(string) string) lua.Native {
+	return func(l *lua.State) int {
+		text, ok := l.Arg(1).(string)
+		if !ok || len(l.Args()) != 1 {
+			return l.Push(tagged(l, "err", "ERR wrong number or type of arguments"))
+		}
+		return l.Push(tagged(l, name, convert(text)))
 	}
-	return push(l, m.tagged(l, "err", text))
 }
 
-func (m *machine) redisSHA1(l *lua.LState) int {
-	return push(l, lua.LString(hashOf([]byte(stringArg(l, 1)))))
+// withErrorCode puts ERR before a message of one word. Otherwise the first word is the code.
+func withErrorCode(text string) string {
+	code, message, found := strings.Cut(strings.TrimPrefix(lua.CString(text), "-"), " ")
+	if !found {
+		code, message = "ERR", code
+	}
+	return code + " " + strings.Trim(message, "\r\n")
 }
 
-func (m *machine) redisLog(l *lua.LState) int {
-	if level := intArg(l, 1); level < 0 || level >= len(logLevels) {
-		l.Error(m.tagged(l, "err", "ERR Invalid debug level."), 0)
+// redisSHA1 hashes values other than strings and numbers as the empty string, as Redis does.
+func redisSHA1(l *lua.State) int {
+	if len(l.Args()) != 1 {
+		l.Raise(tagged(l, "err", "ERR wrong number of arguments"))
 	}
-	message := clip(stringArg(l, 2))
-	for i := 3; i <= l.GetTop() && len(message) < maxMessage; i++ {
-		message += " " + clip(toString(l.Get(i)))
+	var text []byte
+	if lua.IsText(l.Arg(1)) {
+		text = []byte(l.StringArg(1))
 	}
-	m.Log(message)
+	hash := hashOf(text)
+	l.Charge(len(hash))
+	return l.Push(hash)
+}
+
+func redisSetResp(l *lua.State) int {
+	switch l.IntArg(1) {
+	case 2:
+	case 3:
+		stopUnsupported(l, "redis.setresp(3)")
+	default:
+		l.Raise(tagged(l, "err", "ERR RESP version must be 2 or 3."))
+	}
 	return 0
 }
 
-func (m *machine) redisCall(l *lua.LState) int {
-	answer := m.command(l)
-	if _, failed := field(answer, "err"); failed {
-		l.Error(answer, 0)
+func redisLog(l *lua.State) int {
+	if len(l.Args()) < 2 {
+		l.Raise(tagged(l, "err", "ERR redis.log() requires two arguments or more."))
 	}
-	return push(l, answer)
+	if level := l.IntArg(1); level < 0 || level >= len(logLevels) {
+		l.Raise(tagged(l, "err", "ERR Invalid debug level."))
+	}
+	message := clip(lua.ToString(l.Arg(2)))
+	for i := 3; i <= len(l.Args()) && len(message) < maxMessage; i++ {
+		message += " " + clip(lua.ToString(l.Arg(i)))
+	}
+	runOf(l).Log(message)
+	return 0
+}
+
+func redisCall(l *lua.State) int {
+	answer := command(l)
+	if _, failed := field[string](answer, "err"); failed {
+		l.Raise(answer)
+	}
+	return l.Push(answer)
 }
 
 // command runs the command that the arguments give, and returns its answer.
-func (m *machine) command(l *lua.LState) lua.LValue {
-	if l.GetTop() == 0 {
-		return m.tagged(l, "err", "ERR Please specify at least one argument for this redis lib call")
+func command(l *lua.State) lua.Value {
+	if len(l.Args()) == 0 {
+		return tagged(l, "err", "ERR Please specify at least one argument for this redis lib call")
 	}
-	args := make([][]byte, l.GetTop())
-	for i := range args {
-		switch v := l.Get(i + 1).(type) {
-		case lua.LNumber:
-			args[i] = []byte(formatArgument(float64(v)))
-		case lua.LString:
-			m.charge(len(v))
+	args := make([][]byte, len(l.Args()))
+	for i, arg := range l.Args() {
+		switch v := arg.(type) {
+		case float64:
+			args[i] = []byte(formatArgument(v))
+		case string:
+			l.Charge(len(v))
 			args[i] = []byte(v)
 		default:
-			return m.tagged(l, "err", "ERR Lua redis lib command arguments must be strings or integers")
+			return tagged(l, "err", "ERR Lua redis lib command arguments must be strings or integers")
 		}
 	}
-	began := time.Now()
-	answer, err := m.Command(args)
-	if err != nil {
-		m.stop(err)
-	}
-	free := min(time.Since(began), m.limits.commandTime-m.waited)
-	m.deadline, m.waited = m.deadline.Add(free), m.waited+free
-	v, _ := m.cutAnswer(l, answer)
+	v, _ := cutAnswer(l, runOf(l).runCommand(args))
 	return v
 }
 
-// cutAnswer converts the first answer in RESP2 to a value.
-func (m *machine) cutAnswer(l *lua.LState, answer []byte) (v lua.LValue, rest []byte) {
-	line, rest, _ := bytes.Cut(answer[1:], []byte("\r\n"))
-	switch answer[0] {
-	case '+':
-		return m.tagged(l, "ok", string(line)), rest
-	case '-':
-		return m.tagged(l, "err", string(line)), rest
+// formatArgument formats a number for a command, with the fewest digits that identify it.
+func formatArgument(n float64) string {
+	if size := math.Abs(n); size >= 1 && size < 1e21 {
+		return strconv.FormatFloat(n, 'f', -1, 64)
 	}
-	n, _ := strconv.ParseInt(string(line), 10, 64) // the node has written it
-	switch {
-	case answer[0] == ':':
-		return lua.LNumber(n), rest
-	case n < 0:
-		return lua.LFalse, rest
-	case answer[0] == '$':
-		m.charge(int(n))
-		return lua.LString(rest[:n]), rest[n+2:]
-	}
-	m.charge(tableCost + entryCost*int(n))
-	t := l.CreateTable(int(n), 0)
-	for range n {
-		v, rest = m.cutAnswer(l, rest)
-		t.Append(v)
-	}
-	return t, rest
-}
-
-var oneLine = strings.NewReplacer("\r", " ", "\n", " ")
-
-// appendAnswer converts the result of a script to an answer.
-func (m *machine) appendAnswer(out []byte, v lua.LValue, depth int) []byte {
-	m.step()
-	if text, ok := field(v, "err"); ok {
-		return m.appendLine(out, "-", oneLine.Replace(text))
-	}
-	if text, ok := field(v, "ok"); ok {
-		return m.appendLine(out, "+", oneLine.Replace(text))
-	}
-	switch v := v.(type) {
-	case lua.LString:
-		return m.appendLine(m.appendLine(out, "$", strconv.Itoa(len(v))), "", string(v))
-	case lua.LNumber:
-		return m.appendLine(out, ":", strconv.FormatInt(toInteger(float64(v)), 10))
-	case *lua.LTable:
-		return m.appendArray(out, v, depth)
-	}
-	switch {
-	case v == lua.LTrue:
-		return m.appendLine(out, ":", "1")
-	case m.RESP3:
-		return m.appendLine(out, "_", "")
-	}
-	return m.appendLine(out, "$", "-1")
-}
-
-// appendArray appends the elements of a table up to the first nil.
-func (m *machine) appendArray(out []byte, t *lua.LTable, depth int) []byte {
-	if depth == maxDepth {
-		m.stop(Error("ERR reached lua stack limit"))
-	}
-	length := 0
-	for t.RawGetInt(length+1) != lua.LNil {
-		length++
-	}
-	out = m.appendLine(out, "*", strconv.Itoa(length))
-	for i := 1; i <= length; i++ {
-		out = m.appendAnswer(out, t.RawGetInt(i), depth+1)
-	}
-	return out
-}
-
-func (m *machine) appendLine(out []byte, prefix, text string) []byte {
-	m.charge(len(prefix) + len(text) + len("\r\n"))
-	return append(append(append(out, prefix...), text...), "\r\n"...)
+	return lua.FormatNumber(n, -1)
 }

@@ -1,26 +1,20 @@
 // Package script runs Lua scripts as Redis does, within limits on time and memory.
 //
-// The interpreter is gopher-lua. It cannot count memory or interrupt its own library, so this package
-// does both:
-//
-//   - Before a script is compiled, every operation that can keep memory is rewritten to a call that
-//     charges for it first (rewrite.go, guards.go). Memory that becomes garbage is not refunded.
-//   - Scripts see only the functions listed in library.go. Those that can allocate much or run long are
-//     written here, and check the limits.
-//
-// Every change of a table passes through a guard, and the guards refuse to change the libraries. So a
-// script leaves nothing behind, and the next one can use the same interpreter.
+// Package lua interprets the language. This package adds the libraries redis and cjson, converts between
+// values and answers, and enforces the limits. Memory that becomes garbage is not refunded. The libraries
+// are read-only, so all runs share them.
 package script
 
 import (
+	"bytes"
 	"crypto/sha1"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
 
-	lua "github.com/yuin/gopher-lua"
-	"github.com/yuin/gopher-lua/parse"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/lua"
 )
 
 const (
@@ -30,10 +24,8 @@ const (
 	// maxCached is how much memory the compiled scripts of a Cache may take.
 	maxCached = 64 << 20
 	// A compiled script takes about this much memory for each byte of its source, and for each function.
-	compiledByte     = 64
+	compiledByte     = 96
 	compiledFunction = 20 << 10
-
-	sourceName = "user_script"
 )
 
 // Error is the failure of a script. Its text is that of a Redis error, including the first word.
@@ -43,9 +35,9 @@ func (e Error) Error() string { return string(e) }
 
 // Script is a compiled script. It is immutable.
 type Script struct {
-	SHA   string // of the source, in hex
-	proto *lua.FunctionProto
-	size  int
+	SHA     string // of the source, in hex
+	program *lua.Program
+	size    int
 }
 
 func hashOf(source []byte) string {
@@ -57,30 +49,15 @@ func compile(source []byte) (*Script, error) {
 	if len(source) > MaxSource {
 		return nil, fmt.Errorf("the script has %d bytes, the limit is %d", len(source), MaxSource)
 	}
-	chunk, err := parse.Parse(strings.NewReader(string(source)), sourceName)
+	if bytes.HasPrefix(source, []byte("#!")) {
+		return nil, errors.New("a shebang line (#!lua) is not supported")
+	}
+	program, err := lua.Compile(source)
 	if err != nil {
 		return nil, err
 	}
-	if chunk, err = rewrite(chunk); err != nil {
-		return nil, err
-	}
-	proto, err := lua.Compile(chunk, sourceName)
-	if err != nil {
-		return nil, err
-	}
-	s := &Script{SHA: hashOf(source), proto: proto, size: compiledByte * len(source)}
-	s.addFunction(proto)
-	return s, nil
-}
-
-// addFunction counts a function and those in it. It also turns off the table arg of Lua 5.0, which a
-// call would allocate without a charge.
-func (s *Script) addFunction(f *lua.FunctionProto) {
-	s.size += compiledFunction
-	f.IsVarArg &^= lua.VarArgNeedsArg
-	for _, inner := range f.FunctionPrototypes {
-		s.addFunction(inner)
-	}
+	size := compiledByte*len(source) + compiledFunction*(1+program.Functions)
+	return &Script{SHA: hashOf(source), program: program, size: size}, nil
 }
 
 // Cache holds compiled scripts by their hashes. When it is full, it forgets the least recently used ones.

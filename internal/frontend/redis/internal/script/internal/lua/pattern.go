@@ -1,10 +1,6 @@
-package script
+package lua
 
-import (
-	"strings"
-
-	lua "github.com/yuin/gopher-lua"
-)
+import "strings"
 
 // Limits of a pattern.
 const (
@@ -16,10 +12,9 @@ const (
 const noMatch = -1
 
 // matcher matches a pattern (Lua 5.1 Reference Manual, 5.4.1) by backtracking. That can take exponential
-// time, so it checks the time of the script, which the matcher of gopher-lua cannot do.
+// time, so it counts its steps.
 type matcher struct {
-	run              *run
-	l                *lua.LState
+	l                *State
 	subject, pattern string
 	anchored         bool // the pattern begins with ^
 
@@ -34,8 +29,8 @@ type capture struct {
 }
 
 // newMatcher returns a matcher for the first two arguments of a function.
-func (m *machine) newMatcher(l *lua.LState) *matcher {
-	p := &matcher{run: m.run, l: l, subject: stringArg(l, 1), pattern: stringArg(l, 2)}
+func newMatcher(l *State) *matcher {
+	p := &matcher{l: l, subject: l.StringArg(1), pattern: CString(l.StringArg(2))}
 	p.anchored = strings.HasPrefix(p.pattern, "^")
 	return p
 }
@@ -62,7 +57,7 @@ func (p *matcher) match(at int, pattern string) int {
 	if p.depth > maxBacktracks {
 		p.l.RaiseError("pattern too complex")
 	}
-	for p.run.step(); at != noMatch && pattern != ""; p.run.step() {
+	for p.l.Step(); at != noMatch && pattern != ""; p.l.Step() {
 		switch {
 		case pattern[0] == '(':
 			return p.openCapture(at, pattern[1:])
@@ -104,7 +99,7 @@ func (p *matcher) matchRepeated(at int, class string, quantifier byte, rest stri
 		least = 1
 	}
 	for ; (n == 0 || quantifier != '?') && p.hasAt(at+n, class); n++ {
-		p.run.step()
+		p.l.Step()
 	}
 	for ; n >= least; n-- {
 		if end := p.match(at+n, rest); end != noMatch {
@@ -134,7 +129,7 @@ func (p *matcher) matchEscape(at int, kind byte, pattern string) (end int, rest 
 		p.l.RaiseError("invalid capture index")
 	}
 	text := p.subject[p.captures[i].start:p.captures[i].end]
-	return endIf(strings.HasPrefix(p.subject[at:], text), at+len(text)), pattern
+	return endIf(!p.captures[i].position && strings.HasPrefix(p.subject[at:], text), at+len(text)), pattern
 }
 
 func (p *matcher) matchBalanced(at int, opening, closing byte) int {
@@ -188,18 +183,18 @@ func (p *matcher) closeCapture(at int, rest string) int {
 }
 
 // capture returns a capture of the last match. Without captures, the first one is the whole match.
-func (p *matcher) capture(i int) lua.LValue {
+func (p *matcher) capture(i int) Value {
 	switch {
 	case i == 0 && len(p.captures) == 0:
-		return lua.LString(p.subject[p.start:p.end])
+		return p.subject[p.start:p.end]
 	case i >= len(p.captures):
 		p.l.RaiseError("invalid capture index")
 	case p.captures[i].end == noMatch:
 		p.l.RaiseError("unfinished capture")
 	case p.captures[i].position:
-		return lua.LNumber(p.captures[i].start + 1)
+		return float64(p.captures[i].start + 1)
 	}
-	return lua.LString(p.subject[p.captures[i].start:p.captures[i].end])
+	return p.subject[p.captures[i].start:p.captures[i].end]
 }
 
 func (p *matcher) pushCaptures() int {

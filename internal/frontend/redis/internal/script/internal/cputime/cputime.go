@@ -1,0 +1,47 @@
+// Package cputime measures how long a goroutine runs on a processor.
+package cputime
+
+import (
+	"runtime"
+	"time"
+)
+
+// Stopwatch adds up the processor time of one goroutine. The zero value is stopped.
+//
+// Go has no such clock for goroutines. So a running stopwatch locks its goroutine to a thread, and reads the
+// clock of that thread. The goroutine must call Stop before it ends.
+type Stopwatch struct {
+	running     bool
+	used        time.Duration // before the last start
+	started     time.Time
+	threadStart time.Duration
+}
+
+// Start starts or resumes the stopwatch, unless it is running.
+func (s *Stopwatch) Start() {
+	if !s.running {
+		runtime.LockOSThread()
+		s.running, s.started, s.threadStart = true, time.Now(), threadTime()
+	}
+}
+
+// Stop pauses the stopwatch, and reports whether it was running.
+func (s *Stopwatch) Stop() bool {
+	if !s.running {
+		return false
+	}
+	s.running = false
+	s.used += threadTime() - s.threadStart
+	runtime.UnlockOSThread()
+	return true
+}
+
+// Exceeds reports whether the measured time is above the limit. It makes a system call only if enough wall
+// time has passed for that.
+func (s *Stopwatch) Exceeds(limit time.Duration) bool {
+	if s.running && s.used+time.Since(s.started) > limit {
+		s.Stop()
+		s.Start()
+	}
+	return s.used > limit
+}
