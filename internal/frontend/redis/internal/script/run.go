@@ -153,7 +153,12 @@ func (r *run) execute() (answer []byte, err error) {
 			err = Error(fmt.Sprint("ERR internal error in the script interpreter: ", cause))
 		}
 	}()
-	l := lua.NewState(r, globals())
+	lua.WithState(r, globals(), func(l *lua.State) { answer, err = r.interpret(l) })
+	return answer, err
+}
+
+// interpret runs the script in a new state, and converts its result.
+func (r *run) interpret(l *lua.State) ([]byte, error) {
 	l.Globals.Define("KEYS", newList(l, r.Keys))
 	l.Globals.Define("ARGV", newList(l, r.Args))
 	result, raised := l.Run(r.Script.program)
@@ -166,7 +171,7 @@ func (r *run) execute() (answer []byte, err error) {
 }
 
 func newList(l *lua.State, values [][]byte) *lua.Table {
-	t := l.NewTable(0, 0)
+	t := l.NewTable(min(1, len(values)), 0) // it grows as in Redis
 	for i, v := range values {
 		l.Charge(len(v))
 		l.SetElement(t, i+1, string(v))

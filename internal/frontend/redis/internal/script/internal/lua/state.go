@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 )
 
 // SourceName is the name of a program in error messages.
@@ -79,15 +80,32 @@ type frame struct {
 	levels    int     // Go stack of this call and its callers
 }
 
-// NewState returns a state whose globals are a copy of a table that NewGlobals has returned.
-func NewState(host Host, globals *Table) *State {
-	own := *globals
-	own.nodes = slices.Clone(own.nodes)
-	own.Define("_G", &own)
-	return &State{
-		Host: host, Globals: &own, stringMeta: stringMetatable(), random: rand.Uint64(),
-		stack: make([]Value, 0, 16), callers: make([]frame, 0, 2),
+// storage is the memory with which a State begins. It is reused, because allocating it would take about half
+// the time of a short program.
+type storage struct {
+	state   State
+	globals Table
+	nodes   [32]node
+	stack   [32]Value
+	callers [4]frame
+}
+
+var storages = sync.Pool{New: func() any { return new(storage) }}
+
+// WithState calls f with a new state, whose globals are a copy of a table that NewGlobals has returned.
+// The state and its values must not be used after f returns.
+func WithState(host Host, globals *Table, f func(*State)) {
+	s := storages.Get().(*storage)
+	s.globals = *globals
+	s.globals.nodes = append(s.nodes[:0], globals.nodes...)
+	s.globals.Define("_G", &s.globals)
+	s.state = State{
+		Host: host, Globals: &s.globals, stack: s.stack[:0], callers: s.callers[:0],
+		stringMeta: stringMetatable(), random: rand.Uint64(),
 	}
+	f(&s.state)
+	*s = storage{}
+	storages.Put(s)
 }
 
 // Run runs a program, and returns its first result or the error that it has raised.

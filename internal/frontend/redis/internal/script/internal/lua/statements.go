@@ -151,6 +151,9 @@ func (c *compiler) assignment(left, right []ast.Expr, line int) statement {
 			setters[i] = fieldSetter(object, key, assigned)
 		}
 	}
+	if len(operands) == 0 && len(left) == 1 && len(right) == 1 {
+		return simpleAssignment(setters[0], c.expression(right[0]), line)
+	}
 	values := c.list(right)
 	return func(l *State) flow {
 		top := len(l.stack)
@@ -166,6 +169,16 @@ func (c *compiler) assignment(left, right []ast.Expr, line int) statement {
 			pending = set(l, pending, l.stack[first+i])
 		}
 		l.setTop(top)
+		return flowNext
+	}
+}
+
+// simpleAssignment assigns one value to one variable, without the stack.
+func simpleAssignment(set setter, value expression, line int) statement {
+	return func(l *State) flow {
+		v := value(l)
+		l.line = line
+		set(l, nil, v)
 		return flowNext
 	}
 }

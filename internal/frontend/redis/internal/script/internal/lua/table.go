@@ -69,7 +69,7 @@ func (l *State) checkWritable(t *Table) {
 }
 
 // Define sets a field without a charge, also in a read-only table.
-func (t *Table) Define(name string, v Value) { *t.entry(unlimited{}, name) = v }
+func (t *Table) Define(name, v Value) { *t.entry(unlimited{}, name) = v }
 
 // unlimited is a Host without limits.
 type unlimited struct{}
