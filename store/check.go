@@ -200,6 +200,8 @@ func (x Compare) check() error {
 	switch {
 	case !target || !relation:
 		return &Error{Code: Invalid, Msg: fmt.Sprintf("%v %v is not known", x.Target, x.Relation), Try: "value, version, created, changed or lease, and =, !=, < or >"}
+	case x.Target == TargetDeleted && x.Relation != Less:
+		return &Error{Code: Invalid, Msg: fmt.Sprintf("the revision of a deletion cannot be compared by %v", x.Relation), Try: "<"}
 	case x.Target == TargetValue && x.Number != 0:
 		return &Error{Code: Invalid, Msg: "a value is compared with a number", Try: "a value to compare with, or version, created, changed or lease"}
 	case x.Target != TargetValue && x.Value != nil:

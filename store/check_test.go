@@ -230,7 +230,9 @@ func TestCompareCheck(t *testing.T) {
 		{"no key", store.Compare{Target: store.TargetVersion, Relation: store.Equal}, store.Invalid},
 		{"a long key", store.Compare{Key: longKey, Target: store.TargetVersion, Relation: store.Equal}, store.TooLarge},
 		{"no target", store.Compare{Key: "k", Relation: store.Equal}, store.Invalid},
-		{"an unknown target", store.Compare{Key: "k", Target: store.TargetLease + 1, Relation: store.Equal}, store.Invalid},
+		{"an unknown target", store.Compare{Key: "k", Target: store.TargetDeleted + 1, Relation: store.Equal}, store.Invalid},
+		{"deleted before", store.Compare{Key: "k", Target: store.TargetDeleted, Relation: store.Less, Number: 7}, ""},
+		{"deleted at", store.Compare{Key: "k", Target: store.TargetDeleted, Relation: store.Equal, Number: 7}, store.Invalid},
 		{"no relation", store.Compare{Key: "k", Target: store.TargetVersion}, store.Invalid},
 		{"an unknown relation", store.Compare{Key: "k", Target: store.TargetVersion, Relation: store.Greater + 1}, store.Invalid},
 	} {

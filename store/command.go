@@ -148,10 +148,16 @@ const (
 	TargetCreated                   // revision that created the key
 	TargetChanged                   // revision that wrote it last
 	TargetLease                     // the lease it is attached to
+
+	// TargetDeleted is the revision that deleted an absent key last, and takes only Less. So a key that was
+	// absent at revision R has not been written since if this is less than R+1. The comparison does not hold
+	// if the key exists, or if the group's history of changes cannot tell. It needs cluster version 3.
+	TargetDeleted
 )
 
 var targetNames = map[Target]string{
 	TargetValue: "value", TargetVersion: "version", TargetCreated: "created", TargetChanged: "changed", TargetLease: "lease",
+	TargetDeleted: "deleted",
 }
 
 func (t Target) String() string {

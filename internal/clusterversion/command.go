@@ -35,6 +35,8 @@ func NeededBy(c store.Command) (Feature, bool) {
 		txn = *c.Txn
 	}
 	switch {
+	case slices.ContainsFunc(txn.If, comparesDeleted):
+		return CompareDeleted, true
 	case c.Op == store.DeletePrefix:
 		return DeletePrefix, true
 	case c.Op == store.SetTTL, c.Op == store.RemoveTTL, c.KeepTTL, c.Op == store.Increment && c.TTL != 0,
@@ -45,5 +47,7 @@ func NeededBy(c store.Command) (Feature, bool) {
 	}
 	return 0, false
 }
+
+func comparesDeleted(x store.Compare) bool { return x.Target == store.TargetDeleted }
 
 func writesTTL(s store.Step) bool { return s.TTL > 0 || s.KeepTTL || s.Op == store.RemoveTTL }

@@ -33,6 +33,7 @@ const (
 	LockLeases
 	FirstRevision
 	SharedWatches
+	CompareDeleted
 )
 
 var table = [...]struct {
@@ -51,6 +52,7 @@ var table = [...]struct {
 	LockLeases:       {3, "keeping the lease of a lock when somebody deletes its key"},
 	FirstRevision:    {3, "high revisions in a keyspace whose name was deleted before"},
 	SharedWatches:    {3, "one stream for many watches of a Go client"},
+	CompareDeleted:   {3, "comparing the revision at which a key was deleted"},
 }
 
 // Allows reports whether a cluster of version v may use f.

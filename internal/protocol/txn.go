@@ -13,6 +13,7 @@ var targets = map[store.Target]kvpb.Compare_Target{
 	store.TargetCreated: kvpb.Compare_TARGET_CREATED,
 	store.TargetChanged: kvpb.Compare_TARGET_CHANGED,
 	store.TargetLease:   kvpb.Compare_TARGET_LEASE,
+	store.TargetDeleted: kvpb.Compare_TARGET_DELETED,
 }
 
 var relations = map[store.Relation]kvpb.Compare_Relation{

@@ -32,6 +32,9 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	began := time.Now()
 	command := commandOf(c)
 	command.Grant = c.Enqueue && r.cfg.Version.Allows(clusterversion.LockLeases)
+	if err := r.machine.SearchDeletions(ctx, command.Txn.GetIf()); err != nil {
+		return result, err
+	}
 	p := newPending(ctx, command)
 	if len(c.Deps) > 0 {
 		if err := r.reserve(ctx, p, token.Deps{}); err != nil {
@@ -162,6 +165,7 @@ var targets = map[store.Target]logpb.Compare_Target{
 	store.TargetCreated: logpb.Compare_TARGET_CREATED,
 	store.TargetChanged: logpb.Compare_TARGET_CHANGED,
 	store.TargetLease:   logpb.Compare_TARGET_LEASE,
+	store.TargetDeleted: logpb.Compare_TARGET_DELETED,
 }
 
 var relations = map[store.Relation]logpb.Compare_Relation{

@@ -178,6 +178,7 @@ const (
 	Compare_TARGET_CREATED     Compare_Target = 3
 	Compare_TARGET_CHANGED     Compare_Target = 4
 	Compare_TARGET_LEASE       Compare_Target = 5
+	Compare_TARGET_DELETED     Compare_Target = 6 // only with RELATION_LESS; it needs cluster version 3
 )
 
 // Enum value maps for Compare_Target.
@@ -189,6 +190,7 @@ var (
 		3: "TARGET_CREATED",
 		4: "TARGET_CHANGED",
 		5: "TARGET_LEASE",
+		6: "TARGET_DELETED",
 	}
 	Compare_Target_value = map[string]int32{
 		"TARGET_UNSPECIFIED": 0,
@@ -197,6 +199,7 @@ var (
 		"TARGET_CREATED":     3,
 		"TARGET_CHANGED":     4,
 		"TARGET_LEASE":       5,
+		"TARGET_DELETED":     6,
 	}
 )
 
@@ -9090,20 +9093,21 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x03Txn\x12%\n" +
 	"\x02if\x18\x01 \x03(\v2\x15.dialkv.kv.v1.CompareR\x02if\x12&\n" +
 	"\x04then\x18\x02 \x03(\v2\x12.dialkv.kv.v1.StepR\x04then\x12&\n" +
-	"\x04else\x18\x03 \x03(\v2\x12.dialkv.kv.v1.StepR\x04else\"\xc8\x03\n" +
+	"\x04else\x18\x03 \x03(\v2\x12.dialkv.kv.v1.StepR\x04else\"\xdc\x03\n" +
 	"\aCompare\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x124\n" +
 	"\x06target\x18\x02 \x01(\x0e2\x1c.dialkv.kv.v1.Compare.TargetR\x06target\x12:\n" +
 	"\brelation\x18\x03 \x01(\x0e2\x1e.dialkv.kv.v1.Compare.RelationR\brelation\x12\x19\n" +
 	"\x05value\x18\x04 \x01(\fH\x00R\x05value\x88\x01\x01\x12\x16\n" +
-	"\x06number\x18\x05 \x01(\x04R\x06number\"\x80\x01\n" +
+	"\x06number\x18\x05 \x01(\x04R\x06number\"\x94\x01\n" +
 	"\x06Target\x12\x16\n" +
 	"\x12TARGET_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fTARGET_VALUE\x10\x01\x12\x12\n" +
 	"\x0eTARGET_VERSION\x10\x02\x12\x12\n" +
 	"\x0eTARGET_CREATED\x10\x03\x12\x12\n" +
 	"\x0eTARGET_CHANGED\x10\x04\x12\x10\n" +
-	"\fTARGET_LEASE\x10\x05\"y\n" +
+	"\fTARGET_LEASE\x10\x05\x12\x12\n" +
+	"\x0eTARGET_DELETED\x10\x06\"y\n" +
 	"\bRelation\x12\x18\n" +
 	"\x14RELATION_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eRELATION_EQUAL\x10\x01\x12\x16\n" +

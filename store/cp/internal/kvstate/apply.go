@@ -32,6 +32,7 @@ type tx struct {
 	attached map[attachment]bool
 	empty    []uint64  // leases of keys with a TTL that this command may have left without a key
 	changes  []Change  // in the order of their revisions
+	earlier  deletions // of earlier batches, as far as comparisons have needed them
 	trim     uint64    // the history below this revision is deleted
 	single   bool      // there is only one command
 	cleared  *rowRange // the records that it has deleted together, or nil

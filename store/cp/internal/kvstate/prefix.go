@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"iter"
-	"slices"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/scan"
@@ -49,7 +48,7 @@ func (t *tx) deletePrefix(c *logpb.Command) *logpb.Answer {
 		t.err = errors.New("cp: a log entry has other commands beside the delete of a prefix")
 		return &logpb.Answer{}
 	}
-	if slices.ContainsFunc(c.Txn.GetIf(), func(x *logpb.Compare) bool { return !t.compare(x) }) {
+	if !t.allHold(c.Txn.GetIf()) {
 		return &logpb.Answer{Code: string(store.Conflict), Revision: t.s.meta.Revision, Msg: "a comparison does not hold"}
 	}
 	keys := scan.RangeOf(store.Query{Prefix: c.Key}) // it has an end, because the prefix is UTF-8 and not empty

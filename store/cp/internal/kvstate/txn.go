@@ -14,10 +14,7 @@ import (
 // transact checks the comparisons of a transaction and then executes one of its two lists of steps,
 // all at one revision. Before the first step, it checks whether any of them must be refused.
 func (t *tx) transact(c *logpb.Command) *logpb.Answer {
-	held := true
-	for _, x := range c.Txn.GetIf() {
-		held = held && t.compare(x)
-	}
+	held := t.allHold(c.Txn.GetIf())
 	steps := c.Txn.GetElse()
 	if held {
 		steps = c.Txn.GetThen()
@@ -43,6 +40,16 @@ func countTTLs(steps []*logpb.Step) (n int) {
 	return n
 }
 
+// allHold reports whether all comparisons hold.
+func (t *tx) allHold(list []*logpb.Compare) bool {
+	for _, x := range list {
+		if !t.compare(x) {
+			return false
+		}
+	}
+	return t.noneDeleted(absencesOf(list))
+}
+
 // compare reports whether a comparison holds. If the key does not exist, all its numbers are 0, and
 // no comparison of its value holds.
 func (t *tx) compare(x *logpb.Compare) bool {
@@ -62,6 +69,8 @@ func (t *tx) compare(x *logpb.Compare) bool {
 		order = cmp.Compare(m.modified, x.Number)
 	case logpb.Compare_TARGET_LEASE:
 		order = cmp.Compare(m.lease, x.Number)
+	case logpb.Compare_TARGET_DELETED:
+		return !m.exists() // allHold searches the history once for all keys
 	default:
 		t.err = fmt.Errorf("cp: the log compares %v, which this release does not know", x.Target)
 	}

@@ -1,0 +1,153 @@
+package kvstate
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// A deleted key leaves no record, so a comparison of TARGET_DELETED searches the history of changes. The group
+// applies nothing else during a search of the state machine. So the leader first searches its latest view, and
+// proposes comparisons that begin after that view. The replicas then search only the entries that were in flight.
+
+// absences has, for each key, the revision from which it must not have been deleted.
+type absences map[string]uint64
+
+// absencesOf returns the comparisons of TARGET_DELETED in the list, or nil if it has none.
+func absencesOf(list []*logpb.Compare) (a absences) {
+	for _, x := range list {
+		if x.Target != logpb.Compare_TARGET_DELETED {
+			continue
+		}
+		if a == nil {
+			a = make(absences)
+		}
+		if from, ok := a[x.Key]; !ok || x.Number < from {
+			a[x.Key] = x.Number
+		}
+	}
+	return a
+}
+
+// start returns the first revision that must be searched, and whether a history that begins at oldest has it.
+func (a absences) start(oldest uint64) (from uint64, kept bool) {
+	from = slices.Min(slices.Collect(maps.Values(a)))
+	return from, from >= max(oldest, 1)
+}
+
+// brokenBy reports whether a change may have deleted one of the keys. The event of a large DeletePrefix does
+// not tell which keys existed, so it counts for all keys with the prefix.
+func (a absences) brokenBy(c Change) bool {
+	for _, e := range c.Events {
+		switch {
+		case e.Prefix:
+			for key, from := range a {
+				if c.Revision >= from && strings.HasPrefix(key, e.Key) {
+					return true
+				}
+			}
+		case e.Deleted:
+			if from, ok := a[e.Key]; ok && c.Revision >= from {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// SearchDeletions changes the comparisons of TARGET_DELETED in the list to ones with the same result that need
+// only the history after the latest view. It returns an error if ctx ends or the history cannot be read.
+func (m *Machine) SearchDeletions(ctx context.Context, list []*logpb.Compare) error {
+	for range 2 { // the second search covers what was applied during a long first one
+		a := absencesOf(list)
+		if a == nil {
+			return nil
+		}
+		next, err := m.searchLatest(ctx, a)
+		if err != nil {
+			return err
+		}
+		for _, x := range list {
+			switch {
+			case x.Target != logpb.Compare_TARGET_DELETED:
+			case next == 0:
+				x.Number = 0 // no revision is less
+			default:
+				x.Number = max(x.Number, next)
+			}
+		}
+	}
+	return nil
+}
+
+// searchLatest returns the revision after the latest view, or 0 if one of the keys may have been deleted.
+func (m *Machine) searchLatest(ctx context.Context, a absences) (next uint64, err error) {
+	if err := m.Enter(); err != nil {
+		return 0, err
+	}
+	defer m.Leave()
+	v, err := m.Latest()
+	if err != nil {
+		return 0, err
+	}
+	defer v.Close()
+	from, kept := a.start(v.History)
+	if !kept {
+		return 0, nil
+	}
+	for c, err := range v.ChangesFrom(from) {
+		if err != nil || a.brokenBy(c) {
+			return 0, err
+		}
+		if ctx.Err() != nil {
+			return 0, store.Expired(ctx, "the search of the history")
+		}
+	}
+	return v.Revision + 1, nil
+}
+
+// deletions caches the end of the stored history, so that the commands of a batch do not each read it.
+type deletions struct {
+	from    uint64   // the first revision that was read; 0 if none was
+	changes []Change // only with the events that delete, in no order
+}
+
+// noneDeleted reports whether the history shows that none of the keys was deleted since its revision.
+func (t *tx) noneDeleted(a absences) bool {
+	if a == nil {
+		return true
+	}
+	from, kept := a.start(t.s.meta.History)
+	if !kept {
+		return false
+	}
+	if t.earlier.from == 0 || from < t.earlier.from {
+		v := t.s.view()
+		defer v.Close()
+		t.err = cmp.Or(t.err, t.earlier.extend(v, from))
+	}
+	return !slices.ContainsFunc(t.earlier.changes, a.brokenBy) && !slices.ContainsFunc(t.changes, a.brokenBy)
+}
+
+// extend makes the cache begin at an earlier revision.
+func (d *deletions) extend(v *View, from uint64) error {
+	for c, err := range v.ChangesFrom(from) {
+		if err != nil {
+			return err
+		}
+		if d.from != 0 && c.Revision >= d.from {
+			break
+		}
+		c.Events = slices.DeleteFunc(c.Events, func(e *logpb.ChangeEvent) bool { return !e.Deleted })
+		if len(c.Events) > 0 {
+			d.changes = append(d.changes, c)
+		}
+	}
+	d.from = from
+	return nil
+}
