@@ -255,6 +255,7 @@ func randomSession(context.Context) (uint64, error) { return rand.Uint64() | 1, 
 // openWriteSession opens an exactly-once session in a cp group. If two callers open one at the same
 // time, the unused one is evicted by the group.
 func (d *direct) openWriteSession(ctx context.Context, ks shard.Keyspace, group store.GroupID) (uint64, error) {
+	ctx = protocol.WithoutUser(ctx) // all users of a node's own client share the session, also those who may only read
 	result, err := d.sessionCommand(ctx, ks, group, store.Command{Op: store.OpenSession})
 	if err != nil {
 		return 0, err
