@@ -65,7 +65,7 @@ func (c *conn) newCall(ctx context.Context, args arguments) *call {
 		found = &unknown
 	}
 	if c.session != nil && c.session.Outdated() { // the keyspace was restored, and an earlier command failed
-		c.target = c.renewed(c.server.cfg.Client())
+		c.target = c.withSession(c.server.cfg.Client().NewSession())
 	}
 	if c.session != nil && errors.Is(c.session.Err(), store.WritesLost) { // an earlier command has reported that
 		c.giveUpLost(ctx)

@@ -20,7 +20,7 @@ import (
 const version = "7.0.15"
 
 // useKeyspace makes later commands use a keyspace at a level, given as NAME or NAME:LEVEL. The name 0
-// stands for the keyspace of the server.
+// stands for the keyspace of the server. The connection keeps its session.
 func (k *call) useKeyspace(text string) error {
 	name, levelText, _ := strings.Cut(text, ":")
 	level, bound, err := store.ParseLevelBound(levelText)
@@ -44,13 +44,14 @@ func (k *call) useKeyspace(text string) error {
 	if level == store.Bounded {
 		at = client.Bounded(bound)
 	}
-	k.conn.target = target{keyspace: keyspace, policy: policy, at: at}.renewed(k.conn.server.cfg.Client())
+	session := k.conn.session
+	if session == nil {
+		session = k.conn.server.cfg.Client().NewSession()
+	}
+	k.conn.target = target{keyspace: keyspace, policy: policy, at: at}.withSession(session)
 	k.target = k.conn.target
 	return nil
 }
-
-// renewed returns the target with a new session.
-func (t target) renewed(c *client.Client) target { return t.withSession(c.NewSession()) }
 
 // withSession returns the target with another session.
 func (t target) withSession(s *client.Session) target {
@@ -281,7 +282,7 @@ func (k *call) leave() error {
 
 func (k *call) reset() error {
 	k.endTransaction()
-	k.conn.state = state{}
+	k.conn.state = state{target: target{session: k.conn.session}}
 	k.conn.in.identified.Store(!k.conn.server.cfg.Tokens)
 	k.out.status("RESET")
 	return nil

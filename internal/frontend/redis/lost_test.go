@@ -78,7 +78,11 @@ func loseWrite(t *testing.T, first bool) {
 		must(m.SetFaults(t.Context(), nil))
 		time.Sleep(5 * time.Second)
 		wantError("SessionUnreachable")
-		wantError("SessionUnreachable") // the write may still come back
+		wantError("SessionUnreachable")                                                            // the write may still come back
+		for _, command := range []string{"SELECT carts:causal", "AUTH default@carts x", "RESET"} { // they keep the session
+			c.check([2]string{command, "+…"})
+			wantError("SessionUnreachable")
+		}
 
 		_, err = m.Remove(t.Context(), "n1", true, func(string) {})
 		must(err)
