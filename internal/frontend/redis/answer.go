@@ -2,6 +2,7 @@ package redis
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +27,23 @@ const (
 	errNoPassword = refusal("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
 )
 
-var errNoMemory = budget.Refused()
+// noMemory returns the error for a command or a transaction that holds bytes in an account and was refused more.
+// It advises another try only if they can fit.
+func noMemory(a *budget.Account, what string, held, more int64) error {
+	if held > 0 && held+more > a.Share() {
+		return exceedsShare(a, what)
+	}
+	return budget.Refused()
+}
+
+// exceedsShare returns the error for something that needs more memory than an account may hold.
+func exceedsShare(a *budget.Account, what string) error {
+	return &store.Error{
+		Code: store.TooLarge,
+		Msg:  fmt.Sprintf("the %s needs more than the %.3g MiB of memory that this node gives one client", what, float64(a.Share())/(1<<20)),
+		Try:  "a smaller " + what + ", or a node with more memory",
+	}
+}
 
 // maxFrame is how many bytes a bulk string has besides its value.
 const maxFrame = len("$1048576\r\n\r\n")

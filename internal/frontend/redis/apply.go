@@ -79,7 +79,7 @@ func (direct) Stat(string) (txn.Key, error) { return txn.Key{}, txn.ErrNeedsOver
 
 func (d direct) Do(s store.Step) (store.StepResult, error) {
 	if s.Op == store.Get {
-		item, err := d.keyspace.Get(d.ctx, s.Key, d.reads...)
+		item, err := d.read(s.Key)
 		if err != nil {
 			return store.StepResult{}, err
 		}
@@ -98,6 +98,15 @@ func (d direct) Do(s store.Step) (store.StepResult, error) {
 	}
 	d.noteWrite(client.Result{Acked: r.Acked, Proof: r.Proof})
 	return store.StepResult{Found: r.Found, Value: r.Value, Replaced: r.Replaced}, err
+}
+
+// read reads a key outside of a transaction, at the level of the connection.
+func (k *call) read(key string) (client.Item, error) {
+	item, err := k.keyspace.Get(k.ctx, key, k.reads...)
+	if err == nil {
+		k.noteRead(key, item)
+	}
+	return item, err
 }
 
 // replace does a write. Where the policy is siblings, it replaces the values that a read shows.

@@ -43,14 +43,14 @@ type conn struct {
 	opened time.Time
 }
 
-// state is what commands change, and RESET restores.
+// state is what commands change, and RESET restores except for the session.
 type state struct {
 	token string
 	name  string // that CLIENT SETNAME gave
 	resp3 bool
 	target
-	txn   *transaction           // since MULTI, or nil
-	watch map[string]*watchedKey // by WATCH
+	txn   *transaction          // since MULTI, or nil
+	watch map[watchedKey]*watch // by WATCH
 }
 
 // target is where commands read and write.

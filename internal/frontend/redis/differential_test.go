@@ -54,7 +54,7 @@ type pair struct {
 	ours, theirs *client
 	multi        bool
 	queued       []string
-	absent       []string // keys that did not exist when they were watched
+	absent       []string // keys that did not exist when they were watched, in a cluster of an old version
 }
 
 func (p *pair) ask(command string) (ours, theirs reply) {
@@ -66,6 +66,7 @@ func (p *pair) ask(command string) (ours, theirs reply) {
 type comparison struct {
 	t       *testing.T
 	gen     *generator
+	old     bool // the cluster has version 1
 	connect func() *pair
 	pairs   []*pair
 	checker *pair // reads the keys after each command
@@ -74,21 +75,22 @@ type comparison struct {
 }
 
 func TestRandomCommandsAreAnsweredAsByRedis(t *testing.T) {
-	t.Run("by default", func(t *testing.T) { compareWithRedis(t, startRedis(t), start(t, 1)) })
+	t.Run("by default", func(t *testing.T) { compareWithRedis(t, startRedis(t), false) })
 	t.Run("before an upgrade is finished", func(t *testing.T) {
 		linktest.Bulk(t)
-		compareWithRedis(t, startRedis(t), start(t, 1, func(cfg *node.Config) { cfg.OldFormat = true }))
+		compareWithRedis(t, startRedis(t), true)
 	})
 }
 
-func compareWithRedis(t *testing.T, addr string, c *cluster) {
+func compareWithRedis(t *testing.T, addr string, old bool) {
+	c := start(t, 1, func(cfg *node.Config) { cfg.OldFormat = old })
 	seeds, steps := 1, 800
 	if linktest.IsLong() {
 		seeds, steps = 5, 4000
 	}
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			run := &comparison{t: t, gen: &generator{Rand: rand.New(rand.NewPCG(seed, 0))}, seen: make(map[string]bool)}
+			run := &comparison{t: t, old: old, gen: &generator{Rand: rand.New(rand.NewPCG(seed, 0))}, seen: make(map[string]bool)}
 			run.connect = func() *pair { return &pair{ours: c.connect(t, 0), theirs: dial(t, addr)} }
 			run.checker, run.pairs = run.connect(), []*pair{run.connect(), run.connect(), run.connect()}
 			run.reset()
@@ -163,7 +165,8 @@ func (c *comparison) loadScripts(queued []string) {
 }
 
 // differsByDesign reports whether the replies to EXEC show one of two documented differences. A transaction fails
-// as a whole with one of the errors of its commands. WATCH misses that an absent key was created and deleted again.
+// as a whole with one of the errors of its commands. At an old cluster version, WATCH can miss that an absent key
+// was created and deleted again.
 func differsByDesign(ours, theirs reply, mayMiss bool) bool {
 	same := func(r reply) bool { return reflect.DeepEqual(canonical("EXEC", ours), canonical("EXEC", r)) }
 	return ours.kind == '-' && slices.ContainsFunc(theirs.items, same) || mayMiss && theirs.null && !ours.null
@@ -183,7 +186,7 @@ func (c *comparison) follow(p *pair, command string, r reply) {
 	case r.kind == '-':
 	case name == "MULTI":
 		p.multi = true
-	case name == "WATCH":
+	case name == "WATCH" && c.old:
 		p.absent = append(p.absent, c.absent(strings.Fields(command)[1:])...)
 	case name == "QUIT":
 		*p = *c.connect()

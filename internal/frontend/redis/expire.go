@@ -94,7 +94,7 @@ func (k *call) ttl() error {
 
 // ttlAlone is TTL and PTTL, also for keys with several values.
 func (k *call) ttlAlone() error {
-	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
+	item, err := k.read(k.args.key())
 	if err == nil {
 		item, err = txn.WithTTL(k.ctx, k.keyspace, k.session, item)
 	}

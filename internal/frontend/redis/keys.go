@@ -54,6 +54,7 @@ func (k *call) eachItem(some int, use func(client.Item) error) error {
 			if err := cmp.Or(g.Err, use(g.Item)); err != nil {
 				return err
 			}
+			k.noteRead(g.Key, g.Item)
 		}
 	}
 	return nil
@@ -185,7 +186,7 @@ func (k *call) typeOf() error {
 
 // typeAlone is typeOf, also for keys with several values.
 func (k *call) typeAlone() error {
-	item, err := k.keyspace.Get(k.ctx, k.args.key(), k.reads...)
+	item, err := k.read(k.args.key())
 	k.answerType(item.Found)
 	return err
 }

@@ -3,9 +3,11 @@ package redis
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -24,10 +26,13 @@ type queued struct {
 	args arguments
 }
 
-// watchedKey is the state of a key when WATCH has read it.
-type watchedKey struct {
-	keyspace string
-	revision uint64 // 0: it was absent
+// watchedKey names a key of WATCH.
+type watchedKey struct{ keyspace, key string }
+
+// watch is the state of a key when WATCH has read it.
+type watch struct {
+	txn.Watch
+	changed atomic.Bool // a later read of the connection has shown another state
 }
 
 func (t *transaction) held() int64 { return max(0, t.bytes-bulkStep) }
@@ -46,7 +51,7 @@ func (t *transaction) add(k *call) error {
 	case len(t.commands) == maxQueued || t.bytes+size > maxBytes:
 		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the transaction has more than %d commands or %d bytes", maxQueued, maxBytes), Try: "several transactions"}
 	case more > 0 && !k.conn.memory.Take(more):
-		return errNoMemory
+		return noMemory(k.conn.memory, "transaction", t.held()+k.reserved, more)
 	default:
 		t.commands, t.bytes = append(t.commands, queued{k.command, k.args}), t.bytes+size
 	}
@@ -91,24 +96,30 @@ func (k *call) watchKeys() error {
 		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("a transaction watches at most %d keys", store.MaxTxnSteps), Try: "UNWATCH"}
 	}
 	for _, key := range k.args.texts(1) {
-		if _, known := k.conn.watch[key]; known {
+		name := watchedKey{k.keyspace.Name(), key}
+		if k.conn.watch[name] != nil {
 			continue
 		}
 		item, err := k.keyspace.Get(k.ctx, key, client.In(k.session), client.At(client.Strong))
 		if err != nil {
 			return err
 		}
-		seen := &watchedKey{keyspace: k.keyspace.Name()}
-		if item.Found {
-			seen.revision = item.Revision
-		}
 		if k.conn.watch == nil {
-			k.conn.watch = make(map[string]*watchedKey)
+			k.conn.watch = make(map[watchedKey]*watch)
 		}
-		k.conn.watch[key] = seen
+		k.conn.watch[name] = &watch{Watch: txn.Watch{Found: item.Found, Revision: item.Revision}}
 	}
 	k.out.ok()
 	return nil
+}
+
+// noteRead makes the next EXEC fail if a read shows a watched key in another state than WATCH did. The commit
+// cannot tell that after a stale read, or for an absent key before cluster version 3.
+func (k *call) noteRead(key string, item client.Item) {
+	w := k.conn.watch[watchedKey{k.keyspace.Name(), key}]
+	if w != nil && !w.Matches(item.Found, item.Revision) && !mutant.WatchMissesDeletes {
+		w.changed.Store(true)
+	}
 }
 
 func (k *call) unwatch() error {
@@ -135,10 +146,10 @@ func (k *call) exec() error {
 	if !keyed {
 		return k.applyQueued(nil, t.commands)
 	}
-	if err := k.prepareExec(&job, watched); err != nil {
-		return err
+	err := k.prepareExec(&job, watched)
+	if err == nil {
+		err = k.transact(job)
 	}
-	err := k.transact(job)
 	if errors.Is(err, txn.ErrChanged) {
 		k.out.b = k.out.b[:0]
 		k.out.nullArray()
@@ -147,8 +158,9 @@ func (k *call) exec() error {
 	return err
 }
 
-// prepareExec checks the caller and the keyspace of a transaction, and adds the watched keys to its job.
-func (k *call) prepareExec(job *txn.Job, watched map[string]*watchedKey) error {
+// prepareExec checks the caller and the keyspace of a transaction, and adds the watched keys to its job. It
+// returns txn.ErrChanged if the connection has seen one of them change.
+func (k *call) prepareExec(job *txn.Job, watched map[watchedKey]*watch) error {
 	if err := k.authenticate(k.conn.token); err != nil {
 		return err
 	}
@@ -157,12 +169,15 @@ func (k *call) prepareExec(job *txn.Job, watched map[string]*watchedKey) error {
 			return err
 		}
 	}
-	job.Watched = make(map[string]uint64, len(watched))
-	for key, seen := range watched {
-		if seen.keyspace != k.keyspace.Name() {
-			return &store.Error{Code: store.Invalid, Msg: "the transaction watches keys of the keyspace " + seen.keyspace, Try: "WATCH after SELECT"}
+	job.Watched = make(map[string]txn.Watch, len(watched))
+	for name, w := range watched {
+		if name.keyspace != k.keyspace.Name() {
+			return &store.Error{Code: store.Invalid, Msg: "the transaction watches keys of the keyspace " + name.keyspace, Try: "WATCH after SELECT"}
 		}
-		job.Watched[key] = seen.revision
+		if w.changed.Load() {
+			return txn.ErrChanged
+		}
+		job.Watched[name.key] = w.Watch
 	}
 	return k.onlyCP("a transaction", "the commands without MULTI")
 }

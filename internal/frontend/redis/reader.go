@@ -55,7 +55,7 @@ func (r *reader) reserve(size int) error {
 		return nil
 	}
 	if !r.memory.Take(more) {
-		return budget.Refused()
+		return noMemory(r.memory, "command", r.held.Load(), more)
 	}
 	r.held.Add(more)
 	return nil

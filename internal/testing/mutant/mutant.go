@@ -88,6 +88,7 @@ var Bugs = []Bug{
 	{"RemoveLastCopy", "placement: removals do not see each other, and together take the last replica of a group"},
 	{"DrainedLeaderIdles", "placement: a drained leader that finds no successor changes no members"},
 	{"HideLostGroups", "clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery"},
+	{"WatchMissesDeletes", "redis: WATCH misses that an absent key was created and deleted again"},
 }
 
 // Names returns the names of the planted bugs.

@@ -85,6 +85,7 @@ const (
 	RemoveLastCopy      = false // placement: removals do not see each other, and together take the last replica of a group
 	DrainedLeaderIdles  = false // placement: a drained leader that finds no successor changes no members
 	HideLostGroups      = false // clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery
+	WatchMissesDeletes  = false // redis: WATCH misses that an absent key was created and deleted again
 )
 
 // Name returns the selected bug; in this build "".

@@ -93,6 +93,7 @@ var (
 	RemoveLastCopy      = name == "RemoveLastCopy"      // placement: removals do not see each other, and together take the last replica of a group
 	DrainedLeaderIdles  = name == "DrainedLeaderIdles"  // placement: a drained leader that finds no successor changes no members
 	HideLostGroups      = name == "HideLostGroups"      // clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery
+	WatchMissesDeletes  = name == "WatchMissesDeletes"  // redis: WATCH misses that an absent key was created and deleted again
 )
 
 // variable is the environment variable that selects the bug.

@@ -42,6 +42,7 @@ type entry struct {
 	loaded bool
 	stored client.Item // as it was read
 	err    error       // of that read
+	watch  *Watch      // nil unless a job watches the key
 	// The results of the jobs depend on the stored value, or only on the existence and the TTL of the key.
 	usedValue, usedTTL bool
 	state
@@ -51,7 +52,7 @@ type entry struct {
 type state struct {
 	setValue, setTTL bool
 	deleted          bool
-	value            []byte
+	value            []byte // the last one that was set, also if the key is deleted
 	ttl              time.Duration
 }
 
@@ -61,14 +62,15 @@ func newOverlay(ctx context.Context, j Job, deadline time.Time) *overlay {
 
 // run runs a job, and reports whether it has written. After an error its writes are undone.
 func (o *overlay) run(j Job) (wrote bool, err error) {
-	for key, revision := range j.Watched {
+	for key, watch := range j.Watched {
 		now, err := o.Read(key)
 		if err != nil {
 			return false, err
 		}
-		if now.Revision != revision {
+		if !watch.Matches(now.Found, now.Revision) {
 			return false, ErrChanged
 		}
+		o.entry(key).watch = &watch
 	}
 	clear(o.undo)
 	if err = j.Func(o); err != nil {
@@ -164,7 +166,10 @@ func (o *overlay) checkRoom(key string) error {
 func (e *entry) current() Key {
 	k := Key{Found: e.stored.Found, Value: e.stored.Value, TTL: e.stored.TTL(), Revision: e.stored.Revision}
 	if e.setValue {
-		k.Found, k.Value, k.Revision = !e.deleted, e.value, uncommitted
+		k.Found, k.Value, k.Revision = true, e.value, uncommitted
+	}
+	if e.deleted {
+		k.Found, k.Value = false, nil
 	}
 	if e.setTTL {
 		k.TTL, k.Revision = e.ttl, uncommitted
@@ -217,7 +222,7 @@ func (o *overlay) Do(s store.Step) (store.StepResult, error) {
 		}
 	case !was.Found || s.Op == store.RemoveTTL && was.TTL == 0:
 	case s.Op == store.Delete:
-		*o.change(s.Key) = state{setValue: true, setTTL: true, deleted: true}
+		*o.change(s.Key) = state{setValue: true, setTTL: true, deleted: true, value: e.value}
 	default:
 		next := o.change(s.Key)
 		next.setTTL, next.ttl, r.Replaced = true, s.TTL, uncommitted
@@ -268,6 +273,9 @@ func (o *overlay) commit() (r client.TxnResult, snapshot *overlay, err error) {
 		if e.usedTTL {
 			t.If, reads = e.appendConditions(t.If, len(o.order) <= store.MaxSteps/2), append(reads, client.GetStep(e.key))
 		}
+		if e.deleted && !e.stored.Found { // deleting an absent key is no write, so others that watch it need the put
+			t.Then = append(t.Then, client.PutStep(e.key, e.value))
+		}
 		if e.setValue || e.setTTL {
 			t.Then = append(t.Then, e.step())
 		}
@@ -280,7 +288,7 @@ func (o *overlay) commit() (r client.TxnResult, snapshot *overlay, err error) {
 	case len(t.Then) == 0 && o.bytes <= maxSnapshot:
 		t.Else = reads
 	}
-	r, err = o.keyspace.Txn(o.ctx, t, client.In(o.session))
+	r, err = send(o.ctx, o.keyspace, o.session, t)
 	if refusedByVersion(t, err) {
 		r, err = o.commitLegacy()
 	} else if err == nil && !r.Held && t.Else != nil {
@@ -295,6 +303,9 @@ func (e *entry) lacksLease() bool { return e.stored.Lease == 0 && e.stored.TTL()
 // appendConditions appends the comparisons that hold while the key is as it was used. Unless they may be
 // two, any write of the key is a conflict.
 func (e *entry) appendConditions(list []store.Compare, mayBeTwo bool) []store.Compare {
+	if e.watch != nil {
+		return append(list, e.watch.condition(e.key))
+	}
 	if e.usedValue || !e.stored.Found || !mayBeTwo {
 		return append(list, unchanged(e.key, e.stored.Revision))
 	}

@@ -3,7 +3,6 @@ package txn
 import (
 	"context"
 
-	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -36,14 +35,11 @@ func (q *Queues) runPlanned(ctx context.Context, j Job) (store.Proof, error) {
 	case err != nil || len(p.steps)+len(j.Watched) == 0:
 		return store.Proof{}, err
 	}
-	t := store.Txn{Then: p.steps}
-	for key, revision := range j.Watched {
-		t.If = append(t.If, unchanged(key, revision))
-	}
+	t := store.Txn{If: j.conditions(), Then: p.steps}
 	for _, s := range p.steps {
 		q.GiveWay(j.Keyspace.Name(), s.Key)
 	}
-	r, err := j.Keyspace.Txn(ctx, t, client.In(j.Session))
+	r, err := send(ctx, j.Keyspace, j.Session, t)
 	switch {
 	case refusedByVersion(t, err):
 		return r.Proof, ErrNeedsOverlay // it can do without the steps that the cluster version lacks

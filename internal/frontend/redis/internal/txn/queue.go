@@ -62,7 +62,7 @@ type waiter struct {
 	claims   []claimed
 	deadline time.Time
 	wake     chan struct{} // gets a value when the job is done, or has become the first
-	alone    bool          // a shared commit was refused, perhaps because of this job
+	alone    bool          // it shares no commit, because it may be the reason why one fails
 
 	done    bool
 	wrote   bool
@@ -83,7 +83,7 @@ var streakSeed = maphash.MakeSeed()
 // enqueue runs a job on an overlay when it is its turn. A job that waits ignores its context, because
 // those before it end in time.
 func (q *Queues) enqueue(ctx context.Context, j Job) (store.Proof, error) {
-	w := &waiter{Job: j, ctx: ctx, deadline: time.Now().Add(maxWait), wake: make(chan struct{}, 1)}
+	w := &waiter{Job: j, ctx: ctx, deadline: time.Now().Add(maxWait), wake: make(chan struct{}, 1), alone: j.watchesAbsentKey()}
 	w.Keys = slices.AppendSeq(slices.Clip(j.Keys), maps.Keys(j.Watched))
 	for _, key := range w.Keys {
 		w.claims = append(w.claims, claimed{j.Keyspace.Name(), protocol.UserOf(ctx), key})
@@ -193,6 +193,11 @@ func attempt(batch []*waiter, keys []string) []*waiter {
 			w.alone = true
 		}
 		return nil
+	}
+	// A read does not show that an absent key was written. A commit checks that, but does not tell why it has failed.
+	committed := r.Held && first.wrote
+	if err == nil && !committed && first.err != ErrChanged && first.watchesAbsentKey() {
+		err = first.checkWatched(first.ctx)
 	}
 	if err == nil && !r.Held {
 		return nil

@@ -60,8 +60,8 @@ type Job struct {
 	Session  *client.Session
 	// Keys are those that Func is expected to use. It may use others.
 	Keys []string
-	// Watched has the revisions that keys must have; 0 means absent.
-	Watched map[string]uint64
+	// Watched has the keys that must not have been written since they were read.
+	Watched map[string]Watch
 	// Func may be called several times, also on other goroutines, and must not panic. The last call counts.
 	// If it returns an error, nothing is written.
 	Func func(Tx) error

@@ -1,0 +1,84 @@
+package redis_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node"
+)
+
+// exec runs commands as a transaction, and returns the answer to EXEC.
+func (c *client) exec(commands ...string) string {
+	c.t.Helper()
+	c.check([2]string{"MULTI", "+OK"})
+	for _, command := range commands {
+		c.check([2]string{command, "+QUEUED"})
+	}
+	return c.do("EXEC")
+}
+
+func TestWatchSeesEveryWriteOfAnAbsentKey(t *testing.T) {
+	c := start(t, 1)
+	r, other := c.connect(t, 0), c.connect(t, 0)
+	transactions := [][]string{
+		{}, {"SET {t}out 1"}, {"APPEND {t}out 1"}, {"SETNX {t}k 1", "DEL {t}k"},
+		{eval("return 1", "0")}, {eval("return redis.call('MGET', '{t}a', '{t}b')", "0")},
+	}
+	for _, between := range []struct {
+		commands []string
+		written  bool
+	}{
+		{[]string{"SET {t}k 1", "DEL {t}k"}, true},
+		{[]string{"SET {t}k 1 PX 1"}, true},
+		{[]string{"INCR {t}k", "FLUSHDB"}, true},
+		{[]string{"MULTI", "SET {t}k 1", "DEL {t}k", "EXEC"}, true},
+		{[]string{"MULTI", "SETNX {t}k 1", "DEL {t}k", "EXEC"}, true},
+		{[]string{eval("redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1])", "1 {t}k")}, true},
+		{[]string{"SET {t}k2 1", "DEL {t}k2", "DEL {t}k", "EXPIRE {t}k 1", "FLUSHDB"}, false},
+		{nil, false},
+	} {
+		for _, commands := range transactions {
+			r.check([][2]string{{"DEL {t}out", ":…"}, {"WATCH {t}k {t}unused", "+OK"}}...)
+			for _, command := range between.commands {
+				other.do(command)
+			}
+			other.until("EXISTS {t}k", ":0")
+			want := "["
+			if between.written {
+				want = "nil"
+			}
+			if got := r.exec(commands...); !strings.HasPrefix(got, want) {
+				t.Errorf("%q after %q: got %s, want %s", commands, between.commands, got, want)
+			}
+			if between.written {
+				r.check([2]string{"GET {t}out", "nil"})
+			}
+		}
+	}
+
+	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "stock", Mode: "cp"})
+	r.check([][2]string{{"WATCH k", "+OK"}, {"SELECT stock", "+OK"}, {"WATCH k", "+OK"}, {"SELECT orders", "+OK"}}...)
+	if got := r.exec("SET k 1"); !strings.Contains(got, "watches keys of the keyspace stock") {
+		t.Errorf("a key with the same name in another keyspace: got %s", got)
+	}
+}
+
+func TestWatchSeesWhatItsConnectionReadsBeforeAnUpgrade(t *testing.T) {
+	c := start(t, 1, func(cfg *node.Config) { cfg.OldFormat = true })
+	r, other := c.connect(t, 0), c.connect(t, 0)
+	for _, read := range []string{"GET k", "MGET k", "EXISTS k", "TYPE k", "TTL k"} {
+		r.do("WATCH k")
+		r.do(read)
+		if got := r.exec("SETNX k 1", "DEL k"); got != "[:1 :1]" {
+			t.Errorf("%s without a write: got %s", read, got)
+		}
+		r.do("WATCH k")
+		other.do("SET k 1")
+		r.do(read)
+		other.do("DEL k")
+		if got := r.exec("SET k 2"); got != "nil" {
+			t.Errorf("%s between two writes: got %s", read, got)
+		}
+	}
+}
