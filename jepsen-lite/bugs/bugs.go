@@ -40,6 +40,7 @@ const (
 	Users    Need = "users"
 	Backups  Need = "backups"
 	Watches  Need = "many watches"
+	Redis    Need = "Redis protocol"
 )
 
 // Plan is a workload, the faults, and the configuration of the nodes.
@@ -52,6 +53,7 @@ type Plan struct {
 	Users    bool          `json:"users,omitempty"`   // the clients are users with rights only to their own keys
 	Backups  bool          `json:"backups,omitempty"` // backups are saved during the load, and judged
 	Watches  int           `json:"watches,omitempty"` // further watches in one shared client
+	Redis    bool          `json:"redis,omitempty"`   // the clients use the Redis protocol
 }
 
 // Pace is the length of a run and its operations per second.
@@ -96,7 +98,7 @@ func (p Plan) Needs() []Need {
 	var needs []Need
 	for need, has := range map[Need]bool{
 		Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users, Backups: p.Backups,
-		Watches: p.Watches > 0,
+		Watches: p.Watches > 0, Redis: p.Redis,
 	} {
 		if has {
 			needs = append(needs, need)
@@ -123,6 +125,8 @@ func (p Plan) Without(need Need) Plan {
 		p.Backups = false
 	case Watches:
 		p.Watches = 0
+	case Redis:
+		p.Redis = false
 	}
 	return p
 }
@@ -152,6 +156,9 @@ func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	o := scenario.Options{
 		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed, Watches: p.Watches},
 		Faults: p.Faults, Durability: store.Fsync, Users: p.Users, Backups: p.Backups,
+	}
+	if p.Redis {
+		o.Entry = workload.Redis
 	}
 	if p.Unsynced {
 		o.Durability = store.OS

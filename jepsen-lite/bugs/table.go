@@ -134,6 +134,8 @@ var Table = []Row{
 	{Bug: "RestoreLowersFences", Plan: Plan{Workload: "lock", Faults: faults{nemesis.BackupRestore}}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"restore"}},
 	// A lock must be taken after the snapshot, and no fault may follow for five seconds.
 	{Bug: "LockMissesRestore", Plan: Plan{Workload: "lock", Faults: faults{nemesis.SnapshotRestore}}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"restore"}},
+	// Other clients must put a watched key before it is read, and delete it before the EXEC.
+	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
 }
 
 // Short names that make the table easier to read.

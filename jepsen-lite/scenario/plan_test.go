@@ -2,19 +2,13 @@ package scenario_test
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"log/slog"
 	"net"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/frontend/httpapi"
-	"github.com/dialkv/dialkv/internal/frontend/redis"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
@@ -81,67 +75,26 @@ func TestEntryDecidesWhoChoosesTheNode(t *testing.T) {
 	}
 }
 
-// piped is a cluster in memory with the servers of the HTTP API and the Redis protocol, each behind a
-// pipe. change is applied to all requests.
+// piped is a cluster that applies change to all requests of the HTTP API and the Redis protocol.
 type piped struct {
-	*localcluster.Memory
+	localcluster.Piped
 	change *strings.Replacer
 }
 
 func (p piped) DialHTTP(ctx context.Context, node string) (net.Conn, error) {
-	return p.dial(ctx, node, func(l net.Listener, own *client.Client) error {
-		enter := func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, *client.Client, error) {
-			return ctx, own, nil
-		}
-		return (&http.Server{Handler: httpapi.New(httpapi.Config{Enter: enter, Open: true}), ReadHeaderTimeout: time.Minute}).Serve(l)
-	})
+	conn, err := p.Piped.DialHTTP(ctx, node)
+	return pipeEnd{conn, p.change}, err
 }
 
 func (p piped) DialRedis(ctx context.Context, node string) (net.Conn, error) {
-	return p.dial(ctx, node, func(l net.Listener, own *client.Client) error {
-		return redis.NewServer(redis.Config{
-			Node: node, Client: func() *client.Client { return own }, Logger: slog.Default(),
-			Act: func(ctx context.Context, _ *tls.ConnectionState, _ string) (context.Context, error) { return ctx, nil },
-		}).Serve(context.WithoutCancel(ctx), l)
-	})
-}
-
-// dial starts a server for one connection. The server ends when the connection is closed.
-func (p piped) dial(ctx context.Context, node string, serve func(net.Listener, *client.Client) error) (net.Conn, error) {
-	own, err := p.Client(ctx, node)
-	if err != nil {
-		return nil, err
-	}
-	near, far := net.Pipe()
-	l, done := &pipeListener{far: make(chan net.Conn, 1), addr: far.LocalAddr()}, make(chan struct{})
-	l.far <- far
-	go func() {
-		defer close(done)
-		_ = serve(l, own) // returns net.ErrClosed
-	}()
-	return pipeEnd{near, p.change, func() { close(l.far); _ = own.Close(); <-done }}, nil
-}
-
-type pipeListener struct {
-	far  chan net.Conn
-	addr net.Addr
-}
-
-func (l *pipeListener) Addr() net.Addr { return l.addr }
-func (l *pipeListener) Close() error   { return nil }
-
-func (l *pipeListener) Accept() (net.Conn, error) {
-	if conn, ok := <-l.far; ok {
-		return conn, nil
-	}
-	return nil, net.ErrClosed
+	conn, err := p.Piped.DialRedis(ctx, node)
+	return pipeEnd{conn, p.change}, err
 }
 
 // pipeEnd is the client's end of a pipe.
 type pipeEnd struct {
 	net.Conn
 	change *strings.Replacer
-	stop   func()
 }
 
 func (e pipeEnd) Write(b []byte) (int, error) {
@@ -151,13 +104,10 @@ func (e pipeEnd) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (e pipeEnd) Close() error {
-	defer e.stop()
-	return e.Conn.Close()
-}
-
 func pipedWith(changes ...string) func(*localcluster.Memory) scenario.Cluster {
-	return func(c *localcluster.Memory) scenario.Cluster { return piped{c, strings.NewReplacer(changes...)} }
+	return func(c *localcluster.Memory) scenario.Cluster {
+		return piped{localcluster.Piped{Memory: c}, strings.NewReplacer(changes...)}
+	}
 }
 
 func TestEachWorkloadOfAProtocolPasses(t *testing.T) {

@@ -69,7 +69,7 @@ func recordTo(t *testing.T, o scenario.Options, on localcluster.MemoryConfig, to
 				t.Error(err)
 			}
 		}()
-		if *to, err = scenario.Record(ctx, cluster, o); err != nil {
+		if *to, err = scenario.Record(ctx, localcluster.Piped{Memory: cluster}, o); err != nil {
 			t.Fatal(err)
 		}
 	})

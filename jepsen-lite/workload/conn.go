@@ -22,6 +22,7 @@ type conn struct {
 	in   *bufio.Reader
 
 	keyspace string // Redis: selected on raw
+	watched  string // Redis: the key that an earlier operation has left watched on raw, or ""
 }
 
 // exchange sends a request and calls read for the answer. It returns Unavailable if the node cannot
@@ -62,7 +63,7 @@ func (c *conn) close() {
 	if c.raw != nil {
 		_ = c.raw.Close() // no request is in progress
 	}
-	c.raw, c.in, c.keyspace = nil, nil, ""
+	c.raw, c.in, c.keyspace, c.watched = nil, nil, "", ""
 }
 
 // answerTime is how much longer than the timeout of an operation a client waits for the answer, so that
@@ -73,6 +74,12 @@ const answerTime = 250 * time.Millisecond
 // outcome.
 func (p *process) operateByProtocol(ctx context.Context, s step) store.Outcome {
 	at := p.chooseNode()
+	switch {
+	case s.watched && s.kind == history.Get:
+		p.watchedAt = at
+	case s.watched:
+		at = p.watchedAt
+	}
 	id := p.invokeAt(at, s)
 	ctx, cancel := context.WithTimeout(ctx, p.timeout+answerTime)
 	defer cancel()

@@ -31,6 +31,7 @@ type process struct {
 	target    Target
 	clients   map[string]*client.Client // by node, as in places
 	conns     map[string]*conn          // by node, with the entries HTTP and Redis
+	watchedAt string                    // Redis: the node of the last watched get
 	lastReads map[string]step           // by key: reads that follow the load
 	token     string                    // of the session, after the last operation
 	restarts  int                       // sessions that were given up

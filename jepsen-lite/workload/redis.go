@@ -28,7 +28,7 @@ func (k redisKeyspace) send(ctx context.Context, s step) (history.Answer, observ
 	var err error
 	switch s.kind {
 	case history.Get:
-		if r, err = k.call(ctx, '$', "GET", s.key); err == nil {
+		if r, err = k.get(ctx, s); err == nil {
 			return r.seen(nil)
 		}
 	case history.CAS:
@@ -66,9 +66,28 @@ func (k redisKeyspace) open(ctx context.Context) (err error) {
 	return err
 }
 
+// get reads a key. If the step says so, it watches the key first, and leaves it watched.
+func (k redisKeyspace) get(ctx context.Context, s step) (redisReply, error) {
+	if !s.watched {
+		return k.call(ctx, '$', "GET", s.key)
+	}
+	r, err := k.watch(ctx, s.key)
+	if err == nil {
+		k.conn.watched = s.key
+	}
+	return r, err
+}
+
 // swap does a cas with WATCH and EXEC. If the key changes in between, it begins again, so that a
 // conflict shows the value that caused it.
 func (k redisKeyspace) swap(ctx context.Context, s step) (history.Answer, observation) {
+	put := []store.Step{{Key: s.key, Value: []byte(s.value)}}
+	if s.watched && k.conn.watched == s.key { // the expected value was read after the WATCH
+		k.conn.watched = ""
+		if held, err := k.commit(ctx, put); held || err != nil {
+			return answer(store.Proof{}, err), observation{}
+		}
+	}
 	for {
 		r, err := k.watch(ctx, s.key)
 		if err != nil {
@@ -78,7 +97,7 @@ func (k redisKeyspace) swap(ctx context.Context, s step) (history.Answer, observ
 			_, _ = k.call(ctx, '+', "UNWATCH") // an error closes the connection, which also ends the watch
 			return r.seen(store.Conflict)
 		}
-		if held, err := k.commit(ctx, []store.Step{{Key: s.key, Value: []byte(s.value)}}); held || err != nil {
+		if held, err := k.commit(ctx, put); held || err != nil {
 			return answer(store.Proof{}, err), observation{}
 		}
 	}
@@ -108,8 +127,14 @@ func (k redisKeyspace) append(ctx context.Context, a appending) history.Answer {
 	return out
 }
 
-// watch watches a key and returns its value.
+// watch watches a key and returns its value. It ends the watch of an earlier operation.
 func (k redisKeyspace) watch(ctx context.Context, key string) (redisReply, error) {
+	if k.conn.watched != "" {
+		k.conn.watched = ""
+		if _, err := k.call(ctx, '+', "UNWATCH"); err != nil {
+			return redisReply{}, err
+		}
+	}
 	if _, err := k.call(ctx, '+', "WATCH", key); err != nil {
 		return redisReply{}, err
 	}

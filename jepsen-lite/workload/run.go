@@ -180,7 +180,7 @@ var expiryTime = map[string]time.Duration{"ttl": 2*longTTL + 6*time.Second, "ap-
 // assignTasks gives some clients another task than their script. In watch and ap-watch, the first
 // client of each team only watches. In exactly-once, the first client of each team repeats
 // requests, if the target allows direct calls to its nodes. With the Redis protocol, all clients
-// of lock use a library.
+// of lock use a library, and those of register also watch keys across operations.
 func (c Config) assignTasks(processes []*process, over <-chan struct{}) {
 	teams := c.teams()
 	for i, p := range processes {
@@ -188,6 +188,8 @@ func (c Config) assignTasks(processes []*process, over <-chan struct{}) {
 		switch {
 		case c.Workload == "lock" && p.entry() == Redis:
 			p.onTick = newRedisLocker(p, &c.Keyspaces[0], teamPrefix(i%teams)).operate
+		case c.Workload == "register" && p.entry() == Redis:
+			p.script = &watchingRegister{register: p.script.(*register)}
 		case i >= teams:
 		case c.Workload == "watch" || c.Workload == "ap-watch":
 			w := &watcher{process: p, space: &c.Keyspaces[i%len(c.Keyspaces)], prefix: teamPrefix(i), over: over, next: c.Unwatched + 1}

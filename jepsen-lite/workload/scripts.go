@@ -117,6 +117,42 @@ func (r *register) next() step {
 	return s
 }
 
+// watchingRegister is register for the Redis protocol. At times it deletes a key, watches it, reads it again,
+// and replaces the value that another client has put meanwhile. Each of these is an operation of its own, so
+// others have time to create and delete the key between WATCH and EXEC.
+type watchingRegister struct {
+	*register
+	queued  stepQueue
+	reading bool // the last step is the read that the cas follows
+}
+
+func (w *watchingRegister) next() step {
+	if s, ok := w.queued.pop(); ok {
+		w.reading = !s.watched
+		return s
+	}
+	w.reading = false
+	if w.rng.IntN(100) >= 15 {
+		return w.register.next()
+	}
+	read := w.get(w.keys.pick(), store.Strong)
+	watch := read
+	watch.watched = true
+	w.queued = stepQueue{watch, read}
+	s, _ := w.remove(read.key)
+	return s
+}
+
+// observe queues the cas if the read after a WATCH has found a value.
+func (w *watchingRegister) observe(s step, what observation) {
+	w.register.observe(s, what)
+	if w.reading && len(what.values) > 0 {
+		swap := w.put(s.key)
+		swap.kind, swap.expect, swap.watched = history.CAS, what.values[0], true
+		w.queued = append(w.queued, swap)
+	}
+}
+
 // roaming reads and writes a keyspace of any mode, while its process moves between nodes.
 type roaming struct{ scriptBase }
 

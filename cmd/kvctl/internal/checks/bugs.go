@@ -206,7 +206,7 @@ func (cs *Commands) bugTrial(ctx context.Context, row bugs.Row, seed int64) erro
 	defer func() { _ = c.RemoveCerts() }()
 	o := row.Plan.Options(row.InRealTime(), seed)
 	o.Progress = func(line string) { cs.ui.Progress("%s", line) }
-	r, err := scenario.Record(ctx, c, o)
+	r, err := scenario.Record(ctx, localcluster.Piped{Memory: c}, o)
 	if err != nil {
 		return err
 	}
