@@ -5,6 +5,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
+	"github.com/dialkv/dialkv/store"
 )
 
 // scriptKeys returns the keys that EVAL or EVALSHA declares.
@@ -27,9 +28,9 @@ func (k *call) findScript() (s *script.Script, keys arguments, err error) {
 		return nil, nil, err
 	}
 	if k.name == "eval" {
-		s, err = k.conn.server.scripts.Load(k.args[1])
-	} else if s = k.conn.server.scripts.Find(string(k.args[1])); s == nil {
-		err = refusal("NOSCRIPT No matching script. Please use EVAL.")
+		s, err = k.conn.server.loadScript(k.args[1])
+	} else {
+		s, err = k.conn.server.scriptByHash(k.ctx, string(k.args[1]))
 	}
 	return s, keys, err
 }
@@ -43,12 +44,18 @@ func (k *call) eval() error {
 	if _, ok := k.tx.(txn.Overlay); !ok {
 		return txn.ErrNeedsOverlay
 	}
+	// With an account of its own, whether a script can fit does not depend on what its connection holds.
+	memory := k.conn.server.cfg.Memory.Open(func() bool { return false })
+	defer memory.Close()
 	result, err := k.conn.server.runner.Run(k.ctx, script.Call{
-		Script: s, Keys: keys, Args: k.args[3+len(keys):], Command: k.scriptCommand, Memory: k.conn.memory, RESP3: k.out.resp3,
+		Script: s, Keys: keys, Args: k.args[3+len(keys):], Command: k.scriptCommand, Memory: memory, RESP3: k.out.resp3,
 		Log: func(message string) {
 			k.conn.server.cfg.Logger.Debug("a script logs", "node", k.conn.server.cfg.Node, "script", s.SHA, "message", message)
 		},
 	})
+	if errors.Is(err, store.Overloaded) && memory.Outgrown() {
+		return exceedsShare(memory, "script")
+	}
 	k.out.b = append(k.out.b, result...)
 	if len(k.out.b) > maxBytes {
 		return errLargeAnswer
@@ -76,31 +83,4 @@ func (k *call) scriptCommand(args [][]byte) ([]byte, error) {
 		return out.b, nil
 	}
 	return out.b, err
-}
-
-// script is SCRIPT. It concerns the scripts of this node.
-func (k *call) script() error {
-	scripts := &k.conn.server.scripts
-	switch sub := k.args.word(1); {
-	case sub == "LOAD" && len(k.args) == 3:
-		s, err := scripts.Load(k.args[2])
-		if err != nil {
-			return err
-		}
-		k.out.text(s.SHA)
-	case sub == "EXISTS" && len(k.args) > 2:
-		k.out.array(len(k.args) - 2)
-		for _, sha := range k.args.texts(2) {
-			k.out.integer(oneIf(scripts.Find(sha) != nil))
-		}
-	case sub == "FLUSH":
-		if !k.args.checkFlush(2) {
-			return refusal("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
-		}
-		scripts.Flush()
-		k.out.ok()
-	default:
-		return k.unknownSubcommand("LOAD", "EXISTS")
-	}
-	return nil
 }

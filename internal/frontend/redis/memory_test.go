@@ -110,3 +110,25 @@ func TestStalledClientIsClosedForAnother(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyWhatCanFitIsToldToTryAgain(t *testing.T) {
+	memory := budget.New(8<<20, time.Hour)
+	r, _ := start(t, 1).serveWithin(t, memory)
+	const tooLarge = " needs more than the 2 MiB of memory that this node gives one client…"
+	value := strings.Repeat("v", 900_000)
+	command := func(words ...string) string { return strings.TrimSuffix(bulk(words...), "\r\n") }
+	fits, set := eval(`return #string.rep('x', 600000)`, "0"), command("SET", "a", value)
+	r.check([][2]string{
+		{eval(`local s = 'x' while true do s = s .. s end`, "0"), "-ERR TooLarge: the script" + tooLarge},
+		{eval(`return #string.rep('x', 9e6)`, "0"), "-ERR TooLarge: the script" + tooLarge},
+		{command("EVAL", "return 1", "0", value, value, value), "-ERR TooLarge: the command" + tooLarge},
+		{"MULTI", "+OK"}, {set, "+QUEUED"}, {set, "-ERR TooLarge: the transaction" + tooLarge}, {"DISCARD", "+OK"},
+		{fits, ":600000"},
+	}...)
+
+	others := memory.Open(func() bool { return false })
+	others.Add(8 << 20)
+	r.check([2]string{fits, noMemory + "…"})
+	others.Close()
+	r.check([2]string{fits, ":600000"})
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
+	"github.com/dialkv/dialkv/internal/frontend/redis/scriptstore"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
 )
@@ -43,6 +44,10 @@ type Config struct {
 	// Act returns a context in which that client acts for whoever has shown a certificate or sent a
 	// token. The state is nil without TLS.
 	Act func(ctx context.Context, state *tls.ConnectionState, token string) (context.Context, error)
+	// CheckWriter, if set, returns an error unless the user of such a context may write some key.
+	CheckWriter func(context.Context) error
+	// Scripts has the sources of scripts. If it is nil, the server shares them with no other node.
+	Scripts *scriptstore.Store
 	// Tokens reports that clients are identified.
 	Tokens bool
 	// Keyspace is the name of the keyspace 0; "" is the only one that there is.
@@ -59,7 +64,7 @@ type Server struct {
 	commands map[string]*command
 	cursors  cursors
 	queues   txn.Queues
-	scripts  script.Cache
+	compiled script.Cache
 	runner   *script.Runner
 	lastID   atomic.Int64 // of a connection
 
@@ -70,6 +75,9 @@ type Server struct {
 
 // NewServer returns a server.
 func NewServer(cfg Config) *Server {
+	if cfg.Scripts == nil {
+		cfg.Scripts = new(scriptstore.Store)
+	}
 	return &Server{cfg: cfg, commands: commands, runner: script.NewRunner(), open: make(map[*conn]struct{})}
 }
 

@@ -55,6 +55,7 @@ type Account struct {
 	held     int64
 	progress time.Time // when it began to hold memory, or last released some
 	closed   bool
+	outgrown bool
 }
 
 // Open returns the account of a connection, which the caller must close.
@@ -146,6 +147,17 @@ func (a *Account) Share() int64 {
 	return a.budget.share()
 }
 
+// Outgrown reports whether the account was ever refused memory that it could not get even if no other account
+// held any.
+func (a *Account) Outgrown() bool {
+	if a == nil {
+		return false
+	}
+	a.budget.mu.Lock()
+	defer a.budget.mu.Unlock()
+	return a.outgrown
+}
+
 // Scarce reports whether more than three quarters of the budget are in use. It takes no lock.
 func (a *Account) Scarce() bool { return a != nil && a.budget.Used() > a.budget.highWater() }
 
@@ -187,7 +199,9 @@ func (a *Account) add(n int64) {
 // scarce. The first message of an account may exceed the share.
 func (a *Account) makeRoom(n int64) bool {
 	b := a.budget
-	if a.held > 0 && a.held+n > b.share() {
+	overShare := a.held > 0 && a.held+n > b.share()
+	a.outgrown = a.outgrown || overShare || n > b.limit
+	if overShare {
 		if time.Since(a.progress) > b.patience {
 			a.evict()
 		}

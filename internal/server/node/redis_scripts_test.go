@@ -1,11 +1,14 @@
 package node_test
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
 )
 
 func TestRedisScriptsHaveTheRightsOfTheirCaller(t *testing.T) {
@@ -38,6 +41,10 @@ func TestRedisScriptsHaveTheRightsOfTheirCaller(t *testing.T) {
 	)
 	check(c.redisClient("n1"), read, "-NOAUTH ")
 	check(c.redisClient("n1"), "SCRIPT LOAD return", "-NOAUTH ")
+	// Nobody has written at this node yet, so this transaction opens the node's exactly-once session.
+	check(reader, `EVAL "return redis.call('EXISTS', 'eu/a', 'eu/b')" 0`, ":0")
+	check(reader, "SCRIPT FLUSH", "-NOPERM ")
+	check(writer, "SCRIPT FLUSH", "+OK")
 	check(writer, write, "+OK")
 	check(writer, read, "-NOPERM ")
 	check(reader, write, "-NOPERM ")
@@ -62,4 +69,33 @@ func TestRedisScriptsHaveTheRightsOfTheirCaller(t *testing.T) {
 	repeat(carol, read, "-NOPERM ")
 	all.Wait()
 	check(reader, `EVAL "return 0 + redis.call('GET', KEYS[1])" 1 eu/n`, ":130")
+}
+
+func TestRestartedNodeFetchesAScriptForAUser(t *testing.T) {
+	c := startSecured(t, "n1", "n2")
+	ctx, root := t.Context(), c.admin("root")
+	_, err := root.SetUser(ctx, &kvpb.SetUserRequest{Name: "alice"})
+	must(t, err)
+	token, err := root.AddToken(ctx, &kvpb.AddTokenRequest{User: "alice"})
+	must(t, err)
+	login := func(node string) func(string) string {
+		do := c.redisClient(node)
+		await(t, "the token is not accepted", func() bool { return do("AUTH "+token.GetSecret()) == "+OK" })
+		return do
+	}
+	do := login("n2")
+	do("SCRIPT LOAD return")
+	sha := do("") // the second line of the answer
+
+	c.stop("n2")
+	c.start("n2")
+	do = login("n2")
+	do("SCRIPT EXISTS " + sha)
+	if got := do(""); got != ":1" {
+		t.Errorf("SCRIPT EXISTS %s: got %s", sha, got)
+	}
+	_, err = kvpb.NewScriptsClient(c.dial("root", "n1")).FlushScripts(ctx, &kvpb.FlushScriptsRequest{})
+	if err = protocol.FromStatus(err); !errors.Is(err, store.Denied) {
+		t.Errorf("a user calls the service of nodes: %v", err)
+	}
 }

@@ -134,6 +134,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	})
 	n.handlers = handlers{Sessions: p.sessions, Admin: administration}
 	kvpb.RegisterBackupServer(p.server, administration.Backup())
+	kvpb.RegisterScriptsServer(p.server, n.frontends.Scripts())
 	kvpb.RegisterFrontServer(p.server, gateway.New(p.own, n.tracing.Begin))
 }
 

@@ -3,6 +3,7 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	"google.golang.org/grpc/metadata"
@@ -90,6 +91,21 @@ func (c Config) ActFor(ctx context.Context, shown link.Identity, token string) (
 		return ctx, err
 	}
 	return protocol.WithUser(ctx, cmp.Or(who.user, unidentified)), nil
+}
+
+// CheckWriter returns Denied unless the user of a context from ActFor may write some key of some keyspace.
+func (c Config) CheckWriter(ctx context.Context) error {
+	ctx = context.WithValue(ctx, callerKey{}, caller{user: protocol.UserOf(ctx)})
+	for _, k := range c.Node.Topology().Keyspaces {
+		if c.authorize(ctx, "", auth.Write, auth.Target{Keyspace: k.ID, AnyKey: true}) == nil {
+			return nil
+		}
+	}
+	err := c.authorize(ctx, "", auth.Write, auth.Target{})
+	if errors.Is(err, store.Denied) {
+		return &store.Error{Code: store.Denied, Msg: protocol.UserOf(ctx) + " has no right to write any key", Try: "a user who may write"}
+	}
+	return err
 }
 
 func unauthenticated(msg, try string) error {

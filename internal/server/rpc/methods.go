@@ -50,6 +50,10 @@ var requirements = map[string]requirement{
 	kvpb.Admin_Join_FullMethodName:       {nodesOnly: true},
 	kvpb.Admin_GossipKeys_FullMethodName: {nodesOnly: true},
 
+	kvpb.Scripts_AddScript_FullMethodName:    {nodesOnly: true},
+	kvpb.Scripts_GetScript_FullMethodName:    {nodesOnly: true},
+	kvpb.Scripts_FlushScripts_FullMethodName: {nodesOnly: true},
+
 	kvpb.Admin_Status_FullMethodName:          {},
 	kvpb.Admin_BalancePlan_FullMethodName:     {},
 	kvpb.Admin_Placement_FullMethodName:       {},

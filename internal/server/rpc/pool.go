@@ -114,6 +114,15 @@ func (p *Pool) Admin(node string) (kvpb.AdminClient, error) {
 	return kvpb.NewAdminClient(cc), nil
 }
 
+// Scripts returns the service of a node for the scripts of Redis clients. Its errors are those of Admin.
+func (p *Pool) Scripts(node string) (kvpb.ScriptsClient, error) {
+	cc, err := p.conn(node)
+	if err != nil {
+		return nil, err
+	}
+	return kvpb.NewScriptsClient(cc), nil
+}
+
 // Close closes all connections, which ends their calls and streams, and waits for their goroutines.
 func (p *Pool) Close() error {
 	p.mu.Lock()

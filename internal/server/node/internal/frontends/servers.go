@@ -20,9 +20,11 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/httpapi"
+	"github.com/dialkv/dialkv/internal/frontend/redis/scriptstore"
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/rpc"
@@ -66,11 +68,13 @@ type Servers struct {
 	admin, web, api, redis *gateway.HTTP           // or nil
 	logins                 *webui.Logins           // of the page; nil: it is open to everybody
 	backend                atomic.Pointer[Backend] // nil until Attach
+	scripts                scriptstore.Store
 }
 
 // Listen opens the listeners.
 func Listen(cfg Config) (s *Servers, err error) {
 	s = &Servers{cfg: cfg}
+	s.scripts.Peers = s.scriptPeers
 	if cfg.Certs != nil {
 		s.logins = webui.NewLogins(cfg.Node)
 	}
@@ -288,4 +292,21 @@ func (s *Servers) RedisAddr() string {
 		return ""
 	}
 	return s.reachable(s.redis)
+}
+
+// Scripts returns the service by which other nodes share the scripts of Redis clients with this one.
+func (s *Servers) Scripts() kvpb.ScriptsServer { return &s.scripts }
+
+// scriptPeers returns that service of the other nodes. It must not be called before Attach.
+func (s *Servers) scriptPeers() (peers []kvpb.ScriptsClient) {
+	b := s.backend.Load()
+	for _, name := range catalog.NodeNames(b.Catalog.Topology()) {
+		if name == s.cfg.Node {
+			continue
+		}
+		if peer, err := b.Pool.Scripts(name); err == nil {
+			peers = append(peers, peer)
+		}
+	}
+	return peers
 }
