@@ -70,7 +70,7 @@ func (k *call) scriptCommand(args [][]byte) ([]byte, error) {
 	var err error
 	switch c := k.conn.server.commands[arguments(args).name()]; {
 	case c == nil:
-		err = refusal("ERR Unknown Redis command called from script")
+		err = refusal("ERR Unknown Redis command called from script: '" + clip(args[0]) + "'")
 	case !c.takes(len(args)):
 		err = refusal("ERR Wrong number of args calling Redis command from script")
 	case c.apply == nil || c.noScript:
