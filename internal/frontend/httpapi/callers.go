@@ -41,14 +41,14 @@ type callerCheck struct {
 }
 
 // monitor returns a context that ends with the first error of check as its cause. If the credentials are
-// monitored already, it shares that check. The caller must call release.
-func (cs *callers) monitor(key credentials, check func(context.Context) error) (refused context.Context, release func()) {
+// monitored already, it shares that check, which may outlive ctx. The caller must call release.
+func (cs *callers) monitor(ctx context.Context, key credentials, check func(context.Context) error) (refused context.Context, release func()) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	c := cs.checks[key]
 	if c == nil || c.refused.Err() != nil { // a caller who was refused may have been admitted again
 		c = new(callerCheck)
-		c.refused, c.cancel = context.WithCancelCause(context.Background())
+		c.refused, c.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 		if cs.checks == nil {
 			cs.checks = make(map[credentials]*callerCheck)
 		}

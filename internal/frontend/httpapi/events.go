@@ -98,7 +98,7 @@ func (s *eventStream) run(ctx context.Context) {
 func (s *eventStream) monitorCaller() (refused context.Context, release func()) {
 	token, _ := s.token() // it was valid when the request entered
 	enter, state := s.api.cfg.Enter, s.TLS
-	return s.api.callers.monitor(credentialsOf(state, token), func(ctx context.Context) error {
+	return s.api.callers.monitor(s.Context(), credentialsOf(state, token), func(ctx context.Context) error {
 		_, _, err := enter(ctx, state, token)
 		return err
 	})
