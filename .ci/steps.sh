@@ -13,7 +13,7 @@ GOFLAGS="$(go env GOFLAGS) -trimpath"
 export GOFLAGS CGO_ENABLED=0
 
 # The race detector checks these packages on every push, and the others in .ci/soak.
-race_packages=(./store/... ./client/... ./membership ./internal/server/{node/internal/...,rpc} ./internal/feed ./internal/protocol/multiplex ./internal/security/auth ./internal/frontend/{gateway,httpapi,redis})
+race_packages=(./store/... ./client/... ./membership ./internal/server/{node/internal/...,rpc} ./internal/feed ./internal/protocol/multiplex ./internal/security/auth)
 
 # step NAME COMMAND… runs a command, and records its result and its time.
 step() {
