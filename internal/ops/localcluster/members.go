@@ -89,10 +89,10 @@ func removalError(name string, earlier, latest *store.Error) *store.Error {
 		e := latest.WithCall("remove", "", store.GroupID{}, "")
 		e.Try = cmp.Or(e.Try, "the same again, which waits for the removal of "+name+" if it has begun")
 		return e
-	case latest.Code == store.NotFound, latest.Code == store.Conflict:
-		return latest // the node was never a member, or its removal was canceled
+	case latest.Code == store.NotFound, latest.Code == store.Conflict, latest.Code == store.Invalid:
+		return latest // the catalog's majority has shown that no such removal is in progress
 	case earlier.MaybeApplied():
-		return earlier // a refusal says nothing about earlier attempts
+		return earlier // other errors say nothing about earlier attempts
 	}
 	return latest
 }

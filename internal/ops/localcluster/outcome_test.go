@@ -62,13 +62,14 @@ func (unansweredRemoval) RemoveNode(context.Context, *kvpb.RemoveNodeRequest, ..
 	return nil, errors.New("connection reset")
 }
 
-func TestRemovalThatIsRefusedAfterALostAnswerIsUnknown(t *testing.T) {
+func TestRemovalAfterALostAnswerIsUnknownUnlessTheCatalogRefusesIt(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		s := newSite(t)
-		if _, err := localcluster.Retire(s.ctx(), s, "n3", true, nil); !errors.Is(err, store.Invalid) {
-			t.Fatalf("a running node was declared dead: %v", err)
+		if _, err := localcluster.Retire(s.ctx(), silentN1{s}, "n3", true, nil); !errors.Is(err, store.Invalid) {
+			t.Errorf("declaring a running node dead returns %v, want Invalid", err)
 		}
 
+		partition(t, s, "n1|n2|n3")
 		_, err := localcluster.Retire(s.ctx(), silentN1{s}, "n3", true, nil)
 
 		wantUnknown(t, err)
