@@ -287,12 +287,8 @@ func (o *ownSession) check() (ordered bool) {
 	held := make(map[store.GroupID]store.Entry)
 	for _, m := range missing {
 		switch {
-		case !m.Lost:
+		case !m.Lost, m.Group == store.CatalogGroup: // nodes of 985fcee3 report a loss in the floor, and soon drop it
 			held[m.Group] = m.held
-		case m.Group == store.CatalogGroup:
-			// The mark also stands for writes that are not lost, so it stays until the floor has dropped the others.
-			held[m.Group] = m.held
-			o.recallNeeds()
 		case o.lose(checked, m):
 			notify(o.c.cfg.Observe.Lost, m.Missing)
 		}
@@ -307,17 +303,6 @@ func (o *ownSession) check() (ordered bool) {
 	o.unordered.Store(!ordered)
 	o.needs.EvictStranded()
 	return ordered
-}
-
-// recallNeeds puts the needs of all keys back into the session, from which they may have been spilled. The
-// next check then finds out which of them are lost.
-func (o *ownSession) recallNeeds() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	all := o.needs.All()
-	o.session.mu.Lock()
-	defer o.session.mu.Unlock()
-	o.session.tok.Learn(store.GroupID{}, all)
 }
 
 // lose removes lost writes from the session, and reports whether it did.

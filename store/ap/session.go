@@ -159,6 +159,39 @@ func (r *Replica) Await(ctx context.Context, e store.Entry) error {
 	return err
 }
 
+// AwaitRemaining is Await for an entry that a member has held, and whose lost writes the caller does not
+// miss. It waits for all others.
+func (r *Replica) AwaitRemaining(ctx context.Context, e store.Entry) error {
+	n, err := codec.DecodeNeed(e)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	for {
+		v, changed, err := r.views.Latest()
+		if err != nil {
+			return r.annotate("", err)
+		}
+		var heard <-chan struct{}
+		if v != nil {
+			for _, lost := range v.Closures.Beyond(n.Vector) {
+				n.Vector[lost.Actor], _ = v.Closures.End(lost.Actor)
+			}
+			var holdsAll bool // that any member had when the wait began
+			holdsAll, heard = r.tracker.Fresh.ProvedSince(began, v.Vector)
+			if v.Covers(n) || holdsAll && r.tracker.Current().Serves() {
+				return nil
+			}
+		}
+		select {
+		case <-changed:
+		case <-heard:
+		case <-ctx.Done():
+			return r.unreachable(ctx, "", v, n)
+		}
+	}
+}
+
 // Holding compares the state with an entry. It returns false if the replica does not serve.
 func (r *Replica) Holding(e store.Entry) (token.Holding, bool) {
 	v, _, err := r.views.Latest()

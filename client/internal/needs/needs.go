@@ -5,7 +5,6 @@ package needs
 import (
 	"bytes"
 	"iter"
-	"maps"
 	"strings"
 
 	keyrange "github.com/dialkv/dialkv/internal/protocol/scan"
@@ -295,24 +294,6 @@ func (k *Set) Lose(group store.GroupID, held store.Entry) {
 		k.base = make(map[store.GroupID]store.Entry)
 	}
 	k.base[group] = held // it covers what is left of the needs that were removed
-}
-
-// All returns the join of all needs, except for the suspect ones.
-func (k *Set) All() token.Deps {
-	entries := make(map[store.GroupID]store.Entry)
-	maps.Copy(entries, k.base)
-	for _, t := range []*needTable{&k.current, &k.previous, &k.stranded} {
-		for group := range t.groups {
-			n := needOf(group, []Span{{isRange: true}}, t)
-			entries[group] = joinEntries(entries[group], n.Entry())
-		}
-	}
-	var all []token.Deps
-	for group, entry := range entries {
-		one, _ := token.DepsOf(group, entry) // it was decoded before
-		all = append(all, one)
-	}
-	return token.JoinAll(all)
 }
 
 func (k *Set) tables() []*needTable {

@@ -54,6 +54,9 @@ func (c *Context) Free() {
 	}
 }
 
+// Started reports whether somebody has waited for the context, or has ended it.
+func (c *Context) Started() bool { return c.timed.Load() != nil }
+
 func (c *Context) start() *timed {
 	if t := c.timed.Load(); t != nil {
 		return t

@@ -173,6 +173,8 @@ type holder interface {
 	Holds(e store.Entry) bool
 	// Await waits until it does. It returns SessionUnreachable if ctx ends first.
 	Await(ctx context.Context, e store.Entry) error
+	// AwaitRemaining is Await for an entry of the floor. It does not wait for writes that are lost.
+	AwaitRemaining(ctx context.Context, e store.Entry) error
 	// Holding returns false if the replica does not serve.
 	Holding(e store.Entry) (token.Holding, bool)
 }

@@ -2,12 +2,11 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
@@ -108,8 +107,8 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 	if !ok || mutant.M10 {
 		return nil
 	}
-	if at.wait.limit > 0 {
-		if err := at.wait.await(ctx, replica, after); err != nil {
+	if at.wait.limit > 0 && len(after) > 0 && !replica.Holds(after) {
+		if err := at.wait.do(ctx, func(ctx context.Context) error { return replica.Await(ctx, after) }); err != nil {
 			return err
 		}
 	}
@@ -117,23 +116,27 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 	if mark.Empty() || s.cfg.Sessions == nil {
 		return nil
 	}
-	limited, stop := at.wait.context(ctx)
-	floor, err := s.cfg.Sessions.Floor(limited, mark, at.group)
-	if stop(); err != nil {
-		return err
-	}
-	return at.wait.await(ctx, replica, floor)
+	return at.wait.do(ctx, func(ctx context.Context) error {
+		floor, err := s.cfg.Sessions.Floor(ctx, mark, at.group)
+		if err != nil || len(floor) == 0 || replica.Holds(floor) {
+			return err
+		}
+		return replica.AwaitRemaining(ctx, floor)
+	})
 }
 
-// prove returns the dependencies of a write in other groups.
-func (s *kv) prove(ctx context.Context, at *place) (token.Deps, error) {
+// prove waits until replicas hold what the session has seen in other groups, and returns the dependencies
+// that the write must carry.
+func (s *kv) prove(ctx context.Context, at *place) (deps token.Deps, err error) {
 	seen := at.session.Others(at.group)
 	if seen.Empty() {
 		return seen, nil
 	}
-	ctx, stop := at.wait.context(ctx)
-	defer stop()
-	return s.node.Prove(ctx, at.group, seen)
+	err = at.wait.do(ctx, func(ctx context.Context) error {
+		deps, err = s.node.Prove(ctx, at.group, seen)
+		return err
+	})
+	return deps, err
 }
 
 // writeWithDeps writes c with proved dependencies. If the replica has no room for them, it has applied
@@ -171,23 +174,20 @@ type sessionWait struct {
 	waited time.Duration
 }
 
-// await waits until the replica holds the entry.
-func (w *sessionWait) await(ctx context.Context, replica holder, e store.Entry) error {
-	if len(e) == 0 || replica.Holds(e) {
-		return nil
-	}
-	ctx, stop := w.context(ctx)
-	defer stop()
-	return replica.Await(ctx, e)
-}
-
-// context returns a context that ends when the rest of the limit is used up. The caller must call stop.
-func (w *sessionWait) context(ctx context.Context) (limited context.Context, stop func()) {
+// do calls wait with a context that ends when the rest of the limit is used up. Most calls return without
+// waiting, and then start no timer.
+func (w *sessionWait) do(ctx context.Context, wait func(context.Context) error) error {
 	if w.limit <= 0 {
-		return ctx, func() {}
+		return wait(ctx)
 	}
-	c := &lazyTimeout{Context: ctx, timeout: w.limit - w.waited}
-	return c, func() { w.waited += c.stop() }
+	began := time.Now()
+	limited := deadline.With(ctx, began.Add(w.limit-w.waited))
+	defer limited.Free()
+	err := wait(limited)
+	if limited.Started() {
+		w.waited += time.Since(began)
+	}
+	return err
 }
 
 // describe adds the wait to the proof of an answer.
@@ -198,38 +198,3 @@ func (w *sessionWait) describe(p *store.Proof) {
 		}
 	}
 }
-
-// lazyTimeout is a context whose timeout starts at its first use, because most requests never wait.
-type lazyTimeout struct {
-	context.Context
-	timeout time.Duration
-
-	once    sync.Once
-	began   time.Time
-	started context.Context
-	cancel  context.CancelFunc
-}
-
-var errSessionWait = errors.New("the request's limit on waiting for its session was reached")
-
-func (c *lazyTimeout) start() context.Context {
-	c.once.Do(func() {
-		c.began = time.Now()
-		c.started, c.cancel = context.WithTimeoutCause(c.Context, c.timeout, errSessionWait)
-	})
-	return c.started
-}
-
-// stop releases the timer, and returns for how long it has run.
-func (c *lazyTimeout) stop() time.Duration {
-	if c.once.Do(func() { c.started = c.Context }); c.cancel == nil {
-		return 0
-	}
-	c.cancel()
-	return time.Since(c.began)
-}
-
-func (c *lazyTimeout) Deadline() (time.Time, bool) { return c.start().Deadline() }
-func (c *lazyTimeout) Done() <-chan struct{}       { return c.start().Done() }
-func (c *lazyTimeout) Err() error                  { return c.start().Err() }
-func (c *lazyTimeout) Value(key any) any           { return c.start().Value(key) }

@@ -36,6 +36,9 @@ func (CP) ServeStream(context.Context, string, rpc.Stream) error {
 	return &store.Error{Code: store.Unsupported, Op: "peer", Msg: "replicas of a cp group open no streams"}
 }
 
+// AwaitRemaining is Await, which does not wait for the writes that a restore has undone.
+func (c CP) AwaitRemaining(ctx context.Context, e store.Entry) error { return c.Await(ctx, e) }
+
 // AP is an ap replica as its peers see it.
 type AP struct{ *ap.Replica }
 

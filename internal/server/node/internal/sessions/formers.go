@@ -26,12 +26,8 @@ type formerMembers struct {
 }
 
 // check returns nil if only the members in t have a replica of the group. ask must return NotFound for a
-// node that has none. It returns an error while any other node is down.
-func (f *formerMembers) check(t shard.Topology, group store.GroupID, down []string, ask func(node string) error) error {
-	others := nonMembers(t, group)
-	if i := slices.IndexFunc(others, func(node string) bool { return slices.Contains(down, node) }); i >= 0 {
-		return fmt.Errorf("%s is down, and may still have a replica", others[i])
-	}
+// node that has none.
+func (f *formerMembers) check(t shard.Topology, group store.GroupID, ask func(node string) error) error {
 	k, _ := t.KeyspaceByID(group.Keyspace)
 	changes := k.Move(group.Shard).Changes
 	f.mu.Lock()
@@ -41,7 +37,7 @@ func (f *formerMembers) check(t shard.Topology, group store.GroupID, down []stri
 		return nil
 	}
 	var asked errgroup.Group
-	for _, node := range others {
+	for _, node := range nonMembers(t, group) {
 		asked.Go(func() error {
 			if err := ask(node); !errors.Is(err, store.NotFound) {
 				return errors.Join(fmt.Errorf("%s may still have a replica", node), err)

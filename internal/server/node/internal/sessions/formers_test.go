@@ -31,20 +31,23 @@ func TestOtherNodesAreAskedOnceAfterEachChangeOfMembers(t *testing.T) {
 		gone         bool
 	}{
 		{name: "a new group", gone: true},
-		{name: "a node is down after a move", changes: 2, down: "n2"},
+		{name: "a node is down after a move", changes: 2, down: "n2", asked: both},
 		{name: "a node has a replica", changes: 2, holder: "n3", asked: both},
 		{name: "it has closed the replica", changes: 2, asked: both, gone: true},
 		{name: "later", changes: 2, gone: true},
-		{name: "a node is down later", changes: 2, down: "n2"},
+		{name: "a node is down later", changes: 2, down: "n2", gone: true},
 		{name: "another move", changes: 4, holder: "n2", asked: both},
 	} {
 		var mu sync.Mutex
 		var asked []string
-		err := f.check(afterChanges(step.changes), movedGroup, []string{step.down}, func(node string) error {
+		err := f.check(afterChanges(step.changes), movedGroup, func(node string) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if asked = append(asked, node); node == step.holder {
 				return nil
+			}
+			if node == step.down {
+				return &store.Error{Code: store.Unavailable}
 			}
 			return &store.Error{Code: store.NotFound}
 		})

@@ -153,7 +153,7 @@ func (s *Service) settledOf(ctx context.Context, t shard.Topology, group store.G
 		}
 		return s.cfg.Pool.Settled(ctx, node, group, was, ago, t.Revision)
 	}
-	if err := s.formers.check(t, group, down, func(node string) error { _, err := ask(node); return err }); err != nil {
+	if err := s.formers.check(t, group, func(node string) error { _, err := ask(node); return err }); err != nil {
 		return nil, err
 	}
 	if i := slices.Index(members, s.cfg.Topology.Get().Leaders[group]); i > 0 {

@@ -9,6 +9,7 @@ package sessions
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -89,10 +90,12 @@ func (s *Service) Run(ctx context.Context) error {
 }
 
 // Compact returns the part of seen that a session need not keep, if it adds the mark. It drops only
-// entries that a member holds, and those of deleted keyspaces: the session must learn of the others.
+// entries that a member holds on disk, and those of deleted keyspaces. The others are lost or may be lost
+// by a restart, and a mark would not tell the session of that.
 func (s *Service) Compact(ctx context.Context, seen token.Deps) (drop, mark token.Deps) {
 	slow := s.slowNodes()
 	v := s.locate(ctx, seen.Without(store.CatalogGroup), locateWait)
+	maps.DeleteFunc(v.groups, func(_ store.GroupID, f *finding) bool { return f.durability != store.Fsync })
 	s.ask(ctx, v, slow, (*finding).isHeld)
 	held := v.where((*finding).isHeld)
 	_, settled := s.deps.progress()
@@ -141,22 +144,18 @@ func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb
 	return missing
 }
 
-// missingOfFloor returns nil if reachable replicas hold everything in the floor.
+// missingOfFloor returns nil if reachable replicas hold everything in the floor that is not lost.
 func (s *Service) missingOfFloor(ctx context.Context, floor token.Deps) *kvpb.MissingWrites {
-	// Nobody waits for the state of a cp group from before a restore.
-	reached := func(f *finding) bool { return f.isHeld() || f.lost && f.mode == store.CP }
 	v := s.locate(ctx, floor, locateWait)
-	s.ask(ctx, v, nil, reached)
+	s.ask(ctx, v, nil, (*finding).isDecided)
 	var missing *kvpb.MissingWrites
 	for group, f := range v.groups {
-		if reached(f) {
+		if f.isHeld() || f.isLost(group) {
 			continue
 		}
-		if missing == nil {
-			missing = &kvpb.MissingWrites{KeyspaceId: store.CatalogKeyspace, Lost: true}
-		}
-		missing.Lost = missing.Lost && f.isLost(group)
-		missing.Nodes = slices.Compact(slices.Sorted(slices.Values(append(missing.Nodes, f.unreachable()...))))
+		nodes := slices.Concat(missing.GetNodes(), f.unreachable())
+		slices.Sort(nodes)
+		missing = &kvpb.MissingWrites{KeyspaceId: store.CatalogKeyspace, Nodes: slices.Compact(nodes)}
 	}
 	return missing
 }

@@ -1,6 +1,7 @@
 package sessions
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -162,9 +163,10 @@ type survey struct {
 // finding is the part of a survey about one group. If the node does not know the keyspace and cannot ask
 // the catalog's majority, it has no members.
 type finding struct {
-	seen    token.Deps // the entry that is looked for
-	mode    store.Mode
-	members []string
+	seen       token.Deps // the entry that is looked for
+	mode       store.Mode
+	durability store.Durability
+	members    []string
 
 	answered []string   // members whose replica serves
 	holders  []string   // those of them that hold all of seen
@@ -174,6 +176,9 @@ type finding struct {
 }
 
 func (f *finding) isHeld() bool { return len(f.holders) > 0 }
+
+// isDecided reports whether further answers cannot change the finding.
+func (f *finding) isDecided() bool { return f.isHeld() || f.lost }
 
 // note adds the answer of a member.
 func (f *finding) note(group store.GroupID, node string, h token.Holding) {
@@ -237,7 +242,9 @@ func (s *Service) locate(ctx context.Context, seen token.Deps, wait time.Duratio
 			deleted = append(deleted, one)
 			continue
 		}
-		v.groups[group] = &finding{seen: one, mode: k.Mode, members: k.Members(group.Shard), lacking: one}
+		v.groups[group] = &finding{
+			seen: one, mode: k.Mode, durability: cmp.Or(k.Durability, store.Fsync), members: k.Members(group.Shard), lacking: one,
+		}
 	}
 	v.deleted = token.JoinAll(deleted)
 	return v

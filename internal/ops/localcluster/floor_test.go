@@ -1,0 +1,95 @@
+package localcluster_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+// putKeys writes the keys 0 to n-1 with a prefix, and returns the node that took each.
+func putKeys(t *testing.T, k *client.Keyspace, prefix string, n int, opts ...client.Option) map[string]string {
+	t.Helper()
+	nodes := make(map[string]string)
+	for i := range n {
+		key := fmt.Sprint(prefix, i)
+		r, err := k.Put(within(t, 5*time.Second), key, []byte("v"), opts...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		nodes[key] = r.Proof.Node
+	}
+	return nodes
+}
+
+// A session of so many groups is shortened, and its groups spill their dependencies into the floor.
+func TestLossIsReportedToASessionOfManyGroups(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memory(t, 3)
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Durability: "memory", Groups: 40})
+		cl, err := c.Client(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		carts, named := cl.Keyspace("carts"), client.In(cl.NewSession())
+		ofOwn, ofNamed := putKeys(t, carts, "own", 100), putKeys(t, carts, "named", 100, named)
+
+		if err := c.RestartAll(within(t, time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(30 * time.Second) // the floor drops the lost writes
+
+		for key := range ofOwn {
+			if item, err := carts.Get(within(t, 5*time.Second), key); !errors.Is(err, store.WritesLost) {
+				t.Fatalf("the client's own session reads %s as %+v, %v; want WritesLost", key, item, err)
+			}
+		}
+		for key := range ofNamed {
+			if item, err := carts.Get(within(t, 100*time.Millisecond), key, named); err == nil {
+				t.Fatalf("the named session reads %s as %+v without an error", key, item)
+			}
+		}
+	})
+}
+
+// The feed has a mark that stands for writes to the cache, which its readers get.
+func TestLossInTheFloorStopsNoOtherSession(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3, Timing: calm})
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "memory", Groups: 40, Replicas: 1})
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "feed", Mode: "ap"})
+		cl, err := c.Client(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		cache, feed, author := cl.Keyspace("cache"), cl.Keyspace("feed"), client.In(cl.NewSession())
+		nodes := putKeys(t, cache, "k", 120, author)
+		putKeys(t, feed, "news", 1, author)
+		time.Sleep(3 * time.Second)
+
+		if err := errors.Join(c.Restart(within(t, time.Minute), "n1"), c.Kill(t.Context(), "n3")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+
+		for key, node := range nodes {
+			if node != "n1" {
+				continue
+			}
+			reader := client.In(cl.NewSession())
+			_, errGet := feed.Get(t.Context(), "news0", reader)
+			_, errPut := cache.Put(t.Context(), key, nil, reader)
+			if err := errors.Join(errGet, errPut); err != nil {
+				t.Fatalf("a new session cannot write %s: %v", key, err)
+			}
+		}
+	})
+}
