@@ -267,10 +267,8 @@ func (n *node) Keyspace(_ context.Context, id uint64, name string) (shard.Keyspa
 
 func (n *node) Replica(group store.GroupID) (store.Replica, bool) { return replica{n, group}, true }
 func (n *node) Peer(store.GroupID) (rpc.PeerReplica, bool)        { return nil, false }
-func (n *node) Prove(_ context.Context, _ store.GroupID, seen token.Deps) (token.Deps, error) {
-	return seen, nil
-}
-func (w *cluster) change(f func(t *shard.Topology)) { w.mu.Lock(); defer w.mu.Unlock(); f(&w.topology) }
+func (n *node) Sessions() rpc.Sessions                            { return noFloor{} }
+func (w *cluster) change(f func(t *shard.Topology))               { w.mu.Lock(); defer w.mu.Unlock(); f(&w.topology) }
 func (w *cluster) each(f func(n *node)) {
 	for _, n := range w.nodes {
 		f(n)
@@ -378,3 +376,16 @@ func must(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+// noFloor is the part of a fake node that accepts all dependencies of sessions.
+type noFloor struct{ rpc.Sessions }
+
+func (noFloor) Prove(_ context.Context, _ store.GroupID, seen token.Deps) (token.Deps, error) {
+	return seen, nil
+}
+
+func (noFloor) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _ int) (token.Deps, error) {
+	return proved, nil
+}
+
+func (noFloor) Shorten(deps store.Deps, _ bool) store.Deps { return deps }

@@ -20,9 +20,6 @@ import (
 // that all replicas hold are dropped, and others are stored in the catalog and replaced by its revision.
 
 const (
-	// A session is shortened when it has more groups or more bytes than these.
-	compactGroups = 24
-	compactBytes  = token.MaxBytes / 2
 	// What a node could not shorten is sent again after so many more groups, or after this time.
 	compactAgainGroups = 16
 	compactAgainAfter  = time.Second
@@ -42,10 +39,10 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 		return
 	}
 	s.mu.Lock()
-	groups, bytes := s.tok.Size()
+	size := s.tok.Size()
 	last := s.compaction
-	due := (groups > compactGroups || bytes > compactBytes) && last.running == nil &&
-		(groups >= last.left+compactAgainGroups || time.Since(last.ended) >= compactAgainAfter)
+	due := size.Exceeds(token.Large) && last.running == nil &&
+		(size.Groups >= last.left+compactAgainGroups || time.Since(last.ended) >= compactAgainAfter)
 	if due {
 		s.compaction.running = make(chan struct{})
 	}
@@ -98,8 +95,7 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		close(s.compaction.running)
-		groups, _ := s.tok.Size()
-		s.compaction = compaction{ended: time.Now(), left: groups}
+		s.compaction = compaction{ended: time.Now(), left: s.tok.Size().Groups}
 	}()
 	tok := s.snapshot()
 	entries := tok.All()

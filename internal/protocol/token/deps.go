@@ -235,12 +235,6 @@ func (d Deps) Check() error {
 	return nil
 }
 
-// Crowded reports whether about half of that room is used.
-func (d Deps) Crowded() bool {
-	const bytes = 11 // of a component, about
-	return d.Len() > MaxGroups/2 || len(d.list)*bytes > MaxBytes/4
-}
-
 // Encode returns the encoded form; nil if it is empty. Equal Deps have equal bytes.
 func (d Deps) Encode() store.Deps {
 	if d.Empty() {

@@ -188,7 +188,7 @@ func TestDependenciesOfManyActorsAreCrowded(t *testing.T) {
 		}
 		d, err := DepsOf(group, EncodeEntry(components))
 		must(t, err)
-		if got := d.Crowded(); got != want {
+		if got := d.Size().Exceeds(Large); got != want {
 			t.Errorf("with %d actors, crowded is %v", actors, got)
 		}
 	}

@@ -107,9 +107,9 @@ func TestFoldedTokenAsksForAsMuch(t *testing.T) {
 		}
 		left, _ := DecodeEntry(tok.For(group, store.LevelDefault))
 		for _, c := range left {
-			var m mark
+			var m progress
 			if i, known := tok.search(group, c.ID); known {
-				m = tok.marks[i]
+				m = tok.seen[i]
 			}
 			had, _ := DecodeEntry(sent)
 			for _, s := range had {

@@ -9,42 +9,35 @@ import (
 // This file has the operations of a token that span groups: passing on and learning dependencies,
 // shortening, and giving up writes that cannot be reached.
 
-// givenUpBit is set in the shard of a group that does not exist. Its marks record what the session has
+// givenUpBit is set in the shard of a group that does not exist. Its components record what the session has
 // given up of the group without the bit: read is the number that was given up, and write the number that
 // was kept. Nodes treat it as a deleted group.
 const givenUpBit = 1 << 31
 
-func (m mark) isGivenUp() bool { return m.group.Shard&givenUpBit != 0 }
+func (m progress) isGivenUp() bool { return m.group.Shard&givenUpBit != 0 }
 
-func (m mark) dependency() dependency {
+func (m progress) dependency() dependency {
 	return dependency{m.group, Component{m.id, max(m.read, m.write)}}
 }
 
 // Clone returns a copy that can be changed independently.
 func (t *Token) Clone() Token {
 	u := *t
-	u.marks = slices.Clone(t.marks)
+	u.seen = slices.Clone(t.seen)
 	return u
-}
-
-// Size returns the number of groups, and about how many bytes Encode returns.
-func (t *Token) Size() (groups, bytes int) {
-	const headerBytes, groupBytes, markBytes = 24, 3, 14
-	groups = t.groupCount()
-	return groups, headerBytes + groups*groupBytes + len(t.marks)*markBytes
 }
 
 // Only returns the part of the token that a read of one group needs: the entries of the group and of the catalog.
 // The result must not be changed.
 func (t *Token) Only(group store.GroupID) *Token {
-	other := func(m mark) bool { return m.group != group && m.group != store.CatalogGroup }
-	if !slices.ContainsFunc(t.marks, other) {
+	other := func(m progress) bool { return m.group != group && m.group != store.CatalogGroup }
+	if !slices.ContainsFunc(t.seen, other) {
 		return t
 	}
 	part := &Token{Cluster: t.Cluster, Epoch: t.Epoch}
-	for _, m := range t.marks {
+	for _, m := range t.seen {
 		if !other(m) {
-			part.marks = append(part.marks, m)
+			part.seen = append(part.seen, m)
 		}
 	}
 	return part
@@ -52,8 +45,8 @@ func (t *Token) Only(group store.GroupID) *Token {
 
 // All returns everything that the token names.
 func (t *Token) All() Deps {
-	d := Deps{make([]dependency, 0, len(t.marks))}
-	for _, m := range t.marks {
+	d := Deps{make([]dependency, 0, len(t.seen))}
+	for _, m := range t.seen {
 		d.add(m.dependency())
 	}
 	return d
@@ -62,12 +55,12 @@ func (t *Token) All() Deps {
 // Others returns the session's entries of all groups except one.
 func (t *Token) Others(group store.GroupID) Deps {
 	var d Deps
-	for i, m := range t.marks {
+	for i, m := range t.seen {
 		if m.group == group || m.isGivenUp() {
 			continue
 		}
 		if d.list == nil {
-			d.list = make([]dependency, 0, len(t.marks)-i)
+			d.list = make([]dependency, 0, len(t.seen)-i)
 		}
 		d.add(m.dependency())
 	}
@@ -78,7 +71,7 @@ func (t *Token) Others(group store.GroupID) Deps {
 func (t *Token) Learn(group store.GroupID, d Deps) {
 	for _, c := range d.list {
 		if c.group != group && !t.hasPassed(c) {
-			t.raise(mark{group: c.group, id: c.ID, read: c.N})
+			t.raise(progress{group: c.group, id: c.ID, read: c.N})
 		}
 	}
 }
@@ -88,7 +81,7 @@ func (t *Token) Learn(group store.GroupID, d Deps) {
 func (t *Token) LearnUnread(group store.GroupID, d Deps) {
 	for _, c := range d.list {
 		if c.group != group && c.group.Keyspace == group.Keyspace && !t.hasPassed(c) {
-			t.raise(mark{group: c.group, id: c.ID, write: c.N})
+			t.raise(progress{group: c.group, id: c.ID, write: c.N})
 		}
 	}
 	t.Learn(group, d)
@@ -98,22 +91,22 @@ func (t *Token) LearnUnread(group store.GroupID, d Deps) {
 func (t *Token) hasPassed(c dependency) bool {
 	i, known := t.search(c.group, c.ID)
 	if known {
-		if t.marks[i].dependency().N >= c.N {
+		if t.seen[i].dependency().N >= c.N {
 			return true
 		}
 		i++
 	}
-	if i < len(t.marks) && t.marks[i].dependency().supersedes(c) {
+	if i < len(t.seen) && t.seen[i].dependency().supersedes(c) {
 		return true
 	}
 	c.group.Shard |= givenUpBit
 	i, known = t.search(c.group, c.ID)
-	return known && t.marks[i].read >= c.N
+	return known && t.seen[i].read >= c.N
 }
 
 // Drop removes the components that d covers.
 func (t *Token) Drop(d Deps) {
-	t.marks = slices.DeleteFunc(t.marks, func(m mark) bool { return d.covers(m.dependency()) })
+	t.seen = slices.DeleteFunc(t.seen, func(m progress) bool { return d.covers(m.dependency()) })
 	t.encoded = encoding{}
 }
 
@@ -124,19 +117,19 @@ func (t *Token) GiveUp(group store.GroupID, checked Deps, held store.Entry) erro
 	if err != nil {
 		return err
 	}
-	for _, m := range slices.Clone(t.marks) {
+	for _, m := range slices.Clone(t.seen) {
 		c := m.dependency()
 		if m.group != group || !checked.covers(c) || kept.number(c) >= c.N {
 			continue
 		}
 		t.lower(c, kept.number(c))
-		t.raise(mark{group: store.GroupID{Keyspace: group.Keyspace, Shard: group.Shard | givenUpBit}, id: c.ID, read: c.N, write: kept.number(c)})
+		t.raise(progress{group: store.GroupID{Keyspace: group.Keyspace, Shard: group.Shard | givenUpBit}, id: c.ID, read: c.N, write: kept.number(c)})
 		if kept.number(c) > 0 {
 			continue
 		}
 		for _, closed := range kept.list { // held may cover the actor, or a part of it, by its closure
 			if closed.ID >= ClosedSum {
-				t.raise(mark{group: group, id: closed.ID, read: closed.N * min(m.read, 1), write: closed.N * min(m.write, 1)})
+				t.raise(progress{group: group, id: closed.ID, read: closed.N * min(m.read, 1), write: closed.N * min(m.write, 1)})
 			}
 		}
 	}
@@ -154,23 +147,23 @@ func (d Deps) number(c dependency) uint64 {
 // lower lowers a component to n, unless it is beyond c.
 func (t *Token) lower(c dependency, n uint64) {
 	i, known := t.search(c.group, c.ID)
-	if !known || t.marks[i].dependency().N > c.N {
+	if !known || t.seen[i].dependency().N > c.N {
 		return
 	}
-	t.marks[i].read, t.marks[i].write = min(t.marks[i].read, n), min(t.marks[i].write, n)
+	t.seen[i].read, t.seen[i].write = min(t.seen[i].read, n), min(t.seen[i].write, n)
 	if n == 0 {
-		t.marks = slices.Delete(t.marks, i, i+1)
+		t.seen = slices.Delete(t.seen, i, i+1)
 	}
 	t.encoded = encoding{}
 }
 
 // giveUpLike gives up what a copy of the session has given up since it was made.
 func (t *Token) giveUpLike(u Token) {
-	for _, m := range u.marks {
+	for _, m := range u.seen {
 		if !m.isGivenUp() {
 			continue
 		}
-		if i, known := t.search(m.group, m.id); known && t.marks[i].read >= m.read {
+		if i, known := t.search(m.group, m.id); known && t.seen[i].read >= m.read {
 			continue
 		}
 		m.group.Shard &^= givenUpBit

@@ -26,7 +26,7 @@ func (d Deps) Mark() Deps {
 
 // Mark returns the entry of the catalog's group, whether it was read or written.
 func (t *Token) Mark() (d Deps) {
-	for _, m := range t.marks {
+	for _, m := range t.seen {
 		if compareGroups(m.group, store.CatalogGroup) > 0 {
 			break
 		}
@@ -78,13 +78,6 @@ func (d Deps) WithoutRestored(e Deps) Deps {
 		return d
 	}
 	return Deps{slices.DeleteFunc(slices.Clone(d.list), restored)}
-}
-
-// Exceeds reports whether d has more groups than that besides its mark, or about more bytes.
-func (d Deps) Exceeds(groups, bytes int) bool {
-	const groupBytes, componentBytes = 4, 11
-	n := d.Len()
-	return n-d.Mark().Len() > groups || n*groupBytes+len(d.list)*componentBytes > bytes
 }
 
 // IsCrowded reports whether err is an error of Deps.Check.

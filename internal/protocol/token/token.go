@@ -46,8 +46,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type Token struct {
 	Cluster string // 32 hex digits
 	Epoch   uint64
-	marks   []mark   // ordered by group and ID
-	encoded encoding // of the marks as they are, if it has any bytes
+	seen    []progress // ordered by group and ID
+	encoded encoding   // of the token as it is, if it has any bytes
 }
 
 // encoding caches the last result of Encode.
@@ -57,9 +57,9 @@ type encoding struct {
 	bytes   []byte
 }
 
-// mark holds the numbers up to which one component of a group was read and written. At least one of them
+// progress holds the numbers up to which one component of a group was read and written. At least one of them
 // is above zero.
-type mark struct {
+type progress struct {
 	group       store.GroupID
 	id          uint64
 	read, write uint64
@@ -67,7 +67,7 @@ type mark struct {
 
 // search returns the position that a component has or would have.
 func (t *Token) search(group store.GroupID, id uint64) (int, bool) {
-	return slices.BinarySearchFunc(t.marks, mark{group: group, id: id}, func(a, b mark) int {
+	return slices.BinarySearchFunc(t.seen, progress{group: group, id: id}, func(a, b progress) int {
 		if a.group != b.group {
 			return compareGroups(a.group, b.group)
 		}
@@ -76,28 +76,28 @@ func (t *Token) search(group store.GroupID, id uint64) (int, bool) {
 }
 
 // raise raises the numbers of a component to at least those of m.
-func (t *Token) raise(m mark) {
+func (t *Token) raise(m progress) {
 	i, known := t.search(m.group, m.id)
 	switch {
-	case known && (m.read > t.marks[i].read || m.write > t.marks[i].write):
-		t.marks[i].read, t.marks[i].write = max(m.read, t.marks[i].read), max(m.write, t.marks[i].write)
+	case known && (m.read > t.seen[i].read || m.write > t.seen[i].write):
+		t.seen[i].read, t.seen[i].write = max(m.read, t.seen[i].read), max(m.write, t.seen[i].write)
 	case !known && (m.read > 0 || m.write > 0):
-		t.marks = slices.Insert(t.marks, i, m)
+		t.seen = slices.Insert(t.seen, i, m)
 	default:
 		return
 	}
 	t.encoded = encoding{}
 }
 
-// groups yields the marks of each group, in order.
-func (t *Token) groups() iter.Seq2[store.GroupID, []mark] {
-	return func(yield func(store.GroupID, []mark) bool) {
-		for first, end := 0, 0; first < len(t.marks); first = end {
-			group := t.marks[first].group
-			for end < len(t.marks) && t.marks[end].group == group {
+// groups yields the components of each group, in order.
+func (t *Token) groups() iter.Seq2[store.GroupID, []progress] {
+	return func(yield func(store.GroupID, []progress) bool) {
+		for first, end := 0, 0; first < len(t.seen); first = end {
+			group := t.seen[first].group
+			for end < len(t.seen) && t.seen[end].group == group {
 				end++
 			}
-			if !yield(group, t.marks[first:end]) {
+			if !yield(group, t.seen[first:end]) {
 				return
 			}
 		}
@@ -115,7 +115,7 @@ func (t *Token) groupCount() (n int) {
 func (t *Token) Read(group store.GroupID, entry store.Entry) error {
 	components, err := DecodeEntry(entry)
 	for _, c := range components {
-		t.raise(mark{group: group, id: c.ID, read: c.N})
+		t.raise(progress{group: group, id: c.ID, read: c.N})
 	}
 	return err
 }
@@ -124,7 +124,7 @@ func (t *Token) Read(group store.GroupID, entry store.Entry) error {
 func (t *Token) Wrote(group store.GroupID, entry store.Entry) error {
 	components, err := DecodeEntry(entry)
 	for _, c := range components {
-		t.raise(mark{group: group, id: c.ID, write: c.N})
+		t.raise(progress{group: group, id: c.ID, write: c.N})
 	}
 	return err
 }
@@ -150,17 +150,17 @@ func (t *Token) Fold(group store.GroupID, sent, came store.Entry) error {
 	t.encoded = encoding{}
 	for _, c := range had {
 		i, known := t.search(group, c.ID)
-		if !known || named[c.ID] > 0 || c.ID >= ClosedSum || max(t.marks[i].read, t.marks[i].write) > c.N {
+		if !known || named[c.ID] > 0 || c.ID >= ClosedSum || max(t.seen[i].read, t.seen[i].write) > c.N {
 			continue
 		}
-		m := t.marks[i]
-		t.marks = slices.Delete(t.marks, i, i+1)
+		m := t.seen[i]
+		t.seen = slices.Delete(t.seen, i, i+1)
 		for _, id := range []uint64{ClosedID, ClosedSum} {
 			if m.read > 0 {
-				t.raise(mark{group: group, id: id, read: named[id]})
+				t.raise(progress{group: group, id: id, read: named[id]})
 			}
 			if m.write > 0 {
-				t.raise(mark{group: group, id: id, write: named[id]})
+				t.raise(progress{group: group, id: id, write: named[id]})
 			}
 		}
 	}
@@ -176,7 +176,7 @@ func (t *Token) Merge(u Token) error {
 		return err
 	}
 	t.giveUpLike(u)
-	for _, m := range u.marks {
+	for _, m := range u.seen {
 		t.raise(m)
 	}
 	return nil
@@ -189,7 +189,7 @@ func (t *Token) For(group store.GroupID, level store.Level) store.Entry {
 		return nil
 	}
 	components := make([]Component, 0, fewComponents)
-	for _, m := range t.marks {
+	for _, m := range t.seen {
 		if m.group != group {
 			continue
 		}
@@ -243,7 +243,7 @@ func (t *Token) Encode() ([]byte, error) {
 }
 
 func (t *Token) append() ([]byte, error) {
-	if t.Cluster == "" && len(t.marks) == 0 {
+	if t.Cluster == "" && len(t.seen) == 0 {
 		return nil, nil
 	}
 	b, err := header(tokenForm, t.Cluster, t.Epoch)
@@ -251,10 +251,10 @@ func (t *Token) append() ([]byte, error) {
 		return nil, err
 	}
 	b = binary.AppendUvarint(b, uint64(t.groupCount()))
-	for group, marks := range t.groups() {
+	for group, list := range t.groups() {
 		b = appendGroup(b, group)
-		b = binary.AppendUvarint(b, uint64(len(marks)))
-		for _, m := range marks {
+		b = binary.AppendUvarint(b, uint64(len(list)))
+		for _, m := range list {
 			b = binary.BigEndian.AppendUint64(b, m.id)
 			b = binary.AppendUvarint(b, m.read)
 			b = binary.AppendUvarint(b, m.write)
@@ -292,13 +292,13 @@ func (r *reader) components(t *Token, group store.GroupID) {
 	r.check(n > 0, "a group is empty")
 	var last uint64
 	for i := range n {
-		m := mark{group: group, id: r.uint64(), read: r.uvarint(), write: r.uvarint()}
+		m := progress{group: group, id: r.uint64(), read: r.uvarint(), write: r.uvarint()}
 		r.check(i == 0 || last < m.id, "the components are not in order")
 		r.check(m.read > 0 || m.write > 0, "a component is zero")
 		if r.err != nil {
 			return
 		}
-		t.marks, last = append(t.marks, m), m.id
+		t.seen, last = append(t.seen, m), m.id
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
-	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/admin"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/gossipkeys"
@@ -50,7 +49,6 @@ type parts struct {
 // that needs the server. The fields are set before the server serves.
 type handlers struct {
 	rpc.Admin
-	rpc.Sessions
 }
 
 // assemble creates the parts of the node without running them. The catalog's replica comes last,
@@ -123,8 +121,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	}
 	p.placement, p.balancer = placement.New(placing), placement.NewBalancer(placing)
 	p.sessions = sessions.New(sessions.Config{
-		Node: self, Cluster: cluster, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology,
-		Members: p.members, Pool: p.pool, Client: p.own, Logger: log,
+		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Members: p.members, Pool: p.pool, Logger: log,
 	})
 	administration := admin.New(admin.Config{
 		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults,
@@ -132,7 +129,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 		GossipKeys: p.gossipKeys, Book: n.book, Peers: others, Endpoint: n.endpoint, Faults: &n.faults,
 		OpenPage: n.frontends.OpenPage, Counters: &n.metrics.admin, Logger: log,
 	})
-	n.handlers = handlers{Sessions: p.sessions, Admin: administration}
+	n.handlers = handlers{Admin: administration}
 	kvpb.RegisterBackupServer(p.server, administration.Backup())
 	kvpb.RegisterScriptsServer(p.server, n.frontends.Scripts())
 	kvpb.RegisterFrontServer(p.server, gateway.New(p.own, n.tracing.Begin))
@@ -148,7 +145,7 @@ func (n *Node) refresh() {
 // services returns the configuration of the RPC servers.
 func (n *Node) services() rpc.Config {
 	return rpc.Config{
-		Node: n, Admin: &n.handlers, Sessions: &n.handlers, Traffic: &n.traffic, Limits: n.cfg.Limits, Memory: n.buffers, Access: n.rights(), Expelled: n.expelled,
+		Node: n, Admin: &n.handlers, Traffic: &n.traffic, Limits: n.cfg.Limits, Memory: n.buffers, Access: n.rights(), Expelled: n.expelled,
 		AcceptPlain: n.cfg.Network.AcceptPlain != "", Audit: n.audit,
 		Served: func(s rpc.Served) {
 			n.metrics.requests.Served(s.Keyspace, s.Op, s.Level, s.Err, string(s.Limit), s.Took)
@@ -182,10 +179,8 @@ func (n *Node) Replica(id store.GroupID) (store.Replica, bool) { return n.replic
 // Peer returns the same replica for requests of its peers.
 func (n *Node) Peer(id store.GroupID) (rpc.PeerReplica, bool) { return n.replicas.Find(id) }
 
-// Prove returns the dependencies that a write to the group has to carry: see [sessions.Service.Prove].
-func (n *Node) Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error) {
-	return n.sessions.Prove(ctx, group, seen)
-}
+// Sessions returns the node's part of causal sessions.
+func (n *Node) Sessions() rpc.Sessions { return n.sessions }
 
 // majority is a catalog.Store that uses the node's own client.
 type majority struct {

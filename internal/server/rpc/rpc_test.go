@@ -55,10 +55,7 @@ func newFake() *fake {
 func (f *fake) Topology() shard.Topology                    { return f.topology }
 func (f *fake) Replica(store.GroupID) (store.Replica, bool) { return replica{f}, !f.absent }
 func (f *fake) Peer(store.GroupID) (PeerReplica, bool)      { return f, !f.absent }
-func (f *fake) Prove(_ context.Context, group store.GroupID, seen token.Deps) (token.Deps, error) {
-	f.proved = seen
-	return f.open, f.unproved
-}
+func (f *fake) Sessions() Sessions                          { return fakeSessions{f: f} }
 func (f *fake) Settled(context.Context, store.Entry, time.Duration) (store.Entry, error) {
 	return f.settled, nil
 }
@@ -502,3 +499,20 @@ type contextOnly struct {
 }
 
 func (s contextOnly) Context() context.Context { return s.ctx }
+
+// fakeSessions has no floor, and proves what its node says.
+type fakeSessions struct {
+	Sessions
+	f *fake
+}
+
+func (s fakeSessions) Prove(_ context.Context, _ store.GroupID, seen token.Deps) (token.Deps, error) {
+	s.f.proved = seen
+	return s.f.open, s.f.unproved
+}
+
+func (fakeSessions) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _ int) (token.Deps, error) {
+	return proved, nil
+}
+
+func (fakeSessions) Shorten(deps store.Deps, _ bool) store.Deps { return deps }

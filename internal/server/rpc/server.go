@@ -28,7 +28,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/budget"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
-	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/store"
 )
@@ -46,11 +45,8 @@ type Node interface {
 	Replica(group store.GroupID) (store.Replica, bool)
 	// Peer returns the same replica, for requests of other replicas.
 	Peer(group store.GroupID) (PeerReplica, bool)
-	// Prove returns which of the writes that a session has seen in other groups this group must
-	// note, before the session writes to it: those that not all members hold yet. It leaves out
-	// those that no member will ever hold, and waits for those that may still arrive. If they do
-	// not, it returns SessionUnreachable.
-	Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error)
+	// Sessions returns the node's part of causal sessions.
+	Sessions() Sessions
 }
 
 // PeerReplica serves the other replicas of its group.
@@ -126,8 +122,6 @@ type Config struct {
 	Tap   tap.Port
 	Node  Node
 	Admin Admin
-	// Sessions, if set, serves sessions with many groups. Without it marks are ignored.
-	Sessions Sessions
 	// Panicked, if set, is called after a handler has panicked. Its caller gets Unknown, without
 	// the stack.
 	Panicked func(ctx context.Context, value any, stack []byte)

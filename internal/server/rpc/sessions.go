@@ -14,8 +14,13 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Sessions keeps sessions and the dependencies of groups small, with the catalog's floor (ADR 0013).
+// Sessions proves the dependencies of sessions, and keeps them small with the catalog's floor (ADR 0013).
 type Sessions interface {
+	// Prove returns which of the writes that a session has seen in other groups this group must
+	// note, before the session writes to it: those that not all members hold yet. It leaves out
+	// those that a restore or a deletion has undone, and waits for those that may still arrive. If
+	// they do not, it returns SessionUnreachable or WritesLost.
+	Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error)
 	// Floor returns the entry of a group that a mark stands for. It waits until the node's catalog has reached
 	// the mark, and returns SessionUnreachable if ctx ends first.
 	Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error)
@@ -35,7 +40,7 @@ type Sessions interface {
 func (s *kv) CompactSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CompactSessionResponse, error) {
 	response := new(kvpb.CompactSessionResponse)
 	response.Error = s.serveSession(ctx, "compact-session", r, func(ctx context.Context, seen token.Deps) {
-		drop, mark := s.cfg.Sessions.Compact(ctx, seen)
+		drop, mark := s.node.Sessions().Compact(ctx, seen)
 		response.Drop, response.Add = drop.Encode(), mark.Encode()
 	})
 	return response, nil
@@ -44,7 +49,7 @@ func (s *kv) CompactSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.
 func (s *kv) CheckSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CheckSessionResponse, error) {
 	response := new(kvpb.CheckSessionResponse)
 	response.Error = s.serveSession(ctx, "check-session", r, func(ctx context.Context, seen token.Deps) {
-		response.Missing = s.cfg.Sessions.Missing(ctx, seen)
+		response.Missing = s.node.Sessions().Missing(ctx, seen)
 	})
 	return response, nil
 }
@@ -87,9 +92,6 @@ func (s *kv) admitSession(ctx context.Context, at *place, user string, busy int6
 	if err := s.cfg.authorize(ctx, user, 0, auth.Target{}); err != nil {
 		return err
 	}
-	if s.cfg.Sessions == nil {
-		return &store.Error{Code: store.Unsupported, Msg: "this node neither shortens nor checks sessions"}
-	}
 	return at.session.Check(at.topology.Cluster, at.topology.Epoch)
 }
 
@@ -113,11 +115,11 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 		}
 	}
 	mark := at.session.Mark()
-	if mark.Empty() || s.cfg.Sessions == nil {
+	if mark.Empty() {
 		return nil
 	}
 	return at.wait.do(ctx, func(ctx context.Context) error {
-		floor, err := s.cfg.Sessions.Floor(ctx, mark, at.group)
+		floor, err := s.node.Sessions().Floor(ctx, mark, at.group)
 		if err != nil || len(floor) == 0 || replica.Holds(floor) {
 			return err
 		}
@@ -133,7 +135,7 @@ func (s *kv) prove(ctx context.Context, at *place) (deps token.Deps, err error) 
 		return seen, nil
 	}
 	err = at.wait.do(ctx, func(ctx context.Context) error {
-		deps, err = s.node.Prove(ctx, at.group, seen)
+		deps, err = s.node.Sessions().Prove(ctx, at.group, seen)
 		return err
 	})
 	return deps, err
@@ -142,13 +144,13 @@ func (s *kv) prove(ctx context.Context, at *place) (deps token.Deps, err error) 
 // writeWithDeps writes c with proved dependencies. If the replica has no room for them, it has applied
 // nothing, and the write is repeated with fewer.
 func (s *kv) writeWithDeps(ctx context.Context, at *place, c store.Command, deps token.Deps) (store.Result, error) {
-	if deps.Empty() || s.cfg.Sessions == nil {
-		c.Deps = deps.Encode()
+	if deps.Empty() {
+		c.Deps = nil
 		return at.replica.Write(ctx, c)
 	}
 	for refusals := 0; ; refusals++ {
 		var err error
-		if deps, err = s.cfg.Sessions.Fit(ctx, at.group, deps, refusals); err != nil {
+		if deps, err = s.node.Sessions().Fit(ctx, at.group, deps, refusals); err != nil {
 			return store.Result{}, err
 		}
 		c.Deps = deps.Encode()
@@ -162,10 +164,10 @@ func (s *kv) writeWithDeps(ctx context.Context, at *place, c store.Command, deps
 
 // shorten returns the dependencies of an answer to the session.
 func (s *kv) shorten(at *place, deps store.Deps) store.Deps {
-	if len(deps) == 0 || s.cfg.Sessions == nil {
+	if len(deps) == 0 {
 		return deps
 	}
-	return s.cfg.Sessions.Shorten(deps, !at.session.Mark().Empty())
+	return s.node.Sessions().Shorten(deps, !at.session.Mark().Empty())
 }
 
 // sessionWait limits how long a request waits in all for what its token names.

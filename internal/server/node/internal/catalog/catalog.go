@@ -3,7 +3,8 @@
 //
 // A node reads the catalog from its own replica and follows its changes. A node that is cut off
 // continues with its last copy. Changes go to the catalog's majority through a [Store]. So a
-// failure of the catalog stops changes of the cluster, and never reads and writes of data.
+// failure of the catalog stops changes of the cluster. Reads and writes of data go on, except
+// those of sessions that need the [Floor].
 package catalog
 
 import (

@@ -18,9 +18,6 @@ import (
 // This file moves dependencies into the catalog's floor, and resolves the marks that stand for them.
 
 const (
-	// A group that would note more than this spills. The rest of its room is for concurrent writes, and
-	// for times without the catalog's majority.
-	spillGroups, spillBytes = 24, token.MaxBytes * 3 / 8
 	// spillWait is how long a request waits for the catalog if it can do without.
 	spillWait = 250 * time.Millisecond
 	// spillPause is how long such requests do without after a write to the floor has failed.
@@ -77,7 +74,7 @@ func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
 		return deps
 	}
 	d, err := token.DecodeDeps(deps)
-	if err != nil || !marked && d.Mark().Empty() && !d.Exceeds(spillGroups, spillBytes) {
+	if err != nil || !marked && d.Mark().Empty() && !d.Size().Exceeds(token.Large) {
 		return deps
 	}
 	return withMark(d, floor).Encode()
@@ -92,11 +89,12 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 	r, ok := s.cfg.Replicas.Find(group)
 	if refusals == 0 {
 		if ok && group != store.CatalogGroup && crowds(r.Deps(), proved) {
+			s.settleSoon()
 			proved, _ = s.makeRoom(ctx, r, proved, false) // the group may have room without that
 		}
 		return proved, nil
 	}
-	s.deps.hurry()
+	s.settleSoon()
 	var err error
 	if ok && sleep.For(ctx, time.Millisecond<<refusals/2) == nil {
 		if proved, err = s.makeRoom(ctx, r, proved, true); refusals < maxRefusals && ctx.Err() == nil {
@@ -116,7 +114,7 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 
 // crowds reports whether a write adds something to the noted dependencies that leaves little room.
 func crowds(noted, proved token.Deps) bool {
-	return noted.Join(proved).Exceeds(spillGroups, spillBytes) && !proved.Without(store.CatalogGroup).Beyond(noted).Empty()
+	return noted.Join(proved).Size().Exceeds(token.Large) && !proved.Without(store.CatalogGroup).Beyond(noted).Empty()
 }
 
 // makeRoom replaces the dependencies of a replica and of a write by a mark, as far as it can, and returns
@@ -130,7 +128,7 @@ func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token
 	if !rest.Within(floor.Deps).Empty() {
 		rest, mark = rest.Beyond(floor.Deps), floor.Mark()
 	}
-	if must || rest.Exceeds(spillGroups, spillBytes) {
+	if must || rest.Size().Exceeds(token.Large) {
 		wait := spillWait
 		if must {
 			wait = floorWait
@@ -194,7 +192,7 @@ func (s *Service) replicated(ctx context.Context, d token.Deps) (safe, deleted t
 		s.ask(ctx, v, s.slowNodes(), isSafe)
 		safe, deleted = safe.Join(v.where(isSafe)), deleted.Join(v.deleted)
 		d = v.where(func(f *finding) bool { return f.isHeld() && !isSafe(f) })
-		if !d.Exceeds(fewGroups, fewBytes) || time.Since(began) >= replicationWait || sleep.For(ctx, pause) != nil {
+		if !d.Size().Exceeds(token.Small) || time.Since(began) >= replicationWait || sleep.For(ctx, pause) != nil {
 			return safe, deleted
 		}
 	}

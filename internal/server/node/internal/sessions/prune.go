@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -17,13 +19,21 @@ import (
 const (
 	// settlePeriod is the interval at which a node looks for dependencies to drop.
 	settlePeriod = 5 * time.Second
-	// settleSoon is that interval while a group has noted many. It is so much longer for every
+	// crowdedPeriod is that interval while a group has noted many. It is so much longer for every
 	// settleAtOnce groups that were asked last time.
-	settleSoon = 250 * time.Millisecond
-	settleWait = 2 * time.Second // for the members of one group
+	crowdedPeriod = 250 * time.Millisecond
+	settleWait    = 2 * time.Second // for the members of one group
 	// settleAtOnce is how many groups are asked at the same time.
 	settleAtOnce = 32
 )
+
+// settleSoon shortens the next interval of dropSettled.
+func (s *Service) settleSoon() {
+	select {
+	case s.crowded <- struct{}{}:
+	default:
+	}
+}
 
 // dropSettled drops dependencies that nobody needs to wait for, until ctx ends: from the groups of this
 // node and, on the catalog's leader, from the floor.
@@ -36,8 +46,8 @@ func (s *Service) dropSettled(ctx context.Context) error {
 		select {
 		case <-tick.C:
 			s.deps.discardProofs()
-		case <-s.deps.crowded:
-			if sleep.For(ctx, min(settleSoon*time.Duration(1+was.Len()/settleAtOnce), settlePeriod)) != nil {
+		case <-s.crowded:
+			if sleep.For(ctx, min(crowdedPeriod*time.Duration(1+was.Len()/settleAtOnce), settlePeriod)) != nil {
 				return nil
 			}
 		case <-ctx.Done():
@@ -67,18 +77,17 @@ func (s *Service) dropSettled(ctx context.Context) error {
 
 // inParallel calls do for each group, settleAtOnce at a time, and starts no more calls once ctx has ended.
 func inParallel(ctx context.Context, groups []store.GroupID, do func(store.GroupID)) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	slots := make(chan struct{}, settleAtOnce)
+	var running errgroup.Group
+	running.SetLimit(settleAtOnce)
 	for _, group := range groups {
-		if slots <- struct{}{}; ctx.Err() != nil {
-			return
-		}
-		running.Go(func() {
-			defer func() { <-slots }()
-			do(group)
+		running.Go(func() error {
+			if ctx.Err() == nil {
+				do(group)
+			}
+			return nil
 		})
 	}
+	_ = running.Wait() // no call returns an error
 }
 
 // findSettled returns the dependencies that nobody needs to wait for, among those noted just now

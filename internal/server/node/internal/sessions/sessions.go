@@ -17,7 +17,6 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -30,8 +29,6 @@ import (
 )
 
 const (
-	// A session with no more than this needs no mark.
-	fewGroups, fewBytes = 8, token.MaxBytes / 4
 	// compactSettleWait is how long a compaction waits for groups to tell what is settled.
 	compactSettleWait = 50 * time.Millisecond
 	// compactSettleRate is how many groups compactions may ask that in a second, and at once. A cp group
@@ -43,14 +40,13 @@ const (
 
 // Config configures a Service.
 type Config struct {
-	Node, Cluster string
-	Catalog       *catalog.Catalog
-	Replicas      *replicas.Host
-	Topology      *topology.View
-	Members       *membership.Members
-	Pool          *rpc.Pool
-	Client        *client.Client // the node's own
-	Logger        *slog.Logger
+	Node     string
+	Catalog  *catalog.Catalog
+	Replicas *replicas.Host
+	Topology *topology.View
+	Members  *membership.Members
+	Pool     *rpc.Pool
+	Logger   *slog.Logger
 }
 
 // Service proves, stores and drops the dependencies of sessions on one node. It is safe for concurrent
@@ -63,6 +59,7 @@ type Service struct {
 	spills        batcher       // of writes to the floor
 	announcements batcher       // of these writes to the catalog's followers
 	settleAsked   *rate.Limiter // by compactions
+	crowded       chan struct{} // tells dropSettled that a group has little room
 	// settling is the revision of the floor that dropSettled has looked at last. Later records are not
 	// merged into earlier ones, so that old marks end even while new records arrive.
 	settling atomic.Uint64
@@ -77,7 +74,10 @@ var _ rpc.Sessions = (*Service)(nil)
 
 // New returns a service. It asks other nodes only while Run is running.
 func New(cfg Config) *Service {
-	s := &Service{cfg: cfg, deps: newTracker(), peers: make(map[string]*peerState), settleAsked: rate.NewLimiter(compactSettleRate, compactSettleRate)}
+	s := &Service{
+		cfg: cfg, deps: &tracker{known: make(map[uint64]bool)}, peers: make(map[string]*peerState),
+		settleAsked: rate.NewLimiter(compactSettleRate, compactSettleRate), crowded: make(chan struct{}, 1),
+	}
 	s.spills.jobs, s.spills.do = &s.jobs, s.writeFloor
 	s.announcements.jobs, s.announcements.do = &s.jobs, s.announce
 	return s
@@ -100,15 +100,17 @@ func (s *Service) Compact(ctx context.Context, seen token.Deps) (drop, mark toke
 	held := v.where((*finding).isHeld)
 	_, settled := s.deps.progress()
 	rest := held.Beyond(settled)
-	if drop = v.deleted; !s.cfg.Catalog.Floor().Needs(seen) {
+	drop = v.deleted
+	if !s.cfg.Catalog.Floor().Needs(seen) {
 		drop = drop.Join(seen.Mark())
-		if rest.Exceeds(fewGroups, fewBytes) && len(slow) == 0 && s.settleAsked.AllowN(time.Now(), rest.Len()) {
+		if rest.Size().Exceeds(token.Small) && len(slow) == 0 && s.settleAsked.AllowN(time.Now(), rest.Len()) {
 			limited, cancel := context.WithTimeout(ctx, compactSettleWait)
 			rest = rest.Beyond(s.findSettled(limited, rest, rest, 0))
 			cancel()
 		}
 	}
-	if drop = drop.Join(held.Beyond(rest)); !rest.Exceeds(fewGroups, fewBytes) {
+	drop = drop.Join(held.Beyond(rest))
+	if !rest.Size().Exceeds(token.Small) {
 		return drop, mark
 	}
 	spilled, mark, _ := s.spill(ctx, rest, spillWait) // the session keeps what could not be spilled
@@ -131,7 +133,8 @@ func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb
 	}
 	v := s.locate(ctx, seen, locateWait)
 	s.ask(ctx, v, nil, (*finding).isHeld)
-	if asked.Wait(); ofFloor != nil {
+	asked.Wait()
+	if ofFloor != nil {
 		missing, seen = append(missing, ofFloor), seen.Without(store.CatalogGroup)
 	}
 	for group := range seen.All() {

@@ -15,7 +15,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// This file asks the members of many groups what they hold, with one call to each node.
+// A survey is the one way in which this package finds out who holds a write. locate looks up the members
+// of the groups, and ask makes one call to each of their nodes. All answers are also noted as proofs.
 
 const (
 	// holdingsWait is how long a node has to answer.
@@ -23,12 +24,14 @@ const (
 	// locateWait is how long a request waits for the catalog's majority to confirm that unknown
 	// keyspaces do not exist.
 	locateWait = 250 * time.Millisecond
+	// noKey sorts before every key.
+	noKey = "\x00"
 )
 
 // peerState is the state of this node's questions to another node.
 type peerState struct {
-	progress batcher     // of the questions for proofs
-	silent   atomic.Bool // it has not answered the last question in time
+	shared batcher     // of the questions of shared surveys; its result is all that is proved
+	silent atomic.Bool // it has not answered the last question in time
 }
 
 func (s *Service) peer(node string) *peerState {
@@ -37,16 +40,21 @@ func (s *Service) peer(node string) *peerState {
 	p := s.peers[node]
 	if p == nil {
 		p = new(peerState)
-		p.progress.jobs = &s.jobs
-		p.progress.do = func(ctx context.Context, d token.Deps) (token.Deps, error) {
-			return token.Deps{}, s.learnProgress(ctx, node, d)
+		p.shared.jobs = &s.jobs
+		p.shared.do = func(ctx context.Context, d token.Deps) (proved token.Deps, err error) {
+			if proved, _ = s.deps.progress(); !d.Beyond(proved).Empty() { // an earlier answer often suffices
+				_, err = s.holdings(ctx, node, d)
+				proved, _ = s.deps.progress()
+			}
+			return proved, err
 		}
 		s.peers[node] = p
 	}
 	return p
 }
 
-// holdings compares the replicas of another node with d.
+// holdings compares the replicas of another node with d. It notes all that they hold as proved, which
+// usually includes what the next writes depend on.
 func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.Holdings, error) {
 	ctx, cancel := context.WithTimeout(ctx, holdingsWait)
 	defer cancel()
@@ -56,6 +64,13 @@ func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.
 	}
 	held, err := ask(ctx, node, d)
 	s.peer(node).silent.Store(err != nil && ctx.Err() != nil)
+	all := make([]token.Deps, 0, len(held))
+	for group, h := range held {
+		if current, err := token.DepsOf(group, h.Current); err == nil {
+			all = append(all, current)
+		}
+	}
+	s.deps.prove(token.JoinAll(all))
 	return held, err
 }
 
@@ -84,80 +99,43 @@ func (s *Service) readHoldings(ctx context.Context, node string, d token.Deps) (
 	return held, nil
 }
 
-// learnProgress notes as proved everything that a node holds of the groups in d. That usually includes
-// what the next writes depend on.
-func (s *Service) learnProgress(ctx context.Context, node string, d token.Deps) error {
-	if s.deps.nextProof(d) == nil {
-		return nil // an earlier answer has proved it
-	}
-	held, err := s.holdings(ctx, node, d)
-	all := make([]token.Deps, 0, len(held))
-	for group, h := range held {
-		if current, err := token.DepsOf(group, h.Current); err == nil {
-			all = append(all, current)
-		}
-	}
-	s.deps.prove(token.JoinAll(all))
-	return err
-}
-
-// nodeAnswer is the outcome of a question to a node.
+// nodeAnswer is the outcome of a question to a node. A node that has not answered holds nothing.
 type nodeAnswer struct {
 	node string
 	held rpc.Holdings
-	err  error
 }
 
-// questions are the questions of one request to other nodes.
-type questions struct {
-	answers chan nodeAnswer // has room for all
-	pending []string
-	failed  []string
-}
-
-// note must be called with each answer that was received.
-func (q *questions) note(a nodeAnswer) {
-	q.pending = slices.DeleteFunc(q.pending, func(node string) bool { return node == a.node })
-	if a.err != nil {
-		q.failed = append(q.failed, a.node)
-	}
-}
-
-// silent returns the nodes that have not answered so far, in order.
-func (q *questions) silent() []string {
-	for len(q.answers) > 0 {
-		q.note(<-q.answers)
-	}
-	return slices.Sorted(slices.Values(slices.Concat(q.pending, q.failed)))
-}
-
-// askProgress asks the other members of the groups in d what they hold, together with concurrent requests.
-// An answer arrives after its contents were noted as proved.
-func (s *Service) askProgress(d token.Deps) *questions {
-	q, t := new(questions), s.cfg.Catalog.Topology()
-	for group := range d.All() {
-		k, _ := t.KeyspaceByID(group.Keyspace)
-		for _, node := range k.Members(group.Shard) {
-			if node != s.cfg.Node && !slices.Contains(q.pending, node) {
-				q.pending = append(q.pending, node)
+// question asks a node about d in the background, and sends the outcome to answers, which has room for it.
+func (s *Service) question(node string, d token.Deps, shared bool, answers chan<- nodeAnswer) {
+	if shared {
+		s.peer(node).shared.add(d, func(proved token.Deps, err error) {
+			held := make(rpc.Holdings)
+			if err == nil {
+				lacks := d.Beyond(proved)
+				for group := range d.All() {
+					held[group] = token.Holding{Lacks: lacks.Of(group)}
+				}
 			}
-		}
-	}
-	q.answers = make(chan nodeAnswer, len(q.pending))
-	for _, node := range q.pending {
-		hosted := d.Select(func(group store.GroupID) bool {
-			k, _ := t.KeyspaceByID(group.Keyspace)
-			return slices.Contains(k.Members(group.Shard), node)
+			answers <- nodeAnswer{node, held}
 		})
-		s.peer(node).progress.add(hosted, func(_ token.Deps, err error) { q.answers <- nodeAnswer{node: node, err: err} })
+		return
 	}
-	return q
+	started := s.jobs.start(func(ctx context.Context) {
+		held, _ := s.holdings(ctx, node, d)
+		answers <- nodeAnswer{node, held}
+	})
+	if !started {
+		answers <- nodeAnswer{node: node}
+	}
 }
 
 // survey records how much of some entries the members of their groups hold.
 type survey struct {
 	groups  map[store.GroupID]*finding
 	deleted token.Deps // the entries of groups that do not exist
+	// shared lets concurrent surveys share their calls. Such a survey shows only whether any member holds an
+	// entry, and neither which member does nor whether the entry is lost.
+	shared bool
 }
 
 // finding is the part of a survey about one group. If the node does not know the keyspace and cannot ask
@@ -195,7 +173,7 @@ func (f *finding) note(group store.GroupID, node string, h token.Holding) {
 
 // unreachable returns the members that have not answered.
 func (f *finding) unreachable() []string {
-	return slices.DeleteFunc(slices.Clone(f.members), func(node string) bool { return slices.Contains(f.answered, node) })
+	return slices.DeleteFunc(slices.Sorted(slices.Values(f.members)), func(node string) bool { return slices.Contains(f.answered, node) })
 }
 
 // isLost reports whether no replica will ever hold the entry. A member of a cp group may have it in its
@@ -257,11 +235,8 @@ func (s *Service) ask(ctx context.Context, v *survey, skip []string, enough func
 	wanted := s.askOwnReplicas(v, enough)
 	answers, waiting := make(chan nodeAnswer, len(wanted)), 0
 	for node, parts := range wanted {
-		started := s.jobs.start(func(ctx context.Context) {
-			held, err := s.holdings(ctx, node, token.JoinAll(parts))
-			answers <- nodeAnswer{node, held, err}
-		})
-		if started && !slices.Contains(skip, node) {
+		s.question(node, token.JoinAll(parts), v.shared, answers)
+		if !slices.Contains(skip, node) {
 			waiting++
 		}
 	}
@@ -305,15 +280,18 @@ func (s *Service) askOwnReplicas(v *survey, enough func(*finding) bool) map[stri
 	return wanted
 }
 
-// slowNodes returns the nodes that are down, or have not answered the last question in time.
-func (s *Service) slowNodes() []string {
-	slow, t := s.downNodes(), s.cfg.Catalog.Topology()
+// silentNodes returns the nodes that have not answered the last question in time.
+func (s *Service) silentNodes() (silent []string) {
+	t := s.cfg.Catalog.Topology()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for node, p := range s.peers {
 		if _, member := t.ByName(node); member && p.silent.Load() {
-			slow = append(slow, node)
+			silent = append(silent, node)
 		}
 	}
-	return slow
+	return silent
 }
+
+// slowNodes returns the nodes that are down or silent.
+func (s *Service) slowNodes() []string { return append(s.downNodes(), s.silentNodes()...) }
