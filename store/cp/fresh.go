@@ -109,7 +109,10 @@ func (f *freshness) run(ctx context.Context) {
 		if f.used.Swap(false) || !known {
 			wanted = nil // the next proof follows soon anyway
 		} else {
-			pause *= quietProofs
+			// All members ask at the same time of day, and so share a round. A round for each of them would
+			// cost the catalog's leader the square of the number of nodes.
+			quiet := f.every * quietProofs
+			pause = time.Until(time.Now().Truncate(quiet).Add(quiet))
 		}
 		select {
 		case <-changed: // a new leader can be asked at once
