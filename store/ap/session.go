@@ -221,7 +221,7 @@ func (r *Replica) Settle(ctx context.Context, settled token.Deps) error {
 // shows these writes to any later reader. All members must have confirmed exactly this replica's
 // placement. A member that joins later shows nothing before it has caught up with one of them. On a
 // keyspace without fsync this part is empty, because a member may lose writes that it has
-// acknowledged.
+// acknowledged, and then show less than another one. That cannot happen to the only member of a group.
 //
 // The second is the lost part of noted. Some member held all of noted at least ago before now. If
 // the view is proved to be fresher than that, it has everything that the members held then. So the
@@ -237,9 +237,8 @@ func (r *Replica) Settled(_ context.Context, noted store.Entry, ago time.Duratio
 		return nil, r.annotate("settled", err)
 	}
 	all := causal.Vector{}
-	if r.cfg.Durability == store.Fsync {
+	if p := r.tracker.Current(); r.cfg.Durability == store.Fsync || len(p.Peers) == 0 {
 		all = here.Clone()
-		p := r.tracker.Current()
 		for _, peer := range p.Peers {
 			all.Meet(r.tracker.Acks.Latest(peer, p.Epoch, p.Epoch))
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -59,8 +60,40 @@ func TestLossIsReportedToASessionOfManyGroups(t *testing.T) {
 	})
 }
 
-// The feed has a mark that stands for writes to the cache, which its readers get.
-func TestLossInTheFloorStopsNoOtherSession(t *testing.T) {
+// All sessions share the floor, so a mark also stands for the writes of others.
+func TestLossInTheFloorStopsNoOtherHolderOfAMark(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memory(t, 3)
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Durability: "memory", Groups: 40})
+		cl, err := c.Client(t.Context(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cl.Close()
+		carts, author := cl.Keyspace("carts"), cl.NewSession()
+		written := putKeys(t, carts, "k", 100, client.In(author))
+		seen, errParse := token.Parse(author.Token())
+		onlyMark := token.Token{Cluster: seen.Cluster, Epoch: seen.Epoch}
+		onlyMark.Learn(store.GroupID{}, seen.Mark())
+		other, errResume := cl.ResumeSession(onlyMark.String())
+		if err := errors.Join(errParse, errResume); err != nil || seen.Mark().Empty() {
+			t.Fatalf("the author has no mark: %v", err)
+		}
+
+		if err := c.RestartAll(within(t, time.Minute)); err != nil {
+			t.Fatal(err)
+		}
+
+		for key := range written {
+			if _, err := carts.Get(within(t, 5*time.Second), key, client.In(other)); err != nil {
+				t.Fatalf("another session cannot read %s: %v", key, err)
+			}
+		}
+	})
+}
+
+// The feed depends on writes to the cache, of which n1 loses some, and others are at n3 alone.
+func TestLossAndADeadNodeStopNoNewSession(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3, Timing: calm})
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "memory", Groups: 40, Replicas: 1})
