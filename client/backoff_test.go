@@ -23,7 +23,7 @@ func waits(t *testing.T, b Backoff, calls, attempts int) [][]time.Duration {
 	for range calls {
 		k := &call{operation: operation{c: c}, progress: progress{last: store.AsError(store.Unavailable)}}
 		for i := range out {
-			next := k.retry(t.Context(), false)
+			next := k.next(t.Context(), failure{stage: circuitsOpen})
 			if !next.again {
 				t.Fatal("it does not go on")
 			}
@@ -120,12 +120,12 @@ func TestNoWaitOutlivesItsCall(t *testing.T) {
 	k := &call{operation: operation{c: c}, progress: progress{last: &store.Error{Code: store.Overloaded, RetryAfter: time.Hour}}}
 	ctx, cancel := k.c.bounded(t.Context(), time.Second)
 	defer cancel()
-	if next := k.retry(ctx, false); next.again {
+	if next := k.next(ctx, failure{stage: circuitsOpen}); next.again {
 		t.Errorf("it waits %v", next.delay)
 	}
 	c.cfg.Resilience.Backoff = Backoff{Constant, time.Minute, time.Minute}
-	k.last = store.AsError(store.Unavailable)
-	if next := k.retry(ctx, false); !next.again || next.delay > time.Second/2 {
+	k.progress.last = store.AsError(store.Unavailable)
+	if next := k.next(ctx, failure{stage: circuitsOpen}); !next.again || next.delay > time.Second/2 {
 		t.Errorf("a long backoff is cut to %v", next.delay)
 	}
 }

@@ -2,6 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
+	"math"
+	"math/rand/v2"
 	"time"
 
 	"github.com/failsafe-go/failsafe-go/bulkhead"
@@ -21,12 +24,16 @@ import (
 // another cannot help. It belongs to the goroutine that runs it.
 //
 // Each attempt has three steps: choose selects a node (route.go), ask sends the request and waits for
-// the answer, and next decides whether, where and when to try again (retry.go).
+// the answer, and after a failure decide says whether, where and when to try again (retry.go).
 type call struct {
 	operation
 	attempt
-	routing
-	progress
+	route    routing
+	progress progress
+
+	attempts int
+	backoffs int
+	backoff  time.Duration // the last of them, as it was drawn
 }
 
 // operation is what a call does, and who may do it.
@@ -68,17 +75,6 @@ type attempt struct {
 	tapped *tap.Call // nil unless this is the client of a node and the call is observed
 }
 
-// progress is what the attempts so far have come to.
-type progress struct {
-	attempts     int
-	received     int          // attempts that a node has received and not redirected: Config.Attempts limits them
-	maybeApplied bool         // one of them may have been, and no answer has said so
-	last         *store.Error // of the last attempt; nil once one succeeded
-	refusal      *store.Error // of a replica that could not serve the level or the session; nil if there was none
-	backoffs     int
-	backoff      time.Duration // the last of them, as it was drawn
-}
-
 // noAttempt is the last error of a call before its first attempt has ended.
 var noAttempt = &store.Error{Code: store.Unavailable}
 
@@ -91,35 +87,35 @@ func (k *call) run(ctx context.Context) (err error) {
 		began := time.Now()
 		defer func() { told(CallEvent{k.op, k.keyspace.Name, k.level, time.Since(began), err}) }()
 	}
-	k.last = noAttempt
+	k.progress.last = noAttempt
 	if !k.hedge {
 		k.c.budget.RecordCall()
 	}
-	for {
-		next := k.try(ctx)
-		if !next.again || k.c.pause(ctx, next.delay) != nil {
+	for ctx.Err() == nil {
+		failed, ok := k.try(ctx)
+		if ok {
+			break
+		}
+		if next := k.next(ctx, failed); !next.again || k.c.pause(ctx, next.delay) != nil {
 			break
 		}
 	}
-	switch k.last {
+	switch k.progress.last {
 	case nil:
 		k.c.budget.RecordSuccess()
 	case noAttempt:
-		k.last = store.Expired(ctx, "a first attempt")
+		k.progress.last = store.Expired(ctx, "a first attempt")
 	}
-	return k.c.forCaller(ctx, k.outcome())
+	return k.c.forCaller(ctx, k.progress.outcome(&k.operation, k.Node))
 }
 
-// try makes one attempt, and returns what follows it.
-func (k *call) try(ctx context.Context) retry {
-	if ctx.Err() != nil {
-		return retry{}
+// try makes one attempt, and adds it to the progress.
+func (k *call) try(ctx context.Context) (_ failure, ok bool) {
+	if failed, ok := k.choose(ctx); !ok {
+		return failed, false
 	}
-	if next, ok := k.choose(ctx); !ok {
-		return next
-	}
-	if err := k.enter(ctx); err != nil {
-		return k.afterFullBulkhead(ctx, store.AsError(err))
+	if !k.enter(ctx) {
+		return failure{stage: bulkheadFull}, false
 	}
 	defer k.exit()
 	k.attempts++
@@ -139,16 +135,52 @@ func (k *call) try(ctx context.Context) retry {
 		told(AttemptEvent{k.op, k.keyspace.Name, k.Node, k.failureOf(err), time.Since(k.began)})
 	}
 	if err != nil {
-		return k.next(ctx, store.AsError(err))
+		k.progress = k.progress.after(&k.operation, k.Reach, store.AsError(err))
+		return k.learn(ctx), false
 	}
-	k.last = nil
-	if k.prefersLeader && (k.searching || k.Node != k.first) {
+	k.progress.last = nil
+	if k.prefersLeader && (k.route.searching || k.Node != k.route.first) {
 		k.c.router.LeaderFound(k.group, k.Node, k.needsLeader) // ends the search for calls that wait
 	}
-	if k.refusal != nil && k.hosts != nil {
+	if k.progress.refusal != nil && k.hosts != nil {
 		k.hosts.Served(k.group, k.Node)
 	}
-	return retry{}
+	return failure{}, true
+}
+
+// next completes the description of a failure, and prepares the step that decide returns for it.
+func (k *call) next(ctx context.Context, f failure) step {
+	f.untried, f.attemptsLeft = k.route.tried < len(k.route.nodes), k.progress.received < k.c.cfg.Attempts
+	f.ended, f.timeLeft = ctx.Err() != nil || k.c.pool.Closed(), math.MaxInt64
+	if deadline, ok := ctx.Deadline(); ok {
+		f.timeLeft = time.Until(deadline)
+	}
+	if f.stage == awaitingTurn {
+		return decide(&k.operation, k.progress, f)
+	}
+	backoff, after := k.c.cfg.Resilience.Backoff.wait(k.backoffs, k.backoff), max(k.progress.last.RetryAfter, 0)
+	f.wait = max(backoff, after+rand.N(after/2+1)) // other clients were given the same time
+	next := decide(&k.operation, k.progress, f)
+	if next.charged && !k.takeRetry(next.delay) {
+		k.c.note(ctx, "retry refused by the budget", waitOf(next.delay))
+		return step{}
+	}
+	if next.sameNode {
+		k.route.goTo(k.Node)
+	}
+	if next.delay > 0 {
+		k.backoffs, k.backoff = k.backoffs+1, backoff
+		k.c.note(ctx, "wait before another attempt", waitOf(next.delay))
+	}
+	return next
+}
+
+// takeRetry takes a retry from the budget of the client. An attempt at a silent node has taken it already: see
+// isSilent.
+func (k *call) takeRetry(delay time.Duration) bool {
+	allowed := k.Wait.Err == errSilent || k.c.budget.TakeRetry(refusesLevel(k.progress.last) || k.progress.last.Code == store.Overloaded)
+	notify(k.c.cfg.Observe.Retry, RetryEvent{k.op, k.keyspace.Name, delay, !allowed})
+	return allowed
 }
 
 // ask sends the request to the node of the attempt and decodes the answer. It sets Reach and, if the
@@ -159,7 +191,7 @@ func (k *call) ask(ctx context.Context) error {
 	case *kvpb.ReadRequest:
 		r.Trace, r.User = k.c.traceContext(ctx), protocol.UserOf(ctx)
 	case *kvpb.WriteRequest:
-		r.Trace, r.User, r.Retry = k.c.traceContext(ctx), protocol.UserOf(ctx), k.maybeApplied
+		r.Trace, r.User, r.Retry = k.c.traceContext(ctx), protocol.UserOf(ctx), k.progress.maybeApplied
 	}
 	err := k.c.transport.RoundTrip(ctx, &k.Exchange)
 	if k.Reach == transport.Answered {
@@ -181,6 +213,48 @@ func (k *call) writesKey() bool {
 	return ok && (r.GetKey() != "" || r.GetPrefix() != "" || r.GetTxn() != nil)
 }
 
+// waitAtNode returns how long one node may wait for what the session has seen; 0 is no limit.
+func (k *call) waitAtNode() time.Duration {
+	if k.needsLeader || k.sessionWait == 0 {
+		return k.sessionWait
+	}
+	return max(k.sessionWait/time.Duration(max(len(k.keyspace.Members(k.group.Shard)), 1)), 1)
+}
+
+// verdict returns what the attempt says about the node. It says little if our own caller did not
+// wait, and nothing if the request could not be sent.
+func (k *call) verdict(err error) health.Verdict {
+	came, ended := k.Reach, k.Wait.Err
+	switch {
+	case came == transport.Answered && err != nil && store.AsError(err).Code == store.Unavailable:
+		// The node is alive, but each call that begins there needs a retry.
+		if k.keyspace.Mode == store.CP {
+			return health.NoQuorum
+		}
+		return health.TimedOutEarly
+	case came == transport.Answered:
+		return health.Answered
+	case ended == errSilent && k.hosts == nil:
+		return health.TimedOut
+	case ended == errSilent:
+		return health.TimedOutEarly // it may be waiting for what the session has seen
+	case came == transport.Unanswered && errors.Is(ended, context.Canceled):
+		return health.CallerLeft
+	case errors.Is(ended, context.Canceled) || came == transport.Unsent && !store.AsError(err).Retryable():
+		return health.None
+	case k.slowLeader():
+		return health.None
+	}
+	return health.VerdictOf(ended, k.began)
+}
+
+// slowLeader reports whether an attempt without an answer went to a leader that has answered other
+// calls since. Such a leader is overloaded and not broken, and still leads, or it would have
+// redirected the call.
+func (k *call) slowLeader() bool {
+	return k.Reach == transport.Unanswered && k.needsLeader && k.permit.Node != nil && k.permit.Node.AnsweredSince(k.since)
+}
+
 // A call is the transport.Policy of its attempts.
 
 // errSilent ends the first attempt of a read at a node that answers nobody any more.
@@ -195,12 +269,12 @@ func (k *call) Begin(ctx context.Context) {
 		k.tapped.Send()
 	}
 	k.transfers() // notes what the connection has transferred so far
-	if k.repeatable == atSameNode || k.repeatable == nowhere || k.received+1 == k.c.cfg.Attempts {
+	if k.repeatable == atSameNode || k.repeatable == nowhere || k.progress.received+1 == k.c.cfg.Attempts {
 		k.Wait.Until = time.Time{} // no other attempt could use the time
 	} else if k.repeatable == inGroup {
 		k.Wait.LateAt = k.began.Add(k.Wait.Until.Sub(k.began) / 2)
 	}
-	if !k.servedLocally() || k.hedge || k.received > 0 || k.c.cfg.Attempts == 1 {
+	if !k.servedLocally() || k.hedge || k.progress.received > 0 || k.c.cfg.Attempts == 1 {
 		return
 	}
 	limit, now := k.permit.Node.ReadLimit(), time.Now()

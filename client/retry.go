@@ -1,92 +1,147 @@
 package client
 
 import (
-	"context"
 	"errors"
-	"math/rand/v2"
-	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
-	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
-// retry says whether a call makes another attempt, and after which delay. The zero value ends the
-// call.
-type retry struct {
-	again bool
-	delay time.Duration
+// The functions of this file are the rules of retries. They read no clock, draw no random number and change nothing:
+// call.next collects the facts, and carries out the step that decide returns.
+
+// progress is what the attempts of a call have come to.
+type progress struct {
+	last         *store.Error // of the last attempt; nil once one succeeded
+	refusal      *store.Error // of a replica that could not serve the level or the session; nil if there was none
+	received     int          // attempts that a node has received and not redirected: Config.Attempts limits them
+	maybeApplied bool         // one of them may have been, and no answer has said so
+	repeated     bool         // maybeApplied was set before the last attempt
 }
 
-// next returns what follows an attempt that has failed with err: another attempt at the same node,
-// at the next one of the route, or none. It follows at once if the node did not answer and another
-// one may serve the call, or if the leader is known. A node that answers with an error needs time,
-// so another attempt follows after a backoff.
-func (k *call) next(ctx context.Context, err *store.Error) retry {
-	// An ap node answers a repetition with Unknown if it does not know the first attempt, which may
-	// still arrive.
-	lost := k.Reach == transport.Answered && err.Code == store.Unknown && k.onlySameNode() // before this attempt counts
-	k.last = err
-	k.maybeApplied = k.maybeApplied || k.repeatable != anywhere && (k.Reach == transport.Unanswered || k.Reach == transport.Answered && err.MaybeApplied())
-	received := k.Reach != transport.Unsent && err.Code != store.NotLeader
-	if received {
-		k.received++
+// after returns the progress after an exchange that has failed with err.
+func (p progress) after(op *operation, reach transport.Reach, err *store.Error) progress {
+	p.last, p.repeated = err, p.maybeApplied
+	if op.repeatable != anywhere && (reach == transport.Unanswered || reach == transport.Answered && err.MaybeApplied()) {
+		p.maybeApplied = true
 	}
-	if k.sessionWait > 0 && !k.maybeApplied && (err.Code == store.SessionUnreachable || k.refusal != nil && k.refusal.Code == store.SessionUnreachable) {
-		return k.afterSessionRefusal(err)
+	if wasReceived(reach, err) {
+		p.received++
 	}
+	if err.Code == store.SessionUnreachable || err.Code == store.TooStale && !p.failsFast(op) {
+		p.refusal = err
+	}
+	return p
+}
+
+// wasReceived reports whether a node has received a request, and has not redirected it.
+func wasReceived(reach transport.Reach, err *store.Error) bool {
+	return reach != transport.Unsent && err.Code != store.NotLeader
+}
+
+// failsFast reports whether a replica has refused the session of a call that must not wait long. Such a call
+// makes one attempt at each other replica that answers.
+func (p progress) failsFast(op *operation) bool {
+	return op.sessionWait > 0 && !p.maybeApplied && p.refusal != nil && p.refusal.Code == store.SessionUnreachable
+}
+
+// onlySameNode reports whether the call may only be repeated at the node of the last attempt.
+func (p progress) onlySameNode(op *operation) bool {
+	return p.maybeApplied && op.repeatable == atSameNode
+}
+
+// stage says where an attempt has failed.
+type stage int
+
+const (
+	exchanged    stage = iota // the transport was given the request
+	awaitingTurn              // another call has just looked for the leader
+	noMembers                 // no node is known to hold the group
+	circuitsOpen              // no node that could serve the call may be asked
+	bulkheadFull              // too many calls are in progress at the node
+)
+
+// failure describes a failed attempt, and the call at that moment. The error is progress.last.
+type failure struct {
+	stage       stage
+	reach       transport.Reach
+	slowLeader  bool // see call.slowLeader
+	redirected  bool // the node has named a leader that is in the cluster and was not tried
+	leaderKnown bool // the client knows a leader of the group
+
+	untried      bool          // the route has more nodes
+	attemptsLeft bool          // Config.Attempts allows another
+	ended        bool          // the context has ended, or the client was closed
+	timeLeft     time.Duration // until the deadline; the largest Duration without one
+	wait         time.Duration // if the call waits: its backoff, or the time until its turn
+}
+
+// step says what follows a failed attempt. The zero value ends the call.
+type step struct {
+	again    bool
+	delay    time.Duration
+	sameNode bool // instead of the next one of the route
+	charged  bool // it needs a retry from the budget
+}
+
+// decide returns what follows a failed attempt. p includes that attempt.
+func decide(op *operation, p progress, f failure) step {
+	othersLeft := f.untried && !p.onlySameNode(op)
+	switch {
+	case f.ended, p.maybeApplied && op.repeatable == nowhere:
+		return step{}
+	case f.stage == awaitingTurn:
+		return step{again: f.wait < f.timeLeft, delay: f.wait}
+	case f.stage == bulkheadFull: // it has waited already
+		return step{again: othersLeft && op.repeatable != inGroup}
+	case f.stage == noMembers, op.hedge, !p.last.Retryable():
+		return step{}
+	case f.stage == exchanged && p.failsFast(op):
+		return step{again: othersLeft && !op.needsLeader}
+	case !f.attemptsLeft:
+		return step{}
+	case f.stage == circuitsOpen:
+		return f.backOff(step{}, p.last)
+	}
+	return decideExchanged(op, p, f, othersLeft)
+}
+
+// decideExchanged is decide for an exchange whose error and limits allow another attempt. That follows at once
+// if the node did not answer and another one may serve the call, or if the leader is known. A node that answers
+// with an error needs time, so another attempt follows after a backoff.
+func decideExchanged(op *operation, p progress, f failure, othersLeft bool) step {
+	next, code := step{charged: wasReceived(f.reach, p.last)}, p.last.Code
 	atOnce := false
 	switch {
-	case k.slowLeader(), k.Reach == transport.Answered && err.Code == store.Overloaded && k.needsLeader:
-		k.goTo(k.Node) // the others would only redirect to it
-	case k.Reach != transport.Answered:
-		k.forgetLeader()
-		atOnce = k.othersLeft()
-	case err.Code == store.NotLeader:
-		k.c.discovery.RenewSoon(ctx)
-		known := k.redirect(err.Leader)
-		k.leaderUnknown = k.leaderUnknown || !known
-		atOnce = known || k.c.router.Leader(k.group) == "" // a call that looks for the leader waits for its turn
-	case err.Code == store.NotReplicated || lost:
-		return retry{} // the write exists or may still arrive, and another attempt does not replicate it
-	case err.Code == store.Unavailable:
-		k.noteUnavailable()
-		k.c.discovery.RenewSoon(ctx)
-		atOnce = k.keyspace.Mode == store.AP && k.othersLeft() // its replica may be moving, and the others do not need it
-	case refusesLevel(err):
-		k.refusal = err
+	case f.slowLeader, f.reach == transport.Answered && code == store.Overloaded && op.needsLeader:
+		next.sameNode = true // the others would only redirect to it
+	case f.reach != transport.Answered:
+		atOnce = othersLeft
+	case code == store.NotLeader:
+		atOnce = f.redirected || !f.leaderKnown // a call that looks for the leader waits for its turn
+	case code == store.NotReplicated:
+		return step{} // the write exists, and another attempt does not replicate it
+	case code == store.Unknown && p.repeated && op.repeatable == atSameNode:
+		return step{} // an ap node does not know the first attempt, which may still arrive
+	case code == store.Unavailable:
+		atOnce = op.keyspace.Mode == store.AP && othersLeft // its replica may be moving, and the others do not need it
 	}
-	r := k.retry(ctx, atOnce)
-	if r.again && received && !k.allowed(r.delay) {
-		k.c.note(ctx, "retry refused by the budget", waitOf(r.delay))
-		return retry{}
+	if !atOnce {
+		return f.backOff(next, p.last)
 	}
-	if r.delay > 0 {
-		k.c.note(ctx, "wait before another attempt", waitOf(r.delay))
-	}
-	return r
+	next.again = true
+	return next
 }
 
-// afterSessionRefusal decides on a retry after a replica has refused the session, if the call must not
-// wait long. It allows one attempt at each other replica that answers.
-func (k *call) afterSessionRefusal(err *store.Error) retry {
-	if err.Code == store.SessionUnreachable {
-		k.refusal = err
+// backOff returns next with a delay, or ends the call if the deadline leaves no time for an attempt afterwards.
+func (f failure) backOff(next step, err *store.Error) step {
+	next.again, next.delay = true, max(min(f.wait, f.timeLeft/2), err.RetryAfter)
+	if f.timeLeft <= 2*leastBackoff || next.delay >= f.timeLeft {
+		return step{}
 	}
-	rest := slices.DeleteFunc(k.route[k.tried:], func(node string) bool { return k.c.router.Node(node).Silent() })
-	k.route = k.route[:k.tried+len(rest)]
-	return retry{again: k.othersLeft() && err.Retryable() && !k.needsLeader && !k.hedge}
-}
-
-// waitAtNode returns how long one node may wait for what the session has seen; 0 is no limit.
-func (k *call) waitAtNode() time.Duration {
-	if k.needsLeader || k.sessionWait == 0 {
-		return k.sessionWait
-	}
-	return max(k.sessionWait/time.Duration(max(len(k.keyspace.Members(k.group.Shard)), 1)), 1)
+	return next
 }
 
 // refusesLevel reports whether a replica could not serve the level or the session, which says nothing
@@ -95,128 +150,28 @@ func refusesLevel(e *store.Error) bool {
 	return e.Code == store.TooStale || e.Code == store.SessionUnreachable
 }
 
-// verdict returns what the attempt says about the node. It says little if our own caller did not
-// wait, and nothing if the request could not be sent.
-func (k *call) verdict(err error) health.Verdict {
-	came, ended := k.Reach, k.Wait.Err
-	switch {
-	case came == transport.Answered && err != nil && store.AsError(err).Code == store.Unavailable:
-		// The node is alive, but each call that begins there needs a retry.
-		if k.keyspace.Mode == store.CP {
-			return health.NoQuorum
-		}
-		return health.TimedOutEarly
-	case came == transport.Answered:
-		return health.Answered
-	case ended == errSilent && k.hosts == nil:
-		return health.TimedOut
-	case ended == errSilent:
-		return health.TimedOutEarly // it may be waiting for what the session has seen
-	case came == transport.Unanswered && errors.Is(ended, context.Canceled):
-		return health.CallerLeft
-	case errors.Is(ended, context.Canceled) || came == transport.Unsent && !store.AsError(err).Retryable():
-		return health.None
-	case k.slowLeader():
-		return health.None
-	}
-	return health.VerdictOf(ended, k.began)
-}
-
-// slowLeader reports whether an attempt without an answer went to a leader that has answered other
-// calls since. Such a leader is overloaded and not broken, and still leads, or it would have
-// redirected the call.
-func (k *call) slowLeader() bool {
-	return k.Reach == transport.Unanswered && k.needsLeader && k.permit.Node != nil && k.permit.Node.AnsweredSince(k.since)
-}
-
-// retry returns whether the limits of the call leave room for another attempt, and when it is made.
-func (k *call) retry(ctx context.Context, atOnce bool) retry {
-	switch {
-	case ctx.Err() != nil || k.c.pool.Closed(),
-		k.hedge,
-		!k.last.Retryable(),
-		k.received >= k.c.cfg.Attempts,
-		k.maybeApplied && k.repeatable == nowhere:
-		return retry{}
-	case atOnce:
-		return retry{again: true}
-	}
-	k.backoff = k.c.cfg.Resilience.Backoff.wait(k.backoffs, k.backoff)
-	k.backoffs++
-	delay := k.backoff
-	if after := k.last.RetryAfter; after > 0 {
-		delay = max(delay, after+rand.N(after/2+1)) // other clients were given the same time
-	}
-	if deadline, ok := ctx.Deadline(); ok {
-		left := time.Until(deadline)
-		delay = max(min(delay, left/2), k.last.RetryAfter)
-		if left <= 2*leastBackoff || delay >= left {
-			return retry{}
-		}
-	}
-	return retry{again: true, delay: delay}
-}
-
-// allowed takes a retry from the budget of the client. A request that no node has received needs none,
-// and one to a silent node has taken it already: see isSilent.
-func (k *call) allowed(delay time.Duration) bool {
-	allowed := k.Wait.Err == errSilent || k.c.budget.TakeRetry(refusesLevel(k.last) || k.last.Code == store.Overloaded)
-	notify(k.c.cfg.Observe.Retry, RetryEvent{k.op, k.keyspace.Name, delay, !allowed})
-	return allowed
-}
-
-// afterFullBulkhead returns what follows if too many calls are in progress at the node: an attempt at
-// another one, if that can serve the call. It does not wait, because the call has waited already.
-func (k *call) afterFullBulkhead(ctx context.Context, err *store.Error) retry {
-	k.permit.Done(health.None)
-	if err.Code == store.Overloaded {
-		if told := k.c.cfg.Observe.Rejected; told != nil {
-			told(k.Node, k.keyspace.Name)
-		}
-		k.c.note(ctx, "bulkhead full", tracing.Node.String(k.Node))
-	}
-	k.last = err
-	return retry{again: k.othersLeft() && k.repeatable != inGroup}
-}
-
-// afterOpenCircuits returns what follows if no node that could serve the call may be asked. The error
-// of an earlier attempt is more useful to the caller, so it is kept.
-func (k *call) afterOpenCircuits(ctx context.Context) retry {
-	if k.attempts == 0 {
-		k.last = &store.Error{
-			Code: store.CircuitOpen, Msg: "the nodes that could serve it did not answer lately, and none was asked again",
-			Try: "again in a moment, or a look at the nodes with kvctl cluster status",
-		}
-	}
-	r := k.retry(ctx, false)
-	if r.again {
-		k.c.note(ctx, "wait before another attempt", waitOf(r.delay))
-	}
-	return r
-}
-
-// outcome returns the error of the call, over all its attempts.
-func (k *call) outcome() error {
-	if k.last == nil {
+// outcome returns the error of the call, over all its attempts. node is that of the last one.
+func (p progress) outcome(op *operation, node string) error {
+	e := p.last
+	if e == nil {
 		return nil
 	}
-	e := k.last
-	unheard := e.Code == store.Unavailable || e.Code == store.CircuitOpen || e.Code == store.Unknown && k.repeatable == anywhere
-	if unheard && k.refusal != nil {
+	unheard := e.Code == store.Unavailable || e.Code == store.CircuitOpen || e.Code == store.Unknown && op.repeatable == anywhere
+	if unheard && p.refusal != nil {
 		// A replica that refused has given the reason, which says more than that others were silent.
-		e = k.refusal
+		e = p.refusal
 	}
-	e = e.WithCall(k.op, k.keyspace.Name, k.group, k.Node)
-	if k.repeatable == anywhere {
+	e = e.WithCall(op.op, op.keyspace.Name, op.group, node)
+	if op.repeatable == anywhere {
 		return transport.AsRead(asUnavailable(e))
 	}
 	// A failed condition or a missing lease is the group's answer to this request number, whichever
 	// attempt has arrived.
-	decided := (e.Code == store.Conflict || e.Code == store.NotFound) && k.repeatable == inGroup
+	decided := (e.Code == store.Conflict || e.Code == store.NotFound) && op.repeatable == inGroup
 	if mutant.M38 && (e.Code == store.Unavailable || e.Code == store.NotLeader) {
 		decided = true
 	}
-	if k.maybeApplied && !e.MaybeApplied() && !decided {
+	if p.maybeApplied && !e.MaybeApplied() && !decided {
 		return &store.Error{
 			Code: store.Unknown, Op: e.Op, Keyspace: e.Keyspace, Group: e.Group, Node: e.Node,
 			Msg: "an earlier attempt may have arrived, and its answer did not", Cause: e,

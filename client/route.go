@@ -17,12 +17,23 @@ import (
 
 // routing is where the next attempts go.
 type routing struct {
-	route         []string  // the nodes that may serve the call, in the order in which they are tried
+	nodes         []string  // that may serve the call, in the order in which they are tried
 	tried         int       // so many of them were tried
-	space         [5]string // for the route, which saves an allocation
+	space         [5]string // for nodes, which saves an allocation
 	first         string    // the node that serves the call best, as far as is known; or ""
 	leaderUnknown bool      // to a node that was asked
 	searching     bool      // another call was looking for the leader when the route was made
+}
+
+// goTo makes a node the next to be tried.
+func (r *routing) goTo(node string) {
+	if i := slices.Index(r.nodes, node); i >= 0 {
+		r.nodes = slices.Delete(r.nodes, i, i+1)
+		if i < r.tried {
+			r.tried--
+		}
+	}
+	r.nodes = slices.Insert(r.nodes, r.tried, node)
 }
 
 type preferLeaderKey struct{}
@@ -36,58 +47,59 @@ func preferLeader(ctx context.Context) context.Context {
 // leaderPreferred reports whether ctx comes from preferLeader.
 func leaderPreferred(ctx context.Context) bool { return ctx.Value(preferLeaderKey{}) != nil }
 
-// onlySameNode reports whether the call may only be repeated at the node of the last attempt.
-func (k *call) onlySameNode() bool { return k.maybeApplied && k.repeatable == atSameNode }
-
-// othersLeft reports whether the call may go on at a node that was not tried.
-func (k *call) othersLeft() bool { return k.tried < len(k.route) && !k.onlySameNode() }
-
 // choose sets the node of the next attempt: the next one of the route whose circuit admits it. If
-// there is none, it returns false and what follows instead of the attempt.
-func (k *call) choose(ctx context.Context) (next retry, ok bool) {
-	if k.leaderUnknown {
-		if next, ok := k.seek(ctx); !ok {
-			return next, false
+// there is none, it returns false and the reason.
+func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
+	r := &k.route
+	if r.leaderUnknown {
+		if wait := k.seek(ctx); wait > 0 {
+			return failure{stage: awaitingTurn, wait: wait}, false
 		}
 	}
-	if k.onlySameNode() {
-		k.route, k.tried = append(k.route[:0], k.Node), 0
-	} else if k.tried == len(k.route) {
+	if k.progress.onlySameNode(&k.operation) {
+		r.nodes, r.tried = append(r.nodes[:0], k.Node), 0
+	} else if r.tried == len(r.nodes) {
 		k.plan(ctx)
 	}
-	if len(k.route) == 0 {
-		k.last = &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
-		return retry{}, false
+	if len(r.nodes) == 0 {
+		k.progress.last = &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
+		return failure{stage: noMembers}, false
 	}
-	for k.tried < len(k.route) {
-		node := k.route[k.tried]
-		k.tried++
+	for r.tried < len(r.nodes) {
+		node := r.nodes[r.tried]
+		r.tried++
 		if k.permit, k.places, ok = k.c.router.Admit(node, k.group.Keyspace); ok {
 			k.Node = node
-			return retry{}, true
+			return failure{}, true
 		}
 		k.c.note(ctx, "circuit open", tracing.Node.String(node))
 	}
-	return k.afterOpenCircuits(ctx), false
+	if k.attempts == 0 { // otherwise the error of an earlier attempt is more useful to the caller
+		k.progress.last = &store.Error{
+			Code: store.CircuitOpen, Msg: "the nodes that could serve it did not answer lately, and none was asked again",
+			Try: "again in a moment, or a look at the nodes with kvctl cluster status",
+		}
+	}
+	return failure{stage: circuitsOpen}, false
 }
 
 // plan makes the route. Once every member was tried, it first fetches the topology again.
 func (k *call) plan(ctx context.Context) {
-	again := k.tried > 0
+	again := k.route.tried > 0
 	if again {
 		// If the only replica of a group refuses a call, the group may have just moved.
-		moved := k.Reach == transport.Answered && k.last != nil && k.last.Code == store.Unavailable && len(k.keyspace.Members(k.group.Shard)) == 1
+		moved := k.Reach == transport.Answered && k.progress.last.Code == store.Unavailable && len(k.keyspace.Members(k.group.Shard)) == 1
 		k.keyspace = k.c.discovery.Renew(ctx, k.keyspace, moved)
 	}
 	members := k.keyspace.Members(k.group.Shard)
 	switch {
 	case k.prefersLeader:
-		k.first, k.searching = k.c.router.FirstForLeader(k.group, members)
+		k.route.first, k.route.searching = k.c.router.FirstForLeader(k.group, members)
 	case k.hosts != nil:
-		k.first = k.hosts.Host(k.group)
+		k.route.first = k.hosts.Host(k.group)
 	}
 	k.c.discovery.SurveyIfDue(ctx)
-	route, due, skipped := k.c.router.Order(k.space[:0], k.healthMode(), members, k.first)
+	route, due, skipped := k.c.router.Order(k.route.space[:0], k.healthMode(), members, k.route.first)
 	if skipped != nil && !again { // a call counts once
 		skipped.NoteSkipped()
 	}
@@ -95,7 +107,7 @@ func (k *call) plan(ctx context.Context) {
 	if k.pick != nil {
 		route = k.pick(route)
 	}
-	k.route, k.tried = route, 0
+	k.route.nodes, k.route.tried = route, 0
 }
 
 // healthMode returns the mode by which the health of nodes is judged. A node that had no quorum comes
@@ -111,84 +123,98 @@ func (k *call) healthMode() store.Mode {
 	return store.AP
 }
 
-// noteUnavailable records for healthMode that the node of the attempt has answered Unavailable.
-func (k *call) noteUnavailable() {
-	if k.c.local != nil && k.c.local.Node() == k.Node && k.servedLocally() {
-		now := time.Now()
-		k.c.ownRefusedAt.Store(&now)
-	}
-}
-
-// seek reports whether the call may make its next attempt: it knows the leader, or it is its turn to
-// look for one. Without turns, all calls would ask all members again and again while there is no
-// leader. If it returns false, next says when the call may try again.
-func (k *call) seek(ctx context.Context) (next retry, ok bool) {
+// seek makes the leader the next node, or the node to ask for it. If it is not the call's turn to look for the
+// leader, seek returns how long to wait. Without turns, all calls would ask all members again and again while
+// there is no leader.
+func (k *call) seek(ctx context.Context) time.Duration {
 	k.keyspace = k.c.router.Current(k.keyspace) // the leader may have joined the group since the call began
 	node, wait := k.c.router.LeaderCandidate(k.group, k.keyspace.Members(k.group.Shard))
-	if wait == 0 {
-		if node != "" {
-			// A node that was tried before this turn may lead now. A node that was named in this turn does
-			// not begin another one: two nodes that name each other would be asked without a pause.
-			if k.c.router.Leader(k.group) != node {
-				k.route, k.tried = k.route[k.tried:], 0
-			}
-			k.goTo(node)
-		}
-		return retry{}, true
+	if wait > 0 {
+		k.c.note(ctx, "wait for a leader to be known", waitOf(wait))
 	}
-	k.c.note(ctx, "wait for a leader to be known", waitOf(wait))
-	deadline, limited := ctx.Deadline()
-	return retry{again: !limited || wait < time.Until(deadline), delay: wait}, false
+	if r := &k.route; node != "" {
+		// A node that was tried before this turn may lead now. A node that was named in this turn does
+		// not begin another one: two nodes that name each other would be asked without a pause.
+		if k.c.router.Leader(k.group) != node {
+			r.nodes, r.tried = r.nodes[r.tried:], 0
+		}
+		r.goTo(node)
+	}
+	return wait
+}
+
+// learn corrects the route and what the client knows of the cluster after a failed exchange, whether or not
+// another attempt follows. It returns the description of the failure.
+func (k *call) learn(ctx context.Context) failure {
+	r, err := &k.route, k.progress.last
+	f := failure{reach: k.Reach, slowLeader: k.slowLeader()}
+	switch {
+	case k.progress.failsFast(&k.operation):
+		rest := slices.DeleteFunc(r.nodes[r.tried:], func(node string) bool { return k.c.router.Node(node).Silent() })
+		r.nodes = r.nodes[:r.tried+len(rest)]
+	case f.slowLeader: // it still leads
+	case k.Reach != transport.Answered:
+		k.forgetLeader()
+	case err.Code == store.NotLeader:
+		k.c.discovery.RenewSoon(ctx)
+		f.redirected = k.redirect(err.Leader)
+		f.leaderKnown = k.c.router.Leader(k.group) != ""
+	case err.Code == store.Unavailable:
+		k.c.discovery.RenewSoon(ctx)
+		if k.c.local != nil && k.c.local.Node() == k.Node && k.servedLocally() {
+			now := time.Now()
+			k.c.ownRefusedAt.Store(&now) // for healthMode
+		}
+	}
+	return f
 }
 
 // redirect makes the named leader the next to be tried. It returns false if the leader was tried
 // already: then the node that named it knows no more than this client.
 func (k *call) redirect(leader string) bool {
 	// The leader may be a new member, which the topology does not list in the group yet.
-	if slices.Contains(k.route[:k.tried], leader) || k.c.router.Addr(leader) == "" {
+	if slices.Contains(k.route.nodes[:k.route.tried], leader) || k.c.router.Addr(leader) == "" {
 		k.forgetLeader() // another member may know the new one
+		k.route.leaderUnknown = true
 		return false
 	}
 	k.c.router.SetLeader(k.group, leader)
-	k.goTo(leader)
+	k.route.goTo(leader)
 	return true
 }
 
-// goTo makes a node the next to be tried.
-func (k *call) goTo(node string) {
-	if i := slices.Index(k.route, node); i >= 0 {
-		k.route = slices.Delete(k.route, i, i+1)
-		if i < k.tried {
-			k.tried--
-		}
-	}
-	k.route = slices.Insert(k.route, k.tried, node)
-}
-
 func (k *call) forgetLeader() {
-	k.first = ""
+	k.route.first = ""
 	if k.c.router.Leader(k.group) == k.Node {
 		k.c.router.SetLeader(k.group, "")
 	}
 }
 
-// enter waits for a place in the bulkhead of the attempt. Without an error the caller must call exit.
-func (k *call) enter(ctx context.Context) error {
+// enter waits for a place in the bulkhead of the attempt. If it returns true, the caller must call exit.
+func (k *call) enter(ctx context.Context) bool {
 	if k.places == nil || k.places.TryAcquirePermit() {
-		return nil
+		return true
 	}
 	limit := k.c.cfg.Resilience.Bulkhead
-	switch err := k.places.AcquirePermitWithMaxWait(ctx, max(0, limit.Wait)); {
-	case err == nil:
-		return nil
-	case errors.Is(err, bulkhead.ErrFull):
-		return &store.Error{
-			Code: store.Overloaded, Node: k.Node, RetryAfter: max(limit.Wait, leastBackoff),
-			Msg: fmt.Sprintf("%d calls of the keyspace are in progress at the node, which is this client's limit", limit.Calls),
-			Try: "fewer calls at a time, or a higher Resilience.Bulkhead.Calls",
-		}
+	err := k.places.AcquirePermitWithMaxWait(ctx, max(0, limit.Wait))
+	if err == nil {
+		return true
 	}
-	return store.Expired(ctx, "one of the calls in progress to end")
+	k.permit.Done(health.None)
+	if !errors.Is(err, bulkhead.ErrFull) {
+		k.progress.last = store.Expired(ctx, "one of the calls in progress to end")
+		return false
+	}
+	if told := k.c.cfg.Observe.Rejected; told != nil {
+		told(k.Node, k.keyspace.Name)
+	}
+	k.c.note(ctx, "bulkhead full", tracing.Node.String(k.Node))
+	k.progress.last = &store.Error{
+		Code: store.Overloaded, Node: k.Node, RetryAfter: max(limit.Wait, leastBackoff),
+		Msg: fmt.Sprintf("%d calls of the keyspace are in progress at the node, which is this client's limit", limit.Calls),
+		Try: "fewer calls at a time, or a higher Resilience.Bulkhead.Calls",
+	}
+	return false
 }
 
 func (k *call) exit() {

@@ -1,0 +1,137 @@
+package client
+
+import (
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// These operations have no client, so the rules cannot use one.
+var (
+	cpRead        = operation{keyspace: shard.Keyspace{Mode: store.CP}}
+	cpWrite       = operation{keyspace: shard.Keyspace{Mode: store.CP}, repeatable: inGroup, needsLeader: true}
+	apRead        = operation{keyspace: shard.Keyspace{Mode: store.AP}}
+	apWrite       = operation{keyspace: shard.Keyspace{Mode: store.AP}, repeatable: atSameNode}
+	catalogChange = operation{repeatable: nowhere, needsLeader: true}
+	hurriedRead   = operation{sessionWait: time.Second}
+)
+
+// failedExchange is how an exchange has failed.
+type failedExchange struct {
+	reach transport.Reach
+	err   store.Error
+}
+
+func answeredWith(code store.Code) failedExchange {
+	return failedExchange{transport.Answered, store.Error{Code: code}}
+}
+
+var (
+	notSent  = failedExchange{transport.Unsent, store.Error{Code: store.Unavailable}}
+	noAnswer = failedExchange{transport.Unanswered, store.Error{Code: store.Unknown}}
+)
+
+func progressAfter(op *operation, attempts []failedExchange) progress {
+	var p progress
+	for _, a := range attempts {
+		p = p.after(op, a.reach, &a.err)
+	}
+	return p
+}
+
+func TestStepAfterAFailedAttempt(t *testing.T) {
+	const wait = 30 * time.Millisecond
+	type attempts = []failedExchange
+	var (
+		end        = step{}
+		free       = step{again: true}
+		freeLater  = step{again: true, delay: wait}
+		retry      = step{again: true, charged: true}
+		retryLater = step{again: true, charged: true, delay: wait}
+		stay       = step{again: true, charged: true, delay: wait, sameNode: true}
+
+		unavailable = attempts{answeredWith(store.Unavailable)}
+		notLeader   = attempts{answeredWith(store.NotLeader)}
+		overloaded  = attempts{{transport.Answered, store.Error{Code: store.Overloaded, RetryAfter: time.Second}}}
+		unreachable = answeredWith(store.SessionUnreachable)
+	)
+	lastNode := func(f *failure) { f.untried = false }
+	at := func(s stage) func(*failure) { return func(f *failure) { f.stage = s } }
+	left := func(d time.Duration) func(*failure) { return func(f *failure) { f.timeLeft = d } }
+	for _, c := range []struct {
+		name     string
+		op       operation
+		attempts attempts
+		change   func(*failure)
+		want     step
+	}{
+		{"unreachable node", cpWrite, attempts{notSent}, nil, free},
+		{"last unreachable node", cpWrite, attempts{notSent}, lastNode, freeLater},
+		{"unanswered read", cpRead, attempts{noAnswer}, nil, retry},
+		{"unanswered cp write", cpWrite, attempts{noAnswer}, nil, retry},
+		{"unanswered ap write", apWrite, attempts{noAnswer}, nil, retryLater},
+		{"ap node does not know the first attempt", apWrite, attempts{noAnswer, answeredWith(store.Unknown)}, nil, end},
+		{"ap node does not know the outcome", apWrite, attempts{answeredWith(store.Unknown)}, nil, retryLater},
+		{"unanswered change of the catalog", catalogChange, attempts{noAnswer}, nil, end},
+		{"unsent change of the catalog", catalogChange, attempts{notSent}, nil, free},
+		{"slow leader", cpWrite, attempts{noAnswer}, func(f *failure) { f.slowLeader = true }, stay},
+		{"overloaded leader", cpWrite, attempts{answeredWith(store.Overloaded)}, nil, stay},
+		{"overloaded node names a time", cpRead, overloaded, nil, step{again: true, charged: true, delay: time.Second}},
+		{"that time is after the deadline", cpRead, overloaded, left(time.Second), end},
+		{"redirect", cpWrite, notLeader, func(f *failure) { f.redirected, f.leaderKnown = true, true }, free},
+		{"nobody knows a leader", cpWrite, notLeader, nil, free},
+		{"only the client knows a leader", cpWrite, notLeader, func(f *failure) { f.leaderKnown = true }, freeLater},
+		{"another call looks for the leader", cpWrite, notLeader, at(awaitingTurn), freeLater},
+		{"unavailable on cp", cpRead, unavailable, nil, retryLater},
+		{"unavailable on ap", apRead, unavailable, nil, retry},
+		{"unavailable at the last ap replica", apRead, unavailable, lastNode, retryLater},
+		{"not replicated", apWrite, attempts{answeredWith(store.NotReplicated)}, nil, end},
+		{"definite answer", cpWrite, attempts{answeredWith(store.Conflict)}, nil, end},
+		{"refused session", apRead, attempts{unreachable}, nil, retryLater},
+		{"refused session in a hurry", hurriedRead, attempts{unreachable}, nil, free},
+		{"the hurry lasts", hurriedRead, attempts{unreachable, answeredWith(store.TooStale)}, nil, free},
+		{"the hurry ends at the last replica", hurriedRead, attempts{unreachable, noAnswer}, lastNode, end},
+		{"hedge", operation{hedge: true}, attempts{notSent}, nil, end},
+		{"no attempts left", cpRead, attempts{noAnswer}, func(f *failure) { f.attemptsLeft = false }, end},
+		{"caller has left", cpRead, attempts{notSent}, func(f *failure) { f.ended = true }, end},
+		{"near deadline", cpRead, unavailable, left(wait), step{again: true, charged: true, delay: wait / 2}},
+		{"no time for an attempt", cpRead, unavailable, left(2 * leastBackoff), end},
+		{"no members", cpRead, unavailable, at(noMembers), end},
+		{"open circuits", cpRead, attempts{noAnswer}, at(circuitsOpen), freeLater},
+		{"full bulkhead of a read", cpRead, overloaded, at(bulkheadFull), free},
+		{"full bulkhead of a cp write", cpWrite, overloaded, at(bulkheadFull), end},
+	} {
+		f := failure{reach: c.attempts[len(c.attempts)-1].reach, untried: true, attemptsLeft: true, timeLeft: time.Minute, wait: wait}
+		if c.change != nil {
+			c.change(&f)
+		}
+		if got := decide(&c.op, progressAfter(&c.op, c.attempts), f); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestOutcomeCoversAllAttempts(t *testing.T) {
+	type attempts = []failedExchange
+	for _, c := range []struct {
+		name     string
+		op       operation
+		attempts attempts
+		want     store.Code
+	}{
+		{"unsent write", cpWrite, attempts{notSent}, store.Unavailable},
+		{"no leader", cpWrite, attempts{answeredWith(store.NotLeader)}, store.Unavailable},
+		{"unanswered write, then no node", cpWrite, attempts{noAnswer, notSent}, store.Unknown},
+		{"unanswered write, then a refusal", apWrite, attempts{noAnswer, answeredWith(store.Denied)}, store.Unknown},
+		{"unanswered write, then the group's answer", cpWrite, attempts{noAnswer, answeredWith(store.Conflict)}, store.Conflict},
+		{"unanswered read", cpRead, attempts{noAnswer}, store.Unavailable},
+		{"a refusal says more than silence", cpRead, attempts{answeredWith(store.TooStale), noAnswer}, store.TooStale},
+	} {
+		if got := store.AsError(progressAfter(&c.op, c.attempts).outcome(&c.op, "n1")); got.Code != c.want {
+			t.Errorf("%s: got %v, want %s", c.name, got, c.want)
+		}
+	}
+}
