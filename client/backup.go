@@ -79,7 +79,7 @@ func (c *Client) SaveBackup(ctx context.Context, out io.Writer, cfg BackupConfig
 	if cfg.Rate > 0 && cfg.Rate < minBackupRate {
 		return Backup{}, invalid(fmt.Sprintf("the rate is %d bytes a second, the least is %d", cfg.Rate, minBackupRate), "")
 	}
-	nodes, err := c.newBackupNodes(ctx)
+	nodes, err := c.newBackupNodes(ctx, "backup")
 	if err != nil {
 		return Backup{}, err
 	}
@@ -97,12 +97,12 @@ func (c *Client) RecordBackup(ctx context.Context, b Backup) error {
 	if b.Partial {
 		return invalid("the backup has only some of the keyspaces", "")
 	}
-	nodes, err := c.newBackupNodes(ctx)
+	nodes, err := c.newBackupNodes(ctx, "backup")
 	if err != nil {
 		return err
 	}
 	r := &kvpb.RecordBackupRequest{Cluster: b.Cluster, BeganMs: b.Began.UnixMilli()}
-	return c.forCaller(ctx, nodes.unary(ctx, kvpb.Backup_RecordBackup_FullMethodName, r, new(kvpb.RecordBackupResponse)))
+	return c.forCaller(ctx, nodes.catalog(ctx, kvpb.Backup_RecordBackup_FullMethodName, r, new(kvpb.RecordBackupResponse)))
 }
 
 // VerifyBackup reads a backup to its end, checks every checksum and row, and describes it. It needs no
@@ -204,7 +204,7 @@ type backupSaver struct {
 
 func (s *backupSaver) save(ctx context.Context, out io.Writer, names []string) (Backup, error) {
 	begun := new(kvpb.BeginBackupResponse)
-	if err := s.nodes.unary(ctx, kvpb.Backup_BeginBackup_FullMethodName, new(kvpb.BeginBackupRequest), begun); err != nil {
+	if err := s.nodes.catalog(ctx, kvpb.Backup_BeginBackup_FullMethodName, new(kvpb.BeginBackupRequest), begun); err != nil {
 		return Backup{}, err
 	}
 	m := cmp.Or(begun.GetManifest(), new(logpb.BackupManifest))
@@ -243,8 +243,8 @@ func (s *backupSaver) saveKeyspace(ctx context.Context, k *logpb.BackupKeyspace)
 	}
 	s.meter.Keyspace = k.Name
 	step := backupStep{keyspace: shard.Keyspace{ID: k.Id, Name: k.Name}}
-	step.send = func(ctx context.Context, cc *transport.Conn, w watchdog, round int) error {
-		r := &kvpb.SaveGroupRequest{Cluster: s.cluster, KeyspaceId: k.Id, Shard: step.shard, BytesPerSecond: s.rate, Absent: s.absent, Minority: round > 0}
+	step.send = func(ctx context.Context, cc *transport.Conn, w watchdog, again bool) error {
+		r := &kvpb.SaveGroupRequest{Cluster: s.cluster, KeyspaceId: k.Id, Shard: step.shard, BytesPerSecond: s.rate, Absent: s.absent, Minority: again}
 		g, err := s.receiveGroup(ctx, cc, w, r, mode)
 		if err == nil {
 			k.Saved, s.absent = append(k.Saved, g), union(s.absent, g.Lacks)

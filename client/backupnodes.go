@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -26,33 +27,31 @@ const (
 
 var errStalled = &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("the node was silent for %v", backupSilence)}
 
-// backupNodes chooses the nodes for the steps of one save or restore. It remembers those that have
-// failed, so that a dead node delays only the first step.
+// backupNodes runs the steps of one save or restore. It remembers the nodes that have failed, so that one
+// whose disk hangs delays only the first step.
 type backupNodes struct {
 	c      *Client
+	op     string
 	failed map[string]time.Time // when each node failed last
 }
 
-func (c *Client) newBackupNodes(ctx context.Context) (*backupNodes, error) {
+func (c *Client) newBackupNodes(ctx context.Context, op string) (*backupNodes, error) {
 	if c.cfg.At != "" {
 		return nil, &store.Error{Code: store.Unsupported, Msg: "a backup does not go through the node that calls enter at", Try: "a client without At"}
 	}
 	_, err := c.Topology(ctx)
-	return &backupNodes{c: c, failed: make(map[string]time.Time)}, err
+	return &backupNodes{c: c, op: op, failed: make(map[string]time.Time)}, err
 }
 
 // backupStep is a request that any member of a group may serve.
 type backupStep struct {
-	keyspace shard.Keyspace
-	shard    uint32
-	leader   bool // ask the leader first, instead of last
-	// send makes one attempt. It ends the step by returning nil, an error that is not retryable, or a
-	// finalError. round counts how often all members were asked.
-	send func(ctx context.Context, cc *transport.Conn, w watchdog, round int) error
+	keyspace   shard.Keyspace
+	shard      uint32
+	leader     bool // ask the leader first, instead of last
+	repeatable repeatable
+	// send makes one attempt. again reports that all members were asked before.
+	send func(ctx context.Context, cc *transport.Conn, w watchdog, again bool) error
 }
-
-// finalError ends a step, whatever its code is.
-type finalError struct{ error }
 
 // watchdog cancels an attempt whose node is silent.
 type watchdog struct{ timer *time.Timer }
@@ -65,87 +64,62 @@ func (w watchdog) wait(call func() error) error {
 	return call()
 }
 
-// run asks the members in turn until the step ends, or all have failed for backupPatience. It returns
-// NoSuchKeyspace if the keyspace was deleted.
-func (b *backupNodes) run(ctx context.Context, s backupStep) (err error) {
-	var giveUp time.Time
-	for round := 0; ; round++ {
-		var again bool
-		if again, err = b.askMembers(ctx, s, round); !again {
-			return err
-		}
-		if round == 0 {
-			giveUp = time.Now().Add(backupPatience)
-		}
-		if time.Now().After(giveUp) {
-			return err
-		}
-		if b.c.pause(ctx, backupPause) != nil {
-			return err
-		}
-		if s.keyspace, again = b.refresh(ctx, s.keyspace); !again {
-			return &store.Error{Code: store.NoSuchKeyspace, Keyspace: s.keyspace.Name, Msg: "the keyspace " + s.keyspace.Name + " was deleted"}
-		}
-	}
-}
-
-// askMembers makes one round, and reports whether another one may succeed.
-func (b *backupNodes) askMembers(ctx context.Context, s backupStep, round int) (again bool, last error) {
-	last = &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
-	outdated, members := 0, b.order(s)
-	for _, node := range members {
-		err := b.attempt(ctx, node, s, round)
-		var final finalError
+// run makes the patient call of a step. It returns NoSuchKeyspace if the keyspace was deleted.
+func (b *backupNodes) run(ctx context.Context, s backupStep) error {
+	k := &call{operation: operation{
+		c: b.c, op: b.op, keyspace: b.c.router.Current(s.keyspace), group: store.GroupID{Keyspace: s.keyspace.ID, Shard: s.shard},
+		repeatable: s.repeatable, patient: true,
+	}}
+	k.pick = func([]string) []string { return b.order(k.keyspace, k.group, s.leader) }
+	outdated := make(map[string]bool)
+	k.Send = func(ctx context.Context, cc *transport.Conn) (transport.Reach, error) {
+		ctx, stop := context.WithCancelCause(ctx)
+		defer stop(nil)
+		w := watchdog{time.AfterFunc(backupSilence, func() { stop(errStalled) })}
+		defer w.timer.Stop()
+		err := s.send(ctx, cc, w, k.route.rounds > 1)
 		switch e := store.AsError(err); {
-		case errors.As(err, &final):
-			return false, final.error
 		case e == nil:
-			delete(b.failed, node)
-			return false, nil
-		case e.Code == store.Unsupported && e.Node == "": // from gRPC, and not from a handler
-			outdated++
-			err = &store.Error{Code: store.Unsupported, Node: node, Msg: node + " runs an earlier release, which has no backups", Try: "again when all nodes are upgraded"}
-		case !e.Retryable() || ctx.Err() != nil:
-			return false, e.WithCall("", "", store.GroupID{}, node)
+			delete(b.failed, k.Node)
+			return transport.Answered, nil
 		case e.Code == store.NotLeader:
-			last = &store.Error{Code: store.Unavailable, Node: node, Msg: "the group has no leader that can be reached"}
-			continue
+			return transport.Answered, err
+		case context.Cause(ctx) == errStalled:
+			b.failed[k.Node] = time.Now()
+			return transport.Unanswered, errStalled
+		case e.Code == store.Unsupported && e.Node == "": // from gRPC, and not from a handler
+			outdated[k.Node] = true
+			err = outdatedError(k.Node, len(outdated) >= len(k.route.nodes))
 		}
-		b.failed[node], last = time.Now(), store.AsError(err).WithCall("", "", store.GroupID{}, node)
+		b.failed[k.Node] = time.Now()
+		return reachOf(err), err
 	}
-	return outdated == 0 || outdated < len(members), last
+	return k.run(ctx)
 }
 
-func (b *backupNodes) attempt(ctx context.Context, node string, s backupStep, round int) error {
-	connecting, cancel := context.WithTimeout(ctx, backupConnect)
-	defer cancel()
-	cc, err := b.c.pool.Ready(connecting, transport.Endpoint{Node: node})
-	if err != nil {
-		return err
+// outdatedError returns the error of a node without backups. It ends the step only if all members are such nodes.
+func outdatedError(node string, all bool) error {
+	e := &store.Error{Code: store.Unavailable, Msg: node + " runs an earlier release, which has no backups", Try: "again when all nodes are upgraded"}
+	if all {
+		e.Code = store.Unsupported
 	}
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	w := watchdog{time.AfterFunc(backupSilence, func() { stop(errStalled) })}
-	defer w.timer.Stop()
-	err = s.send(ctx, cc, w, round)
-	if err != nil && context.Cause(ctx) == errStalled && !errors.As(err, new(finalError)) {
-		return errStalled
-	}
-	return err
+	return e
 }
 
-// order returns the members of the group in the order in which they are asked. It begins at another one
-// for each group, which spreads the work, and ends with those that have failed.
-func (b *backupNodes) order(s backupStep) []string {
-	members := b.c.router.Current(s.keyspace).Members(s.shard)
-	first := int(s.shard) % max(1, len(members))
+// order returns the members of a group in the order in which they are asked. It begins at another one
+// for each group, which spreads the work, and ends with those that have failed or are silent.
+func (b *backupNodes) order(ks shard.Keyspace, group store.GroupID, leaderFirst bool) []string {
+	members, leader := ks.Members(group.Shard), b.c.router.Leader(group)
+	first := int(group.Shard) % max(1, len(members))
 	members = slices.Concat(members[first:], members[:first])
-	leader := b.c.router.Leader(store.GroupID{Keyspace: s.keyspace.ID, Shard: s.shard})
 	rank := func(node string) int {
-		if (node == leader) == s.leader {
-			return 0
+		switch {
+		case b.c.router.Node(node).Silent():
+			return 2
+		case (node == leader) != leaderFirst:
+			return 1
 		}
-		return 1
+		return 0
 	}
 	slices.SortStableFunc(members, func(x, y string) int {
 		return cmp.Or(b.failed[x].Compare(b.failed[y]), cmp.Compare(rank(x), rank(y)))
@@ -155,46 +129,38 @@ func (b *backupNodes) order(s backupStep) []string {
 
 // refresh fetches the current members of a keyspace's groups. It returns false if the keyspace was
 // deleted. IDs only grow, so a smaller one comes from a node that lags behind.
-func (b *backupNodes) refresh(ctx context.Context, k shard.Keyspace) (_ shard.Keyspace, exists bool) {
+func (c *Client) refresh(ctx context.Context, k shard.Keyspace) (exists bool) {
 	ctx, cancel := context.WithTimeout(ctx, backupConnect)
 	defer cancel()
 	if k.ID == store.CatalogKeyspace {
-		_ = b.c.contact(ctx, "") // if no node answers, the known members are asked again
-		return k, true
+		_ = c.contact(ctx, "") // if no node answers, the known members are asked again
+		return true
 	}
-	now, err := b.c.lookUp(ctx, k.Name)
-	if err == nil && now.ID == k.ID {
-		return now, true
-	}
-	return k, !errors.Is(err, store.NoSuchKeyspace) && now.ID < k.ID
+	now, err := c.lookUp(ctx, k.Name)
+	return !errors.Is(err, store.NoSuchKeyspace) && now.ID <= k.ID
 }
 
-// unary sends a request that may be repeated to the members of the catalog's group.
-func (b *backupNodes) unary(ctx context.Context, method string, request, response proto.Message) error {
-	catalog, _ := b.c.router.Topology().KeyspaceByID(store.CatalogKeyspace)
-	return b.run(ctx, backupStep{keyspace: catalog, leader: true, send: func(ctx context.Context, cc *transport.Conn, _ watchdog, _ int) error {
-		_, err := cc.Unary(ctx, method, request, response)
-		return err
-	}})
-}
-
-// change is like unary, for a request that changes the cluster. Once an attempt may have been applied, the
+// unary sends a request that may be repeated to the members of a group. Once an attempt may have been applied, the
 // error is Unknown unless a later attempt succeeds, because a refusal says nothing about earlier attempts.
-func (b *backupNodes) change(ctx context.Context, method string, request, response proto.Message) error {
+func (b *backupNodes) unary(ctx context.Context, ks shard.Keyspace, n uint32, method string, request, response proto.Message) error {
 	var unknown error
-	send := func(ctx context.Context, cc *transport.Conn, _ watchdog, _ int) error {
+	send := func(ctx context.Context, cc *transport.Conn, _ watchdog, _ bool) error {
 		_, err := cc.Unary(ctx, method, request, response)
-		if store.OutcomeOf(err) == store.Unclear {
+		if store.OutcomeOf(err) == store.Unclear && method != kvpb.Backup_BeginBackup_FullMethodName { // that only reads
 			unknown = err
 		}
 		return err
 	}
-	catalog, _ := b.c.router.Topology().KeyspaceByID(store.CatalogKeyspace)
-	err := b.run(ctx, backupStep{keyspace: catalog, leader: true, send: send})
+	err := b.run(ctx, backupStep{keyspace: ks, shard: n, leader: true, send: send})
 	if unknown != nil && store.OutcomeOf(err) == store.Failed {
 		return &store.Error{Code: store.Unknown, Msg: "an earlier attempt may have been applied", Cause: unknown, Try: "the same again"}
 	}
 	return err
+}
+
+// catalog is unary for the group of the catalog.
+func (b *backupNodes) catalog(ctx context.Context, method string, request, response proto.Message) error {
+	return b.unary(ctx, shard.Keyspace{ID: store.CatalogKeyspace}, 0, method, request, response)
 }
 
 // union returns the names that are in a or b, in order.

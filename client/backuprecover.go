@@ -6,7 +6,6 @@ import (
 	"io"
 	"slices"
 
-	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -32,7 +31,7 @@ type RecoverConfig struct {
 // Invalid and nothing was changed. A group serves only once it has all of its saved data. After another error,
 // the groups that do not serve yet still count as lost. After Unknown their writes may have been given up.
 func (c *Client) RecoverGroups(ctx context.Context, cfg RecoverConfig) (Backup, error) {
-	nodes, err := c.newBackupNodes(ctx)
+	nodes, err := c.newBackupNodes(ctx, "recover")
 	if err != nil {
 		return Backup{}, err
 	}
@@ -55,18 +54,19 @@ func (r *backupRestorer) recoverGroups(ctx context.Context, name string, shards 
 		}
 	}
 	request, reset := &kvpb.ResetGroupsRequest{Keyspace: k.Name, KeyspaceId: k.ID, Shards: shards}, new(kvpb.ResetGroupsResponse)
-	if err := r.nodes.change(ctx, kvpb.Backup_ResetGroups_FullMethodName, request, reset); err != nil {
+	if err := r.nodes.catalog(ctx, kvpb.Backup_ResetGroups_FullMethodName, request, reset); err != nil {
 		return err
 	}
 	r.generation, r.meter.Keyspace, r.meter.Groups = reset.GetGeneration(), k.Name, len(shards)
-	k, _ = r.nodes.refresh(ctx, k) // if the keyspace was deleted, the next step says so
+	r.c.refresh(ctx, k) // if the keyspace was deleted, the next step says so
 	if saved != nil {
 		if _, err := r.fill(ctx, saved, k, shards); err != nil {
 			return err
 		}
 	}
 	for _, s := range shards {
-		if err := r.publishGroup(ctx, k, s); err != nil {
+		publish := &kvpb.PublishGroupRequest{Cluster: r.c.router.Cluster(), KeyspaceId: k.ID, Shard: s, Generation: r.generation}
+		if err := r.nodes.unary(ctx, k, s, kvpb.Backup_PublishGroup_FullMethodName, publish, new(kvpb.PublishGroupResponse)); err != nil {
 			return inGroupError(err, k.Name, s, "recovered")
 		}
 	}
@@ -91,13 +91,4 @@ func (r *backupRestorer) savedKeyspace(k shard.Keyspace) (*logpb.BackupKeyspace,
 		}
 	}
 	return saved, nil
-}
-
-func (r *backupRestorer) publishGroup(ctx context.Context, k shard.Keyspace, s uint32) error {
-	request := &kvpb.PublishGroupRequest{Cluster: r.c.router.Cluster(), KeyspaceId: k.ID, Shard: s, Generation: r.generation}
-	send := func(ctx context.Context, cc *transport.Conn, _ watchdog, _ int) error {
-		_, err := cc.Unary(ctx, kvpb.Backup_PublishGroup_FullMethodName, request, new(kvpb.PublishGroupResponse))
-		return err
-	}
-	return r.nodes.run(ctx, backupStep{keyspace: k, shard: s, leader: true, send: send})
 }

@@ -75,7 +75,7 @@ type RestoredKeyspace struct {
 // Each keyspace is filled under another name, and appears whole or not at all. After an error the result
 // lists those that are complete. The call may then be repeated, and skips them.
 func (c *Client) RestoreBackup(ctx context.Context, in io.ReadSeeker, cfg RestoreConfig) (RestoredBackup, error) {
-	nodes, err := c.newBackupNodes(ctx)
+	nodes, err := c.newBackupNodes(ctx, "restore")
 	if err != nil {
 		return RestoredBackup{}, err
 	}
@@ -118,7 +118,7 @@ func (r *backupRestorer) restore(ctx context.Context) error {
 		request.Keyspaces = append(request.Keyspaces, k.Name)
 		r.meter.Groups += int(cmp.Or(r.cfg.Groups, k.Groups))
 	}
-	if err := r.nodes.unary(ctx, kvpb.Backup_BeginRestore_FullMethodName, request, begun); err != nil {
+	if err := r.nodes.catalog(ctx, kvpb.Backup_BeginRestore_FullMethodName, request, begun); err != nil {
 		return err
 	}
 	for _, k := range chosen {
@@ -142,7 +142,7 @@ func savedAccess(m *logpb.BackupManifest) *logpb.BackupAccess {
 func (r *backupRestorer) restoreUsers(ctx context.Context) error {
 	request := &kvpb.RestoreAccessRequest{Backup: r.done.Backup.ID, Access: r.access}
 	resp := new(kvpb.RestoreAccessResponse)
-	if err := r.nodes.change(ctx, kvpb.Backup_RestoreAccess_FullMethodName, request, resp); err != nil {
+	if err := r.nodes.catalog(ctx, kvpb.Backup_RestoreAccess_FullMethodName, request, resp); err != nil {
 		return err
 	}
 	r.done.UsersSuperseded = resp.Superseded
@@ -197,7 +197,7 @@ func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKey
 			Backup: r.done.Backup.ID, Name: k.Name, StagingId: staging.ID, SavedId: k.Id,
 			Access: &logpb.BackupAccess{Origin: r.access.Origin, Roles: r.access.Roles},
 		}
-		err = r.nodes.change(ctx, kvpb.Backup_PublishKeyspace_FullMethodName, request, new(kvpb.PublishKeyspaceResponse))
+		err = r.nodes.catalog(ctx, kvpb.Backup_PublishKeyspace_FullMethodName, request, new(kvpb.PublishKeyspaceResponse))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
 	defer cancel()
@@ -311,14 +311,18 @@ func (r *backupRestorer) fillGroup(ctx context.Context, staging shard.Keyspace, 
 	first := &kvpb.RestoreGroupRequest{
 		Cluster: r.c.router.Cluster(), KeyspaceId: staging.ID, Shard: shard, Absent: r.absent, Generation: r.generation,
 	}
-	send := func(ctx context.Context, cc *transport.Conn, w watchdog, _ int) (err error) {
-		resp, err = r.sendGroup(ctx, cc, w, first, write)
-		if err != nil && staging.Mode == store.AP && store.AsError(err).MaybeApplied() {
-			return finalError{&store.Error{Code: store.Unavailable, Msg: store.AsError(err).Error(), Cause: errPartlyFilled}}
-		}
-		return transport.AsRead(err) // a cp group is replaced, so it may be sent again
+	step := backupStep{keyspace: staging, shard: shard, leader: true}
+	if staging.Mode == store.AP { // a cp group is replaced, so it may be sent again
+		step.repeatable = nowhere
 	}
-	err = r.nodes.run(ctx, backupStep{keyspace: staging, shard: shard, leader: true, send: send})
+	step.send = func(ctx context.Context, cc *transport.Conn, w watchdog, _ bool) (err error) {
+		resp, err = r.sendGroup(ctx, cc, w, first, write)
+		return err
+	}
+	err = r.nodes.run(ctx, step)
+	if staging.Mode == store.AP && store.OutcomeOf(err) == store.Unclear {
+		return nil, &store.Error{Code: store.Unavailable, Msg: err.Error(), Cause: errPartlyFilled}
+	}
 	return resp, err
 }
 

@@ -50,6 +50,7 @@ type operation struct {
 	hosts         *route.Hosts                  // nodes that have served such calls where others could not; nil: every node can
 	sessionWait   time.Duration                 // limits the wait for what the session has seen, at all nodes together; 0: no limit
 	hedge         bool                          // another call does the same: this one makes one attempt
+	patient       bool                          // a step of a backup: it asks the members in rounds, until backupPatience has passed
 	end           func(error)                   // called with the outcome, also if an Observer panics; nil: nothing
 }
 
@@ -125,6 +126,9 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	// A write of a cp group may use all of the call's time at the node, because the caller waits on while
 	// the node answers others.
 	k.Wait = transport.Wait{Policy: k, Until: health.AttemptDeadline(ctx, k.began), NodeIgnoresUntil: k.repeatable == inGroup}
+	if k.patient {
+		k.Wait.Until = k.began.Add(backupConnect) // only connecting obeys it
+	}
 	err := k.ask(inner)
 	tracing.End(span, err)
 	if err == nil && k.servedLocally() {
@@ -148,28 +152,31 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	return failure{}, true
 }
 
-// next completes the description of a failure, and prepares the step that decide returns for it.
-func (k *call) next(ctx context.Context, f failure) step {
+// next completes the description of a failure, and prepares the next attempt as decide says.
+func (k *call) next(ctx context.Context, f failure) decision {
 	f.untried, f.attemptsLeft = k.route.tried < len(k.route.nodes), k.progress.received < k.c.cfg.Attempts
 	f.ended, f.timeLeft = ctx.Err() != nil || k.c.pool.Closed(), math.MaxInt64
 	if deadline, ok := ctx.Deadline(); ok {
 		f.timeLeft = time.Until(deadline)
 	}
+	if k.patient {
+		f.attemptsLeft = k.route.rounds == 1 || time.Since(k.route.repeatedAt) < backupPatience
+	}
 	if f.stage == awaitingTurn {
 		return decide(&k.operation, k.progress, f)
 	}
-	backoff, after := k.c.cfg.Resilience.Backoff.wait(k.backoffs, k.backoff), max(k.progress.last.RetryAfter, 0)
-	f.wait = max(backoff, after+rand.N(after/2+1)) // other clients were given the same time
+	drawn, after := k.c.cfg.Resilience.Backoff.wait(k.backoffs, k.backoff), max(k.progress.last.RetryAfter, 0)
+	f.wait = max(drawn, after+rand.N(after/2+1)) // other clients were given the same time
 	next := decide(&k.operation, k.progress, f)
 	if next.charged && !k.takeRetry(next.delay) {
 		k.c.note(ctx, "retry refused by the budget", waitOf(next.delay))
-		return step{}
+		return decision{}
 	}
 	if next.sameNode {
 		k.route.goTo(k.Node)
 	}
 	if next.delay > 0 {
-		k.backoffs, k.backoff = k.backoffs+1, backoff
+		k.backoffs, k.backoff = k.backoffs+1, drawn
 		k.c.note(ctx, "wait before another attempt", waitOf(next.delay))
 	}
 	return next
@@ -205,6 +212,15 @@ func (k *call) ask(ctx context.Context) error {
 		return refused
 	}
 	return nil
+}
+
+// reachOf returns how far a request came that was sent and has ended with err. Only an error that leaves the
+// outcome open counts as no answer.
+func reachOf(err error) transport.Reach {
+	if store.OutcomeOf(err) == store.Unclear {
+		return transport.Unanswered
+	}
+	return transport.Answered
 }
 
 // writesKey reports whether the request is a write of the application, and not one that opens a session.

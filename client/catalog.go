@@ -160,8 +160,8 @@ func (c *Client) changeCatalog(ctx context.Context, op, keyspace, method string,
 			}
 		}
 		came, err := cc.Unary(ctx, method, request, response)
-		if came == transport.Unanswered && !store.AsError(err).MaybeApplied() {
-			came = transport.Answered
+		if came == transport.Unanswered {
+			came = reachOf(err)
 		}
 		return came, err
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // The functions of this file are the rules of retries. They read no clock, draw no random number and change nothing:
-// call.next collects the facts, and carries out the step that decide returns.
+// call.next collects the facts, and carries out the decision.
 
 // progress is what the attempts of a call have come to.
 type progress struct {
@@ -72,14 +72,14 @@ type failure struct {
 	leaderKnown bool // the client knows a leader of the group
 
 	untried      bool          // the route has more nodes
-	attemptsLeft bool          // Config.Attempts allows another
+	attemptsLeft bool          // Config.Attempts allows another; for a patient call, backupPatience another round
 	ended        bool          // the context has ended, or the client was closed
 	timeLeft     time.Duration // until the deadline; the largest Duration without one
 	wait         time.Duration // if the call waits: its backoff, or the time until its turn
 }
 
-// step says what follows a failed attempt. The zero value ends the call.
-type step struct {
+// decision says what follows a failed attempt. The zero value ends the call.
+type decision struct {
 	again    bool
 	delay    time.Duration
 	sameNode bool // instead of the next one of the route
@@ -87,23 +87,25 @@ type step struct {
 }
 
 // decide returns what follows a failed attempt. p includes that attempt.
-func decide(op *operation, p progress, f failure) step {
+func decide(op *operation, p progress, f failure) decision {
 	othersLeft := f.untried && !p.onlySameNode(op)
 	switch {
 	case f.ended, p.maybeApplied && op.repeatable == nowhere:
-		return step{}
+		return decision{}
+	case op.patient:
+		return decidePatient(p, f)
 	case f.stage == awaitingTurn:
-		return step{again: f.wait < f.timeLeft, delay: f.wait}
+		return decision{again: f.wait < f.timeLeft, delay: f.wait}
 	case f.stage == bulkheadFull: // it has waited already
-		return step{again: othersLeft && op.repeatable != inGroup}
+		return decision{again: othersLeft && op.repeatable != inGroup}
 	case f.stage == noMembers, op.hedge, !p.last.Retryable():
-		return step{}
+		return decision{}
 	case f.stage == exchanged && p.failsFast(op):
-		return step{again: othersLeft && !op.needsLeader}
+		return decision{again: othersLeft && !op.needsLeader}
 	case !f.attemptsLeft:
-		return step{}
+		return decision{}
 	case f.stage == circuitsOpen:
-		return f.backOff(step{}, p.last)
+		return f.backOff(decision{}, p.last)
 	}
 	return decideExchanged(op, p, f, othersLeft)
 }
@@ -111,8 +113,8 @@ func decide(op *operation, p progress, f failure) step {
 // decideExchanged is decide for an exchange whose error and limits allow another attempt. That follows at once
 // if the node did not answer and another one may serve the call, or if the leader is known. A node that answers
 // with an error needs time, so another attempt follows after a backoff.
-func decideExchanged(op *operation, p progress, f failure, othersLeft bool) step {
-	next, code := step{charged: wasReceived(f.reach, p.last)}, p.last.Code
+func decideExchanged(op *operation, p progress, f failure, othersLeft bool) decision {
+	next, code := decision{charged: wasReceived(f.reach, p.last)}, p.last.Code
 	atOnce := false
 	switch {
 	case f.slowLeader, f.reach == transport.Answered && code == store.Overloaded && op.needsLeader:
@@ -122,9 +124,9 @@ func decideExchanged(op *operation, p progress, f failure, othersLeft bool) step
 	case code == store.NotLeader:
 		atOnce = f.redirected || !f.leaderKnown // a call that looks for the leader waits for its turn
 	case code == store.NotReplicated:
-		return step{} // the write exists, and another attempt does not replicate it
+		return decision{} // the write exists, and another attempt does not replicate it
 	case code == store.Unknown && p.repeated && op.repeatable == atSameNode:
-		return step{} // an ap node does not know the first attempt, which may still arrive
+		return decision{} // an ap node does not know the first attempt, which may still arrive
 	case code == store.Unavailable:
 		atOnce = op.keyspace.Mode == store.AP && othersLeft // its replica may be moving, and the others do not need it
 	}
@@ -135,11 +137,23 @@ func decideExchanged(op *operation, p progress, f failure, othersLeft bool) step
 	return next
 }
 
+// decidePatient is decide for a step of a backup. It asks all members without a pause, and pauses between such
+// rounds. It needs no budget, because a backup has one request in progress.
+func decidePatient(p progress, f failure) decision {
+	switch {
+	case !p.last.Retryable(), !f.untried && !f.attemptsLeft:
+		return decision{}
+	case f.untried:
+		return decision{again: true}
+	}
+	return decision{again: true, delay: backupPause}
+}
+
 // backOff returns next with a delay, or ends the call if the deadline leaves no time for an attempt afterwards.
-func (f failure) backOff(next step, err *store.Error) step {
+func (f failure) backOff(next decision, err *store.Error) decision {
 	next.again, next.delay = true, max(min(f.wait, f.timeLeft/2), err.RetryAfter)
 	if f.timeLeft <= 2*leastBackoff || next.delay >= f.timeLeft {
-		return step{}
+		return decision{}
 	}
 	return next
 }
@@ -161,7 +175,11 @@ func (p progress) outcome(op *operation, node string) error {
 		// A replica that refused has given the reason, which says more than that others were silent.
 		e = p.refusal
 	}
-	e = e.WithCall(op.op, op.keyspace.Name, op.group, node)
+	if op.patient { // its group may be that of the catalog, so the caller names the keyspace
+		e = e.WithCall(op.op, "", store.GroupID{}, node)
+	} else {
+		e = e.WithCall(op.op, op.keyspace.Name, op.group, node)
+	}
 	if op.repeatable == anywhere {
 		return transport.AsRead(asUnavailable(e))
 	}

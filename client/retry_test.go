@@ -16,6 +16,7 @@ var (
 	apRead        = operation{keyspace: shard.Keyspace{Mode: store.AP}}
 	apWrite       = operation{keyspace: shard.Keyspace{Mode: store.AP}, repeatable: atSameNode}
 	catalogChange = operation{repeatable: nowhere, needsLeader: true}
+	backupCall    = operation{patient: true}
 	hurriedRead   = operation{sessionWait: time.Second}
 )
 
@@ -42,16 +43,16 @@ func progressAfter(op *operation, attempts []failedExchange) progress {
 	return p
 }
 
-func TestStepAfterAFailedAttempt(t *testing.T) {
+func TestDecisionAfterAFailedAttempt(t *testing.T) {
 	const wait = 30 * time.Millisecond
 	type attempts = []failedExchange
 	var (
-		end        = step{}
-		free       = step{again: true}
-		freeLater  = step{again: true, delay: wait}
-		retry      = step{again: true, charged: true}
-		retryLater = step{again: true, charged: true, delay: wait}
-		stay       = step{again: true, charged: true, delay: wait, sameNode: true}
+		end        = decision{}
+		free       = decision{again: true}
+		freeLater  = decision{again: true, delay: wait}
+		retry      = decision{again: true, charged: true}
+		retryLater = decision{again: true, charged: true, delay: wait}
+		stay       = decision{again: true, charged: true, delay: wait, sameNode: true}
 
 		unavailable = attempts{answeredWith(store.Unavailable)}
 		notLeader   = attempts{answeredWith(store.NotLeader)}
@@ -66,7 +67,7 @@ func TestStepAfterAFailedAttempt(t *testing.T) {
 		op       operation
 		attempts attempts
 		change   func(*failure)
-		want     step
+		want     decision
 	}{
 		{"unreachable node", cpWrite, attempts{notSent}, nil, free},
 		{"last unreachable node", cpWrite, attempts{notSent}, lastNode, freeLater},
@@ -79,7 +80,7 @@ func TestStepAfterAFailedAttempt(t *testing.T) {
 		{"unsent change of the catalog", catalogChange, attempts{notSent}, nil, free},
 		{"slow leader", cpWrite, attempts{noAnswer}, func(f *failure) { f.slowLeader = true }, stay},
 		{"overloaded leader", cpWrite, attempts{answeredWith(store.Overloaded)}, nil, stay},
-		{"overloaded node names a time", cpRead, overloaded, nil, step{again: true, charged: true, delay: time.Second}},
+		{"overloaded node names a time", cpRead, overloaded, nil, decision{again: true, charged: true, delay: time.Second}},
 		{"that time is after the deadline", cpRead, overloaded, left(time.Second), end},
 		{"redirect", cpWrite, notLeader, func(f *failure) { f.redirected, f.leaderKnown = true, true }, free},
 		{"nobody knows a leader", cpWrite, notLeader, nil, free},
@@ -97,12 +98,17 @@ func TestStepAfterAFailedAttempt(t *testing.T) {
 		{"hedge", operation{hedge: true}, attempts{notSent}, nil, end},
 		{"no attempts left", cpRead, attempts{noAnswer}, func(f *failure) { f.attemptsLeft = false }, end},
 		{"caller has left", cpRead, attempts{notSent}, func(f *failure) { f.ended = true }, end},
-		{"near deadline", cpRead, unavailable, left(wait), step{again: true, charged: true, delay: wait / 2}},
+		{"near deadline", cpRead, unavailable, left(wait), decision{again: true, charged: true, delay: wait / 2}},
 		{"no time for an attempt", cpRead, unavailable, left(2 * leastBackoff), end},
 		{"no members", cpRead, unavailable, at(noMembers), end},
 		{"open circuits", cpRead, attempts{noAnswer}, at(circuitsOpen), freeLater},
 		{"full bulkhead of a read", cpRead, overloaded, at(bulkheadFull), free},
 		{"full bulkhead of a cp write", cpWrite, overloaded, at(bulkheadFull), end},
+		{"backup within a round", backupCall, attempts{noAnswer}, func(f *failure) { f.attemptsLeft = false }, free},
+		{"backup after a round", backupCall, unavailable, lastNode, decision{again: true, delay: backupPause}},
+		{"backup that is refused", backupCall, attempts{answeredWith(store.Denied)}, nil, end},
+		{"backup that may not be repeated", operation{patient: true, repeatable: nowhere}, attempts{noAnswer}, nil, end},
+		{"backup without patience left", backupCall, unavailable, func(f *failure) { f.untried, f.attemptsLeft = false, false }, end},
 	} {
 		f := failure{reach: c.attempts[len(c.attempts)-1].reach, untried: true, attemptsLeft: true, timeLeft: time.Minute, wait: wait}
 		if c.change != nil {

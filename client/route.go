@@ -19,6 +19,8 @@ import (
 type routing struct {
 	nodes         []string  // that may serve the call, in the order in which they are tried
 	tried         int       // so many of them were tried
+	rounds        int       // how often the route was made
+	repeatedAt    time.Time // when it was made the second time
 	space         [5]string // for nodes, which saves an allocation
 	first         string    // the node that serves the call best, as far as is known; or ""
 	leaderUnknown bool      // to a node that was asked
@@ -51,7 +53,7 @@ func leaderPreferred(ctx context.Context) bool { return ctx.Value(preferLeaderKe
 // there is none, it returns false and the reason.
 func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 	r := &k.route
-	if r.leaderUnknown {
+	if r.leaderUnknown && !k.patient {
 		if wait := k.seek(ctx); wait > 0 {
 			return failure{stage: awaitingTurn, wait: wait}, false
 		}
@@ -59,11 +61,10 @@ func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 	if k.progress.onlySameNode(&k.operation) {
 		r.nodes, r.tried = append(r.nodes[:0], k.Node), 0
 	} else if r.tried == len(r.nodes) {
-		k.plan(ctx)
-	}
-	if len(r.nodes) == 0 {
-		k.progress.last = &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
-		return failure{stage: noMembers}, false
+		if err := k.plan(ctx); err != nil {
+			k.progress.last = err
+			return failure{stage: noMembers}, false
+		}
 	}
 	for r.tried < len(r.nodes) {
 		node := r.nodes[r.tried]
@@ -83,10 +84,20 @@ func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 	return failure{stage: circuitsOpen}, false
 }
 
-// plan makes the route. Once every member was tried, it first fetches the topology again.
-func (k *call) plan(ctx context.Context) {
-	again := k.route.tried > 0
-	if again {
+// plan makes the route, or returns why there is none. Once every member was tried, it first fetches the
+// topology again.
+func (k *call) plan(ctx context.Context) *store.Error {
+	k.route.rounds++
+	if k.route.rounds == 2 {
+		k.route.repeatedAt = time.Now()
+	}
+	again := k.route.rounds > 1
+	if again && k.patient {
+		if !k.c.refresh(ctx, k.keyspace) {
+			return &store.Error{Code: store.NoSuchKeyspace, Keyspace: k.keyspace.Name, Msg: "the keyspace " + k.keyspace.Name + " was deleted"}
+		}
+		k.keyspace = k.c.router.Current(k.keyspace)
+	} else if again {
 		// If the only replica of a group refuses a call, the group may have just moved.
 		moved := k.Reach == transport.Answered && k.progress.last.Code == store.Unavailable && len(k.keyspace.Members(k.group.Shard)) == 1
 		k.keyspace = k.c.discovery.Renew(ctx, k.keyspace, moved)
@@ -108,6 +119,10 @@ func (k *call) plan(ctx context.Context) {
 		route = k.pick(route)
 	}
 	k.route.nodes, k.route.tried = route, 0
+	if len(route) == 0 {
+		return &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
+	}
+	return nil
 }
 
 // healthMode returns the mode by which the health of nodes is judged. A node that had no quorum comes
@@ -192,6 +207,9 @@ func (k *call) forgetLeader() {
 
 // enter waits for a place in the bulkhead of the attempt. If it returns true, the caller must call exit.
 func (k *call) enter(ctx context.Context) bool {
+	if k.patient {
+		k.places = nil // it would hold the place for as long as its data needs
+	}
 	if k.places == nil || k.places.TryAcquirePermit() {
 		return true
 	}

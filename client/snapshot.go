@@ -244,10 +244,8 @@ func (c *Client) restoreGroup(ctx context.Context, ks shard.Keyspace, n uint32, 
 		if err != nil {
 			return transport.Unsent, cc.Unreachable(err)
 		}
-		if done, err = p.send(stream); err != nil && store.AsError(err).MaybeApplied() {
-			return transport.Unanswered, err
-		}
-		return transport.Answered, err
+		done, err = p.send(stream)
+		return reachOf(err), err
 	}
 	err := k.run(ctx)
 	if p.err != nil {
