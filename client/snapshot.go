@@ -39,7 +39,7 @@ type Snapshot = backup.File
 // What an error leaves in out is a beginning, which VerifySnapshot refuses. If a node
 // breaks off, another member of the group begins anew where out can be taken back, with
 // Seek and Truncate as of an *os.File; else the save ends with Unavailable. Denied says
-// that out could not be written, Unsupported that the keyspace is ap.
+// that out could not be written, Unsupported that the keyspace is ap: see Client.SaveBackup.
 func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) error {
 	o, err := k.c.snapshotOptions(opts)
 	if err == nil && o.anywhere {
@@ -149,7 +149,10 @@ func (k *Keyspace) savable(ctx context.Context) (ks shard.Keyspace, cluster stri
 		return ks, "", err
 	}
 	if ks.Mode != store.CP {
-		return ks, "", &store.Error{Code: store.Unsupported, Msg: "this release saves and restores cp keyspaces only, " + k.name + " is ap", Try: "a scan of it"}
+		return ks, "", &store.Error{
+			Code: store.Unsupported, Msg: "snapshots are only of cp keyspaces, and " + k.name + " is ap",
+			Try: "kvctl backup, which saves and restores both modes",
+		}
 	}
 	return ks, k.c.router.Cluster(), nil
 }
