@@ -132,7 +132,7 @@ func unreadableBackup(err error) error {
 		msg := strings.Replace(err.Error(), backup.ErrDamaged.Error()+": ", "", 1)
 		return &store.Error{Code: store.Corrupt, Msg: "the backup is damaged: " + msg, Try: "another backup"}
 	}
-	return &store.Error{Code: store.Denied, Msg: "the backup cannot be read", Cause: err, Try: "another file; the disk and its permissions"}
+	return fileError("the backup cannot be read", err)
 }
 
 func describeBackup(m *logpb.BackupManifest, size int64) (Backup, error) {
@@ -226,13 +226,9 @@ func (s *backupSaver) save(ctx context.Context, out io.Writer, names []string) (
 		}
 	}
 	if err := s.file.Finish(m); err != nil {
-		return Backup{}, unwritableBackup(err)
+		return Backup{}, fileError("the backup cannot be written", err)
 	}
 	return describeBackup(m, s.file.Bytes())
-}
-
-func unwritableBackup(err error) error {
-	return &store.Error{Code: store.Denied, Msg: "the backup cannot be written", Cause: err, Try: "another file; the disk and its permissions"}
 }
 
 // saveKeyspace writes the groups of a keyspace, and adds them to k.
@@ -291,7 +287,7 @@ func (s *backupSaver) receiveGroup(ctx context.Context, cc *transport.Conn, w wa
 	}}
 	g, err := s.file.AddGroup(mode, in)
 	if s.file.Err() != nil {
-		return nil, unwritableBackup(s.file.Err())
+		return nil, fileError("the backup cannot be written", s.file.Err())
 	}
 	if err == nil {
 		_, err = io.Copy(io.Discard, in) // for the last message

@@ -81,9 +81,7 @@ type prefixDelete struct {
 // keyspace has the name now, run begins again, because that one may have other groups.
 func (d *prefixDelete) run(ctx context.Context, o options) error {
 	for done := uint64(0); ; {
-		timed, cancel := d.k.c.bounded(ctx, o.timeout)
-		ks, err := d.k.c.resolve(timed, d.k.name)
-		cancel()
+		ks, err := d.k.current(ctx, o.timeout)
 		switch {
 		case err != nil && done == 0:
 			return d.k.explain(err)

@@ -114,11 +114,15 @@ func (k *Keyspace) prefer(ctx context.Context, key string, o options) (item Item
 		switch s.kind {
 		case FallbackLevel:
 			item, err = k.try(ctx, key, s, o)
-			if ok = err == nil; ok {
-				k.keep(steps, key, item, began)
-			} else if failure = store.AsError(err); !failure.Retryable() {
-				return item, err
+			if err != nil {
+				failure = store.AsError(err)
+				if !failure.Retryable() {
+					return item, err
+				}
+			} else if slices.ContainsFunc(steps, func(s Step) bool { return s.kind == FallbackLast }) {
+				k.c.seen.keep(k.name, key, item, began)
 			}
+			ok = err == nil
 		case FallbackLast:
 			item, ok = k.c.seen.last(k.c.router, k.name, key, s.age)
 		case FallbackStatic:
@@ -184,16 +188,6 @@ func known(key string, value []byte) Item {
 	return Item{Key: key, Found: true, Value: value, Values: [][]byte{value}}
 }
 
-// keep stores an answer for LastSeen, if the list has such a step.
-func (k *Keyspace) keep(steps []Step, key string, item Item, began time.Time) {
-	for _, s := range steps {
-		if s.kind == FallbackLast {
-			k.c.seen.keep(k.name, key, item, began)
-			return
-		}
-	}
-}
-
 const (
 	maxSeen      = 1024     // answers
 	maxSeenBytes = 16 << 20 // of their keys and values
@@ -217,14 +211,7 @@ type seenItem struct {
 }
 
 func (s *seenItem) size() int {
-	n := len(s.key) + len(s.keyspace) + len(s.item.Context)
-	for _, v := range s.item.Values {
-		n += len(v)
-	}
-	for _, f := range s.item.Fields {
-		n += len(f)
-	}
-	return n
+	return len(s.key) + len(s.keyspace) + len(s.item.Context) + s.item.valueBytes()
 }
 
 // cloneItem returns a copy that shares no memory with the item.

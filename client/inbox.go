@@ -89,9 +89,9 @@ type inbox struct {
 	updates []*update // from head on
 	head    int
 	bytes   int
-	noticed time.Time     // when a notice last woke Next
-	outage  error         // the latest report of a group that no node serves, until Next returns it
-	room    chan struct{} // closed when the inbox is half empty; nil if nobody waits for that
+	noticed time.Time // when a notice last woke Next
+	outage  error     // the latest report of a group that no node serves, until Next returns it
+	room    signal    // fires when the inbox is half empty
 }
 
 func newInbox(progress bool, interval time.Duration) *inbox {
@@ -179,10 +179,7 @@ func (in *inbox) roomLater() <-chan struct{} {
 	if !in.exceeds(2) {
 		return nil
 	}
-	if in.room == nil {
-		in.room = make(chan struct{})
-	}
-	return in.room
+	return in.room.next()
 }
 
 // awaitRoom waits until the inbox is less than half full.
@@ -220,9 +217,8 @@ func (in *inbox) take() (u *update, outage error) {
 	if in.head == len(in.updates) {
 		in.updates, in.head = in.updates[:0], 0
 	}
-	if in.room != nil && !in.exceeds(2) {
-		close(in.room)
-		in.room = nil
+	if !in.exceeds(2) {
+		in.room.fire()
 	}
 	return u, nil
 }

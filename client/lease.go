@@ -232,9 +232,7 @@ func (k *Keyspace) leaseShards(ctx context.Context, opts []Option) (list []uint3
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := k.c.bounded(ctx, o.timeout)
-	defer cancel()
-	ks, err := k.c.resolve(ctx, k.name)
+	ks, err := k.current(ctx, o.timeout)
 	if err == nil {
 		list, err = shards(ks, "", o.shard)
 	}

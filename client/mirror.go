@@ -348,12 +348,5 @@ func mirroredSize(item Item) int {
 	if !item.Found {
 		return 0
 	}
-	size := mirrorKeyOverhead + len(item.Key)
-	for _, v := range item.Values {
-		size += len(v)
-	}
-	for _, f := range item.Fields {
-		size += len(f)
-	}
-	return size
+	return mirrorKeyOverhead + len(item.Key) + item.valueBytes()
 }

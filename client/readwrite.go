@@ -123,7 +123,12 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 		result, err = k.writeGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, sent, o.session)
 	} else {
 		err = k.routed(timed, func(ks shard.Keyspace) error {
-			result, err = k.write(timed, ks, sent, o)
+			group, err := groupOf(ks, sent, o)
+			if err != nil {
+				result = store.Result{} // it may be that of a deleted keyspace
+				return err
+			}
+			result, err = k.writeGroup(timed, ks, group, sent, o.session)
 			return err
 		})
 	}
@@ -147,15 +152,6 @@ func (k *Keyspace) checkVersion(ctx context.Context, f clusterversion.Feature) e
 		return f.Refusal()
 	}
 	return nil
-}
-
-// write writes to the group of the command.
-func (k *Keyspace) write(ctx context.Context, ks shard.Keyspace, cmd store.Command, o options) (result store.Result, err error) {
-	group, err := groupOf(ks, cmd, o)
-	if err != nil {
-		return result, err
-	}
-	return k.writeGroup(ctx, ks, group, cmd, o.session)
 }
 
 // writeGroup writes to a group, and records the answer in the session.

@@ -60,7 +60,7 @@ func (k *Keyspace) Save(ctx context.Context, out io.Writer, opts ...Option) erro
 		}
 	}
 	if err := backup.End(out, int(ks.Groups)); err != nil {
-		return k.explain(fileError("written", err))
+		return k.explain(fileError("the snapshot cannot be written", err))
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func VerifySnapshot(in io.Reader) (Snapshot, error) {
 	case errors.Is(err, backup.ErrDamaged):
 		return saved, &store.Error{Code: store.Corrupt, Msg: "the snapshot is damaged", Cause: err, Try: "another one; this one is not restored, not even in part"}
 	case err != nil:
-		return saved, fileError("read", err)
+		return saved, fileError("the snapshot cannot be read", err)
 	}
 	return saved, nil
 }
@@ -114,7 +114,7 @@ func (k *Keyspace) Restore(ctx context.Context, in io.ReadSeeker, opts ...Option
 	ctx, cancel := limited(ctx, o.timeout, snapshotTimeout)
 	defer cancel()
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
-		return Restored{}, k.explain(fileError("read", err))
+		return Restored{}, k.explain(fileError("the snapshot cannot be read", err))
 	}
 	file, err := VerifySnapshot(in)
 	if err != nil {
@@ -201,7 +201,7 @@ func (s *saving) receive(stream grpc.ServerStreamingClient[kvpb.SnapshotChunk]) 
 		n, err := s.out.Write(chunk.GetData())
 		s.n += int64(n)
 		if err != nil {
-			s.err = fileError("written", err)
+			s.err = fileError("the snapshot cannot be written", err)
 			return s.err
 		}
 	}
@@ -228,7 +228,7 @@ func (s *saving) discard(why error) bool {
 		err = out.Truncate(at)
 	}
 	if err != nil {
-		s.err = fileError("written", err)
+		s.err = fileError("the snapshot cannot be written", err)
 	}
 	s.n = 0
 	return err == nil
@@ -271,7 +271,7 @@ type restoring struct {
 
 func (p *restoring) send(stream grpc.ClientStreamingClient[kvpb.SnapshotChunk, kvpb.RestoreSnapshotResponse]) (*kvpb.RestoreSnapshotResponse, error) {
 	if _, err := p.file.Seek(p.group.Offset, io.SeekStart); err != nil {
-		p.err = fileError("read", err)
+		p.err = fileError("the snapshot cannot be read", err)
 		return nil, p.err
 	}
 	err := stream.Send(&kvpb.SnapshotChunk{KeyspaceId: p.id.Keyspace, Shard: p.id.Shard, AnyCluster: p.anywhere})
@@ -286,7 +286,7 @@ func (p *restoring) send(stream grpc.ClientStreamingClient[kvpb.SnapshotChunk, k
 			break
 		}
 		if reading != nil {
-			p.err = fileError("read", reading)
+			p.err = fileError("the snapshot cannot be read", reading)
 			return nil, p.err
 		}
 	}
@@ -341,6 +341,6 @@ func incomplete(done, groups int, err error) error {
 }
 
 // fileError is an error of the caller's own reader or writer, not of the cluster.
-func fileError(what string, err error) error {
-	return &store.Error{Code: store.Denied, Msg: "the snapshot cannot be " + what, Cause: err, Try: "another file; the disk and its permissions"}
+func fileError(msg string, err error) error {
+	return &store.Error{Code: store.Denied, Msg: msg, Cause: err, Try: "another file; the disk and its permissions"}
 }

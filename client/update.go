@@ -99,15 +99,11 @@ func conflictWait(conflicts int, round time.Duration) time.Duration {
 
 // updateMode returns the mode of the keyspace, or Unsupported if its keys are not plain values.
 func (k *Keyspace) updateMode(ctx context.Context) (store.Mode, error) {
-	mode, err := k.Mode(ctx)
-	if err != nil || mode == store.CP {
-		return mode, err
+	ks, err := k.current(ctx, 0)
+	if err == nil && ks.Mode != store.CP && ks.Policy != store.LWW && ks.Policy != store.Siblings {
+		err = &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("a key of a %v keyspace cannot be replaced", ks.Policy), Try: "Increment, Add or PutField"}
 	}
-	policy, err := k.Policy(ctx)
-	if err == nil && policy != store.LWW && policy != store.Siblings {
-		err = &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("a key of a %v keyspace cannot be replaced", policy), Try: "Increment, Add or PutField"}
-	}
-	return mode, err
+	return ks.Mode, err
 }
 
 func (k *Keyspace) contended(key string) error {
