@@ -303,15 +303,6 @@ func (d *direct) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.Wat
 	return stream, node, err
 }
 
-// feed is like watch, for the stream of a feed.
-func (d *direct) feed(life, ctx context.Context, ks shard.Keyspace, open *kvpb.FeedOpen, last string) (stream *transport.FeedStream, node string, err error) {
-	node, err = d.openStream(ctx, ks, open.GetPosition().GetShard(), last, func(ctx context.Context, cc *transport.Conn) (came transport.Reach, err error) {
-		stream, came, err = cc.OpenFeed(life, ctx, open)
-		return came, err
-	})
-	return stream, node, err
-}
-
 // openStream calls open with the members of a group until that succeeds, and returns the last of them. The
 // node last comes after the others.
 func (d *direct) openStream(ctx context.Context, ks shard.Keyspace, n uint32, last string, open func(context.Context, *transport.Conn) (transport.Reach, error)) (string, error) {

@@ -208,9 +208,13 @@ func (f *feed) run(life context.Context) {
 	var node string
 	connect := func(ctx context.Context) error {
 		open, err := f.opening()
-		if err == nil {
-			stream, node, err = f.d.feed(life, ctx, f.ks, open, node)
+		if err != nil {
+			return err
 		}
+		node, err = f.d.openStream(ctx, f.ks, f.key.group.Shard, node, func(ctx context.Context, cc *transport.Conn) (came transport.Reach, err error) {
+			stream, came, err = cc.OpenFeed(life, ctx, open)
+			return came, err
+		})
 		if errors.Is(err, store.Overloaded) { // no node may have room for all members
 			return errFeedOver
 		}

@@ -274,21 +274,17 @@ func (p *restoring) send(stream grpc.ClientStreamingClient[kvpb.SnapshotChunk, k
 		p.err = fileError("the snapshot cannot be read", err)
 		return nil, p.err
 	}
-	err := stream.Send(&kvpb.SnapshotChunk{KeyspaceId: p.id.Keyspace, Shard: p.id.Shard, AnyCluster: p.anywhere})
-	in := io.LimitReader(p.file, p.group.Bytes)
-	buffer := make([]byte, chunkBytes)
-	for err == nil {
-		n, reading := in.Read(buffer)
-		if n > 0 {
-			err = stream.Send(&kvpb.SnapshotChunk{Data: buffer[:n]})
+	ended := stream.Send(&kvpb.SnapshotChunk{KeyspaceId: p.id.Keyspace, Shard: p.id.Shard, AnyCluster: p.anywhere})
+	out := writerFunc(func(b []byte) error {
+		if ended == nil {
+			ended = stream.Send(&kvpb.SnapshotChunk{Data: b})
 		}
-		if reading == io.EOF {
-			break
-		}
-		if reading != nil {
-			p.err = fileError("the snapshot cannot be read", reading)
-			return nil, p.err
-		}
+		return ended
+	})
+	_, err := io.CopyBuffer(out, io.LimitReader(p.file, p.group.Bytes), make([]byte, chunkBytes))
+	if err != nil && ended == nil {
+		p.err = fileError("the snapshot cannot be read", err)
+		return nil, p.err
 	}
 	// That a Send failed says only that the node has answered.
 	done, err := stream.CloseAndRecv()

@@ -105,18 +105,13 @@ func (w *Watch) begin(followers []*follower) error {
 	return nil
 }
 
-// establish is the part of a watch that is traced. What follows belongs to no call.
-func (k *Keyspace) establish(life context.Context, q store.WatchQuery, o options) ([]*follower, error) {
+// establish begins a watch of each group, which goes on as long as life. It is the part of a watch that is
+// traced. What follows belongs to no call.
+func (k *Keyspace) establish(life context.Context, q store.WatchQuery, o options) (list []*follower, err error) {
 	ctx, cancel := k.c.bounded(life, o.timeout)
 	defer cancel()
 	ctx, traced := k.begin(ctx, "watch")
-	list, err := k.followers(life, ctx, q, o)
-	tracing.End(traced, err)
-	return list, err
-}
-
-// followers establishes a watch of each group. ctx limits that, and life how long they go on.
-func (k *Keyspace) followers(life, ctx context.Context, q store.WatchQuery, o options) (list []*follower, err error) {
+	defer func() { tracing.End(traced, err) }()
 	err = k.routed(ctx, func(ks shard.Keyspace) error {
 		groups, err := watched(ks, q, o.shard)
 		if err != nil {
