@@ -14,14 +14,53 @@ import (
 // The meaning of a command is its function apply, which uses keys through a txn.Tx. So it is the same alone,
 // after MULTI and in a script. This file provides the Tx.
 
-// applyAlone runs a command that is no part of a transaction. It makes a plain call of the client if one
-// step is enough.
-func (k *call) applyAlone() error {
-	k.tx = direct{k}
-	err := k.apply(k)
-	if !errors.Is(err, txn.ErrNeedsOverlay) {
-		return err
+// way is how a command reaches its keys. The table of commands has it, and chooseWay returns it.
+//
+// The cluster version does not change the way beforehand, because a leader may refuse what the topology already
+// allows (see clusterversion.Refused). An overlay takes over the steps that were refused.
+type way int
+
+const (
+	// oneStep is at most one step. Alone it is a plain call of the client.
+	oneStep way = iota
+	// fixedSteps are known before any is done. They are sent in one request.
+	fixedSteps
+	// ifAbsent is one step that is done unless the key exists. Alone it is a plain call with a condition.
+	ifAbsent
+	// readsFirst has steps that depend on reads. It runs on an overlay.
+	readsFirst
+)
+
+// reads reports whether a transaction with such a command needs an overlay.
+func (w way) reads() bool { return w == ifAbsent || w == readsFirst }
+
+// chooseWay returns the way of the command. An error is one with which apply fails before it uses a key.
+func (k *call) chooseWay() (way, error) {
+	if k.wayOf != nil {
+		return k.wayOf(k)
 	}
+	return k.way, nil
+}
+
+// applyAlone runs a command that is no part of a transaction.
+func (k *call) applyAlone() error {
+	switch w, err := k.chooseWay(); {
+	case err != nil:
+		return err
+	case w == oneStep, w == ifAbsent && k.policy == 0:
+		return k.applyTo(direct{call: k})
+	default:
+		return k.transactAlone(w, k.applyTo)
+	}
+}
+
+func (k *call) applyTo(tx txn.Tx) error {
+	k.tx = tx
+	return k.apply(k)
+}
+
+// transactAlone runs f as a transaction on the keys of the command. It returns an error on ap.
+func (k *call) transactAlone(w way, f func(txn.Tx) error) error {
 	what := strings.ToUpper(k.name)
 	if k.name == "set" {
 		what = "SET with NX, XX, GET or KEEPTTL"
@@ -29,10 +68,7 @@ func (k *call) applyAlone() error {
 	if err := k.onlyCP(what, "a cp keyspace, or GET, DEL, and SET with EX or PX"); err != nil {
 		return err
 	}
-	return k.transact(txn.Job{Keys: k.keysOf(k.args).texts(0), Func: func(tx txn.Tx) error {
-		k.tx = tx
-		return k.apply(k)
-	}})
+	return k.transact(txn.Job{Keys: k.keysOf(k.args).texts(0), Reads: w.reads(), Func: f})
 }
 
 // transact runs a job in the keyspace and the session of the call. Each run of its function begins with an
@@ -50,10 +86,16 @@ func (k *call) transact(job txn.Job) error {
 	return err
 }
 
+// within returns a command that is a part of the call's transaction.
+func (k *call) within(c *command, args arguments) *call {
+	return &call{conn: k.conn, command: c, ctx: k.ctx, args: args, target: k.target}
+}
+
 // applyWithin runs a command as a part of the call's transaction, and adds its answer to out.
 func (k *call) applyWithin(tx txn.Tx, c *command, args arguments, out *answer) error {
-	inner := call{conn: k.conn, command: c, ctx: k.ctx, args: args, target: k.target, tx: tx, out: *out}
-	err := c.apply(&inner)
+	inner := k.within(c, args)
+	inner.out = *out
+	err := inner.applyTo(tx)
 	if *out = inner.out; err == nil && len(out.b) > maxBytes {
 		return errLargeAnswer
 	}
@@ -62,20 +104,11 @@ func (k *call) applyWithin(tx txn.Tx, c *command, args arguments, out *answer) e
 
 var errLargeAnswer = &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the answer has more than %d bytes", maxBytes), Try: "fewer keys"}
 
-// severalSteps returns ErrNeedsOverlay unless the call is in a transaction. Commands call it before the first
-// of several steps.
-func (k *call) severalSteps() error {
-	if _, plain := k.tx.(direct); plain {
-		return txn.ErrNeedsOverlay
-	}
-	return nil
-}
-
 // direct is a Tx for one step, on cp or ap.
-type direct struct{ *call }
-
-func (direct) Read(string) (txn.Key, error) { return txn.Key{}, txn.ErrNeedsOverlay }
-func (direct) Stat(string) (txn.Key, error) { return txn.Key{}, txn.ErrNeedsOverlay }
+type direct struct {
+	txn.NoReads
+	*call
+}
 
 func (d direct) Do(s store.Step) (store.StepResult, error) {
 	if s.Op == store.Get {
@@ -88,16 +121,36 @@ func (d direct) Do(s store.Step) (store.StepResult, error) {
 	}
 	onlyCP := s.KeepTTL || s.Op == store.SetTTL || s.Op == store.RemoveTTL
 	if onlyCP && d.policy != 0 {
-		return store.StepResult{}, txn.ErrNeedsOverlay
+		return d.doOnOverlay(s)
 	}
 	d.conn.server.queues.GiveWay(d.keyspace.Name(), s.Key)
 	c := store.Command{Op: s.Op, Key: s.Key, Value: s.Value, Delta: s.Delta, TTL: s.TTL, KeepTTL: s.KeepTTL}
 	r, err := d.replace(c)
 	if onlyCP && clusterversion.Refused(c, err) {
-		return store.StepResult{}, txn.ErrNeedsOverlay
+		return d.doOnOverlay(s)
 	}
 	d.noteWrite(client.Result{Acked: r.Acked, Proof: r.Proof})
 	return store.StepResult{Found: r.Found, Value: r.Value, Replaced: r.Replaced}, err
+}
+
+// doOnOverlay does a step that the keyspace or the cluster version does not allow as a plain write.
+func (d direct) doOnOverlay(s store.Step) (r store.StepResult, err error) {
+	err = d.transactAlone(readsFirst, func(tx txn.Tx) (err error) {
+		r, err = tx.Do(s)
+		return err
+	})
+	return r, err
+}
+
+// doIfAbsent does a step on cp unless the key exists, and reports whether it has done so.
+func (d direct) doIfAbsent(s store.Step) (bool, error) {
+	c := store.Command{Op: s.Op, Key: s.Key, Value: s.Value, TTL: s.TTL, If: store.Condition{Kind: store.IfAbsent}}
+	r, err := d.keyspace.Write(d.ctx, c, d.writes...)
+	if errors.Is(err, store.Conflict) {
+		return false, nil
+	}
+	d.noteWrite(client.Result{Proof: r.Proof})
+	return true, err
 }
 
 // read reads a key outside of a transaction, at the level of the connection.

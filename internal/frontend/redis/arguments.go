@@ -102,6 +102,20 @@ func (args arguments) options(from int) (o setOptions, err error) {
 	return o, nil
 }
 
+// setStep returns the step of SET, and its options. The step deletes the key if its time has passed.
+func (args arguments) setStep() (store.Step, setOptions, error) {
+	o, err := args.options(3)
+	step := store.Step{Op: store.Put, Key: args.key(), Value: args[2], KeepTTL: o.life == "KEEPTTL"}
+	if err != nil || o.time == 0 {
+		return step, o, err
+	}
+	step.TTL, err = args.positiveTimeLeft(o.time, o.life)
+	if step.TTL == 0 {
+		step = store.Step{Op: store.Delete, Key: step.Key}
+	}
+	return step, o, err
+}
+
 // unitOf returns EX, PX, EXAT or PXAT for the time of SETEX, EXPIRE and their variants.
 func unitOf(name string) string {
 	unit := "EX"

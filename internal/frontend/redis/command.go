@@ -29,6 +29,9 @@ type command struct {
 	open bool
 	// noScript commands cannot be called by a script.
 	noScript bool
+	// way is how apply reaches its keys. wayOf is set if the arguments decide that, or must be checked first.
+	way   way
+	wayOf func(*call) (way, error)
 	// apply does the command with the keys of call.tx. It is nil if the command is not possible in a transaction.
 	apply func(*call) error
 	// run does the command outside of a transaction. If it is nil, apply does.
@@ -211,12 +214,9 @@ func unknownCommand(args [][]byte) error {
 
 func clip(arg []byte) string { return string(arg[:min(len(arg), 128)]) }
 
-// mode returns the mode of the keyspace.
-func (k *call) mode() (store.Mode, error) { return k.keyspace.Mode(k.ctx) }
-
 // onlyCP returns an error in an ap keyspace, whose replicas cannot do it as one step.
 func (k *call) onlyCP(what, try string) error {
-	mode, err := k.mode()
+	mode, err := k.keyspace.Mode(k.ctx)
 	if err == nil && mode != store.CP {
 		err = &store.Error{Code: store.Unsupported, Keyspace: k.keyspace.Name(), Msg: what + " needs a cp keyspace, because replicas of an ap keyspace take writes at the same time", Try: try}
 	}

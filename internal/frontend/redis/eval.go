@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -35,14 +34,17 @@ func (k *call) findScript() (s *script.Script, keys arguments, err error) {
 	return s, keys, err
 }
 
+// evalWay looks for the script, so that an unknown one fails without a read, and others do not wait for the search.
+func (k *call) evalWay() (way, error) {
+	_, _, err := k.findScript()
+	return readsFirst, err
+}
+
 // eval is EVAL and EVALSHA.
 func (k *call) eval() error {
 	s, keys, err := k.findScript()
 	if err != nil {
 		return err
-	}
-	if _, ok := k.tx.(txn.Overlay); !ok {
-		return txn.ErrNeedsOverlay
 	}
 	// With an account of its own, whether a script can fit does not depend on what its connection holds.
 	memory := k.conn.server.cfg.Memory.Open(func() bool { return false })

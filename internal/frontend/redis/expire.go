@@ -51,6 +51,15 @@ func (c expireIf) allows(old, next time.Duration) bool {
 	return !c.nx && (!c.gt || next > old) && (!c.lt || next < old)
 }
 
+func (k *call) expireWay() (way, error) {
+	conditions, err := k.args.expireIf()
+	if err != nil || conditions == (expireIf{}) {
+		return oneStep, err
+	}
+	_, err = k.args.timeLeft(2, unitOf(k.name))
+	return readsFirst, err
+}
+
 // expire is EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT.
 func (k *call) expire() error {
 	conditions, err := k.args.expireIf()

@@ -87,7 +87,7 @@ func (k *call) existsAlone() error {
 func (k *call) delAlone() error {
 	keys := k.args.texts(1)
 	if len(keys) == 1 {
-		return k.applyAlone()
+		return k.applyTo(direct{call: k})
 	}
 	slices.Sort(keys)
 	commands := make([]store.Command, 0, len(keys))
@@ -130,6 +130,12 @@ func (k *call) writeMany(commands []store.Command) (found int64, err error) {
 	return found, err
 }
 
+// checkPairs returns the way of MSET or MSETNX, and an error if a key has no value.
+func (k *call) checkPairs() (way, error) {
+	_, err := k.args.pairs()
+	return k.way, err
+}
+
 // mset sets all keys at one revision.
 func (k *call) mset() error {
 	puts, err := k.args.pairs()
@@ -141,11 +147,12 @@ func (k *call) mset() error {
 }
 
 func (k *call) doAll(steps []store.Step) error {
-	err := k.severalSteps()
-	for i := 0; err == nil && i < len(steps); i++ {
-		_, err = k.tx.Do(steps[i])
+	for _, s := range steps {
+		if _, err := k.tx.Do(s); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // msetAlone is mset on cp. On ap it sets each key by itself.

@@ -84,11 +84,7 @@ func (k *call) keysAlone() error { return k.listKeys(nil, k.reads...) }
 
 // keys is KEYS in a transaction. The commit does not check that the list is still the same.
 func (k *call) keys() error {
-	overlay, ok := k.tx.(txn.Overlay)
-	if !ok {
-		return txn.ErrNeedsOverlay
-	}
-	return txn.AsRead(k.listKeys(overlay.Written(), client.In(k.session), client.At(client.Strong)))
+	return txn.AsRead(k.listKeys(k.tx.Written(), client.In(k.session), client.At(client.Strong)))
 }
 
 // listKeys answers with the keys that match the pattern. written has the uncommitted keys of the transaction, and

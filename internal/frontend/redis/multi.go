@@ -3,6 +3,7 @@ package redis
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/dialkv/dialkv/client"
@@ -148,6 +149,7 @@ func (k *call) exec() error {
 	}
 	err := k.prepareExec(&job, watched)
 	if err == nil {
+		job.Reads = slices.ContainsFunc(t.commands, k.needsOverlay)
 		err = k.transact(job)
 	}
 	if errors.Is(err, txn.ErrChanged) {
@@ -180,6 +182,12 @@ func (k *call) prepareExec(job *txn.Job, watched map[watchedKey]*watch) error {
 		job.Watched[name.key] = w.Watch
 	}
 	return k.onlyCP("a transaction", "the commands without MULTI")
+}
+
+// needsOverlay reports whether a queued command makes its transaction run on an overlay.
+func (k *call) needsOverlay(c queued) bool {
+	w, _ := k.within(c.command, c.args).chooseWay() // the command reports the error, unless one before it fails
+	return w.reads()
 }
 
 func (k *call) applyQueued(tx txn.Tx, commands []queued) error {

@@ -2,7 +2,6 @@ package redis
 
 import (
 	"cmp"
-	"errors"
 	"math/big"
 	"slices"
 	"strconv"
@@ -34,10 +33,7 @@ func (k *call) get() error {
 
 // getAnd answers with the value of the key, and then does a step.
 func (k *call) getAnd(s store.Step) error {
-	err := k.severalSteps()
-	if err == nil {
-		err = k.get()
-	}
+	err := k.get()
 	if err == nil {
 		_, err = k.tx.Do(s)
 	}
@@ -46,6 +42,19 @@ func (k *call) getAnd(s store.Step) error {
 
 func (k *call) getSet() error { return k.getAnd(client.PutStep(k.args.key(), k.args[2])) }
 func (k *call) getDel() error { return k.getAnd(client.DeleteStep(k.args.key())) }
+
+func (k *call) getEXWay() (way, error) {
+	o, err := k.args.options(2)
+	if err != nil || o.life == "" {
+		return oneStep, err
+	}
+	if o.time > 0 {
+		if _, invalid := k.args.positiveTimeLeft(o.time, o.life); invalid != nil {
+			return readsFirst, nil
+		}
+	}
+	return fixedSteps, nil
+}
 
 func (k *call) getEX() error {
 	o, err := k.args.options(2)
@@ -98,27 +107,28 @@ func (k *call) getRange() error {
 	return err
 }
 
+func (k *call) setWay() (way, error) {
+	step, o, err := k.args.setStep()
+	switch {
+	case err != nil:
+		return oneStep, err
+	case o.absent && !o.get && step.Op == store.Put:
+		return ifAbsent, nil
+	case o.absent || o.held:
+		return readsFirst, nil
+	case o.get:
+		return fixedSteps, nil
+	}
+	return oneStep, nil
+}
+
 func (k *call) set() error {
-	o, err := k.args.options(3)
+	step, o, err := k.args.setStep()
+	if err == nil && o.get {
+		err = k.get()
+	}
 	if err != nil {
 		return err
-	}
-	step := store.Step{Op: store.Put, Key: k.args.key(), Value: k.args[2], KeepTTL: o.life == "KEEPTTL"}
-	if o.time > 0 {
-		if step.TTL, err = k.args.positiveTimeLeft(o.time, o.life); err != nil {
-			return err
-		}
-		if step.TTL == 0 {
-			step = client.DeleteStep(step.Key)
-		}
-	}
-	if o.get {
-		if err = k.severalSteps(); err == nil {
-			err = k.get()
-		}
-		if err != nil {
-			return err
-		}
 	}
 	written, err := k.doIf(step, o)
 	switch {
@@ -133,13 +143,8 @@ func (k *call) set() error {
 
 // doIf does a step unless NX or XX forbids it, and reports whether it has done so.
 func (k *call) doIf(s store.Step, o setOptions) (bool, error) {
-	if _, plain := k.tx.(direct); plain && o.absent && s.Op == store.Put && k.policy == 0 {
-		r, err := k.keyspace.Write(k.ctx, store.Command{Op: s.Op, Key: s.Key, Value: s.Value, TTL: s.TTL, If: store.Condition{Kind: store.IfAbsent}}, k.writes...)
-		if errors.Is(err, store.Conflict) {
-			return false, nil
-		}
-		k.noteWrite(client.Result{Proof: r.Proof})
-		return true, err
+	if d, plain := k.tx.(direct); plain && o.absent {
+		return d.doIfAbsent(s)
 	}
 	if o.absent || o.held {
 		if key, err := k.tx.Stat(s.Key); err != nil || key.Found != o.held {

@@ -8,6 +8,7 @@ import (
 
 // plan is a Tx for a function that runs twice: first to collect its steps, and then with their results.
 type plan struct {
+	NoReads
 	steps   []store.Step
 	results []store.StepResult // nil in the first run
 	next    int
@@ -22,16 +23,13 @@ func (p *plan) Do(s store.Step) (store.StepResult, error) {
 	return p.results[p.next-1], nil
 }
 
-func (*plan) Read(string) (Key, error) { return Key{}, ErrNeedsOverlay }
-func (*plan) Stat(string) (Key, error) { return Key{}, ErrNeedsOverlay }
-
-// runPlanned runs a job without reading first. It returns ErrNeedsOverlay if that is not possible.
+// runPlanned runs a job without reading first. It leaves the job to an overlay if one request cannot do it.
 func (q *Queues) runPlanned(ctx context.Context, j Job) (store.Proof, error) {
 	p := new(plan)
 	err := j.Func(p)
 	switch {
 	case err != nil && len(j.Watched) > 0, len(p.steps) > store.MaxTxnSteps:
-		return store.Proof{}, ErrNeedsOverlay // it checks the watched keys first, and has one step for each key
+		return q.enqueue(ctx, j) // an overlay checks the watched keys first, and has one step for each key
 	case err != nil || len(p.steps)+len(j.Watched) == 0:
 		return store.Proof{}, err
 	}
@@ -42,7 +40,7 @@ func (q *Queues) runPlanned(ctx context.Context, j Job) (store.Proof, error) {
 	r, err := send(ctx, j.Keyspace, j.Session, t)
 	switch {
 	case refusedByVersion(t, err):
-		return r.Proof, ErrNeedsOverlay // it can do without the steps that the cluster version lacks
+		return q.enqueue(ctx, j) // an overlay can do without the steps that the cluster version lacks
 	case err != nil:
 		return r.Proof, err
 	case !r.Held:

@@ -1,9 +1,9 @@
 // Package txn runs a function on keys of one cp group as one transaction.
 //
 // If the steps of the function do not depend on the results of reads, they are sent in one request, and cannot
-// conflict (plan.go). Otherwise the function runs on an overlay, which reads keys and collects writes. The
-// writes are committed on the condition that the keys are still as they were read, and the function runs
-// again if they are not (overlay.go). No result, not even an error, is returned before that check.
+// conflict (plan.go). Otherwise, as Job.Reads says, the function runs on an overlay, which reads keys and collects
+// writes. The writes are committed on the condition that the keys are still as they were read, and the function
+// runs again if they are not (overlay.go). No result, not even an error, is returned before that check.
 //
 // Functions with a common key wait in a queue, and those that wait together share one commit (queue.go).
 package txn
@@ -19,20 +19,25 @@ import (
 
 // Tx gives a function access to keys. Each call sees the steps before it.
 type Tx interface {
-	// Do does a step. Later steps must not depend on its result, which may be empty in a trial run.
+	// Do does a step. Without Job.Reads, later steps must not depend on its result, which is empty in a trial run.
 	Do(store.Step) (store.StepResult, error)
-	// Read returns a key. Later steps may depend on it.
+	// Read returns a key. It needs Job.Reads.
 	Read(key string) (Key, error)
 	// Stat is Read without Value and Revision, so a change of the value is no conflict.
 	Stat(key string) (Key, error)
-}
-
-// Overlay is a Tx whose results are never empty, so later steps may depend on all of them.
-type Overlay interface {
-	Tx
-	// Written returns the keys that were set or deleted and are not yet committed, and whether each exists.
+	// Written returns the keys that were set or deleted and are not yet committed, and whether each exists. It
+	// needs Job.Reads.
 	Written() map[string]bool
 }
+
+// NoReads is embedded in a Tx that can only do steps.
+type NoReads struct{}
+
+func (NoReads) Read(string) (Key, error) { return Key{}, errNoReads }
+func (NoReads) Stat(string) (Key, error) { return Key{}, errNoReads }
+func (NoReads) Written() map[string]bool { return nil }
+
+var errNoReads = &store.Error{Code: store.Unsupported, Msg: "the command reads a key, but has not declared that"}
 
 // Key is the state of a key.
 type Key struct {
@@ -41,9 +46,6 @@ type Key struct {
 	TTL      time.Duration // the remaining time; 0 if the key does not expire
 	Revision uint64        // that wrote it last; 0 if it is absent
 }
-
-// ErrNeedsOverlay is returned by a Tx that cannot serve a call. The function must return it.
-var ErrNeedsOverlay = errors.New("txn: the steps depend on the results of reads")
 
 // Errors of an increment on an overlay.
 var (
@@ -62,6 +64,8 @@ type Job struct {
 	Keys []string
 	// Watched has the keys that must not have been written since they were read.
 	Watched map[string]Watch
+	// Reads declares that the steps of Func may depend on the results of reads.
+	Reads bool
 	// Func may be called several times, also on other goroutines, and must not panic. The last call counts.
 	// If it returns an error, nothing is written.
 	Func func(Tx) error
@@ -69,11 +73,10 @@ type Job struct {
 
 // Run runs a job. It returns the proof of the commit, which is empty if there was none.
 func (q *Queues) Run(ctx context.Context, j Job) (store.Proof, error) {
-	proof, err := q.runPlanned(ctx, j)
-	if errors.Is(err, ErrNeedsOverlay) {
+	if j.Reads {
 		return q.enqueue(ctx, j)
 	}
-	return proof, err
+	return q.runPlanned(ctx, j)
 }
 
 // AsRead replaces the code of an error that says that a write may have been applied by Unavailable.
