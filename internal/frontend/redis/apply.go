@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -35,11 +36,11 @@ const (
 func (w way) reads() bool { return w == ifAbsent || w == readsFirst }
 
 // chooseWay returns the way of the command. An error is one with which apply fails before it uses a key.
-func (k *call) chooseWay() (way, error) {
-	if k.wayOf != nil {
-		return k.wayOf(k)
+func (op *operation) chooseWay() (way, error) {
+	if op.wayOf != nil {
+		return op.wayOf(op)
 	}
-	return k.way, nil
+	return op.way, nil
 }
 
 // applyAlone runs a command that is no part of a transaction.
@@ -54,9 +55,9 @@ func (k *call) applyAlone() error {
 	}
 }
 
-func (k *call) applyTo(tx txn.Tx) error {
-	k.tx = tx
-	return k.apply(k)
+func (op *operation) applyTo(tx txn.Tx) error {
+	op.tx = tx
+	return op.apply(op)
 }
 
 // transactAlone runs f as a transaction on the keys of the command. It returns an error on ap.
@@ -65,7 +66,7 @@ func (k *call) transactAlone(w way, f func(txn.Tx) error) error {
 	if k.name == "set" {
 		what = "SET with NX, XX, GET or KEEPTTL"
 	}
-	if err := k.onlyCP(what, "a cp keyspace, or GET, DEL, and SET with EX or PX"); err != nil {
+	if err := k.onlyCP(k.ctx, what, "a cp keyspace, or GET, DEL, and SET with EX or PX"); err != nil {
 		return err
 	}
 	return k.transact(txn.Job{Keys: k.keysOf(k.args).texts(0), Reads: w.reads(), Func: f})
@@ -81,19 +82,19 @@ func (k *call) transact(job txn.Job) error {
 		k.out.b = k.out.b[:0]
 		return apply(tx)
 	}
-	proof, err := k.conn.server.queues.Run(k.ctx, job)
+	proof, err := k.server.queues.Run(k.ctx, job)
 	k.noteWrite(client.Result{Proof: proof})
 	return err
 }
 
-// within returns a command that is a part of the call's transaction.
-func (k *call) within(c *command, args arguments) *call {
-	return &call{conn: k.conn, command: c, ctx: k.ctx, args: args, target: k.target}
+// within returns a command that is a part of the same transaction.
+func (op *operation) within(c *command, args arguments) *operation {
+	return &operation{server: op.server, command: c, ctx: op.ctx, args: args, target: op.target}
 }
 
-// applyWithin runs a command as a part of the call's transaction, and adds its answer to out.
-func (k *call) applyWithin(tx txn.Tx, c *command, args arguments, out *answer) error {
-	inner := k.within(c, args)
+// applyWithin runs a command as a part of the same transaction, and adds its answer to out.
+func (op *operation) applyWithin(tx txn.Tx, c *command, args arguments, out *answer) error {
+	inner := op.within(c, args)
 	inner.out = *out
 	err := inner.applyTo(tx)
 	if *out = inner.out; err == nil && len(out.b) > maxBytes {
@@ -125,7 +126,7 @@ func (d direct) Do(s store.Step) (store.StepResult, error) {
 	}
 	d.conn.server.queues.GiveWay(d.keyspace.Name(), s.Key)
 	c := store.Command{Op: s.Op, Key: s.Key, Value: s.Value, Delta: s.Delta, TTL: s.TTL, KeepTTL: s.KeepTTL}
-	r, err := d.replace(c)
+	r, err := d.replace(d.ctx, c)
 	if onlyCP && clusterversion.Refused(c, err) {
 		return d.doOnOverlay(s)
 	}
@@ -163,17 +164,17 @@ func (k *call) read(key string) (client.Item, error) {
 }
 
 // replace does a write. Where the policy is siblings, it replaces the values that a read shows.
-func (k *call) replace(c store.Command) (store.Result, error) {
-	r, err := k.keyspace.Write(k.ctx, c, k.writes...)
-	if k.policy != store.Siblings || !errors.Is(err, store.Conflict) {
+func (t *target) replace(ctx context.Context, c store.Command) (store.Result, error) {
+	r, err := t.keyspace.Write(ctx, c, t.writes...)
+	if t.policy != store.Siblings || !errors.Is(err, store.Conflict) {
 		return r, err
 	}
-	item, err := k.keyspace.Get(k.ctx, c.Key, client.In(k.session))
+	item, err := t.keyspace.Get(ctx, c.Key, client.In(t.session))
 	if err != nil {
 		return r, txn.AsRead(err)
 	}
 	c.Context = item.Context
-	return k.keyspace.Write(k.ctx, c, k.writes...)
+	return t.keyspace.Write(ctx, c, t.writes...)
 }
 
 // asRedis returns the error that Redis has for a failed increment, or else err. The store has one code for

@@ -31,23 +31,29 @@ type command struct {
 	noScript bool
 	// way is how apply reaches its keys. wayOf is set if the arguments decide that, or must be checked first.
 	way   way
-	wayOf func(*call) (way, error)
-	// apply does the command with the keys of call.tx. It is nil if the command is not possible in a transaction.
-	apply func(*call) error
+	wayOf func(*operation) (way, error)
+	// apply does the command with the keys of operation.tx. It is nil if the command is not possible in a transaction.
+	apply func(*operation) error
 	// run does the command outside of a transaction. If it is nil, apply does.
 	run func(*call) error
 }
 
-// call is one command that a client has sent.
-type call struct {
-	conn *conn
+// operation is a command with its arguments and its answer. It has no access to the connection, because in a
+// transaction it may run several times, and on the goroutine of another connection.
+type operation struct {
+	server *Server
 	*command
 	ctx  context.Context
 	args arguments
 	target
 	tx  txn.Tx // for apply
 	out answer
+}
 
+// call is an operation that a client has sent. Only a call may use and change the state of the connection.
+type call struct {
+	operation
+	conn     *conn
 	done     chan struct{} // of a pipeline: closed when out is complete
 	reserved int64         // bytes in the account of the connection
 }
@@ -73,7 +79,8 @@ func (c *conn) newCall(ctx context.Context, args arguments) *call {
 	if c.session != nil && errors.Is(c.session.Err(), store.WritesLost) { // an earlier command has reported that
 		c.giveUpLost(ctx)
 	}
-	return &call{conn: c, command: found, ctx: ctx, args: args, target: c.target, reserved: c.in.take()}
+	op := operation{server: c.server, command: found, ctx: ctx, args: args, target: c.target}
+	return &call{operation: op, conn: c, reserved: c.in.take()}
 }
 
 // giveUpLost removes lost writes from the connection's session. It changes nothing while other writes of
@@ -105,7 +112,7 @@ func (k *call) asLost(err error) error {
 	if k.session == nil || !errors.Is(err, store.SessionUnreachable) {
 		return err
 	}
-	if _, ok := k.conn.server.withoutLost(k.ctx, k.session); !ok {
+	if _, ok := k.server.withoutLost(k.ctx, k.session); !ok {
 		return err
 	}
 	lost := *store.AsError(err)
@@ -184,7 +191,7 @@ func (k *call) check() error {
 
 // authenticate lets the call act for whoever the connection and the token identify.
 func (k *call) authenticate(token string) (err error) {
-	s := k.conn.server
+	s := k.server
 	if s.cfg.Client() == nil {
 		return refusal("LOADING " + s.cfg.Node + " has not joined its cluster yet")
 	}
@@ -215,10 +222,10 @@ func unknownCommand(args [][]byte) error {
 func clip(arg []byte) string { return string(arg[:min(len(arg), 128)]) }
 
 // onlyCP returns an error in an ap keyspace, whose replicas cannot do it as one step.
-func (k *call) onlyCP(what, try string) error {
-	mode, err := k.keyspace.Mode(k.ctx)
+func (t *target) onlyCP(ctx context.Context, what, try string) error {
+	mode, err := t.keyspace.Mode(ctx)
 	if err == nil && mode != store.CP {
-		err = &store.Error{Code: store.Unsupported, Keyspace: k.keyspace.Name(), Msg: what + " needs a cp keyspace, because replicas of an ap keyspace take writes at the same time", Try: try}
+		err = &store.Error{Code: store.Unsupported, Keyspace: t.keyspace.Name(), Msg: what + " needs a cp keyspace, because replicas of an ap keyspace take writes at the same time", Try: try}
 	}
 	return err
 }

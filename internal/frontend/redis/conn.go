@@ -55,6 +55,7 @@ type state struct {
 
 // target is where commands read and write.
 type target struct {
+	cluster  *client.Client
 	keyspace *client.Keyspace // nil: that of the server, which is looked up when it is needed
 	policy   store.Policy
 	at       client.Option // the level of reads
@@ -156,7 +157,7 @@ func (c *conn) serve(ctx context.Context) {
 			if c.txn != nil {
 				c.txn.refused = true
 			}
-			c.answer(&call{conn: c, command: &unknown, reserved: c.in.take()}, func(k *call) { k.out.fail(err) })
+			c.answer(&call{operation: operation{command: &unknown}, conn: c, reserved: c.in.take()}, func(k *call) { k.out.fail(err) })
 		case err != nil:
 			return
 		default:

@@ -35,7 +35,8 @@ func (k *call) useKeyspace(text string) error {
 	if err := store.CheckName("keyspace", name); err != nil {
 		return err
 	}
-	keyspace := k.conn.server.cfg.Client().Keyspace(name)
+	cluster := k.server.cfg.Client()
+	keyspace := cluster.Keyspace(name)
 	policy, err := keyspace.Policy(k.ctx)
 	if err != nil {
 		return txn.AsRead(err)
@@ -46,9 +47,9 @@ func (k *call) useKeyspace(text string) error {
 	}
 	session := k.conn.session
 	if session == nil {
-		session = k.conn.server.cfg.Client().NewSession()
+		session = cluster.NewSession()
 	}
-	k.conn.target = target{keyspace: keyspace, policy: policy, at: at}.withSession(session)
+	k.conn.target = target{cluster: cluster, keyspace: keyspace, policy: policy, at: at}.withSession(session)
 	k.target = k.conn.target
 	return nil
 }
@@ -63,7 +64,7 @@ func (t target) withSession(s *client.Session) target {
 
 // defaultKeyspace returns the name of the keyspace 0.
 func (k *call) defaultKeyspace() (string, error) {
-	cfg := &k.conn.server.cfg
+	cfg := &k.server.cfg
 	if cfg.Keyspace != "" {
 		return cfg.Keyspace, nil
 	}
@@ -112,11 +113,11 @@ func (k *call) login(user, secret string) error {
 	name, keyspace, _ := strings.Cut(user, "@")
 	anybody := name == "" || name == "default"
 	switch {
-	case !k.conn.server.cfg.Tokens && user == "":
+	case !k.server.cfg.Tokens && user == "":
 		return errNoPassword
-	case !anybody && (!k.conn.server.cfg.Tokens || name != auth.ClaimOf(secret).User):
+	case !anybody && (!k.server.cfg.Tokens || name != auth.ClaimOf(secret).User):
 		return errWrongPass
-	case !k.conn.server.cfg.Tokens:
+	case !k.server.cfg.Tokens:
 		secret = ""
 	}
 	err := k.authenticate(secret)
@@ -235,34 +236,34 @@ func (k *call) unknownSubcommand(known ...string) error {
 }
 
 // time is TIME, by the clock of this node.
-func (k *call) time() error {
+func (op *operation) time() error {
 	now := time.Now()
-	k.out.array(2)
-	k.out.text(strconv.FormatInt(now.Unix(), 10))
-	k.out.text(strconv.Itoa(now.Nanosecond() / 1000))
+	op.out.array(2)
+	op.out.text(strconv.FormatInt(now.Unix(), 10))
+	op.out.text(strconv.Itoa(now.Nanosecond() / 1000))
 	return nil
 }
 
-func (k *call) ping() error {
-	switch len(k.args) {
+func (op *operation) ping() error {
+	switch len(op.args) {
 	case 1:
-		k.out.status("PONG")
+		op.out.status("PONG")
 	case 2:
-		k.out.bulk(k.args[1])
+		op.out.bulk(op.args[1])
 	default:
-		return wrongArity(k.name)
+		return wrongArity(op.name)
 	}
 	return nil
 }
 
 // ok is a command that has no effect in a transaction.
-func (k *call) ok() error {
-	k.out.ok()
+func (op *operation) ok() error {
+	op.out.ok()
 	return nil
 }
 
-func (k *call) echo() error {
-	k.out.bulk(k.args[1])
+func (op *operation) echo() error {
+	op.out.bulk(op.args[1])
 	return nil
 }
 
@@ -283,7 +284,7 @@ func (k *call) leave() error {
 func (k *call) reset() error {
 	k.endTransaction()
 	k.conn.state = state{target: target{session: k.conn.session}}
-	k.conn.in.identified.Store(!k.conn.server.cfg.Tokens)
+	k.conn.in.identified.Store(!k.server.cfg.Tokens)
 	k.out.status("RESET")
 	return nil
 }
@@ -299,7 +300,7 @@ func (k *call) wait() error {
 	}
 	acked := k.conn.acked.Load()
 	if acked < 0 { // on cp, a majority of the group
-		t, err := k.conn.server.cfg.Client().Topology(k.ctx)
+		t, err := k.cluster.Topology(k.ctx)
 		if err != nil {
 			return txn.AsRead(err)
 		}

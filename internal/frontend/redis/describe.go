@@ -12,7 +12,7 @@ import (
 
 // describe is COMMAND.
 func (k *call) describe() error {
-	known := k.conn.server.commands
+	known := k.server.commands
 	if len(k.args) == 1 {
 		k.describeAll(slices.Sorted(maps.Keys(known)))
 		return nil
@@ -37,7 +37,7 @@ func (k *call) describeKeys(args arguments) error {
 	if len(args) == 0 {
 		return wrongArity("command|getkeys")
 	}
-	c := k.conn.server.commands[args.name()]
+	c := k.server.commands[args.name()]
 	switch {
 	case c == nil:
 		return refusal("ERR Invalid command specified")
@@ -57,7 +57,7 @@ func (k *call) describeKeys(args arguments) error {
 func (k *call) describeAll(names []string) {
 	k.out.array(len(names))
 	for _, name := range names {
-		c := k.conn.server.commands[strings.ToLower(name)]
+		c := k.server.commands[strings.ToLower(name)]
 		if c == nil {
 			k.out.null()
 			continue
@@ -101,7 +101,7 @@ func (k *call) config() error {
 
 // info is INFO. It has what clients read before they use a server.
 func (k *call) info() error {
-	s := k.conn.server
+	s := k.server
 	s.mu.Lock()
 	open := len(s.open)
 	s.mu.Unlock()
@@ -148,7 +148,7 @@ func (k *call) keyspaceSection(all bool) (string, error) {
 			return "", err
 		}
 	}
-	c, complete, err := k.takeCensus(all)
+	c, complete, err := k.takeCensus(k.ctx, all)
 	if !complete || c.keys == 0 {
 		return "", err
 	}

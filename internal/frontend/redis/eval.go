@@ -22,44 +22,44 @@ func (args arguments) scriptKeys() (arguments, error) {
 }
 
 // findScript returns the script of EVAL or EVALSHA, and its keys.
-func (k *call) findScript() (s *script.Script, keys arguments, err error) {
-	if keys, err = k.args.scriptKeys(); err != nil {
+func (op *operation) findScript() (s *script.Script, keys arguments, err error) {
+	if keys, err = op.args.scriptKeys(); err != nil {
 		return nil, nil, err
 	}
-	if k.name == "eval" {
-		s, err = k.conn.server.loadScript(k.args[1])
+	if op.name == "eval" {
+		s, err = op.server.loadScript(op.args[1])
 	} else {
-		s, err = k.conn.server.scriptByHash(k.ctx, string(k.args[1]))
+		s, err = op.server.scriptByHash(op.ctx, string(op.args[1]))
 	}
 	return s, keys, err
 }
 
 // evalWay looks for the script, so that an unknown one fails without a read, and others do not wait for the search.
-func (k *call) evalWay() (way, error) {
-	_, _, err := k.findScript()
+func (op *operation) evalWay() (way, error) {
+	_, _, err := op.findScript()
 	return readsFirst, err
 }
 
 // eval is EVAL and EVALSHA.
-func (k *call) eval() error {
-	s, keys, err := k.findScript()
+func (op *operation) eval() error {
+	s, keys, err := op.findScript()
 	if err != nil {
 		return err
 	}
 	// With an account of its own, whether a script can fit does not depend on what its connection holds.
-	memory := k.conn.server.cfg.Memory.Open(func() bool { return false })
+	memory := op.server.cfg.Memory.Open(func() bool { return false })
 	defer memory.Close()
-	result, err := k.conn.server.runner.Run(k.ctx, script.Call{
-		Script: s, Keys: keys, Args: k.args[3+len(keys):], Command: k.scriptCommand, Memory: memory, RESP3: k.out.resp3,
+	result, err := op.server.runner.Run(op.ctx, script.Call{
+		Script: s, Keys: keys, Args: op.args[3+len(keys):], Command: op.scriptCommand, Memory: memory, RESP3: op.out.resp3,
 		Log: func(message string) {
-			k.conn.server.cfg.Logger.Debug("a script logs", "node", k.conn.server.cfg.Node, "script", s.SHA, "message", message)
+			op.server.cfg.Logger.Debug("a script logs", "node", op.server.cfg.Node, "script", s.SHA, "message", message)
 		},
 	})
 	if errors.Is(err, store.Overloaded) && memory.Outgrown() {
 		return exceedsShare(memory, "script")
 	}
-	k.out.b = append(k.out.b, result...)
-	if len(k.out.b) > maxBytes {
+	op.out.b = append(op.out.b, result...)
+	if len(op.out.b) > maxBytes {
 		return errLargeAnswer
 	}
 	return err
@@ -67,10 +67,10 @@ func (k *call) eval() error {
 
 // scriptCommand runs a command for a script. An error that Redis has too is an answer, which the script can
 // catch. Any other one ends the script.
-func (k *call) scriptCommand(args [][]byte) ([]byte, error) {
+func (op *operation) scriptCommand(args [][]byte) ([]byte, error) {
 	var out answer
 	var err error
-	switch c := k.conn.server.commands[arguments(args).name()]; {
+	switch c := op.server.commands[arguments(args).name()]; {
 	case c == nil:
 		err = refusal("ERR Unknown Redis command called from script: '" + clip(args[0]) + "'")
 	case !c.takes(len(args)):
@@ -78,7 +78,7 @@ func (k *call) scriptCommand(args [][]byte) ([]byte, error) {
 	case c.apply == nil || c.noScript:
 		err = refusal("ERR This Redis command is not allowed from script")
 	default:
-		err = asRedis(k.applyWithin(k.tx, c, args, &out))
+		err = asRedis(op.applyWithin(op.tx, c, args, &out))
 	}
 	if errors.As(err, new(refusal)) {
 		out.fail(err)

@@ -51,53 +51,53 @@ func (c expireIf) allows(old, next time.Duration) bool {
 	return !c.nx && (!c.gt || next > old) && (!c.lt || next < old)
 }
 
-func (k *call) expireWay() (way, error) {
-	conditions, err := k.args.expireIf()
+func (op *operation) expireWay() (way, error) {
+	conditions, err := op.args.expireIf()
 	if err != nil || conditions == (expireIf{}) {
 		return oneStep, err
 	}
-	_, err = k.args.timeLeft(2, unitOf(k.name))
+	_, err = op.args.timeLeft(2, unitOf(op.name))
 	return readsFirst, err
 }
 
 // expire is EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT.
-func (k *call) expire() error {
-	conditions, err := k.args.expireIf()
+func (op *operation) expire() error {
+	conditions, err := op.args.expireIf()
 	if err != nil {
 		return err
 	}
-	ttl, err := k.args.timeLeft(2, unitOf(k.name))
+	ttl, err := op.args.timeLeft(2, unitOf(op.name))
 	if err != nil {
 		return err
 	}
 	if conditions != (expireIf{}) {
-		key, err := k.tx.Stat(k.args.key())
+		key, err := op.tx.Stat(op.args.key())
 		if key.TTL == txn.UnknownTTL && (conditions.gt || conditions.lt) {
 			return txn.ErrUnknownTTL
 		}
 		if err != nil || !conditions.allows(key.TTL, ttl) {
-			k.out.integer(0)
+			op.out.integer(0)
 			return err
 		}
 	}
-	r, err := k.tx.Do(expireStep(k.args.key(), ttl))
-	k.out.integer(oneIf(r.Found))
+	r, err := op.tx.Do(expireStep(op.args.key(), ttl))
+	op.out.integer(oneIf(r.Found))
 	return err
 }
 
-func (k *call) persist() error {
-	r, err := k.tx.Do(client.RemoveTTLStep(k.args.key()))
-	k.out.integer(oneIf(r.Replaced != 0))
+func (op *operation) persist() error {
+	r, err := op.tx.Do(client.RemoveTTLStep(op.args.key()))
+	op.out.integer(oneIf(r.Replaced != 0))
 	return err
 }
 
 // ttl is TTL and PTTL in a transaction.
-func (k *call) ttl() error {
-	r, err := k.tx.Do(client.GetStep(k.args.key()))
+func (op *operation) ttl() error {
+	r, err := op.tx.Do(client.GetStep(op.args.key()))
 	if r.Remaining == txn.UnknownTTL {
 		return txn.ErrUnknownTTL
 	}
-	k.answerTTL(r.Found, r.Remaining)
+	op.answerTTL(r.Found, r.Remaining)
 	return err
 }
 
@@ -111,16 +111,16 @@ func (k *call) ttlAlone() error {
 	return err
 }
 
-func (k *call) answerTTL(found bool, left time.Duration) {
+func (op *operation) answerTTL(found bool, left time.Duration) {
 	const absent, none = -2, -1
 	switch {
 	case !found:
-		k.out.integer(absent)
+		op.out.integer(absent)
 	case left == 0:
-		k.out.integer(none)
-	case k.name[0] == 'p':
-		k.out.integer(left.Milliseconds())
+		op.out.integer(none)
+	case op.name[0] == 'p':
+		op.out.integer(left.Milliseconds())
 	default:
-		k.out.integer(int64(left.Round(time.Second) / time.Second))
+		op.out.integer(int64(left.Round(time.Second) / time.Second))
 	}
 }

@@ -13,13 +13,13 @@ import (
 // Outside of a transaction, commands with several keys use them one by one, so they may be in any groups.
 
 // eachKey does a step with each key of the command, and passes the results to use.
-func (k *call) eachKey(op store.Op, use func(store.StepResult)) error {
-	for _, key := range k.args.texts(1) {
-		r, err := k.tx.Do(store.Step{Op: op, Key: key})
+func (op *operation) eachKey(kind store.Op, use func(store.StepResult)) error {
+	for _, key := range op.args.texts(1) {
+		r, err := op.tx.Do(store.Step{Op: kind, Key: key})
 		if err != nil {
 			return err
 		}
-		if use(r); len(k.out.b) > maxBytes {
+		if use(r); len(op.out.b) > maxBytes {
 			return errLargeAnswer
 		}
 	}
@@ -27,19 +27,19 @@ func (k *call) eachKey(op store.Op, use func(store.StepResult)) error {
 }
 
 // countFound answers with the number of keys that a step has found.
-func (k *call) countFound(op store.Op) error {
+func (op *operation) countFound(kind store.Op) error {
 	found := int64(0)
-	err := k.eachKey(op, func(r store.StepResult) { found += oneIf(r.Found) })
-	k.out.integer(found)
+	err := op.eachKey(kind, func(r store.StepResult) { found += oneIf(r.Found) })
+	op.out.integer(found)
 	return err
 }
 
-func (k *call) exists() error { return k.countFound(store.Get) }
-func (k *call) del() error    { return k.countFound(store.Delete) }
+func (op *operation) exists() error { return op.countFound(store.Get) }
+func (op *operation) del() error    { return op.countFound(store.Delete) }
 
-func (k *call) mget() error {
-	k.out.array(len(k.args) - 1)
-	return k.eachKey(store.Get, func(r store.StepResult) { k.out.valueOr(r.Found, r.Value) })
+func (op *operation) mget() error {
+	op.out.array(len(op.args) - 1)
+	return op.eachKey(store.Get, func(r store.StepResult) { op.out.valueOr(r.Found, r.Value) })
 }
 
 // eachItem reads the keys of the command, of which some at a time, and calls use with the items in the
@@ -107,7 +107,7 @@ func (k *call) writeMany(commands []store.Command) (found int64, err error) {
 		done, failed := k.keyspace.Batch(k.ctx, some, k.writes...)
 		for i, d := range done {
 			if k.policy == store.Siblings && errors.Is(d.Err, store.Conflict) {
-				r, err := k.replace(some[i])
+				r, err := k.replace(k.ctx, some[i])
 				d = client.Done{Result: client.Result{Found: r.Found, Acked: r.Acked, Proof: r.Proof}, Err: err}
 			}
 			if d.Err != nil {
@@ -131,24 +131,24 @@ func (k *call) writeMany(commands []store.Command) (found int64, err error) {
 }
 
 // checkPairs returns the way of MSET or MSETNX, and an error if a key has no value.
-func (k *call) checkPairs() (way, error) {
-	_, err := k.args.pairs()
-	return k.way, err
+func (op *operation) checkPairs() (way, error) {
+	_, err := op.args.pairs()
+	return op.way, err
 }
 
 // mset sets all keys at one revision.
-func (k *call) mset() error {
-	puts, err := k.args.pairs()
+func (op *operation) mset() error {
+	puts, err := op.args.pairs()
 	if err == nil {
-		err = k.doAll(puts)
+		err = op.doAll(puts)
 	}
-	k.out.ok()
+	op.out.ok()
 	return err
 }
 
-func (k *call) doAll(steps []store.Step) error {
+func (op *operation) doAll(steps []store.Step) error {
 	for _, s := range steps {
-		if _, err := k.tx.Do(s); err != nil {
+		if _, err := op.tx.Do(s); err != nil {
 			return err
 		}
 	}
@@ -170,24 +170,24 @@ func (k *call) msetAlone() error {
 	return err
 }
 
-func (k *call) msetNX() error {
-	puts, err := k.args.pairs()
+func (op *operation) msetNX() error {
+	puts, err := op.args.pairs()
 	if err != nil {
 		return err
 	}
 	for _, s := range puts {
-		if key, err := k.tx.Stat(s.Key); err != nil || key.Found {
-			k.out.integer(0)
+		if key, err := op.tx.Stat(s.Key); err != nil || key.Found {
+			op.out.integer(0)
 			return err
 		}
 	}
-	k.out.integer(1)
-	return k.doAll(puts)
+	op.out.integer(1)
+	return op.doAll(puts)
 }
 
-func (k *call) typeOf() error {
-	r, err := k.tx.Do(client.GetStep(k.args.key()))
-	k.answerType(r.Found)
+func (op *operation) typeOf() error {
+	r, err := op.tx.Do(client.GetStep(op.args.key()))
+	op.answerType(r.Found)
 	return err
 }
 
@@ -198,17 +198,17 @@ func (k *call) typeAlone() error {
 	return err
 }
 
-func (k *call) answerType(found bool) {
+func (op *operation) answerType(found bool) {
 	if found {
-		k.out.status(k.typeName())
+		op.out.status(op.typeName())
 		return
 	}
-	k.out.status("none")
+	op.out.status("none")
 }
 
 // typeName returns the type that all keys of the keyspace have.
-func (k *call) typeName() string {
-	switch k.policy {
+func (t *target) typeName() string {
+	switch t.policy {
 	case store.Set:
 		return "set"
 	case store.Map:

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"unicode/utf8"
 
@@ -18,8 +19,8 @@ const pageReaders = 16
 
 // firstItems returns up to q.Limit items from the beginning of a range, and the key at which the rest begins,
 // or "". Unlike a scan, it leaves no view open at the replicas, which keep only a few.
-func (k *call) firstItems(q store.Query, opts ...client.Option) (items []store.Item, next string, err error) {
-	shards, err := k.shardsOf(q.Prefix)
+func (t *target) firstItems(ctx context.Context, q store.Query, opts ...client.Option) (items []store.Item, next string, err error) {
+	shards, err := t.shardsOf(ctx, q.Prefix)
 	if err != nil {
 		return nil, "", err
 	}
@@ -28,7 +29,7 @@ func (k *call) firstItems(q store.Query, opts ...client.Option) (items []store.I
 	readers.SetLimit(pageReaders)
 	for i, s := range shards {
 		readers.Go(func() (err error) {
-			found[i], rest[i], err = k.firstPage(q, append(slices.Clip(opts), client.InGroup(s)))
+			found[i], rest[i], err = t.firstPage(ctx, q, append(slices.Clip(opts), client.InGroup(s)))
 			return err
 		})
 	}
@@ -47,8 +48,8 @@ func (k *call) firstItems(q store.Query, opts ...client.Option) (items []store.I
 }
 
 // firstPage is firstItems for one group.
-func (k *call) firstPage(q store.Query, opts []client.Option) (items []store.Item, next string, err error) {
-	page, err := k.keyspace.Read(k.ctx, q, opts...)
+func (t *target) firstPage(ctx context.Context, q store.Query, opts []client.Option) (items []store.Item, next string, err error) {
+	page, err := t.keyspace.Read(ctx, q, opts...)
 	if err != nil || page.Next == "" {
 		return page.Items, "", err
 	}
@@ -59,17 +60,17 @@ func (k *call) firstPage(q store.Query, opts []client.Option) (items []store.Ite
 	// A replica gives up a view after its last page. The byte 0xff follows all keys, which are UTF-8.
 	next, at.Key = at.Key, "\xff"
 	q.Page = at.Encode()
-	_, _ = k.keyspace.Read(k.ctx, q, opts...) // otherwise the view ends after a minute
+	_, _ = t.keyspace.Read(ctx, q, opts...) // otherwise the view ends after a minute
 	return page.Items, next, nil
 }
 
 // shardsOf returns the groups that may have keys with the prefix.
-func (k *call) shardsOf(prefix string) ([]uint32, error) {
-	t, err := k.conn.server.cfg.Client().Topology(k.ctx)
+func (t *target) shardsOf(ctx context.Context, prefix string) ([]uint32, error) {
+	topology, err := t.cluster.Topology(ctx)
 	if err != nil {
 		return nil, err
 	}
-	ks, _ := t.Keyspace(k.keyspace.Name()) // if the keyspace is gone, the read says so
+	ks, _ := topology.Keyspace(t.keyspace.Name()) // if the keyspace is gone, the read says so
 	return ks.Shards(prefix), nil
 }
 
@@ -83,22 +84,22 @@ func (k *call) dbSize() error {
 func (k *call) keysAlone() error { return k.listKeys(nil, k.reads...) }
 
 // keys is KEYS in a transaction. The commit does not check that the list is still the same.
-func (k *call) keys() error {
-	return txn.AsRead(k.listKeys(k.tx.Written(), client.In(k.session), client.At(client.Strong)))
+func (op *operation) keys() error {
+	return txn.AsRead(op.listKeys(op.tx.Written(), client.In(op.session), client.At(client.Strong)))
 }
 
 // listKeys answers with the keys that match the pattern. written has the uncommitted keys of the transaction, and
 // whether each exists.
-func (k *call) listKeys(written map[string]bool, opts ...client.Option) error {
+func (op *operation) listKeys(written map[string]bool, opts ...client.Option) error {
 	var found answer
 	n := 0
 	add := func(key string) {
-		if matches(k.args[1], []byte(key)) {
+		if matches(op.args[1], []byte(key)) {
 			found.text(key)
 			n++
 		}
 	}
-	for item, err := range k.keyspace.Scan(k.ctx, store.Query{Prefix: literalPrefix(k.args[1]), KeysOnly: true}, opts...) {
+	for item, err := range op.keyspace.Scan(op.ctx, store.Query{Prefix: literalPrefix(op.args[1]), KeysOnly: true}, opts...) {
 		if err != nil {
 			return err
 		}
@@ -114,8 +115,8 @@ func (k *call) listKeys(written map[string]bool, opts ...client.Option) error {
 			add(key)
 		}
 	}
-	k.out.array(n)
-	k.out.b = append(k.out.b, found.b...)
+	op.out.array(n)
+	op.out.b = append(op.out.b, found.b...)
 	return nil
 }
 
@@ -125,7 +126,7 @@ func (k *call) flushDB() error {
 		return errSyntax
 	}
 	deleted := 0
-	err := k.eachInitial(func(initial string) error {
+	err := k.eachInitial(k.ctx, func(initial string) error {
 		r, err := k.keyspace.DeletePrefix(k.ctx, initial, k.writes...)
 		deleted += r.Deleted
 		return err
@@ -138,7 +139,7 @@ func (k *call) flushDB() error {
 }
 
 // eachInitial calls use with each character with which a key begins.
-func (k *call) eachInitial(use func(string) error) error {
+func (t *target) eachInitial(ctx context.Context, use func(string) error) error {
 	for from := rune(0); from <= utf8.MaxRune; {
 		for !utf8.ValidRune(from) {
 			from++
@@ -147,7 +148,7 @@ func (k *call) eachInitial(use func(string) error) error {
 		if from > 0 {
 			q.Key = string(from)
 		}
-		items, next, err := k.firstItems(q, client.In(k.session))
+		items, next, err := t.firstItems(ctx, q, client.In(t.session))
 		if len(items) > 0 {
 			next = items[0].Key
 		}
@@ -173,18 +174,18 @@ func (c *census) add(expires bool) {
 
 // takeCensus counts the keys at the nearest replicas. Unless all is set, it gives up after one page, and
 // reports whether it has counted all keys.
-func (k *call) takeCensus(all bool) (c census, complete bool, err error) {
-	q := store.Query{KeysOnly: k.policy == 0} // on ap only values show their TTLs
-	opts := []client.Option{client.In(k.session), client.At(client.Eventual)}
+func (t *target) takeCensus(ctx context.Context, all bool) (c census, complete bool, err error) {
+	q := store.Query{KeysOnly: t.policy == 0} // on ap only values show their TTLs
+	opts := []client.Option{client.In(t.session), client.At(client.Eventual)}
 	if !all {
 		q.Limit = store.MaxPage
-		items, next, err := k.firstItems(q, opts...)
+		items, next, err := t.firstItems(ctx, q, opts...)
 		for _, item := range items {
 			c.add(item.Lease != 0 || item.Remaining != nil)
 		}
 		return c, err == nil && next == "", err
 	}
-	for item, err := range k.keyspace.Scan(k.ctx, q, opts...) {
+	for item, err := range t.keyspace.Scan(ctx, q, opts...) {
 		if err != nil {
 			return c, false, err
 		}

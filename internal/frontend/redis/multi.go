@@ -90,7 +90,7 @@ func (k *call) watchKeys() error {
 	if k.conn.txn != nil {
 		return refusal("ERR WATCH inside MULTI is not allowed")
 	}
-	if err := k.onlyCP("WATCH", "a cp keyspace for transactions"); err != nil {
+	if err := k.onlyCP(k.ctx, "WATCH", "a cp keyspace for transactions"); err != nil {
 		return err
 	}
 	if len(k.conn.watch)+len(k.args)-1 > store.MaxTxnSteps {
@@ -181,19 +181,19 @@ func (k *call) prepareExec(job *txn.Job, watched map[watchedKey]*watch) error {
 		}
 		job.Watched[name.key] = w.Watch
 	}
-	return k.onlyCP("a transaction", "the commands without MULTI")
+	return k.onlyCP(k.ctx, "a transaction", "the commands without MULTI")
 }
 
 // needsOverlay reports whether a queued command makes its transaction run on an overlay.
-func (k *call) needsOverlay(c queued) bool {
-	w, _ := k.within(c.command, c.args).chooseWay() // the command reports the error, unless one before it fails
+func (op *operation) needsOverlay(c queued) bool {
+	w, _ := op.within(c.command, c.args).chooseWay() // the command reports the error, unless one before it fails
 	return w.reads()
 }
 
-func (k *call) applyQueued(tx txn.Tx, commands []queued) error {
-	k.out.array(len(commands))
+func (op *operation) applyQueued(tx txn.Tx, commands []queued) error {
+	op.out.array(len(commands))
 	for _, c := range commands {
-		if err := k.applyWithin(tx, c.command, c.args, &k.out); err != nil {
+		if err := op.applyWithin(tx, c.command, c.args, &op.out); err != nil {
 			return err
 		}
 	}

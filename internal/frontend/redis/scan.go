@@ -109,17 +109,17 @@ func (k *call) scan() error {
 	if err != nil {
 		return err
 	}
-	at, err := k.conn.server.cursors.find(id, k.keyspace.Name())
+	at, err := k.server.cursors.find(id, k.keyspace.Name())
 	if err != nil {
 		return err
 	}
-	items, rest, err := k.firstItems(store.Query{Key: at.from, Prefix: literalPrefix(o.pattern), KeysOnly: true, Limit: o.count}, k.reads...)
+	items, rest, err := k.firstItems(k.ctx, store.Query{Key: at.from, Prefix: literalPrefix(o.pattern), KeysOnly: true, Limit: o.count}, k.reads...)
 	if err != nil {
 		return err
 	}
 	next := uint64(0)
 	if rest != "" {
-		next = k.conn.server.cursors.add(place{k.keyspace.Name(), rest})
+		next = k.server.cursors.add(place{k.keyspace.Name(), rest})
 	}
 	found := slices.DeleteFunc(items, func(item store.Item) bool {
 		return o.typeName != "" && o.typeName != k.typeName() || o.pattern != nil && !matches(o.pattern, []byte(item.Key))

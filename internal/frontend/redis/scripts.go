@@ -49,11 +49,11 @@ func (k *call) script() error {
 
 // scriptLoad is SCRIPT LOAD.
 func (k *call) scriptLoad() error {
-	s, err := k.conn.server.compiled.Load(k.args[2])
+	s, err := k.server.compiled.Load(k.args[2])
 	if err != nil {
 		return err
 	}
-	k.conn.server.cfg.Scripts.Publish(k.ctx, k.args[2])
+	k.server.cfg.Scripts.Publish(k.ctx, k.args[2])
 	k.out.text(s.SHA)
 	return nil
 }
@@ -64,14 +64,14 @@ func (k *call) scriptExists() {
 	defer cancel()
 	k.out.array(len(k.args) - 2)
 	for _, sha := range k.args.texts(2) {
-		_, ok := k.conn.server.cfg.Scripts.Find(ctx, sha)
+		_, ok := k.server.cfg.Scripts.Find(ctx, sha)
 		k.out.integer(oneIf(ok))
 	}
 }
 
 // scriptFlush is SCRIPT FLUSH.
 func (k *call) scriptFlush() error {
-	s := k.conn.server
+	s := k.server
 	if !k.args.checkFlush(2) {
 		return refusal("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 	}

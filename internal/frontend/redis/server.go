@@ -167,7 +167,7 @@ func (s *Server) serveConn(ctx context.Context, raw net.Conn) {
 // recovered makes a panic of a handler the error of its command. It must be deferred.
 func (k *call) recovered(err *error) {
 	if value := recover(); value != nil {
-		cfg := &k.conn.server.cfg
+		cfg := &k.server.cfg
 		cfg.Logger.Error("a command panicked", "node", cfg.Node, "command", k.name, "value", value, "stack", string(debug.Stack()))
 		*err = errPanicked
 	}

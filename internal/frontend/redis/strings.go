@@ -13,11 +13,11 @@ import (
 )
 
 // valueOf returns the value of a key that was read. It returns an error if the key has several.
-func (k *call) valueOf(item client.Item) ([]byte, error) {
+func (t *target) valueOf(item client.Item) ([]byte, error) {
 	switch {
 	case !item.Found:
 		return nil, nil
-	case k.policy.Fields():
+	case t.policy.Fields():
 		return nil, errWrongType
 	case len(item.Values) == 1:
 		return item.Value, nil
@@ -25,73 +25,73 @@ func (k *call) valueOf(item client.Item) ([]byte, error) {
 	return nil, &store.Error{Code: store.Conflict, Msg: "the key has " + strconv.Itoa(len(item.Values)) + " concurrent values", Try: "a SET, which replaces them"}
 }
 
-func (k *call) get() error {
-	r, err := k.tx.Do(client.GetStep(k.args.key()))
-	k.out.valueOr(r.Found, r.Value)
+func (op *operation) get() error {
+	r, err := op.tx.Do(client.GetStep(op.args.key()))
+	op.out.valueOr(r.Found, r.Value)
 	return err
 }
 
 // getAnd answers with the value of the key, and then does a step.
-func (k *call) getAnd(s store.Step) error {
-	err := k.get()
+func (op *operation) getAnd(s store.Step) error {
+	err := op.get()
 	if err == nil {
-		_, err = k.tx.Do(s)
+		_, err = op.tx.Do(s)
 	}
 	return err
 }
 
-func (k *call) getSet() error { return k.getAnd(client.PutStep(k.args.key(), k.args[2])) }
-func (k *call) getDel() error { return k.getAnd(client.DeleteStep(k.args.key())) }
+func (op *operation) getSet() error { return op.getAnd(client.PutStep(op.args.key(), op.args[2])) }
+func (op *operation) getDel() error { return op.getAnd(client.DeleteStep(op.args.key())) }
 
-func (k *call) getEXWay() (way, error) {
-	o, err := k.args.options(2)
+func (op *operation) getEXWay() (way, error) {
+	o, err := op.args.options(2)
 	if err != nil || o.life == "" {
 		return oneStep, err
 	}
 	if o.time > 0 {
-		if _, invalid := k.args.positiveTimeLeft(o.time, o.life); invalid != nil {
+		if _, invalid := op.args.positiveTimeLeft(o.time, o.life); invalid != nil {
 			return readsFirst, nil
 		}
 	}
 	return fixedSteps, nil
 }
 
-func (k *call) getEX() error {
-	o, err := k.args.options(2)
+func (op *operation) getEX() error {
+	o, err := op.args.options(2)
 	switch {
 	case err != nil:
 		return err
 	case o.life == "":
-		return k.get()
+		return op.get()
 	case o.life == "PERSIST":
-		return k.getAnd(client.RemoveTTLStep(k.args.key()))
+		return op.getAnd(client.RemoveTTLStep(op.args.key()))
 	}
-	ttl, invalid := k.args.positiveTimeLeft(o.time, o.life)
+	ttl, invalid := op.args.positiveTimeLeft(o.time, o.life)
 	if invalid == nil {
-		return k.getAnd(expireStep(k.args.key(), ttl))
+		return op.getAnd(expireStep(op.args.key(), ttl))
 	}
-	key, err := k.tx.Stat(k.args.key()) // Redis checks the time only if the key exists
+	key, err := op.tx.Stat(op.args.key()) // Redis checks the time only if the key exists
 	if key.Found {
 		return invalid
 	}
-	k.out.null()
+	op.out.null()
 	return err
 }
 
-func (k *call) strlen() error {
-	r, err := k.tx.Do(client.GetStep(k.args.key()))
-	k.out.integer(int64(len(r.Value)))
+func (op *operation) strlen() error {
+	r, err := op.tx.Do(client.GetStep(op.args.key()))
+	op.out.integer(int64(len(r.Value)))
 	return err
 }
 
 // getRange answers with the bytes between two offsets, both included. Negative ones count from the end.
-func (k *call) getRange() error {
-	first, errFirst := k.args.integer(2)
-	last, errLast := k.args.integer(3)
+func (op *operation) getRange() error {
+	first, errFirst := op.args.integer(2)
+	last, errLast := op.args.integer(3)
 	if err := cmp.Or(errFirst, errLast); err != nil {
 		return err
 	}
-	r, err := k.tx.Do(client.GetStep(k.args.key()))
+	r, err := op.tx.Do(client.GetStep(op.args.key()))
 	length := int64(len(r.Value))
 	offset := func(n int64) int64 {
 		if n < 0 {
@@ -100,15 +100,15 @@ func (k *call) getRange() error {
 		return n
 	}
 	if from, to := offset(first), min(offset(last), length-1); from > to || first < 0 && first > last {
-		k.out.text("")
+		op.out.text("")
 	} else {
-		k.out.bulk(r.Value[from : to+1])
+		op.out.bulk(r.Value[from : to+1])
 	}
 	return err
 }
 
-func (k *call) setWay() (way, error) {
-	step, o, err := k.args.setStep()
+func (op *operation) setWay() (way, error) {
+	step, o, err := op.args.setStep()
 	switch {
 	case err != nil:
 		return oneStep, err
@@ -122,42 +122,42 @@ func (k *call) setWay() (way, error) {
 	return oneStep, nil
 }
 
-func (k *call) set() error {
-	step, o, err := k.args.setStep()
+func (op *operation) set() error {
+	step, o, err := op.args.setStep()
 	if err == nil && o.get {
-		err = k.get()
+		err = op.get()
 	}
 	if err != nil {
 		return err
 	}
-	written, err := k.doIf(step, o)
+	written, err := op.doIf(step, o)
 	switch {
 	case o.get:
 	case written:
-		k.out.ok()
+		op.out.ok()
 	default:
-		k.out.null()
+		op.out.null()
 	}
 	return err
 }
 
 // doIf does a step unless NX or XX forbids it, and reports whether it has done so.
-func (k *call) doIf(s store.Step, o setOptions) (bool, error) {
-	if d, plain := k.tx.(direct); plain && o.absent {
+func (op *operation) doIf(s store.Step, o setOptions) (bool, error) {
+	if d, plain := op.tx.(direct); plain && o.absent {
 		return d.doIfAbsent(s)
 	}
 	if o.absent || o.held {
-		if key, err := k.tx.Stat(s.Key); err != nil || key.Found != o.held {
+		if key, err := op.tx.Stat(s.Key); err != nil || key.Found != o.held {
 			return false, err
 		}
 	}
-	_, err := k.tx.Do(s)
+	_, err := op.tx.Do(s)
 	return true, err
 }
 
-func (k *call) setNX() error {
-	written, err := k.doIf(client.PutStep(k.args.key(), k.args[2]), setOptions{absent: true})
-	k.out.integer(oneIf(written))
+func (op *operation) setNX() error {
+	written, err := op.doIf(client.PutStep(op.args.key(), op.args[2]), setOptions{absent: true})
+	op.out.integer(oneIf(written))
 	return err
 }
 
@@ -169,40 +169,40 @@ func oneIf(yes bool) int64 {
 }
 
 // setEX is SETEX and PSETEX.
-func (k *call) setEX() error {
-	ttl, err := k.args.positiveTimeLeft(2, unitOf(k.name))
+func (op *operation) setEX() error {
+	ttl, err := op.args.positiveTimeLeft(2, unitOf(op.name))
 	if err == nil {
-		_, err = k.tx.Do(store.Step{Op: store.Put, Key: k.args.key(), Value: k.args[3], TTL: ttl})
+		_, err = op.tx.Do(store.Step{Op: store.Put, Key: op.args.key(), Value: op.args[3], TTL: ttl})
 	}
-	k.out.ok()
+	op.out.ok()
 	return err
 }
 
 // update replaces the value of the key by what change makes of it, and keeps its TTL.
-func (k *call) update(change func(txn.Key) ([]byte, error)) (value []byte, err error) {
-	key, err := k.tx.Read(k.args.key())
+func (op *operation) update(change func(txn.Key) ([]byte, error)) (value []byte, err error) {
+	key, err := op.tx.Read(op.args.key())
 	if err == nil {
 		value, err = change(key)
 	}
 	if err == nil {
-		_, err = k.tx.Do(store.Step{Op: store.Put, Key: k.args.key(), Value: value, KeepTTL: true})
+		_, err = op.tx.Do(store.Step{Op: store.Put, Key: op.args.key(), Value: value, KeepTTL: true})
 	}
 	return value, err
 }
 
-func (k *call) appendValue() error {
-	value, err := k.update(func(key txn.Key) ([]byte, error) { return slices.Concat(key.Value, k.args[2]), nil })
-	k.out.integer(int64(len(value)))
+func (op *operation) appendValue() error {
+	value, err := op.update(func(key txn.Key) ([]byte, error) { return slices.Concat(key.Value, op.args[2]), nil })
+	op.out.integer(int64(len(value)))
 	return err
 }
 
-func (k *call) increment() error {
-	delta, err := k.args.delta()
+func (op *operation) increment() error {
+	delta, err := op.args.delta()
 	if err != nil {
 		return err
 	}
-	r, err := k.tx.Do(client.IncrementStep(k.args.key(), delta))
-	k.out.prefixed(':', string(r.Value))
+	r, err := op.tx.Do(client.IncrementStep(op.args.key(), delta))
+	op.out.prefixed(':', string(r.Value))
 	return err
 }
 
@@ -214,14 +214,14 @@ const (
 	floatLength   = 5 << 10
 )
 
-func (k *call) incrementByFloat() error {
-	value, err := k.update(func(key txn.Key) ([]byte, error) {
+func (op *operation) incrementByFloat() error {
+	value, err := op.update(func(key txn.Key) ([]byte, error) {
 		if !key.Found {
 			key.Value = []byte("0")
 		}
-		return addFloats(key.Value, k.args[2])
+		return addFloats(key.Value, op.args[2])
 	})
-	k.out.bulk(value)
+	op.out.bulk(value)
 	return err
 }
 
