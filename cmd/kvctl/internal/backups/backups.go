@@ -103,12 +103,9 @@ func (cs *commands) save(ctx context.Context, c *client.Client, file *cli.Output
 
 // progress returns a function that prints the progress once a second.
 func (cs *commands) progress(verb string) func(client.BackupProgress) {
-	next := time.Now().Add(time.Second)
+	report := cs.ui.ProgressEvery(time.Second)
 	return func(p client.BackupProgress) {
-		if now := time.Now(); now.After(next) {
-			next = now.Add(time.Second)
-			cs.ui.Progress("%s %s: %d of %s in all, %s", verb, p.Keyspace, p.Done, format.Count(p.Groups, "group"), format.Bytes(p.Bytes))
-		}
+		report("%s %s: %d of %s in all, %s", verb, p.Keyspace, p.Done, format.Count(p.Groups, "group"), format.Bytes(p.Bytes))
 	}
 }
 

@@ -57,9 +57,9 @@ func (cs *commands) restore(ctx context.Context, c *client.Client, path string, 
 	}
 	defer f.Close()
 	// The file is read twice. Its bytes are the progress of the first pass, which verifies it.
-	in, show := &meteredFile{ReadSeeker: f, meter: cs.ui.NewMeter()}, cs.progress("restoring")
+	in, show := &cli.MeteredFile{ReadSeeker: f, Meter: cs.ui.NewMeter()}, cs.progress("restoring")
 	cfg.Progress = func(p client.BackupProgress) {
-		in.meter = io.Discard
+		in.Meter = io.Discard
 		show(p)
 	}
 	done, err := c.RestoreBackup(ctx, in, cfg)
@@ -69,14 +69,6 @@ func (cs *commands) restore(ctx context.Context, c *client.Client, path string, 
 	cs.warnOfChanges(done, cfg)
 	return cs.ui.Show(describeRestore(path, done), func() { cs.listRestored(done) })
 }
-
-// meteredFile is a file whose reads are copied to a meter.
-type meteredFile struct {
-	io.ReadSeeker
-	meter io.Writer
-}
-
-func (f *meteredFile) Read(b []byte) (int, error) { return io.TeeReader(f.ReadSeeker, f.meter).Read(b) }
 
 // unfinished adds to the error of a restore which keyspaces are complete, and how to go on.
 func (cs *commands) unfinished(ctx context.Context, done client.RestoredBackup, err error) error {

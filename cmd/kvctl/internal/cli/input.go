@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"time"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -123,24 +122,4 @@ func readStream(ctx context.Context, open func() (io.ReadCloser, error)) io.Read
 
 func unreadable(err error) error {
 	return &store.Error{Code: store.Invalid, Msg: "the file cannot be read", Cause: err, Try: "another FILE, or - for standard input"}
-}
-
-// Meter is a writer that counts bytes, and prints their number as progress once a second.
-type Meter struct {
-	ui    *Console
-	bytes int64
-	next  time.Time
-}
-
-// NewMeter returns a Meter that is silent for the first second.
-func (ui *Console) NewMeter() *Meter { return &Meter{ui: ui, next: time.Now().Add(time.Second)} }
-
-// Write counts b. It never fails.
-func (m *Meter) Write(b []byte) (int, error) {
-	m.bytes += int64(len(b))
-	if now := time.Now(); now.After(m.next) {
-		m.next = now.Add(time.Second)
-		m.ui.Progress("%.1f MiB", float64(m.bytes)/(1<<20))
-	}
-	return len(b), nil
 }

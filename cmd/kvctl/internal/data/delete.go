@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -159,9 +160,8 @@ func (d *prefixDelete) deleteAll(ctx context.Context, k *client.Keyspace, opts [
 	if d.defaultTimeout {
 		more = append(more, client.WithTimeout(0)) // the client gives a large delete more time
 	}
-	more = append(more, client.OnProgress(throttled(func(keys uint64) {
-		d.ui.Progress("(%d of %d keys deleted)", keys, max(keys, d.total))
-	})))
+	report := d.ui.ProgressEvery(time.Second)
+	more = append(more, client.OnProgress(func(keys uint64) { report("(%d of %d keys deleted)", keys, max(keys, d.total)) }))
 	r, err := k.DeletePrefix(ctx, d.prefix, slices.Concat(opts, more)...)
 	d.reply.Count, d.reply.Changed = r.Deleted, r.Changed
 	return err

@@ -102,12 +102,12 @@ instant. Without FILE, or with -, the lines go to standard output. A file appear
 // says so, for the reader of a stream.
 func (t *transferring) export(ctx context.Context, w io.Writer, out *exportedJSON) error {
 	lines := bufio.NewWriterSize(w, 64<<10)
-	report := throttled(func(keys uint64) { t.ui.Progress("(%d keys exported so far)", keys) })
+	report := t.ui.ProgressEvery(time.Second)
 	err := t.withKeyspace(ctx, out.Keyspace, func(k *transfer.Keyspace) error {
 		return k.Export(ctx, func(row rowfile.Row) error {
 			n, err := lines.Write(rowfile.AppendJSON(lines.AvailableBuffer(), row))
 			out.Keys, out.Bytes = out.Keys+1, out.Bytes+int64(n)
-			report(out.Keys)
+			report("(%d keys exported so far)", out.Keys)
 			return err
 		})
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -156,8 +157,8 @@ func (im *importing) check(k *transfer.Keyspace, in io.ReadSeeker, out *imported
 	if file.Layout.Guessed {
 		im.warn("the file is not UTF-8 and is read as " + file.Layout.Encoding + "; --encoding selects another")
 	}
-	report := throttled(func(rows uint64) { im.ui.Progress("(%d rows checked so far)", rows) })
-	checked, err := k.Check(file, func(rows int) { report(uint64(rows)) })
+	progress := im.ui.ProgressEvery(time.Second)
+	checked, err := k.Check(file, func(rows int) { progress("(%d rows checked so far)", rows) })
 	if err != nil {
 		return nil, err
 	}
@@ -210,8 +211,8 @@ func badRowsError(checked *transfer.Checked, out *importedJSON) error {
 
 // write imports the file, and records in out what became of its rows.
 func (im *importing) write(ctx context.Context, k *transfer.Keyspace, checked *transfer.Checked, out *importedJSON) error {
-	progress := throttled(func(rows uint64) { im.ui.Progress("(%d of %d rows written)", rows, checked.Rows) })
-	report, err := k.Import(ctx, checked, func(rows int) { progress(uint64(rows)) })
+	progress := im.ui.ProgressEvery(time.Second)
+	report, err := k.Import(ctx, checked, func(rows int) { progress("(%d of %d rows written)", rows, checked.Rows) })
 	out.Written, out.Unknown, out.NotWritten = report.Written, report.Unknown, report.NotWritten()
 	if err == nil {
 		return nil

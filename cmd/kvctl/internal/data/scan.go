@@ -201,23 +201,10 @@ func (s *scan) merged(ctx context.Context, k *client.Keyspace, opts []client.Opt
 	return nil
 }
 
-// progressEvery is the shortest time between two reports of progress, and before the first.
-const progressEvery = time.Second
-
-// throttled returns a function that calls report if progressEvery has passed since it last did.
-func throttled(report func(keys uint64)) func(keys uint64) {
-	last := time.Now()
-	return func(keys uint64) {
-		if time.Since(last) >= progressEvery {
-			last = time.Now()
-			report(keys)
-		}
-	}
-}
-
 // countProgress returns a function that prints from time to time how far a count has come.
 func countProgress(ui *cli.Console) func(keys uint64) {
-	return throttled(func(keys uint64) { ui.Progress("(%d keys counted so far)", keys) })
+	report := ui.ProgressEvery(time.Second)
+	return func(keys uint64) { report("(%d keys counted so far)", keys) }
 }
 
 // show prints one item. role is the role of the replica that returned it.

@@ -100,7 +100,7 @@ func (cs *Commands) save(ctx context.Context, k *client.Keyspace, file *cli.Outp
 // saveToFile saves the keyspace to f, and reads it back to verify it.
 func (cs *Commands) saveToFile(ctx context.Context, k *client.Keyspace, f *os.File) (client.Snapshot, error) {
 	meter := cs.ui.NewMeter()
-	if err := k.Save(ctx, meteredFile{f, meter}); err != nil {
+	if err := k.Save(ctx, meteredOutput{f, meter}); err != nil {
 		return client.Snapshot{}, err
 	}
 	return client.VerifySnapshot(io.TeeReader(io.NewSectionReader(f, 0, math.MaxInt64), meter))
@@ -119,13 +119,13 @@ func (cs *Commands) saveToStream(ctx context.Context, k *client.Keyspace, w io.W
 	return saved, cmp.Or(<-done, err)
 }
 
-// meteredFile is a file whose writes are counted. Save needs its methods Seek and Truncate.
-type meteredFile struct {
+// meteredOutput is a file whose writes are counted. Save needs its methods Seek and Truncate.
+type meteredOutput struct {
 	*os.File
-	meter *cli.Meter
+	meter io.Writer
 }
 
-func (f meteredFile) Write(b []byte) (int, error) { return io.MultiWriter(f.File, f.meter).Write(b) }
+func (f meteredOutput) Write(b []byte) (int, error) { return io.MultiWriter(f.File, f.meter).Write(b) }
 
 func (cs *Commands) verifyCommand() *cobra.Command {
 	return &cobra.Command{
@@ -261,11 +261,7 @@ func (r *restoring) run(ctx context.Context) error {
 		opts = append(opts, client.FromAnywhere())
 	}
 	return r.target.WithClient(ctx, "", func(c *client.Client) error {
-		metered := struct {
-			io.Reader
-			io.Seeker
-		}{io.TeeReader(f, r.ui.NewMeter()), f}
-		done, err := c.Keyspace(name).Restore(ctx, metered, opts...)
+		done, err := c.Keyspace(name).Restore(ctx, &cli.MeteredFile{ReadSeeker: f, Meter: r.ui.NewMeter()}, opts...)
 		if err != nil {
 			return err
 		}

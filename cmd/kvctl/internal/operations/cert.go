@@ -154,13 +154,7 @@ var rotationSteps = map[string]string{
 // before, the error names the nodes that were waited for.
 func (cs *Commands) rotateGossip(ctx context.Context, c localcluster.Cluster) (uint64, error) {
 	var now *kvpb.RotateGossipKeyResponse
-	said := ""
-	say := func(text string) {
-		if text != said {
-			cs.ui.Progress("%s", text)
-		}
-		said = text
-	}
+	say := cs.ui.ProgressOnChange()
 	tick := time.NewTicker(rotationPause)
 	defer tick.Stop()
 	for {

@@ -148,7 +148,7 @@ func (cs *Commands) balanceWaitCommand() *cobra.Command {
 // awaitBalance shows the progress of balancing until it has ended. Once a node has answered, it also waits
 // through times in which the catalog is unavailable.
 func (cs *Commands) awaitBalance(ctx context.Context, c localcluster.Cluster) (balancePlan, error) {
-	last := ""
+	last, report := "", cs.ui.ProgressOnChange()
 	for range sleep.Ticks(ctx, time.Second) {
 		p, err := askPlan(ctx, c)
 		switch {
@@ -157,10 +157,8 @@ func (cs *Commands) awaitBalance(ctx context.Context, c localcluster.Cluster) (b
 		case err != nil || p.Running == 0 && (p.Planned == 0 || p.Paused):
 			return p, err
 		}
-		if now := describeBalancing(p.Balancing); now != last {
-			cs.ui.Progress("%s", now)
-			last = now
-		}
+		last = describeBalancing(p.Balancing)
+		report(last)
 	}
 	return balancePlan{}, &store.Error{
 		Code: store.Unavailable, Op: "balance", Cause: context.Cause(ctx),

@@ -109,12 +109,9 @@ func (cs *Commands) recoverGroups(ctx context.Context, c localcluster.Cluster, r
 			return err
 		}
 		defer f.Close()
-		next := time.Now().Add(time.Second)
+		report := cs.ui.ProgressEvery(time.Second)
 		cfg.Backup, cfg.Progress = f, func(p client.BackupProgress) {
-			if now := time.Now(); now.After(next) {
-				next = now.Add(time.Second)
-				cs.ui.Progress("restoring %s: %d of %s, %d MiB", p.Keyspace, p.Done, format.Count(p.Groups, "group"), p.Bytes>>20)
-			}
+			report("restoring %s: %d of %s, %d MiB", p.Keyspace, p.Done, format.Count(p.Groups, "group"), p.Bytes>>20)
 		}
 	}
 	cl, err := c.Client(ctx, "")

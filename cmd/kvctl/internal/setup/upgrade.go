@@ -168,7 +168,8 @@ func (cs *Commands) finishUpgrade(ctx context.Context, c localcluster.Cluster, u
 	defer cancel()
 	cs.ui.Progress("raising %s to cluster version %d; earlier releases cannot run them afterwards",
 		format.Count(len(u.Nodes), "node"), u.NewestVersion)
-	for said := ""; ; {
+	report := cs.ui.ProgressOnChange()
+	for {
 		next, err := callUpgrade(ctx, c, false)
 		switch {
 		case err == nil && next.Finished:
@@ -178,9 +179,8 @@ func (cs *Commands) finishUpgrade(ctx context.Context, c localcluster.Cluster, u
 		case ctx.Err() == nil && !store.AsError(err).Retryable() && !errors.Is(err, store.Unknown):
 			return u, err
 		}
-		if waiting := strings.Join(u.waiting, ", "); waiting != said && waiting != "" {
-			cs.ui.Progress("waiting: %s", waiting)
-			said = waiting
+		if len(u.waiting) > 0 {
+			report("waiting: " + strings.Join(u.waiting, ", "))
 		}
 		if sleep.For(ctx, upgradePause) != nil {
 			return u, u.unfinished(context.Cause(ctx))

@@ -62,13 +62,8 @@ func isOneOf(path string, others []string) bool {
 
 // gradeProgress returns a function that prints the number of finished replays every few seconds.
 func (cs *Commands) gradeProgress() func(done, total int) {
-	last := time.Now()
-	return func(done, total int) {
-		if time.Since(last) >= 5*time.Second {
-			last = time.Now()
-			cs.ui.Progress("replayed %d of %d different attempts", done, total)
-		}
-	}
+	report := cs.ui.ProgressEvery(5 * time.Second)
+	return func(done, total int) { report("replayed %d of %d different attempts", done, total) }
 }
 
 // reportGrades prints the summary and writes the CSV. It returns Unavailable if a replay has failed.
