@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -155,14 +156,10 @@ var rotationSteps = map[string]string{
 func (cs *Commands) rotateGossip(ctx context.Context, c localcluster.Cluster) (uint64, error) {
 	var now *kvpb.RotateGossipKeyResponse
 	say := cs.ui.ProgressOnChange()
-	tick := time.NewTicker(rotationPause)
-	defer tick.Stop()
-	for {
+	var err error
+	for range sleep.Ticks(ctx, rotationPause) {
 		var next *kvpb.RotateGossipKeyResponse
-		err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
-			next, err = admin.RotateGossipKey(ctx, &kvpb.RotateGossipKeyRequest{Resume: now != nil})
-			return err
-		})
+		next, err = target.CallAny(ctx, c, kvpb.AdminClient.RotateGossipKey, &kvpb.RotateGossipKeyRequest{Resume: now != nil})
 		switch {
 		case err == nil && next.GetStep() == "":
 			return next.GetNumber(), nil
@@ -176,12 +173,8 @@ func (cs *Commands) rotateGossip(ctx context.Context, c localcluster.Cluster) (u
 		if err == nil {
 			now = next
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return 0, unfinished(now, err)
-		}
 	}
+	return 0, unfinished(now, err)
 }
 
 func waitedFor(r *kvpb.RotateGossipKeyResponse) string {

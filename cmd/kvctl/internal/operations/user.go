@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -32,11 +33,7 @@ func (cs *Commands) userAddCommand() *cobra.Command {
 		Example: `  kvctl user add alice
   kvctl user add bob --role readers,eu-team`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var added *kvpb.SetUserResponse
-			err := cs.target.WithAdmin(cmd.Context(), func(ctx context.Context, admin kvpb.AdminClient) (err error) {
-				added, err = admin.SetUser(ctx, &kvpb.SetUserRequest{Name: args[0], Roles: roles})
-				return err
-			})
+			added, err := target.CallAdmin(cmd.Context(), cs.target, kvpb.AdminClient.SetUser, &kvpb.SetUserRequest{Name: args[0], Roles: roles})
 			if err != nil {
 				return err
 			}
@@ -61,20 +58,13 @@ func (cs *Commands) userTokenCommand() *cobra.Command {
   kvctl user token alice --revoke 3f9a01bc`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if revoke != "" {
-				err := cs.target.WithAdmin(cmd.Context(), func(ctx context.Context, admin kvpb.AdminClient) error {
-					_, err := admin.RevokeToken(ctx, &kvpb.RevokeTokenRequest{User: args[0], Id: revoke})
-					return err
-				})
+				_, err := target.CallAdmin(cmd.Context(), cs.target, kvpb.AdminClient.RevokeToken, &kvpb.RevokeTokenRequest{User: args[0], Id: revoke})
 				if err != nil {
 					return err
 				}
 				return cs.ui.Show(map[string]string{"user": args[0], "revoked": revoke}, func() { fmt.Fprintf(cs.ui.Out, "token %s of %s is revoked\n", revoke, args[0]) })
 			}
-			var token *kvpb.AddTokenResponse
-			err := cs.target.WithAdmin(cmd.Context(), func(ctx context.Context, admin kvpb.AdminClient) (err error) {
-				token, err = admin.AddToken(ctx, &kvpb.AddTokenRequest{User: args[0]})
-				return err
-			})
+			token, err := target.CallAdmin(cmd.Context(), cs.target, kvpb.AdminClient.AddToken, &kvpb.AddTokenRequest{User: args[0]})
 			if err != nil {
 				return err
 			}
@@ -91,10 +81,7 @@ func (cs *Commands) userRemoveCommand() *cobra.Command {
 		Use: "remove NAME", Short: "remove a user and all tokens of it", Args: cli.RangeArgs(1, 1),
 		Example: `  kvctl user remove alice`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := cs.target.WithAdmin(cmd.Context(), func(ctx context.Context, admin kvpb.AdminClient) error {
-				_, err := admin.RemoveUser(ctx, &kvpb.RemoveUserRequest{Name: args[0]})
-				return err
-			})
+			_, err := target.CallAdmin(cmd.Context(), cs.target, kvpb.AdminClient.RemoveUser, &kvpb.RemoveUserRequest{Name: args[0]})
 			if err != nil {
 				return err
 			}
@@ -187,10 +174,8 @@ func (cs *Commands) grant(ctx context.Context, role, keys string, rights []strin
 	if err != nil {
 		return err
 	}
-	err = cs.target.WithAdmin(ctx, func(ctx context.Context, admin kvpb.AdminClient) error {
-		_, err := admin.Grant(ctx, &kvpb.GrantRequest{Role: role, Range: &kvpb.KeyRange{Keyspace: keyspace, Prefix: prefix, Rights: parsed.Names()}})
-		return err
-	})
+	granted := &kvpb.KeyRange{Keyspace: keyspace, Prefix: prefix, Rights: parsed.Names()}
+	_, err = target.CallAdmin(ctx, cs.target, kvpb.AdminClient.Grant, &kvpb.GrantRequest{Role: role, Range: granted})
 	if err != nil {
 		return err
 	}

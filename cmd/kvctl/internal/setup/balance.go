@@ -46,27 +46,27 @@ func (p *balancePlan) add(state string, moves []*kvpb.ReplicaMove) {
 	}
 }
 
-// onBalancingNode is target.OnAnyNode for a call that earlier releases lack.
-func onBalancingNode(ctx context.Context, c localcluster.Cluster, call func(kvpb.AdminClient) error) error {
-	return target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
-		err := protocol.FromStatus(call(admin))
-		if errors.Is(err, store.Unsupported) {
-			return &store.Error{
-				Code: store.Unavailable, Op: "balance", Msg: "a node runs an earlier release, which does not balance",
-				Try: "restart all nodes with this release; then kvctl cluster upgrade",
-			}
+// callNew is target.CallAny for a method that earlier releases lack. If the last node that it asks runs such a
+// release, it returns outdated, whose code must be Unavailable.
+func callNew[Q, R any](ctx context.Context, c localcluster.Cluster, method target.AdminMethod[Q, R], request Q, outdated error) (response R, err error) {
+	err = target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
+		response, err = method(admin, ctx, request)
+		if err = protocol.FromStatus(err); errors.Is(err, store.Unsupported) {
+			return outdated
 		}
 		return err
 	})
+	return response, err
+}
+
+var errNoBalancing = &store.Error{
+	Code: store.Unavailable, Op: "balance", Msg: "a node runs an earlier release, which does not balance",
+	Try: "restart all nodes with this release; then kvctl cluster upgrade",
 }
 
 // askPlan returns the plan as the catalog's majority has it now.
 func askPlan(ctx context.Context, c localcluster.Cluster) (balancePlan, error) {
-	var resp *kvpb.BalancePlanResponse
-	err := onBalancingNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
-		resp, err = admin.BalancePlan(ctx, &kvpb.BalancePlanRequest{})
-		return err
-	})
+	resp, err := callNew(ctx, c, kvpb.AdminClient.BalancePlan, &kvpb.BalancePlanRequest{}, errNoBalancing)
 	p := balancePlan{Moves: []replicaMove{}}
 	if err != nil {
 		return p, err
@@ -172,10 +172,7 @@ func (cs *Commands) balancePauseCommand(use, short string, paused bool) *cobra.C
 		Example: fmt.Sprintf("  kvctl cluster balance %s\n  kvctl cluster balance %[1]s --name test", use),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return cs.target.Within(cmd, target.AdminTimeout, func(ctx context.Context, c localcluster.Cluster) error {
-				err := onBalancingNode(ctx, c, func(admin kvpb.AdminClient) error {
-					_, err := admin.PauseBalancing(ctx, &kvpb.PauseBalancingRequest{Paused: paused})
-					return err
-				})
+				_, err := callNew(ctx, c, kvpb.AdminClient.PauseBalancing, &kvpb.PauseBalancingRequest{Paused: paused}, errNoBalancing)
 				if err != nil {
 					return err
 				}

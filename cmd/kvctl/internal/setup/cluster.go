@@ -5,7 +5,6 @@ package setup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -315,15 +313,9 @@ func (cs *Commands) ClusterRemove() *cobra.Command {
 
 // cancelRemoval cancels the removal of a node, or all removals if node is empty.
 func (cs *Commands) cancelRemoval(ctx context.Context, c localcluster.Cluster, node string) error {
-	err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
-		_, err := admin.CancelRemoval(ctx, &kvpb.CancelRemovalRequest{Node: node})
-		if err = protocol.FromStatus(err); errors.Is(err, store.Unsupported) {
-			return &store.Error{
-				Code: store.Unavailable, Op: "remove", Try: "restart a node with this release",
-				Msg: "a node runs an earlier release, which cannot cancel a removal",
-			}
-		}
-		return err
+	_, err := callNew(ctx, c, kvpb.AdminClient.CancelRemoval, &kvpb.CancelRemovalRequest{Node: node}, &store.Error{
+		Code: store.Unavailable, Op: "remove", Try: "restart a node with this release",
+		Msg: "a node runs an earlier release, which cannot cancel a removal",
 	})
 	if err != nil {
 		return err

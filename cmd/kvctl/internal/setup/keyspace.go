@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -231,10 +232,7 @@ func (cs *Commands) keyspaceDeleteCommand() *cobra.Command {
 				return err
 			}
 			return cs.target.Within(cmd, 10*time.Second, func(ctx context.Context, c localcluster.Cluster) error {
-				err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
-					_, err := admin.DeleteKeyspace(ctx, &kvpb.DeleteKeyspaceRequest{Name: args[0]})
-					return err
-				})
+				_, err := target.CallAny(ctx, c, kvpb.AdminClient.DeleteKeyspace, &kvpb.DeleteKeyspaceRequest{Name: args[0]})
 				if err != nil {
 					return err
 				}
@@ -252,15 +250,8 @@ func (cs *Commands) keyspaceDeleteCommand() *cobra.Command {
 // awaitGone waits until no node that answers reports the keyspace any more, or until ctx ends.
 // Unreachable nodes apply the deletion later.
 func awaitGone(ctx context.Context, c localcluster.Cluster, keyspace string) {
-	tick := time.NewTicker(target.StatusTimeout / 20)
-	defer tick.Stop()
-	for {
+	for range sleep.Ticks(ctx, target.StatusTimeout/20) {
 		if _, there := target.ReportedState(ctx, c).Keyspace(keyspace); !there {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
 			return
 		}
 	}
@@ -277,14 +268,11 @@ func (cs *Commands) alterCommand() *cobra.Command {
 				return &store.Error{Code: store.Invalid, Keyspace: args[0], Msg: fmt.Sprintf("%d replicas: there must be at least 1", replicas), Try: "--replicas 3"}
 			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
-				var k shard.Keyspace
-				err := target.OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error {
-					resp, err := admin.AlterKeyspace(ctx, &kvpb.AlterKeyspaceRequest{Name: args[0], Replicas: uint32(replicas)})
-					if err == nil {
-						k, err = protocol.FromKeyspace(resp.GetKeyspace())
-					}
+				resp, err := target.CallAny(ctx, c, kvpb.AdminClient.AlterKeyspace, &kvpb.AlterKeyspaceRequest{Name: args[0], Replicas: uint32(replicas)})
+				if err != nil {
 					return err
-				})
+				}
+				k, err := protocol.FromKeyspace(resp.GetKeyspace())
 				if err != nil {
 					return err
 				}

@@ -230,22 +230,20 @@ func (s *Selector) WithClient(ctx context.Context, at string, do func(*client.Cl
 // AdminTimeout is the time limit of an admin request for which a command has no --timeout.
 const AdminTimeout = 20 * time.Second
 
-// WithAdmin calls do with the admin API of a node that can reach the catalog.
-func (s *Selector) WithAdmin(ctx context.Context, do func(context.Context, kvpb.AdminClient) error) error {
+// CallAdmin sends a request to a node of the selected cluster that can reach the catalog.
+func CallAdmin[Q, R any](ctx context.Context, s *Selector, method AdminMethod[Q, R], request Q) (response R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, AdminTimeout)
 	defer cancel()
-	return s.With(func(c localcluster.Cluster) error {
-		return OnAnyNode(ctx, c, func(admin kvpb.AdminClient) error { return do(ctx, admin) })
+	err = s.With(func(c localcluster.Cluster) (err error) {
+		response, err = CallAny(ctx, c, method, request)
+		return err
 	})
+	return response, err
 }
 
 // ListAccess returns the users and the roles of the selected cluster.
-func (s *Selector) ListAccess(ctx context.Context) (list *kvpb.AccessResponse, err error) {
-	err = s.WithAdmin(ctx, func(ctx context.Context, admin kvpb.AdminClient) (err error) {
-		list, err = admin.Access(ctx, new(kvpb.AccessRequest))
-		return err
-	})
-	return list, err
+func (s *Selector) ListAccess(ctx context.Context) (*kvpb.AccessResponse, error) {
+	return CallAdmin(ctx, s, kvpb.AdminClient.Access, new(kvpb.AccessRequest))
 }
 
 // RunNode is a hidden command that runs a node like kvnode. kvctl uses it if there is no kvnode

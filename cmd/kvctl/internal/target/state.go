@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -145,13 +147,21 @@ func OnAnyNode(ctx context.Context, c localcluster.Cluster, ask func(kvpb.AdminC
 	return last
 }
 
-// CreateKeyspace creates a keyspace and waits until every member of every group serves it.
-func CreateKeyspace(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateKeyspaceRequest) (shard.Keyspace, error) {
-	var made *kvpb.CreateKeyspaceResponse
-	err := OnAnyNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
-		made, err = admin.CreateKeyspace(ctx, r)
+// AdminMethod is a method of kvpb.AdminClient, such as kvpb.AdminClient.SetUser.
+type AdminMethod[Q, R any] func(kvpb.AdminClient, context.Context, Q, ...grpc.CallOption) (R, error)
+
+// CallAny sends a request to one node after another, as OnAnyNode does, and returns the last response.
+func CallAny[Q, R any](ctx context.Context, c localcluster.Cluster, method AdminMethod[Q, R], request Q) (response R, err error) {
+	err = OnAnyNode(ctx, c, func(admin kvpb.AdminClient) (err error) {
+		response, err = method(admin, ctx, request)
 		return err
 	})
+	return response, err
+}
+
+// CreateKeyspace creates a keyspace and waits until every member of every group serves it.
+func CreateKeyspace(ctx context.Context, c localcluster.Cluster, r *kvpb.CreateKeyspaceRequest) (shard.Keyspace, error) {
+	made, err := CallAny(ctx, c, kvpb.AdminClient.CreateKeyspace, r)
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
