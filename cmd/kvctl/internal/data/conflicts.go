@@ -57,15 +57,11 @@ field. A counter and a set have no conflicts: they keep the effects of all concu
 }
 
 // checkPolicy returns Unsupported for a keyspace that cannot have conflicts. It sets c.policy.
-func (c *conflicts) checkPolicy(ctx context.Context, k *client.Keyspace) error {
-	mode, err := k.Mode(ctx)
-	if err != nil {
-		return err
-	}
+func (c *conflicts) checkPolicy(ctx context.Context, k *client.Keyspace) (err error) {
 	if c.policy, err = k.Policy(ctx); err != nil {
 		return err
 	}
-	if mode == store.CP {
+	if c.policy == 0 {
 		return &store.Error{Code: store.Unsupported, Keyspace: k.Name(), Msg: "a cp keyspace has no conflicts: it orders all writes of a key", Try: "kvctl get, or kvctl scan"}
 	}
 	if c.policy == store.Counter || c.policy == store.Set {

@@ -52,24 +52,12 @@ delete the rest.`,
 
 // delete deletes one key, and says if it was absent.
 func (o *operation) delete(ctx context.Context, place string) error {
-	if err := o.place(place); err != nil {
-		return err
+	if o.place(place) == nil { // write reports the error
+		noteStar(o.ui, "delete", o.keyspace, "key", o.key)
 	}
-	if _, err := addFence(nil, o.fence); err != nil {
-		return err
-	}
-	noteStar(o.ui, "delete", o.keyspace, "key", o.key)
-	return o.call(ctx, func(k *client.Keyspace, opts []client.Option) (*reply, []byte, error) {
-		more, err := o.writeOptions(k)
-		if err != nil {
-			return nil, nil, err
-		}
-		result, err := k.Delete(ctx, o.key, append(opts, more...)...)
-		r := writeReply(result, err)
-		if err == nil {
-			r.Found = &result.Found
-		}
-		return r, result.Context, err
+	o.reportsFound = true
+	return o.write(ctx, place, func(ctx context.Context, k *client.Keyspace, opts []client.Option) (client.Result, error) {
+		return k.Delete(ctx, o.key, opts...)
 	}, func(r *reply) {
 		if o.wrote(r); !*r.Found {
 			o.ui.Progress("(%s was absent)", shown([]byte(o.name())))

@@ -110,12 +110,12 @@ var policies = map[rowfile.Kind]store.Policy{rowfile.Siblings: store.Siblings, r
 func (k *Keyspace) checkKind(row rowfile.Row) error {
 	needed, special := policies[row.Kind]
 	switch {
-	case special && needed != k.policy():
+	case special && needed != k.info.Policy:
 		return &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the row has %v, which keyspace %s cannot hold", row.Kind, k.info.Name),
 			Try: "kvctl keyspace create NAME --mode ap --conflict " + needed.String(),
 		}
-	case !special && k.policy().Fields():
+	case !special && k.info.Policy.Fields():
 		return &store.Error{
 			Code: store.Invalid, Msg: fmt.Sprintf("the row has a value, and keyspace %s holds %v", k.info.Name, k.Kind()),
 			Try: fmt.Sprintf(`a keyspace of another kind, or rows with "%v"`, k.Kind()),
@@ -126,10 +126,10 @@ func (k *Keyspace) checkKind(row rowfile.Row) error {
 
 func (k *Keyspace) checkValues(row rowfile.Row) error {
 	switch {
-	case k.policy() == store.Counter:
+	case k.info.Policy == store.Counter:
 		_, err := counterOf(row)
 		return err
-	case k.policy().Fields():
+	case k.info.Policy.Fields():
 		return checkFields(row)
 	case len(row.Values) > maxSiblings:
 		return &store.Error{Code: store.TooLarge, Msg: fmt.Sprintf("the row has %d siblings, the limit is %d", len(row.Values), maxSiblings), Try: "kvctl conflicts resolve, before the export"}

@@ -74,10 +74,10 @@ type importer struct {
 // prepare makes the sessions cover what the keyspace holds, if rows are written by comparing them
 // with that. Otherwise a counter would get the increments of an earlier import a second time.
 func (im *importer) prepare(ctx context.Context, probes map[uint32]string) error {
-	if im.info.Mode == store.CP || im.policy() == store.LWW {
+	if im.info.Mode == store.CP || im.info.Policy == store.LWW {
 		return nil
 	}
-	required := im.policy() == store.Counter && !im.AllowStale
+	required := im.info.Policy == store.Counter && !im.AllowStale
 	var warn sync.Once
 	var gaveUp atomic.Bool
 	err := im.eachGroup(ctx, func(ctx context.Context, shard uint32) error {
@@ -165,7 +165,7 @@ func (im *importer) repeatable(e *store.Error) bool {
 	case e.Code == store.NotReplicated:
 		return false
 	case e.MaybeApplied():
-		return im.info.Mode == store.CP || im.policy() == store.LWW
+		return im.info.Mode == store.CP || im.info.Policy == store.LWW
 	}
 	return e.Retryable()
 }

@@ -65,21 +65,13 @@ func Open(ctx context.Context, c *client.Client, name string, o Options) (*Keysp
 
 // Kind returns the kind of rows that a table has for this keyspace.
 func (k *Keyspace) Kind() rowfile.Kind {
-	switch k.policy() {
+	switch k.info.Policy {
 	case store.Set:
 		return rowfile.Members
 	case store.Map:
 		return rowfile.Fields
 	}
 	return rowfile.Single
-}
-
-// policy returns the conflict policy, or 0 on cp.
-func (k *Keyspace) policy() store.Policy {
-	if k.info.Mode == store.CP {
-		return 0
-	}
-	return k.info.Policy
 }
 
 // eachGroup calls do for the shard of every group, some at a time, and returns the first error.

@@ -39,11 +39,11 @@ func (w *write) batch(ctx context.Context, rows []rowfile.Row) error {
 	switch row := rows[0]; {
 	case len(rows) > 1:
 		return w.transaction(ctx, rows)
-	case w.policy() == store.Siblings:
+	case w.info.Policy == store.Siblings:
 		return w.siblings(ctx, row)
-	case w.policy() == store.Counter:
+	case w.info.Policy == store.Counter:
 		return w.counter(ctx, row)
-	case w.policy().Fields() && !row.Partial:
+	case w.info.Policy.Fields() && !row.Partial:
 		return w.fields(ctx, row)
 	default:
 		return w.send(ctx, putOf(row.Key, row.Values[0]))
