@@ -17,6 +17,17 @@ func InputName(path string) string {
 	return path
 }
 
+// ReadHead returns the first n bytes of a file, or all of a shorter one. It also limits devices and pipes, which do
+// not report their size.
+func ReadHead(path string, n int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, n))
+}
+
 // OpenInput opens the FILE argument of a command that reads one: an ordinary file, a pipe, a device,
 // or - for standard input. A read fails when ctx ends, even if it waits for the writer of a pipe.
 // The result is an io.Seeker if it is an ordinary file. The caller must close it.

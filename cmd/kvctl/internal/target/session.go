@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"slices"
 
 	"github.com/dialkv/dialkv/client"
@@ -42,7 +40,7 @@ type seenContext struct {
 // OpenSession reads a session file. If it does not exist, the session is new and empty.
 func OpenSession(path string) (*Session, error) {
 	s := &Session{path: path}
-	b, err := readHead(path, maxSessionFile+1)
+	b, err := cli.ReadHead(path, maxSessionFile+1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
@@ -53,16 +51,6 @@ func OpenSession(path string) (*Session, error) {
 		return nil, &store.Error{Code: store.Invalid, Msg: path + " is not a session file", Cause: err, Try: "--session with another file"}
 	}
 	return s, nil
-}
-
-// readHead returns the first n bytes of a file, or all of a shorter one.
-func readHead(path string, n int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, n))
 }
 
 // decode reads the content of a file. It refuses other JSON, which Save would overwrite. An empty file,
