@@ -21,6 +21,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -79,10 +80,7 @@ func (m *Members) SetMeta(meta []byte) error {
 	if err := m.setSelf(meta); err != nil {
 		return err
 	}
-	select {
-	case m.news <- struct{}{}:
-	default: // the last change is still to be told, and this one with it
-	}
+	wake.Notify(m.news)
 	return nil
 }
 
@@ -180,7 +178,7 @@ func (m *Members) List() []Member { return m.view.list() }
 
 // Changed returns a channel that is closed at the next change of List. Call it before List to miss
 // nothing.
-func (m *Members) Changed() <-chan struct{} { return m.view.changes() }
+func (m *Members) Changed() <-chan struct{} { return m.view.changed.Next() }
 
 // SetKeys replaces the gossip keys. The first encrypts, all decrypt. To rotate keys, add the new
 // key on all nodes, then put it first, and then remove the old one.

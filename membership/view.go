@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // view is our copy of the list of members. memberlist calls hooks with its mutex locked, and
@@ -15,7 +17,7 @@ import (
 type view struct {
 	mu      sync.Mutex
 	members map[string]Member
-	changed chan struct{} // nil until somebody waits
+	changed wake.Broadcast
 }
 
 func (v *view) put(m Member) {
@@ -25,21 +27,14 @@ func (v *view) put(m Member) {
 		v.members = map[string]Member{}
 	}
 	v.members[m.Name] = m
-	v.wake()
+	v.changed.All()
 }
 
 func (v *view) remove(name string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.members, name)
-	v.wake()
-}
-
-func (v *view) wake() {
-	if v.changed != nil {
-		close(v.changed)
-		v.changed = nil
-	}
+	v.changed.All()
 }
 
 func (v *view) has(name string) bool {
@@ -53,15 +48,6 @@ func (v *view) list() []Member {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return slices.SortedFunc(maps.Values(v.members), func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-}
-
-func (v *view) changes() <-chan struct{} {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.changed == nil {
-		v.changed = make(chan struct{})
-	}
-	return v.changed
 }
 
 // hooks implements the callbacks of memberlist, which hold its mutex: they must not wait or call

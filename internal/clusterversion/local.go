@@ -3,6 +3,8 @@ package clusterversion
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // Local is the version that a node has recorded in its data directory. Its storage and its replicas follow
@@ -10,13 +12,13 @@ import (
 type Local struct {
 	version atomic.Uint32
 
-	mu     sync.Mutex
-	raised chan struct{}
+	mu     sync.Mutex // held by Raise
+	raised wake.Broadcast
 }
 
 // NewLocal returns a Local that begins at v.
 func NewLocal(v Version) *Local {
-	l := &Local{raised: make(chan struct{})}
+	l := new(Local)
 	l.version.Store(uint32(v))
 	return l
 }
@@ -38,8 +40,7 @@ func (l *Local) Raise(v Version) {
 	defer l.mu.Unlock()
 	if v > l.Get() {
 		l.version.Store(uint32(v))
-		close(l.raised)
-		l.raised = make(chan struct{})
+		l.raised.All()
 	}
 }
 
@@ -48,7 +49,5 @@ func (l *Local) Raised() <-chan struct{} {
 	if l == nil {
 		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.raised
+	return l.raised.Next()
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // compactions decides when Pebble may compact. Pebble's own scheduler wakes the process ten times a
@@ -67,18 +69,13 @@ func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 
 // UpdateGetAllowedWithoutPermission wakes the goroutine that starts waiting compactions.
 func (c *compactions) UpdateGetAllowedWithoutPermission() {
-	select {
-	case c.waiting <- struct{}{}:
-	default:
-	}
+	wake.Notify(c.waiting)
 }
 
 // reserve counts one more running compaction, if the database allows it.
 func (c *compactions) reserve() bool {
-	select {
-	case <-c.failed:
+	if wake.Closed(c.failed) {
 		return false
-	default:
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

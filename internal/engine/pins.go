@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 const (
@@ -59,7 +61,7 @@ func (p *Pins[V]) Keep(view V) uint64 {
 	if out := p.in(v); out != nil {
 		out.view.Close()
 	}
-	p.look()
+	wake.Notify(p.kept)
 	return v.name
 }
 
@@ -112,15 +114,7 @@ func (p *Pins[V]) Finish(name uint64) {
 		p.byUse.MoveToFront(e)
 	}
 	p.mu.Unlock()
-	p.look()
-}
-
-// look wakes Run.
-func (p *Pins[V]) look() {
-	select {
-	case p.kept <- struct{}{}:
-	default:
-	}
+	wake.Notify(p.kept)
 }
 
 // Run closes views that were not used for too long, until ctx ends.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 const (
@@ -77,14 +78,7 @@ func (r *reclaimer) note(deleted []garbage) {
 		d.fresh = true
 		all[string(d.lo)] = &d
 	}
-	r.wake()
-}
-
-func (r *reclaimer) wake() {
-	select {
-	case r.noted <- struct{}{}:
-	default:
-	}
+	wake.Notify(r.noted)
 }
 
 // run returns when ctx ends or a compaction fails.
@@ -151,7 +145,7 @@ func (r *reclaimer) settled(all map[string]*garbage, busy bool) (settled []*garb
 	defer r.mu.Unlock()
 	for _, g := range all {
 		if busy && g.fresh {
-			r.wake()
+			wake.Notify(r.noted)
 		} else {
 			settled = append(settled, g)
 		}

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/dialkv/dialkv/internal/protocol/keyindex"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -38,7 +39,7 @@ func (f *rangeFilter) Overlaps(prefix string) bool {
 // again. The caller must close the feed.
 func New(w *Watch) (*Feed, error) {
 	f := &Feed{cursor: w.cursor, byID: make(map[uint64]keyindex.Range), ready: make(chan struct{}, 1)}
-	f.signal()
+	wake.Notify(f.ready)
 	var err error
 	if f.dispatcher, err = w.hub.register(f); err != nil {
 		return nil, w.hub.annotate(err)
@@ -76,13 +77,6 @@ func (f *Feed) Remove(id uint64) {
 // Ready returns a channel that receives when Read may have something to return.
 func (f *Feed) Ready() <-chan struct{} { return f.ready }
 
-func (f *Feed) signal() {
-	select {
-	case f.ready <- struct{}{}:
-	default:
-	}
-}
-
 // Read returns the next batch of changes, which may be empty. It does not wait. An error ends the feed, after
 // the changes that come with it.
 func (f *Feed) Read() ([]store.Change, error) {
@@ -98,7 +92,7 @@ func (f *Feed) Read() ([]store.Change, error) {
 		return changes, f.dispatcher.hub.annotate(err)
 	}
 	if next == More || !f.dispatcher.park(f, f.cursor.Index()) {
-		f.signal()
+		wake.Notify(f.ready)
 	}
 	return changes, nil
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/internal/protocol/keyindex"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -142,7 +143,7 @@ func (d *dispatcher) wakeAll() {
 func (d *dispatcher) unpark(f *Feed) {
 	if f.parked {
 		f.parked, f.skip = false, d.at
-		f.signal()
+		wake.Notify(f.ready)
 	}
 }
 
@@ -170,7 +171,7 @@ func (d *dispatcher) addRange(f *Feed, r keyindex.Range) {
 	d.hub.mu.Lock()
 	defer d.hub.mu.Unlock()
 	f.parked, f.skip = false, Mark{}
-	f.signal()
+	wake.Notify(f.ready)
 	d.ranges.Add(r, f)
 }
 

@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"syscall"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // backlog is how many connections of a kind wait to be accepted. Further dialers wait.
@@ -49,14 +51,7 @@ func (l *listener) Close() error {
 
 func (l *listener) Addr() net.Addr { return addr(l.name) }
 
-func (l *listener) closed() bool {
-	select {
-	case <-l.done:
-		return true
-	default:
-		return false
-	}
-}
+func (l *listener) closed() bool { return wake.Closed(l.done) }
 
 // put queues c for Accept. It waits for room until ctx ends.
 func (l *listener) put(ctx context.Context, c net.Conn) error {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 const (
@@ -40,8 +42,8 @@ type pipe struct {
 	heard           time.Time // when the writer hears that the reader closed
 	broken          bool      // reset: both ends fail
 	readBy, writeBy time.Time
-	readers         signal
-	writers         signal
+	readers         wake.Broadcast
+	writers         wake.Broadcast
 	reading         int         // how many readers wait
 	alarm           *time.Timer // wakes one of them when there may be something to read; nil: none has waited yet
 }
@@ -65,23 +67,6 @@ func (c chunk) due(v Verdict) time.Time {
 	return c.at.Add(c.turn)
 }
 
-// signal wakes all waiters. The mutex of its owner guards it.
-type signal struct{ ch chan struct{} }
-
-func (s *signal) wait() <-chan struct{} {
-	if s.ch == nil {
-		s.ch = make(chan struct{})
-	}
-	return s.ch
-}
-
-func (s *signal) fire() {
-	if s.ch != nil {
-		close(s.ch)
-		s.ch = nil
-	}
-}
-
 // errWait reports that nothing can be done before something changes.
 var errWait = errors.New("wait")
 
@@ -94,7 +79,7 @@ func (p *pipe) read(b []byte) (int, error) {
 		n, until, err := p.take(b, v)
 		if err != errWait {
 			if p.reading > 0 {
-				p.readers.fire() // the alarm has woken only this one
+				p.readers.All() // the alarm has woken only this one
 			}
 			return n, err
 		}
@@ -113,11 +98,11 @@ func (p *pipe) awaitBytes(changed <-chan struct{}, until time.Time) {
 	} else {
 		p.alarm.Reset(time.Until(until))
 	}
-	wake := p.readers.wait()
+	woken := p.readers.Next()
 	p.reading++
 	p.mu.Unlock()
 	select {
-	case <-wake:
+	case <-woken:
 	case <-changed:
 	case <-p.alarm.C:
 	}
@@ -162,7 +147,7 @@ func (p *pipe) take(b []byte, v Verdict) (n int, until time.Time, err error) {
 
 func (p *pipe) consume(n int) {
 	if p.size >= window {
-		p.writers.fire()
+		p.writers.All()
 	}
 	p.size -= n
 	head := &p.queue[0]
@@ -188,12 +173,12 @@ func (p *pipe) write(b []byte) (int, error) {
 			p.mu.Unlock()
 			return done, err
 		}
-		wake, until := p.writers.wait(), p.writeBy
+		woken, until := p.writers.Next(), p.writeBy
 		if p.gone && time.Now().Before(p.heard) {
 			until = sooner(until, p.heard)
 		}
 		p.mu.Unlock()
-		pause(wake, changed, until)
+		pause(woken, changed, until)
 	}
 }
 
@@ -258,7 +243,7 @@ func (p *pipe) push(c chunk, n int, v Verdict) {
 	if wait := time.Until(sooner(p.readBy, c.due(v))); wait > 0 {
 		p.alarm.Reset(wait)
 	} else {
-		p.readers.fire()
+		p.readers.All()
 	}
 }
 
@@ -307,7 +292,7 @@ func (p *pipe) closeWriter(end error) {
 	}
 	late, turn := p.delay(v, 0)
 	p.push(chunk{end: end, at: time.Now().Add(late), turn: turn}, 0, v)
-	p.writers.fire()
+	p.writers.All()
 }
 
 // closeReader ends the reading side. The writer learns of it no earlier than of the end of what the
@@ -316,8 +301,8 @@ func (p *pipe) closeReader() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.gone, p.heard = true, time.Now().Add(p.line.latency+p.line.jitter)
-	p.readers.fire()
-	p.writers.fire()
+	p.readers.All()
+	p.writers.All()
 }
 
 // breakUp fails both ends at once.
@@ -330,22 +315,22 @@ func (p *pipe) breakUp() {
 func (p *pipe) breakLocked() {
 	p.broken = true
 	p.queue, p.size = nil, 0
-	p.readers.fire()
-	p.writers.fire()
+	p.readers.All()
+	p.writers.All()
 }
 
 func (p *pipe) setReadDeadline(t time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.readBy = t
-	p.readers.fire()
+	p.readers.All()
 }
 
 func (p *pipe) setWriteDeadline(t time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.writeBy = t
-	p.writers.fire()
+	p.writers.All()
 }
 
 // past reports whether a deadline has passed; the zero time never has.
@@ -359,7 +344,7 @@ func sooner(deadline, t time.Time) time.Time {
 }
 
 // pause waits for any of the three; the zero time never comes.
-func pause(wake, changed <-chan struct{}, until time.Time) {
+func pause(woken, changed <-chan struct{}, until time.Time) {
 	var alarm <-chan time.Time
 	if !until.IsZero() {
 		t := time.NewTimer(time.Until(until))
@@ -367,7 +352,7 @@ func pause(wake, changed <-chan struct{}, until time.Time) {
 		alarm = t.C
 	}
 	select {
-	case <-wake:
+	case <-woken:
 	case <-changed:
 	case <-alarm:
 	}

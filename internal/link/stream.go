@@ -5,6 +5,8 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 const (
@@ -37,7 +39,7 @@ type stream struct {
 	again   bool    // the oldest was repeated, and the others may be lost, too
 	pause   time.Duration
 	timer   *time.Timer
-	room    signal // fired when unacked shrinks
+	room    wake.Broadcast // wakes when unacked shrinks
 	refused bool
 	ended   bool
 
@@ -94,9 +96,9 @@ func (s *stream) pump() {
 func (s *stream) submit(f frame) bool {
 	s.mu.Lock()
 	for len(s.unacked) >= inFlight && !s.ended {
-		wake := s.room.wait()
+		woken := s.room.Next()
 		s.mu.Unlock()
-		if !s.wait(wake) {
+		if !s.wait(woken) {
 			return false
 		}
 		s.mu.Lock()
@@ -116,14 +118,14 @@ func (s *stream) submit(f frame) bool {
 }
 
 // wait waits for the other end, and after a Close for farewell at most.
-func (s *stream) wait(wake <-chan struct{}) bool {
+func (s *stream) wait(woken <-chan struct{}) bool {
 	s.out.mu.Lock()
 	until := s.out.readBy
 	s.out.mu.Unlock()
 	if past(until, time.Now()) {
 		return false
 	}
-	pause(wake, s.over, until)
+	pause(woken, s.over, until)
 	return true
 }
 
@@ -131,9 +133,9 @@ func (s *stream) wait(wake <-chan struct{}) bool {
 func (s *stream) drain() {
 	for {
 		s.mu.Lock()
-		left, wake := len(s.unacked) > 0 && !s.ended, s.room.wait()
+		left, woken := len(s.unacked) > 0 && !s.ended, s.room.Next()
 		s.mu.Unlock()
-		if !left || !s.wait(wake) {
+		if !left || !s.wait(woken) {
 			return
 		}
 	}
@@ -158,7 +160,7 @@ func (s *stream) stop() {
 	s.unacked = nil
 	s.timer.Stop()
 	close(s.over)
-	s.room.fire()
+	s.room.All()
 }
 
 // repeat sends the oldest segment again. The others follow when it is acknowledged. Without any it
@@ -229,7 +231,7 @@ func (s *stream) acknowledge(ack uint64) {
 	} else {
 		s.timer.Reset(keepAlive)
 	}
-	s.room.fire()
+	s.room.All()
 	s.mu.Unlock()
 	s.answer()
 	for _, f := range lost {
@@ -296,7 +298,7 @@ func (s *stream) closeWithin(d time.Duration) {
 	s.end(false)
 	s.out.setReadDeadline(time.Now().Add(d))
 	s.mu.Lock()
-	s.room.fire() // so that the deadline is seen
+	s.room.All() // so that the deadline is seen
 	s.mu.Unlock()
 }
 

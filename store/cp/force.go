@@ -13,12 +13,12 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/revision"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // If the majority of a group is lost for good, an operator can force the group to continue with the

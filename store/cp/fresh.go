@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // A proof of freshness is the time at which a read index was requested that this replica's state

@@ -10,9 +10,9 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store/cp/internal/kvstate"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // janitor does the regular work of the group's leader, by proposing commands: it ends leases and idle

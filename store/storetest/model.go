@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -30,7 +31,7 @@ type model struct {
 	history  []store.Change      // the changes of each write, from number 1 on
 	views    map[uint64]view     // for the next pages of scans, by number
 	lastView uint64              // number of the last view
-	changed  chan struct{}       // closed and replaced at every write
+	changed  wake.Broadcast      // at every write
 }
 
 // state is the content of the group after one write. It is immutable: each write creates a new
@@ -84,14 +85,13 @@ func NewModel(mode store.Mode, policy store.Policy) store.Replica {
 		state:    &state{keys: map[string][]cell{}, leases: map[uint64]lease{}},
 		sessions: map[uint64]*session{},
 		views:    map[uint64]view{},
-		changed:  make(chan struct{}),
 	}
 }
 
 func (m *model) Run(ctx context.Context) error {
 	for {
 		m.lock()
-		changed := m.changed
+		changed := m.changed.Next()
 		var due <-chan time.Time
 		if next := m.state.nextExpiry(); !next.IsZero() {
 			due = time.After(time.Until(next))
@@ -242,8 +242,7 @@ func (m *model) commit(s *state, expired bool) {
 	}
 	m.history = append(m.history, store.Change{Revision: s.number, Events: did(m.state, s, expired), Entry: entry(s.number), Deps: s.deps.Encode()})
 	m.state = s
-	close(m.changed)
-	m.changed = make(chan struct{})
+	m.changed.All()
 }
 
 // lock acquires the lock and expires leases and values.
@@ -266,7 +265,7 @@ func (m *model) lockAfter(ctx context.Context, e store.Entry) error {
 	}
 	m.lock()
 	for m.state.number < wanted {
-		changed := m.changed
+		changed := m.changed.Next()
 		m.mu.Unlock()
 		select {
 		case <-changed:

@@ -102,7 +102,7 @@ func (c *changes) nextMatching() (store.Change, <-chan struct{}) {
 			return change, nil
 		}
 	}
-	return store.Change{Revision: c.next - 1, Entry: entry(c.next - 1)}, c.m.changed
+	return store.Change{Revision: c.next - 1, Entry: entry(c.next - 1)}, c.m.changed.Next()
 }
 
 // eventsAP returns the event of one write, or none if the write changed nothing.

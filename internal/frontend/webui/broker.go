@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // maxEvents is the number of events that the broker keeps for browsers that reconnect.
@@ -25,8 +27,8 @@ type broker struct {
 	topics          map[string]topic
 	changes         uint64 // number of the latest change of a topic
 	watchers        int
-	watchersChanged chan struct{} // closed when the first watcher joins or the last one leaves
-	changed         chan struct{} // closed at the next event or topic change
+	watchersChanged wake.Broadcast // the first watcher joins or the last one leaves
+	changed         wake.Broadcast // there is a new event, or a topic has changed
 	ended           bool
 }
 
@@ -42,7 +44,7 @@ type topic struct {
 }
 
 func newBroker() *broker {
-	return &broker{runID: rand.Text()[:8], topics: make(map[string]topic), watchersChanged: make(chan struct{}), changed: make(chan struct{})}
+	return &broker{runID: rand.Text()[:8], topics: make(map[string]topic)}
 }
 
 // publish adds an event.
@@ -55,7 +57,7 @@ func (b *broker) publish(kind string, v any) {
 	if len(b.events) > maxEvents {
 		b.events = append([]event(nil), b.events[len(b.events)-maxEvents*3/4:]...)
 	}
-	b.notify()
+	b.changed.All()
 }
 
 // setTopic replaces the value of a topic. It does nothing if the value has not changed.
@@ -68,7 +70,7 @@ func (b *broker) setTopic(name string, v any) {
 	}
 	b.changes++
 	b.topics[name] = topic{b.changes, data}
-	b.notify()
+	b.changed.All()
 }
 
 // encode returns v as JSON, or null if it has no JSON form.
@@ -78,11 +80,6 @@ func encode(v any) []byte {
 		return []byte("null")
 	}
 	return data
-}
-
-func (b *broker) notify() {
-	close(b.changed)
-	b.changed = make(chan struct{})
 }
 
 func (b *broker) hasListeners() bool {
@@ -108,8 +105,7 @@ func (b *broker) addWatchers(by int) {
 	was := b.watchers
 	b.watchers += by
 	if (was == 0) != (b.watchers == 0) {
-		close(b.watchersChanged)
-		b.watchersChanged = make(chan struct{})
+		b.watchersChanged.All()
 	}
 }
 
@@ -117,7 +113,7 @@ func (b *broker) addWatchers(by int) {
 func (b *broker) listeners() (watched bool, changed <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.watchers > 0, b.watchersChanged
+	return b.watchers > 0, b.watchersChanged.Next()
 }
 
 func (b *broker) unsubscribe() {
@@ -130,7 +126,7 @@ func (b *broker) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.ended = true
-	b.notify()
+	b.changed.All()
 }
 
 // cursor holds the numbers of the last event and the last topic change that a browser was sent.
@@ -167,7 +163,7 @@ func (b *broker) since(c *cursor) (events []event, topics map[string]topic, next
 		}
 	}
 	*c = cursor{b.last, b.changes}
-	return events, topics, b.changed, b.ended
+	return events, topics, b.changed.Next(), b.ended
 }
 
 // writeSince writes everything after c to out as server-sent events, and advances c. The channel

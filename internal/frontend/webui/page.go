@@ -26,6 +26,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -161,10 +162,7 @@ func (p *Page) pollLoop(ctx context.Context) {
 
 // pollNow makes pollLoop poll without waiting for the next tick. It does not block.
 func (p *Page) pollNow() {
-	select {
-	case p.pollSoon <- struct{}{}:
-	default: // a poll is already requested
-	}
+	wake.Notify(p.pollSoon)
 }
 
 // clients caches the clients that the page has opened, by the node they send requests to.

@@ -25,6 +25,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -89,14 +90,7 @@ type running struct {
 }
 
 // ended reports whether the node has ended.
-func (r *running) ended() bool {
-	select {
-	case <-r.done:
-		return true
-	default:
-		return false
-	}
-}
+func (r *running) ended() bool { return wake.Closed(r.done) }
 
 var _ Cluster = (*Memory)(nil)
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // MaxInFlight is how many requests of one stream may be in progress. Further callers wait, as
@@ -103,14 +104,7 @@ func NewStream(t Transport, o Options) *Stream {
 }
 
 // Ended reports whether the stream can no longer be used.
-func (s *Stream) Ended() bool {
-	select {
-	case <-s.ended:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Stream) Ended() bool { return wake.Closed(s.ended) }
 
 // Do sends a request and returns its reply. It returns false, and has not sent it, if the stream
 // had ended before. The other end must answer before until, unless that is zero. If wait is nil,

@@ -16,7 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
-	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -78,7 +78,7 @@ func (n *Node) reasons() []string {
 
 // checkReady closes ready when there is no reason left why the node is not ready.
 func (n *Node) checkReady() {
-	if !stage.IsClosed(n.ready) && len(n.reasons()) == 0 {
+	if !wake.Closed(n.ready) && len(n.reasons()) == 0 {
 		n.once.Do(func() { close(n.ready) })
 	}
 }
@@ -89,7 +89,7 @@ func (n *Node) status() *kvpb.StatusResponse {
 	resp := &kvpb.StatusResponse{
 		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready, Reasons: health.Reasons,
 		Draining: n.placement.Draining(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
-		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: stage.IsClosed(n.ready),
+		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: wake.Closed(n.ready),
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
 		Format: protocol.ToFormat(step), UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
 	}
@@ -121,7 +121,7 @@ func (n *Node) Peek(keyspace, key string) ([]store.Item, error) {
 			return r.Peek(key)
 		}
 	}
-	if !stage.IsClosed(n.ready) || known && slices.Contains(k.Members(k.Shard(key)), n.cfg.Node) {
+	if !wake.Closed(n.ready) || known && slices.Contains(k.Members(k.Shard(key)), n.cfg.Node) {
 		return nil, &store.Error{Code: store.Unavailable, Node: n.cfg.Node, Keyspace: keyspace, Msg: "the replica is not open"}
 	}
 	return nil, nil

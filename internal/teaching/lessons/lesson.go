@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/webui"
 	"github.com/dialkv/dialkv/internal/frontend/webui/checkers"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 )
@@ -71,7 +72,7 @@ func (l *lesson) run(ctx context.Context, cfg Config) {
 	}
 	changed := make(chan struct{}, 1)
 	l.classroom = cfg.Classroom
-	l.director = newDirector(ctx, l.name, l.experiment, cluster, func() { signal(changed) })
+	l.director = newDirector(ctx, l.name, l.experiment, cluster, func() { wake.Notify(changed) })
 	l.page = webui.New(webui.Config{
 		Name: l.experiment.Title, Cluster: cluster, Breaker: cluster, Turn: l.turn, Classroom: cfg.Classroom,
 		Judge: checkers.Judge{}, Cannot: map[string]string{"pause": noPause, "resume": noPause},
@@ -97,14 +98,6 @@ func (l *lesson) run(ctx context.Context, cfg Config) {
 	wg.Wait()
 	l.director.recorder.Close()
 	_ = cluster.Close() // the cluster is discarded anyway
-}
-
-// signal adds an element to a channel unless it is full.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // publish sends the lesson to browsers, and again after each change, until ctx ends.
@@ -138,7 +131,7 @@ func (l *lesson) turn(t webui.Turn) (err error) {
 			ask, err = q.Ask, q.take(t)
 		}
 	})
-	signal(l.turned)
+	wake.Notify(l.turned)
 	if err == nil && t.Vote != "" {
 		return l.classroom.Command(ask, t.Vote)
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -188,10 +189,7 @@ func (s *source) heard(durable causal.Vector, known, probe uint64) {
 	s.probe = cmp.Or(probe, s.probe)
 	s.mu.Unlock()
 	s.quiet.Reset(silence)
-	select {
-	case s.news <- struct{}{}:
-	default:
-	}
+	wake.Notify(s.news)
 }
 
 func (s *source) confirmed() causal.Vector {

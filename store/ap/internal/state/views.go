@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -347,15 +348,15 @@ func (v *View) EntryAt(position uint64) (raw []byte, found bool, err error) {
 // guards only counters and pointers, and is never held while waiting.
 type Views struct {
 	mu      sync.Mutex
-	current *View         // nil before the first publish and after close
-	changed chan struct{} // closed at the next publish, or at close
-	open    int           // number of views that are not closed yet
+	current *View          // nil before the first publish and after close
+	changed wake.Broadcast // at each publish, and at close
+	open    int            // number of views that are not closed yet
 	closed  bool
 	drained chan struct{} // closed when closed is set and open is zero
 }
 
 func newViews() *Views {
-	return &Views{changed: make(chan struct{}), drained: make(chan struct{})}
+	return &Views{drained: make(chan struct{})}
 }
 
 // ErrStopped is the error of all calls after Run has ended.
@@ -385,7 +386,7 @@ func (vs *Views) Latest() (*View, <-chan struct{}, error) {
 	if vs.closed {
 		return nil, nil, ErrStopped
 	}
-	return vs.current, vs.changed, nil
+	return vs.current, vs.changed.Next(), nil
 }
 
 // Acquire returns the current view, which the caller must release, and a channel
@@ -398,7 +399,7 @@ func (vs *Views) Acquire() (*View, <-chan struct{}, error) {
 		return nil, nil, ErrStopped
 	}
 	vs.current.holders++
-	return vs.current, vs.changed, nil
+	return vs.current, vs.changed.Next(), nil
 }
 
 func (vs *Views) publish(v *View) {
@@ -406,8 +407,7 @@ func (vs *Views) publish(v *View) {
 	old := vs.current
 	vs.current = v
 	vs.open++
-	close(vs.changed)
-	vs.changed = make(chan struct{})
+	vs.changed.All()
 	vs.mu.Unlock()
 	if old != nil {
 		vs.Release(old)
@@ -449,7 +449,7 @@ func (vs *Views) close() {
 	vs.mu.Lock()
 	last := vs.current
 	vs.current, vs.closed = nil, true
-	close(vs.changed)
+	vs.changed.All()
 	vs.mu.Unlock()
 	vs.Release(last)
 	<-vs.drained

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
@@ -13,8 +14,8 @@ type Acks struct {
 
 	mu      sync.Mutex
 	peers   map[string]*confirmed
-	opened  uint64        // number of the newest stream of any peer
-	changed chan struct{} // closed at the next acknowledgement
+	opened  uint64         // number of the newest stream of any peer
+	changed wake.Broadcast // there is an acknowledgement, or the members have changed
 }
 
 // confirmed is the last acknowledgement of one peer, received on its newest stream.
@@ -25,7 +26,7 @@ type confirmed struct {
 }
 
 func newAcks() *Acks {
-	return &Acks{peers: map[string]*confirmed{}, changed: make(chan struct{})}
+	return &Acks{peers: map[string]*confirmed{}}
 }
 
 // OpenStream returns the number of a stream that a peer has just opened.
@@ -55,14 +56,8 @@ func (a *Acks) Confirm(peer string, stream uint64, vector causal.Vector, epoch u
 		return false
 	}
 	p.stream, p.vector, p.epoch = stream, vector, epoch
-	a.wake()
+	a.changed.All()
 	return true
-}
-
-// wake wakes all waiters. The caller holds mu.
-func (a *Acks) wake() {
-	close(a.changed)
-	a.changed = make(chan struct{})
 }
 
 // place drops the acknowledgements of nodes that are no longer members and invalidates their
@@ -76,15 +71,11 @@ func (a *Acks) place(members *Placed) {
 			p.vector, p.epoch = nil, 0
 		}
 	}
-	a.wake()
+	a.changed.All()
 }
 
 // NextChange returns a channel that is closed at the next acknowledgement.
-func (a *Acks) NextChange() <-chan struct{} {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.changed
-}
+func (a *Acks) NextChange() <-chan struct{} { return a.changed.Next() }
 
 // Holders returns the peers that hold d, and a channel that is closed at the next acknowledgement.
 func (a *Acks) Holders(peers []string, d causal.Dot) ([]string, <-chan struct{}) {
@@ -96,7 +87,7 @@ func (a *Acks) Holders(peers []string, d causal.Dot) ([]string, <-chan struct{})
 			nodes = append(nodes, node)
 		}
 	}
-	return nodes, a.changed
+	return nodes, a.changed.Next()
 }
 
 // Latest returns the vector that the peer acknowledged last, if the epoch that it had confirmed by then is

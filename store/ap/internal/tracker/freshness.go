@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
@@ -23,7 +24,7 @@ type Freshness struct {
 	mu      sync.Mutex
 	peers   map[string]*proofs
 	members *Placed
-	heard   chan struct{} // closed when a peer has answered, or the members have changed
+	heard   wake.Broadcast // a peer has answered, or the members have changed
 }
 
 // proofs are the answers of one peer and what they prove.
@@ -57,7 +58,7 @@ type Answer struct {
 }
 
 func newFreshness(members *Placed) *Freshness {
-	return &Freshness{peers: map[string]*proofs{}, members: members, heard: make(chan struct{})}
+	return &Freshness{peers: map[string]*proofs{}, members: members}
 }
 
 // silentAfter is how long after its last covered answer a peer counts as silent. Peers answer twice a second.
@@ -72,13 +73,7 @@ func (f *Freshness) place(members *Placed) {
 	for name, p := range f.peers {
 		p.up = p.up && members.IsPeer(name)
 	}
-	f.wake()
-}
-
-// wake wakes all waiters. The caller holds mu.
-func (f *Freshness) wake() {
-	close(f.heard)
-	f.heard = make(chan struct{})
+	f.heard.All()
 }
 
 // of returns the proofs of a peer. The caller holds mu.
@@ -110,7 +105,7 @@ func (f *Freshness) Urgent(peer string) <-chan struct{} {
 func (f *Freshness) AskNow(peer string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.of(peer).askNow()
+	wake.Notify(f.of(peer).ask)
 }
 
 // Answered records a peer's answer. have is the vector of this replica.
@@ -124,7 +119,7 @@ func (f *Freshness) Answered(peer string, what Answer, have causal.Vector) {
 		p.open = append(p.open, what)
 	}
 	p.settle(have, f.members.Epoch)
-	f.wake()
+	f.heard.All()
 }
 
 // StreamReopened drops the uncovered answers of a peer whose stream was opened again. The peer may
@@ -171,7 +166,7 @@ func (f *Freshness) CaughtUp(members *Placed, have causal.Vector, known uint64) 
 		p := f.settled(name, have)
 		done = done || p.served && p.serves >= members.Epoch && p.closed <= known
 	}
-	return done, f.heard
+	return done, f.heard.Next()
 }
 
 // Serving reports whether all of the peers served when they answered last. The channel is closed at
@@ -179,7 +174,7 @@ func (f *Freshness) CaughtUp(members *Placed, have causal.Vector, known uint64) 
 func (f *Freshness) Serving(peers []string) (all bool, heard <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return !slices.ContainsFunc(peers, func(name string) bool { return !f.of(name).up }), f.heard
+	return !slices.ContainsFunc(peers, func(name string) bool { return !f.of(name).up }), f.heard.Next()
 }
 
 // Request asks every peer that was not asked within bound before began. It returns a channel that
@@ -192,9 +187,9 @@ func (f *Freshness) Request(began time.Time, bound time.Duration) <-chan struct{
 		if age, known := store.Age(p.sent, began); known && !p.sent.IsZero() && age <= bound {
 			continue
 		}
-		p.askNow()
+		wake.Notify(p.ask)
 	}
-	return f.heard
+	return f.heard.Next()
 }
 
 // Holders returns the peers whose last known actor has made one of the writes, and the silent peers, which
@@ -242,7 +237,7 @@ func (f *Freshness) CoversEnough(members *Placed, have causal.Vector) (done bool
 		// The successor of a leaving member counts too, but may lack the writes of earlier majorities.
 		enough = len(members.Counted)/2 + 1
 	}
-	return known == len(members.Others) || vouched >= enough, f.heard
+	return known == len(members.Others) || vouched >= enough, f.heard.Next()
 }
 
 // IsRunning reports whether a peer ran as this actor when it answered last.
@@ -273,7 +268,7 @@ func (f *Freshness) UnprovedSince(moment time.Time, have causal.Vector) (members
 			members = append(members, name)
 		}
 	}
-	return members, f.heard
+	return members, f.heard.Next()
 }
 
 // IsLastState reports whether no member serves and a view with this vector has everything that the
@@ -297,13 +292,6 @@ func (f *Freshness) IsLastState(members *Placed, have causal.Vector) bool {
 		}
 	}
 	return true
-}
-
-func (p *proofs) askNow() {
-	select {
-	case p.ask <- struct{}{}:
-	default: // already requested
-	}
 }
 
 // settle updates the proof with the answers that have covers. The vectors on one stream only grow,

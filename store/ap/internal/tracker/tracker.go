@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -133,14 +134,7 @@ func (t *Tracker) MarkWhole() { close(t.whole) }
 func (t *Tracker) Whole() <-chan struct{} { return t.whole }
 
 // CountsInMajority reports whether this replica counts in majorities.
-func (t *Tracker) CountsInMajority() bool {
-	select {
-	case <-t.whole:
-		return true
-	default:
-		return false
-	}
-}
+func (t *Tracker) CountsInMajority() bool { return wake.Closed(t.whole) }
 
 // NoteFrame records that a frame of a peer has arrived.
 func (t *Tracker) NoteFrame(at time.Time) { t.heard.Store(&at) }

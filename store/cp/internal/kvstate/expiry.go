@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // The lease clock lets a TTL continue after a restart. Each log entry says how much time has passed at

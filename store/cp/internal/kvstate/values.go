@@ -11,9 +11,9 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // If the log has stored a large value in a row of its own, the record and the change link to that row,

@@ -17,10 +17,10 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // Config opens this node's member of a group. All fields but Bootstrap, Tap, DiskLatency, Pace and

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // instance is the life cycle of one member's Raft, which starts once and ends once. All parts of the

@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // TrailingSlack is the smallest difference between Compaction.Trailing and Compaction.Threshold. Two

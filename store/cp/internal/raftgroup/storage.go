@@ -13,9 +13,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // storage is the log as Raft sees it. It ends the replica at the first write that fails or hangs.

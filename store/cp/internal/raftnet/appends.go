@@ -19,6 +19,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -108,10 +109,7 @@ func (s *appendSender) send(t *Transport, args *raft.AppendEntriesRequest, resp 
 	}
 	c := s.conn.Load()
 	if c == nil {
-		select {
-		case s.wanted <- struct{}{}:
-		default:
-		}
+		wake.Notify(s.wanted)
 		return errNotShared
 	}
 	answered := c.enqueue(toAppend(t.cfg.Group, t.cfg.Lineage.Own(), args), size)

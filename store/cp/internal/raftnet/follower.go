@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // follower is what a leader knows about a follower, in addition to what Raft knows. With it the
@@ -12,16 +14,16 @@ import (
 // are heartbeats, if the follower has recently confirmed that it follows in this term, and appends
 // without entries, if the follower has acknowledged the same position before.
 type follower struct {
-	mu               sync.Mutex
-	term             uint64        // of the leader
-	wantedAt         time.Time     // when Raft last wanted to send a heartbeat
-	confirmedAt      time.Time     // when the follower last confirmed that it follows; at first the beginning of the term
-	shared           bool          // the follower answers shared heartbeats
-	match            Position      // the position that it acknowledged last
-	process          uint64        // counts the processes that the follower may have been
-	sending          *beatCall     // Raft's own heartbeat that is in progress, or nil
-	nextConfirmation chan struct{} // closed at the next confirmation; nil if nobody waits for it
-	matchLost        chan struct{} // closed when match is no longer valid; nil if nobody waits for it
+	mu            sync.Mutex
+	term          uint64         // of the leader
+	wantedAt      time.Time      // when Raft last wanted to send a heartbeat
+	confirmedAt   time.Time      // when the follower last confirmed that it follows; at first the beginning of the term
+	shared        bool           // the follower answers shared heartbeats
+	match         Position       // the position that it acknowledged last
+	process       uint64         // counts the processes that the follower may have been
+	sending       *beatCall      // Raft's own heartbeat that is in progress, or nil
+	confirmations wake.Broadcast // it has confirmed that it follows
+	matchLost     wake.Broadcast // match is no longer valid
 }
 
 // followers has what a leader knows about each member of its group, by the member's name.
@@ -86,20 +88,7 @@ func (f *follower) confirmed(term uint64, at time.Time, shared bool) {
 		return
 	}
 	f.confirmedAt, f.shared = at, f.shared || shared
-	if f.nextConfirmation != nil {
-		close(f.nextConfirmation)
-		f.nextConfirmation = nil
-	}
-}
-
-// confirmation returns a channel that is closed when the follower next confirms that it follows.
-func (f *follower) confirmation() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.nextConfirmation == nil {
-		f.nextConfirmation = make(chan struct{})
-	}
-	return f.nextConfirmation
+	f.confirmations.All()
 }
 
 // mayHaveLeft records that the follower may no longer follow. Raft's own messages then determine
@@ -115,10 +104,7 @@ func (f *follower) mayHaveLeft() {
 func (f *follower) reset() {
 	f.shared, f.match = false, Position{}
 	f.process++
-	if f.matchLost != nil {
-		close(f.matchLost)
-		f.matchLost = nil
-	}
+	f.matchLost.All()
 }
 
 // beginAppend returns the number of the process to which an append is sent, for acknowledged. If
@@ -131,10 +117,7 @@ func (f *follower) beginAppend(args *raft.AppendEntriesRequest) (process uint64,
 	if !f.shared || f.term != args.Term || len(args.Entries) > 0 || f.match.Index != args.PrevLogEntry || f.match.Term != args.PrevLogTerm {
 		return f.process, nil
 	}
-	if f.matchLost == nil {
-		f.matchLost = make(chan struct{})
-	}
-	return f.process, f.matchLost
+	return f.process, f.matchLost.Next()
 }
 
 // acknowledged records the follower's position after it has accepted an append. process is the
@@ -201,7 +184,7 @@ func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerA
 			return nil
 		}
 		select {
-		case <-f.confirmation():
+		case <-f.confirmations.Next():
 			return nil
 		case <-time.After(t.cfg.Beat):
 		case <-t.ctx.Done():

@@ -23,8 +23,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
-	"github.com/dialkv/dialkv/store/cp/internal/wake"
 )
 
 // Mux provides the connections of every group of a node, over the node's one link.Endpoint. A

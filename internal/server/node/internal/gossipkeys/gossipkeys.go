@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/server/node/internal/stage"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
 )
@@ -176,7 +177,7 @@ func (r *Ring) follow(ctx context.Context) error {
 // node without a file then records its keys, so that they can be changed.
 func (r *Ring) update(ctx context.Context) {
 	used, recorded, file := r.Used(), r.catalog.GossipKeys(), r.cfg.Certs.Gossip()
-	current := stage.IsClosed(r.catalog.Synced()) // else the copy of the catalog may be older than what others have sent
+	current := wake.Closed(r.catalog.Synced()) // else the copy of the catalog may be older than what others have sent
 	switch {
 	case recorded.Number > used.Number || recorded.Number > 0 && current:
 		r.use(recorded)

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"sync"
+
+	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
 // Stage is a set of goroutines that stop together.
@@ -60,18 +62,8 @@ func (f *FirstError) Done() <-chan struct{} { return f.done }
 
 // Err returns the error, or nil.
 func (f *FirstError) Err() error {
-	if !IsClosed(f.done) {
+	if !wake.Closed(f.done) {
 		return nil
 	}
 	return f.err
-}
-
-// IsClosed reports whether ch is closed, without waiting. Nothing may be sent on ch.
-func IsClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
 }

@@ -4,23 +4,27 @@ package wake
 import "sync/atomic"
 
 // Broadcast wakes all goroutines that wait for a change. The zero value is ready to use.
-type Broadcast struct{ ch atomic.Pointer[chan struct{}] }
+type Broadcast struct {
+	ch atomic.Value // a chan struct{}, which is nil while nobody waits
+}
 
 // Next returns a channel that is closed at the next call of All. Call Next before you check whether
 // there is a change.
 func (b *Broadcast) Next() <-chan struct{} {
 	for {
-		if ch := b.ch.Load(); ch != nil {
-			return *ch
+		current := b.ch.Load()
+		if ch, _ := current.(chan struct{}); ch != nil {
+			return ch
 		}
-		b.ch.CompareAndSwap(nil, new(make(chan struct{})))
+		b.ch.CompareAndSwap(current, make(chan struct{}))
 	}
 }
 
 // All wakes the goroutines that wait.
 func (b *Broadcast) All() {
-	if ch := b.ch.Swap(nil); ch != nil {
-		close(*ch)
+	var none chan struct{}
+	if ch, _ := b.ch.Swap(none).(chan struct{}); ch != nil {
+		close(ch)
 	}
 }
 
