@@ -80,45 +80,8 @@ type Stream interface {
 	Recv() ([]byte, error)
 }
 
-// Admin manages the node and the cluster. The API describes its requests and answers. Its errors
-// reach the caller as *store.Error.
-type Admin interface {
-	Status(ctx context.Context, r *kvpb.StatusRequest) (*kvpb.StatusResponse, error)
-	Join(ctx context.Context, r *kvpb.JoinRequest) (*kvpb.JoinResponse, error)
-	CreateKeyspace(ctx context.Context, r *kvpb.CreateKeyspaceRequest) (*kvpb.CreateKeyspaceResponse, error)
-	DeleteKeyspace(ctx context.Context, r *kvpb.DeleteKeyspaceRequest) (*kvpb.DeleteKeyspaceResponse, error)
-	AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest) (*kvpb.AlterKeyspaceResponse, error)
-	SetFaults(ctx context.Context, r *kvpb.SetFaultsRequest) (*kvpb.SetFaultsResponse, error)
-	Faults(ctx context.Context, r *kvpb.FaultsRequest) (*kvpb.FaultsResponse, error)
-	SlowDisk(ctx context.Context, r *kvpb.SlowDiskRequest) (*kvpb.SlowDiskResponse, error)
-	Skew(ctx context.Context, r *kvpb.SkewRequest) (*kvpb.SkewResponse, error)
-	Dump(ctx context.Context, r *kvpb.DumpRequest) (*kvpb.DumpResponse, error)
-	Digest(ctx context.Context, r *kvpb.DigestRequest) (*kvpb.DigestResponse, error)
-	RemoveNode(ctx context.Context, r *kvpb.RemoveNodeRequest) (*kvpb.RemoveNodeResponse, error)
-	CancelRemoval(ctx context.Context, r *kvpb.CancelRemovalRequest) (*kvpb.CancelRemovalResponse, error)
-	Placement(ctx context.Context, r *kvpb.PlacementRequest) (*kvpb.PlacementResponse, error)
-	TransferLeader(ctx context.Context, r *kvpb.TransferLeaderRequest) (*kvpb.TransferLeaderResponse, error)
-	Drain(ctx context.Context, r *kvpb.DrainRequest) (*kvpb.DrainResponse, error)
-	BalancePlan(ctx context.Context, r *kvpb.BalancePlanRequest) (*kvpb.BalancePlanResponse, error)
-	PauseBalancing(ctx context.Context, r *kvpb.PauseBalancingRequest) (*kvpb.PauseBalancingResponse, error)
-	Access(ctx context.Context, r *kvpb.AccessRequest) (*kvpb.AccessResponse, error)
-	SetUser(ctx context.Context, r *kvpb.SetUserRequest) (*kvpb.SetUserResponse, error)
-	RemoveUser(ctx context.Context, r *kvpb.RemoveUserRequest) (*kvpb.RemoveUserResponse, error)
-	AddToken(ctx context.Context, r *kvpb.AddTokenRequest) (*kvpb.AddTokenResponse, error)
-	RevokeToken(ctx context.Context, r *kvpb.RevokeTokenRequest) (*kvpb.RevokeTokenResponse, error)
-	Grant(ctx context.Context, r *kvpb.GrantRequest) (*kvpb.GrantResponse, error)
-	GossipKeys(ctx context.Context, r *kvpb.GossipKeysRequest) (*kvpb.GossipKeysResponse, error)
-	RotateGossipKey(ctx context.Context, r *kvpb.RotateGossipKeyRequest) (*kvpb.RotateGossipKeyResponse, error)
-	OpenPage(ctx context.Context, r *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error)
-	FinishUpgrade(ctx context.Context, r *kvpb.FinishUpgradeRequest) (*kvpb.FinishUpgradeResponse, error)
-	SaveSnapshot(r *kvpb.SaveSnapshotRequest, stream grpc.ServerStreamingServer[kvpb.SnapshotChunk]) error
-	RestoreSnapshot(stream grpc.ClientStreamingServer[kvpb.SnapshotChunk, kvpb.RestoreSnapshotResponse]) error
-}
-
-type admin struct {
-	kvpb.UnsafeAdminServer
-	Admin
-}
+// Admin manages the node and the cluster. Its errors reach the caller as *store.Error.
+type Admin = kvpb.AdminServer
 
 // Config configures a server.
 type Config struct {
@@ -181,7 +144,7 @@ func NewServer(cfg Config) *Server {
 	data := &kv{cfg: cfg, node: cfg.Node, traffic: cfg.Traffic, admission: admission{Limits: cfg.Limits}, began: time.Now()}
 	data.register(s)
 	kvpb.RegisterPeerServer(s, &peer{node: cfg.Node, traffic: cfg.Traffic})
-	kvpb.RegisterAdminServer(s, &admin{Admin: cfg.Admin})
+	kvpb.RegisterAdminServer(s, cfg.Admin)
 	healthpb.RegisterHealthServer(s, &health{admin: cfg.Admin})
 	return &Server{s, data}
 }

@@ -61,12 +61,15 @@ type Config struct {
 type Counters struct{ Scrubs, UnreadableRows atomic.Uint64 }
 
 // Server serves the admin API. Package rpc has checked the rights of the caller.
-type Server struct{ cfg Config }
+type Server struct {
+	kvpb.UnsafeAdminServer // so that a call without a handler does not compile
+	cfg                    Config
+}
 
 var _ rpc.Admin = (*Server)(nil)
 
 // New returns a server.
-func New(cfg Config) *Server { return &Server{cfg} }
+func New(cfg Config) *Server { return &Server{cfg: cfg} }
 
 // Status returns the state of the node and its replicas. It asks nobody.
 func (a *Server) Status(_ context.Context, r *kvpb.StatusRequest) (*kvpb.StatusResponse, error) {
