@@ -22,6 +22,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/server/rpc/rpctest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -50,6 +51,7 @@ type called struct {
 // node is one of them. What its replica does is write and read; nil is a plain
 // success.
 type node struct {
+	rpctest.Permissive
 	*cluster
 	name     string
 	listener *bufconn.Listener
@@ -265,8 +267,8 @@ func (n *node) Keyspace(_ context.Context, id uint64, name string) (shard.Keyspa
 	return shard.Keyspace{}, store.NoSuchKeyspace
 }
 
-func (n *node) Replica(group store.GroupID) (store.Replica, bool) { return replica{n, group}, true }
-func (n *node) Peer(store.GroupID) (rpc.PeerReplica, bool)        { return nil, false }
+func (n *node) Replica(group store.GroupID) (rpc.Replica, bool) { return replica{n, group}, true }
+func (n *node) Peer(store.GroupID) (rpc.PeerReplica, bool)      { return nil, false }
 func (n *node) Prove(_ context.Context, _ store.GroupID, seen token.Deps) (token.Deps, error) {
 	return seen, nil
 }

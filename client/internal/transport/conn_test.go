@@ -20,12 +20,14 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/server/rpc/rpctest"
 	"github.com/dialkv/dialkv/store"
 )
 
 // trivial is a node whose one replica does what the test says, and answers at once if
 // it says nothing.
 type trivial struct {
+	rpctest.Permissive
 	topology shard.Topology
 	value    []byte
 	write    func(ctx context.Context, c store.Command) (store.Result, error)
@@ -38,9 +40,9 @@ func newTrivial() *trivial {
 	}}
 }
 
-func (n *trivial) Topology() shard.Topology                    { return n.topology }
-func (n *trivial) Replica(store.GroupID) (store.Replica, bool) { return n, true }
-func (n *trivial) Peer(store.GroupID) (rpc.PeerReplica, bool)  { return nil, false }
+func (n *trivial) Topology() shard.Topology                   { return n.topology }
+func (n *trivial) Replica(store.GroupID) (rpc.Replica, bool)  { return n, true }
+func (n *trivial) Peer(store.GroupID) (rpc.PeerReplica, bool) { return nil, false }
 func (n *trivial) Prove(_ context.Context, _ store.GroupID, seen token.Deps) (token.Deps, error) {
 	return seen, nil
 }

@@ -18,12 +18,14 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/server/rpc/rpctest"
 	"github.com/dialkv/dialkv/store"
 )
 
 // node is a whole node as far as a front goes: it has the KV service, a front, and one
 // replica that remembers what it was asked and answers what the test says.
 type node struct {
+	rpctest.Permissive
 	query   store.Query
 	command store.Command
 	watched store.WatchQuery
@@ -44,7 +46,7 @@ func (n *node) Keyspace(context.Context, uint64, string) (shard.Keyspace, error)
 	return n.Topology().Keyspaces[0], nil
 }
 
-func (n *node) Replica(group store.GroupID) (store.Replica, bool) {
+func (n *node) Replica(group store.GroupID) (rpc.Replica, bool) {
 	n.group = group
 	return n, true
 }

@@ -177,7 +177,7 @@ func (n *Node) Keyspace(ctx context.Context, id uint64, name string) (shard.Keys
 }
 
 // Replica returns the node's own replica of a group, if clients may use it.
-func (n *Node) Replica(id store.GroupID) (store.Replica, bool) { return n.replicas.Serving(id) }
+func (n *Node) Replica(id store.GroupID) (rpc.Replica, bool) { return n.replicas.Serving(id) }
 
 // Peer returns the same replica for requests of its peers.
 func (n *Node) Peer(id store.GroupID) (rpc.PeerReplica, bool) { return n.replicas.Find(id) }

@@ -232,14 +232,8 @@ func describe(m protoreflect.Message) (out []string) {
 	return out
 }
 
-// The IDs of exactly-once sessions and of leases on cp are revisions, which others can guess. So the
+// The IDs of write sessions and of leases on cp are revisions, which others can guess. So the
 // group notes to whom they belong. On ap the numbers of sessions are random.
-
-// owners is a replica that knows to whom sessions and leases belong.
-type owners interface {
-	ConfirmedSessionOwner(ctx context.Context, id uint64) (string, error)
-	LeaseOwner(ctx context.Context, id uint64) (owner string, keys []string, err error)
-}
 
 // sessionOwner returns the name under which the caller owns sessions. A node's own client uses one
 // session for all its users, so it belongs to the node.
@@ -270,14 +264,13 @@ func (c Config) setOwner(ctx context.Context, user string, command *store.Comman
 	}
 }
 
-// checkSession returns an error if the command uses the exactly-once session of another caller. Its kept
+// checkSession returns an error if the command uses the write session of another caller. Its kept
 // answers may have values that the caller has no right to, and its next numbers are for others.
 func checkSession(ctx context.Context, at *place, c store.Command) error {
-	replica, ok := at.replica.(owners)
-	if !ok || c.Request.Session == 0 || mutant.M59 {
+	if c.Request.Session == 0 || mutant.M59 {
 		return nil
 	}
-	owner, err := replica.ConfirmedSessionOwner(ctx, c.Request.Session)
+	owner, err := at.replica.ConfirmedSessionOwner(ctx, c.Request.Session)
 	if err != nil {
 		return err
 	}
@@ -308,12 +301,11 @@ func leasesOf(c store.Command) (list []uint64) {
 // the whole keyspace. Whoever uses a lease without an owner must have the right to write to all its
 // keys, which a revoke deletes.
 func (s *kv) authorizeLeases(ctx context.Context, at *place, user string, leases []uint64) error {
-	replica, ok := at.replica.(owners)
-	if !ok || len(leases) == 0 || mutant.M58 || s.cfg.authorize(ctx, user, auth.Write, at.target()) == nil {
+	if len(leases) == 0 || mutant.M58 || s.cfg.authorize(ctx, user, auth.Write, at.target()) == nil {
 		return nil
 	}
 	for _, id := range leases {
-		owner, keys, err := replica.LeaseOwner(ctx, id)
+		owner, keys, err := at.replica.LeaseOwner(ctx, id)
 		if err != nil {
 			return err
 		}

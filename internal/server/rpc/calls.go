@@ -167,16 +167,6 @@ func (c *callServer) noReplica(r *kvpb.CallRequest, err error) error {
 	return &store.Error{Code: store.NotFound, Op: "peer", Group: group, Node: t.Node, Msg: "this node has no replica of group " + group.String()}
 }
 
-// holder is a replica that can compare its state with the entry of a session.
-type holder interface {
-	// Holds reports whether the replica holds what the entry names.
-	Holds(e store.Entry) bool
-	// Await waits until it does. It returns SessionUnreachable if ctx ends first.
-	Await(ctx context.Context, e store.Entry) error
-	// Holding returns false if the replica does not serve.
-	Holding(e store.Entry) (token.Holding, bool)
-}
-
 // Holdings describes the replicas of one node. It has only the groups that the node serves.
 type Holdings map[store.GroupID]token.Holding
 
@@ -214,8 +204,7 @@ func (c *callServer) serveHoldings(r *kvpb.CallRequest) ([]byte, error) {
 		return nil, undecoded(err)
 	}
 	for _, g := range asked.Groups {
-		replica, _ := c.cfg.Node.Replica(store.GroupID{Keyspace: g.KeyspaceId, Shard: g.Shard})
-		if replica, ok := replica.(holder); ok {
+		if replica, ok := c.cfg.Node.Replica(store.GroupID{Keyspace: g.KeyspaceId, Shard: g.Shard}); ok {
 			if h, serves := replica.Holding(g.Entry); serves {
 				g.Entry, g.Lacks, g.Lost = h.Current, h.Lacks, h.Lost
 				answer.Groups = append(answer.Groups, g)

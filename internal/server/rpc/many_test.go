@@ -27,7 +27,7 @@ type acting struct {
 
 func newActing() *acting { return &acting{fake: newFake()} }
 
-func (a *acting) Replica(store.GroupID) (store.Replica, bool) { return actor{replica{a.fake}, a}, true }
+func (a *acting) Replica(store.GroupID) (Replica, bool) { return actor{replica{a.fake}, a}, true }
 
 type actor struct {
 	replica

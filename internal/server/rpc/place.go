@@ -28,7 +28,7 @@ type place struct {
 	keyspace shard.Keyspace
 	group    store.GroupID
 	session  token.Token
-	replica  store.Replica
+	replica  Replica
 	level    store.Level // of a read
 	refused  Limit       // that has refused the request
 	wait     sessionWait

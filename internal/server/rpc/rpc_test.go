@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/rpc/rpctest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -29,6 +30,7 @@ var group = store.GroupID{Keyspace: 7, Shard: 1}
 // fake is node n1 of two, with replicas of both groups of one keyspace that do
 // what the test says.
 type fake struct {
+	rpctest.Permissive
 	proved   token.Deps // that it was asked to prove last
 	open     token.Deps
 	unproved error
@@ -52,9 +54,9 @@ func newFake() *fake {
 	}}
 }
 
-func (f *fake) Topology() shard.Topology                    { return f.topology }
-func (f *fake) Replica(store.GroupID) (store.Replica, bool) { return replica{f}, !f.absent }
-func (f *fake) Peer(store.GroupID) (PeerReplica, bool)      { return f, !f.absent }
+func (f *fake) Topology() shard.Topology               { return f.topology }
+func (f *fake) Replica(store.GroupID) (Replica, bool)  { return replica{f}, !f.absent }
+func (f *fake) Peer(store.GroupID) (PeerReplica, bool) { return f, !f.absent }
 func (f *fake) Prove(_ context.Context, group store.GroupID, seen token.Deps) (token.Deps, error) {
 	f.proved = seen
 	return f.open, f.unproved

@@ -43,7 +43,7 @@ type Node interface {
 	// otherwise.
 	Keyspace(ctx context.Context, id uint64, name string) (shard.Keyspace, error)
 	// Replica returns the node's replica of the group, if there is one.
-	Replica(group store.GroupID) (store.Replica, bool)
+	Replica(group store.GroupID) (Replica, bool)
 	// Peer returns the same replica, for requests of other replicas.
 	Peer(group store.GroupID) (PeerReplica, bool)
 	// Prove returns which of the writes that a session has seen in other groups this group must
@@ -51,6 +51,21 @@ type Node interface {
 	// those that no member will ever hold, and waits for those that may still arrive. If they do
 	// not, it returns SessionUnreachable.
 	Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error)
+}
+
+// Replica serves clients. It adds to the contract what sessions and the checks of rights need.
+type Replica interface {
+	store.Replica
+	// Holds reports whether the replica holds what the entry of a session names.
+	Holds(e store.Entry) bool
+	// Await waits until it does. It returns SessionUnreachable if ctx ends first.
+	Await(ctx context.Context, e store.Entry) error
+	// Holding compares the replica's state with the entry. It returns false if the replica does not serve.
+	Holding(e store.Entry) (token.Holding, bool)
+	// ConfirmedSessionOwner returns to whom a write session belongs, or "" if anybody may use it.
+	ConfirmedSessionOwner(ctx context.Context, id uint64) (string, error)
+	// LeaseOwner returns to whom a lease belongs, or "", and its keys.
+	LeaseOwner(ctx context.Context, id uint64) (owner string, keys []string, err error)
 }
 
 // PeerReplica serves the other replicas of its group.

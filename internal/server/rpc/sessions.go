@@ -104,12 +104,11 @@ func (p *place) readWaits(q store.Query) bool {
 // awaitSession waits until the replica holds what the session's mark stands for. If the request limits
 // its wait, awaitSession also waits for after; otherwise the replica does.
 func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) error {
-	replica, ok := at.replica.(holder)
-	if !ok || mutant.M10 {
+	if mutant.M10 {
 		return nil
 	}
 	if at.wait.limit > 0 {
-		if err := at.wait.await(ctx, replica, after); err != nil {
+		if err := at.wait.await(ctx, at.replica, after); err != nil {
 			return err
 		}
 	}
@@ -122,7 +121,7 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 	if stop(); err != nil {
 		return err
 	}
-	return at.wait.await(ctx, replica, floor)
+	return at.wait.await(ctx, at.replica, floor)
 }
 
 // prove returns the dependencies of a write in other groups.
@@ -172,7 +171,7 @@ type sessionWait struct {
 }
 
 // await waits until the replica holds the entry.
-func (w *sessionWait) await(ctx context.Context, replica holder, e store.Entry) error {
+func (w *sessionWait) await(ctx context.Context, replica Replica, e store.Entry) error {
 	if len(e) == 0 || replica.Holds(e) {
 		return nil
 	}

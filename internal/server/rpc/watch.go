@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/feed"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/keyindex"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -117,7 +118,7 @@ func (p *place) watch(ctx context.Context, r *kvpb.WatchRequest) (changes store.
 	}
 	q.After = p.session.For(p.group, store.LevelDefault)
 	changes, err = p.replica.Watch(ctx, q)
-	if exact, ok := changes.(interface{ Passed() uint64 }); ok && err == nil && r.Since != nil {
+	if exact, ok := changes.(*feed.Watch); ok && err == nil && r.Since != nil {
 		begin.Revision = exact.Passed()
 	}
 	return changes, begin, err

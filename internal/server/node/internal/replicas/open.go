@@ -17,32 +17,38 @@ import (
 
 // Replica is a replica of either kind: a [CP] or an [AP].
 type Replica interface {
-	store.Replica
+	rpc.Replica
 	rpc.PeerReplica
 	Peek(key string) ([]store.Item, error)
 	// The rest is for dependencies between groups: see package sessions.
-	Holds(e store.Entry) bool
-	Holding(e store.Entry) (token.Holding, bool)
 	Deps() token.Deps
 	Replace(ctx context.Context, old, mark token.Deps) error
 	Settle(ctx context.Context, settled token.Deps) error
 }
 
-// CP is a cp replica as its peers see it: they call, and open no streams.
+// CP adapts cp.Replica to Replica. Streams are unsupported.
 type CP struct{ *cp.Replica }
+
+var _ rpc.Prompt = CP{}
 
 // ServeStream returns Unsupported.
 func (CP) ServeStream(context.Context, string, rpc.Stream) error {
 	return &store.Error{Code: store.Unsupported, Op: "peer", Msg: "replicas of a cp group open no streams"}
 }
 
-// AP is an ap replica as its peers see it.
+// AP adapts ap.Replica to Replica.
 type AP struct{ *ap.Replica }
 
 // ServeStream serves a stream that a peer has opened.
 func (c AP) ServeStream(ctx context.Context, from string, s rpc.Stream) error {
 	return c.Replica.ServeStream(ctx, from, s)
 }
+
+// ConfirmedSessionOwner returns no owner: the numbers of ap write sessions are random, so others cannot guess them.
+func (AP) ConfirmedSessionOwner(context.Context, uint64) (string, error) { return "", nil }
+
+// LeaseOwner returns no owner, because an ap group has no leases.
+func (AP) LeaseOwner(context.Context, uint64) (string, []string, error) { return "", nil, nil }
 
 // Counters count the events of all replicas of a node, for its metrics.
 type Counters struct {
