@@ -23,14 +23,14 @@ const maxLeaderMS = int64(1)<<62 - 1
 // one batch. Each command sees the changes of those before it.
 type tx struct {
 	s        *state
-	records  map[string]*logpb.Record // nil: deleted
-	deleted  map[string]int           // sizes of the rows of deleted records
+	records  map[string]written
+	deleted  map[string]int // sizes of the rows of deleted records
 	shared   sharedValues
 	sessions map[uint64]bool    // that have changed; one that state.sessions lacks was deleted
 	answers  map[answerRow]bool // rows that have changed
 	leases   map[uint64]bool    // that have changed; one that state.leases lacks was deleted
 	attached map[attachment]bool
-	empty    []uint64  // leases of keys with a TTL that this command may have left without a key
+	empty    []uint64  // TTL leases that lost a key; dropped if empty
 	changes  []Change  // in the order of their revisions
 	earlier  deletions // of earlier batches, as far as comparisons have needed them
 	trim     uint64    // the history below this revision is deleted
@@ -39,9 +39,15 @@ type tx struct {
 	err      error     // the commands cannot be applied
 }
 
+// written is what a transaction has written to a key.
+type written struct {
+	record *logpb.Record  // nil: deleted
+	value  engine.ValueID // the row of the value, if it has one of its own
+}
+
 func (s *state) begin() *tx {
 	return &tx{
-		s: s, records: make(map[string]*logpb.Record), deleted: make(map[string]int),
+		s: s, records: make(map[string]written), deleted: make(map[string]int),
 		sessions: make(map[uint64]bool), answers: make(map[answerRow]bool),
 		leases: make(map[uint64]bool), attached: make(map[attachment]bool),
 	}
@@ -52,10 +58,10 @@ func (s *state) begin() *tx {
 func (t *tx) commit() error {
 	b := t.s.space.Batch()
 	for _, key := range slices.Sorted(maps.Keys(t.records)) {
-		if rec := t.records[key]; rec == nil {
+		if w := t.records[key]; w.record == nil {
 			b.DeleteSized(t.s.key(keyRecord, []byte(key)), t.deleted[key])
 		} else {
-			t.setLinked(b, keyRecord, key, rec, logcodec.RecordValues, rec.Value)
+			t.setLinked(b, keyRecord, key, w.record, logcodec.RecordValues, w.value)
 		}
 	}
 	if t.cleared != nil {
@@ -69,8 +75,8 @@ func (t *tx) commit() error {
 	if err := b.Commit(false); err != nil {
 		return err
 	}
-	for key, rec := range t.records {
-		t.s.recent.Put(key, t.metaOf(rec), 0)
+	for key, w := range t.records {
+		t.s.recent.Put(key, w.meta(), 0)
 	}
 	return nil
 }
@@ -82,7 +88,7 @@ func (t *tx) apply(batch *logpb.Batch) []*logpb.Answer {
 	}
 	n := len(batch.GetCommands())
 	if len(t.records) == 0 {
-		t.records, t.changes = make(map[string]*logpb.Record, n), slices.Grow(t.changes, n)
+		t.records, t.changes = make(map[string]written, n), slices.Grow(t.changes, n)
 	}
 	answers := make([]*logpb.Answer, n)
 	for i, c := range batch.GetCommands() {
@@ -187,10 +193,10 @@ func (t *tx) put(c *logpb.Command) *logpb.Answer {
 	case c.Lease != 0 && t.full(c.Lease, c.Key):
 		return fullLease(c.Lease)
 	}
-	return t.writeKey(c, c.Value)
+	return t.writeKey(c, t.shared.valueOf(c))
 }
 
-func (t *tx) changeTTL(c *logpb.Command) *logpb.Answer { return t.writeKey(c, nil) }
+func (t *tx) changeTTL(c *logpb.Command) *logpb.Answer { return t.writeKey(c, value{}) }
 
 func (t *tx) delete(c *logpb.Command) *logpb.Answer {
 	revision := t.nextRevision()
@@ -200,13 +206,13 @@ func (t *tx) delete(c *logpb.Command) *logpb.Answer {
 }
 
 func (t *tx) increment(c *logpb.Command) *logpb.Answer {
-	value, refused := sum(t.record(c.Key), c.Delta)
+	total, refused := sum(t.record(c.Key), c.Delta)
 	if refused != nil {
 		return refused
 	}
-	answer := t.writeKey(c, value)
+	answer := t.writeKey(c, value{bytes: total})
 	if answer.Code == "" {
-		answer.Value = value
+		answer.Value = total
 	}
 	return answer
 }
@@ -224,7 +230,7 @@ func (t *tx) remove(key string, revision uint64, expired bool) *logpb.StepAnswer
 	}
 	t.detach(was.lease, key)
 	t.release(was)
-	t.records[key] = nil
+	t.records[key] = written{}
 	if t.deleted[key] = recordOverhead; !was.linked() {
 		t.deleted[key] += was.size
 	}
@@ -277,8 +283,8 @@ func conflictAnswer(c *logpb.Command, rec *logpb.Record, revision uint64) *logpb
 
 // record returns the record of the key with the changes of earlier commands, or nil.
 func (t *tx) record(key string) *logpb.Record {
-	if rec, ok := t.records[key]; ok {
-		return rec
+	if w, ok := t.records[key]; ok {
+		return w.record
 	}
 	// The engine reads all older versions of a deleted key, of which a lock has many.
 	if m, ok := t.s.recent.Get(key); ok && !m.exists() {
@@ -289,8 +295,8 @@ func (t *tx) record(key string) *logpb.Record {
 
 // recordMeta returns the metadata of the record that the method record would return.
 func (t *tx) recordMeta(key string) recordMeta {
-	if rec, ok := t.records[key]; ok {
-		return t.metaOf(rec)
+	if w, ok := t.records[key]; ok {
+		return w.meta()
 	}
 	if m, ok := t.s.recent.Get(key); ok {
 		return m
@@ -333,15 +339,9 @@ type recordMeta struct {
 // recordOverhead is about how many bytes the row of a record has beside its value.
 const recordOverhead = 16
 
-func metaOf(rec *logpb.Record) recordMeta {
-	return recordMeta{rec.GetCreateRevision(), rec.GetModifyRevision(), rec.GetVersion(), rec.GetLease(), len(rec.GetValue()), engine.ValueID{}}
-}
-
-// metaOf describes a record that this transaction has written.
-func (t *tx) metaOf(rec *logpb.Record) recordMeta {
-	m := metaOf(rec)
-	m.value = t.shared.idOf(rec.GetValue())
-	return m
+func (w written) meta() recordMeta {
+	rec := w.record
+	return recordMeta{rec.GetCreateRevision(), rec.GetModifyRevision(), rec.GetVersion(), rec.GetLease(), len(rec.GetValue()), w.value}
 }
 
 // decodeMeta describes the record in a row. It does not read a linked value.
@@ -351,7 +351,7 @@ func decodeMeta(row []byte) (recordMeta, error) {
 		return recordMeta{}, err
 	}
 	rec, err := decodeRecord(row)
-	m := metaOf(rec)
+	m := written{record: rec}.meta()
 	if len(links) > 0 {
 		m.value = links[0].Value
 	}

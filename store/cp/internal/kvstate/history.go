@@ -45,13 +45,8 @@ func (t *tx) trimHistory(below uint64) *logpb.Answer {
 
 func (t *tx) commitChanges(b *engine.Batch) {
 	before := b.Len()
-	var values [][]byte
 	for _, c := range t.changes {
-		values = values[:0]
-		for _, e := range c.Events {
-			values = append(values, e.Value)
-		}
-		t.setLinked(b, keyChange, string(numberKey(c.Revision)), c.Change, logcodec.ChangeValues, values...)
+		t.setLinked(b, keyChange, string(numberKey(c.Revision)), c.Change, logcodec.ChangeValues, t.shared.inChanges[c.Revision]...)
 	}
 	t.s.space.Appended(t.s.key(keyChange, nil), b.Len()-before)
 	if t.trim > 0 {

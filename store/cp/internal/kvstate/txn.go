@@ -202,21 +202,21 @@ func (w *writer) step(s *logpb.Step) *logpb.StepAnswer {
 	case logpb.Command_OP_GET:
 		return w.get(s.Key)
 	case logpb.Command_OP_PUT:
-		value := s.Value
+		v := w.shared.valueOf(s)
 		if mutant.AppendTwice {
-			if old := w.record(s.Key).GetValue(); len(old) > 0 && bytes.HasPrefix(value, old) {
-				value = slices.Concat(value, value[len(old):])
+			if old := w.record(s.Key).GetValue(); len(old) > 0 && bytes.HasPrefix(v.bytes, old) {
+				v = value{bytes: slices.Concat(v.bytes, v.bytes[len(old):])}
 			}
 		}
-		return w.write(s, w.recordMeta(s.Key), value)
+		return w.write(s, w.recordMeta(s.Key), v)
 	case logpb.Command_OP_SET_TTL, logpb.Command_OP_REMOVE_TTL:
-		return w.write(s, w.recordMeta(s.Key), nil)
+		return w.write(s, w.recordMeta(s.Key), value{})
 	case logpb.Command_OP_DELETE:
 		return w.remove(s.Key, w.revision, false)
 	case logpb.Command_OP_INCREMENT:
-		value, _ := sum(w.record(s.Key), s.Delta) // refuses has checked this step
-		answer := w.write(s, w.recordMeta(s.Key), value)
-		answer.Value = value
+		total, _ := sum(w.record(s.Key), s.Delta) // refuses has checked this step
+		answer := w.write(s, w.recordMeta(s.Key), value{bytes: total})
+		answer.Value = total
 		return answer
 	}
 	w.err = fmt.Errorf("cp: the log holds step %v, which this release does not know", s.Op)

@@ -22,38 +22,41 @@ import (
 //
 // Links and these rows belong to one replica. Snapshots have the rows with their values instead.
 
-// sharedValues holds what a transaction does with values that have rows of their own.
-type sharedValues struct {
-	ids      map[*byte]engine.ValueID // by the first byte of the value in its decoded command or record
-	claimed  []engine.ValueID
-	released []recordMeta
+// value is the value of a key, with the ID of its row if it has one of its own.
+type value struct {
+	bytes []byte
+	id    engine.ValueID
 }
 
-// idOf returns the ID of a command's value, or zero if the value has no row.
-func (s *sharedValues) idOf(value []byte) engine.ValueID {
-	if len(value) < engine.LargeValue {
-		return engine.ValueID{}
+func (v value) linked() bool { return v.id != engine.ValueID{} }
+
+// sharedValues holds what a transaction does with values that have rows of their own.
+type sharedValues struct {
+	inLog     map[keyWrite]engine.ValueID // the rows that the log has stored for commands and steps
+	inChanges map[uint64][]engine.ValueID // of the large values in the events of each revision
+	claimed   []engine.ValueID
+	released  []recordMeta
+}
+
+// valueOf returns the value that a command or a step puts.
+func (s *sharedValues) valueOf(x keyWrite) value { return value{x.GetValue(), s.inLog[x]} }
+
+// addEvent notes the value of the next event of a revision.
+func (s *sharedValues) addEvent(revision uint64, v value) {
+	if len(v.bytes) < engine.LargeValue {
+		return
 	}
-	return s.ids[&value[0]]
+	if s.inChanges == nil {
+		s.inChanges = make(map[uint64][]engine.ValueID)
+	}
+	s.inChanges[revision] = append(s.inChanges[revision], v.id)
 }
 
 // claim notes that a key is set to a command's value.
-func (s *sharedValues) claim(value []byte) {
-	if id := s.idOf(value); id != (engine.ValueID{}) {
-		s.claimed = append(s.claimed, id)
+func (s *sharedValues) claim(v value) {
+	if v.linked() {
+		s.claimed = append(s.claimed, v.id)
 	}
-}
-
-// keep notes that a key is written again with the same value. The new record takes over the link of the old
-// record, so the value is neither released nor claimed again.
-func (s *sharedValues) keep(value []byte, was recordMeta) {
-	if !was.linked() || len(value) == 0 { // a linked value is empty if it could not be read
-		return
-	}
-	if s.ids == nil {
-		s.ids = make(map[*byte]engine.ValueID)
-	}
-	s.ids[&value[0]] = was.value
 }
 
 // release notes that a record is replaced or deleted.
@@ -66,54 +69,50 @@ func (t *tx) release(was recordMeta) {
 // findValues notes which values of an entry's commands the log has stored. It has stored all large ones
 // or, at cluster version 1 and with bbolt, none.
 func (t *tx) findValues(entry raftgroup.Entry, batch *logpb.Batch) error {
-	values := largeValues(batch)
-	if len(values) == 0 {
+	writes := largeWrites(batch)
+	if len(writes) == 0 {
 		return nil
 	}
 	if stored, err := t.s.values.Has(engine.ValueID{Index: entry.Index}); err != nil || !stored {
 		return err
 	}
-	if t.shared.ids == nil {
-		t.shared.ids = make(map[*byte]engine.ValueID, len(values))
+	if t.shared.inLog == nil {
+		t.shared.inLog = make(map[keyWrite]engine.ValueID, len(writes))
 	}
 	for i, l := range logcodec.BatchValues.Links(entry.Data, entry.Index) {
 		// The two lists could differ only if the fields of the entry were in an unusual order.
-		if i < len(values) && bytes.Equal(values[i], entry.Data[l.At:l.At+l.Size]) {
-			t.shared.ids[&values[i][0]] = l.Value
+		if i < len(writes) && bytes.Equal(writes[i].GetValue(), entry.Data[l.At:l.At+l.Size]) {
+			t.shared.inLog[writes[i]] = l.Value
 		}
 	}
 	return nil
 }
 
-// largeValues returns the large values of the commands, in the order of their encoding.
-func largeValues(batch *logpb.Batch) (values [][]byte) {
-	add := func(value []byte) {
-		if len(value) >= engine.LargeValue {
-			values = append(values, value)
+// largeWrites returns the commands and steps that have a large value, in the order of their encoding.
+func largeWrites(batch *logpb.Batch) (writes []keyWrite) {
+	add := func(x keyWrite) {
+		if len(x.GetValue()) >= engine.LargeValue {
+			writes = append(writes, x)
 		}
 	}
 	for _, c := range batch.GetCommands() {
-		add(c.Value)
+		add(c)
 		for _, step := range slices.Concat(c.Txn.GetThen(), c.Txn.GetElse()) {
-			add(step.Value)
+			add(step)
 		}
 	}
-	return values
+	return writes
 }
 
-// setLinked stores a message whose fields have the given values, with links to those that have a row.
-func (t *tx) setLinked(b *engine.Batch, kind byte, key string, m proto.Message, fields engine.Fields, values ...[]byte) {
+// setLinked stores a message with links in place of the values that have a row. ids belong to its large
+// values, in order; that of a value without a row is zero.
+func (t *tx) setLinked(b *engine.Batch, kind byte, key string, m proto.Message, fields engine.Fields, ids ...engine.ValueID) {
 	encodeRow(t.s.gen, kind, key, m, func(key, row []byte) {
 		var links []engine.Link
-		places := fields.Links(row, 0)
-		for _, value := range values {
-			if len(value) < engine.LargeValue {
-				continue
+		for i, l := range fields.Links(row, 0) {
+			if ids[i] != (engine.ValueID{}) {
+				links = append(links, engine.Link{At: l.At, Size: l.Size, Value: ids[i]})
 			}
-			if id := t.shared.idOf(value); id != (engine.ValueID{}) {
-				links = append(links, engine.Link{At: places[0].At, Size: len(value), Value: id})
-			}
-			places = places[1:]
 		}
 		b.SetLinked(key, row, links)
 	})

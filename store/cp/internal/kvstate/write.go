@@ -8,6 +8,7 @@ import (
 type keyWrite interface {
 	GetOp() logpb.Command_Op
 	GetKey() string
+	GetValue() []byte
 	GetLease() uint64
 	GetTtlMs() int64
 	GetKeepTtl() bool
@@ -54,7 +55,7 @@ func (t *tx) newWriter(c *logpb.Command, ttls int) writer {
 }
 
 // writeKey applies a command that writes one key.
-func (t *tx) writeKey(c *logpb.Command, value []byte) *logpb.Answer {
+func (t *tx) writeKey(c *logpb.Command, v value) *logpb.Answer {
 	was := t.recordMeta(c.Key)
 	if _, own := leaseAfter(c, was); own {
 		if refused := t.tooManyLeases(1); refused != nil {
@@ -62,7 +63,7 @@ func (t *tx) writeKey(c *logpb.Command, value []byte) *logpb.Answer {
 		}
 	}
 	w := t.newWriter(c, 1)
-	answer := answerOf(w.write(c, was, value))
+	answer := answerOf(w.write(c, was, v))
 	if c.Grant && w.made != nil {
 		w.made.Own = false
 	}
@@ -70,18 +71,18 @@ func (t *tx) writeKey(c *logpb.Command, value []byte) *logpb.Answer {
 	return answer
 }
 
-// write replaces the record of a key, which was describes. It ignores value if x changes only the TTL.
-func (w *writer) write(x keyWrite, was recordMeta, value []byte) *logpb.StepAnswer {
+// write replaces the record of a key, which was describes. It ignores v if x changes only the TTL.
+func (w *writer) write(x keyWrite, was recordMeta, v value) *logpb.StepAnswer {
 	key := x.GetKey()
 	switch {
 	case doesNothing(x, was):
 		return &logpb.StepAnswer{Found: was.exists(), Revision: w.revision}
 	case changesOnlyTTL(x):
-		value = w.record(key).GetValue()
-		w.shared.keep(value, was)
+		// The new record takes over the link of the old one, so the value is neither released nor claimed.
+		v = value{w.record(key).GetValue(), was.value}
 	default:
 		w.release(was)
-		w.shared.claim(value)
+		w.shared.claim(v)
 	}
 	lease, own := leaseAfter(x, was)
 	if own {
@@ -91,12 +92,13 @@ func (w *writer) write(x keyWrite, was recordMeta, value []byte) *logpb.StepAnsw
 		w.detach(was.lease, key)
 		w.attach(lease, key)
 	}
-	next := &logpb.Record{Value: value, CreateRevision: w.revision, ModifyRevision: w.revision, Version: was.version + 1, Lease: lease}
+	next := &logpb.Record{Value: v.bytes, CreateRevision: w.revision, ModifyRevision: w.revision, Version: was.version + 1, Lease: lease}
 	if was.exists() {
 		next.CreateRevision = was.created
 	}
-	w.records[key] = next
-	w.changed(w.revision, &logpb.ChangeEvent{Key: key, Value: value, Replaced: was.modified, Version: next.Version, Lease: lease})
+	w.records[key] = written{next, v.id}
+	w.shared.addEvent(w.revision, v)
+	w.changed(w.revision, &logpb.ChangeEvent{Key: key, Value: v.bytes, Replaced: was.modified, Version: next.Version, Lease: lease})
 	return &logpb.StepAnswer{Found: was.exists(), Revision: w.revision, Replaced: was.modified}
 }
 
