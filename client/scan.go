@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -123,7 +124,7 @@ func (k *Keyspace) Count(ctx context.Context, q store.Query, opts ...Option) (ui
 	q.Count, q.CountStep, q.Limit, q.KeysOnly = true, cmp.Or(q.CountStep, keyrange.CountStep), 0, false
 	s := &scan{k: k, q: q}
 	err := s.begin(ctx, opts)
-	if keyrange.CountExpired(err) { // a node of an earlier release counts all at once, but lists keys in pages
+	if errors.Is(err, store.CountUnfinished) { // a node of an earlier release counts all at once, but lists keys in pages
 		s.q.Count, s.q.CountStep, s.q.KeysOnly = false, 0, true
 		err = s.begin(ctx, opts)
 	}

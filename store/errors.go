@@ -77,11 +77,26 @@ func (c Code) MaybeApplied() bool {
 	return false
 }
 
+// Reason tells apart errors of one Code that callers treat differently. Most errors have none. It is an
+// error itself, for errors.Is(err, store.NotInteger).
+type Reason string
+
+// The reasons, each with its code.
+const (
+	NotInteger        Reason = "NotInteger"        // Invalid: the key of an increment holds no integer
+	Overflow          Reason = "Overflow"          // Invalid: the sum of an increment has more than 64 bits
+	TooManyDeps       Reason = "TooManyDeps"       // TooLarge: the group has no room for the dependencies of a write
+	CountUnfinished   Reason = "CountUnfinished"   // Unavailable: a node began to count, and ran out of time
+	RemovalUnfinished Reason = "RemovalUnfinished" // Unknown: the removal of a node has begun, and goes on
+)
+
+func (r Reason) Error() string { return string(r) }
+
 // Error is the type of all errors of the contract. Clients receive it unchanged, except that Cause
 // becomes text.
 //
-// An error whose write may have been applied matches only its own code in errors.Is, whatever its
-// Cause is. So does Canceled, whose Cause may be the error of another call.
+// An error whose write may have been applied matches only its own code and reason in errors.Is,
+// whatever its Cause is. So does Canceled, whose Cause may be the error of another call.
 type Error struct {
 	Code       Code
 	Op         string // what was tried: get, put, …
@@ -93,6 +108,7 @@ type Error struct {
 	Msg        string        // one sentence: the field, the value's size or form, the limit
 	Try        string        // one line: what to try
 	Cause      error
+	Reason     Reason // optional
 }
 
 func (e *Error) Error() string {
@@ -138,10 +154,9 @@ func (e *Error) cause() *Error {
 // MaybeApplied reports whether the write may have happened, or may still happen.
 func (e *Error) MaybeApplied() bool { return e.Code.MaybeApplied() }
 
-// Is lets errors.Is compare with a Code.
+// Is lets errors.Is compare with a Code or a Reason.
 func (e *Error) Is(target error) bool {
-	code, ok := target.(Code)
-	return ok && code == e.Code
+	return target == e.Code || e.Reason != "" && target == e.Reason
 }
 
 // Unwrap returns Cause. It hides the codes in it if they would misreport the outcome: see Error.
@@ -152,11 +167,11 @@ func (e *Error) Unwrap() error {
 	return e.Cause
 }
 
-// withoutCodes matches everything that its error matches, except for codes.
+// withoutCodes matches everything that its error matches, except for codes and reasons.
 type withoutCodes struct{ error }
 
 func (w withoutCodes) Is(target error) bool {
-	return !errors.As(target, new(Code)) && errors.Is(w.error, target)
+	return !errors.As(target, new(Code)) && !errors.As(target, new(Reason)) && errors.Is(w.error, target)
 }
 
 func (w withoutCodes) As(target any) bool {

@@ -79,6 +79,19 @@ func TestErrorIsItsCodeAndItsCause(t *testing.T) {
 	}
 }
 
+func TestErrorIsItsReason(t *testing.T) {
+	refused := &store.Error{Code: store.Invalid, Reason: store.Overflow}
+	if err := fmt.Errorf("incr: %w", refused); !errors.Is(err, store.Overflow) || errors.Is(err, store.NotInteger) {
+		t.Errorf("%v does not match only its own reason", err)
+	}
+	if errors.Is(&store.Error{Code: store.Invalid}, store.Reason("")) {
+		t.Error("an error without a reason matches the empty one")
+	}
+	if errors.Is(&store.Error{Code: store.Unknown, Cause: refused}, store.Overflow) {
+		t.Error("a write that may have been applied matches the reason of its cause")
+	}
+}
+
 func TestErrorTextNamesWhatAUserNeeds(t *testing.T) {
 	for want, e := range map[string]*store.Error{
 		"Invalid":                         {Code: store.Invalid},

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/reason"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -46,6 +47,7 @@ func ToError(e *store.Error) *kvpb.Error {
 		RetryAfterNs: int64(e.RetryAfter),
 		Msg:          e.Msg,
 		Try:          e.Try,
+		Reason:       string(e.Reason),
 	}
 	if e.Cause != nil {
 		out.Cause = e.Cause.Error()
@@ -70,6 +72,10 @@ func FromError(e *kvpb.Error) *store.Error {
 		RetryAfter: time.Duration(e.GetRetryAfterNs()),
 		Msg:        e.GetMsg(),
 		Try:        e.GetTry(),
+		Reason:     store.Reason(e.GetReason()),
+	}
+	if out.Reason == "" { // a node of an earlier release may have made the error, or forwarded it as a cause
+		out.Reason = reason.FromText(out.Code, e.GetMsg()+": "+e.GetCause())
 	}
 	if e.GetCause() != "" {
 		out.Cause = errors.New(e.GetCause())

@@ -53,7 +53,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	result.Proof.Waited, result.Proof.WaitedFor = time.Since(began), "commit"
 	if answer.Code != "" {
 		code := store.Code(answer.Code)
-		return result, &store.Error{Code: code, Msg: answer.Msg, Try: advice(c, code)}
+		return result, &store.Error{Code: code, Reason: store.Reason(answer.Reason), Msg: answer.Msg, Try: advice(c, code)}
 	}
 	if c.Enqueue {
 		r.addAhead(c, &result)

@@ -123,16 +123,12 @@ func (k *call) replace(c store.Command) (store.Result, error) {
 	return k.keyspace.Write(k.ctx, c, k.writes...)
 }
 
-// asRedis returns the error that Redis has for a failed increment, or else err. The store has one code for
-// both failures, so only its message tells them apart.
+// asRedis returns the error that Redis has for a failed increment, or else err.
 func asRedis(err error) error {
-	refused := func(text string) bool {
-		return errors.Is(err, store.Invalid) && strings.Contains(store.AsError(err).Msg, text)
-	}
 	switch {
-	case errors.Is(err, txn.ErrNoInteger), refused("bytes that are no decimal integer"):
+	case errors.Is(err, txn.ErrNoInteger), errors.Is(err, store.NotInteger):
 		return errNoInteger
-	case errors.Is(err, txn.ErrOverflow), refused("more than 64 bits"):
+	case errors.Is(err, txn.ErrOverflow), errors.Is(err, store.Overflow):
 		return refusal("ERR increment or decrement would overflow")
 	}
 	return err

@@ -71,10 +71,9 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 			return resp.GetMoved(), nil
 		}
 		// The call may be repeated, so the next node is asked if this one has failed, or was removed itself.
-		// An error that names the operation and is Unknown says that the removal is still in progress.
 		e := store.AsError(protocol.FromStatus(err))
 		last = removalError(name, last, e)
-		if ctx.Err() != nil || e.Code != store.Unavailable && (e.Code != store.Unknown || e.Op == "remove") {
+		if ctx.Err() != nil || e.Code != store.Unavailable && (e.Code != store.Unknown || e.Reason == store.RemovalUnfinished) {
 			break
 		}
 	}

@@ -2372,6 +2372,7 @@ type Error struct {
 	Msg           string                 `protobuf:"bytes,8,opt,name=msg,proto3" json:"msg,omitempty"`
 	Try           string                 `protobuf:"bytes,9,opt,name=try,proto3" json:"try,omitempty"`
 	Cause         string                 `protobuf:"bytes,10,opt,name=cause,proto3" json:"cause,omitempty"`
+	Reason        string                 `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; releases up to 985fcee3 send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2472,6 +2473,13 @@ func (x *Error) GetTry() string {
 func (x *Error) GetCause() string {
 	if x != nil {
 		return x.Cause
+	}
+	return ""
+}
+
+func (x *Error) GetReason() string {
+	if x != nil {
+		return x.Reason
 	}
 	return ""
 }
@@ -9221,7 +9229,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bafter_ns\x18\x02 \x01(\x03R\aafterNs\x12<\n" +
 	"\n" +
 	"attributes\x18\x03 \x03(\v2\x1c.dialkv.kv.v1.Span.AttributeR\n" +
-	"attributes\"\xe9\x01\n" +
+	"attributes\"\x81\x02\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x0e\n" +
 	"\x02op\x18\x02 \x01(\tR\x02op\x12\x1a\n" +
@@ -9233,7 +9241,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x03msg\x18\b \x01(\tR\x03msg\x12\x10\n" +
 	"\x03try\x18\t \x01(\tR\x03try\x12\x14\n" +
 	"\x05cause\x18\n" +
-	" \x01(\tR\x05cause\"\x9a\x02\n" +
+	" \x01(\tR\x05cause\x12\x16\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason\"\x9a\x02\n" +
 	"\fWatchRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +

@@ -1612,6 +1612,7 @@ type Answer struct {
 	Epoch         uint64                 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"` // of the group when it was given
 	Deleted       uint64                 `protobuf:"varint,13,opt,name=deleted,proto3" json:"deleted,omitempty"`
 	More          bool                   `protobuf:"varint,14,opt,name=more,proto3" json:"more,omitempty"`
+	Reason        string                 `protobuf:"bytes,15,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; never stored, because releases up to 985fcee3 store none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1742,6 +1743,13 @@ func (x *Answer) GetMore() bool {
 		return x.More
 	}
 	return false
+}
+
+func (x *Answer) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
 }
 
 // The kept answers to neighbouring numbers of a session, which lie in one row.
@@ -4968,7 +4976,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06lowest\x18\x02 \x01(\x04R\x06lowest\x12\x17\n" +
 	"\alast_ms\x18\x03 \x01(\x03R\x06lastMs\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xe0\x02\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xf8\x02\n" +
 	"\x06Answer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x1a\n" +
@@ -4984,7 +4992,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05steps\x18\v \x03(\v2\x19.dialkv.log.v1.StepAnswerR\x05steps\x12\x14\n" +
 	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x18\n" +
 	"\adeleted\x18\r \x01(\x04R\adeleted\x12\x12\n" +
-	"\x04more\x18\x0e \x01(\bR\x04more\":\n" +
+	"\x04more\x18\x0e \x01(\bR\x04more\x12\x16\n" +
+	"\x06reason\x18\x0f \x01(\tR\x06reason\":\n" +
 	"\aAnswers\x12/\n" +
 	"\aanswers\x18\x01 \x03(\v2\x15.dialkv.log.v1.AnswerR\aanswers\"\xa9\x01\n" +
 	"\n" +

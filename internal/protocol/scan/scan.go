@@ -4,10 +4,8 @@ package scan
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
-	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/store"
@@ -79,7 +77,9 @@ func Count(ctx context.Context, step uint32, rows Rows, exists func(key string, 
 			return n, string(key), nil
 		}
 		if read++; read%Stride == 0 && ctx.Err() != nil {
-			return n, "", store.Expired(ctx, fmt.Sprintf("%s %d", unfinishedCount, n))
+			e := store.Expired(ctx, fmt.Sprintf("the count, which had come to %d", n))
+			e.Reason = store.CountUnfinished
+			return n, "", e
 		}
 		if exists != nil {
 			if there, err := exists(string(key), value); err != nil {
@@ -91,14 +91,6 @@ func Count(ctx context.Context, step uint32, rows Rows, exists func(key string, 
 		n++
 	}
 	return n, "", err
-}
-
-// unfinishedCount is in the error of a count that has run out of time, in all releases.
-const unfinishedCount = "the count, which had come to"
-
-// CountExpired reports whether a node has begun to count, and has run out of time.
-func CountExpired(err error) bool {
-	return errors.Is(err, store.Unavailable) && strings.Contains(err.Error(), unfinishedCount)
 }
 
 // Keys returns the rows from lo up to hi without values, for a count. keys is the method of an engine's

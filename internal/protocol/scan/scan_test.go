@@ -65,7 +65,7 @@ func TestCount(t *testing.T) {
 	}
 	ended, end := context.WithCancel(t.Context())
 	end()
-	if n, _, err := Count(ended, 0, numbered(keys, 0), nil); n > Stride || !errors.Is(err, store.Unavailable) || !CountExpired(err) {
+	if n, _, err := Count(ended, 0, numbered(keys, 0), nil); n > Stride || !errors.Is(err, store.Unavailable) || !errors.Is(err, store.CountUnfinished) {
 		t.Errorf("the count went on to %d after its context had ended: %v", n, err)
 	}
 }

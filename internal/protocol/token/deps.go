@@ -287,14 +287,11 @@ func DecodeDeps(b store.Deps) (Deps, error) {
 	return d, nil
 }
 
-// crowdedPrefix begins the message of Deps.Check. IsCrowded compares it, because the error may have
-// come from another node, with only its code and text.
-const crowdedPrefix = "the writes of this group would depend on"
-
 func crowded(of string, n, limit int) error {
 	return &store.Error{
-		Code: store.TooLarge,
-		Msg:  fmt.Sprintf("%s %d %s of other groups, the limit is %d", crowdedPrefix, n, of, limit),
-		Try:  "again once all members of those groups are reached, or sessions that touch fewer groups",
+		Code:   store.TooLarge,
+		Reason: store.TooManyDeps,
+		Msg:    fmt.Sprintf("the writes of this group would depend on %d %s of other groups, the limit is %d", n, of, limit),
+		Try:    "again once all members of those groups are reached, or sessions that touch fewer groups",
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/dialkv/dialkv/store"
 )
@@ -88,9 +87,7 @@ func (d Deps) Exceeds(groups, bytes int) bool {
 }
 
 // IsCrowded reports whether err is an error of Deps.Check.
-func IsCrowded(err error) bool {
-	return errors.Is(err, store.TooLarge) && strings.Contains(store.AsError(err).Msg, crowdedPrefix)
-}
+func IsCrowded(err error) bool { return errors.Is(err, store.TooManyDeps) }
 
 // JoinAll returns the union of all.
 func JoinAll(all []Deps) Deps {

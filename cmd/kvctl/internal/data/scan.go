@@ -134,7 +134,7 @@ func (s *scan) printPages(ctx context.Context, k *client.Keyspace, opts []client
 	for {
 		q.Limit = s.size(end.Count)
 		page, err := k.Read(ctx, q, opts...)
-		if (errors.Is(err, store.Unsupported) || keyrange.CountExpired(err)) && q.Page == "" {
+		if (errors.Is(err, store.Unsupported) || errors.Is(err, store.CountUnfinished)) && q.Page == "" {
 			return s.merged(ctx, k, opts, end)
 		}
 		if err != nil {

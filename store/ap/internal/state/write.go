@@ -326,9 +326,10 @@ func (a *Applier) count(w *Write, siblings []causal.Sibling) (causal.Write, Resu
 	sum.Add(sum, big.NewInt(c.Delta))
 	if !sum.IsInt64() || !total.IsInt64() {
 		return write, did, &store.Error{
-			Code: store.Invalid,
-			Msg:  fmt.Sprintf("%s and %d add up to more than 64 bits hold", causal.Total(alive), c.Delta),
-			Try:  "a smaller delta, or a delete first",
+			Code:   store.Invalid,
+			Reason: store.Overflow,
+			Msg:    fmt.Sprintf("%s and %d add up to more than 64 bits hold", causal.Total(alive), c.Delta),
+			Try:    "a smaller delta, or a delete first",
 		}
 	}
 	did.Value = []byte(sum.String())

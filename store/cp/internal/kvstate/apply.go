@@ -246,13 +246,17 @@ func sum(rec *logpb.Record, delta int64) ([]byte, *logpb.Answer) {
 		var err error
 		n, err = strconv.ParseInt(string(rec.Value), 10, 64)
 		if err != nil || strconv.FormatInt(n, 10) != string(rec.Value) {
-			return nil, &logpb.Answer{Code: string(store.Invalid), Revision: rec.ModifyRevision, Msg: fmt.Sprintf("the key holds %d bytes that are no decimal integer", len(rec.Value))}
+			return nil, invalidSum(rec, store.NotInteger, fmt.Sprintf("the key holds %d bytes that are no decimal integer", len(rec.Value)))
 		}
 	}
 	if delta > 0 && n > math.MaxInt64-delta || delta < 0 && n < math.MinInt64-delta {
-		return nil, &logpb.Answer{Code: string(store.Invalid), Revision: rec.GetModifyRevision(), Msg: fmt.Sprintf("%d and %d make more than 64 bits hold", n, delta)}
+		return nil, invalidSum(rec, store.Overflow, fmt.Sprintf("%d and %d make more than 64 bits hold", n, delta))
 	}
 	return strconv.AppendInt(nil, n+delta, 10), nil
+}
+
+func invalidSum(rec *logpb.Record, why store.Reason, msg string) *logpb.Answer {
+	return &logpb.Answer{Code: string(store.Invalid), Reason: string(why), Revision: rec.GetModifyRevision(), Msg: msg}
 }
 
 func conditionHolds(c *logpb.Command, rec *logpb.Record) bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/reason"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
@@ -144,6 +145,59 @@ func TestRepeatedConflictHasALargeValue(t *testing.T) {
 	if items, err := m.Current().Items(store.Query{Key: "k"}); err != nil || len(items) > 0 {
 		t.Errorf("the refused command was applied: %v, %v", items, err)
 	}
+}
+
+// Replicas of earlier releases store no reasons, and digests compare the rows.
+func TestReasonOfAKeptAnswerIsNotStoredButSurvivesARestore(t *testing.T) {
+	put := func(key string, value []byte) *logpb.Command {
+		return &logpb.Command{Op: logpb.Command_OP_PUT, Key: key, Value: value}
+	}
+	const session = 1
+	refused := []*logpb.Command{
+		{Op: logpb.Command_OP_INCREMENT, Key: "large", Delta: 1, Session: session, Number: 1},
+		{Op: logpb.Command_OP_INCREMENT, Key: "max", Delta: 1, Session: session, Number: 2},
+		{Op: logpb.Command_OP_PUT, Key: "large", Condition: logpb.Command_CONDITION_ABSENT, Session: session, Number: 3},
+	}
+	large := bytes.Repeat([]byte("a"), maxKeptValue+1)
+	apply := func(m *Machine, index uint64, commands ...*logpb.Command) []*logpb.Answer {
+		t.Helper()
+		data := encode(&logpb.Batch{Version: formatVersion, Commands: commands})
+		answers, err := m.Apply([]raftgroup.Entry{{Index: index, Term: 2, Proposed: true, Data: data}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return answers[0].([]*logpb.Answer)
+	}
+	check := func(when string, a []*logpb.Answer) {
+		t.Helper()
+		if a[0].Reason != string(store.NotInteger) || a[1].Reason != string(store.Overflow) || !bytes.Equal(a[2].Value, large) {
+			t.Errorf("%s: the reasons are %q and %q, and the conflict has %d bytes", when, a[0].Reason, a[1].Reason, len(a[2].Value))
+		}
+	}
+	m := started(t)
+	apply(m, 1, &logpb.Command{Op: logpb.Command_OP_OPEN_SESSION}, put("large", large), put("max", []byte("9223372036854775807")))
+	check("at first", apply(m, 2, refused...))
+	check("repeated", apply(m, 3, refused...))
+
+	captured, err := m.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer captured.Release()
+	var snapshot bytes.Buffer
+	if err := captured.Write(&snapshot, 3, 2); err != nil {
+		t.Fatal(err)
+	}
+	for _, why := range []store.Reason{store.NotInteger, store.Overflow, reason.ValueNotKept} {
+		if bytes.Contains(snapshot.Bytes(), []byte(why)) {
+			t.Errorf("the rows contain %s", why)
+		}
+	}
+	other := started(t)
+	if err := other.Restore(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	check("after a restore", apply(other, 4, refused...))
 }
 
 func TestReplayedEntriesAreSkipped(t *testing.T) {

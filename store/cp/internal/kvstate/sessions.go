@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/reason"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -48,18 +48,29 @@ func (k answerRow) compare(other answerRow) int {
 	return cmp.Or(cmp.Compare(k.session, other.session), cmp.Compare(k.row, other.row))
 }
 
-// in returns the answers of a session in the row, or nil if there are none.
+// in returns the answers of a session in the row as they are stored, or nil if there are none.
 func (k answerRow) in(s *session) *logpb.Answers {
 	row := logpb.Answers{Answers: make([]*logpb.Answer, 0, answersInRow)}
 	for i := range uint64(answersInRow) {
 		if a := s.answers[k.row*answersInRow+i]; a != nil {
-			row.Answers = append(row.Answers, a)
+			row.Answers = append(row.Answers, withoutReason(a))
 		}
 	}
 	if len(row.Answers) == 0 {
 		return nil
 	}
 	return &row
+}
+
+// withoutReason returns an answer as it is stored. Releases up to 985fcee3 store no reason, and the rows of
+// replicas must not differ.
+func withoutReason(a *logpb.Answer) *logpb.Answer {
+	if a.Reason == "" {
+		return a
+	}
+	stored := proto.CloneOf(a)
+	stored.Reason = ""
+	return stored
 }
 
 func (t *tx) commitSessions(b *engine.Batch) {
@@ -182,14 +193,11 @@ func withoutSteps(answer *logpb.Answer, missing string) *logpb.Answer {
 	}
 }
 
-// valueNotKept ends the message of a kept Conflict whose value was removed. Stored sessions contain it.
-const valueNotKept = "bytes are not kept for a repeated request"
-
 // repeatedAnswer returns the answer to a repeated command. If its condition failed and the value that it
 // saw was not kept, the condition is checked again, so that the caller gets a value that the key has. The
 // command is not applied even if the condition holds now, because the caller may have the first answer.
 func (t *tx) repeatedAnswer(c *logpb.Command, kept *logpb.Answer) *logpb.Answer {
-	if kept.Code != string(store.Conflict) || !strings.HasSuffix(kept.Msg, valueNotKept) {
+	if kept.Reason != string(reason.ValueNotKept) {
 		return kept
 	}
 	if conflict := t.checkCondition(c); conflict != nil {
@@ -214,7 +222,7 @@ func withoutLargeValues(answer *logpb.Answer) *logpb.Answer {
 	}
 	return &logpb.Answer{
 		Number: answer.Number, Epoch: answer.Epoch, Code: answer.Code, Revision: answer.Revision, Found: answer.Found,
-		Msg: fmt.Sprintf("%s; its %d %s", answer.Msg, size, valueNotKept),
+		Reason: string(reason.ValueNotKept), Msg: fmt.Sprintf("%s; its %d bytes are not kept for a repeated request", answer.Msg, size),
 	}
 }
 
@@ -265,6 +273,7 @@ func (s *state) loadSessions(view *engine.View) error {
 		}
 		if row := s.sessions[binary.BigEndian.Uint64(key[prefix:])]; row != nil {
 			for _, a := range answers.Answers {
+				a.Reason = string(reason.FromText(store.Code(a.Code), a.Msg)) // see withoutReason
 				row.answers[a.Number] = a
 			}
 		}

@@ -192,7 +192,7 @@ func (t *tx) joinDeps(c *logpb.Command) (token.Deps, *logpb.Answer) {
 	joined := t.s.deps.Join(d.Without(t.s.group))
 	if err := joined.Check(); err != nil {
 		e := store.AsError(err)
-		return t.s.deps, &logpb.Answer{Code: string(e.Code), Msg: e.Msg, Revision: t.s.meta.Revision}
+		return t.s.deps, &logpb.Answer{Code: string(e.Code), Reason: string(e.Reason), Msg: e.Msg, Revision: t.s.meta.Revision}
 	}
 	return joined, nil
 }

@@ -142,7 +142,7 @@ func (a *Server) awaitRemoved(ctx context.Context, before shard.Topology, node s
 		case <-look.C:
 		case <-ctx.Done():
 			return nil, &store.Error{
-				Code: store.Unknown, Op: "remove", Node: node, Cause: context.Cause(ctx),
+				Code: store.Unknown, Reason: store.RemovalUnfinished, Op: "remove", Node: node, Cause: context.Cause(ctx),
 				Msg: fmt.Sprintf("the removal of %s was begun and goes on; it still has %d replicas to give away", node, len(replicas.PlacedOn(t, node))),
 				Try: "kvctl cluster remove " + node + " again, to wait for it",
 			}
