@@ -16,7 +16,8 @@ const (
 	// Delete removes Key or, with a Field, that member or field. Only a counter leaves something
 	// until all members know of the delete (ADR 0009).
 	Delete
-	// OpenSession begins an exactly-once session in a cp group. Its ID is Result.Revision.
+	// OpenSession begins a write session, in which a cp group applies a repeated write exactly once. Its ID is
+	// Result.Revision.
 	OpenSession
 	// Increment adds Delta to the decimal integer of Key; an absent key counts as 0. Result.Value
 	// is the sum. If the value is no integer, or the sum has more than 64 bits, it is Invalid and
@@ -34,7 +35,7 @@ const (
 	Revoke
 	// Get reads Key as a step of a Txn. It is no command by itself.
 	Get
-	// CloseSession ends the exactly-once session Request.Session. cp only.
+	// CloseSession ends the write session Request.Session. cp only.
 	CloseSession
 	// DeletePrefix removes the keys of the group that begin with Prefix, at one revision. It may stop
 	// at a limit, after the first keys in order, and then sets Result.More. If it has a Txn, that has

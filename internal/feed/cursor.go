@@ -29,17 +29,17 @@ type Cursor interface {
 	Opened() uint64
 	// Passed returns the Revision that Progress would return.
 	Passed() uint64
-	// Mark returns the position, for SkipTo.
-	Mark() Mark
+	// Position returns the position, for SkipTo.
+	Position() Position
 	// SkipTo moves to the later position of another cursor. Both must have reached their Opened.
-	SkipTo(Mark)
+	SkipTo(Position)
 	// Progress returns the position as a change without events. It returns Unavailable if the replica cannot
 	// prove that it learns of changes.
 	Progress() (store.Change, error)
 }
 
-// Mark is the position of a Cursor. It is immutable.
-type Mark struct {
+// Position is the position of a Cursor. It is immutable.
+type Position struct {
 	Index uint64
 	State any // belongs to the kind of replica
 }

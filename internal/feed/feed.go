@@ -18,8 +18,8 @@ type Feed struct {
 	ready      chan struct{} // has room for one
 
 	// These are guarded by the mutex of the hub.
-	parked bool // the dispatcher wakes the feed for each matching write after the cursor
-	skip   Mark // no write between the cursor and this mark matches
+	parked bool     // the dispatcher wakes the feed for each matching write after the cursor
+	skip   Position // no write between the cursor and this position matches
 }
 
 // rangeFilter is the Filter of a feed.

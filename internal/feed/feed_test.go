@@ -73,8 +73,8 @@ type memoryCursor struct {
 func (c *memoryCursor) Index() uint64                   { return c.index }
 func (c *memoryCursor) Opened() uint64                  { return c.opened }
 func (c *memoryCursor) Passed() uint64                  { return c.index }
-func (c *memoryCursor) Mark() Mark                      { return Mark{Index: c.index} }
-func (c *memoryCursor) SkipTo(m Mark)                   { c.index = m.Index }
+func (c *memoryCursor) Position() Position              { return Position{Index: c.index} }
+func (c *memoryCursor) SkipTo(m Position)               { c.index = m.Index }
 func (c *memoryCursor) Progress() (store.Change, error) { return store.Change{Revision: c.index}, nil }
 
 func (c *memoryCursor) Read(f Filter, until uint64) (changes []store.Change, next <-chan struct{}, err error) {

@@ -31,7 +31,7 @@ type dispatcher struct {
 	hub    *Hub
 	feeds  map[*Feed]struct{}
 	ranges keyindex.Index[*Feed]
-	at     Mark          // the feeds were woken for all writes up to here
+	at     Position      // the feeds were woken for all writes up to here
 	stop   chan struct{} // closed when the last feed has left
 	err    error         // that has ended it before
 }
@@ -45,7 +45,7 @@ func (h *Hub) register(f *Feed) (*dispatcher, error) {
 		if err != nil {
 			return nil, err
 		}
-		h.current = &dispatcher{hub: h, feeds: make(map[*Feed]struct{}), at: cursor.Mark(), stop: make(chan struct{})}
+		h.current = &dispatcher{hub: h, feeds: make(map[*Feed]struct{}), at: cursor.Position(), stop: make(chan struct{})}
 		go h.current.run(cursor)
 	}
 	h.current.feeds[f] = struct{}{}
@@ -96,7 +96,7 @@ func (d *dispatcher) run(cursor Cursor) {
 			d.fail(err)
 			return
 		}
-		d.wake(&w, cursor.Mark())
+		d.wake(&w, cursor.Position())
 		select {
 		case <-next:
 		case <-d.stop:
@@ -106,7 +106,7 @@ func (d *dispatcher) run(cursor Cursor) {
 }
 
 // wake wakes the feeds of the keys that were written between d.at and to.
-func (d *dispatcher) wake(w *written, to Mark) {
+func (d *dispatcher) wake(w *written, to Position) {
 	d.hub.mu.Lock()
 	defer d.hub.mu.Unlock()
 	if w.unknown {
@@ -148,7 +148,7 @@ func (d *dispatcher) unpark(f *Feed) {
 }
 
 // take unparks a feed that is about to read or to change its ranges. It returns how far the feed may skip.
-func (d *dispatcher) take(f *Feed) (Mark, error) {
+func (d *dispatcher) take(f *Feed) (Position, error) {
 	d.hub.mu.Lock()
 	defer d.hub.mu.Unlock()
 	if f.parked {
@@ -170,7 +170,7 @@ func (d *dispatcher) park(f *Feed, index uint64) bool {
 func (d *dispatcher) addRange(f *Feed, r keyindex.Range) {
 	d.hub.mu.Lock()
 	defer d.hub.mu.Unlock()
-	f.parked, f.skip = false, Mark{}
+	f.parked, f.skip = false, Position{}
 	wake.Notify(f.ready)
 	d.ranges.Add(r, f)
 }

@@ -57,12 +57,12 @@ type Config struct {
 	Tap tap.Port
 }
 
-// Placement is the set of nodes that hold a group, as of an Epoch. A larger epoch is newer. Members are all
-// nodes that may have a replica. Of these, the Joining catch up, and neither serve nor count yet. The Leaving
+// Placement is the set of nodes that hold a group. Epoch is its number, and a larger one is newer. Members are
+// all nodes that may have a replica. Of these, the Joining catch up, and neither serve nor count yet. The Leaving
 // accept no more writes, but count until they are removed.
 //
-// From one epoch to the next, at most one member starts or stops counting in majorities, unless
-// members are removed as lost. So any two majorities of consecutive epochs have a common member.
+// From one placement to the next, at most one member starts or stops counting in majorities, unless
+// members are removed as lost. So any two majorities of consecutive placements have a common member.
 type Placement = tracker.Placement
 
 // Peers connects to the other members of the group. It must ensure that the node which answers is

@@ -54,7 +54,7 @@ func (r *Replica) caughtUp(ctx context.Context, p *tracker.Placed) (bool, error)
 const adoptionTime = 50 * time.Millisecond
 
 // awaitComplete makes this replica complete whenever it is a counting member that is not complete
-// yet. For that, it must hold what another member held after confirming the epoch in which this
+// yet. For that, it must hold what another member held after confirming the placement in which this
 // replica counts. From then on, a reader that uses an answer of that member as a proof of freshness
 // also knows that it must ask this replica.
 func (r *Replica) awaitComplete(ctx context.Context) {
@@ -156,7 +156,7 @@ func (r *Replica) refill(ctx context.Context) {
 		}
 		done, heard := r.tracker.Fresh.CoversEnough(p, have)
 		if done && p.Serves() {
-			r.tracker.MarkWhole()
+			r.tracker.SetWhole()
 			return
 		}
 		select {
@@ -176,7 +176,7 @@ func (r *Replica) refill(ctx context.Context) {
 
 // Closing is an attempt to close actors whose processes may have ended.
 type Closing struct {
-	// Epoch is the epoch of the placement whose members are asked. It must be the newest epoch at
+	// Epoch is the number of the placement whose members are asked. That must be the newest one at
 	// some moment between the calls of Closing and Ended. A newer placement may have a member that
 	// runs as one of the actors.
 	Epoch  uint64

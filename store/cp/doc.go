@@ -2,7 +2,7 @@
 //
 // A write becomes a command. The proposer puts all waiting commands into one log entry, and Raft
 // replicates it. When a majority of voters has the entry on disk, the state machine applies it: one
-// engine batch changes the keys with their revisions, and the table of exactly-once sessions. This
+// engine batch changes the keys with their revisions, and the table of write sessions. This
 // batch is not synced. If a crash loses it, the entry is applied again from the log.
 //
 // A strong read asks a majority of voters for their term after the read began (the read index,

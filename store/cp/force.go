@@ -86,8 +86,8 @@ func (r *Replica) inspect() (Held, error) {
 	h.Lineage, h.Forcings = m.Lineage, len(kvstate.FormerLineages(m))
 	_, h.Members = r.group.Members()
 	var errs [3]error
-	h.Superseded, errs[0] = r.machine.Marked(kvstate.Superseded)
-	h.Forcing, errs[1] = r.machine.Marked(kvstate.Forcing)
+	h.Superseded, errs[0] = r.machine.Flag(kvstate.Superseded)
+	h.Forcing, errs[1] = r.machine.Flag(kvstate.Forcing)
 	h.Index, h.Term, errs[2] = r.group.Last()
 	return h, errors.Join(errs[:]...)
 }
@@ -95,7 +95,7 @@ func (r *Replica) inspect() (Held, error) {
 // Force makes this member the only voter of its group. It applies every entry of the member's log,
 // including those that were not known to be committed, because some of them may have been committed
 // and acknowledged. Acknowledged writes that never reached this member are lost. Tokens, watches
-// and exactly-once sessions from before are refused from now on, as after a restore. Revisions continue
+// and write sessions from before are refused from now on, as after a restore. Revisions continue
 // above those of the lost members: see [revision.After].
 //
 // Force returns Unavailable for a member that has never caught up. After a crash during the call,
@@ -121,7 +121,7 @@ func (r *Replica) refound(epoch uint64) error {
 	if err != nil || held.Lineage != 0 && !held.Forcing {
 		return err
 	}
-	if err := cmp.Or(r.group.BootstrapAlone(), r.fresh.markCaughtUp()); err != nil {
+	if err := cmp.Or(r.group.BootstrapAlone(), r.fresh.setCaughtUp()); err != nil {
 		return err
 	}
 	_, err = r.force(epoch)
@@ -141,7 +141,7 @@ func (r *Replica) force(epoch uint64) (Held, error) {
 	}
 	// From here on, the state may hold entries that were never committed. Until forcing is
 	// complete, the replica must not run as a member of the old group.
-	if err := r.machine.SetMark(kvstate.Forcing, true); err != nil {
+	if err := r.machine.SetFlag(kvstate.Forcing, true); err != nil {
 		return Held{}, err
 	}
 	members, _ := r.group.Members()
@@ -157,7 +157,7 @@ func (r *Replica) force(epoch uint64) (Held, error) {
 	if err := r.group.Force(write); err != nil {
 		return Held{}, err
 	}
-	if err := cmp.Or(r.machine.SetMark(kvstate.Superseded, false), r.machine.SetMark(kvstate.Forcing, false)); err != nil {
+	if err := cmp.Or(r.machine.SetFlag(kvstate.Superseded, false), r.machine.SetFlag(kvstate.Forcing, false)); err != nil {
 		return Held{}, err
 	}
 	return r.inspect()
@@ -166,10 +166,10 @@ func (r *Replica) force(epoch uint64) (Held, error) {
 // checkForced returns an error if a forcing of this replica was begun and not completed, or if the
 // group was forced to go on without it.
 func (r *Replica) checkForced() error {
-	if superseded, err := r.machine.Marked(kvstate.Superseded); superseded || err != nil {
+	if superseded, err := r.machine.Flag(kvstate.Superseded); superseded || err != nil {
 		return cmp.Or(err, r.superseded())
 	}
-	forcing, err := r.machine.Marked(kvstate.Forcing)
+	forcing, err := r.machine.Flag(kvstate.Forcing)
 	if forcing {
 		err = &store.Error{
 			Code: store.Invalid, Group: r.cfg.Group, Msg: "the group was being forced to go on with this member alone, and that was not completed",
@@ -266,7 +266,7 @@ func (r *Replica) supersede(lineages []uint64) error {
 	if v := r.machine.Current(); v == nil || v.Index == 0 || !slices.Contains(lineages, v.Lineage) {
 		return nil
 	}
-	err := r.machine.SetMark(kvstate.Superseded, true)
+	err := r.machine.SetFlag(kvstate.Superseded, true)
 	r.group.Fail(r.superseded())
 	return err
 }
@@ -279,7 +279,7 @@ func (r *Replica) superseded() error {
 	}
 }
 
-// The marks of discarded replicas are outside their groups, whose rows are all deleted. A mark is the
+// The records of discarded replicas are outside their groups, whose rows are all deleted. A record is the
 // discarded lineage, and one more byte until the deletion is complete.
 const spaceDiscarded = 'd'
 
@@ -287,37 +287,37 @@ const spaceDiscarded = 'd'
 // starts empty the next time. It then follows any leader but one of the given lineage, and ignores
 // Config.Bootstrap. If Discard is interrupted, the next Open completes it.
 func Discard(e *engine.Engine, group store.GroupID, lineage uint64) error {
-	if err := markDiscarded(e, group, append(binary.BigEndian.AppendUint64(nil, lineage), 1)); err != nil {
+	if err := setDiscarded(e, group, append(binary.BigEndian.AppendUint64(nil, lineage), 1)); err != nil {
 		return err
 	}
 	_, err := discardedLineage(e, group)
 	return err
 }
 
-func markDiscarded(e *engine.Engine, group store.GroupID, mark []byte) error {
+func setDiscarded(e *engine.Engine, group store.GroupID, record []byte) error {
 	b := e.Space(store.GroupID{}, spaceDiscarded).Batch()
-	b.Set([]byte(group.String()), mark)
+	b.Set([]byte(group.String()), record)
 	return b.Commit(true)
 }
 
 // discardedLineage returns the lineage whose data this node has discarded, or nil. It completes the
 // deletion if necessary.
 func discardedLineage(e *engine.Engine, group store.GroupID) (*uint64, error) {
-	mark, found, err := e.Space(store.GroupID{}, spaceDiscarded).Get([]byte(group.String()))
+	record, found, err := e.Space(store.GroupID{}, spaceDiscarded).Get([]byte(group.String()))
 	if err != nil || !found {
 		return nil, err
 	}
-	if len(mark) < 8 {
-		return nil, fmt.Errorf("%w: the mark of the discarded group %v", engine.ErrCorrupt, group)
+	if len(record) < 8 {
+		return nil, fmt.Errorf("%w: the record of the discarded group %v", engine.ErrCorrupt, group)
 	}
-	if len(mark) > 8 {
+	if len(record) > 8 {
 		if err := e.Drop(group); err != nil {
 			return nil, err
 		}
 		if err := errors.Join(Remove(e, group), e.SyncFolder("snapshots"), e.SyncFolder()); err != nil {
 			return nil, err
 		}
-		err = markDiscarded(e, group, mark[:8])
+		err = setDiscarded(e, group, record[:8])
 	}
-	return new(binary.BigEndian.Uint64(mark)), err
+	return new(binary.BigEndian.Uint64(record)), err
 }

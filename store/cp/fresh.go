@@ -45,7 +45,7 @@ type freshness struct {
 
 func loadFreshness(group *raftgroup.Group, machine *kvstate.Machine, every time.Duration) (*freshness, error) {
 	f := &freshness{group: group, machine: machine, every: every, wanted: make(chan struct{}, 1), caughtUp: make(chan struct{})}
-	caughtUp, err := machine.Marked(kvstate.CaughtUp)
+	caughtUp, err := machine.Flag(kvstate.CaughtUp)
 	if caughtUp {
 		close(f.caughtUp)
 	}
@@ -55,12 +55,12 @@ func loadFreshness(group *raftgroup.Group, machine *kvstate.Machine, every time.
 // ready reports whether the replica may serve reads.
 func (f *freshness) ready() bool { return wake.Closed(f.caughtUp) }
 
-// markCaughtUp records on disk that the replica may serve reads.
-func (f *freshness) markCaughtUp() error {
+// setCaughtUp records on disk that the replica may serve reads.
+func (f *freshness) setCaughtUp() error {
 	if f.ready() {
 		return nil
 	}
-	if err := f.machine.SetMark(kvstate.CaughtUp, true); err != nil {
+	if err := f.machine.SetFlag(kvstate.CaughtUp, true); err != nil {
 		return err
 	}
 	f.once.Do(func() { close(f.caughtUp) })
@@ -138,7 +138,7 @@ func (f *freshness) setProof(asked *time.Time) {
 			break
 		}
 	}
-	if err := f.markCaughtUp(); err != nil {
+	if err := f.setCaughtUp(); err != nil {
 		f.group.Fail(err)
 	}
 }

@@ -161,11 +161,11 @@ type cursor struct {
 	told   token.Deps // the dependencies that were returned
 }
 
-func (c *cursor) Index() uint64      { return c.next - 1 }
-func (c *cursor) Passed() uint64     { return c.next - 1 }
-func (c *cursor) Opened() uint64     { return c.opened }
-func (c *cursor) Mark() feed.Mark    { return feed.Mark{Index: c.Index()} }
-func (c *cursor) SkipTo(m feed.Mark) { c.next = m.Index + 1 }
+func (c *cursor) Index() uint64           { return c.next - 1 }
+func (c *cursor) Passed() uint64          { return c.next - 1 }
+func (c *cursor) Opened() uint64          { return c.opened }
+func (c *cursor) Position() feed.Position { return feed.Position{Index: c.Index()} }
+func (c *cursor) SkipTo(m feed.Position)  { c.next = m.Index + 1 }
 
 func (c *cursor) Progress() (store.Change, error) {
 	if proof := c.fresh.proof(); proof == nil || time.Since(*proof) > c.fresh.watchLimit() {

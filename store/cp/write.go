@@ -267,14 +267,14 @@ func hasTTL(s store.Step) bool { return s.TTL > 0 }
 // revision is never given out again. A higher ID is refused, since another user may get it before the
 // command is applied. The state machine checks nothing, so replicas of all releases stay equal.
 
-// SessionOwner returns to whom an exactly-once session belongs, or "" if it is not known. Use
+// SessionOwner returns to whom a write session belongs, or "" if it is not known. Use
 // ConfirmedSessionOwner to check rights.
 func (r *Replica) SessionOwner(id uint64) string {
 	owner, _ := r.machine.SessionOwner(id)
 	return owner
 }
 
-// ConfirmedSessionOwner returns to whom an exactly-once session belongs. The owner is "" if the session
+// ConfirmedSessionOwner returns to whom a write session belongs. The owner is "" if the session
 // has ended, or belongs to nobody in particular. It returns SessionExpired if the session may still be
 // opened, and NotLeader if only the leader can tell.
 func (r *Replica) ConfirmedSessionOwner(ctx context.Context, id uint64) (string, error) {

@@ -14,7 +14,7 @@ import (
 // Report is the answer of one member to the question which actors have ended.
 type Report struct {
 	Node  string
-	Epoch uint64 // of the placement that the member has confirmed
+	Epoch uint64 // number of the placement that the member has confirmed
 	Actor Actor  // the member's current actor
 	Holds Vector // all writes that the member holds durably
 	// Hears has the current actor of each other member whose log this member receives. No more
@@ -35,14 +35,14 @@ type Report struct {
 // another member has sent it. That member did not send it in the life of its report or a later one,
 // because then it would have received the write first. Nor did it send it in an earlier life,
 // because nothing more arrives from those.
-func Ended(actors []Actor, members []string, epoch uint64, reports []Report) Vector {
+func Ended(actors []Actor, members []string, placement uint64, reports []Report) Vector {
 	by := make(map[string]Report, len(reports))
 	for _, r := range reports {
 		by[r.Node] = r
 	}
 	for _, node := range members {
 		r, reported := by[node]
-		if !reported || r.Epoch != epoch {
+		if !reported || r.Epoch != placement {
 			return nil
 		}
 		for _, other := range members {

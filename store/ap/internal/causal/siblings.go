@@ -102,7 +102,7 @@ func (c Context) Covers(d Dot) bool {
 	return c.Seen.Has(d)
 }
 
-// exactly marks an exact context in its encoding. No replica has the actor zero.
+// exactly identifies an exact context in its encoding. No replica has the actor zero.
 var exactly = Dot{Actor: 0, N: 1}
 
 // Dots returns the context in a form that ContextOf reads. The result is never empty, because
@@ -121,7 +121,7 @@ func Wrote(d Dot) []Dot { return []Dot{exactly, d} }
 // ContextOf decodes the result of Dots.
 func ContextOf(dots []Dot) Context {
 	c := Context{Seen: VectorOf(dots...)}
-	if n, marked := c.Seen[exactly.Actor]; marked {
+	if n, exact := c.Seen[exactly.Actor]; exact {
 		c.Exact = n == exactly.N
 		delete(c.Seen, exactly.Actor)
 	}

@@ -156,7 +156,7 @@ func checkCount(e *Entry, w *logpb.Write) error {
 	return nil
 }
 
-// NameOf decodes only the dot of an encoded entry. For the mark of a snapshot it returns the merged
+// NameOf decodes only the dot of an encoded entry. For a merge entry it returns the merged
 // vector.
 func NameOf(raw []byte) (causal.Dot, causal.Vector, error) {
 	d, err := DotOf(raw)
@@ -362,7 +362,7 @@ func Unreadable(err error) error {
 	return &store.Error{Code: store.Unavailable, Msg: "the storage cannot be read", Cause: err}
 }
 
-// GarbageError marks data that a correct peer would not have sent.
+// GarbageError reports data that a correct peer would not have sent.
 type GarbageError struct{ Cause error }
 
 func (e GarbageError) Error() string { return "not a frame of the protocol: " + e.Cause.Error() }

@@ -242,13 +242,13 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 // acknowledge sends the vector of this replica: after every commit of entries from peers, and with
 // a probe at every heartbeat.
 func (p *puller) acknowledge() error {
-	epoch := p.e.tracker.Current().Epoch
+	placement := p.e.tracker.Current().Epoch
 	held, _, err := p.e.views.Latest()
 	if err != nil {
 		return err
 	}
 	p.tapSent(held, 0)
-	if err := sendHello(p.stream, p.e.tracker.Actors.Own(), epoch, held, p.e.tracker.Actors.All()); err != nil {
+	if err := sendHello(p.stream, p.e.tracker.Actors.Own(), placement, held, p.e.tracker.Actors.All()); err != nil {
 		return err
 	}
 	beat := time.NewTicker(heartbeat)
@@ -256,9 +256,9 @@ func (p *puller) acknowledge() error {
 	wanted := p.e.tracker.Fresh.Urgent(p.peer)
 	said, probe := uint64(0), true
 	for {
-		// The epoch is read before the view, so that the view holds everything that was applied
-		// when the epoch was confirmed.
-		epoch := p.e.tracker.Current().Epoch
+		// The placement is read before the view, so that the view holds everything that was applied
+		// when the placement was confirmed.
+		placement := p.e.tracker.Current().Epoch
 		v, changed, err := p.e.views.Latest()
 		if err != nil {
 			return err
@@ -266,7 +266,7 @@ func (p *puller) acknowledge() error {
 		remote := v.Remote
 		// The peer needs no acknowledgement of this replica's own writes.
 		if probe || remote != said {
-			if err := p.ack(v, epoch, probe); err != nil {
+			if err := p.ack(v, placement, probe); err != nil {
 				return err
 			}
 			said, probe = remote, false
@@ -283,8 +283,8 @@ func (p *puller) acknowledge() error {
 	}
 }
 
-func (p *puller) ack(held *state.View, epoch uint64, probe bool) error {
-	ack := &logpb.Ack{Durable: held.Shared(p.known.Load()), Epoch: epoch, Closed: held.Closures.Number()}
+func (p *puller) ack(held *state.View, placement uint64, probe bool) error {
+	ack := &logpb.Ack{Durable: held.Shared(p.known.Load()), Epoch: placement, Closed: held.Closures.Number()}
 	if probe {
 		now := time.Now()
 		if ack.Probe = p.probes.add(now); ack.Probe != 0 {

@@ -148,8 +148,8 @@ func decodeFrame(b []byte) (*logpb.Frame, error) {
 	return &f, nil
 }
 
-func sendHello(s Stream, actor causal.Actor, epoch uint64, held *state.View, lives []causal.Actor) error {
-	hello := &logpb.Hello{Version: wireVersion, Actor: uint64(actor), Epoch: epoch, JoinsRows: true}
+func sendHello(s Stream, actor causal.Actor, placement uint64, held *state.View, lives []causal.Actor) error {
+	hello := &logpb.Hello{Version: wireVersion, Actor: uint64(actor), Epoch: placement, JoinsRows: true}
 	if held != nil {
 		hello.Vector, hello.Closed = codec.ProtoVector(held.Vector), held.Closures.Number()
 	}

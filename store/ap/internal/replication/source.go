@@ -304,7 +304,7 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 	return l, nil
 }
 
-// collect adds log entries to l.writes. It stops, and sets behind, at the mark of a snapshot or at
+// collect adds log entries to l.writes. It stops, and sets behind, at a merge entry or at
 // the beginning of the log if the peer lacks writes from before it.
 func (s *source) collect(l *look, v *state.View) error {
 	have, size := s.confirmed(), 0

@@ -54,7 +54,7 @@ type Applier struct {
 
 	cfg   Config
 	space *engine.Space
-	marks *engine.Space              // on disk; nil unless space is in memory
+	disk  *engine.Space              // for the placement and held; nil unless space is in memory
 	held  atomic.Pointer[heldWrites] // nil unless space is in memory
 
 	local   *groupcommit.Queue[*Write]
@@ -75,7 +75,7 @@ func Open(cfg Config) (_ *Applier, err error) {
 		local: newWriteQueue(cfg.Rounds), remote: make(chan *remoteBatch), task: make(chan *task), stopped: make(chan struct{}),
 	}
 	if cfg.Durability == store.Memory {
-		a.marks, a.space = a.space, cfg.Memory.Space(cfg.Group, 'a')
+		a.disk, a.space = a.space, cfg.Memory.Space(cfg.Group, 'a')
 	}
 	if a.state, err = load(a.space, cfg.LogBytes/cutsPerLog, graceOf(cfg)); err != nil {
 		return nil, err
@@ -106,14 +106,14 @@ func (a *Applier) Run(ctx context.Context, parts ...func(context.Context)) error
 	for _, part := range parts {
 		running.Go(func() { part(ctx) })
 	}
-	if a.marks != nil {
+	if a.disk != nil {
 		running.Go(func() { a.noteHeld(ctx) })
 	}
 	err := a.apply(ctx)
 	cancel()
 	close(a.stopped)
 	running.Wait()
-	if a.marks != nil {
+	if a.disk != nil {
 		_ = a.note(a.state.vector) // the last note is kept if the engine has failed
 	}
 	a.Views.close()

@@ -248,8 +248,8 @@ func (a *Applier) sweep(g *group) (bool, error) {
 	if a.cfg.Policy != store.Counter || !a.syncs() {
 		return false, nil
 	}
-	epoch := a.Tracker.Current().Epoch
-	a.settled.advance(a.state.vector, func(peer string) causal.Vector { return a.Tracker.Acks.Latest(peer, epoch, math.MaxUint64) })
+	placement := a.Tracker.Current().Epoch
+	a.settled.advance(a.state.vector, func(peer string) causal.Vector { return a.Tracker.Acks.Latest(peer, placement, math.MaxUint64) })
 	if !g.idle {
 		return false, nil
 	}

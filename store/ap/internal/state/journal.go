@@ -225,11 +225,11 @@ func (s *state) clear(first, last, every uint64, row byte, under ...uint64) {
 	}
 }
 
-// mark appends a mark to the log: a snapshot with this vector was merged here.
-func (s *state) mark(merged causal.Vector) error {
+// logMerge appends a merge entry to the log: a snapshot with this vector was merged here.
+func (s *state) logMerge(merged causal.Vector) error {
 	raw, err := proto.Marshal(&logpb.Write{Merged: codec.ProtoVector(merged)})
 	if err != nil {
-		return fmt.Errorf("encode a mark: %w", err)
+		return fmt.Errorf("encode a merge entry: %w", err)
 	}
 	return s.append(raw, nil, nil)
 }

@@ -249,7 +249,7 @@ func (s *state) installed(of Summary, sync bool) error {
 	s.deps = s.deps.Join(of.Deps)
 	s.clock.Observe(of.Stamp)
 	s.remote++ // makes the replica announce its new vector to the peers
-	if err := s.mark(of.Vector); err != nil {
+	if err := s.logMerge(of.Vector); err != nil {
 		s.drop()
 		return err
 	}

@@ -21,9 +21,9 @@ import (
 func (a *Applier) loadMembers() (err error) {
 	var p *tracker.Placed
 	var opened, emptied bool
-	if a.marks == nil {
+	if a.disk == nil {
 		p, err = loadPlaced(a.space, a.cfg.Node, a.cfg.Placement)
-	} else if p, opened, emptied, err = loadPlacedInMemory(a.space, a.marks, a.cfg.Node, a.cfg.Placement); err == nil {
+	} else if p, opened, emptied, err = loadPlacedInMemory(a.space, a.disk, a.cfg.Node, a.cfg.Placement); err == nil {
 		err = a.loadHeld(emptied)
 	}
 	if err != nil {
@@ -31,7 +31,7 @@ func (a *Applier) loadMembers() (err error) {
 	}
 	a.Tracker = tracker.New(p, a.cfg.Clock, a.state.lives, emptied)
 	if !opened {
-		a.Tracker.MarkWhole()
+		a.Tracker.SetWhole()
 	}
 	a.settled, a.state.closed = newSettled(p.Peers), !p.IsMember()
 	return nil
@@ -60,15 +60,15 @@ func loadPlaced(space *engine.Space, node string, told tracker.Placement) (*trac
 	return p, keepPlaced(space, p)
 }
 
-// loadPlacedInMemory is loadPlaced for a replica in memory. marks is its space on disk. opened
+// loadPlacedInMemory is loadPlaced for a replica in memory. disk is its space on disk. opened
 // reports whether the replica has existed before. emptied reports whether it has lost its state in
 // memory since.
-func loadPlacedInMemory(space, marks *engine.Space, node string, told tracker.Placement) (p *tracker.Placed, opened, emptied bool, err error) {
+func loadPlacedInMemory(space, disk *engine.Space, node string, told tracker.Placement) (p *tracker.Placed, opened, emptied bool, err error) {
 	inMemory, err := readPlaced(space)
 	if err != nil {
 		return nil, false, false, err
 	}
-	had, err := readPlaced(marks)
+	had, err := readPlaced(disk)
 	if err != nil {
 		return nil, false, false, err
 	}
@@ -77,7 +77,7 @@ func loadPlacedInMemory(space, marks *engine.Space, node string, told tracker.Pl
 		had.Complete = inMemory.GetComplete()
 	}
 	p = newerPlaced(had, node, told)
-	return p, opened, emptied, errors.Join(keepPlaced(marks, p), keepPlaced(space, p))
+	return p, opened, emptied, errors.Join(keepPlaced(disk, p), keepPlaced(space, p))
 }
 
 // readPlaced returns the stored placement, or nil if there is none.
@@ -122,8 +122,8 @@ func (a *Applier) Adopt(p tracker.Placement) error {
 // place puts a placement in force. It runs on the applier, so that no write is accepted or applied
 // while the old and the new placement are mixed.
 func (a *Applier) place(p *tracker.Placed) error {
-	if a.marks != nil {
-		if err := keepPlaced(a.marks, p); err != nil {
+	if a.disk != nil {
+		if err := keepPlaced(a.disk, p); err != nil {
 			return storageError{err}
 		}
 	}
@@ -211,7 +211,7 @@ type heldWrites struct {
 
 // loadHeld reads the record. If the replica was emptied by a restart, it counts that on disk first.
 func (a *Applier) loadHeld(emptied bool) error {
-	row, found, err := a.marks.Get([]byte{rowHeld})
+	row, found, err := a.disk.Get([]byte{rowHeld})
 	if err != nil {
 		return err
 	}
@@ -231,15 +231,15 @@ func (a *Applier) loadHeld(emptied bool) error {
 		return nil
 	}
 	h.emptied++
-	return h.keep(a.marks)
+	return h.keep(a.disk)
 }
 
-func (h *heldWrites) keep(marks *engine.Space) error {
+func (h *heldWrites) keep(disk *engine.Space) error {
 	row, err := proto.Marshal(&logpb.Held{Vector: codec.ProtoVector(h.vector), Emptied: h.emptied})
 	if err != nil {
 		return fmt.Errorf("encode what the replica held: %w", err)
 	}
-	return setSynced(marks, []byte{rowHeld}, row)
+	return setSynced(disk, []byte{rowHeld}, row)
 }
 
 // notePeriod is the interval at which the record is written.
@@ -270,7 +270,7 @@ func (a *Applier) note(have causal.Vector) error {
 	}
 	h := &heldWrites{was.vector.Clone(), was.emptied}
 	h.vector.Join(have)
-	if err := h.keep(a.marks); err != nil {
+	if err := h.keep(a.disk); err != nil {
 		return err
 	}
 	a.held.Store(h)

@@ -164,7 +164,7 @@ func (s *state) recall() error {
 	var failed error
 	for key, raw := range view.ExpandAll(view.Scan(numbered(rowLog, first), []byte{rowLog + 1}, &failed), &failed) {
 		if d, _, err := codec.NameOf(raw); err != nil || !slices.Contains(s.lives, d.Actor) {
-			continue // written by another member, or a mark
+			continue // written by another member, or a merge entry
 		}
 		e, err := codec.DecodeEntry(raw)
 		if err != nil {

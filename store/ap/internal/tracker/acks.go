@@ -20,9 +20,9 @@ type Acks struct {
 
 // confirmed is the last acknowledgement of one peer, received on its newest stream.
 type confirmed struct {
-	stream uint64 // its number; older streams are ignored
-	vector causal.Vector
-	epoch  uint64 // of the placement that the peer had confirmed by then
+	stream    uint64 // its number; older streams are ignored
+	vector    causal.Vector
+	placement uint64 // number of the placement that the peer had confirmed by then
 }
 
 func newAcks() *Acks {
@@ -44,7 +44,7 @@ func (a *Acks) OpenStream() uint64 {
 // Confirm records a hello or an acknowledgement. It returns false, and records nothing, if the peer has
 // spoken on a newer stream. The vector replaces the earlier one even if it is smaller: the peer may have
 // crashed and lost writes that were not synced.
-func (a *Acks) Confirm(peer string, stream uint64, vector causal.Vector, epoch uint64) bool {
+func (a *Acks) Confirm(peer string, stream uint64, vector causal.Vector, placement uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p := a.peers[peer]
@@ -55,7 +55,7 @@ func (a *Acks) Confirm(peer string, stream uint64, vector causal.Vector, epoch u
 	if stream < p.stream {
 		return false
 	}
-	p.stream, p.vector, p.epoch = stream, vector, epoch
+	p.stream, p.vector, p.placement = stream, vector, placement
 	a.changed.All()
 	return true
 }
@@ -68,7 +68,7 @@ func (a *Acks) place(members *Placed) {
 	for name, p := range a.peers {
 		if !members.IsPeer(name) {
 			p.stream = a.opened + 1
-			p.vector, p.epoch = nil, 0
+			p.vector, p.placement = nil, 0
 		}
 	}
 	a.changed.All()
@@ -90,12 +90,12 @@ func (a *Acks) Holders(peers []string, d causal.Dot) ([]string, <-chan struct{})
 	return nodes, a.changed.Next()
 }
 
-// Latest returns the vector that the peer acknowledged last, if the epoch that it had confirmed by then is
-// between oldest and newest. Otherwise it returns nil.
+// Latest returns the vector that the peer acknowledged last, if the placement that it had confirmed by then has
+// a number between oldest and newest. Otherwise it returns nil.
 func (a *Acks) Latest(peer string, oldest, newest uint64) causal.Vector {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if p := a.peers[peer]; p != nil && oldest <= p.epoch && p.epoch <= newest {
+	if p := a.peers[peer]; p != nil && oldest <= p.placement && p.placement <= newest {
 		return p.vector
 	}
 	return nil

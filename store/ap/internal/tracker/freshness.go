@@ -30,7 +30,7 @@ type Freshness struct {
 // proofs are the answers of one peer and what they prove.
 type proofs struct {
 	proved time.Time     // when the peer was asked for the newest covered answer; zero if there is none
-	serves uint64        // the newest epoch in a covered answer of the peer while it served
+	serves uint64        // the newest placement in a covered answer of the peer while it served
 	served bool          // the peer served in a covered answer
 	whole  bool          // the peer counted in majorities in such an answer
 	up     bool          // the peer served in its last answer, covered or not
@@ -49,7 +49,7 @@ type proofs struct {
 type Answer struct {
 	Asked  time.Time
 	Held   causal.Vector
-	Epoch  uint64       // of the placement that the peer knew
+	Epoch  uint64       // number of the placement that the peer knew
 	Serves bool         // the peer serves
 	Whole  bool         // the peer counts in majorities
 	Closed uint64       // number of the newest closure that the peer knew
@@ -64,8 +64,8 @@ func newFreshness(members *Placed) *Freshness {
 // silentAfter is how long after its last covered answer a peer counts as silent. Peers answer twice a second.
 const silentAfter = time.Second
 
-// place sets the members whose answers are needed. Answers from a newer epoch than the last
-// placement can be used from now on.
+// place sets the members whose answers are needed. Answers from this placement can be used
+// from now on.
 func (f *Freshness) place(members *Placed) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -295,10 +295,10 @@ func (f *Freshness) IsLastState(members *Placed, have causal.Vector) bool {
 }
 
 // settle updates the proof with the answers that have covers. The vectors on one stream only grow,
-// so the oldest answer is covered first. An answer from an epoch that this replica does not know
-// yet proves nothing: that placement may have a member that this replica does not ask.
-func (p *proofs) settle(have causal.Vector, epoch uint64) {
-	for len(p.open) > 0 && p.open[0].Epoch <= epoch && have.Covers(p.open[0].Held) {
+// so the oldest answer is covered first. An answer from a placement that this replica does not know
+// yet proves nothing: it may have a member that this replica does not ask.
+func (p *proofs) settle(have causal.Vector, placement uint64) {
+	for len(p.open) > 0 && p.open[0].Epoch <= placement && have.Covers(p.open[0].Held) {
 		r := p.open[0]
 		if r.Asked.After(p.proved) {
 			p.proved = r.Asked
@@ -307,7 +307,7 @@ func (p *proofs) settle(have causal.Vector, epoch uint64) {
 		switch {
 		case r.Serves:
 			p.serves, p.served, p.whole = max(p.serves, r.Epoch), true, p.whole || r.Whole
-		case r.Epoch == epoch && r.Life == p.life && r.Asked.After(p.idleTo):
+		case r.Epoch == placement && r.Life == p.life && r.Asked.After(p.idleTo):
 			p.idleTo = r.Asked
 		}
 		p.open = p.open[1:]

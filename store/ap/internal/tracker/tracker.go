@@ -18,7 +18,7 @@ import (
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
-// Placement is the set of nodes that hold a group, as of an epoch. A larger epoch is newer.
+// Placement is the set of nodes that hold a group. Epoch is its number, and a larger one is newer.
 type Placement struct {
 	Epoch   uint64
 	Members []string // all nodes that may have a replica
@@ -127,8 +127,8 @@ func (t *Tracker) CatchingUp() string {
 	return "this replica has not caught up since it joined"
 }
 
-// MarkWhole makes this replica count in majorities. It may be called once.
-func (t *Tracker) MarkWhole() { close(t.whole) }
+// SetWhole makes this replica count in majorities. It may be called once.
+func (t *Tracker) SetWhole() { close(t.whole) }
 
 // Whole returns a channel that is closed once this replica counts in majorities.
 func (t *Tracker) Whole() <-chan struct{} { return t.whole }

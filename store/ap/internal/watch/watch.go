@@ -79,11 +79,13 @@ func (w *Cursor) Opened() uint64 { return w.opened }
 // Passed returns the number of writes that the cursor has passed, including those before its start.
 func (w *Cursor) Passed() uint64 { return w.count }
 
-// Mark returns the log position with the writes up to there.
-func (w *Cursor) Mark() feed.Mark { return feed.Mark{Index: w.cursor, State: w.seen.Clone()} }
+// Position returns the log position with the writes up to there.
+func (w *Cursor) Position() feed.Position {
+	return feed.Position{Index: w.cursor, State: w.seen.Clone()}
+}
 
-// SkipTo moves to a mark.
-func (w *Cursor) SkipTo(m feed.Mark) {
+// SkipTo moves to a position.
+func (w *Cursor) SkipTo(m feed.Position) {
 	w.seen.Join(m.State.(causal.Vector))
 	w.cursor, w.count = m.Index, w.seen.Sum()
 }

@@ -1,10 +1,10 @@
-// Package kvstate is the replicated state of a cp group: keys, transactions, leases, exactly-once
+// Package kvstate is the replicated state of a cp group: keys, transactions, leases, write
 // sessions, the history of changes and the dependencies on other groups.
 //
 // A [Machine] applies the commands of committed log entries to rows in the engine. After each batch
 // it publishes an immutable [View], from which all reads are served. The package proposes nothing
 // and does not know who leads, so equal entries give equal states on every replica. Only the
-// deadlines in [Expiry] and the flags of type [Mark] belong to one replica.
+// deadlines in [Expiry] and the flags of type [Flag] belong to one replica.
 package kvstate
 
 import (
@@ -305,29 +305,29 @@ func (m *Machine) Expiry() *Expiry { return m.expiry }
 
 func (m *Machine) stopping() error { return raftgroup.Stopping(m.cfg.Group, m.cfg.Node) }
 
-// Mark is a flag of one replica. It belongs to no generation of the state, so no snapshot has it.
-type Mark string
+// Flag is a durable fact about one replica. It belongs to no generation of the state, so no snapshot has it.
+type Flag string
 
-// These are the marks.
+// These are the flags.
 const (
-	CaughtUp   Mark = "r" // the replica may serve
-	Forcing    Mark = "f" // a forced recovery is not complete
-	Superseded Mark = "u" // the group was forced to go on without this replica
+	CaughtUp   Flag = "r" // the replica may serve
+	Forcing    Flag = "f" // a forced recovery is not complete
+	Superseded Flag = "u" // the group was forced to go on without this replica
 )
 
-// Marked reports whether a mark is set.
-func (m *Machine) Marked(mark Mark) (bool, error) {
-	_, set, err := m.state.space.Get([]byte(mark))
+// Flag reports whether a flag is set.
+func (m *Machine) Flag(flag Flag) (bool, error) {
+	_, set, err := m.state.space.Get([]byte(flag))
 	return set, err
 }
 
-// SetMark sets or clears a mark. The change is on disk when SetMark returns.
-func (m *Machine) SetMark(mark Mark, set bool) error {
+// SetFlag sets or clears a flag. The change is on disk when SetFlag returns.
+func (m *Machine) SetFlag(flag Flag, set bool) error {
 	b := m.state.space.Batch()
 	if set {
-		b.Set([]byte(mark), nil)
+		b.Set([]byte(flag), nil)
 	} else {
-		b.Delete([]byte(mark))
+		b.Delete([]byte(flag))
 	}
 	return b.Commit(true)
 }

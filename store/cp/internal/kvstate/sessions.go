@@ -27,7 +27,7 @@ const (
 	sessionIdle  = 60 * 60 * 1000 // milliseconds of leader-proposed time before a session may be evicted
 )
 
-// session is the exactly-once session of a client, with the answers to requests that it may repeat
+// session is the write session of a client, with the answers to requests that it may repeat
 // (Ongaro, "Consensus: Bridging Theory and Practice", 6.3).
 type session struct {
 	*logpb.Session
@@ -306,7 +306,7 @@ func (v *View) IdleSessions() (ids []uint64, err error) {
 	return ids, err
 }
 
-// sessionOwners has the owners of the exactly-once sessions, for readers beside the state machine.
+// sessionOwners has the owners of the write sessions, for readers beside the state machine.
 type sessionOwners struct {
 	byID sync.Map
 

@@ -49,7 +49,7 @@ func (m marker) Persist(out raft.SnapshotSink) error {
 			return errors.Join(err, out.Cancel())
 		}
 	}
-	return out.(*raftlog.Sink).Mark(m.applied)
+	return out.(*raftlog.Sink).CloseAsMarker(m.applied)
 }
 
 // Release does nothing, because a marker holds no view.

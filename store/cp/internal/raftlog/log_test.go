@@ -104,7 +104,7 @@ func TestMarkerReplacesACopyThatStaysReadable(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, sending, err := s.Open(full.ID())
-	if err := errors.Join(err, marker.(*Sink).Mark(4)); err != nil {
+	if err := errors.Join(err, marker.(*Sink).CloseAsMarker(4)); err != nil {
 		t.Fatal(err)
 	}
 	got, err := io.ReadAll(sending)

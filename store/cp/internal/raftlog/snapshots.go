@@ -112,7 +112,7 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	return k, nil
 }
 
-// Sink writes one snapshot: a copy with Write and Close, or a marker with Mark.
+// Sink writes one snapshot: a copy with Write and Close, or a marker with CloseAsMarker.
 type Sink struct {
 	store *Snapshots
 	meta  raft.SnapshotMeta
@@ -144,9 +144,9 @@ func (k *Sink) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Mark completes the snapshot as a marker, or cancels it. The state must be on disk up to the
+// CloseAsMarker completes the snapshot as a marker, or cancels it. The state must be on disk up to the
 // entry applied.
-func (k *Sink) Mark(applied uint64) error {
+func (k *Sink) CloseAsMarker(applied uint64) error {
 	err := k.begin(markerMagic)
 	if err == nil {
 		err = k.write(binary.BigEndian.AppendUint64(nil, applied))
