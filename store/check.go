@@ -195,10 +195,8 @@ func (x Compare) check() error {
 	if err := CheckKey(x.Key); err != nil {
 		return err
 	}
-	_, target := targetNames[x.Target]
-	_, relation := relationNames[x.Relation]
 	switch {
-	case !target || !relation:
+	case !targetNames.has(x.Target) || !relationNames.has(x.Relation):
 		return &Error{Code: Invalid, Msg: fmt.Sprintf("%v %v is not known", x.Target, x.Relation), Try: "value, version, created, changed or lease, and =, !=, < or >"}
 	case x.Target == TargetDeleted && x.Relation != Less:
 		return &Error{Code: Invalid, Msg: fmt.Sprintf("the revision of a deletion cannot be compared by %v", x.Relation), Try: "<"}
@@ -257,7 +255,7 @@ func (q Query) Check() error {
 }
 
 func (q Query) checkLevel() error {
-	if int(q.Level) >= len(levelNames) {
+	if !levelNames.has(q.Level) {
 		return &Error{Code: Invalid, Msg: fmt.Sprintf("%v is not known", q.Level), Try: "one of " + strings.Join(LevelNames, ", ")}
 	}
 	if (q.Level == Bounded) != (q.Bound != 0) || q.Bound < 0 {

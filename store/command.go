@@ -51,18 +51,13 @@ const (
 	RemoveTTL
 )
 
-var opNames = map[Op]string{
+var opNames = names[Op]{
 	Put: "put", Delete: "delete", OpenSession: "open-session", Increment: "incr", Transact: "txn",
 	Grant: "lease-grant", KeepAlive: "lease-keepalive", Revoke: "lease-revoke", Get: "get",
 	CloseSession: "close-session", DeletePrefix: "delete-prefix", SetTTL: "set-ttl", RemoveTTL: "remove-ttl",
 }
 
-func (o Op) String() string {
-	if name, ok := opNames[o]; ok {
-		return name
-	}
-	return fmt.Sprintf("op(%d)", uint8(o))
-}
+func (o Op) String() string { return opNames.format(o, "op") }
 
 // Command is one write to one group.
 //
@@ -156,17 +151,12 @@ const (
 	TargetDeleted
 )
 
-var targetNames = map[Target]string{
+var targetNames = names[Target]{
 	TargetValue: "value", TargetVersion: "version", TargetCreated: "created", TargetChanged: "changed", TargetLease: "lease",
 	TargetDeleted: "deleted",
 }
 
-func (t Target) String() string {
-	if name, ok := targetNames[t]; ok {
-		return name
-	}
-	return fmt.Sprintf("target(%d)", uint8(t))
-}
+func (t Target) String() string { return targetNames.format(t, "target") }
 
 // Relation is the operator of a Compare.
 type Relation uint8
@@ -178,14 +168,9 @@ const (
 	Greater
 )
 
-var relationNames = map[Relation]string{Equal: "=", NotEqual: "!=", Less: "<", Greater: ">"}
+var relationNames = names[Relation]{Equal: "=", NotEqual: "!=", Less: "<", Greater: ">"}
 
-func (r Relation) String() string {
-	if name, ok := relationNames[r]; ok {
-		return name
-	}
-	return fmt.Sprintf("relation(%d)", uint8(r))
-}
+func (r Relation) String() string { return relationNames.format(r, "relation") }
 
 // Step is one operation of a Txn: Get, Put, Delete, Increment, SetTTL or RemoveTTL. Its fields mean
 // the same as those of a Command.
@@ -256,29 +241,17 @@ const (
 	WAll               // every replica of the placement
 )
 
-func (w W) String() string {
-	switch w {
-	case WDefault:
-		return "default"
-	case WLocal:
-		return "local"
-	case WMajority:
-		return "majority"
-	case WAll:
-		return "all"
-	}
-	return fmt.Sprintf("w(%d)", uint8(w))
-}
+var wNames = names[W]{WDefault: "default", WLocal: "local", WMajority: "majority", WAll: "all"}
+
+func (w W) String() string { return wNames.format(w, "w") }
 
 // ParseW parses "local", "majority", "all", or "" for the keyspace's default.
 func ParseW(name string) (W, error) {
-	for _, w := range []W{WLocal, WMajority, WAll} {
-		if w.String() == name {
-			return w, nil
-		}
-	}
 	if name == "" {
 		return WDefault, nil
+	}
+	if w, ok := wNames.parse(name); ok && w != WDefault {
+		return w, nil
 	}
 	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("w %q is not known", name), Try: "local, majority or all"}
 }
@@ -314,7 +287,7 @@ const (
 	Map
 )
 
-var policyNames = map[Policy]string{LWW: "lww", Siblings: "siblings", Counter: "counter", Set: "set", Map: "map"}
+var policyNames = names[Policy]{LWW: "lww", Siblings: "siblings", Counter: "counter", Set: "set", Map: "map"}
 
 // PolicyNames lists the names ParsePolicy accepts.
 var PolicyNames = []string{"lww", "siblings", "counter", "set", "map"}
@@ -322,22 +295,15 @@ var PolicyNames = []string{"lww", "siblings", "counter", "set", "map"}
 // Fields reports whether keys of the keyspace have members or fields.
 func (p Policy) Fields() bool { return p == Set || p == Map }
 
-func (p Policy) String() string {
-	if name, ok := policyNames[p]; ok {
-		return name
-	}
-	return fmt.Sprintf("policy(%d)", uint8(p))
-}
+func (p Policy) String() string { return policyNames.format(p, "policy") }
 
 // ParsePolicy parses the name of a policy, or "" for lww.
 func ParsePolicy(name string) (Policy, error) {
 	if name == "" {
 		return LWW, nil
 	}
-	for p, known := range policyNames {
-		if known == name {
-			return p, nil
-		}
+	if p, ok := policyNames.parse(name); ok {
+		return p, nil
 	}
 	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("conflict policy %q is not known", name), Try: "one of the policies " + strings.Join(PolicyNames, ", ")}
 }
@@ -358,30 +324,20 @@ const (
 	Memory
 )
 
-func (d Durability) String() string {
-	switch d {
-	case Fsync:
-		return "fsync"
-	case OS:
-		return "os"
-	case Memory:
-		return "memory"
-	}
-	return fmt.Sprintf("durability(%d)", uint8(d))
-}
+var durabilityNames = names[Durability]{Fsync: "fsync", OS: "os", Memory: "memory"}
+
+func (d Durability) String() string { return durabilityNames.format(d, "durability") }
 
 // DurabilityNames are the names that ParseDurability accepts.
 var DurabilityNames = []string{"fsync", "os", "memory"}
 
 // ParseDurability parses "fsync", "os", "memory", or "" for fsync.
 func ParseDurability(name string) (Durability, error) {
-	switch name {
-	case "fsync", "":
+	if name == "" {
 		return Fsync, nil
-	case "os":
-		return OS, nil
-	case "memory":
-		return Memory, nil
+	}
+	if d, ok := durabilityNames.parse(name); ok {
+		return d, nil
 	}
 	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("durability %q is not known", name), Try: "one of the durabilities " + strings.Join(DurabilityNames, ", ")}
 }

@@ -35,7 +35,7 @@ const (
 	Strong
 )
 
-var levelNames = [...]string{
+var levelNames = names[Level]{
 	LevelDefault:   "default",
 	Eventual:       "eventual",
 	Bounded:        "bounded",
@@ -49,12 +49,7 @@ var levelNames = [...]string{
 // LevelNames lists the names that ParseLevel accepts, none before a weaker one.
 var LevelNames = []string{"eventual", "bounded", "monotonic", "read-your-writes", "causal", "quorum", "strong"}
 
-func (l Level) String() string {
-	if int(l) < len(levelNames) {
-		return levelNames[l]
-	}
-	return fmt.Sprintf("level(%d)", uint8(l))
-}
+func (l Level) String() string { return levelNames.format(l, "level") }
 
 // ParseLevel parses the name of a level. The empty string is the default level; an unknown name is
 // Invalid.
@@ -62,10 +57,8 @@ func ParseLevel(name string) (Level, error) {
 	if name == "" {
 		return LevelDefault, nil
 	}
-	for level, known := range levelNames[:] {
-		if known == name {
-			return Level(level), nil
-		}
+	if level, ok := levelNames.parse(name); ok {
+		return level, nil
 	}
 	return 0, &Error{
 		Code: Invalid,

@@ -16,23 +16,14 @@ const (
 	AP                 // causal replication: every side that holds a replica takes writes
 )
 
-func (m Mode) String() string {
-	switch m {
-	case CP:
-		return "cp"
-	case AP:
-		return "ap"
-	}
-	return fmt.Sprintf("mode(%d)", uint8(m))
-}
+var modeNames = names[Mode]{CP: "cp", AP: "ap"}
+
+func (m Mode) String() string { return modeNames.format(m, "mode") }
 
 // ParseMode parses "cp" or "ap".
 func ParseMode(name string) (Mode, error) {
-	switch name {
-	case "cp":
-		return CP, nil
-	case "ap":
-		return AP, nil
+	if m, ok := modeNames.parse(name); ok {
+		return m, nil
 	}
 	return 0, &Error{Code: Invalid, Msg: fmt.Sprintf("mode %q is not known", name), Try: "the mode cp, where a minority refuses, or the mode ap, where every side takes writes"}
 }
