@@ -114,13 +114,7 @@ func report(ctx context.Context, c Cluster, name string, progress func(string)) 
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for tick := time.NewTicker(time.Second); ; {
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				tick.Stop()
-				return
-			}
+		for sleep.For(ctx, time.Second) == nil {
 			s, _ := clusterstate.Status(ctx, c, name, askWait) // nil if the node does not answer
 			if n := len(s.GetReplicas()) - 1; n > 0 {          // one is of the catalog, which goes last
 				progress(fmt.Sprintf("%s still has %d replicas to give away", name, n))

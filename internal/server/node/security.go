@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -108,9 +109,7 @@ func (n *Node) watchCerts(ctx context.Context) error {
 		return nil
 	}
 	var logged []string
-	tick := time.NewTicker(certsCheck)
-	defer tick.Stop()
-	for {
+	for range sleep.Ticks(ctx, certsCheck) {
 		warnings := n.certWarnings()
 		for _, w := range warnings {
 			if !slices.Contains(logged, w) {
@@ -121,12 +120,8 @@ func (n *Node) watchCerts(ctx context.Context) error {
 		if closed := n.endpoint.CloseUntrusted(); closed > 0 {
 			n.cfg.Logger.Info("closed connections of a CA or a node that was removed", "node", n.cfg.Node, "connections", closed)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return nil
-		}
 	}
+	return nil
 }
 
 // rights returns the function by which the server learns the rights, or nil if nothing identifies

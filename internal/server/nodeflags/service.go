@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -41,16 +42,9 @@ func feedWatchdog(ctx context.Context, log *slog.Logger, health func() gateway.H
 	if interval <= 0 {
 		return
 	}
-	tick := time.NewTicker(interval / 2)
-	defer tick.Stop()
-	for {
+	for range sleep.Ticks(ctx, interval/2) {
 		health()
 		notify(log, daemon.SdNotifyWatchdog)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -46,10 +47,8 @@ func (h *health) Watch(r *healthpb.HealthCheckRequest, stream grpc.ServerStreami
 		return &store.Error{Code: store.Overloaded, Op: "health", RetryAfter: healthPeriod, Msg: fmt.Sprintf("%d watches of this node's health are the limit", maxHealthWatches)}
 	}
 	defer h.watchers.Add(-1)
-	tick := time.NewTicker(healthPeriod)
-	defer tick.Stop()
 	told := healthpb.HealthCheckResponse_UNKNOWN
-	for {
+	for range sleep.Ticks(stream.Context(), healthPeriod) {
 		status := healthpb.HealthCheckResponse_SERVICE_UNKNOWN // the watch goes on, as the protocol demands
 		if known(r.GetService()) {
 			var err error
@@ -63,12 +62,8 @@ func (h *health) Watch(r *healthpb.HealthCheckRequest, stream grpc.ServerStreami
 			}
 			told = status
 		}
-		select {
-		case <-tick.C:
-		case <-stream.Context().Done():
-			return stream.Context().Err()
-		}
 	}
+	return stream.Context().Err()
 }
 
 func known(service string) bool { return service == "" || service == kvpb.KV_ServiceDesc.ServiceName }
