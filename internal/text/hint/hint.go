@@ -68,3 +68,15 @@ func ForKvctl(try string) string {
 	}
 	return forKvctl.Replace(try)
 }
+
+// separator is part of the API: kvctl of every release looks for it in the reasons of a node's status.
+const separator = "; try: "
+
+// Attach appends a hint to a text, for places that have no field for it.
+func Attach(text, try string) string { return text + separator + try }
+
+// Detach undoes Attach. The hint is "" if the text has none.
+func Detach(attached string) (text, try string) {
+	text, try, _ = strings.Cut(attached, separator)
+	return text, try
+}

@@ -68,3 +68,10 @@ func literals(t *testing.T, file string) (out []string) {
 	}
 	return out
 }
+
+func TestDetachUndoesAttach(t *testing.T) {
+	attached := Attach("is not open", "again")
+	if text, try := Detach(attached); attached != "is not open; try: again" || text != "is not open" || try != "again" {
+		t.Errorf("%q became %q and %q", attached, text, try)
+	}
+}

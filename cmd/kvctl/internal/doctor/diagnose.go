@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/internal/text/hint"
 )
 
 // The severities of a finding.
@@ -181,7 +182,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 // splitAdvice returns the reasons of a node without the advice that some of them end with, and the first advice.
 func splitAdvice(reasons []string) (plain []string, advice string) {
 	for _, r := range reasons {
-		reason, try, _ := strings.Cut(r, "; try: ")
+		reason, try := hint.Detach(r)
 		plain, advice = append(plain, reason), cmp.Or(advice, try)
 	}
 	return plain, advice

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -144,7 +145,7 @@ func (h *Host) States(t shard.Topology) []State {
 func whyClosed(err error) string {
 	text := fmt.Sprintf("is not open: %v", err)
 	if e, ok := errors.AsType[*store.Error](err); ok && e.Try != "" {
-		text += "; try: " + e.Try
+		return hint.Attach(text, e.Try)
 	}
 	return text
 }
