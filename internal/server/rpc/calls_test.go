@@ -16,6 +16,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -68,6 +69,32 @@ func TestPanickingCallEndsNoOther(t *testing.T) {
 		}
 		if got, err := ask(t, p, time.Second, "next"); err != nil || got != "n2 said next" {
 			t.Errorf("%q, %v", got, err)
+		}
+	})
+}
+
+// partial serves only the group of shard 0. For other groups it returns the same replica with false, as a
+// node returns that of its catalog.
+type partial struct{ replica }
+
+func (p partial) Replica(group store.GroupID) (Replica, bool) { return p, group.Shard == 0 }
+
+func (partial) Holding(e store.Entry) (token.Holding, bool) { return token.Holding{Current: e}, true }
+
+func TestHoldingsLeaveOutGroupsThatTheNodeDoesNotServe(t *testing.T) {
+	here, elsewhere := store.GroupID{Keyspace: 7}, store.GroupID{Keyspace: 7, Shard: 1}
+	var asked token.Deps
+	for _, group := range []store.GroupID{here, elsewhere} {
+		d, err := token.DepsOf(group, token.EncodeEntry([]token.Component{{N: 1}}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		asked = asked.Join(d)
+	}
+	onPeers(t, partial{replica{newFake()}}, clusterID, func(t *testing.T, p *Pool) {
+		held, err := p.Holdings(t.Context(), "n1", asked)
+		if _, ok := held[here]; err != nil || !ok || len(held) != 1 {
+			t.Errorf("got %v, %v; want only group %v", held, err, here)
 		}
 	})
 }
