@@ -22,6 +22,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/server/rpc/rpctest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -50,6 +51,7 @@ type called struct {
 // node is one of them. What its replica does is write and read; nil is a plain
 // success.
 type node struct {
+	rpctest.Permissive
 	*cluster
 	name     string
 	listener *bufconn.Listener
@@ -265,10 +267,10 @@ func (n *node) Keyspace(_ context.Context, id uint64, name string) (shard.Keyspa
 	return shard.Keyspace{}, store.NoSuchKeyspace
 }
 
-func (n *node) Replica(group store.GroupID) (store.Replica, bool) { return replica{n, group}, true }
-func (n *node) Peer(store.GroupID) (rpc.PeerReplica, bool)        { return nil, false }
-func (n *node) Sessions() rpc.Sessions                            { return noFloor{} }
-func (w *cluster) change(f func(t *shard.Topology))               { w.mu.Lock(); defer w.mu.Unlock(); f(&w.topology) }
+func (n *node) Replica(group store.GroupID) (rpc.Replica, bool) { return replica{n, group}, true }
+func (n *node) Peer(store.GroupID) (rpc.PeerReplica, bool)      { return nil, false }
+func (n *node) Sessions() rpc.Sessions                          { return noFloor{} }
+func (w *cluster) change(f func(t *shard.Topology))             { w.mu.Lock(); defer w.mu.Unlock(); f(&w.topology) }
 func (w *cluster) each(f func(n *node)) {
 	for _, n := range w.nodes {
 		f(n)

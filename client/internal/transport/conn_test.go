@@ -19,12 +19,14 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/rpc"
+	"github.com/dialkv/dialkv/internal/server/rpc/rpctest"
 	"github.com/dialkv/dialkv/store"
 )
 
 // trivial is a node whose one replica does what the test says, and answers at once if
 // it says nothing.
 type trivial struct {
+	rpctest.Permissive
 	topology shard.Topology
 	value    []byte
 	write    func(ctx context.Context, c store.Command) (store.Result, error)
@@ -37,12 +39,12 @@ func newTrivial() *trivial {
 	}}
 }
 
-func (n *trivial) Topology() shard.Topology                    { return n.topology }
-func (n *trivial) Replica(store.GroupID) (store.Replica, bool) { return n, true }
-func (n *trivial) Peer(store.GroupID) (rpc.PeerReplica, bool)  { return nil, false }
-func (n *trivial) Sessions() rpc.Sessions                      { return nil }
-func (n *trivial) Status() store.Status                        { return store.Status{} }
-func (n *trivial) Run(ctx context.Context) error               { return nil }
+func (n *trivial) Topology() shard.Topology                   { return n.topology }
+func (n *trivial) Replica(store.GroupID) (rpc.Replica, bool)  { return n, true }
+func (n *trivial) Peer(store.GroupID) (rpc.PeerReplica, bool) { return nil, false }
+func (n *trivial) Sessions() rpc.Sessions                     { return nil }
+func (n *trivial) Status() store.Status                       { return store.Status{} }
+func (n *trivial) Run(ctx context.Context) error              { return nil }
 func (n *trivial) Keyspace(context.Context, uint64, string) (shard.Keyspace, error) {
 	return n.topology.Keyspaces[0], nil
 }

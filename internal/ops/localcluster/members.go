@@ -71,10 +71,9 @@ func Retire(ctx context.Context, c Cluster, name string, dead bool, progress fun
 			return resp.GetMoved(), nil
 		}
 		// The call may be repeated, so the next node is asked if this one has failed, or was removed itself.
-		// An error that names the operation and is Unknown says that the removal is still in progress.
 		e := store.AsError(protocol.FromStatus(err))
 		last = removalError(name, last, e)
-		if ctx.Err() != nil || e.Code != store.Unavailable && (e.Code != store.Unknown || e.Op == "remove") {
+		if ctx.Err() != nil || e.Code != store.Unavailable && (e.Code != store.Unknown || e.Reason == store.RemovalUnfinished) {
 			break
 		}
 	}
@@ -115,13 +114,7 @@ func report(ctx context.Context, c Cluster, name string, progress func(string)) 
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for tick := time.NewTicker(time.Second); ; {
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				tick.Stop()
-				return
-			}
+		for sleep.For(ctx, time.Second) == nil {
 			s, _ := clusterstate.Status(ctx, c, name, askWait) // nil if the node does not answer
 			if n := len(s.GetReplicas()) - 1; n > 0 {          // one is of the catalog, which goes last
 				progress(fmt.Sprintf("%s still has %d replicas to give away", name, n))

@@ -105,12 +105,11 @@ func (p *place) readWaits(q store.Query) bool {
 // awaitSession waits until the replica holds what the session's mark stands for. If the request limits
 // its wait, awaitSession also waits for after; otherwise the replica does.
 func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) error {
-	replica, ok := at.replica.(holder)
-	if !ok || mutant.M10 {
+	if mutant.M10 {
 		return nil
 	}
-	if at.wait.limit > 0 && len(after) > 0 && !replica.Holds(after) {
-		if err := at.wait.do(ctx, func(ctx context.Context) error { return replica.Await(ctx, after) }); err != nil {
+	if at.wait.limit > 0 && len(after) > 0 && !at.replica.Holds(after) {
+		if err := at.wait.do(ctx, func(ctx context.Context) error { return at.replica.Await(ctx, after) }); err != nil {
 			return err
 		}
 	}
@@ -120,10 +119,10 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 	}
 	return at.wait.do(ctx, func(ctx context.Context) error {
 		floor, err := s.node.Sessions().Floor(ctx, mark, at.group)
-		if err != nil || len(floor) == 0 || replica.Holds(floor) {
+		if err != nil || len(floor) == 0 || at.replica.Holds(floor) {
 			return err
 		}
-		return replica.AwaitRemaining(ctx, floor)
+		return at.replica.AwaitRemaining(ctx, floor)
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -188,10 +189,7 @@ func (s *source) heard(durable causal.Vector, known, probe uint64) {
 	s.probe = cmp.Or(probe, s.probe)
 	s.mu.Unlock()
 	s.quiet.Reset(silence)
-	select {
-	case s.news <- struct{}{}:
-	default:
-	}
+	wake.Notify(s.news)
 }
 
 func (s *source) confirmed() causal.Vector {
@@ -306,7 +304,7 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 	return l, nil
 }
 
-// collect adds log entries to l.writes. It stops, and sets behind, at the mark of a snapshot or at
+// collect adds log entries to l.writes. It stops, and sets behind, at a merge entry or at
 // the beginning of the log if the peer lacks writes from before it.
 func (s *source) collect(l *look, v *state.View) error {
 	have, size := s.confirmed(), 0

@@ -12,12 +12,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
-// Placement is the set of nodes that hold a group, as of an epoch. A larger epoch is newer.
+// Placement is the set of nodes that hold a group. Epoch is its number, and a larger one is newer.
 type Placement struct {
 	Epoch   uint64
 	Members []string // all nodes that may have a replica
@@ -126,21 +127,14 @@ func (t *Tracker) CatchingUp() string {
 	return "this replica has not caught up since it joined"
 }
 
-// MarkWhole makes this replica count in majorities. It may be called once.
-func (t *Tracker) MarkWhole() { close(t.whole) }
+// SetWhole makes this replica count in majorities. It may be called once.
+func (t *Tracker) SetWhole() { close(t.whole) }
 
 // Whole returns a channel that is closed once this replica counts in majorities.
 func (t *Tracker) Whole() <-chan struct{} { return t.whole }
 
 // CountsInMajority reports whether this replica counts in majorities.
-func (t *Tracker) CountsInMajority() bool {
-	select {
-	case <-t.whole:
-		return true
-	default:
-		return false
-	}
-}
+func (t *Tracker) CountsInMajority() bool { return wake.Closed(t.whole) }
 
 // NoteFrame records that a frame of a peer has arrived.
 func (t *Tracker) NoteFrame(at time.Time) { t.heard.Store(&at) }
