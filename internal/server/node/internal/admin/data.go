@@ -91,7 +91,7 @@ func (a *Server) ofCP(id store.GroupID) (*cp.Replica, error) {
 	}
 	c, ok := held.(replicas.CP)
 	if !ok {
-		return nil, &store.Error{Code: store.Unsupported, Op: "snapshot", Node: a.cfg.Node, Group: id, Msg: "this release saves and restores cp keyspaces only"}
+		return nil, &store.Error{Code: store.Unsupported, Op: "snapshot", Node: a.cfg.Node, Group: id, Msg: "snapshots are only of cp keyspaces"}
 	}
 	return c.Replica, nil
 }
