@@ -45,11 +45,9 @@ type parts struct {
 	sessions   *sessions.Service
 }
 
-// handlers lets the RPC server exist before the parts that it calls. They need the node's own client, and
-// that needs the server. The fields are set before the server serves.
-type handlers struct {
-	rpc.Admin
-}
+// handlers lets the RPC server exist before the administration that it calls. That needs the node's own client,
+// which needs the server. The field is set before the server serves.
+type handlers struct{ rpc.Admin }
 
 // assemble creates the parts of the node without running them. The catalog's replica comes last,
 // because only its Run closes it.
