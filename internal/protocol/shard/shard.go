@@ -41,6 +41,7 @@ type Keyspace struct {
 	Moves      []Move           // by shard; nil or shorter: nothing moves there; known to nodes only
 
 	FirstRevision uint64 // cp: of each group while it is empty; known to nodes only
+	FromBackup    bool   // it is or was filled by the restore of a backup; known to nodes only
 }
 
 // Shard returns the number of the group that holds the key: the XXH64 (seed 0) of the key's tag, or

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
@@ -81,8 +82,25 @@ func (s *kv) find(ctx context.Context, r request, key string) (p place, err erro
 	if !ok {
 		return p, &store.Error{Code: store.Unavailable, Msg: "this node holds no replica of group " + p.group.String(), Try: "one of its members"}
 	}
+	if p.lacksRestore(replica) && !backup.IsStaging(r.GetKeyspace()) { // the restore itself waits until the empty group serves
+		return p, &store.Error{Code: store.NotLeader, Leader: p.topology.Leaders[p.group], Msg: "this replica has not applied the restore of its keyspace yet"}
+	}
 	p.replica = replica
 	return p, nil
+}
+
+// firstRestore is the beginning of the epoch that the first restore gives a cp group.
+var firstRestore = token.EncodeEntry([]token.Component{{ID: 1, N: 1}})
+
+// lacksRestore reports whether the replica is still as empty as it was before a backup was restored into its
+// group. The keyspace gets its name when a majority has the data, and never had that empty state under it.
+func (p *place) lacksRestore(r Replica) bool {
+	// A group that was lost and recovered has other epochs, and none of its replicas serves too early.
+	if !p.keyspace.FromBackup || p.keyspace.Mode != store.CP || p.keyspace.Move(p.group.Shard).Generation > 0 {
+		return false
+	}
+	h, _ := r.Holding(firstRestore)
+	return h.Lacks != nil && !h.Lost
 }
 
 // wrongGroup returns the error for a key that is not in the group. A client that computes shards

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/backup"
@@ -64,6 +65,15 @@ func decodeLastBackup(b []byte) time.Time {
 // originRecord returns the record that says from which backup the keyspace with the ID was restored.
 func originRecord(backupID string, keyspace uint64) string {
 	return fmt.Sprintf("%s %d", backupID, keyspace)
+}
+
+// noteRestored notes which keyspace an originRecord names. The record may outlive its keyspace.
+func (v *view) noteRestored(record string) {
+	for i, k := range v.Keyspaces {
+		if strings.HasSuffix(record, originRecord("", k.ID)) {
+			v.Keyspaces[i].FromBackup = true
+		}
+	}
 }
 
 // RestoredFrom returns the ID of the keyspace with the name if it was restored from the backup, and 0 if

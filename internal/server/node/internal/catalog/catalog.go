@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
@@ -192,8 +193,11 @@ func (v *view) add(item store.Item) error {
 		return err
 	case strings.HasPrefix(item.Key, keyspacePrefix):
 		k, err := decodeKeyspace(item.Values[0])
+		k.FromBackup = backup.IsStaging(k.Name)
 		v.Keyspaces = append(v.Keyspaces, k)
 		return err
+	case strings.HasPrefix(item.Key, restoredPrefix): // these keys follow those of the keyspaces
+		v.noteRestored(string(item.Values[0]))
 	case strings.HasPrefix(item.Key, closedPrefix): // in the order of keys, which is that of numbers
 		c, err := decodeClosure(item)
 		v.closed[c.Group] = append(v.closed[c.Group], c)
