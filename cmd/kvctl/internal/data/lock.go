@@ -80,8 +80,8 @@ func heldByOther(err error) error {
 // leaderLine is the line that --observe prints with -o json.
 type leaderLine struct {
 	Outcome store.Outcome `json:"outcome"`
-	Found   bool          `json:"found"`             // false if nobody leads, or with Unknown
-	Unknown bool          `json:"unknown,omitempty"` // no node serves the election
+	Found   bool          `json:"found"`   // false if nobody leads, or with Unknown
+	Unknown bool          `json:"unknown"` // no node serves the election
 	replies.Content
 	Fence    string `json:"fence,omitempty"`
 	Revision uint64 `json:"revision,omitempty"` // of the fence
