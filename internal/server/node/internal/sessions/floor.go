@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -89,12 +90,12 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 	r, ok := s.cfg.Replicas.Find(group)
 	if refusals == 0 {
 		if ok && group != store.CatalogGroup && crowds(r.Deps(), proved) {
-			s.settleSoon()
+			wake.Notify(s.crowded)
 			proved, _ = s.makeRoom(ctx, r, proved, false) // the group may have room without that
 		}
 		return proved, nil
 	}
-	s.settleSoon()
+	wake.Notify(s.crowded)
 	var err error
 	if ok && sleep.For(ctx, time.Millisecond<<refusals/2) == nil {
 		if proved, err = s.makeRoom(ctx, r, proved, true); refusals < maxRefusals && ctx.Err() == nil {

@@ -27,14 +27,6 @@ const (
 	settleAtOnce = 32
 )
 
-// settleSoon shortens the next interval of dropSettled.
-func (s *Service) settleSoon() {
-	select {
-	case s.crowded <- struct{}{}:
-	default:
-	}
-}
-
 // dropSettled drops dependencies that nobody needs to wait for, until ctx ends: from the groups of this
 // node and, on the catalog's leader, from the floor.
 func (s *Service) dropSettled(ctx context.Context) error {
