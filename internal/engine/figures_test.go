@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -86,6 +87,7 @@ func TestSizesAreTrueAfterARestartAndADeletion(t *testing.T) {
 func TestFiguresCountFilesBesideTheDatabase(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		e := inMemory(t, vfs.NewMem())
+		synctest.Wait() // Pebble deletes obsolete files in the background after it has opened
 		before := e.Figures().Bytes
 		if _, err := e.Folder("snapshots", "group"); err != nil {
 			t.Fatal(err)
