@@ -127,7 +127,7 @@ var Table = []Row{
 	{Bug: "DropSourceEarly", Plan: Plan{Workload: "causal", Faults: faults{nemesis.Rebalance}, Latency: 10 * time.Millisecond}, Must: []Need{Faults}, Virtual: Pace{Length: 4 * time.Minute, Rate: 200}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"durability", "causal", "convergence"}},
 	// A commit must have several writes, of which the last belongs to a key that the client does not watch.
 	{Bug: "WakeForLastKeyOnly", Plan: Plan{Workload: "watch", Watches: 200}, Virtual: Pace{Length: 10 * time.Second, Rate: 400}, Real: quick, CaughtBy: by{"watch"}},
-	{Bug: "WakeForLastKeyOnly", Plan: Plan{Workload: "ap-watch", Watches: 200}, Virtual: Pace{Length: 10 * time.Second, Rate: 400}, Real: quick, CaughtBy: by{"watch"}},
+	{Bug: "WakeForLastKeyOnly", Plan: Plan{Workload: "ap-watch", Watches: 200}, Virtual: Pace{Length: 10 * time.Second, Rate: 1500}, Real: quick, CaughtBy: by{"watch"}},
 	{Bug: "WakeForLastKeyOnly", Plan: Plan{Workload: "lock", Watches: 200}, Must: []Need{Watches}, Virtual: Pace{Length: 20 * time.Second, Rate: 400}, Real: quick, CaughtBy: by{"watch"}},
 	{Bug: "SaveStaleReplica", Plan: Plan{Workload: "causal", Faults: faults{nemesis.Partition}, Backups: true}, Must: []Need{Backups}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"backup"}},
 	{Bug: "ReuseLostRevisions", Plan: Plan{Workload: "lock", Faults: faults{nemesis.RecoverLossy}}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"restore"}},
