@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -107,6 +108,7 @@ func TestUnreadAnswersOfManyMessagesDoNotFillTheMemory(t *testing.T) {
 }
 
 func testUnreadAnswers(t *testing.T, messages ...*kvpb.ManyRequest) {
+	linktest.Bulk(t)
 	c, _ := startLarge(t, 0)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
