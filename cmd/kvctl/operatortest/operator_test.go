@@ -29,6 +29,7 @@ func TestOperator(t *testing.T) {
 			count = 100
 		}
 	}
+	choices := eventChoices(t)
 	var failed atomic.Bool
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -40,7 +41,7 @@ func TestOperator(t *testing.T) {
 			skipped := false // a bubble does not pass that on
 			linktest.Bubble(t, func(t *testing.T) {
 				defer func() { skipped = t.Skipped() }()
-				play(t, seed)
+				play(t, seed, choices)
 			})
 			if skipped {
 				t.SkipNow()
@@ -50,8 +51,7 @@ func TestOperator(t *testing.T) {
 }
 
 // play runs one seed.
-func play(t *testing.T, seed uint64) {
-	choices := eventChoices(t)
+func play(t *testing.T, seed uint64, choices []event) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	w := newWorld(t, seed, r)
 	stopLoad := w.startLoad()
