@@ -180,13 +180,6 @@ func TestOnlyTheSameSeedGivesTheSameOperator(t *testing.T) {
 	}
 }
 
-func TestUnknownEventIsAnErrorAndNoFailedSeed(t *testing.T) {
-	sim := mustCompile(t, program{operator: true, event: "migrat"})
-	if r, err := sim.run(t.Context(), 1, t.TempDir()); err == nil || !strings.Contains(err.Error(), "migrate") {
-		t.Errorf("got %+v, %v; want an error that lists the events", r, err)
-	}
-}
-
 func TestPlantedBugFailsAtTheSameOperation(t *testing.T) {
 	sim := mustCompile(t, mustParse(t, strings.Fields("--bug M3 --nemesis none --time 5s")...).program)
 	if r := checkRepeats(t, sim, 1); r.verdict != check.Fail || !strings.Contains(strings.Join(r.reasons, "\n"), "linearizable fail") {

@@ -29,7 +29,6 @@ func TestOperator(t *testing.T) {
 			count = 100
 		}
 	}
-	choices := eventChoices(t)
 	var failed atomic.Bool
 	for seed := *firstSeed; seed < *firstSeed+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -41,7 +40,7 @@ func TestOperator(t *testing.T) {
 			skipped := false // a bubble does not pass that on
 			linktest.Bubble(t, func(t *testing.T) {
 				defer func() { skipped = t.Skipped() }()
-				play(t, seed, choices)
+				play(t, seed)
 			})
 			if skipped {
 				t.SkipNow()
@@ -51,7 +50,8 @@ func TestOperator(t *testing.T) {
 }
 
 // play runs one seed.
-func play(t *testing.T, seed uint64, choices []event) {
+func play(t *testing.T, seed uint64) {
+	choices := eventChoices(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	w := newWorld(t, seed, r)
 	stopLoad := w.startLoad()
