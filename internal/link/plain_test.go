@@ -109,8 +109,14 @@ func TestNodeWithoutTLSIsDialledWithoutTLS(t *testing.T) {
 		send(t, here, "between nodes")
 		expect(t, there, "between nodes")
 	}
-	if n := len(refused); n != 1 {
-		t.Errorf("it tried TLS %d times", n)
+	select {
+	case err := <-refused: // n3 reports it after closing the connection
+		t.Logf("n3 has refused TLS: %v", err)
+	case <-time.After(patience):
+		t.Error("it did not try TLS")
+	}
+	if n := len(refused); n > 0 {
+		t.Errorf("it tried TLS %d more times", n)
 	}
 	if !s.nodes["n1"].Plain("n3") || s.nodes["n1"].Plain("n2") {
 		t.Error("n1 does not know who uses TLS")
