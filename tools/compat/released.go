@@ -19,6 +19,7 @@ var releases = []release{
 	"31c890a696306417995d7e54509c5c4f6a84a919",
 	"bb42c55f4c077bb65251d8fee75e873181a31cf7",
 	"985fcee393a12529ca86d6700412667a5dd237dd",
+	"27080a6002dfb459be5301344c914a3acb062063",
 }
 
 // String returns the abbreviated hash.
