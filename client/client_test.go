@@ -161,6 +161,21 @@ func TestNextNodeIsAskedAtOnceIfOneIsUnreachable(t *testing.T) {
 	})
 }
 
+// A client with Config.At makes one attempt, so nothing would hide the error of an earlier dial.
+func TestNodeCanBeCalledAsSoonAsItIsBack(t *testing.T) {
+	world(t, store.AP, func(t *testing.T, w *cluster) {
+		ks := w.open(func(cfg *client.Config) { cfg.At = "n2" }).Keyspace("ks")
+		_, err := ks.Get(t.Context(), "k")
+		must(t, err)
+		w.nodes["n2"].unreachable(refused)
+		_, err = ks.Get(t.Context(), "k")
+		wantCode(t, err, store.Unavailable)
+		w.nodes["n2"].unreachable(nil)
+		_, err = ks.Put(t.Context(), "k", value)
+		must(t, err)
+	})
+}
+
 func TestUnreachableNodesAreTriedAgainAfterAWait(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
 		var attempts []time.Time

@@ -29,15 +29,14 @@ const (
 	ConnWindow   = 4 << 20
 )
 
-// unused is how long a connection without calls stays open. Without this limit, a client would dial
-// nodes that have left the cluster for ever.
+// unused is how long a connection without calls stays open.
 const unused = 30 * time.Second
 
 // KeepaliveTimeout is how long the other end of a connection may take to answer a ping.
 const KeepaliveTimeout = 3 * time.Second
 
-// Dial returns a connection to the named end. It connects when it is first used, always through
-// dial, and reconnects while it is used. It resolves no names, uses no proxy, and repeats no calls.
+// Dial returns a connection to the named end. Each call that finds it not established connects
+// through dial, as [Connect] describes. It resolves no names, uses no proxy, and repeats no calls.
 func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, error), also ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+name, append(also,
 		grpc.WithContextDialer(dial),
@@ -46,14 +45,16 @@ func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, er
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithUnaryInterceptor(nameUserInCall),
 		grpc.WithStreamInterceptor(nameUserInStream),
+		grpc.WithChainUnaryInterceptor(connectForCall),
+		grpc.WithChainStreamInterceptor(connectForStream),
 		grpc.WithDisableServiceConfig(),
+		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"`+onDemandName+`": {}}]}`),
 		grpc.WithDisableRetry(),
 		grpc.WithIdleTimeout(unused),
 		grpc.WithStaticStreamWindowSize(StreamWindow),
 		grpc.WithStaticConnWindowSize(ConnWindow),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			// gRPC's default maximum of 120 s would leave a healed link unused for that long.
-			Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second},
+			Backoff: backoff.Config{BaseDelay: redialPause, Multiplier: 1, MaxDelay: redialPause},
 			// gRPC's default is 20 s.
 			MinConnectTimeout: 2 * time.Second,
 		}),

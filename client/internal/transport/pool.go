@@ -84,8 +84,7 @@ func (p *Pool) Identify(seed Endpoint, node string) {
 	p.open[at] = cc
 }
 
-// Prune closes the broken connections to nodes that have left the cluster. Otherwise gRPC would dial
-// them for as long as the client lives.
+// Prune closes the broken connections to nodes that have left the cluster.
 func (p *Pool) Prune() {
 	var gone []*Conn
 	p.mu.Lock()
@@ -162,22 +161,13 @@ func (p *Pool) Ready(ctx context.Context, e Endpoint) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	for {
-		state := cc.GetState()
-		switch state {
-		case connectivity.Ready:
-			return cc, nil
-		case connectivity.Idle:
-			cc.Connect()
-		case connectivity.TransientFailure:
-			return nil, cc.Unreachable(ErrNoNode)
-		case connectivity.Shutdown:
-			return nil, cc.Unreachable(errors.New("the connection was closed"))
-		}
-		if !cc.WaitForStateChange(ctx, state) {
-			return nil, cc.Unreachable(context.Cause(ctx))
-		}
+	switch err := protocol.Connect(ctx, cc.ClientConn); {
+	case errors.Is(err, protocol.ErrDialFailed):
+		return nil, cc.Unreachable(ErrNoNode) // or the error of the dial, if that has failed
+	case err != nil:
+		return nil, cc.Unreachable(err)
 	}
+	return cc, nil
 }
 
 // established returns the connection if it is established now, or nil.

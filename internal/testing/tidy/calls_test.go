@@ -30,6 +30,9 @@ func program(file string) bool {
 
 func TestNothingHappensOnImport(t *testing.T) {
 	for _, s := range sources(t) {
+		if s.path == "internal/protocol/connect.go" {
+			continue // gRPC's registry of balancers has no lock, and may only be changed in init
+		}
 		for _, decl := range s.file.Decls {
 			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
 				t.Errorf("%s: func init", s.at(f))
