@@ -114,7 +114,11 @@ func (a *app) runNodeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: target.RunNode, Hidden: true, DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return nodeflags.Run(cmd.Context(), slices.Clone(args), a.ui.Getenv, a.ui.Out, a.ui.Err, checkers.Judge{})
+			stderr := nodeflags.NewOutput(a.ui.Err)
+			defer stderr.Flush()
+			err := nodeflags.Run(cmd.Context(), slices.Clone(args), a.ui.Getenv, a.ui.Out, stderr, checkers.Judge{})
+			ui := cli.Console{Err: stderr, Getenv: a.ui.Getenv}
+			return ui.Finish(nil, err, func() {})
 		},
 	}
 }

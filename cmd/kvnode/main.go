@@ -2,7 +2,7 @@
 //
 //	kvnode --id n1 --data DIR --listen 127.0.0.1:7400 --gossip 127.0.0.1:7401
 //
-// It ends in an orderly way on SIGINT and SIGTERM, with the exit codes of kvctl.
+// It ends in an orderly way on SIGINT and SIGTERM, with the exit codes of kvctl. It ignores SIGHUP and SIGPIPE.
 package main
 
 import (
@@ -19,13 +19,15 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := nodeflags.Run(ctx, os.Args[1:], os.Getenv, os.Stdout, os.Stderr, nil)
+	stderr := nodeflags.NewOutput(os.Stderr)
+	err := nodeflags.Run(ctx, os.Args[1:], os.Getenv, os.Stdout, stderr, nil)
 	stop()
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "kvnode: %v\n", err)
+		fmt.Fprintf(stderr, "kvnode: %v\n", err)
 		if e, ok := errors.AsType[*store.Error](err); ok && e.Try != "" {
-			fmt.Fprintf(os.Stderr, "try: %s\n", e.Try)
+			fmt.Fprintf(stderr, "try: %s\n", e.Try)
 		}
 	}
+	stderr.Flush()
 	os.Exit(nodeflags.ExitCode(err))
 }

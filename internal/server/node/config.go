@@ -65,6 +65,8 @@ type Config struct {
 	// time.Now if nil.
 	Clock  func() time.Time
 	Logger *slog.Logger // nil drops everything
+	// DroppedLines returns how many lines the output of Logger has dropped. It may be nil.
+	DroppedLines func() uint64
 	// Spans receives the spans of requests that their callers trace. The caller must close it. A
 	// node begins no traces itself. If it is nil, spans are only returned to callers who ask for
 	// them.
@@ -172,6 +174,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Clock == nil {
 		c.Clock = time.Now
+	}
+	if c.DroppedLines == nil {
+		c.DroppedLines = func() uint64 { return 0 }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

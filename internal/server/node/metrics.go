@@ -58,6 +58,8 @@ var nodeMetrics = []telemetry.Row[*scrape]{
 		func(s *scrape) int64 { return s.node.traffic.PeerStreams.Load() }),
 	telemetry.Gauge("kv_node_connections", "Connections that are open, of clients and between nodes, either way.",
 		func(s *scrape) int { return s.node.endpoint.Connections() }),
+	telemetry.Counter("kv_node_output_dropped_lines_total", "Lines for stderr that were dropped, because they were not read or could not be written.",
+		func(s *scrape) uint64 { return s.node.cfg.DroppedLines() }),
 }
 
 // balanceMetrics are the metrics of balancing.

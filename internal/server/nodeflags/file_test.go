@@ -219,7 +219,7 @@ func TestEveryFlagCanBeSetByAFileAndPrintedAsOne(t *testing.T) {
 func TestPrintedTextsAreReadAgain(t *testing.T) {
 	for _, zone := range []string{"", "1", "true", "yes", "null", "~", "a: b", "a #b", " a ", "[a]", "a\tb", "a\nb", "\"'", "2026-01-01", "0x1", "Zürich", "“a”", "Bob’s", "*a", strings.Repeat("a b ", 100)} {
 		var out strings.Builder
-		if err := Run(t.Context(), []string{"--print-config", "--zone", zone}, none, &out, io.Discard, nil); err != nil {
+		if err := Run(t.Context(), []string{"--print-config", "--zone", zone}, none, &out, NewOutput(io.Discard), nil); err != nil {
 			t.Fatal(err)
 		}
 		cfg, err := newFlags(io.Discard).parse([]string{"--id", "n1", "--config", write(t, out.String())}, none)

@@ -63,7 +63,7 @@ func TestBadInputIsRefusedBeforeAnythingIsOpened(t *testing.T) {
 		"--id n1 --data d --trace-to http://":                           "not an http or https URL",
 		"--id n1 --data d --trace-to /no/such/dir":                      "cannot be written",
 	} {
-		err := Run(context.Background(), strings.Fields(args), none, io.Discard, io.Discard, nil)
+		err := Run(context.Background(), strings.Fields(args), none, io.Discard, NewOutput(io.Discard), nil)
 		if !errors.Is(err, store.Invalid) || ExitCode(err) != 2 || want != "not" && !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want Invalid with %q", args, err, want)
 		}
@@ -117,7 +117,7 @@ func TestCertificatesAllowEveryAddress(t *testing.T) {
 
 func TestHelpIsNotAnError(t *testing.T) {
 	var out strings.Builder
-	if err := Run(context.Background(), []string{"--help"}, none, &out, io.Discard, nil); err != nil || !strings.Contains(out.String(), "--allow-faults") {
+	if err := Run(context.Background(), []string{"--help"}, none, &out, NewOutput(io.Discard), nil); err != nil || !strings.Contains(out.String(), "--allow-faults") {
 		t.Errorf("got %v and %q", err, out.String())
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/pflag"
@@ -22,9 +21,10 @@ const OldFormatVariable = "KV_TEST_OLD_FORMAT"
 
 // Run runs the node that args and the environment describe, until ctx ends. It prints the line
 // "ready" to stdout once the node serves, and logs to stderr. It also notifies systemd, if that has
-// started the process. The process should exit after Run, which does not close a node that is still
+// started the process. The node depends on the reader of neither stream, and the process ignores SIGHUP and
+// SIGPIPE. The process should flush stderr and exit after Run, which does not close a node that is still
 // being opened. judge checks the operations that are made through the page of --web.
-func Run(ctx context.Context, args []string, getenv func(string) string, stdout, stderr io.Writer, judge webui.Judge) error {
+func Run(ctx context.Context, args []string, getenv func(string) string, stdout io.Writer, stderr *Output, judge webui.Judge) error {
 	f := newFlags(stdout)
 	cfg, err := f.parse(args, getenv)
 	if errors.Is(err, pflag.ErrHelp) {
@@ -38,7 +38,8 @@ func Run(ctx context.Context, args []string, getenv func(string) string, stdout,
 	case f.print:
 		return f.printSettings(stdout)
 	}
-	cfg.Logger, cfg.PageJudge = slog.New(slog.NewTextHandler(stderr, nil)), judge
+	detachProcess(stderr, getenv)
+	cfg.Logger, cfg.DroppedLines, cfg.PageJudge = newLogger(stderr), stderr.Dropped, judge
 	cfg.OldFormat = cfg.AllowFaults && getenv(OldFormatVariable) != ""
 	host := readHostMemory()
 	cfg.Memory = cmp.Or(cfg.Memory, host.defaultMemory())
@@ -63,7 +64,7 @@ func Run(ctx context.Context, args []string, getenv func(string) string, stdout,
 		defer close(announced)
 		select {
 		case <-n.Ready():
-			fmt.Fprintln(stdout, "ready")
+			fmt.Fprintln(NewOutput(stdout), "ready")
 			notify(cfg.Logger, daemon.SdNotifyReady)
 		case <-ended:
 		}

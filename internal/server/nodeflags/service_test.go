@@ -30,14 +30,14 @@ func TestMain(m *testing.M) {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	os.Exit(ExitCode(Run(ctx, os.Args[1:], os.Getenv, os.Stdout, os.Stderr, nil)))
+	os.Exit(ExitCode(Run(ctx, os.Args[1:], os.Getenv, os.Stdout, NewOutput(os.Stderr), nil)))
 }
 
 func TestHealthOfANodeThatDoesNotServeIsStatus4(t *testing.T) {
 	starting := gateway.Watched{Health: func() gateway.Health { return gateway.Health{Node: "n1", Reasons: []string{"it starts"}} }}
 	server := httptest.NewServer(starting.Handler())
 	defer server.Close()
-	err := Run(t.Context(), []string{"--health", "--admin", server.Listener.Addr().String()}, none, io.Discard, io.Discard, nil)
+	err := Run(t.Context(), []string{"--health", "--admin", server.Listener.Addr().String()}, none, io.Discard, NewOutput(io.Discard), nil)
 	if !errors.Is(err, store.Unavailable) || ExitCode(err) != 4 || !strings.Contains(err.Error(), "it starts") {
 		t.Errorf("got %v", err)
 	}
@@ -101,7 +101,7 @@ func TestNodeNotifiesSystemdAndAnswersHealth(t *testing.T) {
 	}()
 	await("READY=1", "WATCHDOG=1")
 	var out strings.Builder
-	if err := Run(t.Context(), []string{"--health", "--admin", admin}, none, &out, io.Discard, nil); err != nil || out.String() != "n1 is ready\n" {
+	if err := Run(t.Context(), []string{"--health", "--admin", admin}, none, &out, NewOutput(io.Discard), nil); err != nil || out.String() != "n1 is ready\n" {
 		t.Errorf("health: %q, %v", out.String(), err)
 	}
 	if err := kvnode.Process.Signal(syscall.SIGTERM); err != nil {
