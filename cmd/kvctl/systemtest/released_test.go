@@ -31,9 +31,15 @@ const (
 	firstRelease  = "31c890a"
 	secondRelease = "bb42c55"
 	thirdRelease  = "985fcee3"
+	fourthRelease = "27080a60"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease}
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease}
+
+// knowsNewestVersion reports whether a kvctl of releasedKvctl knows the newest cluster version of this build.
+func knowsNewestVersion(released string) bool {
+	return clusterversion.Newest == 3 && strings.Contains(released, "release-"+fourthRelease)
+}
 
 // withEachRelease runs a long test once with the kvctl of each release.
 func withEachRelease(t *testing.T, test func(t *testing.T, released string)) {
@@ -58,22 +64,24 @@ func withReleasesSince(t *testing.T, oldest string, test func(t *testing.T, rele
 }
 
 // A cluster of the released programs is upgraded node by node, and one node goes back and forth,
-// while clients of both builds use it. Then the upgrade is finished while nodes are killed, and the
-// release refuses the cluster. No acknowledged write is lost, and the new kvctl reads the files of the
-// released one.
+// while clients of both builds use it. Then the upgrade is finished while nodes are killed. The release
+// refuses the cluster, unless it knows the newest version. No acknowledged write is lost, and the new kvctl
+// reads the files of the released one.
 func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) {
 	withEachRelease(t, func(t *testing.T, released string) { upgradeWhileInUse(t, past{released: released}) })
 }
 
-// The second release has started the cluster, and the third runs it, with or without a finished upgrade.
+// One release has started the cluster, and the next one runs it, with or without a finished upgrade.
 func TestReleasedClusterIsUpgradedASecondTime(t *testing.T) {
 	linktest.Long(t)
 	t.Parallel()
-	for name, finished := range map[string]bool{"finished": true, "unfinished": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			upgradeWhileInUse(t, past{releasedKvctl(t, secondRelease), releasedKvctl(t, thirdRelease), finished})
-		})
+	for founder, release := range map[string]string{secondRelease: thirdRelease, thirdRelease: fourthRelease} {
+		for name, finished := range map[string]bool{"finished": true, "unfinished": false} {
+			t.Run(release+"-"+name, func(t *testing.T) {
+				t.Parallel()
+				upgradeWhileInUse(t, past{releasedKvctl(t, founder), releasedKvctl(t, release), finished})
+			})
+		}
 	}
 }
 
@@ -87,7 +95,7 @@ type past struct {
 }
 
 func upgradeWhileInUse(t *testing.T, past past) {
-	released := past.released
+	released, outdated := past.released, !knowsNewestVersion(past.released)
 	dir := t.TempDir()
 	home, session, snapshot := filepath.Join(dir, "home"), filepath.Join(dir, "session"), filepath.Join(dir, "orders.snap")
 	t.Cleanup(func() { stopClusters(t, home) })
@@ -148,26 +156,26 @@ func upgradeWhileInUse(t *testing.T, past past) {
 		if said := now("delete", "orders", "--prefix", "old/", "--yes", "-o", "json"); !oneDeleted.MatchString(said) {
 			t.Errorf("after a restart of %s, the delete of a prefix says %s", step.node, said)
 		}
-		if step.earlier != "" {
+		if outdated && step.earlier != "" {
 			fails(t, home, "nothing was changed: "+step.earlier+" runs an earlier release", kvctl(t), "cluster", "upgrade", "--yes")
 		}
 	}
-	status := now("cluster", "status")
-	if !strings.Contains(status, "the upgrade is not finished") {
-		t.Errorf("the status does not name the upgrade:\n%s", status)
+	if outdated || past.founder != "" && !past.finished {
+		checkUpgradeIsUnfinished(t, home, p)
+		finishUnderKills(t, home, p)
 	}
-	for _, node := range []string{"n2", "n3"} {
-		if strings.Contains(status, "(cluster version 1)") && !hasSnapshotFile(dataOf(t, p, node)) {
-			t.Errorf("%s has no snapshot file of the old format", node)
-		}
+	if said := now("cluster", "upgrade"); !strings.Contains(said, "the upgrade is finished") {
+		t.Errorf("with nothing left to do, the command says:\n%s", said)
 	}
-	fails(t, home, "cannot be undone", kvctl(t), "cluster", "upgrade")
-	finishUnderKills(t, home, p)
 	for _, w := range writers {
 		w.awaitWrites(t, 20)
 		w.stop()
 	}
-	checkReleaseIsRefused(t, home, released, p)
+	if outdated {
+		checkReleaseIsRefused(t, home, released, p)
+	} else {
+		before("node", "restart", "n1", "--timeout", "3m")
+	}
 	for _, node := range p.Nodes() {
 		at, err := p.Client(t.Context(), node)
 		if err != nil {
@@ -193,7 +201,26 @@ func upgradeWhileInUse(t *testing.T, past past) {
 	if got := now("get", "orders/kept", "--timeout", "30s"); got != "first" {
 		t.Errorf("after the released snapshot was restored, orders/kept is %q", got)
 	}
-	fails(t, home, "the joining node is of an earlier release", released, "cluster", "add")
+	if outdated {
+		fails(t, home, "the joining node is of an earlier release", released, "cluster", "add")
+	} else {
+		before("cluster", "add")
+	}
+}
+
+// checkUpgradeIsUnfinished checks a cluster whose nodes run this build, and whose version is not the newest.
+func checkUpgradeIsUnfinished(t *testing.T, home string, p *localcluster.Procs) {
+	t.Helper()
+	status := string(output(t, home, kvctl(t), "cluster", "status"))
+	if !strings.Contains(status, "the upgrade is not finished") {
+		t.Errorf("the status does not name the upgrade:\n%s", status)
+	}
+	for _, node := range []string{"n2", "n3"} {
+		if strings.Contains(status, "(cluster version 1)") && !hasSnapshotFile(dataOf(t, p, node)) {
+			t.Errorf("%s has no snapshot file of the old format", node)
+		}
+	}
+	fails(t, home, "cannot be undone", kvctl(t), "cluster", "upgrade")
 }
 
 // finishUnderKills finishes the upgrade. It kills n2 as soon as its directory has prepared the newest version,
@@ -218,9 +245,6 @@ func finishUnderKills(t *testing.T, home string, p *localcluster.Procs) {
 	}
 	output(t, home, program, "cluster", "upgrade", "--yes", "--timeout", "3m")
 	kills.Wait()
-	if said := output(t, home, program, "cluster", "upgrade"); !bytes.Contains(said, []byte("the upgrade is finished")) {
-		t.Errorf("the repeated command says:\n%s", said)
-	}
 }
 
 // hasNewestVersion reports whether an identity file has prepared the newest version, or also uses it.

@@ -83,14 +83,46 @@ func restoreReleasedFiles(t *testing.T, released string) {
 // A teacher's challenge and a student's file with solutions of all challenges get full points from both programs.
 func TestReleasedChallengesKeepTheirGrades(t *testing.T) {
 	withReleasesSince(t, thirdRelease, func(t *testing.T, released string) {
-		const challenges = 11
-		files := filepath.Join("testdata", "released")
-		for _, program := range []string{released, kvctl(t)} {
-			csv := filepath.Join(t.TempDir(), "grades.csv")
-			output(t, t.TempDir(), program, "lab", "grade", filepath.Join(files, "handed-in.json"),
-				"--challenge", filepath.Join(files, "no-quorum.yaml"), "--csv", csv)
-			if grades, err := os.ReadFile(csv); err != nil || strings.Count(string(grades), ",solved,1,") != challenges {
-				t.Errorf("%s: %v\n%s", program, err, grades)
+		checkSolved(t, released, 11, "testdata/released/handed-in.json", "--challenge", "testdata/released/no-quorum.yaml")
+	})
+}
+
+// A student's file has the codes and the solutions of the variants that the release has selected.
+func TestReleasedHomeworkKeepsItsGrades(t *testing.T) {
+	withReleasesSince(t, fourthRelease, func(t *testing.T, released string) {
+		checkSolved(t, released, 4, "testdata/released/week3.json", "--homework", "testdata/released/week3.yaml")
+	})
+}
+
+// checkSolved checks that kvctl lab grade of the release and of this build count so many challenges as solved.
+func checkSolved(t *testing.T, released string, challenges int, args ...string) {
+	for _, program := range []string{released, kvctl(t)} {
+		csv := filepath.Join(t.TempDir(), "grades.csv")
+		output(t, t.TempDir(), program, append([]string{"lab", "grade", "--csv", csv}, args...)...)
+		if grades, err := os.ReadFile(csv); err != nil || strings.Count(string(grades), ",solved,1,") != challenges {
+			t.Errorf("%s: %v\n%s", program, err, grades)
+		}
+	}
+}
+
+// A student keeps an exercise of the release, and updates the clone. A teacher copies that student's program into
+// an exercise of this build. In both, the naive program fails and the solution of the release passes.
+func TestReleasedExercisesKeepTheirVerdicts(t *testing.T) {
+	withReleasesSince(t, fourthRelease, func(t *testing.T, released string) {
+		source := strings.TrimSuffix(filepath.Dir(released), "-bin") // where tools/compat has built it from
+		for _, name := range []string{"seats", "cart", "job"} {
+			solution, err := os.ReadFile(filepath.Join(source, "internal/teaching/exercise/testdata", name, "solution.go"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, program := range []string{released, kvctl(t)} {
+				dir := t.TempDir()
+				output(t, t.TempDir(), program, "lab", "exercise", name, dir, "--source", root)
+				fails(t, t.TempDir(), "--- FAIL", "go", "-C", dir, "test")
+				if err := os.WriteFile(filepath.Join(dir, name+".go"), solution, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				output(t, t.TempDir(), "go", "-C", dir, "test")
 			}
 		}
 	})

@@ -1,0 +1,6 @@
+name: week3
+challenges:
+  - stale-read
+  - never-stale
+  - cheapest-cart
+  - no-quorum.yaml
