@@ -10,11 +10,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
@@ -125,6 +129,12 @@ func (n *Node) Peek(keyspace, key string) ([]store.Item, error) {
 		return nil, &store.Error{Code: store.Unavailable, Node: n.cfg.Node, Keyspace: keyspace, Msg: "the replica is not open"}
 	}
 	return nil, nil
+}
+
+// ClusterOf returns the cluster that a data directory names. The directory may be in use.
+func ClusterOf(dir string) (shard.Incarnation, error) {
+	id, err := datadir.ReadIdentity(vfs.Default, dir)
+	return id.Incarnation(), err
 }
 
 // circuitMemory is how long an open circuit is reported without news. Only a call tests a circuit again, so one
