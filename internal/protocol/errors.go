@@ -148,6 +148,9 @@ func FromStatus(err error) error {
 	if err == nil {
 		return nil
 	}
+	if stranger, ok := errors.AsType[StrangerError](err); ok {
+		return stranger
+	}
 	if e := cmp.Or(unclear(err), Carried(err)); e != nil {
 		return e
 	}

@@ -40,6 +40,9 @@ type Conn struct {
 // Unreachable returns the error of a request that was not sent. For a seed it also says what to
 // check.
 func (cc *Conn) Unreachable(cause error) error {
+	if refusal := protocol.Carried(cause); refusal != nil { // of the check of protocol.DialMember
+		return refusal
+	}
 	e := *cc.to.Load()
 	if failure := cc.failure.Load(); failure != nil && *failure != nil {
 		cause = *failure

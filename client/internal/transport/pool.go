@@ -5,11 +5,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"strings"
 	"sync"
 
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/store"
@@ -55,7 +57,7 @@ func (p *Pool) get(e Endpoint) (*Conn, error) {
 	cc := &Conn{tcp: p.cfg.Dial == nil, opening: make(chan struct{}, 1)}
 	cc.to.Store(&e)
 	var err error
-	cc.ClientConn, err = protocol.Dial(e.String(), func(ctx context.Context, _ string) (net.Conn, error) {
+	cc.ClientConn, err = protocol.DialMember(e.String(), p.memberOf(cc), func(ctx context.Context, _ string) (net.Conn, error) {
 		raw, err := p.connect(ctx, *cc.to.Load())
 		cc.failure.Store(&err)
 		if err != nil {
@@ -68,6 +70,17 @@ func (p *Pool) get(e Endpoint) (*Conn, error) {
 	}
 	p.open[e] = cc
 	return cc, nil
+}
+
+// memberOf returns for whom the calls of a connection are meant. Requests of the KV service need no check: they
+// name their cluster and group, and any node may serve or redirect them.
+func (p *Pool) memberOf(cc *Conn) protocol.MemberConfig {
+	return protocol.MemberConfig{
+		Expected: func() protocol.Member { return protocol.Member{Node: cc.to.Load().Node, Cluster: p.cfg.Cluster()} },
+		Unchecked: func(method string) bool {
+			return p.cfg.Cluster == nil || strings.HasPrefix(method, "/"+kvpb.KV_ServiceDesc.ServiceName+"/")
+		},
+	}
 }
 
 // Identify notes which node has answered at a seed. The connection becomes that of the node, unless

@@ -24,6 +24,12 @@ type Health struct {
 	Groups []GroupHealth `json:"groups"`
 }
 
+// IsOf reports whether the health may be that of the named node of a cluster. A node that has not joined a
+// cluster, or has not opened its directory, names none. cluster is "" if it is not known.
+func (h Health) IsOf(node, cluster string) bool {
+	return h.Node == node && (h.Cluster == cluster || h.Cluster == "" || cluster == "")
+}
+
 // AskHealth requests the health of the node whose --admin address is addr: see clusterstate.Get.
 func AskHealth(ctx context.Context, cfg *tls.Config, addr string) (h Health, err error) {
 	resp, err := clusterstate.Get(ctx, cfg, addr, "/readyz?format=json")

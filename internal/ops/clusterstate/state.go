@@ -66,6 +66,9 @@ type Node struct {
 	Drained bool   `json:"drained,omitempty"` // it leads no group until it restarts
 	Removal string `json:"removal,omitempty"` // "leaving" or "dead" during its removal, then "removed"; see AddPlacement
 
+	// Stranger says which other node has its address. It is empty if none has.
+	Stranger string `json:"stranger,omitempty"`
+
 	Reasons []string             `json:"-"` // why it is not ready, or warnings of a ready node
 	Status  *kvpb.StatusResponse `json:"-"` // nil if it did not answer
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -88,6 +90,19 @@ func (e Entry) log(id string) string { return filepath.Join(e.Dir, id, "node.log
 
 // data returns the data directory of a node.
 func (e Entry) data(id string) string { return filepath.Join(e.Dir, id, "data") }
+
+// Cluster returns the cluster that most directories of the nodes name, or the zero value if none can be read.
+func (e Entry) Cluster() (most shard.Incarnation) {
+	counts := make(map[shard.Incarnation]int)
+	for _, n := range e.Nodes {
+		if cluster, err := node.ClusterOf(e.data(n.ID)); err == nil && cluster.Cluster != "" {
+			if counts[cluster]++; counts[cluster] > counts[most] {
+				most = cluster
+			}
+		}
+	}
+	return most
+}
 
 // DiskFull reports whether the disk with a node's data is full.
 func (e Entry) DiskFull(id string) bool { return engine.DiskFull(e.data(id)) }

@@ -88,7 +88,7 @@ func (p *Procs) Outside() (client.Config, error) {
 	for _, n := range e.Nodes {
 		seeds = append(seeds, n.Listen)
 	}
-	return client.Config{Seeds: seeds, Certs: p.certsOf(e)}, nil
+	return client.Config{Seeds: seeds, Cluster: e.Cluster().Cluster, Certs: p.certsOf(e)}, nil
 }
 
 // Client returns a client over TCP.
@@ -114,9 +114,12 @@ func (p *Procs) ClientAs(ctx context.Context, at, token string) (*client.Client,
 		_, err := e.node(at)
 		return nil, err
 	}
-	return client.Open(ctx, client.Config{Seeds: seeds, Certs: p.certsOf(e), Token: token, At: at, Dial: func(ctx context.Context, name, addr string) (net.Conn, error) {
-		return p.outside.Dial(ctx, cmp.Or(name, names[addr]), addr)
-	}})
+	return client.Open(ctx, client.Config{
+		Seeds: seeds, Cluster: e.Cluster().Cluster, Certs: p.certsOf(e), Token: token, At: at,
+		Dial: func(ctx context.Context, name, addr string) (net.Conn, error) {
+			return p.outside.Dial(ctx, cmp.Or(name, names[addr]), addr)
+		},
+	})
 }
 
 // Knock connects to a node as a client does, but no link rule applies to the connection.
@@ -152,11 +155,12 @@ func (p *Procs) conn(name string) (*grpc.ClientConn, error) {
 }
 
 func (p *Procs) dial(name string) (*grpc.ClientConn, error) {
-	n, err := p.process(name)
+	e, n, err := p.lookup(name)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := protocol.Dial(n.Listen, func(ctx context.Context, _ string) (net.Conn, error) { return p.connect(ctx, name) })
+	member := protocol.MemberConfig{Expected: func() protocol.Member { return protocol.Member{Node: name, Cluster: e.Cluster()} }}
+	conn, err := protocol.DialMember(n.Listen, member, func(ctx context.Context, _ string) (net.Conn, error) { return p.connect(ctx, name) })
 	if err != nil {
 		return nil, fmt.Errorf("localcluster: %w", err)
 	}

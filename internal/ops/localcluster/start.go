@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
@@ -319,6 +320,9 @@ func (w *waiter) ask(ctx context.Context) (bool, error) {
 	status, err := admin.Status(ctx, &kvpb.StatusRequest{})
 	if err != nil {
 		w.lacks = "it does not answer"
+		if stranger, ok := errors.AsType[protocol.StrangerError](err); ok {
+			w.lacks = stranger.Err.Msg
+		}
 		w.askOverHTTP(context.WithoutCancel(ctx))
 		return false, nil
 	}
@@ -334,13 +338,13 @@ func (w *waiter) ask(ctx context.Context) (bool, error) {
 // askOverHTTP asks a node that answers no RPCs why it is not ready. A node that waits for disk
 // space answers over HTTP only.
 func (w *waiter) askOverHTTP(ctx context.Context) {
-	n, err := w.p.process(w.name)
+	e, n, err := w.p.lookup(w.name)
 	if err != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askWait)
 	defer cancel()
-	if h, err := gateway.AskHealth(ctx, nil, n.Admin); err == nil && h.Node == w.name {
+	if h, err := gateway.AskHealth(ctx, nil, n.Admin); err == nil && h.IsOf(w.name, e.Cluster().Cluster) {
 		w.lacks = strings.Join(h.Reasons, ", ")
 	}
 }

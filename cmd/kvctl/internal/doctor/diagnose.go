@@ -170,6 +170,10 @@ func failureFinding(e Examination, n clusterstate.Node) Finding {
 		f.What = n.ID + " is down"
 		f.Try = e.restartAdvice(n.ID) + "; if it is gone for good, " + remove
 	}
+	if n.Stranger != "" {
+		f.What += ": " + n.Stranger
+		f.Try = "stop the other node, then " + f.Try
+	}
 	return f
 }
 

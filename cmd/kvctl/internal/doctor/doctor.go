@@ -34,7 +34,7 @@ func Examine(ctx context.Context, c clusterstate.Cluster, s clusterstate.State, 
 		e.Faults[i], _ = clusterstate.Faults(ctx, c, n.ID, limit) // nil if it no longer answers
 		if at := n.Status.GetSelf().GetAdmin(); at != "" {
 			// The diagnosis names nodes without metrics. A loopback address may lead to another node.
-			if m, err := readMetrics(ctx, clusterstate.TLS(c), at); err == nil && m.belongTo(n.ID) {
+			if m, err := readMetrics(ctx, clusterstate.TLS(c), at); err == nil && m.belongTo(n.ID, n.Status.GetCluster()) {
 				e.Metrics[i] = m
 			}
 		}

@@ -40,9 +40,9 @@ func ParseMetrics(r io.Reader) (Metrics, error) {
 	return parser.TextToMetricFamilies(r)
 }
 
-// belongTo reports whether the metrics are those of the named node.
-func (m Metrics) belongTo(node string) bool {
-	return m.Where("kv_node_info", func(x *dto.Metric) bool { return Label(x, "node") == node }) > 0
+// belongTo reports whether the metrics are those of the named node of a cluster.
+func (m Metrics) belongTo(node, cluster string) bool {
+	return m.Where("kv_node_info", func(x *dto.Metric) bool { return Label(x, "node") == node && Label(x, "cluster") == cluster }) > 0
 }
 
 // Sum returns the sum of all metrics of a name.

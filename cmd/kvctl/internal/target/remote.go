@@ -5,13 +5,16 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
+	"sync"
 
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -47,10 +50,8 @@ func checkSeeds(origin string, seeds []string) error {
 // openRemote reads the topology from the seeds of r. The caller must release the result.
 func openRemote(ctx context.Context, r *remote) (_ *remote, err error) {
 	r.conns = make(map[string]*grpc.ClientConn)
-	if r.certs != "" {
-		if r.tls, err = certs.OpenClient(r.certs, r.token != ""); err != nil {
-			return nil, err
-		}
+	if err := r.identify(ctx); err != nil {
+		return nil, err
 	}
 	c, err := r.Client(ctx, "")
 	if err != nil {
@@ -61,19 +62,82 @@ func openRemote(ctx context.Context, r *remote) (_ *remote, err error) {
 		return nil, err
 	}
 	for _, n := range r.Topology.Nodes {
-		r.conns[n.Name], err = protocol.Dial(n.Addr, func(ctx context.Context, addr string) (net.Conn, error) {
-			var d net.Dialer
-			raw, err := d.DialContext(ctx, "tcp", addr)
-			if err != nil || r.tls == nil {
-				return raw, err
-			}
-			return certs.Secure(ctx, raw, r.tls.Config(), n.Name)
-		}, protocol.WithToken(r.token)) // connects on first use
+		r.conns[n.Name], err = r.dial(n.Addr, protocol.Member{Node: n.Name, Cluster: r.Incarnation()})
 		if err != nil {
 			return nil, fmt.Errorf("node %s at %s: %w", n.Name, n.Addr, err)
 		}
 	}
 	return r, nil
+}
+
+// dial returns a connection to the member at an address. It connects on first use.
+func (r *remote) dial(addr string, m protocol.Member) (*grpc.ClientConn, error) {
+	expected := protocol.MemberConfig{Expected: func() protocol.Member { return m }}
+	return protocol.DialMember(addr, expected, func(ctx context.Context, addr string) (net.Conn, error) {
+		var d net.Dialer
+		raw, err := d.DialContext(ctx, "tcp", addr)
+		if err != nil || r.tls == nil {
+			return raw, err
+		}
+		return certs.Secure(ctx, raw, r.tls.Config(), m.Node)
+	}, protocol.WithToken(r.token))
+}
+
+// identify opens the certificates and sets the ID of the cluster. It precedes calls for a named node.
+func (r *remote) identify(ctx context.Context) (err error) {
+	if err := checkSeeds("KV_SEEDS", r.seeds); err != nil {
+		return err
+	}
+	if r.certs != "" {
+		if r.tls, err = certs.OpenClient(r.certs, r.token != ""); err != nil {
+			return err
+		}
+	}
+	r.Cluster, err = r.clusterOfSeeds(ctx)
+	return err
+}
+
+// clusterOfSeeds returns the ID of the cluster that most seeds belong to, so that a stranger at the address of
+// one seed does not decide. It returns "" if there is only one seed or none answers, and Invalid for a tie.
+func (r *remote) clusterOfSeeds(ctx context.Context) (string, error) {
+	if len(r.seeds) < 2 {
+		return "", nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	seeds := map[string][]string{} // by cluster
+	clusterstate.Each(r.seeds, func(_ int, seed string) {
+		if cluster := r.clusterAt(ctx, seed); cluster != "" {
+			mu.Lock()
+			defer mu.Unlock()
+			if seeds[cluster] = append(seeds[cluster], seed); 2*len(seeds[cluster]) > len(r.seeds) {
+				cancel()
+			}
+		}
+	})
+	ids := slices.SortedFunc(maps.Keys(seeds), func(a, b string) int { return len(seeds[b]) - len(seeds[a]) })
+	switch {
+	case len(ids) == 0:
+		return "", nil
+	case len(ids) > 1 && len(seeds[ids[0]]) == len(seeds[ids[1]]):
+		return "", &store.Error{
+			Code: store.Invalid, Try: "--seeds with nodes of one cluster only",
+			Msg: fmt.Sprintf("the seeds are of different clusters: %s of %.8s, and %s of %.8s", seeds[ids[0]][0], ids[0], seeds[ids[1]][0], ids[1]),
+		}
+	}
+	return ids[0], nil
+}
+
+// clusterAt returns the ID of the cluster of the node at an address, or "" if none answers.
+func (r *remote) clusterAt(ctx context.Context, addr string) string {
+	conn, err := r.dial(addr, protocol.Member{})
+	if err != nil {
+		return ""
+	}
+	defer conn.Close()
+	t, _ := kvpb.NewKVClient(conn).Topology(ctx, new(kvpb.TopologyRequest)) // nil after an error
+	return t.GetCluster()
 }
 
 // TLS returns the settings for connections to the nodes, or nil if they are plain.
@@ -93,14 +157,19 @@ func (r *remote) Nodes() []string {
 }
 
 func (r *remote) Outside() (client.Config, error) {
-	return client.Config{Seeds: r.seeds, Certs: r.certs, Token: r.token}, nil
+	return client.Config{Seeds: r.seeds, Cluster: r.Cluster, Certs: r.certs, Token: r.token}, nil
 }
 
 func (r *remote) Client(ctx context.Context, at string) (*client.Client, error) {
 	if err := checkSeeds("KV_SEEDS", r.seeds); err != nil { // --seeds was checked with the other flags
 		return nil, err
 	}
-	return client.Open(ctx, client.Config{Seeds: r.seeds, Certs: r.certs, Token: r.token, At: at})
+	if at != "" && r.Cluster == "" {
+		if err := r.identify(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return client.Open(ctx, client.Config{Seeds: r.seeds, Cluster: r.Cluster, Certs: r.certs, Token: r.token, At: at})
 }
 
 func (r *remote) Admin(name string) (kvpb.AdminClient, error) {

@@ -26,29 +26,35 @@ const StatusTimeout = time.Second
 func ReportedState(ctx context.Context, c localcluster.Cluster) clusterstate.State {
 	nodes := c.Nodes()
 	statuses := make([]*kvpb.StatusResponse, len(nodes))
+	errs := make([]error, len(nodes))
 	clusterstate.Each(nodes, func(i int, name string) {
-		var err error
-		if statuses[i], err = clusterstate.Status(ctx, c, name, StatusTimeout); err != nil {
+		if statuses[i], errs[i] = clusterstate.Status(ctx, c, name, StatusTimeout); errs[i] != nil {
 			statuses[i] = overHTTP(ctx, c, name)
 		}
 	})
-	return clusterstate.New(nodes, statuses)
+	s := clusterstate.New(nodes, statuses)
+	for i, err := range errs {
+		if stranger, ok := errors.AsType[protocol.StrangerError](err); ok {
+			s.Nodes[i].Stranger = stranger.Err.Msg
+		}
+	}
+	return s
 }
 
 // overHTTP returns the status of a node that serves HTTP but not yet gRPC, such as a node that
 // waits for disk space. It returns nil if the node does not answer.
 func overHTTP(ctx context.Context, c localcluster.Cluster, name string) *kvpb.StatusResponse {
-	at := ""
+	at, cluster := "", ""
 	switch c := c.(type) {
 	case *localcluster.Procs:
 		if e, err := c.Entry(); err == nil {
 			if i := slices.IndexFunc(e.Nodes, func(p localcluster.Process) bool { return p.ID == name }); i >= 0 {
-				at = e.Nodes[i].Admin
+				at, cluster = e.Nodes[i].Admin, e.Cluster().Cluster
 			}
 		}
 	case *remote:
 		n, _ := c.Topology.ByName(name)
-		at = n.Admin
+		at, cluster = n.Admin, c.Cluster
 	}
 	if at == "" {
 		return nil
@@ -56,10 +62,10 @@ func overHTTP(ctx context.Context, c localcluster.Cluster, name string) *kvpb.St
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), StatusTimeout)
 	defer cancel()
 	h, err := gateway.AskHealth(ctx, clusterstate.TLS(c), at)
-	if err != nil || h.Node != name {
+	if err != nil || !h.IsOf(name, cluster) {
 		return nil
 	}
-	return &kvpb.StatusResponse{Node: name, Reasons: h.Reasons, Self: &kvpb.Node{Name: name, Admin: at}}
+	return &kvpb.StatusResponse{Node: name, Cluster: h.Cluster, Reasons: h.Reasons, Self: &kvpb.Node{Name: name, Admin: at}}
 }
 
 // Survey returns the state of the cluster as its nodes and, if they run on this machine, their
