@@ -14,6 +14,7 @@ package membership
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -43,6 +44,7 @@ type Members struct {
 	self    atomic.Pointer[[]byte] // what travels with our name
 	news    chan struct{}          // holds a token when self has changed
 	keyring *memberlist.Keyring
+	list    atomic.Pointer[memberlist.Memberlist] // nil unless Run gossips
 	view    view
 	leave   chan chan struct{}
 	over    chan struct{} // closed when Run returned
@@ -124,6 +126,7 @@ func (m *Members) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("membership: %w", err)
 	}
+	m.list.Store(list)
 	rounds, stop := context.WithCancel(ctx)
 	defer stop()
 	var work sync.WaitGroup
@@ -139,6 +142,7 @@ func (m *Members) Run(ctx context.Context) error {
 	case asked = <-m.leave:
 	}
 	stop()
+	m.list.Store(nil)
 	_ = list.Leave(leaveTimeout) // unheard, the others will notice by themselves
 	for asked != nil {
 		close(asked)
@@ -175,6 +179,24 @@ func (m *Members) Leave(ctx context.Context) error {
 
 // List returns the living members, including this node, in the order of their names.
 func (m *Members) List() []Member { return m.view.list() }
+
+// pings is how many packets IgnoresPings sends, because some may be lost.
+const pings = 4
+
+// IgnoresPings reports whether a node answers none of several packets. The list does not show that, because
+// memberlist then uses streams. It returns false while this node does not gossip, and when ctx has ended.
+func (m *Members) IgnoresPings(ctx context.Context, name string) bool {
+	for range pings {
+		list := m.list.Load()
+		if list == nil || ctx.Err() != nil {
+			return false
+		}
+		if _, err := list.Ping(name, &net.UDPAddr{IP: madeUpIP(name), Port: madeUpPort}); err == nil {
+			return false
+		}
+	}
+	return true
+}
 
 // Changed returns a channel that is closed at the next change of List. Call it before List to miss
 // nothing.

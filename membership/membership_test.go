@@ -394,3 +394,14 @@ func FuzzMeta(f *testing.F) {
 		}
 	})
 }
+
+func TestBlockedPacketsShowInPings(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		r.startFive(LAN)
+		r.set([]link.Rule{{From: link.Any, To: "n3", Kind: link.Packet, Action: link.Hole}})
+		time.Sleep(10 * time.Second)
+		if n2, n3 := r.nodes["n1"].IgnoresPings(t.Context(), "n2"), r.nodes["n1"].IgnoresPings(t.Context(), "n3"); n2 || !n3 {
+			t.Errorf("n2 ignores pings: %v, n3: %v", n2, n3)
+		}
+	})
+}

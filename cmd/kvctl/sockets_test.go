@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/node"
 )
 
@@ -119,4 +121,25 @@ func TestClientWithAtDoesNotUseAnotherMember(t *testing.T) {
 	if _, err := c.Keyspace("orders").Put(t.Context(), "k", nil); err == nil || !strings.Contains(err.Error(), `taken by node "n1"`) {
 		t.Errorf("a put at n3, where n1 answers: %v", err)
 	}
+}
+
+func TestDoctorNamesAnAddressThatOthersCannotReach(t *testing.T) {
+	t.Parallel()
+	nodes, seeds := onSockets(t)
+	nodes[2].stop()
+	cfg, wrong := nodes[2].cfg, linktest.FreeAddr(t)
+	cfg.Network.Advertise = wrong
+	n3 := openNode(t, cfg)
+	awaitKvctl(t, seeds, "doctor", "n1 and n2 cannot reach n3 at "+wrong+": the connection is refused")
+
+	n3.stop()
+	_, port, _ := net.SplitHostPort(wrong)
+	cfg.Network.Advertise = ""
+	cfg.Network.AdvertiseGossipPort, _ = strconv.Atoi(port)
+	n3 = openNode(t, cfg)
+	awaitKvctl(t, seeds, "doctor", "n1 and n2 cannot reach n3 at "+wrong+": only gossip is blocked")
+
+	n3.stop()
+	openNode(t, nodes[2].cfg)
+	awaitKvctl(t, seeds, "doctor", "nothing is wrong")
 }

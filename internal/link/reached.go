@@ -19,6 +19,8 @@ const (
 // reached remembers the last addresses of DNS names, so that nodes find each other while DNS does
 // not answer.
 type reached struct {
+	resolver *net.Resolver // nil is the default one
+
 	mu   sync.Mutex
 	last map[string]string
 }
@@ -47,10 +49,10 @@ func (r *reached) dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	_, isName := netip.ParseAddr(host)
 	to := address
-	if led, known := r.where(address); known && !resolves(ctx, host) {
+	if led, known := r.where(address); known && !r.resolves(ctx, host) {
 		to = led
 	}
-	d := net.Dialer{KeepAliveConfig: tcpKeepAlive}
+	d := net.Dialer{KeepAliveConfig: tcpKeepAlive, Resolver: r.resolver}
 	c, err := d.DialContext(ctx, "tcp", to)
 	if err == nil && isName != nil {
 		r.note(address, c.RemoteAddr().String())
@@ -58,9 +60,9 @@ func (r *reached) dial(ctx context.Context, address string) (net.Conn, error) {
 	return socket.Direct(c), err
 }
 
-func resolves(ctx context.Context, host string) bool {
+func (r *reached) resolves(ctx context.Context, host string) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookupWithin)
 	defer cancel()
-	_, err := net.DefaultResolver.LookupHost(ctx, host)
+	_, err := r.resolver.LookupHost(ctx, host)
 	return err == nil
 }

@@ -8881,6 +8881,163 @@ func (x *NodeFormat) GetClusterVersion() uint32 {
 	return 0
 }
 
+type CheckLinksRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckLinksRequest) Reset() {
+	*x = CheckLinksRequest{}
+	mi := &file_kv_v1_kv_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckLinksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckLinksRequest) ProtoMessage() {}
+
+func (x *CheckLinksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckLinksRequest.ProtoReflect.Descriptor instead.
+func (*CheckLinksRequest) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{119}
+}
+
+type CheckLinksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Broken        []*BrokenLink          `protobuf:"bytes,1,rep,name=broken,proto3" json:"broken,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckLinksResponse) Reset() {
+	*x = CheckLinksResponse{}
+	mi := &file_kv_v1_kv_proto_msgTypes[120]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckLinksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckLinksResponse) ProtoMessage() {}
+
+func (x *CheckLinksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[120]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckLinksResponse.ProtoReflect.Descriptor instead.
+func (*CheckLinksResponse) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{120}
+}
+
+func (x *CheckLinksResponse) GetBroken() []*BrokenLink {
+	if x != nil {
+		return x.Broken
+	}
+	return nil
+}
+
+// BrokenLink is a link to another node that does not work.
+type BrokenLink struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Addr          string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
+	Gossip        bool                   `protobuf:"varint,3,opt,name=gossip,proto3" json:"gossip,omitempty"` // addr is the node's gossip address, and its main address works
+	Cause         string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`    // unresolved, refused, silent, certificate, stranger or packets
+	Detail        string                 `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`  // the error, if it says more than the cause
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BrokenLink) Reset() {
+	*x = BrokenLink{}
+	mi := &file_kv_v1_kv_proto_msgTypes[121]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BrokenLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BrokenLink) ProtoMessage() {}
+
+func (x *BrokenLink) ProtoReflect() protoreflect.Message {
+	mi := &file_kv_v1_kv_proto_msgTypes[121]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BrokenLink.ProtoReflect.Descriptor instead.
+func (*BrokenLink) Descriptor() ([]byte, []int) {
+	return file_kv_v1_kv_proto_rawDescGZIP(), []int{121}
+}
+
+func (x *BrokenLink) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *BrokenLink) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+func (x *BrokenLink) GetGossip() bool {
+	if x != nil {
+		return x.Gossip
+	}
+	return false
+}
+
+func (x *BrokenLink) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *BrokenLink) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
 type Span_Attribute struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
@@ -8891,7 +9048,7 @@ type Span_Attribute struct {
 
 func (x *Span_Attribute) Reset() {
 	*x = Span_Attribute{}
-	mi := &file_kv_v1_kv_proto_msgTypes[119]
+	mi := &file_kv_v1_kv_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8903,7 +9060,7 @@ func (x *Span_Attribute) String() string {
 func (*Span_Attribute) ProtoMessage() {}
 
 func (x *Span_Attribute) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[119]
+	mi := &file_kv_v1_kv_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8944,7 +9101,7 @@ type Span_Note struct {
 
 func (x *Span_Note) Reset() {
 	*x = Span_Note{}
-	mi := &file_kv_v1_kv_proto_msgTypes[120]
+	mi := &file_kv_v1_kv_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8956,7 +9113,7 @@ func (x *Span_Note) String() string {
 func (*Span_Note) ProtoMessage() {}
 
 func (x *Span_Note) ProtoReflect() protoreflect.Message {
-	mi := &file_kv_v1_kv_proto_msgTypes[120]
+	mi := &file_kv_v1_kv_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9729,7 +9886,17 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\aanswers\x18\x02 \x01(\bR\aanswers\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12,\n" +
 	"\x06format\x18\x04 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12'\n" +
-	"\x0fcluster_version\x18\x05 \x01(\rR\x0eclusterVersion*\xa6\x02\n" +
+	"\x0fcluster_version\x18\x05 \x01(\rR\x0eclusterVersion\"\x13\n" +
+	"\x11CheckLinksRequest\"F\n" +
+	"\x12CheckLinksResponse\x120\n" +
+	"\x06broken\x18\x01 \x03(\v2\x18.dialkv.kv.v1.BrokenLinkR\x06broken\"z\n" +
+	"\n" +
+	"BrokenLink\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x16\n" +
+	"\x06gossip\x18\x03 \x01(\bR\x06gossip\x12\x14\n" +
+	"\x05cause\x18\x04 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail*\xa6\x02\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +
@@ -9772,7 +9939,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05Write\x12\x1a.dialkv.kv.v1.WriteRequest\x1a\x1b.dialkv.kv.v1.WriteResponse\x12B\n" +
 	"\x05Watch\x12\x1a.dialkv.kv.v1.WatchRequest\x1a\x1b.dialkv.kv.v1.WatchResponse0\x012J\n" +
 	"\x04Peer\x12B\n" +
-	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\xc9\x12\n" +
+	"\x06Stream\x12\x19.dialkv.kv.v1.StreamFrame\x1a\x19.dialkv.kv.v1.StreamFrame(\x010\x012\x9a\x13\n" +
 	"\x05Admin\x12C\n" +
 	"\x06Status\x12\x1b.dialkv.kv.v1.StatusRequest\x1a\x1c.dialkv.kv.v1.StatusResponse\x12=\n" +
 	"\x04Join\x12\x19.dialkv.kv.v1.JoinRequest\x1a\x1a.dialkv.kv.v1.JoinResponse\x12[\n" +
@@ -9788,7 +9955,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"RemoveNode\x12\x1f.dialkv.kv.v1.RemoveNodeRequest\x1a .dialkv.kv.v1.RemoveNodeResponse\x12X\n" +
 	"\rCancelRemoval\x12\".dialkv.kv.v1.CancelRemovalRequest\x1a#.dialkv.kv.v1.CancelRemovalResponse\x12L\n" +
-	"\tPlacement\x12\x1e.dialkv.kv.v1.PlacementRequest\x1a\x1f.dialkv.kv.v1.PlacementResponse\x12[\n" +
+	"\tPlacement\x12\x1e.dialkv.kv.v1.PlacementRequest\x1a\x1f.dialkv.kv.v1.PlacementResponse\x12O\n" +
+	"\n" +
+	"CheckLinks\x12\x1f.dialkv.kv.v1.CheckLinksRequest\x1a .dialkv.kv.v1.CheckLinksResponse\x12[\n" +
 	"\x0eTransferLeader\x12#.dialkv.kv.v1.TransferLeaderRequest\x1a$.dialkv.kv.v1.TransferLeaderResponse\x12@\n" +
 	"\x05Drain\x12\x1a.dialkv.kv.v1.DrainRequest\x1a\x1b.dialkv.kv.v1.DrainResponse\x12R\n" +
 	"\vBalancePlan\x12 .dialkv.kv.v1.BalancePlanRequest\x1a!.dialkv.kv.v1.BalancePlanResponse\x12[\n" +
@@ -9821,7 +9990,7 @@ func file_kv_v1_kv_proto_rawDescGZIP() []byte {
 }
 
 var file_kv_v1_kv_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
+var file_kv_v1_kv_proto_msgTypes = make([]protoimpl.MessageInfo, 127)
 var file_kv_v1_kv_proto_goTypes = []any{
 	(Op)(0),                         // 0: dialkv.kv.v1.Op
 	(Format)(0),                     // 1: dialkv.kv.v1.Format
@@ -9947,11 +10116,14 @@ var file_kv_v1_kv_proto_goTypes = []any{
 	(*FinishUpgradeRequest)(nil),    // 121: dialkv.kv.v1.FinishUpgradeRequest
 	(*FinishUpgradeResponse)(nil),   // 122: dialkv.kv.v1.FinishUpgradeResponse
 	(*NodeFormat)(nil),              // 123: dialkv.kv.v1.NodeFormat
-	(*Span_Attribute)(nil),          // 124: dialkv.kv.v1.Span.Attribute
-	(*Span_Note)(nil),               // 125: dialkv.kv.v1.Span.Note
-	nil,                             // 126: dialkv.kv.v1.StatusResponse.GroupSizesEntry
-	nil,                             // 127: dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	nil,                             // 128: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	(*CheckLinksRequest)(nil),       // 124: dialkv.kv.v1.CheckLinksRequest
+	(*CheckLinksResponse)(nil),      // 125: dialkv.kv.v1.CheckLinksResponse
+	(*BrokenLink)(nil),              // 126: dialkv.kv.v1.BrokenLink
+	(*Span_Attribute)(nil),          // 127: dialkv.kv.v1.Span.Attribute
+	(*Span_Note)(nil),               // 128: dialkv.kv.v1.Span.Note
+	nil,                             // 129: dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	nil,                             // 130: dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	nil,                             // 131: dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
 }
 var file_kv_v1_kv_proto_depIdxs = []int32{
 	22,  // 0: dialkv.kv.v1.ReadRequest.trace:type_name -> dialkv.kv.v1.Trace
@@ -9979,8 +10151,8 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	16,  // 22: dialkv.kv.v1.WriteResponse.steps:type_name -> dialkv.kv.v1.StepResult
 	23,  // 23: dialkv.kv.v1.WriteResponse.spans:type_name -> dialkv.kv.v1.Span
 	20,  // 24: dialkv.kv.v1.Item.siblings:type_name -> dialkv.kv.v1.Sibling
-	124, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	125, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
+	127, // 25: dialkv.kv.v1.Span.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	128, // 26: dialkv.kv.v1.Span.notes:type_name -> dialkv.kv.v1.Span.Note
 	33,  // 27: dialkv.kv.v1.WatchResponse.events:type_name -> dialkv.kv.v1.Event
 	24,  // 28: dialkv.kv.v1.WatchResponse.error:type_name -> dialkv.kv.v1.Error
 	28,  // 29: dialkv.kv.v1.FeedRequest.open:type_name -> dialkv.kv.v1.FeedOpen
@@ -10015,9 +10187,9 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	40,  // 58: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
 	81,  // 59: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
 	50,  // 60: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
-	126, // 61: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	129, // 61: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
 	1,   // 62: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
-	127, // 63: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	130, // 63: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
 	40,  // 64: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
 	1,   // 65: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
 	40,  // 66: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
@@ -10041,100 +10213,103 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	103, // 84: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
 	103, // 85: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
 	114, // 86: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	128, // 87: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	131, // 87: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
 	1,   // 88: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
 	123, // 89: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
 	1,   // 90: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
-	124, // 91: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	5,   // 92: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 93: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	37,  // 94: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	25,  // 95: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	27,  // 96: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	34,  // 97: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	7,   // 98: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	7,   // 99: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	5,   // 100: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 101: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	25,  // 102: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	47,  // 103: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	48,  // 104: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	53,  // 105: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	55,  // 106: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	59,  // 107: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	57,  // 108: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	61,  // 109: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	63,  // 110: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	65,  // 111: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	67,  // 112: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	70,  // 113: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	72,  // 114: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	75,  // 115: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	86,  // 116: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
-	88,  // 117: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
-	77,  // 118: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	79,  // 119: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	83,  // 120: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
-	93,  // 121: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
-	95,  // 122: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	96,  // 123: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	98,  // 124: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	104, // 125: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	106, // 126: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	108, // 127: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	110, // 128: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	112, // 129: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	115, // 130: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	117, // 131: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	119, // 132: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	121, // 133: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
-	6,   // 134: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 135: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	38,  // 136: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	26,  // 137: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	31,  // 138: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	36,  // 139: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	8,   // 140: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	9,   // 141: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	6,   // 142: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 143: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	26,  // 144: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	47,  // 145: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	49,  // 146: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	54,  // 147: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	56,  // 148: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	60,  // 149: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	58,  // 150: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	62,  // 151: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	64,  // 152: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	66,  // 153: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	68,  // 154: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	71,  // 155: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	73,  // 156: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	76,  // 157: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	87,  // 158: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
-	89,  // 159: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
-	78,  // 160: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	80,  // 161: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	84,  // 162: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
-	94,  // 163: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
-	96,  // 164: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	97,  // 165: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	99,  // 166: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	105, // 167: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	107, // 168: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	109, // 169: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	111, // 170: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	113, // 171: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	116, // 172: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	118, // 173: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	120, // 174: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	122, // 175: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
-	134, // [134:176] is the sub-list for method output_type
-	92,  // [92:134] is the sub-list for method input_type
-	92,  // [92:92] is the sub-list for extension type_name
-	92,  // [92:92] is the sub-list for extension extendee
-	0,   // [0:92] is the sub-list for field type_name
+	126, // 91: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
+	127, // 92: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	5,   // 93: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 94: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	37,  // 95: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	25,  // 96: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	27,  // 97: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	34,  // 98: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	7,   // 99: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	7,   // 100: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	5,   // 101: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 102: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	25,  // 103: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	47,  // 104: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	48,  // 105: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	53,  // 106: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	55,  // 107: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	59,  // 108: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	57,  // 109: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	61,  // 110: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	63,  // 111: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	65,  // 112: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	67,  // 113: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	70,  // 114: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	72,  // 115: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	75,  // 116: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	86,  // 117: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
+	88,  // 118: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
+	124, // 119: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
+	77,  // 120: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	79,  // 121: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	83,  // 122: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
+	93,  // 123: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
+	95,  // 124: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	96,  // 125: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	98,  // 126: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	104, // 127: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	106, // 128: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	108, // 129: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	110, // 130: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	112, // 131: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	115, // 132: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	117, // 133: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	119, // 134: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	121, // 135: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	6,   // 136: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 137: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	38,  // 138: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	26,  // 139: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	31,  // 140: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	36,  // 141: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	8,   // 142: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	9,   // 143: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	6,   // 144: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 145: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	26,  // 146: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	47,  // 147: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	49,  // 148: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	54,  // 149: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	56,  // 150: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	60,  // 151: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	58,  // 152: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	62,  // 153: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	64,  // 154: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	66,  // 155: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	68,  // 156: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	71,  // 157: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	73,  // 158: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	76,  // 159: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	87,  // 160: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
+	89,  // 161: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
+	125, // 162: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
+	78,  // 163: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	80,  // 164: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	84,  // 165: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
+	94,  // 166: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
+	96,  // 167: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	97,  // 168: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	99,  // 169: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	105, // 170: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	107, // 171: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	109, // 172: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	111, // 173: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	113, // 174: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	116, // 175: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	118, // 176: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	120, // 177: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	122, // 178: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	136, // [136:179] is the sub-list for method output_type
+	93,  // [93:136] is the sub-list for method input_type
+	93,  // [93:93] is the sub-list for extension type_name
+	93,  // [93:93] is the sub-list for extension extendee
+	0,   // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
@@ -10164,7 +10339,7 @@ func file_kv_v1_kv_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_kv_proto_rawDesc), len(file_kv_v1_kv_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   124,
+			NumMessages:   127,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

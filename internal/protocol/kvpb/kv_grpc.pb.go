@@ -703,6 +703,7 @@ const (
 	Admin_RemoveNode_FullMethodName      = "/dialkv.kv.v1.Admin/RemoveNode"
 	Admin_CancelRemoval_FullMethodName   = "/dialkv.kv.v1.Admin/CancelRemoval"
 	Admin_Placement_FullMethodName       = "/dialkv.kv.v1.Admin/Placement"
+	Admin_CheckLinks_FullMethodName      = "/dialkv.kv.v1.Admin/CheckLinks"
 	Admin_TransferLeader_FullMethodName  = "/dialkv.kv.v1.Admin/TransferLeader"
 	Admin_Drain_FullMethodName           = "/dialkv.kv.v1.Admin/Drain"
 	Admin_BalancePlan_FullMethodName     = "/dialkv.kv.v1.Admin/BalancePlan"
@@ -756,6 +757,8 @@ type AdminClient interface {
 	CancelRemoval(ctx context.Context, in *CancelRemovalRequest, opts ...grpc.CallOption) (*CancelRemovalResponse, error)
 	// Placement returns the members of all groups, as this node's copy of the catalog has them.
 	Placement(ctx context.Context, in *PlacementRequest, opts ...grpc.CallOption) (*PlacementResponse, error)
+	// CheckLinks probes the links from this node to all others, which may take a few seconds.
+	CheckLinks(ctx context.Context, in *CheckLinksRequest, opts ...grpc.CallOption) (*CheckLinksResponse, error)
 	// TransferLeader hands a cp group's leadership to a member.
 	TransferLeader(ctx context.Context, in *TransferLeaderRequest, opts ...grpc.CallOption) (*TransferLeaderResponse, error)
 	// Drain moves all leadership off this node and keeps it off, until it restarts.
@@ -937,6 +940,16 @@ func (c *adminClient) Placement(ctx context.Context, in *PlacementRequest, opts 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PlacementResponse)
 	err := c.cc.Invoke(ctx, Admin_Placement_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) CheckLinks(ctx context.Context, in *CheckLinksRequest, opts ...grpc.CallOption) (*CheckLinksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckLinksResponse)
+	err := c.cc.Invoke(ctx, Admin_CheckLinks_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1150,6 +1163,8 @@ type AdminServer interface {
 	CancelRemoval(context.Context, *CancelRemovalRequest) (*CancelRemovalResponse, error)
 	// Placement returns the members of all groups, as this node's copy of the catalog has them.
 	Placement(context.Context, *PlacementRequest) (*PlacementResponse, error)
+	// CheckLinks probes the links from this node to all others, which may take a few seconds.
+	CheckLinks(context.Context, *CheckLinksRequest) (*CheckLinksResponse, error)
 	// TransferLeader hands a cp group's leadership to a member.
 	TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error)
 	// Drain moves all leadership off this node and keeps it off, until it restarts.
@@ -1238,6 +1253,9 @@ func (UnimplementedAdminServer) CancelRemoval(context.Context, *CancelRemovalReq
 }
 func (UnimplementedAdminServer) Placement(context.Context, *PlacementRequest) (*PlacementResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Placement not implemented")
+}
+func (UnimplementedAdminServer) CheckLinks(context.Context, *CheckLinksRequest) (*CheckLinksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckLinks not implemented")
 }
 func (UnimplementedAdminServer) TransferLeader(context.Context, *TransferLeaderRequest) (*TransferLeaderResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TransferLeader not implemented")
@@ -1556,6 +1574,24 @@ func _Admin_Placement_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).Placement(ctx, req.(*PlacementRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_CheckLinks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckLinksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).CheckLinks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_CheckLinks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).CheckLinks(ctx, req.(*CheckLinksRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1892,6 +1928,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Placement",
 			Handler:    _Admin_Placement_Handler,
+		},
+		{
+			MethodName: "CheckLinks",
+			Handler:    _Admin_CheckLinks_Handler,
 		},
 		{
 			MethodName: "TransferLeader",

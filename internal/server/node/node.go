@@ -257,6 +257,7 @@ func (n *Node) serve(ctx context.Context) error {
 		n.placement.CloseActors,
 		func(ctx context.Context) error { return n.member.RenewIdentity(ctx, n.catalog, n.members) },
 		n.watchCerts,
+		n.links.Watch,
 	)
 	select {
 	case <-ctx.Done():

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
@@ -37,6 +38,7 @@ type parts struct {
 	own        *client.Client // the node's own way into the cluster, from where it stands
 	gossipKeys *gossipkeys.Ring
 	members    *membership.Members
+	links      *peers.Links
 	replicas   *replicas.Host
 	catalog    *catalog.Catalog
 	topology   *topology.View
@@ -121,10 +123,17 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	p.sessions = sessions.New(sessions.Config{
 		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Members: p.members, Pool: p.pool, Logger: log,
 	})
+	p.links = peers.NewLinks(peers.LinksConfig{
+		Node: self, Logger: log,
+		Names: func() []string { return slices.DeleteFunc(n.book.Names(), p.catalog.Removed) },
+		Probe: func(ctx context.Context, name string) (link.Broken, bool) {
+			return n.endpoint.Probe(ctx, name, func() bool { return !p.members.IgnoresPings(ctx, name) })
+		},
+	})
 	administration := admin.New(admin.Config{
 		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults,
 		Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Placement: p.placement, Member: n.member,
-		GossipKeys: p.gossipKeys, Book: n.book, Peers: others, Endpoint: n.endpoint, Faults: &n.faults,
+		GossipKeys: p.gossipKeys, Book: n.book, Peers: others, Links: p.links, Endpoint: n.endpoint, Faults: &n.faults,
 		OpenPage: n.frontends.OpenPage, Counters: &n.metrics.admin, Logger: log,
 	})
 	n.handlers = handlers{Admin: administration}

@@ -56,6 +56,7 @@ var requirements = map[string]requirement{
 	kvpb.Admin_Status_FullMethodName:          {},
 	kvpb.Admin_BalancePlan_FullMethodName:     {},
 	kvpb.Admin_Placement_FullMethodName:       {},
+	kvpb.Admin_CheckLinks_FullMethodName:      {},
 	kvpb.Admin_Faults_FullMethodName:          {},
 	kvpb.Admin_Dump_FullMethodName:            {rights: auth.Read},
 	kvpb.Admin_Digest_FullMethodName:          {rights: auth.Read},

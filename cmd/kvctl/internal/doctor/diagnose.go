@@ -75,6 +75,7 @@ func Diagnose(e Examination) Diagnosis {
 	if len(e.Nodes) == 0 {
 		d.add(Finding{Severity: Fault, What: "the cluster does not know its nodes yet: the first one is starting", Try: "wait a moment"})
 	}
+	d.links(e)
 	d.versions(e)
 	if b := e.Balancing; b.Paused && b.Planned > 0 {
 		d.add(Finding{
@@ -149,6 +150,9 @@ func failureFinding(e Examination, n clusterstate.Node) Finding {
 		}
 	case n.State == clusterstate.Starting:
 		try := "wait a moment; the log has more: kvctl cluster logs " + n.ID
+		if e.hasBrokenLink(n.ID) {
+			try = "repair its broken links, which another finding names"
+		}
 		// A node that waits for space says so only in this text. Its answer has no field for it.
 		if slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }) {
 			try = "free space there; nothing that it acknowledged is lost"

@@ -16,6 +16,7 @@ type Examination struct {
 	clusterstate.State
 	Faults  []*kvpb.FaultsResponse // by node; nil if it did not answer
 	Metrics []Metrics              // by node; nil if they could not be read
+	Links   [][]*kvpb.BrokenLink   // by node; see CheckLinks
 
 	OwnProcesses bool // kvctl started the nodes, and can start them again
 	InProcess    bool // the nodes run in this process, and show no metrics

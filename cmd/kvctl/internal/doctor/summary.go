@@ -65,7 +65,7 @@ func merge(findings []Finding) []Finding {
 	return out
 }
 
-// maxNamed is how many keyspaces a merged finding names.
+// maxNamed is how many keyspaces or nodes a merged finding names.
 const maxNamed = 4
 
 // subjects returns the groups of the findings, or their nodes if they have none.

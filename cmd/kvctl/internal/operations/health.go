@@ -23,8 +23,9 @@ import (
 func (cs *Commands) Doctor() *cobra.Command {
 	return &cobra.Command{
 		Use: "doctor", Short: "find the problems of a cluster, and what to try", Args: cli.RangeArgs(0, 0),
-		Long: `doctor checks every node, and prints each problem with what to try. The effects of a failed
-node stand below it. With -o json each effect on a group is a finding with the field caused_by.
+		Long: `doctor checks every node and the links between them, and prints each problem with what to try.
+The effects of a failed node stand below it.
+With -o json each effect on a group is a finding with the field caused_by.
 
 A fault means that the cluster cannot serve everything it should, or has lost a copy of data;
 the exit status is then 7. Warnings do not change the exit status. For nodes that publish
@@ -37,6 +38,7 @@ metrics (--admin), doctor also checks the disk and the requests that were refuse
 			if err != nil {
 				return err
 			}
+			found.CheckLinks(ctx, c)
 			d := doctor.Diagnose(found)
 			if err := cs.ui.Show(d, func() { cs.diagnosisTable(d) }); err != nil || d.Healthy {
 				return err
@@ -63,7 +65,7 @@ func (cs *Commands) diagnosisTable(d doctor.Diagnosis) {
 	for _, p := range d.Problems() {
 		count[p.Severity]++
 		effects += len(p.Effects)
-		fmt.Fprintf(cs.ui.Out, "%s %s\n  try: %s\n", cs.severityMark(p.Severity), p.What, p.Try)
+		fmt.Fprintf(cs.ui.Out, "%s %s\n  try: %s\n", cs.severityMark(p.Severity), cli.EscapeFor(cs.ui.Out, p.What), p.Try)
 		cs.effects(p)
 	}
 	if len(d.Unseen) > 0 {
@@ -89,7 +91,7 @@ func (cs *Commands) effects(p doctor.Problem) {
 			causes = f.CausedBy
 			fmt.Fprintf(cs.ui.Out, "  because of %s:\n", format.List(causes))
 		}
-		fmt.Fprintf(cs.ui.Out, "    %s %s\n", cs.severityMark(f.Severity), f.What)
+		fmt.Fprintf(cs.ui.Out, "    %s %s\n", cs.severityMark(f.Severity), cli.EscapeFor(cs.ui.Out, f.What))
 		if f.Severity == doctor.Fault {
 			fmt.Fprintf(cs.ui.Out, "      try: %s\n", f.Try)
 		}
@@ -110,7 +112,7 @@ func (cs *Commands) Top() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "top", Short: "live cluster status and load", Args: cli.RangeArgs(0, 0),
 		Long: `top shows the load and latency of each node, the leader and the lag of each group, links that are cut
-or slowed on purpose, and the findings of kvctl doctor. It updates them until you quit.
+or slowed on purpose, and the findings of kvctl doctor, except broken links. It updates them until you quit.
 
 On a terminal it fills the screen: q quits, s changes the order, p or the space bar pauses.
 Otherwise, and with -o json, it prints one update after another. The load comes from the metrics of

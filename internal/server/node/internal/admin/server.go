@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -50,6 +51,7 @@ type Config struct {
 	GossipKeys *gossipkeys.Ring
 	Book       *peers.Book
 	Peers      peers.Client
+	Links      *peers.Links
 	Endpoint   *link.Endpoint
 	Faults     *Faults
 	OpenPage   func(context.Context, *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error)
@@ -78,6 +80,21 @@ func (a *Server) Status(_ context.Context, r *kvpb.StatusRequest) (*kvpb.StatusR
 		status.GroupSizes = a.cfg.Replicas.Sizes()
 	}
 	return status, nil
+}
+
+// CheckLinks probes the links to all other nodes, and returns the broken ones.
+func (a *Server) CheckLinks(ctx context.Context, _ *kvpb.CheckLinksRequest) (*kvpb.CheckLinksResponse, error) {
+	broken, err := a.cfg.Links.Check(ctx)
+	if err != nil {
+		return nil, store.Expired(ctx, "the probes of the links")
+	}
+	resp := new(kvpb.CheckLinksResponse)
+	for _, b := range broken {
+		resp.Broken = append(resp.Broken, &kvpb.BrokenLink{
+			Node: b.Node, Addr: b.Addr, Gossip: b.Gossip, Cause: string(b.Cause), Detail: strings.ToValidUTF8(b.Detail, "?"),
+		})
+	}
+	return resp, nil
 }
 
 // Join admits a node to the cluster. Only a caller with the certificate of a node gets the gossip keys.

@@ -1,5 +1,5 @@
-// Package peers finds the other nodes of a cluster: [Book] holds their addresses, and [Client] asks for
-// their status.
+// Package peers finds the other nodes of a cluster: [Book] holds their addresses, [Client] asks for
+// their status, and [Links] finds those that cannot be reached.
 package peers
 
 import (
