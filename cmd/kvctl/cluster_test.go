@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
 )
 
 // inMemory starts a cluster in this process, with a cp keyspace "orders" of two groups.
@@ -79,4 +81,27 @@ func TestErrorOfAForwardedRequestNamesTheNodeOfAt(t *testing.T) {
 	if forwarded != 1 {
 		t.Errorf("%d errors name a second node, want 1", forwarded)
 	}
+}
+
+func TestDoctorDoesNotAdviseToRemoveTheLastCopy(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := inMemory(t, 3)
+		kvctl(t, c, 0, "node", "kill", "n2")
+		time.Sleep(10 * time.Second)
+		kvctl(t, c, 0, "put", "orders/k", "only on n1 and n3")
+		const advice = "kvctl cluster remove n2 --dead (the others have its data)"
+		if said := kvctl(t, c, 7, "doctor"); !strings.Contains(said, advice) {
+			t.Error(said)
+		}
+		if _, err := c.Remove(t.Context(), "n2", false, nil); err == nil || !strings.Contains(store.AsError(err).Try, advice) {
+			t.Errorf("a removal without --dead: %#v", err)
+		}
+		kvctl(t, c, 0, "node", "kill", "n1", "n3")
+		kvctl(t, c, 4, "node", "restart", "n2", "--timeout", "5s")
+		said := kvctl(t, c, 7, "doctor")
+		if strings.Contains(said, "--dead") || !strings.Contains(said, "bring back n1 first, and keep the directory of n3: "+
+			"it may have the last copy of acknowledged writes of the catalog, orders group 2/0 and orders group 2/1") {
+			t.Error(said)
+		}
+	})
 }

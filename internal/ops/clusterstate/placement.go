@@ -12,9 +12,9 @@ import (
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 )
 
-// AddPlacement adds what only the catalog tells: the removals in progress, the intended members of each group, and
-// the groups that have no replica on the nodes that answer. It asks the nodes with the most recent copy first, and
-// each may take limit to answer. It adds nothing if all of them run earlier releases.
+// AddPlacement adds what only the catalog tells: the removals in progress, the intended members of each group,
+// the groups that have no replica on the nodes that answer, and the redundancy of each node. It asks the nodes with
+// the most recent copy first, and each may take limit to answer. It adds nothing if all of them run earlier releases.
 func (s *State) AddPlacement(ctx context.Context, c Cluster, limit time.Duration) {
 	nodes := slices.DeleteFunc(slices.Clone(s.Nodes), func(n Node) bool { return n.Status.GetCatalog() == 0 })
 	slices.SortStableFunc(nodes, func(a, b Node) int { return cmp.Compare(b.Status.GetCatalog(), a.Status.GetCatalog()) })
@@ -57,6 +57,9 @@ func (s *State) placeNodes(t shard.Topology) map[string]*kvpb.StatusResponse {
 
 func (s *State) place(t shard.Topology) {
 	statuses := s.placeNodes(t)
+	for i, n := range s.Nodes {
+		s.Nodes[i].Redundancy = protocol.RedundancyOf(n.ID, t, statuses)
+	}
 	for _, placed := range t.Keyspaces {
 		for number := range placed.Groups {
 			lost := protocol.IsLost(placed, number, statuses) && !mutant.HideLostGroups

@@ -69,6 +69,11 @@ type Node struct {
 	// Stranger says which other node has its address. It is empty if none has.
 	Stranger string `json:"stranger,omitempty"`
 
+	// Refusal is the error with which its process has ended, if another start would end in the same way.
+	Refusal string `json:"refusal,omitempty"`
+	// Redundancy says whether the other nodes have its data. See AddPlacement.
+	Redundancy protocol.Redundancy `json:"-"`
+
 	Reasons []string             `json:"-"` // why it is not ready, or warnings of a ready node
 	Status  *kvpb.StatusResponse `json:"-"` // nil if it did not answer
 }

@@ -46,7 +46,7 @@ func (p *Procs) Add(ctx context.Context, name string) (string, error) {
 	}
 	if err := p.await(ctx, name, 0, e.Faults); err != nil {
 		advised := store.AsError(err)
-		advised.Try = "kvctl cluster logs " + name + "; then kvctl node restart " + name + ", or kvctl cluster remove " + name + " --dead"
+		advised.Try = "kvctl cluster logs " + name + "; then kvctl node restart " + name + "; kvctl doctor says whether it can be removed"
 		return "", advised
 	}
 	return name, awaitVote(ctx, p, name)

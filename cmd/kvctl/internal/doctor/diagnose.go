@@ -130,22 +130,24 @@ func (d *Diagnosis) node(e Examination, i int) {
 	case e.Metrics[i] == nil:
 		d.Unseen = append(d.Unseen, n.ID)
 	default:
-		figures(n.ID, e.Metrics[i], say)
+		figures(n, e.Metrics[i], say)
 		d.leaderLosses(e, n.ID, e.Metrics[i])
 		d.staleness(e, n.ID, e.Metrics[i])
 	}
 }
 
+// recoverAdvice is the last resort of groups without a majority.
+const recoverAdvice = "if they are gone for good, keep their directories, and kvctl cluster recover, which loses the writes that only they have"
+
 // failureFinding returns the finding of a node that is not ready.
 func failureFinding(e Examination, n clusterstate.Node) Finding {
 	f := Finding{Severity: Fault, Node: n.ID, failure: true}
-	remove := "kvctl cluster remove " + n.ID + " --dead"
 	switch {
 	case n.State == clusterstate.NoQuorum:
 		f.What = n.ID + " has lost its quorum: " + firstReasons(n.Reasons)
 		f.Try = "bring the other nodes back, or heal the cut between them; it serves again by itself"
 		if silent := e.silent(); 2*len(silent) >= len(e.Nodes) {
-			f.Try += "; if they are gone for good, kvctl cluster recover"
+			f.Try += "; " + recoverAdvice
 			f.CausedBy, f.general = silent, "the quorum is lost"
 		}
 	case n.State == clusterstate.Starting:
@@ -166,13 +168,17 @@ func failureFinding(e Examination, n clusterstate.Node) Finding {
 	case n.State == clusterstate.Unreachable:
 		f.What = n.ID + " does not answer"
 		f.Try = "check that its machine is up and that " + cmp.Or(n.GRPC, "its address") +
-			" can be reached from here; if it is gone for good: " + remove
+			" can be reached from here; " + n.Redundancy.AdviceIfGone(n.ID)
 	case slices.Contains(n.Reasons, clusterstate.DiskFull):
 		f.What = n.ID + " is down: " + clusterstate.DiskFull
 		f.Try = "free space there, then " + e.restartAdvice(n.ID) + "; nothing that it acknowledged is lost"
+	case n.Refusal != "":
+		f.What = n.ID + " refuses to run: " + n.Refusal
+		f.Try = n.Redundancy.Advice(n.ID, "replace it: kvctl cluster remove "+n.ID+" --dead, then kvctl cluster add") +
+			"; a restart helps only after the cause is repaired: " + e.restartAdvice(n.ID)
 	default:
 		f.What = n.ID + " is down"
-		f.Try = e.restartAdvice(n.ID) + "; if it is gone for good, " + remove
+		f.Try = e.restartAdvice(n.ID) + "; " + n.Redundancy.AdviceIfGone(n.ID)
 	}
 	if n.Stranger != "" {
 		f.What += ": " + n.Stranger
@@ -226,12 +232,14 @@ func firstReasons(reasons []string) string {
 }
 
 // figures calls say with the findings that the metrics of a node show.
-func figures(node string, m Metrics, say func(severity, what, try string)) {
+func figures(of clusterstate.Node, m Metrics, say func(severity, what, try string)) {
+	node := of.ID
 	if took := m.syncs(); took > slowSync {
 		say(Warning, fmt.Sprintf("the disk of %s takes %s for a sync on average, and every write waits for one", node, format.Duration(took)), "a faster disk, or one that nothing else writes to")
 	}
 	if n := m.Sum("kv_node_scrub_unreadable_rows_total"); n > 0 {
-		say(Fault, fmt.Sprintf("the disk of %s has lost data that was written: a scrub found %s", node, format.Count(int(n), "unreadable row")), "replace the node: kvctl cluster remove "+node+", then kvctl cluster add")
+		say(Fault, fmt.Sprintf("the disk of %s has lost data that was written: a scrub found %s", node, format.Count(int(n), "unreadable row")),
+			of.Redundancy.Advice(node, "replace the node: kvctl cluster remove "+node+", then kvctl cluster add"))
 	}
 	if n := m.Sum("kv_node_panics_total"); n > 0 {
 		say(Fault, fmt.Sprintf("%s failed with a panic in %s, which is a bug", format.Count(int(n), "request"), node), "kvctl cluster logs "+node+": it has the stack")

@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor/doctortest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
@@ -45,6 +46,13 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"one that a full disk ended": {func(e *doctor.Examination) {
 			e.Nodes[2].State, e.Nodes[2].Reasons, e.Nodes[2].Status = "down", []string{clusterstate.DiskFull}, nil
 		}, doctor.Fault, "n3 is down: its disk is full", "free space there, then kvctl node restart n3"},
+		"one that refuses to run": {func(e *doctor.Examination) {
+			e.Nodes[2].State, e.Nodes[2].Refusal, e.Nodes[2].Status = "down", "a file is missing", nil
+		}, doctor.Fault, "n3 refuses to run: a file is missing", "replace it: kvctl cluster remove n3 --dead"},
+		"a disk that forgets what may be the last copy": {func(e *doctor.Examination) {
+			e.Nodes[1].Redundancy = protocol.Redundancy{}
+			shows(1, "kv_node_scrub_unreadable_rows_total 1\n")(e)
+		}, doctor.Fault, "1 unreadable row", "keep the directory of n2"},
 		"one without a quorum": {func(e *doctor.Examination) {
 			e.Nodes[0].State, e.Nodes[0].Reasons = clusterstate.NoQuorum, []string{"a"}
 		}, doctor.Fault, "n1 has lost its quorum: a", "heal the cut"},

@@ -58,11 +58,11 @@ func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group) (f Findi
 		f.What, f.Try = "lost, and the recovery is not finished; no reads, no writes", "if it was interrupted: "+recovery
 	case g.Lost:
 		f.What = "lost: no node that answers has the data; no reads, no writes"
-		f.Try = "bring back a member; if all are gone for good: " + recovery
+		f.Try = "bring back a member; if all are gone for good, keep their directories, and " + recovery
 	case k.Mode != store.CP.String():
 	case g.Leader == "" && answer < majority:
 		f.What = fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, voters, majority)
-		f.Try = "restart the others; if they are gone for good: kvctl cluster recover, or with one node left kvctl node recover"
+		f.Try = "restart the others; " + recoverAdvice + "; with one node left, kvctl node recover does the same"
 	case g.Leader == "":
 		f.What = fmt.Sprintf("no leader, though %d of %d members answer; no writes, no strong reads", answer, voters)
 		f.Try = "wait a moment, because an election may be in progress; then check with kvctl net show whether they can reach each other"

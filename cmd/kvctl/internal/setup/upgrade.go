@@ -88,7 +88,7 @@ func upgradeOf(r *kvpb.FinishUpgradeResponse) upgrade {
 		switch {
 		case !n.GetAnswers():
 			u.waiting = append(u.waiting, name+" does not answer")
-			u.try = append(u.try, fmt.Sprintf("start %s, or if it is gone for good kvctl cluster remove %[1]s --dead", name))
+			u.try = append(u.try, "start "+name+"; if it is gone for good, kvctl doctor says whether it can be removed")
 		case n.GetFormat() == kvpb.Format_FORMAT_UNSPECIFIED:
 			u.waiting = append(u.waiting, name+" runs an earlier release")
 			u.try = append(u.try, "restart "+name+" with this release")

@@ -1,6 +1,7 @@
 package target
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -104,7 +105,22 @@ func Survey(ctx context.Context, c localcluster.Cluster) (clusterstate.State, er
 			}
 		}
 	}
+	addRefusals(&s, c)
 	return s, nil
+}
+
+// addRefusals adds the errors of the nodes that have ended because of their directory, or because the cluster does
+// not admit them.
+func addRefusals(s *clusterstate.State, c localcluster.Cluster) {
+	processes, ok := c.(interface{ Ended(name string) error })
+	for i, n := range s.Nodes {
+		if !ok || n.State != clusterstate.Down {
+			continue
+		}
+		if e := store.AsError(processes.Ended(n.ID)); e != nil && (e.Code == store.Corrupt || e.Code == store.Denied) {
+			s.Nodes[i].Refusal = cmp.Or(e.Msg, e.Error())
+		}
+	}
 }
 
 // addProcess adds what the process of a node shows: its addresses, and why it does not answer.

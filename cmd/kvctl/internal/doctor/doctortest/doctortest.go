@@ -10,7 +10,9 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 )
 
 // Healthy returns the examination of a healthy cluster of three nodes, with a cp and an ap
@@ -30,6 +32,9 @@ func Healthy(t testing.TB) doctor.Examination {
 		carts.Replicas = append(carts.Replicas, clusterstate.Replica{Node: name, Role: "replica", Ready: true})
 	}
 	e.Keyspaces = []clusterstate.Keyspace{{Name: "carts", Mode: "ap", Groups: []clusterstate.Group{carts}}, {Name: "orders", Mode: "cp", Groups: []clusterstate.Group{orders}}}
+	for i, n := range e.Nodes {
+		e.Nodes[i].Redundancy = protocol.RedundancyOf(n.ID, shard.Topology{}, nil) // no group depends on it
+	}
 	return e
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // tryMajority is the advice for a cp group without a majority.
-const tryMajority = "bring back the nodes that are down; if they are gone for good, kvctl cluster recover"
+const tryMajority = "bring back the nodes that are down; if they are gone for good, keep their directories, and kvctl cluster recover"
 
 // removal is a node that should leave, with the state of the cluster at that time. Nodes that are being removed
 // already count as gone. The catalog records the removal only if no other was recorded meanwhile.
@@ -35,7 +35,7 @@ func (v removal) check() error {
 		return v.refuse(store.Invalid, v.node+" answers, so it is not dead", "kvctl cluster remove "+v.node)
 	case !answers && !v.dead:
 		return v.refuse(store.Unavailable, v.node+" does not answer, so it cannot give its replicas away",
-			fmt.Sprintf("kvctl node restart %s, or if it never comes back kvctl cluster remove %[1]s --dead", v.node))
+			"kvctl node restart "+v.node+"; "+protocol.RedundancyOf(v.node, v.topology, v.statuses).AdviceIfGone(v.node))
 	}
 	for _, k := range v.topology.Keyspaces {
 		for s := range uint32(len(k.Placement)) {
@@ -69,7 +69,7 @@ func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 		return v.refuse(store.Invalid, v.node+" has the only replica of "+name, "kvctl cluster add first")
 	case lost:
 		return v.refuse(store.Invalid, "no node that answers has the data of "+name,
-			fmt.Sprintf("bring back one of its members; if they are gone for good, kvctl keyspace recover %s "+
+			fmt.Sprintf("bring back one of its members; if they are gone for good, keep their directories, and kvctl keyspace recover %s "+
 				"--from FILE, or without a backup kvctl keyspace recover %[1]s --empty", k.Name))
 	case k.Mode == store.CP && !v.led(id):
 		e := v.refuse(store.Unavailable, name+" cannot change its members now", tryMajority)

@@ -1,0 +1,116 @@
+package protocol
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/text/format"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Redundancy says whether the nodes that answer have the data of another node. All advice to remove or replace
+// a node that has failed comes from it. The zero value means that nothing was checked.
+type Redundancy struct {
+	checked bool
+	ap      bool     // the node is a member of an ap group
+	atRisk  []string // groups of which it may have the last copy of acknowledged writes
+	missing []string // the other members of these groups that do not answer
+}
+
+// RedundancyOf checks each group of a node, including that of the catalog. t is the catalog, and statuses are those
+// of the nodes that answer. A cp group can do without the node if it has another leader, or a majority without the
+// node, because each of these has all acknowledged writes. An ap group needs another replica that is ready.
+func RedundancyOf(node string, t shard.Topology, statuses map[string]*kvpb.StatusResponse) Redundancy {
+	r := Redundancy{checked: true}
+	check := func(name string, id store.GroupID, mode store.Mode, members []string) {
+		if !slices.Contains(members, node) {
+			return
+		}
+		others := make(map[string]*kvpb.ReplicaStatus)
+		var silent []string
+		for _, member := range members {
+			replicas := statuses[member].GetReplicas()
+			switch i := slices.IndexFunc(replicas, func(r *kvpb.ReplicaStatus) bool { return r.GetGroup() == id.String() }); {
+			case member == node:
+			case i >= 0:
+				others[member] = replicas[i]
+			case statuses[member] == nil:
+				silent = append(silent, member)
+			}
+		}
+		if r.ap = r.ap || mode == store.AP; !holdAll(mode, others) {
+			r.atRisk, r.missing = append(r.atRisk, name), append(r.missing, silent...)
+		}
+	}
+	var nodes []string
+	for _, n := range t.Nodes {
+		nodes = append(nodes, n.Name)
+	}
+	check("the catalog", store.CatalogGroup, store.CP, nodes)
+	for _, k := range t.Keyspaces {
+		for s := range uint32(len(k.Placement)) {
+			id := store.GroupID{Keyspace: k.ID, Shard: s}
+			check(fmt.Sprintf("%s group %v", k.Name, id), id, k.Mode, k.Members(s))
+		}
+	}
+	slices.Sort(r.missing)
+	r.missing = slices.Compact(r.missing)
+	return r
+}
+
+// holdAll reports whether these replicas of a group, by node, can do without the other ones.
+func holdAll(mode store.Mode, replicas map[string]*kvpb.ReplicaStatus) bool {
+	majority := len(replicas) > 0
+	for _, r := range replicas {
+		if mode == store.AP && r.GetReady() || mode == store.CP && r.GetRole() == "leader" {
+			return true
+		}
+		// The replicas may disagree about the voters, so each one's list needs its majority.
+		voters, present := 0, 0
+		for _, member := range r.GetMembers() {
+			if !slices.Contains(r.GetNonVoters(), member) {
+				if voters++; replicas[member] != nil {
+					present++
+				}
+			}
+		}
+		majority = majority && present > voters/2
+	}
+	return mode == store.CP && majority
+}
+
+// Safe reports whether the other nodes have the data of the node, except for ap writes that only it has
+// acknowledged.
+func (r Redundancy) Safe() bool { return r.checked && len(r.atRisk) == 0 }
+
+// maxAtRisk is how many groups an advice names.
+const maxAtRisk = 5
+
+// Advice returns the steps that remove the node, with what they cost, if that is safe. Otherwise it returns what
+// may be lost, and what to do instead.
+func (r Redundancy) Advice(node, remove string) string {
+	switch {
+	case !r.checked:
+		return "keep the directory of " + node + ": no node that answers can tell whether others have its data"
+	case r.Safe() && r.ap:
+		return remove + " (the others have its data, but ap writes that only " + node + " has acknowledged may be lost)"
+	case r.Safe():
+		return remove + " (the others have its data)"
+	}
+	groups := r.atRisk
+	if len(groups) > maxAtRisk {
+		groups = append(slices.Clone(groups[:maxAtRisk-1]), fmt.Sprintf("%d more groups", len(groups)-maxAtRisk+1))
+	}
+	advice := fmt.Sprintf("keep the directory of %s: it may have the last copy of acknowledged writes of %s", node, format.List(groups))
+	if len(r.missing) > 0 {
+		return "bring back " + format.List(r.missing) + " first, and " + advice
+	}
+	return advice
+}
+
+// AdviceIfGone is the Advice for a node that does not answer, and may come back.
+func (r Redundancy) AdviceIfGone(node string) string {
+	return r.Advice(node, "if it is gone for good, kvctl cluster remove "+node+" --dead")
+}
