@@ -106,6 +106,8 @@ func (k *call) run(ctx context.Context) (err error) {
 		k.c.budget.RecordSuccess()
 	case noAttempt:
 		k.progress.last = store.Expired(ctx, "a first attempt")
+	default:
+		k.progress.last = k.explainUnreachable(k.progress.last)
 	}
 	return k.c.forCaller(ctx, k.progress.outcome(&k.operation, k.Node))
 }

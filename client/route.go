@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ type routing struct {
 	repeatedAt    time.Time // when it was made the second time
 	space         [5]string // for nodes, which saves an allocation
 	first         string    // the node that serves the call best, as far as is known; or ""
+	namedLeader   string    // the last that a node has named; or ""
 	leaderUnknown bool      // to a node that was asked
 	searching     bool      // another call was looking for the leader when the route was made
 }
@@ -172,6 +174,7 @@ func (k *call) learn(ctx context.Context) failure {
 		k.forgetLeader()
 	case err.Code == store.NotLeader:
 		k.c.discovery.RenewSoon(ctx)
+		r.namedLeader = cmp.Or(err.Leader, r.namedLeader)
 		f.redirected = k.redirect(err.Leader)
 		f.leaderKnown = k.c.router.Leader(k.group) != ""
 	case err.Code == store.Unavailable:
@@ -182,6 +185,26 @@ func (k *call) learn(ctx context.Context) failure {
 		}
 	}
 	return f
+}
+
+// explainUnreachable returns the last error of a call, or one with the address that the client must reach. Behind
+// a balancer or a tunnel only some nodes answer, and the last error says only that they do not lead.
+func (k *call) explainUnreachable(last *store.Error) *store.Error {
+	unserved := last.Code == store.NotLeader || last.Code == store.CircuitOpen || last.Code == store.Unavailable && k.Reach == transport.Unsent
+	if !unserved {
+		return last
+	}
+	if e := k.c.pool.DialError(k.route.namedLeader); e != nil {
+		e.Msg = "the leader " + e.Msg
+		return e
+	}
+	if last.Code == store.CircuitOpen && len(k.route.nodes) > 0 {
+		if e := k.c.pool.DialError(k.route.nodes[0]); e != nil {
+			e.Code, e.Msg = last.Code, last.Msg+"; "+e.Msg
+			return e
+		}
+	}
+	return last
 }
 
 // redirect makes the named leader the next to be tried. It returns false if the leader was tried

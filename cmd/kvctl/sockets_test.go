@@ -108,16 +108,12 @@ func TestStrangerIsNotTakenForAMember(t *testing.T) {
 func TestClientWithAtDoesNotUseAnotherMember(t *testing.T) {
 	t.Parallel()
 	nodes, _ := onSockets(t)
-	c, err := client.Open(t.Context(), client.Config{
+	c := openClient(t, client.Config{
 		Seeds: []string{nodes[0].Addr()}, At: "n3", Timeout: time.Minute,
 		Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", nodes[0].Addr())
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
 	if _, err := c.Keyspace("orders").Put(t.Context(), "k", nil); err == nil || !strings.Contains(err.Error(), `taken by node "n1"`) {
 		t.Errorf("a put at n3, where n1 answers: %v", err)
 	}

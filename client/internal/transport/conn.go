@@ -27,8 +27,10 @@ import (
 type Conn struct {
 	*grpc.ClientConn
 	tcp     bool                     // no Config.Dial: a seed is the address of a socket
+	addr    func(node string) string // Config.Addr
 	to      atomic.Pointer[Endpoint] // the endpoint to dial
 	failure atomic.Pointer[error]    // of the last dial
+	unready atomic.Pointer[error]    // why the last Pool.Ready has failed; nil if it has not
 	sent    atomic.Int64             // bytes
 	read    atomic.Int64             // bytes
 
@@ -37,8 +39,8 @@ type Conn struct {
 	running sync.WaitGroup                   // the goroutines of streams
 }
 
-// Unreachable returns the error of a request that was not sent. For a seed it also says what to
-// check.
+// Unreachable returns the error of a request that was not sent. For a socket it also names the address,
+// and says what to check.
 func (cc *Conn) Unreachable(cause error) error {
 	if refusal := protocol.Carried(cause); refusal != nil { // of the check of protocol.DialMember
 		return refusal
@@ -55,7 +57,11 @@ func (cc *Conn) Unreachable(cause error) error {
 	case certs.Plain(cause):
 		out.Code, out.Msg, out.Cause = store.Unauthenticated, e.String()+" does not use TLS", nil
 		out.Try = "the same without certificates, or a node that was started with certificates"
-	case e.Seed == "" || !cc.tcp:
+	case !cc.tcp:
+	case e.Seed == "":
+		out.Msg += " at " + cc.addr(e.Node)
+		out.Try = "kvctl cluster status; a client must reach every node at that node's own address, " +
+			"or send all calls to the node behind its tunnel (client.Config.At)"
 	case oserr.Refused(cause):
 		out.Msg, out.Cause = "nothing listens at "+e.Seed, syscall.ECONNREFUSED // without the address, which is in the message
 		out.Try = "to start the node; if it runs, client.Config.Seeds with the address that it was told to listen at"

@@ -54,7 +54,7 @@ func (p *Pool) get(e Endpoint) (*Conn, error) {
 	if cc := p.open[e]; cc != nil {
 		return cc, nil
 	}
-	cc := &Conn{tcp: p.cfg.Dial == nil, opening: make(chan struct{}, 1)}
+	cc := &Conn{tcp: p.cfg.Dial == nil, addr: p.cfg.Addr, opening: make(chan struct{}, 1)}
 	cc.to.Store(&e)
 	var err error
 	cc.ClientConn, err = protocol.DialMember(e.String(), p.memberOf(cc), func(ctx context.Context, _ string) (net.Conn, error) {
@@ -84,17 +84,37 @@ func (p *Pool) memberOf(cc *Conn) protocol.MemberConfig {
 }
 
 // Identify notes which node has answered at a seed. The connection becomes that of the node, unless
-// the node has one already.
+// the node has an established one. The seed may be the only way to the node, as with a tunnel.
 func (p *Pool) Identify(seed Endpoint, node string) {
+	at := Endpoint{Node: node}
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	cc, at := p.open[seed], Endpoint{Node: node}
-	if cc == nil || p.open[at] != nil {
+	cc, old := p.open[seed], p.open[at]
+	if cc == nil || old != nil && old.GetState() == connectivity.Ready {
+		p.mu.Unlock()
 		return
 	}
 	delete(p.open, seed)
 	cc.to.Store(&at)
 	p.open[at] = cc
+	p.mu.Unlock()
+	if old != nil {
+		_ = old.Close() // fails only if it was closed before
+	}
+}
+
+// DialError returns the error of [Conn.Unreachable] if the last attempt to connect to the socket of a node has
+// failed, and otherwise nil.
+func (p *Pool) DialError(node string) *store.Error {
+	p.mu.Lock()
+	cc := p.open[Endpoint{Node: node}]
+	p.mu.Unlock()
+	if cc == nil || !cc.tcp || cc.GetState() == connectivity.Ready {
+		return nil
+	}
+	if cause := cc.unready.Load(); cause != nil {
+		return store.AsError(cc.Unreachable(*cause))
+	}
+	return nil
 }
 
 // Prune closes the broken connections to nodes that have left the cluster.
@@ -174,13 +194,16 @@ func (p *Pool) Ready(ctx context.Context, e Endpoint) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	switch err := protocol.Connect(ctx, cc.ClientConn); {
-	case errors.Is(err, protocol.ErrDialFailed):
-		return nil, cc.Unreachable(ErrNoNode) // or the error of the dial, if that has failed
-	case err != nil:
-		return nil, cc.Unreachable(err)
+	cause := protocol.Connect(ctx, cc.ClientConn)
+	if cause == nil {
+		cc.unready.Store(nil)
+		return cc, nil
 	}
-	return cc, nil
+	if errors.Is(cause, protocol.ErrDialFailed) {
+		cause = ErrNoNode // or the error of the dial, if that has failed
+	}
+	cc.unready.Store(new(cause))
+	return nil, cc.Unreachable(cause)
 }
 
 // established returns the connection if it is established now, or nil.
