@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -23,7 +22,7 @@ import (
 // again. But it panics at several errors of these files, also in its own goroutines (for example
 // cockroachdb/pebble#5127). The engine finds each of them first, and fails instead:
 //
-//   - a file that is missing: checkBlobFiles, at the start;
+//   - a file that is missing: checkTables, at the start;
 //   - a damaged footer: guarded.Open;
 //   - a file that cannot be finished: guardedBlob;
 //   - a block that cannot be read while the file is rewritten: readBlocks, just before. The process still
@@ -42,33 +41,6 @@ func (e *Engine) valueSeparation() pebble.ValueSeparationPolicy {
 		MaxBlobReferenceDepth: math.MaxInt32, // no row is written again only to be near its neighbors
 		TargetGarbageRatio:    blobGarbage,
 	}
-}
-
-// checkBlobFiles returns ErrCorrupt if a blob file that the database needs is missing, or has a damaged
-// footer or index. It changes no file. Pebble itself checks only its tables when it is opened.
-func (e *Engine) checkBlobFiles(dir string) (err error) {
-	opts := e.options()
-	opts.FS, opts.ReadOnly = withoutLogs{e.cfg.FS}, true
-	db, err := pebble.Open(dir, opts)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	for file := range db.DebugCurrentVersion().BlobFiles.All() { // a read-only database has only one version
-		path := e.cfg.FS.PathJoin(dir, file.Physical.FileNum.String()+blobSuffix)
-		if err := e.checkBlob(path, readIndex); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// withoutLogs is a file system that lists no logs, so that Pebble does not replay them.
-type withoutLogs struct{ vfs.FS }
-
-func (w withoutLogs) List(dir string) ([]string, error) {
-	names, err := w.FS.List(dir)
-	return slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, ".log") }), err
 }
 
 // guardedBlob is a blob file that is being written. An error ends the engine, so that the manifest never
@@ -121,7 +93,7 @@ func (e *Engine) checkRewrite(info pebble.BlobFileRewriteInfo) {
 func (e *Engine) checkBlob(path string, check func(context.Context, *blob.FileReader) error) (err error) {
 	defer func() {
 		if errors.Is(err, fs.ErrNotExist) || pebble.IsCorruptionError(err) {
-			err = e.damaged(path, err)
+			err = e.damaged(path, blame(path, err))
 		}
 	}()
 	f, err := e.cfg.FS.Open(path)
@@ -173,13 +145,11 @@ func readBlocks(ctx context.Context, r *blob.FileReader) error {
 	return nil
 }
 
-// damaged fails the engine because of a file. The error that it returns has only the text of the cause,
-// so that Pebble does not recognize it.
-func (e *Engine) damaged(path string, cause error) error {
+// damaged fails the engine because of a file. damage must not wrap an error that Pebble recognizes.
+func (e *Engine) damaged(path string, damage error) error {
 	if e.over.Load() { // the file may be incomplete because of that earlier error
 		return fmt.Errorf("%w: %s cannot be read", ErrFailed, path)
 	}
-	err := fmt.Errorf("%w: %s: %s", ErrCorrupt, path, cause.Error())
-	e.failed(err)
-	return err
+	e.failed(damage)
+	return damage
 }

@@ -28,8 +28,7 @@ const (
 // Rot flips a bit of the manifest, of the log or of each blob file, or many bits of tables. An
 // engine that reads all its data finds every such damage.
 //
-// The last block of a log is left intact. A flipped bit there looks like a torn write, and no
-// engine can distinguish the two.
+// The last block of a log is left intact. After a power cut, the record of the logs may not cover it.
 func Rot(rng *rand.Rand) Damage {
 	return func(disk vfs.FS, dir string) (string, error) {
 		dir = disk.PathJoin(dir, database)
@@ -137,6 +136,11 @@ func DeleteLogs(disk vfs.FS, dir string) (where string, err error) {
 	return "the files *.log", errors.Join(err, syncDir(disk, disk.PathJoin(dir, database)))
 }
 
+// DeleteDatabase deletes the folder of the database.
+func DeleteDatabase(disk vfs.FS, dir string) (where string, err error) {
+	return "the folder " + database, errors.Join(disk.RemoveAll(disk.PathJoin(dir, database)), syncDir(disk, dir))
+}
+
 // EmptyLog truncates the newest log to no bytes, as a tool that rotates logs does.
 func EmptyLog(disk vfs.FS, dir string) (where string, err error) {
 	logs, err := writtenLogs(disk, disk.PathJoin(dir, database))
@@ -205,8 +209,8 @@ func (l writtenLog) sure() []int64 {
 // tablesToDamage returns the largest table. If that has rows of only one space, it may be part of a log
 // or a history that is deleted unread, and all other tables follow.
 func tablesToDamage(disk vfs.FS, dir string) ([]pebble.SSTableInfo, error) {
-	e := &Engine{cfg: Config{FS: disk}.withDefaults(), down: make(chan struct{})}
-	e.synced, e.reclaim = newSyncedLogs(e), newReclaimer(e)
+	e := newEngine(Config{FS: disk}.withDefaults())
+	defer e.cancel()
 	opts := e.options()
 	opts.ReadOnly = true
 	db, err := pebble.Open(dir, opts)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -341,5 +342,23 @@ func TestEngineInMemory(t *testing.T) {
 	defer again.Close()
 	if _, found, err := again.Space(group, 'a').Get([]byte("k1")); found || err != nil {
 		t.Errorf("another engine has a row of the first: %v, %v", found, err)
+	}
+}
+
+// A parent with mode 0711 can be passed, and not opened.
+func TestDirectoryInAnUnreadableParentOpens(t *testing.T) {
+	disk := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Path == "/srv" {
+			return syscall.EACCES
+		}
+		return nil
+	}))
+	e, err := Open(Config{Dir: "/srv/data", FS: disk})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closed(t, e)
+	if _, err := e.Folder("snapshots", "1-0"); err != nil {
+		t.Error(err)
 	}
 }

@@ -3,7 +3,6 @@ package engine
 import (
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -33,7 +32,7 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 		if err := g.e.checkBlob(*g.e.rewriting.Load(), readBlocks); err != nil {
 			return nil, err
 		}
-	case strings.HasSuffix(name, ".log"):
+	case isLog(name):
 		return g.openLog(name, func() (vfs.File, error) { err := create(); return f, err })
 	case strings.HasSuffix(name, ".sst"):
 		if g.e.Err() != nil {
@@ -52,7 +51,7 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 	}
 	small := guardedFile{patient{f, g.e}, g.e}
 	if isManifest(name) {
-		return &manifest{guardedFile: small, name: filepath.Base(name)}, nil
+		return &manifest{guardedFile: small, name: filepath.Base(name), release: g.e.WatchOpen(name)}, nil
 	}
 	return small, nil
 }
@@ -80,9 +79,6 @@ func (g guarded) Rename(from, to string) error {
 }
 
 func (g guarded) Remove(name string) error {
-	if strings.HasSuffix(name, ".log") && g.e.Err() != nil {
-		return nil // its successor may not exist, and checkLogs refuses a directory without a log
-	}
 	g.e.synced.forget(name)
 	return g.e.unlessOver(func() error { return g.FS.Remove(name) })
 }
@@ -95,7 +91,7 @@ func (g guarded) openLog(path string, do func() (vfs.File, error)) (vfs.File, er
 	if g.e.Err() == nil {
 		f, err := do()
 		if err == nil {
-			return &guardedLog{File: f, e: g.e, path: path}, nil
+			return &guardedLog{File: f, e: g.e, path: path, release: g.e.WatchOpen(path)}, nil
 		}
 		g.e.failed(err)
 	}
@@ -113,13 +109,14 @@ type guardedLog struct {
 	vfs.File
 	e       *Engine
 	path    string
-	written atomic.Int64
+	written prefix // Pebble writes and syncs a log in one goroutine at a time
+	release func() // of WatchOpen
 }
 
 func (f *guardedLog) Write(b []byte) (int, error) {
 	return len(b), f.unless(func() error {
-		n, err := f.File.Write(b)
-		f.written.Add(int64(n))
+		f.written = f.written.extend(b) // first, because the disk may change b
+		_, err := f.File.Write(b)
 		return err
 	})
 }
@@ -130,12 +127,10 @@ func (f *guardedLog) SyncData() error { return f.syncWith(f.File.SyncData) }
 // syncWith calls sync, and notes how much of the log is on disk.
 func (f *guardedLog) syncWith(sync func() error) error {
 	return f.unless(func() error {
-		written := f.written.Load()
-		err := sync()
-		if err == nil && written > 0 {
-			f.e.synced.note(f.path, written)
+		if err := sync(); err != nil || f.written.length == 0 {
+			return err
 		}
-		return err
+		return f.e.synced.note(f.path, f.written)
 	})
 }
 
@@ -145,6 +140,7 @@ func (f *guardedLog) SyncTo(length int64) (full bool, err error) {
 }
 
 func (f *guardedLog) Close() error {
+	f.release()
 	if err := f.File.Close(); err != nil {
 		f.e.failed(err)
 	}

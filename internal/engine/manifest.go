@@ -26,22 +26,34 @@ const sumFile = "manifest.sum"
 // manifest is Pebble's manifest while Pebble writes it. It computes the checksum.
 type manifest struct {
 	guardedFile
-	name   string
-	length int64
-	sum    uint32
+	name    string
+	named   bool // the name is on disk
+	written prefix
+	release func() // of WatchOpen
 }
 
 func isManifest(path string) bool { return strings.HasPrefix(filepath.Base(path), "MANIFEST-") }
 
 func (m *manifest) Write(b []byte) (int, error) {
 	// The checksum comes first, because the disk may change b.
-	m.length, m.sum = m.length+int64(len(b)), crc32.Update(m.sum, castagnoli, b)
+	m.written = m.written.extend(b)
 	return m.guardedFile.Write(b)
 }
 
 func (m *manifest) Sync() error {
 	_ = m.guardedFile.Sync() // an error ends the engine, and the checksum is then not written
-	return m.e.orEnd(func() error { return m.e.overwrite(sumFile, sumLine(m.name, m.length, m.sum)) })
+	if !m.named {
+		// Pebble syncs the folder only after it has created the marker that names a new manifest. A power
+		// cut could keep the marker and lose the manifest.
+		m.named = true
+		_ = m.e.orEnd(func() error { return m.e.SyncFolder(database) })
+	}
+	return m.e.orEnd(func() error { return m.e.overwrite(sumFile, sumLine(m.name, m.written)) })
+}
+
+func (m *manifest) Close() error {
+	m.release()
+	return m.guardedFile.Close()
 }
 
 // overwrite writes data in place at the beginning of a file beside the database, and syncs it.
@@ -76,32 +88,19 @@ func (e *Engine) checkManifest(path string) error {
 	if err != nil || len(line) == 0 {
 		return err
 	}
-	name, length, sum, err := readSum(line)
-	if err != nil || name != filepath.Base(path) {
-		return err
+	var name string
+	var synced prefix
+	if _, err := fmt.Sscanf(string(line), "%s %d %x", &name, &synced.length, &synced.sum); err != nil || !bytes.Equal(line, sumLine(name, synced)) {
+		return damagedSums(e.Path(sumFile))
 	}
-	f, err := e.cfg.FS.Open(path)
-	if err != nil {
-		return err
+	if name != filepath.Base(path) {
+		return nil
 	}
-	read := crc32.New(castagnoli)
-	if _, err = io.CopyN(read, f, length); err == io.EOF || err == nil && read.Sum32() != sum {
-		err = fmt.Errorf("%w: %s", ErrCorrupt, path)
-	}
-	return errors.Join(err, f.Close())
+	return synced.check(e.cfg.FS, path)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func sumLine(name string, length int64, sum uint32) []byte {
-	line := fmt.Appendf(nil, "%-24s %020d %08x ", name, length, sum)
-	return fmt.Appendf(line, "%08x\n", crc32.Checksum(line, castagnoli))
-}
-
-func readSum(line []byte) (name string, length int64, sum uint32, err error) {
-	_, err = fmt.Sscanf(string(line), "%s %d %x", &name, &length, &sum)
-	if err != nil || !bytes.Equal(line, sumLine(name, length, sum)) {
-		return "", 0, 0, fmt.Errorf("%w: %s", ErrCorrupt, sumFile)
-	}
-	return name, length, sum, nil
+func sumLine(name string, synced prefix) []byte {
+	return appendSum(fmt.Appendf(nil, "%-24s %020d %08x ", name, synced.length, synced.sum))
 }

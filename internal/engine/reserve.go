@@ -92,7 +92,7 @@ func (e *Engine) BallastSize() uint64 { return ballastTables * e.cfg.MemTable }
 // KeepBallast allocates a file that the next Open deletes, so that it has space to write to tables what
 // is in the logs. The file takes no space on systems that cannot preallocate it.
 func (e *Engine) KeepBallast() error {
-	f, err := e.cfg.FS.Create(e.Path(ballastFile), vfs.WriteCategoryUnspecified)
+	f, err := e.files.FS.Create(e.Path(ballastFile), vfs.WriteCategoryUnspecified) // not watched: anybody may delete it
 	if err != nil {
 		return fmt.Errorf("engine: ballast: %w", err)
 	}

@@ -1,217 +1,229 @@
 package engine
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/wal"
 )
 
-// Pebble cannot tell a log that was deleted or shortened from one that was never written. A node would
-// then start without writes and votes that it has acknowledged. So the engine records beside the
-// database how far each log is synced: exactly when it is closed, and otherwise within recordDelay.
+// Pebble cannot tell a log that was deleted or shortened from one that was never written, nor damage near
+// the end of a log from a torn write. So the engine records the length and the checksum of the synced part
+// of each log. It writes the record after each sync of a log, before any write is acknowledged, so the
+// record is exact after a stop or a kill. It syncs the record only when that names a new log, and otherwise
+// within recordDelay. After a power cut the record may therefore be behind the logs, but never ahead.
 
 const (
-	// syncedFile contains the name and the synced length of each log, padding, and a checksum. It has
+	// syncedFile contains a line with the name and the prefix of each log, padding, and a checksum. It has
 	// the size of a sector, which disks write as a whole or not at all.
-	syncedFile = "logs.sum"
+	syncedFile = "wal.sum"
 	syncedSize = 512
+	// lengthsFile is the syncedFile of earlier releases. Its lines have no checksums.
+	lengthsFile = "logs.sum"
 	// maxRecordedLogs fit into syncedFile. Pebble needs no more than maxTables logs at a time.
 	maxRecordedLogs = 12
 	recordDelay     = time.Second
-	// startMark is an entry of syncedFile while the database is being opened. Pebble may then remove
-	// the last log, whose rows it has put into tables, before it has created the next.
-	startMark = "start-in-progress"
 )
 
-// syncedLogs tracks the synced length of each log, and writes syncedFile.
-type syncedLogs struct {
-	e *Engine
-	// writing is held while the file is written. A mutex would block virtual time.
-	writing chan struct{}
+// prefix describes the first bytes of a file.
+type prefix struct {
+	length int64
+	sum    uint32 // CRC-32C
+	noSum  bool   // only the length is known
+}
 
-	mu      sync.Mutex
-	lengths map[string]int64 // by the base name of the log
-	timer   *time.Timer      // writes the file; nil if it is up to date
-	running bool             // changes are written; false before the engine is open and after it is closed
+// extend returns the prefix that ends with b.
+func (p prefix) extend(b []byte) prefix {
+	return prefix{length: p.length + int64(len(b)), sum: crc32.Update(p.sum, castagnoli, b)}
+}
+
+// check returns ErrCorrupt unless a file begins with the prefix.
+func (p prefix) check(disk vfs.FS, path string) error {
+	f, err := disk.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Damaged(path, "is missing, and had %d bytes of acknowledged writes", p.length)
+	}
+	if err != nil {
+		return err
+	}
+	read := crc32.New(castagnoli)
+	switch n, err := io.CopyN(read, f, p.length); {
+	case err == io.EOF:
+		return errors.Join(Damaged(path, "has %d bytes, and had %d bytes of acknowledged writes", n, p.length), f.Close())
+	case err == nil && !p.noSum && read.Sum32() != p.sum:
+		return errors.Join(Damaged(path, "has changed within its %d bytes of acknowledged writes", p.length), f.Close())
+	default:
+		return errors.Join(err, f.Close())
+	}
+}
+
+// syncedLogs tracks the synced prefix of each log, and writes syncedFile. Its locks are channels, because
+// they are held while it waits for the disk, and a mutex would block virtual time.
+type syncedLogs struct {
+	e       *Engine
+	syncing chan struct{} // held while the file is synced or closed; taken before writing
+
+	writing chan struct{}     // guards the rest
+	logs    map[string]prefix // by the base name of the log
+	file    vfs.File          // nil before the engine is open and after it is closed
+	timer   *time.Timer       // syncs the file; nil if it is on disk
 }
 
 func newSyncedLogs(e *Engine) *syncedLogs {
-	return &syncedLogs{e: e, writing: make(chan struct{}, 1), lengths: make(map[string]int64)}
+	return &syncedLogs{e: e, syncing: make(chan struct{}, 1), writing: make(chan struct{}, 1), logs: make(map[string]prefix)}
 }
 
-// note records that the first length bytes of a log are on disk.
-func (s *syncedLogs) note(path string, length int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.lengths[filepath.Base(path)] = length
-	if s.running && s.timer == nil {
-		s.timer = time.AfterFunc(recordDelay, s.update)
+// start replaces the record of the last process, whose logs must be in tables.
+func (s *syncedLogs) start() error {
+	if err := s.e.Err(); err != nil {
+		return err // Pebble has not noticed, and the logs may still be needed
 	}
+	if err := s.e.overwrite(syncedFile, encodeSynced(nil)); err != nil {
+		return err
+	}
+	if err := s.e.cfg.FS.Remove(s.e.Path(lengthsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f, err := s.e.cfg.FS.OpenReadWrite(s.e.Path(syncedFile), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	s.writing <- struct{}{}
+	s.file = f
+	<-s.writing
+	return nil
+}
+
+// note records that a prefix of a log is on disk.
+func (s *syncedLogs) note(path string, synced prefix) error {
+	isNew, err := s.write(filepath.Base(path), synced)
+	if isNew && err == nil {
+		return s.sync()
+	}
+	return err
+}
+
+// write writes the record with the prefix of a log, and reports whether it names the log for the first time.
+func (s *syncedLogs) write(name string, synced prefix) (isNew bool, err error) {
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+	if s.file == nil {
+		return false, nil
+	}
+	_, known := s.logs[name]
+	s.logs[name] = synced
+	if s.timer == nil {
+		s.timer = time.AfterFunc(recordDelay, func() { _ = s.e.checked(s.sync()) })
+	}
+	_, err = s.file.WriteAt(encodeSynced(s.logs), 0)
+	return !known, err
+}
+
+// sync syncs the file, unless it is closed.
+func (s *syncedLogs) sync() error {
+	s.syncing <- struct{}{}
+	defer func() { <-s.syncing }()
+	if f := s.stopTimer(); f != nil {
+		return f.SyncData()
+	}
+	return nil
+}
+
+// stopTimer cancels the next sync, and returns the file.
+func (s *syncedLogs) stopTimer() vfs.File {
+	s.writing <- struct{}{}
+	defer func() { <-s.writing }()
+	if s.timer != nil {
+		s.timer.Stop()
+		s.timer = nil
+	}
+	return s.file
 }
 
 // forget removes a log that Pebble no longer needs. It ignores other files.
 func (s *syncedLogs) forget(path string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.lengths, filepath.Base(path))
-}
-
-// start writes the file, and keeps it up to date until close.
-func (s *syncedLogs) start() error {
-	s.mu.Lock()
-	s.running = true
-	s.mu.Unlock()
-	return s.write(true)
-}
-
-func (s *syncedLogs) update() {
-	if err := s.write(true); err != nil {
-		s.e.failed(err)
-	}
-}
-
-// close writes the file for the last time. The database must be closed.
-func (s *syncedLogs) close() error { return s.write(false) }
-
-// write writes the file unless the engine has failed or is closed. keepRunning is false for the last
-// call.
-func (s *syncedLogs) write(keepRunning bool) error {
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
-	s.mu.Lock()
-	running, record := s.running, encodeSynced(s.lengths)
-	if s.timer != nil {
-		s.timer.Stop()
-	}
-	s.timer, s.running = nil, running && keepRunning
-	s.mu.Unlock()
-	if !running || s.e.Err() != nil {
+	delete(s.logs, filepath.Base(path))
+}
+
+// close closes the file, and syncs it first unless the engine has failed. The database must be closed.
+func (s *syncedLogs) close() (err error) {
+	s.syncing <- struct{}{}
+	defer func() { <-s.syncing }()
+	f := s.stopTimer()
+	if f == nil {
 		return nil
 	}
-	return s.e.overwrite(syncedFile, record)
+	s.writing <- struct{}{}
+	s.file = nil
+	<-s.writing
+	if s.e.Err() == nil {
+		err = f.SyncData()
+	}
+	return errors.Join(err, f.Close())
 }
 
-func encodeSynced(lengths map[string]int64) []byte {
+// sumLength is the length of the checksum at the end of syncedFile: eight digits and a line feed.
+const sumLength = 9
+
+func encodeSynced(logs map[string]prefix) []byte {
 	// A longer name has a higher number.
-	names := slices.SortedFunc(maps.Keys(lengths), func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
-	var text strings.Builder
+	names := slices.SortedFunc(maps.Keys(logs), func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	record := make([]byte, 0, syncedSize)
 	for _, name := range names[max(len(names)-maxRecordedLogs, 0):] {
-		fmt.Fprintf(&text, "%s %d\n", name, lengths[name])
+		record = fmt.Appendf(record, "%s %d %08x\n", name, logs[name].length, logs[name].sum)
 	}
-	record := fmt.Appendf(nil, "%-*s", syncedSize-9, text.String())
-	return fmt.Appendf(record, "%08x\n", crc32.Checksum(record, castagnoli))
+	return appendSum(append(record, strings.Repeat(" ", syncedSize-sumLength-len(record))...))
 }
 
-func decodeSynced(record []byte) (map[string]int64, error) {
-	lengths := make(map[string]int64)
-	for fields := strings.Fields(string(record)); len(fields) >= 2; fields = fields[2:] {
-		lengths[fields[0]], _ = strconv.ParseInt(fields[1], 10, 64) // the comparison below finds errors
-	}
-	if !bytes.Equal(record, encodeSynced(lengths)) {
-		return nil, fmt.Errorf("%w: %s", ErrCorrupt, syncedFile)
-	}
-	return lengths, nil
-}
+func appendSum(b []byte) []byte { return fmt.Appendf(b, "%08x\n", crc32.Checksum(b, castagnoli)) }
 
-// admitLogs checks the logs before the database is opened, and sets startMark if they are whole. There
-// is nothing to check in a directory of a release that did not write syncedFile.
-func (e *Engine) admitLogs(dir string) error {
-	record, err := e.readSmall(syncedFile)
-	if err != nil || len(record) == 0 {
-		return err
+// decodeSynced decodes syncedFile or lengthsFile. It returns false if the record is damaged.
+func decodeSynced(record []byte) (logs map[string]prefix, ok bool) {
+	lines := slices.Clip(record[:max(len(record)-sumLength, 0)])
+	if !slices.Equal(record, appendSum(lines)) {
+		return nil, false
 	}
-	lengths, err := decodeSynced(record)
-	if err != nil {
-		return err
-	}
-	_, interrupted := lengths[startMark]
-	delete(lengths, startMark)
-	if err := e.checkLogs(dir, lengths, interrupted); err != nil {
-		return err
-	}
-	lengths[startMark] = 0
-	return e.overwrite(syncedFile, encodeSynced(lengths))
-}
-
-// checkLogs returns ErrCorrupt if a log that the database needs is missing, or is shorter than its
-// synced length. It changes no file. interrupted says that the last start did not finish.
-func (e *Engine) checkLogs(dir string, lengths map[string]int64, interrupted bool) error {
-	if logs, err := wal.Scan(wal.Dir{FS: e.cfg.FS, Dirname: dir}); err != nil || len(logs) == 0 && !interrupted {
-		// An open database creates a log before it removes the last one. The record may not name that log yet.
-		return cmp.Or(err, fmt.Errorf("%w: %s has no file *.log, in which acknowledged writes are kept", ErrCorrupt, dir))
-	}
-	probe := &lostLogs{FS: e.cfg.FS, dir: dir, lost: make(map[string]error)}
-	for name, synced := range lengths {
-		path := e.cfg.FS.PathJoin(dir, name)
-		switch info, err := e.cfg.FS.Stat(path); {
-		case errors.Is(err, fs.ErrNotExist):
-			probe.lost[name] = fmt.Errorf("%w: %s is missing, and had %d bytes of acknowledged writes", ErrCorrupt, path, synced)
-		case err != nil:
-			return err
-		case info.Size() < synced:
-			probe.lost[name] = fmt.Errorf("%w: %s has %d bytes, and had %d bytes of acknowledged writes", ErrCorrupt, path, info.Size(), synced)
+	logs = make(map[string]prefix)
+	for line := range strings.Lines(string(lines)) {
+		var name string
+		var p prefix
+		fields, _ := fmt.Sscanf(line, "%s %d %x", &name, &p.length, &p.sum) // the padding has no field
+		if p.noSum = fields < 3; isLog(name) {
+			logs[name] = p
 		}
 	}
-	if len(probe.lost) == 0 {
-		return nil
-	}
-	// A log is no loss once its rows are in tables. Only Pebble knows that: it opens the logs that it needs.
-	opts := e.options()
-	opts.FS, opts.ReadOnly = probe, true
-	db, err := pebble.Open(dir, opts)
-	if err != nil {
-		return cmp.Or(probe.needed, err)
-	}
-	return errors.Join(probe.needed, db.Close())
+	return logs, true
 }
 
-// lostLogs is a file system in which the lost logs are listed, and cannot be opened.
-type lostLogs struct {
-	vfs.FS
-	dir    string
-	lost   map[string]error // by base name
-	needed error            // of the lost log that Pebble tried to open
-}
+func isLog(path string) bool { return strings.HasSuffix(path, ".log") }
 
-func (l *lostLogs) List(dir string) ([]string, error) {
-	names, err := l.FS.List(dir)
-	if dir == l.dir {
-		names = slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(names, maps.Keys(l.lost)))))
+// recordedLogs returns the prefixes of the logs that the last process has recorded, or nil if there is no
+// record. lengthsFile exists only if an earlier release has run since syncedFile was written.
+func (e *Engine) recordedLogs() (map[string]prefix, error) {
+	for _, name := range []string{lengthsFile, syncedFile} {
+		record, err := e.readSmall(name)
+		if err != nil {
+			return nil, err
+		}
+		if len(record) == 0 {
+			continue
+		}
+		logs, ok := decodeSynced(record)
+		if !ok {
+			return nil, damagedSums(e.Path(name))
+		}
+		return logs, nil
 	}
-	return names, err
-}
-
-func (l *lostLogs) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) {
-	if err := l.lost[filepath.Base(path)]; err != nil {
-		l.needed = err
-		return nil, err
-	}
-	return l.FS.Open(path, opts...)
-}
-
-// Stat describes a lost log as an empty file. Pebble asks for the size of logs that it does not need.
-func (l *lostLogs) Stat(path string) (vfs.FileInfo, error) {
-	if l.lost[filepath.Base(path)] == nil {
-		return l.FS.Stat(path)
-	}
-	empty, err := nowhere()
-	if err != nil {
-		return nil, err
-	}
-	defer empty.Close()
-	return empty.Stat()
+	return nil, nil
 }

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
@@ -85,13 +85,12 @@ func expectRefusal(t *testing.T, disk vfs.FS) {
 
 func TestDirectoryWithALostLogIsRefused(t *testing.T) {
 	for name, damage := range map[string]Damage{"deleted": DeleteLogs, "emptied": EmptyLog} {
-		for _, end := range []string{"closed", "killed"} {
+		for _, end := range []string{"closed", "power cut"} {
 			t.Run(name+", "+end, func(t *testing.T) {
 				linktest.Bubble(t, func(t *testing.T) {
 					disk := vfs.NewCrashableMem()
 					e := withRows(t, disk)
-					if end == "killed" {
-						time.Sleep(recordDelay + time.Millisecond)
+					if end == "power cut" {
 						disk = disk.CrashClone(vfs.CrashCloneCfg{})
 					}
 					closed(t, e)
@@ -169,17 +168,53 @@ func TestDirectoryWithoutARecordOfLogsOpens(t *testing.T) {
 }
 
 func TestRecordOfLogsFitsASector(t *testing.T) {
-	lengths := map[string]int64{}
+	logs, want := map[string]prefix{}, prefix{length: 1 << 40, sum: 0xfeedbeef}
 	for i := range 2 * maxRecordedLogs {
-		lengths[fmt.Sprintf("%d.log", 999_999_999_990+i)] = 1 << 40
+		logs[fmt.Sprintf("%d.log", 999_999_999_990+i)] = want
 	}
-	record := encodeSynced(lengths)
-	got, err := decodeSynced(record)
-	if len(record) != syncedSize || err != nil || len(got) != maxRecordedLogs || got["1000000000013.log"] != 1<<40 {
-		t.Errorf("a record of %d bytes is read as %v, %v", len(record), got, err)
+	record := encodeSynced(logs)
+	got, ok := decodeSynced(record)
+	if len(record) != syncedSize || !ok || len(got) != maxRecordedLogs || got["1000000000013.log"] != want {
+		t.Errorf("a record of %d bytes is read as %v, %t", len(record), got, ok)
 	}
 	record[3] ^= 1
-	if _, err := decodeSynced(record); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("a damaged record is read with the error %v", err)
+	if _, ok := decodeSynced(record); ok {
+		t.Error("a damaged record is read")
+	}
+}
+
+func TestFlippedBitInTheLastRecordIsNoTornWrite(t *testing.T) {
+	disk := vfs.NewCrashableMem()
+	e := withRows(t, disk)
+	killed := disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(0, 0))})
+	closed(t, e)
+	for _, disk := range []vfs.FS{killed, disk} {
+		log := newestLog(t, disk)
+		if err := flip(disk, log.path, log.end-1); err != nil {
+			t.Fatal(err)
+		}
+		expectRefusal(t, disk)
+	}
+}
+
+func TestLengthsOfAnEarlierReleaseAreChecked(t *testing.T) {
+	disk := vfs.NewMem()
+	closed(t, withRows(t, disk))
+	log := newestLog(t, disk)
+	whole := fileContent(t, disk, log.path)
+	lines := fmt.Sprintf("%s %d\nstart-in-progress 0\n", disk.PathBase(log.path), log.end)
+	replaceFile(t, disk, "data/"+lengthsFile, appendSum(fmt.Appendf(nil, "%-503s", lines)))
+	if err := disk.Remove("data/" + syncedFile); err != nil {
+		t.Fatal(err)
+	}
+	replaceFile(t, disk, log.path, slices.Clone(whole[:log.end-1]))
+	expectRefusal(t, disk)
+
+	replaceFile(t, disk, log.path, whole)
+	if err := readAll(t, disk); err != nil {
+		t.Error(err)
+	}
+	if _, err := disk.Stat("data/" + lengthsFile); err == nil {
+		t.Errorf("%s is left, and would hide %s", lengthsFile, syncedFile)
 	}
 }

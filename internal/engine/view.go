@@ -179,7 +179,7 @@ func (e *Engine) getCopy(from pebble.Reader, key []byte) (own []byte, found bool
 // of tables.
 func (e *Engine) unread(op string, err error) error {
 	if pebble.IsCorruptionError(err) {
-		err = fmt.Errorf("%w: %s: %w", ErrCorrupt, op, err)
+		err = fmt.Errorf("%s: %w", op, e.locate(err))
 		e.failed(err)
 		return err
 	}

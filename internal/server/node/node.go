@@ -336,6 +336,6 @@ func (n *Node) explainDamage(err error) error {
 	}
 	return &store.Error{
 		Code: store.Corrupt, Node: n.cfg.Node, Cause: err,
-		Msg: "the data directory " + n.cfg.Data + " does not read as it was written", Try: engine.TryAnew,
+		Msg: "the data directory " + n.cfg.Data + " does not read as it was written", Try: engine.DamageAdvice,
 	}
 }

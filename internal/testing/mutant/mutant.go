@@ -71,6 +71,8 @@ var Bugs = []Bug{
 	{"M59", "rpc: a write can use the exactly-once session of another client"},
 	{"InstallLateSnapshot", "cp: a snapshot that arrives after its retry empties the log"},
 	{"IgnoreLostLog", "engine: a directory whose logs were deleted or shortened is opened"},
+	{"IgnoreLostDatabase", "engine: a directory whose database was deleted is opened as a new one"},
+	{"TrustRefusedStart", "link: an old copy of a directory is accepted at its second start"},
 	{"AdmitUnbornIDs", "cp: a user may name a lease or a session before another user gets its ID"},
 	{"RestartTTLs", "cp: each restart begins the TTLs again"},
 	{"ExpireByOwnClock", "ap: a node ends values by its own clock, however wrong that is"},

@@ -76,6 +76,8 @@ var (
 	M59                 = name == "M59"                 // rpc: a write can use the exactly-once session of another client
 	InstallLateSnapshot = name == "InstallLateSnapshot" // cp: a snapshot that arrives after its retry empties the log
 	IgnoreLostLog       = name == "IgnoreLostLog"       // engine: a directory whose logs were deleted or shortened is opened
+	IgnoreLostDatabase  = name == "IgnoreLostDatabase"  // engine: a directory whose database was deleted is opened as a new one
+	TrustRefusedStart   = name == "TrustRefusedStart"   // link: an old copy of a directory is accepted at its second start
 	AdmitUnbornIDs      = name == "AdmitUnbornIDs"      // cp: a user may name a lease or a session before another user gets its ID
 	RestartTTLs         = name == "RestartTTLs"         // cp: each restart begins the TTLs again
 	ExpireByOwnClock    = name == "ExpireByOwnClock"    // ap: a node ends values by its own clock, however wrong that is

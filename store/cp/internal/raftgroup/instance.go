@@ -87,7 +87,7 @@ func (in *instance) leading(ctx context.Context) (*raft.Raft, error) {
 }
 
 func (in *instance) corrupt(msg string, cause error) *store.Error {
-	return &store.Error{Code: store.Corrupt, Group: in.group, Msg: msg, Cause: cause, Try: engine.TryAnew}
+	return &store.Error{Code: store.Corrupt, Group: in.group, Msg: msg, Cause: cause, Try: engine.DamageAdvice}
 }
 
 // whileLeading calls do each time this replica becomes leader, and cancels its context when the

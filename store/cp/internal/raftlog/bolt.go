@@ -204,6 +204,6 @@ func boltError(path string, err error) error {
 	return &store.Error{
 		Code: store.Corrupt, Cause: err,
 		Msg: "the raft log " + path + " does not read as it was written",
-		Try: engine.TryAnew,
+		Try: engine.DamageAdvice,
 	}
 }

@@ -1,0 +1,71 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"syscall"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// ErrCorrupt marks data that is missing, or differs from what was written.
+var ErrCorrupt = errors.New("engine: corrupt")
+
+// DamageAdvice is the advice for a node that has lost data. The node cannot know what the others have.
+const DamageAdvice = "keep this directory, which may have the only copy of some writes. If the file was moved or changed by mistake, " +
+	"put it back and start again. Otherwise kvctl doctor, with the other nodes as seeds, says whether they have the data and how to " +
+	"replace this node; without other nodes, restore a backup into a new cluster"
+
+// fileError is an ErrCorrupt that says what is wrong with a file.
+type fileError struct{ path, problem string }
+
+func (e fileError) Error() string { return e.path + " " + e.problem }
+func (e fileError) Unwrap() error { return ErrCorrupt }
+
+// Damaged returns an ErrCorrupt that says what is wrong with a file, such as "is missing".
+func Damaged(path, format string, args ...any) error {
+	return fileError{path, fmt.Sprintf(format, args...)}
+}
+
+// Refusal returns the error with which a node ends because its directory has lost data. cause names the file.
+func Refusal(dir string, cause error) *store.Error {
+	if file, ok := errors.AsType[fileError](cause); ok {
+		cause = file
+	}
+	return &store.Error{Code: store.Corrupt, Cause: cause, Msg: "the data directory " + dir + " does not read as it was written", Try: DamageAdvice}
+}
+
+// damagedSums returns the error for a damaged file of checksums.
+func damagedSums(path string) error {
+	return Damaged(path, "is damaged; it holds only checksums, and may be deleted if no other file was harmed")
+}
+
+// blame returns an error that occurred while a file was read as damage of that file. It does not change
+// an error of the operating system, after which the next attempt may succeed.
+func blame(path string, err error) error {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return Damaged(path, "is missing")
+	case errors.Is(err, ErrCorrupt), errors.Is(err, fs.ErrPermission), errors.As(err, new(syscall.Errno)):
+		return err
+	}
+	return Damaged(path, "is damaged: %v", err)
+}
+
+// fileNumber finds the number of a table or a blob file in an error of Pebble.
+var fileNumber = regexp.MustCompile(`\bfile (\d+)`)
+
+// locate returns a corruption error of Pebble as an ErrCorrupt, with the path of the file if that can be found.
+func (e *Engine) locate(err error) error {
+	if number := fileNumber.FindStringSubmatch(err.Error()); number != nil {
+		for _, suffix := range []string{".sst", blobSuffix} {
+			path := e.Path(database, number[1]+suffix)
+			if _, missing := e.cfg.FS.Stat(path); missing == nil {
+				return Damaged(path, "is damaged: %v", err)
+			}
+		}
+	}
+	return fmt.Errorf("%w: %w", ErrCorrupt, err)
+}
