@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -221,6 +222,9 @@ func Holds(e *engine.Engine, group store.GroupID) (bool, error) {
 	open, err := raftlog.Existing(e, group)
 	return open != nil, err
 }
+
+// HasFiles reports whether a member of any group has left files in a data directory, beside the engine's database.
+func HasFiles(disk vfs.FS, dir string) bool { return raftlog.HasFiles(disk, dir) }
 
 // Remove deletes the snapshots and the bbolt log of a group whose replica has stopped. It does not
 // delete the replica's rows in the engine: see engine.Engine.Drop.

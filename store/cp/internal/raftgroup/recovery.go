@@ -11,7 +11,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
-	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
 
@@ -39,6 +38,14 @@ func (s *storage) recover() error {
 		}
 	}
 	return s.readLog()
+}
+
+// logName names the log in errors: by its path, if it has a file of its own.
+func (s *storage) logName() string {
+	if file, ok := s.Log.(interface{ Path() string }); ok {
+		return file.Path()
+	}
+	return "the log"
 }
 
 // bounds returns the first and the last index of the log, which are 0 if it is empty.
@@ -87,13 +94,13 @@ func (s *storage) readLog() error {
 	var entry raft.Log
 	for i := max(first, 1); i <= last; i++ {
 		if err := s.GetLog(i, &entry); err != nil {
-			return s.inst.corrupt(fmt.Sprintf("log entry %d of %d to %d cannot be read", i, first, last), err)
+			return s.inst.corrupt(fmt.Sprintf("entry %d of %d to %d in %s cannot be read", i, first, last, s.logName()), err)
 		}
 		s.noteStored([]*raft.Log{&entry})
 	}
 	_, appliedTerm := s.machine.Applied()
 	if reached := max(entry.Term, appliedTerm); reached > term {
-		return s.inst.corrupt(fmt.Sprintf("the log ends in term %d, and the term on disk is %d", reached, term), nil)
+		return s.inst.corrupt(fmt.Sprintf("the replica has reached term %d, and %s has term %d", reached, s.logName(), term), nil)
 	}
 	return nil
 }
@@ -101,24 +108,20 @@ func (s *storage) readLog() error {
 // checkBounds returns an error if the state does not fit the log and the snapshots. The log is
 // synced before any of its entries is applied, so the state never ends after the log and its
 // snapshots. And entries are removed from the beginning of the log only after a snapshot. If this
-// is not so, a file was lost or another kind of log was chosen, and the replica's term and vote are
+// is not so, a file was lost, and the replica's term and vote may be
 // missing, too. If it continued, acknowledged writes could be lost.
 func (s *storage) checkBounds(applied, first, last uint64, metas []*raft.SnapshotMeta) error {
-	end := last
+	end, folder := last, s.snaps.Path("")
 	if len(metas) > 0 {
 		end = max(end, metas[0].Index)
 	}
 	switch {
 	case applied > end:
-		return &store.Error{
-			Code: store.Corrupt, Group: s.inst.group,
-			Msg: fmt.Sprintf("the state ends at entry %d, log and snapshots at %d: the Raft log is missing, or is another one", applied, end),
-			Try: "start with the same --raft-log as before, or bring this node back empty under a new name",
-		}
+		return s.inst.corrupt(fmt.Sprintf("the state ends at entry %d, but %s and the snapshots in %s end at %d", applied, s.logName(), folder, end), nil)
 	case len(metas) == 0 && first > 1:
-		return s.inst.corrupt(fmt.Sprintf("the log begins at entry %d and there is no snapshot", first), nil)
+		return s.inst.corrupt(fmt.Sprintf("the log begins at entry %d and there is no snapshot in %s", first, folder), nil)
 	case len(metas) > 0 && first > metas[0].Index+1:
-		return s.inst.corrupt(fmt.Sprintf("the log begins at entry %d and the newest snapshot ends at %d", first, metas[0].Index), nil)
+		return s.inst.corrupt(fmt.Sprintf("the log begins at entry %d and the newest snapshot in %s ends at %d", first, folder, metas[0].Index), nil)
 	}
 	return nil
 }

@@ -144,7 +144,8 @@ func TestAnotherKindOfLogIsRefused(t *testing.T) {
 	}
 }
 
-// The snapshot covers the whole state, so only the term shows that a log is missing.
+// The snapshot covers the whole state, and an earlier release has recorded no transaction of the file. So only
+// the term shows that a log is missing.
 func TestBoltLogThatIsDeletedAfterASnapshotIsMissed(t *testing.T) {
 	e, err := engine.Open(engine.Config{Dir: t.TempDir()})
 	if err != nil {
@@ -152,10 +153,29 @@ func TestBoltLogThatIsDeletedAfterASnapshotIsMissed(t *testing.T) {
 	}
 	l := newLone(t, e, raftlog.OpenBolt)
 	r := l.filled(0)
-	if err := errors.Join(r.snapshotAt(2, 3, 2), r.Close(), os.Remove(boltPath(e, l.cfg.Group))); err != nil {
+	unrecord := e.Space(l.cfg.Group, 'v').Batch()
+	unrecord.DeleteRange(nil, nil)
+	if err := errors.Join(r.snapshotAt(2, 3, 2), r.Close(), unrecord.Commit(true), os.Remove(boltPath(e, l.cfg.Group))); err != nil {
 		t.Fatal(err)
 	}
 	if r, err = l.open(); !errors.Is(err, store.Corrupt) || !strings.HasPrefix(err.Error(), "Corrupt: group 7/0") {
+		t.Errorf("Open returns %v, want Corrupt", err)
+	}
+	l.close(r)
+}
+
+func TestBoltLogWithoutItsLastVoteIsRefused(t *testing.T) {
+	e, err := engine.Open(engine.Config{Dir: t.TempDir()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := newLone(t, e, raftlog.OpenBolt)
+	r, path := l.filled(3), boltPath(e, l.cfg.Group)
+	earlier, err := os.ReadFile(path)
+	if err := errors.Join(err, r.log.Set(keyVote, []byte("n2")), r.Close(), os.WriteFile(path, earlier, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if r, err = l.open(); !errors.Is(err, store.Corrupt) || !strings.Contains(err.Error(), "earlier version") {
 		t.Errorf("Open returns %v, want Corrupt", err)
 	}
 	l.close(r)

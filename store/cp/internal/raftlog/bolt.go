@@ -10,6 +10,7 @@ import (
 	"hash/fnv"
 	"io"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,18 +34,24 @@ func OpenBolt(e *engine.Engine, group store.GroupID) (Log, io.Closer, error) {
 		return nil, nil, err
 	}
 	path := boltPath(e, group)
-	if err := checkBolt(path); err != nil {
+	recorded, err := recordedTransaction(e, group)
+	if err == nil {
+		err = checkBolt(path, recorded)
+	}
+	if err != nil {
 		return nil, nil, err
 	}
 	s, err := openBolt(path)
 	if err != nil {
 		return nil, nil, boltError(path, err)
 	}
+	l := boltLog{s, path, e, &boltCommits{space: e.Space(group, spaceStable), lock: make(chan struct{}, 1)}, e.WatchOpen(path)}
+	l.commits.last, err = lastTransaction(path)
 	// The file's name must survive a power cut, too, and not only its content.
-	if err := e.SyncFolder(); err != nil {
-		return nil, nil, errors.Join(err, s.Close())
+	if err = errors.Join(err, e.SyncFolder()); err != nil {
+		return nil, nil, errors.Join(err, l.Close())
 	}
-	return boltLog{s, e}, s, nil
+	return l, l, nil
 }
 
 func openBolt(path string) (s *raftboltdb.BoltStore, err error) {
@@ -72,7 +79,22 @@ func recovered(err *error) {
 // followed by a checksum of key and value.
 type boltLog struct {
 	*raftboltdb.BoltStore
-	engine *engine.Engine // whose injected disk faults also apply to this log
+	path    string
+	engine  *engine.Engine // whose injected disk faults also apply to this log
+	commits *boltCommits
+	release func() // of engine.WatchOpen
+}
+
+// Path returns the path of the file.
+func (l boltLog) Path() string { return l.path }
+
+func (l boltLog) Close() error {
+	l.release()
+	return l.BoltStore.Close()
+}
+
+func (l boltLog) DeleteRange(lo, hi uint64) error {
+	return l.commits.commit(false, func() error { return l.BoltStore.DeleteRange(lo, hi) })
 }
 
 func (l boltLog) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
@@ -85,7 +107,7 @@ func (l boltLog) StoreLogs(logs []*raft.Log) error {
 	for i, log := range logs {
 		sealed[i] = &raft.Log{Index: log.Index, Term: log.Term, Type: log.Type, Data: encodeLog(log)}
 	}
-	return l.BoltStore.StoreLogs(sealed)
+	return l.commits.commit(false, func() error { return l.BoltStore.StoreLogs(sealed) })
 }
 
 func (l boltLog) GetLog(index uint64, log *raft.Log) error {
@@ -100,7 +122,8 @@ func (l boltLog) Set(key, val []byte) error {
 	if err := l.engine.InjectWriteFaults(); err != nil {
 		return err
 	}
-	return l.BoltStore.Set(key, binary.BigEndian.AppendUint32(bytes.Clone(val), sumOf(key, val)))
+	sealed := binary.BigEndian.AppendUint32(bytes.Clone(val), sumOf(key, val))
+	return l.commits.commit(true, func() error { return l.BoltStore.Set(key, sealed) })
 }
 
 func (l boltLog) Get(key []byte) ([]byte, error) {
@@ -121,23 +144,47 @@ func (l boltLog) SetUint64(key []byte, val uint64) error {
 
 func (l boltLog) GetUint64(key []byte) (uint64, error) { return getUint64(l, key) }
 
-// checkBolt returns an error if the file is damaged, or shorter than its header requires. A missing
-// or empty file is valid.
-func checkBolt(path string) (err error) {
+// checkBolt returns an error if the file is damaged, or lacks the recorded transaction. If none is recorded, a
+// missing or empty file is valid: the process may have ended before it wrote anything.
+func checkBolt(path string, recorded uint64) error {
+	var last uint64
 	info, err := os.Stat(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("cp: raft log %s: %w", path, err)
 	}
-	if info.Size() == 0 {
-		return nil // the process ended before it wrote anything
+	if err == nil && info.Size() > 0 {
+		if err = walkBolt(path, info.Size()); err == nil {
+			last, err = lastTransaction(path)
+		}
+		if err != nil {
+			return boltError(path, err)
+		}
 	}
-	if err := walkBolt(path, info.Size()); err != nil {
-		return boltError(path, err)
+	switch {
+	case last >= recorded:
+		return nil
+	case last == 0:
+		return boltError(path, fmt.Errorf("%w: it is missing or empty", engine.ErrCorrupt))
 	}
-	return nil
+	return boltError(path, fmt.Errorf("%w: it is an earlier version, with %d of %d transactions", engine.ErrCorrupt, last, recorded))
+}
+
+// lastTransaction returns the number of the last transaction of an intact file.
+func lastTransaction(path string) (_ uint64, err error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	info, err := file.Stat()
+	if err != nil {
+		return 0, err
+	}
+	t, _, err := newestTree(file, info.Size())
+	if err != nil {
+		return 0, err
+	}
+	return t.transaction, nil
 }
 
 func walkBolt(path string, size int64) (err error) {
@@ -200,6 +247,9 @@ func boltError(path string, err error) error {
 			Msg: "the raft log " + path + " is in use by another process",
 			Try: "stop that process, or use another --data directory",
 		}
+	}
+	if errors.As(err, new(syscall.Errno)) { // the next attempt may succeed
+		return fmt.Errorf("cp: raft log %s: %w", path, err)
 	}
 	return &store.Error{
 		Code: store.Corrupt, Cause: err,

@@ -44,6 +44,8 @@ type boltTree struct {
 	size  int64  // of a page, in bytes
 	pages uint64 // number of pages in the file
 	used  map[uint64]bool
+
+	transaction uint64 // that has committed the tree
 }
 
 func badPage(id uint64, format string, args ...any) error {
@@ -54,15 +56,15 @@ func badPage(id uint64, format string, args ...any) error {
 // must be intact.
 func newestTree(file io.ReaderAt, length int64) (*boltTree, uint64, error) {
 	t := &boltTree{file: file, used: map[uint64]bool{0: true, 1: true}}
-	var root, last uint64
+	var root uint64
 	meta := make([]byte, boltMetaEnd)
 	for i := range int64(2) {
 		if _, err := file.ReadAt(meta, i*t.size); err != nil {
 			return nil, 0, err
 		}
 		t.size = int64(binary.NativeEndian.Uint32(meta[boltPageSize:]))
-		if txn := binary.NativeEndian.Uint64(meta[boltTxn:]); i == 0 || txn > last {
-			last = txn
+		if txn := binary.NativeEndian.Uint64(meta[boltTxn:]); i == 0 || txn > t.transaction {
+			t.transaction = txn
 			root, t.pages = binary.NativeEndian.Uint64(meta[boltRoot:]), binary.NativeEndian.Uint64(meta[boltPages:])
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -86,17 +87,32 @@ func boltPath(e *engine.Engine, group store.GroupID) string {
 	return e.Path("raft-" + fileName(group) + ".db")
 }
 
+// snapshotsFolder has a folder for each group that was opened.
+const snapshotsFolder = "snapshots"
+
+// HasFiles reports whether a data directory has snapshotsFolder, or a bbolt log that is not empty.
+func HasFiles(disk vfs.FS, dir string) bool {
+	names, _ := disk.List(dir) // opening the engine reports the error
+	return slices.ContainsFunc(names, func(name string) bool {
+		if strings.HasPrefix(name, "raft-") && strings.HasSuffix(name, ".db") {
+			info, err := disk.Stat(disk.PathJoin(dir, name))
+			return err == nil && info.Size() > 0
+		}
+		return name == snapshotsFolder
+	})
+}
+
 // Remove deletes the snapshots and the bbolt log of a group whose replica has stopped. It does not
 // delete the replica's rows in the engine: see engine.Engine.Drop.
 func Remove(e *engine.Engine, group store.GroupID) error {
-	err := e.FS().RemoveAll(e.Path("snapshots", fileName(group)))
+	err := e.FS().RemoveAll(e.Path(snapshotsFolder, fileName(group)))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("cp: remove %v: %w", group, err)
 	}
 	if vfs.Root(e.FS()) != vfs.Default {
 		return nil // the engine is not on the real disk, so there is no bbolt log
 	}
-	if err := os.Remove(boltPath(e, group)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := e.FS().Remove(boltPath(e, group)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("cp: remove %v: %w", group, err)
 	}
 	return nil

@@ -57,7 +57,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // OpenSnapshots opens the snapshots of a group and removes unfinished files. The store calls
 // completed with each snapshot that is completed, and damaged when it finds a damaged one.
 func OpenSnapshots(e *engine.Engine, group store.GroupID, completed func(*raft.SnapshotMeta), damaged func(error)) (*Snapshots, error) {
-	dir, err := e.Folder("snapshots", fileName(group))
+	dir, err := e.Folder(snapshotsFolder, fileName(group))
 	if err != nil {
 		return nil, err
 	}
@@ -68,10 +68,10 @@ func OpenSnapshots(e *engine.Engine, group store.GroupID, completed func(*raft.S
 		return nil, fmt.Errorf("cp: snapshots: %w", err)
 	}
 	for _, name := range names {
-		if !strings.HasSuffix(name, snapshotSuffix) {
-			if err := s.fs.Remove(s.Path(name)); err != nil {
-				return nil, fmt.Errorf("cp: snapshots: %w", err)
-			}
+		if strings.HasSuffix(name, snapshotSuffix) {
+			e.Watch(s.Path(name))
+		} else if err := s.fs.Remove(s.Path(name)); err != nil {
+			return nil, fmt.Errorf("cp: snapshots: %w", err)
 		}
 	}
 	return s, nil
@@ -334,11 +334,11 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, *Content, error) {
 	}, nil
 }
 
-// bad returns err with the name of the snapshot. If the snapshot is damaged, it also reports
+// bad returns err with the path of the snapshot. If the snapshot is damaged, it also reports
 // that: the log before the snapshot was removed, so the replica could not bring a late member up
 // to date.
 func (s *Snapshots) bad(name string, err error) error {
-	err = fmt.Errorf("cp: snapshot %s: %w", name, err)
+	err = fmt.Errorf("cp: snapshot %s: %w", s.Path(name), err)
 	if errors.Is(err, engine.ErrCorrupt) {
 		s.damaged(err)
 	}
