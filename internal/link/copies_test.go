@@ -11,11 +11,11 @@ import (
 )
 
 // again starts n3 again, on a directory in which it finds the number of a start.
-func (s *stage) again(t *testing.T, start, follows uint64) *Endpoint {
+func (s *stage) again(t *testing.T, start, follows uint64, gaps ...Gap) *Endpoint {
 	t.Helper()
 	s.nodes["n3"].Kill()
 	e := s.restart(t, "n3")
-	e.Introduce(Introduction{Cluster: "c", Start: start, Follows: follows, Resolve: s.resolve})
+	e.Introduce(Introduction{Cluster: "c", Start: start, Follows: follows, Gaps: gaps, Resolve: s.resolve})
 	return e
 }
 
@@ -46,6 +46,50 @@ func TestOldCopyOfADirectoryIsRefused(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDateInAGapShowsAnOldCopy(t *testing.T) {
+	for _, way := range [][2]string{{"n3", "n1"}, {"n1", "n3"}} {
+		t.Run("from "+way[0], func(t *testing.T) {
+			onEachCluster(t, func(t *testing.T, s *stage) {
+				e := s.again(t, 12, 10)
+				s.connect(t, way[0], way[1], Raft)
+				e.SetDate(15)
+				if err := e.Ask(t.Context(), "n1"); err != nil {
+					t.Fatal(err)
+				}
+
+				s.again(t, 30, 20, Gap{10, 12}, Gap{14, 20})
+				if _, err := s.dial(way[0], way[1], Raft, patience); !errors.Is(err, store.Denied) {
+					t.Errorf("the dial: %v", err)
+				}
+				latest := s.again(t, 31, 20, Gap{10, 12}, Gap{15, 20})
+				s.connect(t, way[0], way[1], Raft)
+				expectNotExpelled(t, latest)
+			})
+		})
+	}
+}
+
+func TestProcessThatOnlyAsksIsJudgedAndNotRecorded(t *testing.T) {
+	onEachCluster(t, func(t *testing.T, s *stage) {
+		s.again(t, 12, 10)
+		s.connect(t, "n3", "n1", Raft)
+		s.nodes["n3"].Kill()
+		old := s.restart(t, "n3")
+		old.Prepare(Introduction{Cluster: "c", Follows: 10, Resolve: s.resolve})
+		if err := old.Ask(t.Context(), "n2"); err != nil {
+			t.Errorf("n2 knows no date, and answers %v", err)
+		}
+		if err := old.Ask(t.Context(), "n1"); !errors.Is(err, store.Denied) {
+			t.Errorf("n1 knows a later date, and answers %v", err)
+		}
+		if date, refused := old.Lacks(); !refused || date != 12 {
+			t.Errorf("the copy lacks %d, %t", date, refused)
+		}
+		s.again(t, 13, 12)
+		s.connect(t, "n3", "n2", Raft)
+	})
 }
 
 // What a node has met is known to its next process, and written down before the other is let in.

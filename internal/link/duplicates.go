@@ -31,8 +31,10 @@ const askWithin = time.Second
 type Introduction struct {
 	Cluster string // "" as long as it belongs to none
 	Start   uint64 // orders the node's runs: above that of every run before this one
-	// Follows is the number of the previous start in the node's directory; 0 if there was none.
+	// Follows is the last date in the node's directory before this start; 0 if there was none.
 	Follows uint64
+	// Gaps are the latest gaps of the directory, at most MaxGaps.
+	Gaps []Gap
 	// Remember stores the last process that was met of another node, and returns when that is
 	// durable. If it fails, the process is refused. It may be nil.
 	Remember func(node string, run Run) error
@@ -49,11 +51,13 @@ type Introduction struct {
 // Introduce sets how this process introduces itself. Connections to nodes that were told another
 // cluster, or none, end.
 func (e *Endpoint) Introduce(i Introduction) {
+	e.SetDate(i.Start)
+	e.Prepare(i)
 	var outdated []ownedConn
 	e.mu.Lock()
 	e.own.cluster, e.own.Start = clusterNumber(i.Cluster), i.Start
-	e.own.follows = i.Follows
-	e.resolve, e.duplicateNode, e.otherCluster, e.remember = i.Resolve, i.DuplicateNode, i.OtherCluster, i.Remember
+	e.own.history = history{i.Follows, i.Gaps}
+	e.duplicateNode, e.otherCluster, e.remember = i.DuplicateNode, i.OtherCluster, i.Remember
 	for c, with := range e.open {
 		if with.outdated(e.own.cluster) {
 			outdated = append(outdated, c)
@@ -269,12 +273,12 @@ func (e *Endpoint) admitBoth(ctx context.Context, dialer *Endpoint) error {
 		dialer.Expel(r.error())
 	}
 	if c, ok := errors.AsType[copyError](err); ok {
-		dialer.Expel(c.err)
+		dialer.expelCopy(c)
 	}
 	if err == nil || errors.As(err, new(clusterError)) { // the dialer refuses it, too
 		err = cmp.Or(dialer.admit(ctx, e.name, e.presence(), nil), err)
 		if c, ok := errors.AsType[copyError](err); ok {
-			e.Expel(c.err)
+			e.expelCopy(c)
 		}
 	}
 	return err

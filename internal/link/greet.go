@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"time"
 )
 
@@ -20,7 +21,7 @@ const (
 	refused  = 2 // the presence of the process of that name that stays follows
 	prove    = 3 // eight bytes follow, and are to be sent back
 	stranger = 4 // the acceptor's presence follows: it belongs to another cluster
-	outdated = 5 // eight bytes follow: a start of the caller's node that its directory does not know of
+	outdated = 5 // eight bytes follow: a date of the caller's node that its directory does not know of
 )
 
 const proofLen = 8
@@ -31,7 +32,7 @@ var longAgo = time.Unix(1, 0)
 // admitDialed decides about the process that has answered the preface, and returns the connection.
 func (s *sockets) admitDialed(ctx context.Context, sock net.Conn, p preface, with presence) (_ ownedConn, err error) {
 	if s.endpoint.isNewProcess(p.to, with) {
-		if with.follows, err = s.follows(ctx, p.to, with.addr, with.Run); err != nil {
+		if with.history, err = s.history(ctx, p.to, with.addr, with.Run); err != nil {
 			return nil, err
 		}
 	}
@@ -76,6 +77,9 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 		sock = conn
 	}
 	own := s.endpoint.presence()
+	if p.kind == Asking {
+		own = s.endpoint.asking()
+	}
 	if _, err := sock.Write(append(p.encode(), own.encode()...)); err != nil {
 		return nil, presence{}, err
 	}
@@ -113,7 +117,7 @@ func (s *sockets) readAnswer(sock net.Conn, own presence) (presence, error) {
 				return presence{}, err
 			}
 			why := oldCopy(s.cfg.Node, binary.BigEndian.Uint64(proof[1:]))
-			s.endpoint.Expel(why.err)
+			s.endpoint.expelCopy(why)
 			return presence{}, why
 		case stranger:
 			with, err := readPresence(sock)
@@ -122,10 +126,7 @@ func (s *sockets) readAnswer(sock net.Conn, own presence) (presence, error) {
 			if _, err := io.ReadFull(sock, proof[1:]); err != nil {
 				return presence{}, err
 			}
-			if string(proof[1:]) == followsQuestion {
-				binary.BigEndian.PutUint64(proof[1:], own.follows)
-			}
-			if _, err := sock.Write(proof[1:]); err != nil {
+			if _, err := sock.Write(own.answer(string(proof[1:]))); err != nil {
 				return presence{}, err
 			}
 		default:
@@ -202,13 +203,22 @@ type admittedCaller struct {
 	presence
 }
 
+// hold waits until a channel is closed, if Config.Hold is set.
+func (s *sockets) hold(ctx context.Context, until <-chan struct{}) error {
+	if !s.cfg.Hold {
+		return nil
+	}
+	select {
+	case <-until:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 func (s *sockets) identify(ctx context.Context, raw net.Conn, public bool) (admittedCaller, error) {
-	if s.cfg.Hold {
-		select {
-		case <-s.endpoint.introduced:
-		case <-ctx.Done():
-			return admittedCaller{}, context.Cause(ctx)
-		}
+	if err := s.hold(ctx, s.endpoint.prepared); err != nil {
+		return admittedCaller{}, err
 	}
 	sock, err := s.secure(ctx, raw)
 	if err != nil {
@@ -236,7 +246,11 @@ func (s *sockets) identify(ctx context.Context, raw net.Conn, public bool) (admi
 
 // receiveNode admits another node or answers its question.
 func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface) (admittedCaller, error) {
-	if err := s.judge(ctx, sock, p); err != nil {
+	err := s.judge(ctx, sock, p)
+	if err == nil && p.kind != Asking {
+		err = s.hold(ctx, s.endpoint.introduced)
+	}
+	if err != nil {
 		return admittedCaller{}, err
 	}
 	who, err := readPresence(sock)
@@ -246,11 +260,13 @@ func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface) (ad
 	own := s.endpoint.presence()
 	who.told = own.cluster
 	if p.kind != Asking && s.endpoint.isNewProcess(p.from, who) {
-		if who.follows, err = askFollows(sock); err != nil {
+		if who.history, err = askHistory(sock); err != nil {
 			return admittedCaller{}, err
 		}
 	}
-	if p.kind != Asking {
+	if p.kind == Asking {
+		err = s.endpoint.answerAsking(p.from, who, func() (history, error) { return askHistory(sock) })
+	} else {
 		err = s.endpoint.admit(ctx, p.from, who, func() error { return proved(sock) })
 	}
 	if r, ok := errors.AsType[refusal](err); ok && r.Refused == who.Incarnation {
@@ -271,7 +287,7 @@ func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface) (ad
 	}
 	answer := append([]byte{welcome}, own.encode()...)
 	if p.kind == Asking { // an earlier release does not read the rest
-		answer = binary.BigEndian.AppendUint64(answer, own.follows)
+		answer = slices.Concat(answer, own.answer(followsQuestion), own.answer(gapsQuestion))
 	}
 	if _, err := sock.Write(answer); err != nil || p.kind == Asking {
 		return admittedCaller{}, err

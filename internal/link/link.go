@@ -155,6 +155,7 @@ type Endpoint struct {
 
 	work sync.WaitGroup // goroutines of real sockets; none in memory
 
+	prepared   chan struct{} // closed by Prepare or Introduce
 	introduced chan struct{} // closed by Introduce
 	expelled   chan struct{} // closed by Expel
 
@@ -173,6 +174,8 @@ type Endpoint struct {
 
 	runs     map[string]Run // by name: the last process that was met, also by an earlier one of this node
 	remember func(name string, run Run) error
+	asker    presence // see asking
+	lacks    uint64   // a date that a peer knows and the directory of this process lacks, or 0
 }
 
 // transport transports the bytes of an endpoint.
@@ -202,7 +205,7 @@ func newEndpoint(name string, rules *Rules, l line) *Endpoint {
 
 		outsiders: map[string]outsider{}, runs: map[string]Run{},
 
-		introduced: make(chan struct{}), expelled: make(chan struct{}),
+		prepared: make(chan struct{}), introduced: make(chan struct{}), expelled: make(chan struct{}),
 	}
 	for k := Raft; k < Packet; k++ {
 		e.listeners[k] = newListener(name)

@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -222,7 +223,15 @@ func (m *memory) ask(ctx context.Context, node, address string) (uint64, error) 
 	if target == nil || target.name != node {
 		return 0, syscall.ECONNREFUSED
 	}
-	return target.presence().Run, nil
+	if m.endpoint.life.Err() != nil {
+		return 0, net.ErrClosed
+	}
+	who := m.endpoint.asking()
+	err := target.answerAsking(m.endpoint.name, who, func() (history, error) { return who.history, nil })
+	if c, ok := errors.AsType[copyError](err); ok {
+		m.endpoint.expelCopy(c)
+	}
+	return target.presence().Run, err
 }
 
 func (m *memory) send(to string, b []byte) error {

@@ -28,7 +28,7 @@ type presence struct {
 	addr    string
 
 	told    uint64 // the cluster that this process named to it; not sent
-	follows uint64 // the start that it found in its directory, 0 if unknown; asked for, see copies.go
+	history        // of its directory; asked for, see copies.go
 }
 
 // outdated reports whether the process was told another cluster than own. Clients and processes
@@ -99,7 +99,7 @@ func (t DuplicateNode) error() *store.Error {
 		Code: store.AlreadyExists, Op: "start", Node: t.Node,
 		Msg: fmt.Sprintf("two processes run as node %s: this one at %s, and one at %s that was started before; one data directory is a copy of the other, and the later process stops",
 			t.Node, t.RefusedAddr, t.KeptAddr),
-		Try: "a new node with an empty --data directory and an --id that was never used; delete the copy",
+		Try: "a new node with an empty --data directory and an --id that was never used; delete the copy only when kvctl doctor finds the cluster healthy without it",
 	}
 }
 

@@ -41,7 +41,7 @@ type Config struct {
 	Expelled func(node string) bool
 	// Budget, if set, limits the connections of clients together with those of other listeners.
 	Budget *ConnBudget
-	// Hold admits nobody before Introduce. A node of a cluster says at once which process it is.
+	// Hold answers nobody before Prepare, and admits no node before Introduce. A node of a cluster says at once which process it is.
 	Hold   bool
 	Faults bool   // whether rules may be set; without them connections are the bare sockets
 	Rules  *Rules // with Faults: a table shared with other endpoints of this process; nil: its own

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -131,13 +132,12 @@ func TestNodeOnAnOldBackupIsRefused(t *testing.T) {
 	}
 }
 
-// All directories are copied while no node runs, and all copies are started later.
-// The copy was made while the node ran, and the node has not been started since.
+// The copy was made while the node ran, and the node has not been started since. A firewall blocks gossip.
 func TestNodeOnACopyOfThisRunIsRefused(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memory(t, 3)
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
-		if err := errors.Join(put(t, c, "n2", "a", "1"), c.Backup("n1")); err != nil {
+		if err := errors.Join(put(t, c, "n2", "a", "1"), c.Backup("n1"), c.SetFaults(t.Context(), noGossip)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Minute)
@@ -155,6 +155,92 @@ func TestNodeOnACopyOfThisRunIsRefused(t *testing.T) {
 	})
 }
 
+var noGossip = []link.Rule{
+	{From: link.Any, To: link.Any, Kind: link.Gossip, Action: link.Hole},
+	{From: link.Any, To: link.Any, Kind: link.Packet, Action: link.Hole},
+}
+
+// withOldCopy returns a stopped cluster in which n3 has a copy of its directory from before its last stop.
+func withOldCopy(t *testing.T) *localcluster.Memory {
+	t.Helper()
+	c := memory(t, 3)
+	create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
+	err := errors.Join(put(t, c, "n2", "a", "1"), c.Backup("n3"), c.Kill(t.Context(), "n2"), put(t, c, "n1", "a", "2"))
+	if err := errors.Join(err, c.Stop(t.Context(), "n3"), c.Kill(t.Context(), "n1"), c.MountBackup("n3")); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func expectOldCopy(t *testing.T, c *localcluster.Memory, name string) {
+	t.Helper()
+	if err := c.Restart(within(t, 10*time.Second), name); !errors.Is(err, store.Denied) || !strings.Contains(err.Error(), "old copy") {
+		t.Fatalf("%s starts with %v, want a refusal of the old copy", name, err)
+	}
+}
+
+func TestOldCopyStaysRefusedWhenTheNodeThatKnowsItIsDown(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := withOldCopy(t)
+		if err := c.StartAlone(t.Context(), "n1"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		expectOldCopy(t, c, "n3")
+		if err := errors.Join(c.Kill(t.Context(), "n1"), c.StartAlone(t.Context(), "n2")); err != nil {
+			t.Fatal(err)
+		}
+		expectOldCopy(t, c, "n3")
+
+		if err := errors.Join(c.Mount("n3"), c.Restart(within(t, 10*time.Second), "n3")); err != nil {
+			t.Fatal(err)
+		}
+		checkValue(t, c, "a", "2")
+	})
+}
+
+// n2 does not know that the directory is an old copy. It must not remember the refused start.
+func TestLatestDirectoryStartsAfterAnOldCopyWasRefused(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := withOldCopy(t)
+		if err := errors.Join(c.StartAlone(t.Context(), "n1"), c.Restart(within(t, 10*time.Second), "n2")); err != nil {
+			t.Fatal(err)
+		}
+		expectOldCopy(t, c, "n3")
+		_ = c.Kill(t.Context(), "n3")
+		if err := errors.Join(c.Kill(t.Context(), "n1"), c.Mount("n3"), c.Restart(within(t, 10*time.Second), "n3")); err != nil {
+			t.Fatal(err)
+		}
+		checkValue(t, c, "a", "2")
+	})
+}
+
+func TestOldCopyIsRefusedAfterStartsThatNobodySaw(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := withOldCopy(t)
+		for range 3 {
+			err := c.StartAlone(t.Context(), "n3")
+			time.Sleep(2 * time.Minute)
+			if err := errors.Join(err, c.Stop(t.Context(), "n3")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := c.StartAlone(t.Context(), "n1"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		expectOldCopy(t, c, "n3")
+		_ = c.Kill(t.Context(), "n3")
+
+		// A recovery must not count the copy as a part of a majority.
+		if err := errors.Join(c.Kill(t.Context(), "n1"), c.Recover("n1", "n3"), c.StartAlone(t.Context(), "n1"), c.Restart(within(t, 20*time.Second), "n3")); err != nil {
+			t.Fatal(err)
+		}
+		checkValue(t, c, "a", "2")
+	})
+}
+
+// All directories are copied while no node runs, and all copies are started later.
 func TestBackupOfAllNodesStarts(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memory(t, 3)

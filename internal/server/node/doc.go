@@ -25,9 +25,9 @@
 //	topology    the description of the cluster that clients get
 //	replicas    opens, runs and closes the replicas on this node
 //	gossipkeys  the keys that encrypt gossip
-//	join        starts or joins a cluster, refuses the wrong data directory, and records the cluster version
+//	join        starts or joins a cluster, has other nodes check the data directory, and records the cluster version
 //	catalog     the replicated records of nodes, keyspaces and users
 //	peers       the addresses and the status of other nodes
-//	datadir     the node's own records in its data directory
+//	datadir     opens the data directory unless it has lost data (DESIGN.md), and keeps the node's own records
 //	stage       goroutines that stop together
 package node

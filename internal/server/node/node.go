@@ -10,7 +10,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -61,8 +60,8 @@ type Node struct {
 }
 
 // Open opens the node's storage and sockets. It returns an error for a bad configuration, and for a
-// directory or a port in use, before it writes anything. If the disk is full it may wait for space,
-// and logs that.
+// directory or a port in use, before it writes anything. It refuses a directory that has lost data: see
+// datadir.Open. If the disk is full it may wait for space, and logs that.
 func Open(cfg Config) (*Node, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -90,36 +89,29 @@ func Open(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(err, n.endpoint.Close())
 	}
-	if n.engine, err = n.openEngine(); err != nil {
+	var id datadir.Identity
+	if n.engine, id, err = n.openDirectory(); err != nil {
 		return nil, errors.Join(err, n.endpoint.Close(), n.frontends.Close())
 	}
-	n.member, err = join.Open(join.Config{
+	n.member = join.New(join.Config{
 		Node: cfg.Node, Zone: cfg.Zone, Data: cfg.Data, Seeds: cfg.Join, NewCluster: cfg.NewCluster, DialSeed: n.cfg.Network.DialSeed,
-		AdminAddr: n.AdminAddr, Engine: n.engine, Endpoint: n.endpoint, Certs: n.certs, Book: n.book, Clock: cfg.Clock, Logger: cfg.Logger,
+		AdminAddr: n.AdminAddr, Engine: n.engine, Identity: id, Endpoint: n.endpoint, Certs: n.certs, Book: n.book, Clock: cfg.Clock, Logger: cfg.Logger,
 		Version: n.version, OldFormat: cfg.OldFormat, Moved: n.refresh, Recorded: n.checkReady,
 	})
-	if err != nil {
-		return nil, errors.Join(err, n.engine.Close(), n.endpoint.Close(), n.frontends.Close())
-	}
 	return n, nil
 }
 
-// openEngine opens the node's storage. With AllowFaults it can be made slow and failing, and a real disk
+// openDirectory opens the node's storage. With AllowFaults it can be made slow and failing, and a real disk
 // can lose what was not synced.
-func (n *Node) openEngine() (*engine.Engine, error) {
+func (n *Node) openDirectory() (*engine.Engine, datadir.Identity, error) {
 	cfg, fs := n.cfg, n.cfg.Storage.FS
 	if cfg.AllowFaults {
 		fs = n.faults.Disk(cmp.Or(fs, engine.Volatile(cfg.Data)))
 	}
-	// A directory of an unknown version must not be changed. join.Open reports other errors.
-	id, err := datadir.ReadIdentity(cmp.Or(fs, vfs.Default), cfg.Data)
-	if errors.Is(err, store.Corrupt) {
-		return nil, err
-	}
-	n.version = clusterversion.NewLocal(id.Step().Version())
+	n.version = clusterversion.NewLocal(clusterversion.First)
 	answered := func() {}
 	defer func() { answered() }()
-	return engine.Open(engine.Config{
+	e, id, err := datadir.Open(engine.Config{
 		Dir: cfg.Data, FS: fs, MemTable: cfg.Storage.MemTable, Cache: cfg.Storage.Cache,
 		Version: n.version,
 		OnFull: func(err error) {
@@ -129,7 +121,11 @@ func (n *Node) openEngine() (*engine.Engine, error) {
 			answered = n.frontends.AnswerFull(cfg.Data)
 			cfg.Logger.Warn("the disk is full: free space, and the start goes on", "node", cfg.Node, "data", cfg.Data, "error", err)
 		},
-	})
+	}, cfg.Node)
+	if id.Restored {
+		cfg.Logger.Warn("identity.json is missing or damaged, and is written again from its copy in the database", "node", cfg.Node, "data", cfg.Data)
+	}
+	return e, id, err
 }
 
 func (n *Node) openListener() (*link.Endpoint, error) {
@@ -220,8 +216,7 @@ func (n *Node) Run(ctx context.Context) error {
 		err = nil
 	}
 	watched.Stop()
-	closed := n.endpoint.Close()
-	n.member.Close()
+	closed := errors.Join(n.endpoint.Close(), n.member.Close())
 	if n.parts != nil {
 		closed = errors.Join(closed, n.replicas.Close())
 	}
@@ -258,14 +253,15 @@ func (n *Node) serve(ctx context.Context) error {
 		func(ctx context.Context) error { return n.member.RenewIdentity(ctx, n.catalog, n.members) },
 		n.watchCerts,
 		n.links.Watch,
+		n.engine.WatchFiles,
 	)
 	select {
 	case <-ctx.Done():
 	case <-failed.Done():
 	case <-n.engine.Failed():
 		failed.Set(n.engine.Err())
-	case <-n.replicas.Stuck().Done():
-		failed.Set(n.replicas.Stuck().Err())
+	case <-n.replicas.Fatal().Done():
+		failed.Set(n.replicas.Fatal().Err())
 	case <-n.endpoint.Expelled():
 	}
 	if errors.Is(failed.Err(), cp.ErrStuck) {
@@ -330,12 +326,13 @@ func (n *Node) explainDamage(err error) error {
 			Try: "free space there and start the node again; nothing that it acknowledged is lost",
 		}
 	}
-	found := errors.Is(err, engine.ErrCorrupt) || errors.Is(n.engine.Err(), engine.ErrCorrupt)
-	if err == nil || !found || errors.Is(err, store.Corrupt) {
+	if errors.Is(n.engine.Err(), engine.ErrCorrupt) {
+		err = n.engine.Err() // it names the file, and whatever else failed did so because of it
+	}
+	if !errors.Is(err, engine.ErrCorrupt) || errors.Is(err, store.Corrupt) {
 		return err
 	}
-	return &store.Error{
-		Code: store.Corrupt, Node: n.cfg.Node, Cause: err,
-		Msg: "the data directory " + n.cfg.Data + " does not read as it was written", Try: engine.DamageAdvice,
-	}
+	refusal := engine.Refusal(n.cfg.Data, err)
+	refusal.Node = n.cfg.Node
+	return refusal
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"time"
@@ -65,15 +64,11 @@ func Recover(dir string, fsys vfs.FS) (Stock, error) {
 
 func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s Stock, err error) {
 	fsys = cmp.Or(fsys, vfs.Default)
-	id, err := datadir.ReadIdentity(fsys, dir)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && id.Cluster == "" {
+	if file, _ := datadir.ReadIdentity(fsys, dir); file.Cluster == "" && !cp.HasFiles(fsys, dir) { // OpenAny reports errors
 		return Stock{}, &store.Error{Code: store.Invalid, Msg: dir + " is not the directory of a node that belongs to a cluster", Try: "the --data directory of a node"}
 	}
-	if err != nil {
-		return Stock{}, err
-	}
-	version := clusterversion.NewLocal(id.Step().Version())
-	e, err := engine.Open(engine.Config{Dir: dir, FS: fsys, Version: version})
+	version := clusterversion.NewLocal(clusterversion.First)
+	e, id, err := datadir.OpenAny(engine.Config{Dir: dir, FS: fsys, Version: version})
 	if err != nil {
 		return Stock{}, err
 	}
@@ -95,6 +90,7 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 		if err != nil {
 			return Stock{}, err
 		}
+		h.Superseded = h.Superseded || id.Lacks != 0 // an old copy does not run, so it is no part of a majority
 		s.Groups = append(s.Groups, h)
 	}
 	s.Placed, err = readPlaced(cp.Config{Node: id.Node, Group: store.CatalogGroup, Engine: e, Version: version})

@@ -42,7 +42,7 @@ func (c *Catalog) AddNode(ctx context.Context, n shard.Node) error {
 		return &store.Error{
 			Code: store.AlreadyExists, Node: n.Name,
 			Msg: fmt.Sprintf("the cluster has a node %s with another data directory (disk %x, not %x)", n.Name, known.Disk, n.Disk),
-			Try: fmt.Sprintf("start with the old directory, or join under a name that was never used; if the old directory is lost, kvctl cluster remove %s --dead", n.Name),
+			Try: fmt.Sprintf("start with the old directory, or join under a name that was never used; if the old directory is lost, kvctl doctor says whether other nodes have the data of %s, and how to replace it", n.Name),
 		}
 	case known == n:
 		return nil

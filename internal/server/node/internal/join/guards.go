@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,45 +14,51 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// introduce tells the link which process of which node this is. A member calls it when its
-// directory has the number of the start: see announceMember.
-func (m *Member) introduce() {
-	if m.id.Cluster != "" && !m.saved {
-		return
-	}
-	m.cfg.Endpoint.Introduce(link.Introduction{
+// introduction describes this process to the link.
+func (m *Member) introduction() link.Introduction {
+	return link.Introduction{
 		Cluster: m.id.Cluster, Start: m.id.Start, Resolve: m.cfg.Book.Resolve,
-		Follows: m.follows, Remember: m.remember,
+		Follows: m.follows, Gaps: m.id.Gaps, Remember: m.remember,
 		DuplicateNode: func(t link.DuplicateNode) {
 			m.cfg.Logger.Warn("two processes of one node were met, and the later one is refused",
 				"node", t.Node, "kept", t.KeptAddr, "refused", t.RefusedAddr)
 		},
 		OtherCluster: m.reportOtherCluster,
-	})
+	}
 }
 
-// announceMember announces the node as a member of its cluster. It first writes the number of the
-// start to the directory; otherwise, after a crash in between, others would take the directory for
-// an old copy. It returns an error if others refuse this process, or if its certificate is of another
-// cluster.
+// announceMember announces the node as a member of its cluster. It returns an error if others refuse this
+// process, or if its certificate is of another cluster. Replicas are opened only afterwards, so that an old
+// copy does not vote. Nodes that do not answer delay it by contactWait at most.
+//
+// It first asks the nodes that were met before whether the directory is an old copy. A node that admitted a copy
+// would store its date, and then refuse the latest directory. It writes the date of the start before any node
+// learns it; otherwise, after a crash in between, they would take the directory for an old copy.
 func (m *Member) announceMember(ctx context.Context) error {
 	if m.cfg.Certs != nil {
 		if err := m.cfg.Certs.SetCluster(m.id.Cluster); err != nil {
 			return err
 		}
 	}
-	if err := m.save(m.id); err != nil {
-		return err
-	}
-	m.saved = true
 	met, err := m.runs.List()
 	if err != nil {
 		return err
 	}
+	for name, run := range met {
+		m.cfg.Book.Learn([]shard.Node{{Name: name, Addr: run.Addr}})
+	}
 	m.markSoleMember(met)
 	m.cfg.Endpoint.Recall(met)
-	m.introduce()
-	return m.contactKnownNodes(ctx, met)
+	m.cfg.Endpoint.Prepare(m.introduction())
+	known, deadline := slices.Collect(maps.Keys(met)), time.Now().Add(contactWait)
+	if err := m.contact(ctx, known, deadline, m.cfg.Endpoint.Ask); err != nil {
+		return err
+	}
+	if err := m.save(m.id); err != nil {
+		return err
+	}
+	m.cfg.Endpoint.Introduce(m.introduction())
+	return m.contact(ctx, known, deadline, m.connect)
 }
 
 const (
@@ -60,38 +67,36 @@ const (
 	contactLimit = 3 * time.Second        // for one node
 )
 
-// contactKnownNodes connects once to every node that was met before. A node that knows a later
-// start of this one refuses the connection, which ends this process: see link.Endpoint.Expelled.
-// Replicas are opened only afterwards, so that an old copy does not vote. Nodes that do not answer
-// delay a start by contactWait at most. It returns an error if this process is refused.
-func (m *Member) contactKnownNodes(ctx context.Context, met map[string]link.Run) error {
-	var nodes []shard.Node
-	for name, run := range met {
-		nodes = append(nodes, shard.Node{Name: name, Addr: run.Addr})
+// connect makes a node admit or refuse this process.
+func (m *Member) connect(ctx context.Context, node string) error {
+	c, err := m.cfg.Endpoint.Dial(ctx, node, link.Calls)
+	if err == nil {
+		_ = c.Close()
 	}
-	m.cfg.Book.Learn(nodes)
-	answers := make(chan error, len(met))
-	for name := range met {
+	return err
+}
+
+// contact calls all nodes at once. It waits until the deadline, or for contactGrace once half of them have
+// answered; slower calls go on. It returns an error if this process is refused: see link.Endpoint.Expelled.
+func (m *Member) contact(ctx context.Context, nodes []string, deadline time.Time, call func(context.Context, string) error) error {
+	answers := make(chan error, len(nodes))
+	for _, name := range nodes {
 		go func() {
 			ctx, cancel := context.WithTimeout(ctx, contactLimit)
 			defer cancel()
-			c, err := m.cfg.Endpoint.Dial(ctx, name, link.Calls)
-			if err == nil {
-				_ = c.Close()
-			}
-			answers <- err
+			answers <- call(ctx, name)
 		}()
 	}
-	patience := time.NewTimer(contactWait)
+	patience := time.NewTimer(time.Until(deadline))
 	defer patience.Stop()
 	answered := 0
-	for range met {
+	for range nodes {
 		select {
 		case err := <-answers:
-			if err == nil {
-				answered++
+			if err != nil {
+				continue
 			}
-			if answered == (len(met)+1)/2 {
+			if answered++; answered == (len(nodes)+1)/2 {
 				patience.Reset(contactGrace)
 			}
 		case <-patience.C:

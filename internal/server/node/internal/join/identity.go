@@ -3,6 +3,7 @@ package join
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
@@ -30,7 +31,7 @@ func (m *Member) save(id datadir.Identity) error {
 }
 
 // datesPerMinute limits how many nodes of a cluster date their directories in a minute. Every node hears of
-// each date by gossip, and syncs it to its disk.
+// each date, and syncs it to its disk.
 const datesPerMinute = 25
 
 // dateEvery returns how often a running node dates its directory, in a cluster of so many nodes.
@@ -38,19 +39,22 @@ func dateEvery(nodes int) time.Duration {
 	return max(time.Minute, time.Duration(nodes)*time.Minute/datesPerMinute)
 }
 
-// RenewIdentity writes the identity again after each dateEvery, and when the catalog has a later step than
-// the directory. Each time it writes a larger number of the start and tells the others. So they also
-// recognize copies that were made since the last start, except for the latest.
+// RenewIdentity writes the identity again after each dateEvery, when the catalog has a later step than the
+// directory, and when ctx ends. Each time it writes a later date and tells the others. So they also
+// recognize copies that were made since the last start, except for those since the last date.
 func (m *Member) RenewIdentity(ctx context.Context, c *catalog.Catalog, gossip *membership.Members) error {
 	for id := m.id; ; {
 		was := m.Step()
 		wait, cancel := context.WithTimeout(ctx, dateEvery(len(c.Topology().Nodes)))
 		c.Await(wait, func() bool { return c.Step() > was })
 		cancel()
+		id.Start = datadir.StartAfter(id.Start, m.cfg.Clock())
 		if ctx.Err() != nil {
+			if m.save(id) == nil { // the last date only helps to recognize copies
+				m.tellDate(context.WithoutCancel(ctx), id.Start)
+			}
 			return nil
 		}
-		id.Start = datadir.StartAfter(id.Start, m.cfg.Clock())
 		id.RaiseStep(c.Step())
 		if err := m.save(id); err != nil {
 			m.cfg.Logger.Warn("the identity could not be written to the data directory", "node", m.cfg.Node, "error", err)
@@ -61,10 +65,19 @@ func (m *Member) RenewIdentity(ctx context.Context, c *catalog.Catalog, gossip *
 			m.cfg.Logger.Info("the data directory was upgraded, and releases without the required version refuse it",
 				"node", m.cfg.Node, "cluster_version", id.Step().Version(), "required", id.Step().Required())
 		}
-		if err := gossip.SetMeta(peers.Meta{Start: m.id.Start, Written: id.Start}.Encode()); err != nil {
+		// Earlier releases hear of the date only by gossip.
+		if err := gossip.SetMeta(peers.Meta{Start: m.id.Start, Written: id.Start}.Encode()); err != nil && ctx.Err() == nil {
 			return err
 		}
+		m.tellDate(ctx, id.Start)
 	}
+}
+
+// tellDate tells the other nodes a date that is on disk.
+func (m *Member) tellDate(ctx context.Context, date uint64) {
+	m.cfg.Endpoint.SetDate(date)
+	others := slices.DeleteFunc(m.cfg.Book.Names(), func(name string) bool { return name == m.cfg.Node })
+	_ = m.contact(ctx, others, time.Now().Add(contactWait), m.cfg.Endpoint.Ask) // a refusal ends the node by itself
 }
 
 // stepFor returns the step that a joining node must give its directory. It returns Denied if the node's

@@ -25,6 +25,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/membership"
 	"github.com/dialkv/dialkv/store"
 )
@@ -43,6 +44,7 @@ type Config struct {
 	AdminAddr func() string
 
 	Engine   *engine.Engine
+	Identity datadir.Identity      // as datadir.Open has returned it
 	Version  *clusterversion.Local // is raised when the directory has a higher version
 	Endpoint *link.Endpoint
 	Certs    *certs.Files // nil if nothing is encrypted
@@ -65,28 +67,36 @@ type Member struct {
 	// Enter completes these.
 	id      datadir.Identity
 	follows uint64 // id.Start, as it was in the directory
-	saved   bool   // id.Start is in the directory
 
 	step      atomic.Uint32 // the clusterversion.Step on disk, which may be further than that of id
 	alone     atomic.Bool   // it has started its cluster, and no other node has joined
 	confirmed atomic.Bool   // the catalog's majority has its record
 }
 
-// Open reads the identity of the data directory, and draws the number of this start. It writes nothing.
-func Open(cfg Config) (*Member, error) {
-	id, err := datadir.LoadIdentity(cfg.Engine, cfg.Node)
-	if err != nil {
-		return nil, err
+// New returns the member, and draws the date of this start. It writes nothing.
+func New(cfg Config) *Member {
+	m := &Member{cfg: cfg, runs: datadir.OpenRuns(cfg.Engine), id: cfg.Identity, follows: cfg.Identity.Start}
+	m.id.BeginStart(cfg.Clock())
+	m.step.Store(uint32(m.id.Step()))
+	if m.id.Cluster == "" { // a member introduces itself in announceMember
+		cfg.Endpoint.Introduce(m.introduction())
 	}
-	m := &Member{cfg: cfg, runs: datadir.OpenRuns(cfg.Engine), id: id, follows: id.Start}
-	m.id.Start = datadir.StartAfter(id.Start, cfg.Clock())
-	m.step.Store(uint32(id.Step()))
-	m.introduce()
-	return m, nil
+	return m
 }
 
-// Close waits for writes to the engine, and allows no more. It must be called before the engine is closed.
-func (m *Member) Close() { m.runs.Close() }
+// Close waits for writes to the engine, and allows no more. If another node has refused the directory as an old
+// copy, it records that. It must be called after all other methods have returned, and before the engine is closed.
+func (m *Member) Close() error {
+	m.runs.Close()
+	date, refused := m.cfg.Endpoint.Lacks()
+	if !refused {
+		return nil
+	}
+	if mutant.TrustRefusedStart {
+		return datadir.RenewIdentity(m.cfg.Engine, m.cfg.Clock())
+	}
+	return datadir.MarkOldCopy(m.cfg.Engine, date)
+}
 
 // Identity returns the identity of the node, with the number of this start.
 func (m *Member) Identity() datadir.Identity { return m.id }

@@ -11,32 +11,29 @@ import (
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
 	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/store"
 )
 
 func TestEmptyDirectoryStartsAClusterAndKeepsIt(t *testing.T) {
-	e, err := engine.Open(engine.Config{Dir: "data", FS: vfs.NewMem()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer e.Close()
+	disk := vfs.NewMem()
 	enter := func(name string) (*Member, error) {
+		version := clusterversion.NewLocal(clusterversion.First)
+		e, id, err := datadir.Open(engine.Config{Dir: "data", FS: disk, Version: version}, name)
+		if err != nil {
+			return nil, err
+		}
 		endpoint, err := link.NewNetwork(link.NetworkConfig{}).Endpoint(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer endpoint.Close()
-		m, err := Open(Config{
-			Node: name, Engine: e, Version: clusterversion.NewLocal(clusterversion.First), Endpoint: endpoint,
+		m := New(Config{
+			Node: name, Engine: e, Identity: id, Version: version, Endpoint: endpoint,
 			Book: peers.NewBook(), Clock: time.Now, Logger: slog.New(slog.DiscardHandler),
 		})
-		if err != nil {
-			return nil, err
-		}
-		defer m.Close()
 		_, err = m.Enter(t.Context())
-		return m, err
+		return m, errors.Join(err, endpoint.Close(), m.Close(), e.Close())
 	}
 
 	first, err := enter("n1")

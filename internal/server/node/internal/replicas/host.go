@@ -62,7 +62,7 @@ type Host struct {
 	system *cp.Replica // of the catalog's group
 	stored datadir.Groups
 	memory memory
-	stuck  *stage.FirstError
+	fatal  *stage.FirstError
 	rounds groupcommit.Rounds // of the ap groups, which must not wait for the network as those of cp do
 
 	space *space
@@ -98,7 +98,7 @@ var errNotYet = errors.New("it is about to be opened")
 
 // Open opens the replica of the catalog's group. The caller must run it, because only its Run closes it.
 func Open(cfg Config) (h *Host, err error) {
-	h = &Host{cfg: cfg, stored: datadir.OpenGroups(cfg.Engine), memory: newMemory(), stuck: stage.NewFirstError(), open: make(map[store.GroupID]*group)}
+	h = &Host{cfg: cfg, stored: datadir.OpenGroups(cfg.Engine), memory: newMemory(), fatal: stage.NewFirstError(), open: make(map[store.GroupID]*group)}
 	h.space = &space{engine: cfg.Engine}
 	var founders []string
 	if cfg.Founder {
@@ -108,8 +108,9 @@ func Open(cfg Config) (h *Host, err error) {
 	return h, err
 }
 
-// Stuck gets cp.ErrStuck when a replica cannot be stopped. The node cannot be stopped either then.
-func (h *Host) Stuck() *stage.FirstError { return h.stuck }
+// Fatal gets an error of a replica that must end the node: cp.ErrStuck if the replica cannot be stopped, in
+// which case the node cannot be stopped either, or Corrupt if it cannot be opened because it has lost data.
+func (h *Host) Fatal() *stage.FirstError { return h.fatal }
 
 // Reconcile makes the open replicas those that the catalog places here. One that is
 // placed here no more is closed and its data is dropped: its keyspace is gone, its
@@ -230,7 +231,7 @@ const (
 )
 
 // supervise opens a replica, runs it, and opens it again after an error, until ctx ends. The node's
-// other replicas are not affected, but the node is not ready meanwhile.
+// other replicas are not affected, but the node is not ready meanwhile. See Fatal for the exceptions.
 func (h *Host) supervise(ctx context.Context, g *group, delay time.Duration) error {
 	for pause := minReopenPause; ; pause = min(2*pause, maxReopenPause) {
 		if sleep.For(ctx, delay) != nil {
@@ -239,9 +240,9 @@ func (h *Host) supervise(ctx context.Context, g *group, delay time.Duration) err
 		began := time.Now()
 		err := h.runGuarded(ctx, g)
 		if errors.Is(err, cp.ErrStuck) {
-			h.stuck.Set(err)
+			h.fatal.Set(err)
 		}
-		if ctx.Err() != nil || h.cfg.Engine.Err() != nil || h.stuck.Err() != nil {
+		if ctx.Err() != nil || h.cfg.Engine.Err() != nil || h.fatal.Err() != nil {
 			return err
 		}
 		if err == nil {
@@ -259,6 +260,9 @@ func (h *Host) supervise(ctx context.Context, g *group, delay time.Duration) err
 // runOnce opens and runs a replica once, together with the goroutine that manages its members.
 func (h *Host) runOnce(ctx context.Context, g *group) error {
 	r, err := h.openReplica(g.id, g.keyspace, g.pacer)
+	if errors.Is(err, store.Corrupt) || errors.Is(err, engine.ErrCorrupt) {
+		h.fatal.Set(err)
+	}
 	if err != nil {
 		return err
 	}
