@@ -103,6 +103,7 @@ var Table = []Row{
 	// The node must have acknowledged writes that its old disk lacks, together with some nodes, and
 	// the other nodes must need its vote.
 	{Bug: "M50", Plan: Plan{Workload: "register", Faults: faults{nemesis.Backup}}, Must: []Need{Faults}, Virtual: Pace{Length: time.Minute}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
+	{Bug: "TrustRefusedStart", Plan: Plan{Workload: "register", Faults: faults{nemesis.Backup}}, Must: []Need{Faults}, Virtual: Pace{Length: time.Minute}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
 	{Bug: "M53", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
 	{Bug: "M54", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
 	{Bug: "M56", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
@@ -114,6 +115,7 @@ var Table = []Row{
 	{Bug: "InstallLateSnapshot", Plan: Plan{Workload: "register", Faults: faults{nemesis.Late}, Short: true}, Must: []Need{Faults, Short}, Virtual: Pace{Length: 5 * time.Minute}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"linearizable", "versions", "durability"}},
 	{Bug: "KeepOldLineage", Plan: Plan{Workload: "register", Faults: faults{nemesis.Recover}}, Must: []Need{Faults}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
 	{Bug: "IgnoreLostLog", Plan: Plan{Workload: "register", Faults: faults{nemesis.LogLost}}, Must: []Need{Faults}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
+	{Bug: "IgnoreLostDatabase", Plan: Plan{Workload: "register", Faults: faults{nemesis.LogLost}}, Must: []Need{Faults}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability", "raft"}},
 	// All nodes must restart again and again, each time before a TTL has ended.
 	{Bug: "RestartTTLs", Plan: Plan{Workload: "ttl", Faults: faults{nemesis.Power}}, Must: []Need{Faults}, Virtual: Pace{Length: 90 * time.Second}, Real: Pace{Length: 90 * time.Second}, CaughtBy: by{"ttl"}},
 	// The clock must be ahead, which it is in half of the faults.

@@ -144,13 +144,16 @@ type stopper interface {
 }
 
 // logLost cuts the cluster so that the node and half of the others acknowledge writes. Then it deletes or
-// empties the log of the node, and connects the node to the other half. The node must refuse to start.
+// empties the log of the node, or deletes its database, and connects the node to the other half. The node must refuse to start.
 func (n *nemesis) logLost(node string, hold time.Duration) fault {
 	first, second := n.view.quorums(node)
 	end, damage := n.cluster.Kill, engine.Damage(engine.DeleteLogs)
 	// A shorter log is certain to be noticed only after a clean shutdown.
 	if s, ok := n.cluster.(stopper); ok && n.dice.rng.IntN(2) == 0 {
 		end, damage = s.Stop, engine.EmptyLog
+	}
+	if n.dice.rng.IntN(3) == 0 {
+		damage = engine.DeleteDatabase
 	}
 	var refused, added string
 	return fault{

@@ -111,9 +111,12 @@ func (n *nemesis) backup(node string, hold time.Duration) fault {
 			}
 			starting, cancel := context.WithTimeout(ctx, hold/2)
 			defer cancel()
-			if err := n.cluster.Restart(starting, node); errors.Is(err, store.Denied) {
-				refused = node + " was refused"
+			for range 2 { // as a service manager does
+				if !errors.Is(n.cluster.Restart(starting, node), store.Denied) {
+					return nil
+				}
 			}
+			refused = node + " was refused twice"
 			return nil
 		},
 		effect: func(context.Context) string { return refused },
