@@ -81,6 +81,7 @@ type onDemand struct {
 
 func (b *onDemand) UpdateClientConnState(s balancer.ClientConnState) (err error) {
 	if b.sub == nil {
+		//nolint:staticcheck // only its use with several addresses is deprecated
 		b.sub, err = b.cc.NewSubConn(s.ResolverState.Addresses, balancer.NewSubConnOptions{StateListener: b.report})
 		b.ExitIdle()
 	}
