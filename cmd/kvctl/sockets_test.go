@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 )
 
 // socketNode is a node in this process that listens on 127.0.0.1.
@@ -40,7 +41,12 @@ func openNode(t *testing.T, cfg node.Config) *socketNode {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	s := &socketNode{n, cfg, sync.OnceFunc(func() { cancel(); <-done })}
+	s := &socketNode{n, cfg, sync.OnceFunc(func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.Logf("%s has ended: %v", cfg.Node, err)
+		}
+	})}
 	t.Cleanup(s.stop)
 	return s
 }
@@ -74,16 +80,22 @@ func onSockets(t *testing.T) (nodes []*socketNode, seeds string) {
 // awaitKvctl repeats a command line until it prints a text, and returns its exit status and all that it printed.
 func awaitKvctl(t *testing.T, seeds, line, text string) (status int, said string) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	for range polls(t) {
 		a, stdout, stderr := quiet(map[string]string{"KV_SEEDS": seeds})
 		status = a.execute(t.Context(), strings.Fields(line))
 		if said = stdout.String() + stderr.String(); strings.Contains(said, text) {
 			return status, said
 		}
-		if time.Now().After(end) {
-			t.Fatalf("kvctl %s does not print %q: status %d\n%s", line, text, status, said)
-		}
 	}
+	t.Fatalf("kvctl %s does not print %q: status %d\n%s", line, text, status, said)
+	return 0, ""
+}
+
+// polls yields ten times a second, for a minute.
+func polls(t *testing.T) func(yield func() bool) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	return sleep.Ticks(ctx, 100*time.Millisecond)
 }
 
 func TestStrangerIsNotTakenForAMember(t *testing.T) {

@@ -145,13 +145,11 @@ func openClient(t *testing.T, cfg client.Config) *client.Client {
 // awaitPut repeats a put until its error has a text.
 func awaitPut(t *testing.T, c *client.Client, text string) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		_, err := c.Keyspace("orders").Put(t.Context(), "k", nil)
-		if strings.Contains(fmt.Sprint(err), text) {
+	var err error
+	for range polls(t) {
+		if _, err = c.Keyspace("orders").Put(t.Context(), "k", nil); strings.Contains(fmt.Sprint(err), text) {
 			return
 		}
-		if time.Now().After(end) {
-			t.Fatalf("a put returns %v, want %s", err, text)
-		}
 	}
+	t.Fatalf("a put returns %v, want %s", err, text)
 }
