@@ -125,7 +125,7 @@ func (s *state) checkClosed() error {
 	return &store.Error{
 		Code: store.Corrupt,
 		Msg:  fmt.Sprintf("this disk holds %s, which was given up for lost when all members were heard: it is of another time", dots[0]),
-		Try:  "kvctl cluster remove NODE --dead, and a new node with an empty --data directory",
+		Try:  "keep this directory; kvctl doctor, with the other nodes as seeds, says whether they have the data and how to replace this node",
 	}
 }
 
