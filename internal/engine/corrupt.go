@@ -7,6 +7,9 @@ import (
 	"regexp"
 	"syscall"
 
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -52,6 +55,16 @@ func blame(path string, err error) error {
 		return err
 	}
 	return Damaged(path, "is damaged: %v", err)
+}
+
+// reportCorruption fails the engine because Pebble has read a damaged block. Pebble collects the statistics of a
+// damaged table again and again until it is closed, so it is slowed down after many reports. It holds no lock here.
+func (e *Engine) reportCorruption(info pebble.DataCorruptionInfo) {
+	const many = 100
+	e.failed(Damaged(info.Path, "is damaged: %v", info.Details))
+	if e.corruptions.Add(1) > many {
+		_ = sleep.For(e.ctx, again) // Close ends the pause
+	}
 }
 
 // fileNumber finds the number of a table or a blob file in an error of Pebble.

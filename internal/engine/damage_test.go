@@ -6,10 +6,12 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -125,6 +127,36 @@ func TestFlippedByteInTheManifestIsFound(t *testing.T) {
 	if err := errors.Join(torn, readAll(t, disk)); err != nil {
 		t.Errorf("with a torn tail: %v", err)
 	}
+}
+
+// Virtual time passes only if Pebble does not spin on the table.
+func TestDamagedTableIsRefusedAtEveryLaterStart(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		closed(t, withRows(t, disk))
+		tables, err := tablesToDamage(disk, "data/pebble")
+		if err != nil {
+			t.Fatal(err)
+		}
+		path, last := "data/pebble/"+tables[0].BackingSSTNum.String()+".sst", int64(tables[0].Size-1)
+		if err := flip(disk, path, last); err != nil {
+			t.Fatal(err)
+		}
+		if e, err := Open(Config{Dir: "data", FS: disk}); err == nil {
+			<-e.Failed()
+			time.Sleep(time.Second)
+			closed(t, e)
+		}
+		for range 2 {
+			time.Sleep(time.Second)
+			if _, err := Open(Config{Dir: "data", FS: disk}); !errors.Is(err, store.Corrupt) || !strings.Contains(err.Error(), path) {
+				t.Fatalf("Open returns %v, want Corrupt that names %s", err, path)
+			}
+		}
+		if err := errors.Join(flip(disk, path, last), readAll(t, disk)); err != nil {
+			t.Errorf("after the repair: %v", err)
+		}
+	})
 }
 
 // What is found while the engine is being opened is damage, whatever words its error has.
