@@ -3,7 +3,9 @@ package node_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
@@ -23,6 +25,7 @@ type upgrading struct {
 	t         *testing.T
 	oldFormat bool
 	network   *link.Network
+	endpoints map[string]*link.Endpoint
 	disks     map[string]*vfs.MemFS
 	nodes     map[string]*node.Node
 	stops     map[string]func() error
@@ -32,7 +35,8 @@ func withUpgrading(t *testing.T, oldFormat bool, names []string, test func(*test
 	linktest.Bubble(t, func(t *testing.T) {
 		c := &upgrading{
 			t: t, oldFormat: oldFormat, network: link.NewNetwork(link.NetworkConfig{Latency: time.Millisecond}),
-			disks: map[string]*vfs.MemFS{}, nodes: map[string]*node.Node{}, stops: map[string]func() error{},
+			endpoints: map[string]*link.Endpoint{}, disks: map[string]*vfs.MemFS{},
+			nodes: map[string]*node.Node{}, stops: map[string]func() error{},
 		}
 		defer func() {
 			for name := range c.nodes {
@@ -52,6 +56,7 @@ func (c *upgrading) config(name string) node.Config {
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	c.endpoints[name] = endpoint
 	if c.disks[name] == nil {
 		c.disks[name] = vfs.NewCrashableMem()
 	}
@@ -77,8 +82,9 @@ func (c *upgrading) start(name string) {
 }
 
 func (c *upgrading) crash(name string) {
+	c.endpoints[name].Kill()
 	c.disks[name] = c.disks[name].CrashClone(vfs.CrashCloneCfg{})
-	if err := c.stops[name](); err != nil {
+	if err := c.stops[name](); err != nil && !errors.Is(err, net.ErrClosed) {
 		c.t.Errorf("%s: %v", name, err)
 	}
 	delete(c.nodes, name)
