@@ -110,7 +110,7 @@ func contentDamages(path string, content []byte, newest string) map[string]dirIm
 	}
 	flips := map[string]int{"first block": min(24, used/3), "middle": used / 2, "last block": used - 1}
 	results := map[string]dirImage{"cut": {path: content[:used/2]}}
-	if at := bytes.LastIndex(content, []byte(newest)); at >= 0 {
+	if at := bytes.Index(content, []byte(newest)); at >= 0 {
 		flips["newest value"], results["cut at the newest value"] = at, dirImage{path: content[:at]}
 	}
 	for place, at := range flips {
