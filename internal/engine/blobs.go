@@ -150,6 +150,7 @@ func (e *Engine) damaged(path string, damage error) error {
 	if e.over.Load() { // the file may be incomplete because of that earlier error
 		return fmt.Errorf("%w: %s cannot be read", ErrFailed, path)
 	}
+	e.corruptions.Add(1)
 	e.failed(damage)
 	return damage
 }

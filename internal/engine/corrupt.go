@@ -61,8 +61,9 @@ func blame(path string, err error) error {
 // damaged table again and again until it is closed, so it is slowed down after many reports. It holds no lock here.
 func (e *Engine) reportCorruption(info pebble.DataCorruptionInfo) {
 	const many = 100
+	count := e.corruptions.Add(1)
 	e.failed(Damaged(info.Path, "is damaged: %v", info.Details))
-	if e.corruptions.Add(1) > many {
+	if count > many {
 		_ = sleep.For(e.ctx, again) // Close ends the pause
 	}
 }
@@ -70,8 +71,9 @@ func (e *Engine) reportCorruption(info pebble.DataCorruptionInfo) {
 // fileNumber finds the number of a table or a blob file in an error of Pebble.
 var fileNumber = regexp.MustCompile(`\bfile (\d+)`)
 
-// locate returns a corruption error of Pebble as an ErrCorrupt, with the path of the file if that can be found.
+// locate counts a corruption error of Pebble, and returns it as an ErrCorrupt, with the path of the file if that can be found.
 func (e *Engine) locate(err error) error {
+	e.corruptions.Add(1)
 	if number := fileNumber.FindStringSubmatch(err.Error()); number != nil {
 		for _, suffix := range []string{".sst", blobSuffix} {
 			path := e.Path(database, number[1]+suffix)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -107,11 +108,14 @@ func (v *inventory) add(path string) *listedFile {
 	return f
 }
 
-// addFolder adds the files that are in a folder, except for hidden ones, which belong to other programs.
-func (v *inventory) addFolder(dir string) error {
+// databaseFile matches the names of Pebble's files.
+var databaseFile = regexp.MustCompile(`^(\d+\.(log|sst|blob)|(MANIFEST|OPTIONS)-\d+|marker\..*\d|LOCK)$`)
+
+// addDatabase adds the files that are in the folder of the database, except for those of other programs.
+func (v *inventory) addDatabase(dir string) error {
 	names, err := v.List(dir)
 	for _, name := range names {
-		if !strings.HasPrefix(name, ".") {
+		if databaseFile.MatchString(name) {
 			v.add(v.PathJoin(dir, name))
 		}
 	}

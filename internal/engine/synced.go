@@ -90,9 +90,6 @@ func (s *syncedLogs) start() error {
 	if err := s.e.overwrite(syncedFile, encodeSynced(nil)); err != nil {
 		return err
 	}
-	if err := s.e.cfg.FS.Remove(s.e.Path(lengthsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
 	f, err := s.e.cfg.FS.OpenReadWrite(s.e.Path(syncedFile), vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -207,6 +204,18 @@ func decodeSynced(record []byte) (logs map[string]prefix, ok bool) {
 }
 
 func isLog(path string) bool { return strings.HasSuffix(path, ".log") }
+
+// adoptLengths renames lengthsFile, if there is one, to syncedFile. The release that has written it would
+// refuse the directory if this start is interrupted while there is no log.
+func (e *Engine) adoptLengths() error {
+	if _, err := e.cfg.FS.Stat(e.Path(lengthsFile)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := e.cfg.FS.Rename(e.Path(lengthsFile), e.Path(syncedFile)); err != nil {
+		return err
+	}
+	return e.SyncFolder()
+}
 
 // recordedLogs returns the prefixes of the logs that the last process has recorded, or nil if there is no
 // record. lengthsFile exists only if an earlier release has run since syncedFile was written.

@@ -120,8 +120,11 @@ func (d *trialDisk) Stat(path string) (vfs.FileInfo, error) {
 // do not, because that takes long. So a damaged block is found when it is first read, and then by every start.
 const suspectFile = "verify-all"
 
-// suspect creates suspectFile, as far as the disk still works.
-func (e *Engine) suspect() {
+// keepSuspicion creates suspectFile if a damaged block was read, as far as the disk still works.
+func (e *Engine) keepSuspicion() {
+	if e.corruptions.Load() == 0 {
+		return
+	}
 	if f, err := e.files.FS.Create(e.Path(suspectFile), vfs.WriteCategoryUnspecified); err == nil {
 		_ = errors.Join(f.Sync(), f.Close(), e.SyncFolder()) // without the file, the next read finds the damage again
 	}
