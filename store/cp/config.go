@@ -226,6 +226,6 @@ func Holds(e *engine.Engine, group store.GroupID) (bool, error) {
 // HasFiles reports whether a member of any group has left files in a data directory, beside the engine's database.
 func HasFiles(disk vfs.FS, dir string) bool { return raftlog.HasFiles(disk, dir) }
 
-// Remove deletes the snapshots and the bbolt log of a group whose replica has stopped. It does not
+// Remove durably deletes the snapshots and the bbolt log of a group whose replica has stopped. It does not
 // delete the replica's rows in the engine: see engine.Engine.Drop.
 func Remove(e *engine.Engine, group store.GroupID) error { return raftlog.Remove(e, group) }

@@ -27,6 +27,8 @@ type Stock struct {
 	Node, Cluster string
 	Groups        []Held
 	Placed        []PlacedGroup // all groups of the cluster, as the node's copy of the catalog has them
+
+	oldCopy bool // the directory was refused as an old copy
 }
 
 // PlacedGroup is a group of either mode, with the members that serve it.
@@ -51,7 +53,7 @@ func Recover(dir string, fsys vfs.FS) (Stock, error) {
 	if _, err := Inspect(dir, fsys); err != nil {
 		return Stock{}, err
 	}
-	return takeStock(dir, fsys, func(cfg cp.Config) (cp.Held, error) {
+	s, err := takeStock(dir, fsys, func(cfg cp.Config) (cp.Held, error) {
 		if h, err := cp.Inspect(cfg); err != nil || !h.CaughtUp {
 			return h, err
 		}
@@ -60,6 +62,19 @@ func Recover(dir string, fsys vfs.FS) (Stock, error) {
 		}
 		return cp.Force(cfg)
 	})
+	if err == nil && s.oldCopy {
+		err = acceptOldCopy(dir, fsys)
+	}
+	return s, err
+}
+
+// acceptOldCopy lets a node start on an old copy again. All of its cp groups must have been forced or discarded.
+func acceptOldCopy(dir string, fsys vfs.FS) error {
+	e, _, err := datadir.OpenAny(engine.Config{Dir: dir, FS: fsys, Version: clusterversion.NewLocal(clusterversion.First)})
+	if err != nil {
+		return err
+	}
+	return errors.Join(datadir.MarkOldCopy(e, 0), e.Close())
 }
 
 func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s Stock, err error) {
@@ -73,7 +88,7 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 		return Stock{}, err
 	}
 	defer func() { err = errors.Join(err, e.Close()) }()
-	s = Stock{Node: id.Node, Cluster: id.Cluster}
+	s = Stock{Node: id.Node, Cluster: id.Cluster, oldCopy: id.Lacks != 0}
 	groups, err := datadir.OpenGroups(e).List()
 	if err != nil {
 		return Stock{}, err
@@ -90,7 +105,7 @@ func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s 
 		if err != nil {
 			return Stock{}, err
 		}
-		h.Superseded = h.Superseded || id.Lacks != 0 // an old copy does not run, so it is no part of a majority
+		h.Superseded = h.Superseded || s.oldCopy // an old copy does not run, so it is no part of a majority
 		s.Groups = append(s.Groups, h)
 	}
 	s.Placed, err = readPlaced(cp.Config{Node: id.Node, Group: store.CatalogGroup, Engine: e, Version: version})
@@ -252,6 +267,9 @@ func ApplyRecovery(dir string, fsys vfs.FS, planned Stock, plans []GroupPlan) er
 		}
 		return step(cfg)
 	})
+	if err == nil && now.oldCopy && planned.held(store.CatalogGroup).Superseded { // otherwise the plan has relied on it
+		err = acceptOldCopy(dir, fsys)
+	}
 	return err
 }
 

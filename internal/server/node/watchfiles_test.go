@@ -107,11 +107,11 @@ func TestNodeIgnoresFilesThatHoldNoData(t *testing.T) {
 	root := t.TempDir()
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newDiskCluster(t, root, node.RaftLogBolt)
-		dirImage{"/": nil, "/node.log": nil, "/pebble/": nil, "/pebble/.hidden": nil}.replace(t, c.dir("n1"), "/")
+		dirImage{"/": nil, "/node.log": nil, "/snapshots/": nil, "/pebble/": nil, "/pebble/000001.log.1": nil}.replace(t, c.dir("n1"), "/")
 		c.start("n1")
 		c.createKeyspaces()
 		c.write("a", 12)
-		for _, path := range []string{"/node.log", "/pebble/.hidden", "/ballast"} {
+		for _, path := range []string{"/node.log", "/pebble/000001.log.1", "/ballast"} {
 			dirImage{}.replace(t, c.dir("n1"), path)
 		}
 		if _, err := c.nodes["n1"].Admin().DeleteKeyspace(t.Context(), &kvpb.DeleteKeyspaceRequest{Name: "cp"}); err != nil {

@@ -108,8 +108,8 @@ func (s *storage) readLog() error {
 // checkBounds returns an error if the state does not fit the log and the snapshots. The log is
 // synced before any of its entries is applied, so the state never ends after the log and its
 // snapshots. And entries are removed from the beginning of the log only after a snapshot. If this
-// is not so, a file was lost, and the replica's term and vote may be
-// missing, too. If it continued, acknowledged writes could be lost.
+// is not so, a file was lost, and the replica's term and vote may be missing, too. If it
+// continued, acknowledged writes could be lost.
 func (s *storage) checkBounds(applied, first, last uint64, metas []*raft.SnapshotMeta) error {
 	end, folder := last, s.snaps.Path("")
 	if len(metas) > 0 {

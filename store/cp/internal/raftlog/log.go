@@ -90,32 +90,47 @@ func boltPath(e *engine.Engine, group store.GroupID) string {
 // snapshotsFolder has a folder for each group that was opened.
 const snapshotsFolder = "snapshots"
 
-// HasFiles reports whether a data directory has snapshotsFolder, or a bbolt log that is not empty.
+// HasFiles reports whether a data directory has the catalog's folder of snapshots, or a bbolt log that is not empty.
 func HasFiles(disk vfs.FS, dir string) bool {
+	if _, err := disk.Stat(disk.PathJoin(dir, snapshotsFolder, fileName(store.CatalogGroup))); err == nil {
+		return true
+	}
 	names, _ := disk.List(dir) // opening the engine reports the error
 	return slices.ContainsFunc(names, func(name string) bool {
 		if strings.HasPrefix(name, "raft-") && strings.HasSuffix(name, ".db") {
 			info, err := disk.Stat(disk.PathJoin(dir, name))
 			return err == nil && info.Size() > 0
 		}
-		return name == snapshotsFolder
+		return false
 	})
 }
 
-// Remove deletes the snapshots and the bbolt log of a group whose replica has stopped. It does not
+// Remove durably deletes the snapshots and the bbolt log of a group whose replica has stopped. It does not
 // delete the replica's rows in the engine: see engine.Engine.Drop.
 func Remove(e *engine.Engine, group store.GroupID) error {
-	err := e.FS().RemoveAll(e.Path(snapshotsFolder, fileName(group)))
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("cp: remove %v: %w", group, err)
+	err := removeDurably(e.FS(), e.Path(snapshotsFolder, fileName(group)))
+	if err == nil && vfs.Root(e.FS()) == vfs.Default { // only the real disk has bbolt logs
+		err = removeDurably(e.FS(), boltPath(e, group))
 	}
-	if vfs.Root(e.FS()) != vfs.Default {
-		return nil // the engine is not on the real disk, so there is no bbolt log
-	}
-	if err := e.FS().Remove(boltPath(e, group)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err != nil {
 		return fmt.Errorf("cp: remove %v: %w", group, err)
 	}
 	return nil
+}
+
+// removeDurably removes a file or a folder, if it exists, and syncs the folder above.
+func removeDurably(disk vfs.FS, path string) error {
+	if _, err := disk.Stat(path); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err := disk.RemoveAll(path); err != nil {
+		return err
+	}
+	dir, err := disk.OpenDir(disk.PathDir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // Existing returns the factory for the kind of log that the group has on this node, or nil if it has

@@ -89,14 +89,14 @@ func StartAfter(last uint64, now time.Time) uint64 {
 	return max(last+1, uint64(max(now.UnixMilli(), 0)))
 }
 
-// RenewIdentity writes a new date to a directory that is used again on purpose, so that no node takes it
-// for an old copy.
+// RenewIdentity writes a new date to a directory that is used again on purpose, so that other nodes do not
+// take it for an old copy. It keeps the mark of MarkOldCopy.
 func RenewIdentity(e *engine.Engine, now time.Time) error {
-	return update(e, func(id *Identity) { id.Start, id.Gaps, id.Lacks = StartAfter(id.Start, now), nil, 0 })
+	return update(e, func(id *Identity) { id.Start, id.Gaps = StartAfter(max(id.Start, id.Lacks), now), nil })
 }
 
 // MarkOldCopy records that the directory lacks a date that another node knows. Open then refuses it, also
-// while that node is down.
+// while that node is down. The date 0 removes the mark.
 func MarkOldCopy(e *engine.Engine, date uint64) error {
 	return update(e, func(id *Identity) { id.Lacks = date })
 }

@@ -123,7 +123,7 @@ func TestDataWithoutAnyIdentityIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(e.Close(), disk.MkdirAll("data/snapshots", 0o700)); err != nil {
+	if err := errors.Join(e.Close(), disk.MkdirAll("data/snapshots/1-0", 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	expectCorrupt(t, disk, identityPath+" is missing")
@@ -137,6 +137,22 @@ func TestIdentityOfAnEarlierReleaseIsAheadOfTheRow(t *testing.T) {
 	writeIdentity(t, disk, fmt.Appendf(nil, `{"version": 1, "cluster": "c1", "node": "n1", "disk": %d, "start": %d}`, was.Disk, later))
 	if is, _ := mustStart(t, disk); is.Gaps[0].After != later {
 		t.Errorf("the start has the gaps %v, want one after %d", is.Gaps, later)
+	}
+}
+
+// A recovery dates the directory before it changes the first group, and may be interrupted.
+func TestNewDateKeepsAnOldCopyRefused(t *testing.T) {
+	disk := vfs.NewMem()
+	was, _ := mustStart(t, disk)
+	e, err := engine.Open(engine.Config{Dir: "data", FS: disk})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(MarkOldCopy(e, was.Start+1), RenewIdentity(e, time.Now()), e.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := start(disk); !errors.Is(err, store.Denied) {
+		t.Errorf("got %v, want Denied", err)
 	}
 }
 

@@ -191,6 +191,14 @@ func (h *Host) start(ctx context.Context, id store.GroupID, k shard.Keyspace, de
 // prepare lists a group among those with data here, and returns the generation of that data. It deletes
 // data from before a reset of the group.
 func (h *Host) prepare(id store.GroupID, m shard.Move) (generation uint64, err error) {
+	// A crash during deleteData leaves files without rows, which would look like a loss of the rows.
+	held, err := cp.Holds(h.cfg.Engine, id)
+	if err == nil && !held {
+		err = cp.Remove(h.cfg.Engine, id)
+	}
+	if err != nil {
+		return 0, err
+	}
 	stored, known, err := h.stored.Generation(id)
 	if err != nil || known && stored >= m.Generation {
 		return stored, err

@@ -51,11 +51,16 @@ func TestHostOpensAndDropsReplicasAsTheyArePlaced(t *testing.T) {
 		t.Errorf("before Reconcile: %+v", states)
 	}
 
+	leaveSnapshot(t, e, "2-0") // as a crash does while the data of a group is deleted
 	if err := h.Reconcile(t.Context(), placed); err != nil {
 		t.Fatal(err)
 	}
 	for _, open := h.Find(here); !open; _, open = h.Find(here) {
-		<-changed
+		select {
+		case <-changed:
+		case <-h.Fatal().Done():
+			t.Fatal(h.Fatal().Err())
+		}
 	}
 	if _, open := h.Find(elsewhere); open || !slices.Equal(h.IDs(), []store.GroupID{here}) {
 		t.Errorf("it hosts %v, want only %v", h.IDs(), here)
@@ -66,5 +71,21 @@ func TestHostOpensAndDropsReplicasAsTheyArePlaced(t *testing.T) {
 	}
 	if stored, err := datadir.OpenGroups(e).List(); err != nil || len(stored) > 0 || len(h.IDs()) > 0 {
 		t.Errorf("after the keyspace was deleted it hosts %v and has data of %v, %v", h.IDs(), stored, err)
+	}
+}
+
+// leaveSnapshot creates a snapshot with which no replica can be opened.
+func leaveSnapshot(t *testing.T, e *engine.Engine, folder string) {
+	t.Helper()
+	dir, err := e.Folder("snapshots", folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := e.FS().Create(e.FS().PathJoin(dir, "1-1.snap"), vfs.WriteCategoryUnspecified)
+	if err == nil {
+		err = f.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }
