@@ -143,7 +143,7 @@ func (e *Endpoint) Prepare(i Introduction) {
 	}
 }
 
-// Ask connects to a node, which does not admit this process. Before Introduce, a node that knows the directory to be
+// Ask contacts a node without being admitted by it. Before Introduce, a node that knows the directory to be
 // an old copy expels the process, and no node records anything. Afterwards the node stores the date of SetDate.
 // Earlier releases do neither.
 func (e *Endpoint) Ask(ctx context.Context, node string) error {

@@ -29,7 +29,7 @@ func (m *Member) introduction() link.Introduction {
 
 // announceMember announces the node as a member of its cluster. It returns an error if others refuse this
 // process, or if its certificate is of another cluster. Replicas are opened only afterwards, so that an old
-// copy does not vote. Nodes that do not answer delay it by contactWait at most.
+// copy does not vote. Nodes that do not answer delay it by about a second at most.
 //
 // It first asks the nodes that were met before whether the directory is an old copy. A node that admitted a copy
 // would store its date, and then refuse the latest directory. It writes the date of the start before any node
@@ -50,20 +50,21 @@ func (m *Member) announceMember(ctx context.Context) error {
 	m.markSoleMember(met)
 	m.cfg.Endpoint.Recall(met)
 	m.cfg.Endpoint.Prepare(m.introduction())
-	known, deadline := slices.Collect(maps.Keys(met)), time.Now().Add(contactWait)
-	if err := m.contact(ctx, known, deadline, m.cfg.Endpoint.Ask); err != nil {
+	known := slices.Collect(maps.Keys(met))
+	if err := m.contact(ctx, known, verdictGrace, m.cfg.Endpoint.Ask); err != nil {
 		return err
 	}
 	if err := m.save(m.id); err != nil {
 		return err
 	}
 	m.cfg.Endpoint.Introduce(m.introduction())
-	return m.contact(ctx, known, deadline, m.connect)
+	return m.contact(ctx, known, contactGrace, m.connect)
 }
 
 const (
 	contactWait  = 500 * time.Millisecond // for half of the nodes that were met
 	contactGrace = 50 * time.Millisecond  // then, for the others
+	verdictGrace = 250 * time.Millisecond // the same for the question whether the directory is an old copy
 	contactLimit = 3 * time.Second        // for one node
 )
 
@@ -76,9 +77,9 @@ func (m *Member) connect(ctx context.Context, node string) error {
 	return err
 }
 
-// contact calls all nodes at once. It waits until the deadline, or for contactGrace once half of them have
+// contact calls all nodes at once. It waits for contactWait, or for grace once half of them have
 // answered; slower calls go on. It returns an error if this process is refused: see link.Endpoint.Expelled.
-func (m *Member) contact(ctx context.Context, nodes []string, deadline time.Time, call func(context.Context, string) error) error {
+func (m *Member) contact(ctx context.Context, nodes []string, grace time.Duration, call func(context.Context, string) error) error {
 	answers := make(chan error, len(nodes))
 	for _, name := range nodes {
 		go func() {
@@ -87,7 +88,7 @@ func (m *Member) contact(ctx context.Context, nodes []string, deadline time.Time
 			answers <- call(ctx, name)
 		}()
 	}
-	patience := time.NewTimer(time.Until(deadline))
+	patience := time.NewTimer(contactWait)
 	defer patience.Stop()
 	answered := 0
 	for range nodes {
@@ -97,7 +98,7 @@ func (m *Member) contact(ctx context.Context, nodes []string, deadline time.Time
 				continue
 			}
 			if answered++; answered == (len(nodes)+1)/2 {
-				patience.Reset(contactGrace)
+				patience.Reset(grace)
 			}
 		case <-patience.C:
 			return m.cfg.Endpoint.Err()

@@ -77,7 +77,7 @@ func (m *Member) RenewIdentity(ctx context.Context, c *catalog.Catalog, gossip *
 func (m *Member) tellDate(ctx context.Context, date uint64) {
 	m.cfg.Endpoint.SetDate(date)
 	others := slices.DeleteFunc(m.cfg.Book.Names(), func(name string) bool { return name == m.cfg.Node })
-	_ = m.contact(ctx, others, time.Now().Add(contactWait), m.cfg.Endpoint.Ask) // a refusal ends the node by itself
+	_ = m.contact(ctx, others, contactGrace, m.cfg.Endpoint.Ask) // a refusal ends the node by itself
 }
 
 // stepFor returns the step that a joining node must give its directory. It returns Denied if the node's

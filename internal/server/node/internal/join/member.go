@@ -98,7 +98,7 @@ func (m *Member) Close() error {
 	return datadir.MarkOldCopy(m.cfg.Engine, date)
 }
 
-// Identity returns the identity of the node, with the number of this start.
+// Identity returns the identity of the node, with the date of this start.
 func (m *Member) Identity() datadir.Identity { return m.id }
 
 // FirstStart reports whether the data directory was empty at this start, so that the node has missed nothing.
