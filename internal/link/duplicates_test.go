@@ -190,13 +190,15 @@ func TestLatePrefaceOfAnEndedProcessIsNoSecondProcess(t *testing.T) {
 	old := presence{Incarnation: Incarnation{9, 77}, cluster: clusterNumber("c"), addr: "127.0.0.1:1"}
 	_, _ = raw.Write(append(preface{"n3", "n1", Raft}.encode(), old.encode()...))
 	_ = raw.SetReadDeadline(time.Now().Add(patience))
-	question := make([]byte, 1+proofLen)
-	if _, err := io.ReadFull(raw, question); err != nil || question[0] != prove {
-		t.Fatalf("answered %x, %v; want a question", question, err)
-	}
-	_, _ = raw.Write(make([]byte, 2*proofLen)) // as long as both answers that are asked for
-	if err := ending(raw); isTimeout(err) {
-		t.Error("a wrong answer is let in")
+	for question := make([]byte, 1+proofLen); ; {
+		_, err := io.ReadFull(raw, question)
+		if isTimeout(err) || err == nil && question[0] != prove {
+			t.Fatalf("answered %x, %v; want a question or the end of the connection", question, err)
+		}
+		if err != nil {
+			break
+		}
+		_, _ = raw.Write(make([]byte, proofLen))
 	}
 	send(t, here, "hello")
 	expect(t, there, "hello")
