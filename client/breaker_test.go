@@ -491,7 +491,7 @@ func TestNobodyIsLockedOutOfAClusterThatIsBack(t *testing.T) {
 		ks, seen := w.near(nil)
 		crowd(t, ks, 1)
 		w.each(func(n *node) { n.unreachable(refused) })
-		crowd(t, ks, 30, client.WithTimeout(50*time.Millisecond))
+		crowd(t, ks, 30, client.WithTimeout(150*time.Millisecond)) // long enough for a dial of each node
 		for _, node := range []string{"n1", "n2", "n3"} {
 			if !strings.Contains(seen.String(), node+" open") {
 				t.Fatalf("it is %s", seen)
