@@ -13,7 +13,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// ErrCorrupt marks data that is missing, or differs from what was written.
+// ErrCorrupt means that stored data is missing or has changed.
 var ErrCorrupt = errors.New("engine: corrupt")
 
 // DamageAdvice is the advice for a node that has lost data. The node cannot know what the others have.
@@ -21,13 +21,13 @@ const DamageAdvice = "keep this directory, which may have the only copy of some 
 	"put it back and start again. Otherwise kvctl doctor, with the other nodes as seeds, says whether they have the data and how to " +
 	"replace this node; without other nodes, restore a backup into a new cluster"
 
-// fileError is an ErrCorrupt that says what is wrong with a file.
+// fileError is an ErrCorrupt with the path of the file and a description of the problem.
 type fileError struct{ path, problem string }
 
 func (e fileError) Error() string { return e.path + " " + e.problem }
 func (e fileError) Unwrap() error { return ErrCorrupt }
 
-// Damaged returns an ErrCorrupt that says what is wrong with a file, such as "is missing".
+// Damaged returns an ErrCorrupt for a file. format describes the problem, such as "is missing".
 func Damaged(path, format string, args ...any) error {
 	return fileError{path, fmt.Sprintf(format, args...)}
 }
@@ -45,8 +45,8 @@ func damagedSums(path string) error {
 	return Damaged(path, "is damaged; it holds only checksums, and may be deleted if no other file was harmed")
 }
 
-// blame returns an error that occurred while a file was read as damage of that file. It does not change
-// an error of the operating system, after which the next attempt may succeed.
+// blame converts the error of reading a file to an ErrCorrupt that names the file. It returns errors of the
+// operating system unchanged, except for a missing file, because the next attempt may succeed.
 func blame(path string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

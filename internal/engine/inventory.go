@@ -24,7 +24,7 @@ import (
 
 const (
 	watchEvery  = 2 * time.Second
-	rescueLimit = 5 * time.Second // for writing to tables what was in lost logs
+	rescueLimit = 5 * time.Second // for the flush after a log was lost
 )
 
 // WatchFiles fails the engine with ErrCorrupt if another program deletes a file of the database or a file
@@ -92,7 +92,8 @@ type listedFile struct {
 // fileState describes an open file.
 type fileState struct {
 	fs.FileInfo
-	// begun reports that its first bytes are not all zero. They are if it was emptied and the process has gone on writing.
+	// begun reports that the first bytes are not all zero. A file that was truncated begins with zeros after the
+	// next write, because the process keeps its offset.
 	begun bool
 }
 
@@ -203,8 +204,8 @@ func (v *inventory) stat(path string) (*fileState, error) {
 	return &fileState{info, head != zero}, err
 }
 
-// lost returns what has happened to the listed files that were harmed, by their paths. It takes other errors
-// of the disk, such as a lack of file descriptors, for no harm.
+// lost returns an ErrCorrupt for each listed file that was deleted, replaced or shortened, by its path. It ignores
+// other errors, such as a lack of file descriptors.
 func (v *inventory) lost() map[string]error {
 	v.mu.Lock()
 	files := maps.Clone(v.files)
@@ -225,7 +226,8 @@ func (v *inventory) lost() map[string]error {
 	return lost
 }
 
-// check returns what has happened to a file, or "". found reports whether its folder lists it.
+// check returns "deleted", "replaced" or "shortened", or "" if the file is intact. found reports whether its
+// folder lists it.
 func (v *inventory) check(path string, f *listedFile, found bool) (harm string) {
 	v.mu.Lock()
 	open := f.open != nil

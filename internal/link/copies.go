@@ -167,8 +167,8 @@ func (e *Endpoint) SetDate(date uint64) {
 	e.asker.Start = date
 }
 
-// asking returns how this process introduces itself on a connection of the kind Asking. Nobody is admitted
-// there, so Start carries the last date. It is 0 before Introduce.
+// asking returns the presence that this process sends on a connection of the kind Asking. Its Start is the last
+// date of the directory, or 0 before Introduce.
 func (e *Endpoint) asking() presence {
 	e.mu.Lock()
 	defer e.mu.Unlock()

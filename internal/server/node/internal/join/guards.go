@@ -31,9 +31,9 @@ func (m *Member) introduction() link.Introduction {
 // process, or if its certificate is of another cluster. Replicas are opened only afterwards, so that an old
 // copy does not vote. Nodes that do not answer delay it by about a second at most.
 //
-// It first asks the nodes that were met before whether the directory is an old copy. A node that admitted a copy
-// would store its date, and then refuse the latest directory. It writes the date of the start before any node
-// learns it; otherwise, after a crash in between, they would take the directory for an old copy.
+// announceMember first asks the known nodes whether the directory is an old copy, because a node that admits a copy
+// then refuses the latest directory. Next it writes the date of the start, and only then introduces the process.
+// In the other order, a crash would make the directory look like an old copy.
 func (m *Member) announceMember(ctx context.Context) error {
 	if m.cfg.Certs != nil {
 		if err := m.cfg.Certs.SetCluster(m.id.Cluster); err != nil {
