@@ -88,6 +88,13 @@ const (
 	DrainedLeaderIdles  = false // placement: a drained leader that finds no successor changes no members
 	HideLostGroups      = false // clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery
 	WatchMissesDeletes  = false // redis: WATCH misses that an absent key was created and deleted again
+
+	TrustOwnMembership     = false // node: a former member of a recovered group serves it until it hears of the recovery
+	HideAPRecovery         = false // ap: a watch is not told that its group was recovered
+	ServeRestoreEarly      = false // ap: a node that was down during a restore serves the keyspace before it has the data
+	KeepStreamDependencies = false // client: the shared watch stream gives each new session all dependencies that it has seen
+	DropLockLookalikes     = false // cp: a restore drops keys whose names resemble the waiters of a lock
+	ForgetGiveUp           = false // sessions: shortening a session forgets the writes that it has given up
 )
 
 // Name returns the selected bug; in this build "".

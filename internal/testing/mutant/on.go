@@ -96,6 +96,13 @@ var (
 	DrainedLeaderIdles  = name == "DrainedLeaderIdles"  // placement: a drained leader that finds no successor changes no members
 	HideLostGroups      = name == "HideLostGroups"      // clusterstate: a group of which no replica answers is not listed, and nothing advises its recovery
 	WatchMissesDeletes  = name == "WatchMissesDeletes"  // redis: WATCH misses that an absent key was created and deleted again
+
+	TrustOwnMembership     = name == "TrustOwnMembership"     // node: a former member of a recovered group serves it until it hears of the recovery
+	HideAPRecovery         = name == "HideAPRecovery"         // ap: a watch is not told that its group was recovered
+	ServeRestoreEarly      = name == "ServeRestoreEarly"      // ap: a node that was down during a restore serves the keyspace before it has the data
+	KeepStreamDependencies = name == "KeepStreamDependencies" // client: the shared watch stream gives each new session all dependencies that it has seen
+	DropLockLookalikes     = name == "DropLockLookalikes"     // cp: a restore drops keys whose names resemble the waiters of a lock
+	ForgetGiveUp           = name == "ForgetGiveUp"           // sessions: shortening a session forgets the writes that it has given up
 )
 
 // variable is the environment variable that selects the bug.
