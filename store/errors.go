@@ -109,6 +109,9 @@ type Error struct {
 	Try        string        // one line: what to try
 	Cause      error
 	Reason     Reason // optional
+	// Advice is set if Try advises an operator to act. It is a JSON object with the fields "try" and "advice" of a
+	// finding of kvctl doctor.
+	Advice string
 }
 
 func (e *Error) Error() string {

@@ -48,6 +48,7 @@ func ToError(e *store.Error) *kvpb.Error {
 		Msg:          e.Msg,
 		Try:          e.Try,
 		Reason:       string(e.Reason),
+		Advice:       e.Advice,
 	}
 	if e.Cause != nil {
 		out.Cause = e.Cause.Error()
@@ -73,6 +74,7 @@ func FromError(e *kvpb.Error) *store.Error {
 		Msg:        e.GetMsg(),
 		Try:        e.GetTry(),
 		Reason:     store.Reason(e.GetReason()),
+		Advice:     e.GetAdvice(),
 	}
 	if out.Reason == "" { // a node of an earlier release may have made the error, or forwarded it as a cause
 		out.Reason = reason.FromText(out.Code, e.GetMsg()+": "+e.GetCause())

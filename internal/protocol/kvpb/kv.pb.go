@@ -2373,6 +2373,7 @@ type Error struct {
 	Try           string                 `protobuf:"bytes,9,opt,name=try,proto3" json:"try,omitempty"`
 	Cause         string                 `protobuf:"bytes,10,opt,name=cause,proto3" json:"cause,omitempty"`
 	Reason        string                 `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"` // of store.Reason; releases up to 985fcee3 send none
+	Advice        string                 `protobuf:"bytes,12,opt,name=advice,proto3" json:"advice,omitempty"` // the steps that try names, in JSON; releases up to 3a9e800e send none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2480,6 +2481,13 @@ func (x *Error) GetCause() string {
 func (x *Error) GetReason() string {
 	if x != nil {
 		return x.Reason
+	}
+	return ""
+}
+
+func (x *Error) GetAdvice() string {
+	if x != nil {
+		return x.Advice
 	}
 	return ""
 }
@@ -4497,8 +4505,9 @@ type StatusResponse struct {
 	GossipKeys   uint64   `protobuf:"varint,18,opt,name=gossip_keys,json=gossipKeys,proto3" json:"gossip_keys,omitempty"`       // the number of the gossip keys that it uses
 	Format       Format   `protobuf:"varint,21,opt,name=format,proto3,enum=dialkv.kv.v1.Format" json:"format,omitempty"`        // of its data directory, on the way to cluster version 2
 	// Of its data directory: 2v - 1 if it uses cluster version v, and 2v if it has also prepared v + 1.
-	UpgradeStep   uint32 `protobuf:"varint,22,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
-	NewestVersion uint32 `protobuf:"varint,23,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"` // the newest cluster version that its release knows
+	UpgradeStep   uint32   `protobuf:"varint,22,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
+	NewestVersion uint32   `protobuf:"varint,23,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"` // the newest cluster version that its release knows
+	Failures      []*Error `protobuf:"bytes,40,rep,name=failures,proto3" json:"failures,omitempty"`                                 // of replicas that are not open, if they advise a step; reasons has their texts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4713,6 +4722,13 @@ func (x *StatusResponse) GetNewestVersion() uint32 {
 		return x.NewestVersion
 	}
 	return 0
+}
+
+func (x *StatusResponse) GetFailures() []*Error {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
 }
 
 // DiskSpace describes the disk of a node, in bytes.
@@ -9386,7 +9402,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bafter_ns\x18\x02 \x01(\x03R\aafterNs\x12<\n" +
 	"\n" +
 	"attributes\x18\x03 \x03(\v2\x1c.dialkv.kv.v1.Span.AttributeR\n" +
-	"attributes\"\x81\x02\n" +
+	"attributes\"\x99\x02\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x0e\n" +
 	"\x02op\x18\x02 \x01(\tR\x02op\x12\x1a\n" +
@@ -9399,7 +9415,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x03try\x18\t \x01(\tR\x03try\x12\x14\n" +
 	"\x05cause\x18\n" +
 	" \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x18\v \x01(\tR\x06reason\"\x9a\x02\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason\x12\x16\n" +
+	"\x06advice\x18\f \x01(\tR\x06advice\"\x9a\x02\n" +
 	"\fWatchRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -9568,7 +9585,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"0\n" +
 	"\rStatusRequest\x12\x1f\n" +
 	"\vgroup_sizes\x18\x01 \x01(\bR\n" +
-	"groupSizes\"\xd3\a\n" +
+	"groupSizes\"\x84\b\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -9598,7 +9615,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"gossipKeys\x12,\n" +
 	"\x06format\x18\x15 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12!\n" +
 	"\fupgrade_step\x18\x16 \x01(\rR\vupgradeStep\x12%\n" +
-	"\x0enewest_version\x18\x17 \x01(\rR\rnewestVersion\x1a=\n" +
+	"\x0enewest_version\x18\x17 \x01(\rR\rnewestVersion\x12/\n" +
+	"\bfailures\x18( \x03(\v2\x13.dialkv.kv.v1.ErrorR\bfailures\x1a=\n" +
 	"\x0fGroupSizesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x88\x01\n" +
@@ -10189,127 +10207,128 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	50,  // 60: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
 	129, // 61: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
 	1,   // 62: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
-	130, // 63: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	40,  // 64: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
-	1,   // 65: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
-	40,  // 66: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
-	114, // 67: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	1,   // 68: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
-	41,  // 69: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	41,  // 70: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	69,  // 71: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
-	69,  // 72: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
-	19,  // 73: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
-	74,  // 74: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
-	82,  // 75: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
-	85,  // 76: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
-	85,  // 77: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
-	90,  // 78: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
-	91,  // 79: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
-	92,  // 80: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
-	100, // 81: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
-	102, // 82: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
-	101, // 83: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
-	103, // 84: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
-	103, // 85: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
-	114, // 86: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	131, // 87: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
-	1,   // 88: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
-	123, // 89: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
-	1,   // 90: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
-	126, // 91: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
-	127, // 92: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	5,   // 93: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 94: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	37,  // 95: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	25,  // 96: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	27,  // 97: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	34,  // 98: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	7,   // 99: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	7,   // 100: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	5,   // 101: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 102: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	25,  // 103: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	47,  // 104: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	48,  // 105: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	53,  // 106: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	55,  // 107: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	59,  // 108: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	57,  // 109: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	61,  // 110: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	63,  // 111: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	65,  // 112: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	67,  // 113: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	70,  // 114: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	72,  // 115: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	75,  // 116: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	86,  // 117: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
-	88,  // 118: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
-	124, // 119: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
-	77,  // 120: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	79,  // 121: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	83,  // 122: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
-	93,  // 123: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
-	95,  // 124: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	96,  // 125: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	98,  // 126: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	104, // 127: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	106, // 128: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	108, // 129: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	110, // 130: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	112, // 131: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	115, // 132: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	117, // 133: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	119, // 134: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	121, // 135: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
-	6,   // 136: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 137: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	38,  // 138: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	26,  // 139: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	31,  // 140: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	36,  // 141: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	8,   // 142: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	9,   // 143: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	6,   // 144: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 145: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	26,  // 146: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	47,  // 147: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	49,  // 148: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	54,  // 149: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	56,  // 150: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	60,  // 151: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	58,  // 152: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	62,  // 153: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	64,  // 154: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	66,  // 155: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	68,  // 156: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	71,  // 157: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	73,  // 158: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	76,  // 159: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	87,  // 160: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
-	89,  // 161: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
-	125, // 162: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
-	78,  // 163: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	80,  // 164: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	84,  // 165: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
-	94,  // 166: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
-	96,  // 167: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	97,  // 168: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	99,  // 169: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	105, // 170: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	107, // 171: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	109, // 172: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	111, // 173: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	113, // 174: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	116, // 175: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	118, // 176: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	120, // 177: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	122, // 178: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
-	136, // [136:179] is the sub-list for method output_type
-	93,  // [93:136] is the sub-list for method input_type
-	93,  // [93:93] is the sub-list for extension type_name
-	93,  // [93:93] is the sub-list for extension extendee
-	0,   // [0:93] is the sub-list for field type_name
+	24,  // 63: dialkv.kv.v1.StatusResponse.failures:type_name -> dialkv.kv.v1.Error
+	130, // 64: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	40,  // 65: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
+	1,   // 66: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
+	40,  // 67: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
+	114, // 68: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	1,   // 69: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
+	41,  // 70: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	41,  // 71: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	69,  // 72: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
+	69,  // 73: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
+	19,  // 74: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
+	74,  // 75: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
+	82,  // 76: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
+	85,  // 77: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
+	85,  // 78: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
+	90,  // 79: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
+	91,  // 80: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
+	92,  // 81: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
+	100, // 82: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
+	102, // 83: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
+	101, // 84: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
+	103, // 85: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
+	103, // 86: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
+	114, // 87: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	131, // 88: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	1,   // 89: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
+	123, // 90: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
+	1,   // 91: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
+	126, // 92: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
+	127, // 93: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	5,   // 94: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 95: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	37,  // 96: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	25,  // 97: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	27,  // 98: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	34,  // 99: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	7,   // 100: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	7,   // 101: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	5,   // 102: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 103: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	25,  // 104: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	47,  // 105: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	48,  // 106: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	53,  // 107: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	55,  // 108: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	59,  // 109: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	57,  // 110: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	61,  // 111: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	63,  // 112: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	65,  // 113: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	67,  // 114: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	70,  // 115: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	72,  // 116: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	75,  // 117: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	86,  // 118: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
+	88,  // 119: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
+	124, // 120: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
+	77,  // 121: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	79,  // 122: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	83,  // 123: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
+	93,  // 124: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
+	95,  // 125: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	96,  // 126: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	98,  // 127: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	104, // 128: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	106, // 129: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	108, // 130: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	110, // 131: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	112, // 132: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	115, // 133: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	117, // 134: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	119, // 135: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	121, // 136: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	6,   // 137: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 138: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	38,  // 139: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	26,  // 140: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	31,  // 141: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	36,  // 142: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	8,   // 143: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	9,   // 144: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	6,   // 145: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 146: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	26,  // 147: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	47,  // 148: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	49,  // 149: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	54,  // 150: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	56,  // 151: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	60,  // 152: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	58,  // 153: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	62,  // 154: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	64,  // 155: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	66,  // 156: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	68,  // 157: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	71,  // 158: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	73,  // 159: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	76,  // 160: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	87,  // 161: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
+	89,  // 162: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
+	125, // 163: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
+	78,  // 164: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	80,  // 165: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	84,  // 166: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
+	94,  // 167: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
+	96,  // 168: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	97,  // 169: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	99,  // 170: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	105, // 171: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	107, // 172: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	109, // 173: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	111, // 174: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	113, // 175: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	116, // 176: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	118, // 177: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	120, // 178: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	122, // 179: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	137, // [137:180] is the sub-list for method output_type
+	94,  // [94:137] is the sub-list for method input_type
+	94,  // [94:94] is the sub-list for extension type_name
+	94,  // [94:94] is the sub-list for extension extendee
+	0,   // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }
