@@ -3,6 +3,8 @@ package advice
 import (
 	"slices"
 	"strings"
+
+	"github.com/dialkv/dialkv/internal/text/format"
 )
 
 // Step is one thing that an operator does. Its JSON form is part of the output of kvctl doctor.
@@ -23,7 +25,7 @@ type Action string
 const (
 	Run      Action = "run"       // run kvctl with Args
 	Start    Action = "start"     // start or restart Nodes; if none is named, start all that are stopped
-	MakeRoom Action = "make_room" // free space on the disks of Nodes, or enlarge them
+	MakeRoom Action = "make_room" // free space on the disks of Nodes; if none is named, on all that are full
 )
 
 // Condition is a fact that only the operator can know, and without which a step must not be taken.
@@ -44,14 +46,17 @@ func Kvctl(args ...string) Step { return Step{Action: Run, Args: args} }
 // BringBack returns the step that starts the nodes or, if none is named, all that are stopped.
 func BringBack(nodes ...string) Step { return Step{Action: Start, Nodes: nodes} }
 
-// Room returns the step that makes room on the disk of a node.
-func Room(node string) Step { return Step{Action: MakeRoom, Nodes: []string{node}} }
+// Room returns the step that makes room on the disks of the nodes or, if none is named, on all that are full.
+func Room(nodes ...string) Step { return Step{Action: MakeRoom, Nodes: nodes} }
 
 // AddNode returns the step that adds a node.
 func AddNode() Step { return Kvctl("cluster", "add") }
 
 // Upgrade returns the step that finishes an upgrade.
 func Upgrade() Step { return Kvctl("cluster", "upgrade", "--yes") }
+
+// Remove returns the step that removes a node, or waits for its removal.
+func Remove(node string) Step { return Kvctl("cluster", "remove", node) }
 
 // RemoveDead returns the step that removes a node without its help.
 func RemoveDead(node string) Step { return Kvctl("cluster", "remove", node, "--dead") }
@@ -102,7 +107,7 @@ func (s Step) String() string {
 	case len(s.Nodes) == 0:
 		text = "bring back the nodes that are down"
 	default:
-		text = "bring back " + strings.Join(s.Nodes, ", ")
+		text = "bring back " + format.List(s.Nodes)
 	}
 	if s.Then != nil {
 		text += ", then " + s.Then.String()

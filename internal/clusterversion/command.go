@@ -5,16 +5,19 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/store"
 )
 
+// TryUpgrade is the advice for a request that needs a later cluster version.
+var TryUpgrade = advice.Format("%v, when all nodes run this release", advice.Upgrade())
+
 // Refusal returns the error for a use of f in a cluster whose version does not allow it.
 func (f Feature) Refusal() *store.Error {
-	return &store.Error{
+	return TryUpgrade.On(&store.Error{
 		Code: store.Unsupported,
 		Msg:  fmt.Sprintf("the upgrade of the cluster is not finished: cluster version %d is needed for %v", f.Since(), f),
-		Try:  "kvctl cluster upgrade, when all nodes run this release",
-	}
+	})
 }
 
 // Refused reports whether a write of c to a cp keyspace has failed with the Refusal of a feature that c needs.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -90,27 +91,27 @@ const maxAtRisk = 5
 
 // Advice returns the steps that remove the node, with what they cost, if that is safe. Otherwise it returns what
 // may be lost, and what to do instead.
-func (r Redundancy) Advice(node, remove string) string {
+func (r Redundancy) Advice(node string, remove advice.Advice) advice.Advice {
 	switch {
 	case !r.checked:
-		return "keep the directory of " + node + ": no node that answers can tell whether others have its data"
+		return advice.Format("keep the directory of %s: no node that answers can tell whether others have its data", node)
 	case r.Safe() && r.ap:
-		return remove + " (the others have its data, but ap writes that only " + node + " has acknowledged may be lost)"
+		return advice.Format("%v (the others have its data, but ap writes that only %s has acknowledged may be lost)", remove, node)
 	case r.Safe():
-		return remove + " (the others have its data)"
+		return advice.Format("%v (the others have its data)", remove)
 	}
 	groups := r.atRisk
 	if len(groups) > maxAtRisk {
 		groups = append(slices.Clone(groups[:maxAtRisk-1]), fmt.Sprintf("%d more groups", len(groups)-maxAtRisk+1))
 	}
-	advice := fmt.Sprintf("keep the directory of %s: it may have the last copy of acknowledged writes of %s", node, format.List(groups))
+	keep := advice.Format("keep the directory of %s: it may have the last copy of acknowledged writes of %s", node, format.List(groups))
 	if len(r.missing) > 0 {
-		return "bring back " + format.List(r.missing) + " first, and " + advice
+		return advice.Format("%v first, and %v", advice.BringBack(r.missing...), keep)
 	}
-	return advice
+	return keep
 }
 
 // AdviceIfGone is the Advice for a node that does not answer, and may come back.
-func (r Redundancy) AdviceIfGone(node string) string {
-	return r.Advice(node, "if it is gone for good, kvctl cluster remove "+node+" --dead")
+func (r Redundancy) AdviceIfGone(node string) advice.Advice {
+	return r.Advice(node, advice.Format("if it is gone for good, %v", advice.RemoveDead(node).IfGone(node)))
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -47,11 +48,11 @@ func TestAdviceRemovesANodeOnlyIfOthersHaveItsData(t *testing.T) {
 			}}
 		}
 		c.change(&topology, s)
-		if got := protocol.RedundancyOf("n3", topology, s).Advice("n3", "REMOVE"); !strings.HasPrefix(got, c.want) {
+		if got := protocol.RedundancyOf("n3", topology, s).Advice("n3", advice.Text("REMOVE")).Text; !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
 		}
 	}
-	if got := (protocol.Redundancy{}).Advice("n3", "REMOVE"); !strings.HasPrefix(got, "keep the directory") {
+	if got := (protocol.Redundancy{}).Advice("n3", advice.Text("REMOVE")).Text; !strings.HasPrefix(got, "keep the directory") {
 		t.Errorf("without a check: %s", got)
 	}
 }

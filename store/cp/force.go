@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/revision"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -272,11 +273,10 @@ func (r *Replica) supersede(lineages []uint64) error {
 }
 
 func (r *Replica) superseded() error {
-	return &store.Error{
+	return advice.Format("stop the remaining nodes, and %v with all of them", advice.RecoverCluster()).On(&store.Error{
 		Code: store.Unavailable, Group: r.cfg.Group, Node: r.cfg.Node,
 		Msg: "the group was recovered from another node, and this replica has the history from before",
-		Try: "stop the remaining nodes, and kvctl cluster recover with all of them",
-	}
+	})
 }
 
 // The records of discarded replicas are outside their groups, whose rows are all deleted. A record is the

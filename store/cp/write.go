@@ -53,7 +53,7 @@ func (r *Replica) Write(ctx context.Context, c store.Command) (result store.Resu
 	result.Proof.Waited, result.Proof.WaitedFor = time.Since(began), "commit"
 	if answer.Code != "" {
 		code := store.Code(answer.Code)
-		return result, &store.Error{Code: code, Reason: store.Reason(answer.Reason), Msg: answer.Msg, Try: advice(c, code)}
+		return result, &store.Error{Code: code, Reason: store.Reason(answer.Reason), Msg: answer.Msg, Try: tryFor(c, code)}
 	}
 	if c.Enqueue {
 		r.addAhead(c, &result)
@@ -240,9 +240,9 @@ func remainingOf(s *logpb.StepAnswer, expiry *kvstate.Expiry) time.Duration {
 	return max(left, time.Millisecond)
 }
 
-// advice returns what to try after the group has refused c because of a lease or its size, or "". Refusals
+// tryFor returns what to try after the group has refused c because of a lease or its size, or "". Refusals
 // for other reasons have other codes.
-func advice(c store.Command, code store.Code) string {
+func tryFor(c store.Command, code store.Code) string {
 	switch {
 	case code == store.TooLarge && c.Op == store.Transact:
 		return "several transactions; a change of a TTL writes the value again"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -45,9 +46,8 @@ func (p *Procs) Add(ctx context.Context, name string) (string, error) {
 		return "", err
 	}
 	if err := p.await(ctx, name, 0, e.Faults); err != nil {
-		advised := store.AsError(err)
-		advised.Try = "kvctl cluster logs " + name + "; then kvctl node restart " + name + "; kvctl doctor says whether it can be removed"
-		return "", advised
+		try := advice.Format("kvctl cluster logs %s; then %v; kvctl doctor says whether it can be removed", name, advice.Restart(name))
+		return "", try.On(store.AsError(err))
 	}
 	return name, awaitVote(ctx, p, name)
 }

@@ -1,12 +1,12 @@
 package localcluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -34,7 +34,7 @@ func checkNew(name string, nodes, removed []string) error {
 	}
 	switch {
 	case slices.Contains(nodes, name):
-		return &store.Error{Code: store.AlreadyExists, Node: name, Msg: "there is a node " + name, Try: "another name, or kvctl node restart " + name}
+		return advice.Format("another name, or %v", advice.Restart(name)).On(&store.Error{Code: store.AlreadyExists, Node: name, Msg: "there is a node " + name})
 	case slices.Contains(removed, name):
 		return &store.Error{
 			Code: store.AlreadyExists, Node: name, Msg: "the name " + name + " belonged to a removed node and cannot be used again",
@@ -86,7 +86,9 @@ func removalError(name string, earlier, latest *store.Error) *store.Error {
 	switch {
 	case latest.MaybeApplied():
 		e := latest.WithCall("remove", "", store.GroupID{}, "")
-		e.Try = cmp.Or(e.Try, "the same again, which waits for the removal of "+name+" if it has begun")
+		if e.Try == "" {
+			return advice.Remove(name).As("the same again, which waits for the removal of " + name + " if it has begun").On(e)
+		}
 		return e
 	case latest.Code == store.NotFound, latest.Code == store.Conflict, latest.Code == store.Invalid:
 		return latest // the catalog's majority has shown that no such removal is in progress

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
@@ -244,7 +245,7 @@ func (m *Memory) get(name string) (*running, error) {
 	if !slices.Contains(m.names, name) {
 		return nil, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("there is no node %q", name), Try: fmt.Sprintf("one of %v", m.names)}
 	}
-	return nil, &store.Error{Code: store.Unavailable, Node: name, Msg: "the node is down", Try: "node restart " + name}
+	return nil, advice.BringBack(name).As("node restart " + name).On(&store.Error{Code: store.Unavailable, Node: name, Msg: "the node is down"})
 }
 
 // Nodes returns the names of the nodes.

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -295,7 +296,7 @@ func free(addr string) bool {
 func (p Process) signal(sig syscall.Signal) error {
 	there, err := p.send(sig)
 	if err == nil && !there {
-		return &store.Error{Code: store.Unavailable, Node: p.ID, Msg: "the process is down", Try: "kvctl node restart " + p.ID}
+		return advice.Restart(p.ID).On(&store.Error{Code: store.Unavailable, Node: p.ID, Msg: "the process is down"})
 	}
 	return err
 }

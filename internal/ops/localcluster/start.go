@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
@@ -356,7 +357,7 @@ func (w *waiter) expired(ctx context.Context) error {
 		err.Msg += ": " + w.lacks
 	}
 	if down := w.p.down(); len(down) > 0 && 2*len(down) >= len(w.p.Nodes()) {
-		err.Try = "kvctl node restart " + strings.Join(down, " ") + "; a majority of the nodes must run"
+		return advice.Format("%v; a majority of the nodes must run", advice.Restart(down...)).On(err)
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
@@ -321,10 +322,10 @@ func (n *Node) serveRPC() error {
 // that says so.
 func (n *Node) explainDamage(err error) error {
 	if err != nil && (engine.IsFull(err) || engine.IsFull(n.engine.Err())) {
-		return &store.Error{
+		try := advice.Room(n.cfg.Node).Before(advice.BringBack(n.cfg.Node)).As("free space there and start the node again; nothing that it acknowledged is lost")
+		return try.On(&store.Error{
 			Code: store.Unavailable, Node: n.cfg.Node, Cause: err, Msg: "the disk of " + n.cfg.Data + " is full",
-			Try: "free space there and start the node again; nothing that it acknowledged is lost",
-		}
+		})
 	}
 	if errors.Is(n.engine.Err(), engine.ErrCorrupt) {
 		err = n.engine.Err() // it names the file, and whatever else failed did so because of it

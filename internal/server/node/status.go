@@ -97,7 +97,7 @@ func (n *Node) status() *kvpb.StatusResponse {
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
 		Format: protocol.ToFormat(step), UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
 	}
-	resp.Balancing, resp.Disk = n.balancer.Progress(), n.replicas.DiskSpace()
+	resp.Balancing, resp.Disk, resp.Failures = n.balancer.Progress(), n.replicas.DiskSpace(), n.replicas.Failures()
 	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, n.replicas.System().Status()))
 	slices.SortFunc(resp.Replicas, func(a, b *kvpb.ReplicaStatus) int { return replicas.CompareNames(a.Group, b.Group) })
 	for _, m := range n.members.List() {

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"time"
@@ -39,7 +38,7 @@ A keyspace that was deleted from this cluster gets back the grants that it had t
 				users = len(cfg.Keyspaces) == 0
 			}
 			cfg.SkipUsers = !users
-			return cs.target.WithClient(cmd.Context(), "", func(c *client.Client) error { return cs.restore(cmd.Context(), c, args[0], cfg) })
+			return cs.target.WithClient(cmd.Context(), "", func(c *client.Client) error { return cs.restore(cmd, c, args[0], cfg) })
 		},
 	}
 	f := cmd.Flags()
@@ -50,7 +49,8 @@ A keyspace that was deleted from this cluster gets back the grants that it had t
 	return cmd
 }
 
-func (cs *commands) restore(ctx context.Context, c *client.Client, path string, cfg client.RestoreConfig) error {
+func (cs *commands) restore(cmd *cobra.Command, c *client.Client, path string, cfg client.RestoreConfig) error {
+	ctx := cmd.Context()
 	f, err := cs.ui.OpenSeekableInput(ctx, path)
 	if err != nil {
 		return err
@@ -64,14 +64,14 @@ func (cs *commands) restore(ctx context.Context, c *client.Client, path string, 
 	}
 	done, err := c.RestoreBackup(ctx, in, cfg)
 	if err != nil {
-		return cs.unfinished(ctx, done, err)
+		return cs.unfinished(cmd, done, err)
 	}
 	cs.warnOfChanges(done, cfg)
 	return cs.ui.Show(describeRestore(path, done), func() { cs.listRestored(done) })
 }
 
 // unfinished adds to the error of a restore which keyspaces are complete, and how to go on.
-func (cs *commands) unfinished(ctx context.Context, done client.RestoredBackup, err error) error {
+func (cs *commands) unfinished(cmd *cobra.Command, done client.RestoredBackup, err error) error {
 	var complete []string
 	for _, k := range done.Keyspaces {
 		complete = append(complete, k.Saved.Name)
@@ -79,7 +79,7 @@ func (cs *commands) unfinished(ctx context.Context, done client.RestoredBackup, 
 	if len(complete) > 0 {
 		cs.ui.Progress("the restore is not finished; complete so far: %s", format.List(complete))
 	}
-	return cli.Resumable(ctx, err, "the same command again, which skips the keyspaces that are complete")
+	return cli.Resumable(cmd.Context(), err, cli.SameCommand(cmd).As("the same command again, which skips the keyspaces that are complete"))
 }
 
 // warnOfChanges says how the restored cluster differs from the saved one, unless a flag asked for that.

@@ -10,8 +10,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -130,4 +132,28 @@ func Placeholder(cmd *cobra.Command, n int) string {
 		return strings.ToUpper(kind)
 	}
 	return word
+}
+
+// SameCommand returns the step that runs cmd again, with its arguments and its own flags, and without asking for
+// confirmation. A backup that was read from standard input becomes advice.File.
+func SameCommand(cmd *cobra.Command) advice.Step {
+	args := append(strings.Fields(cmd.CommandPath())[1:], cmd.Flags().Args()...)
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		value := f.Value.String()
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			value = strings.Join(list.GetSlice(), ",")
+		}
+		switch {
+		case f.Name == "yes", f.Changed && value == f.NoOptDefVal && value != "":
+			args = append(args, "--"+f.Name)
+		case f.Changed && f.NoOptDefVal != "":
+			args = append(args, "--"+f.Name+"="+value)
+		case f.Changed:
+			args = append(args, "--"+f.Name, value)
+		}
+	})
+	if i := slices.Index(args, "-"); i >= 0 {
+		args[i] = advice.File
+	}
+	return advice.Kvctl(args...)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/store"
 )
@@ -197,10 +198,10 @@ func OrInterrupted(ctx context.Context, err error) error {
 
 // Resumable is OrInterrupted for work that continues when its command is repeated. If a repetition may
 // succeed, the error gets the hint try. err must not be nil.
-func Resumable(ctx context.Context, err error, try string) error {
+func Resumable(ctx context.Context, err error, try advice.Advice) error {
 	e := *store.AsError(OrInterrupted(ctx, err))
 	if e.Retryable() || e.Code == store.Canceled {
-		e.Try = try
+		return try.On(&e)
 	}
 	return &e
 }

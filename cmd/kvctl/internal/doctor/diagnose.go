@@ -9,7 +9,9 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/internal/text/hint"
@@ -19,6 +21,12 @@ import (
 const (
 	Fault   = "fault"
 	Warning = "warning"
+)
+
+// The kinds of findings. Most findings have none.
+const (
+	LostGroup          = "lost_group"          // no node that answers has the data of the group
+	UnfinishedRecovery = "unfinished_recovery" // the group was lost, and keyspace recover has not finished
 )
 
 // Diagnosis is what is wrong with a cluster. Encoded as JSON it is what kvctl doctor prints.
@@ -37,13 +45,24 @@ type Finding struct {
 	Node     string `json:"node,omitempty"`
 	Keyspace string `json:"keyspace,omitempty"`
 	Group    string `json:"group,omitempty"`
-	What     string `json:"what"`
-	Try      string `json:"try"`
+	Kind     string `json:"kind,omitempty"`
+	// Shard is the number of Group in its keyspace, as --group takes it. Findings that have a Kind have it.
+	Shard *uint32 `json:"shard,omitempty"`
+	What  string  `json:"what"`
+	Try   string  `json:"try"`
+	// Advice holds the steps that Try names. They are alternatives, and the preferred one comes first.
+	Advice []advice.Step `json:"advice"`
 	// CausedBy names the failed nodes that explain the finding. Each has its own finding.
 	CausedBy []string `json:"caused_by,omitempty"`
 
 	failure bool   // it says that Node has failed, which may cause other findings
 	general string // What without its subject, if several groups or nodes can have the same finding
+}
+
+// with returns f with the text and the steps of an advice.
+func (f Finding) with(a advice.Advice) Finding {
+	f.Try, f.Advice = a.Text, a.Steps
+	return f
 }
 
 // Count returns the number of findings of a severity.
@@ -79,9 +98,8 @@ func Diagnose(e Examination) Diagnosis {
 	d.versions(e)
 	if b := e.Balancing; b.Paused && b.Planned > 0 {
 		d.add(Finding{
-			Severity: Warning, Try: "kvctl cluster balance resume",
-			What: "balancing is paused, and the nodes are " + format.Count(b.Planned, "move") + " from their shares",
-		})
+			Severity: Warning, What: "balancing is paused, and the nodes are " + format.Count(b.Planned, "move") + " from their shares",
+		}.with(advice.Kvctl("cluster", "balance", "resume").Advice()))
 	}
 	for _, k := range e.Keyspaces {
 		d.Groups += len(k.Groups)
@@ -94,19 +112,27 @@ func Diagnose(e Examination) Diagnosis {
 	return d
 }
 
-func (d *Diagnosis) add(f Finding) { d.Findings = append(d.Findings, f) }
+func (d *Diagnosis) add(f Finding) {
+	f.Advice = append([]advice.Step{}, f.Advice...) // an array in JSON, also if it is empty
+	d.Findings = append(d.Findings, f)
+}
+
+// sayFunc adds a finding of a node.
+type sayFunc func(severity, what string, try advice.Advice)
 
 // node adds the findings of one node.
 func (d *Diagnosis) node(e Examination, i int) {
 	n := e.Nodes[i]
-	say := func(severity, what, try string) { d.add(Finding{Severity: severity, Node: n.ID, What: what, Try: try}) }
+	say := func(severity, what string, try advice.Advice) {
+		d.add(Finding{Severity: severity, Node: n.ID, What: what}.with(try))
+	}
 	if n.Removal == shard.Removed.String() {
-		say(Warning, n.ID+" is no member of the cluster, but is still listed on this machine", "kvctl cluster remove "+n.ID+" --dead")
+		say(Warning, n.ID+" is no member of the cluster, but is still listed on this machine", advice.RemoveDead(n.ID).Advice())
 		return
 	}
 	if n.State == clusterstate.Ready {
 		for _, detail := range n.Reasons {
-			say(Warning, n.ID+" reports: "+detail, "kvctl cluster status")
+			say(Warning, n.ID+" reports: "+detail, advice.Text("kvctl cluster status"))
 		}
 	} else {
 		d.add(failureFinding(e, n))
@@ -117,11 +143,12 @@ func (d *Diagnosis) node(e Examination, i int) {
 	} else if n.Drained {
 		say(Warning, n.ID+" is drained: it leads no group until it is restarted", e.restartAdvice(n.ID))
 	}
+	heal := advice.Kvctl("net", "heal").Advice()
 	if f := e.Faults[i]; len(f.GetRules()) > 0 {
-		say(Warning, fmt.Sprintf("links of %s are cut or slowed on purpose: %s in force", n.ID, format.Count(len(f.GetRules()), "rule")), "kvctl net heal")
+		say(Warning, fmt.Sprintf("links of %s are cut or slowed on purpose: %s in force", n.ID, format.Count(len(f.GetRules()), "rule")), heal)
 	}
 	if f := e.Faults[i]; f.GetSkewNs() != 0 {
-		say(Warning, fmt.Sprintf("the clock of %s is set wrong by %v on purpose", n.ID, time.Duration(f.GetSkewNs())), "kvctl net heal")
+		say(Warning, fmt.Sprintf("the clock of %s is set wrong by %v on purpose", n.ID, time.Duration(f.GetSkewNs())), heal)
 	}
 	diskSpace(n, e.Metrics[i], say)
 	d.shortages(n.Status.GetBalancing())
@@ -137,62 +164,73 @@ func (d *Diagnosis) node(e Examination, i int) {
 }
 
 // recoverAdvice is the last resort of groups without a majority.
-const recoverAdvice = "if they are gone for good, keep their directories, and kvctl cluster recover, which loses the writes that only they have"
+var recoverAdvice = advice.Format("if they are gone for good, keep their directories, and %v, which loses the writes that only they have",
+	advice.RecoverCluster().IfGone())
 
 // failureFinding returns the finding of a node that is not ready.
 func failureFinding(e Examination, n clusterstate.Node) Finding {
 	f := Finding{Severity: Fault, Node: n.ID, failure: true}
-	switch {
+	var try advice.Advice
+	switch restart := e.restartAdvice(n.ID); {
 	case n.State == clusterstate.NoQuorum:
 		f.What = n.ID + " has lost its quorum: " + firstReasons(n.Reasons)
-		f.Try = "bring the other nodes back, or heal the cut between them; it serves again by itself"
+		try = advice.BringBack().As("bring the other nodes back, or heal the cut between them; it serves again by itself")
 		if silent := e.silent(); 2*len(silent) >= len(e.Nodes) {
-			f.Try += "; " + recoverAdvice
+			try = advice.Format("%v; %v", try, recoverAdvice)
 			f.CausedBy, f.general = silent, "the quorum is lost"
 		}
 	case n.State == clusterstate.Starting:
-		try := "wait a moment; the log has more: kvctl cluster logs " + n.ID
-		if e.hasBrokenLink(n.ID) {
-			try = "repair its broken links, which another finding names"
-		}
-		// A node that waits for space says so only in this text. Its answer has no field for it.
-		if slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }) {
-			try = "free space there; nothing that it acknowledged is lost"
-		}
-		reasons, advice := splitAdvice(n.Reasons)
-		f.What = n.ID + " answers but does not serve: " + firstReasons(reasons)
-		f.Try = cmp.Or(advice, try)
+		reasons, _ := splitAdvice(n.Reasons)
+		f.What, try = n.ID+" answers but does not serve: "+firstReasons(reasons), e.startingAdvice(n)
 	case n.State == clusterstate.Paused:
 		f.What = n.ID + " is paused: its process was stopped, and has not ended"
-		f.Try = "kvctl node resume " + n.ID
+		try = advice.Kvctl("node", "resume", n.ID).Advice()
 	case n.State == clusterstate.Unreachable:
 		f.What = n.ID + " does not answer"
-		f.Try = "check that its machine is up and that " + cmp.Or(n.GRPC, "its address") +
-			" can be reached from here; " + n.Redundancy.AdviceIfGone(n.ID)
+		check := advice.BringBack(n.ID).As("check that its machine is up and that " + cmp.Or(n.GRPC, "its address") + " can be reached from here")
+		try = advice.Format("%v; %v", check, n.Redundancy.AdviceIfGone(n.ID))
 	case slices.Contains(n.Reasons, clusterstate.DiskFull):
 		f.What = n.ID + " is down: " + clusterstate.DiskFull
-		f.Try = "free space there, then " + e.restartAdvice(n.ID) + "; nothing that it acknowledged is lost"
+		try = advice.Room(n.ID).Before(advice.BringBack(n.ID)).As("free space there, then " + restart.Text + "; nothing that it acknowledged is lost")
 	case n.Refusal != "":
 		f.What = n.ID + " refuses to run: " + n.Refusal
-		f.Try = n.Redundancy.Advice(n.ID, "replace it: kvctl cluster remove "+n.ID+" --dead, then kvctl cluster add") +
-			"; a restart helps only after the cause is repaired: " + e.restartAdvice(n.ID)
+		replace := advice.Format("replace it: %v", advice.RemoveDead(n.ID).Before(advice.AddNode()))
+		try = advice.Format("%v; a restart helps only after the cause is repaired: %v", n.Redundancy.Advice(n.ID, replace), restart)
 	default:
 		f.What = n.ID + " is down"
-		f.Try = e.restartAdvice(n.ID) + "; " + n.Redundancy.AdviceIfGone(n.ID)
+		try = advice.Format("%v; %v", restart, n.Redundancy.AdviceIfGone(n.ID))
 	}
 	if n.Stranger != "" {
 		f.What += ": " + n.Stranger
-		f.Try = "stop the other node, then " + f.Try
+		try = advice.Format("stop the other node, then %v", try)
 	}
-	return f
+	return f.with(try)
+}
+
+// startingAdvice returns the advice for a node that answers, but does not serve.
+func (e Examination) startingAdvice(n clusterstate.Node) advice.Advice {
+	_, attached := splitAdvice(n.Reasons)
+	switch failures := n.Status.GetFailures(); {
+	case len(failures) > 0:
+		failure := protocol.FromError(failures[0])
+		return advice.Advice{Text: failure.Try, Steps: advice.Of(failure)}
+	case attached != "":
+		return advice.Text(attached)
+	case slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }):
+		// A node that waits for space says so only in this text. Its answer has no field for it.
+		return advice.Room(n.ID).As("free space there; nothing that it acknowledged is lost")
+	case e.hasBrokenLink(n.ID):
+		return advice.Text("repair its broken links, which another finding names")
+	}
+	return advice.Text("wait a moment; the log has more: kvctl cluster logs " + n.ID)
 }
 
 // restartAdvice returns how the user can start a node again.
-func (e Examination) restartAdvice(node string) string {
+func (e Examination) restartAdvice(node string) advice.Advice {
 	if e.OwnProcesses || e.InProcess {
-		return "kvctl node restart " + node
+		return advice.Restart(node)
 	}
-	return "kvnode on its machine, with the --id and --data it had"
+	return advice.BringBack(node).As("kvnode on its machine, with the --id and --data it had")
 }
 
 // circuits adds a finding if a node has open circuits to other nodes.
@@ -214,12 +252,12 @@ func (d *Diagnosis) circuits(e Examination, n clusterstate.Node) {
 }
 
 // splitAdvice returns the reasons of a node without the advice that some of them end with, and the first advice.
-func splitAdvice(reasons []string) (plain []string, advice string) {
+func splitAdvice(reasons []string) (plain []string, first string) {
 	for _, r := range reasons {
 		reason, try := hint.Detach(r)
-		plain, advice = append(plain, reason), cmp.Or(advice, try)
+		plain, first = append(plain, reason), cmp.Or(first, try)
 	}
-	return plain, advice
+	return plain, first
 }
 
 // firstReasons joins the first few reasons of a node, which may have one for each of its groups.
@@ -232,27 +270,27 @@ func firstReasons(reasons []string) string {
 }
 
 // figures calls say with the findings that the metrics of a node show.
-func figures(of clusterstate.Node, m Metrics, say func(severity, what, try string)) {
+func figures(of clusterstate.Node, m Metrics, say sayFunc) {
 	node := of.ID
 	if took := m.syncs(); took > slowSync {
-		say(Warning, fmt.Sprintf("the disk of %s takes %s for a sync on average, and every write waits for one", node, format.Duration(took)), "a faster disk, or one that nothing else writes to")
+		say(Warning, fmt.Sprintf("the disk of %s takes %s for a sync on average, and every write waits for one", node, format.Duration(took)), advice.Text("a faster disk, or one that nothing else writes to"))
 	}
 	if n := m.Sum("kv_node_scrub_unreadable_rows_total"); n > 0 {
 		say(Fault, fmt.Sprintf("the disk of %s has lost data that was written: a scrub found %s", node, format.Count(int(n), "unreadable row")),
-			of.Redundancy.Advice(node, "replace the node: kvctl cluster remove "+node+", then kvctl cluster add"))
+			of.Redundancy.Advice(node, advice.Format("replace the node: %v", advice.Remove(node).Before(advice.AddNode()))))
 	}
 	if n := m.Sum("kv_node_panics_total"); n > 0 {
-		say(Fault, fmt.Sprintf("%s failed with a panic in %s, which is a bug", format.Count(int(n), "request"), node), "kvctl cluster logs "+node+": it has the stack")
+		say(Fault, fmt.Sprintf("%s failed with a panic in %s, which is a bug", format.Count(int(n), "request"), node), advice.Format("kvctl cluster logs %s: it has the stack", node))
 	}
 	byRate := m.Where("kv_node_shed_total", func(x *dto.Metric) bool { return Label(x, "limit") == "rate" })
 	if n := m.Sum("kv_node_shed_total") - byRate; n > 0 {
-		say(Warning, fmt.Sprintf("%s refused %s as overloaded since it started", node, format.Count(int(n), "request")), "fewer requests at a time, or more groups and nodes")
+		say(Warning, fmt.Sprintf("%s refused %s as overloaded since it started", node, format.Count(int(n), "request")), advice.Text("fewer requests at a time, or more groups and nodes"))
 	}
 	if byRate > 0 {
-		say(Warning, fmt.Sprintf("%s refused %s of hosts that sent more than --client-rate allows", node, format.Count(int(byRate), "request")), "fewer requests from one host, or a higher --client-rate")
+		say(Warning, fmt.Sprintf("%s refused %s of hosts that sent more than --client-rate allows", node, format.Count(int(byRate), "request")), advice.Text("fewer requests from one host, or a higher --client-rate"))
 	}
 	if n := m.Sum("kv_node_write_stalls_total"); n > 0 {
-		say(Warning, fmt.Sprintf("the storage of %s stopped writes %s until it had caught up", node, format.Times(int(n))), "a faster disk, or fewer writes")
+		say(Warning, fmt.Sprintf("the storage of %s stopped writes %s until it had caught up", node, format.Times(int(n))), advice.Text("a faster disk, or fewer writes"))
 	}
 }
 
@@ -273,14 +311,15 @@ func (d *Diagnosis) leaderLosses(e Examination, node string, m Metrics) {
 func (d *Diagnosis) staleness(e Examination, node string, m Metrics) {
 	for _, x := range m["kv_node_ap_staleness_seconds"].GetMetric() {
 		if age := time.Duration(value(x) * float64(time.Second)); age > longUnheard {
+			members := e.members(Label(x, "group"))
+			try := advice.BringBack(e.silentOf(members)...).As("restart the member that does not answer, or heal the link: kvctl net show")
 			d.add(Finding{
 				Severity: Warning, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group"),
 				What: fmt.Sprintf("%s has not heard from all members of %s group %s for %s, so its data may be that old", node, Label(x, "keyspace"), Label(x, "group"), format.Duration(age)),
-				Try:  "restart the member that does not answer, or heal the link: kvctl net show",
 
-				CausedBy: e.failed(e.members(Label(x, "group"))),
+				CausedBy: e.failed(members),
 				general:  fmt.Sprintf("a member was not heard for more than %v, so reads may lack its writes", longUnheard),
-			})
+			}.with(try))
 		}
 	}
 }
@@ -308,8 +347,7 @@ func (d *Diagnosis) versions(e Examination) {
 		d.add(Finding{
 			Severity: Warning,
 			What:     fmt.Sprintf("the upgrade is not finished: the cluster has version %d, and nodes know a newer one", e.ClusterVersion),
-			Try:      "kvctl cluster upgrade, once all nodes run this release and none has to go back",
-		})
+		}.with(advice.Format("%v, once all nodes run this release and none has to go back", advice.Upgrade())))
 	}
 }
 
@@ -317,10 +355,10 @@ func (d *Diagnosis) versions(e Examination) {
 func (d *Diagnosis) removal(e Examination, n clusterstate.Node) {
 	f := Finding{Severity: Warning, Node: n.ID, What: n.ID + " is being removed", Try: "wait; it needs the other members of its groups"}
 	if n.Removal == shard.Leaving.String() {
-		f.Try += "; kvctl cluster remove " + n.ID + " --cancel lets it stay"
+		f.Try += fmt.Sprintf("; %v --cancel lets it stay", advice.Remove(n.ID)) // no step, because waiting is preferred
 		if e.staying() == 0 {
 			f.What += ", and no node stays that could take its replicas"
-			f.Try = "kvctl cluster add, or kvctl cluster remove --cancel"
+			f = f.with(advice.Format("%v, or %v", advice.AddNode(), advice.Kvctl("cluster", "remove", "--cancel")))
 		}
 	}
 	d.add(f)

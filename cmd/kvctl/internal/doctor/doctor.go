@@ -53,6 +53,11 @@ func (e Examination) silent() (names []string) {
 	return names
 }
 
+// silentOf returns those of the named nodes that did not answer.
+func (e Examination) silentOf(names []string) []string {
+	return slices.DeleteFunc(e.silent(), func(name string) bool { return !slices.Contains(names, name) })
+}
+
 // listed returns those of the names that are nodes of the cluster.
 func (e Examination) listed(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {

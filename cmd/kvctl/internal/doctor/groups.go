@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -22,7 +24,7 @@ func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate
 			add(f)
 		}
 	}
-	if f, ok := availabilityFinding(k, g); ok {
+	if f, ok := availabilityFinding(k, g, e.silentOf(g.Members)); ok {
 		f.CausedBy = e.failed(g.Members)
 		add(f)
 	} else if f, ok := redundancyFinding(k, g, e.staying()); ok {
@@ -44,30 +46,32 @@ func replicaFinding(r clusterstate.Replica) (f Finding, ok bool) {
 }
 
 // availabilityFinding returns the finding of a group that does not serve, or would not after one more failure.
-func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group) (f Finding, ok bool) {
+// silent are its members that do not answer.
+func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group, silent []string) (f Finding, ok bool) {
 	voters, answer := len(g.Members)-len(g.NonVoters), 0
 	for _, r := range g.Replicas {
 		if r.Role != clusterstate.Unreachable && slices.Contains(g.Members, r.Node) && !slices.Contains(g.NonVoters, r.Node) {
 			answer++
 		}
 	}
-	recovery := fmt.Sprintf("kvctl keyspace recover %s --from FILE, or without a backup kvctl keyspace recover %[1]s --empty", k.Name)
+	recovery, bringBack := advice.RecoverGroups(k.Name), advice.BringBack(silent...)
 	f.Severity = Fault
 	switch majority := voters/2 + 1; {
 	case g.Recovering:
-		f.What, f.Try = "lost, and the recovery is not finished; no reads, no writes", "if it was interrupted: "+recovery
+		f.What, f.Kind, f.Shard = "lost, and the recovery is not finished; no reads, no writes", UnfinishedRecovery, &g.Shard
+		f = f.with(advice.Format("if it was interrupted: %v", recovery))
 	case g.Lost:
-		f.What = "lost: no node that answers has the data; no reads, no writes"
-		f.Try = "bring back a member; if all are gone for good, keep their directories, and " + recovery
+		f.What, f.Kind, f.Shard = "lost: no node that answers has the data; no reads, no writes", LostGroup, &g.Shard
+		f = f.with(advice.Format("%v; if all are gone for good, keep their directories, and %v", bringBack.As("bring back a member"), recovery))
 	case k.Mode != store.CP.String():
 	case g.Leader == "" && answer < majority:
 		f.What = fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, voters, majority)
-		f.Try = "restart the others; " + recoverAdvice + "; with one node left, kvctl node recover does the same"
+		f = f.with(advice.Format("%v; %v; with one node left, kvctl node recover does the same", bringBack.As("restart the others"), recoverAdvice))
 	case g.Leader == "":
 		f.What = fmt.Sprintf("no leader, though %d of %d members answer; no writes, no strong reads", answer, voters)
 		f.Try = "wait a moment, because an election may be in progress; then check with kvctl net show whether they can reach each other"
 	case answer == majority && answer < voters:
-		f.Severity, f.Try = Warning, "restart the others"
+		f = Finding{Severity: Warning}.with(bringBack.As("restart the others"))
 		f.What = fmt.Sprintf("%d of %d members answer; with one less there is no majority", answer, voters)
 	}
 	return f, f.What != ""
@@ -75,13 +79,17 @@ func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group) (f Findi
 
 // redundancyFinding returns the finding of a group that has too few members. nodes counts those that stay.
 func redundancyFinding(k clusterstate.Keyspace, g clusterstate.Group, nodes int) (f Finding, ok bool) {
+	alter := func(replicas int) advice.Step {
+		return advice.Kvctl("keyspace", "alter", k.Name, "--replicas", strconv.Itoa(replicas))
+	}
 	f.Severity = Warning
 	switch {
 	case len(g.Placed) < k.Replicas && nodes < k.Replicas && nodes > 0:
 		f.What = fmt.Sprintf("it should have %d replicas, and the cluster has %s", k.Replicas, format.Count(nodes, "node"))
-		f.Try = fmt.Sprintf("kvctl cluster add, or kvctl keyspace alter %s --replicas %d", k.Name, nodes)
+		f = f.with(advice.Format("%v, or %v", advice.AddNode(), alter(nodes)))
 	case len(g.Members) == 2 && cmp.Or(k.Replicas, 2) == 2 && nodes > 2 && k.Mode == store.CP.String():
-		f.What, f.Try = "it has 2 members and needs both", "kvctl keyspace alter "+k.Name+" --replicas 3"
+		f.What = "it has 2 members and needs both"
+		f = f.with(alter(3).Advice())
 	}
 	return f, f.What != ""
 }

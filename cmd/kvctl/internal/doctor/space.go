@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/text/format"
@@ -12,7 +13,7 @@ import (
 const littleDisk, noDisk = 0.10, 0.03
 
 // diskSpace calls say with the findings about the free space of a node. m may be nil.
-func diskSpace(n clusterstate.Node, m Metrics, say func(severity, what, try string)) {
+func diskSpace(n clusterstate.Node, m Metrics, say sayFunc) {
 	disk := n.Status.GetDisk()
 	size, free := float64(disk.GetSize()), float64(disk.GetFree())
 	if disk == nil && n.Status != nil { // releases up to 985fcee3 show their disks only in the metrics
@@ -22,7 +23,7 @@ func diskSpace(n clusterstate.Node, m Metrics, say func(severity, what, try stri
 		return
 	}
 	left := fmt.Sprintf("the disk of %s has %.1f %% left", n.ID, 100*free/size)
-	try := "make room there, or replace the node: kvctl cluster add, then kvctl cluster remove " + n.ID
+	try := advice.Format("%v, or replace the node: %v", advice.Room(n.ID), advice.AddNode().Before(advice.Remove(n.ID)))
 	switch {
 	case free/size < noDisk:
 		say(Fault, left+": a node whose disk is full stops", try)
@@ -34,7 +35,7 @@ func diskSpace(n clusterstate.Node, m Metrics, say func(severity, what, try stri
 	}
 	if stopped := len(disk.GetStoppedCopies()); stopped > 0 {
 		say(Warning, fmt.Sprintf("%s has stopped copying %s for lack of disk space", n.ID, format.Count(stopped, "group")),
-			"make room there, or wait until the moves are called off; that needs a finished upgrade")
+			advice.Format("%v, or wait until the moves are called off; that needs a finished upgrade", advice.Room(n.ID)))
 	}
 }
 
@@ -43,18 +44,16 @@ func (d *Diagnosis) shortages(b *kvpb.Balancing) {
 	for _, s := range b.GetShortages() {
 		f := Finding{Severity: Warning, Node: s.GetNode(), Keyspace: s.GetKeyspace()}
 		lack := fmt.Sprintf("%s has too little disk space for %s", s.GetNode(), format.Count(int(s.GetReplicas()), "replica"))
-		f.Try = fmt.Sprintf("make room there, at least %s", format.Bytes(s.GetBytes()))
+		otherwise := advice.Format("add a node: %v", advice.AddNode())
 		switch {
 		case s.GetLeaving() != "":
 			f.What = fmt.Sprintf("the removal of %s waits for space: %s", s.GetLeaving(), lack)
-			f.Try += ", or add a node: kvctl cluster add"
 		case s.GetKeyspace() != "":
 			f.What = fmt.Sprintf("%s lacks replicas, which wait for space: %s", s.GetKeyspace(), lack)
-			f.Try += ", or add a node: kvctl cluster add"
 		default:
 			f.What = "balancing waits for space: " + lack
-			f.Try += ", or leave it so: the other nodes keep these replicas"
+			otherwise = advice.Text("leave it so: the other nodes keep these replicas")
 		}
-		d.add(f)
+		d.add(f.with(advice.Format("%v, at least %s, or %v", advice.Room(s.GetNode()), format.Bytes(s.GetBytes()), otherwise)))
 	}
 }

@@ -25,7 +25,8 @@ func (cs *Commands) Doctor() *cobra.Command {
 		Use: "doctor", Short: "find the problems of a cluster, and what to try", Args: cli.RangeArgs(0, 0),
 		Long: `doctor checks every node and the links between them, and prints each problem with what to try.
 The effects of a failed node stand below it.
-With -o json each effect on a group is a finding with the field caused_by.
+With -o json each effect on a group is a finding with the field caused_by, and each finding
+has its advice as steps for a program.
 
 A fault means that the cluster cannot serve everything it should, or has lost a copy of data;
 the exit status is then 7. Warnings do not change the exit status. For nodes that publish

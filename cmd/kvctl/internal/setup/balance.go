@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -61,7 +62,7 @@ func callNew[Q, R any](ctx context.Context, c localcluster.Cluster, method targe
 
 var errNoBalancing = &store.Error{
 	Code: store.Unavailable, Op: "balance", Msg: "a node runs an earlier release, which does not balance",
-	Try: "restart all nodes with this release; then kvctl cluster upgrade",
+	Try: "restart all nodes with this release; then " + advice.Upgrade().String(),
 }
 
 // askPlan returns the plan as the catalog's majority has it now.

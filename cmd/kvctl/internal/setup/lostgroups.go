@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -24,6 +25,7 @@ type groupRecovery struct {
 	SavedAt  time.Time `json:"saved_at,omitzero"` // when the backup began
 
 	shards []uint32
+	again  advice.Step // repeats the command
 }
 
 func (cs *Commands) keyspaceRecoverCommand() *cobra.Command {
@@ -42,10 +44,9 @@ repeat it. Afterwards remove the lost nodes, with kvctl cluster remove NODE --de
 		Example: `  kvctl keyspace recover orders --from cluster.backup
   kvctl keyspace recover cache --empty --group 2,5 --yes`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.Keyspace = args[0]
+			r.Keyspace, r.again = args[0], cli.SameCommand(cmd)
 			if empty == (r.File != "") {
-				return cli.Invalid("either a backup or --empty must be given",
-					fmt.Sprintf("kvctl keyspace recover %s --from FILE, or kvctl keyspace recover %[1]s --empty", r.Keyspace))
+				return advice.RecoverGroups(r.Keyspace).On(&store.Error{Code: store.Invalid, Msg: "either a backup or --empty must be given"})
 			}
 			return cs.target.With(func(c localcluster.Cluster) error {
 				if err := r.findLost(cmd.Context(), c, chosen); err != nil {
@@ -122,7 +123,7 @@ func (cs *Commands) recoverGroups(ctx context.Context, c localcluster.Cluster, r
 	cs.ui.Progress("giving up %s", r.loss())
 	saved, err := cl.RecoverGroups(ctx, cfg)
 	if err != nil {
-		return cli.Resumable(ctx, err, "the same command again, or kvctl doctor")
+		return cli.Resumable(ctx, err, r.again.As("the same command again, or kvctl doctor"))
 	}
 	from := "empty"
 	if r.File != "" {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -325,7 +326,7 @@ func (cs *Commands) showRecovery(out recoveryJSON) {
 		}
 		switch {
 		case g.Lost:
-			plan = "no complete replica is left; once the nodes run: kvctl keyspace recover " + g.Keyspace
+			plan = "no complete replica is left; once the nodes run: " + advice.Kvctl("keyspace", "recover", g.Keyspace).String()
 		case g.Force != "":
 			plan = "continues from " + g.Force
 			forced++

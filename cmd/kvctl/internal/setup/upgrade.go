@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -64,6 +65,7 @@ type upgrade struct {
 	begun   bool     // the cluster cannot go back
 	waiting []string // the nodes that the next step waits for, each with the reason
 	try     []string // what to do about these nodes
+	silent  []string // those of them that do not answer
 }
 
 type nodeFormat struct {
@@ -88,6 +90,7 @@ func upgradeOf(r *kvpb.FinishUpgradeResponse) upgrade {
 		switch {
 		case !n.GetAnswers():
 			u.waiting = append(u.waiting, name+" does not answer")
+			u.silent = append(u.silent, name)
 			u.try = append(u.try, "start "+name+"; if it is gone for good, kvctl doctor says whether it can be removed")
 		case n.GetFormat() == kvpb.Format_FORMAT_UNSPECIFIED:
 			u.waiting = append(u.waiting, name+" runs an earlier release")
@@ -108,11 +111,14 @@ func (u upgrade) unfinished(cause error) error {
 	if len(u.waiting) > 0 {
 		msg += ": " + strings.Join(u.waiting, ", ")
 	}
-	try := "kvctl cluster upgrade again"
+	try := advice.Format("%v again", advice.Upgrade())
 	if len(u.try) > 0 {
-		try = strings.Join(u.try, "; ") + "; then " + try
+		try = advice.Text(strings.Join(u.try, "; ") + "; then " + try.Text)
 	}
-	return &store.Error{Code: store.Unavailable, Op: "upgrade", Msg: msg, Cause: cause, Try: try}
+	if len(u.silent) > 0 {
+		try = advice.BringBack(u.silent...).Before(advice.Upgrade()).As(try.Text)
+	}
+	return try.On(&store.Error{Code: store.Unavailable, Op: "upgrade", Msg: msg, Cause: cause})
 }
 
 // callUpgrade calls FinishUpgrade at any node that knows the newest cluster version.
@@ -128,7 +134,7 @@ func callUpgrade(ctx context.Context, c localcluster.Cluster, dryRun bool) (upgr
 		} else if failure == nil {
 			return &store.Error{
 				Code: store.Unavailable, Op: "upgrade", Msg: "all nodes that answer run an earlier release",
-				Try: "restart one node after the other with this release; then kvctl cluster upgrade again",
+				Try: fmt.Sprintf("restart one node after the other with this release; then %v again", advice.Upgrade()),
 			}
 		}
 		return failure

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -198,12 +199,13 @@ func stopped(c localcluster.Cluster) error {
 	if err != nil || slices.ContainsFunc(e.Nodes, func(n localcluster.Process) bool { return n.State() != "down" }) {
 		return err
 	}
-	none := &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("no node of cluster %s runs", e.Name), Try: "kvctl cluster start --name " + e.Name}
+	none := &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("no node of cluster %s runs", e.Name)}
+	start := advice.Kvctl("cluster", "start", "--name", e.Name)
 	if len(e.Nodes) > 0 && e.DiskFull(e.Nodes[0].ID) {
 		none.Msg += ", and the disk of " + e.Dir + " is full"
-		none.Try = "free space there, then " + none.Try
+		return advice.Room().Before(start).As("free space there, then " + start.String()).On(none)
 	}
-	return none
+	return start.Advice().On(none)
 }
 
 // Open returns the selected cluster. The caller calls release.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -140,11 +141,10 @@ func (g *Group) checkQuorumWithout(ctx context.Context, conf configuration, node
 	stay := slices.DeleteFunc(conf.voters(), func(v string) bool { return v == node })
 	silent := g.silentVoters(ctx, stay)
 	if healthy := len(stay) - len(silent); healthy <= len(stay)/2 {
-		return &store.Error{
+		return advice.Format("%v, or remove %s first", advice.BringBack(silent...), strings.Join(silent, ", ")).On(&store.Error{
 			Code: store.Invalid,
 			Msg:  fmt.Sprintf("without %s, %d of %d voters would answer, which is no majority", node, healthy, len(stay)),
-			Try:  fmt.Sprintf("bring %s back, or remove %[1]s first", strings.Join(silent, ", ")),
-		}
+		})
 	}
 	return nil
 }

@@ -22,10 +22,9 @@ func refusedByVersion(t store.Txn, err error) bool {
 const UnknownTTL = time.Duration(math.MaxInt64)
 
 // ErrUnknownTTL is the error of a command that needs to know an UnknownTTL.
-var ErrUnknownTTL = &store.Error{
+var ErrUnknownTTL = clusterversion.TryUpgrade.On(&store.Error{
 	Code: store.Unsupported, Msg: "a node of an earlier release has answered, which does not report the time that a key has left",
-	Try: "kvctl cluster upgrade, when all nodes run this release",
-}
+})
 
 // WithTTL returns an item with its remaining time. If a node of an earlier release has left that out, it
 // asks for the leases of the group.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
@@ -15,7 +16,10 @@ import (
 )
 
 // tryMajority is the advice for a cp group without a majority.
-const tryMajority = "bring back the nodes that are down; if they are gone for good, keep their directories, and kvctl cluster recover"
+var tryMajority = advice.Format("%v; if they are gone for good, keep their directories, and %v", advice.BringBack(), advice.RecoverCluster().IfGone())
+
+// tryAdding is the advice if no node can take a replica.
+var tryAdding = advice.Format("%v first", advice.AddNode())
 
 // removal is a node that should leave, with the state of the cluster at that time. Nodes that are being removed
 // already count as gone. The catalog records the removal only if no other was recorded meanwhile.
@@ -32,10 +36,10 @@ var errNoLeader = errors.New("it has no leader")
 func (v removal) check() error {
 	switch answers := v.statuses[v.node] != nil; {
 	case answers && v.dead:
-		return v.refuse(store.Invalid, v.node+" answers, so it is not dead", "kvctl cluster remove "+v.node)
+		return v.refuse(store.Invalid, v.node+" answers, so it is not dead", advice.Remove(v.node).Advice())
 	case !answers && !v.dead:
 		return v.refuse(store.Unavailable, v.node+" does not answer, so it cannot give its replicas away",
-			"kvctl node restart "+v.node+"; "+protocol.RedundancyOf(v.node, v.topology, v.statuses).AdviceIfGone(v.node))
+			advice.Format("%v; %v", advice.Restart(v.node), protocol.RedundancyOf(v.node, v.topology, v.statuses).AdviceIfGone(v.node)))
 	}
 	for _, k := range v.topology.Keyspaces {
 		for s := range uint32(len(k.Placement)) {
@@ -53,8 +57,8 @@ func (v removal) check() error {
 	return v.checkCatalog()
 }
 
-func (v removal) refuse(code store.Code, msg, try string) *store.Error {
-	return &store.Error{Code: code, Op: "remove", Node: v.node, Msg: msg + "; nothing was changed", Try: try}
+func (v removal) refuse(code store.Code, msg string, try advice.Advice) *store.Error {
+	return try.On(&store.Error{Code: code, Op: "remove", Node: v.node, Msg: msg + "; nothing was changed"})
 }
 
 // checkGroup requires a member with the data, and on cp a leader. That suffices for a dead node, because the group
@@ -66,11 +70,11 @@ func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 	newcomers := min(max(0, k.Replicas-len(stay)), v.replacements(k.Members(s)))
 	switch lost := protocol.IsLost(k, s, v.statuses); {
 	case lost && mutant.HideLostGroups:
-		return v.refuse(store.Invalid, v.node+" has the only replica of "+name, "kvctl cluster add first")
+		return v.refuse(store.Invalid, v.node+" has the only replica of "+name, tryAdding)
 	case lost:
 		return v.refuse(store.Invalid, "no node that answers has the data of "+name,
-			fmt.Sprintf("bring back one of its members; if they are gone for good, keep their directories, and kvctl keyspace recover %s "+
-				"--from FILE, or without a backup kvctl keyspace recover %[1]s --empty", k.Name))
+			advice.Format("%v; if they are gone for good, keep their directories, and %v",
+				advice.BringBack(v.silent(k.Members(s))...).As("bring back one of its members"), advice.RecoverGroups(k.Name)))
 	case k.Mode == store.CP && !v.led(id):
 		e := v.refuse(store.Unavailable, name+" cannot change its members now", tryMajority)
 		e.Cause = errNoLeader
@@ -79,12 +83,12 @@ func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 		return nil
 	case len(stay)+newcomers == 0:
 		return v.refuse(store.Invalid, fmt.Sprintf("%s has the only replica of %s that stays, and no other node can take it", v.node, name),
-			"kvctl cluster add first, or kvctl keyspace delete "+k.Name)
+			advice.Format("%v, or kvctl keyspace delete %s", tryAdding, k.Name))
 	case k.Mode == store.AP:
 		if away := v.unhealthy(id, stay, stay); len(away) > 0 {
 			return v.refuse(store.Unavailable,
 				fmt.Sprintf("%s cannot give away what it has of %s while %s is away", v.node, name, strings.Join(away, ", ")),
-				"bring back "+strings.Join(away, ", "))
+				advice.BringBack(away...).Advice())
 		}
 		return nil
 	}
@@ -92,7 +96,7 @@ func (v removal) checkGroup(k shard.Keyspace, s uint32) error {
 	if members := len(stay) + newcomers; members-len(lacking) <= members/2 {
 		return v.refuse(store.Unavailable,
 			fmt.Sprintf("without %s, %d of %d members of %s would be healthy, which is no majority", v.node, members-len(lacking), members, name),
-			"bring back "+strings.Join(lacking, ", "))
+			advice.BringBack(lacking...).Advice())
 	}
 	return nil
 }
@@ -107,13 +111,13 @@ func (v removal) checkCatalog() error {
 	lacking := v.unhealthy(store.CatalogGroup, stay, nil)
 	switch healthy := len(stay) - len(lacking); {
 	case len(stay) == 0 && len(v.topology.Nodes) == 1:
-		return v.refuse(store.Invalid, v.node+" is the only node", "kvctl cluster destroy")
+		return v.refuse(store.Invalid, v.node+" is the only node", advice.Text("kvctl cluster destroy"))
 	case len(stay) == 0:
-		return v.refuse(store.Invalid, "all other nodes are being removed", "kvctl cluster add first")
+		return v.refuse(store.Invalid, "all other nodes are being removed", tryAdding)
 	case healthy <= len(stay)/2:
 		return v.refuse(store.Unavailable,
 			fmt.Sprintf("without %s, %d of %d nodes would be healthy, and the catalog needs a majority", v.node, healthy, len(stay)),
-			"bring back "+strings.Join(lacking, ", "))
+			advice.BringBack(lacking...).Advice())
 	}
 	return nil
 }
@@ -141,6 +145,11 @@ func (v removal) unhealthy(id store.GroupID, names, joining []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return peers.ReplicaOf(v.statuses[name], id).GetReady() || slices.Contains(joining, name) && v.statuses[name] != nil
 	})
+}
+
+// silent returns those of the nodes that do not answer.
+func (v removal) silent(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return v.statuses[name] != nil })
 }
 
 func (v removal) led(id store.GroupID) bool {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -58,10 +59,10 @@ func (a *Server) CancelRemoval(ctx context.Context, r *kvpb.CancelRemovalRequest
 				return err
 			}
 			if node.State >= shard.Dead {
-				return &store.Error{
-					Code: store.Invalid, Op: "remove", Node: node.Name, Try: "kvctl cluster add",
+				return advice.AddNode().Advice().On(&store.Error{
+					Code: store.Invalid, Op: "remove", Node: node.Name,
 					Msg: node.Name + " is out or was declared dead, which cannot be undone",
-				}
+				})
 			}
 			nodes = []shard.Node{node}
 		}
@@ -78,10 +79,10 @@ func (a *Server) CancelRemoval(ctx context.Context, r *kvpb.CancelRemovalRequest
 func (a *Server) decideStates(ctx context.Context, decide func(shard.Topology) error) error {
 	for {
 		if !a.cfg.Catalog.Sync(ctx) {
-			return &store.Error{
-				Code: store.Unavailable, Op: "remove", Node: a.cfg.Node, Try: tryMajority,
+			return tryMajority.On(&store.Error{
+				Code: store.Unavailable, Op: "remove", Node: a.cfg.Node,
 				Msg: "the catalog's majority cannot be reached from here; nothing was changed",
-			}
+			})
 		}
 		if err := decide(a.cfg.Catalog.Topology()); !errors.Is(err, store.Conflict) {
 			return err
@@ -141,11 +142,10 @@ func (a *Server) awaitRemoved(ctx context.Context, before shard.Topology, node s
 		case <-next:
 		case <-look.C:
 		case <-ctx.Done():
-			return nil, &store.Error{
+			return nil, advice.Format("%v again, to wait for it", advice.Remove(node)).On(&store.Error{
 				Code: store.Unknown, Reason: store.RemovalUnfinished, Op: "remove", Node: node, Cause: context.Cause(ctx),
 				Msg: fmt.Sprintf("the removal of %s was begun and goes on; it still has %d replicas to give away", node, len(replicas.PlacedOn(t, node))),
-				Try: "kvctl cluster remove " + node + " again, to wait for it",
-			}
+			})
 		}
 	}
 }

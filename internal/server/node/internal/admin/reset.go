@@ -47,10 +47,10 @@ func (a backupServer) ResetGroups(ctx context.Context, r *kvpb.ResetGroupsReques
 		founders[r.GetShards()[i]] = members[0]
 	}
 	if err != nil || statuses[placement[0][0]] == nil {
-		return nil, &store.Error{
-			Code: store.Invalid, Keyspace: k.Name, Try: "kvctl cluster add first",
+		return nil, tryAdding.On(&store.Error{
+			Code: store.Invalid, Keyspace: k.Name,
 			Msg: "all nodes that answer are being removed, so none can take the groups; nothing was changed",
-		}
+		})
 	}
 	generation, err := a.cfg.Catalog.Reset(ctx, k, founders)
 	if err != nil {

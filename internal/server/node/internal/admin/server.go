@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -136,10 +137,9 @@ func (a *Server) TransferLeader(ctx context.Context, r *kvpb.TransferLeaderReque
 		return nil, &store.Error{Code: store.NotLeader, Op: "transfer", Keyspace: k.Name, Group: id, Node: a.cfg.Node, Leader: a.cfg.Topology.Get().Leaders[id]}
 	}
 	if s := a.cfg.Peers.Status(ctx, r.To); r.To != "" && s.GetDraining() {
-		return nil, &store.Error{
+		return nil, advice.Format("another node, or %v", advice.Restart(r.To)).On(&store.Error{
 			Code: store.Unavailable, Op: "transfer", Node: r.To, Keyspace: k.Name, Group: id, Msg: r.To + " is drained and leads nothing",
-			Try: "another node, or kvctl node restart " + r.To,
-		}
+		})
 	}
 	if err := own.Transfer(ctx, r.To); err != nil {
 		return nil, err

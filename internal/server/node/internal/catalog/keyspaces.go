@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -122,8 +123,8 @@ func (c *Catalog) checkUpgraded(ctx context.Context, s Spec) error {
 		return err
 	}
 	e := clusterversion.ManyGroups.Refusal()
-	e.Keyspace, e.Try = s.Name, fmt.Sprintf("kvctl cluster upgrade, or at most %d groups", maxOldGroups)
-	return e
+	e.Keyspace = s.Name
+	return advice.Format("%v, or at most %d groups", advice.Upgrade(), maxOldGroups).On(e)
 }
 
 // AlterKeyspace records how many members each group of a keyspace should have. The catalog's leader
@@ -167,10 +168,9 @@ func (c *Catalog) checkAlter(k shard.Keyspace, replicas int) error {
 	case replicas < 1 || replicas > maxReplicas:
 		return &store.Error{Code: store.Invalid, Op: "alter", Keyspace: k.Name, Msg: fmt.Sprintf("%d replicas, it must be between 1 and %d", replicas, maxReplicas), Try: "--replicas 3"}
 	case replicas > nodes:
-		return &store.Error{
+		return advice.Format("%v first, or fewer replicas", advice.AddNode()).On(&store.Error{
 			Code: store.Invalid, Op: "alter", Keyspace: k.Name, Msg: fmt.Sprintf("%d replicas were asked for, the cluster has %d nodes", replicas, nodes),
-			Try: "kvctl cluster add first, or fewer replicas",
-		}
+		})
 	}
 	return nil
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/hint"
@@ -157,6 +159,20 @@ func (h *Host) Statuses(t shard.Topology) (list []*kvpb.ReplicaStatus) {
 		if r, ok := run.replica(); ok {
 			k, _ := t.KeyspaceByID(run.id.Keyspace)
 			list = append(list, ToStatus(cmp.Or(k.Name, run.keyspace.Name), r.Status()))
+		}
+	}
+	return list
+}
+
+// Failures returns the errors of the replicas that have failed, if they advise a step. It returns each advice once.
+func (h *Host) Failures() (list []*kvpb.Error) {
+	for _, run := range h.list() {
+		if _, open := run.replica(); open {
+			continue
+		}
+		e := store.AsError(*run.failed.Load())
+		if len(advice.Of(e)) > 0 && !slices.ContainsFunc(list, func(other *kvpb.Error) bool { return other.GetAdvice() == e.Advice }) {
+			list = append(list, protocol.ToError(e))
 		}
 	}
 	return list

@@ -1,0 +1,46 @@
+package doctor_test
+
+import (
+	"encoding/json"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor"
+	"github.com/dialkv/dialkv/cmd/kvctl/internal/doctor/doctortest"
+	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
+)
+
+func TestFindingsHaveTheirStepsInJSON(t *testing.T) {
+	e := doctortest.Healthy(t)
+	e.Nodes[2].State, e.Nodes[2].Status = clusterstate.Down, nil
+	e.Nodes[0].Reasons = []string{"its clock is wrong"}
+	e.Keyspaces[0].Groups[0].Lost = true
+	out, err := json.Marshal(doctor.Diagnose(e))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		`"advice":[{"action":"start","nodes":["n3"]},{"action":"run","args":["cluster","remove","n3","--dead"],"nodes":["n3"],"if":"gone"}]`,
+		`"try":"kvctl cluster status","advice":[]`,
+		`"keyspace":"carts","group":"3/0","kind":"lost_group","shard":0`,
+		`"advice":[{"action":"start","nodes":["n3"]},{"action":"run","args":["keyspace","recover","carts","--from","FILE","--yes"`,
+	} {
+		if !strings.Contains(string(out), want) {
+			t.Errorf("%s\nlacks %s", out, want)
+		}
+	}
+}
+
+func TestNodeHasTheStepsOfItsFailedReplica(t *testing.T) {
+	e, want := doctortest.Healthy(t), advice.RecoverCluster().Advice()
+	e.Nodes[0].State = clusterstate.Starting
+	e.Nodes[0].Status.Failures = []*kvpb.Error{protocol.ToError(want.On(&store.Error{Code: store.Unavailable}))}
+	if f := doctor.Diagnose(e).Findings[0]; f.Try != want.Text || !reflect.DeepEqual(f.Advice, want.Steps) {
+		t.Errorf("%+v", f)
+	}
+}
