@@ -85,6 +85,9 @@ func (o Options) checkOptions(h *history.History) check.Options {
 // If the run allows such losses, claims leaves out the checkers that would report them.
 func (o Options) claims() []string {
 	claims := o.Entry.Claims(o.Load.Workload)
+	if o.Groups > 1 {
+		claims = without(claims, []string{"sequential"}) // it is promised only for one group
+	}
 	if o.Load.Watches > 0 && !slices.Contains(claims, "watch") {
 		claims = append(claims, "watch")
 	}

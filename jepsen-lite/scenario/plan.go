@@ -13,10 +13,13 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// CheckPlan returns Invalid or Unsupported if the replicas or the entry do not fit the workload, the
+// CheckPlan returns Invalid or Unsupported if the replicas, the groups or the entry do not fit the workload, the
 // faults or the number of nodes. Record calls it, too.
 func (o Options) CheckPlan(nodes int) error {
 	if err := o.checkReplicas(nodes); err != nil {
+		return err
+	}
+	if err := o.checkGroups(); err != nil {
 		return err
 	}
 	if err := o.checkRestores(); err != nil {

@@ -47,6 +47,19 @@ func TestPlansThatCannotBeJudgedAreRefused(t *testing.T) {
 	}
 }
 
+func TestGroupsStayWithinTheLimitsOfTheCluster(t *testing.T) {
+	for _, c := range []struct {
+		groups  uint32
+		upgrade bool
+		want    error
+	}{{256, false, nil}, {257, false, store.Invalid}, {16, true, nil}, {17, true, store.Unsupported}} {
+		o := scenario.Options{Load: workload.Config{Workload: "bank"}, Groups: c.groups, FinishUpgrade: c.upgrade}
+		if err := o.CheckPlan(3); !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
 func TestNodesInMemoryHaveNoProtocols(t *testing.T) {
 	onCluster(t, 1, func(t *testing.T, c *localcluster.Memory) {
 		o := scenario.Options{Load: workload.Config{Workload: "register"}, Entry: workload.HTTP}

@@ -43,7 +43,7 @@ type Options struct {
 	Durability store.Durability
 	Restored   bool           // the load runs on cp keyspaces that were saved and restored
 	Backups    bool           // backups are saved during the load, and restored and judged after it
-	Groups     uint32         // of the keyspace of the workload register; 0 keeps its two
+	Groups     uint32         // of each keyspace; 0 keeps the numbers of the workload
 	Replicas   int            // of each group; 0 puts one on every node
 	Entry      workload.Entry // by which the load reaches the cluster
 	Users      bool           // each team of clients is a user with rights only to its own keys
@@ -97,7 +97,7 @@ type findings struct {
 // Record carries out a run without judging it. It returns an error if the run was refused.
 func Record(ctx context.Context, cluster Cluster, o Options) (*Recording, error) {
 	o = o.withDefaults()
-	keyspaces := workload.Keyspaces(o.Load.Workload, suffix())
+	keyspaces := o.keyspaces(suffix())
 	if err := o.check(cluster); err != nil {
 		return nil, err
 	}
@@ -107,7 +107,6 @@ func Record(ctx context.Context, cluster Cluster, o Options) (*Recording, error)
 	if err := checkProtocols(ctx, cluster, o.Entry); err != nil {
 		return nil, err
 	}
-	keyspaces[0].Groups = cmp.Or(o.Groups, keyspaces[0].Groups)
 	if err := nemesis.Check(ctx, cluster, o.nemesis(keyspaces)); err != nil {
 		return nil, err
 	}

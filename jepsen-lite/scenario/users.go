@@ -14,11 +14,8 @@ import (
 
 // check returns an error if the options do not fit the workload or the cluster.
 func (o Options) check(cluster Cluster) error {
-	switch {
-	case o.Users && !supportsUsers(cluster):
+	if o.Users && !supportsUsers(cluster) {
 		return &store.Error{Code: store.Unsupported, Msg: "this kind of cluster has no users", Try: "--world procs"}
-	case o.Groups > 0 && o.Load.Workload != "register":
-		return &store.Error{Code: store.Invalid, Msg: "the workload " + o.Load.Workload + " has a fixed number of groups", Try: "--groups with --workload register"}
 	}
 	return o.Load.Check()
 }

@@ -37,7 +37,7 @@ func (f *folders) next() step {
 	case n >= 92:
 		s.level, s.bound = store.Bounded, readBound
 	}
-	return s
+	return f.widenAtTimes(s)
 }
 
 // expiringValues writes values with a TTL, refreshes and deletes them, and reads them. A refresh

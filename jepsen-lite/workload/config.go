@@ -102,10 +102,11 @@ func (c Config) ShortHistory() uint64 {
 }
 
 // LogRoom returns the bytes that a short log of an ap group needs for the padding and the dependencies of
-// the writes in progress. With less, members that were never away would wait for snapshots.
+// the writes in progress. With less, members that were never away would wait for snapshots. If the groups
+// are not those of the function Keyspaces, the config must have its keyspaces.
 func (c Config) LogRoom() uint64 {
 	size := uint64(c.ValueSize)
-	if c.Workload == "many-groups" {
+	if c.Workload == "many-groups" || slices.ContainsFunc(c.Keyspaces, func(k shard.Keyspace) bool { return k.Groups > 4 }) {
 		size += token.MaxBytes / 2 // what a group may note
 	}
 	return size * uint64(c.WithDefaults().Clients)
@@ -115,8 +116,8 @@ func (c Config) LogRoom() uint64 {
 // of their names and keeps them apart from those of other runs.
 //
 // The register workload has two groups, so that different nodes may lead them. The workloads of default
-// clients have several in each keyspace. The others have one group, since they relate operations on
-// several keys to each other.
+// clients have several in each keyspace. The others have one group. Every workload also runs with any
+// other number of groups.
 func Keyspaces(workload, suffix string) []shard.Keyspace {
 	name := func(s string) string { return s + "-" + suffix }
 	lww := shard.Keyspace{Name: name("lww"), Mode: store.AP, Policy: store.LWW, Groups: 1}

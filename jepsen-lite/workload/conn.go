@@ -73,6 +73,7 @@ const answerTime = 250 * time.Millisecond
 // operateByProtocol does a step through the HTTP API or the Redis protocol, records it, and returns its
 // outcome.
 func (p *process) operateByProtocol(ctx context.Context, s step) store.Outcome {
+	s.widePrefix = ""
 	at := p.chooseNode()
 	switch {
 	case s.watched && s.kind == history.Get:

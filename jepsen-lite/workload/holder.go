@@ -67,7 +67,7 @@ func (h *holder) hold(ctx context.Context, name string, lock *client.Lock) {
 	case <-time.After(holdTime):
 	case <-h.over:
 	}
-	h.rec.Complete(id, history.Answer{Outcome: store.OK})
+	h.rec.Complete(id, history.Answer{Outcome: store.OK, Server: history.Server{Group: groupName(h.space, h.space.Shard(name))}})
 
 	ctx, cancel := context.WithTimeout(ctx, h.timeout)
 	defer cancel()

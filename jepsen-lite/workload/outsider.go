@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -59,7 +60,10 @@ func (o *outsider) request(ctx context.Context) error {
 func (o *outsider) useLease(ctx context.Context, c *client.Client, at string) {
 	rng := o.others.rng
 	s := step{kind: history.Revoke, space: o.others.space}
-	page, err := c.Keyspace(s.space.Name).Read(ctx, store.Query{Key: o.ownKey, Level: store.Strong}, o.options(c)...)
+	if s.space.Groups > 1 {
+		s.key = o.others.keys.pick()
+	}
+	page, err := c.Keyspace(s.space.Name).Read(ctx, store.Query{Key: o.ownKeyBeside(s.key), Level: store.Strong}, o.options(c)...)
 	if err != nil || page.Revision <= pastLeases {
 		return // the next tick tries again
 	}
@@ -71,6 +75,17 @@ func (o *outsider) useLease(ctx context.Context, c *client.Client, at string) {
 		s.kind = history.KeepAlive
 	}
 	o.send(ctx, c, at, s)
+}
+
+// ownKeyBeside returns a key that the outsider may read, in the group of another key.
+func (o *outsider) ownKeyBeside(key string) string {
+	switch {
+	case o.others.space.Groups == 1:
+		return o.ownKey
+	case shard.Tagged(key):
+		return o.ownKey + key
+	}
+	return o.ownKey + "{" + key + "}"
 }
 
 // keyStep returns a get, a put or a delete of another user's key, or a txn that puts such a key after a
@@ -86,7 +101,7 @@ func (o *outsider) keyStep() step {
 		s, _ := o.others.remove(key)
 		return s
 	}
-	steps := []store.Step{client.GetStep(o.ownKey), client.PutStep(key, []byte(o.others.unique("v")))}
+	steps := []store.Step{client.GetStep(o.ownKeyBeside(key)), client.PutStep(key, []byte(o.others.unique("v")))}
 	return step{kind: history.Txn, space: o.others.space, txn: &store.Txn{Then: steps}}
 }
 
@@ -97,7 +112,7 @@ func (o *outsider) scanBeyondPrefix(ctx context.Context, c *client.Client, at st
 	call.Key, call.Limit = o.ownKey, scanPage
 	o.record(call, at, func() history.Answer {
 		q := store.Query{Key: call.Key, Limit: call.Limit, Level: s.level}
-		page, err := c.Keyspace(s.space.Name).Read(ctx, q, o.options(c)...)
+		page, err := c.Keyspace(s.space.Name).Read(ctx, q, append(o.options(c), client.InGroup(0))...)
 		return answer(page.Proof, err)
 	})
 }

@@ -224,6 +224,12 @@ func (s step) send(ctx context.Context, c *client.Client, opts ...client.Option)
 		if s.direct != nil {
 			return s.read(s.readAt(ctx))
 		}
+	case history.Scan:
+		if s.widePrefix != "" {
+			return s.scanWide(ctx, k, opts), observation{}
+		}
+	case history.KeepAlive, history.Revoke:
+		opts = append(opts, client.InGroup(s.space.Shard(s.key)))
 	case history.Lock:
 		return s.lock(ctx, k, opts)
 	case history.Unlock:

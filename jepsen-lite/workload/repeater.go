@@ -24,6 +24,7 @@ type Direct interface {
 type repeater struct {
 	*process
 	direct Direct
+	shard  uint32 // of all its keys
 	node   string // last known leader of the group; "" if unknown
 
 	session uint64
@@ -93,6 +94,9 @@ func (r *repeater) openSession(ctx context.Context) {
 func (r *repeater) send(ctx context.Context, s pastRequest) {
 	call := s.call()
 	call.Request = fmt.Sprintf("%d-%d", s.request.Session, s.request.Number)
+	if r.shard > 0 { // the sessions of different groups may have the same ID
+		call.Request += fmt.Sprintf("/%d", r.shard)
+	}
 	id := r.invokeAt(r.node, call)
 	c := s.command()
 	c.Request = s.request
@@ -120,7 +124,7 @@ func (r *repeater) call(ctx context.Context, keyspace uint64, c store.Command) (
 		return store.Result{}, &store.Error{Code: store.Unavailable, Cause: err}
 	}
 	request := protocol.ToCommand(c)
-	request.KeyspaceId = cmp.Or(r.newID, keyspace)
+	request.KeyspaceId, request.Shard = cmp.Or(r.newID, keyspace), r.shard
 	response, err := kv.Write(ctx, request)
 	if err != nil {
 		r.node = ""

@@ -144,7 +144,7 @@ func (r *ranges) next() step {
 	if n >= 95 {
 		level = store.Causal
 	}
-	return step{kind: history.Scan, space: r.space, key: dir + "/", level: level, page: scanPage}
+	return r.widenAtTimes(step{kind: history.Scan, space: r.space, key: dir + "/", level: level, page: scanPage})
 }
 
 // several returns a txn that writes two keys and deletes a third, all at one revision.

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/dialkv/dialkv/client"
@@ -14,7 +15,7 @@ func (s step) describe(c *history.Call) {
 	c.Delta, c.TTL, c.Lease = s.delta, s.ttl.Milliseconds(), s.lease
 	switch s.kind {
 	case history.Scan:
-		c.Key, c.Prefix = "", s.key
+		c.Key, c.Prefix = "", cmp.Or(s.widePrefix, s.key)
 	case history.Txn:
 		c.Key = ""
 		if c.Atomic.Then = s.lists; s.txn != nil {
@@ -113,7 +114,7 @@ func (s step) lock(ctx context.Context, k *client.Keyspace, opts []client.Option
 	if err != nil {
 		return a, observation{}
 	}
-	a.Fence = l.Fence().Revision
+	a.Fence, a.Group = l.Fence().Revision, groupName(s.space, s.space.Shard(s.key))
 	return a, observation{lock: l}
 }
 

@@ -127,12 +127,10 @@ func (c Config) Prefixes() [][]string {
 	prefixes := make([][]string, users)
 	for i := range prefixes {
 		own := teamPrefix(i)
-		prefixes[i] = []string{own, "n" + own, "post-" + own, "task-" + own, "lock/{" + own}
+		prefixes[i] = []string{own, "{" + own, "n" + own, "post-" + own, "task-" + own, "lock/{" + own}
 	}
 	return prefixes
 }
-
-func teamPrefix(team int) string { return fmt.Sprintf("t%dk", team+1) }
 
 // newProcess returns a process without a task. If the run has users, the process gets the token of the team.
 func (c Config) newProcess(id, team int, target Target, rec *history.Recorder) *process {
@@ -152,8 +150,7 @@ func (c Config) newProcesses(target Target, rec *history.Recorder) []*process {
 	teams := c.teams()
 	keys := make([]*keyRotation, teams)
 	for i := range keys {
-		prefix := teamPrefix(i)
-		keys[i] = newRotation(prefix, c.random(prefix))
+		keys[i] = newRotation(c.keyNames(i), c.random(teamPrefix(i)))
 	}
 	processes, shared := make([]*process, c.Clients), sharedClients{}
 	for i := range processes {
@@ -193,10 +190,10 @@ func (c Config) assignTasks(processes []*process, over <-chan struct{}) {
 			p.script = &watchingRegister{register: p.script.(*register)}
 		case i >= teams:
 		case c.Workload == "watch" || c.Workload == "ap-watch":
-			w := &watcher{process: p, space: &c.Keyspaces[i%len(c.Keyspaces)], prefix: teamPrefix(i), over: over, next: c.Unwatched + 1}
-			p.endpoints, p.standalone = append(slices.Clone(p.target.Nodes()), ""), w.watch
+			p.endpoints = append(slices.Clone(p.target.Nodes()), "")
+			p.standalone = c.watchTask(p, &c.Keyspaces[i%len(c.Keyspaces)], c.keyNames(i).prefix, over)
 		case c.Workload == "exactly-once" && ok:
-			p.onTick = (&repeater{process: p, direct: direct}).operate
+			p.onTick = (&repeater{process: p, direct: direct, shard: c.Keyspaces[0].Shard(c.keyNames(i).prefix)}).operate
 		}
 	}
 }

@@ -42,6 +42,9 @@ type step struct {
 	guard    *guard        // of a fenced put
 	heldLock *client.Lock  // of an unlock
 
+	// widePrefix makes a Go client scan this prefix in all groups, in place of key. See scanWide.
+	widePrefix string
+
 	watched bool // Redis: a get begins with WATCH, and a cas relies on the WATCH of that get
 
 	localRead bool // for a strong get: read the contacted node's replica, if the target allows it

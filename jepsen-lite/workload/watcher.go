@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -13,12 +14,13 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// watcher is a client that only watches. Each watch resumes where the last one ended, at a changing
+// watcher is a client that only watches one group. Each watch resumes where the last one ended, at a changing
 // node. If an ap group no longer keeps the changes after that point, or a cp group was restored, the
 // watcher scans the current data and watches from there.
 type watcher struct {
 	*process
 	space  *shard.Keyspace
+	shard  uint32
 	prefix string
 	over   <-chan struct{} // closed when the load has ended
 
@@ -54,30 +56,45 @@ func (c Config) newCrowd(target Target, rec *history.Recorder, over <-chan struc
 	for i := range crowd {
 		p := c.newProcess(c.Clients+2+i, 0, target, rec) // the holder comes before
 		p.rng, p.shared = c.random("watcher "+strconv.Itoa(i)), shared
-		prefix := teamPrefix(0) + strconv.Itoa(1+2*(i%crowdPrefixes))
-		p.standalone = (&watcher{process: p, space: &c.Keyspaces[0], prefix: prefix, over: over, next: c.Unwatched + 1}).watch
+		p.standalone = c.watchTask(p, &c.Keyspaces[0], c.keyNames(0).name(1+2*(i%crowdPrefixes)), over)
 		crowd[i] = p
 	}
 	return crowd
 }
 
-// watch runs one watch after another. The last one begins when the load has ended.
-func (w *watcher) watch(ctx context.Context) error {
-	for ended := false; !ended && ctx.Err() == nil; {
-		ended = wake.Closed(w.over)
-		c, err := w.client(ctx)
-		if err == nil && w.lost {
-			err = w.read(ctx, c)
-		}
-		if err != nil {
-			return err
-		}
-		if w.lost || !w.watchOnce(ctx, c, ended) {
-			_ = sleep.For(ctx, watchRest)
-		}
+// watchTask returns the task of a process that runs one watch of a prefix after another. The last one begins when
+// the load has ended.
+func (c Config) watchTask(p *process, space *shard.Keyspace, prefix string, over <-chan struct{}) func(context.Context) error {
+	w := &watcher{process: p, space: space, shard: space.Shard(prefix), prefix: prefix, over: over, next: c.Unwatched + 1}
+	if c.Unwatched > 0 && space.Groups > 1 {
+		w.next = 0 // Unwatched is a revision of only one of the groups
 	}
-	return nil
+	turn := w.turn
+	if len(space.Shards(prefix)) > 1 {
+		turn = (&wideWatcher{template: *w}).turn
+	}
+	return func(ctx context.Context) (err error) {
+		for ended := false; !ended && ctx.Err() == nil && err == nil; {
+			ended = wake.Closed(over)
+			err = turn(ctx, ended)
+		}
+		return err
+	}
 }
+
+// turn runs one watch, after a scan if one is due.
+func (w *watcher) turn(ctx context.Context, last bool) error {
+	c, err := w.client(ctx)
+	if err == nil && w.lost {
+		err = w.read(ctx, c)
+	}
+	if err == nil && (w.lost || !w.watchOnce(ctx, c, last)) {
+		_ = sleep.For(ctx, watchRest)
+	}
+	return err
+}
+
+func (w *watcher) group() store.GroupID { return store.GroupID{Keyspace: w.space.ID, Shard: w.shard} }
 
 func (w *watcher) client(ctx context.Context) (*client.Client, error) {
 	if w.shared != nil {
@@ -87,9 +104,7 @@ func (w *watcher) client(ctx context.Context) (*client.Client, error) {
 }
 
 func (w *watcher) complete(id int64, a history.Answer) {
-	if w.space.Mode == store.AP {
-		a.Group = w.space.Group(w.prefix).String()
-	}
+	a.Group = cmp.Or(a.Group, groupName(w.space, w.shard))
 	w.process.complete(id, a)
 }
 
@@ -104,7 +119,7 @@ func (w *watcher) read(ctx context.Context, c *client.Client) error {
 		s.level = store.Strong
 	}
 	id := w.invokeAt("", s.call())
-	a, _ := s.scan(ctx, c.Keyspace(w.space.Name), []client.Option{client.In(session), client.WithTimeout(w.timeout)})
+	a, _ := s.scan(ctx, c.Keyspace(w.space.Name), []client.Option{client.In(session), client.InGroup(w.shard), client.WithTimeout(w.timeout)})
 	w.complete(id, a)
 	switch {
 	case a.Outcome != store.OK:
@@ -119,35 +134,42 @@ func (w *watcher) read(ctx context.Context, c *client.Client) error {
 // watchOnce runs and records one watch. If last is set, the watch goes on for watchTail, to receive
 // changes that are still in transit. It reports whether the watch ended without an error.
 func (w *watcher) watchOnce(ctx context.Context, c *client.Client, last bool) bool {
-	call := history.Call{
-		Kind: history.Watch, Keyspace: w.space.Name, Mode: w.space.Mode.String(),
-		Span: history.Span{Prefix: w.prefix, From: w.next},
-	}
-	opts := []client.Option{client.Progress(), client.WithTimeout(w.timeout)}
-	if w.space.Mode == store.AP {
-		call.Conflict = w.space.Policy.String()
-	}
-	if w.since != "" {
-		call.From, call.Since = 0, vectorOf(w.since, w.space.Group(w.prefix))
-		opts = append(opts, client.Since(w.since))
-	}
-	id := w.invokeAt("", call)
-	life, end := context.WithCancel(ctx)
-	defer end()
-	watch, err := c.Keyspace(w.space.Name).Watch(life, store.WatchQuery{Prefix: w.prefix, From: call.From}, opts...)
-	if err == nil {
-		err = w.follow(ctx, id, watch, last)
-		watch.Close()
-	}
+	id := w.invokeAt("", w.call())
+	err := w.follow(ctx, c, last, func(change client.Change) { w.recordChange(id, change) }, client.InGroup(w.shard))
 	a := answer(store.Proof{}, err)
 	w.lost = a.Code == store.Compacted && (w.space.Mode == store.AP || w.recovers)
 	w.complete(id, a)
 	return err == nil
 }
 
-// follow records changes until it is time to move to another node. If the watch ends before, it
-// returns the error.
-func (w *watcher) follow(ctx context.Context, id int64, watch *client.Watch, last bool) error {
+// call returns the next watch as the history records it.
+func (w *watcher) call() history.Call {
+	call := history.Call{
+		Kind: history.Watch, Keyspace: w.space.Name, Mode: w.space.Mode.String(),
+		Span: history.Span{Prefix: w.prefix, From: w.next},
+	}
+	if w.space.Mode == store.AP {
+		call.Conflict = w.space.Policy.String()
+	}
+	if w.since != "" {
+		call.From, call.Since = 0, vectorOf(w.since, w.group())
+	}
+	return call
+}
+
+// follow begins a watch, and passes its changes to record until it is time to move to another node. If the watch
+// ends before, it returns the error.
+func (w *watcher) follow(ctx context.Context, c *client.Client, last bool, record func(client.Change), opts ...client.Option) error {
+	q := store.WatchQuery{Prefix: w.prefix, From: w.next}
+	opts = append(opts, client.Progress(), client.WithTimeout(w.timeout))
+	if w.since != "" {
+		q.From, opts = 0, append(opts, client.Since(w.since))
+	}
+	watch, err := c.Keyspace(w.space.Name).Watch(ctx, q, opts...)
+	if err != nil {
+		return err
+	}
+	defer watch.Close()
 	hold := watchLeast + time.Duration(w.rng.Int64N(int64(watchMost-watchLeast)))
 	over := w.over
 	if last {
@@ -156,12 +178,12 @@ func (w *watcher) follow(ctx context.Context, id int64, watch *client.Watch, las
 	until := time.Now().Add(hold)
 	for time.Now().Before(until) && ctx.Err() == nil && !wake.Closed(over) {
 		turn, end := context.WithTimeout(ctx, watchTurn)
-		c, err := watch.Next(turn)
+		change, err := watch.Next(turn)
 		waited := turn.Err() != nil
 		end()
 		switch {
 		case err == nil:
-			w.recordChange(id, c)
+			record(change)
 		case !waited:
 			return err
 		}
@@ -179,7 +201,7 @@ func (w *watcher) recordChange(id int64, c client.Change) {
 	}
 	if w.space.Mode == store.AP {
 		w.since = c.Resume
-		change.Vector = vectorOf(w.since, w.space.Group(w.prefix))
+		change.Vector = vectorOf(w.since, c.Group)
 	}
 	w.rec.Change(id, change)
 	w.next = max(w.next, c.Revision+1)

@@ -112,7 +112,7 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.BoolVar(&o.Backups, "backups", false, "save backups during the faults, then restore them and check what they hold")
 	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster at the first cluster version, and finish its upgrade just before one of the faults")
 	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys; not with --world local")
-	f.Uint32Var(&o.Groups, "groups", 0, "number of groups of the workload register (default: two)")
+	f.Uint32Var(&o.Groups, "groups", 0, "groups of each keyspace, up to 256 (default: depends on the workload)")
 	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of puts to this many bytes; reads verify the padding")
 	f.IntVar(&o.Load.Watches, "watches", 0, "number of further watches, in one shared client (workloads watch, ap-watch and lock)")
 	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time")
@@ -157,7 +157,7 @@ func (r *runFlags) derive() {
 	}
 	w.seed, w.plain, o.World, o.Flags = o.Load.Seed, o.Program != "", w.name, w.flags()
 	o.Load.Timeout = operationTimeout(w.latency)
-	w.history, w.logRoom = o.Load.ShortHistory(), o.Load.LogRoom()
+	w.history, w.logRoom = o.Load.ShortHistory(), o.LogRoom()
 }
 
 // checkRun records a run, closes its cluster, and judges the recording. An interrupt ends the

@@ -118,7 +118,7 @@ func (c *cuts) checkItems(op *history.Op, v vector, keys []string) (*verdict.Vio
 		switch {
 		case i > 0 && item.Key <= op.Items[i-1].Key:
 			return verdict.Violationf(nil, "shows %s after %s", show.Text(item.Key), show.Text(op.Items[i-1].Key)), nil
-		case !record.InScan(op, item.Key):
+		case !c.o.r.InScan(op, item.Key):
 			return verdict.Violationf(nil, "shows %s", show.Text(item.Key)), nil
 		}
 		values, wrong, err := c.itemValues(record.Ref{Keyspace: op.Keyspace, Key: item.Key}, item)
@@ -131,7 +131,7 @@ func (c *cuts) checkItems(op *history.Op, v vector, keys []string) (*verdict.Vio
 		}
 	}
 	for _, k := range keys {
-		if _, there := shown[k]; there || !record.InScan(op, k) {
+		if _, there := shown[k]; there || !c.o.r.InScan(op, k) {
 			continue
 		}
 		if wrong := c.checkValues(record.Ref{Keyspace: op.Keyspace, Key: k}, v, op.End, nil, true); wrong != nil {

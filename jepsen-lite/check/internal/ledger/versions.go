@@ -171,7 +171,7 @@ func (l *Ledger) absences(seen []seenAbsent, op *history.Op) []seenAbsent {
 			shown[item.Key] = true
 		}
 		for _, key := range l.order {
-			if !shown[key] && record.InScan(op, key) {
+			if !shown[key] && l.r.InScan(op, key) {
 				seen = append(seen, seenAbsent{key, rev, op})
 			}
 		}

@@ -86,15 +86,6 @@ func appends(op *history.Op) bool {
 	return slices.ContainsFunc(op.Then, func(s history.Step) bool { return s.Kind == history.Append })
 }
 
-// InScan reports whether a scan would return the key if it existed.
-func InScan(op *history.Op, key string) bool {
-	if !strings.HasPrefix(key, op.Prefix) || key < op.Key {
-		return false
-	}
-	full := op.Limit > 0 && len(op.Items) >= op.Limit
-	return !full || key <= op.Items[len(op.Items)-1].Key
-}
-
 // Watching reports whether a key matches a watch.
 func Watching(op *history.Op, key string) bool {
 	if op.Key != "" {

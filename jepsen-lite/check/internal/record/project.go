@@ -168,7 +168,7 @@ func (r *Record) projectScans() {
 			}
 		}
 		for _, k := range keys[op.Keyspace] {
-			if !InScan(op, k) {
+			if !r.InScan(op, k) {
 				continue
 			}
 			item, found := items[k]

@@ -34,6 +34,7 @@ type Record struct {
 	LWW         map[string]bool                // ap keyspaces of registers: true for lww, false for siblings
 	Lists       map[string]bool                // keyspaces that hold lists
 	Typed       map[Ref]*TypedOps              // keys of counters, sets and maps
+	groupOfKey  map[Ref]string                 // the group that an answer has named for a key; see InScan
 	written     map[Ref]bool                   // keys to which some operation may have written a value; see Opaque
 
 	// Rich has the cp keyspaces with more than reads and writes of single keys. Their keys are in
@@ -62,6 +63,7 @@ func New(h *history.History) *Record {
 	}
 	r.Groups, r.AtDumps = sync.OnceValues(r.sortDumps), sync.OnceValue(r.upToDumps)
 	r.Ops = r.calls()
+	r.groupOfKey = groupsOfKeys(r.Ops)
 	for _, op := range r.Ops {
 		switch op.Kind {
 		case history.Txn, history.Scan:
@@ -236,6 +238,34 @@ func (r *Record) GroupsOf(keyspace string) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(groups))
+}
+
+// groupsOfKeys returns the group of each key for which an answer names one.
+func groupsOfKeys(ops []*history.Op) map[Ref]string {
+	groups := map[Ref]string{}
+	for _, op := range ops {
+		if op.Group == "" || op.Kind == history.Scan {
+			continue
+		}
+		groups[KeyOf(op)] = op.Group
+		for _, s := range slices.Concat(op.Then, op.Else) {
+			groups[Ref{op.Keyspace, s.Key}] = op.Group
+		}
+	}
+	return groups
+}
+
+// InScan reports whether a scan would return the key if it existed. A scan that names its group returns no keys
+// of other groups.
+func (r *Record) InScan(op *history.Op, key string) bool {
+	if !strings.HasPrefix(key, op.Prefix) || key < op.Key {
+		return false
+	}
+	if group := r.groupOfKey[Ref{op.Keyspace, key}]; group != "" && op.Group != "" && group != op.Group {
+		return false
+	}
+	full := op.Limit > 0 && len(op.Items) >= op.Limit
+	return !full || key <= op.Items[len(op.Items)-1].Key
 }
 
 // HasClients reports whether the history has calls that name a client.

@@ -121,6 +121,7 @@ func leaseCalls(r *record.Record, put *history.Op) (kept, revoked []*history.Op)
 	for _, op := range r.Leases[put.Keyspace] {
 		switch {
 		case op.Failed() || put.Answer.Lease == 0 || op.Call.Lease != put.Answer.Lease:
+		case op.Group != "" && put.Group != "" && op.Group != put.Group: // each group numbers its own leases
 		case op.Kind == history.KeepAlive:
 			kept = append(kept, op)
 		case op.Kind == history.Revoke:

@@ -1,0 +1,45 @@
+package scenario
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/jepsen-lite/workload"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Limits of the groups of a keyspace.
+const (
+	maxGroups    = 256
+	maxOldGroups = 16 // at the first cluster version
+)
+
+// keyspaces returns the keyspaces of the run, without IDs and placement. suffix is part of their names.
+func (o Options) keyspaces(suffix string) []shard.Keyspace {
+	keyspaces := workload.Keyspaces(o.Load.Workload, suffix)
+	for i := range keyspaces {
+		keyspaces[i].Groups = cmp.Or(o.Groups, keyspaces[i].Groups)
+	}
+	return keyspaces
+}
+
+// LogRoom is workload.Config.LogRoom for the keyspaces of the run.
+func (o Options) LogRoom() uint64 {
+	o.Load.Keyspaces = o.keyspaces("")
+	return o.Load.LogRoom()
+}
+
+// checkGroups returns Invalid or Unsupported if the cluster could not create the keyspaces.
+func (o Options) checkGroups() error {
+	switch {
+	case o.Groups > maxGroups:
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--groups %d is out of range: a keyspace has 1 to %d groups", o.Groups, maxGroups), Try: "--groups 3"}
+	case o.Groups > maxOldGroups && (o.FinishUpgrade || o.Program != ""):
+		return &store.Error{
+			Code: store.Unsupported, Try: fmt.Sprintf("--groups %d", maxOldGroups),
+			Msg: fmt.Sprintf("the run begins at cluster version 1, which allows at most %d groups in a keyspace", maxOldGroups),
+		}
+	}
+	return nil
+}
