@@ -144,10 +144,25 @@ type Dump struct {
 	Group    string    `json:"group,omitempty"`
 	Key      string    `json:"key,omitempty"`
 	Siblings []Sibling `json:"siblings,omitempty"`
-	Value    *string   `json:"value,omitempty"` // served, if it is one value
+	Value    *string   `json:"value,omitempty"`  // served, if it is one value
+	Values   []string  `json:"values,omitempty"` // served, if there are several
+	Fields   []string  `json:"fields,omitempty"` // of a map: the field of each served value
 	Revision *uint64   `json:"revision,omitempty"`
 	Vector   string    `json:"vector,omitempty"` // of a dump-end
 	Since    int64     `json:"since,omitempty"`  // of a dump-end
+	// ServedOnly, on a dump-end, means that the replica has only the values that it serves, and no siblings.
+	ServedOnly bool `json:"served_only,omitempty"`
+}
+
+// SetServed sets the values that a read of the key returns and, for a map, their fields.
+func (d *Dump) SetServed(values [][]byte, fields []string) {
+	if d.Fields = fields; len(values) == 1 {
+		d.Value = new(string(values[0]))
+		return
+	}
+	for _, v := range values {
+		d.Values = append(d.Values, string(v))
+	}
 }
 
 // Sibling is one value of a key, with the dot and the stamp of its write.
@@ -284,4 +299,5 @@ type Replica struct {
 	Since                 int64 // the last line before it was read
 	Seq                   int64 // seq of the first line of the dump
 	Whole                 bool  // the dump has its dump-end line
+	ServedOnly            bool  // see Dump
 }

@@ -147,6 +147,7 @@ func (ds *dumps) add(at entry, t Type, d *Dump) {
 		ds.h.skip("dumps that a later dump replaces", len(old.Keys)+1, ds.h.PositionOf(old.Seq).Line)
 	}
 	r.Whole, r.Vector, r.Revision, r.Since = true, d.Vector, d.Revision, cmp.Or(d.Since, r.Seq-1)
+	r.ServedOnly = d.ServedOnly
 	ds.last[id] = r
 	delete(ds.open, id)
 }

@@ -95,6 +95,9 @@ func (o Options) claims() []string {
 	if len(o.Faults) > 0 && !onlyLocks && !slices.Contains(claims, "availability") {
 		claims = append(claims, "availability")
 	}
+	if o.Mirror && !slices.Contains(claims, "convergence") {
+		claims = append(claims, "convergence")
+	}
 	if o.restores() {
 		claims = append(claims, "restore")
 	}
@@ -138,7 +141,7 @@ func (o Options) restores() bool { return slices.ContainsFunc(o.Faults, nemesis.
 func (o Options) wipes() bool { return slices.ContainsFunc(o.Faults, nemesis.Wipes) }
 
 // ownResults returns the results of the run itself: whether every fault had an effect and was
-// healed, whether its backups were right, and whether the run was completed.
+// healed, whether its backups and mirrors were right, and whether the run was completed.
 func (r *Recording) ownResults() []check.Result {
 	var own []check.Result
 	if f := r.findings.faults; len(f.Done) > 0 || f.Wrong != "" {
@@ -146,6 +149,9 @@ func (r *Recording) ownResults() []check.Result {
 	}
 	if r.findings.backups != nil {
 		own = append(own, *r.findings.backups)
+	}
+	if r.findings.mirrors != nil {
+		own = append(own, *r.findings.mirrors)
 	}
 	if r.findings.wrong != "" {
 		own = append(own, result("run", "the run was completed", "", r.findings.wrong))

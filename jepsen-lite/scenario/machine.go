@@ -53,11 +53,11 @@ func (d delays) tooBusy() string {
 
 // blameMachine adds to the results of a run on a busy machine that this is why there is no verdict.
 // An operation that was not served in time proves nothing there, so availability cannot fail. Neither
-// does a restore that was noticed late.
+// does a restore that was noticed late, or a mirror that is behind.
 func blameMachine(results []check.Result, why string) []check.Result {
 	for i := range results {
 		r := &results[i]
-		timed := r.Name == "availability" || r.Name == "restore" && r.Stage == "time"
+		timed := r.Name == "availability" || r.Stage == "time"
 		if timed && r.Verdict == check.Fail {
 			r.Verdict, r.Sentence = check.Unknown, why+"; otherwise this would be a violation: "+r.Sentence
 		}

@@ -4,64 +4,75 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
+	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
 
-// mirror is an application that keeps a client.Mirror of a keyspace with one group. At the end of the run it is
-// dumped as one more replica, so the checkers of replicas judge it. The methods of a nil mirror do nothing.
-type mirror struct {
-	client   *client.Client
-	keyspace string
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
+// mirrors is an application that keeps a client.Mirror of each keyspace of a run, and opens it again after
+// NoSuchKeyspace. At the end of the run each is dumped as one more replica.
+type mirrors struct {
+	client  *client.Client
+	cancel  context.CancelFunc
+	running sync.WaitGroup
 
 	mu      sync.Mutex
-	current *client.Mirror
+	current []*client.Mirror // in the order of the keyspaces
 }
 
-// mirrorBytes is more than any load leaves in a keyspace.
-const mirrorBytes = 1 << 30
+const (
+	// mirrorBytes is more than any load leaves in a keyspace.
+	mirrorBytes = 1 << 30
+	// maxDumps limits how often the replicas are dumped while keys keep expiring.
+	maxDumps = 10
+)
 
-// startMirror starts a mirror if the workload is watch and the faults restore. Otherwise it returns nil.
-func (r *run) startMirror(ctx context.Context) (*mirror, error) {
-	if r.Load.Workload != "watch" || !r.restores() {
+// startMirrors starts the mirrors of the run. It returns nil if the run has none. The workload watch always has
+// them if the faults restore.
+func (r *run) startMirrors(ctx context.Context) (*mirrors, error) {
+	if !r.Mirror && (r.Load.Workload != "watch" || !r.restores()) {
 		return nil, nil
 	}
 	c, err := r.cluster.Client(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	m := &mirror{client: c, keyspace: r.keyspaces[0].Name}
+	m := &mirrors{client: c, current: make([]*client.Mirror, len(r.keyspaces))}
 	ctx, m.cancel = context.WithCancel(ctx)
-	if err := m.open(ctx); err != nil {
-		m.stop()
-		return nil, fmt.Errorf("mirror %s: %w", m.keyspace, err)
-	}
-	m.running.Go(func() {
-		for sleep.For(ctx, pollInterval) == nil {
-			if errors.Is(m.get().Err(), store.NoSuchKeyspace) {
-				_ = m.open(ctx) // it fails until the keyspace is restored
-			}
+	for i, k := range r.keyspaces {
+		if err := m.open(ctx, i, k.Name); err != nil {
+			m.stop()
+			return nil, fmt.Errorf("mirror %s: %w", k.Name, err)
 		}
-	})
+		m.running.Go(func() {
+			for sleep.For(ctx, pollInterval) == nil {
+				if errors.Is(m.get(i).Err(), store.NoSuchKeyspace) {
+					_ = m.open(ctx, i, k.Name) // it fails until the keyspace is back
+				}
+			}
+		})
+	}
 	return m, nil
 }
 
-// open replaces the copy by a new one.
-func (m *mirror) open(ctx context.Context) error {
-	opened, err := m.client.Keyspace(m.keyspace).Mirror(ctx, client.MirrorConfig{MaxBytes: mirrorBytes})
+// open replaces the mirror of a keyspace by a new one.
+func (m *mirrors) open(ctx context.Context, i int, keyspace string) error {
+	opened, err := m.client.Keyspace(keyspace).Mirror(ctx, client.MirrorConfig{MaxBytes: mirrorBytes})
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
-	ended := m.current
-	m.current = opened
+	ended := m.current[i]
+	m.current[i] = opened
 	m.mu.Unlock()
 	if ended != nil {
 		ended.Close()
@@ -69,41 +80,113 @@ func (m *mirror) open(ctx context.Context) error {
 	return nil
 }
 
-func (m *mirror) get() *client.Mirror {
+func (m *mirrors) get(i int) *client.Mirror {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.current
+	return m.current[i]
 }
 
-// dump records the copy as soon as it claims to show all writes before the call, or after settleLimit.
-func (m *mirror) dump(ctx context.Context, rec *history.Recorder) {
-	if m == nil {
-		return
-	}
-	d := history.Dump{Node: "mirror", Keyspace: m.keyspace, Group: "0"}
-	since, began := rec.Seq(), time.Now()
-	for m.get().Age() > time.Since(began) && time.Since(began) < settleLimit {
-		if sleep.For(ctx, pollInterval) != nil {
-			return
-		}
-	}
-	for _, item := range m.get().Items() {
-		row := d
-		row.Key, row.Value, row.Revision = item.Key, new(string(item.Value)), &item.Revision
-		rec.Dump(row)
-	}
-	d.Since = since
-	rec.DumpEnd(d)
-}
-
-func (m *mirror) stop() {
+// stop closes the mirrors. m may be nil.
+func (m *mirrors) stop() {
 	if m == nil {
 		return
 	}
 	m.cancel()
 	m.running.Wait()
-	if m.current != nil {
-		m.current.Close()
+	for _, one := range m.current {
+		if one != nil {
+			one.Close()
+		}
 	}
 	_ = m.client.Close()
+}
+
+// dumpWithMirrors dumps the replicas and then the mirrors, if there are any. Keys may still expire, so it dumps the
+// replicas again if a mirror has changed meanwhile.
+func (r *run) dumpWithMirrors(ctx context.Context, m *mirrors, n *findings) error {
+	if m == nil {
+		return r.dump(ctx, n)
+	}
+	verdict := m.catchUp(ctx, r.keyspaces)
+	for range maxDumps {
+		since := r.rec.Seq()
+		changed, items := m.read()
+		if err := r.dump(ctx, n); err != nil {
+			return err
+		}
+		if verdict.Verdict == check.Pass {
+			verdict = m.catchUp(ctx, r.keyspaces)
+		}
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case verdict.Verdict != check.Pass:
+			n.mirrors = &verdict
+			return nil
+		case !n.equal || !slices.ContainsFunc(changed, wake.Closed):
+			for i, k := range r.keyspaces {
+				recordMirror(r.rec, k, items[i], since)
+			}
+			n.mirrors = &verdict
+			return nil
+		}
+	}
+	return fmt.Errorf("the mirrors have changed during each of %d dumps of the replicas", maxDumps)
+}
+
+// read returns the items of each mirror, and channels that are closed when they may have changed.
+func (m *mirrors) read() (changed []<-chan struct{}, items [][]client.Item) {
+	for i := range len(m.current) {
+		one := m.get(i)
+		changed = append(changed, one.Changed(), one.Done())
+		items = append(items, one.Items())
+	}
+	return changed, items
+}
+
+// catchUp waits until each mirror claims to show all writes before the call. Its result is a failure if a mirror
+// has ended for good, or has not got there after settleLimit.
+func (m *mirrors) catchUp(ctx context.Context, keyspaces []shard.Keyspace) check.Result {
+	res := result("mirror", "a mirror goes on through all faults, and catches up after the last heal", "the mirror of each keyspace has caught up", "")
+	began := time.Now()
+	for i, k := range keyspaces {
+		for {
+			one := m.get(i)
+			err := one.Err()
+			if err == nil && one.Age() <= time.Since(began) {
+				break
+			}
+			mayGoOn := err == nil || errors.Is(err, store.NoSuchKeyspace)
+			if mayGoOn && time.Since(began) < settleLimit && sleep.For(ctx, pollInterval) == nil {
+				continue
+			}
+			res.Verdict, res.Sentence = check.Fail, fmt.Sprintf("the mirror of %s has ended: %v", k.Name, err)
+			if err == nil {
+				res.Stage, res.Sentence = "time", fmt.Sprintf("the mirror of %s has not caught up within %v after the load", k.Name, settleLimit)
+			}
+			return res
+		}
+	}
+	return res
+}
+
+// recordMirror records the items of a mirror as a replica of each group. since is the last line before they were read.
+func recordMirror(rec *history.Recorder, k shard.Keyspace, items []client.Item, since int64) {
+	replica := func(n uint32) history.Dump {
+		return history.Dump{Node: "mirror", Keyspace: k.Name, Group: strconv.FormatUint(uint64(n), 10)}
+	}
+	for _, item := range items {
+		row := replica(k.Shard(item.Key))
+		row.Key = item.Key
+		row.SetServed(item.Values, item.Fields)
+		if k.Mode == store.CP {
+			row.Revision = &item.Revision
+		}
+		rec.Dump(row)
+	}
+	for n := range k.Groups {
+		end := replica(n)
+		end.Since, end.ServedOnly = since, k.Mode == store.AP
+		rec.DumpEnd(end)
+	}
 }

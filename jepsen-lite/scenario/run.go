@@ -96,11 +96,11 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 			return err
 		}
 	}
-	mirror, err := r.startMirror(ctx)
+	mirrors, err := r.startMirrors(ctx)
 	if err != nil {
 		return err
 	}
-	defer mirror.stop()
+	defer mirrors.stop()
 	backups, err := r.loadWithBackups(ctx, n)
 	if err != nil {
 		return err
@@ -112,10 +112,9 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 	if n.settled = unsettled == nil; !n.settled {
 		r.progress("the cluster has not settled: %v", unsettled)
 	}
-	if err := r.dump(ctx, n); err != nil {
+	if err := r.dumpWithMirrors(ctx, mirrors, n); err != nil {
 		return err
 	}
-	mirror.dump(ctx, r.rec)
 	if backups == nil {
 		return nil
 	}

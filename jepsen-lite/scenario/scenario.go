@@ -43,6 +43,7 @@ type Options struct {
 	Durability store.Durability
 	Restored   bool           // the load runs on cp keyspaces that were saved and restored
 	Backups    bool           // backups are saved during the load, and restored and judged after it
+	Mirror     bool           // a client keeps a mirror of each keyspace, which is judged as one more replica
 	Groups     uint32         // of each keyspace; 0 keeps the numbers of the workload
 	Replicas   int            // of each group; 0 puts one on every node
 	Entry      workload.Entry // by which the load reaches the cluster
@@ -92,6 +93,7 @@ type findings struct {
 	wrong     string // why the run proves nothing
 	delays    delays
 	backups   *check.Result // nil if none were judged
+	mirrors   *check.Result // nil if none were judged
 }
 
 // Record carries out a run without judging it. It returns an error if the run was refused.
@@ -189,6 +191,9 @@ func (o Options) about(nodes int) report.Run {
 	}
 	if o.Backups {
 		command = append(command, "--backups")
+	}
+	if o.Mirror {
+		command = append(command, "--mirror")
 	}
 	if o.FinishUpgrade {
 		command = append(command, "--finish-upgrade")

@@ -141,10 +141,7 @@ func (c *replicaItems) record(rec *history.Recorder) {
 	for _, item := range c.items {
 		row := d
 		row.Key = item.GetKey()
-		if values := item.GetValues(); len(values) == 1 {
-			served := string(values[0])
-			row.Value = &served
-		}
+		row.SetServed(item.GetValues(), item.GetFields())
 		if cp {
 			row.Revision = &item.Revision
 		}

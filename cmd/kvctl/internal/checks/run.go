@@ -110,6 +110,7 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.BoolVar(&w.short, "short-logs", true, "shorten logs all the time, so that nodes need snapshots and merges after an absence (--world local)")
 	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
 	f.BoolVar(&o.Backups, "backups", false, "save backups during the faults, then restore them and check what they hold")
+	f.BoolVar(&o.Mirror, "mirror", false, "keep a mirror of each keyspace in a client, and check it as one more replica")
 	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster at the first cluster version, and finish its upgrade just before one of the faults")
 	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys; not with --world local")
 	f.Uint32Var(&o.Groups, "groups", 0, "groups of each keyspace, up to 256 (default: depends on the workload)")

@@ -56,19 +56,23 @@ func byKey(rep history.Replica) map[string]*history.Dump {
 }
 
 // ReplicasOf returns the replicas that must hold k: those of the group in which any replica has it,
-// or all replicas of the keyspace if none has.
+// or all replicas of the keyspace if none has. It leaves out those without siblings, which only
+// convergence can judge.
 func ReplicasOf(groups []Group, k Ref) []Dump {
 	var all []Dump
 	for _, g := range groups {
 		if g.Keyspace != k.Keyspace {
 			continue
 		}
+		first, holds := len(all), false
 		for _, rep := range g.Replicas {
-			if rep.Entries[k.Key] != nil {
-				return g.Replicas
+			if !rep.ServedOnly {
+				all, holds = append(all, rep), holds || rep.Entries[k.Key] != nil
 			}
 		}
-		all = append(all, g.Replicas...)
+		if holds {
+			return all[first:]
+		}
 	}
 	return all
 }

@@ -100,6 +100,10 @@ func unfitDump(v *verdict.Violation) verdict.Result {
 func (ck *Checker) equal(g record.Group) (compared int, v *verdict.Violation) {
 	first := g.Replicas[0]
 	for _, rep := range g.Replicas[1:] {
+		describe := describeHeld
+		if first.ServedOnly || rep.ServedOnly {
+			describe = describeServed
+		}
 		for _, k := range union(first.Replica, rep.Replica) {
 			want, have := first.Entries[k], rep.Entries[k]
 			compared++
@@ -121,9 +125,28 @@ func union(a, b history.Replica) []string {
 	return slices.Compact(keys)
 }
 
-// describe returns a text that is equal for equal entries. It has the served value, the revision,
+// describeServed returns a text that is equal for entries that serve the same values.
+func describeServed(d *history.Dump) string {
+	if d == nil || d.Value == nil && len(d.Values) == 0 {
+		return "nothing"
+	}
+	values := d.Values
+	if d.Value != nil {
+		values = []string{*d.Value}
+	}
+	parts := make([]string, len(values))
+	for i, v := range values {
+		if parts[i] = show.Text(v); i < len(d.Fields) {
+			parts[i] = show.Text(d.Fields[i]) + " " + parts[i]
+		}
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, ", ")
+}
+
+// describeHeld returns a text that is equal for equal entries. It has the served value, the revision,
 // and the sorted siblings.
-func describe(d *history.Dump) string {
+func describeHeld(d *history.Dump) string {
 	if d == nil || len(d.Siblings) == 0 && d.Value == nil && d.Revision == nil {
 		return "nothing"
 	}
