@@ -74,7 +74,7 @@ linters:
             - {pkg: github.com/dialkv/dialkv/, desc: "this package imports nothing of dialkv"}
         checkers:
           list-mode: lax
-          files: ["${config-path}/jepsen-lite/{check,history,isolation,jepsen,internal}/**", "!$test"]
+          files: ["${config-path}/jepsen-lite/{check,history,isolation,jepsen,internal/linearize}/**", "!$test"]
           allow: [github.com/dialkv/dialkv/jepsen-lite, github.com/dialkv/dialkv/store$, github.com/dialkv/dialkv/internal/testing/mutant]
           deny:
             - {pkg: github.com/dialkv/dialkv/, desc: "a checker shares no code with the store that it judges"}

@@ -47,6 +47,7 @@ type Config struct {
 	Timeout    time.Duration // of a write
 	Durability store.Durability
 	Lossy      bool // the faults may lose acknowledged ap writes
+	Recovers   bool // the cluster may be recovered from nodes that lack acknowledged cp writes
 }
 
 // Check is one run of the checker. Its methods are called in the order Start, Run, Judge.
@@ -64,7 +65,7 @@ type Check struct {
 
 // Start creates the keyspaces.
 func Start(ctx context.Context, cluster Cluster, cfg Config) (*Check, error) {
-	c := &Check{cfg: cfg, cluster: cluster, record: record{lossy: cfg.Lossy}, keyspaces: []client.KeyspaceConfig{
+	c := &Check{cfg: cfg, cluster: cluster, record: record{lossy: cfg.Lossy, recovers: cfg.Recovers}, keyspaces: []client.KeyspaceConfig{
 		{Name: "backup-cp-" + cfg.Suffix, Mode: store.CP},
 		{Name: "backup-siblings-" + cfg.Suffix, Mode: store.AP, Policy: store.Siblings, Durability: cfg.Durability},
 		{Name: "backup-counter-" + cfg.Suffix, Mode: store.AP, Policy: store.Counter, Durability: cfg.Durability},

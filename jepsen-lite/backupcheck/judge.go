@@ -43,10 +43,11 @@ type restored struct {
 
 // record is everything that the checker judges.
 type record struct {
-	writes  []write // in the order in which they ended
-	backups []saved
-	failed  int  // saves that ended with an error
-	lossy   bool // the faults may lose acknowledged ap writes
+	writes   []write // in the order in which they ended
+	backups  []saved
+	failed   int  // saves that ended with an error
+	lossy    bool // the faults may lose acknowledged ap writes
+	recovers bool // see Config
 }
 
 // judge returns Fail for the first backup that breaks a promise, and Invalid if nothing was compared.
@@ -81,6 +82,9 @@ func (r record) judgeBackup(b saved) (required int, violation string) {
 		c := comparison{restored: b.keyspaces[name], backup: b.span}
 		c.lossy = r.lossy && c.mode == store.AP
 		c.writes = slices.DeleteFunc(slices.Clone(r.writes), func(w write) bool { return w.keyspace != name })
+		if r.recovers && c.mode == store.CP {
+			c.doubtEndedChains()
+		}
 		for _, w := range c.writes {
 			if c.must(w) {
 				required++
@@ -99,6 +103,20 @@ type comparison struct {
 	backup span
 	writes []write
 	lossy  bool
+}
+
+// doubtEndedChains removes the outcome of the writes that a recovery may have taken back before the save ended. A
+// recovery ends all sessions, so a chain that went on afterwards has lost nothing.
+func (c comparison) doubtEndedChains() {
+	wentOn := make(map[int]bool)
+	for _, w := range c.writes {
+		wentOn[w.chain] = wentOn[w.chain] || w.outcome == store.OK && w.begin > c.backup.end
+	}
+	for i, w := range c.writes {
+		if w.outcome == store.OK && !wentOn[w.chain] {
+			c.writes[i].outcome = store.Unclear
+		}
+	}
 }
 
 // must reports whether the backup has to hold a write. An ap write may be missing if the nodes that did not

@@ -67,6 +67,13 @@ func TestVerdicts(t *testing.T) {
 			t.Errorf("%s: %s, %q; want %s, %q", name, got.Verdict, got.Sentence, c.want, c.says)
 		}
 	}
+	lacking := record{writes: puts, recovers: true, backups: []saved{{span{10, 20}, map[string]restored{"ks": {mode: store.CP}}, nil}}}
+	if got := lacking.judge(); got.Verdict != check.Fail {
+		t.Errorf("with a session that outlasts the save: %s, %q", got.Verdict, got.Sentence)
+	}
+	if lacking.writes = puts[:len(puts)-1]; lacking.judge().Verdict == check.Fail {
+		t.Errorf("with a session that a recovery may have ended: %q", lacking.judge().Sentence)
+	}
 	if got := (record{writes: puts, failed: 3}).judge(); got.Verdict != check.Invalid {
 		t.Errorf("without a backup: %s, %q", got.Verdict, got.Sentence)
 	}

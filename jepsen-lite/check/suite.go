@@ -26,6 +26,9 @@ type suite struct {
 	r         *record.Record
 	epochs    *epoch.Index
 	undivided *verdict.Violation
+	// durable is r with no outcome for the ap writes that may be lost with a node. Sessions must still be told
+	// of such a loss, so only the checkers of what replicas hold use it.
+	durable func() *record.Record
 
 	handmade bool          // all floors are 0, so that missing parts are intended
 	timeout  time.Duration // for the searches of one claim
@@ -49,8 +52,17 @@ func newSuite(h *history.History, o Options) *suite {
 		ledgers: ledger.NewIndex(r), causal: causal.New(r),
 	}
 	s.linear = linear.New(r, s.ledgers, s.timeout)
+	s.durable = sync.OnceValue(func() *record.Record {
+		if undivided != nil {
+			return r
+		}
+		if excused := epochs.ExcuseLosses(timelines); excused != timelines {
+			return record.New(excused)
+		}
+		return r
+	})
 	s.replicas = sync.OnceValue(func() *replicas.Checker {
-		if earlier := r.AtDumps(); earlier != r {
+		if earlier := s.durable().AtDumps(); earlier != r {
 			return replicas.New(earlier, ledger.NewIndex(earlier), causal.New(earlier), o.Wiped)
 		}
 		return replicas.New(r, s.ledgers, s.causal, o.Wiped)
@@ -64,6 +76,10 @@ type judge func(*suite) verdict.Result
 
 func onRecord(f func(*record.Record) verdict.Result) judge {
 	return func(s *suite) verdict.Result { return f(s.r) }
+}
+
+func onDurable(f func(*record.Record) verdict.Result) judge {
+	return func(s *suite) verdict.Result { return f(s.durable()) }
 }
 
 func onWhole(f func(*record.Record) verdict.Result) judge {
@@ -82,7 +98,7 @@ func onDumps(f func(*replicas.Checker) verdict.Result) judge {
 	return func(s *suite) verdict.Result { return f(s.replicas()) }
 }
 
-func (s *suite) restore() verdict.Result { return s.epochs.Check() }
+func (s *suite) restore() verdict.Result { return s.epochs.Check(s.r) }
 
 // The remaining methods check the claims that have one part for cp and another for ap.
 

@@ -153,7 +153,7 @@ type Options struct {
 	Floor *int
 	// Wiped means that disks were lost, and with them writes that only one replica of an ap
 	// keyspace had acknowledged. Then durability checks an ap key only if a majority held each of
-	// its writes.
+	// its writes. A history with Losses does not need it.
 	Wiped bool
 	// PorcupineTimeout limits the time that the searches of one claim take together. Work that takes
 	// linear time does not count. The default is 10 s. A search that reaches the limit decides nothing.

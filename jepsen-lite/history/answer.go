@@ -9,7 +9,7 @@ func AnswerOf(p store.Proof, err error) Answer {
 	switch {
 	case p.Term > 0:
 		a.Server = Server{Group: p.Group.String(), Role: p.Role, Term: p.Term}
-	case p.Vector != "":
+	case p.Group != store.GroupID{}:
 		a.Group = p.Group.String()
 	}
 	if err != nil {

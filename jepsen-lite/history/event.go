@@ -20,6 +20,7 @@ const (
 	DumpEnd  Type = "dump-end"
 	WatchAt  Type = "watch-event"
 	Restored Type = "restore"
+	Lost     Type = "loss"
 )
 
 // Kind is the kind of an operation.
@@ -173,8 +174,8 @@ type Sibling struct {
 	Value string `json:"value"`
 }
 
-// Event is one line. Depending on Type, exactly one of Call, Answer, Change, Fault, Restore and Dump is
-// set. Line is the original line, including unknown fields.
+// Event is one line. Depending on Type, exactly one of Call, Answer, Change, Fault, Restore, Loss and Dump
+// is set. Line is the original line, including unknown fields.
 type Event struct {
 	Seq  int64
 	T    time.Duration
@@ -188,6 +189,7 @@ type Event struct {
 	Dump   *Dump
 
 	Restore *Restore
+	Loss    *Loss
 
 	Line []byte
 }
@@ -215,6 +217,8 @@ func (e Event) encode() ([]byte, error) {
 		body = e.Fault
 	case Restored:
 		body = e.Restore
+	case Lost:
+		body = e.Loss
 	default:
 		body = e.Dump
 	}
@@ -300,4 +304,5 @@ type Replica struct {
 	Seq                   int64 // seq of the first line of the dump
 	Whole                 bool  // the dump has its dump-end line
 	ServedOnly            bool  // see Dump
+	Backup                bool  // it is a backup, which may be saved during a fault
 }

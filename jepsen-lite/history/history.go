@@ -19,6 +19,7 @@ type History struct {
 	Ops      []Op    // by Begin
 	Faults   []Window
 	Restores []Restore
+	Losses   []Loss
 	Replicas []Replica
 	Torn     bool // the last line was incomplete and is not in Events
 	Order    Order

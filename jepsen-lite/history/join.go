@@ -54,6 +54,9 @@ func (b *builder) joinEvent(at entry, dumps *dumps) error {
 	case Restored:
 		e.Restore.Seq, e.Restore.T = at.seq, at.t
 		b.h.Restores = append(b.h.Restores, *e.Restore)
+	case Lost:
+		e.Loss.Seq = at.seq
+		b.h.Losses = append(b.h.Losses, *e.Loss)
 	default:
 		if dumps.add(at, e.Type, e.Dump); len(dumps.order) > maxReplicas {
 			return tooLarge("more than %d replicas", maxReplicas)

@@ -103,11 +103,14 @@ func (e *Event) body(line []byte, mode string) error {
 	case Restored:
 		e.Restore = new(Restore)
 		return decode(line, e.Restore, e.Restore.check)
+	case Lost:
+		e.Loss = new(Loss)
+		return decode(line, e.Loss, e.Loss.check)
 	case DumpKey, DumpEnd:
 		e.Dump = new(Dump)
 		return decode(line, e.Dump, func() error { return e.Dump.check(e.Type) })
 	}
-	return fmt.Errorf("type %q is none of invoke, complete, watch-event, fault, restore, dump, dump-end", e.Type)
+	return fmt.Errorf("type %q is none of invoke, complete, watch-event, fault, restore, loss, dump, dump-end", e.Type)
 }
 
 func decode(line []byte, into any, check func() error) error {

@@ -19,11 +19,14 @@ type Recorder struct {
 	w   io.Writer
 	seq int64
 	ops int64
+	ids map[string]uint64 // see NewID
 	err error
 }
 
 // NewRecorder returns a recorder that writes to w. Times count from this call.
-func NewRecorder(w io.Writer) *Recorder { return &Recorder{base: time.Now(), w: w} }
+func NewRecorder(w io.Writer) *Recorder {
+	return &Recorder{base: time.Now(), w: w, ids: map[string]uint64{}}
+}
 
 // Invoke records the call of an operation and returns its id. Call it before the first byte of the
 // request is sent.
@@ -63,7 +66,25 @@ func (r *Recorder) Healed(name, detail string, since, until int64) {
 }
 
 // Restore records what a restore or a recovery has announced. Call it after the command has ended.
-func (r *Recorder) Restore(announced Restore) { r.add(Event{Type: Restored, Restore: &announced}) }
+func (r *Recorder) Restore(announced Restore) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ids[announced.Keyspace] = max(r.ids[announced.Keyspace], announced.NewID)
+	r.write(Event{Type: Restored, Restore: &announced})
+}
+
+// NewID returns the highest NewID in the restores of a keyspace so far, or 0.
+func (r *Recorder) NewID(keyspace string) uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ids[keyspace]
+}
+
+// Loss records that nodes are given up. Call it before the command that removes them.
+func (r *Recorder) Loss(announced Loss) { r.add(Event{Type: Lost, Loss: &announced}) }
+
+// TimeOf returns the time in the history at which the wall clock shows t.
+func (r *Recorder) TimeOf(t time.Time) time.Duration { return t.Sub(r.base) }
 
 // Seq returns the seq of the last line.
 func (r *Recorder) Seq() int64 {

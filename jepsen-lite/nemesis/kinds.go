@@ -64,7 +64,7 @@ const (
 
 	RecoverLossy    = "recover-lossy"    // as Recover, from nodes that lack acknowledged writes
 	SnapshotRestore = "snapshot-restore" // the keyspaces are saved, and later set back to that state
-	BackupRestore   = "backup-restore"   // the keyspaces are saved in a backup, and later deleted and restored
+	BackupRestore   = "backup-restore"   // the keyspaces are saved in a backup, and later deleted and restored, at times while a minority is down
 
 	Unmounted = "unmounted" // a node starts without its disk and bootstraps a new cluster; later it gets its disk back
 	Backup    = "backup"    // a node starts on an old copy of its disk; later it gets its own disk back
@@ -162,8 +162,8 @@ var kinds = []kind{
 	{name: Down, nodes: 3, on: one, slot: 10 * time.Second, hold: 0.7, links: true, make: func(n *nemesis, _ context.Context, s Step) fault { return n.down(s.Nodes[0]) }},
 	{name: Rebalance, nodes: 3, on: one, slot: 12 * time.Second, links: true, needs: members, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.rebalance() }},
 	{name: RecoverLossy, nodes: 3, slot: 16 * time.Second, needs: setsBack, make: func(n *nemesis, _ context.Context, s Step) fault { return n.recoverWithLoss(s.Nodes) }},
-	{name: SnapshotRestore, nodes: 1, slot: 10 * time.Second, needs: callable, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.restore(n.saveSnapshots) }},
-	{name: BackupRestore, nodes: 1, slot: 10 * time.Second, needs: callable, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.restore(n.saveBackup) }},
+	{name: SnapshotRestore, nodes: 1, slot: 10 * time.Second, needs: callable, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.restore(n.saveSnapshots, nil) }},
+	{name: BackupRestore, nodes: 1, slot: 10 * time.Second, links: true, needs: callable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.restoreFromBackup(s.Nodes) }},
 }
 
 // Names lists the faults. Parse also accepts "none", for a run without faults.
@@ -182,12 +182,12 @@ func kindOf(name string) kind {
 // Wipes reports whether a fault destroys a disk, and with it the data that no other node has.
 func Wipes(fault string) bool { return fault == Wipe || fault == Corrupt || fault == LogLost }
 
-// Restores reports whether a fault sets cp keyspaces back, and so loses acknowledged writes.
+// Restores reports whether a fault sets keyspaces back, and so loses acknowledged writes.
 func Restores(fault string) bool {
 	return fault == RecoverLossy || fault == SnapshotRestore || fault == BackupRestore
 }
 
 // Crashes reports whether a fault ends nodes before they can write buffered data to disk.
 func Crashes(fault string) bool {
-	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover, RecoverLossy, Rebalance}, fault)
+	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover, RecoverLossy, BackupRestore, Rebalance}, fault)
 }

@@ -102,6 +102,9 @@ func (n *nemesis) replace(ctx context.Context, added *string, node string, dead 
 			return nil, err
 		}
 	}
+	if dead {
+		n.setbacks().NoteDead(ctx, node)
+	}
 	moved, err = members.Remove(ctx, node, dead, nil)
 	n.view.refresh()
 	return moved, err

@@ -68,7 +68,7 @@ func (n *nemesis) recoverWithLoss(survivors []string) fault {
 			if err == nil {
 				next, err = n.cluster.(Inspector).Revisions(survivors...)
 			}
-			for _, k := range keyspaces {
+			for _, k := range onlyCP(keyspaces) {
 				r := history.Restore{Keyspace: k.Name, Since: since, Copied: copied}
 				for i := uint32(0); err == nil && i < k.Groups; i++ {
 					id := store.GroupID{Keyspace: k.ID, Shard: i}

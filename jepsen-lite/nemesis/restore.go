@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/archive"
-	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/setback"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -30,45 +30,94 @@ const (
 	// afterRestore is the time from a restore to the end of its fault. It is short, so that the checkers can
 	// require clients to notice the restore before the next fault.
 	afterRestore = 500 * time.Millisecond
+	// returnDelay is the delay of the links to a node that has missed a restore.
+	returnDelay = 150 * time.Millisecond
 )
 
 // restorer restores one keyspace from what was saved, and records what it has announced.
 type restorer func(context.Context, *client.Client, shard.Keyspace) error
 
 // restore saves the keyspaces, lets clients write, and restores the keyspaces. In half of the faults it later
-// restores the same file again.
-func (n *nemesis) restore(save func(context.Context, *client.Client, []shard.Keyspace) (restorer, error)) fault {
+// restores the same file again. The nodes in absent may be down during each restore: see missRestore.
+func (n *nemesis) restore(save func(context.Context, *client.Client, []shard.Keyspace) (restorer, error), absent []string) fault {
 	times := 1 + n.dice.rng.IntN(2)
+	detail := strings.Join(n.view.keyspaces, ",") + []string{"", ", twice from one file"}[times-1]
+	heal := func(ctx context.Context) error { return n.view.allReady(ctx, n.view.nodes) }
+	if len(absent) > 0 {
+		detail += ", without " + strings.Join(absent, ",")
+		heal = func(ctx context.Context) error {
+			return errors.Join(n.cluster.SetFaults(ctx, nil), n.kill(absent).heal(ctx), n.view.verifyLinks(ctx), n.view.allReady(ctx, n.view.nodes))
+		}
+	}
 	var restore restorer
 	return fault{
-		detail: strings.Join(n.view.keyspaces, ",") + []string{"", ", twice from one file"}[times-1],
+		detail: detail,
 		begin: func(ctx context.Context) error {
 			err := n.withKeyspaces(ctx, func(c *client.Client, keyspaces []shard.Keyspace) (err error) {
 				restore, err = save(ctx, c, keyspaces)
 				return err
 			})
 			for i := 0; err == nil && i < times; i++ {
-				err = n.setBack(ctx, restore)
+				err = n.setBack(ctx, restore, absent)
 			}
 			return err
 		},
 		effect:    func(context.Context) string { return "acknowledged writes were taken back" }, // see awaitWrites
 		healAfter: afterRestore,
-		heal:      func(ctx context.Context) error { return n.view.allReady(ctx, n.view.nodes) },
+		heal:      heal,
 	}
 }
 
+// restoreFromBackup is restore with a backup. In half of the faults, a minority misses the restore.
+func (n *nemesis) restoreFromBackup(minority []string) fault {
+	if n.dice.rng.IntN(2) == 0 || 2*len(minority) >= len(n.view.nodes) {
+		minority = nil
+	}
+	return n.restore(n.saveBackup, minority)
+}
+
 // setBack waits for writes, and restores all keyspaces. It completes a restore even if ctx ends.
-func (n *nemesis) setBack(ctx context.Context, restore restorer) error {
+func (n *nemesis) setBack(ctx context.Context, restore restorer, absent []string) error {
 	return n.withKeyspaces(ctx, func(c *client.Client, keyspaces []shard.Keyspace) error {
-		err := n.awaitWrites(ctx, keyspaces)
+		if err := n.awaitWrites(ctx, keyspaces); err != nil {
+			return err
+		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), healLimit)
 		defer cancel()
-		for i := 0; err == nil && i < len(keyspaces); i++ {
-			err = restore(ctx, c, keyspaces[i])
+		for _, k := range keyspaces { // each group must keep a majority
+			absent = absent[:min(len(absent), max(0, len(k.Members(0))-1)/2)]
 		}
-		return err
+		return n.missRestore(ctx, absent, func() (err error) {
+			for i := 0; err == nil && i < len(keyspaces); i++ {
+				err = restore(ctx, c, keyspaces[i])
+			}
+			return err
+		})
 	})
+}
+
+// missRestore kills nodes, calls restore, and starts them again. Their links are slow at first, so that clients
+// reach them before they have the restored data.
+func (n *nemesis) missRestore(ctx context.Context, nodes []string, restore func() error) error {
+	down := n.kill(nodes)
+	if err := down.begin(ctx); err != nil {
+		return err
+	}
+	if err := restore(); err != nil || len(nodes) == 0 {
+		return err
+	}
+	var slow []link.Rule
+	for _, node := range nodes {
+		if shaped(n.cluster) {
+			slow = append(slow, link.Rule{From: link.Any, To: node, Delay: returnDelay})
+		}
+	}
+	return errors.Join(n.cluster.SetFaults(ctx, slow), retry(ctx, down.heal), sleep.For(ctx, lossTime), n.cluster.SetFaults(ctx, nil))
+}
+
+// setbacks returns the recorder for commands that take acknowledged writes back.
+func (n *nemesis) setbacks() *setback.Recorder {
+	return setback.New(n.cluster, n.rec, n.view.keyspaces)
 }
 
 // withKeyspaces calls do with a new client, and the keyspaces of the run as they are now.
@@ -116,9 +165,10 @@ func (n *nemesis) awaitWrites(ctx context.Context, keyspaces []shard.Keyspace) e
 }
 
 // saveSnapshots does what kvctl snapshot save does, and returns what kvctl snapshot restore does.
+// Both leave ap keyspaces alone, which have no snapshots.
 func (n *nemesis) saveSnapshots(ctx context.Context, c *client.Client, keyspaces []shard.Keyspace) (restorer, error) {
 	files := map[string]*bytes.Buffer{}
-	for _, k := range keyspaces {
+	for _, k := range onlyCP(keyspaces) {
 		err := retry(ctx, func(ctx context.Context) error {
 			files[k.Name] = new(bytes.Buffer)
 			return c.Keyspace(k.Name).Save(ctx, files[k.Name])
@@ -128,8 +178,15 @@ func (n *nemesis) saveSnapshots(ctx context.Context, c *client.Client, keyspaces
 		}
 	}
 	return func(ctx context.Context, c *client.Client, k shard.Keyspace) error {
+		if k.Mode != store.CP {
+			return nil
+		}
 		return n.restoreSnapshot(ctx, c.Keyspace(k.Name), files[k.Name].Bytes())
 	}, nil
+}
+
+func onlyCP(keyspaces []shard.Keyspace) []shard.Keyspace {
+	return slices.DeleteFunc(slices.Clone(keyspaces), func(k shard.Keyspace) bool { return k.Mode != store.CP })
 }
 
 // restoreSnapshot does not repeat a restore whose outcome is unknown, because that would hide an epoch.
@@ -153,74 +210,43 @@ func (n *nemesis) restoreSnapshot(ctx context.Context, k *client.Keyspace, file 
 // do.
 func (n *nemesis) saveBackup(ctx context.Context, c *client.Client, _ []shard.Keyspace) (restorer, error) {
 	var file bytes.Buffer
-	err := retry(ctx, func(ctx context.Context) error {
+	var saved *setback.Backup
+	err := retry(ctx, func(ctx context.Context) (err error) {
 		file.Reset()
-		_, err := c.SaveBackup(ctx, &file, client.BackupConfig{Keyspaces: n.view.keyspaces})
+		since := n.rec.Seq()
+		if _, err = c.SaveBackup(ctx, &file, client.BackupConfig{Keyspaces: n.view.keyspaces}); err == nil {
+			saved, err = setback.ReadBackup(file.Bytes(), since, n.rec.Seq())
+		}
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("save a backup: %w", err)
 	}
 	return func(ctx context.Context, c *client.Client, k shard.Keyspace) error {
-		r := history.Restore{Keyspace: k.Name, Since: n.rec.Seq()}
-		groups, err := restoreBackup(ctx, c, k.Name, file.Bytes())
-		if err == nil {
-			r.Groups = groups
+		unknown := history.Restore{Keyspace: k.Name, Since: n.rec.Seq()}
+		announced := n.setbacks().Begin(ctx, k.Name, nil, saved)
+		if err := restoreBackup(ctx, c, k.Name, file.Bytes()); err != nil {
+			n.rec.Restore(unknown)
+			return err
 		}
-		n.rec.Restore(r)
-		return err
+		announced.End(ctx)
+		return nil
 	}, nil
 }
 
-// restoreBackup deletes a keyspace and restores it. Clients write as soon as it has its name again, so its
-// first revisions are read while it has the name for staging.
-func restoreBackup(ctx context.Context, c *client.Client, name string, file []byte) ([]history.RestoredGroup, error) {
-	groups, err := savedGroups(file, name)
-	if err != nil {
-		return nil, err
-	}
-	err = retry(ctx, func(ctx context.Context) error {
+// restoreBackup deletes a keyspace and restores it.
+func restoreBackup(ctx context.Context, c *client.Client, name string, file []byte) error {
+	err := retry(ctx, func(ctx context.Context) error {
 		if err := c.DeleteKeyspace(ctx, name); !errors.Is(err, store.NoSuchKeyspace) {
 			return err
 		}
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	unread := errors.New("the restore has reported no progress")
-	cfg := client.RestoreConfig{Keyspaces: []string{name}, Progress: func(p client.BackupProgress) {
-		if p.Done == p.Groups && ctx.Err() == nil {
-			unread = retry(ctx, func(ctx context.Context) error { return readNext(ctx, c.Keyspace(backup.StagingName(name)), groups) })
-		}
-	}}
-	if _, err := c.RestoreBackup(ctx, bytes.NewReader(file), cfg); err != nil {
-		return nil, err
-	}
-	return groups, unread
-}
-
-// savedGroups returns the groups of a keyspace in a backup, with the revisions at which they were saved.
-func savedGroups(file []byte, name string) (groups []history.RestoredGroup, err error) {
-	manifest, _, err := archive.Verify(bytes.NewReader(file))
-	for _, k := range manifest.GetKeyspaces() {
-		for i, g := range k.GetSaved() {
-			if k.GetName() == name {
-				groups = append(groups, history.RestoredGroup{Shard: uint32(i), Kept: g.GetRevision()})
-			}
-		}
-	}
-	return groups, err
-}
-
-// readNext sets Next of each group to its present revision.
-func readNext(ctx context.Context, k *client.Keyspace, groups []history.RestoredGroup) error {
-	for i := range groups {
-		page, err := k.Read(ctx, store.Query{Limit: 1, KeysOnly: true, Level: store.Strong}, client.InGroup(groups[i].Shard))
-		if err != nil {
-			return err
-		}
-		groups[i].Next = page.Revision
-	}
-	return nil
+	return retry(ctx, func(ctx context.Context) error {
+		_, err := c.RestoreBackup(ctx, bytes.NewReader(file), client.RestoreConfig{Keyspaces: []string{name}})
+		return err
+	})
 }

@@ -16,7 +16,7 @@ func (r *run) loadWithBackups(ctx context.Context, n *findings) (*backupcheck.Ch
 	}
 	cfg := backupcheck.Config{
 		Suffix: suffix(), Replicas: uint32(cmp.Or(r.Replicas, len(r.cluster.Nodes()))), Duration: r.Load.Duration, Timeout: r.Load.Timeout,
-		Durability: r.Durability, Lossy: r.losesUnsynced() || r.wipes(),
+		Durability: r.Durability, Lossy: r.losesUnsynced() || r.wipes(), Recovers: r.restores(),
 	}
 	for _, k := range r.keyspaces {
 		cfg.Others = append(cfg.Others, k.Name)

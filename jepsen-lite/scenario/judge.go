@@ -64,7 +64,7 @@ func (r *Recording) Unjudged() (Unjudged, error) {
 		return Unjudged{}, err
 	}
 	o := r.o.checkOptions(h)
-	j := history.Judgement{Claims: o.Claims, Wiped: o.Wiped, Seed: r.o.Load.Seed}
+	j := history.Judgement{Claims: o.Claims, Seed: r.o.Load.Seed}
 	for _, own := range r.ownResults() {
 		j.Findings = append(j.Findings, own.Finding())
 	}
@@ -74,15 +74,15 @@ func (r *Recording) Unjudged() (Unjudged, error) {
 // checkOptions returns the options with which the history of the run is judged.
 func (o Options) checkOptions(h *history.History) check.Options {
 	claims := o.claims()
-	if o.wipes() && !slices.ContainsFunc(h.Ops, needsSeveralDisks) {
-		claims = without(claims, check.OfDisks())
+	if len(h.Losses) > 0 && slices.ContainsFunc(h.Ops, func(op history.Op) bool { return op.Mode == "ap" }) {
+		claims = without(claims, []string{"staleness"}) // the majority that held a write may be gone
 	}
-	return check.Options{Claims: claims, Wiped: o.wipes()}
+	return check.Options{Claims: claims}
 }
 
-// claims returns the names of the checkers that judge the run. In an ap keyspace, a write that only
-// one node acknowledged may be lost with the node's memory or disk or, without fsync, in a crash.
-// If the run allows such losses, claims leaves out the checkers that would report them.
+// claims returns the names of the checkers that judge the run. In an ap keyspace, a write may be lost
+// with the memory of the nodes or, without fsync, in a crash. If the run allows such losses, claims leaves
+// out the checkers that would report them. The history has all other losses, and restore runs if it has a restore.
 func (o Options) claims() []string {
 	claims := o.Entry.Claims(o.Load.Workload)
 	if o.Groups > 1 {
@@ -98,35 +98,18 @@ func (o Options) claims() []string {
 	if o.Mirror && !slices.Contains(claims, "convergence") {
 		claims = append(claims, "convergence")
 	}
-	if o.restores() {
-		claims = append(claims, "restore")
-	}
 	if o.Users && workload.TestsRights(o.Load.Workload) {
 		claims = append(claims, "rights")
 	}
-	lossless := []string{"staleness", "counter", "set", "map"}
 	ap := slices.ContainsFunc(workload.Keyspaces(o.Load.Workload, ""), func(k shard.Keyspace) bool { return k.Mode == store.AP })
-	switch {
-	case !ap:
-		return claims
-	case o.losesUnsynced():
-		lossless = append(lossless, check.OfDisks()...)
-	case o.wipes():
-		lossless = append(lossless, "siblings") // durability and resurrection take wiped disks into account
-	default:
-		return claims
+	if ap && o.losesUnsynced() {
+		return without(claims, append(check.OfDisks(), "staleness", "counter", "set", "map"))
 	}
-	return without(claims, lossless)
+	return claims
 }
 
 func without(claims, some []string) []string {
 	return slices.DeleteFunc(claims, func(name string) bool { return slices.Contains(some, name) })
-}
-
-// needsSeveralDisks reports whether a write had to reach more than one disk, so that the loss of
-// one disk must not lose it.
-func needsSeveralDisks(op history.Op) bool {
-	return op.Write() && (op.Mode == "cp" || op.W == "majority" || op.W == "all")
 }
 
 // losesUnsynced reports whether the run may lose acknowledged ap writes that were not synced to a disk.

@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
@@ -28,28 +26,20 @@ func (o Options) CheckPlan(nodes int) error {
 	return o.Entry.Check(o.Load.Workload)
 }
 
-// restorable has the workloads that the checkers can judge across restores: those with only a cp keyspace.
-var restorable = slices.DeleteFunc(slices.Clone(workload.Names), func(name string) bool {
-	return slices.ContainsFunc(workload.Keyspaces(name, ""), func(k shard.Keyspace) bool { return k.Mode == store.AP })
-})
-
-// checkRestores returns Unsupported if a fault sets keyspaces back, and the checkers could not tell what it
-// may lose.
+// checkRestores returns Unsupported if a fault that sets keyspaces back does not fit the rest of the run.
 func (o Options) checkRestores() error {
 	i := slices.IndexFunc(o.Faults, nemesis.Restores)
-	if i < 0 {
-		return nil
-	}
-	refuse := func(fault, with, try string) error {
-		return &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("the fault %s cannot be judged with %s", fault, with), Try: try}
-	}
 	switch {
-	case !slices.Contains(restorable, o.Load.Workload):
-		return refuse(o.Faults[i], "the workload "+o.Load.Workload+", which has ap keyspaces", "one of the workloads "+strings.Join(restorable, ", "))
-	case o.Entry == workload.Redis:
-		return refuse(o.Faults[i], "the entry redis, whose answers have no revisions", "another entry")
-	case o.Backups && slices.Contains(o.Faults, nemesis.RecoverLossy):
-		return refuse(nemesis.RecoverLossy, "--backups, which requires all acknowledged writes", "the same without --backups")
+	case i >= 0 && o.Entry == workload.Redis:
+		return &store.Error{
+			Code: store.Unsupported, Try: "another entry",
+			Msg: fmt.Sprintf("the fault %s cannot be judged with the entry redis, whose answers have no revisions", o.Faults[i]),
+		}
+	case slices.Contains(o.Faults, nemesis.SnapshotRestore) && checkRestorable(workload.Keyspaces(o.Load.Workload, "")) != nil:
+		return &store.Error{
+			Code: store.Unsupported, Try: "the fault " + nemesis.BackupRestore,
+			Msg: fmt.Sprintf("the fault %s needs a cp keyspace, and the workload %s has none", nemesis.SnapshotRestore, o.Load.Workload),
+		}
 	}
 	return nil
 }

@@ -186,7 +186,7 @@ func TestLostWritesAreCaughtThroughEachProtocol(t *testing.T) {
 	}
 }
 
-func TestRestoresThatCannotBeJudgedAreRefused(t *testing.T) {
+func TestRestoresThatDoNotFitAreRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		workload, fault string
 		entry           workload.Entry
@@ -194,10 +194,11 @@ func TestRestoresThatCannotBeJudgedAreRefused(t *testing.T) {
 		want            error
 	}{
 		"cp":                 {"lock", nemesis.BackupRestore, workload.Mixed, true, nil},
-		"ap":                 {"causal", nemesis.BackupRestore, workload.Mixed, false, store.Unsupported},
-		"cp and ap":          {"across", nemesis.SnapshotRestore, workload.Mixed, false, store.Unsupported},
+		"ap":                 {"causal", nemesis.BackupRestore, workload.Mixed, false, nil},
+		"no snapshots":       {"causal", nemesis.SnapshotRestore, workload.Mixed, false, store.Unsupported},
+		"cp and ap":          {"across", nemesis.SnapshotRestore, workload.Mixed, false, nil},
 		"no revisions":       {"register", nemesis.SnapshotRestore, workload.Redis, false, store.Unsupported},
-		"backups are judged": {"register", nemesis.RecoverLossy, workload.Mixed, true, store.Unsupported},
+		"backups are judged": {"register", nemesis.RecoverLossy, workload.Mixed, true, nil},
 	} {
 		o := scenario.Options{Load: workload.Config{Workload: c.workload}, Faults: []string{c.fault}, Entry: c.entry, Backups: c.backups}
 		if err := o.CheckPlan(5); !errors.Is(err, c.want) {

@@ -36,7 +36,7 @@ type process struct {
 	token     string                    // of the session, after the last operation
 	restarts  int                       // sessions that were given up
 	refusals  int                       // SessionUnreachable errors since the last success
-	newID     uint64                    // of the keyspace that direct calls name, if it was deleted and restored
+	newID     uint64                    // of the keyspace that direct calls or watches name, if it was deleted and restored
 	userToken string                    // "" if the client is no user of its own
 	rec       *history.Recorder
 	count     Stats
@@ -183,7 +183,7 @@ func (p *process) complete(id int64, a history.Answer) {
 
 // completeStep records the answer to a step, and passes on to the script what it showed.
 func (p *process) completeStep(id int64, s step, a history.Answer, saw observation) {
-	a.Dot = s.dot(saw.name, p.token)
+	a.Dot = s.dot(a, saw.name, p.token)
 	p.complete(id, a)
 	p.script.observe(s, saw)
 	if a.Code == store.TokenMismatch && p.recovers {

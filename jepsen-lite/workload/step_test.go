@@ -100,15 +100,15 @@ func TestAWriteOnAPTellsItsName(t *testing.T) {
 		t.Fatal(err)
 	}
 	put := step{kind: history.Put, space: lww, key: "k"}
-	a, saw := put.wrote(store.Result{Found: true, Context: sealed}, nil)
-	if got := put.dot(saw.name, tok.String()); got != "000000000000001f:9" || !*a.Found {
+	a, saw := put.wrote(store.Result{Found: true, Context: sealed, Proof: store.Proof{Group: group}}, nil)
+	if got := put.dot(a, saw.name, tok.String()); got != "000000000000001f:9" || !*a.Found {
 		t.Errorf("the write is %q, %+v", got, a)
 	}
 	if got := vectorOf(tok.String(), group); got != "000000000000001f:9" {
 		t.Errorf("the session has seen %q", got)
 	}
 	for _, wrong := range []string{"", "no token"} {
-		if got := put.dot(saw.name, wrong); got != "" {
+		if got := put.dot(a, saw.name, wrong); got != "" {
 			t.Errorf("with the token %q it is %q", wrong, got)
 		}
 	}

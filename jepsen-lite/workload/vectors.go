@@ -7,9 +7,13 @@ import (
 )
 
 // dot returns the dot of the write that was answered with this context. tok is the token of the
-// session that wrote.
-func (s step) dot(context []byte, tok string) string {
-	return token.DotOfWrite(tok, s.space.Group(s.key), s.key, context)
+// session that wrote. The answer names the group, because the ID of a keyspace changes if it is restored.
+func (s step) dot(a history.Answer, context []byte, tok string) string {
+	group, err := store.ParseGroupID(a.Group)
+	if err != nil {
+		return ""
+	}
+	return token.DotOfWrite(tok, group, s.key, context)
 }
 
 // vectorOf returns the vector that a token has seen of a group, in the notation of the history. It

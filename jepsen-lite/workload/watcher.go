@@ -15,7 +15,7 @@ import (
 )
 
 // watcher is a client that only watches one group. Each watch resumes where the last one ended, at a changing
-// node. If an ap group no longer keeps the changes after that point, or a cp group was restored, the
+// node. If an ap group no longer keeps the changes after that point, or a group was restored, the
 // watcher scans the current data and watches from there.
 type watcher struct {
 	*process
@@ -94,7 +94,9 @@ func (w *watcher) turn(ctx context.Context, last bool) error {
 	return err
 }
 
-func (w *watcher) group() store.GroupID { return store.GroupID{Keyspace: w.space.ID, Shard: w.shard} }
+func (w *watcher) group() store.GroupID {
+	return store.GroupID{Keyspace: cmp.Or(w.newID, w.space.ID), Shard: w.shard}
+}
 
 func (w *watcher) client(ctx context.Context) (*client.Client, error) {
 	if w.shared != nil {
@@ -110,6 +112,10 @@ func (w *watcher) complete(id int64, a history.Answer) {
 
 // read scans the current data, from which the next watch resumes.
 func (w *watcher) read(ctx context.Context, c *client.Client) error {
+	if w.recovers { // the position may name writes that were taken back
+		w.since = ""
+		w.beginSession()
+	}
 	session, err := c.ResumeSession(w.since)
 	if err != nil {
 		return err
@@ -126,7 +132,8 @@ func (w *watcher) read(ctx context.Context, c *client.Client) error {
 	case w.space.Mode == store.CP:
 		w.next, w.lost = *a.Revision+1, false
 	default:
-		w.since, w.lost = session.Token(), false
+		group, _ := store.ParseGroupID(a.Group)
+		w.since, w.newID, w.lost = session.Token(), group.Keyspace, false
 	}
 	return nil
 }
@@ -137,9 +144,20 @@ func (w *watcher) watchOnce(ctx context.Context, c *client.Client, last bool) bo
 	id := w.invokeAt("", w.call())
 	err := w.follow(ctx, c, last, func(change client.Change) { w.recordChange(id, change) }, client.InGroup(w.shard))
 	a := answer(store.Proof{}, err)
-	w.lost = a.Code == store.Compacted && (w.space.Mode == store.AP || w.recovers)
+	w.lost = w.losesPosition(a.Code)
 	w.complete(id, a)
 	return err == nil
+}
+
+// losesPosition reports whether a watch that has ended with a code cannot be resumed.
+func (w *watcher) losesPosition(code store.Code) bool {
+	switch code {
+	case store.Compacted:
+		return w.space.Mode == store.AP || w.recovers
+	case store.NoSuchKeyspace, store.TokenMismatch, store.WritesLost:
+		return w.space.Mode == store.AP && w.recovers
+	}
+	return false
 }
 
 // call returns the next watch as the history records it.
@@ -200,7 +218,7 @@ func (w *watcher) recordChange(id int64, c client.Change) {
 		})
 	}
 	if w.space.Mode == store.AP {
-		w.since = c.Resume
+		w.since, w.newID = c.Resume, c.Group.Keyspace
 		change.Vector = vectorOf(w.since, c.Group)
 	}
 	w.rec.Change(id, change)

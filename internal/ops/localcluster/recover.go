@@ -33,6 +33,18 @@ func (p *Procs) Revisions(names ...string) (map[store.GroupID]uint64, error) {
 	return revisionsOn(names, p.Damage)
 }
 
+// KeyspaceIDs returns the IDs by name, from the most recent copy of the catalog on the named nodes, which must be
+// down.
+func (m *Memory) KeyspaceIDs(names ...string) (map[string]uint64, error) {
+	return keyspaceIDsOn(names, m.Damage)
+}
+
+// KeyspaceIDs returns the IDs by name, from the most recent copy of the catalog on the named nodes, which must be
+// down.
+func (p *Procs) KeyspaceIDs(names ...string) (map[string]uint64, error) {
+	return keyspaceIDsOn(names, p.Damage)
+}
+
 // diskAccess calls a function with the directory of a node that is down.
 type diskAccess func(name string, do engine.Damage) (string, error)
 
@@ -45,6 +57,24 @@ func revisionsOn(names []string, onDisk diskAccess) (map[store.GroupID]uint64, e
 		}
 	}
 	return revisions, err
+}
+
+func keyspaceIDsOn(names []string, onDisk diskAccess) (map[string]uint64, error) {
+	stocks, err := takeStocks(names, onDisk)
+	var newest uint64
+	var placed []node.PlacedGroup
+	for _, stock := range stocks {
+		for _, held := range stock.Groups {
+			if held.Group == store.CatalogGroup && held.Revision > newest {
+				newest, placed = held.Revision, stock.Placed
+			}
+		}
+	}
+	ids := make(map[string]uint64)
+	for _, g := range placed {
+		ids[g.Keyspace] = g.Group.Keyspace
+	}
+	return ids, err
 }
 
 func takeStocks(names []string, onDisk diskAccess) ([]node.Stock, error) {

@@ -33,6 +33,7 @@ type T interface {
 //	s1 1-2 incr x 3 sum=5     s1 1-2 scan - call{…} answer{…}
 //	w1 told 7 of 3 {…}        a line of the watch in row 3
 //	ks restore 7-8 4>100      keeps revision 4 and goes on at 100; one such pair for each group
+//	ks line 8 {…}             any other line, with its seq
 //	n1 dump x a,b     n1 dump x a rev=4     n1 end
 //	n1 sum x 5        n1 members x a,b      n1 fields x f:a,g:b
 //
@@ -75,6 +76,10 @@ func Lines(t T, mode, text string) []byte {
 			add(changeLine(t, f))
 			continue
 		}
+		if f[1] == "line" {
+			add(otherLine(t, f))
+			continue
+		}
 		if f[1] == "restore" {
 			add(restoreLine(t, f))
 			continue
@@ -88,14 +93,22 @@ func Lines(t T, mode, text string) []byte {
 	return out.Bytes()
 }
 
-func changeLine(t T, f []string) map[string]any {
+// otherLine returns the object in the last field, with the seq in the third.
+func otherLine(t T, f []string) map[string]any {
 	t.Helper()
 	m := map[string]any{}
-	if err := json.Unmarshal([]byte(f[5]), &m); err != nil {
-		t.Fatalf("script: %s: %v", f[5], err)
+	if err := json.Unmarshal([]byte(f[len(f)-1]), &m); err != nil {
+		t.Fatalf("script: %s: %v", f[len(f)-1], err)
 	}
 	seq, _ := strconv.Atoi(f[2])
-	m["seq"], m["t_ns"], m["type"] = seq, seq*1e6, "watch-event"
+	m["seq"], m["t_ns"] = seq, seq*1e6
+	return m
+}
+
+func changeLine(t T, f []string) map[string]any {
+	t.Helper()
+	m := otherLine(t, f)
+	m["type"] = "watch-event"
 	m["op_id"], _ = strconv.Atoi(f[4])
 	return m
 }

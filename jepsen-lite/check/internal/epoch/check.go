@@ -1,7 +1,9 @@
 package epoch
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -18,8 +20,8 @@ const noticeTime = 5 * time.Second
 const maxRefusals = 20
 
 // Check checks what must hold across epochs: no revision or fence is used again, no watch goes on past a loss,
-// and clients notice a restore and go on.
-func (x *Index) Check() verdict.Result {
+// restored values are served, and clients notice a restore and go on. timelines is the record of Timelines.
+func (x *Index) Check(timelines *record.Record) verdict.Result {
 	switch {
 	case x.unfit != nil:
 		return verdict.Result{Verdict: verdict.Invalid, Sentence: x.unfit.Text(), Witness: x.unfit.Witness()}
@@ -27,89 +29,117 @@ func (x *Index) Check() verdict.Result {
 		return x.reused.Result("revisions")
 	}
 	var c verdict.Compared
-	lost := 0
 	for op, k := range x.ops {
-		rev, numbered := revisionOf(op)
-		if !numbered {
-			continue
-		}
-		if v := k.checkGap(op); v != nil {
+		if v := cmp.Or(k.checkGap(op), k.checkGapAP(op)); v != nil {
 			return v.Result("revisions").With(c)
 		}
-		if v := x.checkNoticed(op, k); v != nil {
+		if v := cmp.Or(x.checkNoticed(op, k), x.checkNoticedAP(op, k)); v != nil {
 			return v.Result("time").With(c)
 		}
-		if k.epochAt(op.Begin) > 0 {
+		if _, numbered := revisionOf(op); (numbered || k.ap && op.OK()) && k.all.epochAt(op.Begin) > 0 {
 			c.Ops++
 		}
-		if op.OK() && op.Write() && k.groupOf(op).lacks(len(k.restores), rev) {
-			lost++
-		}
+	}
+	if v := checkRestoredValues(timelines); v != nil {
+		return v.Result("values").With(c)
 	}
 	if v := x.checkClientsGoOn(); v != nil {
 		return v.Result("calls").With(c)
 	}
-	sentence := fmt.Sprintf("%d restores took %d acknowledged writes back; no revision was used again, and the clients noticed", len(x.h.Restores), lost)
+	sentence := fmt.Sprintf("%d restores took %d acknowledged writes back; no revision was used again, and the clients noticed", len(x.h.Restores), x.takenBack())
 	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: sentence}
 }
 
-// checkRevisions checks that the revisions of each epoch are above all earlier ones.
-func (x *Index) checkRevisions() *verdict.Violation {
-	before := map[string][]history.RestoredGroup{}
-	for _, r := range x.h.Restores {
-		for shard, g := range r.Groups {
-			used := g.Kept
-			if earlier := before[r.Keyspace]; earlier != nil {
-				used = max(used, earlier[shard].Next)
-			}
-			if g.Next <= used {
-				return verdict.Violationf(nil, "after %s group %d goes on at revision %d, but it had reached %d before", describe(r), shard, g.Next, used)
-			}
+// takenBack returns the number of acknowledged writes that are certainly not in the last timeline. On ap it counts
+// those that were called after the save.
+func (x *Index) takenBack() (n int) {
+	for op, k := range x.ops {
+		g, _ := k.groupOf(op)
+		rev, numbered := revisionOf(op)
+		switch {
+		case !op.OK() || !op.Write():
+		case numbered && g.lacks(len(g), rev):
+			n++
+		case k.ap && slices.ContainsFunc(g, func(c cut) bool { return op.End <= c.Since && (c.Saved == nil || op.Begin > c.Saved.Until) }):
+			n++
 		}
-		before[r.Keyspace] = r.Groups
+	}
+	return n
+}
+
+// checkRevisions checks that the revisions of each epoch are above all earlier ones. An estimate that is not
+// above them proves nothing, and makes the history unfit.
+func (x *Index) checkRevisions() (reused, unfit *verdict.Violation) {
+	for k, g := range x.groups {
+		if reused, unfit = g.checkCuts(); !k.ap && (reused != nil || unfit != nil) {
+			return reused, unfit
+		}
 	}
 	for op, k := range x.ops {
-		if v := k.checkRevision(op); v != nil {
-			return v
+		if reused, unfit = k.checkRevision(op); reused != nil || unfit != nil {
+			return reused, unfit
 		}
 	}
-	return nil
+	return nil, nil
+}
+
+// checkCuts checks that each cut goes on above the revisions that the earlier ones name.
+func (g group) checkCuts() (reused, unfit *verdict.Violation) {
+	var earlier uint64
+	for _, c := range g {
+		switch used := max(c.Kept, earlier); {
+		case c.Next <= used && c.Estimated:
+			return nil, c.tooLow()
+		case c.Next <= used:
+			return verdict.Violationf(nil, "after %s group %d goes on at revision %d, but it had reached %d before", c, c.Shard, c.Next, used), nil
+		case c.Copied > 0 && c.Kept < earlier:
+			return nil, verdict.Violationf(nil, "%s goes on from a replica of group %d that had not applied the previous restore", c, c.Shard)
+		}
+		earlier = c.Next
+	}
+	return nil, nil
+}
+
+func (c cut) tooLow() *verdict.Violation {
+	return verdict.Violationf(nil, "the revisions of group %d do not tell what came before %s, because a clock was wrong", c.Shard, c)
 }
 
 // checkRevision checks that the revision of an operation belongs to an epoch that can have answered it.
-func (k *keyspace) checkRevision(op *history.Op) *verdict.Violation {
+func (k *keyspace) checkRevision(op *history.Op) (reused, unfit *verdict.Violation) {
 	rev, numbered := revisionOf(op)
 	if !numbered {
-		return nil
+		return nil, nil
 	}
-	g, number := k.groupOf(op), "revision"
+	g, _ := k.groupOf(op)
+	number := "revision"
 	if op.Kind == history.Lock {
 		number = "fence"
 	}
 	what := fmt.Sprintf("the %s at %s has %s %d", op.Kind, show.Time(op.Start), number, rev)
-	first, last := k.epochsDuring(op)
+	first, last := g.epochsDuring(op)
 	switch epoch := g.epochOf(rev); {
+	case epoch > last && g[last].Estimated:
+		return nil, g[last].tooLow()
 	case epoch > last:
-		return verdict.Violationf([]*history.Op{op}, "%s, and after %s its group goes on at %d, so numbers are used again",
-			what, describe(k.restores[last]), g[last].next)
+		return verdict.Violationf([]*history.Op{op}, "%s, and after %s its group goes on at %d, so numbers are used again", what, g[last], g[last].Next), nil
 	case epoch < first && !namesKeyRevision(op):
-		return verdict.Violationf([]*history.Op{op}, "%s, although its group has gone on at %d since %s",
-			what, g[first-1].next, describe(k.restores[first-1]))
+		return verdict.Violationf([]*history.Op{op}, "%s, although its group has gone on at %d since %s", what, g[first-1].Next, g[first-1]), nil
 	}
-	return nil
+	return nil, nil
 }
 
 // checkGap looks for a watch that goes on in a later epoch, although it has passed a revision that is lost
 // there. Its client would keep what the restore has taken back.
 func (k *keyspace) checkGap(op *history.Op) *verdict.Violation {
-	if op.Kind != history.Watch {
+	if op.Kind != history.Watch || k.ap {
 		return nil
 	}
-	g, passed := k.groupOf(op), max(op.From, 1)-1
+	g, _ := k.groupOf(op)
+	passed := max(op.From, 1) - 1
 	for _, ch := range op.Changes {
 		if epoch := g.epochOf(ch.Revision); epoch > g.epochOf(passed) && g.lacks(epoch, passed) {
 			return verdict.Violationf([]*history.Op{op}, "the watch begun at %s went on from revision %d to %d without an error, although %s had taken the first back",
-				show.Time(op.Start), passed, ch.Revision, describe(k.restores[epoch-1]))
+				show.Time(op.Start), passed, ch.Revision, g[epoch-1])
 		}
 		passed = ch.Revision
 	}
@@ -118,15 +148,15 @@ func (k *keyspace) checkGap(op *history.Op) *verdict.Violation {
 
 // checkNoticed checks that a watch or a hold ends soon after a restore has taken its revision back.
 func (x *Index) checkNoticed(op *history.Op, k *keyspace) *verdict.Violation {
-	if op.Kind != history.Watch && op.Kind != history.Hold {
+	rev, numbered := revisionOf(op)
+	if !numbered || op.Kind != history.Watch && op.Kind != history.Hold {
 		return nil
 	}
-	rev, _ := revisionOf(op)
-	g := k.groupOf(op)
-	for i := g.epochOf(rev); i < len(k.restores); i++ {
-		r := k.restores[i]
+	g, _ := k.groupOf(op)
+	for i := g.epochOf(rev); i < len(g); i++ {
+		r := g[i]
 		since := x.calmFrom(max(r.T, op.Start))
-		replaced := i+1 < len(k.restores) && k.restores[i+1].T <= since+noticeTime // the next may bring it back
+		replaced := i+1 < len(g) && g[i+1].T <= since+noticeTime // the next may bring it back
 		if op.Stop <= since+noticeTime || replaced || !g.lacks(i+1, rev) {
 			continue
 		}
@@ -135,7 +165,7 @@ func (x *Index) checkNoticed(op *history.Op, k *keyspace) *verdict.Violation {
 			what = fmt.Sprintf("the holder of lock %s with fence %d was not told of its loss", record.KeyOf(op), rev)
 		}
 		return verdict.Violationf([]*history.Op{op}, "%s until %s, although %s had taken that back, and there was no fault for %v from %s",
-			what, show.Time(op.Stop), describe(r), noticeTime, show.Time(since))
+			what, show.Time(op.Stop), r, noticeTime, show.Time(since))
 	}
 	return nil
 }

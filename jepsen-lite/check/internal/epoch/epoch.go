@@ -1,16 +1,19 @@
-// Package epoch judges histories in which cp keyspaces are set back by restores or recoveries.
+// Package epoch judges histories in which commands take acknowledged writes back.
 //
-// The restores of a keyspace divide its history into epochs. The timeline of an epoch has its operations,
-// and those of earlier epochs up to the revisions that the restores have kept. In a correct store each
-// timeline is an ordinary history, so the other checkers judge it as a keyspace of its own. Check judges
-// what must hold across epochs.
+// The restores of a group divide its history into epochs. The timeline of an epoch has its operations, and what
+// the epoch began with: on cp the operations of earlier epochs up to the revision that was kept, on ap the values
+// of a backup. In a correct store each timeline is an ordinary history, so the other checkers judge it as a
+// keyspace of its own. Check judges what must hold across epochs.
 package epoch
 
 import (
+	"maps"
 	"math"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
@@ -27,21 +30,36 @@ type Index struct {
 	reused *verdict.Violation // a revision that does not fit the time of its operation
 }
 
-// keyspace has the restores of one keyspace. Restore i ends epoch i and begins epoch i+1.
+// keyspace has the restores of one keyspace.
 type keyspace struct {
-	restores []history.Restore
-	groups   []group // by shard
+	name   string
+	ap     bool
+	all    group            // has a cut for each restore, for operations whose group is not known
+	groups map[uint32]group // by shard
+	shards int              // as far as restores and answers show
+
+	conflict string                     // ap
+	actors   map[string]int             // ap: the epoch of each actor that has acknowledged a write
+	lagging  map[answerer]time.Duration // ap: until when a node may not know of a restore
 }
 
-// group has the effect of each restore on one group.
+// group has the effect of each restore on one group. Cut i ends epoch i and begins epoch i+1.
 type group []cut
 
-// cut is the effect of one restore on one group. Revisions between kept and lost may have remained.
+// cut is the effect of one restore on one group. On cp, revisions between Kept and lost may have remained.
 type cut struct {
-	kept uint64 // the last revision that certainly remains
-	lost uint64 // the first revision that is certainly lost
-	next uint64 // the first revision of the new epoch
+	*history.Restore
+	history.RestoredGroup
+	number int    // of the restore, among those of its keyspace
+	lost   uint64 // the first revision that is certainly lost
 }
+
+func (c cut) String() string {
+	return "the restore of " + show.Text(c.Keyspace) + " at " + show.Time(c.T)
+}
+
+// whole reports whether the restore names every group of its keyspace.
+func (c cut) whole() bool { return !c.Partial }
 
 // New finds the epochs of a history.
 func New(h *history.History) *Index {
@@ -50,12 +68,18 @@ func New(h *history.History) *Index {
 		return x
 	}
 	for op, k := range x.ops {
+		if shard, ok := parseShard(op.Group); ok && !slices.ContainsFunc(k.all, cut.whole) {
+			k.shards = max(k.shards, int(shard)+1)
+		}
+	}
+	for op, k := range x.ops {
 		if x.unfit = k.checkFit(op); x.unfit != nil {
 			return x
 		}
 		k.noteLoss(op)
 	}
-	x.reused = x.checkRevisions()
+	x.indexAP()
+	x.reused, x.unfit = x.checkRevisions()
 	return x
 }
 
@@ -69,49 +93,63 @@ func (x *Index) ops(yield func(*history.Op, *keyspace) bool) {
 	}
 }
 
+// groups yields the groups that were set back, by keyspace and shard.
+func (x *Index) groups(yield func(*keyspace, group) bool) {
+	for _, name := range slices.Sorted(maps.Keys(x.keyspaces)) {
+		k := x.keyspaces[name]
+		for _, shard := range slices.Sorted(maps.Keys(k.groups)) {
+			if !yield(k, k.groups[shard]) {
+				return
+			}
+		}
+	}
+}
+
 func (x *Index) addRestores() *verdict.Violation {
-	for _, r := range x.h.Restores {
+	for i := range x.h.Restores {
+		r := &x.h.Restores[i]
 		k := x.keyspaces[r.Keyspace]
 		if k == nil {
-			k = &keyspace{groups: make([]group, len(r.Groups))}
+			k = &keyspace{name: r.Keyspace, ap: r.Mode == "ap", groups: map[uint32]group{}}
 			x.keyspaces[r.Keyspace] = k
 		}
+		c := cut{Restore: r, number: len(k.all)}
 		switch {
 		case x.h.Order == history.SessionOrder:
 			return verdict.Violationf(nil, "restores can be judged only if the history orders all operations")
 		case len(r.Groups) == 0:
-			return verdict.Violationf(nil, "the outcome of %s is unknown", describe(r))
-		case len(r.Groups) != len(k.groups):
-			return verdict.Violationf(nil, "%s has changed the number of groups", describe(r))
-		case r.Since >= r.Seq || len(k.restores) > 0 && r.Since < k.restores[len(k.restores)-1].Seq:
-			return verdict.Violationf(nil, "%s must begin before its own line, and after the previous restore", describe(r))
+			return verdict.Violationf(nil, "the outcome of %s is unknown", c)
+		case k.ap != (r.Mode == "ap"):
+			return verdict.Violationf(nil, "%s has changed the mode", c)
+		case slices.ContainsFunc(k.all, func(e cut) bool { return !e.Partial && !r.Partial && len(e.Groups) != len(r.Groups) }):
+			return verdict.Violationf(nil, "%s has changed the number of groups", c)
 		}
-		k.restores = append(k.restores, r)
-		for shard, g := range r.Groups {
-			c := cut{kept: g.Kept, lost: g.Kept + 1, next: g.Next}
-			if r.Copied > 0 {
+		k.all = append(k.all, c)
+		for _, c.RestoredGroup = range r.Groups {
+			g := k.groups[c.Shard]
+			if r.Since >= r.Seq || len(g) > 0 && r.Since < g[len(g)-1].Seq {
+				return verdict.Violationf(nil, "%s must begin before its own line, and after the previous restore", c)
+			}
+			if c.lost = c.Kept + 1; r.Copied > 0 {
 				c.lost = math.MaxUint64 // until noteLoss finds a write
 			}
-			k.groups[shard] = append(k.groups[shard], c)
+			k.groups[c.Shard], k.shards = append(g, c), max(k.shards, int(c.Shard)+1)
 		}
 	}
 	return nil
 }
 
-func describe(r history.Restore) string {
-	return "the restore of " + show.Text(r.Keyspace) + " at " + show.Time(r.T)
-}
-
 // checkFit returns why an operation cannot be assigned to an epoch, or nil.
 func (k *keyspace) checkFit(op *history.Op) *verdict.Violation {
 	_, numbered := revisionOf(op)
+	_, grouped := k.groupOf(op)
 	why := ""
 	switch {
-	case op.Mode != "cp":
-		why = "is on ap"
-	case numbered && k.groupOf(op) == nil:
+	case k.ap != (op.Mode == "ap"):
+		why = "is on " + op.Mode
+	case !grouped && (numbered || k.ap && op.OK() && op.Kind != history.Watch):
 		why = "names none of its groups"
-	case !numbered && op.OK() && needsRevision[op.Kind]:
+	case !k.ap && !numbered && op.OK() && needsRevision[op.Kind]:
 		why = "has no revision"
 	default:
 		return nil
@@ -132,8 +170,8 @@ func (k *keyspace) noteLoss(op *history.Op) {
 	if !numbered || !op.OK() || !op.Write() || op.Request != "" { // a repeated request has an earlier revision
 		return
 	}
-	g := k.groupOf(op)
-	if e := g.epochOf(rev); e < len(g) && op.Begin > k.restores[e].Copied && rev > g[e].kept {
+	g, _ := k.groupOf(op)
+	if e := g.epochOf(rev); e < len(g) && op.Begin > g[e].Copied && rev > g[e].Kept {
 		g[e].lost = min(g[e].lost, rev)
 	}
 }
@@ -141,6 +179,8 @@ func (k *keyspace) noteLoss(op *history.Op) {
 // revisionOf returns the latest revision that an operation has shown, if there is one.
 func revisionOf(op *history.Op) (rev uint64, ok bool) {
 	switch {
+	case op.Mode == "ap":
+		return 0, false
 	case op.Kind == history.Watch && len(op.Changes) > 0:
 		return op.Changes[len(op.Changes)-1].Revision, true
 	case op.Kind == history.Hold:
@@ -157,31 +197,42 @@ func revisionOf(op *history.Op) (rev uint64, ok bool) {
 // which the restore of a backup changes.
 func shardOf(name string) string { return name[strings.LastIndexByte(name, '/')+1:] }
 
-// groupOf returns the group of an operation, or nil if it is not known.
-func (k *keyspace) groupOf(op *history.Op) group {
-	if op.Group == "" && len(k.groups) == 1 {
-		return k.groups[0]
+func parseShard(name string) (shard uint32, ok bool) {
+	n, err := strconv.ParseUint(shardOf(name), 10, 31)
+	return uint32(n), err == nil
+}
+
+// groupOf returns the group of an operation, which has no cuts if it was never set back. If the group is not
+// known, it returns k.all and false.
+func (k *keyspace) groupOf(op *history.Op) (_ group, known bool) {
+	shard, ok := parseShard(op.Group)
+	if op.Group == "" && k.shards == 1 || ok && int(shard) < k.shards {
+		return k.groups[shard], true
 	}
-	shard, err := strconv.Atoi(shardOf(op.Group))
-	if err != nil || shard < 0 || shard >= len(k.groups) {
-		return nil
-	}
-	return k.groups[shard]
+	return k.all, false
 }
 
 // epochAt returns the number of restores that had ended at seq.
-func (k *keyspace) epochAt(seq int64) int {
-	return sort.Search(len(k.restores), func(i int) bool { return k.restores[i].Seq > seq })
+func (g group) epochAt(seq int64) int {
+	return sort.Search(len(g), func(i int) bool { return g[i].Seq > seq })
 }
 
-// epochsDuring returns the first and the last epoch that may have answered an operation. A watch or a read
-// below strong may be answered by a replica that has not applied a restore yet.
-func (k *keyspace) epochsDuring(op *history.Op) (first, last int) {
-	last = sort.Search(len(k.restores), func(i int) bool { return k.restores[i].Since >= op.End })
-	if op.Kind == history.Watch || op.Kind == history.Hold || !record.Strong(op) {
-		return 0, last
+// lastBegun returns the last epoch that may have begun before seq.
+func (g group) lastBegun(seq int64) int {
+	last := len(g)
+	for last > 0 && g[last-1].Since >= seq {
+		last--
 	}
-	return k.epochAt(op.Begin), last
+	return last
+}
+
+// epochsDuring returns the first and the last epoch that may have answered an operation on cp. A watch or a read
+// below strong may be answered by a replica that has not applied a restore yet.
+func (g group) epochsDuring(op *history.Op) (first, last int) {
+	if op.Kind == history.Watch || op.Kind == history.Hold || !record.Strong(op) {
+		return 0, g.lastBegun(op.End)
+	}
+	return g.epochAt(op.Begin), g.lastBegun(op.End)
 }
 
 // namesKeyRevision reports whether the revision of an operation is that of the value that it has found. This
@@ -193,12 +244,12 @@ func namesKeyRevision(op *history.Op) bool {
 
 // epochOf returns the epoch in which the group had a revision.
 func (g group) epochOf(rev uint64) int {
-	return sort.Search(len(g), func(i int) bool { return g[i].next > rev })
+	return sort.Search(len(g), func(i int) bool { return g[i].Next > rev })
 }
 
 // keeps reports whether a revision is certainly in the timeline of an epoch.
 func (g group) keeps(epoch int, rev uint64) bool {
-	return g.reaches(epoch, rev, func(c cut) bool { return rev <= c.kept })
+	return g.reaches(epoch, rev, func(c cut) bool { return rev <= c.Kept })
 }
 
 // lacks reports whether a revision is certainly not in the timeline of an epoch.
@@ -207,11 +258,11 @@ func (g group) lacks(epoch int, rev uint64) bool {
 }
 
 // reaches goes from an epoch to the one whose state it began with, and so on, while the revision survives each
-// cut. It reports whether it arrives at the epoch of the revision. It ends because kept is below next.
+// cut. It reports whether it arrives at the epoch of the revision. It ends because Kept is below Next.
 func (g group) reaches(epoch int, rev uint64, survives func(cut) bool) bool {
 	own := g.epochOf(rev)
 	for epoch > own && survives(g[epoch-1]) {
-		epoch = g.epochOf(g[epoch-1].kept)
+		epoch = g.epochOf(g[epoch-1].Kept)
 	}
 	return epoch == own
 }

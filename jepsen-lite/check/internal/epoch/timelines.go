@@ -26,12 +26,16 @@ func (x *Index) Timelines() (*history.History, *verdict.Violation) {
 		return nil, verdict.Violationf(nil, "revisions were used again, so they do not tell what the restores have kept")
 	}
 	h := *x.h
-	h.Ops, h.Replicas = make([]history.Op, 0, len(x.h.Ops)), slices.Clone(x.h.Replicas)
+	h.Ops, h.Replicas = slices.Grow(x.restoredWrites(), len(x.h.Ops)), slices.Clone(x.h.Replicas)
+	ap := newCopierAP(h.Ops)
 	for i := range x.h.Ops {
 		op := &x.h.Ops[i]
-		if k := x.keyspaces[op.Keyspace]; k == nil || op.Forbidden {
+		switch k := x.keyspaces[op.Keyspace]; {
+		case k == nil || op.Forbidden:
 			h.Ops = append(h.Ops, *op)
-		} else {
+		case k.ap:
+			h.Ops = ap.appendCopies(h.Ops, k, op)
+		default:
 			h.Ops = k.appendCopies(h.Ops, op)
 		}
 		if len(h.Ops)-i > maxCopies {
@@ -43,59 +47,68 @@ func (x *Index) Timelines() (*history.History, *verdict.Violation) {
 			k.moveDump(&h.Replicas[i])
 		}
 	}
+	h.Replicas = append(h.Replicas, x.backups()...)
 	return &h, nil
 }
 
 // moveDump renames a dump to the timeline in which it was taken.
 func (k *keyspace) moveDump(rep *history.Replica) {
-	rep.Keyspace, rep.Keys = k.name(k.epochAt(rep.Seq)), slices.Clone(rep.Keys)
+	g, _ := k.groupOf(&history.Op{Answer: history.Answer{Server: history.Server{Group: rep.Group}}})
+	rep.Keyspace, rep.Keys = k.timeline(g, g.epochAt(rep.Seq)), slices.Clone(rep.Keys)
 	for i := range rep.Keys {
 		rep.Keys[i].Keyspace = rep.Keyspace
 	}
 }
 
-// name returns the name of the timeline of an epoch.
-func (k *keyspace) name(epoch int) string {
-	if epoch == len(k.restores) {
-		return k.restores[0].Keyspace
+// timeline returns the name of the timeline of a group's epoch. It has the number of the restore that ends the
+// epoch, so the groups that one restore sets back share a timeline.
+func (k *keyspace) timeline(g group, epoch int) string {
+	if epoch == len(g) {
+		return k.name
 	}
-	return fmt.Sprintf("%s@%d", k.restores[0].Keyspace, epoch)
+	return fmt.Sprintf("%s@%d", k.name, g[epoch].number)
 }
 
-// InNoTimeline reports whether Timelines leaves out an operation, because it has found a value that more than
-// one epoch may have served.
+// InNoTimeline reports whether Timelines leaves out a read, because more than one epoch may have served it.
 func (x *Index) InNoTimeline(op *history.Op) bool {
 	k := x.keyspaces[op.Keyspace]
-	if k == nil || x.unfit != nil || op.Forbidden || !namesKeyRevision(op) {
+	switch {
+	case k == nil || x.unfit != nil || op.Forbidden:
+		return false
+	case k.ap:
+		first, last := k.epochsAP(op)
+		return !op.Write() && first != last
+	case !namesKeyRevision(op):
 		return false
 	}
-	_, placed := k.place(op)
+	g, _ := k.groupOf(op)
+	_, placed := g.place(op)
 	return !placed
 }
 
 // place returns the revision of its group that an operation shows to have been reached, in the epoch that
 // answered it. ok is false if it has no revision, or if that epoch is not known.
-func (k *keyspace) place(op *history.Op) (rev uint64, ok bool) {
+func (g group) place(op *history.Op) (rev uint64, ok bool) {
 	rev, ok = revisionOf(op)
 	if !ok || !namesKeyRevision(op) {
 		return rev, ok
 	}
-	g := k.groupOf(op)
-	first, last := k.epochsDuring(op)
+	first, last := g.epochsDuring(op)
 	if first > 0 {
-		rev = max(rev, g[first-1].next)
+		rev = max(rev, g[first-1].Next)
 	}
 	return rev, g.epochOf(rev) == last
 }
 
-// appendCopies appends a copy of an operation for each timeline that it is part of.
+// appendCopies appends a copy of a cp operation for each timeline that it is part of.
 func (k *keyspace) appendCopies(ops []history.Op, op *history.Op) []history.Op {
 	if op.Kind == history.Hold {
 		return ops
 	}
-	for epoch := range len(k.restores) + 1 {
-		if c, ok := k.copyFor(epoch, op); ok {
-			c.Keyspace, c.Group = k.name(epoch), shardOf(c.Group)
+	g, _ := k.groupOf(op)
+	for epoch := range len(g) + 1 {
+		if c, ok := g.copyFor(epoch, op); ok {
+			c.Keyspace, c.Group = k.timeline(g, epoch), shardOf(c.Group)
 			ops = append(ops, c)
 		}
 	}
@@ -103,10 +116,10 @@ func (k *keyspace) appendCopies(ops []history.Op, op *history.Op) []history.Op {
 }
 
 // copyFor returns an operation as the timeline of an epoch has it. ok is false if it is no part of that.
-func (k *keyspace) copyFor(epoch int, op *history.Op) (c history.Op, ok bool) {
+func (g group) copyFor(epoch int, op *history.Op) (c history.Op, ok bool) {
 	c = *op
-	g, called := k.groupOf(op), k.epochAt(op.Begin)
-	rev, placed := k.place(op)
+	called := g.epochAt(op.Begin)
+	rev, placed := g.place(op)
 	if placed && g.epochOf(rev) != epoch {
 		c.Role, c.Term = "", 0 // terms may be used again in a later epoch
 	}
@@ -114,9 +127,8 @@ func (k *keyspace) copyFor(epoch int, op *history.Op) (c history.Op, ok bool) {
 	case op.Kind == history.Watch:
 		c.Changes = slices.DeleteFunc(slices.Clone(op.Changes), func(ch history.Change) bool { return !g.keeps(epoch, ch.Revision) })
 		return c, len(c.Changes) > 0
-	case called < epoch && k.mayRemain(op, called) && !(op.OK() && placed && g.keeps(epoch, rev)):
-		c.Answer, c.End = history.Answer{Outcome: store.Unclear, Lease: op.Answer.Lease}, history.Open
-		return c, true
+	case g.mayRemain(op, epoch) && !(op.OK() && placed && g.keeps(epoch, rev)):
+		return withoutOutcome(c), true
 	case placed:
 		return c, g.keeps(epoch, rev)
 	case namesKeyRevision(op):
@@ -128,11 +140,19 @@ func (k *keyspace) copyFor(epoch int, op *history.Op) (c history.Op, ok bool) {
 	return c, called == epoch || called < epoch && op.Write() && !op.OK()
 }
 
-// mayRemain reports whether the recovery that ends an epoch may have applied a write, whatever its answer was.
+// withoutOutcome returns a write as if it had never been answered.
+func withoutOutcome(op history.Op) history.Op {
+	op.Answer, op.End = history.Answer{Outcome: store.Unclear, Lease: op.Answer.Lease}, history.Open
+	return op
+}
+
+// mayRemain reports whether a recovery before an epoch may have applied a write, whatever its answer was.
 // One attempt may be in the log of the surviving node, while a lost majority has answered another.
-func (k *keyspace) mayRemain(op *history.Op, epoch int) bool {
-	copied := k.restores[epoch].Copied
-	return op.Write() && op.Begin <= copied && (!op.Failed() || op.End > copied)
+func (g group) mayRemain(op *history.Op, epoch int) bool {
+	during := g[min(g.epochAt(op.Begin), epoch):min(g.lastBegun(op.End)+1, epoch)]
+	return op.Write() && slices.ContainsFunc(during, func(c cut) bool {
+		return op.Begin <= c.Copied && (!op.Failed() || op.End > c.Copied)
+	})
 }
 
 // TimelineOf returns the name of the last timeline of a keyspace that has as many of the operations as any
@@ -149,8 +169,8 @@ func (x *Index) TimelineOf(h *history.History, keyspace string, ids []int64) str
 		}
 	}
 	var names []string
-	for epoch := len(k.restores); epoch >= 0; epoch-- {
-		names = append(names, k.name(epoch))
+	for epoch := len(k.all); epoch >= 0; epoch-- {
+		names = append(names, k.timeline(k.all, epoch))
 	}
 	return slices.MaxFunc(names, func(a, b string) int { return cmp.Compare(count[a], count[b]) })
 }

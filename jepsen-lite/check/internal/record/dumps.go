@@ -34,7 +34,7 @@ func (r *Record) sortDumps() ([]Group, *verdict.Violation) {
 		if !rep.Whole {
 			return nil, verdict.Violationf(nil, "the dump of %s on %s did not finish", show.Text(rep.Keyspace), show.Text(rep.Node))
 		}
-		if r.History.InFault(rep.Seq) {
+		if !rep.Backup && r.History.InFault(rep.Seq) {
 			return nil, verdict.Violationf(nil, "%s was dumped from %s while a fault was in force", show.Text(rep.Keyspace), show.Text(rep.Node))
 		}
 		i := slices.IndexFunc(out, func(g Group) bool { return g.Keyspace == rep.Keyspace && g.name == rep.Group })

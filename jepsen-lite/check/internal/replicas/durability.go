@@ -205,6 +205,9 @@ func (ck *Checker) resurrectedOnAP(k record.Ref, rep record.Dump) *verdict.Viola
 			}
 		}
 	}
+	if len(ck.r.History.Losses) > 0 && slices.ContainsFunc(ck.r.ByKey[k], func(op *history.Op) bool { return op.Volatile && op.Unclear() }) {
+		return nil // a session may have seen the effect of a write that is lost
+	}
 	if v, w, gone := ck.causal.SeenGone(k, have); w != nil {
 		return verdict.Violationf([]*history.Op{w, gone}, "%s of %s is back: after the heal %s holds it, and session %s had seen at %s that it was gone",
 			show.Text(v), k, show.Text(rep.Node), show.Text(gone.Session), show.Time(gone.Start))
