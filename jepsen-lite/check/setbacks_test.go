@@ -52,6 +52,20 @@ func TestRestoresOfSomeGroups(t *testing.T) {
 	})
 }
 
+func TestRestoresWithoutRevisions(t *testing.T) {
+	restored := `a 1-2 put x 1
+		a 4-5 put x 2
+		a 7-8 put x 3` + restoreLine(`"saved":{"since":3,"until":6},"groups":[{"shard":0,"kept":1,"next":100}]`)
+	runSetbackCases(t, []setbackCase{
+		{"write before the save", "cp", "linearizable", restored + `a 21-22 get x 1`, Pass, ""},
+		{"write during the save", "cp", "linearizable", restored + `a 21-22 get x 2`, Pass, ""},
+		{"write after the save", "cp", "linearizable", restored + `a 21-22 get x 3`, Fail, "ks/x"},
+		{"more is lost", "cp", "linearizable", restored + `a 21-22 get x nil`, Fail, "ks/x"},
+		{"write during the restore remains", "cp", "linearizable", restored + "a 11-12 put x 4\na 21-22 get x 4", Pass, ""},
+		{"write during the restore is lost", "cp", "linearizable", restored + "a 11-12 put x 4\na 21-22 get x 1", Pass, ""},
+	})
+}
+
 func TestRestoresOfAP(t *testing.T) {
 	const (
 		writes = `a 1-2 put x 1 group=7/0 dot=p:1 served_by=n1
@@ -80,6 +94,10 @@ func TestRestoresOfAP(t *testing.T) {
 			`b 21-22 get x nil group=8/0`, Pass, ""},
 		{"one of two siblings", "siblings", "causal", writes + restoreLine(`"mode":"ap","new_id":8,"groups":[{"shard":0,"values":[{"key":"x","value":"1"},{"key":"x","value":"2"}]}]`) +
 			`b 21-22 get x 2 group=8/0`, Fail, "causal past"},
+		{"stamps of restored values", "lww", "versions", writes + restoreLine(`"mode":"ap","new_id":8,"groups":[{"shard":0,"values":[{"key":"x","value":"1"},{"key":"y","value":"2"}]}]`) + `
+			n1 line 30 {"type":"dump","node":"n1","keyspace":"ks","key":"x","siblings":[{"dot":"q:1","stamp":"9","value":"1"}]}
+			n1 line 31 {"type":"dump","node":"n1","keyspace":"ks","key":"y","siblings":[{"dot":"q:2","stamp":"5","value":"2"}]}
+			n1 end`, Pass, ""},
 		{"backup has the earlier writes", "lww", "durability", restored, Pass, ""},
 		{"backup lacks an earlier write", "lww", "durability", writes + restoreLine(saved+`"groups":[{"shard":0}]`), Fail, "backup holds"},
 		{"counter goes on from the saved sum", "counter", "counter", counter + `a 21-22 incr n 1 sum=4 group=8/0`, Pass, ""},

@@ -27,7 +27,8 @@ type Restore struct {
 	Estimated bool `json:"estimated,omitempty"`
 	// Volatile means that ap groups do not sync their writes, so they may lose their Values again.
 	Volatile bool `json:"volatile,omitempty"`
-	// Saved describes the backup from which ap groups have their Values, if it holds all acknowledged writes.
+	// Saved says when the state from which the groups go on was saved. It is nil if they begin empty, or if that
+	// state may lack writes that were acknowledged before.
 	Saved *Save `json:"saved,omitempty"`
 
 	Seq int64         `json:"-"`
@@ -46,7 +47,7 @@ type RestoredGroup struct {
 	Outsiders []string `json:"outsiders,omitempty"`
 }
 
-// Save says when a backup was saved, and of which keyspace.
+// Save says when a state was saved, and the ID that its keyspace had.
 type Save struct {
 	Since int64  `json:"since"` // the seq of the last line before it began
 	Until int64  `json:"until"` // the seq of the last line before it had ended

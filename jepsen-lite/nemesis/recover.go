@@ -53,6 +53,10 @@ func (n *nemesis) recoverFrom(best string) fault {
 func (n *nemesis) recoverWithLoss(survivors []string) fault {
 	f := n.recovery(survivors, func(ctx context.Context) error {
 		return n.withKeyspaces(ctx, func(_ *client.Client, keyspaces []shard.Keyspace) error {
+			acknowledged := n.rec.Seq()
+			if err := n.view.awaitApplied(ctx, survivors[0]); err != nil {
+				return err
+			}
 			kept := n.view.revisions(ctx, survivors)
 			err := clusterstate.TryEach(survivors, func(node string) error { return n.cluster.Kill(ctx, node) })
 			if err != nil {
@@ -69,7 +73,7 @@ func (n *nemesis) recoverWithLoss(survivors []string) fault {
 				next, err = n.cluster.(Inspector).Revisions(survivors...)
 			}
 			for _, k := range onlyCP(keyspaces) {
-				r := history.Restore{Keyspace: k.Name, Since: since, Copied: copied}
+				r := history.Restore{Keyspace: k.Name, Since: since, Copied: copied, Saved: &history.Save{Since: acknowledged, Until: copied}}
 				for i := uint32(0); err == nil && i < k.Groups; i++ {
 					id := store.GroupID{Keyspace: k.ID, Shard: i}
 					r.Groups = append(r.Groups, history.RestoredGroup{Shard: i, Kept: kept[id], Next: next[id]})

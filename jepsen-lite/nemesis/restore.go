@@ -167,7 +167,7 @@ func (n *nemesis) awaitWrites(ctx context.Context, keyspaces []shard.Keyspace) e
 // saveSnapshots does what kvctl snapshot save does, and returns what kvctl snapshot restore does.
 // Both leave ap keyspaces alone, which have no snapshots.
 func (n *nemesis) saveSnapshots(ctx context.Context, c *client.Client, keyspaces []shard.Keyspace) (restorer, error) {
-	files := map[string]*bytes.Buffer{}
+	files, since := map[string]*bytes.Buffer{}, n.rec.Seq()
 	for _, k := range onlyCP(keyspaces) {
 		err := retry(ctx, func(ctx context.Context) error {
 			files[k.Name] = new(bytes.Buffer)
@@ -177,11 +177,12 @@ func (n *nemesis) saveSnapshots(ctx context.Context, c *client.Client, keyspaces
 			return nil, fmt.Errorf("save %s: %w", k.Name, err)
 		}
 	}
+	when := &history.Save{Since: since, Until: n.rec.Seq()}
 	return func(ctx context.Context, c *client.Client, k shard.Keyspace) error {
 		if k.Mode != store.CP {
 			return nil
 		}
-		return n.restoreSnapshot(ctx, c.Keyspace(k.Name), files[k.Name].Bytes())
+		return n.restoreSnapshot(ctx, c.Keyspace(k.Name), files[k.Name].Bytes(), when)
 	}, nil
 }
 
@@ -190,12 +191,12 @@ func onlyCP(keyspaces []shard.Keyspace) []shard.Keyspace {
 }
 
 // restoreSnapshot does not repeat a restore whose outcome is unknown, because that would hide an epoch.
-func (n *nemesis) restoreSnapshot(ctx context.Context, k *client.Keyspace, file []byte) error {
+func (n *nemesis) restoreSnapshot(ctx context.Context, k *client.Keyspace, file []byte, when *history.Save) error {
 	saved, err := client.VerifySnapshot(bytes.NewReader(file))
 	if err != nil {
 		return err
 	}
-	r := history.Restore{Keyspace: saved.Keyspace, Since: n.rec.Seq()}
+	r := history.Restore{Keyspace: saved.Keyspace, Since: n.rec.Seq(), Saved: when}
 	done, err := k.Restore(ctx, bytes.NewReader(file))
 	for i := 0; err == nil && i < len(done.Groups); i++ {
 		r.Groups = append(r.Groups, history.RestoredGroup{Shard: uint32(i), Kept: saved.Groups[i].Revision, Next: done.Groups[i].Revision})

@@ -26,16 +26,9 @@ func (o Options) CheckPlan(nodes int) error {
 	return o.Entry.Check(o.Load.Workload)
 }
 
-// checkRestores returns Unsupported if a fault that sets keyspaces back does not fit the rest of the run.
+// checkRestores returns Unsupported if the faults restore snapshots, and the workload has no keyspace that has any.
 func (o Options) checkRestores() error {
-	i := slices.IndexFunc(o.Faults, nemesis.Restores)
-	switch {
-	case i >= 0 && o.Entry == workload.Redis:
-		return &store.Error{
-			Code: store.Unsupported, Try: "another entry",
-			Msg: fmt.Sprintf("the fault %s cannot be judged with the entry redis, whose answers have no revisions", o.Faults[i]),
-		}
-	case slices.Contains(o.Faults, nemesis.SnapshotRestore) && checkRestorable(workload.Keyspaces(o.Load.Workload, "")) != nil:
+	if slices.Contains(o.Faults, nemesis.SnapshotRestore) && checkRestorable(workload.Keyspaces(o.Load.Workload, "")) != nil {
 		return &store.Error{
 			Code: store.Unsupported, Try: "the fault " + nemesis.BackupRestore,
 			Msg: fmt.Sprintf("the fault %s needs a cp keyspace, and the workload %s has none", nemesis.SnapshotRestore, o.Load.Workload),

@@ -197,7 +197,7 @@ func TestRestoresThatDoNotFitAreRefused(t *testing.T) {
 		"ap":                 {"causal", nemesis.BackupRestore, workload.Mixed, false, nil},
 		"no snapshots":       {"causal", nemesis.SnapshotRestore, workload.Mixed, false, store.Unsupported},
 		"cp and ap":          {"across", nemesis.SnapshotRestore, workload.Mixed, false, nil},
-		"no revisions":       {"register", nemesis.SnapshotRestore, workload.Redis, false, store.Unsupported},
+		"no revisions":       {"register", nemesis.SnapshotRestore, workload.Redis, false, nil},
 		"backups are judged": {"register", nemesis.RecoverLossy, workload.Mixed, true, nil},
 	} {
 		o := scenario.Options{Load: workload.Config{Workload: c.workload}, Faults: []string{c.fault}, Entry: c.entry, Backups: c.backups}

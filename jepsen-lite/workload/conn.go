@@ -92,6 +92,7 @@ func (p *process) operateByProtocol(ctx context.Context, s step) store.Outcome {
 		p.token = k.session
 	} else {
 		a, saw = redisKeyspace{conn: p.connTo(at), name: s.space.Name, userToken: p.userToken}.send(ctx, s)
+		a.Group = s.groupName()
 		p.noteWrite(s)
 	}
 	p.completeStep(id, s, a, saw)

@@ -49,6 +49,16 @@ func (k redisKeyspace) send(ctx context.Context, s step) (history.Answer, observ
 	return a, observation{}
 }
 
+// groupName returns the name of the step's group. Answers do not tell it, and a restore may concern only some groups.
+func (s step) groupName() string {
+	key := s.key
+	if s.lists != nil {
+		gets, _ := s.lists.gets()
+		key = gets[0].Key
+	}
+	return groupName(s.space, s.space.Shard(key))
+}
+
 // open identifies the user and selects the keyspace, unless the connection has done so.
 func (k redisKeyspace) open(ctx context.Context) (err error) {
 	if k.conn.keyspace == k.name {

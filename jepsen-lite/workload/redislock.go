@@ -68,6 +68,7 @@ func (l *redisLocker) record(kind history.Kind, name string, call func() (bool, 
 	l.node = l.chooseNode()
 	id := l.invokeAt(l.node, s.call())
 	a := answer(store.Proof{}, lockError(call()))
+	a.Group = s.groupName()
 	l.complete(id, a)
 	return a.Outcome == store.OK
 }

@@ -103,8 +103,9 @@ func (c *command) describe(ctx context.Context, r *history.Restore, k shard.Keys
 	if !ok {
 		return
 	}
+	r.Saved = c.from.save(saved, shards)
 	if k.Mode == store.AP {
-		r.Mode, r.Volatile, r.Saved = "ap", k.Durability == store.OS || k.Durability == store.Memory, c.from.save(saved, shards)
+		r.Mode, r.Volatile = "ap", k.Durability == store.OS || k.Durability == store.Memory
 		for _, s := range shards {
 			r.Groups = append(r.Groups, history.RestoredGroup{Shard: s, Values: saved.groups[s].valuesIn(c.rec), Outsiders: c.outsiders(k, s)})
 		}

@@ -171,7 +171,7 @@ type stamped struct {
 // CheckStamps looks for two writes of one group whose stamps contradict the causal order. The
 // hybrid clock of a node is always above the stamps of all writes that the node has applied
 // (Kulkarni et al., OPODIS 2014, theorem 1). So stamps follow causality even if wall clocks are
-// wrong.
+// wrong. Restored values keep their stamps, which do not follow the order of their keys.
 func (ck *Checker) CheckStamps() *verdict.Violation {
 	if !ck.r.HasDump() {
 		return nil // only dumps have stamps
@@ -187,7 +187,7 @@ func (ck *Checker) CheckStamps() *verdict.Violation {
 				stamp, err := strconv.ParseUint(s.Stamp, 10, 64)
 				at := record.Ref{Keyspace: d.Keyspace, Key: d.Key}
 				w, ok := o.writer(o.opsOn(at), s.Value)
-				if err != nil || !ok || ck.r.Typed[at] != nil || o.column(w) < 0 {
+				if err != nil || !ok || ck.r.Typed[at] != nil || o.column(w) < 0 || record.Restored(o.nodes[w].op) {
 					continue
 				}
 				group := rep.Keyspace + "\x00" + rep.Group

@@ -176,7 +176,7 @@ func (x *Index) backups() (dumps []history.Replica) {
 	for i := range x.h.Restores {
 		r := &x.h.Restores[i]
 		k := x.keyspaces[r.Keyspace]
-		timeline, ok := k.savedIn(r)
+		timeline, ok := k.timelineOfBackup(r)
 		if !ok || dumped[timeline] {
 			continue
 		}
@@ -188,16 +188,16 @@ func (x *Index) backups() (dumps []history.Replica) {
 	return dumps
 }
 
-// savedIn returns the timeline in which the backup of a restore was saved. ok is false if that is not certain, or
-// if the timeline has other groups than the restore.
-func (k *keyspace) savedIn(r *history.Restore) (timeline string, ok bool) {
+// timelineOfBackup returns the timeline in which the backup of a restore was saved. ok is false if that is not
+// certain, or if the timeline has other groups than the restore.
+func (k *keyspace) timelineOfBackup(r *history.Restore) (timeline string, ok bool) {
 	if !k.ap || r.Saved == nil {
 		return "", false
 	}
 	for _, restored := range r.Groups {
 		g := k.groups[restored.Shard]
-		epoch := g.epochAt(r.Saved.Since + 1)
-		if epoch != g.lastBegun(r.Saved.Until) || epoch == len(g) || len(g[epoch].Groups) != len(r.Groups) {
+		epoch, known := g.savedIn(cut{Restore: r})
+		if !known || epoch == len(g) || len(g[epoch].Groups) != len(r.Groups) {
 			return "", false
 		}
 		name := k.timeline(g, epoch)

@@ -36,7 +36,7 @@ func (x *Index) Check(timelines *record.Record) verdict.Result {
 		if v := cmp.Or(x.checkNoticed(op, k), x.checkNoticedAP(op, k)); v != nil {
 			return v.Result("time").With(c)
 		}
-		if _, numbered := revisionOf(op); (numbered || k.ap && op.OK()) && k.all.epochAt(op.Begin) > 0 {
+		if _, numbered := revisionOf(op); (numbered || (k.ap || k.timed) && op.OK()) && k.all.epochAt(op.Begin) > 0 {
 			c.Ops++
 		}
 	}
@@ -50,8 +50,8 @@ func (x *Index) Check(timelines *record.Record) verdict.Result {
 	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "revisions", Sentence: sentence}
 }
 
-// takenBack returns the number of acknowledged writes that are certainly not in the last timeline. On ap it counts
-// those that were called after the save.
+// takenBack returns the number of acknowledged writes that are certainly not in the last timeline. Without revisions
+// it counts those that were called after the save.
 func (x *Index) takenBack() (n int) {
 	for op, k := range x.ops {
 		g, _ := k.groupOf(op)
@@ -60,7 +60,7 @@ func (x *Index) takenBack() (n int) {
 		case !op.OK() || !op.Write():
 		case numbered && g.lacks(len(g), rev):
 			n++
-		case k.ap && slices.ContainsFunc(g, func(c cut) bool { return op.End <= c.Since && (c.Saved == nil || op.Begin > c.Saved.Until) }):
+		case (k.ap || k.timed) && slices.ContainsFunc(g, func(c cut) bool { return op.End <= c.Since && (c.Saved == nil || op.Begin > c.Saved.Until) }):
 			n++
 		}
 	}

@@ -86,7 +86,7 @@ func (p presentKeys) note(op *history.Op) {
 	}
 	until, restored := p[op.Keyspace][op.Key]
 	switch {
-	case record.Initial(op) && op.Group != "" && op.TTL == 0:
+	case record.Restored(op) && op.TTL == 0:
 		if p[op.Keyspace] == nil {
 			p[op.Keyspace] = map[string]int64{}
 		}

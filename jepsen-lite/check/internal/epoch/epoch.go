@@ -34,6 +34,7 @@ type Index struct {
 type keyspace struct {
 	name   string
 	ap     bool
+	timed  bool             // cp without revisions
 	all    group            // has a cut for each restore, for operations whose group is not known
 	groups map[uint32]group // by shard
 	shards int              // as far as restores and answers show
@@ -72,6 +73,7 @@ func New(h *history.History) *Index {
 			k.shards = max(k.shards, int(shard)+1)
 		}
 	}
+	x.findTimed()
 	for op, k := range x.ops {
 		if x.unfit = k.checkFit(op); x.unfit != nil {
 			return x
@@ -147,9 +149,9 @@ func (k *keyspace) checkFit(op *history.Op) *verdict.Violation {
 	switch {
 	case k.ap != (op.Mode == "ap"):
 		why = "is on " + op.Mode
-	case !grouped && (numbered || k.ap && op.OK() && op.Kind != history.Watch):
+	case !grouped && (numbered || (k.ap || k.timed) && op.OK() && op.Kind != history.Watch):
 		why = "names none of its groups"
-	case !k.ap && !numbered && op.OK() && needsRevision[op.Kind]:
+	case !k.ap && !k.timed && !numbered && op.OK() && needsRevision[op.Kind]:
 		why = "has no revision"
 	default:
 		return nil

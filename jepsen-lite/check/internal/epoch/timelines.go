@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -78,12 +79,13 @@ func (x *Index) InNoTimeline(op *history.Op) bool {
 	case k.ap:
 		first, last := k.epochsAP(op)
 		return !op.Write() && first != last
-	case !namesKeyRevision(op):
-		return false
 	}
 	g, _ := k.groupOf(op)
+	if k.timed {
+		return !op.Write() && g.epochAt(op.Begin) != g.lastBegun(op.End)
+	}
 	_, placed := g.place(op)
-	return !placed
+	return namesKeyRevision(op) && !placed
 }
 
 // place returns the revision of its group that an operation shows to have been reached, in the epoch that
@@ -106,8 +108,12 @@ func (k *keyspace) appendCopies(ops []history.Op, op *history.Op) []history.Op {
 		return ops
 	}
 	g, _ := k.groupOf(op)
+	copyFor := g.copyFor
+	if k.timed && (op.OK() || record.Conflicted(op)) {
+		copyFor = g.timedCopyFor
+	}
 	for epoch := range len(g) + 1 {
-		if c, ok := g.copyFor(epoch, op); ok {
+		if c, ok := copyFor(epoch, op); ok {
 			c.Keyspace, c.Group = k.timeline(g, epoch), shardOf(c.Group)
 			ops = append(ops, c)
 		}

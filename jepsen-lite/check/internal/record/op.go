@@ -42,6 +42,9 @@ const Never = time.Duration(math.MaxInt64)
 // Initial reports whether the operation is the write of a value that a key had at the beginning.
 func Initial(op *history.Op) bool { return op.Begin < 0 }
 
+// Restored reports whether the operation is the initial write of a value from a backup. Only these name a group.
+func Restored(op *history.Op) bool { return Initial(op) && op.Group != "" }
+
 // EffectEnd returns the seq by which a write has taken effect, if it ever does.
 func EffectEnd(op *history.Op) int64 {
 	if op.Unclear() {
