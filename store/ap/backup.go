@@ -120,7 +120,7 @@ func (r *Replica) sendView(out io.Writer) error {
 func (r *Replica) writeView(out io.Writer, v *state.View) error {
 	w := backup.NewWriter(out)
 	w.WriteHeader(&logpb.SnapshotHeader{
-		Keyspace: r.cfg.Group.Keyspace, Shard: r.cfg.Group.Shard, State: new(logpb.State), Node: r.cfg.Node, SavedMs: time.Now().UnixMilli(),
+		Keyspace: r.cfg.Group.Keyspace, Shard: r.cfg.Group.Shard, State: new(logpb.State), Node: r.cfg.Node, SavedMs: r.cfg.Clock().UnixMilli(),
 	})
 	var failed error
 	for key, row := range v.Rows(scan.Range{})(&failed) {

@@ -41,7 +41,8 @@ type Config struct {
 	Compaction Compaction
 	Recent     *recent.Budget // limits the cache of recently written keys; optional
 	Events     Events
-	Tap        tap.Port // takes reports about messages and values; optional
+	Clock      func() time.Time // the wall clock, to which revisions skip; nil is time.Now
+	Tap        tap.Port         // takes reports about messages and values; optional
 	// Version limits the commands that the replica proposes, and the snapshots that it writes. nil is the newest.
 	Version *clusterversion.Local
 	// DiskLatency measures the disk at start. If it is nil, the replica writes a few small files to
@@ -163,6 +164,9 @@ func (c Config) withDefaults() Config {
 	k.History = cmp.Or(k.History, 64<<20)
 	k.Trailing = cmp.Or(k.Trailing, k.Threshold+2048)
 	k.Interval = cmp.Or(k.Interval, 2*time.Minute)
+	if c.Clock == nil {
+		c.Clock = time.Now
+	}
 	if c.OpenLog == nil {
 		c.OpenLog = EngineLog
 	}

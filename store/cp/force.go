@@ -108,7 +108,7 @@ func Force(cfg Config) (Held, error) {
 
 // Refound makes an empty member the only voter of a group that has lost all replicas. It forces an empty
 // state, so that everything from before is refused as after [Force]. epoch must be above all epochs that the
-// group has had. Refound does nothing if it was completed before.
+// group has had. Its revisions continue above cfg.FirstRevision. Refound does nothing if it was completed before.
 func Refound(cfg Config, epoch uint64) error {
 	r, err := load(cfg)
 	if err != nil {
@@ -147,7 +147,7 @@ func (r *Replica) force(epoch uint64) (Held, error) {
 	}
 	members, _ := r.group.Members()
 	write := func(out io.Writer, index, term uint64) error {
-		next := revision.After(r.machine.Meta().Revision, time.Now())
+		next := revision.After(r.machine.Meta().Revision, r.cfg.Clock())
 		if mutant.ReuseLostRevisions {
 			next = r.machine.Meta().Revision + 1
 		}

@@ -34,7 +34,7 @@ func (r *Replica) Save(ctx context.Context, from Origin, out io.Writer) error {
 	go func() {
 		defer r.machine.Leave()
 		defer v.Close()
-		in.CloseWithError(r.machine.Save(in, v.View, from.Cluster, from.Keyspace))
+		in.CloseWithError(r.machine.Save(in, v.View, from.Cluster, from.Keyspace, r.cfg.Clock()))
 	}()
 	written := make(chan struct{})
 	defer close(written)
@@ -61,7 +61,7 @@ func (r *Replica) Restore(ctx context.Context, check func(*logpb.SnapshotHeader)
 	if err := r.group.CheckLeader(ctx); err != nil {
 		return Restored{}, r.opError(err, "restore")
 	}
-	s := &staging{proposer: r.proposer, id: randomID()}
+	s := &staging{proposer: r.proposer, clock: r.cfg.Clock, id: randomID()}
 	keys, err := kvstate.Split(in, check, func(piece *logpb.Restore) error { return s.propose(ctx, piece) })
 	if err != nil {
 		if s.sent > 0 {
@@ -78,6 +78,7 @@ type Restored struct{ Epoch, Revision, Keys uint64 }
 // staging is a restore whose pieces are being proposed.
 type staging struct {
 	proposer *proposer
+	clock    func() time.Time
 	id       uint64
 	sent     uint32
 	answer   *logpb.Answer // to the last piece
@@ -90,7 +91,7 @@ func (s *staging) propose(ctx context.Context, piece *logpb.Restore) error {
 	s.sent++
 	if piece.State != nil && !mutant.RestoreLowersFences {
 		// The group that was saved may have gone on, in a keyspace or a cluster that no longer exists.
-		piece.State.Revision = revision.After(piece.State.Revision, time.Now())
+		piece.State.Revision = revision.After(piece.State.Revision, s.clock())
 	}
 	answer, err := s.proposer.submit(ctx, &logpb.Command{Op: logpb.Command_OP_RESTORE, Restore: piece})
 	if err == nil && answer.Code != "" {

@@ -103,13 +103,13 @@ func (args arguments) options(from int) (o setOptions, err error) {
 }
 
 // setStep returns the step of SET, and its options. The step deletes the key if its time has passed.
-func (args arguments) setStep() (store.Step, setOptions, error) {
+func (args arguments) setStep(clock func() time.Time) (store.Step, setOptions, error) {
 	o, err := args.options(3)
 	step := store.Step{Op: store.Put, Key: args.key(), Value: args[2], KeepTTL: o.life == "KEEPTTL"}
 	if err != nil || o.time == 0 {
 		return step, o, err
 	}
-	step.TTL, err = args.positiveTimeLeft(o.time, o.life)
+	step.TTL, err = args.positiveTimeLeft(o.time, o.life, clock)
 	if step.TTL == 0 {
 		step = store.Step{Op: store.Delete, Key: step.Key}
 	}
@@ -129,7 +129,7 @@ func unitOf(name string) string {
 }
 
 // timeLeft returns the TTL that an argument gives in the unit, or 0 if that time has passed.
-func (args arguments) timeLeft(i int, unit string) (time.Duration, error) {
+func (args arguments) timeLeft(i int, unit string, clock func() time.Time) (time.Duration, error) {
 	ms, err := args.integer(i)
 	if err != nil {
 		return 0, err
@@ -140,7 +140,7 @@ func (args arguments) timeLeft(i int, unit string) (time.Duration, error) {
 		}
 		ms *= 1000
 	}
-	if now := time.Now().UnixMilli(); strings.HasSuffix(unit, "AT") {
+	if now := clock().UnixMilli(); strings.HasSuffix(unit, "AT") {
 		ms = max(ms, now) - now
 	} else if ms > math.MaxInt64-now {
 		return 0, args.invalidTime()
@@ -152,11 +152,11 @@ func (args arguments) timeLeft(i int, unit string) (time.Duration, error) {
 }
 
 // positiveTimeLeft is timeLeft for the commands whose number must be above 0.
-func (args arguments) positiveTimeLeft(i int, unit string) (time.Duration, error) {
+func (args arguments) positiveTimeLeft(i int, unit string, clock func() time.Time) (time.Duration, error) {
 	if n, err := args.integer(i); err == nil && n <= 0 {
 		return 0, args.invalidTime()
 	}
-	return args.timeLeft(i, unit)
+	return args.timeLeft(i, unit, clock)
 }
 
 func (args arguments) invalidTime() refusal {

@@ -237,7 +237,7 @@ func (k *call) unknownSubcommand(known ...string) error {
 
 // time is TIME, by the clock of this node.
 func (op *operation) time() error {
-	now := time.Now()
+	now := op.server.cfg.Clock()
 	op.out.array(2)
 	op.out.text(strconv.FormatInt(now.Unix(), 10))
 	op.out.text(strconv.Itoa(now.Nanosecond() / 1000))

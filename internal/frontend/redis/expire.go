@@ -56,7 +56,7 @@ func (op *operation) expireWay() (way, error) {
 	if err != nil || conditions == (expireIf{}) {
 		return oneStep, err
 	}
-	_, err = op.args.timeLeft(2, unitOf(op.name))
+	_, err = op.args.timeLeft(2, unitOf(op.name), op.server.cfg.Clock)
 	return readsFirst, err
 }
 
@@ -66,7 +66,7 @@ func (op *operation) expire() error {
 	if err != nil {
 		return err
 	}
-	ttl, err := op.args.timeLeft(2, unitOf(op.name))
+	ttl, err := op.args.timeLeft(2, unitOf(op.name), op.server.cfg.Clock)
 	if err != nil {
 		return err
 	}

@@ -55,6 +55,8 @@ type Config struct {
 	// Memory, if set, limits large commands, large answers and pipelines. Without room in it, large ones are
 	// refused, and each connection has one command in progress.
 	Memory *budget.Budget
+	// Clock is the wall clock, for TIME and for keys that end at a point in time; nil is time.Now.
+	Clock  func() time.Time
 	Logger *slog.Logger
 }
 
@@ -77,6 +79,9 @@ type Server struct {
 func NewServer(cfg Config) *Server {
 	if cfg.Scripts == nil {
 		cfg.Scripts = new(scriptstore.Store)
+	}
+	if cfg.Clock == nil {
+		cfg.Clock = time.Now
 	}
 	return &Server{cfg: cfg, commands: commands, runner: script.NewRunner(), open: make(map[*conn]struct{})}
 }

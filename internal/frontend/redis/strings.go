@@ -49,7 +49,7 @@ func (op *operation) getEXWay() (way, error) {
 		return oneStep, err
 	}
 	if o.time > 0 {
-		if _, invalid := op.args.positiveTimeLeft(o.time, o.life); invalid != nil {
+		if _, invalid := op.args.positiveTimeLeft(o.time, o.life, op.server.cfg.Clock); invalid != nil {
 			return readsFirst, nil
 		}
 	}
@@ -66,7 +66,7 @@ func (op *operation) getEX() error {
 	case o.life == "PERSIST":
 		return op.getAnd(client.RemoveTTLStep(op.args.key()))
 	}
-	ttl, invalid := op.args.positiveTimeLeft(o.time, o.life)
+	ttl, invalid := op.args.positiveTimeLeft(o.time, o.life, op.server.cfg.Clock)
 	if invalid == nil {
 		return op.getAnd(expireStep(op.args.key(), ttl))
 	}
@@ -108,7 +108,7 @@ func (op *operation) getRange() error {
 }
 
 func (op *operation) setWay() (way, error) {
-	step, o, err := op.args.setStep()
+	step, o, err := op.args.setStep(op.server.cfg.Clock)
 	switch {
 	case err != nil:
 		return oneStep, err
@@ -123,7 +123,7 @@ func (op *operation) setWay() (way, error) {
 }
 
 func (op *operation) set() error {
-	step, o, err := op.args.setStep()
+	step, o, err := op.args.setStep(op.server.cfg.Clock)
 	if err == nil && o.get {
 		err = op.get()
 	}
@@ -170,7 +170,7 @@ func oneIf(yes bool) int64 {
 
 // setEX is SETEX and PSETEX.
 func (op *operation) setEX() error {
-	ttl, err := op.args.positiveTimeLeft(2, unitOf(op.name))
+	ttl, err := op.args.positiveTimeLeft(2, unitOf(op.name), op.server.cfg.Clock)
 	if err == nil {
 		_, err = op.tx.Do(store.Step{Op: store.Put, Key: op.args.key(), Value: op.args[3], TTL: ttl})
 	}

@@ -99,6 +99,9 @@ func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
 	cfg.Timing = cmp.Or(cfg.Timing, node.Classroom)
 	cfg.Storage.MemTable = cmp.Or(cfg.Storage.MemTable, 256<<10)
 	cfg.Storage.Cache = cmp.Or(cfg.Storage.Cache, 1<<20)
+	if cfg.Clock == nil {
+		cfg.Clock = machineClock
+	}
 	m := &Memory{
 		cfg:     cfg,
 		clients: new(link.Rules),
@@ -129,6 +132,9 @@ func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
 	}
 	return m, nil
 }
+
+// machineClock is the default of MemoryConfig.Clock.
+func machineClock(string) func() time.Time { return time.Now }
 
 // maxSeeds limits the seeds of a node, because it connects to each of them at its start.
 const maxSeeds = 8
@@ -178,13 +184,10 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 		Node: name, Data: dataOf(name), Expect: m.cfg.Nodes, AllowFaults: true, Join: seeds, OldFormat: m.cfg.OldFormat,
 		Network: node.Network{Endpoint: endpoint, DialSeed: m.net.DialClient},
 		Storage: m.cfg.Storage,
-		Timing:  m.cfg.Timing, Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,
+		Timing:  m.cfg.Timing, Clock: m.cfg.Clock(name), Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,
 	}
 	faults := m.diskFaultsOf(name)
 	cfg.Storage.FS = engine.Slow(engine.Failing(newSizedDisk(disk, &faults.capacity), &faults.trouble), &faults.pace)
-	if m.cfg.Clock != nil {
-		cfg.Clock = m.cfg.Clock(name)
-	}
 	if m.certs != nil {
 		cfg.Network.Certs = m.certs.nodeDir(name)
 	}

@@ -293,7 +293,7 @@ func TestRecoveredBackupIsNoOldCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := c.Damage("n1", func(fs vfs.FS, dir string) (string, error) {
-			_, err := node.Recover(dir, fs)
+			_, err := node.Recover(dir, fs, time.Now)
 			return "", err
 		}); err != nil {
 			t.Fatal(err)

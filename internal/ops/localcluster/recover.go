@@ -1,6 +1,8 @@
 package localcluster
 
 import (
+	"time"
+
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/engine"
@@ -9,10 +11,14 @@ import (
 )
 
 // Recover plans a recovery from the named nodes, which must be down, and applies it to them.
-func (m *Memory) Recover(survivors ...string) error { return recoverFrom(survivors, m.Damage) }
+func (m *Memory) Recover(survivors ...string) error {
+	return recoverFrom(survivors, m.Damage, m.cfg.Clock)
+}
 
 // Recover plans a recovery from the named nodes, which must be down, and applies it to them.
-func (p *Procs) Recover(survivors ...string) error { return recoverFrom(survivors, p.Damage) }
+func (p *Procs) Recover(survivors ...string) error {
+	return recoverFrom(survivors, p.Damage, machineClock)
+}
 
 // PlanRecovery returns the plan that Recover would apply.
 func (m *Memory) PlanRecovery(survivors ...string) ([]node.GroupPlan, error) {
@@ -91,7 +97,7 @@ func takeStocks(names []string, onDisk diskAccess) ([]node.Stock, error) {
 	return stocks, nil
 }
 
-func recoverFrom(survivors []string, onDisk diskAccess) error {
+func recoverFrom(survivors []string, onDisk diskAccess, clockOf func(name string) func() time.Time) error {
 	stocks, err := takeStocks(survivors, onDisk)
 	if err != nil {
 		return err
@@ -99,7 +105,7 @@ func recoverFrom(survivors []string, onDisk diskAccess) error {
 	plans, err := node.PlanRecovery(stocks)
 	for i := 0; err == nil && i < len(survivors); i++ {
 		_, err = onDisk(survivors[i], func(disk vfs.FS, dir string) (string, error) {
-			return "", node.ApplyRecovery(dir, disk, stocks[i], plans)
+			return "", node.ApplyRecovery(dir, disk, clockOf(survivors[i]), stocks[i], plans)
 		})
 	}
 	return err

@@ -61,8 +61,9 @@ type Config struct {
 	// Limits limit the reads and writes of clients. The default is 8192 at a time and no limit per
 	// second.
 	Limits rpc.Limits
-	// Clock is the wall clock for hybrid stamps, for TTLs on ap, and for the number of this start;
-	// time.Now if nil.
+	// Clock is the wall clock, from which the node takes all dates; time.Now if nil. Faults add their skew to it.
+	// Durations, logs, traces and the validity of certificates use the machine's clock. Otherwise a node with a
+	// skew would refuse the call that ends it.
 	Clock  func() time.Time
 	Logger *slog.Logger // nil drops everything
 	// DroppedLines returns how many lines the output of Logger has dropped. It may be nil.

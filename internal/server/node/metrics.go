@@ -36,7 +36,7 @@ var nodeMetrics = []telemetry.Row[*scrape]{
 	telemetry.Gauge("kv_node_backup_age_seconds", "Time since the last complete backup of the cluster began; absent before the first one.",
 		func(s *scrape) float64 {
 			began := s.node.catalog.LastBackup()
-			return ifKnown(max(0, time.Since(began).Seconds()), !began.IsZero())
+			return ifKnown(max(0, s.node.cfg.Clock().Sub(began).Seconds()), !began.IsZero())
 		}),
 	telemetry.Gauge("kv_node_members", "Nodes that gossip counts as alive, with this one.",
 		func(s *scrape) int { return len(s.node.members.List()) }),

@@ -69,6 +69,7 @@ func Open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, book: peers.NewBook(), ready: make(chan struct{}), files: link.NewClientBudget(link.MaxFiles())}
+	n.cfg.Clock = n.faults.Clock(cfg.Clock)
 	n.buffers = budget.New(cfg.Network.Buffers, stallTime)
 	n.metrics = &metrics{requests: telemetry.NewRequests()}
 	n.tracing = telemetry.NewTracing(cfg.Node, cfg.Spans)
@@ -85,7 +86,7 @@ func Open(cfg Config) (*Node, error) {
 		RedisKeyspace: cfg.Network.RedisKeyspace, PlainHTTP: cfg.Network.PlainHTTP, AllowFaults: cfg.AllowFaults, PageJudge: cfg.PageJudge,
 		Hosts: cfg.Network.HTTPHosts, Endpoint: n.endpoint, Certs: n.certs, RPC: n.services(), Files: n.files, Buffers: n.buffers,
 		Memory: cfg.Memory, Health: n.Health, Metrics: telemetry.MetricsHandler(n.collect),
-		Limited: n.limited, Logger: cfg.Logger,
+		Limited: n.limited, Clock: n.cfg.Clock, Logger: cfg.Logger,
 	})
 	if err != nil {
 		return nil, errors.Join(err, n.endpoint.Close())
@@ -96,7 +97,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n.member = join.New(join.Config{
 		Node: cfg.Node, Zone: cfg.Zone, Data: cfg.Data, Seeds: cfg.Join, NewCluster: cfg.NewCluster, DialSeed: n.cfg.Network.DialSeed,
-		AdminAddr: n.AdminAddr, Engine: n.engine, Identity: id, Endpoint: n.endpoint, Certs: n.certs, Book: n.book, Clock: cfg.Clock, Logger: cfg.Logger,
+		AdminAddr: n.AdminAddr, Engine: n.engine, Identity: id, Endpoint: n.endpoint, Certs: n.certs, Book: n.book, Clock: n.cfg.Clock, Logger: cfg.Logger,
 		Version: n.version, OldFormat: cfg.OldFormat, Moved: n.refresh, Recorded: n.checkReady,
 	})
 	return n, nil

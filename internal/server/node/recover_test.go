@@ -3,6 +3,7 @@ package node_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -12,7 +13,8 @@ import (
 
 func TestRecoverRefusesWhatIsNoNodesDirectoryAndMakesNone(t *testing.T) {
 	fs := vfs.NewMem()
-	for name, do := range map[string]func(string, vfs.FS) (node.Stock, error){"inspect": node.Inspect, "recover": node.Recover} {
+	recoverNow := func(dir string, fsys vfs.FS) (node.Stock, error) { return node.Recover(dir, fsys, time.Now) }
+	for name, do := range map[string]func(string, vfs.FS) (node.Stock, error){"inspect": node.Inspect, "recover": recoverNow} {
 		if _, err := do("/nowhere", fs); !errors.Is(err, store.Invalid) {
 			t.Errorf("%s: %v", name, err)
 		}

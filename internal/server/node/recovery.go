@@ -48,8 +48,8 @@ func Inspect(dir string, fsys vfs.FS) (Stock, error) { return takeStock(dir, fsy
 //
 // The node must be stopped. When it starts, it leads its groups, and the lost nodes can be removed.
 // Groups without a replica there stay without a leader. Replicas that have never caught up are not
-// changed.
-func Recover(dir string, fsys vfs.FS) (Stock, error) {
+// changed. clock is the wall clock of the machine.
+func Recover(dir string, fsys vfs.FS, clock func() time.Time) (Stock, error) {
 	if _, err := Inspect(dir, fsys); err != nil {
 		return Stock{}, err
 	}
@@ -57,9 +57,10 @@ func Recover(dir string, fsys vfs.FS) (Stock, error) {
 		if h, err := cp.Inspect(cfg); err != nil || !h.CaughtUp {
 			return h, err
 		}
-		if err := datadir.RenewIdentity(cfg.Engine, time.Now()); err != nil {
+		if err := datadir.RenewIdentity(cfg.Engine, clock()); err != nil {
 			return cp.Held{}, err
 		}
+		cfg.Clock = clock
 		return cp.Force(cfg)
 	})
 	if err == nil && s.oldCopy {
@@ -231,8 +232,9 @@ func planGroup(id store.GroupID, all []survivor) GroupPlan {
 
 // ApplyRecovery does the part of a plan that concerns the stopped node of a directory. planned is the
 // stock of that node from which the plan was made. ApplyRecovery returns Conflict, and changes nothing,
-// if the node has run since. After another error it can be called again. fsys is nil for the real disk.
-func ApplyRecovery(dir string, fsys vfs.FS, planned Stock, plans []GroupPlan) error {
+// if the node has run since. After another error it can be called again. fsys is nil for the real disk,
+// and clock is the wall clock of the machine.
+func ApplyRecovery(dir string, fsys vfs.FS, clock func() time.Time, planned Stock, plans []GroupPlan) error {
 	now, err := Inspect(dir, fsys)
 	if err != nil {
 		return err
@@ -262,9 +264,10 @@ func ApplyRecovery(dir string, fsys vfs.FS, planned Stock, plans []GroupPlan) er
 		if step == nil {
 			return Held{}, nil
 		}
-		if err := datadir.RenewIdentity(cfg.Engine, time.Now()); err != nil {
+		if err := datadir.RenewIdentity(cfg.Engine, clock()); err != nil {
 			return Held{}, err
 		}
+		cfg.Clock = clock
 		return step(cfg)
 	})
 	if err == nil && now.oldCopy && planned.held(store.CatalogGroup).Superseded { // otherwise the plan has relied on it

@@ -306,7 +306,7 @@ func TestRecoveredClusterKeepsItsVersion(t *testing.T) {
 		for _, name := range threeNodes {
 			c.crash(name)
 		}
-		if _, err := node.Recover("/n1", c.disks["n1"]); err != nil {
+		if _, err := node.Recover("/n1", c.disks["n1"], time.Now); err != nil {
 			t.Fatal(err)
 		}
 		c.start("n1")

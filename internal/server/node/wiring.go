@@ -94,7 +94,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 	p.replicas, err = replicas.Open(replicas.Config{
 		Node: n.cfg.Node, Founder: id.Founder, Engine: n.engine, Version: n.version, Mux: p.mux, Pool: p.pool,
 		OpenLog: n.cfg.logFor, Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
-		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.faults.Clock(n.cfg.Clock),
+		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.cfg.Clock,
 		Recent:  recent.NewBudget(divide(n.cfg.Memory).recent),
 		Manage:  func(ctx context.Context, id store.GroupID, r replicas.Replica) { p.placement.Manage(ctx, id, r) },
 		Changed: n.refresh, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
@@ -111,6 +111,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	self, log := n.cfg.Node, n.cfg.Logger
 	others := peers.Client{Node: self, Local: n.status, Admin: p.pool.Admin}
 	p.catalog = catalog.New(p.replicas.System(), majority{p.own, p.own.Keyspace(store.CatalogName)})
+	p.catalog.Clock = n.cfg.Clock
 	p.topology = topology.New(topology.Config{
 		Node: self, Cluster: cluster, Epoch: n.member.Identity().Incarnation().Epoch,
 		Catalog: p.catalog, Version: n.version, Replicas: p.replicas, Book: n.book, Refreshed: n.checkReady,
@@ -134,7 +135,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 		Node: self, Cluster: cluster, Encrypted: n.certs != nil, AllowFaults: n.cfg.AllowFaults,
 		Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Placement: p.placement, Member: n.member,
 		GossipKeys: p.gossipKeys, Book: n.book, Peers: others, Links: p.links, Endpoint: n.endpoint, Faults: &n.faults,
-		OpenPage: n.frontends.OpenPage, Counters: &n.metrics.admin, Logger: log,
+		OpenPage: n.frontends.OpenPage, Counters: &n.metrics.admin, Clock: n.cfg.Clock, Logger: log,
 	})
 	n.handlers = handlers{Admin: administration}
 	kvpb.RegisterBackupServer(p.server, administration.Backup())

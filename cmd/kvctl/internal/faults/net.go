@@ -223,7 +223,7 @@ func (cs *Commands) ruleTable(rules []link.Rule) {
 
 func (cs *Commands) skewCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "skew NODE TIME", Short: "skew a node's wall clock, which ap keyspaces use to timestamp writes; 0 corrects it", Args: cli.RangeArgs(2, 2),
+		Use: "skew NODE TIME", Short: "skew the wall clock of a node; 0 corrects it", Args: cli.RangeArgs(2, 2),
 		Example: `  kvctl net skew n2 +30s
   kvctl net skew n2 -- -30s
   kvctl net skew n2 0`,

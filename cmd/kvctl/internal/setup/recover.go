@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/text/encoding/unicode"
@@ -108,11 +109,7 @@ func (cs *Commands) NodeRecover() *cobra.Command {
 					return err
 				}
 			}
-			do := node.Inspect
-			if yes {
-				do = node.Recover
-			}
-			stock, err := do(at, nil)
+			stock, err := inspectOrRecover(at, yes)
 			if err != nil {
 				return err
 			}
@@ -133,6 +130,14 @@ func (cs *Commands) NodeRecover() *cobra.Command {
 
 func heldOf(h node.Held) groupHeld {
 	return groupHeld{h.Group.String(), h.Term, h.Index, h.Applied, h.Revision, h.Epoch, append([]string{}, h.Members...), h.CaughtUp, h.Lineage, h.Forcings, h.Forcing, h.Superseded}
+}
+
+// inspectOrRecover returns what the node of a directory has. If apply is set, it recovers the node first.
+func inspectOrRecover(dir string, apply bool) (node.Stock, error) {
+	if apply {
+		return node.Recover(dir, nil, time.Now)
+	}
+	return node.Inspect(dir, nil)
 }
 
 // stopped returns the data directory of a node of the local cluster. It returns an error if any
@@ -271,7 +276,7 @@ func (cs *Commands) recoverCluster(dirs, files []string, apply bool) error {
 		out.Groups = append(out.Groups, groupPlanJSON{p.Group.String(), p.Keyspace, append([]string{}, p.Voters...), append([]string{}, p.Survivors...), p.Force, append([]string{}, p.Discard...), p.Lost})
 	}
 	for i := 0; apply && i < len(dirs); i++ {
-		if err := node.ApplyRecovery(dirs[i], nil, planned[i], plans); err != nil {
+		if err := node.ApplyRecovery(dirs[i], nil, time.Now, planned[i], plans); err != nil {
 			return err
 		}
 		out.Changed = append(out.Changed, planned[i].Node)

@@ -292,14 +292,14 @@ func kept(kind byte) bool { return kind == keyRecord || kind == keyLease || kind
 var errRestoring = errors.New("cp: the state is being restored")
 
 // Save writes the keys and leases of a view as a saved snapshot of the named cluster and keyspace.
-func (m *Machine) Save(out io.Writer, v *View, cluster, keyspace string) error {
+func (m *Machine) Save(out io.Writer, v *View, cluster, keyspace string, now time.Time) error {
 	meta, err := v.Meta()
 	if err != nil {
 		return err
 	}
 	c := &capture{v, meta, m.cfg.Group}
 	header := c.header()
-	header.Cluster, header.Name, header.Node, header.SavedMs = cluster, keyspace, m.cfg.Node, time.Now().UnixMilli()
+	header.Cluster, header.Name, header.Node, header.SavedMs = cluster, keyspace, m.cfg.Node, now.UnixMilli()
 	return c.write(out, header, kept)
 }
 

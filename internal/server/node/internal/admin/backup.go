@@ -34,7 +34,7 @@ func (a *Server) Backup() kvpb.BackupServer { return backupServer{Server: a} }
 
 // BeginBackup returns the keyspaces, users and roles as the catalog's majority has them.
 func (a backupServer) BeginBackup(ctx context.Context, _ *kvpb.BeginBackupRequest) (*kvpb.BeginBackupResponse, error) {
-	began := time.Now()
+	began := a.cfg.Clock()
 	if !a.cfg.Catalog.Sync(ctx) {
 		return nil, a.noCatalog()
 	}

@@ -55,6 +55,7 @@ type Config struct {
 	Links      *peers.Links
 	Endpoint   *link.Endpoint
 	Faults     *Faults
+	Clock      func() time.Time // the wall clock, with the skew of Faults
 	OpenPage   func(context.Context, *kvpb.OpenPageRequest) (*kvpb.OpenPageResponse, error)
 	Counters   *Counters
 	Logger     *slog.Logger

@@ -68,6 +68,9 @@ type Store interface {
 
 // Catalog is safe for concurrent use.
 type Catalog struct {
+	// Clock is the wall clock. New sets it to time.Now, and the caller may replace it before the first use.
+	Clock func() time.Time
+
 	local  Local
 	remote Store
 	view   atomic.Pointer[view]
@@ -93,7 +96,7 @@ type view struct {
 
 // New returns a catalog over the node's own replica. Follow fills it.
 func New(local Local, remote Store) *Catalog {
-	c := &Catalog{local: local, remote: remote, synced: make(chan struct{})}
+	c := &Catalog{Clock: time.Now, local: local, remote: remote, synced: make(chan struct{})}
 	c.view.Store(&view{
 		next: make(chan struct{}), step: clusterversion.First.Step(),
 		access: auth.NewTable(nil, nil), floor: newFloor(nil, nil, token.Deps{}),

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/backup"
@@ -62,7 +61,7 @@ func (c *Catalog) firstRevision(ctx context.Context) (uint64, error) {
 	if err != nil || !allowed {
 		return 0, err
 	}
-	return revision.After(0, time.Now()), nil
+	return revision.After(0, c.Clock()), nil
 }
 
 // decodeID reads the next ID.

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"context"
-	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/store"
@@ -11,7 +10,7 @@ import (
 // Reset begins a new generation of the groups in founders, each with that node as its only member, and returns
 // its number. It returns Conflict, and changes nothing, if the members of one of them are no longer as in k.
 func (c *Catalog) Reset(ctx context.Context, k shard.Keyspace, founders map[uint32]string) (uint64, error) {
-	generation := uint64(time.Now().Unix())
+	generation := uint64(c.Clock().Unix())
 	for s := range founders {
 		generation = max(generation, k.Move(s).Generation+1)
 	}

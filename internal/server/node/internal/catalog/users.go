@@ -111,7 +111,7 @@ func noUser(name string) error {
 
 // AddToken creates a token of a user and returns its secret, which is stored nowhere.
 func (c *Catalog) AddToken(ctx context.Context, name string) (id, secret string, err error) {
-	token, secret := auth.NewToken(name, time.Now())
+	token, secret := auth.NewToken(name, c.Clock())
 	err = c.changeUser(ctx, name, func(u *auth.User, known bool) error {
 		switch {
 		case !known:

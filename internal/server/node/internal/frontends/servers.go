@@ -40,8 +40,9 @@ type Config struct {
 	Hosts                  []string // names at which the page and the HTTP API are served, besides those of the node
 	PlainHTTP              bool     // no TLS, also where other machines can connect
 	AllowFaults            bool
-	Memory                 int64       // of the node, in bytes; 0 if it is not limited
-	PageJudge              webui.Judge // may be nil
+	Memory                 int64            // of the node, in bytes; 0 if it is not limited
+	PageJudge              webui.Judge      // may be nil
+	Clock                  func() time.Time // the wall clock
 
 	Endpoint *link.Endpoint
 	Certs    *certs.Files // nil if nothing is encrypted

@@ -123,7 +123,7 @@ func (m *Member) newCluster() string {
 	}
 	m.id.Certified = true
 	if !m.cfg.OldFormat {
-		m.id.Epoch = uint64(time.Now().UnixMilli())
+		m.id.Epoch = uint64(m.cfg.Clock().UnixMilli())
 	}
 	return m.cfg.Certs.Cluster()
 }

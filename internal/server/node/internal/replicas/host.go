@@ -44,7 +44,7 @@ type Config struct {
 	MemTable   uint64           // bytes, of the engine in memory
 	Recent     *recent.Budget   // for the caches of recently written keys; may be nil
 	CausalLog  uint64           // bytes, of the log of an ap group
-	Clock      func() time.Time // for the stamps of ap writes
+	Clock      func() time.Time // the wall clock
 
 	// Manage runs beside each open replica, except that of the catalog, until ctx ends.
 	Manage func(ctx context.Context, id store.GroupID, r Replica)

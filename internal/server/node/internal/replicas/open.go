@@ -76,7 +76,10 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 		case m.Changes == 0:
 			founders = k.Members(id.Shard)
 		case m.Recovering:
-			cfg := cp.Config{Node: h.cfg.Node, Group: id, Engine: h.cfg.Engine, Version: h.cfg.Version, OpenLog: h.cfg.OpenLog(id)}
+			cfg := cp.Config{
+				Node: h.cfg.Node, Group: id, FirstRevision: k.FirstRevision,
+				Engine: h.cfg.Engine, Version: h.cfg.Version, OpenLog: h.cfg.OpenLog(id), Clock: h.cfg.Clock,
+			}
 			if err := cp.Refound(cfg, m.Generation); err != nil {
 				return nil, err
 			}
@@ -129,7 +132,7 @@ func (h *Host) openCP(id store.GroupID, bootstrap []string, firstRevision uint64
 	return cp.Open(cp.Config{
 		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap, FirstRevision: firstRevision, Pace: pace, Version: h.cfg.Version,
 		Engine: h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
-		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction, Recent: h.cfg.Recent,
+		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction, Recent: h.cfg.Recent, Clock: h.cfg.Clock,
 		Events: cp.Events{Logger: telemetry.Raft(h.cfg.Logger, "node", h.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
 			h.cfg.Counters.Leaderless.Leader(group, leader)
 			h.cfg.Logger.Info("leader", "node", h.cfg.Node, "group", group.String(), "leader", leader, "term", term)
