@@ -15,7 +15,7 @@ import (
 // check returns an error if the options do not fit the workload or the cluster.
 func (o Options) check(cluster Cluster) error {
 	if o.Users && !supportsUsers(cluster) {
-		return &store.Error{Code: store.Unsupported, Msg: "this kind of cluster has no users", Try: "--world procs"}
+		return &store.Error{Code: store.Unsupported, Msg: "this kind of cluster has no users", Try: "a cluster with certificates"}
 	}
 	return o.Load.Check()
 }

@@ -32,7 +32,7 @@ func Compile(ctx context.Context, root string) (p Program, err error) {
 		return p, fmt.Errorf("site: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	b, err := wasmbuild.New(ctx, root, dir)
+	b, err := wasmbuild.New(ctx, root, dir, "site")
 	if err != nil {
 		return p, fmt.Errorf("site: %w", err)
 	}

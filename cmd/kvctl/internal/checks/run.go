@@ -105,14 +105,14 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.StringVar(&w.name, "world", "local", "local (one process), procs (real processes, sockets and disks), netns (as procs, on a network that the kernel cuts; Linux, root)")
 	f.IntVar(&w.nodes, "nodes", 5, "number of nodes")
 	f.IntVar(&o.Replicas, "replicas", 0, "replicas of each group; some faults need one on every node (default: one on every node)")
-	f.StringVar((*string)(&o.Entry), "entry", "", "how operations reach the cluster: client (the Go client chooses nodes), at (it calls one node), http or redis (--world procs) (default: client and at)")
+	f.StringVar((*string)(&o.Entry), "entry", "", "how operations reach the cluster: client (the Go client chooses nodes), at (it calls one node), http or redis (not with --world netns) (default: client and at)")
 	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
 	f.BoolVar(&w.short, "short-logs", true, "shorten logs all the time, so that nodes need snapshots and merges after an absence (--world local)")
 	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
 	f.BoolVar(&o.Backups, "backups", false, "save backups during the faults, then restore them and check what they hold")
 	f.BoolVar(&o.Mirror, "mirror", false, "keep a mirror of each keyspace in a client, and check it as one more replica")
 	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster at the first cluster version, and finish its upgrade just before one of the faults")
-	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys; not with --world local")
+	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys")
 	f.Uint32Var(&o.Groups, "groups", 0, "groups of each keyspace, up to 256 (default: depends on the workload)")
 	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of puts to this many bytes; reads verify the padding")
 	f.IntVar(&o.Load.Watches, "watches", 0, "number of further watches, in one shared client (workloads watch, ap-watch and lock)")
@@ -218,7 +218,7 @@ func (w world) check() error {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("world %q is not known", w.name), Try: "--world " + strings.Join(worlds, ", or --world ")}
 	case w.nodes < 1 || w.nodes > 7:
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%d nodes, it must be between 1 and 7", w.nodes), Try: "--nodes 5"}
-	case w.protocols && w.name != "procs":
+	case w.protocols && w.name == "netns":
 		return &store.Error{Code: store.Unsupported, Msg: "the nodes of --world " + w.name + " serve neither the HTTP API nor the Redis protocol", Try: "--world procs"}
 	}
 	return checkLatency(w.name, w.latency)
@@ -237,8 +237,10 @@ func (w world) flags() (flags []string) {
 
 // cluster describes the cluster for a run with the options.
 func (w world) cluster(o scenario.Options) target.Temporary {
+	memory := w.memory()
+	memory.Certs = o.Users
 	return target.Temporary{
-		World: w.name, Nodes: w.nodes, Memory: w.memory(), Plain: w.plain, Protocols: w.protocols, Latency: w.latency,
+		World: w.name, Nodes: w.nodes, Memory: memory, Plain: w.plain, Protocols: w.protocols, Latency: w.latency,
 		OldFormat: o.FinishUpgrade || o.Program != "", // the other program may be an earlier release
 	}
 }

@@ -89,10 +89,8 @@ func TestSwarmRestoresAlwaysRestores(t *testing.T) {
 	}
 }
 
-func TestProtocolsNeedProcesses(t *testing.T) {
-	for _, name := range []string{"local", "netns"} {
-		if err := (world{name: name, nodes: 3, protocols: true}).check(); !errors.Is(err, store.Unsupported) {
-			t.Errorf("%s: %v", name, err)
-		}
+func TestNetnsHasNoProtocols(t *testing.T) {
+	if err := (world{name: "netns", nodes: 3, protocols: true}).check(); !errors.Is(err, store.Unsupported) {
+		t.Error(err)
 	}
 }

@@ -57,7 +57,10 @@ func examine(ctx context.Context, c localcluster.Cluster) (doctor.Examination, e
 	}
 	e := doctor.Examine(ctx, c, state, target.StatusTimeout)
 	_, e.OwnProcesses = c.(*localcluster.Procs)
-	_, e.InProcess = c.(*localcluster.Memory)
+	switch c.(type) {
+	case *localcluster.Memory, localcluster.Piped:
+		e.InProcess = true
+	}
 	return e, nil
 }
 

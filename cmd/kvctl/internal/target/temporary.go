@@ -30,7 +30,7 @@ type Temporary struct {
 
 	Memory    localcluster.MemoryConfig // local: the rest of the configuration
 	Plain     bool                      // procs, netns: the nodes have no certificates
-	Protocols bool                      // procs: the nodes serve the HTTP API and the Redis protocol
+	Protocols bool                      // local, procs: the nodes serve the HTTP API and the Redis protocol
 	Latency   time.Duration             // procs: the one-way delay of every link between two nodes
 }
 
@@ -44,6 +44,9 @@ func (t Temporary) Run(ctx context.Context, ui *cli.Console, do func(localcluste
 		c, err := localcluster.NewMemory(starting, t.Memory)
 		if err != nil {
 			return err
+		}
+		if t.Protocols {
+			return useAndClose(localcluster.Piped{Memory: c}, do)
 		}
 		return useAndClose(c, do)
 	}
