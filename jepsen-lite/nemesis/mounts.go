@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -33,7 +35,7 @@ const exchangeTime = time.Second
 // unmounted starts a node on an empty directory, as if its disk were not mounted, so that it
 // bootstraps a new cluster under its old name and address. Half of the other nodes need it for a
 // majority, and must not accept its votes. Then the node gets its disk back and goes on with the
-// other half.
+// other half. With certificates the new cluster has the ID of the old one, and the node may end.
 func (n *nemesis) unmounted(node string) fault {
 	mounts := n.cluster.(Mounts)
 	first, second := n.view.quorums(node)
@@ -56,11 +58,14 @@ func (n *nemesis) unmounted(node string) fault {
 			return n.cluster.SetFaults(ctx, n.view.isolateWith(node, first))
 		},
 		effect: func(ctx context.Context) string {
-			own, theirs := n.view.status(ctx, node).GetCluster(), n.view.status(ctx, first[0]).GetCluster()
-			if own == "" || theirs == "" || own == theirs {
+			if disks, ok := n.cluster.(Disks); ok && errors.Is(disks.Ended(node), store.Denied) {
+				return node + " was refused"
+			}
+			own, theirs := n.view.status(ctx, node), n.view.status(ctx, first[0])
+			if own.GetCluster() == "" || theirs.GetCluster() == "" || own.GetCluster() == theirs.GetCluster() && !aloneInCatalog(own) {
 				return ""
 			}
-			return fmt.Sprintf("%s started cluster %.8s", node, own)
+			return fmt.Sprintf("%s started cluster %.8s", node, own.GetCluster())
 		},
 		heal: func(ctx context.Context) error {
 			if !back {
@@ -76,6 +81,13 @@ func (n *nemesis) unmounted(node string) fault {
 			return n.rejoin(ctx, node)
 		},
 	}
+}
+
+// aloneInCatalog reports whether a node takes itself for the only member of the catalog's group.
+func aloneInCatalog(s *kvpb.StatusResponse) bool {
+	return slices.ContainsFunc(s.GetReplicas(), func(r *kvpb.ReplicaStatus) bool {
+		return r.GetKeyspace() == store.CatalogName && len(r.GetMembers()) == 1
+	})
 }
 
 // backup starts a node on an old copy of its disk. The copy lacks what the node has since
