@@ -44,6 +44,8 @@ type Config struct {
 	Tokens []string `json:"-"`
 	// If Until is not nil, the load continues after Duration until the channel is closed.
 	Until <-chan struct{} `json:"-"`
+
+	began time.Time // set by Run
 }
 
 // Limits of a Config. For each operation, a checker keeps a clock with an entry for every session.

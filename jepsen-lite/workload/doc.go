@@ -9,6 +9,8 @@
 //   - A few clients share a key, and the key is replaced after a few hundred operations. So there is concurrency, and a checker's search ends.
 //   - The rate does not depend on the answers. An operation that is due while all clients are busy is dropped and counted, not delayed.
 //
+// Where the scripts allow it, a third of the keys are named like those of locks and elections.
+//
 // The workloads:
 //
 //	register      get, put, cas, delete and incr at strong on a cp keyspace. Some clients stay

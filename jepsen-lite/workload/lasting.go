@@ -11,6 +11,9 @@ import (
 // TTL again. It is shorter than the expiryTime of the workload ttl.
 const lastingTTL = 8 * time.Second
 
+// lastingClients is how many clients of a team have the script lastingKeys.
+const lastingClients = 2
+
 // lastingKeys is leasedKeys with one more key, which has lastingTTL and is never written again. Up to a
 // tenth of the steps put that key, read it until it is gone, and go on with a new one.
 type lastingKeys struct {
@@ -30,6 +33,9 @@ func (l *lastingKeys) next() step {
 	}
 	l.made++
 	l.key, l.reads = fmt.Sprintf("%s-lasting%d.%d", l.keys.prefix, l.process, l.made), 0
+	if l.made%3 > 0 {
+		l.key = l.keys.lookalikes.name(l.process<<24 + l.made) // the rotation has lower numbers
+	}
 	s := l.put(l.key)
 	s.ttl = lastingTTL
 	return s

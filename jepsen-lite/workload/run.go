@@ -43,6 +43,7 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 	if len(cfg.Keyspaces) == 0 {
 		return Stats{}, errors.New("workload: the config has no keyspaces")
 	}
+	cfg.began = time.Now()
 	processes := cfg.newProcesses(target, rec)
 	over := make(chan struct{})
 	cfg.assignTasks(processes, over)
@@ -127,7 +128,7 @@ func (c Config) Prefixes() [][]string {
 	prefixes := make([][]string, users)
 	for i := range prefixes {
 		own := teamPrefix(i)
-		prefixes[i] = []string{own, "{" + own, "n" + own, "post-" + own, "task-" + own, "lock/{" + own}
+		prefixes[i] = []string{own, "{" + own, "post-" + own, "task-" + own, "lock/{" + own, "election/{" + own}
 	}
 	return prefixes
 }
@@ -234,7 +235,7 @@ func (c Config) scriptFor(a scriptBase, team, place int, nodes []string) (script
 	case "lock":
 		return &lockers{scriptBase: a}, home
 	case "ttl":
-		if place == 0 {
+		if place < lastingClients {
 			return &lastingKeys{leasedKeys: leasedKeys{scriptBase: a}}, home
 		}
 		return &leasedKeys{scriptBase: a}, home

@@ -108,9 +108,9 @@ func (r *register) next() step {
 		s, _ := r.remove(key)
 		return s
 	case n >= 84: // a separate key, since other values are not numbers
-		return step{kind: history.Incr, space: r.space, key: "n" + key, delta: 1}
+		return step{kind: history.Incr, space: r.space, key: key + "n", delta: 1}
 	case n >= 80:
-		return r.get("n"+key, store.Strong)
+		return r.get(key+"n", store.Strong)
 	}
 	s := r.get(key, store.Strong)
 	s.localRead = r.rng.IntN(4) > 0

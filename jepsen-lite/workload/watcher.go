@@ -56,7 +56,7 @@ func (c Config) newCrowd(target Target, rec *history.Recorder, over <-chan struc
 	for i := range crowd {
 		p := c.newProcess(c.Clients+2+i, 0, target, rec) // the holder comes before
 		p.rng, p.shared = c.random("watcher "+strconv.Itoa(i)), shared
-		p.standalone = c.watchTask(p, &c.Keyspaces[0], c.keyNames(0).name(1+2*(i%crowdPrefixes)), over)
+		p.standalone = c.watchTask(p, &c.Keyspaces[0], c.keyNames(0).ordinary(1+2*(i%crowdPrefixes)), over)
 		crowd[i] = p
 	}
 	return crowd
