@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -28,8 +29,8 @@ type Lock struct{ seat *queuePlace }
 // one renews it three times as often.
 //
 // The lock NAME is in the group of the keys with the tag {NAME}, or of the {tag} in its name.
-// Writes that are Fenced by it must be in the same group. Its keys begin with "lock/". NAME and
-// {NAME} are the same lock; {NAME}/more is another one. cp only.
+// Writes that are Fenced by it must be in the same group. Its queue is all keys directly below
+// "lock/{NAME}/". NAME and {NAME} are the same lock; {NAME}/more is another one. cp only.
 func (k *Keyspace) Lock(ctx context.Context, name string, ttl time.Duration, opts ...Option) (*Lock, error) {
 	s, err := k.acquire(ctx, "lock", name, nil, ttl, opts)
 	if err != nil {
@@ -106,10 +107,11 @@ func (l *Lock) Detach() *Lease {
 // al., "ZooKeeper", USENIX ATC 2010, 2.4).
 //
 // One put creates the key and its lease, and its answer names the key ahead. So a free lock takes one
-// request. Earlier releases grant the lease first and name the key after it; both kinds share a queue.
+// request. Before cluster version 3, and in earlier releases, the lease is granted first and the key is named
+// after it; both kinds share a queue.
 //
-// A restore or a recovery keeps only the oldest key of a queue. It recognizes the keys by their names, so
-// their format must not change.
+// A restore or a recovery keeps only the oldest candidate of a queue. It recognizes candidates by their names
+// together with their leases (see backup.SplitWaiters), so neither may change.
 
 const (
 	// upkeepDelay is how long a place exists before it is renewed and watched. Most locks are released earlier.
@@ -220,6 +222,14 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 	}
 	key, sent := q.newKey(), time.Now()
 	put := store.Command{Op: store.Put, Key: key, Value: value, TTL: ttl, Enqueue: true}
+	lease, err := q.grantFirst(ctx, ttl)
+	if err != nil {
+		return nil, standing{}, err
+	}
+	if lease != nil {
+		q.k, key = lease.k, fmt.Sprintf("%s%016x", q.prefix, lease.ID())
+		put.Key, put.TTL, put.Lease = key, 0, lease.ID()
+	}
 	r, err := q.k.Write(ctx, put, Create(), In(q.session))
 	if err != nil {
 		if store.AsError(err).MaybeApplied() {
@@ -227,7 +237,9 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 		}
 		return nil, standing{}, err
 	}
-	lease := q.k.granted(key, r, sent, ttl)
+	if lease == nil {
+		lease = q.k.granted(key, r, sent, ttl)
+	}
 	q.k = lease.k // the place does not outlive its keyspace
 	s := &queuePlace{queue: q, lease: lease, fence: Fence{Key: key, Revision: r.Revision}}
 	s.life, s.leave = q.k.c.whileOpen(tracing.Apart(context.WithoutCancel(ctx)))
@@ -237,6 +249,15 @@ func (q queue) enqueue(ctx context.Context, value []byte, ttl time.Duration) (*q
 		return s, standing{}, nil
 	}
 	return s, standing{r.Ahead, r.Revision}, nil
+}
+
+// grantFirst grants the lease of a candidate if the cluster version does not let its put do that. The put would get
+// an ordinary TTL, and a restore could not tell its key from one of the application. Otherwise it returns nil.
+func (q queue) grantFirst(ctx context.Context, ttl time.Duration) (*Lease, error) {
+	if q.k.c.router.Topology().Version.Allows(clusterversion.LockLeases) {
+		return nil, nil
+	}
+	return q.k.Grant(ctx, q.prefix, ttl, In(q.session))
 }
 
 // withdraw deletes the key of a put whose outcome is unknown. The delete may overtake the put, so if it

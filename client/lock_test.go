@@ -295,7 +295,7 @@ func TestPutThatArrivesAfterItsWithdrawalLeavesNoKey(t *testing.T) {
 }
 
 // A replica of an earlier release would end the lease with its key, and so differ from the others.
-func TestLeaseOfALockEndsWithItsKeyUntilTheUpgradeIsFinished(t *testing.T) {
+func TestLeaseOfAnEnqueueEndsWithItsKeyUntilTheUpgradeIsFinished(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		m, err := localcluster.NewMemory(within(t, time.Minute), localcluster.MemoryConfig{Nodes: 3, Seed: 1, OldFormat: true})
 		must(t, err)
@@ -306,8 +306,13 @@ func TestLeaseOfALockEndsWithItsKeyUntilTheUpgradeIsFinished(t *testing.T) {
 		l, err := ks.Lock(t.Context(), "job", time.Second)
 		must(t, err)
 		wantCode(t, errOf(ks.Lock(within(t, 5*time.Second), "job", time.Minute)), store.Unavailable)
-		must(t, errOf(ks.Delete(t.Context(), l.Fence().Key)))
-		wantCode(t, l.Unlock(t.Context()), store.NotFound)
+		must(t, l.Unlock(t.Context()))
+
+		const key = "lock/{job}/kbl0000000000000" // as release 27080a60 writes it
+		r, err := ks.Write(t.Context(), store.Command{Op: store.Put, Key: key, TTL: time.Minute, Enqueue: true}, client.Create())
+		must(t, err)
+		must(t, errOf(ks.Delete(t.Context(), key)))
+		wantCode(t, ks.Lease(key, r.Lease).Revoke(t.Context()), store.NotFound)
 	})
 }
 

@@ -136,6 +136,8 @@ var Table = []Row{
 	{Bug: "RestoreLowersFences", Plan: Plan{Workload: "lock", Faults: faults{nemesis.BackupRestore}}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"restore"}},
 	// A lock must be taken after the snapshot, and no fault may follow for five seconds.
 	{Bug: "LockMissesRestore", Plan: Plan{Workload: "lock", Faults: faults{nemesis.SnapshotRestore}}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"restore"}},
+	// Two lasting keys of a team must be saved, and the younger one read after the restore and within its TTL.
+	{Bug: "DropLockLookalikes", Plan: Plan{Workload: "ttl", Faults: faults{nemesis.SnapshotRestore}, Latency: 5 * time.Millisecond}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"ttl"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -419,8 +420,12 @@ func checkOneHolder(t *testing.T, s *site, way string) {
 	}()
 	time.Sleep(time.Second)
 	// These keys only look like those of a queue.
-	for _, key := range []string{"lock/{b}/0000000000000001", "lock/{b}/0000000000000002"} {
-		s.must(s.jobs().Put(s.ctx(), key, nil, client.WithTTL(time.Hour)))
+	k, name := s.jobs(), strings.TrimPrefix(first.Fence().Key, "lock/{a}/")
+	lease, err := k.Grant(s.ctx(), "{b}", time.Hour)
+	s.must(nil, err)
+	for _, id := range []string{"0000000000000100", "1a2b3c4d5e6f7081", "kbl0000000000000", name} {
+		s.must(k.Put(s.ctx(), "lock/{b}/ttl/"+id, nil, client.WithTTL(time.Hour)))
+		s.must(k.Put(s.ctx(), "lock/{b}/lease/"+id, nil, client.WithLease(lease)))
 	}
 	s.save()
 	s.must(nil, first.Unlock(s.ctx()))
@@ -443,8 +448,8 @@ func checkOneHolder(t *testing.T, s *site, way string) {
 		return
 	}
 	s.must(s.jobs().Put(s.ctx(), "{a}/run", nil, client.Fenced(first.Fence())))
-	if n, err := s.jobs().Count(s.ctx(), store.Query{Prefix: "lock/{b}/"}); err != nil || n != 2 {
-		t.Errorf("%d of 2 keys with a TTL are restored: %v", n, err)
+	if n, err := s.jobs().Count(s.ctx(), store.Query{Prefix: "lock/{b}/"}); err != nil || n != 8 {
+		t.Errorf("%d of 8 keys of the application are restored: %v", n, err)
 	}
 	held, err := s.jobs().Get(s.ctx(), first.Fence().Key)
 	s.must(nil, err)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -20,11 +21,12 @@ import (
 const rowAttached = 'a'
 
 // Regrouper distributes the saved groups of a keyspace over another number of groups. It keeps the
-// rows in temporary files, and only the leases of one saved group in memory.
+// rows in temporary files, and only the leases and the queue keys of one saved group in memory.
 //
 // cp keys keep their revisions, and each new group continues above the revisions of all saved groups.
 // Leases get new IDs, because those of different groups collide. A lease
-// is copied to each group that gets one of its keys, and a lease without keys is dropped.
+// is copied to each group that gets one of its keys, and a lease without keys is dropped. The waiters of locks are
+// left out, because only the old IDs tell them from other keys: see SplitWaiters.
 type Regrouper struct {
 	to       shard.Keyspace
 	spools   []*spool // by shard
@@ -70,14 +72,21 @@ func (r *Regrouper) Add(saved io.Reader) error {
 		return err
 	}
 	leases := make(map[uint64]*splitLease)
+	var queued []QueueKey
 	for {
 		key, value, err := in.pair()
 		switch {
 		case err == io.EOF:
-			return r.addLeases(leases)
+			return cmp.Or(r.addQueued(queued, leases), r.addLeases(leases))
 		case err != nil:
 		case key[0] == rowLease: // they precede the records
 			err = r.readLease(value, leases)
+		case key[0] == rowRecord && r.to.Mode == store.CP && IsQueueKey(key[1:]):
+			k := QueueKey{Key: string(key[1:]), Record: new(logpb.Record)}
+			err = readRecord(key, value, k.Record)
+			l := leases[k.Record.Lease]
+			k.Granted = l != nil && !l.Own
+			queued = append(queued, k)
 		case key[0] == rowRecord:
 			err = r.addRecord(key, value, leases)
 		}
@@ -104,12 +113,34 @@ func (r *Regrouper) readLease(row []byte, leases map[uint64]*splitLease) error {
 	return nil
 }
 
+func readRecord(key, row []byte, rec *logpb.Record) error {
+	if err := proto.Unmarshal(row, rec); err != nil {
+		return fmt.Errorf("%w: row %.40q: %w", ErrDamaged, key, err)
+	}
+	return nil
+}
+
+// addQueued adds the queue keys of a saved group, except for the waiters.
+func (r *Regrouper) addQueued(keys []QueueKey, leases map[uint64]*splitLease) error {
+	kept, _ := SplitWaiters(keys)
+	for _, k := range kept {
+		row, err := proto.Marshal(k.Record)
+		if err == nil {
+			err = r.addRecord(append([]byte{rowRecord}, k.Key...), row, leases)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // addRecord adds the row of a key to its new group, and attaches it to the new ID of its lease.
 func (r *Regrouper) addRecord(key, row []byte, leases map[uint64]*splitLease) error {
 	s, rec := r.spools[r.to.Shard(string(key[1:]))], new(logpb.Record)
 	if r.to.Mode == store.CP && len(leases) > 0 {
-		if err := proto.Unmarshal(row, rec); err != nil {
-			return fmt.Errorf("%w: row %.40q: %w", ErrDamaged, key, err)
+		if err := readRecord(key, row, rec); err != nil {
+			return err
 		}
 	}
 	s.rows.Part(key)
