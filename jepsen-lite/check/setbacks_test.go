@@ -113,6 +113,9 @@ func TestRestoresOfAP(t *testing.T) {
 		{"watch is told", "lww", "restore", emptied + watch("9-30 watch!", "code=Compacted"), Pass, ""},
 		{"watch is not told", "lww", "restore", emptied + watch("9-5100 watch", ""), Fail, "was not told"},
 		{"watch is refused for good", "lww", "restore", emptied + watch("6000-6001 watch!", "code=SessionUnreachable"), Fail, "was not told"},
+		{"watch is refused soon after a fault", "lww", "restore", emptied + watch("9000-9001 watch!", "code=Unavailable") + `
+			n1 line 7000 {"type":"fault","fault":"kill","phase":"begin"}
+			n1 line 8900 {"type":"fault","fault":"kill","phase":"end"}`, Pass, ""},
 		{"watch goes on", "lww", "restore", emptied + watch("9-30 watch", "") +
 			`w told 23 of 4 {"revision":1,"vector":"q:1","events":[{"key":"x","dot":"q:1","values":["3"]}]}`, Fail, "went on without an error"},
 	})

@@ -37,7 +37,8 @@ func (x *Index) indexAP() {
 		}
 		for _, c := range k.all[:k.all.lastBegun(op.Begin)] {
 			if at := (answerer{op.ServedBy, c.number}); k.lagging[at] == 0 { // its first answer since
-				k.lagging[at] = x.healedAfter(max(c.T, op.Stop)) + learnTime
+				back := max(c.T, op.Stop)
+				k.lagging[at] = max(back, x.lastHeal(back)) + learnTime
 			}
 		}
 		if first, last := k.epochsAP(op); first == last && op.Dot != "" {
@@ -46,9 +47,8 @@ func (x *Index) indexAP() {
 	}
 }
 
-// healedAfter returns the end of the faults that are in force at t, or t if there are none.
-func (x *Index) healedAfter(t time.Duration) time.Duration {
-	healed := t
+// lastHeal returns the end of all faults that have begun by t, or 0 if there are none.
+func (x *Index) lastHeal(t time.Duration) (healed time.Duration) {
 	for _, w := range x.h.Faults {
 		if w.Start <= t {
 			healed = max(healed, w.Stop)

@@ -2,6 +2,7 @@ package epoch
 
 import (
 	"slices"
+	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
@@ -28,7 +29,7 @@ func (k *keyspace) checkGapAP(op *history.Op) *verdict.Violation {
 var tellsOfRestore = []store.Code{store.Compacted, store.TokenMismatch, store.NoSuchKeyspace, store.WritesLost}
 
 // checkNoticedAP checks that an ap watch is told soon after a restore has ended the epoch of its position. A
-// watch that ends in another way is continued, so its time counts from the restore.
+// watch that ends in another way is continued, so its time counts from the restore or the last fault.
 func (x *Index) checkNoticedAP(op *history.Op, k *keyspace) *verdict.Violation {
 	if !k.ap || op.Kind != history.Watch {
 		return nil
@@ -38,9 +39,10 @@ func (x *Index) checkNoticedAP(op *history.Op, k *keyspace) *verdict.Violation {
 	if !known || !placed || epoch >= len(g) {
 		return nil
 	}
-	since := x.calmFrom(g[epoch].T)
-	if slices.Contains(tellsOfRestore, op.Code) || x.h.InFault(op.Begin) || x.h.InFault(op.End) {
-		since = x.calmFrom(max(g[epoch].T, op.Start))
+	since := x.calmFrom(max(g[epoch].T, op.Start))
+	closedAtOnce := op.OK() && op.Stop-op.Start < time.Second
+	if !slices.Contains(tellsOfRestore, op.Code) && !closedAtOnce {
+		since = min(since, max(g[epoch].T, x.lastHeal(op.Stop)))
 	}
 	if op.Stop <= since+noticeTime {
 		return nil
