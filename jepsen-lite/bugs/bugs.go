@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/scenario"
@@ -47,13 +48,14 @@ const (
 type Plan struct {
 	Workload string        `json:"workload"`
 	Faults   []string      `json:"faults"`
-	Latency  time.Duration `json:"latency_ns"`        // of a link; 1 ms if zero
-	Short    bool          `json:"short_logs"`        // logs are truncated so often that a node needs a snapshot after an absence
-	Unsynced bool          `json:"unsynced"`          // ap keyspaces acknowledge writes before they are synced
-	Users    bool          `json:"users,omitempty"`   // the clients are users with rights only to their own keys
-	Backups  bool          `json:"backups,omitempty"` // backups are saved during the load, and judged
-	Watches  int           `json:"watches,omitempty"` // further watches in one shared client
-	Redis    bool          `json:"redis,omitempty"`   // the clients use the Redis protocol
+	Latency  time.Duration `json:"latency_ns"`         // of a link; 1 ms if zero
+	Short    bool          `json:"short_logs"`         // logs are truncated so often that a node needs a snapshot after an absence
+	Unsynced bool          `json:"unsynced"`           // ap keyspaces acknowledge writes before they are synced
+	Users    bool          `json:"users,omitempty"`    // the clients are users with rights only to their own keys
+	Backups  bool          `json:"backups,omitempty"`  // backups are saved during the load, and judged
+	Watches  int           `json:"watches,omitempty"`  // further watches in one shared client
+	Redis    bool          `json:"redis,omitempty"`    // the clients use the Redis protocol
+	Replicas int           `json:"replicas,omitempty"` // of each group; one on every node if zero
 }
 
 // Pace is the length of a run and its operations per second.
@@ -148,6 +150,9 @@ func (p Plan) String() string {
 	for _, need := range p.Needs() {
 		words = append(words, p.Tell(need))
 	}
+	if p.Replicas > 0 {
+		words = append(words, format.Count(p.Replicas, "replica"))
+	}
 	return strings.Join(words, ", ")
 }
 
@@ -155,7 +160,7 @@ func (p Plan) String() string {
 func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	o := scenario.Options{
 		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed, Watches: p.Watches},
-		Faults: p.Faults, Durability: store.Fsync, Users: p.Users, Backups: p.Backups,
+		Faults: p.Faults, Durability: store.Fsync, Users: p.Users, Backups: p.Backups, Replicas: p.Replicas,
 	}
 	if p.Redis {
 		o.Entry = workload.Redis

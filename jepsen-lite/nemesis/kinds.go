@@ -65,6 +65,7 @@ const (
 	RecoverLossy    = "recover-lossy"    // as Recover, from nodes that lack acknowledged writes
 	SnapshotRestore = "snapshot-restore" // the keyspaces are saved, and later set back to that state
 	BackupRestore   = "backup-restore"   // the keyspaces are saved in a backup, and later deleted and restored, at times while a minority is down
+	GroupLost       = "group-lost"       // all members of a group are killed, and it is recovered; they are replaced, or come back cut off
 
 	Unmounted = "unmounted" // a node starts without its disk and bootstraps a new cluster; later it gets its disk back
 	Backup    = "backup"    // a node starts on an old copy of its disk; later it gets its own disk back
@@ -164,6 +165,7 @@ var kinds = []kind{
 	{name: RecoverLossy, nodes: 3, slot: 16 * time.Second, needs: setsBack, make: func(n *nemesis, _ context.Context, s Step) fault { return n.recoverWithLoss(s.Nodes) }},
 	{name: SnapshotRestore, nodes: 1, slot: 10 * time.Second, needs: callable, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.restore(n.saveSnapshots, nil) }},
 	{name: BackupRestore, nodes: 1, slot: 10 * time.Second, links: true, needs: callable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.restoreFromBackup(s.Nodes) }},
+	{name: GroupLost, nodes: 3, slot: 16 * time.Second, links: true, needs: callable, make: func(n *nemesis, ctx context.Context, _ Step) fault { return n.groupLost(ctx) }},
 }
 
 // Names lists the faults. Parse also accepts "none", for a run without faults.
@@ -184,10 +186,10 @@ func Wipes(fault string) bool { return fault == Wipe || fault == Corrupt || faul
 
 // Restores reports whether a fault sets keyspaces back, and so loses acknowledged writes.
 func Restores(fault string) bool {
-	return fault == RecoverLossy || fault == SnapshotRestore || fault == BackupRestore
+	return fault == RecoverLossy || fault == SnapshotRestore || fault == BackupRestore || fault == GroupLost
 }
 
 // Crashes reports whether a fault ends nodes before they can write buffered data to disk.
 func Crashes(fault string) bool {
-	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover, RecoverLossy, BackupRestore, Rebalance}, fault)
+	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover, RecoverLossy, BackupRestore, GroupLost, Rebalance}, fault)
 }

@@ -88,6 +88,9 @@ func (o Options) claims() []string {
 	if o.Groups > 1 {
 		claims = without(claims, []string{"sequential"}) // it is promised only for one group
 	}
+	if o.Replicas == 1 {
+		claims = without(claims, []string{"convergence"}) // unless there is a mirror to compare
+	}
 	if o.Load.Watches > 0 && !slices.Contains(claims, "watch") {
 		claims = append(claims, "watch")
 	}

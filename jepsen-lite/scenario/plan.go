@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -38,17 +39,23 @@ func (o Options) checkRestores() error {
 }
 
 func (o Options) checkReplicas(nodes int) error {
+	replicas := cmp.Or(o.Replicas, nodes)
 	switch {
-	case o.Replicas == 0 || o.Replicas == nodes:
-		return nil
-	case o.Replicas < minReplicas || o.Replicas > nodes:
+	case replicas < 1 || replicas > nodes:
 		return &store.Error{
 			Code: store.Invalid, Try: "the same without --replicas",
-			Msg: fmt.Sprintf("--replicas %d is out of range: a check compares at least %d replicas, and the cluster has %s", o.Replicas, minReplicas, format.Count(nodes, "node")),
+			Msg: fmt.Sprintf("--replicas %d is out of range: the cluster has %s", replicas, format.Count(nodes, "node")),
 		}
+	case slices.Contains(o.Faults, nemesis.GroupLost) && 2*replicas >= nodes:
+		return &store.Error{
+			Code: store.Unsupported, Try: "--replicas 1, or other faults",
+			Msg: "the fault group-lost needs replicas on fewer than half of the nodes: the catalog must have a majority without them",
+		}
+	case replicas == nodes:
+		return nil
 	}
 	for _, fault := range o.Faults {
-		if need, why := replicasFor(fault, nodes); o.Replicas < need {
+		if need, why := replicasFor(fault, nodes); replicas < need {
 			return &store.Error{
 				Code: store.Unsupported, Msg: fmt.Sprintf("the fault %s needs %d replicas on %d nodes: %s", fault, need, nodes, why),
 				Try: fmt.Sprintf("--replicas %d, or other faults", need),
@@ -58,9 +65,6 @@ func (o Options) checkReplicas(nodes int) error {
 	return nil
 }
 
-// minReplicas is the least number of replicas that convergence can compare.
-const minReplicas = 2
-
 // replicasFor returns how many replicas each group needs under a fault, and why. Faults are drawn over
 // nodes, whether they have a replica or not. A fault that is not listed needs a replica on every node.
 func replicasFor(fault string, nodes int) (replicas int, why string) {
@@ -69,8 +73,10 @@ func replicasFor(fault string, nodes int) (replicas int, why string) {
 		nemesis.Delay, nemesis.Jitter, nemesis.Loss, nemesis.Duplicate, nemesis.Reorder, nemesis.Bandwidth, nemesis.Matrix,
 		nemesis.Late, nemesis.ClientCut, nemesis.Zone, nemesis.Power, nemesis.Restart, nemesis.Pause, nemesis.Revive, nemesis.Down,
 		nemesis.Skew, nemesis.Hours, nemesis.Strobe, nemesis.Jump, nemesis.Flood, nemesis.CPU, nemesis.Memory, nemesis.Upgrade,
-		nemesis.Transfer, nemesis.Membership, nemesis.Rebalance, nemesis.SnapshotRestore, nemesis.BackupRestore:
-		return minReplicas, ""
+		nemesis.Membership, nemesis.Rebalance, nemesis.SnapshotRestore, nemesis.BackupRestore, nemesis.GroupLost:
+		return 1, ""
+	case nemesis.Transfer:
+		return 2, "a leader needs another member to hand over to"
 	case nemesis.Wipe, nemesis.Corrupt, nemesis.LogLost, nemesis.Stall, nemesis.Succession:
 		return 3, "a group must have a majority without one of its replicas"
 	case nemesis.Kill, nemesis.Torn, nemesis.DiskRead:

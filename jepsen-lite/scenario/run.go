@@ -161,7 +161,7 @@ func (r *run) create(ctx context.Context) error {
 func (r *run) load(ctx context.Context, n *findings) error {
 	cfg, plan, loadEnds := r.Load, r.nemesis(r.keyspaces), make(chan struct{})
 	cfg.Keyspaces, cfg.Until = r.keyspaces, loadEnds
-	cfg.Lossy, cfg.Restores = r.losesUnsynced() || r.wipes(), r.restores()
+	cfg.Lossy, cfg.Restores = r.losesUnsynced() || r.wipes() || slices.Contains(r.Faults, nemesis.GroupLost), r.restores()
 	cfg.Recovers = cfg.Restores || slices.Contains(r.Faults, nemesis.Recover)
 	r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)
 	measured := measureDelays()

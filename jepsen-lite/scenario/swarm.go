@@ -106,6 +106,8 @@ func (c *Combination) drawReplicasAndEntry(seed int64) {
 	rng := rand.New(rand.NewPCG(uint64(seed), 0x656e747279))
 	if rng.IntN(2) == 0 && c.Nodes > swarmReplicas {
 		c.Replicas = swarmReplicas
+	} else if rng.IntN(4) == 0 {
+		c.Replicas = 1
 	}
 	entries := []workload.Entry{workload.Mixed, workload.Mixed, workload.Client, workload.At}
 	if c.Processes {

@@ -89,10 +89,11 @@ func judge(t *testing.T, r *scenario.Recording) scenario.Outcome {
 
 // TestEveryFault injects every fault in one run, which is invalid unless each fault happened, had
 // an effect and was healed. cmd/kvctl/systemtest has the faults that need separate processes.
+// group-lost needs fewer replicas than some of the others.
 func TestEveryFault(t *testing.T) {
 	linktest.Long(t)
-	processes := []string{nemesis.Pause, nemesis.CPU, nemesis.Memory, nemesis.Upgrade}
-	plan := bugs.Plan{Workload: "register", Short: true, Faults: slices.DeleteFunc(slices.Clone(nemesis.Names), func(fault string) bool { return slices.Contains(processes, fault) })}
+	unfit := []string{nemesis.Pause, nemesis.CPU, nemesis.Memory, nemesis.Upgrade, nemesis.GroupLost}
+	plan := bugs.Plan{Workload: "register", Short: true, Faults: slices.DeleteFunc(slices.Clone(nemesis.Names), func(fault string) bool { return slices.Contains(unfit, fault) })}
 	o := plan.Options(bugs.Pace{Length: 6 * time.Minute, Rate: 40}, *seed)
 	o.Links = "*" // no node can be named, since nodes leave
 	if outcome := judge(t, record(t, o, plan.Cluster(*seed))); outcome.Verdict != check.Pass {
