@@ -16,7 +16,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// returnTime is how long the former members of a recovered group run before they reach the other nodes.
+// returnTime is how long a node that has missed a recovery or a restore is cut off after its return.
 const returnTime = 4 * time.Second
 
 // groupLoss is the state of the fault GroupLost.

@@ -96,8 +96,8 @@ func (n *nemesis) setBack(ctx context.Context, restore restorer, absent []string
 	})
 }
 
-// missRestore kills nodes, calls restore, and starts them again. Their links are slow at first, so that clients
-// reach them before they have the restored data.
+// missRestore kills nodes, calls restore, and starts them again. They are cut off for a while as soon as they have
+// heard of the restore, so that clients reach them before they have its data.
 func (n *nemesis) missRestore(ctx context.Context, nodes []string, restore func() error) error {
 	down := n.kill(nodes)
 	if err := down.begin(ctx); err != nil {
@@ -106,13 +106,34 @@ func (n *nemesis) missRestore(ctx context.Context, nodes []string, restore func(
 	if err := restore(); err != nil || len(nodes) == 0 {
 		return err
 	}
+	return errors.Join(n.startLate(ctx, nodes), n.cluster.SetFaults(ctx, nil), retry(ctx, down.heal))
+}
+
+// startLate starts nodes, and cuts each off as soon as its copy of the catalog is current. Slow links leave time for
+// that. It returns returnTime after the last cut.
+func (n *nemesis) startLate(ctx context.Context, nodes []string) error {
 	var slow []link.Rule
 	for _, node := range nodes {
 		if shaped(n.cluster) {
 			slow = append(slow, link.Rule{From: link.Any, To: node, Delay: returnDelay})
 		}
 	}
-	return errors.Join(n.cluster.SetFaults(ctx, slow), retry(ctx, down.heal), sleep.For(ctx, lossTime), n.cluster.SetFaults(ctx, nil))
+	if err := n.cluster.SetFaults(ctx, slow); err != nil {
+		return err
+	}
+	current := n.view.status(ctx, n.view.without(nodes...)[0]).GetCatalog()
+	defer inBackground(ctx, func(ctx context.Context) { _ = n.power(nodes).heal(ctx) })() // the caller verifies the start
+	err := retry(ctx, func(ctx context.Context) error {
+		cut := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return n.view.status(ctx, node).GetCatalog() < current })
+		if err := n.cluster.SetFaults(ctx, slices.Concat(n.view.isolateSide(cut), slow)); err != nil || len(cut) == len(nodes) {
+			return err
+		}
+		return unhealed("a node that has missed the restore does not hear of it")
+	})
+	if err != nil {
+		return err
+	}
+	return sleep.For(ctx, returnTime)
 }
 
 // setbacks returns the recorder for commands that take acknowledged writes back.
