@@ -52,7 +52,14 @@ func recoverLostGroup(t *testing.T) string {
 	if status := kvctl(t, c, 0, "status"); !strings.Contains(status, "lost: n3") || !strings.Contains(status, "stock has 1 lost group") {
 		t.Errorf("the status does not name the lost group:\n%s", status)
 	}
-	return kvctl(t, c, 0, "keyspace", "recover", "stock", "--from", backup, "--yes", "-o", "json")
+	if out := kvctl(t, c, 2, "keyspace", "recover", "stock", "--empty"); !strings.Contains(out, "--yes states that the members") {
+		t.Errorf("the refusal does not say what --yes states:\n%s", out)
+	}
+	out := kvctl(t, c, 0, "keyspace", "recover", "stock", "--from", backup, "--yes", "-o", "json")
+	if warning := strings.Index(out, "n3 must not run"); warning < 0 || warning > strings.Index(out, "giving up") {
+		t.Errorf("no warning precedes the recovery:\n%s", out)
+	}
+	return out
 }
 
 func TestJSONHasTheDocumentedFields(t *testing.T) {

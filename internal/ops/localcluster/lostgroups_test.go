@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -192,6 +193,41 @@ func TestFormerMemberOfARecoveredGroupJoinsWithoutItsData(t *testing.T) {
 			if len(old) != 0 || len(fresh) != 1 {
 				g.t.Errorf("%s has %d old and %d new keys: %v", node, len(old), len(fresh), err)
 			}
+		}
+	})
+}
+
+// restartCutOff starts a node that cannot reach the others. It returns a client of that node, and a function that
+// heals the links and waits until the node is ready.
+func (s *site) restartCutOff(node string) (at *client.Client, heal func()) {
+	s.must(nil, s.SetFaults(s.ctx(), link.Isolate(node, s.Nodes())))
+	ready := make(chan error, 1)
+	go func() { ready <- s.Restart(within(s.t, time.Minute), node) }()
+	time.Sleep(3 * time.Second)
+	at, err := s.Client(s.t.Context(), node)
+	s.must(nil, err)
+	s.t.Cleanup(func() { _ = at.Close() })
+	return at, func() {
+		s.must(nil, s.SetFaults(s.ctx(), nil))
+		s.must(nil, <-ready)
+	}
+}
+
+func TestFormerMemberOfARecoveredGroupServesNothingAfterItsStart(t *testing.T) {
+	eachThinSite(t, func(g *thinSite) {
+		g.putAll("old")
+		g.must(nil, g.Kill(g.ctx(), "n3"))
+		g.must(g.operator.RecoverGroups(g.ctx(), g.recovery()))
+
+		at, heal := g.restartCutOff("n3")
+		defer heal()
+
+		stock, key, briefly := at.Keyspace("stock"), g.key("old", g.lost), client.WithTimeout(time.Second)
+		if item, err := stock.Get(g.ctx(), key, briefly); err == nil {
+			g.t.Errorf("the former member serves a read: found %v", item.Found)
+		}
+		if _, err := stock.Put(g.ctx(), key, nil, briefly); err == nil {
+			g.t.Error("the former member acknowledges a put")
 		}
 	})
 }

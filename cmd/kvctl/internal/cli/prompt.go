@@ -93,6 +93,9 @@ func (p *Prompt) ReadLine(ctx context.Context, text string) (string, error) {
 type Confirmation struct {
 	ui  *Console
 	yes bool
+
+	// States is a fact that the operator vouches for with a yes, and that the command cannot check. It is optional.
+	States string
 }
 
 // RequireConfirmation adds --yes to the command. Without --yes and without a terminal to ask on, the
@@ -116,7 +119,11 @@ func (c *Confirmation) Check(cmd *cobra.Command) error {
 	if c.yes || IsTerminal(c.ui.In) {
 		return nil
 	}
-	return &store.Error{Code: store.Invalid, Msg: cmd.CommandPath() + " cannot be undone, and there is no terminal to ask on", Try: "the same with --yes"}
+	msg := cmd.CommandPath() + " cannot be undone, and there is no terminal to ask on"
+	if c.States != "" {
+		msg += "; --yes states that " + c.States
+	}
+	return &store.Error{Code: store.Invalid, Msg: msg, Try: "the same with --yes"}
 }
 
 // Ask asks the question and returns Denied unless the answer is yes. With --yes it does not ask.

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -26,6 +27,7 @@ type groupRecovery struct {
 
 	shards []uint32
 	again  advice.Step // repeats the command
+	silent []string    // the members of the groups that do not answer
 }
 
 func (cs *Commands) keyspaceRecoverCommand() *cobra.Command {
@@ -40,7 +42,10 @@ groups keep their data and go on serving. A group is lost if no node that answer
 
 All writes of these groups that are not in the backup are lost, even if a former member returns. So bring a
 member back if you can. A group serves once it has all of its saved data. If the command is interrupted,
-repeat it. Afterwards remove the lost nodes, with kvctl cluster remove NODE --dead.`,
+repeat it. Afterwards remove the lost nodes, with kvctl cluster remove NODE --dead.
+
+Make sure first that the members of these groups do not run. One that is only cut off goes on serving the
+clients that reach it. Your confirmation, or --yes, states that they are gone.`,
 		Example: `  kvctl keyspace recover orders --from cluster.backup
   kvctl keyspace recover cache --empty --group 2,5 --yes`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -52,7 +57,7 @@ repeat it. Afterwards remove the lost nodes, with kvctl cluster remove NODE --de
 				if err := r.findLost(cmd.Context(), c, chosen); err != nil {
 					return err
 				}
-				if err := consent.Ask(cmd.Context(), "give up "+r.loss()+"?"); err != nil {
+				if err := cs.confirmRecovery(cmd.Context(), consent, r); err != nil {
 					return err
 				}
 				return cs.recoverGroups(cmd.Context(), c, r)
@@ -63,6 +68,7 @@ repeat it. Afterwards remove the lost nodes, with kvctl cluster remove NODE --de
 	cmd.Flags().BoolVar(&empty, "empty", false, "start the groups without data")
 	cmd.Flags().UintSliceVar(&chosen, "group", nil, "only these groups, from 0 (default: all that are lost)")
 	consent = cs.ui.RequireConfirmation(cmd)
+	consent.States = "the members of the lost groups do not run"
 	return cmd
 }
 
@@ -85,12 +91,34 @@ func (r *groupRecovery) findLost(ctx context.Context, c localcluster.Cluster, ch
 	for _, s := range lost {
 		if len(chosen) == 0 || slices.Contains(chosen, uint(s)) {
 			r.shards, r.Groups = append(r.shards, s), append(r.Groups, k.Group(s).ID)
+			r.noteSilent(k.Group(s))
 		}
 	}
 	if len(r.shards) == 0 {
 		return cli.Invalid(k.Name+" has no lost group; nothing was changed", "kvctl doctor")
 	}
 	return nil
+}
+
+func (r *groupRecovery) noteSilent(g clusterstate.Group) {
+	for _, replica := range g.Replicas {
+		if replica.Role == clusterstate.Unreachable && !slices.Contains(r.silent, replica.Node) {
+			r.silent = append(r.silent, replica.Node)
+		}
+	}
+}
+
+// confirmRecovery warns of members that may still run, and asks for the operator's word that they are gone. The
+// cluster cannot tell such a member from a dead one.
+func (cs *Commands) confirmRecovery(ctx context.Context, consent *cli.Confirmation, r groupRecovery) error {
+	question := "give up " + r.loss() + "?"
+	if len(r.silent) > 0 {
+		members := format.List(slices.Sorted(slices.Values(r.silent)))
+		cs.ui.Progress("%s must not run: a member that is only cut off goes on serving old data, "+
+			"grants locks that others hold, and acknowledges writes that are then lost", members)
+		question = "declare " + members + " gone, and " + question
+	}
+	return consent.Ask(ctx, question)
 }
 
 // loss describes the writes that the recovery gives up.

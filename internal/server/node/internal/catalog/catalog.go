@@ -294,10 +294,9 @@ func cannotAsk(name string, cause error) error {
 }
 
 const (
-	syncWait = 3 * time.Second // for the catalog's majority
-	// Pauses between the attempts of SyncOnce. They double.
-	minSyncPause, maxSyncPause = 200 * time.Millisecond, 30 * time.Second
-	syncKey                    = "sync" // has no record: Sync needs only the revision
+	syncWait  = 3 * time.Second        // for the catalog's majority
+	syncPause = 200 * time.Millisecond // between the attempts of SyncOnce; it is short because replicas wait
+	syncKey   = "sync"                 // has no record: Sync needs only the revision
 )
 
 // Sync updates the node's copy of the catalog to the state of the majority. It reports whether it
@@ -315,8 +314,8 @@ func (c *Catalog) Sync(ctx context.Context) bool {
 
 // SyncOnce calls Sync until it succeeds or ctx ends. A node calls it once, after its start.
 func (c *Catalog) SyncOnce(ctx context.Context) error {
-	for pause := minSyncPause; !c.Sync(ctx); pause = min(2*pause, maxSyncPause) {
-		if sleep.For(ctx, pause) != nil {
+	for !c.Sync(ctx) {
+		if sleep.For(ctx, syncPause) != nil {
 			return nil
 		}
 	}

@@ -79,7 +79,7 @@ func (c *Catalog) MirrorVersion(ctx context.Context, node string) error {
 		limited, cancel := context.WithTimeout(ctx, syncWait)
 		_, _ = c.remote.Write(limited, write) // it is repeated while the record differs
 		cancel()
-		if sleep.For(ctx, minSyncPause) != nil {
+		if sleep.For(ctx, syncPause) != nil {
 			break
 		}
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
@@ -66,6 +67,8 @@ type Host struct {
 	rounds groupcommit.Rounds // of the ap groups, which must not wait for the network as those of cp do
 
 	space *space
+	// current is set by Sweep. Until then the copy of the catalog may be from before the start of the node.
+	current atomic.Bool
 
 	mu   sync.Mutex
 	open map[store.GroupID]*group
@@ -114,7 +117,8 @@ func (h *Host) Fatal() *stage.FirstError { return h.fatal }
 
 // Reconcile makes the open replicas those that the catalog places here. One that is
 // placed here no more is closed and its data is dropped: its keyspace is gone, its
-// group's configuration has gone on without it, or its group was reset.
+// group's configuration has gone on without it, or its group was reset. Before Sweep
+// it opens no replica of a group that may have been reset while the node was down.
 func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 	wanted := PlacedOn(t, h.cfg.Node)
 	h.cfg.Recent.Divide(len(wanted))
@@ -126,7 +130,9 @@ func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 		}
 	}
 	h.guardCopies(wanted)
-	missing := slices.DeleteFunc(slices.Collect(maps.Keys(wanted)), func(id store.GroupID) bool { return h.get(id) != nil })
+	missing := slices.DeleteFunc(slices.Collect(maps.Keys(wanted)), func(id store.GroupID) bool {
+		return h.get(id) != nil || h.awaitsCatalog(t, wanted[id], id.Shard)
+	})
 	for i, id := range openingOrder(missing, wanted, h.cfg.Node) {
 		if err := h.start(ctx, id, wanted[id], time.Duration(i)*h.openDelay()); err != nil {
 			return err
@@ -137,6 +143,33 @@ func (h *Host) Reconcile(ctx context.Context, t shard.Topology) error {
 		run.pacer.active.Store(movesForBalance(t, wanted[id].Move(id.Shard), h.cfg.Node))
 	}
 	return nil
+}
+
+// awaitsCatalog reports whether a replica must stay closed until the node has heard from the catalog's majority.
+func (h *Host) awaitsCatalog(t shard.Topology, k shard.Keyspace, s uint32) bool {
+	return !h.current.Load() && mayResetUnnoticed(t, k, s) && !mutant.TrustOwnMembership
+}
+
+// mayResetUnnoticed reports whether the catalog can have a majority without the members whose absence makes a
+// group recoverable.
+//
+// On cp it counts only a majority of the members, because these can serve without the others, which may have been
+// replaced and lost in the meantime. On ap that is true of a single member. But the same rule would then keep every
+// ap replica from serving after a start in a partition, so all members count.
+func mayResetUnnoticed(t shard.Topology, k shard.Keyspace, s uint32) bool {
+	serving, voters, absent := k.Serving(s), 0, 0
+	for _, n := range t.Nodes {
+		if n.State >= shard.Dead {
+			continue
+		}
+		if voters++; slices.Contains(serving, n.Name) {
+			absent++
+		}
+	}
+	if k.Mode == store.CP {
+		absent = min(absent, len(serving)/2+1)
+	}
+	return voters-absent > voters/2
 }
 
 // PlacedOn returns the groups of which a node has, or should have, a replica.
@@ -304,8 +337,9 @@ func (h *Host) deleteData(id store.GroupID) error {
 
 // Sweep deletes, once after each start, the data of groups that were deleted or moved while the
 // node was down. The copy of the catalog must be current: after a crash it may be older than the
-// data, and lack a new group.
+// data, and lack a new group. From then on Reconcile opens all replicas.
 func (h *Host) Sweep(t shard.Topology) error {
+	h.current.Store(true)
 	ids, err := h.stored.List()
 	if err != nil {
 		return err

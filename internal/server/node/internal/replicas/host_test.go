@@ -74,6 +74,29 @@ func TestHostOpensAndDropsReplicasAsTheyArePlaced(t *testing.T) {
 	}
 }
 
+func TestOnlyGroupsOutsideAMajorityOfNodesWaitForTheCatalog(t *testing.T) {
+	names := strings.Fields("n1 n2 n3 n4 n5 n6 n7")
+	for _, c := range []struct {
+		nodes, replicas int
+		cp, ap          bool
+	}{
+		{1, 1, false, false}, {2, 1, false, false}, {3, 1, true, true}, {3, 2, false, false}, {3, 3, false, false},
+		{4, 2, false, false}, {4, 3, false, false}, {5, 2, true, true}, {5, 3, true, false}, {5, 5, false, false},
+		{7, 3, true, true}, {7, 5, true, false},
+	} {
+		var topology shard.Topology
+		for _, name := range names[:c.nodes] {
+			topology.Nodes = append(topology.Nodes, shard.Node{Name: name})
+		}
+		for mode, want := range map[store.Mode]bool{store.CP: c.cp, store.AP: c.ap} {
+			k := shard.Keyspace{Mode: mode, Groups: 1, Placement: [][]string{names[:c.replicas]}}
+			if got := mayResetUnnoticed(topology, k, 0); got != want {
+				t.Errorf("%s with %d replicas on %d nodes: waits %v, want %v", mode, c.replicas, c.nodes, got, want)
+			}
+		}
+	}
+}
+
 // leaveSnapshot creates a snapshot with which no replica can be opened.
 func leaveSnapshot(t *testing.T, e *engine.Engine, folder string) {
 	t.Helper()

@@ -132,6 +132,9 @@ func (h *Host) States(t shard.Topology) []State {
 		}
 		if run := h.get(id); run == nil {
 			g.closed = "is not open yet"
+			if h.awaitsCatalog(t, k, id.Shard) {
+				g.closed = "waits for the catalog's majority, which may have recovered it without this node"
+			}
 		} else if r, ok := run.replica(); ok {
 			g.Status = r.Status()
 		} else {
