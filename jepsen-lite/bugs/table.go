@@ -140,6 +140,8 @@ var Table = []Row{
 	{Bug: "DropLockLookalikes", Plan: Plan{Workload: "ttl", Faults: faults{nemesis.SnapshotRestore}, Latency: 5 * time.Millisecond}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"ttl"}},
 	// The members must come back, which they do in three faults of four.
 	{Bug: "TrustOwnMembership", Plan: Plan{Workload: "register", Faults: faults{nemesis.GroupLost}, Replicas: 1}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"restore"}},
+	// No fault may follow the recovery for five seconds.
+	{Bug: "HideAPRecovery", Plan: Plan{Workload: "ap-watch", Faults: faults{nemesis.GroupLost}, Replicas: 1}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"restore"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
 }

@@ -24,6 +24,9 @@ type Config struct {
 	// Placement is the newest placement that the caller knows. If the replica has already confirmed
 	// a newer one, it uses that.
 	Placement Placement
+	// Generation is 0 until the group has lost all replicas and was started again. It is then a number that is
+	// higher after each such recovery, and the same at all members.
+	Generation uint64
 	// Policy decides how concurrent values are shown and which writes are refused because of them.
 	// Default lww.
 	Policy store.Policy

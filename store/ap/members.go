@@ -268,7 +268,36 @@ func (r *Replica) Closure(number uint64) ([]byte, error) {
 
 // ForgoClosed counts the writes of all closed actors as applied, without their values. The first member of a
 // group that has lost all replicas calls it. Otherwise no replica could ever serve a session that names a closure.
-func (r *Replica) ForgoClosed() error { return r.annotate("close", r.applier.ForgoClosed()) }
+// It also records the recovery in the vector, so that watches from before it end.
+func (r *Replica) ForgoClosed() error {
+	var recovery causal.Vector
+	if r.cfg.Generation > 0 && !mutant.HideAPRecovery {
+		recovery = causal.VectorOf(r.recoveryDot())
+	}
+	return r.annotate("close", r.applier.ForgoClosed(recovery))
+}
+
+// recoveryDot returns the dot that stands for the last recovery of the group. It names no write. Every state after
+// the recovery includes it, and no earlier one. It spreads and is closed like the dots of any other actor.
+func (r *Replica) recoveryDot() causal.Dot {
+	return causal.Dot{Actor: causal.Actor(r.cfg.Generation), N: 1}
+}
+
+// checkNotRecovered returns Compacted if the group was recovered after a position of a watch.
+func (r *Replica) checkNotRecovered(since codec.Need) error {
+	have, closures, _, err := r.views.Seen()
+	if err != nil || !have.Has(r.recoveryDot()) || since.Has(r.recoveryDot()) {
+		return err
+	}
+	// A closure that this replica does not know yet is later than the recovery.
+	if closed, known := closures.Up(since.Closed); !known || closed.Has(r.recoveryDot()) {
+		return nil
+	}
+	return &store.Error{
+		Code: store.Compacted, Msg: "the group has lost all replicas, and was recovered after the position of the watch",
+		Try: "scan in a new session, and watch since its token",
+	}
+}
 
 // Learn stores a closure from Ended under the number by which it was recorded. It ignores a closure
 // that is already known, and returns Invalid if closures before it are missing. The replica stops

@@ -285,6 +285,11 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*feed.Watch, e
 	if err != nil {
 		return nil, err
 	}
+	if given { // before the wait, because the writes that a recovery has given up never arrive
+		if err := r.checkNotRecovered(since); err != nil {
+			return nil, err
+		}
+	}
 	needed, err := codec.DecodeNeed(q.After)
 	if err != nil {
 		return nil, err

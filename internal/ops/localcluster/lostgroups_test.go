@@ -26,19 +26,21 @@ type thinSite struct {
 	lost  uint32 // the group of n3
 }
 
+func newThinSite(t *testing.T, mode store.Mode) *thinSite {
+	g := &thinSite{site: newSite(t)}
+	g.must(g.operator.CreateKeyspace(g.ctx(), client.KeyspaceConfig{Name: "stock", Mode: mode, Groups: 3, Replicas: 1}))
+	topology, err := g.operator.Topology(g.ctx())
+	g.must(nil, err)
+	g.stock = g.client().Keyspace("stock")
+	g.k, _ = topology.Keyspace("stock")
+	g.lost = uint32(slices.IndexFunc(g.k.Placement, func(members []string) bool { return members[0] == "n3" }))
+	return g
+}
+
 func eachThinSite(t *testing.T, test func(*thinSite)) {
 	for _, mode := range []store.Mode{store.CP, store.AP} {
 		t.Run(mode.String(), func(t *testing.T) {
-			linktest.Bubble(t, func(t *testing.T) {
-				g := &thinSite{site: newSite(t)}
-				g.must(g.operator.CreateKeyspace(g.ctx(), client.KeyspaceConfig{Name: "stock", Mode: mode, Groups: 3, Replicas: 1}))
-				topology, err := g.operator.Topology(g.ctx())
-				g.must(nil, err)
-				g.stock = g.client().Keyspace("stock")
-				g.k, _ = topology.Keyspace("stock")
-				g.lost = uint32(slices.IndexFunc(g.k.Placement, func(members []string) bool { return members[0] == "n3" }))
-				test(g)
-			})
+			linktest.Bubble(t, func(t *testing.T) { test(newThinSite(t, mode)) })
 		})
 	}
 }
@@ -261,6 +263,67 @@ func TestRecoveredGroupRefusesOldSessionsAndUsesNoRevisionAgain(t *testing.T) {
 			g.t.Errorf("revision %d after %d: %v", after.Revision, before.Revision, err)
 		}
 	})
+}
+
+// The position of the watch names the actor of the lost member or, after a restart, only its closure.
+func TestAPWatchAndMirrorLearnOfARecovery(t *testing.T) {
+	for name, c := range map[string]struct{ backup, closed bool }{
+		"empty": {}, "empty, after a closure": {closed: true}, "from a backup": {backup: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				g := newThinSite(t, store.AP)
+				cfg, inLost, all := g.recovery(), client.InGroup(g.lost), store.WatchQuery{All: true}
+				g.putAll("saved")
+				if c.backup {
+					cfg.Backup = g.saveBackup()
+				}
+				g.putAll("later")
+				if c.closed {
+					g.must(nil, g.Restart(g.ctx(), "n3"))
+					time.Sleep(15 * time.Second)
+				}
+				position := func() string {
+					session := g.operator.NewSession()
+					g.must(g.stock.Read(g.ctx(), store.Query{Limit: 1}, inLost, client.In(session)))
+					return session.Token()
+				}
+				before := position()
+				running, err := g.client().Keyspace("stock").Watch(t.Context(), all, inLost)
+				g.must(nil, err)
+				defer running.Close()
+				mirror, err := g.client().Keyspace("stock").Mirror(t.Context(), client.MirrorConfig{})
+				g.must(nil, err)
+				defer mirror.Close()
+				g.must(nil, g.Kill(g.ctx(), "n3"))
+
+				g.must(g.operator.RecoverGroups(g.ctx(), cfg))
+
+				if _, err = running.Next(g.ctx()); errors.Is(err, store.Unavailable) { // it may report the outage first
+					_, err = running.Next(g.ctx())
+				}
+				if !errors.Is(err, store.Compacted) {
+					t.Errorf("the running watch gets %v, want Compacted", err)
+				}
+				after := position()
+				mustRemove(t, g, "n3", true)
+				time.Sleep(15 * time.Second) // until the dot of the recovery is closed
+				closed := position()
+				for since, want := range map[string]error{before: store.Compacted, after: nil, closed: nil} {
+					w, err := g.client().Keyspace("stock").Watch(g.ctx(), all, inLost, client.Since(since))
+					if err == nil {
+						w.Close()
+					}
+					if !errors.Is(err, want) {
+						t.Errorf("a watch that resumes gets %v, want %v", err, want)
+					}
+				}
+				if saved, later := mirror.Get(g.key("saved", g.lost)), mirror.Get(g.key("later", g.lost)); saved.Found != c.backup || later.Found {
+					t.Errorf("the mirror has the saved key: %v, and the later one: %v; %v", saved.Found, later.Found, mirror.Err())
+				}
+			})
+		})
+	}
 }
 
 func TestRecoveryPlanNamesLostGroups(t *testing.T) {

@@ -94,15 +94,17 @@ func (a *Applier) Learn(number uint64, closure []byte) error {
 	})
 }
 
-// ForgoClosed joins the ends of all closed actors into the vector, as the merge of an empty state would.
-func (a *Applier) ForgoClosed() error {
+// ForgoClosed joins the ends of all closed actors, and more, into the vector, as the merge of an empty state would.
+// It syncs with every durability, because nobody repeats it after a power cut.
+func (a *Applier) ForgoClosed(more causal.Vector) error {
 	return a.run(func() error {
 		ends, _ := a.state.closures.Up(a.state.closures.Number())
+		ends.Join(more)
 		if a.state.vector.Covers(ends) {
 			return nil
 		}
 		a.state.begin()
-		if err := a.state.installed(Summary{Vector: ends}, a.syncs()); err != nil {
+		if err := a.state.installed(Summary{Vector: ends}, true); err != nil {
 			return storageError{err}
 		}
 		a.publish()

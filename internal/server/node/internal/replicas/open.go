@@ -88,7 +88,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 		return CP{r}, err
 	}
 	cfg := ap.Config{
-		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard),
+		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard), Generation: k.Move(id.Shard).Generation,
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
 		Engine: h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id), p}, Clock: h.cfg.Clock,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
