@@ -142,6 +142,8 @@ var Table = []Row{
 	{Bug: "TrustOwnMembership", Plan: Plan{Workload: "register", Faults: faults{nemesis.GroupLost}, Replicas: 1}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"restore"}},
 	// No fault may follow the recovery for five seconds.
 	{Bug: "HideAPRecovery", Plan: Plan{Workload: "ap-watch", Faults: faults{nemesis.GroupLost}, Replicas: 1}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"restore"}},
+	// A minority must miss the restore, which it does in half of the faults.
+	{Bug: "ServeRestoreEarly", Plan: Plan{Workload: "causal", Faults: faults{nemesis.BackupRestore}}, Must: []Need{Faults}, Virtual: Pace{Length: 2 * time.Minute, Rate: 40}, Real: Pace{Length: 2 * time.Minute}, CaughtBy: by{"restore", "causal"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
 }

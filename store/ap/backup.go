@@ -146,7 +146,8 @@ func (r *Replica) writeView(out io.Writer, v *state.View) error {
 
 // Restored describes the group after a restore.
 type Restored struct {
-	Lagging []string // members that do not hold all of the data yet
+	Holders []string // members that hold all of the data
+	Lagging []string // members that count, and do not hold all of it yet
 	Clamped uint64   // counters beyond 64 bits, which got the nearest value within
 }
 
@@ -171,26 +172,30 @@ func (r *Replica) Restore(ctx context.Context, absent []string, in io.Reader) (R
 	if err != nil {
 		return Restored{}, r.annotate("restore", err)
 	}
-	return Restored{Lagging: r.awaitMembers(ctx, l.last, absent), Clamped: l.clamped}, nil
+	done := Restored{Holders: slices.Clone(r.tracker.Current().Members), Clamped: l.clamped}
+	if l.last.N > 0 {
+		done.Holders, done.Lagging = r.awaitMembers(ctx, l.last, absent)
+	}
+	return done, nil
 }
 
-// awaitMembers waits up to memberWait until all members hold the write, and returns those that do not.
-func (r *Replica) awaitMembers(ctx context.Context, d causal.Dot, absent []string) (lagging []string) {
+// awaitMembers waits up to memberWait until all members hold the write. It returns those that do, and those that
+// do not.
+func (r *Replica) awaitMembers(ctx context.Context, d causal.Dot, absent []string) (holders, lagging []string) {
 	ctx, cancel := context.WithTimeout(ctx, memberWait)
 	defer cancel()
-	for d.N > 0 && ctx.Err() == nil {
+	for {
 		others := r.tracker.Current().Others
 		holders, changed := r.tracker.Acks.Holders(others, d)
 		lagging = slices.DeleteFunc(slices.Clone(others), func(m string) bool { return slices.Contains(holders, m) })
-		if r.allAbsent(lagging, absent) {
-			break
+		if ctx.Err() != nil || r.allAbsent(lagging, absent) {
+			return append(holders, r.cfg.Node), lagging
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
 		}
 	}
-	return lagging
 }
 
 // loader logs the rows of a saved group in batches.

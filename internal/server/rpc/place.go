@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/backup"
@@ -10,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -83,7 +85,11 @@ func (s *kv) find(ctx context.Context, r request, key string) (p place, err erro
 		return p, &store.Error{Code: store.Unavailable, Msg: "this node holds no replica of group " + p.group.String(), Try: "one of its members"}
 	}
 	if p.lacksRestore(replica) && !backup.IsStaging(r.GetKeyspace()) { // the restore itself waits until the empty group serves
-		return p, &store.Error{Code: store.NotLeader, Leader: p.topology.Leaders[p.group], Msg: "this replica has not applied the restore of its keyspace yet"}
+		refusal := &store.Error{Code: store.Unavailable, Msg: "this replica has not applied the restore of its keyspace yet"}
+		if p.keyspace.Mode == store.CP {
+			refusal.Code, refusal.Leader = store.NotLeader, p.topology.Leaders[p.group]
+		}
+		return p, refusal
 	}
 	p.replica = replica
 	return p, nil
@@ -92,12 +98,18 @@ func (s *kv) find(ctx context.Context, r request, key string) (p place, err erro
 // firstRestore is the beginning of the epoch that the first restore gives a cp group.
 var firstRestore = token.EncodeEntry([]token.Component{{ID: 1, N: 1}})
 
-// lacksRestore reports whether the replica is still as empty as it was before a backup was restored into its
-// group. The keyspace gets its name when a majority has the data, and never had that empty state under it.
+// lacksRestore reports whether the replica may lack data of the backup that was restored into its group. The
+// keyspace gets its name when a majority has the data, and never had an empty or partial state under it.
 func (p *place) lacksRestore(r Replica) bool {
+	move := p.keyspace.Move(p.group.Shard)
 	// A group that was lost and recovered has other epochs, and none of its replicas serves too early.
-	if !p.keyspace.FromBackup || p.keyspace.Mode != store.CP || p.keyspace.Move(p.group.Shard).Generation > 0 {
+	if !p.keyspace.FromBackup || move.Generation > 0 {
 		return false
+	}
+	if p.keyspace.Mode == store.AP {
+		// The catalog makes such a member a joining one before the keyspace gets its name. The replica learns
+		// that a moment later than the node.
+		return !mutant.ServeRestoreEarly && (backup.IsStaging(p.keyspace.Name) || slices.Contains(move.Joining, p.topology.Node))
 	}
 	h, _ := r.Holding(firstRestore)
 	return h.Lacks != nil && !h.Lost

@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap"
 	"github.com/dialkv/dialkv/store/cp"
@@ -204,18 +205,27 @@ func (a backupServer) RestoreGroup(stream grpc.ClientStreamingServer[kvpb.Restor
 	if !backup.IsStaging(k.Name) && !k.Move(id.Shard).Recovering {
 		return &store.Error{Code: store.Invalid, Keyspace: k.Name, Msg: "a backup is restored only into a staging keyspace or a lost group"}
 	}
-	resp, err := restoreGroup(stream.Context(), held, first, dataOf(stream.Recv))
+	resp, err := a.restoreGroup(stream.Context(), k, held, first, dataOf(stream.Recv))
 	if err != nil {
 		return err
 	}
 	return stream.SendAndClose(resp)
 }
 
-func restoreGroup(ctx context.Context, held replicas.Replica, r *kvpb.RestoreGroupRequest, in io.Reader) (*kvpb.RestoreGroupResponse, error) {
+func (a backupServer) restoreGroup(ctx context.Context, k shard.Keyspace, held replicas.Replica, r *kvpb.RestoreGroupRequest, in io.Reader) (*kvpb.RestoreGroupResponse, error) {
 	if c, ok := held.(replicas.CP); ok {
 		_, err := c.Restore(ctx, func(h *logpb.SnapshotHeader) error { return checkShard(h, r.GetShard()) }, in)
 		return new(kvpb.RestoreGroupResponse), err
 	}
 	done, err := held.(replicas.AP).Restore(ctx, r.GetAbsent(), in)
-	return &kvpb.RestoreGroupResponse{Lagging: done.Lagging, Clamped: done.Clamped}, err
+	if err != nil {
+		return nil, err
+	}
+	if !mutant.ServeRestoreEarly {
+		if err := a.cfg.Catalog.Filled(ctx, k, r.GetShard(), done.Holders); err != nil {
+			// After Unknown the client begins the keyspace again. After other errors it would send the group twice.
+			return nil, &store.Error{Code: store.Unknown, Msg: "the catalog has not recorded which members hold the group", Cause: err}
+		}
+	}
+	return &kvpb.RestoreGroupResponse{Lagging: done.Lagging, Clamped: done.Clamped}, nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/store"
 )
@@ -97,6 +98,24 @@ func (c *Catalog) RestoredFrom(ctx context.Context, backupID, name string) (uint
 		}
 	}
 	return k.ID, nil
+}
+
+// Filled records which members hold the data that was restored into an ap group. The others become joining members,
+// which serve only when they have caught up.
+func (c *Catalog) Filled(ctx context.Context, k shard.Keyspace, s uint32, holders []string) error {
+	_, err := c.changeKeyspace(ctx, k.Name, func(now *shard.Keyspace) (bool, error) {
+		if now.ID != k.ID {
+			return false, noSuch(k.Name)
+		}
+		lagging := slices.DeleteFunc(slices.Clone(now.Serving(s)), func(name string) bool { return slices.Contains(holders, name) })
+		if len(lagging) == len(now.Serving(s)) {
+			return false, &store.Error{Code: store.Conflict, Keyspace: k.Name, Msg: "the members that got the data have left the group"}
+		}
+		move := &now.Moves[s]
+		move.Joining, move.Changes = append(move.Joining, lagging...), move.Changes+1
+		return len(lagging) > 0, nil
+	})
+	return err
 }
 
 // KeyspaceRestore describes a keyspace that was filled from a backup.
