@@ -247,7 +247,7 @@ func (o *order) checkSiblingsRead(r int) *verdict.Violation {
 				return o.missingWrite(w, r)
 			}
 			for _, v := range o.nodes[w].op.Covers {
-				if slices.Contains(o.nodes[r].seen, v) {
+				if slices.Contains(o.nodes[r].seen, v) && !o.mayBeForgotten(w, r) {
 					return verdict.Violationf(o.path(w, r), "%s, although %s of its causal past had replaced %s", show.Read(o.nodes[r].op), show.Write(o.nodes[w].op), show.Text(v))
 				}
 			}

@@ -39,8 +39,9 @@ type order struct {
 	readFailed   bool  // a value was read whose write failed
 
 	// Computed once, at the first use.
-	past     func() *past // collectPast
-	suspects func() []int // findSuspects
+	past          func() *past // collectPast
+	suspects      func() []int // findSuspects
+	crossesGroups func() bool  // findCrossing
 }
 
 // keyOps has the operations on one key. Nodes point to it, which saves looking up the key.
@@ -105,6 +106,7 @@ func orderOf(r *record.Record) (*order, error) {
 	}
 	o := &order{r: r, expiry: expiry{r, skews(r.History)}, indexes: make(map[*history.Op]int, len(r.History.Ops)), nodes: make([]node, 0, len(r.History.Ops)), byKey: map[record.Ref]*keyOps{}}
 	o.past, o.suspects = sync.OnceValue(o.collectPast), sync.OnceValue(o.findSuspects)
+	o.crossesGroups = sync.OnceValue(o.findCrossing)
 	o.collect()
 	for _, k := range r.Keys {
 		o.indexDeletes(k)

@@ -23,7 +23,41 @@ import (
 // On siblings, a write replaces only what its context covered. So r lacks w unless it returned w,
 // or a write that covered w, directly or through others. A value whose TTL may have ended still
 // replaces what it superseded, and need not be returned itself.
-func (o *order) lacks(w, r int) bool {
+//
+// lacks returns false if r need not show w, because w may be lost.
+func (o *order) lacks(w, r int) bool { return o.isMissing(w, r) && !o.mayBeForgotten(w, r) }
+
+// mayBeForgotten reports whether a fault may have lost w before r, and the session of r knows of w only through
+// other writes. A group drops its dependencies on the lost writes of other groups, so that new sessions can go on.
+func (o *order) mayBeForgotten(w, r int) bool {
+	write, read := o.nodes[w].op, o.nodes[r].op
+	if !write.Volatile || write.Session == read.Session || !o.crossesGroups() {
+		return false
+	}
+	hasRead := func(i int) bool {
+		n := &o.nodes[i]
+		return n.op.Session == read.Session && n.op.End < read.Begin && slices.Contains(n.seen, write.Call.Value)
+	}
+	between := func(f history.Window) bool { return write.Begin < f.End && f.Begin < read.End }
+	return slices.ContainsFunc(o.r.History.Faults, between) && !slices.ContainsFunc(o.nodes[r].keyOps.reads, hasRead)
+}
+
+// findCrossing reports whether a session has used several groups.
+func (o *order) findCrossing() bool {
+	first := map[string]*history.Op{}
+	for i := range o.nodes {
+		op := o.nodes[i].op
+		if f := first[op.Session]; f == nil || f.Keyspace == op.Keyspace && f.Group == "" {
+			first[op.Session] = op
+		} else if f.Keyspace != op.Keyspace || op.Group != "" && f.Group != op.Group {
+			return true
+		}
+	}
+	return false
+}
+
+// isMissing is lacks for a store that loses no writes.
+func (o *order) isMissing(w, r int) bool {
 	n := &o.nodes[r]
 	if w != r && w != n.readFrom && 0 < n.rev && n.rev < o.nodes[w].rev {
 		return true
