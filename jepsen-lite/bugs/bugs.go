@@ -38,6 +38,7 @@ const (
 	Latency  Need = "late links"
 	Short    Need = "short logs"
 	Unsynced Need = "no fsync"
+	InMemory Need = "durability memory"
 	Users    Need = "users"
 	Backups  Need = "backups"
 	Watches  Need = "many watches"
@@ -51,6 +52,7 @@ type Plan struct {
 	Latency  time.Duration `json:"latency_ns"`         // of a link; 1 ms if zero
 	Short    bool          `json:"short_logs"`         // logs are truncated so often that a node needs a snapshot after an absence
 	Unsynced bool          `json:"unsynced"`           // ap keyspaces acknowledge writes before they are synced
+	InMemory bool          `json:"memory,omitempty"`   // ap keyspaces have the durability memory
 	Users    bool          `json:"users,omitempty"`    // the clients are users with rights only to their own keys
 	Backups  bool          `json:"backups,omitempty"`  // backups are saved during the load, and judged
 	Watches  int           `json:"watches,omitempty"`  // further watches in one shared client
@@ -100,7 +102,7 @@ func (p Plan) Needs() []Need {
 	var needs []Need
 	for need, has := range map[Need]bool{
 		Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users, Backups: p.Backups,
-		Watches: p.Watches > 0, Redis: p.Redis,
+		Watches: p.Watches > 0, Redis: p.Redis, InMemory: p.InMemory,
 	} {
 		if has {
 			needs = append(needs, need)
@@ -121,6 +123,8 @@ func (p Plan) Without(need Need) Plan {
 		p.Short = false
 	case Unsynced:
 		p.Unsynced = false
+	case InMemory:
+		p.InMemory = false
 	case Users:
 		p.Users = false
 	case Backups:
@@ -167,6 +171,9 @@ func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	}
 	if p.Unsynced {
 		o.Durability = store.OS
+	}
+	if p.InMemory {
+		o.Durability = store.Memory
 	}
 	return o
 }

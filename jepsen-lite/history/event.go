@@ -89,6 +89,8 @@ type Call struct {
 	// Volatile means that the faults of the run may lose acknowledged writes of the keyspace. A client
 	// drops such writes from its session at a time that the history does not show.
 	Volatile bool `json:"volatile,omitempty"`
+	// Via is watch, scan or count if a get began with such a call in its session, which may have shown the value.
+	Via string `json:"via,omitempty"`
 }
 
 // Answer is the answer to an operation.
@@ -108,6 +110,8 @@ type Answer struct {
 	Server
 	// Unordered means that the client gave up the order across keys for this call: see Call.Client.
 	Unordered bool `json:"unordered,omitempty"`
+	// GaveUp has the writes that the session gave up because of this refusal. It then goes on under a new name.
+	GaveUp []GivenUp `json:"gave_up,omitempty"`
 
 	Held  *bool      `json:"held,omitempty"` // of a txn: Then was done
 	Steps []StepSeen `json:"steps,omitempty"`

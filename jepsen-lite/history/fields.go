@@ -68,6 +68,14 @@ type Item struct {
 	Siblings []Sibling `json:"siblings,omitempty"` // ap: all that is there, with names
 }
 
+// GivenUp names the last writes of one writer that a session has given up.
+type GivenUp struct {
+	Group  string `json:"group"`
+	Writer string `json:"writer"`         // an actor on ap, an epoch on cp
+	UpTo   uint64 `json:"up_to"`          // the number of the last write
+	Lost   bool   `json:"lost,omitempty"` // all members have answered, and none has them
+}
+
 // Server identifies the node that answered, for checks within a group.
 type Server struct {
 	Group string `json:"group,omitempty"`

@@ -13,7 +13,7 @@ import (
 )
 
 // Names lists the workloads.
-var Names = []string{"register", "roaming", "causal", "bank", "scan", "watch", "exactly-once", "lock", "ttl", "bounded", "counter", "set", "delete", "across", "ap-watch", "ap-scan", "ap-ttl", "map", "list-append", "default-client", "many-groups"}
+var Names = []string{"register", "roaming", "causal", "bank", "scan", "watch", "exactly-once", "lock", "ttl", "bounded", "counter", "set", "delete", "across", "ap-watch", "ap-scan", "ap-ttl", "map", "list-append", "default-client", "many-groups", namedSessions}
 
 // Config describes the load of one run.
 type Config struct {
@@ -108,7 +108,7 @@ func (c Config) ShortHistory() uint64 {
 // are not those of the function Keyspaces, the config must have its keyspaces.
 func (c Config) LogRoom() uint64 {
 	size := uint64(c.ValueSize)
-	if c.Workload == "many-groups" || slices.ContainsFunc(c.Keyspaces, func(k shard.Keyspace) bool { return k.Groups > 4 }) {
+	if c.Workload == "many-groups" || c.Workload == namedSessions || slices.ContainsFunc(c.Keyspaces, func(k shard.Keyspace) bool { return k.Groups > 4 }) {
 		size += token.MaxBytes / 2 // what a group may note
 	}
 	return size * uint64(c.WithDefaults().Clients)
@@ -138,6 +138,9 @@ func Keyspaces(workload, suffix string) []shard.Keyspace {
 	case "many-groups": // more groups than a token or a write can name
 		lww.Groups, siblings.Groups = 16, 16
 		return []shard.Keyspace{lww, siblings, {Name: name("cp"), Mode: store.CP, Groups: 8}}
+	case namedSessions: // so many groups that sessions are shortened
+		lww.Groups = 16
+		return []shard.Keyspace{lww, {Name: name("cp"), Mode: store.CP, Groups: 10}}
 	case "bounded", "delete", "ap-watch", "ap-scan", "ap-ttl":
 		return []shard.Keyspace{lww, siblings}
 	case "causal":
@@ -192,6 +195,8 @@ func Claims(workload string) []string {
 		sessions = append(sessions, "levels")
 	case "default-client", "many-groups":
 		sessions = append(sessions, "levels", "availability")
+	case namedSessions:
+		sessions = append(sessions, "availability")
 	case "ap-watch", "ap-scan", "ap-ttl":
 		sessions = append(sessions, strings.TrimPrefix(workload, "ap-"))
 	}

@@ -48,6 +48,9 @@
 //	              posts and replies in lww, siblings and cp keyspaces of several groups. The
 //	              processes share two Go clients with default settings, and name no session.
 //	many-groups   the same on forty groups. A third of the processes have sessions and move.
+//	named-sessions
+//	              posts and replies in an lww and a cp keyspace of many groups. Old and new sessions
+//	              learn of a reply by a watch, a scan or a count, in clients with long watches.
 //
 // Every operation is recorded: the call before its first byte can be sent, the answer after its
 // last byte was read. An outcome that cannot be classified is recorded as unknown.

@@ -26,7 +26,7 @@ type process struct {
 	timeout   time.Duration
 	lossy     bool          // see Config
 	recovers  bool          // see Config
-	shared    *sharedClient // makes all calls in place of clients and token, if not nil
+	shared    *sharedClient // if not nil, it makes the calls with a via, or else all calls, and these without a session
 
 	target    Target
 	clients   map[string]*client.Client // by node, as in places
@@ -35,6 +35,7 @@ type process struct {
 	lastReads map[string]step           // by key: reads that follow the load
 	token     string                    // of the session, after the last operation
 	restarts  int                       // sessions that were given up
+	gaveUp    bool                      // the last operation has given up writes
 	refusals  int                       // SessionUnreachable errors since the last success
 	newID     uint64                    // of the keyspace that direct calls or watches name, if it was deleted and restored
 	userToken string                    // "" if the client is no user of its own
@@ -73,7 +74,7 @@ func (p *process) run(ctx context.Context, ticks <-chan struct{}) (err error) {
 // operate does the next step of the script and records its outcome. It returns an error only for
 // failures that no fault explains: a client that cannot be created, or an invalid token.
 func (p *process) operate(ctx context.Context) error {
-	if p.shared != nil {
+	if _, named := p.script.(*requests); p.shared != nil && !named {
 		p.operateShared(ctx)
 		return nil
 	}
@@ -86,23 +87,31 @@ func (p *process) operate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s := p.script.next()
+	if s.newSession && !p.gaveUp { // a checker takes the next session for the continuation of this one
+		p.beginSession()
+	}
+	if s.via != "" && p.entry() != At {
+		at, c = "", p.shared.client
+	}
 	session, err := c.ResumeSession(p.token)
 	if err != nil {
 		return err
 	}
-	s := p.script.next()
+	s.timeout = p.timeout
 	if direct, ok := p.target.(Direct); ok && p.readsReplica(s, at) {
 		s.directCall = directCall{direct: direct, at: at, keyspace: cmp.Or(p.newID, s.space.ID), timeout: p.timeout}
 	}
 	id := p.invokeAt(at, s.call())
 	a, saw := s.send(ctx, c, client.In(session), client.WithTimeout(p.timeout))
 	p.token = session.Token()
+	if p.isStuck(a) {
+		a.GaveUp = p.giveUpLostWrites(ctx, c, session)
+	}
+	p.gaveUp = len(a.GaveUp) > 0
 	p.completeStep(id, s, a, saw)
 	if s.direct != nil {
 		p.followKeyspace(ctx, s.space.Name, a)
-	}
-	if p.isStuck(a) {
-		p.giveUpLostWrites(ctx, c, session)
 	}
 	return nil
 }
@@ -144,15 +153,19 @@ func (p *process) isStuck(a history.Answer) bool {
 	return p.lossy && a.Code == store.WritesLost
 }
 
-// giveUpLostWrites removes from the session what is lost or unreachable. The rest gets a new name in the
-// history, so that no checker expects what was removed. After an error the session is unchanged, and the
-// next refusal leads here again.
-func (p *process) giveUpLostWrites(ctx context.Context, c *client.Client, session *client.Session) {
+// giveUpLostWrites removes from the session what is lost or unreachable, and returns that. The rest gets a
+// new name in the history, so that no checker expects what was removed. After an error the session is
+// unchanged, and the next refusal leads here again.
+func (p *process) giveUpLostWrites(ctx context.Context, c *client.Client, session *client.Session) []history.GivenUp {
 	ctx, cancel := context.WithTimeout(ctx, giveUpTimeouts*p.timeout)
 	defer cancel()
-	if missing, err := c.GiveUp(ctx, session); err == nil && len(missing) > 0 {
-		p.token, p.restarts, p.refusals = session.Token(), p.restarts+1, 0
+	missing, err := c.GiveUp(ctx, session)
+	if err != nil || len(missing) == 0 {
+		return nil
 	}
+	before := p.token
+	p.token, p.restarts, p.refusals = session.Token(), p.restarts+1, 0
+	return givenUp(before, p.token, missing)
 }
 
 // giveUpTimeouts is how many times the timeout of an operation GiveUp may take.
@@ -172,6 +185,7 @@ func (p *process) readsReplica(s step, node string) bool {
 // It returns the ID of the operation.
 func (p *process) invokeAt(node string, call history.Call) int64 {
 	call.Process, call.Session, call.Node = p.id, p.sessionName(), node
+	call.Volatile = p.lossy && call.Mode == store.AP.String()
 	return p.rec.Invoke(call)
 }
 
@@ -223,6 +237,9 @@ func (s step) send(ctx context.Context, c *client.Client, opts ...client.Option)
 	case history.Get:
 		if s.direct != nil {
 			return s.read(s.readAt(ctx))
+		}
+		if s.via != "" {
+			return s.getVia(ctx, k, opts)
 		}
 	case history.Scan:
 		if s.widePrefix != "" {

@@ -50,6 +50,7 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 	if cfg.Restores && cfg.Workload == "lock" && processes[0].entry() != Redis { // its locks have no fences
 		processes = append(processes, cfg.newHolder(target, rec, over))
 	}
+	processes = append(processes, cfg.newLongWatches(processes, over)...)
 	processes = append(processes, cfg.newCrowd(target, rec, over)...)
 	if err := openShared(ctx, processes); err != nil {
 		return Stats{}, errors.Join(err, closeShared(processes))
@@ -59,7 +60,7 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 	for _, p := range processes {
 		go func() { done <- p.run(ctx, ticks) }()
 	}
-	dropped := cfg.sendTicks(ctx, ticks)
+	dropped := cfg.sendTicks(ctx, ticks) + cfg.sendLateTicks(ctx, ticks)
 	close(ticks)
 	close(over)
 	var errs error
@@ -251,6 +252,8 @@ func (c Config) scriptFor(a scriptBase, team, place int, nodes []string) (script
 		return &lists{a}, home
 	case "default-client", "many-groups":
 		return newThreads(a, c.Keyspaces), nodes
+	case namedSessions:
+		return &requests{threads: newThreads(a, c.Keyspaces), shortLived: place%5 < 3}, home
 	}
 	return &register{a}, home
 }

@@ -181,6 +181,7 @@ func TestEveryKindOfOperationIsAsked(t *testing.T) {
 		"bounded":        {"get causal", "get bounded", "get quorum", "put", "put majority", "put covers", "put blind", "delete", "delete covers"},
 		"default-client": {"get default", "get causal", "put", "put covers", "put blind", "delete", "delete covers"},
 		"many-groups":    {"get default", "get causal", "put", "put covers", "put blind", "delete", "delete covers"},
+		namedSessions:    {"get causal", "put", "put covers"},
 		"roaming": {
 			"get read-your-writes", "get monotonic", "get causal", "get bounded", "get quorum", "put", "put majority", "put covers", "put blind", "delete", "delete covers",
 		},

@@ -24,10 +24,10 @@ type sharedClient struct {
 // sharedClients has the shared clients of a run by name.
 type sharedClients map[string]*sharedClient
 
-// clientFor returns the client that a process shares, or nil if the process has a session. There are two,
+// clientFor returns the client that a process shares, or nil if it shares none. There are two,
 // so that each reads what the other has written. With users, each team has its own two.
 func (all sharedClients) clientFor(c Config, team, place int) *sharedClient {
-	if !usesDefaultClients(c.Workload) || c.Workload == "many-groups" && place%3 == 2 {
+	if !usesDefaultClients(c.Workload) && c.Workload != namedSessions || c.Workload == "many-groups" && place%3 == 2 {
 		return nil
 	}
 	name := fmt.Sprintf("c%d", 1+place%2)

@@ -45,6 +45,10 @@ type step struct {
 	// widePrefix makes a Go client scan this prefix in all groups, in place of key. See scanWide.
 	widePrefix string
 
+	via        string // of a get: see history.Call
+	allGroups  bool   // of a get via a watch: that has the key as its prefix
+	newSession bool   // the step is the first of a session
+
 	watched bool // Redis: a get begins with WATCH, and a cas relies on the WATCH of that get
 
 	localRead bool // for a strong get: read the contacted node's replica, if the target allows it
@@ -82,7 +86,7 @@ type observation struct {
 func (s step) call() history.Call {
 	c := history.Call{
 		Kind: s.kind, Keyspace: s.space.Name, Mode: s.space.Mode.String(),
-		Key: s.key, Field: s.field, Value: s.value, Expect: s.expect,
+		Key: s.key, Field: s.field, Value: s.value, Expect: s.expect, Via: s.via,
 	}
 	if s.kind == history.Get || s.kind == history.Scan {
 		c.Level = s.level.String()

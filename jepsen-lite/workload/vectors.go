@@ -1,6 +1,10 @@
 package workload
 
 import (
+	"fmt"
+	"slices"
+
+	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
@@ -24,6 +28,28 @@ func vectorOf(tok string, group store.GroupID) string {
 		return ""
 	}
 	return token.Dots(t.For(group, store.Monotonic))
+}
+
+// givenUp returns the writes of the missing groups that one token of a session covers, and a later one does not.
+func givenUp(before, after string, missing []client.Missing) (list []history.GivenUp) {
+	was, errWas := token.Parse(before)
+	is, errIs := token.Parse(after)
+	if errWas != nil || errIs != nil {
+		return nil
+	}
+	for group, entry := range was.All().Beyond(is.All()).All() {
+		i := slices.IndexFunc(missing, func(m client.Missing) bool { return m.Group == group })
+		if i < 0 {
+			continue
+		}
+		components, _ := token.DecodeEntry(entry) // it was encoded just now
+		for _, c := range components {
+			list = append(list, history.GivenUp{
+				Group: group.String(), Writer: fmt.Sprintf("%016x", c.ID), UpTo: c.N, Lost: missing[i].Lost && len(missing[i].Nodes) == 0,
+			})
+		}
+	}
+	return list
 }
 
 func siblings(list []store.Sibling) (out []history.Sibling) {

@@ -36,7 +36,7 @@ type callStats struct {
 // must be served on every side of a partition. Calls that need a majority must be served on the
 // side that has one, and on no other. After the last heal, every kind of call that was ever served
 // must be served again. A client without a session must serve unrelated keys, and must keep the order
-// across keys while there is no fault.
+// across keys while there is no fault. A new session, and one that has given up writes, must be served.
 func Availability(r *record.Record) verdict.Result {
 	var c verdict.Compared
 	splits, healed, owed := splits(r), healed(r), 0
@@ -57,7 +57,7 @@ func Availability(r *record.Record) verdict.Result {
 		if where != "" {
 			owed++
 		}
-		if where != "" || op.Client != "" {
+		if where != "" || op.Client != "" || op.Via != "" {
 			c.Ops++
 		}
 		for _, place := range slices.Compact([]string{"", where}) {
@@ -77,6 +77,9 @@ func Availability(r *record.Record) verdict.Result {
 	}
 	if v := cmp.Or(blockedClient(r), needlesslyUnordered(r), outgrownSession(r)); v != nil {
 		return v.Result("clients").With(c)
+	}
+	if v := refusedSession(r); v != nil {
+		return v.Result("sessions").With(c)
 	}
 	sentence := fmt.Sprintf("%d calls on sides of cuts and after the last heal, and no kind of them was refused for long", owed)
 	return verdict.Result{Verdict: verdict.Pass, Compared: c, Stage: "calls", Sentence: sentence + clientSummary(r)}
@@ -329,10 +332,10 @@ func needlesslyUnordered(r *record.Record) *verdict.Violation {
 const SmallValue = 64 << 10
 
 // outgrownSession looks for a small call on one key that failed with TooLarge, which leaves only its
-// session or its dependencies as the cause. Histories without calls of clients are not judged, because
-// older releases limit a session to 32 groups.
+// session or its dependencies as the cause. Histories without a client or a via in any call are not judged,
+// because older releases limit a session to 32 groups.
 func outgrownSession(r *record.Record) *verdict.Violation {
-	if !r.HasClients() {
+	if !r.Any(func(op *history.Op) bool { return op.Client != "" || op.Via != "" }) {
 		return nil
 	}
 	for _, k := range r.Keys {
