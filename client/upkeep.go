@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/deadline"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -40,6 +41,9 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 	}
 	s.mu.Lock()
 	size := s.tok.Size()
+	if mutant.ForgetGiveUp {
+		size = s.tok.All().Size()
+	}
 	last := s.compaction
 	due := size.Exceeds(token.Large) && last.running == nil &&
 		(size.Groups >= last.left+compactAgainGroups || time.Since(last.ended) >= compactAgainAfter)
@@ -99,6 +103,9 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 	}()
 	tok := s.snapshot()
 	entries := tok.All().Select(func(group store.GroupID) bool { return group.Keyspace != keep })
+	if !mutant.ForgetGiveUp { // a node would drop these records, like the entries of deleted groups
+		entries = entries.Beyond(tok.GivenUp())
+	}
 	for part := range entries.Split() {
 		response := new(kvpb.CompactSessionResponse)
 		if err := c.askAboutSession(ctx, "compact session", kvpb.KV_CompactSession_FullMethodName, &tok, part, "", response); err != nil {
@@ -111,8 +118,7 @@ func (c *Client) compact(ctx context.Context, s *Session, keep uint64) error {
 			return err
 		}
 		s.mu.Lock()
-		s.tok.Drop(drop)
-		s.tok.Learn(store.GroupID{}, add)
+		s.tok.Replace(drop, add)
 		s.mu.Unlock()
 	}
 	return nil
@@ -140,6 +146,7 @@ type missingWrites struct {
 // GiveUp removes from the session the writes that are lost, or that no reachable replica holds, and returns
 // their groups. The session keeps everything else that it has seen. Use it after SessionUnreachable or
 // WritesLost, when going on matters more than seeing those writes. They may still appear later.
+// The token records up to 64 of them, so that the dependencies of later answers do not bring them back.
 //
 // Reachable means reachable from the node that last refused the session or, if that does not answer, from
 // another one.
@@ -172,7 +179,9 @@ func (c *Client) GiveUp(ctx context.Context, s *Session) ([]Missing, error) {
 func (s *Session) giveUp(checked token.Deps, m missingWrites) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.tok.GiveUp(m.Group, checked, m.held)
+	err := s.tok.GiveUp(m.Group, checked, m.held)
+	s.tok.LimitGivenUp(s.tok.GivenUp().Within(checked))
+	return err
 }
 
 // checkSession returns the session's dependencies, and those of them that a node cannot reach. It

@@ -16,6 +16,10 @@ var fewRestores = Pace{Length: 30 * time.Second}
 // withOutsider is the plan for bugs of rights. One of its users sends forbidden requests.
 var withOutsider = Plan{Workload: "ttl", Latency: 5 * time.Millisecond, Users: true}
 
+// afterLoss is the plan for bugs of sessions that have seen lost writes. The partitions only give the checkers
+// enough reads during a fault.
+var afterLoss = Plan{Workload: "named-sessions", Faults: faults{nemesis.Power, nemesis.Partition}, InMemory: true}
+
 // Table has a row for each planted bug that a plan catches.
 //
 // A leader that does not know that it was replaced serves few reads, and often the key was not
@@ -144,6 +148,8 @@ var Table = []Row{
 	{Bug: "HideAPRecovery", Plan: Plan{Workload: "ap-watch", Faults: faults{nemesis.GroupLost}, Replicas: 1}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"restore"}},
 	// A minority must miss the restore, which it does in half of the faults.
 	{Bug: "ServeRestoreEarly", Plan: Plan{Workload: "causal", Faults: faults{nemesis.BackupRestore}}, Must: []Need{Faults}, Virtual: Pace{Length: 2 * time.Minute, Rate: 40}, Real: Pace{Length: 2 * time.Minute}, CaughtBy: by{"restore", "causal"}},
+	// The cp groups depend on the lost writes for some seconds, in which a session must be shortened.
+	{Bug: "ForgetGiveUp", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
 }

@@ -14,6 +14,9 @@ import (
 // was kept. Nodes treat it as a deleted group.
 const givenUpBit = 1 << 31
 
+// maxGivenUp is how many such components a token keeps. They take less than half of MaxBytes.
+const maxGivenUp = 64
+
 func (m progress) isGivenUp() bool { return m.group.Shard&givenUpBit != 0 }
 
 func (m progress) dependency() dependency {
@@ -50,6 +53,21 @@ func (t *Token) All() Deps {
 		d.add(m.dependency())
 	}
 	return d
+}
+
+// GivenUp returns the records of what the session has given up.
+func (t *Token) GivenUp() Deps {
+	return t.All().Select(func(group store.GroupID) bool { return group.Shard&givenUpBit != 0 })
+}
+
+// LimitGivenUp drops records of what was given up if there are too many: first all in old, and then the excess.
+func (t *Token) LimitGivenUp(old Deps) {
+	if len(t.GivenUp().list) > maxGivenUp {
+		t.Drop(old)
+	}
+	if records := t.GivenUp().list; len(records) > maxGivenUp {
+		t.Drop(Deps{records[maxGivenUp:]})
+	}
 }
 
 // Others returns the session's entries of all groups except one.
@@ -102,6 +120,15 @@ func (t *Token) hasPassed(c dependency) bool {
 	c.group.Shard |= givenUpBit
 	i, known = t.search(c.group, c.ID)
 	return known && t.seen[i].read >= c.N
+}
+
+// Replace removes the components that old covers, and adds those that stand for them, even if the session has given
+// these up before.
+func (t *Token) Replace(old, by Deps) {
+	t.Drop(old)
+	for _, c := range by.list {
+		t.raise(progress{group: c.group, id: c.ID, read: c.N})
+	}
 }
 
 // Drop removes the components that d covers.

@@ -26,11 +26,13 @@ func (s Size) Exceeds(limit Size) bool {
 // Size returns the size of d.
 func (d Deps) Size() Size { return Size{d.Len() - d.Mark().Len(), len(d.list)} }
 
-// Size returns the size of the token.
-func (t *Token) Size() Size {
-	s := Size{Components: len(t.seen)}
-	for group := range t.groups() {
-		if group != store.CatalogGroup {
+// Size returns the size of the token, without the records of what it has given up.
+func (t *Token) Size() (s Size) {
+	for group, list := range t.groups() {
+		if list[0].isGivenUp() {
+			continue
+		}
+		if s.Components += len(list); group != store.CatalogGroup {
 			s.Groups++
 		}
 	}

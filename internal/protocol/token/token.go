@@ -179,6 +179,9 @@ func (t *Token) Merge(u Token) error {
 	for _, m := range u.seen {
 		t.raise(m)
 	}
+	if slices.ContainsFunc(u.seen, progress.isGivenUp) {
+		t.LimitGivenUp(t.GivenUp().Beyond(u.GivenUp()))
+	}
 	return nil
 }
 
