@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/wake"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -57,7 +58,7 @@ type feed struct {
 
 	// These belong to the goroutine of the feed, which changes them under mu.
 	at      *update    // the last change or notice; nil before the first
-	deps    token.Deps // all that the stream has told
+	deps    token.Deps // of the group, at the last change
 	encoded store.Deps
 	version int // of deps
 	matched []*member
@@ -278,7 +279,7 @@ func (f *feed) setDown() {
 			f.dismiss(m, nil)
 		}
 	}
-	f.requests, f.deps = nil, token.Deps{}
+	f.requests, f.deps, f.encoded = nil, token.Deps{}, nil
 }
 
 func (f *feed) setOutage(err error) {
@@ -412,11 +413,14 @@ func (f *feed) wakeMembers() {
 	f.toWake = f.toWake[:0]
 }
 
-// takeDeps moves the dependencies of a change to the feed. The node tells them once, and each member needs
-// them with its next change.
+// takeDeps moves the dependencies of a change to the feed. The node tells only how they have changed, and
+// each member needs all of them with its next change.
 func (f *feed) takeDeps(u *update) error {
-	if len(u.deps) == 0 {
+	if len(u.deps) == 0 && !u.allDeps {
 		return nil
+	}
+	if u.allDeps && !mutant.KeepStreamDependencies {
+		f.deps = token.Deps{}
 	}
 	news, err := token.DecodeDeps(u.deps)
 	f.deps, u.deps = f.deps.Join(news), nil

@@ -247,7 +247,7 @@ func (f *follower) join(ctx context.Context) bool {
 func updateOf(group store.GroupID, r *kvpb.WatchResponse) (*update, error) {
 	c, err := protocol.FromChange(r)
 	return &update{
-		Change: Change{Group: group, Revision: c.Revision, Events: c.Events}, entry: c.Entry, deps: c.Deps,
+		Change: Change{Group: group, Revision: c.Revision, Events: c.Events}, entry: c.Entry, deps: c.Deps, allDeps: c.AllDeps,
 		token: r.GetToken(), since: r.GetSince(), size: keyindex.Size(c.Events),
 	}, err
 }

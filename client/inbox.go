@@ -23,12 +23,13 @@ const (
 // of a feed share it, so only its caches are changed.
 type update struct {
 	Change
-	entry store.Entry
-	deps  store.Deps
-	token []byte // of a watch with Config.At
-	since string // of a watch of an ap keyspace with Config.At
-	size  int    // of the events
-	err   error
+	entry   store.Entry
+	deps    store.Deps
+	allDeps bool   // see store.Change
+	token   []byte // of a watch with Config.At
+	since   string // of a watch of an ap keyspace with Config.At
+	size    int    // of the events
+	err     error
 
 	seenBy atomic.Pointer[Session] // the last session that it was added to; watches often share one
 	resume atomic.Pointer[string]  // ap: see resumeToken

@@ -131,6 +131,8 @@ type Change struct {
 	// has returned, and is the Since of a watch that continues it.
 	Entry Entry
 	Deps  Deps // what a session must remember of other groups; nil also if nothing is new
+	// AllDeps is set if the group has dropped dependencies of earlier changes. Deps then has all that are left.
+	AllDeps bool
 }
 
 // Event is the change of one key.

@@ -17,7 +17,7 @@ func FromWatch(r *kvpb.WatchRequest) store.WatchQuery {
 
 // ToChange returns an answer to a watch.
 func ToChange(c store.Change) *kvpb.WatchResponse {
-	r := &kvpb.WatchResponse{Revision: c.Revision, Entry: c.Entry, Deps: c.Deps}
+	r := &kvpb.WatchResponse{Revision: c.Revision, Entry: c.Entry, Deps: c.Deps, AllDeps: c.AllDeps}
 	for _, e := range c.Events {
 		if len(e.Values) > 0 {
 			e.Value = nil // it is among them
@@ -35,7 +35,7 @@ func FromChange(r *kvpb.WatchResponse) (store.Change, error) {
 	if r.GetError() != nil {
 		return store.Change{}, FromError(r.GetError())
 	}
-	c := store.Change{Revision: r.GetRevision(), Entry: r.GetEntry(), Deps: r.GetDeps()}
+	c := store.Change{Revision: r.GetRevision(), Entry: r.GetEntry(), Deps: r.GetDeps(), AllDeps: r.GetAllDeps()}
 	for _, e := range r.GetEvents() {
 		c.Events = append(c.Events, fromEvent(e))
 	}

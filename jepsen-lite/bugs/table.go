@@ -150,6 +150,7 @@ var Table = []Row{
 	{Bug: "ServeRestoreEarly", Plan: Plan{Workload: "causal", Faults: faults{nemesis.BackupRestore}}, Must: []Need{Faults}, Virtual: Pace{Length: 2 * time.Minute, Rate: 40}, Real: Pace{Length: 2 * time.Minute}, CaughtBy: by{"restore", "causal"}},
 	// The cp groups depend on the lost writes for some seconds, in which a session must be shortened.
 	{Bug: "ForgetGiveUp", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
+	{Bug: "KeepStreamDependencies", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
 }

@@ -158,7 +158,7 @@ type cursor struct {
 	next   uint64 // the first revision not looked at yet
 	opened uint64
 	epoch  uint64
-	told   token.Deps // the dependencies that were returned
+	told   token.Deps // the dependencies of the group at the last change
 }
 
 func (c *cursor) Index() uint64           { return c.next - 1 }
@@ -263,9 +263,8 @@ func (c *cursor) changeOf(v *kvstate.View, row kvstate.Change, f feed.Filter) (s
 		return store.Change{}, nil
 	}
 	change := store.Change{Revision: row.Revision, Events: events, Entry: kvstate.EntryOf(v.Epoch, row.Revision)}
-	if news := v.Deps.Beyond(c.told); !news.Empty() {
-		change.Deps, c.told = news.Encode(), c.told.Join(news)
-	}
+	change.Deps, change.AllDeps = v.Deps.Since(c.told)
+	c.told = v.Deps
 	return change, nil
 }
 

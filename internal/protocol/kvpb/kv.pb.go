@@ -2628,9 +2628,10 @@ type WatchResponse struct {
 	KeyspaceId    uint64                 `protobuf:"varint,6,opt,name=keyspace_id,json=keyspaceId,proto3" json:"keyspace_id,omitempty"`
 	Shard         uint32                 `protobuf:"varint,7,opt,name=shard,proto3" json:"shard,omitempty"`
 	Node          string                 `protobuf:"bytes,8,opt,name=node,proto3" json:"node,omitempty"`
-	Token         []byte                 `protobuf:"bytes,9,opt,name=token,proto3" json:"token,omitempty"`  // Front only
-	Since         string                 `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"` // Front only, ap: for a watch that goes on behind this
-	Deps          []byte                 `protobuf:"bytes,11,opt,name=deps,proto3" json:"deps,omitempty"`   // what the session must remember of other groups
+	Token         []byte                 `protobuf:"bytes,9,opt,name=token,proto3" json:"token,omitempty"`                      // Front only
+	Since         string                 `protobuf:"bytes,10,opt,name=since,proto3" json:"since,omitempty"`                     // Front only, ap: for a watch that goes on behind this
+	Deps          []byte                 `protobuf:"bytes,11,opt,name=deps,proto3" json:"deps,omitempty"`                       // what the session must remember of other groups
+	AllDeps       bool                   `protobuf:"varint,12,opt,name=all_deps,json=allDeps,proto3" json:"all_deps,omitempty"` // deps replaces those of earlier changes; otherwise it adds to them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2740,6 +2741,13 @@ func (x *WatchResponse) GetDeps() []byte {
 		return x.Deps
 	}
 	return nil
+}
+
+func (x *WatchResponse) GetAllDeps() bool {
+	if x != nil {
+		return x.AllDeps
+	}
+	return false
 }
 
 type FeedRequest struct {
@@ -9431,7 +9439,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\acluster\x18\n" +
 	" \x01(\tR\acluster\x12\x12\n" +
 	"\x04user\x18\v \x01(\tR\x04userB\b\n" +
-	"\x06_since\"\xb8\x02\n" +
+	"\x06_since\"\xd3\x02\n" +
 	"\rWatchResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12+\n" +
 	"\x06events\x18\x02 \x03(\v2\x13.dialkv.kv.v1.EventR\x06events\x12\x14\n" +
@@ -9445,7 +9453,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05token\x18\t \x01(\fR\x05token\x12\x14\n" +
 	"\x05since\x18\n" +
 	" \x01(\tR\x05since\x12\x12\n" +
-	"\x04deps\x18\v \x01(\fR\x04deps\"\x8c\x01\n" +
+	"\x04deps\x18\v \x01(\fR\x04deps\x12\x19\n" +
+	"\ball_deps\x18\f \x01(\bR\aallDeps\"\x8c\x01\n" +
 	"\vFeedRequest\x12,\n" +
 	"\x04open\x18\x01 \x01(\v2\x16.dialkv.kv.v1.FeedOpenH\x00R\x04open\x12,\n" +
 	"\x04join\x18\x02 \x01(\v2\x16.dialkv.kv.v1.FeedJoinH\x00R\x04join\x12\x16\n" +

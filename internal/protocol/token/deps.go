@@ -214,6 +214,15 @@ func (d Deps) Beyond(e Deps) Deps {
 	return rest
 }
 
+// Since returns what a reader who knows the dependencies in told must be told to know d. That is all of d if
+// some of them were dropped, and otherwise only the new ones.
+func (d Deps) Since(told Deps) (news store.Deps, all bool) {
+	if !told.Beyond(d).Empty() {
+		return d.Encode(), true
+	}
+	return d.Beyond(told).Encode(), false
+}
+
 // Without returns d without a group.
 func (d Deps) Without(group store.GroupID) Deps {
 	first, end := d.bounds(group)

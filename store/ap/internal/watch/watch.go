@@ -37,7 +37,7 @@ type Cursor struct {
 	known  *causal.Closures
 	closed uint64 // seen includes all closures up to this number
 	bridge bridge
-	told   token.Deps // dependencies that were returned already
+	told   token.Deps // the dependencies of the group at the last change
 
 	opened   uint64 // the latest position at that time
 	openedAt time.Time
@@ -197,9 +197,8 @@ func (w *Cursor) take(v *state.View, position uint64, raw []byte, f feed.Filter)
 		event.Value = event.Values[0]
 	}
 	change = w.change([]store.Event{event})
-	if news := v.Deps.Beyond(w.told); !news.Empty() {
-		change.Deps, w.told = news.Encode(), w.told.Join(news)
-	}
+	change.Deps, change.AllDeps = v.Deps.Since(w.told)
+	w.told = v.Deps
 	return change, nil
 }
 
