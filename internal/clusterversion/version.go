@@ -34,6 +34,8 @@ const (
 	FirstRevision
 	SharedWatches
 	CompareDeleted
+	MemoryClosures
+	Receipts
 )
 
 var table = [...]struct {
@@ -53,6 +55,8 @@ var table = [...]struct {
 	FirstRevision:    {3, "high revisions in a keyspace whose name was deleted before"},
 	SharedWatches:    {3, "one stream for many watches of a Go client"},
 	CompareDeleted:   {3, "comparing the revision at which a key was deleted"},
+	MemoryClosures:   {4, "closing actors in keyspaces in memory"},
+	Receipts:         {4, "shortening sessions in keyspaces without fsync"},
 }
 
 // Allows reports whether a cluster of version v may use f.

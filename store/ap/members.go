@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -183,15 +185,15 @@ type Closing struct {
 	placed *tracker.Placed
 	known  *causal.Closures
 	actors []causal.Actor
+	begins bool // the group is in memory, and has no list of closures yet, or has lost closed writes
 }
 
 // Closing starts an attempt to close actors. It returns false if this replica knows of no actor
 // that may have ended, does not receive the logs of all members, or is not the member that closes
-// actors at present. Replicas in memory never close actors, because a member may lose writes at a
-// restart.
+// actors at present. It returns true without such an actor if the group has lost closed writes.
 func (r *Replica) Closing() (Closing, bool) {
 	p, hears := r.tracker.Current(), r.tracker.Actors.Received()
-	if r.cfg.Durability == store.Memory || len(p.Counted) == 0 || p.Counted[0] != r.cfg.Node {
+	if r.cfg.Durability == store.Memory && !p.Serves() || len(p.Counted) == 0 || p.Counted[0] != r.cfg.Node {
 		return Closing{}, false
 	}
 	running := []causal.Actor{r.tracker.Actors.Own()}
@@ -212,15 +214,17 @@ func (r *Replica) Closing() (Closing, bool) {
 		_, closed := known.End(a)
 		return closed || slices.Contains(running, a)
 	})
-	c.actors = c.actors[:min(len(c.actors), codec.MaxClosed)]
-	return c, len(c.actors) > 0
+	c.actors = c.actors[:min(len(c.actors), codec.MaxClosed-1)] // an origin may be added
+	lost := known.Origin() != 0 && known.Covered(vector, 0) != known.Number()
+	c.begins = lost || r.cfg.Durability == store.Memory && known.Origin() == 0
+	return c, lost || len(c.actors) > 0
 }
 
 // Ended asks all members for reports. It returns the encoded closure and the number of the closure
 // that it follows, or nil if no actor can be closed. The closure takes effect only when it is
 // recorded under the next number. Ended fails if any member does not answer.
 func (r *Replica) Ended(ctx context.Context, c Closing) (after uint64, closure []byte, err error) {
-	reports, err := r.peers.Reports(ctx, c.placed.Members)
+	reports, err := r.reports(ctx, c.placed.Members)
 	if err != nil {
 		return 0, nil, r.annotate("close", err)
 	}
@@ -228,16 +232,37 @@ func (r *Replica) Ended(ctx context.Context, c Closing) (after uint64, closure [
 		if said.Known > c.known.Number() {
 			return 0, nil, nil // this replica must learn that closure first
 		}
+		if c.begins && c.known != nil && c.known.Covered(said.Holds, 0) == c.known.Number() {
+			return 0, nil, nil // the closed writes are not lost, and this replica will get them
+		}
 	}
 	if mutant.M45 {
 		uncovered(reports)
 	}
 	ends := causal.Ended(c.actors, c.placed.Members, c.Epoch, reports)
+	if c.begins && ends != nil {
+		ends[causal.Actor(token.FirstOrigin+uint64(rand.Uint32()))] = 0
+	}
 	if len(ends) == 0 {
 		return 0, nil, nil
 	}
 	closure, err = codec.EncodeClosure(ends, c.known.Number())
 	return c.known.Number(), closure, err
+}
+
+// reports returns the reports of all members. Members in memory are asked twice, and must not have restarted in
+// between. So there was a moment at which all held what they have reported first. From then on an emptied member
+// gets those writes from any other before it serves.
+func (r *Replica) reports(ctx context.Context, members []string) ([]causal.Report, error) {
+	first, err := r.peers.Reports(ctx, members)
+	if err != nil || r.cfg.Durability != store.Memory {
+		return first, err
+	}
+	second, err := r.peers.Reports(ctx, members)
+	if err == nil && !slices.EqualFunc(first, second, func(a, b causal.Report) bool { return a.Actor == b.Actor }) {
+		err = &store.Error{Code: store.Unavailable, Msg: "a member has restarted"}
+	}
+	return first, err
 }
 
 // uncovered is mutant M45: it assumes that all members hold what the first one holds.

@@ -27,6 +27,9 @@ func (r *Replica) await(ctx context.Context, op string, n codec.Need) (waited ti
 			if lost := v.Closures.Beyond(n.Vector); len(lost) > 0 {
 				return 0, r.lost(op, lost)
 			}
+			if v.Closures.Replaced(n.Closed) {
+				return 0, r.fault(store.WritesLost, op, lostText, "a new session")
+			}
 			if v.Covers(n) {
 				return time.Since(began), nil
 			}
@@ -172,6 +175,9 @@ func (r *Replica) AwaitRemaining(ctx context.Context, e store.Entry) error {
 			for _, lost := range v.Closures.Beyond(n.Vector) {
 				n.Vector[lost.Actor], _ = v.Closures.End(lost.Actor)
 			}
+			if v.Closures.Replaced(n.Closed) {
+				n.Closed = 0
+			}
 			var holdsAll bool // that any member had when the wait began
 			holdsAll, heard = r.tracker.Fresh.ProvedSince(began, v.Vector)
 			if v.Covers(n) || holdsAll && r.tracker.Current().Serves() {
@@ -198,7 +204,7 @@ func (r *Replica) Holding(e store.Entry) (token.Holding, bool) {
 	lacks := slices.DeleteFunc(components, v.Includes)
 	for _, c := range lacks {
 		end, closed := v.Closures.End(causal.Actor(c.ID))
-		h.Lost = h.Lost || closed && c.N > end
+		h.Lost = h.Lost || closed && c.N > end || c.ID == token.ClosedID && v.Closures.Replaced(c.N)
 	}
 	h.Lacks = token.EncodeEntry(lacks)
 	return h, true
@@ -215,8 +221,8 @@ func (r *Replica) Settle(ctx context.Context, settled token.Deps) error {
 // The first is what every member has on disk, including members that join or leave. So each of them
 // shows these writes to any later reader. All members must have confirmed exactly this replica's
 // placement. A member that joins later shows nothing before it has caught up with one of them. On a
-// keyspace without fsync this part is empty, because a member may lose writes that it has
-// acknowledged, and then show less than another one. That cannot happen to the only member of a group.
+// keyspace without fsync this part has only the closed writes of noted, because a member may lose other writes that
+// it has acknowledged, and then show less than another one. That cannot happen to the only member of a group.
 //
 // The second is the lost part of noted. Some member held all of noted at least ago before now. If
 // the view is proved to be fresher than that, it has everything that the members held then. So the
@@ -251,7 +257,16 @@ func (r *Replica) Settled(_ context.Context, noted store.Entry, ago time.Duratio
 	for _, d := range lost {
 		settled.Vector[d.Actor] = d.N
 	}
-	return codec.EncodeDots(settled.EntryDots(known)), nil
+	dots := settled.EntryDots(known)
+	if r.cfg.Durability != store.Fsync {
+		named, _ := codec.DecodeDots(noted) // it was decoded above
+		for _, d := range named {
+			if _, closed := known.End(d.Actor); closed || d.Actor >= token.FirstOrigin {
+				dots = append(dots, d)
+			}
+		}
+	}
+	return codec.EncodeDots(dots), nil
 }
 
 // Replace removes the dependencies in old and adds the mark that stands for them, at this replica only.

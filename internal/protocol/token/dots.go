@@ -15,11 +15,10 @@ func Dots(entry store.Entry) string {
 	}
 	var dots []string
 	for _, c := range components {
-		switch c.ID {
-		case 0, ClosedSum:
-		case ClosedID:
+		switch {
+		case c.ID == ClosedID:
 			dots = append(dots, fmt.Sprintf("closed:%d", c.N))
-		default:
+		case c.ID != 0 && !c.OfClosures():
 			dots = append(dots, fmt.Sprintf("%016x:%d", c.ID, c.N))
 		}
 	}

@@ -25,6 +25,17 @@ const (
 	ClosedSum = math.MaxUint64 - 1
 )
 
+// FirstOrigin is the lowest ID of an origin; the others follow up to ClosedSum. An origin is no actor either. It
+// names one list of closures of a group in memory, and its N is 1. The group begins a new list when it has lost
+// closed writes. An entry that is joined with a later one keeps its origin, so the loss stays visible.
+const FirstOrigin = ClosedSum - 1<<32
+
+// IsOrigin reports whether an ID is that of an origin.
+func IsOrigin(id uint64) bool { return FirstOrigin <= id && id < ClosedSum }
+
+// OfClosures reports whether the component describes closures, and not the writes of an actor.
+func (c Component) OfClosures() bool { return c.ID >= FirstOrigin }
+
 // HasClosed reports whether an entry may have a ClosedID. If it returns false, there is none.
 func HasClosed(e store.Entry) bool { return bytes.Contains(e, closedID) }
 
@@ -92,7 +103,7 @@ func decodeEntry(e store.Entry, components []Component) ([]Component, error) {
 func Sum(e store.Entry) (sum uint64, err error) {
 	components, err := DecodeEntry(e)
 	for _, c := range components {
-		if c.ID != ClosedID {
+		if c.ID == ClosedSum || !c.OfClosures() {
 			sum += c.N
 		}
 	}

@@ -155,9 +155,7 @@ func (t *Token) GiveUp(group store.GroupID, checked Deps, held store.Entry) erro
 			continue
 		}
 		for _, closed := range kept.list { // held may cover the actor, or a part of it, by its closure
-			if closed.ID >= ClosedSum {
-				t.raise(progress{group: group, id: closed.ID, read: closed.N * min(m.read, 1), write: closed.N * min(m.write, 1)})
-			}
+			t.raiseClosure(m, closed.Component)
 		}
 	}
 	return nil

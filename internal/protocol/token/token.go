@@ -150,21 +150,24 @@ func (t *Token) Fold(group store.GroupID, sent, came store.Entry) error {
 	t.encoded = encoding{}
 	for _, c := range had {
 		i, known := t.search(group, c.ID)
-		if !known || named[c.ID] > 0 || c.ID >= ClosedSum || max(t.seen[i].read, t.seen[i].write) > c.N {
+		if !known || named[c.ID] > 0 || c.OfClosures() || max(t.seen[i].read, t.seen[i].write) > c.N {
 			continue
 		}
 		m := t.seen[i]
 		t.seen = slices.Delete(t.seen, i, i+1)
-		for _, id := range []uint64{ClosedID, ClosedSum} {
-			if m.read > 0 {
-				t.raise(progress{group: group, id: id, read: named[id]})
-			}
-			if m.write > 0 {
-				t.raise(progress{group: group, id: id, write: named[id]})
-			}
+		for _, by := range now {
+			t.raiseClosure(m, by)
 		}
 	}
 	return nil
+}
+
+// raiseClosure adds a component of closures in place of an actor, as read or written like that. It ignores other
+// components.
+func (t *Token) raiseClosure(actor progress, c Component) {
+	if c.OfClosures() {
+		t.raise(progress{group: actor.group, id: c.ID, read: c.N * min(actor.read, 1), write: c.N * min(actor.write, 1)})
+	}
 }
 
 // Merge adds what another token of the same cluster and epoch has seen.

@@ -3,6 +3,8 @@ package causal
 import (
 	"maps"
 	"slices"
+
+	"github.com/dialkv/dialkv/internal/protocol/token"
 )
 
 // An actor ends with its process, but stays in every vector. A closure records the number of its
@@ -10,6 +12,9 @@ import (
 // so one number stands for all actors that were closed up to it. The end of an actor is never
 // forgotten. Otherwise a merge with a replica that still has its writes would restore deleted
 // values.
+
+// A group in memory loses its closed writes if all members are emptied. It then begins a new list of closures.
+// The first closure of each list has an origin, which is a random ID: see token.FirstOrigin.
 
 // Report is the answer of one member to the question which actors have ended.
 type Report struct {
@@ -69,6 +74,7 @@ type Closures struct {
 	each    []Vector // the closures in order
 	numbers []uint64
 	sums    []uint64 // number of writes up to each closure
+	origin  Actor    // 0 unless the group is in memory; ends has the earlier ones
 }
 
 // Number returns the number of the newest closure, or 0 if there is none.
@@ -79,11 +85,46 @@ func (c *Closures) Number() uint64 {
 	return c.numbers[len(c.numbers)-1]
 }
 
-// With returns the list with one more closure.
+// Origin returns the origin of the list, or 0 if it has none.
+func (c *Closures) Origin() Actor {
+	if c == nil {
+		return 0
+	}
+	return c.origin
+}
+
+// Replaced reports whether a number is that of a closure in an earlier list.
+func (c *Closures) Replaced(number uint64) bool {
+	return c.Origin() != 0 && 0 < number && number < c.numbers[0]
+}
+
+// beginWith returns a new list. The origins of the earlier ones count as closed actors without writes, so that
+// Beyond finds them in an entry.
+func (c *Closures) beginWith(origin Actor, number uint64, first Vector) *Closures {
+	list := &Closures{maps.Clone(first), []Vector{first}, []uint64{number}, []uint64{first.Sum()}, origin}
+	delete(list.ends, origin)
+	if c.Origin() == 0 {
+		return list
+	}
+	list.ends[c.origin] = 0
+	for a := range c.ends {
+		if token.IsOrigin(uint64(a)) {
+			list.ends[a] = 0
+		}
+	}
+	return list
+}
+
+// With returns the list with one more closure, or a new list if the closure has an origin.
 func (c *Closures) With(number uint64, next Vector) *Closures {
+	for a := range next {
+		if token.IsOrigin(uint64(a)) {
+			return c.beginWith(a, number, next)
+		}
+	}
 	more := &Closures{ends: maps.Clone(next)}
 	if c != nil {
-		*more = Closures{more.ends, slices.Clip(c.each), slices.Clip(c.numbers), slices.Clip(c.sums)}
+		*more = Closures{more.ends, slices.Clip(c.each), slices.Clip(c.numbers), slices.Clip(c.sums), c.origin}
 		maps.Copy(more.ends, c.ends) // the first closure of an actor counts
 	}
 	more.each, more.numbers = append(more.each, next), append(more.numbers, number)

@@ -10,10 +10,10 @@ import (
 
 // The entries of a session and the contexts of keys contain dots and, under these two reserved
 // actors, the closures that they include: the number of the newest one, and the sum of the writes
-// closed up to it.
+// closed up to it. In a group in memory they also contain the origin of these closures, as a dot.
 const (
 	closedActor = causal.Actor(token.ClosedID)
-	ClosedSum   = causal.Actor(token.ClosedSum)
+	closedSum   = causal.Actor(token.ClosedSum)
 )
 
 // Need is the state that a replica must cover before it answers.
@@ -39,7 +39,7 @@ func NeedOf(dots []causal.Dot) Need {
 	n := Need{Vector: causal.VectorOf(dots...)}
 	n.Closed = n.Vector[closedActor]
 	delete(n.Vector, closedActor)
-	delete(n.Vector, ClosedSum)
+	delete(n.Vector, closedSum)
 	return n
 }
 
@@ -55,8 +55,11 @@ func (n Need) EntryDots(known *causal.Closures) []causal.Dot {
 	if n.Closed == 0 {
 		return dots
 	}
+	if origin := known.Origin(); origin != 0 {
+		dots = append(dots, causal.Dot{Actor: origin, N: 1})
+	}
 	if sum := known.Sum(n.Closed); sum > 0 {
-		dots = append(dots, causal.Dot{Actor: ClosedSum, N: sum})
+		dots = append(dots, causal.Dot{Actor: closedSum, N: sum})
 	}
 	return append(dots, causal.Dot{Actor: closedActor, N: n.Closed})
 }

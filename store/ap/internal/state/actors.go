@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -18,7 +19,7 @@ func newActor() causal.Actor {
 	var b [8]byte
 	for {
 		_, _ = rand.Read(b[:]) // never fails
-		if a := causal.Actor(binary.BigEndian.Uint64(b[:])); a != 0 && a < codec.ClosedSum {
+		if a := causal.Actor(binary.BigEndian.Uint64(b[:])); a != 0 && a < token.FirstOrigin {
 			return a
 		}
 	}
@@ -78,7 +79,9 @@ func (a *Applier) Learn(number uint64, closure []byte) error {
 		for actor := range ends {
 			s.batch.Delete(numbered(rowLife, uint64(actor)))
 		}
-		s.closures = s.closures.With(number, ends)
+		if s.closures = s.closures.With(number, ends); s.closures.Replaced(s.covered) {
+			s.covered = 0
+		}
 		if err := s.commit(false); err != nil {
 			return storageError{err}
 		}

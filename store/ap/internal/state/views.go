@@ -46,6 +46,9 @@ type View struct {
 
 func newView(snap *engine.View, s *state) *View {
 	s.covered = s.closures.Covered(s.vector, s.covered)
+	if s.closures.Origin() != 0 && s.covered != s.closures.Number() {
+		s.covered = 0 // an origin stands for all closed writes
+	}
 	v := &View{
 		snap: snap, Vector: s.vector.Clone(), Position: s.position, base: s.base, cuts: s.cuts, Remote: s.remote, recent: s.recent,
 		Deps: s.deps, Stamp: s.clock.Last(), Closures: s.closures, Covered: s.covered, holders: 1,
@@ -131,7 +134,12 @@ func (v *View) Sign(page *store.Page, found bool) {
 
 // Covers reports whether a view covers n.
 func (v *View) Covers(n codec.Need) bool {
-	return n.Closed <= v.Covered && v.Closures.Knows(n.Closed) && v.Vector.Covers(n.Vector)
+	for a, count := range n.Vector {
+		if !v.Includes(token.Component{ID: uint64(a), N: count}) {
+			return false
+		}
+	}
+	return n.Closed <= v.Covered && v.Closures.Knows(n.Closed)
 }
 
 // Includes reports whether the view covers one component of an entry.
@@ -141,6 +149,10 @@ func (v *View) Includes(c token.Component) bool {
 		return c.N <= v.Covered && v.Closures.Knows(c.N)
 	case token.ClosedSum:
 		return c.N <= v.Closures.Sum(v.Covered)
+	case uint64(v.Closures.Origin()):
+		if v.Covered > 0 && c.ID != 0 {
+			return c.N <= 1
+		}
 	}
 	return c.N <= v.Vector[causal.Actor(c.ID)]
 }

@@ -67,6 +67,7 @@ func After(cfg Config, q store.WatchQuery, since codec.Need) (*Cursor, error) {
 	w := &Cursor{cfg: cfg, opened: v.Position, openedAt: time.Now()}
 	all, _ := v.Closures.Up(since.Closed)
 	all.Join(since.Vector)
+	delete(all, v.Closures.Origin())
 	return w, w.resume(v, q, all)
 }
 
@@ -113,8 +114,10 @@ func (w *Cursor) change(events []store.Event) store.Change {
 // updateClosures updates the closures from a view, so that returned entries can name a closure
 // number in place of actors.
 func (w *Cursor) updateClosures(v *state.View) {
-	w.known = v.Closures
-	w.closed = w.known.Covered(w.seen, w.closed)
+	if w.known = v.Closures; w.known.Replaced(w.closed) {
+		w.closed = 0
+	}
+	w.closed = min(w.known.Covered(w.seen, w.closed), v.Covered)
 }
 
 // Read returns the changes in the next part of the log: see feed.Cursor.

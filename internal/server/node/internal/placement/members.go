@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
@@ -215,7 +216,7 @@ func (c *Controller) closeActorsOnce(ctx context.Context, id store.GroupID, r *a
 	ctx, cancel := context.WithTimeout(ctx, closeWait)
 	defer cancel()
 	k, ok := c.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
-	if !ok {
+	if !ok || k.Durability == store.Memory && !c.cfg.Catalog.Version().Allows(clusterversion.MemoryClosures) {
 		return nil
 	}
 	if missing := c.unrecorded(id, r); len(missing) > 0 {

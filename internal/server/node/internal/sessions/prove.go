@@ -118,7 +118,7 @@ func (s *Service) awaitHolders(ctx context.Context, unproved token.Deps) (gone t
 			last = v
 		}
 		for group, f := range v.groups {
-			// Actors in memory are never closed, so only the answers of all members show a loss.
+			// An actor in memory that no member knows is never closed, so only the answers of all members show its loss.
 			forgotten := f.durability == store.Memory && pause == maxProofPause && f.isLost(group)
 			if f.mode == store.AP && f.lost || forgotten {
 				return gone, s.lost(group)
