@@ -70,11 +70,11 @@ func (t *Token) LimitGivenUp(old Deps) {
 	}
 }
 
-// Others returns the session's entries of all groups except one.
+// Others returns the session's entries of all groups except one, and its mark.
 func (t *Token) Others(group store.GroupID) Deps {
 	var d Deps
 	for i, m := range t.seen {
-		if m.group == group || m.isGivenUp() {
+		if m.group == group || m.isGivenUp() || m.dependency().isReceipt() {
 			continue
 		}
 		if d.list == nil {

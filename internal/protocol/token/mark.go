@@ -16,19 +16,22 @@ type Holding struct {
 	Lost    bool        // no replica will ever hold that part
 }
 
-// Mark returns the entry of the catalog's group, which stands for the floor as of that revision.
+// Mark returns the revision in the entry of the catalog's group, which stands for the floor as of that revision.
 func (d Deps) Mark() Deps {
 	first, end := d.bounds(store.CatalogGroup)
+	for first < end && d.list[end-1].isReceipt() {
+		end--
+	}
 	return Deps{d.list[first:end]}
 }
 
-// Mark returns the entry of the catalog's group, whether it was read or written.
+// Mark returns the revision in the entry of the catalog's group, whether it was read or written.
 func (t *Token) Mark() (d Deps) {
 	for _, m := range t.seen {
 		if compareGroups(m.group, store.CatalogGroup) > 0 {
 			break
 		}
-		if m.group == store.CatalogGroup {
+		if m.group == store.CatalogGroup && m.id < MaxEpoch {
 			d.add(m.dependency())
 		}
 	}
@@ -43,14 +46,32 @@ func MarkAt(c Component) Deps {
 	return Deps{[]dependency{{store.CatalogGroup, c}}}
 }
 
-// Position returns the epoch and the revision of the mark in d, or zero if there is none. For a mark
-// with several components, which no node makes, the epoch is at least MaxEpoch.
+// Position returns the epoch and the revision of the mark in d, or zero if there is none.
 func (d Deps) Position() Component {
-	first, end := d.bounds(store.CatalogGroup)
-	if first == end {
-		return Component{}
+	if mark := d.Mark(); !mark.Empty() {
+		return mark.list[0].Component
 	}
-	return d.list[end-1].Component
+	return Component{}
+}
+
+// where returns the components of d for which keep returns true.
+func (d Deps) where(keep func(dependency) bool) (kept Deps) {
+	for _, c := range d.list {
+		if keep(c) {
+			kept.list = append(kept.list, c)
+		}
+	}
+	return kept
+}
+
+// Fold returns the actors of d that held covers by its closures, and the components of these closures. held is what
+// a replica has answered that holds all of d.
+func (d Deps) Fold(held Deps) (actors, closures Deps) {
+	actors = d.where(func(c dependency) bool { return !c.OfClosures() && held.number(c) == 0 })
+	if !actors.Empty() {
+		closures = held.where(dependency.OfClosures)
+	}
+	return actors, closures
 }
 
 // Select returns the groups of d for which keep returns true.

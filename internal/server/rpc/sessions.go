@@ -23,7 +23,8 @@ type Sessions interface {
 	// they do not, it returns SessionUnreachable or WritesLost.
 	Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error)
 	// Floor returns the entry of a group that a mark stands for. It waits until the node's catalog has reached
-	// the mark, and returns SessionUnreachable if ctx ends first.
+	// the mark, and returns SessionUnreachable if ctx ends first. It returns WritesLost if mark also has a receipt
+	// from before a loss in the keyspace.
 	Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error)
 	// Fit returns the dependencies that a write carries in place of the proved ones, so that its group
 	// keeps room. refusals is how often the replica has answered TooLarge. If there was none, Fit waits
@@ -32,8 +33,8 @@ type Sessions interface {
 	// Shorten returns the dependencies of an answer, with a mark in place of those in the floor if that
 	// is worthwhile. marked reports whether the session has a mark already.
 	Shorten(deps store.Deps, marked bool) store.Deps
-	// Compact returns the part of seen that a session need not keep, if it adds the mark.
-	Compact(ctx context.Context, seen token.Deps) (drop, mark token.Deps)
+	// Compact returns the part of seen that a session need not keep, if it adds the mark and the receipts.
+	Compact(ctx context.Context, seen token.Deps) (drop, add token.Deps)
 	// Missing returns the groups for which the node reaches no replica that holds the entry in seen.
 	Missing(ctx context.Context, seen token.Deps) []*kvpb.MissingWrites
 }
@@ -41,8 +42,8 @@ type Sessions interface {
 func (s *kv) CompactSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CompactSessionResponse, error) {
 	response := new(kvpb.CompactSessionResponse)
 	response.Error = s.serveSession(ctx, "compact-session", r, func(ctx context.Context, seen token.Deps) {
-		drop, mark := s.node.Sessions().Compact(ctx, seen)
-		response.Drop, response.Add = drop.Encode(), mark.Encode()
+		drop, add := s.node.Sessions().Compact(ctx, seen)
+		response.Drop, response.Add = drop.Encode(), add.Encode()
 	})
 	return response, nil
 }
@@ -114,7 +115,8 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 			return err
 		}
 	}
-	mark := at.session.Mark()
+	receipt := at.session.Receipt(at.group.Keyspace)
+	mark := at.session.Mark().Join(receipt)
 	if mark.Empty() {
 		return nil
 	}
@@ -122,6 +124,9 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 		floor, err := s.node.Sessions().Floor(ctx, mark, at.group)
 		if err != nil || len(floor) == 0 || at.replica.Holds(floor) {
 			return err
+		}
+		if !receipt.Empty() { // lost writes in the floor may be those of this session
+			return at.replica.Await(ctx, floor)
 		}
 		return at.replica.AwaitRemaining(ctx, floor)
 	})

@@ -150,7 +150,22 @@ func (c *Catalog) Touch(ctx context.Context) error {
 // CompactFloor merges the records that were created after one revision and up to another, and removes
 // the settled dependencies from them. It leaves records alone that have changed meanwhile.
 func (c *Catalog) CompactFloor(ctx context.Context, after, upTo uint64, settled token.Deps) error {
-	for records := range slices.Chunk(c.Floor().createdIn(after, upTo), store.MaxSteps) {
+	return c.mergeAll(ctx, c.Floor().createdIn(after, upTo), settled)
+}
+
+// ReplaceInFloor merges the first records of f, removes the dependencies in old, and adds others in their place. Those
+// go into the oldest record, for which every mark stands. It changes nothing if one of the records has changed since f.
+func (c *Catalog) ReplaceInFloor(ctx context.Context, f *Floor, old, by token.Deps) error {
+	if old.Empty() {
+		return nil
+	}
+	records := slices.Clone(f.records[:min(len(f.records), store.MaxSteps)]) // one transaction, so that by is never missing
+	records[0].deps = records[0].deps.Join(by)
+	return c.mergeAll(ctx, records, old)
+}
+
+func (c *Catalog) mergeAll(ctx context.Context, all []floorRecord, settled token.Deps) error {
+	for records := range slices.Chunk(all, store.MaxSteps) {
 		if txn := mergeRecords(records, settled); txn != nil {
 			if _, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: txn}); err != nil {
 				return err

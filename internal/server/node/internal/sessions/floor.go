@@ -50,9 +50,16 @@ func (s *Service) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floo
 	return floor, nil
 }
 
-// Floor returns the entry of a group that a mark stands for.
+// Floor returns the entry of a group that a mark stands for. It returns WritesLost if the group's keyspace has lost
+// writes since the receipt beside the mark.
 func (s *Service) Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error) {
 	floor, err := s.awaitMark(ctx, mark)
+	if err == nil && floor.Deps.LostSince(mark, group.Keyspace) {
+		err = &store.Error{
+			Code: store.WritesLost, Try: "a new session",
+			Msg: fmt.Sprintf("the keyspace has lost writes that the session may have seen (%s)", s.describe(group)),
+		}
+	}
 	if err != nil || !floor.Needs(mark) {
 		return nil, err
 	}

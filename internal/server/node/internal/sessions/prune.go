@@ -52,14 +52,15 @@ func (s *Service) dropSettled(ctx context.Context) error {
 		floor := s.cfg.Catalog.Floor()
 		_, leads := s.cfg.Replicas.Leader(store.CatalogGroup)
 		if leads {
-			all = append(all, floor.Deps)
+			all = append(all, floor.Deps.Beyond(unsynced(s.cfg.Catalog.Topology(), floor.Deps)))
 			s.settling.Store(floor.Revision())
 		}
 		noted := token.JoinAll(all)
-		if !noted.Empty() {
+		if !noted.Empty() || leads && !floor.Deps.Empty() {
 			settled := s.findSettled(ctx, noted.Without(store.CatalogGroup), was, time.Since(since))
 			if leads {
-				s.compactFloor(ctx, 0, floor.Revision(), settled)
+				s.reviewFloor(ctx)
+				s.compactFloor(ctx, 0, floor.Revision(), settled.Beyond(unsynced(s.cfg.Catalog.Topology(), settled)))
 			}
 			s.dropDependencies(ctx, settled)
 		}

@@ -3,10 +3,11 @@
 // A write carries the dependencies of its session on other groups. The [Service] proves that some member
 // holds each of them (prove.go), drops those that all members hold (prune.go, formers.go), and moves the
 // excess into the catalog's floor, for which a short mark stands (floor.go). It also finds out which writes of
-// a session cannot be reached. For all of that it asks other nodes what their replicas hold (survey.go).
+// a session cannot be reached, or were lost in the floor (losses.go). For all of that it asks other nodes what their replicas hold (survey.go).
 package sessions
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -17,6 +18,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
@@ -89,19 +91,22 @@ func (s *Service) Run(ctx context.Context) error {
 	return s.jobs.run(ctx)
 }
 
-// Compact returns the part of seen that a session need not keep, if it adds the mark. It drops only
-// entries that a member holds on disk, and those of deleted keyspaces. The others are lost or may be lost
-// by a restart, and a mark would not tell the session of that.
-func (s *Service) Compact(ctx context.Context, seen token.Deps) (drop, mark token.Deps) {
+// Compact returns the part of seen that a session need not keep, if it adds the mark and the receipts. It drops
+// only entries that a member holds, and those of deleted keyspaces. The session must learn of the others.
+func (s *Service) Compact(ctx context.Context, seen token.Deps) (drop, add token.Deps) {
 	slow := s.slowNodes()
+	floor := s.cfg.Catalog.Floor() // before the survey, so that the receipts are older than any later loss
 	v := s.locate(ctx, seen.Without(store.CatalogGroup), locateWait)
-	maps.DeleteFunc(v.groups, func(_ store.GroupID, f *finding) bool { return f.durability != store.Fsync })
+	if !s.cfg.Catalog.Version().Allows(clusterversion.Receipts) {
+		maps.DeleteFunc(v.groups, func(_ store.GroupID, f *finding) bool { return f.durability != store.Fsync })
+	}
 	s.ask(ctx, v, slow, (*finding).isHeld)
-	held := v.where((*finding).isHeld)
+	held := v.where(func(f *finding) bool { return f.isHeld() && f.durability == store.Fsync })
+	volatile := v.where((*finding).isHeld).Beyond(held) // never settles for a session
 	_, settled := s.deps.progress()
 	rest := held.Beyond(settled)
-	drop = v.deleted
-	if !s.cfg.Catalog.Floor().Needs(seen) {
+	drop = v.deleted.Join(s.receiptsOfDeleted(seen))
+	if !floor.Needs(seen) {
 		drop = drop.Join(seen.Mark())
 		if rest.Size().Exceeds(token.Small) && len(slow) == 0 && s.settleAsked.AllowN(time.Now(), rest.Len()) {
 			limited, cancel := context.WithTimeout(ctx, compactSettleWait)
@@ -110,15 +115,16 @@ func (s *Service) Compact(ctx context.Context, seen token.Deps) (drop, mark toke
 		}
 	}
 	drop = drop.Join(held.Beyond(rest))
-	if !rest.Size().Exceeds(token.Small) {
-		return drop, mark
+	if rest = rest.Join(volatile); !rest.Size().Exceeds(token.Small) {
+		return drop, add
 	}
 	spilled, mark, _ := s.spill(ctx, rest, spillWait) // the session keeps what could not be spilled
-	return drop.Join(spilled), mark
+	return drop.Join(spilled), mark.Join(receiptsFor(volatile.Within(spilled), floor))
 }
 
 // Missing returns the groups for which this node reaches no replica that holds the entry in seen. The
-// catalog's group is missing if the mark is, or anything in the floor that it stands for.
+// catalog's group is missing if the mark is, or anything in the floor that it stands for. If a keyspace has lost
+// writes since the session's receipt, all its groups are lost, and so is the catalog's.
 func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb.MissingWrites) {
 	ctx, cancel := context.WithTimeout(ctx, checkWait)
 	defer cancel()
@@ -126,34 +132,51 @@ func (s *Service) Missing(ctx context.Context, seen token.Deps) (missing []*kvpb
 	var ofFloor *kvpb.MissingWrites
 	var asked sync.WaitGroup
 	if floor.Needs(seen) {
-		asked.Go(func() { ofFloor = s.missingOfFloor(ctx, floor.Deps) })
+		asked.Go(func() { ofFloor = s.missingOfFloor(ctx, floor, seen) })
 	}
-	if floor.Reached(seen) {
-		seen = seen.Without(store.CatalogGroup)
+	entries := seen.Without(store.CatalogGroup)
+	if !floor.Reached(seen) {
+		entries = entries.Join(seen.Mark())
 	}
-	v := s.locate(ctx, seen, locateWait)
+	v := s.locate(ctx, entries, locateWait)
 	s.ask(ctx, v, nil, (*finding).isHeld)
 	asked.Wait()
-	if ofFloor != nil {
-		missing, seen = append(missing, ofFloor), seen.Without(store.CatalogGroup)
-	}
-	for group := range seen.All() {
-		if f := v.groups[group]; f != nil && !f.isHeld() {
-			missing = append(missing, &kvpb.MissingWrites{
-				KeyspaceId: group.Keyspace, Shard: group.Shard, Held: f.held.Of(group), Lost: f.isLost(group), Nodes: f.unreachable(),
-			})
+	for group := range entries.All() {
+		f := v.groups[group]
+		if f == nil || f.isHeld() {
+			continue
+		}
+		m := &kvpb.MissingWrites{
+			KeyspaceId: group.Keyspace, Shard: group.Shard, Held: f.held.Of(group), Lost: f.isLost(group), Nodes: f.unreachable(),
+		}
+		if group == store.CatalogGroup {
+			ofFloor = cmp.Or(ofFloor, m)
+		} else {
+			missing = append(missing, m)
 		}
 	}
-	return missing
+	lost, receipts := s.lostByReceipts(seen, v, missing)
+	if ofFloor != nil {
+		held, _ := token.DepsOf(store.CatalogGroup, ofFloor.GetHeld()) // it was encoded just now
+		ofFloor.Held = held.Join(receipts).Of(store.CatalogGroup)
+		missing = slices.Insert(missing, 0, ofFloor)
+	}
+	return append(missing, lost...)
 }
 
-// missingOfFloor returns nil if reachable replicas hold everything in the floor that is not lost.
-func (s *Service) missingOfFloor(ctx context.Context, floor token.Deps) *kvpb.MissingWrites {
-	v := s.locate(ctx, floor, locateWait)
-	s.ask(ctx, v, nil, (*finding).isDecided)
+// missingOfFloor returns nil if reachable replicas hold everything in the floor that the session waits for. Without
+// a receipt, it does not wait for lost writes. With one, the floor counts their loss now, if it can.
+func (s *Service) missingOfFloor(ctx context.Context, floor *catalog.Floor, seen token.Deps) *kvpb.MissingWrites {
+	v := s.locate(ctx, floor.Deps, locateWait)
+	s.ask(ctx, v, nil, (*finding).isHeld)
+	if len(seen.Receipts()) > 0 && s.reviseFloor(ctx, floor, v) {
+		s.cfg.Catalog.Sync(ctx)
+	}
+	now := s.cfg.Catalog.Floor().Deps
 	var missing *kvpb.MissingWrites
 	for group, f := range v.groups {
-		if f.isHeld() || f.isLost(group) {
+		skipped := seen.Receipt(group.Keyspace).Empty() || f.lacking.Within(now).Empty()
+		if f.isHeld() || f.isLost(group) && skipped {
 			continue
 		}
 		nodes := slices.Concat(missing.GetNodes(), f.unreachable())
