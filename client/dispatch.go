@@ -59,7 +59,12 @@ func (p pinned) join(context.Context, shard.Keyspace, *kvpb.WatchRequest, *inbox
 
 func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
 	defer func() { err = p.explain("get", ks, p.c.forCaller(ctx, err)) }()
-	tok, err := p.c.wholeToken(ctx, s)
+	var tok []byte
+	if isResumable(ks, q) { // the entries of the other groups must not be shortened
+		tok, err = s.encodeFor(group)
+	} else {
+		tok, err = p.c.wholeToken(ctx, s)
+	}
 	if err != nil {
 		return page, err
 	}

@@ -40,3 +40,20 @@ func ExampleSession_JoinErr() {
 	fmt.Println(session.Err())
 	// Output: WritesLost
 }
+
+func ExampleClient_Shorten() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := open(ctx)
+	defer c.Close()
+	session := c.NewSession()
+	for _, err := range c.Keyspace("carts").Scan(ctx, store.Query{}, client.In(session)) {
+		check(err)
+	}
+
+	// The token is about to travel in a header.
+	check(c.Shorten(ctx, session))
+
+	fmt.Println(len(session.Token()) <= client.MaxToken)
+	// Output: true
+}

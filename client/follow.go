@@ -292,7 +292,7 @@ func (s *Session) passed(c *Client, u *update) error {
 	if u.since != "" {
 		return s.Join(u.since)
 	}
-	before, err := s.encode()
+	before, err := s.encodeFor(u.Group)
 	if err != nil {
 		return err
 	}
@@ -304,7 +304,7 @@ func (s *Session) resumeAfter(c *Client, u *update) (string, error) {
 	if err := s.passed(c, u); err != nil {
 		return "", err
 	}
-	_, err := s.encode() // fails if the token would be too long
+	_, err := s.encodeFor(u.Group) // fails if no node would take it
 	return s.Token(), err
 }
 

@@ -134,6 +134,7 @@ func (k *Keyspace) Count(ctx context.Context, q store.Query, opts ...Option) (ui
 	if err != nil {
 		return 0, err
 	}
+	_ = k.c.Shorten(ctx, s.o.session) // the next write tries again
 	return counter.keys, nil
 }
 

@@ -31,7 +31,7 @@ type Session struct {
 // ResumeSession returns the session with this Token, which may be from another process. The empty
 // string is a new session.
 func (c *Client) ResumeSession(tok string) (*Session, error) {
-	t, err := token.Parse(tok)
+	t, err := token.ParseLong(tok)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,8 @@ func (c *Client) ResumeSession(tok string) (*Session, error) {
 }
 
 // Token returns the session as a string that can be sent in a header or a cookie. It is not secret.
-// The token of a new session is empty.
+// The token of a new session is empty. After a scan or a watch of many ap groups it may be longer than MaxToken:
+// see [Client.Shorten].
 func (s *Session) Token() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -267,9 +268,9 @@ func (c *Client) sessionIn(ctx context.Context) *Session {
 }
 
 // AdmitSession is ResumeSession for a token from an untrusted sender. It returns TokenMismatch for
-// a token of another cluster, or from before a restore, which otherwise the first call would
-// return. To check that it may ask a node for the topology. If no node answers, it accepts the
-// token.
+// a token of another cluster, which otherwise the first call would return. It accepts a token from
+// before a restore or a recovery, which only the groups can recognize. It may ask a node for the topology. If no
+// node answers, it accepts the token.
 func (c *Client) AdmitSession(ctx context.Context, tok string) (*Session, error) {
 	t, err := token.Parse(tok)
 	if err != nil {
@@ -300,8 +301,8 @@ func (s *Session) Join(tok string) error {
 	return s.tok.Merge(t)
 }
 
-// MaxToken is the maximum length of a token. Nodes shorten a session long before, however many groups it
-// uses. While they cannot, the writes of a session with a longer token fail with TooLarge.
+// MaxToken is the maximum length of a token that AdmitSession and Join take. Nodes shorten a session long before,
+// however many groups it uses. While they cannot, the writes of a session with a longer token fail with TooLarge.
 const MaxToken = token.MaxString
 
 // remember adds the answer to a write to the session: what was written, or what a failed condition

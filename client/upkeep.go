@@ -64,6 +64,22 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 	}
 }
 
+// Shorten makes the token of a session fit into MaxToken. A scan or a watch of an ap keyspace keeps an entry for each
+// group in its session, because Since needs them. Call Shorten before such a session is sent to another process.
+// If it had to be shortened, Since cannot continue after it. The error is TooLarge if nodes cannot shorten it now.
+func (c *Client) Shorten(ctx context.Context, s *Session) error {
+	if s == nil {
+		return invalid("the session is nil", "client.NewSession")
+	}
+	if _, tooLarge := s.encode(); tooLarge == nil {
+		return nil
+	}
+	ctx, cancel := c.bounded(ctx, 0)
+	defer cancel()
+	_, err := c.wholeToken(ctx, s)
+	return err
+}
+
 // wholeToken returns the token of the session. If that is too large to be sent, it shortens the session
 // first.
 func (c *Client) wholeToken(ctx context.Context, s *Session) ([]byte, error) {

@@ -59,7 +59,7 @@ func (c *Carrier) UnaryServer(ctx context.Context, request any, _ *grpc.UnarySer
 	}
 	// The trailer is also sent after a panic that somebody recovers. SetTrailer fails only without
 	// a server.
-	defer func() { _ = grpc.SetTrailer(ctx, trailer(session)) }()
+	defer func() { _ = grpc.SetTrailer(ctx, c.trailer(ctx, session)) }()
 	return handle(c.client.Within(ctx, session), request)
 }
 
@@ -69,7 +69,7 @@ func (c *Carrier) StreamServer(srv any, stream grpc.ServerStream, _ *grpc.Stream
 	if err != nil {
 		return err
 	}
-	defer func() { stream.SetTrailer(trailer(session)) }()
+	defer func() { stream.SetTrailer(c.trailer(stream.Context(), session)) }()
 	return handle(srv, &served{ServerStream: stream, ctx: c.client.Within(stream.Context(), session)})
 }
 
@@ -94,7 +94,8 @@ func (c *Carrier) admit(ctx context.Context) (*client.Session, error) {
 	return session, protocol.Status(err)
 }
 
-func trailer(session *client.Session) metadata.MD {
+func (c *Carrier) trailer(ctx context.Context, session *client.Session) metadata.MD {
+	_ = c.client.Shorten(context.WithoutCancel(ctx), session) // after an error the receiver refuses the token
 	tok := session.Token()
 	if tok == "" {
 		return nil
@@ -119,7 +120,7 @@ func (c *Carrier) UnaryClient(ctx context.Context, method string, request, respo
 		return invoke(ctx, method, request, response, cc, opts...)
 	}
 	var came metadata.MD
-	err := invoke(sending(ctx, session), method, request, response, cc, append(opts, grpc.Trailer(&came))...)
+	err := invoke(c.sending(ctx, session), method, request, response, cc, append(opts, grpc.Trailer(&came))...)
 	if failed := join(session, came); failed != nil && err == nil {
 		return failed
 	}
@@ -133,7 +134,7 @@ func (c *Carrier) StreamClient(ctx context.Context, desc *grpc.StreamDesc, cc *g
 	if session == nil {
 		return open(ctx, desc, cc, method, opts...)
 	}
-	stream, err := open(sending(ctx, session), desc, cc, method, opts...)
+	stream, err := open(c.sending(ctx, session), desc, cc, method, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +142,8 @@ func (c *Carrier) StreamClient(ctx context.Context, desc *grpc.StreamDesc, cc *g
 }
 
 // sending sets the session's token in the outgoing metadata.
-func sending(ctx context.Context, session *client.Session) context.Context {
+func (c *Carrier) sending(ctx context.Context, session *client.Session) context.Context {
+	_ = c.client.Shorten(ctx, session) // after an error the receiver refuses the token
 	md, _ := metadata.FromOutgoingContext(ctx)
 	md.Delete(Key) // it is a copy
 	if tok := session.Token(); tok != "" {

@@ -113,9 +113,9 @@ func (c *Carrier) Handler(next http.Handler) http.Handler {
 			c.refuse(w, r, err)
 			return
 		}
-		a := &answer{ResponseWriter: w, session: session, head: r.Method == http.MethodHead}
+		a := &answer{ResponseWriter: w, client: c.client, session: session, request: r, head: r.Method == http.MethodHead}
 		if byCookie {
-			a.carrier, a.request = c, r
+			a.carrier = c
 		}
 		defer a.end() // whoever catches a panic answers, too
 		next.ServeHTTP(a, r.WithContext(c.client.Within(r.Context(), session)))
@@ -177,10 +177,11 @@ func (c *Carrier) set(w http.ResponseWriter, r *http.Request, tok string) {
 // answer is an http.ResponseWriter that adds the session.
 type answer struct {
 	http.ResponseWriter
+	client  *client.Client
 	session *client.Session
-	carrier *Carrier      // if it sets a cookie
-	request *http.Request // the same
-	head    bool          // to a request that wants no body
+	request *http.Request
+	carrier *Carrier // if it sets a cookie
+	head    bool     // to a request that wants no body
 
 	begun bool
 	told  string // the token in the header or the cookie
@@ -243,11 +244,12 @@ func (a *answer) tellError() {
 
 // token returns the token with which the sender of the request goes on.
 func (a *answer) token() string {
+	ctx := context.WithoutCancel(a.request.Context()) // the request may have used up its time
 	if a.carrier != nil && a.session.Err() != nil && !a.session.Outdated() {
-		// The request may have used up its time. After an error the next request tries again.
-		_, _ = a.carrier.client.GiveUp(context.WithoutCancel(a.request.Context()), a.session)
+		_, _ = a.client.GiveUp(ctx, a.session) // after an error the next request tries again
 	}
-	if a.session.Outdated() { // whoever keeps its token would be refused for ever
+	_ = a.client.Shorten(ctx, a.session) // after an error the receiver refuses the token
+	if a.session.Outdated() {            // whoever keeps its token would be refused for ever
 		return ""
 	}
 	return a.session.Token()

@@ -36,6 +36,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	sent := r.Clone(r.Context())
 	sent.Header.Del(Header)
+	_ = t.client.Shorten(r.Context(), session) // after an error the receiver refuses the token
 	if tok := session.Token(); tok != "" {
 		sent.Header.Set(Header, tok)
 	}

@@ -146,6 +146,7 @@ func (c *call) problem(status int, seen *replies.Reply, err error) {
 // answer sends what a handler has returned.
 func (c *call) answer(result any, err error) {
 	if c.session != nil && !c.session.Outdated() && c.session.Token() != "" {
+		_ = c.client.Shorten(c.Context(), c.session) // after an error the next request is refused
 		c.w.Header().Set("Kv-Session", c.session.Token())
 	}
 	seen, _ := result.(*replies.Reply)

@@ -33,6 +33,10 @@ const (
 	MaxString = (MaxBytes*8 + 5) / 6 // of String
 )
 
+// maxLongBytes limits a token that only a client reads. A position in an ap keyspace has an entry for each group,
+// and cannot be shortened. A node gets one entry of it.
+const maxLongBytes = 64 * MaxBytes
+
 // The first byte is the kind and the version.
 const (
 	tokenForm   = 1
@@ -270,17 +274,19 @@ func (t *Token) append() ([]byte, error) {
 }
 
 // Decode decodes the result of Encode. Other input is Invalid.
-func Decode(b []byte) (Token, error) {
+func Decode(b []byte) (Token, error) { return decode(b, MaxBytes) }
+
+func decode(b []byte, limit int) (Token, error) {
 	if len(b) == 0 {
 		return Token{}, nil
 	}
-	if len(b) > MaxBytes {
-		return Token{}, tooLarge("bytes", len(b), MaxBytes)
+	if len(b) > limit {
+		return Token{}, tooLarge("bytes", len(b), limit)
 	}
 	var t Token
 	r := unseal(b, tokenForm, &t.Cluster, &t.Epoch)
 	var last store.GroupID
-	for i := range r.count(MaxBytes/10, "groups") {
+	for i := range r.count(limit/10, "groups") {
 		group := r.group()
 		r.check(i == 0 || compareGroups(last, group) < 0, "the groups are not in order")
 		r.components(&t, group)
@@ -319,15 +325,20 @@ func (t *Token) String() string {
 }
 
 // Parse parses the result of String. The empty string is the zero token.
-func Parse(s string) (Token, error) {
-	if len(s) > MaxString {
-		return Token{}, tooLarge("characters", len(s), MaxString)
+func Parse(s string) (Token, error) { return parse(s, MaxBytes) }
+
+// ParseLong is Parse for a token that may be too long to be sent to a node.
+func ParseLong(s string) (Token, error) { return parse(s, maxLongBytes) }
+
+func parse(s string, limit int) (Token, error) {
+	if most := base64.RawURLEncoding.EncodedLen(limit); len(s) > most {
+		return Token{}, tooLarge("characters", len(s), most)
 	}
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil {
 		return Token{}, &store.Error{Code: store.Invalid, Msg: "the token is not base64url", Try: "the token exactly as it was given out", Cause: err}
 	}
-	return Decode(b)
+	return decode(b, limit)
 }
 
 func header(form byte, cluster string, epoch uint64) ([]byte, error) {
