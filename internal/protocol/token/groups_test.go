@@ -92,3 +92,40 @@ func TestDropKeepsWhatHasGrown(t *testing.T) {
 	wantEntry(t, tok, carts, store.Causal, Component{alive, 6})
 	wantEntry(t, tok, orders, store.Causal)
 }
+
+func TestTokenKeepsItsNewestRecordsOfGivenUpWrites(t *testing.T) {
+	var tok Token
+	giveUp := func(keyspace uint64, groups int) (all Deps) {
+		for n := range uint32(groups) {
+			all.add(dependency{store.GroupID{Keyspace: keyspace, Shard: n}, Component{dead, 1}})
+		}
+		tok.Learn(store.GroupID{}, all)
+		checked := tok.All()
+		for group := range all.All() {
+			if err := tok.GiveUp(group, checked, nil); err != nil {
+				t.Fatal(err)
+			}
+			tok.LimitGivenUp(tok.GivenUp().Within(checked))
+		}
+		return all
+	}
+	giveUp(8, maxGivenUp-1)
+	if tok.Learn(store.GroupID{}, giveUp(9, 2)); tok.Size() != (Size{}) || tok.GivenUp().Len() != 2 {
+		t.Errorf("the token has the size %+v and %d records", tok.Size(), tok.GivenUp().Len())
+	}
+	if giveUp(10, 256); tok.GivenUp().Len() != maxGivenUp {
+		t.Errorf("the token has %d records", tok.GivenUp().Len())
+	}
+}
+
+func TestJoinedReceiptsShowALossBetweenThem(t *testing.T) {
+	var before Deps
+	after := before.Join(before.NextLoss(8))
+	both := before.NewReceipt(8).Join(after.NewReceipt(8)).Join(before.NewReceipt(9)).Join(MarkAt(Component{1, 5}))
+	if !after.LostSince(both, 8) || after.LostSince(both, 9) || after.LostSince(after.NewReceipt(8), 8) {
+		t.Error("the loss is reported to the wrong receipts")
+	}
+	if got := both.Position(); got != (Component{1, 5}) {
+		t.Errorf("the mark beside the receipts is %+v", got)
+	}
+}
