@@ -10,9 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/testing/dirdamage"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -23,6 +26,22 @@ const (
 	ofLastDate    = "replaced from before the last writes"
 )
 
+func readImage(t *testing.T, dir string) dirdamage.Image {
+	t.Helper()
+	image, err := dirdamage.Read(vfs.Default, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return image
+}
+
+func writeImage(t *testing.T, image dirdamage.Image, dir, path string) {
+	t.Helper()
+	if err := image.Replace(vfs.Default, dir, path); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // usedCluster holds the directories that a cluster has left behind. In a cluster of three, only n1 and the victim
 // have the last writes.
 type usedCluster struct {
@@ -31,19 +50,19 @@ type usedCluster struct {
 	newest          string
 	ended           time.Time
 
-	earlier map[string]dirImage            // versions of the victim's directory
-	final   map[string]map[string]dirImage // by "killed" or "stopped", and by node
+	earlier map[string]dirdamage.Image            // versions of the victim's directory
+	final   map[string]map[string]dirdamage.Image // by "killed" or "stopped", and by node
 }
 
 func useCluster(t *testing.T, names []string, raftLog string) *usedCluster {
-	u := &usedCluster{victim: names[len(names)-1], raftLog: raftLog, earlier: map[string]dirImage{}, final: map[string]map[string]dirImage{}}
+	u := &usedCluster{victim: names[len(names)-1], raftLog: raftLog, earlier: map[string]dirdamage.Image{}, final: map[string]map[string]dirdamage.Image{}}
 	root := t.TempDir()
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newDiskCluster(t, root, raftLog)
 		// While all goroutines wait, the directory is what a kill would leave.
-		copyOf := func(name string) dirImage { synctest.Wait(); return readImage(t, c.dir(name)) }
+		copyOf := func(name string) dirdamage.Image { synctest.Wait(); return readImage(t, c.dir(name)) }
 		copyAll := func(end string) {
-			u.final[end] = map[string]dirImage{}
+			u.final[end] = map[string]dirdamage.Image{}
 			for _, name := range names {
 				u.final[end][name] = copyOf(name)
 			}
@@ -73,8 +92,8 @@ func useCluster(t *testing.T, names []string, raftLog string) *usedCluster {
 }
 
 // undetectable reports whether a damage is one that DESIGN.md lists as such.
-func (u *usedCluster) undetectable(d damage) bool {
-	return d.path == "/" && (d.kind == ofLastDate || u.victim == "n1" && d.kind != "cut")
+func (u *usedCluster) undetectable(d dirdamage.Damage) bool {
+	return d.Path == "/" && (d.Kind == ofLastDate || u.victim == "n1" && d.Kind != "cut")
 }
 
 // Ganesan and others, "Redundancy Does Not Imply Fault Tolerance", FAST 2017, damage one block of one node
@@ -88,13 +107,13 @@ func TestDamagedNodeServesAllOrRefuses(t *testing.T) {
 				t.Parallel()
 				u := useCluster(t, names, raftLog)
 				for end, images := range u.final {
-					damages := damagesOf(images[u.victim], u.earlier, u.newest)
+					damages := dirdamage.All(images[u.victim], u.earlier, u.newest)
 					expectAllKindsOfFiles(t, images[u.victim])
 					for i, d := range damages {
 						if u.undetectable(d) || !linktest.IsLong() && i%sample != len(end) {
 							continue
 						}
-						t.Run(fmt.Sprintf("%s, %s %s", end, strings.ReplaceAll(d.path, "/", ":"), d.kind), func(t *testing.T) {
+						t.Run(fmt.Sprintf("%s, %s %s", end, strings.ReplaceAll(d.Path, "/", ":"), d.Kind), func(t *testing.T) {
 							root := t.TempDir()
 							linktest.Bubble(t, func(t *testing.T) { tryDamage(t, u, root, images, d) })
 						})
@@ -106,7 +125,7 @@ func TestDamagedNodeServesAllOrRefuses(t *testing.T) {
 }
 
 // expectAllKindsOfFiles checks that the workload has been long enough.
-func expectAllKindsOfFiles(t *testing.T, image dirImage) {
+func expectAllKindsOfFiles(t *testing.T, image dirdamage.Image) {
 	t.Helper()
 	missing := map[string]bool{".log": true, ".sst": true, ".blob": true, ".snap": true, ".db": true}
 	for path := range image {
@@ -118,20 +137,20 @@ func expectAllKindsOfFiles(t *testing.T, image dirImage) {
 }
 
 // restoreCluster returns a cluster that is not started, on the given directories.
-func restoreCluster(t *testing.T, u *usedCluster, root string, images map[string]dirImage) *diskCluster {
+func restoreCluster(t *testing.T, u *usedCluster, root string, images map[string]dirdamage.Image) *diskCluster {
 	time.Sleep(time.Until(u.ended.Add(time.Second)))
 	c := newDiskCluster(t, root, u.raftLog)
 	c.acknowledged = maps.Clone(u.acknowledged)
 	for name, image := range images {
-		image.replace(t, c.dir(name), "/")
+		writeImage(t, image, c.dir(name), "/")
 	}
 	return c
 }
 
 // tryDamage starts the victim twice on its damaged directory, while n1 is down. If it refuses, it follows the advice.
-func tryDamage(t *testing.T, u *usedCluster, root string, images map[string]dirImage, d damage) {
+func tryDamage(t *testing.T, u *usedCluster, root string, images map[string]dirdamage.Image, d dirdamage.Damage) {
 	c := restoreCluster(t, u, root, images)
-	d.result.replace(t, c.dir(u.victim), d.path)
+	writeImage(t, d.Result, c.dir(u.victim), d.Path)
 	if len(images) > 1 {
 		c.launch("n2")
 	}
@@ -146,7 +165,7 @@ func tryDamage(t *testing.T, u *usedCluster, root string, images map[string]dirI
 			if err := c.readAll(u.victim); err != nil && !p.ends() {
 				t.Fatalf("the node runs and does not serve: %v", err)
 			}
-		case !p.ends() && len(d.result) <= 1 && d.path == "/":
+		case !p.ends() && len(d.Result) <= 1 && d.Path == "/":
 			c.launch("n1") // an empty node asks to join, which needs a majority
 			p.ends()
 		}
@@ -161,7 +180,7 @@ func tryDamage(t *testing.T, u *usedCluster, root string, images map[string]dirI
 	switch {
 	case refusal == nil:
 	case len(images) == 1:
-		images[u.victim].part(d.path).replace(t, c.dir(u.victim), d.path)
+		writeImage(t, images[u.victim].Part(d.Path), c.dir(u.victim), d.Path)
 		c.start(u.victim)
 		c.mustReadAll(u.victim)
 	default:
@@ -170,17 +189,17 @@ func tryDamage(t *testing.T, u *usedCluster, root string, images map[string]dirI
 }
 
 // expectRefusal checks that an error names the damaged file, or the folder of a missing one, and has advice.
-func expectRefusal(t *testing.T, err error, dir string, d damage) {
+func expectRefusal(t *testing.T, err error, dir string, d dirdamage.Damage) {
 	t.Helper()
 	e, ok := errors.AsType[*store.Error](err)
 	if !ok || e.Try == "" {
 		t.Fatalf("the node ends without advice: %v", err)
 	}
-	if d.path == "/" {
+	if d.Path == "/" {
 		return
 	}
-	path := filepath.Join(dir, d.path)
-	named := strings.Contains(err.Error(), path) || len(d.result) == 0 && filepath.Dir(path) != dir && strings.Contains(err.Error(), filepath.Dir(path)+" ")
+	path := filepath.Join(dir, d.Path)
+	named := strings.Contains(err.Error(), path) || len(d.Result) == 0 && filepath.Dir(path) != dir && strings.Contains(err.Error(), filepath.Dir(path)+" ")
 	if e.Code != store.Corrupt || !named {
 		t.Errorf("got %v, want Corrupt that names %s", err, path)
 	}

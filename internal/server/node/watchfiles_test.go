@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/testing/dirdamage"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -58,7 +59,7 @@ func TestNodeEndsIfAFileIsDeleted(t *testing.T) {
 			withRunningNode(t, u, func(t *testing.T, c *diskCluster, dir string) {
 				for path := range readImage(t, dir) {
 					if kindOf(path) == kind {
-						dirImage{}.replace(t, dir, path)
+						writeImage(t, dirdamage.Image{}, dir, path)
 					}
 				}
 				expectEnd(t, c.nodes["n1"], "was deleted while the node ran")
@@ -67,7 +68,7 @@ func TestNodeEndsIfAFileIsDeleted(t *testing.T) {
 	}
 	t.Run("directory copied back", func(t *testing.T) {
 		withRunningNode(t, u, func(t *testing.T, c *diskCluster, dir string) {
-			readImage(t, dir).replace(t, dir, "/")
+			writeImage(t, readImage(t, dir), dir, "/")
 			expectEnd(t, c.nodes["n1"], "was replaced while the node ran")
 		})
 	})
@@ -107,12 +108,12 @@ func TestNodeIgnoresFilesThatHoldNoData(t *testing.T) {
 	root := t.TempDir()
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newDiskCluster(t, root, node.RaftLogBolt)
-		dirImage{"/": nil, "/node.log": nil, "/snapshots/": nil, "/pebble/": nil, "/pebble/000001.log.1": nil}.replace(t, c.dir("n1"), "/")
+		writeImage(t, dirdamage.Image{"/": nil, "/node.log": nil, "/snapshots/": nil, "/pebble/": nil, "/pebble/000001.log.1": nil}, c.dir("n1"), "/")
 		c.start("n1")
 		c.createKeyspaces()
 		c.write("a", 12)
 		for _, path := range []string{"/node.log", "/pebble/000001.log.1", "/ballast"} {
-			dirImage{}.replace(t, c.dir("n1"), path)
+			writeImage(t, dirdamage.Image{}, c.dir("n1"), path)
 		}
 		if _, err := c.nodes["n1"].Admin().DeleteKeyspace(t.Context(), &kvpb.DeleteKeyspaceRequest{Name: "cp"}); err != nil {
 			t.Fatal(err)
