@@ -329,14 +329,21 @@ func (m *Memory) Kill(_ context.Context, name string) error {
 	}
 	r.endpoint.Kill()
 	disk := r.disk.CrashClone(vfs.CrashCloneCfg{})
-	m.mu.Lock()
-	delete(m.nodes, name)
-	m.disks[name] = disk
-	m.mu.Unlock()
-	m.tap.Changed()
+	m.markDown(name, r, disk)
 	r.stop()
 	<-r.done // its error does not matter after a crash
 	return r.admin.Close()
+}
+
+// markDown records that a node is down, with its disk. It does nothing if another call has ended or removed r.
+func (m *Memory) markDown(name string, r *running, disk *vfs.MemFS) {
+	defer m.tap.Changed()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.nodes[name] == r {
+		delete(m.nodes, name)
+		m.disks[name] = disk
+	}
 }
 
 // Stop ends a node as SIGTERM does: the node transfers its leaderships and answers its requests.
@@ -348,11 +355,7 @@ func (m *Memory) Stop(_ context.Context, name string) error {
 	}
 	r.stop()
 	<-r.done
-	m.mu.Lock()
-	delete(m.nodes, name)
-	m.disks[name] = r.disk
-	m.mu.Unlock()
-	m.tap.Changed()
+	m.markDown(name, r, r.disk)
 	return errors.Join(r.err, r.admin.Close())
 }
 
