@@ -21,6 +21,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/inprocess"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/backups"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/checks"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
@@ -131,7 +132,7 @@ func (a *app) root() *cobra.Command {
 func (a *app) addCommands(root *cobra.Command) {
 	c := commandSet{
 		tutorial.New(a.ui, executeInShell), setup.New(a.ui, a.target), data.New(a.ui, a.target),
-		faults.New(a.ui, a.target), checks.New(a.ui, a.target), operations.New(a.ui, a.target),
+		faults.New(a.ui, a.target), checks.New(a.ui, a.target, inprocess.Kvctl), operations.New(a.ui, a.target),
 	}
 	start := []*cobra.Command{c.setup.Keyspace(), c.tutorial.Explain()}
 	tests := []*cobra.Command{c.checks.Bench()}

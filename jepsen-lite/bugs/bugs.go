@@ -43,6 +43,7 @@ const (
 	Backups  Need = "backups"
 	Watches  Need = "many watches"
 	Redis    Need = "Redis protocol"
+	Events   Need = "events" // all of the plan's
 )
 
 // Plan is a workload, the faults, and the configuration of the nodes.
@@ -57,6 +58,7 @@ type Plan struct {
 	Backups  bool          `json:"backups,omitempty"`  // backups are saved during the load, and judged
 	Watches  int           `json:"watches,omitempty"`  // further watches in one shared client
 	Redis    bool          `json:"redis,omitempty"`    // the clients use the Redis protocol
+	Events   []string      `json:"events,omitempty"`   // of the operator
 	Replicas int           `json:"replicas,omitempty"` // of each group; one on every node if zero
 }
 
@@ -102,7 +104,7 @@ func (p Plan) Needs() []Need {
 	var needs []Need
 	for need, has := range map[Need]bool{
 		Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users, Backups: p.Backups,
-		Watches: p.Watches > 0, Redis: p.Redis, InMemory: p.InMemory,
+		Watches: p.Watches > 0, Redis: p.Redis, InMemory: p.InMemory, Events: len(p.Events) > 0,
 	} {
 		if has {
 			needs = append(needs, need)
@@ -117,6 +119,8 @@ func (p Plan) Without(need Need) Plan {
 	switch need {
 	case Faults:
 		p.Faults = nil
+	case Events:
+		p.Events = nil
 	case Latency:
 		p.Latency = 0
 	case Short:
@@ -142,6 +146,8 @@ func (p Plan) Tell(need Need) string {
 	switch need {
 	case Faults:
 		return strings.Join(p.Faults, ",")
+	case Events:
+		return "the events " + strings.Join(p.Events, ",")
 	case Latency:
 		return "link latency " + p.Latency.String()
 	}
@@ -164,7 +170,7 @@ func (p Plan) String() string {
 func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	o := scenario.Options{
 		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed, Watches: p.Watches},
-		Faults: p.Faults, Durability: store.Fsync, Users: p.Users, Backups: p.Backups, Replicas: p.Replicas,
+		Faults: p.Faults, Events: p.Events, Durability: store.Fsync, Users: p.Users, Backups: p.Backups, Replicas: p.Replicas,
 	}
 	if p.Redis {
 		o.Entry = workload.Redis

@@ -151,8 +151,18 @@ var Table = []Row{
 	// The cp groups depend on the lost writes for some seconds, in which a session must be shortened.
 	{Bug: "ForgetGiveUp", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
 	{Bug: "KeepStreamDependencies", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
+	{Bug: "IgnoreFreeSpace", Plan: operated("small-disk", 0), Must: []Need{Events}, Virtual: Pace{Length: 10 * time.Second}, CaughtBy: by{"operator"}},
+	{Bug: "RemoveLastCopy", Plan: operated("remove-all", 2), Must: []Need{Events}, Virtual: Pace{Length: 40 * time.Second}, CaughtBy: by{"operator"}},
+	{Bug: "HideLostGroups", Plan: operated("lose-majority", 1), Must: []Need{Events}, Virtual: Pace{Length: 40 * time.Second}, CaughtBy: by{"operator"}},
+	// The new node must be lost after the old ones are drained, and before one of them has left.
+	{Bug: "DrainedLeaderIdles", Plan: operated("migrate", 0), Must: []Need{Events}, Virtual: Pace{Length: 3 * time.Minute, Rate: 30}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"operator"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
+}
+
+// operated returns a plan with one event of the operator.
+func operated(event string, replicas int) Plan {
+	return Plan{Workload: "register", Events: []string{event}, Replicas: replicas, Latency: 5 * time.Millisecond}
 }
 
 // Short names that make the table easier to read.
@@ -161,11 +171,7 @@ type (
 	faults = []string
 )
 
-const (
-	fixedRights  = "no user loses a right or a token during a run"
-	noOperator   = "the faults of a run never overlap with commands of an operator, and follow no advice"
-	operatorTest = "cmd/kvctl/operatortest"
-)
+const fixedRights = "no user loses a right or a token during a run"
 
 // Missed lists the planted bugs that no plan catches.
 var Missed = []Unseen{
@@ -205,10 +211,6 @@ var Missed = []Unseen{
 		"M48", "the bug breaks no promise about the data: clients only send more requests while the cluster is overloaded",
 		"client", "TestTotalOutageIsAmplifiedByAFifthAtMost",
 	},
-	{"RemoveLastCopy", noOperator, operatorTest, "TestOperator"},
-	{"DrainedLeaderIdles", noOperator, operatorTest, "TestOperator"},
-	{"HideLostGroups", noOperator, operatorTest, "TestOperator"},
-	{"IgnoreFreeSpace", "the disks of a run have no size", operatorTest, "TestOperator"},
 	{"M51", "the users of a workload make no administrative calls", "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M52", fixedRights, "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M55", fixedRights, "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},

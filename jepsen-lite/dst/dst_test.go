@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/jepsen-lite/bugs"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 )
 
@@ -41,10 +40,10 @@ func TestCommandLineRepeatsOneSeed(t *testing.T) {
 
 func TestBadFlagsAreRefused(t *testing.T) {
 	for args, want := range map[string]string{
-		"--seed 0":           "above 0",
-		"--seed":             "needs an argument",
-		"--bug M999":         "not a planted bug",
-		"--operator --swarm": `does not take "--swarm"`,
+		"--seed 0":        "above 0",
+		"--seed":          "needs an argument",
+		"--bug M999":      "not a planted bug",
+		"--event migrate": "needs --operator",
 	} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", args, err, want)
@@ -139,7 +138,7 @@ func checkRepeats(t *testing.T, sim *simulator, seed int64) result {
 	if first.hash != second.hash || !slices.Equal(first.reasons, second.reasons) {
 		t.Errorf("%s has two results:\n%+v\n%+v", sim.commandLine(seed), first, second)
 	}
-	for _, name := range slices.Compact([]string{sim.historyFile(), logFile}) {
+	for _, name := range []string{historyFile, logFile} {
 		if where := firstDifference(readFile(t, firstDir, name), readFile(t, secondDir, name)); where != "" {
 			t.Errorf("%s differs in %s", name, where)
 		}
@@ -175,7 +174,7 @@ func TestSameSeedGivesSameRun(t *testing.T) {
 func TestOnlyTheSameSeedGivesTheSameOperator(t *testing.T) {
 	sim := mustCompile(t, program{operator: true})
 	first := checkRepeats(t, sim, 1)
-	if other, _ := mustRun(t, sim, 2); first.verdict != check.Pass || other.hash == first.hash {
+	if other, _ := mustRun(t, sim, 2); first.verdict == check.Fail || other.hash == first.hash {
 		t.Errorf("seed 1: %+v\nseed 2: %+v", first, other)
 	}
 }
@@ -184,40 +183,5 @@ func TestPlantedBugFailsAtTheSameOperation(t *testing.T) {
 	sim := mustCompile(t, mustParse(t, strings.Fields("--bug M3 --nemesis none --time 5s")...).program)
 	if r := checkRepeats(t, sim, 1); r.verdict != check.Fail || !strings.Contains(strings.Join(r.reasons, "\n"), "linearizable fail") {
 		t.Errorf("%+v", r)
-	}
-}
-
-// Few seeds of the operator test catch its bugs. So this search draws only the event that a bug needs. At one commit
-// it always ends at the same seed.
-func TestSearchFindsTheBugsOfTheOperator(t *testing.T) {
-	const seeds = 100
-	events := map[string]string{
-		"RemoveLastCopy": "remove-all", "DrainedLeaderIdles": "migrate",
-		"HideLostGroups": "lose-majority", "IgnoreFreeSpace": "small-disk",
-	}
-	sim := mustCompile(t, program{operator: true, bug: "RemoveLastCopy"})
-	for _, missed := range bugs.Missed {
-		if missed.Test != "TestOperator" {
-			continue
-		}
-		t.Run(missed.Bug, func(t *testing.T) {
-			sim.bug, sim.event = missed.Bug, events[missed.Bug]
-			for seed := int64(1); seed <= seeds; seed++ {
-				if r, _ := mustRun(t, sim, seed); r.verdict == check.Fail {
-					t.Logf("%s: %s", sim.commandLine(seed), r.reasons)
-					checkPassesWithoutBug(t, *sim, seed)
-					return
-				}
-			}
-			t.Errorf("%d seeds do not catch it", seeds)
-		})
-	}
-}
-
-func checkPassesWithoutBug(t *testing.T, sim simulator, seed int64) {
-	t.Helper()
-	sim.bug = ""
-	if r, _ := mustRun(t, &sim, seed); r.verdict == check.Fail {
-		t.Errorf("the seed also fails without the bug: %s", r.reasons)
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/scenario"
 )
 
-// skipped is the verdict of a seed that draws something impossible.
+// skipped is the verdict of a seed whose draw does not fit the given flags.
 const skipped check.Verdict = "skipped"
 
 // result is the result of a seed.
@@ -29,8 +29,8 @@ type result struct {
 	hash    string   // of the history, if there is one
 }
 
-// failure matches the lines of a log that say why a test has failed.
-var failure = regexp.MustCompile(`(?m)^(panic: |fatal error: | +\w+_test\.go:\d+: ).*`)
+// failure matches the lines of a log that say why the simulation has failed.
+var failure = regexp.MustCompile(`(?m)^ *(panic|fatal error): .*`)
 
 // problemsOf returns why a program has failed, or nil if exit is empty.
 func problemsOf(log, exit string) (problems []string) {
@@ -43,22 +43,8 @@ func problemsOf(log, exit string) (problems []string) {
 	return append(problems, exit)
 }
 
-// judgeOperator returns the result of the operator test. It returns an error if the test has not begun its seed.
-func judgeOperator(log string, problems []string) (result, error) {
-	r := result{title: "operator", verdict: check.Pass, reasons: problems}
-	switch {
-	case !strings.Contains(log, "=== RUN   TestOperator/"):
-		return r, errors.New(strings.Join(problems, "; "))
-	case len(problems) > 0:
-		r.verdict = check.Fail
-	case strings.Contains(log, "--- SKIP"):
-		r.verdict = skipped
-	}
-	return r, nil
-}
-
-// judge judges the files that TestRecord of kvctl's package checks has written into recorded, and writes the
-// report into dir. problems are those of that test, and fail the run.
+// judge judges the files that the simulation has written into recorded, and writes the report into dir. problems are
+// those of the simulation, and fail the run.
 func judge(recorded, dir string, began time.Time, problems []string) (result, error) {
 	if reason, err := os.ReadFile(filepath.Join(recorded, "refused.txt")); err == nil && len(problems) == 0 {
 		return result{title: string(reason), verdict: skipped}, nil

@@ -1,5 +1,5 @@
-// Command dst is deterministic simulation testing: it runs kvctl check run or the operator test so that the same
-// seed gives the same run. docs/testing.md explains it.
+// Command dst is deterministic simulation testing: it runs kvctl check run so that the same seed gives the same run.
+// docs/testing.md explains it.
 package main
 
 import (
@@ -97,7 +97,7 @@ func (o options) search(ctx context.Context, sim *simulator, out io.Writer) erro
 			fmt.Fprintf(out, "  %s\n", reason)
 		}
 		if r.hash != "" {
-			fmt.Fprintf(out, "  SHA-256 of %s: %s\n", filepath.Join(dir, o.historyFile()), r.hash)
+			fmt.Fprintf(out, "  SHA-256 of %s: %s\n", filepath.Join(dir, historyFile), r.hash)
 		}
 		if r.verdict != check.Pass && r.verdict != skipped {
 			fmt.Fprintf(out, "  to repeat it at %s with %s:\n    %s\n", commit, runtime.Version(), o.commandLine(seed))
@@ -120,7 +120,7 @@ func (o options) search(ctx context.Context, sim *simulator, out io.Writer) erro
 func parse(args []string, help io.Writer) (options, error) {
 	var o options
 	f := pflag.NewFlagSet("dst", pflag.ContinueOnError)
-	f.BoolVar(&o.operator, "operator", false, "run the operator test in place of a workload")
+	f.BoolVar(&o.operator, "operator", false, "as --swarm, and every seed has an operator; the default rate is 50")
 	f.StringVar(&o.event, "event", "", "with --operator, draw only this command or accident, such as migrate")
 	f.StringVar(&o.bug, "bug", "", "switch on this planted bug of kvctl check bugs --list")
 	f.Int64Var(&o.seed, "seed", 1, "the first seed")
@@ -141,8 +141,6 @@ func parse(args []string, help io.Writer) (options, error) {
 		return o, pflag.ErrHelp
 	case o.seed < 1 || o.seeds < 1 || o.timeout <= 0:
 		return o, errors.New("--seed, --seeds and --timeout must be above 0")
-	case o.operator && len(o.flags) > 0:
-		return o, fmt.Errorf("--operator draws everything from the seed, and does not take %q", o.flags[0])
 	case o.event != "" && !o.operator:
 		return o, errors.New("--event needs --operator")
 	case o.bug != "" && !slices.Contains(mutant.Names(), o.bug):

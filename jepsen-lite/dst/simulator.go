@@ -36,27 +36,26 @@ type program struct {
 	flags    []string // of kvctl check run
 }
 
-// historyFile returns the file of the report that records what happened.
-func (p program) historyFile() string {
+// checkFlags returns the flags of kvctl check run. Runs of the operator are long, so their default rate is low.
+func (p program) checkFlags() (flags []string) {
 	if p.operator {
-		return logFile
+		flags = append(flags, "--swarm-operator", "--rate=50")
 	}
-	return historyFile
+	if p.event != "" {
+		flags = append(flags, "--events="+p.event)
+	}
+	return append(flags, p.flags...)
 }
 
-// drawsPlan reports whether the seed decides what the run does, so that some seeds may be impossible.
+// drawsPlan reports whether the seed decides what the run does. Other flags may then not fit some seeds.
 func (p program) drawsPlan() bool {
-	return p.operator || slices.ContainsFunc(p.flags, func(flag string) bool { return strings.HasPrefix(flag, "--swarm") })
+	return slices.ContainsFunc(p.checkFlags(), func(flag string) bool { return strings.HasPrefix(flag, "--swarm") })
 }
 
-// arguments returns the arguments of the test binary. -test.timeout uses the clock of host.js, so it fires only in
+// arguments returns the arguments of the program. -test.timeout uses the clock of host.js, so it fires only in
 // a deadlock.
 func (p program) arguments(seed int64) []string {
-	args := []string{"-test.v", "-test.timeout=1000h"}
-	if p.operator {
-		return append(args, "-test.run=^TestOperator$", "-logs", "-event="+p.event, "-seeds=1", fmt.Sprint("-first=", seed))
-	}
-	return slices.Concat(args, []string{"-test.run=^TestRecord$", "--", fmt.Sprint("--seed=", seed)}, p.flags)
+	return append([]string{"-test.v", "-test.timeout=1000h", "--", fmt.Sprint("--seed=", seed)}, p.checkFlags()...)
 }
 
 // simulator runs a compiled program.
@@ -87,16 +86,12 @@ func compile(ctx context.Context, p program, dir string) (*simulator, error) {
 	if err != nil {
 		return nil, err
 	}
-	wasm, host := filepath.Join(dir, "test.wasm"), filepath.Join(dir, "host.js")
-	// The calls of a goroutine are on the stack of Node.js, whose default is too small. Linux allows 8 MiB.
-	tests, start := "./cmd/kvctl/internal/checks", []string{node, "--stack-size=7000", "--trace-sigint"}
-	if p.operator { // its runs are too short to repay the optimizing compiler
-		tests, start = "./cmd/kvctl/operatortest", append(start, "--liftoff-only")
-	}
-	if _, err := b.Go(ctx, "test", "-c", "-vet=off", "-o", wasm, tests); err != nil {
+	wasm, host := filepath.Join(dir, "simulation.wasm"), filepath.Join(dir, "host.js")
+	if _, err := b.Go(ctx, "build", "-o", wasm, "./jepsen-lite/dst/internal/simulation"); err != nil {
 		return nil, err
 	}
-	start = append(start, host, b.ExecScript(), wasm)
+	// The calls of a goroutine are on the stack of Node.js, whose default is too small. Linux allows 8 MiB.
+	start := []string{node, "--stack-size=7000", "--trace-sigint", host, b.ExecScript(), wasm}
 	return &simulator{program: p, timeout: time.Hour, echo: io.Discard, dir: dir, node: start}, os.WriteFile(host, hostScript, 0o600)
 }
 
@@ -118,16 +113,12 @@ func (s *simulator) run(ctx context.Context, seed int64, dir string) (r result, 
 	if err != nil {
 		return r, err
 	}
-	if s.operator {
-		r, err = judgeOperator(log, problemsOf(log, exit))
-	} else {
-		r, err = judge(recorded, dir, began, problemsOf(log, exit))
-	}
+	r, err = judge(recorded, dir, began, problemsOf(log, exit))
 	switch {
 	case err != nil:
 		return r, err
 	case r.verdict != skipped:
-		history, err := os.ReadFile(filepath.Join(dir, s.historyFile()))
+		history, err := os.ReadFile(filepath.Join(dir, historyFile))
 		r.hash = fmt.Sprintf("%x", sha256.Sum256(history))
 		return r, err
 	case !s.drawsPlan():

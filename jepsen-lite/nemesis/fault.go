@@ -13,6 +13,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -59,6 +60,16 @@ type fault struct {
 	// heal undoes what is still in force. It returns nil only after the heal was verified, and may
 	// be called again.
 	heal func(ctx context.Context) error
+}
+
+// awaitEffect returns the effect of a fault that has begun, or "" if it has none by end and its extension.
+func (f fault) awaitEffect(ctx context.Context, end time.Time) string {
+	for {
+		effect := f.effect(ctx)
+		if effect != "" || !time.Now().Before(end.Add(f.extension)) || sleep.For(ctx, pollInterval) != nil {
+			return effect
+		}
+	}
 }
 
 // forEachNode calls do for every node, also after an error, and returns all errors.

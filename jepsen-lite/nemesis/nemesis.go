@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis/internal/operator"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -40,6 +41,12 @@ type Result struct {
 	// Wrong is the reason why a run with these faults proves nothing: a fault had no effect, was
 	// not healed, or did not happen. It is empty if all went well.
 	Wrong string
+
+	Rounds int // of the operator
+	// Violation is a fault of the cluster that the operator has found, such as advice that leads nowhere.
+	Violation string
+	// Stopped is set if the operator could not repair the cluster, and has stopped all nodes.
+	Stopped bool
 }
 
 // has reports whether a fault of this kind was injected and healed.
@@ -57,11 +64,12 @@ type Done struct {
 
 // runner carries out a plan: it begins and heals each fault in time, and records what has happened.
 type runner struct {
-	cfg     Config
-	rec     *history.Recorder
-	view    *view
-	nemesis *nemesis
-	result  Result
+	cfg      Config
+	rec      *history.Recorder
+	view     *view
+	nemesis  *nemesis
+	operator *operator.Operator // nil without events
+	result   Result
 }
 
 // Check returns an error if the plan cannot be carried out on the cluster: Invalid, Unsupported by
@@ -74,6 +82,9 @@ func Check(ctx context.Context, cluster Cluster, cfg Config) error {
 		if can := kindOf(fault).needs; can != nil && !can(cluster) {
 			return unfit(fault)
 		}
+	}
+	if err := cfg.checkOperable(cluster); err != nil {
+		return err
 	}
 	if cfg.FinishUpgrade {
 		if err := checkOldFormat(ctx, cluster); err != nil {
@@ -114,14 +125,19 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 		r.fail("%v", err)
 		return r.result
 	}
-	if cfg.FinishUpgrade {
+	stop, err := r.startOperator(ctx)
+	switch {
+	case err != nil:
+		r.fail("%v", err)
+	case cfg.FinishUpgrade:
 		r.runWithUpgrade(ctx, steps)
-	} else {
-		r.runSteps(ctx, time.Now(), steps)
+	case r.runSteps(ctx, time.Now(), steps):
+		r.finishEvents(ctx)
 	}
+	stop()
 	r.result.Lost = n.lost
 	for _, name := range cfg.expected(steps) {
-		if !r.result.has(name) {
+		if !r.result.has(name) && r.result.Violation == "" {
 			r.fail("%s did not happen: the run ended before it", name)
 		}
 	}
@@ -152,20 +168,29 @@ func (r *runner) runSteps(ctx context.Context, began time.Time, steps []Step) bo
 		if time.Since(began)+s.Hold > r.cfg.Duration && r.result.has(s.Fault) {
 			continue
 		}
-		if !r.injectAndHeal(ctx, s) {
+		inject := r.injectAndHeal
+		if r.operator != nil {
+			inject = r.injectAmongEvents
+		}
+		if !inject(ctx, s) {
 			return false
 		}
 	}
 	return true
 }
 
+// makeFault returns the fault of a step, on the nodes that the cluster has now.
+func (r *runner) makeFault(ctx context.Context, s Step) fault {
+	r.view.refresh()
+	s.Nodes = r.view.replaceDeparted(s.Nodes)
+	return kindOf(s.Fault).make(r.nemesis, ctx, s)
+}
+
 // injectAndHeal injects one fault and heals it, even after a panic. It reports whether the heal
 // succeeded.
 func (r *runner) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 	began := time.Now()
-	r.view.refresh()
-	s.Nodes = r.view.replaceDeparted(s.Nodes)
-	f := kindOf(s.Fault).make(r.nemesis, ctx, s)
+	f := r.makeFault(ctx, s)
 	r.progress("%s %s", s.Fault, f.detail)
 	r.rec.Fault(s.Fault, history.Begin, f.detail)
 	d := Done{Fault: s.Fault, Detail: f.detail}
@@ -193,9 +218,7 @@ func (r *runner) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 		return
 	}
 	since = r.rec.Seq()
-	for d.Effect = f.effect(ctx); d.Effect == "" && time.Now().Before(end.Add(f.extension)) && sleep.For(ctx, pollInterval) == nil; {
-		d.Effect = f.effect(ctx)
-	}
+	d.Effect = f.awaitEffect(ctx, end)
 	if f.healAfter > 0 && d.Effect != "" {
 		end = time.Now().Add(f.healAfter)
 	}

@@ -1,6 +1,7 @@
 package nemesis
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -54,6 +55,12 @@ type Config struct {
 	// steps keep their times, so a fault can be left out without changing the others.
 	Only     []int
 	Progress func(string) // called for each fault; may be nil
+
+	// Events are those of the operator, which then works among the faults. Its rounds and repairs prolong the schedule.
+	Events []string
+	Kvctl  Kvctl // for the operator
+	// Created is called after the operator has created one of the keyspaces again. It may be nil.
+	Created func(ctx context.Context, keyspace string) error
 }
 
 // Shape determines how the sides of a partition are drawn.
@@ -138,6 +145,9 @@ func (c Config) check(nodes []string) error {
 	invalid := func(format string, args ...any) error {
 		return &store.Error{Code: store.Invalid, Op: "nemesis", Msg: fmt.Sprintf(format, args...)}
 	}
+	if err := checkEvents(c.Events); err != nil {
+		return err
+	}
 	for _, fault := range c.Faults {
 		if !slices.Contains(Names, fault) {
 			return unknown(fault)
@@ -145,8 +155,8 @@ func (c Config) check(nodes []string) error {
 		if need := kindOf(fault).nodes; len(nodes) < need {
 			return invalid("%s needs %d nodes, there are %d", fault, need, len(nodes))
 		}
-		if fault == Rebalance && c.FinishUpgrade {
-			return &store.Error{Code: store.Invalid, Op: "nemesis", Msg: "the fault rebalance needs a cluster whose upgrade is finished", Try: "the same without --finish-upgrade"}
+		if fault == Rebalance && (c.FinishUpgrade || slices.Contains(c.Events, UpgradeEvent)) {
+			return &store.Error{Code: store.Invalid, Op: "nemesis", Msg: "the fault rebalance needs a cluster whose upgrade is finished", Try: "the same without --finish-upgrade and the event upgrade"}
 		}
 		if c.Leaderless && slices.Contains([]string{Transfer, Stall, Succession}, fault) {
 			return &store.Error{

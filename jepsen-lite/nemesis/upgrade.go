@@ -45,7 +45,7 @@ func (r *runner) runWithUpgrade(ctx context.Context, steps []Step) {
 	}
 	r.progress("finishing the upgrade")
 	stop := inBackground(ctx, func(ctx context.Context) { _ = finishUpgrade(ctx, r.view.cluster) }) // checked below
-	healed := sleep.For(ctx, lead) == nil && r.runSteps(ctx, began, steps[at:])
+	healed := sleep.For(ctx, lead) == nil && r.runSteps(ctx, began, steps[at:]) && r.finishEvents(ctx)
 	stop()
 	if !healed {
 		return

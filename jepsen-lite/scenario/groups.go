@@ -18,16 +18,13 @@ const (
 // keyspaces returns the keyspaces of the run, without IDs and placement. suffix is part of their names.
 func (o Options) keyspaces(suffix string) []shard.Keyspace {
 	keyspaces := workload.Keyspaces(o.Load.Workload, suffix)
+	if o.Beside != "" {
+		keyspaces = append(keyspaces, workload.Keyspaces(o.Beside, suffix+besideSuffix)...)
+	}
 	for i := range keyspaces {
 		keyspaces[i].Groups = cmp.Or(o.Groups, keyspaces[i].Groups)
 	}
 	return keyspaces
-}
-
-// LogRoom is workload.Config.LogRoom for the keyspaces of the run.
-func (o Options) LogRoom() uint64 {
-	o.Load.Keyspaces = o.keyspaces("")
-	return o.Load.LogRoom()
 }
 
 // checkGroups returns Invalid or Unsupported if the cluster could not create the keyspaces.
@@ -35,7 +32,7 @@ func (o Options) checkGroups() error {
 	switch {
 	case o.Groups > maxGroups:
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--groups %d is out of range: a keyspace has 1 to %d groups", o.Groups, maxGroups), Try: "--groups 3"}
-	case o.Groups > maxOldGroups && (o.FinishUpgrade || o.Program != ""):
+	case o.Groups > maxOldGroups && o.StartsAtFirstVersion():
 		return &store.Error{
 			Code: store.Unsupported, Try: fmt.Sprintf("--groups %d", maxOldGroups),
 			Msg: fmt.Sprintf("the run begins at cluster version 1, which allows at most %d groups in a keyspace", maxOldGroups),

@@ -3,8 +3,8 @@ package scenario
 import (
 	"slices"
 
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
@@ -84,7 +84,10 @@ func (o Options) checkOptions(h *history.History) check.Options {
 // with the memory of the nodes or, without fsync, in a crash. If the run allows such losses, claims leaves
 // out the checkers that would report them. The history has all other losses, and restore runs if it has a restore.
 func (o Options) claims() []string {
-	claims := o.Entry.Claims(o.Load.Workload)
+	var claims []string
+	for _, load := range o.loads() {
+		claims = append(claims, without(o.Entry.Claims(load.Workload), claims)...)
+	}
 	if o.Groups > 1 {
 		claims = without(claims, []string{"sequential"}) // it is promised only for one group
 	}
@@ -95,17 +98,16 @@ func (o Options) claims() []string {
 		claims = append(claims, "watch")
 	}
 	onlyLocks := slices.Equal(claims, []string{"exclusion"}) // availability does not judge calls on locks
-	if len(o.Faults) > 0 && !onlyLocks && !slices.Contains(claims, "availability") {
+	if len(o.Faults)+len(o.Events) > 0 && !onlyLocks && !slices.Contains(claims, "availability") {
 		claims = append(claims, "availability")
 	}
 	if o.Mirror && !slices.Contains(claims, "convergence") {
 		claims = append(claims, "convergence")
 	}
-	if o.Users && workload.TestsRights(o.Load.Workload) {
+	if o.Users && o.anyWorkload(workload.TestsRights) {
 		claims = append(claims, "rights")
 	}
-	ap := slices.ContainsFunc(workload.Keyspaces(o.Load.Workload, ""), func(k shard.Keyspace) bool { return k.Mode == store.AP })
-	if ap && o.losesUnsynced() {
+	if slices.ContainsFunc(o.keyspaces(""), isAP) && o.losesUnsynced() {
 		return without(claims, append(check.OfDisks(), "staleness", "counter", "set", "map"))
 	}
 	return claims
@@ -117,21 +119,36 @@ func without(claims, some []string) []string {
 
 // losesUnsynced reports whether the run may lose acknowledged ap writes that were not synced to a disk.
 func (o Options) losesUnsynced() bool {
-	return o.Durability == store.Memory || o.Durability == store.OS && slices.ContainsFunc(o.Faults, nemesis.Crashes)
+	crashes := slices.ContainsFunc(o.Faults, nemesis.Crashes) || nemesis.EventsCrash(o.Events)
+	return o.Durability == store.Memory || o.Durability == store.OS && crashes
 }
 
-// restores reports whether a fault of the run sets keyspaces back.
-func (o Options) restores() bool { return slices.ContainsFunc(o.Faults, nemesis.Restores) }
+// restores reports whether the run may set keyspaces back.
+func (o Options) restores() bool {
+	return slices.ContainsFunc(o.Faults, nemesis.Restores) || nemesis.EventsRestore(o.Events)
+}
 
-// wipes reports whether a fault of the run destroys disks.
-func (o Options) wipes() bool { return slices.ContainsFunc(o.Faults, nemesis.Wipes) }
+// recovers reports whether the cluster may refuse the sessions and watches from before a fault.
+func (o Options) recovers() bool { return o.restores() || slices.Contains(o.Faults, nemesis.Recover) }
+
+// wipes reports whether the run may destroy disks.
+func (o Options) wipes() bool {
+	return slices.ContainsFunc(o.Faults, nemesis.Wipes) || nemesis.EventsWipe(o.Events)
+}
 
 // ownResults returns the results of the run itself: whether every fault had an effect and was
-// healed, whether its backups and mirrors were right, and whether the run was completed.
+// healed, whether the operator could repair the cluster, whether its backups and mirrors were right, and whether the run was completed.
 func (r *Recording) ownResults() []check.Result {
 	var own []check.Result
 	if f := r.findings.faults; len(f.Done) > 0 || f.Wrong != "" {
 		own = append(own, result("nemesis", "every fault had an effect and was healed", f.String(), f.Wrong))
+	}
+	if f := r.findings.faults; f.Rounds > 0 && (f.Wrong == "" || f.Violation != "") {
+		repaired := result("operator", "the advice of doctor and of errors leads to a healthy cluster", "it did after "+format.Count(f.Rounds, "round")+" of events", "")
+		if f.Violation != "" {
+			repaired.Verdict, repaired.Sentence = check.Fail, f.Violation
+		}
+		own = append(own, repaired)
 	}
 	if r.findings.backups != nil {
 		own = append(own, *r.findings.backups)

@@ -57,7 +57,7 @@ func (d delays) tooBusy() string {
 func blameMachine(results []check.Result, why string) []check.Result {
 	for i := range results {
 		r := &results[i]
-		timed := r.Name == "availability" || r.Stage == "time"
+		timed := r.Name == "availability" || r.Name == "operator" || r.Stage == "time"
 		if timed && r.Verdict == check.Fail {
 			r.Verdict, r.Sentence = check.Unknown, why+"; otherwise this would be a violation: "+r.Sentence
 		}

@@ -24,12 +24,23 @@ func (o Options) CheckPlan(nodes int) error {
 	if err := o.checkRestores(); err != nil {
 		return err
 	}
-	return o.Entry.Check(o.Load.Workload)
+	if o.Backups && len(o.Events) > 0 {
+		return &store.Error{Code: store.Unsupported, Msg: "--backups does not fit --events: the operator saves and restores backups itself", Try: "--events backup,restore"}
+	}
+	for _, load := range o.loads() {
+		if err := load.WithDefaults().Check(); err != nil {
+			return err
+		}
+		if err := o.Entry.Check(load.Workload); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkRestores returns Unsupported if the faults restore snapshots, and the workload has no keyspace that has any.
 func (o Options) checkRestores() error {
-	if slices.Contains(o.Faults, nemesis.SnapshotRestore) && checkRestorable(workload.Keyspaces(o.Load.Workload, "")) != nil {
+	if slices.Contains(o.Faults, nemesis.SnapshotRestore) && checkRestorable(o.keyspaces("")) != nil {
 		return &store.Error{
 			Code: store.Unsupported, Try: "the fault " + nemesis.BackupRestore,
 			Msg: fmt.Sprintf("the fault %s needs a cp keyspace, and the workload %s has none", nemesis.SnapshotRestore, o.Load.Workload),

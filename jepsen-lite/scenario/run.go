@@ -29,6 +29,8 @@ const (
 	settleLimit = 30 * time.Second
 	equalLimit  = 60 * time.Second
 	runLimit    = 5 * time.Minute
+	// operatorLimit is added to runLimit if there is an operator.
+	operatorLimit = 15 * time.Minute
 
 	pollInterval  = 100 * time.Millisecond
 	statusTimeout = time.Second
@@ -38,7 +40,8 @@ const (
 type run struct {
 	Options
 	cluster   Cluster
-	keyspaces []shard.Keyspace
+	configs   []workload.Config // of the workloads, with their tokens
+	keyspaces []shard.Keyspace  // of all workloads
 	rec       *history.Recorder
 }
 
@@ -64,13 +67,17 @@ func (r *run) performSafely(ctx context.Context) findings {
 			n.wrong = err.Error()
 		}
 	}()
-	limit := time.NewTimer(r.Load.Duration + runLimit)
+	longest := r.Load.Duration + runLimit
+	if len(r.Events) > 0 {
+		longest += operatorLimit
+	}
+	limit := time.NewTimer(longest)
 	defer limit.Stop()
 	select {
 	case n := <-done:
 		return n
 	case <-limit.C:
-		return findings{wrong: fmt.Sprintf("the run did not end within %v", r.Load.Duration+runLimit)}
+		return findings{wrong: fmt.Sprintf("the run did not end within %v", longest)}
 	}
 }
 
@@ -91,8 +98,7 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 		return err
 	}
 	if r.Users {
-		var err error
-		if r.Load.Tokens, err = r.addUsers(ctx); err != nil {
+		if err := r.addUsers(ctx); err != nil {
 			return err
 		}
 	}
@@ -107,6 +113,9 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if n.faults.Stopped { // the result of the faults says why
+		return nil
 	}
 	unsettled := r.await(ctx, settleLimit, r.settled)
 	if n.settled = unsettled == nil; !n.settled {
@@ -159,11 +168,10 @@ func (r *run) create(ctx context.Context) error {
 // load runs the workload and the nemesis at the same time. The availability checker needs operations
 // after the last heal, so a late heal prolongs the load by its delay.
 func (r *run) load(ctx context.Context, n *findings) error {
-	cfg, plan, loadEnds := r.Load, r.nemesis(r.keyspaces), make(chan struct{})
-	cfg.Keyspaces, cfg.Until = r.keyspaces, loadEnds
-	cfg.Lossy, cfg.Restores = r.losesUnsynced() || r.wipes() || slices.Contains(r.Faults, nemesis.GroupLost), r.restores()
-	cfg.Recovers = cfg.Restores || slices.Contains(r.Faults, nemesis.Recover)
-	r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)
+	plan, loadEnds := r.nemesis(r.keyspaces), make(chan struct{})
+	if r.Users {
+		plan.Created = r.grantRights
+	}
 	measured := measureDelays()
 	defer func() { n.delays = measured() }()
 	faults := make(chan nemesis.Result, 1)
@@ -173,14 +181,14 @@ func (r *run) load(ctx context.Context, n *findings) error {
 			if v := recover(); v != nil {
 				result.Wrong = fmt.Sprintf("the nemesis crashed: %v\n%s", v, debug.Stack())
 			}
-			withoutFaults := cfg.Duration - plan.Duration
+			withoutFaults := r.Load.Duration - plan.Duration
 			time.AfterFunc(withoutFaults, func() { close(loadEnds) })
 			faults <- result
 		}()
 		result = nemesis.Run(ctx, r.cluster, plan, r.rec)
 	}()
 	var err error
-	n.load, err = workload.Run(ctx, workload.Through(r.cluster, r.Entry), cfg, r.rec)
+	n.load, err = r.runLoads(ctx, loadEnds)
 	n.faults = <-faults
 	r.progress("%d operations ok, %d failed, %d unknown; %d dropped because all clients were busy",
 		n.load.OK, n.load.Failed, n.load.Unknown, n.load.Dropped)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -30,11 +31,15 @@ type Cluster interface {
 // Options configure a run.
 type Options struct {
 	// Load is the workload. The run creates its Keyspaces. If Seed is zero, a random one is drawn.
-	Load    workload.Config
-	Faults  []string // of nemesis.Names
-	Links   string   // cut by nemesis.Matrix
-	Program string   // path of another kvnode, with which nemesis.Upgrade runs the nodes
-	Only    []int    // selects from the drawn faults, as in nemesis.Config; nil selects all
+	Load workload.Config
+	// Beside names a second workload. It has keyspaces and clients of its own, and otherwise the settings of Load.
+	Beside  string
+	Faults  []string      // of nemesis.Names
+	Events  []string      // of nemesis.Events; with any, an operator works among the faults
+	Kvctl   nemesis.Kvctl // for the operator
+	Links   string        // cut by nemesis.Matrix
+	Program string        // path of another kvnode, with which nemesis.Upgrade runs the nodes
+	Only    []int         // selects from the drawn faults, as in nemesis.Config; nil selects all
 	// FinishUpgrade finishes the upgrade of the cluster among the faults, as in nemesis.Config.
 	FinishUpgrade bool
 	// Durability is that of the ap keyspaces; zero means fsync. With memory, or with os under
@@ -136,7 +141,7 @@ func Record(ctx context.Context, cluster Cluster, o Options) (*Recording, error)
 			return nil, err
 		}
 	}
-	r := &run{Options: o, cluster: cluster, keyspaces: keyspaces, rec: history.NewRecorder(out)}
+	r := &run{Options: o, configs: o.loads(), cluster: cluster, keyspaces: keyspaces, rec: history.NewRecorder(out)}
 	done := r.performSafely(ctx)
 	switch {
 	case ctx.Err() != nil && done.wrong != "":
@@ -168,14 +173,23 @@ func createHistory(dir string) (*os.File, error) {
 // about describes the run for its report. The run begins now.
 func (o Options) about(nodes int) report.Run {
 	faults := strings.Join(o.Faults, ",")
-	title := fmt.Sprintf("%s under %s", o.Load.Workload, faults)
-	if faults == "" {
-		title, faults = o.Load.Workload+" without faults", "none"
+	title := strings.TrimSuffix(o.Load.Workload+" and "+o.Beside, " and ")
+	if faults == "" && len(o.Events) == 0 {
+		title += " without faults"
+	} else if faults != "" {
+		title += " under " + faults
 	}
+	faults = cmp.Or(faults, "none")
 	command := []string{
 		"check", "run", "--workload", o.Load.Workload, "--nemesis", faults, "--time", o.Load.Duration.String(),
 		"--clients", strconv.Itoa(o.Load.Clients), "--rate", fmt.Sprint(o.Load.Rate), "--seed", strconv.FormatInt(o.Load.Seed, 10),
 		"--nodes", strconv.Itoa(nodes), "--durability", cmp.Or(o.Durability, store.Fsync).String(),
+	}
+	if o.Beside != "" {
+		command = append(command, "--beside", o.Beside)
+	}
+	if events := strings.Join(o.Events, ","); events != "" {
+		title, command = title+" with the events "+events, append(command, "--events", events)
 	}
 	if o.World != "" {
 		command = append(command, "--world", o.World)
@@ -234,6 +248,12 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
+// StartsAtFirstVersion reports whether the run needs a cluster that starts at the first cluster version. Another
+// program may be an earlier release.
+func (o Options) StartsAtFirstVersion() bool {
+	return o.FinishUpgrade || o.Program != "" || slices.Contains(o.Events, nemesis.UpgradeEvent)
+}
+
 // suffix returns a random suffix, which keeps the keyspaces of different runs apart.
 func suffix() string { return fmt.Sprintf("%08x", rand.Uint32()) }
 
@@ -241,7 +261,7 @@ func suffix() string { return fmt.Sprintf("%08x", rand.Uint32()) }
 // history shows the recovery.
 func (o Options) nemesis(keyspaces []shard.Keyspace) nemesis.Config {
 	c := nemesis.Config{Faults: o.Faults, Links: o.Links, Program: o.Program, Only: o.Only, Duration: o.Load.Duration * 5 / 6, Seed: o.Load.Seed, Progress: o.Progress}
-	c.Leaderless, c.FinishUpgrade = true, o.FinishUpgrade
+	c.Leaderless, c.FinishUpgrade, c.Events, c.Kvctl = true, o.FinishUpgrade, o.Events, o.Kvctl
 	for _, k := range keyspaces {
 		c.Keyspaces = append(c.Keyspaces, k.Name)
 		c.Leaderless = c.Leaderless && k.Mode == store.AP

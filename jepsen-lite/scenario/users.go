@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -29,44 +30,78 @@ func supportsUsers(cluster Cluster) bool {
 	return ok
 }
 
-// addUsers adds a user for each team of clients, with rights only to the keys of that team, and returns
-// their tokens.
-func (r *run) addUsers(ctx context.Context) (tokens []string, err error) {
+// addUsers adds a user for each team of clients, with rights only to the keys of that team, and gives the
+// workloads their tokens.
+func (r *run) addUsers(ctx context.Context) error {
 	admin, err := r.cluster.Admin(r.cluster.Nodes()[0])
 	if err != nil {
-		return nil, err
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, serveLimit)
 	defer cancel()
-	load := r.Load
-	load.Keyspaces = r.keyspaces
-	for i, prefixes := range load.Prefixes() {
-		token, err := r.addUser(ctx, admin, fmt.Sprintf("team%d", i+1), prefixes)
-		if err != nil {
-			return nil, fmt.Errorf("add the users: %w", protocol.FromStatus(err))
+	for load := range r.configs {
+		for team := range r.prefixes(load) {
+			name := r.userName(load, team)
+			r.progress("adding the user %s", name)
+			token, err := addUser(ctx, admin, name)
+			if err != nil {
+				return fmt.Errorf("add the user %s: %w", name, protocol.FromStatus(err))
+			}
+			r.configs[load].Tokens = append(r.configs[load].Tokens, token)
 		}
-		tokens = append(tokens, token)
+	}
+	for _, k := range r.keyspaces {
+		if err := r.grantRights(ctx, k.Name); err != nil {
+			return err
+		}
 	}
 	_ = sleep.For(ctx, rightsDelay)
-	return tokens, nil
+	return nil
 }
 
 // rightsDelay is the time within which a change of rights applies at all nodes.
 const rightsDelay = time.Second
 
-func (r *run) addUser(ctx context.Context, admin kvpb.AdminClient, name string, prefixes []string) (token string, err error) {
-	r.progress("adding the user %s", name)
+func addUser(ctx context.Context, admin kvpb.AdminClient, name string) (token string, err error) {
 	if _, err := admin.SetUser(ctx, &kvpb.SetUserRequest{Name: name}); err != nil {
 		return "", err
-	}
-	for _, k := range r.keyspaces {
-		for _, prefix := range prefixes {
-			keys := &kvpb.KeyRange{Keyspace: k.Name, Prefix: prefix, Rights: []string{"read", "write"}}
-			if _, err := admin.Grant(ctx, &kvpb.GrantRequest{Role: name, Range: keys}); err != nil {
-				return "", err
-			}
-		}
 	}
 	added, err := admin.AddToken(ctx, &kvpb.AddTokenRequest{User: name})
 	return added.GetSecret(), err
 }
+
+func (r *run) userName(load, team int) string {
+	return fmt.Sprint("team", r.configs[load].ProcessOffset+team+1)
+}
+
+// prefixes returns the prefixes of the keys of each team of a workload.
+func (r *run) prefixes(load int) [][]string {
+	cfg := r.configs[load]
+	cfg.Keyspaces = keyspacesOf(load, r.keyspaces)
+	return cfg.Prefixes()
+}
+
+// grantRights gives each team the rights to its keys in a keyspace, through the first node that can.
+func (r *run) grantRights(ctx context.Context, keyspace string) (err error) {
+	for _, node := range r.cluster.Nodes() {
+		if err = r.grantAt(ctx, node, keyspace); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("grant the rights on %s: %w", keyspace, err)
+}
+
+func (r *run) grantAt(ctx context.Context, node, keyspace string) error {
+	for team, prefixes := range r.prefixes(loadOf(keyspace)) {
+		for _, prefix := range prefixes {
+			keys := &kvpb.KeyRange{Keyspace: keyspace, Prefix: prefix, Rights: []string{"read", "write"}}
+			request := &kvpb.GrantRequest{Role: r.userName(loadOf(keyspace), team), Range: keys}
+			if _, err := clusterstate.Call(ctx, r.cluster, node, grantTimeout, kvpb.AdminClient.Grant, request); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+const grantTimeout = 5 * time.Second

@@ -31,9 +31,7 @@ const quick = time.Minute
 func TestMutantsThatNoPlanCatches(t *testing.T) {
 	byPackage := map[string][]bugs.Unseen{}
 	for _, bug := range bugs.Missed {
-		if bug.Test != "TestOperator" { // it needs luck, so package dst searches for a seed
-			byPackage[bug.Package] = append(byPackage[bug.Package], bug)
-		}
+		byPackage[bug.Package] = append(byPackage[bug.Package], bug)
 	}
 	for path, missed := range byPackage {
 		t.Run(path, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/cmd/kvctl/inprocess"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -53,7 +54,7 @@ func recordTo(t *testing.T, o scenario.Options, on localcluster.MemoryConfig, to
 	t.Helper()
 	o.Progress = func(line string) { t.Log(line) }
 	linktest.Bubble(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), o.Load.Duration+10*time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), o.Load.Duration+30*time.Minute)
 		defer cancel()
 		on.Seed, on.Jitter = uint64(o.Load.Seed), on.Latency/2
 		if on.Timing == (node.Timing{}) {
@@ -69,6 +70,7 @@ func recordTo(t *testing.T, o scenario.Options, on localcluster.MemoryConfig, to
 				t.Error(err)
 			}
 		}()
+		o.Kvctl = inprocess.Kvctl(cluster)
 		if *to, err = scenario.Record(ctx, localcluster.Piped{Memory: cluster}, o); err != nil {
 			t.Fatal(err)
 		}

@@ -25,6 +25,11 @@ type Config struct {
 	Timeout   time.Duration    // of one operation; 1 s if zero
 	Seed      int64            // of all random choices
 	ValueSize int              // least number of bytes of the value of a put; see WithoutPadding
+	// InBursts makes half of the clients begin an operation at the same time, at the same rate. In virtual time an
+	// operation is so short that few would overlap otherwise.
+	InBursts bool
+	// ProcessOffset is added to the numbers of the clients, so that several loads can share a history.
+	ProcessOffset int
 	// Watches is the number of further watchers, which share one client: see TakesWatches.
 	Watches int
 	// Unwatched is the revision after which watches of the cp keyspace begin. A restored keyspace has no

@@ -119,7 +119,7 @@ func (p *process) operate(ctx context.Context) error {
 // followKeyspace looks up the ID of a keyspace after a direct call was not served. After an error the next
 // such call leads here again.
 func (p *process) followKeyspace(ctx context.Context, name string, a history.Answer) {
-	if !p.recovers || a.Code != store.NoSuchKeyspace {
+	if !p.recovers || a.Outcome == store.OK {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
@@ -334,6 +334,7 @@ func (s *Stats) add(a history.Answer) {
 	}
 }
 
-func (s *Stats) join(t Stats) {
+// Join adds the counts of t to s.
+func (s *Stats) Join(t Stats) {
 	s.OK, s.Failed, s.Unknown, s.Conflicts = s.OK+t.OK, s.Failed+t.Failed, s.Unknown+t.Unknown, s.Conflicts+t.Conflicts
 }

@@ -71,7 +71,7 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 	_ = sleep.For(ctx, expiryTime[cfg.Workload])
 	total := Stats{Dropped: dropped}
 	for _, p := range processes {
-		total.join(p.count)
+		total.Join(p.count)
 	}
 	return total, errors.Join(errs, rec.Err())
 }
@@ -80,7 +80,10 @@ func Run(ctx context.Context, target Target, cfg Config, rec *history.Recorder) 
 // many were dropped because no client was free.
 func (c Config) sendTicks(ctx context.Context, ticks chan<- struct{}) (dropped int) {
 	rng := c.random("beat")
-	distance := float64(time.Second) / c.Rate
+	distance, atOnce := float64(time.Second)/c.Rate, 1
+	if c.InBursts {
+		atOnce = c.Clients / 2
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for began, due := time.Now(), time.Duration(0); due < c.Duration || c.prolonged(); {
@@ -90,12 +93,14 @@ func (c Config) sendTicks(ctx context.Context, ticks chan<- struct{}) (dropped i
 		case <-ctx.Done():
 			return dropped
 		}
-		select {
-		case ticks <- struct{}{}:
-		default:
-			dropped++
+		for range atOnce {
+			select {
+			case ticks <- struct{}{}:
+			default:
+				dropped++
+			}
+			due += time.Duration(distance * (0.5 + rng.Float64()))
 		}
-		due += time.Duration(distance * (0.5 + rng.Float64()))
 	}
 	return dropped
 }
@@ -137,7 +142,7 @@ func (c Config) Prefixes() [][]string {
 // newProcess returns a process without a task. If the run has users, the process gets the token of the team.
 func (c Config) newProcess(id, team int, target Target, rec *history.Recorder) *process {
 	p := &process{
-		id: id, timeout: c.Timeout, lossy: c.Lossy, recovers: c.Recovers,
+		id: id + c.ProcessOffset, timeout: c.Timeout, lossy: c.Lossy, recovers: c.Recovers,
 		target: target, clients: map[string]*client.Client{}, rec: rec,
 	}
 	if c.Tokens != nil {

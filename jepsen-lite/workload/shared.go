@@ -30,7 +30,7 @@ func (all sharedClients) clientFor(c Config, team, place int) *sharedClient {
 	if !usesDefaultClients(c.Workload) && c.Workload != namedSessions || c.Workload == "many-groups" && place%3 == 2 {
 		return nil
 	}
-	name := fmt.Sprintf("c%d", 1+place%2)
+	name := fmt.Sprintf("c%d", c.ProcessOffset+1+place%2)
 	if c.Tokens != nil {
 		name += fmt.Sprintf("-team%d", team+1)
 	}

@@ -111,10 +111,10 @@ func (c *command) describe(ctx context.Context, r *history.Restore, k shard.Keys
 		}
 		return
 	}
-	if c.replaces() && c.from == nil && !c.before.skipsToClock() {
+	after := c.survey(ctx)
+	if c.replaces() && c.from == nil && !c.before.skipsToClock() && (len(c.before) > 0 || !after.skipsToClock()) {
 		return // the new keyspace may use the revisions of the old one again
 	}
-	after := c.survey(ctx)
 	slowest := c.began.Add(min(c.before.behind(), after.behind()))
 	r.Estimated = true
 	for _, s := range shards {

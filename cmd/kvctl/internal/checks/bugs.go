@@ -205,6 +205,7 @@ func (cs *Commands) bugTrial(ctx context.Context, row bugs.Row, seed int64) erro
 	}
 	defer func() { _ = c.RemoveCerts() }()
 	o := row.Plan.Options(row.InRealTime(), seed)
+	o.Kvctl = cs.kvctl(c)
 	o.Progress = func(line string) { cs.ui.Progress("%s", line) }
 	r, err := scenario.Record(ctx, localcluster.Piped{Memory: c}, o)
 	if err != nil {

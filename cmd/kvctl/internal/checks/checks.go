@@ -10,6 +10,8 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/maelstrom"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/ops/localcluster"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -17,14 +19,18 @@ import (
 type Commands struct {
 	ui     *cli.Console
 	target *target.Selector
+	kvctl  func(localcluster.Cluster) nemesis.Kvctl
 }
 
-// New returns commands that print to ui and work on the cluster that t selects.
-func New(ui *cli.Console, t *target.Selector) *Commands { return &Commands{ui, t} }
+// New returns commands that print to ui and work on the cluster that t selects. kvctl runs the commands of
+// other groups, for the operator of a check.
+func New(ui *cli.Console, t *target.Selector, kvctl func(localcluster.Cluster) nemesis.Kvctl) *Commands {
+	return &Commands{ui, t, kvctl}
+}
 
 // Check returns the command kvctl check.
 func (cs *Commands) Check() *cobra.Command {
-	return cli.Group("check", "test a cluster under load and faults", cs.checkRunCommand(), cs.replayCommand(), cs.compareCommand(), cs.checkBugsCommand())
+	return cli.Group("check", "test a cluster under load and faults", cs.checkRunCommand(), cs.replayCommand(), cs.compareCommand(), cs.checkBugsCommand(), cs.pairsCommand())
 }
 
 // Maelstrom returns the command kvctl maelstrom.

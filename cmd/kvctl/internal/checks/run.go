@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -52,10 +50,11 @@ type world struct {
 
 // runFlags holds the flags of check run.
 type runFlags struct {
-	world                world
-	options              scenario.Options
-	faults, durability   string
-	swarm, swarmRestores bool
+	world                      world
+	options                    scenario.Options
+	faults, events, durability string
+	swarm                      bool
+	restrictions               scenario.Swarm
 }
 
 func (cs *Commands) checkRunCommand() *cobra.Command {
@@ -67,6 +66,7 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
   kvctl check run -w causal --nemesis partition --world procs --nodes 3
   kvctl check run --world procs --latency 150ms --nemesis partition,kill
   kvctl check run --swarm --seed 7
+  kvctl check run -w lock --beside ap-watch --nemesis partition --events remove,restore,lose
   kvctl check run --nodes 5 --replicas 3 --nemesis partition,kill
   kvctl check run --world procs --entry redis --users
   kvctl check run --restored --nemesis kill
@@ -76,19 +76,17 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
   kvctl check run --world procs --nemesis upgrade --other-binary ./next/kvnode
   sudo kvctl check run --world netns --nemesis partition,oneway`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := r.draw(cs.ui, cmd.Flags()); err != nil {
+			if err := r.complete(cs.ui, cmd.Flags()); err != nil {
 				return err
 			}
-			if err := r.parse(cmd.Flags()); err != nil {
-				return err
-			}
-			r.derive()
 			return cs.checkRun(cmd.Context(), r.world, r.options)
 		},
 	}
 	r.define(cmd.Flags())
 	cli.Complete(cmd, "entry", workload.EntryNames...)
 	cli.Complete(cmd, "workload", workload.Names...)
+	cli.Complete(cmd, "beside", workload.Names...)
+	cli.Complete(cmd, "events", append([]string{"all"}, nemesis.Events...)...)
 	cli.Complete(cmd, "nemesis", append([]string{"none"}, nemesis.Names...)...)
 	cli.Complete(cmd, "world", worlds...)
 	return cmd
@@ -97,7 +95,9 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
 func (r *runFlags) define(f *pflag.FlagSet) {
 	w, o := &r.world, &r.options
 	f.StringVarP(&o.Load.Workload, "workload", "w", "register", "one of "+strings.Join(workload.Names, ", ")+"; txn is another name for bank")
+	f.StringVar(&o.Beside, "beside", "", "a second workload, with keyspaces and clients of its own")
 	f.StringVar(&r.faults, "nemesis", "partition", "faults, separated by commas, or none: "+strings.Join(nemesis.Names, ", "))
+	f.StringVar(&r.events, "events", "", "commands and accidents of an operator, separated by commas, or all (--world local): "+strings.Join(nemesis.Events, ", "))
 	f.StringVar(&o.Links, "cut", "", "links that the fault matrix cuts: 'n1,n2|n3,n4,n5', or 'n1->n2; n3<->n4'")
 	f.StringVar(&o.Program, "other-binary", "", "another kvnode program, to which the fault upgrade switches nodes; not with --world local")
 	f.StringVar(&r.durability, "durability", "fsync", "durability of the ap keyspaces: "+strings.Join(store.DurabilityNames, ", ")+"; lost writes are not checked with memory, nor with os if nodes are killed")
@@ -120,8 +120,21 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
 	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
 	f.BoolVar(&r.swarm, "swarm", false, "draw the workload, the faults and the cluster from the seed, unless flags name them")
-	f.BoolVar(&r.swarmRestores, "swarm-restores", false, "as --swarm, and one of the faults is recover-lossy, snapshot-restore or backup-restore")
+	f.BoolVar(&r.restrictions.Restores, "swarm-restores", false, "as --swarm, and one of the faults is recover-lossy, snapshot-restore, backup-restore or group-lost")
+	f.BoolVar(&r.restrictions.Operator, "swarm-operator", false, "as --swarm, and there is an operator")
 	f.StringVar(&o.Dir, "report", "report", "directory for the report")
+}
+
+// complete draws, checks and derives the options from the flags.
+func (r *runFlags) complete(ui *cli.Console, flags *pflag.FlagSet) error {
+	if err := r.draw(ui, flags); err != nil {
+		return err
+	}
+	if err := r.parse(flags); err != nil {
+		return err
+	}
+	r.derive()
+	return nil
 }
 
 // parse checks the flags, and converts those that are text into options.
@@ -136,10 +149,10 @@ func (r *runFlags) parse(flags *pflag.FlagSet) error {
 		o.Faults, err = nemesis.Parse(r.faults)
 	}
 	if err == nil {
-		o.Durability, err = store.ParseDurability(r.durability)
+		o.Events, err = nemesis.ParseEvents(r.events)
 	}
 	if err == nil {
-		err = o.Load.WithDefaults().Check()
+		o.Durability, err = store.ParseDurability(r.durability)
 	}
 	if err == nil {
 		err = o.CheckPlan(w.nodes)
@@ -158,7 +171,7 @@ func (r *runFlags) derive() {
 	}
 	w.seed, w.plain, o.World, o.Flags = o.Load.Seed, o.Program != "", w.name, w.flags()
 	o.Load.Timeout = operationTimeout(w.latency)
-	w.history, w.logRoom = o.Load.ShortHistory(), o.LogRoom()
+	w.history, w.logRoom = o.ShortHistory(), o.LogRoom()
 }
 
 // checkRun records a run, closes its cluster, and judges the recording. An interrupt ends the
@@ -166,6 +179,7 @@ func (r *runFlags) derive() {
 func (cs *Commands) checkRun(ctx context.Context, w world, o scenario.Options) error {
 	var r *scenario.Recording
 	err := w.cluster(o).Run(ctx, cs.ui, func(c localcluster.Cluster) (err error) {
+		o.Kvctl = cs.kvctl(c)
 		r, err = scenario.Record(ctx, c, o)
 		if ctx.Err() != nil {
 			cs.ui.Progress("interrupted; what was recorded is judged, unless you interrupt again")
@@ -241,7 +255,7 @@ func (w world) cluster(o scenario.Options) target.Temporary {
 	memory.Certs = o.Users
 	return target.Temporary{
 		World: w.name, Nodes: w.nodes, Memory: memory, Plain: w.plain, Protocols: w.protocols, Latency: w.latency,
-		OldFormat: o.FinishUpgrade || o.Program != "", // the other program may be an earlier release
+		OldFormat: o.StartsAtFirstVersion(),
 	}
 }
 
@@ -290,47 +304,4 @@ func withLatency(cfg localcluster.MemoryConfig, latency time.Duration) localclus
 	cfg.Timing = node.Timing{Membership: membership.LAN}
 	cfg.Timing.Raft.Heartbeat = 300 * time.Millisecond
 	return cfg
-}
-
-// draw sets the flags of a swarm run to the combination that the seed draws, and prints the command
-// that repeats it. A flag that the user has given keeps its value, which may not fit the others.
-func (r *runFlags) draw(ui *cli.Console, flags *pflag.FlagSet) error {
-	combination, seed := scenario.Draw, r.options.Load.Seed
-	switch {
-	case r.swarmRestores:
-		combination = scenario.DrawRestore
-	case !r.swarm:
-		return nil
-	}
-	for seed == 0 {
-		seed = rand.Int64()
-	}
-	c, world := combination(seed), "local"
-	if c.Processes {
-		world = "procs"
-	}
-	drawn := map[string]any{
-		"workload": c.Workload, "nemesis": strings.Join(c.Faults, ","), "nodes": c.Nodes, "world": world, "time": c.Duration,
-		"durability": c.Durability, "short-logs": c.ShortLogs, "restored": c.Restored, "users": c.Users, "groups": c.Groups,
-		"value-size": c.ValueSize, "replicas": c.Replicas, "entry": c.Entry, "finish-upgrade": c.FinishUpgrade,
-		"backups": c.Backups, "watches": c.Watches,
-	}
-	for name, value := range drawn {
-		if !flags.Changed(name) {
-			if err := flags.Set(name, fmt.Sprint(value)); err != nil {
-				return err
-			}
-		}
-	}
-	if err := flags.Set("seed", strconv.FormatInt(seed, 10)); err != nil {
-		return err
-	}
-	command := "kvctl check run"
-	for _, name := range slices.Concat(slices.Sorted(maps.Keys(drawn)), []string{"latency", "clients", "rate", "seed"}) {
-		if f := flags.Lookup(name); f.Value.String() != f.DefValue {
-			command += fmt.Sprintf(" --%s=%s", name, f.Value)
-		}
-	}
-	ui.Progress("%s", command)
-	return nil
 }

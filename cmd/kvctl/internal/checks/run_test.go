@@ -84,8 +84,8 @@ func TestSwarmRestoresAlwaysRestores(t *testing.T) {
 		}
 		seen[drawn.options.Faults[0]] = true
 	}
-	if len(seen) != 3 {
-		t.Errorf("the first faults are %v, want all three", seen)
+	if len(seen) != 4 {
+		t.Errorf("the first faults are %v, want all four", seen)
 	}
 }
 

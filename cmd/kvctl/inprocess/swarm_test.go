@@ -1,0 +1,82 @@
+package inprocess_test
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/dialkv/dialkv/cmd/kvctl/inprocess"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/scenario"
+)
+
+var (
+	firstSeed = flag.Int("first", 1, "the first seed of TestSwarm")
+	seeds     = flag.Int("seeds", 40, "the number of seeds of TestSwarm")
+	runFlags  = flag.String("flags", "", "flags of kvctl check run for TestSwarm (default --swarm --rate 100)")
+	nodeLogs  = flag.Bool("logs", false, "show the logs of the nodes")
+)
+
+// judge records a run in virtual time, and returns its outcome.
+func judge(t *testing.T, flags string) scenario.Outcome {
+	t.Helper()
+	var recording *scenario.Recording
+	linktest.Bubble(t, func(t *testing.T) {
+		logs := io.Discard
+		if *nodeLogs {
+			logs = t.Output()
+		}
+		args := append([]string{"--report="}, strings.Fields(flags)...)
+		if err := inprocess.Record(t.Context(), args, t.Output(), logs, func(r *scenario.Recording) { recording = r }); err != nil {
+			t.Error(err)
+		}
+	})
+	if recording == nil {
+		t.FailNow()
+	}
+	outcome, err := recording.Judge()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range outcome.Checkers {
+		if c.Verdict != check.Pass {
+			t.Logf("%s %s: %s %v", c.Name, c.Verdict.Label(), c.Sentence, c.Witness)
+		}
+	}
+	return outcome
+}
+
+func TestOperatorWorksAmongFaults(t *testing.T) {
+	linktest.Bulk(t)
+	for name, flags := range map[string]string{
+		"members":  "-w causal --nemesis partition --events add,remove,alter,crash",
+		"restores": "-w register --nemesis kill --events restore,delete",
+		"losses":   "-w register --nemesis none --replicas 1 --events backup,lose-majority",
+	} {
+		t.Run(name, func(t *testing.T) {
+			if v := judge(t, flags+" --nodes 3 --time 6s --rate 60 --seed 1 --latency 10ms").Verdict; v != check.Pass {
+				t.Errorf("verdict %s", v)
+			}
+		})
+	}
+}
+
+// A seed fixes the plan and not the interleaving. Package dst fixes both, and is several times slower.
+func TestSwarm(t *testing.T) {
+	linktest.Long(t)
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			switch v := judge(t, fmt.Sprint(cmp.Or(*runFlags, "--swarm --rate 100"), " --seed ", seed)).Verdict; v {
+			case check.Pass:
+			case check.Fail:
+				t.Error("verdict fail")
+			default:
+				t.Skip(v.Label())
+			}
+		})
+	}
+}
