@@ -112,7 +112,7 @@ func (w *watcher) complete(id int64, a history.Answer) {
 
 // read scans the current data, from which the next watch resumes.
 func (w *watcher) read(ctx context.Context, c *client.Client) error {
-	if w.recovers { // the position may name writes that were taken back
+	if w.recovers || w.lossy { // the position may name writes that were taken back or lost
 		w.since = ""
 		w.beginSession()
 	}
@@ -154,8 +154,12 @@ func (w *watcher) losesPosition(code store.Code) bool {
 	switch code {
 	case store.Compacted:
 		return w.space.Mode == store.AP || w.recovers
-	case store.NoSuchKeyspace, store.TokenMismatch, store.WritesLost:
+	case store.NoSuchKeyspace, store.TokenMismatch:
 		return w.space.Mode == store.AP && w.recovers
+	case store.WritesLost:
+		return w.space.Mode == store.AP && (w.recovers || w.lossy)
+	case store.SessionUnreachable: // a replica in memory cannot always tell that a write is lost
+		return w.space.Mode == store.AP && w.lossy
 	}
 	return false
 }
