@@ -200,8 +200,8 @@ func Claims(workload string) []string {
 		sessions = append(sessions, "levels")
 	case "default-client", "many-groups":
 		sessions = append(sessions, "levels", "availability")
-	case namedSessions:
-		sessions = append(sessions, "availability")
+	case namedSessions: // it deletes nothing
+		return append(append(sessions, "availability"), after...)
 	case "ap-watch", "ap-scan", "ap-ttl":
 		sessions = append(sessions, strings.TrimPrefix(workload, "ap-"))
 	}

@@ -88,6 +88,9 @@ func (s step) getVia(ctx context.Context, k *client.Keyspace, opts []client.Opti
 		return s.read(k.Read(ctx, s.query(), opts...))
 	}
 	a, _ := s.read(page, err)
+	if err == nil {
+		a.Group = page.Proof.Group.String()
+	}
 	return a, observation{} // it has no context for a write
 }
 
@@ -113,7 +116,7 @@ func (s step) awaitChange(ctx context.Context, k *client.Keyspace, wait time.Dur
 			return store.Page{}, false, err
 		}
 		if e := c.Events[0]; e.Key == s.key && !e.Deleted {
-			return pageOf(e.Value, c.Revision), true, nil
+			return pageOf(c.Group, e.Value, c.Revision), true, nil
 		}
 	}
 }
@@ -122,14 +125,14 @@ func (s step) awaitChange(ctx context.Context, k *client.Keyspace, wait time.Dur
 func (s step) findInScan(ctx context.Context, k *client.Keyspace, q store.Query, opts []client.Option) (store.Page, bool, error) {
 	for item, err := range k.Scan(ctx, q, opts...) {
 		if err != nil || item.Key == s.key {
-			return pageOf(item.Value, item.Revision), err == nil, err
+			return pageOf(item.Proof.Group, item.Value, item.Revision), err == nil, err
 		}
 	}
 	return store.Page{}, false, nil
 }
 
-func pageOf(value []byte, revision uint64) store.Page {
-	return store.Page{Items: []store.Item{{Values: [][]byte{value}, Revision: revision}}}
+func pageOf(group store.GroupID, value []byte, revision uint64) store.Page {
+	return store.Page{Items: []store.Item{{Values: [][]byte{value}, Revision: revision}}, Proof: store.Proof{Group: group}}
 }
 
 // newLongWatches returns a process for each keyspace and each shared client of the given processes. It keeps
