@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -100,7 +101,7 @@ func (n *nemesis) recovery(survivors []string, lose func(context.Context) error)
 			if err := lose(ctx); err != nil {
 				return err
 			}
-			if err := n.startRecovered(ctx, survivors); err != nil {
+			if err := n.startSurvivors(ctx, survivors); err != nil {
 				return err
 			}
 			ended = slices.DeleteFunc(slices.Clone(lost), func(node string) bool { return !n.endsSuperseded(ctx, node) })
@@ -143,6 +144,26 @@ func (n *nemesis) startRecovered(ctx context.Context, survivors []string) error 
 	ctx, cancel := context.WithTimeout(ctx, healLimit)
 	defer cancel()
 	return clusterstate.TryEach(survivors, func(node string) error { return n.cluster.Restart(ctx, node) })
+}
+
+// survivorsWait is how long startSurvivors waits for nodes to be ready, before it asks for less.
+const survivorsWait = 5 * time.Second
+
+// startSurvivors starts nodes, and waits until they serve their cp groups. They may not become ready, because an ap
+// replica in memory waits for the lost members.
+func (n *nemesis) startSurvivors(ctx context.Context, survivors []string) error {
+	starting, cancel := context.WithTimeout(ctx, survivorsWait)
+	defer cancel()
+	unready := n.startRecovered(starting, survivors)
+	waits := func(r *kvpb.ReplicaStatus) bool { return r.GetMode() == store.CP.String() && !clusterstate.Serves(r) }
+	return retry(ctx, func(ctx context.Context) error {
+		for _, node := range survivors {
+			if s := n.view.status(ctx, node); s == nil || slices.ContainsFunc(s.GetReplicas(), waits) {
+				return unready
+			}
+		}
+		return nil
+	})
 }
 
 // supersededText is part of the error with which a node ends that a recovery has left behind. The error of
