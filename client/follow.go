@@ -282,7 +282,10 @@ func (c *cursor) request(q store.WatchQuery, again bool) (r *kvpb.WatchRequest, 
 	if mutant.M26 && again {
 		r.From, r.Since = 0, nil
 	}
-	r.Token, err = c.seen.encodeFor(c.group)
+	if r.Token, err = c.seen.encodeFor(c.group); err != nil && c.since != nil {
+		// seen keeps the actors of hundreds of restarts. since has their closures in their place.
+		r.Token, err = c.since.encodeFor(c.group)
+	}
 	return r, err
 }
 

@@ -237,7 +237,7 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 	if !ok {
 		return &store.Error{Code: store.Unsupported, Op: op, Msg: "the cluster has no catalog"}
 	}
-	request := &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: entries.Encode(), User: protocol.UserOf(ctx)}
+	request := &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: entries.Encode(), User: protocol.UserOf(ctx), RenewsReceipts: true}
 	k := &call{operation: operation{c: c, op: op, keyspace: catalog, group: store.CatalogGroup}}
 	k.keyspace.Mode = store.AP // a node without a majority serves it, too
 	k.pick = func(route []string) []string {

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -115,6 +116,9 @@ func (s *Service) resume(r interface {
 }) (*client.Session, error) {
 	if r.GetKeyspace() == store.CatalogName {
 		return nil, &store.Error{Code: store.Denied, Keyspace: store.CatalogName, Msg: "the catalog's keyspace is for nodes", Try: "kvctl keyspace list, kvctl cluster status"}
+	}
+	if _, err := token.Decode(r.GetToken()); err != nil { // ResumeSession takes longer ones
+		return nil, err
 	}
 	return s.client.ResumeSession(base64.RawURLEncoding.EncodeToString(r.GetToken()))
 }

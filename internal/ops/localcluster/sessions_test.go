@@ -68,6 +68,67 @@ func TestShortenedSessionKeepsWhatItHasGivenUp(t *testing.T) {
 	})
 }
 
+func TestScanThroughOneNodeKeepsWhatWasGivenUp(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := newSite(t)
+		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Groups: 3, Replicas: 1})
+		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "news", Mode: "ap"})
+		c, err := s.Client(t.Context(), "n1")
+		s.must(nil, err)
+		defer c.Close()
+		session := c.NewSession()
+		in := client.In(session)
+		putKeys(t, c.Keyspace("carts"), "k", 20, in)
+		s.must(c.Keyspace("news").Put(s.ctx(), "k", nil, in))
+		s.must(nil, s.Kill(s.ctx(), "n3"))
+		time.Sleep(15 * time.Second)
+		s.must(c.GiveUp(s.ctx(), session))
+
+		s.must(c.Keyspace("news").BeginScan(s.ctx(), store.Query{}, in))
+
+		s.must(c.Keyspace("jobs").Put(within(t, 2*time.Second), "last", nil, in))
+	})
+}
+
+func TestGiveUpKeepsTheMarkWhileAnotherGroupIsDown(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := newSite(t)
+		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "os", Groups: 26, Replicas: 1})
+		c := s.client()
+		session := c.NewSession()
+		putKeys(t, c.Keyspace("cache"), "k", 150, client.In(session))
+		s.must(nil, s.Kill(s.ctx(), "n3"))
+		time.Sleep(15 * time.Second)
+
+		s.must(c.GiveUp(s.ctx(), session))
+
+		if tok := s.parse(session); tok.Mark().Empty() {
+			t.Error("the session has given up its mark, and with it the writes that n1 and n2 hold")
+		}
+	})
+}
+
+func TestEarlierClientGetsNoReceiptWhileItsTokenHasRoom(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		s := &site{Memory: memory(t, 1), t: t}
+		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "os", Groups: 20})
+		c := s.client()
+		session := c.NewSession()
+		putKeys(t, c.Keyspace("cache"), "k", 100, client.In(session))
+		tok := s.parse(session)
+		kv, err := s.KV("n1")
+		s.must(nil, err)
+		for _, renews := range []bool{false, true} {
+			r, err := kv.CompactSession(s.ctx(), &kvpb.SessionRequest{Cluster: tok.Cluster, Epoch: tok.Epoch, Entries: tok.All().Encode(), RenewsReceipts: renews})
+			s.must(nil, err)
+			added, err := token.DecodeDeps(r.GetAdd())
+			if s.must(nil, err); (len(added.Receipts()) > 0) != renews {
+				t.Errorf("with renews_receipts %v, the session gets receipts for %v", renews, added.Receipts())
+			}
+		}
+	})
+}
+
 func TestOldStreamGivesANewSessionNoDroppedDependency(t *testing.T) {
 	for _, c := range []struct {
 		mode   string
@@ -166,6 +227,10 @@ func TestShortenedSessionOutlastsRestartsAndIsToldOfALoss(t *testing.T) {
 		}
 		if _, err := cache.Get(s.ctx(), "k0", in); !errors.Is(err, store.WritesLost) {
 			t.Errorf("a read returns %v, want WritesLost", err)
+		}
+		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
+		if _, err := c.Keyspace("orders").Put(s.ctx(), "k", nil, in); !errors.Is(err, store.WritesLost) {
+			t.Errorf("a write to another keyspace returns %v, want WritesLost", err)
 		}
 		missing, err := c.GiveUp(s.ctx(), session)
 		if err != nil || !slices.ContainsFunc(missing, func(m client.Missing) bool { return m.Keyspace == "cache" && m.Lost }) {

@@ -723,13 +723,14 @@ func (x *ReadResponse) GetLeader() string {
 
 // SessionRequest names what a session has seen, or a part of it.
 type SessionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"` // of the session
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Entries       []byte                 `protobuf:"bytes,3,opt,name=entries,proto3" json:"entries,omitempty"` // for each group what was read or written, encoded as deps are
-	User          string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`       // as of reads
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Cluster        string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"` // of the session
+	Epoch          uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Entries        []byte                 `protobuf:"bytes,3,opt,name=entries,proto3" json:"entries,omitempty"`                                      // for each group what was read or written, encoded as deps are
+	User           string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`                                            // as of reads
+	RenewsReceipts bool                   `protobuf:"varint,5,opt,name=renews_receipts,json=renewsReceipts,proto3" json:"renews_receipts,omitempty"` // the client does so after a loss; clients up to 3a9e800e do not
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SessionRequest) Reset() {
@@ -788,6 +789,13 @@ func (x *SessionRequest) GetUser() string {
 		return x.User
 	}
 	return ""
+}
+
+func (x *SessionRequest) GetRenewsReceipts() bool {
+	if x != nil {
+		return x.RenewsReceipts
+	}
+	return false
 }
 
 type CompactSessionResponse struct {
@@ -9224,12 +9232,13 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04deps\x18\x0e \x01(\fR\x04deps\x12(\n" +
 	"\x05spans\x18\x0f \x03(\v2\x12.dialkv.kv.v1.SpanR\x05spans\x12\x1b\n" +
 	"\tkey_entry\x18\x10 \x01(\fR\bkeyEntry\x12\x16\n" +
-	"\x06leader\x18\x11 \x01(\tR\x06leader\"n\n" +
+	"\x06leader\x18\x11 \x01(\tR\x06leader\"\x97\x01\n" +
 	"\x0eSessionRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\aentries\x18\x03 \x01(\fR\aentries\x12\x12\n" +
-	"\x04user\x18\x04 \x01(\tR\x04user\"i\n" +
+	"\x04user\x18\x04 \x01(\tR\x04user\x12'\n" +
+	"\x0frenews_receipts\x18\x05 \x01(\bR\x0erenewsReceipts\"i\n" +
 	"\x16CompactSessionResponse\x12\x12\n" +
 	"\x04drop\x18\x01 \x01(\fR\x04drop\x12\x10\n" +
 	"\x03add\x18\x02 \x01(\fR\x03add\x12)\n" +

@@ -30,10 +30,10 @@ func (t *Token) Clone() Token {
 	return u
 }
 
-// Only returns the part of the token that a read of one group needs: the entries of the group and of the catalog.
-// The result must not be changed.
+// Only returns the part of the token that a read of one group needs: the entries of the group and of the catalog,
+// and what was given up, so that the answer does not bring it back. The result must not be changed.
 func (t *Token) Only(group store.GroupID) *Token {
-	other := func(m progress) bool { return m.group != group && m.group != store.CatalogGroup }
+	other := func(m progress) bool { return m.group != group && m.group != store.CatalogGroup && !m.isGivenUp() }
 	if !slices.ContainsFunc(t.seen, other) {
 		return t
 	}

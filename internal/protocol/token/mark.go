@@ -64,6 +64,16 @@ func (d Deps) where(keep func(dependency) bool) (kept Deps) {
 	return kept
 }
 
+// LowerTo returns the actors of d of which held has writes, each up to the last one that both have.
+func (d Deps) LowerTo(held Deps) (lowered Deps) {
+	for _, c := range d.list {
+		if c.N = min(c.N, held.number(c)); c.N > 0 && !c.OfClosures() {
+			lowered.list = append(lowered.list, c)
+		}
+	}
+	return lowered
+}
+
 // Fold returns the actors of d that held covers by its closures, and the components of these closures. held is what
 // a replica has answered that holds all of d.
 func (d Deps) Fold(held Deps) (actors, closures Deps) {

@@ -34,7 +34,8 @@ type Sessions interface {
 	// is worthwhile. marked reports whether the session has a mark already.
 	Shorten(deps store.Deps, marked bool) store.Deps
 	// Compact returns the part of seen that a session need not keep, if it adds the mark and the receipts.
-	Compact(ctx context.Context, seen token.Deps) (drop, add token.Deps)
+	// renews reports whether the client can renew a receipt.
+	Compact(ctx context.Context, seen token.Deps, renews bool) (drop, add token.Deps)
 	// Missing returns the groups for which the node reaches no replica that holds the entry in seen.
 	Missing(ctx context.Context, seen token.Deps) []*kvpb.MissingWrites
 }
@@ -42,7 +43,7 @@ type Sessions interface {
 func (s *kv) CompactSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CompactSessionResponse, error) {
 	response := new(kvpb.CompactSessionResponse)
 	response.Error = s.serveSession(ctx, "compact-session", r, func(ctx context.Context, seen token.Deps) {
-		drop, add := s.node.Sessions().Compact(ctx, seen)
+		drop, add := s.node.Sessions().Compact(ctx, seen, r.GetRenewsReceipts())
 		response.Drop, response.Add = drop.Encode(), add.Encode()
 	})
 	return response, nil
@@ -140,10 +141,27 @@ func (s *kv) prove(ctx context.Context, at *place) (deps token.Deps, err error) 
 		return seen, nil
 	}
 	err = at.wait.do(ctx, func(ctx context.Context) error {
+		if err := s.checkReceipts(ctx, at); err != nil {
+			return err
+		}
 		deps, err = s.node.Sessions().Prove(ctx, at.group, seen)
 		return err
 	})
 	return deps, err
+}
+
+// checkReceipts returns WritesLost if any keyspace has lost writes that the session may have left in the floor.
+func (s *kv) checkReceipts(ctx context.Context, at *place) error {
+	mark := at.session.Mark()
+	if mark.Empty() {
+		return nil
+	}
+	for _, keyspace := range at.session.All().Receipts() {
+		if _, err := s.node.Sessions().Floor(ctx, mark.Join(at.session.Receipt(keyspace)), store.GroupID{Keyspace: keyspace}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // writeWithDeps writes c with proved dependencies. If the replica has no room for them, it has applied

@@ -150,7 +150,7 @@ func (c *Catalog) Touch(ctx context.Context) error {
 // CompactFloor merges the records that were created after one revision and up to another, and removes
 // the settled dependencies from them. It leaves records alone that have changed meanwhile.
 func (c *Catalog) CompactFloor(ctx context.Context, after, upTo uint64, settled token.Deps) error {
-	return c.mergeAll(ctx, c.Floor().createdIn(after, upTo), settled)
+	return c.mergeAll(ctx, c.Floor().createdIn(after, upTo), settled, token.Deps{})
 }
 
 // ReplaceInFloor merges the first records of f, removes the dependencies in old, and adds others in their place. Those
@@ -159,14 +159,12 @@ func (c *Catalog) ReplaceInFloor(ctx context.Context, f *Floor, old, by token.De
 	if old.Empty() {
 		return nil
 	}
-	records := slices.Clone(f.records[:min(len(f.records), store.MaxSteps)]) // one transaction, so that by is never missing
-	records[0].deps = records[0].deps.Join(by)
-	return c.mergeAll(ctx, records, old)
+	return c.mergeAll(ctx, f.records[:min(len(f.records), store.MaxSteps)], old, by) // one transaction, so that by is never missing
 }
 
-func (c *Catalog) mergeAll(ctx context.Context, all []floorRecord, settled token.Deps) error {
+func (c *Catalog) mergeAll(ctx context.Context, all []floorRecord, settled, added token.Deps) error {
 	for records := range slices.Chunk(all, store.MaxSteps) {
-		if txn := mergeRecords(records, settled); txn != nil {
+		if txn := mergeRecords(records, settled, added); txn != nil {
 			if _, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: txn}); err != nil {
 				return err
 			}
@@ -176,8 +174,8 @@ func (c *Catalog) mergeAll(ctx context.Context, all []floorRecord, settled token
 }
 
 // mergeRecords returns a transaction that moves all that is not settled into the oldest record that has
-// some of it. It returns nil if nothing would change.
-func mergeRecords(records []floorRecord, settled token.Deps) *store.Txn {
+// some of it. added goes into the oldest of all. It returns nil if nothing would change.
+func mergeRecords(records []floorRecord, settled, added token.Deps) *store.Txn {
 	all := joinRecords(records)
 	if len(records) == 1 && all.Within(settled).Empty() {
 		return nil
@@ -185,8 +183,8 @@ func mergeRecords(records []floorRecord, settled token.Deps) *store.Txn {
 	txn, merged := new(store.Txn), false
 	for _, r := range records {
 		step := store.Step{Op: store.Delete, Key: r.key}
-		if !merged && !r.deps.Beyond(settled).Empty() {
-			step.Op, step.Value, merged = store.Put, all.Beyond(settled).EncodeParts(), true
+		if !merged && !r.deps.Beyond(settled).Join(added).Empty() {
+			step.Op, step.Value, merged = store.Put, all.Beyond(settled).Join(added).EncodeParts(), true
 		}
 		txn.If = append(txn.If, store.Compare{Key: r.key, Target: store.TargetChanged, Relation: store.Equal, Number: r.changed})
 		txn.Then = append(txn.Then, step)

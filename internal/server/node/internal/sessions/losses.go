@@ -63,7 +63,7 @@ func (s *Service) reviseFloor(ctx context.Context, floor *catalog.Floor, v *surv
 			actors, closures := f.seen.Fold(f.held)
 			old, by = append(old, actors), append(by, closures)
 		case len(f.unreachable()) == 0 && f.isLost(group):
-			old, by, lost = append(old, f.lacking), append(by, floor.Deps.NextLoss(group.Keyspace)), true
+			old, by, lost = append(old, f.lacking), append(by, f.lacking.LowerTo(f.held), floor.Deps.NextLoss(group.Keyspace)), true
 		}
 	}
 	if err := s.cfg.Catalog.ReplaceInFloor(ctx, floor, token.JoinAll(old), token.JoinAll(by)); err != nil {
@@ -88,9 +88,11 @@ func (s *Service) lostByReceipts(seen token.Deps, v *survey, missing []*kvpb.Mis
 				continue
 			}
 			m, group := &kvpb.MissingWrites{KeyspaceId: id, Shard: n, Lost: true}, store.GroupID{Keyspace: id, Shard: n}
+			held, _ := token.DepsOf(group, floor.Of(group)) // it was encoded just now
 			if f := v.groups[group]; f != nil {
-				m.Held = f.held.Join(f.seen).Of(group)
+				held = held.Join(f.held).Join(f.seen)
 			}
+			m.Held = held.Of(group)
 			lost = append(lost, m)
 		}
 	}

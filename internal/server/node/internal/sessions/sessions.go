@@ -36,6 +36,8 @@ const (
 	// compactSettleRate is how many groups compactions may ask that in a second, and at once. A cp group
 	// syncs the disks of all members for it, so beyond this rate the floor is cheaper.
 	compactSettleRate = 256
+	// nearlyFull is the size of dependencies that leaves a token little room for others.
+	nearlyFull = token.MaxBytes * 3 / 4
 	// checkWait limits the check of a session.
 	checkWait = 500 * time.Millisecond
 )
@@ -93,11 +95,13 @@ func (s *Service) Run(ctx context.Context) error {
 
 // Compact returns the part of seen that a session need not keep, if it adds the mark and the receipts. It drops
 // only entries that a member holds, and those of deleted keyspaces. The session must learn of the others.
-func (s *Service) Compact(ctx context.Context, seen token.Deps) (drop, add token.Deps) {
+// A client that cannot renew a receipt gets one only if its token would have no room otherwise.
+func (s *Service) Compact(ctx context.Context, seen token.Deps, renews bool) (drop, add token.Deps) {
 	slow := s.slowNodes()
 	floor := s.cfg.Catalog.Floor() // before the survey, so that the receipts are older than any later loss
 	v := s.locate(ctx, seen.Without(store.CatalogGroup), locateWait)
-	if !s.cfg.Catalog.Version().Allows(clusterversion.Receipts) {
+	wanted := renews || len(unsynced(s.cfg.Catalog.Topology(), seen).Encode()) > nearlyFull
+	if !wanted || !s.cfg.Catalog.Version().Allows(clusterversion.Receipts) {
 		maps.DeleteFunc(v.groups, func(_ store.GroupID, f *finding) bool { return f.durability != store.Fsync })
 	}
 	s.ask(ctx, v, slow, (*finding).isHeld)
@@ -176,7 +180,9 @@ func (s *Service) missingOfFloor(ctx context.Context, floor *catalog.Floor, seen
 	var missing *kvpb.MissingWrites
 	for group, f := range v.groups {
 		skipped := seen.Receipt(group.Keyspace).Empty() || f.lacking.Within(now).Empty()
-		if f.isHeld() || f.isLost(group) && skipped {
+		// Entries without fsync never settle. If no member answers, giving up the mark would not help with the group.
+		silent := f.durability != store.Fsync && len(f.answered) == 0
+		if f.isHeld() || f.isLost(group) && skipped || silent {
 			continue
 		}
 		nodes := slices.Concat(missing.GetNodes(), f.unreachable())
