@@ -89,7 +89,7 @@ var ownCluster = []string{"demo", "lab run", "lab step", "check run", "check bug
 // noCluster lists the commands that connect to no cluster. They only warn of the flags that select
 // one, so that a script can pass the same flags to every command.
 var noCluster = []string{
-	"lab list", "lab show", "lab new", "lab verify", "lab schema", "lab grade", "check replay", "check compare", "cluster list", "use", "explain",
+	"lab list", "lab show", "lab new", "lab verify", "lab schema", "lab grade", "check replay", "check compare", "check pairs", "cluster list", "use", "explain",
 	"snapshot verify", "backup verify", "cert ca", "cert node", "cert client", "cert show", "cert rotate ca", "version",
 	"lab exercise",
 }
