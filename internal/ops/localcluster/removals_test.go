@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -115,4 +116,38 @@ func TestCanceledRemovalEndsItsCommandAndLetsTheNodeLead(t *testing.T) {
 		}
 		s.must(s.jobs().Put(s.ctx(), "k", nil, client.WithTimeout(time.Second)))
 	})
+}
+
+func TestKeyspaceIsNotPlacedOnANodeThatIsRemovedMeanwhile(t *testing.T) {
+	for delay := range 8 {
+		linktest.Bubble(t, func(t *testing.T) {
+			c := memory(t, 3)
+			// n2 takes long for each step of the creation, and the removal of n3 needs only n1.
+			slow := []link.Rule{{From: "n2", To: link.Any, Delay: 20 * time.Millisecond}}
+			if err := c.SetFaults(t.Context(), slow); err != nil {
+				t.Fatal(err)
+			}
+			admin, err := c.Admin("n2")
+			if err != nil {
+				t.Fatal(err)
+			}
+			removed := make(chan error)
+			time.AfterFunc(time.Duration(delay)*10*time.Millisecond, func() {
+				_, err := c.Remove(within(t, time.Minute), "n3", false, nil)
+				removed <- err
+			})
+
+			_, created := admin.CreateKeyspace(within(t, time.Minute), &kvpb.CreateKeyspaceRequest{Name: "stock", Mode: "cp", Groups: 3, Replicas: 1})
+
+			if err := errors.Join(created, <-removed); err != nil {
+				t.Fatal(err)
+			}
+			app, err := c.Client(t.Context(), "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer app.Close()
+			putKeys(t, app.Keyspace("stock"), "k", 20)
+		})
+	}
 }

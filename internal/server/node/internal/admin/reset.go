@@ -52,7 +52,7 @@ func (a backupServer) ResetGroups(ctx context.Context, r *kvpb.ResetGroupsReques
 			Msg: "all nodes that answer are being removed, so none can take the groups; nothing was changed",
 		})
 	}
-	generation, err := a.cfg.Catalog.Reset(ctx, k, founders)
+	generation, err := a.cfg.Catalog.Reset(ctx, t.Revision, k, founders)
 	if err != nil {
 		return nil, err
 	}

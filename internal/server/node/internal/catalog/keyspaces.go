@@ -67,18 +67,47 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 			return shard.Keyspace{}, err
 		}
 	}
-	value, err := encodeKeyspace(k)
-	if err != nil {
-		return shard.Keyspace{}, err
-	}
-	err = c.remote.Put(ctx, keyspacePrefix+k.Name, value, store.Condition{Kind: store.IfAbsent})
-	if errors.Is(err, store.Conflict) {
-		return shard.Keyspace{}, &store.Error{
-			Code: store.AlreadyExists, Keyspace: k.Name, Msg: "there is a keyspace " + k.Name,
-			Try: "another name, or kvctl keyspace delete " + k.Name,
+	for range idAttempts {
+		if err := c.putKeyspace(ctx, k, 0, sameStates(t.Revision)); !errors.Is(err, store.Conflict) {
+			return k, err
+		}
+		if _, _, err := c.rawRecordOf(ctx, k.Name); !errors.Is(err, store.NoSuchKeyspace) {
+			return shard.Keyspace{}, cmp.Or(err, error(&store.Error{
+				Code: store.AlreadyExists, Keyspace: k.Name, Msg: "there is a keyspace " + k.Name,
+				Try: "another name, or kvctl keyspace delete " + k.Name,
+			}))
+		}
+		c.Sync(ctx) // if it fails, so does the next attempt
+		t = c.Topology()
+		if k.Placement, err = shard.Place(t, alive, s.Replicas, s.Groups); err != nil {
+			return shard.Keyspace{}, err
 		}
 	}
-	return k, err
+	return shard.Keyspace{}, &store.Error{Code: store.Unavailable, Keyspace: k.Name, Msg: "the nodes changed at the same moment; nothing was changed"}
+}
+
+// putKeyspace writes the record of a keyspace. It returns Conflict unless the record has the revision, which is 0
+// if there is none, and the further conditions hold.
+func (c *Catalog) putKeyspace(ctx context.Context, k shard.Keyspace, revision uint64, also ...store.Compare) error {
+	value, err := encodeKeyspace(k)
+	if err != nil {
+		return err
+	}
+	key := keyspacePrefix + k.Name
+	result, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: &store.Txn{
+		If:   append([]store.Compare{{Key: key, Target: store.TargetChanged, Relation: store.Equal, Number: revision}}, also...),
+		Then: []store.Step{{Op: store.Put, Key: key, Value: value}},
+	}})
+	if err == nil && !result.Held {
+		return &store.Error{Code: store.Conflict}
+	}
+	return err
+}
+
+// sameStates is the condition that no node has changed its state since a revision of the catalog. A record that gives
+// the only replicas of a group to nodes needs it, because one of them may have been removed meanwhile.
+func sameStates(seen uint64) store.Compare {
+	return store.Compare{Key: statesKey, Target: store.TargetChanged, Relation: store.Less, Number: seen + 1}
 }
 
 func (s Spec) withDefaults(nodes int) Spec {
@@ -140,8 +169,8 @@ func (c *Catalog) AlterKeyspace(ctx context.Context, name string, replicas int) 
 }
 
 // changeKeyspace passes the record of a keyspace to change, and writes it if change returns true. It
-// begins again if others have changed the record meanwhile.
-func (c *Catalog) changeKeyspace(ctx context.Context, name string, change func(*shard.Keyspace) (bool, error)) (shard.Keyspace, error) {
+// begins again if others have changed the record meanwhile, or if one of the further conditions does not hold.
+func (c *Catalog) changeKeyspace(ctx context.Context, name string, change func(*shard.Keyspace) (bool, error), also ...store.Compare) (shard.Keyspace, error) {
 	for range idAttempts {
 		k, revision, err := c.recordOf(ctx, name)
 		if err != nil {
@@ -150,12 +179,7 @@ func (c *Catalog) changeKeyspace(ctx context.Context, name string, change func(*
 		if changed, err := change(&k); !changed {
 			return k, err
 		}
-		value, err := encodeKeyspace(k)
-		if err != nil {
-			return k, err
-		}
-		err = c.remote.Put(ctx, keyspacePrefix+name, value, store.Condition{Kind: store.IfRevision, Revision: revision})
-		if !errors.Is(err, store.Conflict) {
+		if err := c.putKeyspace(ctx, k, revision, also...); !errors.Is(err, store.Conflict) {
 			return k, err
 		}
 	}

@@ -9,7 +9,8 @@ import (
 
 // Reset begins a new generation of the groups in founders, each with that node as its only member, and returns
 // its number. It returns Conflict, and changes nothing, if the members of one of them are no longer as in k.
-func (c *Catalog) Reset(ctx context.Context, k shard.Keyspace, founders map[uint32]string) (uint64, error) {
+// seen is the revision of the catalog at which the founders were chosen.
+func (c *Catalog) Reset(ctx context.Context, seen uint64, k shard.Keyspace, founders map[uint32]string) (uint64, error) {
 	generation := uint64(c.Clock().Unix())
 	for s := range founders {
 		generation = max(generation, k.Move(s).Generation+1)
@@ -23,7 +24,7 @@ func (c *Catalog) Reset(ctx context.Context, k shard.Keyspace, founders map[uint
 			now.Moves[s] = shard.Move{Changes: now.Move(s).Changes + 1, Generation: generation, Recovering: true}
 		}
 		return true, nil
-	})
+	}, sameStates(seen))
 	return generation, err
 }
 
