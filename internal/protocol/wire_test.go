@@ -125,7 +125,7 @@ func (d draw) result() store.Result {
 
 func (d draw) change() store.Change {
 	return store.Change{
-		Revision: d.number("revision"), Entry: d.bytes("entry"), Deps: d.bytes("deps"),
+		Revision: d.number("revision"), Entry: d.bytes("entry"), Deps: d.bytes("deps"), AllDeps: d.yes("all deps"),
 		Events: some(d, "events", d.event),
 	}
 }

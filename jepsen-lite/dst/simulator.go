@@ -87,7 +87,7 @@ func compile(ctx context.Context, p program, dir string) (*simulator, error) {
 		return nil, err
 	}
 	wasm, host := filepath.Join(dir, "simulation.wasm"), filepath.Join(dir, "host.js")
-	if _, err := b.Go(ctx, "build", "-o", wasm, "./jepsen-lite/dst/internal/simulation"); err != nil {
+	if _, err := b.Go(ctx, "build", "-o", wasm, "./jepsen-lite/dst/internal/runtest"); err != nil {
 		return nil, err
 	}
 	// The calls of a goroutine are on the stack of Node.js, whose default is too small. Linux allows 8 MiB.

@@ -18,7 +18,7 @@ type layout struct {
 
 func readLayout(ctx context.Context, cluster Cluster, names []string) (layout, error) {
 	l := layout{nodes: len(cluster.Nodes())}
-	c, err := cluster.Client(ctx, "")
+	c, err := cluster.Client(ctx, cluster.Nodes()[0]) // it has created the keyspaces; others may not know them yet
 	if err != nil {
 		return l, err
 	}

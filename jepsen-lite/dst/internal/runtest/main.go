@@ -1,4 +1,4 @@
-// Command simulation is the program that dst runs as WebAssembly. Its arguments are the flags of kvctl check run. It
+// Command runtest is the program that dst runs as WebAssembly. Its arguments are the flags of kvctl check run. It
 // writes into the directory report either the history and unjudged.json, or refused.txt with the reason.
 package main
 
@@ -10,10 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/inprocess"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/scenario"
 	"github.com/dialkv/dialkv/store"
 )
@@ -21,8 +20,7 @@ import (
 // main runs the simulation as a test, because only a test can have virtual time.
 func main() {
 	run := func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			t.Cleanup(func() { <-time.After(time.Minute) }) // some goroutines of libraries end only at their next timer
+		linktest.Bubble(t, func(t *testing.T) {
 			if err := record(t); err != nil {
 				fmt.Fprintln(t.Output(), "fatal error:", err)
 				t.Fail()
