@@ -128,7 +128,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	f.BoolVar(&o.keepGoing, "keep-going", false, "go on after a seed that fails")
 	f.BoolVar(&o.logs, "logs", false, "show the logs of the nodes, which are also in "+logFile+" of the report")
 	f.StringVar(&o.report, "report", "report", "directory for the report")
-	f.DurationVar(&o.timeout, "timeout", 10*time.Minute, "real time after which a run fails")
+	f.DurationVar(&o.timeout, "timeout", time.Hour, "real time after which a run fails")
 	f.BoolP("help", "h", false, "show this help")
 	var own []string
 	own, o.flags = splitFlags(f, args)

@@ -14,7 +14,7 @@ const (
 	noLosses    = 1 << 32 // the N of a receipt for the count 0
 )
 
-func (c dependency) isReceipt() bool { return c.group == store.CatalogGroup && c.ID >= MaxEpoch }
+func (a dependency) isReceipt() bool { return a.group == store.CatalogGroup && a.ID >= MaxEpoch }
 
 func lossesOf(keyspace, count uint64) dependency {
 	return dependency{store.GroupID{Keyspace: keyspace, Shard: lossesShard}, Component{N: count}}

@@ -38,15 +38,6 @@ func readLayout(ctx context.Context, cluster Cluster, names []string) (layout, e
 	return l, nil
 }
 
-// keyspace returns the definition of a keyspace. ok is false if it is not one of the run.
-func (l layout) keyspace(name string) (k shard.Keyspace, ok bool) {
-	i := slices.IndexFunc(l.keyspaces, func(k shard.Keyspace) bool { return k.Name == name })
-	if i < 0 {
-		return k, false
-	}
-	return l.keyspaces[i], true
-}
-
 // nextChange returns a command that brings a healthy cluster closer to the layout, or "" if it has the layout.
 func (l layout) nextChange(state clusterstate.State) string {
 	if _, exists := state.Keyspace(bulkKeyspace); exists {
