@@ -19,13 +19,16 @@ type Recorder struct {
 	w   io.Writer
 	seq int64
 	ops int64
-	ids map[string]uint64 // see NewID
+	ids *newIDs
 	err error
 }
 
+// newIDs has the result of NewID for each keyspace. A Recorder points to it, and so stays comparable.
+type newIDs struct{ of map[string]uint64 }
+
 // NewRecorder returns a recorder that writes to w. Times count from this call.
 func NewRecorder(w io.Writer) *Recorder {
-	return &Recorder{base: time.Now(), w: w, ids: map[string]uint64{}}
+	return &Recorder{base: time.Now(), w: w, ids: &newIDs{map[string]uint64{}}}
 }
 
 // Invoke records the call of an operation and returns its id. Call it before the first byte of the
@@ -69,7 +72,7 @@ func (r *Recorder) Healed(name, detail string, since, until int64) {
 func (r *Recorder) Restore(announced Restore) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ids[announced.Keyspace] = max(r.ids[announced.Keyspace], announced.NewID)
+	r.ids.of[announced.Keyspace] = max(r.ids.of[announced.Keyspace], announced.NewID)
 	r.write(Event{Type: Restored, Restore: &announced})
 }
 
@@ -77,7 +80,7 @@ func (r *Recorder) Restore(announced Restore) {
 func (r *Recorder) NewID(keyspace string) uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ids[keyspace]
+	return r.ids.of[keyspace]
 }
 
 // Loss records that nodes are given up. Call it before the command that removes them.

@@ -41,6 +41,19 @@ type RestoredGroup struct {
 	Kept  uint64 `json:"kept"` // cp: the revision of the state from which it goes on
 	Next  uint64 `json:"next"` // cp: the revision that this state has afterwards
 
+	*APStart // nil on cp; a pointer, so that a RestoredGroup can be compared
+}
+
+// Start returns how an ap group begins. It is zero if the history does not say.
+func (g RestoredGroup) Start() APStart {
+	if g.APStart == nil {
+		return APStart{}
+	}
+	return *g.APStart
+}
+
+// APStart says how an ap group begins after a Restore.
+type APStart struct {
 	// Values has the values with which an ap group begins. Of the values of a key, the one that wins is last.
 	Values []SavedValue `json:"values,omitempty"`
 	// Outsiders has the nodes that had no replica of an ap group when the command began.
@@ -86,7 +99,7 @@ func (r Restore) String() string {
 	text := r.Keyspace + " was set back"
 	for _, g := range r.Groups {
 		if r.Mode == "ap" {
-			text += fmt.Sprintf("; group %d begins with %d values", g.Shard, len(g.Values))
+			text += fmt.Sprintf("; group %d begins with %d values", g.Shard, len(g.Start().Values))
 		} else {
 			text += fmt.Sprintf("; group %d keeps revision %d and goes on at %d", g.Shard, g.Kept, g.Next)
 		}

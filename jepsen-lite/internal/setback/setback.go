@@ -107,7 +107,8 @@ func (c *command) describe(ctx context.Context, r *history.Restore, k shard.Keys
 	if k.Mode == store.AP {
 		r.Mode, r.Volatile = "ap", k.Durability == store.OS || k.Durability == store.Memory
 		for _, s := range shards {
-			r.Groups = append(r.Groups, history.RestoredGroup{Shard: s, Values: saved.groups[s].valuesIn(c.rec), Outsiders: c.outsiders(k, s)})
+			start := &history.APStart{Values: saved.groups[s].valuesIn(c.rec), Outsiders: c.outsiders(k, s)}
+			r.Groups = append(r.Groups, history.RestoredGroup{Shard: s, APStart: start})
 		}
 		return
 	}

@@ -96,7 +96,7 @@ func (k *keyspace) epochsAP(op *history.Op) (first, last int) {
 // knows reports whether the node that answered an operation certainly knew of a cut.
 func (k *keyspace) knows(op *history.Op, c cut) bool {
 	until, answered := k.lagging[answerer{op.ServedBy, c.number}]
-	return op.Begin > c.Since && slices.Contains(c.Outsiders, op.ServedBy) || answered && op.Start > until
+	return op.Begin > c.Since && slices.Contains(c.Start().Outsiders, op.ServedBy) || answered && op.Start > until
 }
 
 // epochsOfActors returns the first and the last epoch of the actors in the vectors of a watch. ok is false if
@@ -124,7 +124,7 @@ func (x *Index) restoredWrites() []history.Op {
 	var writes, volatile []history.Op
 	for k, g := range x.groups {
 		for i, c := range g {
-			for _, v := range c.Values {
+			for _, v := range c.Start().Values {
 				w := k.writeOf(v)
 				w.Keyspace, w.Group = k.timeline(g, i+1), fmt.Sprint(c.Shard)
 				if c.Volatile {
@@ -213,8 +213,9 @@ func (k *keyspace) dumpOf(g history.RestoredGroup, timeline string, saved *histo
 	rep := history.Replica{
 		Node: "backup", Keyspace: timeline, Group: fmt.Sprint(g.Shard), Since: saved.Since, Seq: saved.Until + 1, Whole: true, Backup: true,
 	}
-	for i, v := range g.Values {
-		if i == 0 || v.Key != g.Values[i-1].Key {
+	values := g.Start().Values
+	for i, v := range values {
+		if i == 0 || v.Key != values[i-1].Key {
 			rep.Keys = append(rep.Keys, history.Dump{Node: rep.Node, Keyspace: timeline, Group: rep.Group, Key: v.Key})
 		}
 		d := &rep.Keys[len(rep.Keys)-1]
