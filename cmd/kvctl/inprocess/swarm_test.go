@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -68,15 +69,22 @@ func TestOperatorWorksAmongFaults(t *testing.T) {
 // A seed fixes the plan and not the interleaving. Package dst fixes both, and is several times slower.
 func TestSwarm(t *testing.T) {
 	linktest.Long(t)
+	unchecked := 0
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			switch v := judge(t, fmt.Sprint(cmp.Or(*runFlags, "--swarm --rate 100"), " --seed ", seed)).Verdict; v {
-			case check.Pass:
-			case check.Fail:
+			outcome := judge(t, fmt.Sprint(cmp.Or(*runFlags, "--swarm --rate 100"), " --seed ", seed))
+			switch {
+			case outcome.Verdict == check.Fail:
 				t.Error("verdict fail")
-			default:
-				t.Skip(v.Label())
+			case slices.ContainsFunc(outcome.Checkers, func(c check.Result) bool { return c.Name == "run" }):
+				t.Error("the run was not completed") // in virtual time, a busy machine is no excuse
+			case outcome.Verdict != check.Pass:
+				unchecked++
+				t.Skip(outcome.Verdict.Label())
 			}
 		})
+	}
+	if 5*unchecked > *seeds {
+		t.Errorf("%d of %d seeds were not checked, and at most a fifth may be", unchecked, *seeds)
 	}
 }
