@@ -370,8 +370,8 @@ type RecoverConfig struct {
 // they are. The writes of these groups are lost, except for those in the backup, even if a former member returns.
 // It needs the right admin, and returns the description of the backup, if there is one.
 //
-// The caller must make sure that the members of the groups do not run. One that is only cut off goes on serving
-// the clients that reach it, and their writes are lost too.
+// The caller must make sure that the members of the groups do not run. A member that runs and is only cut off
+// keeps serving the clients that reach it, and their writes are lost too.
 //
 // It verifies the whole backup first. If a node that answers has the data of one of the groups, the error is
 // Invalid and nothing was changed. A group serves only once it has all of its saved data. After another error,

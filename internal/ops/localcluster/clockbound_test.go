@@ -59,7 +59,7 @@ func (s *skewedSite) recoverGroup(cfg client.RecoverConfig) {
 type clockCommand struct {
 	name     string
 	replicas uint32
-	// before runs before the first skip of the keyspace, so that what it saves does not know that skip.
+	// before saves the state that do restores. It runs before the revisions first skip to the clock.
 	before func(*skewedSite)
 	do     func(s *skewedSite, ahead time.Duration)
 	// knowsSkip means that the group knows the earlier skip, so that any clock will do.

@@ -214,8 +214,8 @@ func (d Deps) Beyond(e Deps) Deps {
 	return rest
 }
 
-// Since returns what a reader who knows the dependencies in told must be told to know d. That is all of d if
-// some of them were dropped, and otherwise only the new ones.
+// Since returns the update that turns told into d. If d has dropped a dependency of told, the update is all of d,
+// and all is true. Otherwise it has only the new dependencies.
 func (d Deps) Since(told Deps) (news store.Deps, all bool) {
 	if !told.Beyond(d).Empty() {
 		return d.Encode(), true

@@ -60,7 +60,7 @@ func (t *Token) GivenUp() Deps {
 	return t.All().Select(func(group store.GroupID) bool { return group.Shard&givenUpBit != 0 })
 }
 
-// LimitGivenUp drops records of what was given up if there are too many: first all in old, and then the excess.
+// LimitGivenUp keeps at most maxGivenUp records of given-up writes. If there are more, it drops those in old first.
 func (t *Token) LimitGivenUp(old Deps) {
 	if len(t.GivenUp().list) > maxGivenUp {
 		t.Drop(old)

@@ -82,7 +82,7 @@ func (s survey) keyspaceID(name string) (highest uint64) {
 }
 
 // lookUp waits until a node knows a keyspace with the name and an ID above replaced, and returns the newest such
-// keyspace. It asks every node, because one that is cut off may know only an earlier keyspace.
+// keyspace. It asks every node, because a node that is cut off may know only an earlier keyspace.
 func (r *Recorder) lookUp(ctx context.Context, name string, replaced uint64) (_ shard.Keyspace, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, lookUpLimit)
 	defer cancel()

@@ -44,8 +44,8 @@ All writes of these groups that are not in the backup are lost, even if a former
 member back if you can. A group serves once it has all of its saved data. If the command is interrupted,
 repeat it. Afterwards remove the lost nodes, with kvctl cluster remove NODE --dead.
 
-Make sure first that the members of these groups do not run. One that is only cut off goes on serving the
-clients that reach it. Your confirmation, or --yes, states that they are gone.`,
+Make sure first that the members of these groups do not run. A member that is only cut off keeps serving
+the clients that reach it. Your confirmation, or --yes, states that they are gone.`,
 		Example: `  kvctl keyspace recover orders --from cluster.backup
   kvctl keyspace recover cache --empty --group 2,5 --yes`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -76,7 +76,8 @@ func (o *Operator) followAdvice(ctx context.Context) error {
 	}
 }
 
-// takeOneStep returns what is wrong with the cluster, or "" if nothing is, and whether it has taken a step.
+// takeOneStep tries to take one step of the repair. problem describes the cluster before that, and is "" if it
+// needs no repair. progressed reports whether a step has succeeded.
 func (r *repair) takeOneStep(ctx context.Context) (problem string, progressed bool) {
 	var d diagnosis
 	out, err := r.output(ctx, "doctor", "-o", "json") // it fails if it finds a fault
