@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,9 +32,10 @@ const (
 	orderWait = 600 * time.Millisecond
 	// recheckEvery is the interval at which an unordered session asks whether it can be ordered again.
 	recheckEvery = time.Second
-	// longEntry is the length at which the need of a group is replaced by the entry of the session, which has
-	// no closed actors.
+	// longEntry is the length above which the closed actors of a need are replaced by their number.
 	longEntry = 512
+	// foldEvery is the least time between two attempts to do that.
+	foldEvery = 10 * time.Second
 )
 
 // ownSession is the state of the client's own session, apart from its token.
@@ -45,6 +47,7 @@ type ownSession struct {
 
 	mu      sync.Mutex
 	needs   needs.Set
+	folded  time.Time                     // when foldNeeds was last started
 	refuser string                        // the node whose refusal ended the order
 	held    map[store.GroupID]store.Entry // by reachable replicas, of groups with missing writes; nil before the first check
 }
@@ -224,19 +227,37 @@ func (o *ownSession) note(group store.GroupID, keys []needs.Span, n needs.Need) 
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.needs.Note(group, keys, n)
+	if longest := o.needs.Note(group, keys, n); longest > longEntry && time.Since(o.folded) >= foldEvery {
+		o.folded = time.Now()
+		q, entry := keys[0].Query(), o.needs.Of(group, keys).Entry()
+		o.c.tasks.TryGo(func() { o.foldNeeds(group, q, entry) })
+	}
 }
 
-// trim deletes the needs of groups that are gone, and shortens long ones. The caller holds mu.
+// foldNeeds replaces the closed actors of an entry by their number, in all needs of the group. Each start of a node
+// adds an actor, and only an answer that covers the entry tells which of them are closed. So it sends q
+// with that entry. After a failure, a later call tries again.
+func (o *ownSession) foldNeeds(group store.GroupID, q store.Query, entry store.Entry) {
+	ctx, cancel := o.c.backgroundContext()
+	defer cancel()
+	ks, known := o.c.router.Topology().KeyspaceByID(group.Keyspace)
+	probe := o.session.emptyBranch()
+	if !known || probe.tok.Read(group, entry) != nil {
+		return
+	}
+	q.Level = store.Causal
+	if _, err := o.c.dispatch.read(ctx, ks, group, q, probe, 0); err != nil {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.needs.Fold(group, entry, probe.tok.For(group, store.Causal))
+}
+
+// trim deletes the needs of groups that are gone. The caller holds mu.
 func (o *ownSession) trim(base map[store.GroupID]store.Entry) {
 	t := o.c.router.Topology()
-	for group, entry := range base {
-		if !listed(t, group.Keyspace) {
-			delete(base, group)
-		} else if len(entry) > longEntry && !o.unordered.Load() {
-			base[group] = o.session.entryOr(group, entry)
-		}
-	}
+	maps.DeleteFunc(base, func(group store.GroupID, _ store.Entry) bool { return !listed(t, group.Keyspace) })
 }
 
 // reachable reports whether a need is known to be reachable. The caller holds mu.

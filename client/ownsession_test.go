@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -579,5 +581,24 @@ func TestEveryPageOfAnUnorderedScanSaysSo(t *testing.T) {
 				t.Fatalf("%s has the proof %+v, %v", item.Key, item.Proof, err)
 			}
 		}
+	})
+}
+
+func TestNeedsDoNotGrowWithRestarts(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{Nodes: 1})
+		ks := c.Create(plainAP)
+		for i := range 60 {
+			c.RestartAll()
+			putText(t, ks, "k", fmt.Sprint(i))
+		}
+		time.Sleep(time.Minute) // the actors are closed
+		group := putText(t, ks, "k", "last").Proof.Group
+		time.Sleep(time.Second)
+
+		if need := c.Client().NeedOf(group, "k"); len(need) > 100 {
+			t.Errorf("the key needs %d bytes: %s", len(need), token.Dots(need))
+		}
+		wantText(t, ks, "k", "last")
 	})
 }

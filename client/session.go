@@ -104,17 +104,6 @@ func (s *Session) encodeFor(group store.GroupID) ([]byte, error) {
 	return s.tok.Only(group).Encode()
 }
 
-// entryOr returns an entry that covers all that the session has seen of the group, or def if the token
-// does not have one.
-func (s *Session) entryOr(group store.GroupID, def store.Entry) store.Entry {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.tok.For(store.CatalogGroup, store.Causal) != nil {
-		return def // the catalog has a part of it
-	}
-	return s.tok.For(group, store.Causal)
-}
-
 // snapshot returns a copy of the token.
 func (s *Session) snapshot() token.Token {
 	s.mu.Lock()

@@ -27,6 +27,14 @@ func SpanOf(q store.Query) Span {
 	return Span{r.From, r.To, true}
 }
 
+// Query returns a read of the first key in the span.
+func (s Span) Query() store.Query {
+	if !s.isRange {
+		return store.Query{Key: s.From}
+	}
+	return store.Query{Key: s.From, To: s.to, Limit: 1, KeysOnly: true}
+}
+
 // AppendSpans appends the keys of a command, and then the range of its prefix.
 func AppendSpans(spans []Span, c *store.Command) []Span {
 	if c.Txn != nil {
@@ -117,8 +125,8 @@ func (t *needTable) find(s scope) *Need {
 	}
 }
 
-// add joins a need with the one that the scope has.
-func (t *needTable) add(s scope, n Need) {
+// add joins a need with the one that the scope has, and returns the result.
+func (t *needTable) add(s scope, n Need) Need {
 	stored := t.find(s)
 	if stored == nil {
 		stored = t.insert(s)
@@ -126,6 +134,7 @@ func (t *needTable) add(s scope, n Need) {
 	t.bytes -= stored.size()
 	*stored = stored.join(n)
 	t.bytes += stored.size()
+	return *stored
 }
 
 // insert adds an empty need for a new scope.
@@ -199,7 +208,7 @@ const tableBytes = 2 << 20
 type Set struct {
 	// Reachable reports whether a need is known to be reachable.
 	Reachable func(store.GroupID, Need) bool
-	// Trim may shorten or delete the needs of whole groups, after needs of keys were added to them.
+	// Trim may delete the needs of whole groups, after needs of keys were added to them.
 	Trim func(map[store.GroupID]store.Entry)
 
 	current, previous needTable
@@ -210,25 +219,51 @@ type Set struct {
 	suspect needTable
 }
 
-// Note records the need of an answer for its keys.
-func (k *Set) Note(group store.GroupID, keys []Span, n Need) {
+// Note records the need of an answer for its keys. It returns the length of the longest entry that they now need.
+func (k *Set) Note(group store.GroupID, keys []Span, n Need) (longest int) {
 	for _, key := range keys {
-		k.note(scope{group, key}, n)
+		stored := k.note(scope{group, key}, n)
+		longest = max(longest, len(stored.Read), len(stored.Wrote), len(k.base[group]))
 	}
+	return longest
 }
 
-// note adds a need. If that fills the current table, it evicts the previous one.
-func (k *Set) note(s scope, n Need) {
+// note adds a need, and returns what it has stored for the scope. If that fills the current table, it evicts the
+// previous one.
+func (k *Set) note(s scope, n Need) (stored Need) {
 	if n.Wrote == nil && len(k.base) > 0 && token.Covers(k.base[s.group], n.Read) {
-		return // the usual case for keys that are read more often than written
+		return Need{} // the usual case for keys that are read more often than written
 	}
-	if k.current.add(s, n); k.current.bytes <= tableBytes {
-		return
+	if stored = k.current.add(s, n); k.current.bytes <= tableBytes {
+		return stored
 	}
 	evicted := k.previous
 	if k.previous, k.current = k.current, (needTable{}); evicted.bytes > 0 {
 		k.evict(evicted)
 		k.Trim(k.base)
+	}
+	return stored
+}
+
+// Fold replaces closed actors by their number in all needs of a group. The entry came must cover the entry
+// sent, as in [token.Token.Fold].
+func (k *Set) Fold(group store.GroupID, sent, came store.Entry) {
+	fold := func(e store.Entry) store.Entry {
+		var t token.Token
+		if t.Read(group, e) != nil || t.Fold(group, sent, came) != nil {
+			return e
+		}
+		return t.For(group, store.Causal)
+	}
+	for _, t := range k.tables() {
+		for s, n := range t.inGroup(group) {
+			folded := Need{fold(n.Read), fold(n.Wrote)}
+			t.bytes += folded.size() - n.size()
+			*t.find(s) = folded
+		}
+	}
+	if base, ok := k.base[group]; ok {
+		k.base[group] = fold(base)
 	}
 }
 

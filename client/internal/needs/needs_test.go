@@ -64,3 +64,20 @@ func TestNeedsOfRangesAndKeysOverlap(t *testing.T) {
 		}
 	}
 }
+
+func TestFoldShortensTheNeedsOfKeysAndOfTheGroup(t *testing.T) {
+	vector := func(components ...token.Component) store.Entry { return token.EncodeEntry(components) }
+	closed, open, number := token.Component{ID: 1, N: 5}, token.Component{ID: 2, N: 3}, token.Component{ID: token.ClosedID, N: 1}
+	beyond := token.Component{ID: 1, N: 6} // the answer does not cover it
+	k := Set{base: map[store.GroupID]store.Entry{needsGroup: vector(closed)}}
+	k.Note(needsGroup, []Span{{From: "a"}}, Need{Wrote: vector(closed, open)})
+	k.Note(needsGroup, []Span{{From: "b"}}, Need{Wrote: vector(beyond)})
+
+	k.Fold(needsGroup, vector(closed, open), vector(token.Component{ID: 2, N: 9}, number))
+
+	for key, want := range map[string]store.Entry{"a": vector(open, number), "b": vector(beyond, number), "c": vector(number)} {
+		if got := k.Of(needsGroup, []Span{{From: key}}).Entry(); !bytes.Equal(got, want) {
+			t.Errorf("%s needs %s, want %s", key, token.Dots(got), token.Dots(want))
+		}
+	}
+}
