@@ -2,12 +2,15 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
@@ -21,22 +24,27 @@ const (
 	reclaimShare = 8
 	// maxRanges is the number of deleted ranges above which they are compacted, however small they are.
 	maxRanges = 256
+	// bytesPerSearch is about how many bytes can be compacted in the time of one search in one sublevel.
+	bytesPerSearch = 1 << 10
 	// viewPatience limits the wait for views that still show the deleted rows.
 	viewPatience = 2 * PinIdle
 )
 
-// reclaimer gives the space of deleted rows back. Pebble does that only when further writes make it
-// flush and compact.
+// reclaimer gives the space of deleted rows back, and empties level 0 of spaces that are read much and written
+// little. Pebble does both only when further writes make it flush and compact.
 type reclaimer struct {
 	e       *Engine
-	noted   chan struct{} // has room for one; filled when something was deleted
+	noted   chan struct{} // has room for one; filled when something was deleted or searched
 	views   atomic.Pointer[viewEpoch]
 	flushes atomic.Uint64
+	written atomic.Uint64 // bytes of all commits
 	running sync.WaitGroup
 
 	mu     sync.Mutex
 	ranges map[string]*garbage // by their first key
 	spaces map[string]*garbage // with rows that were deleted one by one, by their prefix
+
+	searches map[string]uint64 // by the prefix of the space
 }
 
 // garbage is a range of the engine's keys that has deleted rows.
@@ -54,6 +62,7 @@ type viewEpoch struct {
 
 func newReclaimer(e *Engine) *reclaimer {
 	r := &reclaimer{e: e, noted: make(chan struct{}, 1), ranges: make(map[string]*garbage), spaces: make(map[string]*garbage)}
+	r.searches = make(map[string]uint64)
 	r.views.Store(&viewEpoch{stale: make(chan struct{})})
 	return r
 }
@@ -81,6 +90,14 @@ func (r *reclaimer) note(deleted []garbage) {
 	wake.Notify(r.noted)
 }
 
+// noteSearches records searches in the tables of a space.
+func (r *reclaimer) noteSearches(prefix []byte, n uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.searches[string(prefix)] += n
+	wake.Notify(r.noted)
+}
+
 // run returns when ctx ends or a compaction fails.
 func (r *reclaimer) run(ctx context.Context) error {
 	for {
@@ -89,11 +106,15 @@ func (r *reclaimer) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		flushes := r.flushes.Load()
+		flushes, written := r.flushes.Load(), r.written.Load()
 		if err := sleep.For(ctx, reclaimEvery); err != nil {
 			return err
 		}
-		due, err := r.due(r.flushes.Load() > flushes)
+		busy := r.flushes.Load() > flushes || r.written.Load()-written >= 2*r.least()
+		due, err := r.due(busy)
+		if err == nil {
+			due, err = r.appendSearched(due, busy)
+		}
 		if err == nil && len(due) > 0 {
 			err = r.awaitViews(ctx)
 		}
@@ -106,10 +127,44 @@ func (r *reclaimer) run(ctx context.Context) error {
 	}
 }
 
+// least returns the number of deleted bytes from which a compaction is worthwhile.
+func (r *reclaimer) least() uint64 { return min(r.e.cfg.MemTable, defaultMemTable) / 4 }
+
+// appendSearched appends the spaces whose searches in level 0 have taken as long as a compaction would. Under many
+// writes the gain would not last, so the count begins again.
+func (r *reclaimer) appendSearched(due []*garbage, busy bool) ([]*garbage, error) {
+	r.mu.Lock()
+	searched := r.searches
+	r.searches = make(map[string]uint64)
+	r.mu.Unlock()
+	if busy || len(searched) == 0 {
+		return due, nil
+	}
+	sublevels := int(r.e.db.Metrics().Levels[0].Sublevels)
+	for _, prefix := range slices.Sorted(maps.Keys(searched)) {
+		g := &garbage{lo: []byte(prefix), hi: prefixEnd([]byte(prefix))}
+		tables, errTables := r.e.db.SSTables(pebble.WithKeyRangeFilter(g.lo, g.hi))
+		size, errSize := r.e.db.EstimateDiskUsage(g.lo, g.hi)
+		if err := cmp.Or(errTables, errSize); err != nil {
+			return nil, err
+		}
+		switch depth := uint64(min(sublevels, len(tables[0]))); {
+		case depth == 0 || size < r.least():
+		case searched[prefix]*depth*bytesPerSearch >= size:
+			due = append(due, g)
+		default:
+			r.mu.Lock()
+			r.searches[prefix] += searched[prefix]
+			r.mu.Unlock()
+		}
+	}
+	return due, nil
+}
+
 // due removes and returns the garbage that is worth a compaction. If the engine is busy, garbage that
 // still grows is left to Pebble's own compactions for now, because each of ours would force a flush.
 func (r *reclaimer) due(busy bool) (due []*garbage, err error) {
-	least := r.e.cfg.MemTable / 4
+	least := r.least()
 	var deleted uint64
 	ranges := r.settled(r.ranges, busy)
 	for _, g := range ranges {

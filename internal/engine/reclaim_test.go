@@ -126,3 +126,24 @@ func TestWritesGoOnWhileSpaceIsReclaimedFromASlowDisk(t *testing.T) {
 		}
 	})
 }
+
+func TestManyReadsEmptyLevel0(t *testing.T) {
+	for reads, emptied := range map[int]bool{100: false, 3000: true} {
+		linktest.Bubble(t, func(t *testing.T) {
+			const size = LargeValue / 2
+			s := loaded(t, vfs.NewMem(), size)
+			v := s.View()
+			for i := range reads {
+				if _, err := v.Decode(rowKey(i%(loadedBytes/size)), func([]byte) error { return nil }); err != nil {
+					t.Fatal(err)
+				}
+			}
+			v.Close()
+			time.Sleep(3 * reclaimEvery)
+
+			if left := s.e.Figures().Sublevels; (left == 0) != emptied {
+				t.Errorf("after %d reads, level 0 has %d sublevels", reads, left)
+			}
+		})
+	}
+}

@@ -116,10 +116,15 @@ func (c *rowCache) endCommit() { c.visible.Add(1) }
 // number, commit, if its space has changed since. Otherwise it is the number of a new view.
 func (c *rowCache) effectiveCommit(id spaceHash, commit uint64) uint64 {
 	visible := c.visible.Load() // first, so that the slots include all commits up to it
-	if max(c.space(id.own).written.Load(), c.space(id.group).dropped.Load()) > commit {
+	if c.lastWrite(id) > commit {
 		return commit
 	}
 	return visible
+}
+
+// lastWrite returns the last commit to a space, or a later one.
+func (c *rowCache) lastWrite(id spaceHash) uint64 {
+	return max(c.space(id.own).written.Load(), c.space(id.group).dropped.Load())
 }
 
 // get returns the value of a key for a view that includes the commit, if it is cached.

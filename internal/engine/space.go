@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
@@ -18,6 +19,8 @@ type Space struct {
 	group  store.GroupID
 	prefix []byte
 	hash   spaceHash
+
+	searches atomic.Uint64 // of its views, that the reclaimer has not been told of
 }
 
 // groupPrefixSize is the length of the prefix that all spaces of a group share.
@@ -52,6 +55,14 @@ func (e *Engine) GroupSize(group store.GroupID) uint64 {
 	prefix := e.Space(group, 0).prefix[:groupPrefixSize]
 	size, _ := e.db.EstimateDiskUsage(prefix, prefixEnd(prefix)) // fails only for an empty range
 	return size
+}
+
+// noteSearches counts searches of a view in the tables.
+func (s *Space) noteSearches(n uint64) {
+	const step = 1024
+	if s.searches.Add(n) >= step {
+		s.e.reclaim.noteSearches(s.prefix, s.searches.Swap(0))
+	}
 }
 
 // Engine returns the engine to which the space belongs.

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"iter"
 	"sync"
 	"sync/atomic"
 
@@ -95,62 +94,13 @@ func (v *View) Decode(key []byte, decode func(value []byte) error) (found bool, 
 	if cached {
 		return true, use(row)
 	}
+	v.s.noteSearches(1)
 	return v.s.e.get(v.snap, bytes.Clone(full), use) // the clone lets full stay on the stack
-}
-
-// Scan yields the keys and values from lo up to, not including, hi, in the order of the keys. If hi
-// is nil, it continues to the end of the space. The slices are valid until the next step. An error
-// ends the sequence and is stored in *failed.
-func (v *View) Scan(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return iterate(v, lo, hi, failed, (*pebble.Iterator).First, (*pebble.Iterator).Next, (*pebble.Iterator).ValueAndErr)
-}
-
-// ScanBack yields the same pairs as Scan, from the last to the first.
-func (v *View) ScanBack(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
-	return iterate(v, lo, hi, failed, (*pebble.Iterator).Last, (*pebble.Iterator).Prev, (*pebble.Iterator).ValueAndErr)
-}
-
-// Keys yields the same keys as Scan, with the sizes of their rows. It does not read large rows.
-func (v *View) Keys(lo, hi []byte, failed *error) iter.Seq2[[]byte, int] {
-	return iterate(v, lo, hi, failed, (*pebble.Iterator).First, (*pebble.Iterator).Next, func(it *pebble.Iterator) (int, error) {
-		value := it.LazyValue()
-		return value.Len(), nil
-	})
-}
-
-func iterate[V any](v *View, lo, hi []byte, failed *error, first, next func(*pebble.Iterator) bool, read func(*pebble.Iterator) (V, error)) iter.Seq2[[]byte, V] {
-	return func(yield func(key []byte, value V) bool) {
-		it, err := v.snap.NewIter(&pebble.IterOptions{LowerBound: v.s.key(lo), UpperBound: v.s.bound(hi)})
-		if err != nil {
-			*failed = v.s.e.unread("scan", err)
-			return
-		}
-		defer func() { // also if the loop body panics
-			if err := cmp.Or(err, it.Close()); err != nil {
-				*failed = v.s.e.unread("scan", err)
-			}
-		}()
-		for ok := first(it); ok; ok = next(it) {
-			var value V
-			if value, err = read(it); err != nil || !yield(it.Key()[len(v.s.prefix):], value) {
-				return
-			}
-		}
-	}
-}
-
-// Last returns a copy of the greatest key below hi and its value; a nil hi is the
-// end of the space.
-func (v *View) Last(hi []byte) (key, value []byte, ok bool, err error) {
-	for k, row := range v.ScanBack(nil, hi, &err) {
-		key, value, ok = bytes.Clone(k), bytes.Clone(row), true
-		break
-	}
-	return key, value, ok && err == nil, err
 }
 
 // get calls use with the value of one of the engine's keys, if there is one, and returns its error.
 func (e *Engine) get(from pebble.Reader, key []byte, use func(value []byte) error) (found bool, err error) {
+	e.reads.Add(1)
 	value, closer, err := from.Get(key)
 	if err == nil && len(value) == 0 {
 		// If Pebble cannot read a value from a blob file, it returns an empty one, and the error from Close.

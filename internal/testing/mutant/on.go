@@ -103,6 +103,8 @@ var (
 	KeepStreamDependencies = name == "KeepStreamDependencies" // client: the shared watch stream gives each new session all dependencies that it has seen
 	DropLockLookalikes     = name == "DropLockLookalikes"     // cp: a restore drops keys whose names resemble the waiters of a lock
 	ForgetGiveUp           = name == "ForgetGiveUp"           // sessions: shortening a session forgets the writes that it has given up
+	SkipNewRows            = name == "SkipNewRows"            // engine: scans keep skipping a range of deleted rows after a row was written into it
+	KeepStaleIndex         = name == "KeepStaleIndex"         // cp: the index of keys keeps the first record of a key that is written again
 )
 
 // variable is the environment variable that selects the bug.
