@@ -124,7 +124,7 @@ func (w *world) start(name string) {
 	}
 	cfg := w.cfg
 	if cfg.Durability == store.Memory {
-		m.memory, err = engine.Open(engine.Config{Memory: true, MemTable: 256 << 10, Cache: 1 << 20})
+		m.memory, err = engine.Open(engine.Config{Memory: true, MemTable: 256 << 10, Cache: 1 << 20, CheckCaches: true})
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -153,7 +153,7 @@ func (w *world) run(name string, r *Replica) {
 }
 
 func openEngine(fs vfs.FS) (*engine.Engine, error) {
-	return engine.Open(engine.Config{Dir: "data", FS: fs, MemTable: 256 << 10, Cache: 1 << 20})
+	return engine.Open(engine.Config{Dir: "data", FS: fs, MemTable: 256 << 10, Cache: 1 << 20, CheckCaches: true})
 }
 
 // wall is what the member's wall clock shows.

@@ -39,7 +39,7 @@ type Config struct {
 	OpenLog    LogFactory     // opens Raft's log; nil is EngineLog
 	Timing     Timing
 	Compaction Compaction
-	Recent     *recent.Budget // limits the cache of recently written keys; optional
+	Recent     *recent.Budget // limits the index of keys; optional
 	Events     Events
 	Clock      func() time.Time // the wall clock, to which revisions skip; nil is time.Now
 	Tap        tap.Port         // takes reports about messages and values; optional

@@ -41,7 +41,8 @@ type MemoryConfig struct {
 	// Timing is the timing of each node; the default is node.Classroom.
 	Timing node.Timing
 	// Storage configures the storage of each node, except for FS. MemTable is 256 KiB if zero, so
-	// that tables are written, and Cache is 1 MiB if zero.
+	// that tables are written, and Cache is 1 MiB if zero. If KeyCaches is zero, the nodes with even numbers get
+	// 4 KiB, so that replicas with and without a cached answer meet. CheckCaches is always set.
 	Storage node.Storage
 	// Clock returns the wall clock of the named node; nil is time.Now.
 	Clock  func(name string) func() time.Time
@@ -99,6 +100,7 @@ func NewMemory(ctx context.Context, cfg MemoryConfig) (*Memory, error) {
 	cfg.Timing = cmp.Or(cfg.Timing, node.Classroom)
 	cfg.Storage.MemTable = cmp.Or(cfg.Storage.MemTable, 256<<10)
 	cfg.Storage.Cache = cmp.Or(cfg.Storage.Cache, 1<<20)
+	cfg.Storage.CheckCaches = true
 	if cfg.Clock == nil {
 		cfg.Clock = machineClock
 	}
@@ -178,6 +180,9 @@ func (m *Memory) start(ctx context.Context, name string, disk *vfs.MemFS, seeds 
 // dataOf returns the data directory of a node on its disk.
 func dataOf(name string) string { return "/" + name }
 
+// tinyKeyCaches overflow with a few keys.
+const tinyKeyCaches = 4 << 10
+
 // open opens a node on a disk, with an endpoint of the network, and runs it.
 func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoint *link.Endpoint, seeds []string) (*running, error) {
 	cfg := node.Config{
@@ -185,6 +190,9 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 		Network: node.Network{Endpoint: endpoint, DialSeed: m.net.DialClient},
 		Storage: m.cfg.Storage,
 		Timing:  m.cfg.Timing, Clock: m.cfg.Clock(name), Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,
+	}
+	if name[len(name)-1]%2 == 0 {
+		cfg.Storage.KeyCaches = cmp.Or(cfg.Storage.KeyCaches, tinyKeyCaches)
 	}
 	faults := m.diskFaultsOf(name)
 	cfg.Storage.FS = engine.Slow(engine.Failing(newSizedDisk(disk, &faults.capacity), &faults.trouble), &faults.pace)

@@ -121,9 +121,12 @@ type Network struct {
 
 // Storage configures the node's engine.
 type Storage struct {
-	FS       vfs.FS // nil is the real disk
-	MemTable uint64 // bytes; 0 is a share of Config.Memory, or the engine's default
-	Cache    int64  // bytes; 0 is a share of Config.Memory, or the engine's default
+	FS        vfs.FS // nil is the real disk
+	MemTable  uint64 // bytes; 0 is a share of Config.Memory, or the engine's default
+	Cache     int64  // bytes; 0 is a share of Config.Memory, or the engine's default
+	KeyCaches int64  // bytes of all groups; 0 is a share of Config.Memory, or up to 8 MiB for each group
+	// CheckCaches makes the node compare each answer from a cache with the storage, and end if they differ.
+	CheckCaches bool
 	// Compaction sets when the logs of cp groups are cut; cp's default if zero.
 	Compaction cp.Compaction
 	// CausalLog limits the log of an ap group, in bytes; ap's default if 0.
@@ -164,6 +167,7 @@ func (c Config) withDefaults() Config {
 	share := divide(c.Memory)
 	c.Storage.MemTable = cmp.Or(c.Storage.MemTable, uint64(share.memTable))
 	c.Storage.Cache = cmp.Or(c.Storage.Cache, share.cache)
+	c.Storage.KeyCaches = cmp.Or(c.Storage.KeyCaches, share.recent)
 	c.Network.Buffers = cmp.Or(c.Network.Buffers, share.buffers, defaultBuffers)
 	c.Limits.WriteBytes = cmp.Or(c.Limits.WriteBytes, share.writes)
 	c.Limits.Requests = cmp.Or(c.Limits.Requests, maxRequests)

@@ -8,23 +8,23 @@ const (
 	programBytes = 40 << 20
 	// fixedBytes is what a node takes before it caches anything.
 	fixedBytes = programBytes + 24<<20
-	// maxMemTable limits the memtables. Larger ones make writes hardly faster, but take more disk for
+	// maxMemTable limits the memtables. Larger ones make compactions rarer, but take more disk for
 	// write-ahead logs, and more time at a start.
-	maxMemTable = 16 << 20
+	maxMemTable = 64 << 20
 )
 
 // shares are the sizes, in bytes, of the parts of a node that grow with its load or its groups.
 type shares struct {
-	cache    int64 // the engine's block cache, which holds the filters and indexes that every put reads
+	cache    int64 // the engine's block cache, which holds the filters and indexes that every search reads
 	memTable int64 // one memtable; the row cache has half of that
-	recent   int64 // the caches of recently written keys, of all groups together
+	recent   int64 // the indexes and caches of keys, of all groups together
 	writes   int64 // large writes in progress, and so the queues of all groups together
 	buffers  int64 // large requests that arrive at the frontends, and unread answers
 }
 
 // divide returns the shares of so many bytes of memory, or zeros for 0.
 //
-// Under any load the caches fill up. They take about two fifths: the engine adds two memtables to its block
+// Under any load the caches fill up. They take nearly half: the engine adds two memtables to its block
 // cache, and takes further ones out of it. Writes, which are held encoded and decoded, and buffers take a
 // quarter each, but only under overload. The rest is for garbage, which is collected less often the more
 // room it has.
@@ -33,7 +33,7 @@ func divide(memory int64) shares {
 	return shares{
 		cache:    rest / 4,
 		memTable: min(rest/32, maxMemTable),
-		recent:   rest / 16,
+		recent:   rest / 8,
 		writes:   rest / 8,
 		buffers:  min(rest/4, defaultBuffers),
 	}

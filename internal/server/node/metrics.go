@@ -88,6 +88,8 @@ var storageMetrics = []telemetry.Row[*scrape]{
 		func(s *scrape) uint64 { return s.disk.MemTable }),
 	telemetry.Gauge("kv_node_memory_keyspaces_bytes", "What keyspaces with durability memory hold.",
 		func(s *scrape) uint64 { return s.memory.Bytes + s.memory.MemTable }),
+	telemetry.Counter("kv_node_storage_reads_total", "Searches for a key in the storage, and rows that scans have stepped over.",
+		func(s *scrape) uint64 { return s.disk.Reads }),
 	telemetry.Counter("kv_node_cache_hits_total", "Blocks of tables that were found in the cache.",
 		func(s *scrape) uint64 { return s.disk.Hits }),
 	telemetry.Counter("kv_node_cache_misses_total", "Blocks of tables that had to be read.",

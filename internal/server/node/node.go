@@ -115,7 +115,7 @@ func (n *Node) openDirectory() (*engine.Engine, datadir.Identity, error) {
 	defer func() { answered() }()
 	e, id, err := datadir.Open(engine.Config{
 		Dir: cfg.Data, FS: fs, MemTable: cfg.Storage.MemTable, Cache: cfg.Storage.Cache,
-		Version: n.version,
+		Version: n.version, CheckCaches: cfg.Storage.CheckCaches,
 		OnFull: func(err error) {
 			if cfg.Storage.FS == nil {
 				err = errors.Join(err, datadir.TrimLogs(cfg.Data))

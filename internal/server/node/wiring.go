@@ -95,7 +95,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		Node: n.cfg.Node, Founder: id.Founder, Engine: n.engine, Version: n.version, Mux: p.mux, Pool: p.pool,
 		OpenLog: n.cfg.logFor, Timing: n.cfg.Timing.Raft, Compaction: n.cfg.Storage.Compaction,
 		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.cfg.Clock,
-		Recent:  recent.NewBudget(divide(n.cfg.Memory).recent),
+		Recent:  recent.NewBudget(n.cfg.Storage.KeyCaches),
 		Manage:  func(ctx context.Context, id store.GroupID, r replicas.Replica) { p.placement.Manage(ctx, id, r) },
 		Changed: n.refresh, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
 	})

@@ -8,11 +8,12 @@ const (
 	entryCost = 100     // what an entry takes beside its key and value, about
 )
 
-// Budget divides memory equally among maps. It is safe for concurrent use. With a nil Budget, each map
-// takes up to 8 MiB, which is also the largest share.
+// Budget divides half of its memory equally among maps and accounts. The other half goes to the accounts that
+// ask first. It is safe for concurrent use. With a nil Budget, each takes up to 8 MiB, which is also the largest share.
 type Budget struct {
-	bytes int64
+	bytes int64 // of each half
 	maps  atomic.Int64
+	lent  atomic.Int64 // to accounts, beyond their shares
 }
 
 // NewBudget returns a budget of so many bytes, or nil if bytes is 0.
@@ -20,7 +21,7 @@ func NewBudget(bytes int64) *Budget {
 	if bytes == 0 {
 		return nil
 	}
-	return &Budget{bytes: bytes}
+	return &Budget{bytes: bytes / 2}
 }
 
 // Divide sets the number of maps that share the budget. A map that exceeds its new share shrinks as
@@ -37,6 +38,38 @@ func (b *Budget) half() int {
 		return maxBytes
 	}
 	return int(min(maxBytes, b.bytes/max(1, b.maps.Load())/2))
+}
+
+// Account is the memory of a cache that is not a Map. It is not safe for concurrent use.
+type Account struct {
+	Budget *Budget // optional
+
+	own, borrowed int64
+}
+
+// Grow adds so many bytes to the account, or returns false if the budget does not allow it.
+func (a *Account) Grow(bytes int64) bool {
+	b := a.Budget
+	switch {
+	case a.own+bytes <= 2*int64(b.half()):
+		a.own += bytes
+	case b == nil:
+		return false
+	case b.lent.Add(bytes) > b.bytes:
+		b.lent.Add(-bytes)
+		return false
+	default:
+		a.borrowed += bytes
+	}
+	return true
+}
+
+// Free gives all memory of the account back.
+func (a *Account) Free() {
+	if a.borrowed > 0 {
+		a.Budget.lent.Add(-a.borrowed)
+	}
+	a.own, a.borrowed = 0, 0
 }
 
 // Map caches the values of the keys that were written last, because they are the most likely to be

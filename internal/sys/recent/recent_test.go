@@ -86,7 +86,7 @@ func TestReplacedValueIsCountedOnce(t *testing.T) {
 
 func TestMapsShareTheirBudget(t *testing.T) {
 	const total, size = 1 << 20, 1 << 10
-	budget := NewBudget(total)
+	budget := NewBudget(2 * total)
 	maps := make([]Map[int], 8)
 	for _, active := range []int{2, 8} { // the first two maps must shrink
 		budget.Divide(active)
@@ -105,5 +105,24 @@ func TestMapsShareTheirBudget(t *testing.T) {
 	}
 	if maps[0].Reset(); maps[0].Budget != budget || !maps[0].Complete() {
 		t.Errorf("after Reset the map is %+v", maps[0])
+	}
+}
+
+func TestAccountsBorrowWhatOthersHaveFreed(t *testing.T) {
+	budget := NewBudget(2000)
+	budget.Divide(2)
+	first, second := Account{Budget: budget}, Account{Budget: budget}
+	fill := func(a *Account) (bytes int) {
+		for a.Grow(100) {
+			bytes += 100
+		}
+		return bytes
+	}
+	if a, b := fill(&first), fill(&second); a != 1500 || b != 500 {
+		t.Errorf("the accounts got %d and %d bytes", a, b)
+	}
+	first.Free()
+	if more := fill(&second); more != 1000 {
+		t.Errorf("the second account got %d more bytes", more)
 	}
 }

@@ -75,9 +75,11 @@ func (t *tx) commit() error {
 		return err
 	}
 	for key, w := range t.records {
-		t.s.recent.Put(key, w.meta(), 0)
+		if !mutant.KeepStaleIndex || w.record.GetVersion() <= 1 {
+			t.s.index.set(key, w.meta())
+		}
 	}
-	return nil
+	return t.s.loadIndex()
 }
 
 // apply applies the commands of an entry and returns their answers.
@@ -280,7 +282,11 @@ func (t *tx) record(key string) *logpb.Record {
 		return w.record
 	}
 	// The engine reads all older versions of a deleted key, of which a lock has many.
-	if m, ok := t.s.recent.Get(key); ok && !m.exists() {
+	m, known, err := t.s.indexedMeta(key)
+	if err != nil {
+		t.err = err
+	}
+	if known && !m.exists() {
 		return nil
 	}
 	return t.committed(key)
@@ -291,14 +297,7 @@ func (t *tx) recordMeta(key string) recordMeta {
 	if w, ok := t.records[key]; ok {
 		return w.meta()
 	}
-	if m, ok := t.s.recent.Get(key); ok {
-		return m
-	}
-	var m recordMeta
-	row, ok, err := t.s.space.Get(t.s.key(keyRecord, []byte(key)))
-	if err == nil && ok {
-		m, err = decodeMeta(row)
-	}
+	m, err := t.s.committedMeta(key)
 	if err != nil {
 		t.err = err
 	}

@@ -31,7 +31,7 @@ type Config struct {
 	Group   store.GroupID
 	Engine  *engine.Engine
 	Version *clusterversion.Local
-	Recent  *recent.Budget // optional
+	Recent  *recent.Budget // limits the index of keys; optional
 	Tap     tap.Port       // is told when entries were applied; optional
 
 	FirstRevision uint64 // of a state to which nothing was applied
@@ -45,7 +45,6 @@ type Machine struct {
 	state  *state
 	expiry *Expiry
 	views  atomic.Pointer[View] // the latest state, for readers
-	heads  queueHeads
 
 	writing chan struct{} // held while the state or the view changes; a mutex would block virtual time
 	broken  bool          // a change has failed, so state may be ahead of the rows; guarded by writing
@@ -68,7 +67,7 @@ func Open(cfg Config) (*Machine, error) {
 	if err := s.startAt(cfg.FirstRevision); err != nil {
 		return nil, err
 	}
-	s.recent.Budget = cfg.Recent
+	s.index.memory.Budget = cfg.Recent
 	return &Machine{cfg: cfg, state: s, expiry: newExpiry(s), writing: make(chan struct{}, 1), sweep: make(chan struct{}, 1)}, nil
 }
 
@@ -86,6 +85,7 @@ func (m *Machine) Close() {
 	m.closed = true
 	m.mu.Unlock()
 	m.readers.Wait() // no call waits for a newer view any more: at most they finish reading a page
+	m.state.index.memory.Free()
 }
 
 // Apply applies entries and publishes the new state. They share one engine batch, unless one of them
@@ -216,8 +216,6 @@ func decode(entry raftgroup.Entry) (*logpb.Batch, error) {
 
 // publish makes a view of the state visible to readers.
 func (m *Machine) publish(v *View) {
-	m.heads.advance(v)
-	v.heads = &m.heads
 	if old := m.views.Swap(v); old != nil {
 		close(old.Next)
 		old.Close()

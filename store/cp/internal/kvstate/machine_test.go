@@ -11,6 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/reason"
+	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
 )
@@ -81,11 +82,16 @@ func TestSessionKeepsALimitedNumberOfSteps(t *testing.T) {
 
 func started(t *testing.T) *Machine {
 	t.Helper()
-	e, err := engine.Open(engine.Config{Memory: true})
+	return startedWith(t, engine.Config{Memory: true, CheckCaches: true}, nil)
+}
+
+func startedWith(t *testing.T, storage engine.Config, budget *recent.Budget) *Machine {
+	t.Helper()
+	e, err := engine.Open(storage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := Open(Config{Node: "n1", Group: store.GroupID{Keyspace: 7}, Engine: e})
+	m, err := Open(Config{Node: "n1", Group: store.GroupID{Keyspace: 7}, Engine: e, Recent: budget})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -86,10 +86,10 @@ func (t *tx) removeRange(r *rowRange, budget uint64) (n uint64) {
 			t.detach(was.lease, string(key))
 		}
 		t.release(was)
+		t.s.index.forget(string(key)) // no other command follows before the commit
 		n++
 	}
 	t.cleared = r
-	t.s.recent.Reset()
 	return n
 }
 

@@ -3,10 +3,10 @@ package kvstate
 import (
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -30,52 +30,27 @@ func pageOf(t *testing.T, v *View, q store.Query) store.Page {
 	return page
 }
 
-func TestScanOfAQueueBeginsAfterItsDeletedKeys(t *testing.T) {
-	m := started(t)
-	for i := range 10 {
-		key := fmt.Sprint("q/", i)
+func TestAheadDoesNotStepOverEarlierHolders(t *testing.T) {
+	m := startedWith(t, engine.Config{Memory: true}, nil)
+	const holders = 2000
+	for i := range holders {
+		key := fmt.Sprintf("q/%04d", i)
 		created := applyEach(t, m, []*logpb.Command{{Op: logpb.Command_OP_PUT, Key: key}})[0].Revision
-		v := latest(t, m)
-		if ahead, known, err := v.Ahead("q/", key, created); ahead != "" || !known || err != nil {
+		if ahead, known, err := m.Current().Ahead("q/", key, created); ahead != "" || !known || err != nil {
 			t.Errorf("ahead of %s is %q, %v, %v", key, ahead, known, err)
 		}
-		if start := m.heads.start(v, "q/"); start != key {
-			t.Errorf("a scan begins at %q, want %q", start, key)
-		}
 		applyEach(t, m, []*logpb.Command{{Op: logpb.Command_OP_DELETE, Key: key}})
-		if _, known, err := latest(t, m).Ahead("q/", key, created); known || err != nil {
+		if _, known, err := m.Current().Ahead("q/", key, created); known || err != nil {
 			t.Errorf("the deleted key %s has a place: %v, %v", key, known, err)
 		}
 	}
-}
-
-func TestCachedHeadsAreLimited(t *testing.T) {
-	var heads queueHeads
-	for i := range 3 * maxHeads {
-		heads.raise(&View{}, fmt.Sprint(i, "/"), fmt.Sprint(i, "/a"))
-		if len(heads.byPrefix) > maxHeads {
-			t.Fatalf("%d heads are cached", len(heads.byPrefix))
-		}
-	}
-}
-
-func TestCachedHeadsEndWithTheirGeneration(t *testing.T) {
-	var heads queueHeads
-	old, restored := &View{}, &View{Generation: 1}
-	heads.raise(old, "q/", "q/5")
-	heads.advance(restored)
-	heads.raise(old, "q/", "q/5")
-	if start := heads.start(restored, "q/"); start != "" {
-		t.Errorf("a scan of the restored state begins at %q", start)
-	}
-	heads.raise(restored, "q/", "q/7")
-	if start := heads.start(old, "q/"); start != "" {
-		t.Errorf("a scan of the old state begins at %q", start)
+	if reads := m.cfg.Engine.Figures().Reads; reads > 50*holders {
+		t.Errorf("%d holders have read %d rows", holders, reads)
 	}
 }
 
 // Readers use views of several ages while keys come and go in any order.
-func TestCachedHeadsChangeNoResult(t *testing.T) {
+func TestAheadIsTheYoungestOlderKey(t *testing.T) {
 	m, random := started(t), rand.New(rand.NewPCG(1, 2))
 	prefixes := []string{"q/", "q/3/"}
 	var views []*View
@@ -87,15 +62,7 @@ func TestCachedHeadsChangeNoResult(t *testing.T) {
 		applyEach(t, m, []*logpb.Command{c})
 		views = append(views, latest(t, m))
 		v, prefix := views[max(0, len(views)-1-random.IntN(4))], prefixes[random.IntN(2)]
-		uncached := *v
-		uncached.heads = nil
-		for _, q := range []store.Query{{Limit: 99}, {Limit: 99, Reverse: true}, {Limit: 99, To: prefix + "2"}, {Count: true}} {
-			q.Prefix = prefix
-			if got, want := pageOf(t, v, q), pageOf(t, &uncached, q); !reflect.DeepEqual(got, want) {
-				t.Fatalf("%+v reads %+v, want %+v", q, got, want)
-			}
-		}
-		checkAhead(t, v, prefix, pageOf(t, &uncached, store.Query{Prefix: prefix, Limit: 99}).Items)
+		checkAhead(t, v, prefix, pageOf(t, v, store.Query{Prefix: prefix, Limit: 99}).Items)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/backup"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
-	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -50,8 +49,8 @@ type state struct {
 	sessions map[uint64]*session
 	owners   sessionOwners
 	leases   map[uint64]*logpb.Lease
-	deps     token.Deps             // meta.Deps, decoded
-	recent   recent.Map[recordMeta] // cache: to read it from the engine costs more than to write a value
+	deps     token.Deps // meta.Deps, decoded
+	index    keyIndex
 }
 
 // loadState reads the current generation, and deletes the others, which an interrupted restore may
@@ -134,7 +133,7 @@ func (s *state) load() error {
 		return err
 	}
 	s.meta = meta
-	s.recent.Reset()
+	s.index.reset()
 	if s.meta.Version != formatVersion {
 		return fmt.Errorf("cp: the state has format %d, this release knows %d", s.meta.Version, formatVersion)
 	}

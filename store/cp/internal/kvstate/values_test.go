@@ -160,7 +160,7 @@ func TestSharedValuesAreNeitherLostNorLeaked(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		s := &sharing{T: r}
 		for _, m := range []**Machine{&s.shared, &s.plain} {
-			e, err := engine.Open(engine.Config{Memory: true, MemTable: 1 << 20, Cache: 1 << 20})
+			e, err := engine.Open(engine.Config{Memory: true, MemTable: 1 << 20, Cache: 1 << 20, CheckCaches: true})
 			s.check(err)
 			*m = s.open(Config{Group: group, Engine: e})
 			r.Cleanup(func() { (*m).Close(); s.check(e.Close()) })

@@ -38,8 +38,6 @@ type View struct {
 	Recent []Change
 
 	Next chan struct{} // closed when there is a newer view, or none
-
-	heads *queueHeads // nil unless the view was published
 }
 
 func (s *state) view() *View {
@@ -107,7 +105,6 @@ func (v *View) Page(ctx context.Context, q store.Query, after string) (page stor
 // rowsOf returns the rows that are left for a page.
 func (v *View) rowsOf(q store.Query, after string) rows {
 	left := rows{scan.RangeOf(q), v, keyRecord}
-	left.From = max(left.From, v.heads.start(v, q.Prefix))
 	if q.Leases {
 		left = rows{scan.Range{Reverse: q.Reverse}, v, keyLease}
 	}

@@ -43,7 +43,7 @@ type Config struct {
 	Timing     cp.Timing
 	Compaction cp.Compaction
 	MemTable   uint64           // bytes, of the engine in memory
-	Recent     *recent.Budget   // for the caches of recently written keys; may be nil
+	Recent     *recent.Budget   // for the indexes and caches of keys; may be nil
 	CausalLog  uint64           // bytes, of the log of an ap group
 	Clock      func() time.Time // the wall clock
 

@@ -95,7 +95,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 	}
 	if k.Durability == store.Memory {
 		var err error
-		if cfg.Memory, err = h.memory.get(h.cfg.MemTable); err != nil {
+		if cfg.Memory, err = h.memory.get(h.cfg.MemTable, h.cfg.Engine.ChecksCaches()); err != nil {
 			return nil, err
 		}
 	}
@@ -172,8 +172,11 @@ func newMemory() memory {
 	return m
 }
 
+// maxMemTable limits the memtables of the engine in memory, which have no share of the node's memory.
+const maxMemTable = 16 << 20
+
 // get returns the engine, and opens it first if necessary.
-func (m memory) get(memTable uint64) (*engine.Engine, error) {
+func (m memory) get(memTable uint64, checkCaches bool) (*engine.Engine, error) {
 	e := <-m
 	defer func() { m <- e }()
 	if e != nil {
@@ -181,7 +184,7 @@ func (m memory) get(memTable uint64) (*engine.Engine, error) {
 	}
 	var err error
 	// All data is in memory, so a cache gains little. No earlier release ever reads it, so it has no Version.
-	e, err = engine.Open(engine.Config{Memory: true, MemTable: memTable, Cache: 1 << 20})
+	e, err = engine.Open(engine.Config{Memory: true, MemTable: min(memTable, maxMemTable), Cache: 1 << 20, CheckCaches: checkCaches})
 	return e, err
 }
 
