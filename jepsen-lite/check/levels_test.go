@@ -37,6 +37,15 @@ func TestNoReadIsServedBelowItsLevel(t *testing.T) {
 	}
 }
 
+func TestValueFromAWatchNeedsNoLevel(t *testing.T) {
+	for answer, want := range map[string]Verdict{`{"group":"2/0"}`: Pass, `{"group":"2/0","served_by":"n1"}`: Fail} {
+		h := checktest.Script(t, "lww", "a 1-2 put x 1\na 3-4 get x 1 level_served=causal\na 5-6 get x 1 level=causal answer"+answer)
+		if res := runClaim(t, h, "levels"); res.Verdict != want {
+			t.Errorf("%s: got %+v", answer, res)
+		}
+	}
+}
+
 // Calls that failed and writes have no level.
 func TestLevelsAreOfReadsThatWereAnswered(t *testing.T) {
 	h := checktest.Script(t, "lww", "a 1-2 put x 1\na 3-? get x nil level=causal\na 5-6 get x 1 level=causal level_served=causal")

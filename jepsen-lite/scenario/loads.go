@@ -68,7 +68,7 @@ func (r *run) runLoads(ctx context.Context, until <-chan struct{}) (total worklo
 	for i, cfg := range r.configs {
 		cfg.Keyspaces, cfg.Until = keyspacesOf(i, r.keyspaces), until
 		cfg.Lossy = r.losesUnsynced() || r.wipes() || slices.Contains(r.Faults, nemesis.GroupLost)
-		cfg.Restores, cfg.Recovers = r.restores(), r.recovers()
+		cfg.Restores, cfg.Recovers, cfg.OldVersion = r.restores(), r.recovers(), r.StartsAtFirstVersion()
 		r.progress("%s for %v: %d clients, %v operations per second", cfg.Workload, cfg.Duration, cfg.Clients, cfg.Rate)
 		running.Go(func() { stats[i], errs[i] = workload.Run(ctx, workload.Through(r.cluster, r.Entry), cfg, r.rec) })
 	}

@@ -44,6 +44,9 @@ type Config struct {
 	// Restores means that the faults set cp keyspaces back. The workload lock then has one more client, which
 	// holds locks with a long TTL.
 	Restores bool
+	// OldVersion means that the cluster begins at the first cluster version. There, WATCH of the Redis protocol
+	// notices only on its own connection that an absent key was created and deleted again.
+	OldVersion bool
 	// Tokens, if not nil, has the token of a user for each team of clients: see Prefixes. The target must
 	// implement Users.
 	Tokens []string `json:"-"`

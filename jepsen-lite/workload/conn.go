@@ -78,7 +78,7 @@ func (p *process) operateByProtocol(ctx context.Context, s step) store.Outcome {
 	switch {
 	case s.watched && s.kind == history.Get:
 		p.watchedAt = at
-	case s.watched:
+	case s.watched || s.atWatch:
 		at = p.watchedAt
 	}
 	id := p.invokeAt(at, s.call())

@@ -123,9 +123,11 @@ func checkValuesRead(r *record.Record, op *history.Op) *verdict.Violation {
 	return nil
 }
 
-// NamesLevel reports whether the answer must name the level at which it was served.
+// NamesLevel reports whether the answer must name the level at which it was served. An answer that a workload
+// has taken from a watch, or from a scan of several groups, names its group but neither a node nor a level.
 func NamesLevel(op *history.Op) bool {
-	return op.OK() && (op.Kind == history.Get || op.Kind == history.Scan)
+	derived := op.Group != "" && op.ServedBy == "" && op.Served == ""
+	return op.OK() && (op.Kind == history.Get || op.Kind == history.Scan) && !derived
 }
 
 // Levels checks that every answered read names the level at which it was served, and that this
