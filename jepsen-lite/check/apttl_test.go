@@ -197,3 +197,14 @@ func TestWrongClocksExcuseAsMuchAsTheyWereWrong(t *testing.T) {
 		}
 	}
 }
+
+func TestValueMayEndEarlyIfItsNodeStartedWithItsClockBehind(t *testing.T) {
+	lines := string(checktest.Lines(t, "lww", "a 1000-1010 put x v1 ttl_ms=5000\na 3000-3010 get x nil"))
+	for behind, fails := range map[string]bool{"3.5s": false, "2s": true} {
+		const fault = `{"seq":%[1]d,"t_ns":%[1]d000000,"type":"fault","fault":"jump","phase":%q,"detail":"n1|n2,n3, and n1 restarts with its clock %s behind"}` + "\n"
+		h := readText(t, lines+fmt.Sprintf(fault, 900, history.Begin, behind)+fmt.Sprintf(fault, 1500, history.End, behind))
+		if got := runClaim(t, h, "ttl"); (got.Verdict == Fail) != fails {
+			t.Errorf("%s behind: %s: %s", behind, got.Verdict, got.Sentence)
+		}
+	}
+}

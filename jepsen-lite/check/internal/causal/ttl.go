@@ -36,14 +36,20 @@ type skew struct {
 }
 
 // skews returns the faults that changed clocks, once or repeatedly. Their details have the form "n1
-// by 3s, n4 by -2.5s". A fault without amounts counts as an unlimited error.
+// by 3s, n4 by -2.5s", or end with "its clock 2s behind". A fault without amounts counts as an unlimited error.
 func skews(h *history.History) (out []skew) {
 	for _, w := range h.Faults {
-		if w.Fault != "skew" && w.Fault != "strobe" {
+		amounts := w.Detail
+		switch w.Fault {
+		case "skew", "strobe":
+		case "jump": // the node is cut off when it starts, so it knows no other clock
+			_, back, _ := strings.Cut(strings.TrimSuffix(w.Detail, " behind"), "its clock ")
+			amounts = " by -" + back
+		default:
 			continue
 		}
 		s := skew{Window: w}
-		for part := range strings.SplitSeq(w.Detail, ",") {
+		for part := range strings.SplitSeq(amounts, ",") {
 			_, by, _ := strings.Cut(part, " by ")
 			d, err := time.ParseDuration(strings.TrimSpace(by))
 			if err != nil {
