@@ -40,6 +40,7 @@ const (
 	get
 	staleGet
 	scanShort
+	scanFirst
 	scanAll
 	countAll
 	lockOwn
@@ -70,6 +71,9 @@ func (m method) send(ctx context.Context, c connection, of row, n int, r request
 		return c.get(ctx, r)
 	case staleGet:
 		return c.staleGet(ctx, r)
+	case scanFirst:
+		r.key = keyPrefix(of.Value)
+		return c.(queue).first(ctx, r)
 	case putTxn:
 		return c.fill(ctx, splitPuts(r, n))
 	}

@@ -29,6 +29,8 @@ type row struct {
 	WatchErrors     watchErrors   `json:"dialkv_watch_errors,omitzero"`
 	PeerWatchErrors watchErrors   `json:"peer_watch_errors,omitzero"`
 	Idle            *idleCost     `json:"idle,omitempty"`
+	Counts          *counts       `json:"dialkv_counts,omitempty"` // for each request of all rounds
+	PeerCounts      *counts       `json:"peer_counts,omitempty"`
 }
 
 // figures are the results of one run. A request's CPU time is that of all server
@@ -68,6 +70,8 @@ type contender struct {
 	runs     []figures
 	length   time.Duration // of the last run
 	failures int
+	counted  counts // by the servers, in all recorded runs
+	requests int64  // of these runs
 
 	watched     []string // the prefixes of the watches that are open during a run
 	watchErrors watchErrors
@@ -91,6 +95,15 @@ func compare(ctx context.Context, o options, r row, ours, peer system) (row, err
 		if err = alternate(ctx, o, all); err == nil {
 			r.Idle, err = all[0].measureIdle(ctx)
 		}
+	case sustained, scaled:
+		if op.kind == scaled {
+			all[1].row.Keys = max(1, r.Keys/100)
+		}
+		err = sustain(ctx, all, max(1, r.Keys/2))
+	case warmed:
+		err = alternateAfter(ctx, o, all, func(c *contender) error { return c.warm(ctx, o.wait) })
+	case queued:
+		err = alternateAfter(ctx, o, all, func(c *contender) error { return c.drainQueue(ctx, c == all[0]) })
 	case space:
 		err = overwrite(ctx, o, all)
 	case large:
@@ -103,9 +116,10 @@ func compare(ctx context.Context, o options, r row, ours, peer system) (row, err
 		return r, err
 	}
 	r.Ours, r.Failures, r.WatchErrors = medians(all[0].runs), all[0].failures, all[0].watchErrors
-	if peer == nil {
+	if r.Counts = all[0].countsPerRequest(); peer == nil {
 		return r, nil
 	}
+	r.PeerCounts = all[1].countsPerRequest()
 	r.PeerWatchErrors = all[1].watchErrors
 	quotients := make([]figures, len(all[0].runs))
 	for i := range quotients {
@@ -115,11 +129,16 @@ func compare(ctx context.Context, o options, r row, ours, peer system) (row, err
 	return r, nil
 }
 
-// alternate writes the keys, and then runs the systems in turn. Each begins every other round. A
-// system finishes its background work before the other one runs, and is charged for it.
+// alternate writes the keys, and then runs the systems in turn.
 func alternate(ctx context.Context, o options, all []*contender) error {
+	return alternateAfter(ctx, o, all, func(c *contender) error { return c.fill(ctx) })
+}
+
+// alternateAfter prepares the systems, and then runs them in turn. Each begins every other round. A
+// system finishes its background work before the other one runs, and is charged for it.
+func alternateAfter(ctx context.Context, o options, all []*contender, prepare func(*contender) error) error {
 	for _, c := range all {
-		if err := c.fill(ctx); err != nil {
+		if err := prepare(c); err != nil {
 			return err
 		}
 	}
@@ -171,6 +190,7 @@ func overwrite(ctx context.Context, o options, all []*contender) error {
 // record adds the figures of a run. They include all that the servers have used since it began.
 func (c *contender) record(res result) {
 	used := c.usage().since(res.before)
+	c.counted, c.requests = c.counted.plus(c.counts(), res.counted), c.requests+res.requests
 	if c.busiest {
 		used.cpu = slices.Max(used.cpus)
 	}

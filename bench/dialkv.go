@@ -30,7 +30,8 @@ type dialkv struct {
 	kvctl string
 	dir   string
 	seeds []string
-	certs string // directory with the client's certificate; "" without TLS
+	pages []string // addresses of HTTP
+	certs string   // directory with the client's certificate; "" without TLS
 }
 
 func (c cluster) start(ctx context.Context, p programs, dir string) (system, error) {
@@ -72,15 +73,16 @@ func (d *dialkv) findNodes(ctx context.Context) error {
 			ID   string `json:"id"`
 			Pid  int    `json:"pid"`
 			GRPC string `json:"grpc"`
+			HTTP string `json:"http"`
 		} `json:"nodes"`
 	}
 	if err := json.Unmarshal(out, &status); err != nil {
 		return err
 	}
-	d.servers, d.seeds = nil, nil
+	d.servers, d.seeds, d.pages = nil, nil, nil
 	for _, n := range status.Nodes {
 		d.servers = append(d.servers, server{n.Pid, filepath.Join(d.dir, "nodes", n.ID, "data")})
-		d.seeds = append(d.seeds, n.GRPC)
+		d.seeds, d.pages = append(d.seeds, n.GRPC), append(d.pages, n.HTTP)
 	}
 	return nil
 }

@@ -64,6 +64,7 @@ type result struct {
 	requests int64           // with the warm-up
 	ownCPU   time.Duration   // with the warm-up
 	before   usage           // of the servers, when the run began
+	counted  counts          // by the servers, when the run began
 }
 
 // run runs the load once.
@@ -82,7 +83,7 @@ func (c *contender) run(ctx context.Context, p plan) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	res, own := result{length: p.time, before: c.usage()}, ownCPU()
+	res, own := result{length: p.time, counted: c.counts(), before: c.usage()}, ownCPU()
 	counts := time.Now().Add(p.warmUp)
 	l := load{plan: p, row: c.row, conn: conn, counts: counts, ends: counts.Add(p.time)}
 	watches.countBetween(l.counts, l.ends)

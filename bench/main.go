@@ -7,7 +7,8 @@
 //	go run . -ops put -clients 1  # one row
 //	go run . -full -markdown      # the first table of docs/speed.md
 //	go run . -storage -markdown   # large values, the last release, and bytes on disk
-//	go run . -growth -markdown    # many groups, new nodes, backups and imports
+//	go run . -scale -markdown     # a million keys, many groups and queues
+//	go run . -growth -markdown    # new nodes, backups and imports
 //	go run . -calls -markdown     # watches, locks, scans and other calls, about 8 minutes
 //	go run . -calls -ops scan     # one of these rows
 //	go run . -ops large           # 10 million keys: puts, memory, and a restart

@@ -24,6 +24,12 @@ var operations = withRelease(map[string]operation{
 	"replicated-put": {"ap put, w=local", "SET with two replicas", ap, redisReplicated, put, timed},
 	"eventual":       {"ap eventual get", "GET", ap, redisAlone, staleGet, timed},
 
+	"many-put":   {"put", "put with a hundredth of the keys", cp, cp, put, scaled},
+	"long-put":   {"long run of puts", "put", cp, etcdCluster, put, sustained},
+	"warm-stale": {"warm eventual get", "serializable get", cp, etcdCluster, staleGet, warmed},
+	"queue":      {"first key after deletes", "first key without deletes", cp, cp, scanFirst, queued},
+	"ap-queue":   {"ap first key after deletes", "ap first key without deletes", ap, ap, scanFirst, queued},
+
 	"tls-put":    {"put with TLS and users", "put without TLS", secured, cp, put, timed},
 	"tls-strong": {"strong get with TLS and users", "strong get without TLS", secured, cp, get, timed},
 	"tls-stale":  {"eventual get with TLS and users", "eventual get without TLS", secured, cp, staleGet, timed},
@@ -75,7 +81,7 @@ const releasePrefix = "release-"
 func withRelease(ops map[string]operation) map[string]operation {
 	all := maps.Clone(ops)
 	for name, op := range ops {
-		if op.peer.start == nil && op.kind != space || op.kind == large || op.kind == watchingNone {
+		if op.peer.start == nil && op.kind != space || op.peer.name == op.dialkv.name && op.kind != timed {
 			continue // it compares two loads
 		}
 		op.theirs = op.ours
@@ -120,6 +126,10 @@ const (
 	timed        kind = iota // rounds of a fixed time, on keys that were written before
 	space                    // one run that puts each key twice, and a wait
 	large                    // as timed, but the peer has a tenth of the keys, and a node is killed at the end
+	sustained                // one run with half as many requests as keys, which lasts for several cycles of compactions
+	scaled                   // as sustained, but the peer has a hundredth of the keys
+	warmed                   // as timed, after a long run and a read of all keys at each server
+	queued                   // as timed, after the keys were deleted and one was put after them; the peer gets only that one
 	growing                  // a steady rate while three nodes become six, and afterwards: two rows
 	saving                   // a steady rate during backups
 	importing                // one import of a file with a row for each key
@@ -156,7 +166,9 @@ func (k kind) defaultKeys(value int) int {
 		return min(5000, 250<<20/value)
 	case saving:
 		return min(200_000, 1<<30/value)
-	case importing:
+	case queued:
+		return 20_000
+	case importing, sustained, scaled, warmed:
 		return min(1_000_000, 1<<30/value)
 	}
 	return min(usualKeys, 250<<20/value) // more data would take long to write
@@ -176,6 +188,6 @@ func explain() string {
 		}
 		lines = append(lines, line)
 	}
-	lines = append(lines, fmt.Sprintf("  %-17s OP beside the same at %s; not for grow, backup, import, large and watch-idle", releasePrefix+"OP", release))
+	lines = append(lines, fmt.Sprintf("  %-17s OP beside the same at %s; not for grow, backup, import, large, many-put, queue and watch-idle", releasePrefix+"OP", release))
 	return strings.Join(lines, "\n")
 }

@@ -28,13 +28,12 @@ type options struct {
 
 // full returns the rows of the first table of docs/speed.md.
 func full() []row {
-	const few, many = usualKeys, 1_000_000
+	const few = usualKeys
 	const small, big = 256, 16 << 10
 	return []row{
 		{Op: "stale", Clients: 64, Value: small, Keys: few},
 		{Op: "strong", Clients: 1, Value: small, Keys: few},
 		{Op: "strong", Clients: 64, Value: small, Keys: few},
-		{Op: "put", Clients: 1, Value: small, Keys: few},
 		{Op: "put", Clients: 64, Value: small, Keys: few},
 		{Op: "put", Clients: 256, Value: small, Keys: few},
 		{Op: "local-put", Clients: 64, Value: small, Keys: few},
@@ -42,8 +41,24 @@ func full() []row {
 		{Op: "stale", Clients: 1000, Value: small, Keys: few},
 		{Op: "put", Clients: 1000, Value: small, Keys: few},
 		{Op: "strong", Clients: 64, Value: big, Keys: few},
-		{Op: "stale", Clients: 64, Value: small, Keys: many},
-		{Op: "put", Clients: 64, Value: small, Keys: many},
+	}
+}
+
+// scale returns the rows about many keys, many groups and queues.
+func scale() []row {
+	const few, many, size = usualKeys, 1_000_000, 256
+	return []row{
+		{Op: "many-put", Clients: 64, Value: size, Keys: many},
+		{Op: "long-put", Clients: 64, Value: size, Keys: many},
+		{Op: "stale", Clients: 64, Value: size, Keys: many},
+		{Op: "warm-stale", Clients: 64, Value: size, Keys: many},
+		{Op: "queue", Clients: 16, Value: size, Keys: queued.defaultKeys(size)},
+		{Op: "ap-queue", Clients: 16, Value: size, Keys: queued.defaultKeys(size)},
+		{Op: "groups-put", Clients: 64, Value: size, Keys: few},
+		{Op: "groups-put", Clients: 1000, Value: size, Keys: few},
+		{Op: "groups-strong", Clients: 64, Value: size, Keys: few},
+		{Op: "put", Clients: 1, Value: size, Keys: few},
+		{Op: "count", Clients: 1, Value: size, Keys: ranging.defaultKeys(size)},
 	}
 }
 
@@ -74,7 +89,7 @@ func calls(only []string, keys int) ([]row, error) {
 		{"watch-each,ap-watch-each,watch-idle,ap-watch-idle", "64"},
 		{"lock", "1,64"},
 		{"lock-shared,scan,ap-scan", "16"},
-		{"scan-all,ap-scan-all,count,ap-count", "1"},
+		{"scan-all,ap-scan-all,ap-count", "1"},
 		{"update", "16"},
 		{"txn,keep-alive,ttl-put", "64"},
 	} {
@@ -93,21 +108,22 @@ func calls(only []string, keys int) ([]row, error) {
 }
 
 // growth are the operations of the table about growing a cluster, backing it up and importing data.
-const growth = "groups-put,groups-ap-put,groups-strong,grow,ap-grow,backup,ap-backup,import,ap-import"
+const growth = "groups-ap-put,grow,ap-grow,backup,ap-backup,import,ap-import"
 
 func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	ops := f.String("ops", "put,strong,stale,local-put,eventual", "`operations`, a row for each:\n"+explain())
 	clients := f.String("clients", "64", "`numbers` of clients, a row for each; a client sends one request at a time")
 	values := f.String("value", "", "`sizes` of the values, a row for each, for example 256,16KiB (default: 256; 4KiB for space and ap-space)")
-	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large; 200000 for backup; 1000000 for import; 100000 for scan-all and count; 5000 for watch-each)")
-	fullTable := f.Bool("full", false, "run the first table of docs/speed.md, about 25 minutes, in place of -ops, -clients, -value and -keys")
+	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large; 200000 for backup; 1000000 for import, many-put, long-put and warm-stale; 20000 for queue; 100000 for scan-all and count; 5000 for watch-each)")
+	fullTable := f.Bool("full", false, "run the first table of docs/speed.md, about 10 minutes, in place of -ops, -clients, -value and -keys")
 	storageTable := f.Bool("storage", false, "run the rows about storage, about 15 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s")
-	growthTable := f.Bool("growth", false, "run the rows about many groups, new nodes, backups and imports, about 12 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s -wait 20s")
+	growthTable := f.Bool("growth", false, "run the rows about new nodes, backups and imports, about 12 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s -wait 20s")
 	callsTable := f.Bool("calls", false, "run the rows about watches, locks, scans and other calls, about 8 minutes, in place of -clients and -value; -ops selects among them; the defaults are then -rounds 3 -time 1.5s")
+	scaleTable := f.Bool("scale", false, "run the rows about a million keys, many groups and queues, about 15 minutes, in place of -ops, -clients, -value and -keys; the defaults are then -rounds 3 -time 3s -wait 20s")
 	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
 	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
-	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes, and grow after balancing")
+	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes, and grow after balancing; how long warm-stale reads before it counts")
 	f.BoolVar(&o.json, "json", false, "print JSON, and the table on stderr")
 	f.BoolVar(&o.markdown, "markdown", false, "print the table as Markdown")
 	f.StringVar(&o.dir, "dir", "", "`directory` where the servers keep their data, up to about 15 GB (default: the system's temporary directory)")
@@ -118,8 +134,8 @@ func parse(args []string) (o options, err error) {
 	given := map[string]bool{}
 	f.Visit(func(f *flag.Flag) { given[f.Name] = true })
 	chosen := given["ops"] || given["clients"] || given["value"]
-	if *storageTable || *growthTable || *callsTable {
-		o.shorten(given, *growthTable, *callsTable)
+	if *storageTable || *growthTable || *callsTable || *scaleTable {
+		o.shorten(given, *growthTable || *scaleTable, *callsTable)
 	}
 	switch {
 	case f.NArg() > 0:
@@ -136,6 +152,10 @@ func parse(args []string) (o options, err error) {
 		err = errors.New("-growth has rows of its own: leave out -ops, -clients, -value, -full and -storage")
 	case *callsTable && (given["clients"] || given["value"] || *fullTable || *storageTable || *growthTable):
 		err = errors.New("-calls has rows of its own: leave out -clients, -value, -full, -storage and -growth")
+	case *scaleTable && (chosen || given["keys"] || *fullTable || *storageTable || *growthTable || *callsTable):
+		err = errors.New("-scale has rows of its own: leave out -ops, -clients, -value, -keys and the other tables")
+	case *scaleTable:
+		o.rows = scale()
 	case *callsTable && given["ops"]:
 		o.rows, err = calls(strings.Split(*ops, ","), *keys)
 	case *callsTable:
@@ -153,7 +173,7 @@ func parse(args []string) (o options, err error) {
 }
 
 // shorten sets the defaults of a table with many rows, except for the flags that were given.
-func (o *options) shorten(given map[string]bool, growthTable, callsTable bool) {
+func (o *options) shorten(given map[string]bool, shortWait, callsTable bool) {
 	if !given["rounds"] {
 		o.rounds = 3
 	}
@@ -163,7 +183,7 @@ func (o *options) shorten(given map[string]bool, growthTable, callsTable bool) {
 			o.time = 1500 * time.Millisecond
 		}
 	}
-	if !given["wait"] && growthTable {
+	if !given["wait"] && shortWait {
 		o.wait = 20 * time.Second
 	}
 }

@@ -46,6 +46,7 @@ func build(ctx context.Context, dir string, withRelease bool) (p programs, err e
 func goCommand(ctx context.Context, dir string, args ...string) (output string, err error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // as for a release; with cgo, Pebble's caches are not on Go's heap
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("%s (the bench runs in its own directory, bench/): %w", cmd, err)

@@ -34,6 +34,7 @@ func (o options) print(rows []row, versions []string) error {
 // legend explains a cell, such as "1.28 × (7 264 : 5 671)".
 const legend = "Each cell is the ratio, then dialkv's figure and the peer's. Bytes are those of one server:\n" +
 	"written for each byte that was put, and kept on disk for each byte of the current values.\n" +
+	"Reads of the engine, log entries and syncs are those of all nodes of dialkv, for each request.\n" +
 	"A row of events counts each delivery as a request, which lasts from the put to the arrival."
 
 func (o options) text(to io.Writer, rows []row, versions []string) error {
@@ -92,7 +93,7 @@ func notes(rows []row) string {
 
 // cells returns the table, with its head.
 func cells(rows []row) [][]string {
-	table := [][]string{{"dialkv", "peer", "clients", "requests/s", "p50, ms", "p99, ms", "server CPU, µs", "client CPU, µs", "bytes written", "bytes kept"}}
+	table := [][]string{{"dialkv", "peer", "clients", "requests/s", "p50, ms", "p99, ms", "server CPU, µs", "client CPU, µs", "bytes written", "bytes kept", "reads", "entries", "syncs"}}
 	for _, r := range rows {
 		cell := func(ratio, ours, peer float64, digits int) string {
 			switch {
@@ -107,7 +108,7 @@ func cells(rows []row) [][]string {
 		if r.Ours.Ops < 100 {
 			rateDigits = 1
 		}
-		table = append(table, []string{
+		table = append(table, append([]string{
 			r.title(), strings.TrimSpace(r.Against + " " + operations[r.Op].theirs), count(int64(r.Clients)),
 			cell(r.ratios.Ops, r.Ours.Ops, r.Peer.Ops, rateDigits),
 			cell(r.ratios.P50, r.Ours.P50, r.Peer.P50, 2),
@@ -116,7 +117,7 @@ func cells(rows []row) [][]string {
 			cell(r.ratios.ClientCPU, r.Ours.ClientCPU, r.Peer.ClientCPU, 0),
 			cell(r.ratios.Written, r.Ours.Written, r.Peer.Written, 2),
 			cell(r.ratios.Kept, r.Ours.Kept, r.Peer.Kept, 2),
-		})
+		}, countCells(r.Counts, r.PeerCounts)...))
 	}
 	return table
 }
@@ -142,6 +143,9 @@ func (o options) machine(versions []string) string {
 	}
 	if slices.ContainsFunc(o.rows, func(r row) bool { return strings.HasSuffix(r.Op, "space") }) {
 		runs += fmt.Sprintf("; each load and overwrite runs once, and its bytes are counted %v later", o.wait)
+	}
+	if slices.ContainsFunc(o.rows, func(r row) bool { k := operations[r.Op].kind; return k == sustained || k == scaled }) {
+		runs += "; many-put and long-put run once, with half as many puts as keys"
 	}
 	if slices.ContainsFunc(o.rows, func(r row) bool { return operations[r.Op].kind == growing }) {
 		runs += fmt.Sprintf("; a cluster grows once, its server CPU is that of the busiest node, and its 6 nodes are measured %v later", o.wait)
