@@ -15,6 +15,9 @@ import (
 const (
 	// maxGaps limits the gaps of an engine with large memtables. Smaller ones allow one for each bytesPerGap.
 	maxGaps, bytesPerGap = 4096, 4096
+	// minGapSteps is the number of steps between two rows from which a scan learns a gap. An engine that checks its
+	// caches takes checkedGapSteps, because tests delete few rows.
+	minGapSteps, checkedGapSteps = 32, 2
 	// maxSplits is the number of splits after which the part between two new rows is dropped. Otherwise a
 	// producer that fills a gap would leave one for each row.
 	maxSplits = 4
@@ -32,8 +35,9 @@ const (
 // Invariant: no state of the engine from the commit gap.since on has a row in the gap. A commit keeps it by
 // splitting the gaps at its rows before it becomes visible. Commits are numbered as in rowCache.
 type gaps struct {
-	limit int
-	any   atomic.Bool // the list was ever filled
+	limit    int
+	minSteps uint64
+	any      atomic.Bool // the list was ever filled
 
 	mu      sync.RWMutex
 	list    []gap  // in order, without overlaps

@@ -63,8 +63,6 @@ func iterate[V any](v *View, lo, hi []byte, back bool, failed *error, read func(
 }
 
 const (
-	// minGap is the number of steps between two rows from which a scan learns a gap.
-	minGap = 32
 	// seekSteps is the number of steps that a seek past a gap counts as.
 	seekSteps = 8
 	// stepsPerSearch is the number of steps that cost as much as the search for one key.
@@ -99,7 +97,7 @@ func (c *cursor) next() bool {
 		key = c.it.Key()
 	}
 	steps := c.it.Stats().InternalStats.PointCount + c.seeks*seekSteps
-	if steps-c.steps >= minGap {
+	if steps-c.steps >= c.view.s.e.gaps.minSteps {
 		c.view.s.e.gaps.learn(c.view.s, c.between(key))
 	}
 	c.row, c.steps = append(c.row[:0], key...), steps
@@ -178,8 +176,7 @@ func (v *View) checkEmpty(r keyRange) error {
 		return err
 	}
 	if it.First() {
-		err = fmt.Errorf("%w: a scan has skipped the row %q", ErrWrongCache, it.Key())
-		v.s.e.failed(err)
+		err = v.s.e.FailWrongCache(fmt.Sprintf("a scan has skipped the row %q", it.Key()))
 	}
 	return cmp.Or(err, it.Close())
 }

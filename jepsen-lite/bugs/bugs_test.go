@@ -53,7 +53,7 @@ func TestRowsCanBeRun(t *testing.T) {
 				t.Errorf("%s: %v", row.Bug, err)
 			}
 		}
-		judges := append(workload.Claims(row.Plan.Workload), "outcomes", "versions", "availability", "nemesis", "operator")
+		judges := append(workload.Claims(row.Plan.Workload), "outcomes", "versions", "availability", "nemesis", "operator", "caches")
 		if row.Plan.Users && workload.TestsRights(row.Plan.Workload) {
 			judges = append(judges, "rights")
 		}

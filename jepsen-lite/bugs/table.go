@@ -151,6 +151,9 @@ var Table = []Row{
 	// The cp groups depend on the lost writes for some seconds, in which a session must be shortened.
 	{Bug: "ForgetGiveUp", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
 	{Bug: "KeepStreamDependencies", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
+	// Only a cluster in one process checks its caches.
+	{Bug: "KeepStaleIndex", Plan: Plan{Workload: "register"}, Virtual: quick, Real: quick, CaughtBy: by{"caches", "versions"}},
+	{Bug: "SkipNewRows", Plan: Plan{Workload: "scan"}, Virtual: quick, Real: quick, CaughtBy: by{"caches", "scan"}},
 	{Bug: "IgnoreFreeSpace", Plan: operated("small-disk", 0), Must: []Need{Events}, Virtual: Pace{Length: 10 * time.Second}, CaughtBy: by{"operator"}},
 	{Bug: "RemoveLastCopy", Plan: operated("remove-all", 2), Must: []Need{Events}, Virtual: Pace{Length: 40 * time.Second}, CaughtBy: by{"operator"}},
 	{Bug: "HideLostGroups", Plan: operated("lose-majority", 1), Must: []Need{Events}, Virtual: Pace{Length: 40 * time.Second}, CaughtBy: by{"operator"}},

@@ -137,7 +137,8 @@ func (o Options) wipes() bool {
 }
 
 // ownResults returns the results of the run itself: whether every fault had an effect and was
-// healed, whether the operator could repair the cluster, whether its backups and mirrors were right, and whether the run was completed.
+// healed, whether the operator could repair the cluster, whether its backups, mirrors and caches were right,
+// and whether the run was completed.
 func (r *Recording) ownResults() []check.Result {
 	var own []check.Result
 	if f := r.findings.faults; len(f.Done) > 0 || f.Wrong != "" {
@@ -155,6 +156,11 @@ func (r *Recording) ownResults() []check.Result {
 	}
 	if r.findings.mirrors != nil {
 		own = append(own, *r.findings.mirrors)
+	}
+	if err := r.findings.wrongCache; err != nil {
+		caches := result("caches", "every answer from a node's caches equals that of its storage", "", err.Error())
+		caches.Verdict = check.Fail
+		own = append(own, caches)
 	}
 	if r.findings.wrong != "" {
 		own = append(own, result("run", "the run was completed", "", r.findings.wrong))

@@ -66,6 +66,9 @@ func (r *run) performSafely(ctx context.Context) findings {
 		if err != nil {
 			n.wrong = err.Error()
 		}
+		if c, checks := r.cluster.(interface{ WrongCache() error }); checks {
+			n.wrongCache = c.WrongCache()
+		}
 	}()
 	longest := r.Load.Duration + runLimit
 	if len(r.Events) > 0 {

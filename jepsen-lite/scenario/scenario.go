@@ -90,15 +90,16 @@ type Recording struct {
 
 // findings is what is known of a run besides its history.
 type findings struct {
-	load      workload.Stats
-	faults    nemesis.Result
-	settled   bool
-	converged time.Duration
-	equal     bool
-	wrong     string // why the run proves nothing
-	delays    delays
-	backups   *check.Result // nil if none were judged
-	mirrors   *check.Result // nil if none were judged
+	load       workload.Stats
+	faults     nemesis.Result
+	settled    bool
+	converged  time.Duration
+	equal      bool
+	wrong      string // why the run proves nothing
+	wrongCache error  // of a node that has ended because of it
+	delays     delays
+	backups    *check.Result // nil if none were judged
+	mirrors    *check.Result // nil if none were judged
 }
 
 // Record carries out a run without judging it. It returns an error if the run was refused.

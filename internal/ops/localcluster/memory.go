@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -64,6 +65,8 @@ type Memory struct {
 	clients *link.Rules  // for the links between clients and nodes
 	certs   *memoryCerts // nil without MemoryConfig.Certs
 	tap     tap.Tap
+
+	wrongCache atomic.Pointer[error]
 
 	mu      sync.Mutex
 	names   []string
@@ -213,9 +216,19 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 	}
 	go func() {
 		defer close(r.done)
-		r.err = n.Run(life)
+		if r.err = n.Run(life); errors.Is(r.err, engine.ErrWrongCache) {
+			m.wrongCache.CompareAndSwap(nil, new(fmt.Errorf("%s: %w", name, r.err)))
+		}
 	}()
 	return r, nil
+}
+
+// WrongCache returns the error of the first node that has ended because a cache differed from its storage, or nil.
+func (m *Memory) WrongCache() error {
+	if err := m.wrongCache.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 func (m *Memory) awaitReady(ctx context.Context, name string) error {

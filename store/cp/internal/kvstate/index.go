@@ -248,7 +248,7 @@ func (s *state) indexedMeta(key string) (m recordMeta, known bool, err error) {
 	}
 	stored, err := s.storedMeta(key)
 	if err == nil && stored != m {
-		err = fmt.Errorf("cp: %w: the index has %+v for the key %q, and its record %+v", engine.ErrWrongCache, m, key, stored)
+		err = s.space.Engine().FailWrongCache(fmt.Sprintf("the index has %+v for the key %q, and its record %+v", m, key, stored))
 	}
 	return m, true, err
 }
