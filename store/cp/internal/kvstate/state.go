@@ -51,6 +51,7 @@ type state struct {
 	leases   map[uint64]*logpb.Lease
 	deps     token.Deps // meta.Deps, decoded
 	index    keyIndex
+	counts   counts // views use it, too
 }
 
 // loadState reads the current generation, and deletes the others, which an interrupted restore may
@@ -61,7 +62,7 @@ func loadState(e *engine.Engine, group store.GroupID) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &state{group: group, space: space, values: values}
+	s := &state{group: group, space: space, values: values, counts: counts{storage: e}}
 	b, _, err := space.Get([]byte(keyGeneration))
 	if err != nil {
 		return nil, err

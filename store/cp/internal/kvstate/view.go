@@ -38,6 +38,8 @@ type View struct {
 	Recent []Change
 
 	Next chan struct{} // closed when there is a newer view, or none
+
+	counts *counts // of the replica
 }
 
 func (s *state) view() *View {
@@ -47,7 +49,7 @@ func (s *state) view() *View {
 		Epoch: m.Epoch, Lineage: m.Lineage, LeaderMS: m.LeaderMs, Sessions: m.Sessions, Leases: m.Leases,
 		Deps: s.deps, EncodedDeps: m.Deps, Entry: EntryOf(m.Epoch, m.Revision),
 		ForcedFrom: m.ForcedFrom, ForcedTo: m.ForcedTo,
-		History: m.History, total: m.Total, Since: m.Revision, Next: make(chan struct{}),
+		History: m.History, total: m.Total, Since: m.Revision, Next: make(chan struct{}), counts: &s.counts,
 	}
 }
 
@@ -97,8 +99,7 @@ func (v *View) Page(ctx context.Context, q store.Query, after string) (page stor
 	if !q.Count {
 		return v.List(q, after)
 	}
-	lo, hi := v.rowsOf(q, after).bounds()
-	page.Count, more, err = scan.Count(ctx, q.CountStep, scan.Keys(v.Keys, lo, hi, len(v.key(keyRecord, ""))), nil)
+	page.Count, more, err = v.count(ctx, v.rowsOf(q, after).Range, q.CountStep)
 	return page, more, err
 }
 
