@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -157,8 +158,45 @@ type Event struct {
 //
 // The zero value is an empty batch, and a nil batch shares nothing. It is safe for concurrent use.
 type ReadBatch struct {
-	mu      sync.Mutex
-	indexes map[Replica]*ReadIndex
+	mu        sync.Mutex
+	indexes   map[Replica]*ReadIndex
+	groups    []GroupID // that were added, until Confirm takes them
+	confirmed map[GroupID]*ReadIndex
+}
+
+// AddGroup records that the batch has a strong read of a group. b may be nil.
+func (b *ReadBatch) AddGroup(group GroupID) {
+	if b == nil {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !slices.Contains(b.groups, group) {
+		b.groups = append(b.groups, group)
+	}
+}
+
+// Confirm returns the read index of a group from a round of all added groups, or nil if there is none. If several
+// were added, the first call for one of them runs that round. b may be nil.
+func (b *ReadBatch) Confirm(group GroupID, round func([]GroupID) map[GroupID]*ReadIndex) *ReadIndex {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	groups, index := b.groups, b.confirmed[group]
+	first := len(groups) > 1 && slices.Contains(groups, group)
+	if first {
+		b.groups = nil
+	}
+	b.mu.Unlock()
+	if !first {
+		return index
+	}
+	confirmed := round(groups)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.confirmed = confirmed
+	return confirmed[group]
 }
 
 // ReadIndex is a position in the log of a cp group. Every write that was acknowledged before AskedAt

@@ -142,6 +142,8 @@ var Classroom = Timing{
 type Events struct {
 	Leader   func(group store.GroupID, leader string, term uint64)
 	Snapshot func(group store.GroupID, index uint64)
+	// Committed is called when the leader has applied an entry that it has proposed, before any caller is answered.
+	Committed func(group store.GroupID)
 	// SlowDisk is called at start if the slowest of a few small synced writes took at least a tenth
 	// of the heartbeat time-out. Followers answer heartbeats between their writes, so if such a
 	// disk becomes a little busier, it causes elections although nothing has failed.
@@ -169,6 +171,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.OpenLog == nil {
 		c.OpenLog = EngineLog
+	}
+	if c.Events.Committed == nil {
+		c.Events.Committed = func(store.GroupID) {}
 	}
 	if c.Events.Logger == nil {
 		c.Events.Logger = hclog.NewNullLogger()

@@ -103,7 +103,28 @@ func (r *Replica) reserve(ctx context.Context, p *pending, freed token.Deps) err
 	if _, err := r.machine.Await(ctx, func(v *kvstate.View) bool { return v.Term >= term }); err != nil {
 		return err
 	}
-	return r.room.add(p, d.Without(r.cfg.Group), func() token.Deps { return r.Deps().Beyond(freed) })
+	p.deps = d.Without(r.cfg.Group)
+	return r.room.add(p, p.deps, func() token.Deps { return r.Deps().Beyond(freed) })
+}
+
+// joinDeps moves the dependencies of several commands into one empty transaction in front of them, which replicas
+// of every release apply. Each replica then joins them once. The group also notes those of a command that fails.
+func joinDeps(batch []*pending) {
+	var all []token.Deps
+	for _, c := range batch {
+		if !c.deps.Empty() {
+			all = append(all, c.deps)
+		}
+	}
+	if len(all) < 2 {
+		return
+	}
+	for _, c := range batch {
+		if !c.deps.Empty() {
+			c.command.Deps = nil
+		}
+	}
+	batch[0].before = &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: &logpb.Txn{}, Deps: token.JoinAll(all).Encode()}
 }
 
 // add reserves room for d until p has ended. inState returns the dependencies that the state will keep.

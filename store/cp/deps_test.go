@@ -245,3 +245,34 @@ func TestWriteWithoutRoomCanBeRepeatedUnderItsNumber(t *testing.T) {
 		}
 	})
 }
+
+func TestEntryCarriesTheDependenciesOfAllItsCommands(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.put("k", "v")
+		leader := c.leader().replica
+		before := leader.Figures().Entries
+		var writers sync.WaitGroup
+		var all []token.Deps
+		for i := range uint64(20) {
+			key, on := fmt.Sprint(i), seenOf(t, 100+i, 1+i)
+			all = append(all, on)
+			writers.Go(func() {
+				r, err := leader.Write(t.Context(), store.Command{Op: store.Put, Key: key, Deps: on.Encode()})
+				told, _ := token.DecodeDeps(r.Deps)
+				page, _ := leader.Read(t.Context(), store.Query{Key: key})
+				if err != nil || !on.Beyond(told).Empty() || len(page.Items) != 1 || page.Items[0].Revision != r.Revision {
+					t.Errorf("the put of %s returns %+v, %v, and a get %+v", key, r, err, page.Items)
+				}
+			})
+		}
+		writers.Wait()
+
+		if entries := leader.Figures().Entries - before; entries > 10 {
+			t.Errorf("the puts have %d entries", entries)
+		}
+		for _, m := range c.nodes {
+			m.tells(t, token.JoinAll(all))
+		}
+	})
+}

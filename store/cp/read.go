@@ -162,13 +162,19 @@ func (r *Replica) acquireView(ctx context.Context, q store.Query, began time.Tim
 }
 
 // sharedReadIndex returns a read index for a read of the batch, which may be nil. Only the first
-// read of a batch waits for a round.
+// read of a batch waits for a round, which covers all its groups that this node leads.
 //
 // Sharing is linearizable because all reads of a batch had arrived before the first one asked. The
 // round thus began after each of them was invoked, and its index covers every write that was
 // acknowledged before any of them.
 func (r *Replica) sharedReadIndex(ctx context.Context, batch *store.ReadBatch) (*store.ReadIndex, error) {
 	if shared := batch.Index(r); shared != nil {
+		return shared, nil
+	}
+	together := func(groups []store.GroupID) map[store.GroupID]*store.ReadIndex {
+		return r.cfg.Mux.ReadIndexes(ctx, groups)
+	}
+	if shared := batch.Confirm(r.cfg.Group, together); shared != nil {
 		return shared, nil
 	}
 	result, err := r.group.ReadIndex(ctx, true)

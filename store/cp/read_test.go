@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/dialkv/dialkv/internal/engine"
@@ -426,6 +427,12 @@ func TestOnlyARunningVoterAnswersForItsTerm(t *testing.T) {
 	}
 }
 
+// withOwnCalls traces a read, whose round then asks each voter with a call of Peers.
+func withOwnCalls(ctx context.Context) context.Context {
+	sampled := trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled}
+	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(sampled))
+}
+
 // forger changes what voters answer to a leader.
 type forger struct {
 	cp.Peers
@@ -460,10 +467,8 @@ func TestOnlyAnAnswerToTheQuestionIsCounted(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
 				c := newCluster(t, 3, func(cfg *cp.Config) { cfg.Peers = forger{cfg.Peers, forge} })
 				c.put("k", "v")
-				for _, m := range c.nodes {
-					if got, err := m.get(within(t, time.Second), "k", store.Strong); !errors.Is(err, store.Unavailable) {
-						t.Errorf("%s: %q, %v", m.name, got, err)
-					}
+				if got, err := c.leader().get(withOwnCalls(within(t, time.Second)), "k", store.Strong); !errors.Is(err, store.Unavailable) {
+					t.Errorf("%q, %v", got, err)
 				}
 			})
 		})

@@ -2,6 +2,7 @@ package cp_test
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -66,12 +67,44 @@ func TestRoundAsksAsManyVotersAsItNeeds(t *testing.T) {
 		answers.Store(0)
 		const reads = 50
 		for range reads {
+			if _, err := leader.get(withOwnCalls(within(t, time.Second)), "k", store.Strong); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n := answers.Load(); n < 2*reads || n > reads*5/2 {
+			t.Errorf("%d answers for %d rounds of 5 voters, want 2 for nearly all", n, reads)
+		}
+	})
+}
+
+// The batch names the group of the test and one that does not exist.
+func TestRoundOfSeveralGroupsConfirmsOnlyALeader(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		muxes := map[string]*cp.Mux{}
+		var groups []store.GroupID
+		c := newCluster(t, 3, func(cfg *cp.Config) {
+			muxes[cfg.Node], groups = cfg.Mux, []store.GroupID{cfg.Group, {Keyspace: 999}}
+		})
+		c.put("k", "v")
+		leader, follower := c.leader(), c.follower()
+		time.Sleep(2 * time.Second)
+		for range 100 { // they open the connections for shared questions
 			if _, err := leader.get(within(t, time.Second), "k", store.Strong); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if n := answers.Load(); n > reads*5/2 {
-			t.Errorf("%d answers for %d rounds of 5 voters, want 2 for nearly all", n, reads)
+		c.put("k", "newer")
+
+		indexes := muxes[leader.name].ReadIndexes(t.Context(), groups)
+		if index := indexes[groups[0]]; len(indexes) != 1 || index == nil || index.Index != leader.replica.Figures().Commit {
+			t.Errorf("the leader confirms %v", indexes)
+		}
+		if indexes := muxes[follower.name].ReadIndexes(t.Context(), groups); len(indexes) > 0 {
+			t.Errorf("a follower confirms %v", indexes)
+		}
+		c.cut(leader.name + "|" + strings.Join(slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return name == leader.name }), ","))
+		if indexes := muxes[leader.name].ReadIndexes(t.Context(), groups); len(indexes) > 0 {
+			t.Errorf("a leader that is cut off confirms %v", indexes)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package cp_test
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ type countedFile struct {
 func (f countedFile) Sync() error     { f.syncs.Add(1); return f.File.Sync() }
 func (f countedFile) SyncData() error { f.syncs.Add(1); return f.File.SyncData() }
 
-func TestAWriteCostsOneSyncOnEachNode(t *testing.T) {
+func TestAWriteCostsTwoSyncs(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		syncs := map[string]*atomic.Int64{}
 		wrapped := func(name string, fs vfs.FS) vfs.FS {
@@ -62,11 +63,37 @@ func TestAWriteCostsOneSyncOnEachNode(t *testing.T) {
 			c.put("k", fmt.Sprint(i))
 		}
 		<-time.After(time.Second)
+		var costs []int64
 		for name, n := range syncs {
-			// A follower that is behind by an entry gets two with one request, and syncs once.
-			if cost := n.Load() - before[name]; cost < writes/2 || cost > writes+5 {
-				t.Errorf("%s: %d syncs for %d writes, one after the other", name, cost, writes)
+			costs = append(costs, n.Load()-before[name])
+		}
+		// The follower that the majority does not need gets several entries with one sync.
+		if slices.Sort(costs); costs[2] < writes || costs[2] > writes+5 || costs[0]+costs[1] < writes || costs[0]+costs[1] > writes*3/2 {
+			t.Errorf("the nodes have %v syncs for %d writes, one after the other", costs, writes)
+		}
+	})
+}
+
+// Whichever follower is cut off, and whenever, the other one completes the majority after at most one pause.
+func TestWritesWaitBrieflyForASpareFollower(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.leader()
+		for round := range 10 {
+			followers := slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return name == leader.name })
+			for range 20 + round {
+				c.put("k", "v")
 			}
+			c.cut(followers[round%2] + "|" + leader.name + "," + followers[1-round%2])
+			began := time.Now()
+			c.put("k", "first")
+			first := time.Since(began)
+			c.put("k", "second")
+			if second := time.Since(began) - first; first > second+10*time.Millisecond || second > 5*time.Millisecond {
+				t.Errorf("round %d: the writes after the cut take %v and %v", round, first, second)
+			}
+			c.heal()
+			<-time.After(3 * time.Second)
 		}
 	})
 }

@@ -4168,8 +4168,11 @@ func (x *CallRequest) GetHoldings() bool {
 // Holdings asks what the replicas of a node hold, or answers that. The answer leaves out groups
 // of which the node has no replica that serves.
 type Holdings struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Groups        []*Holding             `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Groups []*Holding             `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	// In a question, in place of groups: wait briefly until the node has committed more than so many entries
+	// as a leader, and answer for their groups. The answer has the new number, unless the release lacks this field.
+	Commits       *uint64 `protobuf:"varint,2,opt,name=commits,proto3,oneof" json:"commits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4209,6 +4212,13 @@ func (x *Holdings) GetGroups() []*Holding {
 		return x.Groups
 	}
 	return nil
+}
+
+func (x *Holdings) GetCommits() uint64 {
+	if x != nil && x.Commits != nil {
+		return *x.Commits
+	}
+	return 0
 }
 
 type Holding struct {
@@ -9577,9 +9587,12 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bnoted_ns\x18\n" +
 	" \x01(\x03R\anotedNs\x12)\n" +
 	"\x05trace\x18\v \x01(\v2\x13.dialkv.kv.v1.TraceR\x05trace\x12\x1a\n" +
-	"\bholdings\x18\f \x01(\bR\bholdings\"9\n" +
+	"\bholdings\x18\f \x01(\bR\bholdings\"d\n" +
 	"\bHoldings\x12-\n" +
-	"\x06groups\x18\x01 \x03(\v2\x15.dialkv.kv.v1.HoldingR\x06groups\"\x80\x01\n" +
+	"\x06groups\x18\x01 \x03(\v2\x15.dialkv.kv.v1.HoldingR\x06groups\x12\x1d\n" +
+	"\acommits\x18\x02 \x01(\x04H\x00R\acommits\x88\x01\x01B\n" +
+	"\n" +
+	"\b_commits\"\x80\x01\n" +
 	"\aHolding\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +
@@ -10370,6 +10383,7 @@ func file_kv_v1_kv_proto_init() {
 		(*ManyResponse_Read)(nil),
 		(*ManyResponse_Write)(nil),
 	}
+	file_kv_v1_kv_proto_msgTypes[39].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -143,6 +143,17 @@ func (d Deps) All() iter.Seq2[store.GroupID, store.Entry] {
 	}
 }
 
+// Groups yields the groups in order.
+func (d Deps) Groups() iter.Seq[store.GroupID] {
+	return func(yield func(store.GroupID) bool) {
+		for list := range d.groups() {
+			if !yield(list[0].group) {
+				return
+			}
+		}
+	}
+}
+
 // Split yields d in parts of whole groups, each within MaxPartGroups and MaxPartBytes.
 func (d Deps) Split() iter.Seq[Deps] {
 	return func(yield func(Deps) bool) {

@@ -50,6 +50,7 @@ type Node struct {
 	metrics  *metrics
 	tracing  *telemetry.Tracing
 	traffic  rpc.Traffic
+	commits  rpc.Commits
 	circuits circuits
 
 	*parts // Run sets it

@@ -125,7 +125,7 @@ func sealCall(r *kvpb.CallResponse) protocol.Sealed {
 func (c *callServer) serve(ctx context.Context, r *kvpb.CallRequest) (payload []byte, err error) {
 	defer func() { err = c.cfg.recovered(ctx, recover(), err) }()
 	if r.GetHoldings() {
-		return c.serveHoldings(r)
+		return c.serveHoldings(ctx, r)
 	}
 	replica, err := c.peer.find(c.caller, r)
 	if r.GetSettled() > 0 && errors.Is(err, store.Unavailable) {
@@ -162,6 +162,11 @@ func (p *Pool) Holdings(ctx context.Context, to string, d token.Deps) (Holdings,
 	for group, entry := range d.All() {
 		list.Groups = append(list.Groups, &kvpb.Holding{KeyspaceId: group.Keyspace, Shard: group.Shard, Entry: entry})
 	}
+	return p.exchangeHoldings(ctx, to, list)
+}
+
+// exchangeHoldings sends the question in list, and replaces it by the answer.
+func (p *Pool) exchangeHoldings(ctx context.Context, to string, list *kvpb.Holdings) (Holdings, error) {
 	payload, err := proto.Marshal(list)
 	if err == nil {
 		payload, err = Peers{pool: p, holdings: true}.Call(ctx, to, payload)
@@ -179,14 +184,21 @@ func (p *Pool) Holdings(ctx context.Context, to string, d token.Deps) (Holdings,
 	return held, nil
 }
 
-// serveHoldings answers Pool.Holdings.
-func (c *callServer) serveHoldings(r *kvpb.CallRequest) ([]byte, error) {
+// serveHoldings answers Pool.Holdings and Pool.NextCommits.
+func (c *callServer) serveHoldings(ctx context.Context, r *kvpb.CallRequest) ([]byte, error) {
 	if err := c.peer.checkAddress(c.caller, r); err != nil {
 		return nil, err
 	}
 	var asked, answer kvpb.Holdings
 	if err := proto.Unmarshal(r.GetPayload(), &asked); err != nil {
 		return nil, undecoded(err)
+	}
+	if asked.Commits != nil && c.cfg.Commits != nil {
+		groups, count := c.cfg.Commits.await(ctx, asked.GetCommits())
+		for _, group := range groups {
+			asked.Groups = append(asked.Groups, &kvpb.Holding{KeyspaceId: group.Keyspace, Shard: group.Shard})
+		}
+		answer.Commits = &count
 	}
 	for _, g := range asked.Groups {
 		if replica, ok := c.cfg.Node.Replica(store.GroupID{Keyspace: g.KeyspaceId, Shard: g.Shard}); ok {

@@ -26,7 +26,6 @@ type kv struct {
 	traffic   *Traffic
 	admission admission
 	writes    writeLoads
-	tokens    token.Cache
 	feeds     atomic.Int64 // that are open
 	began     time.Time
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -33,7 +34,7 @@ func (s *kv) Many(stream grpc.BidiStreamingServer[kvpb.ManyRequest, kvpb.ManyRes
 }
 
 // streamServer serves the requests of a client's stream. Gets of one message and group share a worker,
-// and so a read index. The rounds of different groups run at the same time, and share their messages.
+// and so a read index. The strong gets of all groups that the node leads share one worker and one round.
 type streamServer struct{ kv *kv }
 
 // readMessages and writeMessages are reused, because they are most of what a request would allocate.
@@ -53,7 +54,7 @@ var (
 	writes = sync.Pool{New: func() any { return new(writeMessages) }}
 )
 
-var eventual = store.Eventual.String()
+var eventual, strong = store.Eventual.String(), store.Strong.String()
 
 func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, protocol.Sealed) {
 	if r.Frame.Kind != protocol.ReadAsked {
@@ -69,7 +70,24 @@ func (s streamServer) Open(r *multiplex.Incoming) (multiplex.Place, protocol.Sea
 		return multiplex.Quick, protocol.Sealed{}
 	}
 	r.Key = uint64(read.GetShard())
+	if group, ok := s.ledGroup(read); ok {
+		r.Key = ledKey
+		r.Batch.AddGroup(group)
+	}
 	return multiplex.Together, protocol.Sealed{}
+}
+
+// ledKey is the multiplex.Incoming.Key of the strong gets of all groups that this node leads. No shard has it.
+const ledKey = math.MaxUint64
+
+// ledGroup returns the group of a strong get if this node leads it, and nobody traces the get.
+func (s streamServer) ledGroup(r *kvpb.ReadRequest) (store.GroupID, bool) {
+	group := store.GroupID{Keyspace: r.GetKeyspaceId(), Shard: r.GetShard()}
+	if r.GetLevel() != strong && r.GetLevel() != "" || r.GetLimit() > 0 || r.GetCount() || r.GetTrace() != nil {
+		return group, false
+	}
+	t := s.kv.node.Topology()
+	return group, t.Leaders[group] == t.Node
 }
 
 func (s streamServer) Serve(r *multiplex.Incoming) protocol.Sealed {

@@ -5,8 +5,12 @@ import (
 	"time"
 )
 
-// maxRound is the longest time for which a round keeps other batches waiting.
-const maxRound = 10 * time.Millisecond
+const (
+	// maxStall is how long a round keeps other batches waiting after it has begun, or committed a batch.
+	maxStall = 10 * time.Millisecond
+	// maxRound limits that wait in all.
+	maxRound = 40 * time.Millisecond
+)
 
 // Rounds extends the rule of the package to many queues. Writes that are spread over them would
 // otherwise make batches of one or two, each with its own messages and syncs.
@@ -14,8 +18,10 @@ const maxRound = 10 * time.Millisecond
 //   - A batch of 8 or more writes belongs to no round and waits for none.
 //   - Smaller batches begin at once, until those in progress have 8 writes together. They are a round.
 //   - Further small batches wait until the round is committed and its callers have returned, as a
-//     queue does for its own. Then they begin together. They wait for 10 ms at most, so a queue
-//     whose commits hang does not stop the others.
+//     queue does for its own. The callers may take as long as the commits did. Then the batches
+//     begin together.
+//   - They wait for 10 ms after the last commit, so a queue whose commits hang does not stop the
+//     others, and for 40 ms at most.
 //
 // The zero value is ready to use. It is safe for concurrent use.
 type Rounds struct {
@@ -30,7 +36,7 @@ type Rounds struct {
 	committed bool // a batch of the round is committed, so that new writes may be from its callers
 	timer     *time.Timer
 
-	deadline time.Time // of the last round that others had to wait for
+	began, deadline time.Time // of the last round that others had to wait for
 }
 
 // member is a batch that belongs to a round. The zero value belongs to none.
@@ -39,7 +45,7 @@ type member struct {
 	writes int
 }
 
-// Busy reports whether a round has begun within the last 20 ms. r may be nil.
+// Busy reports whether a round has begun or committed within the last 20 ms. r may be nil.
 func (r *Rounds) Busy() bool {
 	if r == nil {
 		return false
@@ -68,14 +74,15 @@ func (r *Rounds) join(writes int) member {
 	r.missing += writes
 	if r.next == nil && r.writes >= manyWrites {
 		r.next, r.missing, r.committed = make(chan struct{}), r.writes, false
-		r.deadline = time.Now().Add(maxRound)
+		r.began = time.Now()
+		r.deadline = r.began.Add(maxStall)
 		number := r.number
-		r.timer = time.AfterFunc(maxRound, func() { r.expire(number) })
+		r.timer = time.AfterFunc(maxStall, func() { r.expire(number) })
 	}
 	return member{r.number, writes}
 }
 
-// leave records that a batch is committed. patience is how long its callers may take to return.
+// leave records that a batch is committed. patience is how long its callers may take to return, at least.
 func (r *Rounds) leave(m member, patience time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -85,10 +92,16 @@ func (r *Rounds) leave(m member, patience time.Duration) {
 	r.batches--
 	r.writes -= m.writes
 	r.committed = true
-	if r.next != nil && r.batches == 0 {
-		r.timer.Reset(min(patience, time.Until(r.deadline)))
-		r.advanceIfDone()
+	if r.next == nil {
+		return
 	}
+	took := time.Since(r.began)
+	wait := min(maxStall, maxRound-took)
+	if r.deadline = time.Now().Add(wait); r.batches == 0 {
+		wait = min(wait, max(patience, took))
+	}
+	r.timer.Reset(wait)
+	r.advanceIfDone()
 }
 
 // noteWrite records that a write was queued.

@@ -30,14 +30,14 @@ func TestSmallBatchWaitsForTheRoundOfOthers(t *testing.T) {
 		commit, back time.Duration // when these batches are committed, and when their callers return
 		wait         time.Duration
 	}{
-		"few writes":           {others: []int{3, 3}, own: 1, commit: never, back: never},
-		"one large batch":      {others: []int{64}, own: 1, commit: never, back: never},
-		"own batch is large":   {others: []int{4, 4}, own: manyWrites, commit: never, back: never},
-		"callers return":       {others: []int{4, 4}, own: 1, commit: 4 * ms, back: 5 * ms, wait: 5 * ms},
-		"callers stay away":    {others: []int{4, 4}, own: 1, commit: 4 * ms, back: never, wait: 6 * ms},
-		"other callers come":   {others: []int{4, 4}, own: 1, commit: 4 * ms, back: ms, wait: 6 * ms},
-		"commits end too late": {others: []int{4, 4}, own: 1, commit: maxRound - ms, back: never, wait: maxRound},
-		"commits hang":         {others: []int{4, 4}, own: 1, commit: never, back: never, wait: maxRound},
+		"few writes":         {others: []int{3, 3}, own: 1, commit: never, back: never},
+		"one large batch":    {others: []int{64}, own: 1, commit: never, back: never},
+		"own batch is large": {others: []int{4, 4}, own: manyWrites, commit: never, back: never},
+		"callers return":     {others: []int{4, 4}, own: 1, commit: 4 * ms, back: 5 * ms, wait: 5 * ms},
+		"callers stay away":  {others: []int{4, 4}, own: 1, commit: 4 * ms, back: never, wait: 8 * ms},
+		"other callers come": {others: []int{4, 4}, own: 1, commit: 4 * ms, back: ms, wait: 8 * ms},
+		"commits are fast":   {others: []int{4, 4}, own: 1, commit: ms, back: never, wait: 3 * ms},
+		"commits hang":       {others: []int{4, 4}, own: 1, commit: never, back: never, wait: maxStall},
 	} {
 		linktest.Bubble(t, func(t *testing.T) {
 			var r Rounds
@@ -58,7 +58,7 @@ func TestHungBatchesDelayOthersOnce(t *testing.T) {
 		var r Rounds
 		hung, _ := begin(&r, 4)
 		begin(&r, 4)
-		<-time.After(maxRound + returnWithin)
+		<-time.After(maxStall + returnWithin)
 		for range 20 {
 			q, waited := begin(&r, 1)
 			if q.Committed(1, ms); waited > 0 || r.Busy() {
@@ -120,5 +120,20 @@ func commitUntilDone(t *testing.T, q *Queue[chan bool], batches *atomic.Int64) {
 		for _, done := range batch {
 			close(done)
 		}
+	}
+}
+
+func TestRoundLastsWhileItsBatchesCommit(t *testing.T) {
+	for batches, want := range map[int]time.Duration{2: 16*ms + maxStall, 8: maxRound} {
+		linktest.Bubble(t, func(t *testing.T) {
+			var r Rounds
+			for i := range batches {
+				q, _ := begin(&r, manyWrites/batches)
+				defer time.AfterFunc(time.Duration(i+1)*8*ms, func() { q.Committed(1, 2*ms) }).Stop()
+			}
+			if _, waited := begin(&r, 1); waited != want {
+				t.Errorf("%d batches: waited for %v, want %v", batches, waited, want)
+			}
+		})
 	}
 }

@@ -187,13 +187,22 @@ func (g *Group) ServeAtOnce(payload []byte) (answer []byte, ok bool) {
 
 // ownTerm returns the term of this replica, or an error if it has no vote.
 func (g *Group) ownTerm(ra *raft.Raft, asked *logpb.TermRequest) (*logpb.CPResponse, error) {
-	term := ra.CurrentTerm()
-	self, known := configuration{servers: ra.GetConfiguration().Configuration().Servers}.member(raft.ServerID(g.cfg.Node))
-	votes := known && self.Suffrage == raft.Voter
-	if term <= firstTerm || ra.State() == raft.Shutdown || !votes && !mutant.M23 {
+	term := voterTerm(ra, g.cfg.Node)
+	if term == 0 {
 		return nil, &store.Error{Code: store.Unavailable, Msg: "this replica is not a running voter"}
 	}
 	return &logpb.CPResponse{Kind: &logpb.CPResponse_Term{Term: &logpb.TermResponse{Round: asked.Round, Term: term}}}, nil
+}
+
+// voterTerm returns the term of a replica, or 0 if it is not a running voter.
+func voterTerm(ra *raft.Raft, node string) uint64 {
+	term := ra.CurrentTerm()
+	self, known := configuration{servers: ra.GetConfiguration().Configuration().Servers}.member(raft.ServerID(node))
+	votes := known && self.Suffrage == raft.Voter
+	if term <= firstTerm || ra.State() == raft.Shutdown || !votes && !mutant.M23 {
+		return 0
+	}
+	return term
 }
 
 func (g *Group) serve(ctx context.Context, ra *raft.Raft, req *logpb.CPRequest) (*logpb.CPResponse, error) {

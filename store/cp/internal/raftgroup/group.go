@@ -90,9 +90,10 @@ type Service struct {
 // Mux is what the groups of a node share: their connections and heartbeats, the rounds in which they
 // propose, and the clock of their watchdogs.
 type Mux struct {
-	net    *raftnet.Mux
-	rounds groupcommit.Rounds
-	dogs   watchdogs
+	running runningRounds
+	net     *raftnet.Mux
+	rounds  groupcommit.Rounds
+	dogs    watchdogs
 }
 
 // NewMux returns the mux of a node. The groups can communicate only while Run runs.
@@ -194,6 +195,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 	observations, unobserve := observe(ra)
 	g.inst.raft.Store(ra)
 	close(g.inst.running)
+	defer g.cfg.Mux.running.add(g.rounds)()
 
 	var tasks sync.WaitGroup
 	drained := make(chan struct{})
@@ -239,7 +241,7 @@ func (g *Group) start(life context.Context) (*raft.Raft, error) {
 	in := newInbox(g.inst, g.log, g.cfg.Engine, life.Done())
 	trans, err := g.cfg.Mux.net.Open(life, raftnet.Config{
 		Node: g.cfg.Node, Group: g.cfg.Group, Beat: g.timers.beatEvery(), Lineage: g.cfg.Lineage, Member: g.timers, Log: g.log,
-		Tap: g.cfg.Tap, Process: withPace(life, g.cfg.Pace, in.process), Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
+		Tap: g.cfg.Tap, Rounds: g.Rounds(), Process: withPace(life, g.cfg.Pace, in.process), Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
 	})
 	if err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
 
 // rounds runs the read-index rounds of a member (Ongaro, "Consensus: Bridging Theory and Practice",
@@ -31,6 +32,8 @@ type rounds struct {
 	requests    chan *indexRequest                 // for the next round
 	poll        voterPoll                          // only for the goroutine that runs the rounds
 	cancelRound atomic.Pointer[context.CancelFunc] // ends the current round
+	published   atomic.Pointer[voterPoll]          // a copy of poll, for rounds of several groups
+	joined      atomic.Uint64                      // counts those
 
 	count, reads, failed atomic.Uint64 // for Figures
 }
@@ -220,10 +223,15 @@ func (r *rounds) confirmLeader(ctx context.Context, ra *raft.Raft) (uint64, erro
 	if err := r.askVoters(ctx, members, term); err != nil {
 		return 0, err
 	}
-	if ra.State() != raft.Leader || ra.CurrentTerm() != term || !slices.Equal(ra.GetConfiguration().Configuration().Servers, members) {
+	if !stillLeads(ra, term, members) {
 		return 0, &store.Error{Code: store.Unavailable, Msg: "leadership or membership changed during the round"}
 	}
 	return index, nil
+}
+
+// stillLeads reports whether Raft leads the same members in the same term.
+func stillLeads(ra *raft.Raft, term uint64, members []raft.Server) bool {
+	return ra.State() == raft.Leader && ra.CurrentTerm() == term && slices.Equal(ra.GetConfiguration().Configuration().Servers, members)
 }
 
 const (
@@ -261,19 +269,16 @@ func (p *voterPoll) split(others []string, needed int, round uint64) (first, res
 func (r *rounds) askVoters(ctx context.Context, members []raft.Server, term uint64) error {
 	others, confirmed, voters := r.electorate(members)
 	question := &logpb.TermRequest{Round: r.calls.roundNumber.Add(1)}
-	type reply struct {
-		voter string
-		err   error
-	}
-	replies := make(chan reply, len(others))
+	replies := make(chan raftnet.TermReply, len(others))
+	shares := !r.tap.Active() && tracing.From(ctx) == nil // otherwise somebody looks at the calls of this round
 	ask := func(voters []string) {
 		for _, voter := range voters {
+			if shares && r.timers.net.AskTerm(voter, replies) {
+				continue
+			}
 			go func() {
-				later, err := r.calls.askTerm(ctx, voter, question)
-				if err == nil && later > term {
-					err = &store.Error{Code: store.NotLeader, Msg: fmt.Sprintf("%s is at term %d, this leader at %d", voter, later, term)}
-				}
-				replies <- reply{voter, err}
+				theirs, err := r.calls.askTerm(ctx, voter, question)
+				replies <- raftnet.TermReply{Voter: voter, Term: theirs, Err: err}
 			}()
 		}
 	}
@@ -292,12 +297,15 @@ func (r *rounds) askVoters(ctx context.Context, members []raft.Server, term uint
 		select {
 		case reply := <-replies:
 			waiting--
-			if reply.err == nil {
-				agreed = append(agreed, reply.voter)
+			err := checkTerm(reply, term)
+			if err == nil {
+				agreed = append(agreed, reply.Voter)
 				continue
 			}
-			last = reply.err
+			last = err
 		case <-late.C:
+		case <-ctx.Done():
+			return &store.Error{Code: store.Unavailable, Msg: fmt.Sprintf("%d of %d voters confirmed the leader in time", confirmed+len(agreed), voters), Cause: context.Cause(ctx)}
 		}
 		ask(rest)
 		waiting, rest = waiting+len(rest), nil
@@ -308,7 +316,18 @@ func (r *rounds) askVoters(ctx context.Context, members []raft.Server, term uint
 	if askedAll {
 		r.poll.patience = min(max(2*time.Since(began), leastPatience), r.timers.heartbeatTimeout()/2)
 	}
+	if len(rest) == 0 {
+		r.published.Store(new(r.poll))
+	}
 	return nil
+}
+
+// checkTerm returns an error unless a reply confirms the leader of a term.
+func checkTerm(reply raftnet.TermReply, term uint64) error {
+	if reply.Err == nil && reply.Term > term {
+		return &store.Error{Code: store.NotLeader, Msg: fmt.Sprintf("%s is at term %d, this leader at %d", reply.Voter, reply.Term, term)}
+	}
+	return reply.Err
 }
 
 // electorate returns the other voters, how many votes this replica has, and how many voters there

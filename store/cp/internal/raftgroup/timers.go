@@ -228,6 +228,18 @@ func (t *timers) Peers() []string {
 	return sample
 }
 
+// Voters returns the names of the voters.
+func (t *timers) Voters() []string { return t.log.confs.latest().voters() }
+
+// VoterTerm returns the term of this replica, or 0 if it is not a running voter.
+func (t *timers) VoterTerm() uint64 {
+	ra := t.inst.raft.Load()
+	if ra == nil {
+		return 0
+	}
+	return voterTerm(ra, t.inst.node)
+}
+
 // LeadsIn returns the term in which this replica leads, or 0 if it does not lead.
 func (t *timers) LeadsIn() uint64 {
 	if !t.inst.leads() {

@@ -52,34 +52,12 @@ var (
 // appendSender keeps the shared connection to one other node while appends need it.
 type appendSender struct {
 	mux    *Mux
-	to     string
 	wanted chan struct{}              // has a value if an append has found no connection
 	conn   atomic.Pointer[sharedConn] // nil while there is none
 }
 
-func newAppendSender(m *Mux, to string) *appendSender {
-	return &appendSender{mux: m, to: to, wanted: make(chan struct{}, 1)}
-}
-
-// run opens a connection whenever one is wanted, until ctx ends.
-func (s *appendSender) run(ctx context.Context) {
-	for {
-		select {
-		case <-s.wanted:
-		case <-ctx.Done():
-			return
-		}
-		if conn, err := s.mux.dialShared(ctx, s.to, appendGroup); err == nil {
-			s.use(ctx, conn)
-		}
-		if sleep.For(ctx, shareAgain) != nil {
-			return
-		}
-		select {
-		case <-s.wanted: // it may be from before the connection was open
-		default:
-		}
-	}
+func newAppendSender(m *Mux) *appendSender {
+	return &appendSender{mux: m, wanted: make(chan struct{}, 1)}
 }
 
 // use sends appends over conn until it fails or is no longer used, and closes it.

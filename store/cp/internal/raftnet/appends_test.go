@@ -25,6 +25,8 @@ type idleMember struct{ Member }
 
 func (idleMember) Peers() []string              { return []string{"n1", "n2"} }
 func (idleMember) LeadsIn() uint64              { return 0 }
+func (idleMember) Voters() []string             { return nil }
+func (idleMember) VoterTerm() uint64            { return 7 }
 func (idleMember) CheckTimeouts() time.Duration { return time.Second }
 
 type lineageNumber uint64

@@ -24,6 +24,8 @@ type follower struct {
 	sending       *beatCall      // Raft's own heartbeat that is in progress, or nil
 	confirmations wake.Broadcast // it has confirmed that it follows
 	matchLost     wake.Broadcast // match is no longer valid
+
+	paused bool // guarded by followers.mu: see pauseIfSpare
 }
 
 // followers has what a leader knows about each member of its group, by the member's name.

@@ -23,6 +23,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -30,8 +31,8 @@ import (
 // Mux provides the connections of every group of a node, over the node's one link.Endpoint. A
 // connection begins with twenty bytes: its group and the group's lineage.
 //
-// Mux also sends and receives what the node's groups share: heartbeats (beats.go) and small appends
-// (appends.go).
+// Mux also sends and receives what the node's groups share: heartbeats (beats.go), small appends
+// (appends.go) and the questions of read-index rounds (terms.go).
 type Mux struct {
 	ep    *link.Endpoint
 	began time.Time
@@ -51,6 +52,7 @@ type Mux struct {
 type peer struct {
 	beats   *beatSender
 	appends *appendSender
+	terms   *termSender
 }
 
 const (
@@ -97,6 +99,9 @@ func (m *Mux) route(ctx context.Context, conn net.Conn) {
 	switch group {
 	case beatGroup:
 		m.receiveBeats(conn)
+		return
+	case termGroup:
+		m.receiveQuestions(conn)
 		return
 	case appendGroup:
 		m.receiveAppends(ctx, conn)
@@ -195,7 +200,7 @@ func (m *Mux) dial(ctx context.Context, to string, group store.GroupID, lineage 
 
 var errNoSharing = errors.New("cp: the node shares no connections")
 
-// dialShared opens a connection that groups share. kind is beatGroup or appendGroup.
+// dialShared opens a connection that groups share. kind is beatGroup, appendGroup or termGroup.
 func (m *Mux) dialShared(ctx context.Context, to string, kind store.GroupID) (net.Conn, error) {
 	conn, err := m.dial(ctx, to, kind, 0)
 	if err != nil {
@@ -211,6 +216,27 @@ func (m *Mux) dialShared(ctx context.Context, to string, kind store.GroupID) (ne
 	}
 	_ = conn.SetReadDeadline(time.Time{})
 	return conn, nil
+}
+
+// shareWhenWanted opens a shared connection whenever one is wanted, and passes it to use, until ctx ends.
+func (m *Mux) shareWhenWanted(ctx context.Context, to string, kind store.GroupID, wanted <-chan struct{}, use func(context.Context, net.Conn)) {
+	for {
+		select {
+		case <-wanted:
+		case <-ctx.Done():
+			return
+		}
+		if conn, err := m.dialShared(ctx, to, kind); err == nil {
+			use(ctx, conn)
+		}
+		if sleep.For(ctx, shareAgain) != nil {
+			return
+		}
+		select {
+		case <-wanted: // it may be from before the connection was open
+		default:
+		}
+	}
 }
 
 // watchLeaders lets the members on this node check whether their leaders are silent, until ctx
@@ -315,12 +341,13 @@ func (m *Mux) runPeers(ctx context.Context) {
 		}
 		for name := range needed {
 			if needed[name] && stops[name] == nil {
-				p := peer{&beatSender{mux: m, to: name}, newAppendSender(m, name)}
+				p := peer{&beatSender{mux: m, to: name}, newAppendSender(m), newTermSender(name)}
 				life, stop := context.WithCancel(ctx)
 				stops[name] = stop
 				m.setPeer(name, p)
 				running.Go(func() { p.beats.run(life) })
-				running.Go(func() { p.appends.run(life) })
+				running.Go(func() { m.shareWhenWanted(life, name, appendGroup, p.appends.wanted, p.appends.use) })
+				running.Go(func() { m.shareWhenWanted(life, name, termGroup, p.terms.wanted, p.terms.use) })
 			}
 		}
 		for name, stop := range stops {

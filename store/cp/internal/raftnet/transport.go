@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/dialkv/dialkv/internal/observe/tap"
+	"github.com/dialkv/dialkv/internal/sys/groupcommit"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -37,6 +38,7 @@ type Config struct {
 	Member  Member
 	Log     Log
 	Tap     tap.Port
+	Rounds  *groupcommit.Rounds // of the node; optional
 	// Process answers a request of another member. It returns false if the member is ending.
 	Process func(raft.RPC) (raft.RPCResponse, bool)
 	// Requests is the channel from which Raft takes what Process has let through.
@@ -58,6 +60,10 @@ type Lineage interface {
 type Member interface {
 	// Peers returns the names of the group's other members.
 	Peers() []string
+	// Voters returns the names of the group's voters.
+	Voters() []string
+	// VoterTerm returns the member's term, or 0 if its answer may not confirm a leader.
+	VoterTerm() uint64
 	// LeadsIn returns the term in which the member leads, or 0 if it does not lead.
 	LeadsIn() (term uint64)
 	// Committed returns the leader's commit index, as far as followers may know it.
@@ -160,6 +166,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 			t.loops.appended(id)
 			t.catchUps.appended(id, args)
 			f.acknowledged(args, process)
+			t.pauseIfSpare(string(id), f, args)
 		}
 		if err == nil || t.cfg.Member.Stale(args.Term, string(id)) || sleep.For(t.ctx, wait) != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -22,6 +23,8 @@ const minProofPause, maxProofPause = time.Millisecond, 128 * time.Millisecond
 
 // tracker holds what this node knows of the progress of other groups.
 type tracker struct {
+	grown wake.Broadcast // proved has grown
+
 	mu      sync.Mutex
 	proved  token.Deps      // some member holds it, or held it up to a period ago
 	settled token.Deps      // every member does
@@ -40,6 +43,7 @@ func (d *tracker) prove(held token.Deps) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.proved = d.proved.Join(held)
+	d.grown.All()
 }
 
 // NoteKeyspaces notes which keyspaces exist, so that one that is missing later is known to be deleted.
@@ -98,7 +102,7 @@ func (s *Service) Prove(ctx context.Context, group store.GroupID, seen token.Dep
 			unproved = unproved.Without(other)
 		}
 	}
-	gone, err := s.awaitHolders(ctx, unproved)
+	gone, err := s.awaitHolders(ctx, s.awaitReports(ctx, unproved))
 	if err != nil {
 		return token.Deps{}, err
 	}

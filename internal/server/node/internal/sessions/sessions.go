@@ -1,7 +1,7 @@
 // Package sessions keeps causal sessions correct across groups, and keeps them small (ADR 0013).
 //
 // A write carries the dependencies of its session on other groups. The [Service] proves that some member
-// holds each of them (prove.go), drops those that all members hold (prune.go, formers.go), and moves the
+// holds each of them (prove.go, leaders.go), drops those that all members hold (prune.go, formers.go), and moves the
 // excess into the catalog's floor, for which a short mark stands (floor.go). It also finds out which writes of
 // a session cannot be reached, or were lost in the floor (losses.go). For all of that it asks other nodes what their replicas hold (survey.go).
 package sessions

@@ -15,7 +15,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// A survey is the one way in which this package finds out who holds a write. locate looks up the members
+// A survey finds out who holds a write. locate looks up the members
 // of the groups, and ask makes one call to each of their nodes. All answers are also noted as proofs.
 
 const (
@@ -30,8 +30,9 @@ const (
 
 // peerState is the state of this node's questions to another node.
 type peerState struct {
-	shared batcher     // of the questions of shared surveys; its result is all that is proved
-	silent atomic.Bool // it has not answered the last question in time
+	shared  batcher     // of the questions of shared surveys; its result is all that is proved
+	silent  atomic.Bool // it has not answered the last question in time
+	commits subscription
 }
 
 func (s *Service) peer(node string) *peerState {
@@ -64,6 +65,12 @@ func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.
 	}
 	held, err := ask(ctx, node, d)
 	s.peer(node).silent.Store(err != nil && ctx.Err() != nil)
+	s.noteHeld(held)
+	return held, err
+}
+
+// noteHeld notes all that the replicas of another node hold as proved.
+func (s *Service) noteHeld(held rpc.Holdings) {
 	all := make([]token.Deps, 0, len(held))
 	for group, h := range held {
 		if current, err := token.DepsOf(group, h.Current); err == nil {
@@ -71,7 +78,6 @@ func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.
 		}
 	}
 	s.deps.prove(token.JoinAll(all))
-	return held, err
 }
 
 // readHoldings is holdings for a cluster version without that call. It reads from each replica.
