@@ -318,7 +318,7 @@ func TestFlagsRefuse(t *testing.T) {
 	for _, args := range []string{
 		"-ops get", "-ops put,", "-clients 0", "-clients many", "-value 0", "-value 2MiB", "-keys 0",
 		"-rounds 0", "-time 0s", "-full -clients 3", "put",
-		"-wait 0s", "-full -storage", "-full -keys 5", "-storage -ops put", "-growth -ops put", "-growth -storage",
+		"-wait 0s", "-full -storage", "-full -keys 5", "-storage -ops put", "-growth -ops put", "-growth -storage", "-scale -full", "-scale -keys 5",
 		"-calls -clients 3", "-calls -full", "-calls -ops put", "-ops watch -value 7",
 	} {
 		if _, err := parse(strings.Fields(args)); err == nil {
@@ -340,5 +340,28 @@ func TestMarkdownTable(t *testing.T) {
 		"0.50 × (2.56 : 5.12) | 1.00 × (10.00 : 10.00) | 0.50 × (47 : 94) | 4.00 × (40 : 10) | 0.50 × (2.50 : 5.00) |  |\n"
 	if !strings.HasSuffix(b.String(), want) {
 		t.Errorf("got\n%swant\n%s", b.String(), want)
+	}
+}
+
+func TestSustainedRowsPutHalfAsOftenAsThereAreKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, peer := &fake{takes: time.Millisecond}, &fake{takes: time.Millisecond}
+		compared(t, ours, peer, row{Op: "many-put", Clients: 4, Value: 1, Keys: 1000})
+		if ours.puts.Load() != 500 || peer.puts.Load() != 500 || ours.kept() != 1000 || peer.kept() != 10 {
+			t.Errorf("%d and %d puts, among %d and %d keys", ours.puts.Load(), peer.puts.Load(), ours.kept(), peer.kept())
+		}
+	})
+}
+
+func TestCountsAreReadFromMetrics(t *testing.T) {
+	var c counts
+	for _, line := range []string{
+		"", "# HELP kv_node_storage_reads_total 5", "kv_node_storage_reads_total 1.5e+06", "kv_node_fsync_seconds_sum 9",
+		`kv_node_raft_entries_total{keyspace="a b"} 3`, `kv_node_raft_entries_total{keyspace="c"} 4`, "kv_node_fsync_seconds_count 2",
+	} {
+		c.add(line)
+	}
+	if want := (counts{Reads: 1_500_000, Entries: 7, Syncs: 2}); c != want {
+		t.Errorf("got %+v, want %+v", c, want)
 	}
 }

@@ -134,6 +134,10 @@
 // Raft gets the same request, and a group's own connection takes it whenever the shared one does not.
 // Tests: TestAppendsOfManyGroupsShareAConnection, TestAppendsThatAreNotSharedArrive.
 //
+// The answer of a follower that the majority did not need reaches Raft late (raftnet's pauseIfSpare), because
+// Raft would send it each entry by itself. Invariant: the followers that do not pause are a majority with the
+// leader. Tests: TestPausedFollowersLeaveAMajority, TestWritesWaitBrieflyForASpareFollower.
+//
 // Appends are not pipelined, because a pipeline can hang when its connection ends (hashicorp/raft#612).
 // Invariant: a follower has one append with entries in flight. Test: TestPipelineIsRefused.
 //
