@@ -16,6 +16,7 @@ var nodeParts = []string{
 // noDates are the files that turn the time into a number which is no date.
 var noDates = []string{
 	"store/cp/internal/raftnet/mux.go",                                         // aligns timers
+	"store/cp/internal/raftnet/spare.go",                                       // aligns timers
 	"store/cp/internal/raftnet/alone.go",                                       // a planted bug measures a duration
 	"internal/frontend/redis/internal/script/internal/cputime/thread_other.go", // measures a duration
 }
