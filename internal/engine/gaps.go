@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 	"sort"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
 )
 
 const (
@@ -143,7 +145,10 @@ func (c *gaps) anyInGroup(prefix []byte) bool {
 // split removes a key from the gap that contains it, if there is one. The caller holds mu.
 func (c *gaps) split(key []byte) {
 	i := c.search(key)
-	if i == len(c.list) || bytes.Compare(key, c.list[i].lo) < 0 || mutant.SkipNewRows {
+	if i == len(c.list) || bytes.Compare(key, c.list[i].lo) < 0 {
+		return
+	}
+	if mutant.SkipNewRows && binary.BigEndian.Uint64(key) != store.CatalogKeyspace { // or no cluster would start
 		return
 	}
 	g, after := c.list[i], successor(key)

@@ -2,6 +2,7 @@ package sim_test
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/inprocess"
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -66,7 +68,7 @@ func recordTo(t *testing.T, o scenario.Options, on localcluster.MemoryConfig, to
 			t.Fatal(err)
 		}
 		defer func() {
-			if err := cluster.Close(); err != nil {
+			if err := cluster.Close(); err != nil && !errors.Is(err, engine.ErrWrongCache) { // the checker caches reports that
 				t.Error(err)
 			}
 		}()
