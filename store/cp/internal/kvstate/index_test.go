@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/sys/recent"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -43,6 +44,7 @@ func reinstall(t *testing.T, m *Machine) {
 }
 
 func TestPutsSearchOnlyForKeysThatMemoryHasNoRoomFor(t *testing.T) {
+	linktest.Bulk(t)
 	const keys = 20_000
 	for _, tc := range []struct {
 		bytes       int64
@@ -68,6 +70,7 @@ func TestPutsSearchOnlyForKeysThatMemoryHasNoRoomFor(t *testing.T) {
 }
 
 func TestFewPutsLoadTheIndex(t *testing.T) {
+	linktest.Bulk(t)
 	const keys = 20_000
 	m := startedWith(t, engine.Config{Memory: true}, nil)
 	putAll(t, m, keys)
@@ -81,6 +84,7 @@ func TestFewPutsLoadTheIndex(t *testing.T) {
 
 // The engine checks each answer of the index. A replica without memory for one must also give the same answers.
 func TestIndexChangesNoAnswer(t *testing.T) {
+	linktest.Bulk(t)
 	var replicas []*Machine
 	for _, budget := range []int64{2, 2 << 10, 16 << 10, 1 << 20} {
 		replicas = append(replicas, startedWith(t, engine.Config{Memory: true, CheckCaches: true}, recent.NewBudget(budget)))
