@@ -13,9 +13,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/dialkv/dialkv/internal/observe/tracing"
-	keyrange "github.com/dialkv/dialkv/internal/protocol/scan"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	keyrange "github.com/dialkv/dialkv/internal/scan"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 

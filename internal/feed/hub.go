@@ -5,7 +5,7 @@ import (
 	"math"
 	"sync"
 
-	"github.com/dialkv/dialkv/internal/protocol/keyindex"
+	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"

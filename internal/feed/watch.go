@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/keyindex"
+	"github.com/dialkv/dialkv/internal/feed/keyindex"
 	"github.com/dialkv/dialkv/store"
 )
 

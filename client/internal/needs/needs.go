@@ -7,8 +7,8 @@ import (
 	"iter"
 	"strings"
 
-	keyrange "github.com/dialkv/dialkv/internal/protocol/scan"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	keyrange "github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/shard"
 )
 
 // A cluster counts as replaced when none of its nodes answers, and nodes of another cluster keep

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/shard"
 )
 
 func TestOneNodeReplacesOnlyAClusterOfOneNode(t *testing.T) {

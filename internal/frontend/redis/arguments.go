@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/decimal"
+	"github.com/dialkv/dialkv/internal/decimal"
 	"github.com/dialkv/dialkv/store"
 )
 

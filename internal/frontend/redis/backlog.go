@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/budget"
 )
 
 // Many clients send a whole pipeline before they read an answer. When the socket is full of answers, the node

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	kv "github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/redis"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/protocol/budget"
 )
 
 // withoutCluster runs f in virtual time with a connection that has no buffers, and that may use a quarter of the

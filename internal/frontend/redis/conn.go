@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/store"
 )
 

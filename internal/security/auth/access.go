@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/protocol/scan"
+	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 )
 

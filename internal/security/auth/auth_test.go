@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/scan"
+	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -10,20 +10,21 @@ import (
 // nodeParts are the folders with the code of a node.
 var nodeParts = []string{
 	"store/", "membership/", "internal/server/", "internal/engine/", "internal/feed/", "internal/link/", "internal/protocol/",
+	"internal/backup/", "internal/budget/", "internal/decimal/", "internal/revision/", "internal/scan/", "internal/shard/", "internal/sys/deadline/",
 	"internal/frontend/gateway/", "internal/frontend/httpapi/", "internal/frontend/redis/",
 }
 
 // noDates are the files that turn the time into a number which is no date.
 var noDates = []string{
-	"store/cp/internal/raftnet/mux.go",                                         // aligns timers
-	"store/cp/internal/raftnet/spare.go",                                       // aligns timers
-	"store/cp/internal/raftnet/alone.go",                                       // a planted bug measures a duration
-	"internal/frontend/redis/internal/script/internal/cputime/thread_other.go", // measures a duration
+	"store/cp/internal/raftnet/mux.go",                           // aligns timers
+	"store/cp/internal/raftnet/spare.go",                         // aligns timers
+	"store/cp/internal/raftnet/alone.go",                         // a planted bug measures a duration
+	"internal/frontend/redis/internal/script/stopwatch_other.go", // measures a duration
 }
 
 // dateTakers are the packages whose functions use a time as a date.
 var dateTakers = []string{
-	module + "internal/protocol/revision", module + "internal/security/auth", module + "internal/server/node/internal/datadir",
+	module + "internal/revision", module + "internal/security/auth", module + "internal/server/node/internal/datadir",
 }
 
 // A node may use time.Now for durations and deadlines. Faults cannot change it.

@@ -82,7 +82,7 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 		{"| `clients` | # |", "internal/link", "maxClients"},
 		{"| `api` | # to #,", nodeDir + "/internal/frontends", "minAPIConns maxAPIConns"},
 		{"| `redis` | # |", "internal/frontend/redis", "MaxConns"},
-		{"Messages of up to # are never refused", "internal/protocol/budget", "Small"},
+		{"Messages of up to # are never refused", "internal/budget", "Small"},
 		{"their watches that size is #.", "internal/server/rpc", "smallAnswer"},
 	},
 }

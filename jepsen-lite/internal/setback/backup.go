@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/protocol/archive"
-	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/backup/archive"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )

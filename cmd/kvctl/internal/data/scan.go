@@ -12,7 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/internal/frontend/replies"
-	keyrange "github.com/dialkv/dialkv/internal/protocol/scan"
+	keyrange "github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )

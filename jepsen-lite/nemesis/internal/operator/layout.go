@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 

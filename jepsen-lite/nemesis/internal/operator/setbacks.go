@@ -14,7 +14,7 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/internal/advice"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/jepsen-lite/internal/setback"
 	"github.com/dialkv/dialkv/store"

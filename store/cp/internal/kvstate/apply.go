@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dialkv/dialkv/internal/decimal"
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/protocol/decimal"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"

@@ -6,7 +6,7 @@ import (
 	"iter"
 
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
-	"github.com/dialkv/dialkv/internal/protocol/scan"
+	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -3,7 +3,7 @@ package kvstate
 import (
 	"bytes"
 
-	"github.com/dialkv/dialkv/internal/protocol/scan"
+	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/store"
 )
 

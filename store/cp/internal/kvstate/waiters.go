@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/dialkv/dialkv/internal/protocol/backup"
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/lua"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/lua"
 )
 
 // doubleDigits is the precision of a number in an answer or in a command.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/lua"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/lua"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/lua"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/lua"
 )
 
 func jsonDecode(l *lua.State) int {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/lua"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/lua"
 )
 
 // The release of Redis that scripts see. INFO reports the same one.

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/cputime"
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/lua"
-	"github.com/dialkv/dialkv/internal/protocol/budget"
+	"github.com/dialkv/dialkv/internal/budget"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/lua"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -81,7 +80,7 @@ type run struct {
 	limits limits
 	state  *lua.State
 
-	computed cputime.Stopwatch
+	computed stopwatch
 	waited   time.Duration // for commands
 	steps    int
 	used     int // bytes, including the garbage since the last count

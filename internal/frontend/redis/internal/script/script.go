@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script/internal/lua"
+	"github.com/dialkv/dialkv/internal/frontend/redis/internal/lua"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
-	"github.com/dialkv/dialkv/internal/protocol/decimal"
+	"github.com/dialkv/dialkv/internal/decimal"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/shard"
 )
 
 // BalancePlan returns the moves of replicas that are in progress, and those that will follow.

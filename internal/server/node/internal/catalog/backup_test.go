@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/protocol/backup"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 

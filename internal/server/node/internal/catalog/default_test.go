@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/protocol/backup"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/backup"
+	"github.com/dialkv/dialkv/internal/shard"
 )
 
 // The test tries every set of keyspaces with every record, including none, as earlier releases leave it.

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/clusterversion"
-	"github.com/dialkv/dialkv/internal/protocol/backup"
-	"github.com/dialkv/dialkv/internal/protocol/revision"
+	"github.com/dialkv/dialkv/internal/revision"
 	"github.com/dialkv/dialkv/store"
 )
 

@@ -3,7 +3,7 @@ package peers
 import (
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/membership"
 )
 

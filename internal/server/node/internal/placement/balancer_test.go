@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/protocol/shard"
+	"github.com/dialkv/dialkv/internal/shard"
 )
 
 func TestGroupMovesOnlyAfterAllMembersHaveOpenedIt(t *testing.T) {

@@ -1,6 +1,6 @@
 //go:build linux || darwin || freebsd
 
-package cputime
+package script
 
 import (
 	"time"

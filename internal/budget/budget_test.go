@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/protocol/budget"
 )
 
 const mib = 1 << 20

@@ -1,16 +1,15 @@
-// Package cputime measures how long a goroutine runs on a processor.
-package cputime
+package script
 
 import (
 	"runtime"
 	"time"
 )
 
-// Stopwatch adds up the processor time of one goroutine. The zero value is stopped.
+// stopwatch adds up the processor time of one goroutine. The zero value is stopped.
 //
 // Go has no such clock for goroutines. So a running stopwatch locks its goroutine to a thread, and reads the
 // clock of that thread. The goroutine must call Stop before it ends.
-type Stopwatch struct {
+type stopwatch struct {
 	running     bool
 	used        time.Duration // before the last start
 	started     time.Time
@@ -18,7 +17,7 @@ type Stopwatch struct {
 }
 
 // Start starts or resumes the stopwatch, unless it is running.
-func (s *Stopwatch) Start() {
+func (s *stopwatch) Start() {
 	if !s.running {
 		runtime.LockOSThread()
 		s.running, s.started, s.threadStart = true, time.Now(), threadTime()
@@ -26,7 +25,7 @@ func (s *Stopwatch) Start() {
 }
 
 // Stop pauses the stopwatch, and reports whether it was running.
-func (s *Stopwatch) Stop() bool {
+func (s *stopwatch) Stop() bool {
 	if !s.running {
 		return false
 	}
@@ -38,7 +37,7 @@ func (s *Stopwatch) Stop() bool {
 
 // Exceeds reports whether the measured time is above the limit. It makes a system call only if enough wall
 // time has passed for that.
-func (s *Stopwatch) Exceeds(limit time.Duration) bool {
+func (s *stopwatch) Exceeds(limit time.Duration) bool {
 	if s.running && s.used+time.Since(s.started) > limit {
 		s.Stop()
 		s.Start()

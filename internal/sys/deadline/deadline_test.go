@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/protocol/deadline"
+	"github.com/dialkv/dialkv/internal/sys/deadline"
 )
 
 func TestContextEndsAtItsDeadline(t *testing.T) {
