@@ -91,7 +91,7 @@ linters:
         add-ons:
           list-mode: lax
           files: ["${config-path}/{client/clientprom,client/session*,examples}/**", "!$test"]
-          allow: [github.com/dialkv/dialkv/internal/protocol$, github.com/dialkv/dialkv/internal/sys]
+          allow: [github.com/dialkv/dialkv/internal/protocol$, github.com/dialkv/dialkv/internal/storeerr, github.com/dialkv/dialkv/internal/sys]
           deny:
             - {pkg: github.com/dialkv/dialkv/internal, desc: "use only the API that applications have"}
     errcheck:

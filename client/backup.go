@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -258,11 +259,11 @@ func (s *backupSaver) saveKeyspace(ctx context.Context, k *logpb.BackupKeyspace)
 
 // inGroupError adds to an error of the cluster which group was not saved or restored.
 func inGroupError(err error, keyspace string, shard uint32, verb string) error {
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	if e.Keyspace = keyspace; e.Retryable() {
 		e.Msg, e.Try = fmt.Sprintf("group %d of %s was not %s: %s", shard, keyspace, verb, e.Msg), "kvctl cluster status"
 	}
-	return &e
+	return e
 }
 
 // receiveGroup writes the group that a node sends as a section of the file.

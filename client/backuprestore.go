@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/revision"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -189,9 +190,9 @@ var errPartlyFilled = errors.New("the transfer broke off")
 func (r *backupRestorer) stageAndPublish(ctx context.Context, k *logpb.BackupKeyspace, cfg KeyspaceConfig) (clamped uint64, err error) {
 	staging, err := r.createStaging(ctx, cfg)
 	if err != nil {
-		e := *store.AsError(err)
+		e := storeerr.Copy(err)
 		e.Keyspace, e.Msg = k.Name, "the staging keyspace for "+k.Name+" cannot be created: "+e.Msg
-		return 0, &e
+		return 0, e
 	}
 	if clamped, err = r.fill(ctx, k, staging, staging.Shards("")); err == nil {
 		request := &kvpb.PublishKeyspaceRequest{

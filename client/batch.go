@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -211,7 +212,7 @@ func checkBatch(commands []store.Command, o options) error {
 
 // numbered adds the position in the batch to an error.
 func numbered(of string, i int, err error) error {
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Msg = fmt.Sprintf("%s %d of the batch: %s", of, i, e.Msg)
-	return &e
+	return e
 }

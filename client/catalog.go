@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -168,9 +169,9 @@ func (c *Client) changeCatalog(ctx context.Context, op, keyspace, method string,
 	if err = k.run(ctx); err == nil {
 		return k.Node, nil
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Keyspace, e.Group = keyspace, store.GroupID{} // not the catalog's
-	return "", &e
+	return "", e
 }
 
 // leadsCatalog returns NotLeader if the node does not lead the catalog. A node that is

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -27,17 +28,17 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Try = hint.ForGo(e.Try)
 	var ending *store.Error
 	switch {
 	case c.tasks.Closed() && (e.Retryable() || e.Code == store.SessionExpired), // Close ends the sessions of writes
-		c.replaced.Load() != nil && (e.Code == store.Canceled || errors.Is(&e, errClientClosed)):
+		c.replaced.Load() != nil && (e.Code == store.Canceled || errors.Is(e, errClientClosed)):
 		ending = c.endedError()
 	case errors.Is(ctx.Err(), context.Canceled) && e.Retryable():
 		ending = &store.Error{Code: store.Canceled, Cause: causeOf(ctx)}
 	default:
-		return &e
+		return e
 	}
 	if !e.MaybeApplied() {
 		return ending.WithCall(e.Op, e.Keyspace, e.Group, "")
@@ -46,7 +47,7 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 		e.Code, e.Msg, e.Try = store.Unknown, "the write may have been applied", ending.Try
 	}
 	e.Cause = ending
-	return &e
+	return e
 }
 
 // endReplaced ends the client because its cluster was replaced, unless it has ended before. Unlike Close

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -75,9 +76,9 @@ func taken(name string, err error) error {
 
 // asCall sets the operation of an error to the call that the application has made.
 func asCall(err error, op string) error {
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Op = op
-	return &e
+	return e
 }
 
 // Fence returns the fencing token, which grows from holder to holder.

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 )
@@ -187,9 +188,9 @@ func (o *ownSession) sendWith(ctx context.Context, s, branch *Session, n needs.N
 	err = send(branch, wait)
 	// A branch of the whole session may also be refused because of other keys.
 	if lost = errors.Is(err, store.WritesLost) && branch.own == nil; !lost && blocksSession(err) && o.suspectIsLost(ctx, s, a) {
-		e := *store.AsError(err)
+		e := storeerr.Copy(err)
 		e.Code, e.Msg, e.Try, e.Cause = store.WritesLost, "writes that the client has seen of the key are lost: no member has them", "again", nil
-		lost, err = true, &e
+		lost, err = true, e
 	}
 	covered := err == nil && a.level != store.Monotonic && a.level != store.ReadYourWrites
 	o.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -320,8 +321,8 @@ func isDefinite(err error) bool {
 }
 
 func forgotten(outcome, why error) error {
-	e := *store.AsError(outcome)
+	e := storeerr.Copy(outcome)
 	e.Code, e.Cause = store.Corrupt, outcome
 	e.Msg, e.Try = "nothing was written, and the session cannot remember what was seen: "+why.Error(), "a new session"
-	return &e
+	return e
 }

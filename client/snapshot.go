@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -314,26 +315,26 @@ func withoutKeyspace(file Snapshot, err error) error {
 	if !errors.Is(err, store.NoSuchKeyspace) {
 		return err
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Try = fmt.Sprintf("Client.CreateKeyspace with the Name %s, the Mode store.CP and Groups %d, and then the same", e.Keyspace, len(file.Groups))
-	return &e
+	return e
 }
 
 // incomplete says of a restore that broke off how many groups it has replaced.
 func incomplete(done, groups int, err error) error {
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	switch {
 	case done > 0:
-		e = store.Error{
+		e = &store.Error{
 			Code: store.Unknown, Op: "restore", Cause: err,
 			Msg: fmt.Sprintf("%d of %d groups were replaced, the others were not, or it is not known", done, groups),
 		}
 	case !e.MaybeApplied():
 		e.Msg = strings.TrimPrefix(e.Msg+"; nothing was changed", "; ")
-		return &e
+		return e
 	}
 	e.Try = "the same once more: a restore can be repeated"
-	return &e
+	return e
 }
 
 // fileError is an error of the caller's own reader or writer, not of the cluster.

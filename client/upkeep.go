@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -265,7 +266,7 @@ func (c *Client) askAboutSession(ctx context.Context, op, method string, tok *to
 	if err == nil {
 		return nil
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Keyspace, e.Group = "", store.GroupID{} // not the catalog's
-	return &e
+	return e
 }

@@ -29,6 +29,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -181,9 +182,9 @@ func join(session *client.Session, came metadata.MD) error {
 	var err error
 	for _, tok := range came.Get(Key) {
 		if err = session.Join(tok); err != nil {
-			e := *store.AsError(err)
+			e := storeerr.Copy(err)
 			e.Op, e.Msg = "session", "the answer's token cannot be joined: "+e.Msg
-			return &e
+			return e
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -63,9 +64,9 @@ func join(session *client.Session, h http.Header) error {
 	if err == nil {
 		return nil
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Op, e.Msg = "session", "the answer's token cannot be joined: "+e.Msg
-	return &e
+	return e
 }
 
 // body joins the trailer at its end.

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/reason"
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -24,12 +25,12 @@ func Served(err error) *store.Error {
 	if err == nil {
 		return nil
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	if e.Code == store.Canceled {
 		e.Code = store.Unavailable
 	}
 	e.Try = hint.ForKvctl(e.Try)
-	return &e
+	return e
 }
 
 // ToError converts an error for the wire, as Served returns it. Cause becomes text.

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/teaching/anomaly"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
@@ -105,11 +106,11 @@ func status(ctx context.Context, c *call) (any, error) {
 	}
 	s, err := c.world.status(ctx, nodes[0])
 	if err != nil {
-		e := *store.AsError(err)
+		e := storeerr.Copy(err)
 		if e.Code == store.Unknown { // a status request changes nothing, so its outcome is never unknown
 			e.Code = store.Unavailable
 		}
-		_, fields := commonAnswer(store.Proof{}, &e)
+		_, fields := commonAnswer(store.Proof{}, e)
 		return fields, nil
 	}
 	var alive []string

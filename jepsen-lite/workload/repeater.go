@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -140,9 +141,9 @@ func (r *repeater) call(ctx context.Context, keyspace uint64, c store.Command) (
 // mayBeApplied returns the error of a call with Unavailable changed to Unknown: the request may
 // have been applied even if the connection failed.
 func mayBeApplied(err error) error {
-	e := *store.AsError(protocol.FromStatus(err))
+	e := storeerr.Copy(protocol.FromStatus(err))
 	if e.Code == store.Unavailable {
 		e.Code = store.Unknown
 	}
-	return &e
+	return e
 }

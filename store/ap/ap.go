@@ -43,6 +43,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/feed"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 	"github.com/dialkv/dialkv/store/ap/internal/replication"
@@ -184,9 +185,9 @@ func (r *Replica) annotate(op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Op, e.Group, e.Node = op, r.cfg.Group, r.cfg.Node
-	return &e
+	return e
 }
 
 // Figures are measurements of the replica that Status does not have.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis/internal/txn"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
@@ -109,10 +110,10 @@ func (k *call) asLost(err error) error {
 	if _, ok := k.server.withoutLost(k.ctx, k.session); !ok {
 		return err
 	}
-	lost := *store.AsError(err)
+	lost := storeerr.Copy(err)
 	lost.Code, lost.Msg, lost.Try, lost.Cause = store.WritesLost, "writes that the connection has seen are lost: no member has them", "again", nil
-	k.session.JoinErr(&lost)
-	return &lost
+	k.session.JoinErr(lost)
+	return lost
 }
 
 // keysOf returns the keys among the arguments.

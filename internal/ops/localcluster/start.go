@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -107,9 +108,9 @@ func (r *Registry) Start(ctx context.Context, cfg StartConfig) (*Procs, error) {
 
 // addOthersRunning adds to the message of err that the nodes that could start are running.
 func addOthersRunning(err error) error {
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Msg += "; the nodes that could start are running"
-	return &e
+	return e
 }
 
 func endAll(processes []Process) error { return clusterstate.TryEach(processes, Process.end) }

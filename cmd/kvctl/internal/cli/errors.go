@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
 )
@@ -40,10 +41,10 @@ func NoteQuotes(text string, err error) error {
 		return err
 	}
 	quote, _ := utf8.DecodeRuneInString(text[i:])
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Msg += fmt.Sprintf("; %c is a typographic quote, which does not quote", quote)
 	e.Try = strings.TrimSuffix(`straight quotes, ' or ", in its place or around the word that has it; `+e.Try, "; ")
-	return &e
+	return e
 }
 
 // ErrorJSON is an error in -o json.

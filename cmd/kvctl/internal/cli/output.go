@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/dialkv/dialkv/internal/advice"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/atomicfile"
 	"github.com/dialkv/dialkv/store"
 )
@@ -199,9 +200,9 @@ func OrInterrupted(ctx context.Context, err error) error {
 // Resumable is OrInterrupted for work that continues when its command is repeated. If a repetition may
 // succeed, the error gets the hint try. err must not be nil.
 func Resumable(ctx context.Context, err error, try advice.Advice) error {
-	e := *store.AsError(OrInterrupted(ctx, err))
+	e := storeerr.Copy(OrInterrupted(ctx, err))
 	if e.Retryable() || e.Code == store.Canceled {
-		return try.On(&e)
+		return try.On(e)
 	}
-	return &e
+	return e
 }

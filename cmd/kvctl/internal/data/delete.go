@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
 )
@@ -232,13 +233,13 @@ func (d *prefixDelete) withProgress(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	if ctx.Err() != nil {
-		e = store.Error{Code: store.Unknown, Keyspace: e.Keyspace, Msg: "interrupted"}
+		e = &store.Error{Code: store.Unknown, Keyspace: e.Keyspace, Msg: "interrupted"}
 	}
 	e.Msg = fmt.Sprintf("%s; at least %d of %d keys are deleted", e.Msg, d.reply.Count, d.total)
 	e.Try = "the same command again, which deletes the rest"
-	return &e
+	return e
 }
 
 func (d *prefixDelete) print(err error) error {

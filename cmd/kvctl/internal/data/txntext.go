@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -73,9 +74,9 @@ func within(where string, err error) error {
 	if err == nil {
 		return nil
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Msg = where + ": " + strings.TrimPrefix(strings.TrimPrefix(e.Msg, "comparison 1: "), "step 1: ")
-	return &e
+	return e
 }
 
 // statement is a statement during parsing. rest is the text that is not parsed yet.

@@ -19,6 +19,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/text/format"
 	"github.com/dialkv/dialkv/store"
@@ -203,12 +204,12 @@ func (s scrubber) ask(ctx context.Context, r *kvpb.DigestRequest) ([]*kvpb.Diges
 			err = protocol.FromStatus(err)
 		}
 		if err != nil {
-			e := *store.AsError(err)
+			e := storeerr.Copy(err)
 			if e.Code == store.Unknown { // a digest changes nothing
 				e.Code = store.Unavailable
 			}
 			e.Op, e.Node = "scrub", name
-			errs[i] = &e
+			errs[i] = e
 		}
 	})
 	return all, errors.Join(errs...)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -34,7 +35,7 @@ type batch struct {
 
 // describe adds the lines of the batch to the error of its write.
 func (b *batch) describe(err error) *store.Error {
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	where := b.rows[0].Where()
 	if n := len(b.rows); n > 1 {
 		where = fmt.Sprintf("%d rows from %s to %s", n, where, b.rows[n-1].Where())
@@ -43,7 +44,7 @@ func (b *batch) describe(err error) *store.Error {
 		where += ": "
 	}
 	e.Msg = where + e.Msg
-	return &e
+	return e
 }
 
 // readChunks sends the rows of a file to out until ctx ends, and closes out.

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/rowfile"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -97,9 +98,9 @@ func withStaleHint(err error, try string) error {
 	if !errors.Is(err, store.TooStale) {
 		return err
 	}
-	e := *store.AsError(err)
+	e := storeerr.Copy(err)
 	e.Try = try
-	return &e
+	return e
 }
 
 // backoff paces the repetitions of a failed call. The zero value has seen no failure.
