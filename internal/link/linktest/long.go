@@ -21,6 +21,15 @@ func Long(t testing.TB) {
 	}
 }
 
+// Large skips a test of large sizes or of many cases, unless KV_TEST_LARGE is set or IsLong. Unlike a long
+// test, it runs on every push. A smaller test must cover the same feature.
+func Large(t testing.TB) {
+	t.Helper()
+	if os.Getenv("KV_TEST_LARGE") == "" && !IsLong() {
+		t.Skip("it is large: KV_TEST_LARGE=1 go test")
+	}
+}
+
 // Repeats returns how often a test repeats itself with other seeds: n times if IsLong, and otherwise a fifth as often.
 func Repeats[N int | uint64](n N) N {
 	if IsLong() {
