@@ -45,6 +45,21 @@ func TestWithoutFaults(t *testing.T) {
 	})
 }
 
+// The shortest stories with a conflict: during a cut, each of two shops makes one change.
+func TestOneConflict(t *testing.T) {
+	test(t, func(t *testing.T) {
+		shops := startShops(t)
+		var visits []*visit
+		for s := range allStories(t) {
+			order := choose(s, "nodes", pairs...)
+			first := chooseChanges(s, "in the cut", order[0], "+tea", "-tea")
+			second := chooseChanges(s, "later in the cut", order[1], "+tea", "-tea", "+milk")
+			visits = append(visits, shops.visit(s, stepsAt(order[0], "+tea"), slices.Concat(first, second)))
+		}
+		shops.play(visits, whole, apart, whole)
+	})
+}
+
 // The shops work apart for more than a minute, and meet again only after an hour. Afterwards all TTLs end.
 func TestLongCut(t *testing.T) {
 	test(t, func(t *testing.T) {
