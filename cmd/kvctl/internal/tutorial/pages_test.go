@@ -223,6 +223,9 @@ func levelTable() string {
 	out += "\n| level | on cp, in a partition | on ap | on ap, in a partition |\n|---|---|---|---|\n"
 	for level := store.Strong; level >= store.Eventual; level-- {
 		text := levelTexts[level]
+		if level != store.Causal && text.AP == levelTexts[store.Causal].AP {
+			text.AP = "as for `causal`"
+		}
 		out += fmt.Sprintf("| `%s` | %s | %s | %s |\n", level, text.CPPartition, text.AP, text.APPartition)
 	}
 	return out + "\n"
