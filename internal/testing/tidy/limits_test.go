@@ -46,13 +46,13 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 	},
 	"docs/growing.md": {
 		{"# with `kvctl cluster start`", "internal/ops/localcluster", "MaxNodes"},
-		{"| groups of a keyspace | #; # at", catalogDir, "maxGroups maxOldGroups"},
+		{"| groups of a keyspace | # |", catalogDir, "maxGroups"},
 		{"| replicas of a group | # |", catalogDir, "maxReplicas"},
 		{"of their own | # on a node |", nodeDir, "maxGroups"},
 		{"| name of a node or keyspace | # bytes |", "store", "MaxName"},
 		{"| key, value | #, # |", "store", "MaxKey MaxValue"},
 		{"# comparisons and # steps in each branch", "store", "MaxTxnSteps MaxTxnSteps"},
-		{"in each branch, # at cluster version 1; #,", "store", "MaxSteps MaxRequest"},
+		{"steps in each branch; #,", "store", "MaxRequest"},
 		{"| page of a scan | # items |", "store", "MaxPage"},
 		{"| TTL of a key | #, and at least # |", "store", "MaxKeyTTL MinKeyTTL"},
 		{"| TTL of a lease | #, and at least # |", "store", "MaxTTL MinTTL"},
@@ -84,6 +84,8 @@ var statedLimits = map[string][]struct{ text, dir, names string }{
 		{"| `redis` | # |", "internal/frontend/redis", "MaxConns"},
 		{"Messages of up to # are never refused", "internal/budget", "Small"},
 		{"their watches that size is #.", "internal/server/rpc", "smallAnswer"},
+		{"| more than # groups in a keyspace |", catalogDir, "maxOldGroups"},
+		{"| more than # steps or comparisons in a transaction |", "store", "MaxSteps"},
 	},
 }
 
