@@ -1,6 +1,7 @@
 package sessions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -95,35 +96,54 @@ func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
 }
 
 // Fit returns the dependencies that a write carries in place of the proved ones. If they would crowd
-// the group, it spills them together with those that the group has noted.
+// the group, it spills them together with those that the group has noted. refusals is how often the
+// replica has had no room for the write.
+//
+// Invariant: the result, together with the floor at the result's mark, covers everything in proved that a
+// reader may have to wait for. That is all of it, except what is settled or belongs to a deleted keyspace.
 func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error) {
 	if !proved.Mark().Empty() {
 		proved = withMark(proved, s.cfg.Catalog.Floor())
 	}
+	if refusals > 0 {
+		return s.fitAfterRefusal(ctx, group, proved, refusals)
+	}
 	r, ok := s.cfg.Replicas.Find(group)
-	if refusals == 0 {
-		if ok && group != store.CatalogGroup && crowds(r.Deps(), proved) {
-			wake.Notify(s.crowded)
-			proved, _ = s.makeRoom(ctx, r, proved, false) // the group may have room without that
-		}
+	if !ok || group == store.CatalogGroup || !crowds(r.Deps(), proved) {
 		return proved, nil
 	}
 	wake.Notify(s.crowded)
-	var err error
-	if ok && sleep.For(ctx, time.Millisecond<<refusals/2) == nil {
-		if proved, err = s.makeRoom(ctx, r, proved, true); refusals < maxRefusals && ctx.Err() == nil {
-			return proved, nil
-		}
+	carried, _ := s.makeRoom(ctx, r, proved, false) // the group may have room without that
+	return carried, nil
+}
+
+// fitAfterRefusal is Fit for a write that the replica has refused. It pauses, and then spills all that it can.
+// It returns an error if the write is not to be tried again.
+func (s *Service) fitAfterRefusal(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error) {
+	r, ok := s.cfg.Replicas.Find(group)
+	wake.Notify(s.crowded)
+	pause := (time.Millisecond << refusals) / 2
+	if !ok || sleep.For(ctx, pause) != nil {
+		return proved, noRoom(group, nil)
 	}
+	carried, err := s.makeRoom(ctx, r, proved, true)
+	if refusals >= maxRefusals || ctx.Err() != nil {
+		return carried, noRoom(group, err)
+	}
+	return carried, nil // the group may have room in spite of err
+}
+
+// noRoom returns the error for a write whose dependencies do not fit into its group. cause may be nil.
+func noRoom(group store.GroupID, cause error) error {
 	e := &store.Error{
 		Code: store.SessionUnreachable,
 		Msg:  fmt.Sprintf("group %v has no room for the session's dependencies, and they cannot be moved to the catalog", group),
 		Try:  "again when a majority of the nodes is reachable, or a new session",
 	}
-	if err != nil {
-		e.Msg += ": " + store.AsError(err).Msg
+	if cause != nil {
+		e.Msg += ": " + store.AsError(cause).Msg
 	}
-	return proved, e
+	return e
 }
 
 // crowds reports whether a write adds something to the noted dependencies that leaves little room.
@@ -131,29 +151,45 @@ func crowds(noted, proved token.Deps) bool {
 	return noted.Join(proved).Size().Exceeds(token.Large) && !proved.Without(store.CatalogGroup).Beyond(noted).Empty()
 }
 
-// makeRoom replaces the dependencies of a replica and of a write by a mark, as far as it can, and returns
-// those of the write. Unless it must, it writes to the catalog only if the floor does not cover enough.
-func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token.Deps, must bool) (_ token.Deps, err error) {
+// makeRoom calls replaceByMark with what this node knows. After a refusal it always spills. Otherwise it spills
+// only if too much would remain, and waits only briefly for the catalog.
+func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token.Deps, refused bool) (token.Deps, error) {
 	floor := s.cfg.Catalog.Floor()
 	_, settled := s.deps.progress()
+	return replaceByMark(ctx, r, proved, settled, floor, func(d token.Deps) (spilled, mark token.Deps, err error) {
+		switch {
+		case refused:
+			return s.spill(ctx, d, floorWait)
+		case d.Size().Exceeds(token.Large):
+			return s.spill(ctx, d, spillWait)
+		}
+		return token.Deps{}, token.Deps{}, nil
+	})
+}
+
+// replaceByMark drops the dependencies of a replica and of a write that are settled, are in the floor, or that
+// spill moves there. It adds a mark in their place, and returns the dependencies that the write carries.
+//
+// The invariant of Fit holds for the write, and likewise for the dependencies of the replica, also after an error.
+// Marks are never dropped here, so each keeps standing for what it has replaced before.
+func replaceByMark(
+	ctx context.Context, r replicas.Replica, proved, settled token.Deps, floor *catalog.Floor,
+	spill func(token.Deps) (spilled, mark token.Deps, err error),
+) (carried token.Deps, err error) {
 	all := r.Deps().Join(proved).Without(store.CatalogGroup)
-	rest, mark := beyondFloor(all.Beyond(settled), floor)
-	if must || rest.Size().Exceeds(token.Large) {
-		wait := spillWait
-		if must {
-			wait = floorWait
-		}
-		var spilled, newer token.Deps
-		spilled, newer, err = s.spill(ctx, rest, wait)
-		rest, mark = rest.Beyond(spilled), mark.Join(newer)
+	unsettled := all.Beyond(settled)
+	notInFloor, floorMark := beyondFloor(unsettled, floor)
+	spilled, spillMark, spillErr := spill(notInFloor)
+
+	kept := notInFloor.Beyond(spilled)
+	dropped := all.Beyond(kept)
+	mark := floorMark.Join(spillMark) // the later of the two
+
+	var replaceErr error
+	if droppedByReplica := r.Deps().Within(dropped); !droppedByReplica.Empty() {
+		replaceErr = r.Replace(ctx, droppedByReplica, mark)
 	}
-	covered := all.Beyond(rest)
-	if old := r.Deps().Within(covered); !old.Empty() {
-		if failed := r.Replace(ctx, old, mark); err == nil {
-			err = failed
-		}
-	}
-	return proved.Beyond(covered).Join(mark), err
+	return proved.Beyond(dropped).Join(mark), cmp.Or(spillErr, replaceErr)
 }
 
 // spill moves as much of d into the floor as it can. It returns that part, with the entries of deleted
@@ -168,7 +204,8 @@ func (s *Service) spill(ctx context.Context, d token.Deps, wait time.Duration) (
 		return spilled, mark, errNoFloor
 	}
 	safe, deleted := s.replicated(ctx, rest)
-	if spilled = spilled.Join(deleted); safe.Empty() {
+	spilled = spilled.Join(deleted)
+	if safe.Empty() {
 		return spilled, mark, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)

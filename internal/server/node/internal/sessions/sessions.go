@@ -241,10 +241,11 @@ type batcher struct {
 func (b *batcher) add(d token.Deps, done func(token.Deps, error)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.busy = b.busy || b.jobs.start(b.serve); !b.busy {
+	if !b.busy && !b.jobs.start(b.serve) {
 		done(token.Deps{}, errStopping)
 		return
 	}
+	b.busy = true
 	b.wanted, b.waiters = append(b.wanted, d), append(b.waiters, done)
 }
 

@@ -172,7 +172,8 @@ func (f *finding) note(group store.GroupID, node string, h token.Holding) {
 		return
 	}
 	f.answered, f.held, f.lacking = append(f.answered, node), f.held.Join(current), f.lacking.Within(lacks)
-	if f.lost = f.lost || h.Lost; lacks.Empty() {
+	f.lost = f.lost || h.Lost
+	if lacks.Empty() {
 		f.holders = append(f.holders, node)
 	}
 }
