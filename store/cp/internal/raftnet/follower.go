@@ -9,23 +9,51 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/wake"
 )
 
+// followerState says which heartbeats a follower is known to answer.
+type followerState uint8
+
+const (
+	// stateDirect means that only Raft's own messages show whether the follower follows. A follower whose
+	// release has no shared heartbeats stays in this state.
+	stateDirect followerState = iota
+	// stateShared means that the follower has confirmed the term in its answer to a shared heartbeat.
+	stateShared
+)
+
 // follower is what a leader knows about a follower, in addition to what Raft knows. With it the
-// leader's transport answers requests that would bring nothing new, instead of sending them. These
-// are heartbeats, if the follower has recently confirmed that it follows in this term, and appends
-// without entries, if the follower has acknowledged the same position before.
+// leader's transport answers requests that would bring nothing new, instead of sending them.
+//
+// A follower begins in stateDirect, and enters stateShared when it confirms the term by a shared heartbeat.
+// It is reset to stateDirect at Raft's first heartbeat of another term, when it answers a shared heartbeat
+// with "does not follow", and when the connection for shared heartbeats begins or ends.
+//
+// In either state a follower is fresh if confirmedAt is recent. That depends on time alone: silence causes
+// no reset, and a reset within a term leaves confirmedAt as it is. The transport treats Raft's requests as follows:
+//
+//	request                  stateDirect                 stateShared
+//	heartbeat, fresh         sent, and answered at once  answered, not sent
+//	heartbeat, not fresh     sent, and Raft waits        sent, and Raft waits
+//	empty append at match    sent                        answered, not sent
+//	any other append         sent                        sent
+//
+// Invariants:
+//   - A confirmation or an acknowledgement counts only if it is for the current term.
+//   - match is zero, or the follower has acknowledged it for an append that began after the last reset. So
+//     the answer of a process that has ended since does not count.
+//   - At most one of Raft's own heartbeats is in progress.
 type follower struct {
 	mu            sync.Mutex
+	state         followerState
 	term          uint64         // of the leader
+	resets        uint64         // counts the resets; after each, the follower may be another process
+	match         Position       // the position that it acknowledged last, without Commit
 	wantedAt      time.Time      // when Raft last wanted to send a heartbeat
 	confirmedAt   time.Time      // when the follower last confirmed that it follows; at first the beginning of the term
-	shared        bool           // the follower answers shared heartbeats
-	match         Position       // the position that it acknowledged last
-	process       uint64         // counts the processes that the follower may have been
 	sending       *beatCall      // Raft's own heartbeat that is in progress, or nil
 	confirmations wake.Broadcast // it has confirmed that it follows
 	matchLost     wake.Broadcast // match is no longer valid
 
-	paused bool // guarded by followers.mu: see pauseIfSpare
+	paused bool // independent of state, and guarded by followers.mu: see pauseIfSpare
 }
 
 // followers has what a leader knows about each member of its group, by the member's name.
@@ -59,10 +87,10 @@ type beatCall struct {
 	err  error
 }
 
-// wanted records that Raft wants to send a heartbeat. fresh reports whether the follower has
-// confirmed that it follows within patience, and shared whether it answers shared heartbeats. The
-// beginning of a term counts as an answer, as it does for Raft.
-func (f *follower) wanted(term uint64, patience time.Duration) (fresh, shared bool) {
+// wanted records that Raft wants to send a heartbeat, and returns the follower's state. fresh reports
+// whether the follower has confirmed that it follows within patience. The beginning of a term counts
+// as an answer, as it does for Raft.
+func (f *follower) wanted(term uint64, patience time.Duration) (state followerState, fresh bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.wantedAt = time.Now()
@@ -70,7 +98,7 @@ func (f *follower) wanted(term uint64, patience time.Duration) (fresh, shared bo
 		f.reset()
 		f.term, f.confirmedAt = term, f.wantedAt
 	}
-	return f.wantedAt.Sub(f.confirmedAt) <= patience, f.shared
+	return f.state, f.wantedAt.Sub(f.confirmedAt) <= patience
 }
 
 // claimable reports whether Raft has recently wanted to send heartbeats in that term, and returns
@@ -78,7 +106,8 @@ func (f *follower) wanted(term uint64, patience time.Duration) (fresh, shared bo
 func (f *follower) claimable(term uint64, lately time.Duration) (has Position, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.match, f.term == term && (f.sending != nil || time.Since(f.wantedAt) < lately)
+	wanted := f.sending != nil || time.Since(f.wantedAt) < lately
+	return f.match, f.term == term && wanted
 }
 
 // confirmed records that the follower follows in a term. shared is true if it has answered a shared
@@ -89,7 +118,10 @@ func (f *follower) confirmed(term uint64, at time.Time, shared bool) {
 	if f.term != term {
 		return
 	}
-	f.confirmedAt, f.shared = at, f.shared || shared
+	f.confirmedAt = at
+	if shared {
+		f.state = stateShared
+	}
 	f.confirmations.All()
 }
 
@@ -101,33 +133,32 @@ func (f *follower) mayHaveLeft() {
 	f.reset()
 }
 
-// reset forgets the follower's position and whether it answers shared heartbeats. The caller
-// holds mu.
+// reset returns the follower to stateDirect, and forgets its position. The caller holds mu.
 func (f *follower) reset() {
-	f.shared, f.match = false, Position{}
-	f.process++
+	f.state, f.match = stateDirect, Position{}
+	f.resets++
 	f.matchLost.All()
 }
 
-// beginAppend returns the number of the process to which an append is sent, for acknowledged. If
-// the append contains nothing that the follower has not acknowledged, it need not be sent.
-// beginAppend then also returns a channel that is closed when this may have changed. The commit
-// index does not count, because shared heartbeats carry it.
-func (f *follower) beginAppend(args *raft.AppendEntriesRequest) (process uint64, changed <-chan struct{}) {
+// beginAppend returns the number of resets so far, for acknowledged. If the append need not be sent,
+// it also returns a channel that is closed when this may have changed. The commit index is no reason
+// to send it, because shared heartbeats carry that.
+func (f *follower) beginAppend(args *raft.AppendEntriesRequest) (resets uint64, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.shared || f.term != args.Term || len(args.Entries) > 0 || f.match.Index != args.PrevLogEntry || f.match.Term != args.PrevLogTerm {
-		return f.process, nil
+	emptyAtMatch := len(args.Entries) == 0 && f.term == args.Term && f.match == positionAfter(args)
+	if f.state == stateShared && emptyAtMatch {
+		return f.resets, f.matchLost.Next()
 	}
-	return f.process, f.matchLost.Next()
+	return f.resets, nil
 }
 
-// acknowledged records the follower's position after it has accepted an append. process is the
+// acknowledged records the follower's position after it has accepted an append. resets is the
 // result of beginAppend.
-func (f *follower) acknowledged(args *raft.AppendEntriesRequest, process uint64) {
+func (f *follower) acknowledged(args *raft.AppendEntriesRequest, resets uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.term == args.Term && f.process == process {
+	if f.term == args.Term && f.resets == resets {
 		f.match = positionAfter(args)
 	}
 }
@@ -160,15 +191,14 @@ func (f *follower) sendHeartbeat(send func(*raft.AppendEntriesResponse) error) *
 	return b
 }
 
-// heartbeat answers Raft in place of a follower that has recently confirmed that it follows. If
-// shared heartbeats do not reach the follower, it also sends Raft's own. Raft pauses after an
+// heartbeat treats one of Raft's heartbeats as the table at [follower] says. Raft pauses after an
 // error, so heartbeat returns one only if the heartbeat is no longer needed. If a majority does not
 // answer this leader, Success is false: Raft then steps down.
 func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	for {
 		*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
-		fresh, shared := f.wanted(args.Term, t.cfg.Beat*3/2+t.mux.peer(string(id)).beats.slack())
-		if fresh && shared {
+		state, fresh := f.wanted(args.Term, t.cfg.Beat*3/2+t.mux.peer(string(id)).beats.slack())
+		if fresh && state == stateShared {
 			return nil
 		}
 		own := f.sendHeartbeat(func(resp *raft.AppendEntriesResponse) error {
@@ -179,7 +209,7 @@ func (t *Transport) heartbeat(f *follower, id raft.ServerID, target raft.ServerA
 			return err
 		})
 		if fresh {
-			return nil
+			return nil // the answer is only needed to keep the follower fresh
 		}
 		if t.cfg.Member.LostMajority() {
 			resp.Success = false
@@ -207,7 +237,7 @@ func (t *Transport) Shares(member string) bool {
 	f := t.followers.get(member)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.shared
+	return f.state == stateShared
 }
 
 // Answered reports whether a member has answered this leader in a term within the given time, which

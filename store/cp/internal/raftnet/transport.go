@@ -155,7 +155,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	}
 	args.LeaderCommitIndex = t.cfg.Log.Persisted(args.LeaderCommitIndex)
 	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
-		process, changed := f.beginAppend(args)
+		resets, changed := f.beginAppend(args)
 		if changed != nil {
 			t.awaitEntries(args.PrevLogEntry, changed)
 			*resp = raft.AppendEntriesResponse{Term: args.Term, LastLog: args.PrevLogEntry, Success: true}
@@ -165,7 +165,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		if err == nil && resp.Success {
 			t.loops.appended(id)
 			t.catchUps.appended(id, args)
-			f.acknowledged(args, process)
+			f.acknowledged(args, resets)
 			t.pauseIfSpare(string(id), f, args)
 		}
 		if err == nil || t.cfg.Member.Stale(args.Term, string(id)) || sleep.For(t.ctx, wait) != nil {
