@@ -67,7 +67,8 @@ type Store interface {
 	Write(ctx context.Context, c store.Command) (store.Result, error)
 }
 
-// Catalog is safe for concurrent use.
+// Catalog reads and changes the catalog. A method without a context answers from this node's replica, which
+// may be behind, and changes nothing. Catalog is safe for concurrent use.
 type Catalog struct {
 	// Clock is the wall clock. New sets it to time.Now, and the caller may replace it before the first use.
 	Clock func() time.Time
