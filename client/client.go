@@ -51,6 +51,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/retrybudget"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/client/internal/watch"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -170,6 +171,7 @@ type Client struct {
 	pool      *transport.Pool
 	router    *route.Router
 	discovery *route.Discovery
+	watches   *watch.Manager
 	budget    *retrybudget.Budget
 	tasks     *background.Group // closed when Close begins
 	close     sync.Once
@@ -220,6 +222,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	c.pool = transport.NewPool(connections)
 	c.discovery = route.NewDiscovery(c.router, c.pool, c.tasks, cfg.Seeds, c.tracer != nil, c.endReplaced)
+	c.watches = newWatchManager(c)
 	c.absent = newAbsentReads(c.router)
 	c.session.Store(c.newOwnSession())
 	switch {

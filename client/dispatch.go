@@ -31,8 +31,6 @@ type dispatcher interface {
 	// watch opens a stream, if possible at another node than last, and returns the node that it has
 	// asked. ctx limits the opening, and life the stream.
 	watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, last string) (*transport.WatchStream, string, error)
-	// join adds a watch to a stream that it shares with others, or returns nil. ctx limits the attempt.
-	join(ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, in *inbox) *member
 	// close releases what the groups keep for this client.
 	close()
 }
@@ -53,9 +51,6 @@ type pinnedCall[R any] struct {
 func (p pinned) findsGroups() bool { return true }
 
 func (p pinned) close() {}
-
-// join returns nil. The client of the node shares the watches.
-func (p pinned) join(context.Context, shard.Keyspace, *kvpb.WatchRequest, *inbox) *member { return nil }
 
 func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
 	defer func() { err = p.explain("get", ks, p.c.forCaller(ctx, err)) }()
@@ -144,7 +139,6 @@ type direct struct {
 	flights      flights
 	hedges       map[store.Level]failsafe.Executor[raced] // nil: there are none
 	boundedHosts route.Hosts
-	feeds        feeds
 
 	mu     sync.Mutex
 	groups map[store.GroupID]*sequence.Numbers
@@ -301,7 +295,7 @@ func (d *direct) close() {
 }
 
 func (d *direct) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, last string) (stream *transport.WatchStream, node string, err error) {
-	node, err = d.openStream(ctx, ks, r.GetShard(), last, func(ctx context.Context, cc *transport.Conn) (came transport.Reach, err error) {
+	node, err = d.c.openStream(ctx, ks, r.GetShard(), last, func(ctx context.Context, cc *transport.Conn) (came transport.Reach, err error) {
 		stream, came, err = cc.OpenWatch(d.c.withTraceContext(life, ctx), ctx, kvpb.KV_Watch_FullMethodName, r)
 		return came, err
 	})
@@ -310,9 +304,9 @@ func (d *direct) watch(life, ctx context.Context, ks shard.Keyspace, r *kvpb.Wat
 
 // openStream calls open with the members of a group until that succeeds, and returns the last of them. The
 // node last comes after the others.
-func (d *direct) openStream(ctx context.Context, ks shard.Keyspace, n uint32, last string, open func(context.Context, *transport.Conn) (transport.Reach, error)) (string, error) {
-	k := &call{operation: operation{c: d.c, op: "watch", keyspace: d.c.router.Current(ks), group: store.GroupID{Keyspace: ks.ID, Shard: n}}}
-	k.prefersLeader = leaderPreferred(ctx)
+func (c *Client) openStream(ctx context.Context, ks shard.Keyspace, n uint32, last string, open func(context.Context, *transport.Conn) (transport.Reach, error)) (string, error) {
+	k := &call{operation: operation{c: c, op: "watch", keyspace: c.router.Current(ks), group: store.GroupID{Keyspace: ks.ID, Shard: n}}}
+	k.prefersLeader = route.LeaderPreferred(ctx)
 	k.pick = func(route []string) []string {
 		if i := slices.Index(route, last); i >= 0 {
 			route = append(slices.Delete(route, i, i+1), last)

@@ -64,7 +64,7 @@ func (r *groupRead) run(ctx context.Context) (err error) {
 	k.operation = operation{
 		c: c, op: opOf(r.query), keyspace: r.keyspace, group: r.group, level: level,
 		hosts: r.hosts, hedge: r.hedge, sessionWait: r.wait,
-		prefersLeader: ledBest(level, r.keyspace.Mode) || leaderPreferred(ctx),
+		prefersLeader: ledBest(level, r.keyspace.Mode) || route.LeaderPreferred(ctx),
 	}
 	if r.hedge {
 		k.pick = func(route []string) []string { return route[min(1, len(route)):] } // the other read is at the first

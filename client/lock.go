@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -320,7 +321,7 @@ func (s *queuePlace) await(ctx context.Context, at standing) error {
 	if at.known() && at.ahead == "" {
 		return s.checkHeld()
 	}
-	ctx, cancel := context.WithCancel(preferLeader(ctx))
+	ctx, cancel := context.WithCancel(route.PreferLeader(ctx))
 	defer cancel()
 	defer context.AfterFunc(s.life, cancel)()
 	for wait := time.Duration(0); ; {

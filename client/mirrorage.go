@@ -28,7 +28,13 @@ type mark struct {
 // marks has the latest read of each group, so that the load of a node does not grow with the number of mirrors.
 type marks struct {
 	mu    sync.Mutex
-	reads map[feedKey]*markRead
+	reads map[markKey]*markRead
+}
+
+// markKey identifies the mirrors that share a read.
+type markKey struct {
+	group store.GroupID
+	user  string // for whom the client of a node asks
 }
 
 // markRead is a read of a mark. Its result is set when done is closed.
@@ -39,12 +45,12 @@ type markRead struct {
 }
 
 // get returns the result of a read that is in progress or has just ended, or else calls read.
-func (ms *marks) get(key feedKey, read func() (mark, error)) *markRead {
+func (ms *marks) get(key markKey, read func() (mark, error)) *markRead {
 	ms.mu.Lock()
 	r, shared := ms.reads[key]
 	if !shared {
 		if ms.reads == nil {
-			ms.reads = make(map[feedKey]*markRead)
+			ms.reads = make(map[markKey]*markRead)
 		}
 		r = &markRead{done: make(chan struct{})}
 		ms.reads[key] = r
@@ -106,7 +112,7 @@ func (m *Mirror) mark(n uint32) error {
 	if g.pending != nil && time.Since(g.pending.time) < mirrorSilence {
 		return nil
 	}
-	r := m.k.c.marks.get(feedKey{group: m.groupID(n), user: protocol.UserOf(m.life)}, func() (mark, error) { return m.readMark(n) })
+	r := m.k.c.marks.get(markKey{group: m.groupID(n), user: protocol.UserOf(m.life)}, func() (mark, error) { return m.readMark(n) })
 	select {
 	case <-r.done:
 	case <-m.life.Done():

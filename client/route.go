@@ -40,17 +40,6 @@ func (r *routing) goTo(node string) {
 	r.nodes = slices.Insert(r.nodes, r.tried, node)
 }
 
-type preferLeaderKey struct{}
-
-// preferLeader returns a context whose reads and watches go to the leader of their group first. On an idle
-// group the other replicas learn of a commit only with the next heartbeat.
-func preferLeader(ctx context.Context) context.Context {
-	return context.WithValue(ctx, preferLeaderKey{}, true)
-}
-
-// leaderPreferred reports whether ctx comes from preferLeader.
-func leaderPreferred(ctx context.Context) bool { return ctx.Value(preferLeaderKey{}) != nil }
-
 // choose sets the node of the next attempt: the next one of the route whose circuit admits it. If
 // there is none, it returns false and the reason.
 func (k *call) choose(ctx context.Context) (_ failure, ok bool) {

@@ -3,9 +3,8 @@ package client
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"sync"
 
+	"github.com/dialkv/dialkv/client/internal/watch"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -24,17 +23,18 @@ type Change struct {
 
 // Watch is a watch in progress. It belongs to one goroutine, but for Close.
 type Watch struct {
-	c        *Client
-	session  *Session
-	since    *Session // ap: covers all changes that were returned or skipped, and those before the watch
-	oneGroup bool     // then the entry of each change replaces since
-	inbox    *inbox
+	k       *Keyspace
+	watcher *watch.Watcher
+	session *Session
+	// keep is the ID of an ap keyspace, and 0 on cp. Its entries stay in the session when that is shortened,
+	// because the token may be the Since of another watch.
+	keep     uint64
+	progress bool  // Next returns progress notices
 	err      error // that has ended it
 
-	parent  context.Context // given to Keyspace.Watch
-	life    context.Context // ends with parent, with the client, and by end
-	end     context.CancelFunc
-	running sync.WaitGroup
+	parent context.Context // given to Keyspace.Watch
+	life   context.Context // ends with parent, with the client, and by end
+	end    context.CancelFunc
 }
 
 // Watch follows the changes of a key, of a prefix, or of the whole keyspace. When it returns, the
@@ -66,94 +66,56 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 	if q.Since != nil || o.since != nil && q.From > 0 {
 		return nil, invalid("a watch goes on behind a token, and then from no revision", "client.Since")
 	}
-	life, end := k.c.whileOpen(ctx)
-	followers, err := k.establish(life, q, o)
-	if err != nil {
-		end()
+	w := &Watch{k: k, session: o.session, progress: o.progress, parent: ctx}
+	w.life, w.end = k.c.whileOpen(ctx)
+	if err := w.establish(q, o); err != nil {
+		w.end()
 		if o.since == nil {
 			o.session.noteError(err)
 		}
 		return nil, err
 	}
-	w := &Watch{c: k.c, session: o.session, inbox: followers[0].inbox, oneGroup: len(followers) == 1}
-	context.AfterFunc(life, w.inbox.signal)
-	w.parent, w.life, w.end = ctx, life, end
-	if err := w.begin(followers); err != nil {
-		end()
-		closeAll(followers)
+	if err := w.watcher.Run(w.life); err != nil {
+		w.end()
 		return nil, k.explain(err)
-	}
-	for _, f := range followers {
-		k.c.tasks.GoLoop(&w.running, func() { f.run(life) })
 	}
 	return w, nil
 }
 
-// begin notes, on ap, what the watch of each group begins after.
-func (w *Watch) begin(followers []*follower) error {
-	for _, f := range followers {
-		if f.since == nil {
-			return nil
-		}
-		if w.since == nil {
-			w.since = &Session{}
-		}
-		if err := w.since.Join(f.since.Token()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// establish begins a watch of each group, which goes on as long as life. It is the part of a watch that is
-// traced. What follows belongs to no call.
-func (k *Keyspace) establish(life context.Context, q store.WatchQuery, o options) (list []*follower, err error) {
-	ctx, cancel := k.c.bounded(life, o.timeout)
+// establish creates the watcher, and connects it to each group. It is the part of a watch that is traced. What
+// follows belongs to no call.
+func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
+	k := w.k
+	ctx, cancel := k.c.bounded(w.life, o.timeout)
 	defer cancel()
 	ctx, traced := k.begin(ctx, "watch")
 	defer func() { tracing.End(traced, err) }()
-	err = k.routed(ctx, func(ks shard.Keyspace) error {
+	return k.routed(ctx, func(ks shard.Keyspace) error {
 		groups, err := watched(ks, q, o.shard)
 		if err != nil {
 			return err
 		}
-		list = make([]*follower, len(groups))
-		in := newInbox(o.progress, protocol.NoticeIntervalOf(ctx))
-		err = parallel(len(groups), func(i int) (err error) {
-			list[i], err = k.follow(life, ctx, ks, groups[i], q, o, in)
-			return err
+		watcher := k.c.watches.NewWatcher(watch.Options{
+			Keyspace: ks, Query: q, Session: watchSession{o.session},
+			Progress: o.progress, NoticeInterval: protocol.NoticeIntervalOf(ctx),
+		})
+		err = parallel(len(groups), func(i int) error {
+			start, err := k.watchStart(ctx, ks, groups[i], q, o)
+			if err != nil {
+				return err
+			}
+			return watcher.Add(w.life, ctx, start)
 		})
 		if err != nil {
-			closeAll(list)
+			watcher.Abort()
+			return err
 		}
-		return err
+		w.watcher = watcher
+		if ks.Mode == store.AP {
+			w.keep = ks.ID
+		}
+		return nil
 	})
-	return list, err
-}
-
-// closeAll closes followers that do not run. Some may be nil.
-func closeAll(list []*follower) {
-	for _, f := range list {
-		if f != nil {
-			f.close()
-		}
-	}
-}
-
-// watched returns the groups of a watch.
-func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, error) {
-	if q.Key != "" {
-		if n := ks.Shard(q.Key); only == nil || *only == n {
-			return []uint32{n}, nil
-		}
-		return nil, invalid(fmt.Sprintf("the key is in shard %d, not %d", ks.Shard(q.Key), *only), "")
-	}
-	list, err := shards(ks, q.Prefix, only)
-	if err == nil && q.From > 0 && len(list) > 1 && ks.Mode == store.CP {
-		err = invalid(fmt.Sprintf("the watch begins at revision %d, and it is of %d groups, each with revisions of its own", q.From, len(list)),
-			"client.InGroup, or a prefix with a {tag}")
-	}
-	return list, err
 }
 
 // Next returns the next change, which the session of the watch covers from then on.
@@ -165,75 +127,66 @@ func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, err
 // the watch or the client was closed (ErrClosed) or the context of the watch has ended; Compacted, if
 // the group no longer has the next changes; NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
 func (w *Watch) Next(ctx context.Context) (Change, error) {
-	for w.checkEnded(); w.err == nil; w.checkEnded() {
-		u, outage := w.inbox.take()
+	for !w.ended() {
+		u, outage := w.watcher.Take()
 		if outage != nil {
 			return Change{}, outage
 		}
-		if u != nil {
-			resume := w.take(ctx, u)
-			if w.err == nil && (len(u.Events) > 0 || w.inbox.progress) {
-				return Change{Group: u.Group, Revision: u.Revision, Events: u.ownEvents(), Resume: resume}, nil
+		if u == nil {
+			select {
+			case <-w.watcher.Ready():
+			case <-ctx.Done():
+				if !w.ended() { // ctx may be that of the watch
+					return Change{}, expired(ctx, "the next change")
+				}
 			}
 			continue
 		}
-		select {
-		case <-w.inbox.filled:
-		case <-ctx.Done():
-			if w.checkEnded(); w.err == nil { // ctx may be that of the watch
-				return Change{}, expired(ctx, "the next change")
-			}
+		if w.ended() { // u.Err may be a consequence of that
+			break
+		}
+		resume, err := w.consume(ctx, u)
+		if err != nil {
+			w.err = err
+			w.end()
+			break
+		}
+		if len(u.Events) > 0 || w.progress {
+			return Change{Group: u.Group, Revision: u.Revision, Events: u.CloneEvents(), Resume: resume}, nil
 		}
 	}
 	return Change{}, w.err
 }
 
-// checkEnded sets err if the watch was ended from outside.
-func (w *Watch) checkEnded() {
-	var cause error
+// ended reports whether the watch has ended. If so, w.err is the reason.
+func (w *Watch) ended() bool {
 	switch {
 	case w.err != nil:
-		return
 	case w.parent.Err() != nil:
-		cause = causeOf(w.parent)
-	case w.c.tasks.Closed():
-		w.err = w.c.endedError().WithCall("watch", "", store.GroupID{}, "")
-		return
+		w.err = &store.Error{Code: store.Canceled, Op: "watch", Cause: causeOf(w.parent)}
+	case w.k.c.tasks.Closed():
+		w.err = w.k.c.endedError().WithCall("watch", "", store.GroupID{}, "")
 	case w.life.Err() != nil:
-		cause = errWatchClosed
-	default:
-		return
+		w.err = &store.Error{Code: store.Canceled, Op: "watch", Cause: errWatchClosed}
 	}
-	w.err = &store.Error{Code: store.Canceled, Op: "watch", Cause: cause}
+	return w.err != nil
 }
 
-// take adds an update to the sessions of the watch, and returns its Resume. It sets err if the watch ends.
-func (w *Watch) take(ctx context.Context, u *update) (resume string) {
-	if w.checkEnded(); w.err != nil {
-		return "" // u.err may be a consequence of that
+// consume adds an update to the session, and returns its Resume. An error ends the watch.
+func (w *Watch) consume(ctx context.Context, u *watch.Update) (resume string, err error) {
+	if u.Err != nil {
+		return "", w.k.explain(w.k.c.forCaller(w.life, u.Err))
 	}
-	if w.err = u.err; w.err == nil {
-		w.err = u.addTo(w.c, w.session)
+	resume, err = w.watcher.Consume(u)
+	if err != nil {
+		return "", err
 	}
-	var keep uint64
-	if w.err == nil && w.since != nil {
-		keep = u.Group.Keyspace // on ap the token of the session may be the Since of another watch
-		if w.oneGroup && len(u.entry) > 0 {
-			resume, w.err = u.resumeToken(w.c)
-		} else {
-			resume, w.err = w.since.resumeAfter(w.c, u)
-		}
-	}
-	if w.err != nil {
-		w.end()
-		return ""
-	}
-	w.c.compactIfDue(ctx, w.session, keep)
-	return resume
+	w.k.c.compactIfDue(ctx, w.session, w.keep)
+	return resume, nil
 }
 
 // Close ends the watch and returns when its goroutines have ended.
 func (w *Watch) Close() {
 	w.end()
-	w.running.Wait()
+	w.watcher.Wait()
 }

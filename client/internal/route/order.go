@@ -1,6 +1,7 @@
 package route
 
 import (
+	"context"
 	"math"
 	"slices"
 	"sync"
@@ -187,3 +188,14 @@ func (h *Hosts) Host(group store.GroupID) string {
 	delete(h.of, group)
 	return ""
 }
+
+type preferLeaderKey struct{}
+
+// PreferLeader returns a context whose reads and watches go to the leader of their group first. On an idle
+// group the other replicas learn of a commit only with the next heartbeat.
+func PreferLeader(ctx context.Context) context.Context {
+	return context.WithValue(ctx, preferLeaderKey{}, true)
+}
+
+// LeaderPreferred reports whether ctx comes from PreferLeader.
+func LeaderPreferred(ctx context.Context) bool { return ctx.Value(preferLeaderKey{}) != nil }

@@ -1,0 +1,168 @@
+package watch
+
+import (
+	"context"
+	"time"
+
+	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// A watcher with a stream of its own tries to join a feed at intervals that grow from minRejoin to maxRejoin.
+const minRejoin, maxRejoin = time.Second, time.Minute
+
+// errUnsubscribed is retryable, so that a watcher connects again after its feed has removed it.
+var errUnsubscribed = &store.Error{Code: store.Unavailable, Msg: "the watch has left its feed"}
+
+// groupWatcher gets the changes of one group into the inbox of a Watcher. While it is connected, it has either a
+// subscription or a stream. It belongs to one goroutine.
+type groupWatcher struct {
+	manager *Manager
+	ks      shard.Keyspace
+	query   store.WatchQuery
+	inbox   *inbox
+	cursor  cursor // stands still during a subscription
+	retry   reconnector
+
+	subscription *subscription
+	stream       *transport.WatchStream
+	node         string        // of the current stream, or of the last
+	rejoinAfter  time.Duration // see minRejoin
+}
+
+func newGroupWatcher(m *Manager, opts Options, start Start, in *inbox) *groupWatcher {
+	ks, next := opts.Keyspace, start.Revision+1
+	if ks.Mode == store.AP {
+		next = 1 // the node skips the writes that start.Since covers
+	}
+	return &groupWatcher{
+		manager: m, ks: ks, query: opts.Query, inbox: in, rejoinAfter: minRejoin,
+		cursor: cursor{cfg: &m.cfg, keyspace: ks.Name, group: start.Group, seen: start.Seen, next: next, since: start.Since},
+		retry:  reconnector{cfg: &m.cfg, keyspace: ks.Name, group: start.Group, report: in.setOutage},
+	}
+}
+
+// run keeps a connected watcher connected until life ends, or an error ends the watch.
+func (g *groupWatcher) run(life context.Context) {
+	defer g.disconnect()
+	connect := func(ctx context.Context) error { return g.connect(life, ctx) }
+	for life.Err() == nil {
+		var err error
+		if g.subscription != nil {
+			err = g.awaitRemoval(life)
+		} else {
+			err = g.readStream(life)
+		}
+		if err != nil {
+			err = g.retry.reconnect(life, err, connect)
+		}
+		if err != nil {
+			g.inbox.put(&Update{Err: err})
+			return
+		}
+	}
+}
+
+// connect subscribes to a feed, or else opens a stream. ctx limits that, and life the stream.
+func (g *groupWatcher) connect(life, ctx context.Context) error {
+	if g.subscribe(ctx) {
+		g.retry.reset()
+		return nil
+	}
+	r, err := g.cursor.request(g.query, g.node != "")
+	if err != nil {
+		return err
+	}
+	g.stream, g.node, err = g.manager.cfg.Client.OpenStream(life, ctx, g.ks, r, g.node)
+	return err
+}
+
+// subscribe tries to subscribe to a feed at the cursor, and reports whether it did.
+func (g *groupWatcher) subscribe(ctx context.Context) bool {
+	if !g.manager.usesFeeds() {
+		return false
+	}
+	r, err := g.cursor.request(g.query, g.node != "")
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, g.manager.cfg.Client.JoinTimeout(ctx))
+	defer cancel()
+	g.subscription = g.manager.subscribe(ctx, g.ks, r, g.inbox)
+	if g.subscription == nil {
+		return false
+	}
+	g.rejoinAfter = minRejoin
+	return true
+}
+
+// disconnect cancels the subscription, or closes the stream.
+func (g *groupWatcher) disconnect() {
+	if g.subscription != nil {
+		g.subscription.cancel()
+	}
+	if g.stream != nil {
+		g.stream.Close()
+	}
+	g.subscription, g.stream = nil, nil
+}
+
+// awaitRemoval waits while the feed fills the inbox. When the feed has removed the subscription, it moves the
+// cursor to the position of the feed, and waits for room in the inbox. It always returns an error.
+func (g *groupWatcher) awaitRemoval(life context.Context) error {
+	defer g.disconnect()
+	var removed removal
+	select {
+	case <-life.Done():
+		return store.Expired(life, "a change")
+	case removed = <-g.subscription.removed:
+	}
+	if removed.err != nil {
+		return removed.err
+	}
+	g.retry.reset()
+	if err := g.cursor.advance(removed.position); err != nil {
+		return err
+	}
+	if err := g.inbox.awaitRoom(life); err != nil {
+		return err
+	}
+	return errUnsubscribed
+}
+
+// readStream fills the inbox from the stream, which it closes. It returns nil if the watcher has subscribed to a
+// feed, and otherwise the error that has ended the stream.
+func (g *groupWatcher) readStream(life context.Context) error {
+	stream := g.stream
+	defer stream.Close()
+	g.stream = nil
+	lastJoin := time.Now()
+	for {
+		r, err := stream.Receive()
+		if err != nil {
+			return transport.AsRead(err)
+		}
+		u, err := decodeUpdate(g.cursor.group, r)
+		if err != nil {
+			return err
+		}
+		g.retry.reset()
+		if g.cursor.hasPassed(u) {
+			continue
+		}
+		if err := g.inbox.awaitRoom(life); err != nil {
+			return err
+		}
+		g.inbox.put(u)
+		if err := g.cursor.advance(u); err != nil {
+			return err
+		}
+		if time.Since(lastJoin) >= g.rejoinAfter && g.inbox.hasRoom() {
+			if g.subscribe(life) {
+				return nil
+			}
+			lastJoin, g.rejoinAfter = time.Now(), min(2*g.rejoinAfter, maxRejoin)
+		}
+	}
+}

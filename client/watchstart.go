@@ -1,0 +1,122 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/dialkv/dialkv/client/internal/needs"
+	"github.com/dialkv/dialkv/client/internal/watch"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/store"
+)
+
+// watched returns the groups of a watch.
+func watched(ks shard.Keyspace, q store.WatchQuery, only *uint32) ([]uint32, error) {
+	if q.Key != "" {
+		if n := ks.Shard(q.Key); only == nil || *only == n {
+			return []uint32{n}, nil
+		}
+		return nil, invalid(fmt.Sprintf("the key is in shard %d, not %d", ks.Shard(q.Key), *only), "")
+	}
+	list, err := shards(ks, q.Prefix, only)
+	if err == nil && q.From > 0 && len(list) > 1 && ks.Mode == store.CP {
+		err = invalid(fmt.Sprintf("the watch begins at revision %d, and it is of %d groups, each with revisions of its own", q.From, len(list)),
+			"client.InGroup, or a prefix with a {tag}")
+	}
+	return list, err
+}
+
+// watchStart returns the position in group n after which a watch starts.
+func (k *Keyspace) watchStart(ctx context.Context, ks shard.Keyspace, n uint32, q store.WatchQuery, o options) (watch.Start, error) {
+	if ks.Mode == store.CP && o.since != nil {
+		return watch.Start{}, invalid("a watch of a cp keyspace goes on at a revision", "the one behind the last that was seen, as From")
+	}
+	group := store.GroupID{Keyspace: ks.ID, Shard: n}
+	a := access{group: group, keys: []needs.Span{needs.SpanOf(position(q))}, level: store.Causal}
+	if q.Key != "" {
+		a.keys[0] = needs.Span{From: q.Key}
+	}
+	startsNow := q.From == 0 && o.since == nil
+	var seen *Session
+	var page store.Page
+	_, err := k.withSession(ctx, o.session, a, func(s *Session, wait time.Duration) (err error) {
+		seen = s.branchFor(group)
+		// The beginning must be known, or a stream that breaks before its first message could not be resumed
+		// without a gap. The read also finds out whether the client's own session can be reached.
+		if startsNow || wait > 0 {
+			page, err = k.readPage(protocol.WithSessionWait(ctx, wait), ks, position(q), options{shard: &n, session: seen})
+		}
+		return err
+	})
+	if err != nil {
+		return watch.Start{}, err
+	}
+	switch {
+	case ks.Mode == store.AP:
+		return k.c.apWatchStart(group, seen, q.From, o.since)
+	case startsNow:
+		return watch.Start{Group: group, Revision: page.Revision, Seen: watchSession{seen}}, nil
+	default:
+		return watch.Start{Group: group, Revision: q.From - 1, Seen: watchSession{seen}}, nil
+	}
+}
+
+// position returns a query whose answer says where a watch that begins now starts. It asks for keys of
+// the watch, because the user may have no right to others.
+func position(q store.WatchQuery) store.Query {
+	return store.Query{Prefix: cmp.Or(q.Key, q.Prefix), Limit: 1, LastPage: true, KeysOnly: true, Level: store.Causal}
+}
+
+// apWatchStart returns the start of a watch of an ap group: after the token if there is one, at the beginning of
+// the log if from is 1, and otherwise after seen.
+func (c *Client) apWatchStart(group store.GroupID, seen *Session, from uint64, token *string) (_ watch.Start, err error) {
+	after := seen
+	switch {
+	case token != nil:
+		after, err = c.resumePosition(*token, group.Keyspace)
+	case from == 1:
+		after = &Session{}
+	case from > 1:
+		err = invalid(fmt.Sprintf("the watch begins at revision %d, and an ap keyspace has no revisions", from), "client.Since, or 1")
+	}
+	if err != nil {
+		return watch.Start{}, err
+	}
+	since, err := after.forGroup(group)
+	if err != nil {
+		return watch.Start{}, err
+	}
+	// The node counts the writes that the session covers. A session with both a number of closed
+	// actors and one of these actors would count its writes twice.
+	writes, err := since.progress(group)
+	return watch.Start{Group: group, Revision: writes, Seen: watchSession{seen}, Since: watchSession{since}}, err
+}
+
+// resumePosition returns the session of a token after which a watch of an ap keyspace continues. It returns
+// Compacted if the token has read nothing of that keyspace, but of an earlier one that was deleted. That one may
+// have had the same name, and the watch would not report that its keys are gone.
+func (c *Client) resumePosition(since string, keyspaceID uint64) (*Session, error) {
+	s, err := c.ResumeSession(since)
+	if err != nil {
+		return nil, err
+	}
+	topology, deleted := c.router.Topology(), false
+	for group := range s.tok.All().All() {
+		if group.Keyspace == keyspaceID {
+			return s, nil
+		}
+		if group.Keyspace != store.CatalogKeyspace && group.Keyspace < keyspaceID && !listed(topology, group.Keyspace) {
+			deleted = true
+		}
+	}
+	if deleted {
+		return nil, &store.Error{
+			Code: store.Compacted, Op: "watch", Msg: "the watch continues after a position in a keyspace that was deleted",
+			Try: "scan in a new session, and watch since its token",
+		}
+	}
+	return s, nil
+}
