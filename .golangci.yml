@@ -56,15 +56,15 @@ linters:
           deny:
             - {pkg: github.com/dialkv/dialkv/internal/server, desc: "only the code that starts nodes may; others use the client"}
         localcluster:
-          files: ["!$test", "!${config-path}/{client/clienttest,internal/teaching,jepsen-lite,cmd}/**"]
+          files: ["!$test", "!${config-path}/{client/clienttest,internal/frontend/webui/webuitest,internal/teaching,jepsen-lite,cmd}/**"]
           deny:
             - {pkg: github.com/dialkv/dialkv/internal/ops/localcluster, desc: "it starts whole clusters"}
         harness:
-          files: ["!$test", "!${config-path}/{jepsen-lite,internal/frontend/webui,internal/teaching,cmd/kvctl}/**"]
+          files: ["!$test", "!${config-path}/{jepsen-lite,internal/frontend/webui,internal/teaching,internal/testing/reporttest,cmd/kvctl,tests/site}/**"]
           deny:
             - {pkg: github.com/dialkv/dialkv/jepsen-lite, desc: "the harness tests the store, and is no part of it"}
         teaching:
-          files: ["!$test", "!${config-path}/{internal/teaching,jepsen-lite/lab,cmd/kvctl}/**"]
+          files: ["!$test", "!${config-path}/{internal/teaching,internal/frontend/webui/webuitest,jepsen-lite/lab,cmd/kvctl,tests/site}/**"]
           deny:
             - {pkg: github.com/dialkv/dialkv/internal/teaching, desc: "lessons are above the harness"}
         # Parts that may import less than their place allows.

@@ -35,7 +35,7 @@ tidy: ## go.mod of every module
 	for module in . bench tools; do $(GO) -C $$module mod tidy || exit 1; done
 
 site: ## the lessons, the manual and a cluster in the browser as a static site, in site/; takes HOMEWORK=FILE
-	$(GO) test ./internal/teaching/site -run '^TestSite$$' -count=1 -timeout 30m -out $(CURDIR)/site \
+	$(GO) -C tests test ./site -run '^TestSite$$' -count=1 -timeout 30m -out $(CURDIR)/site \
 		-homework "$(HOMEWORK)"
 
 lint: ## golangci-lint

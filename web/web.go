@@ -2,7 +2,7 @@
 // makes of the TypeScript and the style sheet in src. It needs nothing from elsewhere.
 // player.html, with its script and style, is the page of a lesson, live or recorded.
 // vote.html, with its script and style, is the page on which students vote.
-// try.js and worker.js show index.html without a server, for a cluster in the browser: see internal/teaching/site.
+// try.js and worker.js show index.html without a server, for a cluster in the browser: see tests/site.
 //
 // dist is committed, so that nothing but Go is needed to build, and a test says whether it
 // is what src gives.

@@ -11,19 +11,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/testing/reporttest"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
-	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
 func write(t *testing.T, text string) (page string, rep check.Report, dir string) {
 	t.Helper()
-	floor := 0
 	dir = t.TempDir()
-	h, err := history.Read(strings.NewReader(text))
-	rep = check.Run(h, check.Options{Floor: &floor})
-	if err != nil {
-		rep = check.Reject(err)
-	}
+	h, rep := reporttest.Check(text)
 	path, err := Write(dir, h, rep, Run{})
 	if err != nil {
 		t.Fatal(err)

@@ -1,5 +1,5 @@
 // The worker of try.html. It compiles the program while its parts arrive, and runs it. The program then
-// receives the messages itself: see internal/teaching/site/cluster.
+// receives the messages itself: see internal/teaching/sitecluster.
 import { Part } from "./try";
 
 // Go is the class in wasm_exec.js, which stands before this script.

@@ -1,4 +1,5 @@
-// The script of the page on which drawing_test.go tests the drawings. It generates clusters and runs from seeds.
+// The script of the page on which tests/browser/drawing_test.go tests the drawings.
+// It generates clusters and runs from seeds.
 import "../src/colors.css";
 import "../src/drawing.css";
 import { drawDiagram, saveDiagram } from "../src/diagram";

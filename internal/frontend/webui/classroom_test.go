@@ -18,6 +18,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -130,11 +131,11 @@ func TestStudentsHaveNoRightsToTheCluster(t *testing.T) {
 			t.Errorf("GET %s: %d", path, status)
 		}
 	}
-	w := demo(t)
+	w := webuitest.Demo(t)
 	routes := []string{"GET /index.html", "GET /page.js", "GET /page.css", "GET /lesson/cap/", "GET /api/events", "GET /api/record"}
 	for _, name := range []string{"op", "key", "links", "node", "load", "record", "lesson", "turn"} {
 		routes = append(routes, "POST /api/"+name, "POST /lesson/cap/api/"+name)
-		if status, _ := w.post(t, name, `nonsense`); status != http.StatusBadRequest {
+		if status, _ := w.Post(t, name, `nonsense`); status != http.StatusBadRequest {
 			t.Errorf("the page of the cluster has no route for %s any more: %d", name, status)
 		}
 	}

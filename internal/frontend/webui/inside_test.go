@@ -2,11 +2,9 @@ package webui_test
 
 import (
 	"encoding/json"
-	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,8 +14,6 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/inside"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
-
-var screenshots = flag.String("screenshots", "", "save the screenshots of TestConsoleLooksInside in this directory")
 
 // inside lets the cluster settle, and returns the replicas of a key.
 func (p *virtualPage) inside(keyspace, key string) (replicas []inside.Replica) {
@@ -96,41 +92,4 @@ func TestInsideNamesDotsAfterTheirNodes(t *testing.T) {
 			t.Errorf("with a sibling too many: %+v", got)
 		}
 	})
-}
-
-// The console asks for the inside only while its panel is open. The keyboard is sufficient.
-func TestConsoleLooksInside(t *testing.T) {
-	linktest.Long(t)
-	ctx, w := browser(t), demo(t)
-	w.lead(t, "orders", "n4")
-	p := open(t, ctx, w, 1280, "light")
-	cutsOffTwoNodes(p)
-	if n := evaluate[int](p, `performance.getEntriesByType("resource").filter((r) => r.name.endsWith("api/inside")).length`); n > 0 {
-		t.Errorf("the closed panel has made %d requests", n)
-	}
-	p.press("#look-inside summary", "\r")
-	look := func(name string) {
-		p.Resize(390, 900)
-		p.checkConsole()
-		p.Resize(1280, 720)
-		p.checkConsole()
-		if *screenshots != "" {
-			evaluate[bool](p, `(document.querySelector("#inside").scrollIntoView({block: "end"}), true)`)
-			p.Screenshot(filepath.Join(*screenshots, "console-"+name+".png"))
-		}
-	}
-
-	p.choose("#keyspace", "orders")
-	p.press("#ben-put", "\r")
-	p.waitText("#inside", "leader")
-	p.waitFor(`[...document.querySelectorAll("#inside tr:has(.committed .chip)")].map((row) => row.dataset.node).join() === "n3,n4,n5"`)
-	look("cp")
-
-	p.choose("#keyspace", "carts")
-	p.press("#ann-put", "\r")
-	p.press("#ben-put", "\r")
-	p.waitText(`#inside [data-node="n2"] .siblings`, "n1:1")
-	p.waitText(`#inside [data-node="n3"] .siblings`, "n5:1")
-	look("ap")
-	p.checkSilent()
 }

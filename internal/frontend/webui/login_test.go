@@ -2,42 +2,18 @@ package webui_test
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
-
 	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
 )
-
-// withLogins serves the page of a cluster to users with a login. alice may use it until removed is set.
-func withLogins(t *testing.T) (w *testCluster, removed *atomic.Bool) {
-	t.Helper()
-	w, removed = demo(t), new(atomic.Bool)
-	w.stop()
-	w.logins = webui.NewLogins("n1")
-	w.serve(t, "127.0.0.1:0")
-	return w, removed
-}
-
-// link returns a new link for alice.
-func (w *testCluster) link(removed *atomic.Bool) string {
-	return "http://" + w.at + w.logins.Link("alice", func(context.Context) (webui.Rights, error) {
-		if removed.Load() {
-			return webui.Rights{}, errors.New("alice was removed")
-		}
-		return webui.AllRights(), nil
-	})
-}
 
 // fetch sends a request without following redirects, and returns the response with its body closed.
 func fetch(t *testing.T, jar http.CookieJar, method, url string) (*http.Response, string) {
@@ -56,10 +32,10 @@ func fetch(t *testing.T, jar http.CookieJar, method, url string) (*http.Response
 
 func TestLinkOpensThePageOnce(t *testing.T) {
 	t.Parallel()
-	w, removed := withLogins(t)
+	w, removed := webuitest.WithLogins(t)
 	jar, err := cookiejar.New(nil)
 	must(t, err)
-	link := w.link(removed)
+	link := w.Link(removed)
 	if resp, _ := fetch(t, nil, http.MethodHead, link); resp.StatusCode != http.StatusUnauthorized {
 		t.Errorf("a HEAD request is answered %d", resp.StatusCode)
 	}
@@ -81,14 +57,14 @@ func TestLinkOpensThePageOnce(t *testing.T) {
 	for _, path := range []string{"GET /", "GET /page.js", "GET /api/events", "GET /api/record", "POST /api/links", "GET /lesson/cap/", "GET /nothing", "GET /open/x"} {
 		method, path, _ := strings.Cut(path, " ")
 		for _, jar := range []http.CookieJar{nil, forged} {
-			if resp, body := fetch(t, jar, method, "http://"+w.at+path); resp.StatusCode != http.StatusUnauthorized || !strings.Contains(body, "kvctl cluster page --at n1") {
+			if resp, body := fetch(t, jar, method, "http://"+w.Addr+path); resp.StatusCode != http.StatusUnauthorized || !strings.Contains(body, "kvctl cluster page --at n1") {
 				t.Errorf("%s %s without a login: %d %s", method, path, resp.StatusCode, body)
 			}
 		}
 	}
 	for _, path := range []string{"GET /", "GET /page.js", "POST /api/links"} {
 		method, path, _ := strings.Cut(path, " ")
-		if resp, body := fetch(t, jar, method, "http://"+w.at+path); resp.StatusCode != http.StatusOK {
+		if resp, body := fetch(t, jar, method, "http://"+w.Addr+path); resp.StatusCode != http.StatusOK {
 			t.Errorf("%s %s with a login: %d %s", method, path, resp.StatusCode, body)
 		}
 	}
@@ -96,11 +72,11 @@ func TestLinkOpensThePageOnce(t *testing.T) {
 
 func TestLoginEndsWithTheRightsOfItsUser(t *testing.T) {
 	t.Parallel()
-	w, removed := withLogins(t)
+	w, removed := webuitest.WithLogins(t)
 	jar, err := cookiejar.New(nil)
 	must(t, err)
-	fetch(t, jar, http.MethodGet, w.link(removed))
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+w.at+"/api/events", nil)
+	fetch(t, jar, http.MethodGet, w.Link(removed))
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+w.Addr+"/api/events", nil)
 	must(t, err)
 	resp, err := (&http.Client{Jar: jar}).Do(r)
 	must(t, err)
@@ -113,7 +89,7 @@ func TestLoginEndsWithTheRightsOfItsUser(t *testing.T) {
 		t.Error(err)
 	}
 	removed.Store(false) // a later user of the same name
-	if resp, _ := fetch(t, jar, http.MethodGet, "http://"+w.at+"/"); resp.StatusCode != http.StatusUnauthorized {
+	if resp, _ := fetch(t, jar, http.MethodGet, "http://"+w.Addr+"/"); resp.StatusCode != http.StatusUnauthorized {
 		t.Errorf("the cookie of a removed user is answered %d", resp.StatusCode)
 	}
 }
@@ -158,46 +134,4 @@ func TestLinksAndLoginsExpire(t *testing.T) {
 			t.Errorf("after 101 links of alice, that of bob is answered %d", got)
 		}
 	})
-}
-
-// The browser sends the cookie also if the link was clicked on a page of another site, and says how to get
-// another link once the login has ended.
-func TestLinkInABrowser(t *testing.T) {
-	ctx := browser(t)
-	w, removed := withLogins(t)
-	for name, elsewhere := range map[string]bool{"typed": false, "clicked on another site": true} {
-		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(ctx, time.Minute)
-			defer cancel()
-			removed.Store(false)
-			link := w.link(removed)
-			url := link
-			if elsewhere {
-				other := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
-					out.Header().Set("Content-Type", "text/html")
-					_, _ = io.WriteString(out, `<!doctype html><link rel="icon" href="data:,"><a href="`+link+`">open</a>`)
-				}))
-				defer other.Close()
-				url = strings.Replace(other.URL, "127.0.0.1", "localhost", 1) + "/elsewhere"
-			}
-			opened := browsertest.Open(t, ctx, browsertest.Config{URL: url, Own: func(string) bool { return true }, Width: 1280, Height: 900, Scheme: "light"})
-			p := &tab{Tab: opened, t: t, ctx: opened.Ctx}
-			if elsewhere {
-				p.press("a", "\r")
-			}
-			p.waitPath("/")
-			if at := evaluate[string](p, `location.href`); at != "http://"+w.at+"/" {
-				t.Errorf("the address is %s", at)
-			}
-			if cookies := evaluate[string](p, `document.cookie`); cookies != "" {
-				t.Errorf("scripts read the cookie: %s", cookies)
-			}
-			removed.Store(true)
-			for ended := false; !ended; { // evaluation fails while the browser reloads the page
-				must(t, p.ctx.Err())
-				text, err := chromedp.Run(p.ctx, chromedp.Evaluate[string](`document.body.innerText`))
-				ended = err == nil && strings.Contains(text, "kvctl cluster page --at n1")
-			}
-		})
-	}
 }

@@ -10,10 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -22,14 +21,14 @@ import (
 // Writes and deletes by other clients must not make the checkers report lost data.
 func TestWhatSomebodyElseDidIsNoLoss(t *testing.T) {
 	linktest.Long(t)
-	w := demo(t)
-	next, _ := w.stream(t, "")
-	await(t, next, "state", `"state":"ready"`)
+	w := webuitest.Demo(t)
+	next, _ := w.Stream(t, "")
+	webuitest.Await(t, next, "state", `"state":"ready"`)
 	shell, err := w.Client(t.Context(), "")
 	must(t, err)
 	defer shell.Close()
 	for _, keyspace := range []string{"orders", "carts"} {
-		put := w.op(t, `{"do":"put","keyspace":%q,"key":"mine","value":"v1","client":"c","timeout_ms":10000}`, keyspace)
+		put := w.Op(t, `{"do":"put","keyspace":%q,"key":"mine","value":"v1","client":"c","timeout_ms":10000}`, keyspace)
 		var item client.Item
 		for !item.Found { // the replica may not have the value yet, and a delete removes only values that were read
 			item, err = shell.Keyspace(keyspace).Get(t.Context(), "mine", client.WithTimeout(10*time.Second))
@@ -43,12 +42,12 @@ func TestWhatSomebodyElseDidIsNoLoss(t *testing.T) {
 		must(t, err)
 		for found := true; found; { // until the delete has reached the replica that answers
 			var read struct{ Found *bool }
-			must(t, json.Unmarshal([]byte(w.mustPost(t, "op", `{"do":"get","keyspace":"`+keyspace+`","key":"mine","client":"c","session":"`+put.Session+`","timeout_ms":10000}`)), &read))
+			must(t, json.Unmarshal([]byte(w.MustPost(t, "op", `{"do":"get","keyspace":"`+keyspace+`","key":"mine","client":"c","session":"`+put.Session+`","timeout_ms":10000}`)), &read))
 			found = read.Found == nil || *read.Found
 		}
 	}
 	for {
-		_, data := await(t, next, "verdict", "")
+		_, data := webuitest.Await(t, next, "verdict", "")
 		if strings.Contains(data, `"verdict":"fail"`) {
 			t.Fatalf("the store is accused: %s", data)
 		}
@@ -62,22 +61,22 @@ func TestWhatSomebodyElseDidIsNoLoss(t *testing.T) {
 // token that the first one returns.
 func TestASessionDoesOneOperationAtATime(t *testing.T) {
 	t.Parallel()
-	w := demo(t)
-	next, _ := w.stream(t, "")
-	w.mustPost(t, "links", `{"do":"partition","what":"n1,n2|n3,n4,n5"}`)
+	w := webuitest.Demo(t)
+	next, _ := w.Stream(t, "")
+	w.MustPost(t, "links", `{"do":"partition","what":"n1,n2|n3,n4,n5"}`)
 	first := make(chan string, 1)
 	go func() {
-		_, answer := w.post(t, "op", `{"do":"put","keyspace":"orders","key":"k","value":"v1","client":"c","at":"n1","timeout_ms":10000}`)
+		_, answer := w.Post(t, "op", `{"do":"put","keyspace":"orders","key":"k","value":"v1","client":"c","at":"n1","timeout_ms":10000}`)
 		first <- answer
 	}()
-	await(t, next, "began", `"value":"v1"`)
-	if status, answer := w.post(t, "op", `{"do":"put","keyspace":"carts","key":"k","value":"v2","client":"c"}`); status != 503 || !strings.Contains(answer, "one at a time") {
+	webuitest.Await(t, next, "began", `"value":"v1"`)
+	if status, answer := w.Post(t, "op", `{"do":"put","keyspace":"carts","key":"k","value":"v2","client":"c"}`); status != 503 || !strings.Contains(answer, "one at a time") {
 		t.Errorf("a second operation is answered %d %s", status, answer)
 	}
-	w.op(t, `{"do":"put","keyspace":"carts","key":"k","value":"v3","client":"d"}`)
-	w.mustPost(t, "links", `{"do":"heal"}`)
+	w.Op(t, `{"do":"put","keyspace":"carts","key":"k","value":"v3","client":"d"}`)
+	w.MustPost(t, "links", `{"do":"heal"}`)
 	<-first
-	w.op(t, `{"do":"put","keyspace":"carts","key":"k","value":"v4","client":"c"}`)
+	w.Op(t, `{"do":"put","keyspace":"carts","key":"k","value":"v4","client":"c"}`)
 }
 
 // failingCluster is a cluster in which Dump fails on n3 while on is set.
@@ -109,7 +108,7 @@ func (s failingAdmin) Dump(ctx context.Context, r *kvpb.DumpRequest, opts ...grp
 // An incomplete comparison is repeated even if there was no write.
 func TestAReplicaThatDidNotTellIsAskedAgain(t *testing.T) {
 	t.Parallel()
-	w := demo(t)
+	w := webuitest.Demo(t)
 	var on atomic.Bool
 	on.Store(true)
 	p := webui.New(webui.Config{Name: "deaf", Cluster: failingCluster{w.Memory, &on}})
@@ -119,13 +118,13 @@ func TestAReplicaThatDidNotTellIsAskedAgain(t *testing.T) {
 	defer func() { cancel(); must(t, <-ended) }()
 	server := httptest.NewServer(p.Handler())
 	defer server.Close()
-	other := &testCluster{at: strings.TrimPrefix(server.URL, "http://")}
-	next, leave := other.stream(t, "")
+	other := &webuitest.Cluster{Addr: strings.TrimPrefix(server.URL, "http://")}
+	next, leave := other.Stream(t, "")
 	defer leave()
-	await(t, next, "state", `"differ":0,"conflicts":0,"partly":true`)
+	webuitest.Await(t, next, "state", `"differ":0,"conflicts":0,"partly":true`)
 	on.Store(false)
 	for partly := true; partly; {
-		_, data := await(t, next, "state", "")
+		_, data := webuitest.Await(t, next, "state", "")
 		partly = strings.Contains(data, `"partly":true`)
 	}
 }
@@ -133,16 +132,16 @@ func TestAReplicaThatDidNotTellIsAskedAgain(t *testing.T) {
 // Cutting a link twice adds one rule, and healing one link leaves the others cut.
 func TestLinksAreCutOnceAndHealedOneByOne(t *testing.T) {
 	t.Parallel()
-	w := demo(t)
-	next, _ := w.stream(t, "")
+	w := webuitest.Demo(t)
+	next, _ := w.Stream(t, "")
 	cut := func(rules string) string { return `"rules":[` + rules + `]` }
 	one := `{"from":"n1","to":"n2","action":"hole"}`
 	back := `{"from":"n2","to":"n1","action":"hole"}`
-	w.mustPost(t, "links", `{"do":"cut","what":"n1->n2"}`)
-	await(t, next, "state", cut(one))
-	w.mustPost(t, "links", `{"do":"cut","what":"n1<->n2"}`)
-	await(t, next, "state", cut(one+","+back))
-	w.mustPost(t, "links", `{"do":"cut","what":"n3->n4"}`)
-	w.mustPost(t, "links", `{"do":"heal","what":"n1<->n2"}`)
-	await(t, next, "state", cut(`{"from":"n3","to":"n4","action":"hole"}`))
+	w.MustPost(t, "links", `{"do":"cut","what":"n1->n2"}`)
+	webuitest.Await(t, next, "state", cut(one))
+	w.MustPost(t, "links", `{"do":"cut","what":"n1<->n2"}`)
+	webuitest.Await(t, next, "state", cut(one+","+back))
+	w.MustPost(t, "links", `{"do":"cut","what":"n3->n4"}`)
+	w.MustPost(t, "links", `{"do":"heal","what":"n1<->n2"}`)
+	webuitest.Await(t, next, "state", cut(`{"from":"n3","to":"n4","action":"hole"}`))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/httpapi/httpapitest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/pagetest"
 )
 
 // askAPI sends a request to the HTTP API of a node, with a token unless that is empty.
@@ -44,8 +45,8 @@ func sendToAPI(t *testing.T, n *node.Node, token, method, path, sent string) (in
 }
 
 func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
-	p := startPageNode(t)
-	ctx, root := t.Context(), p.as("root", false)
+	p := pagetest.Start(t)
+	ctx, root := t.Context(), p.As("root", false)
 	_, err := root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
 	must(t, err)
 	for _, name := range []string{"root", "alice"} {
@@ -128,8 +129,8 @@ func TestAPIDoesOnlyWhatItsUserMay(t *testing.T) {
 // A watch ends when its token is revoked, and when its user may not read the keys any more.
 func TestAPIWatchesEndWithTheirRights(t *testing.T) {
 	t.Parallel()
-	p := startPageNode(t)
-	ctx, root := t.Context(), p.as("root", false)
+	p := pagetest.Start(t)
+	ctx, root := t.Context(), p.As("root", false)
 	_, err := root.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
 	must(t, err)
 	for _, name := range []string{"root", "alice", "bob"} {

@@ -9,130 +9,15 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/cookiejar"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
-	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/pagetest"
 	"github.com/dialkv/dialkv/store"
 )
-
-// pageNode is a node with certificates and a page.
-type pageNode struct {
-	t  *testing.T
-	ca string
-	*node.Node
-}
-
-func startPageNode(t *testing.T) *pageNode {
-	t.Helper()
-	p := &pageNode{t: t, ca: t.TempDir()}
-	if err := certs.CreateCA(p.ca); err != nil {
-		t.Fatal(err)
-	}
-	cfg := node.Config{Node: "n1", Data: "/n1", Timing: node.Classroom, AllowFaults: true}
-	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Web: "127.0.0.1:0", API: "127.0.0.1:0", Certs: p.issue("n1", true)}
-	cfg.Storage.FS = vfs.NewMem()
-	n, stop := run(t, cfg)
-	t.Cleanup(func() {
-		if err := stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	select {
-	case <-n.Ready():
-	case <-time.After(20 * time.Second):
-		t.Fatal("the node is not ready")
-	}
-	p.Node = n
-	return p
-}
-
-func (p *pageNode) issue(name string, ofNode bool) (dir string) {
-	p.t.Helper()
-	dir = filepath.Join(p.t.TempDir(), name)
-	if err := certs.Create(p.ca, dir, certs.Issue{Name: name, Node: ofNode, Life: time.Hour}); err != nil {
-		p.t.Fatal(err)
-	}
-	return dir
-}
-
-// as returns the admin API for whoever has a certificate.
-func (p *pageNode) as(name string, ofNode bool) kvpb.AdminClient {
-	p.t.Helper()
-	files, err := certs.Open(p.issue(name, ofNode))
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	cc, err := protocol.Dial(p.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {
-		raw, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-		if err != nil {
-			return nil, err
-		}
-		return certs.Secure(ctx, raw, files.Config(), "n1")
-	})
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	p.t.Cleanup(func() { _ = cc.Close() })
-	return kvpb.NewAdminClient(cc)
-}
-
-// open opens a new link of a user, and returns the browser.
-func (p *pageNode) open(admin kvpb.AdminClient) *http.Client {
-	p.t.Helper()
-	link, err := admin.OpenPage(p.t.Context(), &kvpb.OpenPageRequest{})
-	if err != nil {
-		p.t.Fatal(protocol.FromStatus(err))
-	}
-	jar, _ := cookiejar.New(nil) // never fails
-	browser := &http.Client{Jar: jar}
-	if status, body := p.ask(browser, http.MethodGet, strings.TrimPrefix(link.GetUrl(), "http://"+p.WebAddr()), ""); status != http.StatusOK || !strings.Contains(body, "<main") {
-		p.t.Fatalf("the link opens %d %s", status, body)
-	}
-	return browser
-}
-
-func (p *pageNode) ask(browser *http.Client, method, path, body string) (int, string) {
-	p.t.Helper()
-	r, err := http.NewRequestWithContext(p.t.Context(), method, "http://"+p.WebAddr()+path, strings.NewReader(body))
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	r.Header.Set("Content-Type", "application/json")
-	resp, err := browser.Do(r)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	return resp.StatusCode, string(answer)
-}
-
-// events opens the event stream and returns when it has begun.
-func (p *pageNode) events(browser *http.Client) *bufio.Reader {
-	p.t.Helper()
-	r, err := http.NewRequestWithContext(p.t.Context(), http.MethodGet, "http://"+p.WebAddr()+"/api/events", nil)
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	resp, err := browser.Do(r)
-	if err != nil || resp.StatusCode != http.StatusOK {
-		p.t.Fatalf("the event stream is answered %v, %v", resp, err)
-	}
-	p.t.Cleanup(func() { _ = resp.Body.Close() })
-	return bufio.NewReader(resp.Body)
-}
 
 // event returns the data of the next event that has all of the texts.
 func event(t *testing.T, events *bufio.Reader, texts ...string) string {
@@ -153,8 +38,8 @@ func event(t *testing.T, events *bufio.Reader, texts ...string) string {
 }
 
 func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
-	p := startPageNode(t)
-	ctx, root := t.Context(), p.as("root", false)
+	p := pagetest.Start(t)
+	ctx, root := t.Context(), p.As("root", false)
 	do := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -173,7 +58,7 @@ func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
 	for name, c := range map[string]struct {
 		admin kvpb.AdminClient
 		code  store.Code
-	}{"no user": {p.as("eve", false), store.Unauthenticated}, "a node": {p.as("n2", true), store.Unauthenticated}} {
+	}{"no user": {p.As("eve", false), store.Unauthenticated}, "a node": {p.As("n2", true), store.Unauthenticated}} {
 		if _, err := c.admin.OpenPage(ctx, &kvpb.OpenPageRequest{}); !errors.Is(protocol.FromStatus(err), c.code) {
 			t.Errorf("%s asks for a link: %v", name, err)
 		}
@@ -188,7 +73,7 @@ func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
 		key  = `{"keyspace":"orders","key":"k"}`
 		load = `{"keyspace":"orders","seconds":1}`
 	)
-	alice := p.open(p.as("alice", false))
+	alice := p.Open(p.As("alice", false))
 	for _, c := range []struct {
 		browser    *http.Client
 		name, body string
@@ -202,17 +87,17 @@ func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
 		{alice, "links", cut, 403, "alice has no right to faults"},
 		{alice, "links", heal, 403, "alice has no right to faults"},
 		{alice, "node", skew, 403, "alice has no right to faults"},
-		{p.open(root), "op", put, 200, `"outcome":"ok"`},
-		{p.open(root), "links", heal, 200, ""},
-		{p.open(root), "node", skew, 200, ""},
+		{p.Open(root), "op", put, 200, `"outcome":"ok"`},
+		{p.Open(root), "links", heal, 200, ""},
+		{p.Open(root), "node", skew, 200, ""},
 	} {
-		if status, answer := p.ask(c.browser, http.MethodPost, "/api/"+c.name, c.body); status != c.status || !strings.Contains(answer, c.says) {
+		if status, answer := p.Ask(c.browser, http.MethodPost, "/api/"+c.name, c.body); status != c.status || !strings.Contains(answer, c.says) {
 			t.Errorf("%s %s: %d %s", c.name, c.body, status, answer)
 		}
 	}
 
-	events := p.events(alice)
-	if status, answer := p.ask(alice, http.MethodPost, "/api/load", load); status != 200 {
+	events := p.Events(alice)
+	if status, answer := p.Ask(alice, http.MethodPost, "/api/load", load); status != 200 {
 		t.Errorf("a load is answered %d %s", status, answer)
 	}
 	var began struct{ ID int }
@@ -227,15 +112,15 @@ func TestPageDoesOnlyWhatItsUserMay(t *testing.T) {
 	if _, err := io.Copy(io.Discard, events); err != nil { // until the node ends it
 		t.Error(err)
 	}
-	if status, answer := p.ask(alice, http.MethodPost, "/api/op", get); status != 401 {
+	if status, answer := p.Ask(alice, http.MethodPost, "/api/op", get); status != 401 {
 		t.Errorf("the page of a user who was removed answers %d %s", status, answer)
 	}
 }
 
 // A token that was revoked, because others know it, leaves no open page.
 func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
-	p := startPageNode(t)
-	ctx, root := t.Context(), p.as("root", false)
+	p := pagetest.Start(t)
+	ctx, root := t.Context(), p.As("root", false)
 	if _, err := root.SetUser(ctx, &kvpb.SetUserRequest{Name: "root"}); err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +128,7 @@ func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := certs.OpenClient(p.ca, true)
+	files, err := certs.OpenClient(p.CA, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,15 +143,15 @@ func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cc.Close()
-	browser := p.open(kvpb.NewAdminClient(cc))
-	events := p.events(browser)
+	browser := p.Open(kvpb.NewAdminClient(cc))
+	events := p.Events(browser)
 	if _, err := root.RevokeToken(ctx, &kvpb.RevokeTokenRequest{User: "root", Id: token.GetId()}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.Copy(io.Discard, events); err != nil {
 		t.Error(err)
 	}
-	if status, _ := p.ask(browser, http.MethodGet, "/", ""); status != 401 {
+	if status, _ := p.Ask(browser, http.MethodGet, "/", ""); status != 401 {
 		t.Errorf("the page is answered %d", status)
 	}
 }

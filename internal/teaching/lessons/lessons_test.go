@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/teaching/lessons"
+	"github.com/dialkv/dialkv/internal/teaching/lessons/lessonstest"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 )
@@ -54,7 +55,7 @@ type testPlayer struct {
 func newPlayer(t *testing.T, away time.Duration) testPlayer {
 	t.Helper()
 	r := testPlayer{made: make(chan *recordingCluster, 10)}
-	r.Player = lessons.New(lessons.Config{Away: away, Own: &lessons.File{Name: "mine.yaml", Data: []byte(staleRead)}, Cluster: func(ctx context.Context, needs *lab.Needs) (lessons.Cluster, error) {
+	r.Player = lessons.New(lessons.Config{Away: away, Own: &lessons.File{Name: "mine.yaml", Data: []byte(lessonstest.StaleRead)}, Cluster: func(ctx context.Context, needs *lab.Needs) (lessons.Cluster, error) {
 		m, err := localcluster.NewMemory(ctx, localcluster.MemoryConfig{Nodes: needs.Nodes, Latency: time.Millisecond})
 		if err != nil {
 			return nil, err
@@ -63,21 +64,8 @@ func newPlayer(t *testing.T, away time.Duration) testPlayer {
 		r.made <- w
 		return w, nil
 	}})
-	run(t, r.Player)
+	lessonstest.Run(t, r.Player)
 	return r
-}
-
-// run runs a player until the test ends.
-func run(t *testing.T, p *lessons.Player) {
-	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- p.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
 }
 
 // listen opens the event stream of a lesson. The function until returns the first event that
@@ -131,7 +119,7 @@ func TestAnswerIsSentAfterTheChoice(t *testing.T) {
 	until, leave := listen(t, server.URL)
 	defer leave()
 	turn(t, server.URL, `{"scene":2}`, http.StatusOK)
-	asked := until("What does Ben read") + download(t, server.URL+"/api/recording")
+	asked := until("What does Ben read") + lessonstest.Download(t, server.URL+"/api/recording")
 	for _, secret := range []string{"cannot reach n3", `"answers"`, `"client":"Ben"`} {
 		if strings.Contains(asked, secret) {
 			t.Errorf("%s is sent with the question", secret)
@@ -196,5 +184,12 @@ func TestThereIsRoomForThreeLessons(t *testing.T) {
 	}
 	if len(r.List()) != len(lab.Lessons())+1 {
 		t.Errorf("%d lessons are listed", len(r.List()))
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -8,42 +8,13 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/teaching/lessons"
+	"github.com/dialkv/dialkv/internal/teaching/lessons/lessonstest"
 	"github.com/dialkv/dialkv/internal/teaching/spacetime"
 	"github.com/dialkv/dialkv/store"
 )
 
-// staleRead is a lesson with four scenes. Its second and fourth scenes ask a question.
-const staleRead = `title: A stale read
-description: n3 misses a write.
-remember: A replica can be behind.
-cluster: {nodes: 3, timing: production, keyspaces: [{name: notes, mode: ap, conflict: lww}]}
-steady-state-hypothesis:
-  title: hidden hypothesis
-  probes:
-    - {ready: {within: 1m}, tolerance: true}
-    - {name: hidden probe, get: {key: notes/health, level: eventual, timeout: 1m}, tolerance: {found: false}}
-method:
-  - {name: hidden name, put: {at: n1, key: notes/plan, value: old, w: all, client: Ada, timeout: 1m}}
-  - say: n3 is cut off, and Ada writes.
-    isolate: n3
-  - put: {at: n1, key: notes/plan, value: new, w: majority, client: Ada, timeout: 1m}
-  - predict: {ask: "What does Ben read at n3?", choices: [Ben reads the new plan, Ben reads the old plan], answer: Ben reads the old plan, why: The write cannot reach n3.}
-    get: {at: n3, key: notes/plan, level: eventual, client: Ben, timeout: 1m}
-    tolerance: {value: old}
-  - check: {model: linearizable}
-    tolerance: {violated: true}
-  - say: The network heals.
-    heal: {}
-  - clear: true
-    predict: {ask: "And now?", choices: [new, old], answer: new, why: n3 has caught up.}
-    get: {at: n3, key: notes/plan, level: eventual, client: Ben, timeout: 1m}
-    tolerance: {value: new}
-rollbacks:
-  - heal
-`
-
 func TestRecordingHasScenesWithTheirOperations(t *testing.T) {
-	r := record(t, "x", []byte(staleRead))
+	r := lessonstest.Record(t, "x", []byte(lessonstest.StaleRead))
 	describe := func(ids []int64) (words []string) {
 		for _, o := range r.Run.Ops {
 			if slices.Contains(ids, o.ID) {
@@ -72,7 +43,7 @@ func TestRecordingHasScenesWithTheirOperations(t *testing.T) {
 
 // The heal is the first step of the third scene, so the second scene must end with the partition.
 func TestSceneEndsBeforeTheNextStep(t *testing.T) {
-	r := record(t, "x", []byte(staleRead))
+	r := lessonstest.Record(t, "x", []byte(lessonstest.StaleRead))
 	cutAt := func(time float64) (cut bool) {
 		for _, s := range r.Run.States {
 			if s.T <= time {
@@ -88,7 +59,7 @@ func TestSceneEndsBeforeTheNextStep(t *testing.T) {
 }
 
 func TestStepsWithoutDrawingHaveAPlainLine(t *testing.T) {
-	r := record(t, "x", []byte(`title: t
+	r := lessonstest.Record(t, "x", []byte(`title: t
 description: d
 cluster: {nodes: 3, keyspaces: [{name: k, mode: cp}]}
 method:
@@ -120,7 +91,7 @@ method:
 }
 
 func TestFailedHypothesisIsInTheSummary(t *testing.T) {
-	r := record(t, "x", []byte(strings.Replace(staleRead, "{found: false}", "{found: true}", 1)))
+	r := lessonstest.Record(t, "x", []byte(strings.Replace(lessonstest.StaleRead, "{found: false}", "{found: true}", 1)))
 	if r.Count != 0 || len(r.Failures) != 1 || !strings.Contains(r.Failures[0].Text, "hidden probe") {
 		t.Errorf("%d scenes, and the failures %+v", r.Count, r.Failures)
 	}

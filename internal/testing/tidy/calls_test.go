@@ -24,7 +24,7 @@ func TestContextsComeFromTheCaller(t *testing.T) {
 
 // program reports whether path is the main file of a program.
 func program(file string) bool {
-	programs := []string{"cmd/", "examples/", "internal/teaching/site/cluster/", "jepsen-lite/dst/"}
+	programs := []string{"cmd/", "examples/", "internal/teaching/sitecluster/", "jepsen-lite/dst/"}
 	return path.Base(file) == "main.go" && slices.ContainsFunc(programs, func(dir string) bool { return strings.HasPrefix(file, dir) })
 }
 
@@ -63,8 +63,8 @@ func prints(pkg, name string) bool {
 // Only linktest calls synctest.Test, because its Bubble does more than the library.
 func TestBubblesAreOpenedInOnePlace(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.dir() == "internal/link/linktest" || s.path == "client/clienttest/clienttest_test.go" || s.dir() == "internal/teaching/site/cluster" {
-			continue // clienttest_test.go tests that applications may call synctest.Test, and internal/teaching/site/cluster is no test
+		if s.dir() == "internal/link/linktest" || s.path == "client/clienttest/clienttest_test.go" || s.dir() == "internal/teaching/sitecluster" {
+			continue // clienttest_test.go tests that applications may call synctest.Test, and internal/teaching/sitecluster is no test
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			if pkg, name, ok := s.uses(n); ok && pkg == "testing/synctest" && name == "Test" {

@@ -125,6 +125,14 @@ func (p *Tab) Unwanted() []string {
 	return slices.Clone(p.unwanted)
 }
 
+// CheckSilent fails the test if the page did something that it must not do.
+func (p *Tab) CheckSilent() {
+	p.T.Helper()
+	if unwanted := p.Unwanted(); len(unwanted) > 0 {
+		p.T.Errorf("the page is not silent: %q", unwanted)
+	}
+}
+
 // TooWide returns by how many pixels the page is wider than its window.
 func (p *Tab) TooWide() float64 {
 	p.T.Helper()

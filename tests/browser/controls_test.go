@@ -1,4 +1,4 @@
-package webui_test
+package browser
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
@@ -54,9 +55,9 @@ const shownCommands = `(() => {
 func TestEveryCommandShownIsOneThatWasTried(t *testing.T) {
 	linktest.Long(t)
 	ctx := browser(t)
-	w := demo(t)
+	w := webuitest.Demo(t)
 	for _, value := range []string{"it's", "-5"} {
-		w.op(t, `{"do":"put","keyspace":"carts","key":"it's","value":%q,"client":"c","at":"n1","blind":true}`, value)
+		w.Op(t, `{"do":"put","keyspace":"carts","key":"it's","value":%q,"client":"c","at":"n1","blind":true}`, value)
 	}
 	p := open(t, ctx, w, 1280, "light")
 	p.waitText("#typed", "the prompt of kvctl demo")
@@ -64,13 +65,13 @@ func TestEveryCommandShownIsOneThatWasTried(t *testing.T) {
 	p.fill("#key", "it's")
 	p.focus("#ann-at")
 	p.waitText("#resolve", "Conflict: 2 values")
-	file := filepath.Join("testdata", "commands.txt")
+	file := filepath.Join(root, "internal", "frontend", "webui", "testdata", "commands.txt")
 	tried, err := os.ReadFile(file)
 	must(t, err)
 	if shown := evaluate[string](p, shownCommands); shown != string(tried) {
 		t.Errorf("the page shows others than %s has:\n%s", file, shown)
 	}
-	p.checkSilent()
+	p.CheckSilent()
 }
 
 // This test presses, by keyboard, every control that no other test presses. It checks the timeline
@@ -78,7 +79,7 @@ func TestEveryCommandShownIsOneThatWasTried(t *testing.T) {
 func TestEveryControlTakesEffect(t *testing.T) {
 	linktest.Long(t)
 	ctx := browser(t)
-	p := open(t, ctx, demo(t), 1280, "light")
+	p := open(t, ctx, webuitest.Demo(t), 1280, "light")
 	_, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{}) // without reduced motion, the timeline is drawn twice a second
 	must(t, err)
 	_, err = chromedp.CallBrowser(ctx, cdpbrowser.SetPermission, cdpbrowser.SetPermissionParams{
@@ -212,7 +213,7 @@ func savesWhatWasDone(p *tab, killed string) {
 			p.t.Errorf("%q is not in the experiment:\n%s", step, saved)
 		}
 	}
-	p.checkSilent() // checked first, because the browser logs a refused request, and a recording is refused while a node is unreachable
+	p.CheckSilent() // checked first, because the browser logs a refused request, and a recording is refused while a node is unreachable
 	p.press("#record-anew", "\r")
 	p.waitFor(`/^0 steps/.test(document.querySelector("#recorded").textContent) || /healthy cluster/.test(document.querySelector("#record-error").textContent)`)
 }

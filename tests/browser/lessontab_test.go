@@ -1,4 +1,4 @@
-package lessons_test
+package browser
 
 import (
 	"context"
@@ -10,35 +10,11 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
-	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/teaching/lessons"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
-	"github.com/dialkv/dialkv/jepsen-lite/lab"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// record runs a lesson in virtual time.
-func record(t *testing.T, name string, file []byte) (r *lessons.Recording) {
-	t.Helper()
-	e, err := lab.Parse(name+".yaml", file)
-	must(t, err)
-	linktest.Bubble(t, func(t *testing.T) {
-		c, err := localcluster.NewMemory(t.Context(), e.Needs.Memory())
-		must(t, err)
-		defer func() { must(t, c.Close()) }()
-		r, _, err = lessons.Record(t.Context(), name, c, e, lab.Options{})
-		must(t, err)
-	})
-	return r
-}
 
 // save writes the page of a recording, and returns its URL.
 func save(t *testing.T, r *lessons.Recording) string {
@@ -50,39 +26,31 @@ func save(t *testing.T, r *lessons.Recording) string {
 	return (&url.URL{Scheme: "file", Path: filepath.ToSlash(path)}).String()
 }
 
-// tab is a browser tab.
-type tab struct{ *browsertest.Tab }
+// lessonTab is a browser tab with a lesson, or with another page of its server.
+type lessonTab struct{ *browsertest.Tab }
 
-// open opens a page at 1280 × 720, with its own cookies.
-func open(t *testing.T, browser context.Context, address string) tab {
+// openLesson opens a page at 1280 × 720, with its own cookies.
+func openLesson(t *testing.T, browser context.Context, address string) lessonTab {
 	t.Helper()
 	u, err := url.Parse(address)
 	must(t, err)
 	own := func(asked string) bool { return strings.HasPrefix(asked, u.Scheme+"://"+u.Host+"/") }
-	return tab{browsertest.Open(t, browser, browsertest.Config{URL: address, Own: own, Width: 1280, Height: 720, Scheme: "light", Private: true})}
+	return lessonTab{browsertest.Open(t, browser, browsertest.Config{URL: address, Own: own, Width: 1280, Height: 720, Scheme: "light", Private: true})}
 }
 
-// checkSilent fails the test if the page has logged or thrown anything, or has made a request to others.
-func (p tab) checkSilent() {
-	p.T.Helper()
-	if unwanted := p.Unwanted(); len(unwanted) > 0 {
-		p.T.Errorf("the page is not silent: %q", unwanted)
-	}
-}
-
-func (p tab) eval(expression string) string {
+func (p lessonTab) eval(expression string) string {
 	p.T.Helper()
 	return browsertest.Evaluate[string](p.Tab, "String("+expression+")")
 }
 
 // text returns the visible text of an element.
-func (p tab) text(selector string) string {
+func (p lessonTab) text(selector string) string {
 	p.T.Helper()
 	return p.eval(fmt.Sprintf(`document.querySelector(%q).innerText`, selector))
 }
 
 // waitFor waits until a JavaScript expression is true.
-func (p tab) waitFor(condition string) {
+func (p lessonTab) waitFor(condition string) {
 	p.T.Helper()
 	if !browsertest.Evaluate[bool](p.Tab, fmt.Sprintf(`new Promise((done) => {
 		const end = Date.now() + 120000;
@@ -93,24 +61,24 @@ func (p tab) waitFor(condition string) {
 	}
 }
 
-func (p tab) waitText(selector, text string) {
+func (p lessonTab) waitText(selector, text string) {
 	p.T.Helper()
 	p.waitFor(fmt.Sprintf(`document.querySelector(%q)?.innerText.includes(%q)`, selector, text))
 }
 
 // waitScene waits until the page shows a scene in a state: asking, done or summary.
-func (p tab) waitScene(scene int, state string) {
+func (p lessonTab) waitScene(scene int, state string) {
 	p.T.Helper()
 	p.waitFor(fmt.Sprintf(`document.body.dataset.scene === "%d" && document.body.dataset.state === %q`, scene, state))
 }
 
-func (p tab) key(key string) {
+func (p lessonTab) key(key string) {
 	p.T.Helper()
 	must(p.T, chromedp.Do(p.Ctx, chromedp.KeyEvent(key)))
 }
 
 // click activates a visible element.
-func (p tab) click(selector string) {
+func (p lessonTab) click(selector string) {
 	p.T.Helper()
 	p.waitFor(fmt.Sprintf(`document.querySelector(%q)?.checkVisibility()`, selector))
 	p.eval(fmt.Sprintf(`document.querySelector(%q).click()`, selector))
@@ -118,7 +86,7 @@ func (p tab) click(selector string) {
 
 // checkLayout fails the test if text overlaps, if axe-core finds a serious problem, or if the page is
 // wider than its window. On a projector it must not be higher, either.
-func (p tab) checkLayout(name string) {
+func (p lessonTab) checkLayout(name string) {
 	p.T.Helper()
 	problems := p.Overlaps()
 	if !*quick {
@@ -133,4 +101,9 @@ func (p tab) checkLayout(name string) {
 	if over := browsertest.Evaluate[float64](p.Tab, `innerWidth < 1280 ? 0 : document.documentElement.scrollHeight - innerHeight`); over > 0 {
 		p.T.Errorf("%s is %v px higher than the window", name, over)
 	}
+}
+
+func (p lessonTab) shiftKey(key string) {
+	p.T.Helper()
+	must(p.T, chromedp.Do(p.Ctx, chromedp.KeyEvent(key, chromedp.KeyModifiers(kb.ModifierShift))))
 }

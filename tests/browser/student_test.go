@@ -1,9 +1,8 @@
-package webui_test
+package browser
 
 import (
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -13,13 +12,12 @@ import (
 
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
-
-var screens = flag.String("screens", "", "directory for screenshots of the first screen and the challenges")
 
 // window is the size and the colour scheme of a browser.
 type window struct {
@@ -39,9 +37,9 @@ func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 			if size != wideWindow {
 				linktest.Long(t)
 			}
-			ctx, w := browser(t), demo(t)
-			w.lead(t, "orders", "n4")
-			p := openView(t, ctx, w.at, "", size)
+			ctx, w := browser(t), webuitest.Demo(t)
+			lead(t, w, "orders", "n4")
+			p := openView(t, ctx, w.Addr, "", size)
 			p.waitText("#first-guide", "Press Put to write it.")
 			p.checkFirstScreen("start")
 			p.operateUntil("Ada", "put", "Wrote ")
@@ -70,7 +68,7 @@ func TestFirstTwoMinutesOfAStudent(t *testing.T) {
 	}
 }
 
-func refusedOnCP(p *tab, w *testCluster) {
+func refusedOnCP(p *tab, w *webuitest.Cluster) {
 	p.waitReplicas(w, "orders", 1, 1, 1, 1, 1)
 	p.press("#first-network", "\r")
 	p.waitText("#first-guide", "Press Put for Ada and for Bob.")
@@ -89,7 +87,7 @@ func refusedOnCP(p *tab, w *testCluster) {
 	p.checkFirstScreen("cp")
 }
 
-func acceptedOnAP(p *tab, w *testCluster) {
+func acceptedOnAP(p *tab, w *webuitest.Cluster) {
 	p.press("#first-cp", kb.ArrowRight)
 	left, right := p.operateUntil("Ada", "put", "Wrote "), p.operateUntil("Bob", "put", "Wrote ")
 	p.waitText("#first-guide", "ap stays available")
@@ -102,23 +100,23 @@ func acceptedOnAP(p *tab, w *testCluster) {
 // The first screen follows changes that are made elsewhere, and shows the values of others as text.
 func TestFirstScreenFollowsTheCluster(t *testing.T) {
 	linktest.Long(t)
-	w := demo(t)
-	w.lead(t, "orders", "n1")
-	p := openView(t, browser(t), w.at, "", wideWindow)
+	w := webuitest.Demo(t)
+	lead(t, w, "orders", "n1")
+	p := openView(t, browser(t), w.Addr, "", wideWindow)
 	p.waitFor(`document.querySelector('#first-picture [data-node="n1"][data-leader]') !== null`)
 	p.press("#first-network", "\r")
 	p.waitText("#net", "n4, n5 | n1, n2, n3") // the leader stays with the majority
 
-	w.post(t, "links", `{"do": "heal"}`)
-	w.post(t, "links", `{"do": "isolate", "what": "n3"}`)
+	w.Post(t, "links", `{"do": "heal"}`)
+	w.Post(t, "links", `{"do": "isolate", "what": "n3"}`)
 	p.waitText(cardOf("Bob"), "uses n3")
-	w.post(t, "links", `{"do": "heal"}`)
-	w.post(t, "node", `{"do": "kill", "node": "n5"}`)
+	w.Post(t, "links", `{"do": "heal"}`)
+	w.Post(t, "node", `{"do": "kill", "node": "n5"}`)
 	p.waitText("#first-guide", "n5 does not answer.")
-	w.post(t, "node", `{"do": "restart", "node": "n5"}`)
+	w.Post(t, "node", `{"do": "restart", "node": "n5"}`)
 
 	p.press("#first-cp", kb.ArrowRight)
-	w.post(t, "op", `{"do": "put", "at": "n1", "client": "other", "keyspace": "carts", "key": "lunch", "value": "<img src=x>", "blind": true}`)
+	w.Post(t, "op", `{"do": "put", "at": "n1", "client": "other", "keyspace": "carts", "key": "lunch", "value": "<img src=x>", "blind": true}`)
 	p.waitFor(`document.querySelector('#first-picture [data-value="<img src=x>"]') !== null`)
 	p.operateUntil("Ada", "get", "Read <img src=x>")
 
@@ -134,7 +132,7 @@ func TestFirstScreenFollowsTheCluster(t *testing.T) {
 // The keys, the lessons, Measure and the console are one click away from the first screen.
 func TestOtherViewsAreOneClickAway(t *testing.T) {
 	linktest.Long(t)
-	p := openView(t, browser(t), demo(t).at, "", wideWindow)
+	p := openView(t, browser(t), webuitest.Demo(t).Addr, "", wideWindow)
 	for _, c := range []struct{ link, shows string }{
 		{"#to-lessons", `#lesson-list ol:first-of-type li:first-child a[href="lesson/cap/"]`},
 		{"#to-keys", "#key-new"},
@@ -187,7 +185,7 @@ func (p *tab) operateUntil(client, do, want string) string {
 
 // waitReplicas waits until the nodes hold these numbers of values, and the picture shows the same values. It
 // returns the values by node.
-func (p *tab) waitReplicas(w *testCluster, keyspace string, counts ...int) map[string][]string {
+func (p *tab) waitReplicas(w *webuitest.Cluster, keyspace string, counts ...int) map[string][]string {
 	p.t.Helper()
 	const drawn = `JSON.stringify(Object.fromEntries([...document.querySelectorAll("#first-picture [data-node]")]
 		.map((n) => [n.dataset.node, [...n.querySelectorAll("[data-value]")].map((v) => v.dataset.value).sort()]).sort()))`
@@ -196,7 +194,7 @@ func (p *tab) waitReplicas(w *testCluster, keyspace string, counts ...int) map[s
 	for {
 		held, have := map[string][]string{}, []int{}
 		for _, node := range w.Nodes() {
-			held[node] = w.lunchAt(ctx, node, keyspace)
+			held[node] = lunchAt(ctx, w, node, keyspace)
 			have = append(have, len(held[node]))
 		}
 		want, err := json.Marshal(held)
@@ -213,7 +211,7 @@ func (p *tab) waitReplicas(w *testCluster, keyspace string, counts ...int) map[s
 
 // lunchAt returns the sorted values that a node holds for the key of the first screen, or nil if the node
 // does not answer.
-func (w *testCluster) lunchAt(ctx context.Context, node, keyspace string) []string {
+func lunchAt(ctx context.Context, w *webuitest.Cluster, node, keyspace string) []string {
 	c, err := w.Client(ctx, node)
 	if err != nil {
 		return nil
@@ -264,7 +262,7 @@ func (p *tab) checkView(name string) {
 	}
 }
 
-// checkNoErrors is like checkSilent, but accepts that the server could not read keys in time. That
+// checkNoErrors is like CheckSilent, but accepts that the server could not read keys in time. That
 // happens on a busy machine, and the page then asks again.
 func (p *tab) checkNoErrors() {
 	p.t.Helper()
@@ -286,7 +284,7 @@ func (p *tab) checkInWindow(selector string) {
 }
 
 // lead makes a node the leader of a keyspace with one group.
-func (w *testCluster) lead(t *testing.T, keyspace, to string) {
+func lead(t *testing.T, w *webuitest.Cluster, keyspace, to string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -1,34 +1,31 @@
-package lessons_test
+package browser
 
 import (
-	"flag"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/internal/teaching/lessons/lessonstest"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
-)
-
-var (
-	screenshots = flag.String("screenshots", "", "save the screenshots of TestEveryScene in this directory")
-	quick       = flag.Bool("quick", false, "let TestEveryScene look only at 1280 × 720 in the light scheme, and without axe-core")
-	allLessons  = flag.Bool("all", false, "let TestEveryScene visit all lessons, not only the main path")
-	pictures    = flag.Bool("pictures", false, "take the picture of a lesson in docs again")
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
 // pictureLesson is the lesson whose first violation is the picture in the README.
 const pictureLesson = "quorum"
 
+// insideLessons are the lessons that look inside the replicas.
+var insideLessons = []string{"raft-log", "version-vectors"}
+
 // Every scene of the main path, and of the lessons that look inside, is readable on a projector and on a phone, before and after its answer.
 func TestEveryScene(t *testing.T) {
 	linktest.Long(t)
 	for _, name := range lab.Lessons() {
-		if lab.Group(name) == lab.MainPath || insideKeys[name] != nil || *allLessons {
+		if lab.Group(name) == lab.MainPath || slices.Contains(insideLessons, name) || *allLessons {
 			t.Run(name, func(t *testing.T) { visitScenes(t, name) })
 		}
 	}
@@ -37,8 +34,8 @@ func TestEveryScene(t *testing.T) {
 func visitScenes(t *testing.T, name string) {
 	_, file, err := lab.Lesson(name)
 	must(t, err)
-	r := record(t, name, file)
-	p := open(t, browsertest.Start(t), save(t, r))
+	r := lessonstest.Record(t, name, file)
+	p := openLesson(t, browsertest.Start(t), save(t, r))
 	wantPicture := *pictures && name == pictureLesson
 	for i, s := range r.Scenes {
 		scene := i + 1
@@ -49,7 +46,7 @@ func visitScenes(t *testing.T, name string) {
 		}
 		p.waitScene(scene, "done")
 		if wantPicture && s.Finding != nil && s.Finding.Violated {
-			p.Screenshot(filepath.Join("..", "..", "..", "docs", "pictures", "lesson.png"))
+			p.Screenshot(filepath.Join(root, "docs", "pictures", "lesson.png"))
 			wantPicture = false
 		}
 		p.look(fmt.Sprintf("%s-%d", name, scene))
@@ -64,14 +61,14 @@ func visitScenes(t *testing.T, name string) {
 	}
 	p.waitScene(len(r.Scenes)+1, "summary")
 	p.look(name + "-summary")
-	p.checkSilent()
+	p.CheckSilent()
 	if wantPicture {
 		t.Error("the lesson has no violation for the picture")
 	}
 }
 
 // look checks the page at both sizes and in both schemes. It ends at 1280 × 720 in the light scheme.
-func (p tab) look(name string) {
+func (p lessonTab) look(name string) {
 	p.T.Helper()
 	if failure := p.eval(`document.querySelector("#results .failure")?.innerText ?? ""`); failure != "" {
 		p.T.Errorf("%s: %s", name, failure)
@@ -91,7 +88,7 @@ func (p tab) look(name string) {
 	p.lookAt(name, 1280, "light")
 }
 
-func (p tab) lookAt(name string, width int64, scheme string) {
+func (p lessonTab) lookAt(name string, width int64, scheme string) {
 	p.T.Helper()
 	name = fmt.Sprintf("%s-%d-%s", name, width, scheme)
 	if *screenshots != "" {

@@ -1,4 +1,4 @@
-package report
+package browser
 
 import (
 	"context"
@@ -9,14 +9,24 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/internal/testing/reporttest"
+	"github.com/dialkv/dialkv/jepsen-lite/report"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
-// open opens a file in a new tab.
-func open(t *testing.T, ctx context.Context, path string, width int64, scheme string) *browsertest.Tab {
+// openReport opens a file in a new tab.
+func openReport(t *testing.T, ctx context.Context, path string, width int64, scheme string) *browsertest.Tab {
 	t.Helper()
 	url := "file://" + path
 	return browsertest.Open(t, ctx, browsertest.Config{URL: url, Own: func(asked string) bool { return asked == url }, Width: width, Height: 800, Scheme: scheme})
+}
+
+// recordedHistory returns a history from the test data of package check.
+func recordedHistory(t *testing.T, name string) string {
+	t.Helper()
+	data, err := os.ReadFile(filepath.Join(root, "jepsen-lite", "check", "testdata", name+".jsonl"))
+	must(t, err)
+	return string(data)
 }
 
 // evilKey and evilSpace are client data that would be a tag, or end an attribute, if it were not
@@ -30,18 +40,20 @@ const (
 func evilHistory(t *testing.T) string {
 	quoted := func(s string) string { return `"` + strings.ReplaceAll(s, `"`, `\"`) + `"` }
 	return strings.NewReplacer(`"x"`, quoted(evilKey), `"ks"`, quoted(evilSpace), `"alice"`, quoted(evilSpace), `"v1"`, quoted(evilKey+"1"), `"n1"`, quoted(evilSpace)).
-		Replace(fixture(t, "stale-read"))
+		Replace(recordedHistory(t, "stale-read"))
 }
 
 func TestPageInABrowser(t *testing.T) {
 	linktest.Long(t)
 	ctx := browsertest.Start(t)
-	for name, text := range map[string]string{"good": fixture(t, "good"), "evil": evilHistory(t), "eventful": eventful(), "no history": "nothing\nat all\n"} {
-		_, rep, dir := write(t, text)
+	for name, text := range map[string]string{"good": recordedHistory(t, "good"), "evil": evilHistory(t), "eventful": reporttest.Eventful(), "no history": "nothing\nat all\n"} {
+		h, rep := reporttest.Check(text)
+		path, err := report.Write(t.TempDir(), h, rep, report.Run{})
+		must(t, err)
 		for _, width := range []int64{360, 1280} {
 			for _, scheme := range []string{"light", "dark"} {
 				t.Run(fmt.Sprintf("%s at %d, %s", name, width, scheme), func(t *testing.T) {
-					p := open(t, ctx, filepath.Join(dir, "index.html"), width, scheme)
+					p := openReport(t, ctx, path, width, scheme)
 					if said := p.Unwanted(); len(said) > 0 {
 						t.Errorf("the page is not silent: %q", said)
 					}
@@ -60,9 +72,9 @@ func TestPageInABrowser(t *testing.T) {
 					}
 					switch name {
 					case "evil":
-						shows(t, p, said)
+						showsFailure(t, p, said)
 					case "eventful":
-						draws(t, p)
+						drawsPlots(t, p)
 					}
 				})
 			}
@@ -70,8 +82,8 @@ func TestPageInABrowser(t *testing.T) {
 	}
 }
 
-// shows checks that the failure is on the first screen, and that client data is shown as text.
-func shows(t *testing.T, p *browsertest.Tab, said string) {
+// showsFailure checks that the failure is on the first screen, and that client data is shown as text.
+func showsFailure(t *testing.T, p *browsertest.Tab, said string) {
 	for _, word := range []string{evilKey, evilSpace} {
 		if !strings.Contains(said, word) {
 			t.Errorf("%s is not shown as text", word)
@@ -88,8 +100,8 @@ func shows(t *testing.T, p *browsertest.Tab, said string) {
 	}
 }
 
-// draws checks that each plot has a visible line, in another colour than the page's.
-func draws(t *testing.T, p *browsertest.Tab) {
+// drawsPlots checks that each plot has a visible line, in another colour than the page's.
+func drawsPlots(t *testing.T, p *browsertest.Tab) {
 	seen := browsertest.Evaluate[int](p, `[...document.querySelectorAll("figure svg.plot")].filter(plot => [...plot.querySelectorAll("path.line")].some(line =>
 		line.getBoundingClientRect().width > 100 && !["none", getComputedStyle(document.body).backgroundColor].includes(getComputedStyle(line).stroke))).length`)
 	if seen != 4 {
@@ -106,7 +118,7 @@ func TestBrowserHearsWhatAPageMustNotDo(t *testing.T) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := open(t, ctx, path, 360, "light")
+	p := openReport(t, ctx, path, 360, "light")
 	said := strings.Join(p.Unwanted(), "\n")
 	for _, want := range []string{"request of http://127.0.0.1:9/x.png", "dialog a dialog", "console error", "exception: Uncaught"} {
 		if !strings.Contains(said, want) {

@@ -1,4 +1,4 @@
-package web
+package browser
 
 import (
 	"encoding/xml"
@@ -8,13 +8,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
 const drawingsPage = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Drawings</title>
@@ -67,11 +66,11 @@ func openDrawings(t *testing.T) drawings {
 		t.Skip("short: the page is not opened")
 	}
 	esbuild := []string{"tool", "-modfile=../tools/go.mod", "esbuild"}
-	if out, err := exec.Command("go", append(esbuild, "--version")...).CombinedOutput(); err != nil {
+	if out, err := goInWeb(append(esbuild, "--version")...); err != nil {
 		t.Skipf("esbuild is not available: %s", out)
 	}
 	dir := t.TempDir()
-	if out, err := exec.Command("go", append(esbuild, "testdata/drawings.ts", "--bundle", "--outdir="+dir)...).CombinedOutput(); err != nil {
+	if out, err := goInWeb(append(esbuild, "testdata/drawings.ts", "--bundle", "--outdir="+dir)...); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "index.html"), []byte(drawingsPage), 0o600); err != nil {
@@ -136,9 +135,7 @@ func TestDrawings(t *testing.T) {
 			test(p)
 		})
 	}
-	if unwanted := p.Unwanted(); len(unwanted) > 0 {
-		t.Errorf("the page is not silent: %q", unwanted)
-	}
+	p.CheckSilent()
 }
 
 func nodesShowTheirValues(p drawings) {

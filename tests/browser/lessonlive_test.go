@@ -1,10 +1,8 @@
-package lessons_test
+package browser
 
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -17,9 +15,10 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/teaching/lessons"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/internal/teaching/lessons/lessonstest"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
 // serveLesson serves a file as kvctl demo --lesson does. It returns the URL of the lesson, and a channel
@@ -37,20 +36,8 @@ func serveLesson(t *testing.T, file []byte, classroom *webui.Classroom) (string,
 	})
 	server := httptest.NewServer(webui.New(webui.Config{Lessons: player}).Handler())
 	t.Cleanup(server.Close) // after the player, which ends the event streams
-	run(t, player)
+	lessonstest.Run(t, player)
 	return server.URL + "/lesson/own/", clusters
-}
-
-func download(t *testing.T, url string) string {
-	t.Helper()
-	resp, err := http.Get(url)
-	must(t, err)
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s, %v", url, resp.Status, err)
-	}
-	return string(body)
 }
 
 // held returns the value of notes/plan on each node, as a client reads it.
@@ -70,8 +57,8 @@ func held(t *testing.T, c *localcluster.Memory) string {
 
 func TestPictureShowsTheValuesOfTheReplicas(t *testing.T) {
 	linktest.Long(t)
-	url, clusters := serveLesson(t, []byte(staleRead), nil)
-	p := open(t, browsertest.Start(t), url)
+	url, clusters := serveLesson(t, []byte(lessonstest.StaleRead), nil)
+	p := openLesson(t, browsertest.Start(t), url)
 	p.waitScene(1, "done")
 	cluster := <-clusters
 	check := func(want string) {
@@ -89,26 +76,26 @@ func TestPictureShowsTheValuesOfTheReplicas(t *testing.T) {
 
 func TestLiveLesson(t *testing.T) {
 	linktest.Long(t)
-	url, clusters := serveLesson(t, []byte(staleRead), nil)
+	url, clusters := serveLesson(t, []byte(lessonstest.StaleRead), nil)
 	browser := browsertest.Start(t)
-	p := open(t, browser, url)
+	p := openLesson(t, browser, url)
 	p.playStaleRead()
 
-	page := download(t, p.eval(`document.querySelector("#save-page:not([hidden])").href`))
+	page := lessonstest.Download(t, p.eval(`document.querySelector("#save-page:not([hidden])").href`))
 	if !strings.Contains(page, "n3 has caught up.") || strings.Contains(page, `"given":`) {
 		t.Error("the saved page lacks the last answer, or has the choices of the user")
 	}
-	console := open(t, browser, p.eval(`document.querySelector("#console").href`))
+	console := openLesson(t, browser, p.eval(`document.querySelector("#console").href`))
 	console.waitText("#keyspace", "notes")
-	console.checkSilent()
-	p.checkSilent()
+	console.CheckSilent()
+	p.CheckSilent()
 
 	p.click("#again")
 	p.waitScene(1, "done")
 	if len(clusters) != 2 {
 		t.Errorf("%d clusters were started", len(clusters))
 	}
-	linked := open(t, browser, url+"#4")
+	linked := openLesson(t, browser, url+"#4")
 	linked.waitScene(4, "asking")
 	linked.waitText("#ask", "And now?")
 }
@@ -122,9 +109,9 @@ func TestClassroomVotesTwice(t *testing.T) {
 	students.Config.Handler = classroom.Handler()
 	students.Start()
 	t.Cleanup(students.Close)
-	url, _ := serveLesson(t, []byte(staleRead), classroom)
+	url, _ := serveLesson(t, []byte(lessonstest.StaleRead), classroom)
 	browser := browsertest.Start(t)
-	teacher, phones := open(t, browser, url+"#2"), []tab{open(t, browser, students.URL+"/"), open(t, browser, students.URL+"/")}
+	teacher, phones := openLesson(t, browser, url+"#2"), []lessonTab{openLesson(t, browser, students.URL+"/"), openLesson(t, browser, students.URL+"/")}
 	teacher.waitText("#small-qr", students.URL)
 	vote := func(prompt string, choices ...int) {
 		for i, p := range phones {
@@ -153,10 +140,10 @@ func TestClassroomVotesTwice(t *testing.T) {
 	phones[1].waitText("#state", "Right. Ben reads the old plan.")
 	phones[0].Resize(390, 700)
 	phones[0].lookAt("classroom-phone", 390, "light")
-	if csv := download(t, teacher.eval(`document.querySelector("#save-votes").href`)); !strings.Contains(csv, "A stale read,What does Ben read at n3?,2,Ben reads the old plan,1,yes\n") {
+	if csv := lessonstest.Download(t, teacher.eval(`document.querySelector("#save-votes").href`)); !strings.Contains(csv, "A stale read,What does Ben read at n3?,2,Ben reads the old plan,1,yes\n") {
 		t.Errorf("the saved votes are\n%s", csv)
 	}
 	for _, p := range append(phones, teacher) {
-		p.checkSilent()
+		p.CheckSilent()
 	}
 }

@@ -1,4 +1,4 @@
-package webui_test
+package browser
 
 import (
 	"context"
@@ -13,9 +13,10 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
 	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
 // evil would end an attribute and add tags if it were inserted as HTML.
@@ -24,7 +25,7 @@ const evil = `"><img src=x onerror=alert(1)><script>alert(2)</script>`
 func TestValuesAreShownAsText(t *testing.T) {
 	linktest.Long(t)
 	ctx := browser(t)
-	w := demo(t)
+	w := webuitest.Demo(t)
 	large := strings.Repeat("m", 1<<20)
 	c, err := w.Client(t.Context(), "")
 	must(t, err)
@@ -61,13 +62,13 @@ func TestValuesAreShownAsText(t *testing.T) {
 	if tags := evaluate[int](p, `document.querySelectorAll("img, body script").length`); tags > 0 {
 		t.Errorf("%d tags that the page does not have", tags)
 	}
-	p.checkSilent()
+	p.CheckSilent()
 }
 
 func TestTwoBrowsersSeeTheSame(t *testing.T) {
 	linktest.Long(t)
 	ctx := browser(t)
-	w := demo(t)
+	w := webuitest.Demo(t)
 	one, two := open(t, ctx, w, 1280, "light"), open(t, ctx, w, 360, "dark")
 	one.press(`#nodes button[aria-label="Isolate n5"]`, "\r")
 	two.waitText("#net", "cut: n5 | n1, n2, n3, n4")
@@ -77,21 +78,21 @@ func TestTwoBrowsersSeeTheSame(t *testing.T) {
 	one.waitText("#log", "put carts/home = milk")
 	two.press("#heal", "\r")
 	one.waitText("#net", "All links work.")
-	one.checkSilent()
-	two.checkSilent()
+	one.CheckSilent()
+	two.CheckSilent()
 }
 
 func TestPageThatIsLeftOpenOverARestart(t *testing.T) {
 	linktest.Long(t)
 	ctx := browser(t)
-	w := demo(t)
+	w := webuitest.Demo(t)
 	p := open(t, ctx, w, 1280, "light")
 	p.press(`#nodes button[aria-label="Isolate n1"]`, "\r")
 	p.waitText("#log", "The network is cut: n1 | n2, n3, n4, n5.")
-	w.stop()
+	w.Stop()
 	p.waitText("#line", "does not answer")
-	w.gone(t)
-	w.serve(t, w.at)
+	gone(t, w)
+	w.Serve(t, w.Addr)
 	p.waitFor(`document.body.dataset.live === "yes"`)
 	p.waitText("#net", "n1 | n2, n3, n4, n5")
 	p.choose("#keyspace", "carts")
@@ -101,9 +102,9 @@ func TestPageThatIsLeftOpenOverARestart(t *testing.T) {
 }
 
 // gone fails the test if the page is still served.
-func (w *testCluster) gone(t *testing.T) {
+func gone(t *testing.T, w *webuitest.Cluster) {
 	t.Helper()
-	if conn, err := net.Dial("tcp", w.at); err == nil {
+	if conn, err := net.Dial("tcp", w.Addr); err == nil {
 		_ = conn.Close()
 		t.Error("the page is still served")
 	}
@@ -112,7 +113,7 @@ func (w *testCluster) gone(t *testing.T) {
 func TestAnotherSitesPageCannotCut(t *testing.T) {
 	linktest.Long(t)
 	ctx := browser(t)
-	w := demo(t)
+	w := webuitest.Demo(t)
 	site := httptest.NewServer(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
 		out.Header().Set("Content-Type", "text/html")
 		fmt.Fprint(out, `<!doctype html><title>another site</title>`)
@@ -127,16 +128,16 @@ func TestAnotherSitesPageCannotCut(t *testing.T) {
 		`{method: "POST", mode: "no-cors", headers: {"Content-Type": "text/plain"}, body: JSON.stringify(cut)}`,
 		`{method: "POST", headers: {"Content-Type": "application/json"}, body: JSON.stringify(cut)}`,
 	} {
-		said := evaluate[string](p, fmt.Sprintf(`(() => { const cut = {do: "isolate", what: "n1"}; return fetch("http://%s/api/links", %s).then((r) => r.type + r.status, (e) => "refused"); })()`, w.at, how))
+		said := evaluate[string](p, fmt.Sprintf(`(() => { const cut = {do: "isolate", what: "n1"}; return fetch("http://%s/api/links", %s).then((r) => r.type + r.status, (e) => "refused"); })()`, w.Addr, how))
 		if said != "refused" && said != "opaque0" {
 			t.Errorf("%s is answered %s", how, said)
 		}
 	}
-	if said := evaluate[string](p, fmt.Sprintf(`fetch("http://%s/api/events").then((r) => r.text(), () => "refused")`, w.at)); said != "refused" {
+	if said := evaluate[string](p, fmt.Sprintf(`fetch("http://%s/api/events").then((r) => r.text(), () => "refused")`, w.Addr)); said != "refused" {
 		t.Errorf("another site reads the events: %.100s", said)
 	}
-	next, _ := w.stream(t, "")
-	if _, state := await(t, next, "state", ""); !strings.Contains(state, `"net":""`) {
+	next, _ := w.Stream(t, "")
+	if _, state := webuitest.Await(t, next, "state", ""); !strings.Contains(state, `"net":""`) {
 		t.Errorf("another site has cut: %s", state)
 	}
 }
@@ -144,7 +145,7 @@ func TestAnotherSitesPageCannotCut(t *testing.T) {
 func TestTheSelectedKeyspaceStaysWhileNoNodeAnswers(t *testing.T) {
 	linktest.Long(t)
 	ctx := browser(t)
-	w := demo(t)
+	w := webuitest.Demo(t)
 	p := open(t, ctx, w, 1280, "light")
 	p.choose("#keyspace", "carts")
 	for _, node := range w.Nodes() {
@@ -160,7 +161,7 @@ func TestTheSelectedKeyspaceStaysWhileNoNodeAnswers(t *testing.T) {
 func TestThemeIsKept(t *testing.T) {
 	linktest.Long(t)
 	ctx := browser(t)
-	w := demo(t)
+	w := webuitest.Demo(t)
 	p := open(t, ctx, w, 1280, "light")
 	dark := `getComputedStyle(document.body).backgroundColor !== "rgb(255, 255, 255)"`
 	p.choose("#theme", "dark")
@@ -168,5 +169,48 @@ func TestThemeIsKept(t *testing.T) {
 	p.checkAccessible()
 	must(t, chromedp.Do(p.ctx, chromedp.Reload()))
 	p.waitFor(dark)
-	p.checkSilent()
+	p.CheckSilent()
+}
+
+// The keyboard is sufficient to find and start a lesson.
+func TestALessonByKeyboard(t *testing.T) {
+	linktest.Long(t)
+	p := open(t, browser(t), webuitest.Demo(t), 1280, "light")
+	p.checkAnomalies()
+	p.press(`a[href="#lessons"]`, "\r")
+	p.press(`#lesson-list a[href="lesson/cap/"]`, "\r")
+	p.waitPath("/lesson/cap/")
+	p.waitText("#place", "Lesson 1 of 8 · scene 1 of")
+	p.waitFor(`["asking", "done"].includes(document.body.dataset.state)`)
+	p.focus("#next")
+	p.CheckSilent()
+}
+
+// checkAnomalies selects each level. All but strong have an anomaly, and a lesson that shows it.
+func (p *tab) checkAnomalies() {
+	p.t.Helper()
+	const chosen = `document.querySelector("#allows").checkVisibility() ? document.querySelector("#anomaly-lesson").getAttribute("href") : ""`
+	for _, level := range []string{"eventual", "monotonic", "read-your-writes", "causal", "bounded:2s", "quorum", "strong"} {
+		evaluate[bool](p, fmt.Sprintf(`(document.querySelector('#dial input[value="%s"]').click(), true)`, level))
+		lesson := evaluate[string](p, chosen)
+		if listed := evaluate[bool](p, fmt.Sprintf(`document.querySelector('#lesson-list a[href="%s"]') !== null`, lesson)); listed == (level == "strong") {
+			p.t.Errorf("the lesson of %s is %q", level, lesson)
+		}
+	}
+}
+
+// Clicks that come faster than the store answers are processed in order.
+func TestPressedTwiceIsDoneInTurn(t *testing.T) {
+	linktest.Long(t)
+	ctx := browser(t)
+	w := webuitest.Demo(t)
+	p := open(t, ctx, w, 1280, "light")
+	p.choose("#keyspace", "orders")
+	p.focus("#ann-put")
+	evaluate[bool](p, `(document.querySelector("#ann-put").click(), document.querySelector("#ann-put").click(), document.querySelector("#ann-put").click(), true)`)
+	for _, value := range []string{"milk", "milk-2", "milk-3"} {
+		p.waitText("#log", "put orders/home = "+value)
+	}
+	p.waitText("#replicas", "milk-3")
+	p.CheckSilent()
 }

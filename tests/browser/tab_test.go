@@ -1,8 +1,7 @@
-package webui_test
+package browser
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,19 +10,9 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
-
-var pictures = flag.Bool("pictures", false, "take the pictures of docs again")
-
-func browser(t *testing.T) context.Context {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("short: the page is not opened")
-	}
-	return browsertest.Start(t)
-}
 
 // tab is a browser tab with the page of a cluster.
 type tab struct {
@@ -32,22 +21,14 @@ type tab struct {
 	ctx context.Context
 }
 
-func open(t *testing.T, ctx context.Context, w *testCluster, width int64, scheme string) *tab {
+func open(t *testing.T, ctx context.Context, w *webuitest.Cluster, width int64, scheme string) *tab {
 	t.Helper()
-	url := "http://" + w.at + "/"
+	url := "http://" + w.Addr + "/"
 	own := func(asked string) bool { return strings.HasPrefix(asked, url) || strings.HasPrefix(asked, "data:") }
 	opened := browsertest.Open(t, ctx, browsertest.Config{URL: url + "#console", Own: own, Width: width, Height: 900, Scheme: scheme})
 	p := &tab{Tab: opened, t: t, ctx: opened.Ctx}
 	p.waitFor(`document.body.dataset.live === "yes" && document.querySelectorAll("#nodes tr").length === 5`)
 	return p
-}
-
-// checkSilent fails the test if the page did something that it must not do.
-func (p *tab) checkSilent() {
-	p.t.Helper()
-	if unwanted := p.Unwanted(); len(unwanted) > 0 {
-		p.t.Errorf("the page is not silent: %q", unwanted)
-	}
 }
 
 func evaluate[V any](p *tab, expression string) V {
@@ -142,7 +123,7 @@ func (p *tab) picture(name, from string) {
 	evaluate[bool](p, fmt.Sprintf(`(scrollTo(0, document.querySelector(%q).getBoundingClientRect().top + scrollY - 70), true)`, from))
 	png, err := chromedp.Run(p.ctx, chromedp.CaptureScreenshot())
 	must(p.t, err)
-	dir := filepath.Join("..", "..", "..", "docs", "pictures")
+	dir := filepath.Join(root, "docs", "pictures")
 	must(p.t, os.MkdirAll(dir, 0o755))
 	must(p.t, os.WriteFile(filepath.Join(dir, name+".png"), png, 0o644))
 }
@@ -156,47 +137,4 @@ func (p *tab) waitPath(path string) {
 		there = err == nil && at == path
 	}
 	p.waitFor(`document.body?.dataset.live === "yes" || document.body?.dataset.scene`)
-}
-
-// The keyboard is sufficient to find and start a lesson.
-func TestALessonByKeyboard(t *testing.T) {
-	linktest.Long(t)
-	p := open(t, browser(t), demo(t), 1280, "light")
-	p.checkAnomalies()
-	p.press(`a[href="#lessons"]`, "\r")
-	p.press(`#lesson-list a[href="lesson/cap/"]`, "\r")
-	p.waitPath("/lesson/cap/")
-	p.waitText("#place", "Lesson 1 of 8 · scene 1 of")
-	p.waitFor(`["asking", "done"].includes(document.body.dataset.state)`)
-	p.focus("#next")
-	p.checkSilent()
-}
-
-// checkAnomalies selects each level. All but strong have an anomaly, and a lesson that shows it.
-func (p *tab) checkAnomalies() {
-	p.t.Helper()
-	const chosen = `document.querySelector("#allows").checkVisibility() ? document.querySelector("#anomaly-lesson").getAttribute("href") : ""`
-	for _, level := range []string{"eventual", "monotonic", "read-your-writes", "causal", "bounded:2s", "quorum", "strong"} {
-		evaluate[bool](p, fmt.Sprintf(`(document.querySelector('#dial input[value="%s"]').click(), true)`, level))
-		lesson := evaluate[string](p, chosen)
-		if listed := evaluate[bool](p, fmt.Sprintf(`document.querySelector('#lesson-list a[href="%s"]') !== null`, lesson)); listed == (level == "strong") {
-			p.t.Errorf("the lesson of %s is %q", level, lesson)
-		}
-	}
-}
-
-// Clicks that come faster than the store answers are processed in order.
-func TestPressedTwiceIsDoneInTurn(t *testing.T) {
-	linktest.Long(t)
-	ctx := browser(t)
-	w := demo(t)
-	p := open(t, ctx, w, 1280, "light")
-	p.choose("#keyspace", "orders")
-	p.focus("#ann-put")
-	evaluate[bool](p, `(document.querySelector("#ann-put").click(), document.querySelector("#ann-put").click(), document.querySelector("#ann-put").click(), true)`)
-	for _, value := range []string{"milk", "milk-2", "milk-3"} {
-		p.waitText("#log", "put orders/home = "+value)
-	}
-	p.waitText("#replicas", "milk-3")
-	p.checkSilent()
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
 // tab is a page of the site in a browser without a network.
@@ -88,16 +88,6 @@ func (p tab) keys(text string) {
 	}
 }
 
-// axe returns the script of axe-core.
-func axe(t *testing.T) string {
-	t.Helper()
-	script, err := os.ReadFile(filepath.Join("..", "..", "testing", "browsertest", "testdata", "axe.min.js"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(script)
-}
-
 // audit fails the test if axe-core finds serious problems in a color scheme. rules is the value of
 // its option runOnly.
 func (p tab) audit(scheme, rules string) {
@@ -113,23 +103,21 @@ func (p tab) audit(scheme, rules string) {
 
 // check fails the test if axe-core finds serious problems in either color scheme, if the page is too
 // wide, or if it did something that it must not do.
-func (p tab) check(axe string) {
+func (p tab) check() {
 	p.T.Helper()
 	if !p.holds(`typeof axe === "object"`) {
-		p.holds(axe + "\n; true")
+		p.holds(browsertest.Axe + "\n; true")
 	}
 	p.audit("dark", `["color-contrast", "link-in-text-block"]`) // the schemes differ only in their colors
 	p.audit("light", "undefined")
 	if over := p.TooWide(); over > 0 {
 		p.T.Errorf("the page is %v px wider than the window: %s", over, browsertest.Evaluate[string](p.Tab, `location.pathname + " " + [...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > innerWidth + 1 && !e.closest(".scroll")).map((e) => e.outerHTML.slice(0, 80)).slice(0, 3).join(" ")`))
 	}
-	if unwanted := p.Unwanted(); len(unwanted) > 0 {
-		p.T.Errorf("the page is not silent: %q", unwanted)
-	}
+	p.CheckSilent()
 }
 
 // play plays a lesson to its end with the keyboard, and answers each question.
-func (p tab) play(axe string, questions int) {
+func (p tab) play(questions int) {
 	p.T.Helper()
 	for range 1000 {
 		switch browsertest.Evaluate[string](p.Tab, `document.body.dataset.state`) {
@@ -142,7 +130,7 @@ func (p tab) play(axe string, questions int) {
 			if !strings.HasSuffix(score, fmt.Sprintf("of %d.", questions)) {
 				p.T.Errorf("the lesson has %d questions, and the summary says %q", questions, score)
 			}
-			p.check(axe)
+			p.check()
 			return
 		}
 	}
@@ -162,7 +150,6 @@ func questionsOf(e *lab.Experiment) (n int) {
 // Students open the site as files, without a network, and need only a keyboard.
 func TestLessonsPlayFromFiles(t *testing.T) {
 	linktest.Long(t)
-	script := axe(t)
 	names := []string{"cap"}
 	if os.Getenv("KV_TEST_LONG") != "" {
 		names = lab.Lessons()
@@ -177,21 +164,21 @@ func TestLessonsPlayFromFiles(t *testing.T) {
 		t.Run(fmt.Sprintf("at %d", width), func(t *testing.T) {
 			t.Parallel()
 			p := open(t, browsertest.Start(t), filepath.Join(dir, "index.html"), width)
-			p.check(script)
+			p.check()
 			if !p.holds(`document.querySelector(".lead").textContent.startsWith("CAP and PACELC") && document.querySelector("h2").textContent === "Main path"`) {
 				t.Error("the first page does not begin with CAP, PACELC and the main path")
 			}
 			p.press(".first")
 			for i, l := range all {
 				p.until(fmt.Sprintf(`document.querySelector("#title")?.textContent === %q`, l.Experiment.Title))
-				p.play(script, questionsOf(l.Experiment))
+				p.play(questionsOf(l.Experiment))
 				if i < len(all)-1 {
 					p.press("#next-lesson")
 				}
 			}
 			for _, name := range manual {
 				p.visit(name)
-				p.check(script)
+				p.check()
 			}
 		})
 	}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/teaching/challenge"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
 var partText = regexp.MustCompile(`^part\("([^"]*)"\);\n$`)
@@ -85,15 +85,15 @@ func TestUsersTryACut(t *testing.T) {
 			p := open(t, browsertest.Start(t), filepath.Join(dir, "index.html"), width)
 			p.press(`a[href="try.html"]`)
 			p.until(`document.querySelector("#start")`)
-			p.check(axe(t))
+			p.check()
 			began := time.Now()
 			p.press("#start")
 			p.until(`document.querySelectorAll("#first-picture [data-node]").length === 3 && document.querySelector("#first-picture [data-leader]")`)
 			t.Logf("three nodes are ready after %.1f s", time.Since(began).Seconds())
 			p.writeOnBothSides()
-			p.check(axe(t))
+			p.check()
 			p.solveStaleRead()
-			p.check(axe(t))
+			p.check()
 			p.press("#to-console")
 			p.until(`document.querySelector("#main").checkVisibility() && document.querySelectorAll("#nodes td.ready").length === 3`)
 			p.press("#partition button")
@@ -105,7 +105,7 @@ func TestUsersTryACut(t *testing.T) {
 			if !p.holds(`document.querySelector("#ann-answer .ok") === null && document.querySelector("#ben-answer .ok") !== null`) {
 				t.Fatalf("only the majority should write: %s", browsertest.Evaluate[string](p.Tab, `document.querySelector("#main").innerText`))
 			}
-			p.check(axe(t))
+			p.check()
 			p.press("#heal")
 			p.until(`[...document.querySelectorAll("#replicas tr")].filter((row) => row.textContent.includes("bread")).length === 3`)
 			p.press("#to-keys")
@@ -116,7 +116,7 @@ func TestUsersTryACut(t *testing.T) {
 			p.holds(`HTMLAnchorElement.prototype.click = function () { fetch(this.href).then((r) => r.text()).then((text) => { globalThis.saved = this.download + text; }); }, true`)
 			p.press("#save")
 			p.until(`globalThis.saved?.startsWith("by-hand.yaml") && saved.includes("func: partition")`)
-			p.check(axe(t))
+			p.check()
 		})
 	}
 }

@@ -1,9 +1,11 @@
-package webui_test
+package browser
 
 import (
 	"fmt"
+	"path/filepath"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
@@ -17,15 +19,15 @@ func TestConsoleShowsACutAndItsConflict(t *testing.T) {
 		scheme string
 	}{{1280, "light"}, {390, "dark"}} {
 		t.Run(fmt.Sprintf("at %d, %s", c.width, c.scheme), func(t *testing.T) {
-			w := demo(t)
-			w.lead(t, "orders", "n4") // a leader on the smaller side would need time to notice the cut
+			w := webuitest.Demo(t)
+			lead(t, w, "orders", "n4") // a leader on the smaller side would need time to notice the cut
 			p := open(t, ctx, w, c.width, c.scheme)
 			p.waitText("#availability", "available on all nodes; leader n4")
 			p.checkConsole()
 			cutsOffTwoNodes(p)
 			writesOnBothSides(p)
 			resolvesTheConflict(p)
-			p.checkSilent()
+			p.CheckSilent()
 		})
 	}
 }
@@ -134,7 +136,7 @@ const barsAgree = `(() => {
 // TestMeasureShowsTheTradeOffOnCP checks the numbers, in virtual time.
 func TestMeasureDrawsABarForEachLevel(t *testing.T) {
 	linktest.Long(t)
-	p := open(t, browser(t), demo(t), 1280, "light")
+	p := open(t, browser(t), webuitest.Demo(t), 1280, "light")
 	if !evaluate[bool](p, `document.querySelector("#judged").hidden`) {
 		t.Error("the checkers are shown before there is anything to check")
 	}
@@ -157,7 +159,7 @@ func TestMeasureDrawsABarForEachLevel(t *testing.T) {
 	p.checkConsole()
 	p.press("#measure-heal", "\r")
 	p.waitText("#net", "All links work.")
-	p.checkSilent()
+	p.CheckSilent()
 }
 
 // checkMeasureOnAProjector follows the link Measure, checks that the whole chart is in the window, and returns to
@@ -177,4 +179,41 @@ func (p *tab) checkMeasureOnAProjector() {
 	p.picture("measured", "#views")
 	p.press("#to-console", "\r")
 	p.waitFor(`document.querySelector("#topology").checkVisibility()`)
+}
+
+// The console asks for the inside only while its panel is open. The keyboard is sufficient.
+func TestConsoleLooksInside(t *testing.T) {
+	linktest.Long(t)
+	ctx, w := browser(t), webuitest.Demo(t)
+	lead(t, w, "orders", "n4")
+	p := open(t, ctx, w, 1280, "light")
+	cutsOffTwoNodes(p)
+	if n := evaluate[int](p, `performance.getEntriesByType("resource").filter((r) => r.name.endsWith("api/inside")).length`); n > 0 {
+		t.Errorf("the closed panel has made %d requests", n)
+	}
+	p.press("#look-inside summary", "\r")
+	look := func(name string) {
+		p.Resize(390, 900)
+		p.checkConsole()
+		p.Resize(1280, 720)
+		p.checkConsole()
+		if *screenshots != "" {
+			evaluate[bool](p, `(document.querySelector("#inside").scrollIntoView({block: "end"}), true)`)
+			p.Screenshot(filepath.Join(*screenshots, "console-"+name+".png"))
+		}
+	}
+
+	p.choose("#keyspace", "orders")
+	p.press("#ben-put", "\r")
+	p.waitText("#inside", "leader")
+	p.waitFor(`[...document.querySelectorAll("#inside tr:has(.committed .chip)")].map((row) => row.dataset.node).join() === "n3,n4,n5"`)
+	look("cp")
+
+	p.choose("#keyspace", "carts")
+	p.press("#ann-put", "\r")
+	p.press("#ben-put", "\r")
+	p.waitText(`#inside [data-node="n2"] .siblings`, "n1:1")
+	p.waitText(`#inside [data-node="n3"] .siblings`, "n5:1")
+	look("ap")
+	p.CheckSilent()
 }

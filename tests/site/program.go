@@ -13,7 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/wasmbuild"
 )
 
-// Program is the program of the page on which users try things: see internal/teaching/site/cluster.
+// Program is the program of the page on which users try things: see internal/teaching/sitecluster.
 type Program struct {
 	Packed   []byte // the WebAssembly module, compressed with gzip
 	Exec     []byte // wasm_exec.js, which connects a Go program to the browser
@@ -23,9 +23,9 @@ type Program struct {
 	Homework challenge.Homework
 }
 
-const cluster = "./internal/teaching/site/cluster"
+const cluster = "./internal/teaching/sitecluster"
 
-// Compile compiles the program from the source of this module, whose directory is root.
+// Compile compiles the program from the source of the main module, whose directory is root.
 func Compile(ctx context.Context, root string) (p Program, err error) {
 	dir, err := os.MkdirTemp("", "dialkv-site-")
 	if err != nil {

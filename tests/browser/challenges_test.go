@@ -1,4 +1,4 @@
-package webui_test
+package browser
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/dialkv/dialkv/internal/frontend/webui"
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/teaching/challenge"
@@ -36,7 +37,7 @@ func TestStudentSolvesAChallenge(t *testing.T) {
 	p.checkGrade(all, `<b>Zoë "Z"</b>`, 1)
 	p.press("#to-challenges", "\r")
 	p.waitText("#challenge-list li", "✓ Solved")
-	p.checkSilent()
+	p.CheckSilent()
 }
 
 func TestStudentSolvesEachChallenge(t *testing.T) {
@@ -59,7 +60,7 @@ func TestStudentSolvesEachChallenge(t *testing.T) {
 			p.press("#challenge-list a", "\r")
 			p.playChallenge(all[0].Name, nil, "solved")
 			p.checkGrade(all, "Ada", len(all))
-			p.checkSilent()
+			p.CheckSilent()
 		})
 	}
 }
@@ -104,7 +105,7 @@ func TestStudentDoesHomework(t *testing.T) {
 			if own.Name != bob || own.Count(challenge.Solved) != 2 || copied.Count(challenge.Rejected) != 2 {
 				t.Errorf("%d solved, and %d in a copy of %s", *own.Total, *copied.Total, file)
 			}
-			p.checkSilent()
+			p.CheckSilent()
 		})
 	}
 }
@@ -129,7 +130,7 @@ func TestAttemptOutlivesItsCluster(t *testing.T) {
 	must(t, chromedp.Do(p.ctx, chromedp.Reload()))
 	p.playChallenge(name, actions[1:2], "open")
 	for range 4 { // a server keeps four attempts
-		if status, body := (&testCluster{at: addr}).post(t, "challenges/begin", fmt.Sprintf(`{"challenge": %q}`, name)); status != 200 {
+		if status, body := (&webuitest.Cluster{Addr: addr}).Post(t, "challenges/begin", fmt.Sprintf(`{"challenge": %q}`, name)); status != 200 {
 			t.Fatal(status, body)
 		}
 	}
@@ -148,7 +149,7 @@ func TestTextOfAChallengeStaysText(t *testing.T) {
 	for _, place := range []string{"#task h1", "#task .banner strong", "#task-hint"} {
 		p.waitText(place, markup)
 	}
-	p.checkSilent()
+	p.CheckSilent()
 }
 
 func builtinChallenges(t *testing.T) []*challenge.Challenge {
@@ -191,7 +192,7 @@ func serveHomework(t *testing.T, h challenge.Homework) string {
 // knownAttempts returns the actions in a test file of package challenge, by challenge.
 func knownAttempts(t *testing.T, file string) map[string][]challenge.Action {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "teaching", "challenge", "testdata", file))
+	text, err := os.ReadFile(filepath.Join(root, "internal", "teaching", "challenge", "testdata", file))
 	must(t, err)
 	var submission struct {
 		Attempts []struct {

@@ -1,12 +1,12 @@
-package webui_test
+// Package webuitest serves the page of a cluster in this process, for tests with and without a browser.
+package webuitest
 
 import (
 	"context"
 	"errors"
 	"io"
 	"log"
-	"net/http"
-	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,19 +19,18 @@ import (
 	"github.com/dialkv/dialkv/internal/teaching/lessons"
 )
 
-// testCluster is a cluster of five nodes in this process, with its page.
-type testCluster struct {
+// Cluster is a cluster of five nodes in this process, with its page.
+type Cluster struct {
 	*localcluster.Memory
-	logins *webui.Logins // of the page, or nil
-	class  *webui.Classroom
-	own    *lessons.File // lesson that is not part of the program, or nil
 
-	at   string // address of the page
-	stop func() // stops the server of the page
+	Addr string // address of the page
+	Stop func() // stops the server of the page
+
+	logins *webui.Logins // of the page, or nil
 }
 
-// demo starts a cluster with the keyspaces of kvctl demo.
-func demo(t *testing.T) *testCluster {
+// Demo starts a cluster with the keyspaces of kvctl demo.
+func Demo(t *testing.T) *Cluster {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -48,26 +47,26 @@ func demo(t *testing.T) *testCluster {
 	must(t, protocol.FromStatus(err))
 	_, err = admin.CreateKeyspace(ctx, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Replicas: 5})
 	must(t, protocol.FromStatus(err))
-	w := &testCluster{Memory: m}
-	w.serve(t, "127.0.0.1:0")
+	w := &Cluster{Memory: m}
+	w.Serve(t, "127.0.0.1:0")
 	return w
 }
 
-// serve serves the page at addr until stop is called or the test ends.
-func (w *testCluster) serve(t *testing.T, addr string) {
+// Serve serves the page at addr until Stop is called or the test ends.
+func (w *Cluster) Serve(t *testing.T, addr string) {
 	t.Helper()
 	listener, err := gateway.ListenHTTP("--web", addr)
 	must(t, err)
-	lessons := lessons.New(lessons.Config{Own: w.own, Classroom: w.class})
-	p := webui.New(webui.Config{Name: "demo", Cluster: w.Memory, Breaker: w.Memory, Lessons: lessons, Judge: checkers.Judge{}, Logins: w.logins, Classroom: w.class, Cannot: map[string]string{"pause": "in one process", "resume": "in one process"}})
+	lessons := lessons.New(lessons.Config{})
+	p := webui.New(webui.Config{Name: "demo", Cluster: w.Memory, Breaker: w.Memory, Lessons: lessons, Judge: checkers.Judge{}, Logins: w.logins, Cannot: map[string]string{"pause": "in one process", "resume": "in one process"}})
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 3)
 	go func() { ended <- p.Run(ctx) }()
 	go func() { ended <- lessons.Run(ctx) }()
 	go func() { ended <- listener.Serve(ctx, p.Handler(), log.New(io.Discard, "", 0)) }()
 	stopped := false
-	w.at = listener.Addr()
-	w.stop = func() {
+	w.Addr = listener.Addr()
+	w.Stop = func() {
 		if stopped {
 			return
 		}
@@ -77,7 +76,27 @@ func (w *testCluster) serve(t *testing.T, addr string) {
 			t.Error(err)
 		}
 	}
-	t.Cleanup(w.stop)
+	t.Cleanup(w.Stop)
+}
+
+// WithLogins serves the page of a cluster to users with a login. alice may use it until removed is set.
+func WithLogins(t *testing.T) (w *Cluster, removed *atomic.Bool) {
+	t.Helper()
+	w, removed = Demo(t), new(atomic.Bool)
+	w.Stop()
+	w.logins = webui.NewLogins("n1")
+	w.Serve(t, "127.0.0.1:0")
+	return w, removed
+}
+
+// Link returns a new link for alice.
+func (w *Cluster) Link(removed *atomic.Bool) string {
+	return "http://" + w.Addr + w.logins.Link("alice", func(context.Context) (webui.Rights, error) {
+		if removed.Load() {
+			return webui.Rights{}, errors.New("alice was removed")
+		}
+		return webui.AllRights(), nil
+	})
 }
 
 func must(t *testing.T, err error) {
@@ -85,21 +104,4 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// post sends a command and returns the status and the body of the response.
-func (w *testCluster) post(t *testing.T, name, body string, change ...func(*http.Request)) (int, string) {
-	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+w.at+"/api/"+name, strings.NewReader(body))
-	must(t, err)
-	r.Header.Set("Content-Type", "application/json")
-	for _, f := range change {
-		f(r)
-	}
-	resp, err := http.DefaultClient.Do(r)
-	must(t, err)
-	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
-	must(t, err)
-	return resp.StatusCode, string(answer)
 }

@@ -15,9 +15,12 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 )
 
+// root is the directory of the repository.
+const root = "../.."
+
 var (
 	out          = flag.String("out", "", "build the site in this directory")
-	homeworkFile = flag.String("homework", "", "file of the site's homework, relative to the root of the module")
+	homeworkFile = flag.String("homework", "", "file of the site's homework, relative to the root of the repository")
 )
 
 // TestSite builds the site, if -out is set. Its lessons run here because only tests have virtual
@@ -44,7 +47,7 @@ func loadHomework(t *testing.T, file string) challenge.Homework {
 		return challenge.Homework{}
 	}
 	if !filepath.IsAbs(file) {
-		file = filepath.Join("..", "..", "..", file)
+		file = filepath.Join(root, file)
 	}
 	h, err := challenge.LoadHomework(file)
 	if err != nil {
@@ -53,7 +56,7 @@ func loadHomework(t *testing.T, file string) challenge.Homework {
 	return h
 }
 
-var compiled = sync.OnceValues(func() (Program, error) { return Compile(context.Background(), filepath.Join("..", "..", "..")) })
+var compiled = sync.OnceValues(func() (Program, error) { return Compile(context.Background(), root) })
 
 // compile returns the program for the browser, which it compiles once for all tests.
 func compile(t *testing.T) Program {
@@ -79,7 +82,7 @@ func build(t *testing.T, dir string, names []string, program Program) (all []Les
 		}
 		all = append(all, record(t, name, e))
 	}
-	if err := Build(dir, all, os.DirFS(filepath.Join("..", "..", "..", "docs")), program); err != nil {
+	if err := Build(dir, all, os.DirFS(filepath.Join(root, "docs")), program); err != nil {
 		t.Fatal(err)
 	}
 	return all

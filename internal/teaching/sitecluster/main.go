@@ -1,7 +1,7 @@
 //go:build js && wasm
 
-// Command cluster runs three production nodes, with an in-memory network and in-memory disks, and the
-// server of their page in a worker of a browser.
+// Command sitecluster runs three production nodes, with an in-memory network and in-memory disks, and the
+// server of their page in a worker of a browser. Package tests/site compiles it for the static site.
 //
 // The nodes run in virtual time, in a testing/synctest bubble. It passes while real time does: see clock. On
 // a slow machine it passes more slowly, so that no deadline comes too early.

@@ -1,8 +1,9 @@
-package lessons_test
+package browser
 
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,17 +12,19 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/testing/browsertest"
+	"github.com/dialkv/dialkv/internal/observe/inside"
+	"github.com/dialkv/dialkv/internal/teaching/lessons/lessonstest"
+	"github.com/dialkv/dialkv/tests/internal/browsertest"
 )
 
 // count returns the number of elements that match a selector.
-func (p tab) count(selector string) int {
+func (p lessonTab) count(selector string) int {
 	p.T.Helper()
 	return browsertest.Evaluate[int](p.Tab, fmt.Sprintf(`document.querySelectorAll(%q).length`, selector))
 }
 
-// playStaleRead plays the lesson staleRead with the keys of a keyboard and of a presenter.
-func (p tab) playStaleRead() {
+// playStaleRead plays the lesson lessonstest.StaleRead with the keys of a keyboard and of a presenter.
+func (p lessonTab) playStaleRead() {
 	p.T.Helper()
 	p.waitScene(1, "done")
 	p.key(kb.ArrowRight)
@@ -54,25 +57,25 @@ func (p tab) playStaleRead() {
 
 func TestRecordedLesson(t *testing.T) {
 	linktest.Bulk(t)
-	browser, page := browsertest.Start(t), save(t, record(t, "x", []byte(staleRead)))
+	browser, page := browsertest.Start(t), save(t, lessonstest.Record(t, "x", []byte(lessonstest.StaleRead)))
 	t.Run("keys", func(t *testing.T) {
-		p := open(t, browser, page)
+		p := openLesson(t, browser, page)
 		p.playStaleRead()
 		p.click("#again")
 		p.waitScene(1, "done")
 		p.key(kb.ArrowRight)
 		p.waitScene(2, "asking")
-		p.checkSilent()
+		p.CheckSilent()
 	})
 	t.Run("a link opens a scene behind a question", func(t *testing.T) {
-		p := open(t, browser, page+"#3")
+		p := openLesson(t, browser, page+"#3")
 		p.waitText("#say", "The network heals.")
 		p.waitText("#place", "Scene 3 of 4")
 		p.key(kb.ArrowLeft)
 		p.waitScene(2, "asking")
 	})
 	t.Run("the answer follows an animation", func(t *testing.T) {
-		p := open(t, browser, page+"#2")
+		p := openLesson(t, browser, page+"#2")
 		_, err := chromedp.Call(p.Ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-reduced-motion", Value: "no-preference"}}})
 		must(t, err)
 		p.waitScene(2, "asking")
@@ -86,7 +89,7 @@ func TestRecordedLesson(t *testing.T) {
 
 // roundTrips returns the round trips of each operation in the diagram. It follows the longest path of
 // arrows from a node back to that node; the arrows are drawn in the order in which they were sent.
-func (p tab) roundTrips(node string) string {
+func (p lessonTab) roundTrips(node string) string {
 	p.T.Helper()
 	return p.eval(fmt.Sprintf(`[...document.querySelectorAll("#diagram [data-op]")].map((op) => {
 		const hops = new Map([[%[1]q, 0]]);
@@ -100,7 +103,7 @@ func (p tab) roundTrips(node string) string {
 // A follower asks the leader, which asks a majority. An eventual read asks nobody.
 func TestArrowsShowTheRoundTripsOfReads(t *testing.T) {
 	linktest.Bulk(t)
-	p := open(t, browsertest.Start(t), save(t, record(t, "x", []byte(`title: t
+	p := openLesson(t, browsertest.Start(t), save(t, lessonstest.Record(t, "x", []byte(`title: t
 description: d
 cluster: {nodes: 3, timing: production, keyspaces: [{name: orders, mode: cp}]}
 method:
@@ -129,7 +132,7 @@ func TestTextStaysText(t *testing.T) {
 	linktest.Bulk(t)
 	quoted, err := json.Marshal(strange)
 	must(t, err)
-	p := open(t, browsertest.Start(t), save(t, record(t, "x", []byte(strings.ReplaceAll(`title: X
+	p := openLesson(t, browsertest.Start(t), save(t, lessonstest.Record(t, "x", []byte(strings.ReplaceAll(`title: X
 description: X
 remember: X
 reach: X
@@ -157,5 +160,60 @@ method:
 	if n := p.count("img, main script"); n > 0 {
 		t.Errorf("the text became %d elements", n)
 	}
-	p.checkSilent()
+	p.CheckSilent()
+}
+
+// An entry appears in the leader's log, then in those of the followers, and is committed after an answer.
+func TestStepsFollowAWriteThroughTheLogs(t *testing.T) {
+	linktest.Bulk(t)
+	quoted, err := json.Marshal(strange)
+	must(t, err)
+	p := openLesson(t, browsertest.Start(t), save(t, lessonstest.Record(t, "x", []byte(`title: t
+description: d
+cluster: {nodes: 3, timing: production, keyspaces: [{name: orders, mode: cp}]}
+method:
+  - transfer-leader: {keyspace: orders, to: n1}
+  - inside: orders/1
+  - predict: {ask: q, choices: [a, b], answer: a}
+    put: {at: n1, key: orders/1, value: `+string(quoted)+`, client: Ada}
+`))))
+	p.waitScene(1, "asking")
+	p.click("#look")
+	p.shiftKey(kb.ArrowRight)
+	// state returns the nodes that hold the entry, and those that know it to be committed.
+	state := func() string {
+		return p.eval(`[".chip", ".committed .chip"].map((has) => document.querySelectorAll("#inside tr:has(" + has + ")").length).join("/")`)
+	}
+	if p.text("#step-text") != "" || state() != "0/0" || p.count("#inside [data-node]") != 3 {
+		t.Errorf("with the question, the page says: %s", p.text("main"))
+	}
+	p.key(kb.ArrowRight)
+	p.waitScene(1, "done")
+
+	var states, texts []string
+	for p.shiftKey(kb.ArrowRight); p.text("#step-text") != ""; p.shiftKey(kb.ArrowRight) {
+		states, texts = append(states, state()), append(texts, p.text("#step-text"))
+	}
+	if got, want := slices.Compact(states), []string{"0/0", "1/0", "2/0", "3/0", "3/1", "3/2", "3/3"}; !slices.Equal(got, want) {
+		t.Errorf("copies/committed: %q, want %q; the steps are\n%s", got, want, strings.Join(texts, "\n"))
+	}
+	if all := strings.Join(texts, "\n"); !strings.Contains(all, "n1 to n2: append") || !strings.Contains(all, "n2 appends entry") {
+		t.Errorf("the steps are\n%s", all)
+	}
+	p.shiftKey(kb.ArrowLeft)
+	p.shiftKey(kb.ArrowLeft)
+	if got := p.text("#step-text"); got != texts[len(texts)-2] {
+		t.Errorf("two steps before the end: %s", got)
+	}
+	if found := p.AxeFindings(); len(found) > 0 {
+		t.Errorf("axe-core finds %q", found)
+	}
+	p.key(kb.ArrowRight)
+	if p.waitScene(1, "done"); p.text("#step-text") != "" || state() != "3/3" {
+		t.Errorf("Next does not go to the end of the scene: %s", p.text("main"))
+	}
+	if text := p.eval(`document.querySelector("#inside .chip").textContent`); text != inside.Shorten(strange) || p.count("main script") > 0 {
+		t.Errorf("the entry says %q", text)
+	}
+	p.CheckSilent()
 }

@@ -1,4 +1,4 @@
-package webui_test
+package browser
 
 import (
 	"fmt"
@@ -9,12 +9,13 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/webui/webuitest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
 // writer returns a keyspace for writes that do not come from the page.
-func (w *testCluster) writer(t *testing.T, keyspace string) *client.Keyspace {
+func writer(t *testing.T, w *webuitest.Cluster, keyspace string) *client.Keyspace {
 	t.Helper()
 	c, err := w.Client(t.Context(), "n1")
 	must(t, err)
@@ -55,14 +56,14 @@ func (p *tab) save(button string) {
 }
 
 func TestKeyIsFoundComparedAndEditedByKeyboard(t *testing.T) {
-	ctx, w := browser(t), demo(t)
-	w.lead(t, "orders", "n1")
-	orders := w.writer(t, "orders")
+	ctx, w := browser(t), webuitest.Demo(t)
+	lead(t, w, "orders", "n1")
+	orders := writer(t, w, "orders")
 	order := func(status string) string { return fmt.Sprintf(`{"status":%q,"items":2,"total":34.50}`, status) }
 	for _, key := range []string{"config", "eu/de/1001", "eu/de/1003", "eu/de/returns/17", "eu/fr/2001", "us/3001"} {
 		put(t, orders, key, order("open"))
 	}
-	p := openView(t, ctx, w.at, "", wideWindow)
+	p := openView(t, ctx, w.Addr, "", wideWindow)
 	p.press("#to-keys", "\r")
 	p.waitText("#key-list", "us/")
 	p.checkScreen("keys-1-folders")
@@ -77,7 +78,7 @@ func TestKeyIsFoundComparedAndEditedByKeyboard(t *testing.T) {
 	p.waitText("#key-reach", "complete")
 	p.checkScreen("keys-2-found")
 
-	w.mustPost(t, "links", `{"do":"isolate","what":"n5"}`)
+	w.MustPost(t, "links", `{"do":"isolate","what":"n5"}`)
 	put(t, orders, "eu/de/1002", order("paid"), client.KeepTTL())
 	p.waitFor(`document.querySelector("#key-agreement").textContent === "n5 is behind."`)
 	p.waitText(`#key-replicas [data-state="behind"]`, `"open"`)
@@ -109,7 +110,7 @@ func TestKeyIsFoundComparedAndEditedByKeyboard(t *testing.T) {
 	p.save("#edit-override")
 	p.waitText("#key-values", `"shipped"`)
 
-	w.mustPost(t, "links", `{"do":"heal"}`)
+	w.MustPost(t, "links", `{"do":"heal"}`)
 	must(t, w.Kill(t.Context(), "n4"))
 	p.waitFor(`document.querySelector("#key-agreement").textContent.startsWith("n4 cannot be reached")`)
 	p.checkScreen("keys-6-unreachable")
@@ -122,8 +123,8 @@ func TestKeyIsFoundComparedAndEditedByKeyboard(t *testing.T) {
 
 func TestOddKeysAndValuesStayAsTheyAre(t *testing.T) {
 	linktest.Long(t)
-	ctx, w := browser(t), demo(t)
-	orders := w.writer(t, "orders")
+	ctx, w := browser(t), webuitest.Demo(t)
+	orders := writer(t, w, "orders")
 	const markup = `<img src=x onerror=alert(1)>`
 	cases := []struct{ key, name, value, shown string }{
 		{markup, markup, markup, markup},
@@ -136,7 +137,7 @@ func TestOddKeysAndValuesStayAsTheyAre(t *testing.T) {
 	for _, c := range cases {
 		put(t, orders, c.key, c.value)
 	}
-	p := openView(t, ctx, w.at, "#keys", wideWindow)
+	p := openView(t, ctx, w.Addr, "#keys", wideWindow)
 	for i, c := range cases {
 		p.openEntry(c.name)
 		p.waitText("#key-name", c.name)
@@ -169,7 +170,7 @@ func TestOddKeysAndValuesStayAsTheyAre(t *testing.T) {
 
 func TestSiblingsAndCollectionsAreEdited(t *testing.T) {
 	linktest.Long(t)
-	ctx, w := browser(t), demo(t)
+	ctx, w := browser(t), webuitest.Demo(t)
 	c, err := w.Client(t.Context(), "")
 	must(t, err)
 	defer c.Close()
@@ -178,9 +179,9 @@ func TestSiblingsAndCollectionsAreEdited(t *testing.T) {
 		must(t, err)
 	}
 	for _, value := range []string{"milk", "bread"} {
-		put(t, w.writer(t, "carts"), "ada", value, client.Blind(), client.WithW(store.WAll))
+		put(t, writer(t, w, "carts"), "ada", value, client.Blind(), client.WithW(store.WAll))
 	}
-	p := openView(t, ctx, w.at, "#keys/keyspace=carts&key=ada", window{1280, 720, "dark"})
+	p := openView(t, ctx, w.Addr, "#keys/keyspace=carts&key=ada", window{1280, 720, "dark"})
 	p.waitText("#key-values", "Conflict: 2 siblings")
 	p.checkScreen("keys-siblings")
 	p.press(".keep-sibling", "\r")
