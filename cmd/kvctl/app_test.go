@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
 	"strings"
 	"testing"
 
@@ -12,14 +11,6 @@ import (
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/data"
 )
-
-// TestMain lets the test binary act as kvctl, for tests that need it in a process of its own.
-func TestMain(m *testing.M) {
-	if os.Args[0] == "kvctl" {
-		main()
-	}
-	m.Run()
-}
 
 // quiet returns an app with the given environment and no input, and what it prints.
 func quiet(env map[string]string) (a *app, stdout, stderr *strings.Builder) {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/internal/testing/historytest"
 )
 
 // replayText checks a file with the text, and returns the exit status and the output.
@@ -57,7 +59,7 @@ func TestOnlySessionClaimsUseTheOrderOfASession(t *testing.T) {
 
 func TestMaxMemoryCanBeRaised(t *testing.T) {
 	var text strings.Builder
-	writeRegisters(&text, registerLoad{ops: 2000, clients: 5, keys: 1})
+	historytest.WriteRegisters(&text, historytest.RegisterLoad{Ops: 2000, Clients: 5, Keys: 1})
 	if status, printed := replayText(t, text.String(), "--max-memory", "1"); status != 7 || !strings.Contains(printed, "--max-memory raises it") {
 		t.Errorf("with 1 MiB: status %d\n%s", status, printed)
 	}

@@ -92,7 +92,7 @@ func judge(t *testing.T, r *scenario.Recording) scenario.Outcome {
 }
 
 // TestEveryFault injects every fault in one run, which is invalid unless each fault happened, had
-// an effect and was healed. cmd/kvctl/systemtest has the faults that need separate processes.
+// an effect and was healed. tests/system has the faults that need separate processes.
 // group-lost needs fewer replicas than some of the others.
 func TestEveryFault(t *testing.T) {
 	linktest.Long(t)
