@@ -16,7 +16,7 @@ linters:
     - staticcheck
     - unused
   settings:
-    depguard: # the arrows of ARCHITECTURE.md; internal/testing/tidy checks indirect dependencies
+    depguard: # the arrows of ARCHITECTURE.md; tests/tidy checks indirect dependencies
       rules:
         # Libraries that stay behind one package.
         raft:
@@ -111,7 +111,7 @@ linters:
         - all
         - -QF* # suggestions, not faults
         - -S1016 # two types of one shape may mean two things
-        - -ST1000 # revive and internal/testing/tidy ask for package comments
+        - -ST1000 # revive and tests/tidy ask for package comments
         - -ST1020 # how a comment begins is free
         - -ST1021
         - -ST1022

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -1072,18 +1071,6 @@ func TestSeedsAreTCPAddressesByDefault(t *testing.T) {
 		must(t, err)
 		must(t, c.Close())
 		s.Stop()
-	}
-}
-
-func TestDependenciesHoldNoEngine(t *testing.T) {
-	out, err := exec.Command("go", "list", "-deps", ".").CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	for _, heavy := range []string{"hashicorp", "pebble", "bbolt", "memberlist", "dialkv/store/", "dialkv/internal/engine", "dialkv/internal/link"} {
-		if strings.Contains(string(out), heavy) {
-			t.Errorf("the client pulls in %s", heavy)
-		}
 	}
 }
 

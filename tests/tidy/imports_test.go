@@ -1,12 +1,15 @@
 package tidy
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
 )
 
 // helpsTests reports whether only tests and other such packages may import the package.
-func helpsTests(pkg string) bool { return strings.HasSuffix(pkg, "test") || pkg == "jepsen-lite/sim" }
+func helpsTests(pkg string) bool {
+	return strings.HasSuffix(pkg, "test") || strings.HasPrefix(pkg, "tests/") || pkg == "jepsen-lite/sim"
+}
 
 // never lists packages on which a package must not depend, not even indirectly. The rules for
 // direct imports are those of depguard in .golangci.yml.
@@ -56,10 +59,30 @@ func TestPackagesHaveNoBannedDependencies(t *testing.T) {
 	}
 }
 
+func TestDependenciesHoldNoEngine(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "-C", root, "list", "-deps", "./client").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for _, heavy := range []string{"hashicorp", "pebble", "bbolt", "memberlist", "dialkv/store/", "dialkv/internal/engine", "dialkv/internal/link"} {
+		if strings.Contains(string(out), heavy) {
+			t.Errorf("the client pulls in %s", heavy)
+		}
+	}
+}
+
 func TestEveryPackageHasAComment(t *testing.T) {
 	for _, p := range packages(t) {
 		if p.Doc == "" && len(p.GoFiles) > 0 {
 			t.Errorf("%s has no package comment", p.path())
+		}
+	}
+}
+
+func TestNoPathHasInternalMoreThanTwice(t *testing.T) {
+	for _, p := range packages(t) {
+		if n := strings.Count(p.path()+"/", "internal/"); n > 2 {
+			t.Errorf("%s has internal %d times", p.path(), n)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func TestDocsLinksResolve(t *testing.T) {
 }
 
 // sourcePath matches a file or folder of the repository in a code span.
-var sourcePath = regexp.MustCompile("`((?:client|cmd|internal|jepsen-lite|proto|store|web)/[a-z0-9_/.-]+)`")
+var sourcePath = regexp.MustCompile("`((?:client|cmd|internal|jepsen-lite|proto|store|tests|web)/[a-z0-9_/.-]+)`")
 
 // TestDocsNameFilesThatExist accepts paths from the root, and from the folder of the page.
 func TestDocsNameFilesThatExist(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,7 +21,7 @@ import (
 
 const module = "github.com/dialkv/dialkv/"
 
-// pkg is the output of go list for a package of this module.
+// pkg is the output of go list for a package of the modules.
 type pkg struct {
 	ImportPath string
 	Doc        string
@@ -29,22 +30,25 @@ type pkg struct {
 	GoFiles    []string
 }
 
-// path returns the package's path within the module.
+// path returns the package's path from the root.
 func (p pkg) path() string { return within(p.ImportPath) }
 
 func within(importPath string) string { return strings.TrimPrefix(importPath, module) }
 
 func ours(importPath string) bool { return strings.HasPrefix(importPath, module) }
 
-// root is the module's directory.
-const root = "../../.."
+// root is the directory of the root module.
+const root = "../.."
+
+// modules are the directories of the modules that the rules apply to.
+var modules = []string{root, filepath.Join(root, "tests")}
 
 var (
 	listed = sync.OnceValues(list)
 	parsed = sync.OnceValues(parse)
 )
 
-// packages returns the packages of the module.
+// packages returns the packages of the modules.
 func packages(t *testing.T) []pkg {
 	t.Helper()
 	packages, err := listed()
@@ -54,7 +58,7 @@ func packages(t *testing.T) []pkg {
 	return packages
 }
 
-// sources returns the Go files of the module, without generated ones.
+// sources returns the Go files of the modules, without generated ones.
 func sources(t *testing.T) []source {
 	t.Helper()
 	sources, err := parsed()
@@ -64,9 +68,20 @@ func sources(t *testing.T) []source {
 	return sources
 }
 
-func list() ([]pkg, error) {
+func list() (all []pkg, err error) {
+	for _, dir := range modules {
+		packages, err := listModule(dir)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, packages...)
+	}
+	return all, nil
+}
+
+func listModule(dir string) ([]pkg, error) {
 	cmd := exec.Command("go", "list", "-e", "-json=ImportPath,Doc,Imports,Deps,GoFiles", "./...")
-	cmd.Dir = root
+	cmd.Dir = dir
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -83,7 +98,7 @@ func list() ([]pkg, error) {
 	return list, nil
 }
 
-// source is one parsed Go file of the module, whatever its build tags.
+// source is one parsed Go file of the modules, whatever its build tags.
 type source struct {
 	path    string // from the root, with slashes
 	fset    *token.FileSet
@@ -108,7 +123,7 @@ func parse() ([]source, error) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != root && foreign(path):
+		case d.IsDir() && !slices.Contains(modules, path) && foreign(path):
 			return filepath.SkipDir
 		case d.IsDir() || !strings.HasSuffix(path, ".go"):
 			return nil
@@ -130,8 +145,8 @@ func parse() ([]source, error) {
 	return list, err
 }
 
-// foreign reports whether a directory has no code of the module: it is hidden, has test data, or is
-// a module of its own.
+// foreign reports whether a directory has no code of the modules: it is hidden, has test data, or is
+// another module.
 func foreign(dir string) bool {
 	base := filepath.Base(dir)
 	if strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_") || base == "testdata" {
