@@ -14,6 +14,7 @@ import (
 	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/redis"
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
@@ -44,7 +45,7 @@ func echoed(i int) string { return fmt.Sprintf("%01000d", i) }
 func echoes(n int) string {
 	var all strings.Builder
 	for i := range n {
-		all.WriteString(bulk("ECHO", echoed(i)))
+		all.WriteString(redistest.Bulk("ECHO", echoed(i)))
 	}
 	return all.String()
 }
@@ -53,7 +54,7 @@ func echoes(n int) string {
 func (c *client) countEchoes(n int) (int, string) {
 	c.t.Helper()
 	for i := range n {
-		if got := c.answer(); got != echoed(i) {
+		if got := c.Answer(); got != echoed(i) {
 			return i, got
 		}
 	}
@@ -63,7 +64,7 @@ func (c *client) countEchoes(n int) (int, string) {
 func TestPipelineIsSentBeforeAnAnswerIsRead(t *testing.T) {
 	withoutCluster(t, 16<<20, func(t *testing.T, r *client) {
 		for range 3 { // together they exceed the memory of the connection
-			r.send(echoes(1500))
+			r.Send(echoes(1500))
 			if n, other := r.countEchoes(1500); other != "" {
 				t.Fatalf("answer %d is %.100s", n, other)
 			}
@@ -73,11 +74,11 @@ func TestPipelineIsSentBeforeAnAnswerIsRead(t *testing.T) {
 
 func TestPipelineBeyondTheMemoryEndsWithAnError(t *testing.T) {
 	withoutCluster(t, 2<<20, func(t *testing.T, r *client) {
-		r.send(echoes(1000))
+		r.Send(echoes(1000))
 		if n, other := r.countEchoes(1000); n < 200 || !strings.HasPrefix(other, "-ERR Protocol error: the pipeline is too large") {
 			t.Errorf("answer %d is %.100s", n, other)
 		}
-		if got := r.answer(); got != "closed" {
+		if got := r.Answer(); got != "closed" {
 			t.Errorf("after the error: %.100s", got)
 		}
 	})
@@ -95,9 +96,9 @@ func TestSlowReaderLosesNoCommand(t *testing.T) {
 	})
 	t.Run("there is no memory to read ahead", func(t *testing.T) {
 		withoutCluster(t, 1, func(t *testing.T, r *client) {
-			r.send("ECHO a\r\n")
+			r.Send("ECHO a\r\n")
 			time.Sleep(20 * time.Second)
-			if got := r.answer() + r.do("ECHO b"); got != "ab" {
+			if got := r.Answer() + r.Do("ECHO b"); got != "ab" {
 				t.Errorf("got %s", got)
 			}
 		})
@@ -110,10 +111,10 @@ func TestPipelineLargerThanTheSocketsIsAnswered(t *testing.T) {
 	const count = 1500
 	value := strings.Repeat("v", 16<<10)
 	for i := range count {
-		r.send(bulk("SET", fmt.Sprint(i), value) + bulk("GET", fmt.Sprint(i)))
+		r.Send(redistest.Bulk("SET", fmt.Sprint(i), value) + redistest.Bulk("GET", fmt.Sprint(i)))
 	}
 	for i := range count {
-		if got := r.answer() + r.answer(); got != "+OK"+value {
+		if got := r.Answer() + r.Answer(); got != "+OK"+value {
 			t.Fatalf("round %d: %.100s", i, got)
 		}
 	}

@@ -2,10 +2,12 @@ package redis_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	kv "github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -34,7 +36,7 @@ func TestCommandsOfACPKeyspace(t *testing.T) {
 		{"MSET {x}1 a {x}2 b {x}1 c", "+OK"}, {"MGET {x}1 none {x}2", "[c nil b]"}, {"MSET {x}1", "-ERR wrong number of arguments for 'mset' command"}, {"MSET {x}1 a {x}2", "-ERR wrong…"},
 		{"EXISTS {x}1 {x}1 none", ":2"}, {"DBSIZE", ":4"}, {"DEL {x}1 none {x}1", ":1"}, {"UNLINK {x}2", ":1"}, {"WAIT 0 0", ":1"},
 	}...)
-	if got := c.connect(t, 0).do("GET b"); got != "1" {
+	if got := c.connect(t, 0).Do("GET b"); got != "1" {
 		t.Errorf("the other node answers %s", got)
 	}
 }
@@ -86,7 +88,7 @@ func TestConnectionCommands(t *testing.T) {
 		{"COMMAND INFO get none", "[[get :2 [+readonly] :1 :1 :1 [] [] [] []] nil]"}, {"COMMAND DOCS", "[]"}, {"INFO", "txt:# Server…"},
 		{"RESET", "+RESET"}, {"CLIENT GETNAME", "nil"}, {"GET a", "nil"}, {"QUIT", "+OK"},
 	}...)
-	if got := r.answer(); got != "closed" {
+	if got := r.Answer(); got != "closed" {
 		t.Errorf("after QUIT: %s", got)
 	}
 }
@@ -117,8 +119,8 @@ func TestTransactionIsDoneWholeOrNotAtAll(t *testing.T) {
 
 func TestTransactionWithAValueAboveTheLimitIsAborted(t *testing.T) {
 	r := start(t, 1).connect(t, 0, "SET {t}draft kept", "MULTI")
-	r.send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$4\r\n{t}b\r\n$%d\r\n%s\r\n", store.MaxValue+1, strings.Repeat("x", store.MaxValue+1)))
-	if got := r.answer(); !strings.HasPrefix(got, "-ERR TooLarge") {
+	r.Send(fmt.Sprintf("*3\r\n$3\r\nSET\r\n$4\r\n{t}b\r\n$%d\r\n%s\r\n", store.MaxValue+1, strings.Repeat("x", store.MaxValue+1)))
+	if got := r.Answer(); !strings.HasPrefix(got, "-ERR TooLarge") {
 		t.Errorf("the large value is answered with %.80s", got)
 	}
 	r.check([][2]string{{"DEL {t}draft", "+QUEUED"}, {"EXEC", "-EXECABORT…"}, {"GET {t}draft", "kept"}}...)
@@ -129,7 +131,7 @@ func TestTTLsInTransactionsLeaveNoLeases(t *testing.T) {
 	r := c.connect(t, 0)
 	for range 3 {
 		r.check([][2]string{{"MULTI", "+OK"}, {"SETEX a 50 v", "+QUEUED"}, {"EXPIRE a 1099", "+QUEUED"}, {"TTL a", "+QUEUED"}, {"EXEC", "[+OK :1 :10…"}}...)
-		r.check([2]string{eval("return redis.call('SET', KEYS[1], 'v', 'EX', 100)", "1 a"), "+OK"})
+		r.check([2]string{redistest.Eval("return redis.call('SET', KEYS[1], 'v', 'EX', 100)", "1 a"), "+OK"})
 	}
 	r.check([2]string{"DEL a", ":1"})
 	for lease, err := range c.goClient(t).Keyspace("orders").Leases(t.Context()) {
@@ -181,4 +183,16 @@ func TestKeyWithLargeSiblingsIsReplaced(t *testing.T) {
 		}
 	}
 	r.check([][2]string{{"GET a", "-ERR Conflict…"}, {"EXISTS a", ":1"}, {"SET a 1", "+OK"}, {"GET a", "1"}}...)
+}
+
+func TestDocsListAllCommands(t *testing.T) {
+	var served []string
+	for _, c := range start(t, 1).connect(t, 0).Ask("COMMAND").Items {
+		if name := strings.ToUpper(c.Items[0].Text); name != "POST" && name != "HOST:" { // these end a request of HTTP
+			served = append(served, name)
+		}
+	}
+	if listed := redistest.DocumentedCommands(t, "../../../docs/redis.md"); !slices.Equal(listed, served) {
+		t.Errorf("the docs list\n%v\nand the node serves\n%v", listed, served)
+	}
 }

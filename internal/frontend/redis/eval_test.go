@@ -9,16 +9,14 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
-
-// release is the script with which libraries release a lock.
-const release = `if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0`
 
 func TestScriptReleasesOnlyItsOwnLock(t *testing.T) {
 	c := start(t, 1)
 	r, other := c.connect(t, 0, "SET lock mine NX PX 100000"), c.connect(t, 0)
-	sha := r.do("SCRIPT LOAD " + strconv.Quote(release))
+	sha := r.Do("SCRIPT LOAD " + strconv.Quote(redistest.ReleaseLock))
 	other.check([2]string{"EVALSHA " + sha + " 1 lock theirs", ":0"})
 	r.check([][2]string{{"EVALSHA " + sha + " 1 lock mine", ":1"}, {"EVALSHA " + sha + " 1 lock mine", ":0"}}...)
 	other.check([2]string{"GET lock", "nil"})
@@ -28,7 +26,7 @@ func TestScriptReleasesOnlyItsOwnLock(t *testing.T) {
 func TestScriptDeletesTheKeysOfAPattern(t *testing.T) {
 	const reset = `local keys = redis.call('KEYS', KEYS[1]) return {redis.call('DEL', unpack(keys)), #redis.call('KEYS', KEYS[1])}`
 	r := start(t, 1).connect(t, 0, "MSET {t}hits:1 1 {t}hits:2 2 {t}other 3")
-	r.check([][2]string{{eval(reset, "1 {t}hits:*"), "[:2 :0]"}, {"KEYS *", "[{t}other]"}}...)
+	r.check([][2]string{{redistest.Eval(reset, "1 {t}hits:*"), "[:2 :0]"}, {"KEYS *", "[{t}other]"}}...)
 }
 
 func TestFailedScriptWritesNothing(t *testing.T) {
@@ -51,41 +49,13 @@ func TestFailedScriptWritesNothing(t *testing.T) {
 		`for i = 1, 20 do redis.call('SET', 'of any group' .. i, i) end`:         "-ERR…",
 		`for i = 1, 20 do redis.call('GET', 'of any group' .. i) end return 'a'`: "-ERR…",
 	} {
-		r.check([][2]string{{eval("redis.call('SET', KEYS[1], 'new') "+rest, "1 {t}a"), want}, {"GET {t}a", "old"}, {"DBSIZE", ":2"}}...)
-	}
-}
-
-// Whatever the command is, a script has the same result as in Redis, or it ends and writes nothing.
-func TestScriptsSkipNoCommandOfRedis(t *testing.T) {
-	p := pair{theirs: dial(t, startRedis(t)), ours: start(t, 1).connect(t, 0)}
-	commands := [][]string{{"nope"}, {"config", "get", "save"}, {"client", "id"}, {"script", "flush"}}
-	for _, c := range p.theirs.ask("COMMAND").items {
-		arity, _ := strconv.Atoi(c.items[1].text)
-		if name := c.items[0].text; !slices.Contains([]string{"config", "client", "script"}, name) {
-			commands = append(commands, append([]string{name}, slices.Repeat([]string{"1"}, max(arity, -arity)-1)...))
-		}
-	}
-	const source = `local r = redis.pcall(unpack(ARGV)) redis.call('SET', '{1}done', 1) return type(r) == 'table' and r.err`
-	for _, words := range commands {
-		command := eval(source, "0 "+strings.Join(words, " "))
-		ours := p.ours.do(command)
-		committed := p.ours.do("DEL {1}done") == ":1"
-		if !committed && ours == "-ERR '"+words[0]+"' is not supported in scripts" {
-			if words[0] == "nope" {
-				t.Error("a script cannot catch a command that Redis lacks too")
-			}
-			continue
-		}
-		ours, _, _ = strings.Cut(ours, ": '") // Redis does not name an unknown command
-		if theirs := p.theirs.do(command); ours != theirs || !committed {
-			t.Errorf("%s: got %q and committed = %t, want %q", words, ours, committed, theirs)
-		}
+		r.check([][2]string{{redistest.Eval("redis.call('SET', KEYS[1], 'new') "+rest, "1 {t}a"), want}, {"GET {t}a", "old"}, {"DBSIZE", ":2"}}...)
 	}
 }
 
 func TestScriptOverwritesAKeyWithMoreThanItsMemory(t *testing.T) {
 	const source = `local s = ('x'):rep(2^19) for i = 1, 200 do redis.call('SET', KEYS[1], s) end return #redis.call('GET', KEYS[1])`
-	start(t, 1).connect(t, 0).check([2]string{eval(source, "1 a"), ":524288"})
+	start(t, 1).connect(t, 0).check([2]string{redistest.Eval(source, "1 a"), ":524288"})
 }
 
 // concurrently gives 32 clients of the nodes a function to repeat, until each has done so for the rounds. So the
@@ -124,10 +94,10 @@ func TestClientsOfOneKeyGetAnExactCount(t *testing.T) {
 		nodes    int
 		commands []string // the clients take turns
 	}{
-		"scripts":                    {3, []string{eval(limiter, "1 hits"), eval(bucket, "1 hits")}},
+		"scripts":                    {3, []string{redistest.Eval(limiter, "1 hits"), redistest.Eval(bucket, "1 hits")}},
 		"MULTI":                      {3, []string{"MULTI\r\nINCR hits\r\nEXPIRE hits 1000\r\nEXEC"}},
 		"MULTI that reads first":     {3, []string{"MULTI\r\nINCR hits\r\nEXPIRE hits 1000 NX\r\nEXEC"}},
-		"a script beside increments": {1, append(slices.Repeat([]string{"INCR hits"}, 31), eval(bucket, "1 hits"))},
+		"a script beside increments": {1, append(slices.Repeat([]string{"INCR hits"}, 31), redistest.Eval(bucket, "1 hits"))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := c.connect(t, 0, "DEL hits")
@@ -135,14 +105,14 @@ func TestClientsOfOneKeyGetAnExactCount(t *testing.T) {
 			var calls atomic.Int64
 			c.concurrently(t, test.nodes, func(i int, r *client) bool {
 				command := test.commands[i%len(test.commands)]
-				got := r.ask(command)
+				got := r.Ask(command)
 				for range strings.Count(command, "\n") {
-					got = r.reply()
+					got = r.Reply()
 				}
-				if len(got.items) > 0 {
-					got = got.items[0]
+				if len(got.Items) > 0 {
+					got = got.Items[0]
 				}
-				if _, twice := counts.LoadOrStore(got.text, true); twice || got.kind != ':' {
+				if _, twice := counts.LoadOrStore(got.Text, true); twice || got.Kind != ':' {
 					t.Errorf("client %d got %v, which is no new count", i, got)
 				}
 				calls.Add(1)
@@ -166,8 +136,8 @@ func TestScriptsSeeAndKeepAnInvariant(t *testing.T) {
 	r := c.connect(t, 0, "MSET {t}a 100 {t}b 0")
 	c.concurrently(t, 2, func(i int, r *client) bool {
 		script := scripts[i%len(scripts)]
-		r.check([2]string{eval(script[0], "2 {t}a {t}b"), script[1]})
+		r.check([2]string{redistest.Eval(script[0], "2 {t}a {t}b"), script[1]})
 		return !t.Failed()
 	})
-	r.check([][2]string{{eval(scripts[2][0], "1 {t}a"), ":100"}, {"DBSIZE", ":2"}}...)
+	r.check([][2]string{{redistest.Eval(scripts[2][0], "1 {t}a"), ":100"}, {"DBSIZE", ":2"}}...)
 }

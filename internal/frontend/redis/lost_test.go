@@ -62,7 +62,7 @@ func loseWrite(t *testing.T, first bool) {
 		must(c.SetDeadline(time.Time{}))
 		wantError := func(code string) {
 			t.Helper()
-			if got := c.do("GET kept"); !strings.Contains(got, code) {
+			if got := c.Do("GET kept"); !strings.Contains(got, code) {
 				t.Fatalf("got %s, want %s", got, code)
 			}
 		}

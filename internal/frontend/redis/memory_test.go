@@ -15,6 +15,7 @@ import (
 	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/frontend/redis"
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/node"
 )
@@ -44,7 +45,7 @@ func (c *client) until(command, begin string) {
 	c.t.Helper()
 	got := ""
 	for range 100_000 {
-		if got = c.do(command); strings.HasPrefix(got, begin) {
+		if got = c.Do(command); strings.HasPrefix(got, begin) {
 			return
 		}
 	}
@@ -60,14 +61,14 @@ const noMemory = "-TRYAGAIN Overloaded: the node has no memory"
 func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
 	slow, other := start(t, 1).serveWithin(t, budget.New(1<<20, time.Hour))
 	whole := setOf("a", 900_000)
-	slow.send(whole[:len(whole)-10])
-	other.send(setOf("b", 300_000))
-	if got := other.answer(); !strings.HasPrefix(got, noMemory) {
+	slow.Send(whole[:len(whole)-10])
+	other.Send(setOf("b", 300_000))
+	if got := other.Answer(); !strings.HasPrefix(got, noMemory) {
 		t.Errorf("got %s, want %s", got, noMemory)
 	}
 	other.check([2]string{"PING", "+PONG"})
-	slow.send(whole[len(whole)-10:])
-	if got := slow.answer(); got != "+OK" {
+	slow.Send(whole[len(whole)-10:])
+	if got := slow.Answer(); got != "+OK" {
 		t.Error(got)
 	}
 	other.until(strings.TrimSuffix(setOf("b", 300_000), "\r\n"), "+OK")
@@ -75,15 +76,15 @@ func TestLargeCommandIsRefusedWhileOthersTakeTheMemory(t *testing.T) {
 
 func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
 	silent, other := start(t, 1).serveWithin(t, budget.New(300_000, time.Hour))
-	other.send(setOf("a", 200_000))
-	if got := other.answer(); got != "+OK" {
+	other.Send(setOf("a", 200_000))
+	if got := other.Answer(); got != "+OK" {
 		t.Fatal(got)
 	}
-	silent.send(strings.Repeat("GET a\r\n", 500))
-	if begin, err := silent.in.Peek(1); err != nil || begin[0] != '$' {
+	silent.Send(strings.Repeat("GET a\r\n", 500))
+	if begin, err := silent.In.Peek(1); err != nil || begin[0] != '$' {
 		t.Fatalf("the first answer begins with %q: %v", begin, err)
 	}
-	if got := other.do("GET a"); !strings.HasPrefix(got, noMemory) {
+	if got := other.Do("GET a"); !strings.HasPrefix(got, noMemory) {
 		t.Errorf("got %.100s, want %s", got, noMemory)
 	}
 	if err := silent.Close(); err != nil {
@@ -95,22 +96,22 @@ func TestClientThatDoesNotReadTakesLimitedMemory(t *testing.T) {
 func TestStalledClientIsClosedForAnother(t *testing.T) {
 	for name, stall := range map[string]func(*client){
 		"it does not read": func(c *client) {
-			c.send("GET a\r\n")
-			if _, err := c.in.Peek(1); err != nil {
+			c.Send("GET a\r\n")
+			if _, err := c.In.Peek(1); err != nil {
 				c.t.Fatal(err)
 			}
 		},
-		"it stops sending": func(c *client) { c.send(setOf("b", 200_000)[:190_000]) },
+		"it stops sending": func(c *client) { c.Send(setOf("b", 200_000)[:190_000]) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			stalled, other := start(t, 1).serveWithin(t, budget.New(300_000, 0))
-			other.send(setOf("a", 200_000))
-			if got := other.answer(); got != "+OK" {
+			other.Send(setOf("a", 200_000))
+			if got := other.Answer(); got != "+OK" {
 				t.Fatal(got)
 			}
 			stall(stalled)
 			other.until("GET a", "vvv")
-			if _, err := io.Copy(io.Discard, stalled.in); err != nil {
+			if _, err := io.Copy(io.Discard, stalled.In); err != nil {
 				t.Errorf("the stalled connection is not closed: %v", err)
 			}
 		})
@@ -127,11 +128,11 @@ func onlyWhatCanFit(t *testing.T) {
 	r, _ := c.serveWithin(t, memory)
 	const tooLarge = " needs more than the 2 MiB of memory that this node gives one client…"
 	value := strings.Repeat("v", 900_000)
-	command := func(words ...string) string { return strings.TrimSuffix(bulk(words...), "\r\n") }
-	fits, set := eval(`return #string.rep('x', 600000)`, "0"), command("SET", "a", value)
+	command := func(words ...string) string { return strings.TrimSuffix(redistest.Bulk(words...), "\r\n") }
+	fits, set := redistest.Eval(`return #string.rep('x', 600000)`, "0"), command("SET", "a", value)
 	r.check([][2]string{
-		{eval(`local s = 'x' while true do s = s .. s end`, "0"), "-ERR TooLarge: the script" + tooLarge},
-		{eval(`return #string.rep('x', 9e6)`, "0"), "-ERR TooLarge: the script" + tooLarge},
+		{redistest.Eval(`local s = 'x' while true do s = s .. s end`, "0"), "-ERR TooLarge: the script" + tooLarge},
+		{redistest.Eval(`return #string.rep('x', 9e6)`, "0"), "-ERR TooLarge: the script" + tooLarge},
 		{command("EVAL", "return 1", "0", value, value, value), "-ERR TooLarge: the command" + tooLarge},
 		{"MULTI", "+OK"}, {set, "+QUEUED"}, {set, "-ERR TooLarge: the transaction" + tooLarge}, {"DISCARD", "+OK"},
 		{fits, ":600000"},

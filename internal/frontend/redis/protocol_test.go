@@ -13,6 +13,7 @@ import (
 
 	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis"
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/store"
@@ -40,9 +41,9 @@ func TestBadInputIsAnsweredAsByRedis(t *testing.T) {
 		"PING\r\nPIN":                                       {"+PONG"},
 	} {
 		r := c.connect(t, 0)
-		r.send(sent)
+		r.Send(sent)
 		for _, want := range want {
-			if got := r.answer(); got != want {
+			if got := r.Answer(); got != want {
 				t.Errorf("%.40q: got %q, want %q", sent, got, want)
 			}
 		}
@@ -55,9 +56,9 @@ func TestTooLargeCommandIsRefusedAndTheNextOneServed(t *testing.T) {
 	c := start(t, 1)
 	r := c.connect(t, 0)
 	limit := strings.Repeat("v", store.MaxValue)
-	r.send(bulk("SET", "a", limit) + bulk("SET", "a", limit+"v") + bulk("STRLEN", "a") + bulk("GET", "a"))
+	r.Send(redistest.Bulk("SET", "a", limit) + redistest.Bulk("SET", "a", limit+"v") + redistest.Bulk("STRLEN", "a") + redistest.Bulk("GET", "a"))
 	for _, want := range []string{"+OK", "-ERR TooLarge: an argument has 1048577 bytes", fmt.Sprint(":", store.MaxValue), limit} {
-		if got := r.answer(); !strings.HasPrefix(got, want) {
+		if got := r.Answer(); !strings.HasPrefix(got, want) {
 			t.Errorf("got %.100q, want %.100q", got, want)
 		}
 	}
@@ -65,8 +66,8 @@ func TestTooLargeCommandIsRefusedAndTheNextOneServed(t *testing.T) {
 	for i := range 18 {
 		key := fmt.Sprint("large", i)
 		exists = append(exists, key)
-		r.send(bulk("SET", key, limit))
-		if got := r.answer(); got != "+OK" {
+		r.Send(redistest.Bulk("SET", key, limit))
+		if got := r.Answer(); got != "+OK" {
 			t.Fatal(got)
 		}
 	}
@@ -75,11 +76,11 @@ func TestTooLargeCommandIsRefusedAndTheNextOneServed(t *testing.T) {
 	for i := range many {
 		many[i] = "k"
 	}
-	r.send(bulk(append([]string{"DEL"}, many...)...) + bulk(append([]string{"EXISTS"}, many[:3000]...)...))
-	if got := r.answer(); !strings.HasPrefix(got, "-ERR TooLarge: the command has 1048577 arguments") {
+	r.Send(redistest.Bulk(append([]string{"DEL"}, many...)...) + redistest.Bulk(append([]string{"EXISTS"}, many[:3000]...)...))
+	if got := r.Answer(); !strings.HasPrefix(got, "-ERR TooLarge: the command has 1048577 arguments") {
 		t.Errorf("got %.100q", got)
 	}
-	if got := r.answer(); got != ":0" {
+	if got := r.Answer(); got != ":0" {
 		t.Errorf("got %.100q", got)
 	}
 }
@@ -94,11 +95,11 @@ func TestPipelineIsAnsweredInOrder(t *testing.T) {
 			for i := range rounds {
 				fmt.Fprintf(&all, "SET k%d %d\r\nGET k%d\r\nSET same %d\r\nGET same\r\nPING\r\nECHO %d\r\n", i%7, i, i%7, i, i)
 			}
-			r.send(all.String())
+			r.Send(all.String())
 		}()
 		for i := range rounds {
 			for _, want := range []string{"+OK", fmt.Sprint(i), "+OK", fmt.Sprint(i), "+PONG", fmt.Sprint(i)} {
-				if got := r.answer(); got != want {
+				if got := r.Answer(); got != want {
 					t.Fatalf("%s, round %d: got %s, want %s", keyspace, i, got, want)
 				}
 			}
@@ -158,9 +159,9 @@ func TestPipelineRunsIndependentCommandsTogether(t *testing.T) {
 	for i := range together {
 		fmt.Fprintf(&sent, "GET k%d\r\n", i)
 	}
-	r.send(sent.String())
+	r.Send(sent.String())
 	for range together {
-		if got := r.answer(); got != "nil" {
+		if got := r.Answer(); got != "nil" {
 			t.Fatal(got)
 		}
 	}

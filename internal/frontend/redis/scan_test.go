@@ -20,7 +20,7 @@ func TestScanGoesOnAtAnyConnection(t *testing.T) {
 	}
 	var got []string
 	for cursor, calls := "0", 0; calls == 0 || cursor != "0"; calls++ {
-		answer := strings.Fields(strings.Trim(c.connect(t, 0).do("SCAN "+cursor+" MATCH user:?[0-9] COUNT 7"), "[]"))
+		answer := strings.Fields(strings.Trim(c.connect(t, 0).Do("SCAN "+cursor+" MATCH user:?[0-9] COUNT 7"), "[]"))
 		cursor = answer[0]
 		for _, key := range answer[1:] {
 			got = append(got, strings.Trim(key, "[]"))
@@ -43,7 +43,7 @@ func TestLongestKeyIsScannedPast(t *testing.T) {
 	c := start(t, 1)
 	long := strings.Repeat("k", store.MaxKey)
 	r := c.connect(t, 0, "SET "+long+" v", "SET z v")
-	cursor, _, _ := strings.Cut(strings.TrimPrefix(r.do("SCAN 0 COUNT 1"), "["), " ")
+	cursor, _, _ := strings.Cut(strings.TrimPrefix(r.Do("SCAN 0 COUNT 1"), "["), " ")
 	r.check([2]string{"SCAN " + cursor, "[0 [z]]"})
 }
 
@@ -65,8 +65,8 @@ func TestScanLeavesTheViewsOfOthers(t *testing.T) {
 
 		found := 0
 		for cursor := ""; cursor != "0"; {
-			page := r.ask("SCAN 0" + cursor + " COUNT 1")
-			cursor, found = page.items[0].text, found+len(page.items[1].items)
+			page := r.Ask("SCAN 0" + cursor + " COUNT 1")
+			cursor, found = page.Items[0].Text, found+len(page.Items[1].Items)
 		}
 
 		q.Page = first.Next

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 )
 
 func TestScriptsAreSharedByAllNodes(t *testing.T) {
@@ -14,7 +16,7 @@ func TestScriptsAreSharedByAllNodes(t *testing.T) {
 	sha := func(n int) string { return fmt.Sprintf("%x", sha1.Sum(fmt.Append(nil, "return ", n))) }
 
 	// EVAL sends a script to no other node, so they must ask for it.
-	first.check([][2]string{{eval("return 1", "0"), ":1"}, {eval("return 2", "0"), ":2"}}...)
+	first.check([][2]string{{redistest.Eval("return 1", "0"), ":1"}, {redistest.Eval("return 2", "0"), ":2"}}...)
 	second.check([][2]string{{"EVALSHA " + strings.ToUpper(sha(1)) + " 0", ":1"}, {"EVALSHA " + sha(3) + " 0", "-NOSCRIPT…"}}...)
 	third.check([][2]string{
 		{"MULTI", "+OK"}, {"EVALSHA " + sha(1) + " 0", "+QUEUED"}, {"EXEC", "[:1]"},

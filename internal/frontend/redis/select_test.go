@@ -12,6 +12,7 @@ import (
 
 	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis"
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -31,12 +32,12 @@ func TestRefusedSelectOfANumberReachesNoKeys(t *testing.T) {
 	} {
 		r := c.connect(t, 0)
 		for _, command := range refused {
-			r.do(command)
+			r.Do(command)
 		}
-		for _, command := range []string{"GET k", "SET k one", "FLUSHDB", "KEYS *", "SCAN 0", "DBSIZE", "WATCH k", "INFO keyspace", eval("return redis.call('del', 'k')", "0")} {
+		for _, command := range []string{"GET k", "SET k one", "FLUSHDB", "KEYS *", "SCAN 0", "DBSIZE", "WATCH k", "INFO keyspace", redistest.Eval("return redis.call('del', 'k')", "0")} {
 			r.check([2]string{command, noDatabase})
 		}
-		if info := r.do("INFO"); !strings.Contains(info, "loading:0") || strings.Contains(info, "db0") {
+		if info := r.Do("INFO"); !strings.Contains(info, "loading:0") || strings.Contains(info, "db0") {
 			t.Errorf("after %q, INFO is %s", refused, info)
 		}
 		r.check([][2]string{
@@ -45,15 +46,15 @@ func TestRefusedSelectOfANumberReachesNoKeys(t *testing.T) {
 	}
 	zero.check([][2]string{{"SELECT nope", "-ERR NoSuchKeyspace…"}, {"GET k", "zero"}}...)
 
-	zero.send("SELECT 1\r\nDEL k\r\nDEL k\r\nRESET\r\nGET k\r\n")
+	zero.Send("SELECT 1\r\nDEL k\r\nDEL k\r\nRESET\r\nGET k\r\n")
 	for _, want := range []string{"-ERR NoSuchKeyspace", "-ERR no database", "-ERR no database", "+RESET", "zero"} {
-		if got := zero.answer(); !strings.HasPrefix(got, want) {
+		if got := zero.Answer(); !strings.HasPrefix(got, want) {
 			t.Errorf("in a pipeline: got %s, want %s", got, want)
 		}
 	}
 
 	r := c.connect(t, 0)
-	r.do("SELECT 1")
+	r.Do("SELECT 1")
 	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "1", Mode: "cp"})
 	r.check([][2]string{{"SET k one", noDatabase}, {"SELECT 1", "+OK"}, {"SET k one", "+OK"}, {"INFO keyspace", "# Keyspace\r\ndb1:keys=1,…"}}...)
 }
@@ -71,7 +72,7 @@ func TestSelectThatWasRefusedWhileLoadingEndsTheConnection(t *testing.T) {
 		r.check([2]string{"SELECT 1", "-LOADING…"})
 		own.Store(new(kv.Client))
 		r.check([][2]string{{"INFO", "# Server…"}, {"GET k", noDatabase}}...)
-		if got := r.answer(); got != "closed" {
+		if got := r.Answer(); got != "closed" {
 			t.Errorf("the connection goes on with %s", got)
 		}
 	})

@@ -15,6 +15,7 @@ import (
 	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/frontend/redis"
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/frontend/redis/scriptstore"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -84,14 +85,14 @@ func TestScriptAtAFarNodeGetsItsTurn(t *testing.T) {
 					r := connectAt(t, c, node, roundTrip)
 					running.Go(func() {
 						for sleep.For(load, test.gap) == nil {
-							r.check([2]string{eval(countHit, test.keys), ":…"})
+							r.check([2]string{redistest.Eval(countHit, test.keys), ":…"})
 						}
 					})
 				}
 				time.Sleep(100 * time.Millisecond)
 				rare := connectAt(t, c, far, roundTrip)
 				for range 2 {
-					rare.check([2]string{eval(countHit, "1 hits"), ":…"})
+					rare.check([2]string{redistest.Eval(countHit, "1 hits"), ":…"})
 				}
 				end()
 				running.Wait()
@@ -117,7 +118,7 @@ func TestScriptsPauseOnlyForFarNodesAndBusyKeys(t *testing.T) {
 				r, longest := connectAt(t, c, "n1", test.roundTrip), time.Duration(0)
 				for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(test.gap) {
 					began := time.Now()
-					r.check([2]string{eval(countHit, "1 hits"), ":…"})
+					r.check([2]string{redistest.Eval(countHit, "1 hits"), ":…"})
 					longest = max(longest, time.Since(began))
 				}
 				if paused := longest > 50*time.Millisecond; paused != test.wantPause {

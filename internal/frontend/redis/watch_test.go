@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 )
@@ -15,7 +16,7 @@ func (c *client) exec(commands ...string) string {
 	for _, command := range commands {
 		c.check([2]string{command, "+QUEUED"})
 	}
-	return c.do("EXEC")
+	return c.Do("EXEC")
 }
 
 func TestWatchSeesEveryWriteOfAnAbsentKey(t *testing.T) {
@@ -23,7 +24,7 @@ func TestWatchSeesEveryWriteOfAnAbsentKey(t *testing.T) {
 	r, other := c.connect(t, 0), c.connect(t, 0)
 	transactions := [][]string{
 		{}, {"SET {t}out 1"}, {"APPEND {t}out 1"}, {"SETNX {t}k 1", "DEL {t}k"},
-		{eval("return 1", "0")}, {eval("return redis.call('MGET', '{t}a', '{t}b')", "0")},
+		{redistest.Eval("return 1", "0")}, {redistest.Eval("return redis.call('MGET', '{t}a', '{t}b')", "0")},
 	}
 	for _, between := range []struct {
 		commands []string
@@ -34,14 +35,14 @@ func TestWatchSeesEveryWriteOfAnAbsentKey(t *testing.T) {
 		{[]string{"INCR {t}k", "FLUSHDB"}, true},
 		{[]string{"MULTI", "SET {t}k 1", "DEL {t}k", "EXEC"}, true},
 		{[]string{"MULTI", "SETNX {t}k 1", "DEL {t}k", "EXEC"}, true},
-		{[]string{eval("redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1])", "1 {t}k")}, true},
+		{[]string{redistest.Eval("redis.call('SET', KEYS[1], 1) redis.call('DEL', KEYS[1])", "1 {t}k")}, true},
 		{[]string{"SET {t}k2 1", "DEL {t}k2", "DEL {t}k", "EXPIRE {t}k 1", "FLUSHDB"}, false},
 		{nil, false},
 	} {
 		for _, commands := range transactions {
 			r.check([][2]string{{"DEL {t}out", ":…"}, {"WATCH {t}k {t}unused", "+OK"}}...)
 			for _, command := range between.commands {
-				other.do(command)
+				other.Do(command)
 			}
 			other.until("EXISTS {t}k", ":0")
 			want := "["
@@ -68,15 +69,15 @@ func TestWatchSeesWhatItsConnectionReadsBeforeAnUpgrade(t *testing.T) {
 	c := start(t, 1, func(cfg *node.Config) { cfg.OldFormat = true })
 	r, other := c.connect(t, 0), c.connect(t, 0)
 	for _, read := range []string{"GET k", "MGET k", "EXISTS k", "TYPE k", "TTL k"} {
-		r.do("WATCH k")
-		r.do(read)
+		r.Do("WATCH k")
+		r.Do(read)
 		if got := r.exec("SETNX k 1", "DEL k"); got != "[:1 :1]" {
 			t.Errorf("%s without a write: got %s", read, got)
 		}
-		r.do("WATCH k")
-		other.do("SET k 1")
-		r.do(read)
-		other.do("DEL k")
+		r.Do("WATCH k")
+		other.Do("SET k 1")
+		r.Do(read)
+		other.Do("DEL k")
 		if got := r.exec("SET k 2"); got != "nil" {
 			t.Errorf("%s between two writes: got %s", read, got)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -27,18 +28,6 @@ func withCerts(t *testing.T, ca, name string, disk vfs.FS, join ...string) node.
 	return cfg
 }
 
-// startReady runs a node and waits until it is ready.
-func startReady(t *testing.T, cfg node.Config) (n *node.Node, stop func() error) {
-	t.Helper()
-	n, stop = run(t, cfg)
-	select {
-	case <-n.Ready():
-	case <-time.After(20 * time.Second):
-		t.Fatalf("%s is not ready", cfg.Node)
-	}
-	return n, stop
-}
-
 func TestNodeBelongsToTheClusterOfItsCertificate(t *testing.T) {
 	ca, other, disk := t.TempDir(), t.TempDir(), vfs.NewMem()
 	if err := errors.Join(certs.CreateCA(ca), certs.CreateCA(other)); err != nil {
@@ -52,7 +41,7 @@ func TestNodeBelongsToTheClusterOfItsCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, stop := startReady(t, withCerts(t, ca, "n1", disk))
+	n, stop := nodetest.Start(t, withCerts(t, ca, "n1", disk))
 	if got := n.Health().Cluster; got != own.Cluster {
 		t.Errorf("a new cluster has the ID %s, its certificate %s", got, own.Cluster)
 	}
@@ -66,7 +55,7 @@ func TestNodeBelongsToTheClusterOfItsCertificate(t *testing.T) {
 	err = n.Run(t.Context())
 	refused(t, err, store.Invalid, own.Cluster)
 	refused(t, err, store.Invalid, foreign.Cluster)
-	_, stop = startReady(t, withCerts(t, ca, "n1", disk))
+	_, stop = nodetest.Start(t, withCerts(t, ca, "n1", disk))
 	if err := stop(); err != nil {
 		t.Errorf("the node with its own certificate, after the other was refused: %v", err)
 	}
@@ -83,22 +72,22 @@ func TestNodeWithoutItsDiskIsNoMemberByItsCertificate(t *testing.T) {
 				t.Fatal(err)
 			}
 			first := withCerts(t, ca, "n1", vfs.NewMem())
-			n1, stopFirst := startReady(t, first)
+			n1, stopFirst := nodetest.Start(t, first)
 			first.Network.Listen = n1.Addr() // where the other looks for it
 			second := withCerts(t, ca, "n2", vfs.NewMem(), n1.Addr())
 			second.Expect = 2
-			_, stopSecond := startReady(t, second)
+			_, stopSecond := nodetest.Start(t, second)
 			if err := errors.Join(stopFirst(), stopSecond()); err != nil {
 				t.Fatal(err)
 			}
 			first.Storage.FS = vfs.NewMem()
 			for range restarts {
-				_, stop := startReady(t, first)
+				_, stop := nodetest.Start(t, first)
 				if err := stop(); err != nil {
 					t.Fatal(err)
 				}
 			}
-			_, stopSecond = run(t, second)
+			_, stopSecond = nodetest.Run(t, second)
 			t.Cleanup(func() { _ = stopSecond() }) // the test has ended
 			n, err := node.Open(first)
 			if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -34,7 +35,7 @@ func ask(t *testing.T, addr, path string) (status int, body []byte) {
 func TestANodeTellsOverHTTPHowItIs(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Admin = "127.0.0.1:0"
-	n, stop := run(t, cfg)
+	n, stop := nodetest.Run(t, cfg)
 	<-n.Ready()
 	if status, body := ask(t, n.AdminAddr(), "/livez"); status != 200 {
 		t.Errorf("livez: %d %s", status, body)
@@ -59,7 +60,7 @@ func TestANodeTellsOverHTTPHowItIs(t *testing.T) {
 func TestANodeThatCannotJoinIsAliveAndNotReady(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Admin, cfg.Join = "127.0.0.1:0", []string{linktest.ClosedAddr(t)}
-	n, stop := run(t, cfg)
+	n, stop := nodetest.Run(t, cfg)
 	if status, body := ask(t, n.AdminAddr(), "/livez"); status != 200 {
 		t.Errorf("livez: %d %s", status, body)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -78,7 +79,7 @@ func trio(t *testing.T) (network *link.Network, nodes []*node.Node) {
 		if i > 0 {
 			cfg.Join = []string{"n1"}
 		}
-		n, stop := run(t, cfg)
+		n, stop := nodetest.Run(t, cfg)
 		t.Cleanup(func() {
 			if err := stop(); err != nil {
 				t.Error(err)
@@ -251,7 +252,7 @@ func TestMetricsMeasureTheTimeWithoutALeader(t *testing.T) {
 func TestMetricsBeforeTheNodeBelongsToACluster(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Admin, cfg.Join = "127.0.0.1:0", []string{linktest.ClosedAddr(t)}
-	n, stop := run(t, cfg)
+	n, stop := nodetest.Run(t, cfg)
 	m := scrape(t, n)
 	if len(m["kv_node_ready"].GetMetric()) != 1 || m.sum("kv_node_ready") != 0 || m["go_goroutines"] == nil {
 		t.Errorf("it shows %d families, ready is %v", len(m), m["kv_node_ready"])

@@ -22,6 +22,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -111,7 +112,7 @@ func (m *monitored) start(name string) {
 	if name != "n1" {
 		cfg.Join = []string{"n1"}
 	}
-	m.nodes[name], m.stops[name] = startReady(m.t, cfg)
+	m.nodes[name], m.stops[name] = nodetest.Start(m.t, cfg)
 }
 
 func (m *monitored) stop(name string) {

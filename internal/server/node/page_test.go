@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/internal/server/node/pagetest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -159,7 +160,7 @@ func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
 func TestPageWithoutCertificatesIsOpen(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Web = "127.0.0.1:0"
-	n, stop := run(t, cfg)
+	n, stop := nodetest.Run(t, cfg)
 	<-n.Ready()
 	page, err := n.Admin().OpenPage(t.Context(), &kvpb.OpenPageRequest{})
 	if err != nil || page.GetUrl() != "http://"+n.WebAddr()+"/" || page.GetValidNs() != 0 {
@@ -174,7 +175,7 @@ func TestPageWithoutCertificatesIsOpen(t *testing.T) {
 }
 
 func TestNodeWithoutPageSaysSo(t *testing.T) {
-	n, stop := run(t, onDisk(t, "n1", t.TempDir()))
+	n, stop := nodetest.Run(t, onDisk(t, "n1", t.TempDir()))
 	<-n.Ready()
 	_, err := n.Admin().OpenPage(t.Context(), &kvpb.OpenPageRequest{})
 	refused(t, err, store.Unsupported, "serves no page")

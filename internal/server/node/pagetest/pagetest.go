@@ -20,6 +20,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 )
 
 // Server is a node with certificates and a page.
@@ -40,22 +41,12 @@ func Start(t *testing.T) *Server {
 	cfg := node.Config{Node: "n1", Data: "/n1", Timing: node.Classroom, AllowFaults: true}
 	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Web: "127.0.0.1:0", API: "127.0.0.1:0", Certs: p.issue("n1", true)}
 	cfg.Storage.FS = vfs.NewMem()
-	n, err := node.Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan error, 1)
-	go func() { done <- n.Run(t.Context()) }()
+	n, stop := nodetest.Start(t, cfg)
 	t.Cleanup(func() {
-		if err := <-done; err != nil {
+		if err := stop(); err != nil {
 			t.Error(err)
 		}
 	})
-	select {
-	case <-n.Ready():
-	case <-time.After(20 * time.Second):
-		t.Fatal("the node is not ready")
-	}
 	p.Node = n
 	return p
 }

@@ -1,4 +1,4 @@
-package redis_test
+package redis
 
 import (
 	"crypto/sha1"
@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 )
 
 // Templates of commands for the comparison with Redis. See generator.word for their variables.
@@ -39,7 +41,7 @@ var (
 
 	// scripts fail only before their first write, because Redis would keep that.
 	scripts = []string{
-		release,
+		redistest.ReleaseLock,
 		`return redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])`,
 		`if redis.call('GET', KEYS[1]) then return redis.call('PEXPIRE', KEYS[1], ARGV[2]) end return false`,
 		`local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.pcall('PEXPIRE', KEYS[1], ARGV[2]) end return {n, redis.call('TTL', KEYS[1]) > 0}`,

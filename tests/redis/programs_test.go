@@ -1,8 +1,6 @@
-package redis_test
+package redis
 
 import (
-	"bufio"
-	"bytes"
 	_ "embed"
 	"fmt"
 	"math/rand/v2"
@@ -11,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dialkv/dialkv/internal/frontend/redis/internal/script"
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
@@ -115,25 +113,11 @@ func programCommand(args [][]byte) ([]byte, error) {
 	return []byte("$-1\r\n"), nil
 }
 
-// runScript runs a script without a node, and returns its reply.
-func runScript(t *testing.T, source string) reply {
-	t.Helper()
-	s, err := new(script.Cache).Load([]byte(source))
-	if err != nil {
-		return reply{kind: '-', text: err.Error()}
-	}
-	answer, err := script.NewRunner().Run(t.Context(), script.Call{Script: s, Args: [][]byte{[]byte(programArgument)}, Command: programCommand})
-	if err != nil {
-		return reply{kind: '-', text: err.Error()}
-	}
-	return (&client{t: t, in: bufio.NewReader(bytes.NewReader(answer))}).reply()
-}
-
 // firstDifference returns the first elements in which two replies differ.
-func firstDifference(a, b reply) (reply, reply) {
-	for i := range min(len(a.items), len(b.items)) {
-		if !reflect.DeepEqual(a.items[i], b.items[i]) {
-			return firstDifference(a.items[i], b.items[i])
+func firstDifference(a, b redistest.Reply) (redistest.Reply, redistest.Reply) {
+	for i := range min(len(a.Items), len(b.Items)) {
+		if !reflect.DeepEqual(a.Items[i], b.Items[i]) {
+			return firstDifference(a.Items[i], b.Items[i])
 		}
 	}
 	return a, b
@@ -152,7 +136,7 @@ func TestGeneratedProgramsAreAnsweredAsByRedis(t *testing.T) {
 	addr, g := startRedis(t), parseGrammar(programGrammar)
 	for first := 0; first < programs && !t.Failed(); first += perConnection {
 		t.Run(fmt.Sprint("from seed ", first), func(t *testing.T) {
-			r := dial(t, addr, "SCRIPT FLUSH")
+			r := redistest.Dial(t, addr, "SCRIPT FLUSH")
 			for seed := first; seed < first+perConnection; seed += perScript {
 				comparePrograms(t, r, g, seed, perScript)
 			}
@@ -166,7 +150,7 @@ func TestCommentsAndSpacesAreReadAsByRedis(t *testing.T) {
 	if linktest.IsLong() {
 		length = 4
 	}
-	r, texts := dial(t, startRedis(t)), []string{""}
+	r, texts := redistest.Dial(t, startRedis(t)), []string{""}
 	for range length {
 		shorter := texts
 		texts = []string{""}
@@ -179,9 +163,9 @@ func TestCommentsAndSpacesAreReadAsByRedis(t *testing.T) {
 	for _, text := range texts {
 		for _, form := range []string{"local a=1 %s\na=a*3 return a", "local a=1 return '%s'", "local a=1 return [[%s]]"} {
 			source := fmt.Sprintf(form, text)
-			r.send(bulk("EVAL", source, "0"))
-			if theirs := r.reply(); theirs.kind != '-' {
-				if ours := runScript(t, source); !reflect.DeepEqual(ours, theirs) {
+			r.Send(redistest.Bulk("EVAL", source, "0"))
+			if theirs := r.Reply(); theirs.Kind != '-' {
+				if ours := redistest.RunScript(t, source, programArgument, programCommand); !reflect.DeepEqual(ours, theirs) {
 					t.Fatalf("%q\nthe node: %q\nRedis:    %q", source, ours, theirs)
 				}
 			}
@@ -198,28 +182,28 @@ func TestNumbersBecomeTheArgumentsOfRedis(t *testing.T) {
 		for e = -30, 30 do add(tonumber('1e' .. e)) add(tonumber('1.7e' .. e)) end
 		add(math.huge)
 		return out`
-	r := dial(t, startRedis(t))
-	r.send(bulk("EVAL", source, "0"))
-	if ours, theirs := firstDifference(runScript(t, source), r.reply()); !reflect.DeepEqual(ours, theirs) || ours.kind != '*' {
+	r := redistest.Dial(t, startRedis(t))
+	r.Send(redistest.Bulk("EVAL", source, "0"))
+	if ours, theirs := firstDifference(redistest.RunScript(t, source, programArgument, programCommand), r.Reply()); !reflect.DeepEqual(ours, theirs) || ours.Kind != '*' {
 		t.Errorf("the node: %.200q\nRedis:    %.200q", ours, theirs)
 	}
 }
 
 // comparePrograms runs the programs of n seeds in one script, so that the prelude is compiled only once.
-func comparePrograms(t *testing.T, r *client, g grammar, first, n int) {
+func comparePrograms(t *testing.T, r *redistest.Client, g grammar, first, n int) {
 	t.Helper()
 	programs := make([]string, n)
 	for i := range programs {
 		programs[i] = g.program(first + i)
 	}
 	source := programPrelude + strings.Join(programs, "") + "return results"
-	r.send(bulk("EVAL", source, "0", programArgument))
-	ours, theirs := runScript(t, source), r.reply()
-	if len(ours.items) != n || len(theirs.items) != n {
+	r.Send(redistest.Bulk("EVAL", source, "0", programArgument))
+	ours, theirs := redistest.RunScript(t, source, programArgument, programCommand), r.Reply()
+	if len(ours.Items) != n || len(theirs.Items) != n {
 		t.Fatalf("%s\nthe node: %.200q\nRedis:    %.200q", source, ours, theirs)
 	}
 	for i, program := range programs {
-		if a, b := ours.items[i], theirs.items[i]; !reflect.DeepEqual(a, b) {
+		if a, b := ours.Items[i], theirs.Items[i]; !reflect.DeepEqual(a, b) {
 			a, b = firstDifference(a, b)
 			t.Fatalf("seed %d:\n%sthe node: %q\nRedis:    %q", first+i, program, a, b)
 		}

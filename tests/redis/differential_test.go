@@ -1,13 +1,9 @@
-package redis_test
+package redis
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"os"
-	"os/exec"
 	"reflect"
 	"regexp"
 	"slices"
@@ -15,51 +11,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
-	"github.com/dialkv/dialkv/internal/server/node"
 )
-
-// These tests send the same commands to a node and to a real redis-server, and compare the replies. Where
-// they tolerate a difference, docs/redis.md lists it.
-
-// startRedis starts a redis-server and returns its address. It skips the test if none is installed.
-func startRedis(t *testing.T) string {
-	t.Helper()
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skipf("this test needs the package redis-server: %v", err)
-	}
-	addr := linktest.FreeAddr(t)
-	host, port, _ := net.SplitHostPort(addr)
-	cmd := exec.CommandContext(t.Context(), "redis-server", "--bind", host, "--port", port, "--dir", t.TempDir(), "--save", "")
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // it is killed
-	var log strings.Builder
-	for lines := bufio.NewScanner(io.TeeReader(out, &log)); lines.Scan(); {
-		if strings.Contains(lines.Text(), "Ready to accept connections") {
-			return addr
-		}
-	}
-	t.Fatalf("redis-server has ended:\n%s", &log)
-	return ""
-}
 
 // pair is a connection to the node and one to Redis.
 type pair struct {
-	ours, theirs *client
+	ours, theirs *redistest.Client
 	multi        bool
 	queued       []string
 	absent       []string // keys that did not exist when they were watched, in a cluster of an old version
 }
 
-func (p *pair) ask(command string) (ours, theirs reply) {
-	p.ours.t.Helper()
-	return p.ours.ask(command), p.theirs.ask(command)
+func (p *pair) ask(command string) (ours, theirs redistest.Reply) {
+	return p.ours.Ask(command), p.theirs.Ask(command)
 }
 
 // comparison is a run of random commands on several pairs.
@@ -83,7 +48,7 @@ func TestRandomCommandsAreAnsweredAsByRedis(t *testing.T) {
 }
 
 func compareWithRedis(t *testing.T, addr string, old bool) {
-	c := start(t, 1, func(cfg *node.Config) { cfg.OldFormat = old })
+	ours := startNode(t, old)
 	seeds, steps := 1, 800
 	if linktest.IsLong() {
 		seeds, steps = 5, 4000
@@ -91,7 +56,7 @@ func compareWithRedis(t *testing.T, addr string, old bool) {
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			run := &comparison{t: t, old: old, gen: &generator{Rand: rand.New(rand.NewPCG(seed, 0))}, seen: make(map[string]bool)}
-			run.connect = func() *pair { return &pair{ours: c.connect(t, 0), theirs: dial(t, addr)} }
+			run.connect = func() *pair { return &pair{ours: redistest.Dial(t, ours), theirs: redistest.Dial(t, addr)} }
 			run.checker, run.pairs = run.connect(), []*pair{run.connect(), run.connect(), run.connect()}
 			run.reset()
 			run.send(run.checker, "SCRIPT FLUSH")
@@ -99,7 +64,7 @@ func compareWithRedis(t *testing.T, addr string, old bool) {
 				run.step()
 			}
 			run.sendUnseen()
-			for _, name := range append(documentedCommands(t), "EXEC done", "EXEC aborted") {
+			for _, name := range append(redistest.DocumentedCommands(t, "../../docs/redis.md"), "EXEC done", "EXEC aborted") {
 				if !run.seen[name] {
 					t.Errorf("%s was not compared", name)
 				}
@@ -135,22 +100,22 @@ func (c *comparison) send(p *pair, command string) {
 	if p != c.checker {
 		c.log = append(c.log, fmt.Sprintf("%d: %s -> %.80v", slices.Index(c.pairs, p), command, theirs))
 	}
-	if name == "EXEC" && (ours.kind == '-' || ours.null || theirs.null) {
+	if name == "EXEC" && (ours.Kind == '-' || ours.Null || theirs.Null) {
 		c.loadScripts(p.queued)
 	}
 	switch {
 	case name == "EXEC" && p.multi && differsByDesign(ours, theirs, mayMiss):
 		c.reset()
 		return
-	case name == "EXEC" && len(ours.items) == len(p.queued) && len(theirs.items) == len(p.queued):
+	case name == "EXEC" && len(ours.Items) == len(p.queued) && len(theirs.Items) == len(p.queued):
 		for i, queued := range p.queued {
-			ours.items[i], theirs.items[i] = canonical(queued, ours.items[i]), canonical(queued, theirs.items[i])
+			ours.Items[i], theirs.Items[i] = canonical(queued, ours.Items[i]), canonical(queued, theirs.Items[i])
 		}
 	case name == "SCAN":
 		ours, theirs = scanRest(p.ours, command, ours), scanRest(p.theirs, command, theirs)
 	}
 	if ours, theirs = canonical(command, ours), canonical(command, theirs); !reflect.DeepEqual(ours, theirs) {
-		c.t.Fatalf("%s\n%s\nthe node: %c %v\nRedis:    %c %v", strings.Join(c.log[max(0, len(c.log)-25):], "\n"), command, ours.kind, ours, theirs.kind, theirs)
+		c.t.Fatalf("%s\n%s\nthe node: %c %v\nRedis:    %c %v", strings.Join(c.log[max(0, len(c.log)-25):], "\n"), command, ours.Kind, ours, theirs.Kind, theirs)
 	}
 	c.follow(p, command, theirs)
 }
@@ -167,23 +132,23 @@ func (c *comparison) loadScripts(queued []string) {
 // differsByDesign reports whether the replies to EXEC show one of two documented differences. A transaction fails
 // as a whole with one of the errors of its commands. At an old cluster version, WATCH can miss that an absent key
 // was created and deleted again.
-func differsByDesign(ours, theirs reply, mayMiss bool) bool {
-	same := func(r reply) bool { return reflect.DeepEqual(canonical("EXEC", ours), canonical("EXEC", r)) }
-	return ours.kind == '-' && slices.ContainsFunc(theirs.items, same) || mayMiss && theirs.null && !ours.null
+func differsByDesign(ours, theirs redistest.Reply, mayMiss bool) bool {
+	same := func(r redistest.Reply) bool { return reflect.DeepEqual(canonical("EXEC", ours), canonical("EXEC", r)) }
+	return ours.Kind == '-' && slices.ContainsFunc(theirs.Items, same) || mayMiss && theirs.Null && !ours.Null
 }
 
 // follow updates the state of a pair after a command.
-func (c *comparison) follow(p *pair, command string, r reply) {
+func (c *comparison) follow(p *pair, command string, r redistest.Reply) {
 	name := nameOf(command)
-	c.seen[name] = c.seen[name] || r.kind != '-'
+	c.seen[name] = c.seen[name] || r.Kind != '-'
 	switch {
 	case r.String() == "+QUEUED":
 		p.queued = append(p.queued, command)
-	case name == "EXEC" && p.multi, r.kind != '-' && (name == "DISCARD" || name == "RESET" || name == "UNWATCH"):
-		c.seen["EXEC done"] = c.seen["EXEC done"] || len(r.items) > 0
-		c.seen["EXEC aborted"] = c.seen["EXEC aborted"] || r.null
+	case name == "EXEC" && p.multi, r.Kind != '-' && (name == "DISCARD" || name == "RESET" || name == "UNWATCH"):
+		c.seen["EXEC done"] = c.seen["EXEC done"] || len(r.Items) > 0
+		c.seen["EXEC aborted"] = c.seen["EXEC aborted"] || r.Null
 		*p = pair{ours: p.ours, theirs: p.theirs}
-	case r.kind == '-':
+	case r.Kind == '-':
 	case name == "MULTI":
 		p.multi = true
 	case name == "WATCH" && c.old:
@@ -195,7 +160,7 @@ func (c *comparison) follow(p *pair, command string, r reply) {
 
 // absent returns those of the keys that Redis does not have.
 func (c *comparison) absent(keys []string) []string {
-	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return c.checker.theirs.do("EXISTS "+key) == ":1" })
+	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return c.checker.theirs.Do("EXISTS "+key) == ":1" })
 }
 
 // reset gives both servers the same state again.
@@ -209,14 +174,14 @@ func (c *comparison) reset() {
 func nameOf(command string) string { return strings.ToUpper(strings.Fields(command)[0]) }
 
 // scanRest continues a SCAN to its end, and returns all keys as the reply to KEYS.
-func scanRest(r *client, command string, page reply) reply {
-	if page.kind == '-' {
+func scanRest(r *redistest.Client, command string, page redistest.Reply) redistest.Reply {
+	if page.Kind == '-' {
 		return page
 	}
-	all := page.items[1]
-	for page.items[0].text != "0" {
-		page = r.ask(strings.Replace(command, "SCAN 0", "SCAN "+page.items[0].text, 1))
-		all.items = append(all.items, page.items[1].items...)
+	all := page.Items[1]
+	for page.Items[0].Text != "0" {
+		page = r.Ask(strings.Replace(command, "SCAN 0", "SCAN "+page.Items[0].Text, 1))
+		all.Items = append(all.Items, page.Items[1].Items...)
 	}
 	return all
 }
@@ -229,78 +194,78 @@ var (
 )
 
 // canonical removes from a reply what depends on the time, on the server, or on the order of keys.
-func canonical(command string, r reply) reply {
+func canonical(command string, r redistest.Reply) redistest.Reply {
 	switch name := nameOf(command); {
-	case r.kind == '-':
-		r.text = errorDetails.ReplaceAllString(r.text, "")
-	case r.kind == '+':
+	case r.Kind == '-':
+		r.Text = errorDetails.ReplaceAllString(r.Text, "")
+	case r.Kind == '+':
 	case name == "TTL" || name == "PTTL":
-		if n, _ := strconv.ParseInt(r.text, 10, 64); n > 0 {
+		if n, _ := strconv.ParseInt(r.Text, 10, 64); n > 0 {
 			unit := map[string]int64{"TTL": ttlStep, "PTTL": 1000 * ttlStep}[name]
-			r.text = fmt.Sprint((n+unit/2)/unit, " steps")
+			r.Text = fmt.Sprint((n+unit/2)/unit, " steps")
 		}
 	case name == "KEYS" || name == "SCAN":
-		slices.SortFunc(r.items, func(a, b reply) int { return strings.Compare(a.text, b.text) })
+		slices.SortFunc(r.Items, func(a, b redistest.Reply) int { return strings.Compare(a.Text, b.Text) })
 	case command == "INFO keyspace":
-		r.text, _, _ = strings.Cut(r.text, ",avg_ttl")
+		r.Text, _, _ = strings.Cut(r.Text, ",avg_ttl")
 	case command == "CLIENT INFO":
-		r.text = strings.Join(regexp.MustCompile(` (name|db|multi|cmd|user|resp)=\S*`).FindAllString(r.text, -1), "")
+		r.Text = strings.Join(regexp.MustCompile(` (name|db|multi|cmd|user|resp)=\S*`).FindAllString(r.Text, -1), "")
 	case name == "TIME" || name == "HELLO" || command == "CLIENT ID":
-		r.text = changing.ReplaceAllString(r.text, "0")
-		if at := slices.IndexFunc(r.items, func(r reply) bool { return r.text == "modules" }); at >= 0 {
-			r.items[at+1].items = nil
+		r.Text = changing.ReplaceAllString(r.Text, "0")
+		if at := slices.IndexFunc(r.Items, func(r redistest.Reply) bool { return r.Text == "modules" }); at >= 0 {
+			r.Items[at+1].Items = nil
 		}
-		for i := range r.items {
-			r.items[i] = canonical(command, r.items[i])
+		for i := range r.Items {
+			r.Items[i] = canonical(command, r.Items[i])
 		}
 	case strings.HasPrefix(command, "COMMAND INFO"): // the name, the arity and the positions of the keys
-		r.items[0].items = slices.Delete(r.items[0].items[:6], 2, 3)
+		r.Items[0].Items = slices.Delete(r.Items[0].Items[:6], 2, 3)
 	}
 	return r
 }
 
-// documentedCommands returns the commands that docs/redis.md lists.
-func documentedCommands(t *testing.T) (names []string) {
-	t.Helper()
-	page, err := os.ReadFile("../../../docs/redis.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(page), "\n## Commands\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, found := range regexp.MustCompile("`([A-Z]+)[A-Z ]*`").FindAllStringSubmatch(section, -1) {
-		names = append(names, found[1])
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-func TestDocsListAllCommands(t *testing.T) {
-	var served []string
-	for _, c := range start(t, 1).connect(t, 0).ask("COMMAND").items {
-		if name := strings.ToUpper(c.items[0].text); name != "POST" && name != "HOST:" { // these end a request of HTTP
-			served = append(served, name)
-		}
-	}
-	if listed := documentedCommands(t); !slices.Equal(listed, served) {
-		t.Errorf("the docs list\n%v\nand the node serves\n%v", listed, served)
-	}
-}
-
-// Each line of testdata/scripts.lua is a script. Lua's own errors have other texts than in Redis.
+// Each line of scripts.lua is a script. Lua's own errors have other texts than in Redis.
 func TestScriptsAreAnsweredAsByRedis(t *testing.T) {
-	p := pair{theirs: dial(t, startRedis(t)), ours: start(t, 1).connect(t, 0)}
-	scripts, err := os.ReadFile("testdata/scripts.lua")
+	p := pair{theirs: redistest.Dial(t, startRedis(t)), ours: redistest.Dial(t, startNode(t, false))}
+	scripts, err := os.ReadFile("../../internal/frontend/redis/testdata/scripts.lua")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for script := range strings.Lines(string(scripts)) {
-		ours, theirs := p.ask(eval(script, `2 {t}a {t}b 10 "a\x00\xffb"`))
-		if ours.kind == '-' && theirs.kind == '-' && strings.Contains(script, "-- fails") {
+		ours, theirs := p.ask(redistest.Eval(script, `2 {t}a {t}b 10 "a\x00\xffb"`))
+		if ours.Kind == '-' && theirs.Kind == '-' && strings.Contains(script, "-- fails") {
 			continue
 		}
 		if ours, theirs = canonical("EVAL", ours), canonical("EVAL", theirs); !reflect.DeepEqual(ours, theirs) || strings.Contains(script, "-- fails") {
 			t.Errorf("%sthe node: %q\nRedis:    %q", script, ours, theirs)
+		}
+	}
+}
+
+// Whatever the command is, a script has the same result as in Redis, or it ends and writes nothing.
+func TestScriptsSkipNoCommandOfRedis(t *testing.T) {
+	p := pair{theirs: redistest.Dial(t, startRedis(t)), ours: redistest.Dial(t, startNode(t, false))}
+	commands := [][]string{{"nope"}, {"config", "get", "save"}, {"client", "id"}, {"script", "flush"}}
+	for _, c := range p.theirs.Ask("COMMAND").Items {
+		arity, _ := strconv.Atoi(c.Items[1].Text)
+		if name := c.Items[0].Text; !slices.Contains([]string{"config", "client", "script"}, name) {
+			commands = append(commands, append([]string{name}, slices.Repeat([]string{"1"}, max(arity, -arity)-1)...))
+		}
+	}
+	const source = `local r = redis.pcall(unpack(ARGV)) redis.call('SET', '{1}done', 1) return type(r) == 'table' and r.err`
+	for _, words := range commands {
+		command := redistest.Eval(source, "0 "+strings.Join(words, " "))
+		ours := p.ours.Do(command)
+		committed := p.ours.Do("DEL {1}done") == ":1"
+		if !committed && ours == "-ERR '"+words[0]+"' is not supported in scripts" {
+			if words[0] == "nope" {
+				t.Error("a script cannot catch a command that Redis lacks too")
+			}
+			continue
+		}
+		ours, _, _ = strings.Cut(ours, ": '") // Redis does not name an unknown command
+		if theirs := p.theirs.Do(command); ours != theirs || !committed {
+			t.Errorf("%s: got %q and committed = %t, want %q", words, ours, committed, theirs)
 		}
 	}
 }
