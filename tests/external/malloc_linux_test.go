@@ -1,4 +1,4 @@
-package malloc
+package external
 
 import (
 	"os"
@@ -16,7 +16,7 @@ func TestThreadsShareOneArena(t *testing.T) {
 		t.Skip("this system has no GNU C library")
 	}
 	program := filepath.Join(t.TempDir(), "threads")
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", program, "./testdata/threads")
+	build := exec.CommandContext(t.Context(), "go", "-C", root, "build", "-o", program, "./internal/sys/malloc/testdata/threads")
 	build.Env = append(os.Environ(), "CGO_ENABLED=1")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -1,4 +1,4 @@
-package lab_test
+package external
 
 import (
 	"net/http"

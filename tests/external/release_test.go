@@ -1,4 +1,4 @@
-package mutant
+package external
 
 import (
 	"bytes"
@@ -11,7 +11,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
-// onlyPlanted lists functions that only planted bugs call, and functions that this package has only
+// onlyPlanted lists functions that only planted bugs call, and functions that package mutant has only
 // in a build with the tag.
 var onlyPlanted = []string{"store/ap/internal/state.(*Applier).writeAgain", "internal/testing/mutant.pick", "internal/testing/mutant.M1", "internal/testing/mutant.name"}
 
@@ -22,7 +22,7 @@ func TestReleasesHoldNoPlantedBug(t *testing.T) {
 		t.Skip("it links two programs")
 	}
 	dir := t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", dir, "../../../cmd/kvctl", "../../../cmd/kvnode").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "-C", root, "build", "-o", dir, "./cmd/kvctl", "./cmd/kvnode").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	variable := strings.Join([]string{"KV", "MUTANT"}, "_") // joined at run time, so that this line does not put it into the binary

@@ -1,4 +1,4 @@
-package node_test
+package external
 
 import (
 	"encoding/json"
@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	alertsFile    = "../../../deploy/prometheus/alerts.yml"
-	dashboardFile = "../../../deploy/grafana/dialkv.json"
+	alertsFile    = root + "/deploy/prometheus/alerts.yml"
+	dashboardFile = root + "/deploy/grafana/dialkv.json"
 )
 
 // series, queryTest and sample are parts of the file that promtool test rules reads.
