@@ -1,6 +1,8 @@
 package main
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -11,10 +13,17 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
+// answersOK returns a provider that needs no cluster, and whose answer has the status 200.
+func answersOK(t *testing.T) string {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(server.Close)
+	return "{type: http, url: '" + server.URL + "'}"
+}
+
 // Activities of one scene run without a pause, because they may have to run while a message is
 // delayed.
 func TestStepWaitsBeforeEachScene(t *testing.T) {
-	const does = "type: action, name: a, provider: {type: process, path: 'true'}}\n"
+	does := "type: action, name: a, provider: " + answersOK(t) + "}\n"
 	for method, waits := range map[string]int{
 		"  - {say: one, " + does + "  - {" + does + "  - {say: two, " + does: 2,
 		"  - {" + does + "  - clear: true\n  - {" + does + "  - {" + does:    3, // there are no scenes
@@ -35,7 +44,7 @@ func TestStepWaitsBeforeEachScene(t *testing.T) {
 func TestStepAsksBeforeItNamesWhatShowsTheAnswer(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "x.yaml")
 	text := "title: t\ndescription: d\nremember: It holds.\nmethod:\n  - {predict: {ask: 'Does it hold?', choices: [holds, breaks], answer: holds}, " +
-		"type: probe, name: it really holds, provider: {type: process, path: 'true'}, tolerance: 0}\n"
+		"type: probe, name: it really holds, provider: " + answersOK(t) + ", tolerance: 200}\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -192,10 +201,8 @@ method:
 }
 
 func TestChecksAreShownOnlyIfNeeded(t *testing.T) {
-	const (
-		head  = "title: t\ndescription: d\n"
-		holds = "steady-state-hypothesis: {title: h, probes: [{type: probe, name: health, provider: {type: process, path: 'true'}, tolerance: 0}]}\n"
-	)
+	const head = "title: t\ndescription: d\n"
+	holds := "steady-state-hypothesis: {title: h, probes: [{type: probe, name: health, provider: " + answersOK(t) + ", tolerance: 200}]}\n"
 	for name, c := range map[string]struct {
 		text   string
 		flags  []string
@@ -205,7 +212,7 @@ func TestChecksAreShownOnlyIfNeeded(t *testing.T) {
 		"story":        {head + holds + "method: [{say: s}]", nil, 0, false},
 		"verbose":      {head + holds + "method: [{say: s}]", []string{"--verbose"}, 0, true},
 		"no story":     {head + holds + "method: [{ref: health}]", nil, 0, true},
-		"failed check": {head + strings.Replace(holds, "true", "false", 1) + "method: [{say: s}]", nil, 7, true},
+		"failed check": {head + strings.Replace(holds, "tolerance: 200", "tolerance: 503", 1) + "method: [{say: s}]", nil, 7, true},
 	} {
 		status, stdout, stderr := runLabText(t, c.text, append([]string{"run", "--report", ""}, c.flags...)...)
 		if status != c.status || strings.Contains(stdout, "health") != c.shown {

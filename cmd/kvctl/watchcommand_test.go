@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
 )
@@ -27,6 +28,7 @@ func watchWith(t *testing.T, c localcluster.Cluster, status int, line, script st
 }
 
 func TestWatchPassesKeysAndValuesAsData(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	t.Setenv("KV_WATCH_VALUE", "of an outer watch")
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "keyspace", "create", "cp", "--mode", "cp")
@@ -51,6 +53,7 @@ func TestWatchPassesKeysAndValuesAsData(t *testing.T) {
 }
 
 func TestWatchPassesSeveralValuesAsJSON(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	t.Parallel()
 	c := inMemory(t, 1)
 	for policy, step := range map[string]struct{ write, want string }{
@@ -69,6 +72,7 @@ func TestWatchPassesSeveralValuesAsJSON(t *testing.T) {
 }
 
 func TestWatchTakesACommandWithEveryFormOfPrefix(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	t.Parallel()
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "put", "orders/{a}other", "v")
@@ -90,6 +94,7 @@ func TestWatchTakesACommandWithEveryFormOfPrefix(t *testing.T) {
 }
 
 func TestWatchEndsWithAFailedCommandAndCanRepeatItsChange(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	t.Parallel()
 	c := inMemory(t, 1)
 	for _, mode := range []string{"cp", "ap"} {
@@ -116,6 +121,7 @@ func TestWatchEndsWithAFailedCommandAndCanRepeatItsChange(t *testing.T) {
 }
 
 func TestInterruptOfAWatchEndsItsCommand(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	t.Parallel()
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "put", "orders/k", "v")

@@ -64,6 +64,7 @@ func namespaces(t *testing.T, prefix string) (have []string) {
 }
 
 func TestNetworkOfAKilledProcessIsDeletedByTheNext(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	linktest.NeedsNamespaces(t)
 	owner := exec.CommandContext(t.Context(), "sleep", "60")
 	if err := owner.Start(); err != nil {
@@ -125,6 +126,7 @@ func TestNetworkOfAKilledProcessIsDeletedByTheNext(t *testing.T) {
 }
 
 func TestNetworkUsesAFreeSubnet(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	linktest.NeedsNamespaces(t)
 	free, err := freeSubnets()
 	if err != nil {

@@ -1,15 +1,14 @@
 package localcluster
 
 import (
-	"context"
 	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -47,6 +46,7 @@ func TestRegistryIsWhereTheEnvironmentSays(t *testing.T) {
 
 // A pid that is used again belongs to another process, which must never be signalled.
 func TestRecycledPidIsDownAndNotSignalled(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	cmd := exec.Command("sleep", "60")
 	if err := cmd.Start(); err != nil {
 		t.Skip(err)
@@ -147,4 +147,3 @@ func TestOnlyTheFounderHasNoNodesToJoin(t *testing.T) {
 		t.Errorf("later: %q %q", e.join("n1"), e.join("n3"))
 	}
 }
-

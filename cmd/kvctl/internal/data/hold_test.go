@@ -12,6 +12,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/supervisor"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/nodeflags"
 	"github.com/dialkv/dialkv/store"
 )
@@ -51,6 +52,7 @@ func startHeld(t *testing.T, script string) (*holder, *supervisor.Work) {
 
 // A command that ignores SIGTERM is killed when its lock is lost.
 func TestLostLockKillsCommandThatIgnoresSIGTERM(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	h, w := startHeld(t, `trap "" TERM; while :; do sleep 1; done`)
 	lost := make(chan struct{})
 	close(lost)
@@ -60,6 +62,7 @@ func TestLostLockKillsCommandThatIgnoresSIGTERM(t *testing.T) {
 }
 
 func TestCommandStatusIsAsInShell(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	for script, want := range map[string]int{"exit 0": 0, "exit 9": 9, "kill -9 $$": 137, "exec no/such/program": 127} {
 		h, w := startHeld(t, script)
 		if err := h.waitForWork(t.Context(), make(chan struct{}), w); exitCode(err) != want {
@@ -75,6 +78,7 @@ func TestCommandStatusIsAsInShell(t *testing.T) {
 }
 
 func TestKilledSupervisorIsAnError(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	h, w := startHeld(t, "kill -9 $PPID; exec sleep 60")
 	if err := h.waitForWork(t.Context(), make(chan struct{}), w); exitCode(err) != 1 || !strings.Contains(err.Error(), "supervisor") {
 		t.Errorf("got %v", err)

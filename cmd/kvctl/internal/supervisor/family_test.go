@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 // A parent must get its signal before its children: otherwise a script goes on with its next step.
@@ -33,6 +35,7 @@ func TestFamilyHasParentsBeforeChildren(t *testing.T) {
 
 // A process is found through its parents, even after they have ended, both with ps and in /proc.
 func TestFamilyRemembersOrphans(t *testing.T) {
+	linktest.Large(t) // it starts processes
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "sh -c 'echo $$; exec sleep 600' & read x")
 	in, err := cmd.StdinPipe()
 	if err != nil {
