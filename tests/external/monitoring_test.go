@@ -81,7 +81,7 @@ func startMonitored(t *testing.T) *monitored {
 		{Name: "carts", Mode: "ap"},
 		{Name: "cache", Mode: "ap", Groups: 3, Replicas: 1}, // gets no requests
 	} {
-		must(t, second(m.nodes["n1"].Admin().CreateKeyspace(t.Context(), keyspace)))
+		nodetest.CreateKeyspace(t, m.network, keyspace)
 	}
 	registry := prometheus.NewRegistry()
 	observe, err := clientprom.Observe(registry)

@@ -62,8 +62,6 @@ func startNode(t *testing.T, old bool) string {
 			t.Errorf("the node ended with %v", err)
 		}
 	})
-	if _, err := n.Admin().CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2}); err != nil {
-		t.Fatal(err)
-	}
+	nodetest.CreateKeyspace(t, network, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2})
 	return n.RedisAddr()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -31,6 +32,7 @@ func TestCommandsOfACPKeyspace(t *testing.T) {
 		{"PERSIST a", ":1"}, {"PERSIST a", ":0"}, {"TTL a", ":-1"}, {"EXPIRE a 2099", ":1"}, {"TTL a", ":20…"}, {"EXPIRE a 300 NX", ":0"}, {"PEXPIRE a 3099000 XX", ":1"}, {"TTL a", ":30…"},
 		{"EXPIRE a 9 GT", ":0"}, {"EXPIRE a 315360099", ":1"}, {"TTL a", ":3153600…"}, {"EXPIRE a 4000000000", "-ERR invalid expire time in 'expire' command: the limit is 100 years"},
 		{"SETEX a 50 v", "+OK"}, {"PSETEX a 6099000 v", "+OK"}, {"TTL a", ":60…"}, {"SET a v", "+OK"}, {"TTL a", ":-1"},
+		{"EXPIREAT a 4000000000", ":1"}, {"PERSIST a", ":1"}, {"PEXPIREAT a 4000000000000", ":1"}, {"PERSIST a", ":1"}, {"PTTL a", ":-1"},
 		{"EXPIRE a -1", ":1"}, {"GET a", "nil"}, {"EXPIRE a 10", ":0"},
 
 		{"MSET {x}1 a {x}2 b {x}1 c", "+OK"}, {"MGET {x}1 none {x}2", "[c nil b]"}, {"MSET {x}1", "-ERR wrong number of arguments for 'mset' command"}, {"MSET {x}1 a {x}2", "-ERR wrong…"},
@@ -44,8 +46,8 @@ func TestCommandsOfACPKeyspace(t *testing.T) {
 func TestCommandsOfAPKeyspaces(t *testing.T) {
 	t.Parallel()
 	c := start(t, 2)
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "tags", Mode: "ap", Conflict: "set"})
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "hits", Mode: "ap", Conflict: "counter"})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "tags", Mode: "ap", Conflict: "set"})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "hits", Mode: "ap", Conflict: "counter"})
 	r := c.connect(t, 0, "SELECT carts")
 	r.check([][2]string{
 		{"SET a 1", "+OK"}, {"WAIT 1 0", ":1"}, {"GET a", "1"}, {"SET a 2 PX 90000", "+OK"}, {"TTL a", ":90"}, {"TYPE a", "+string"},
@@ -157,7 +159,7 @@ func TestMSetTakesAThousandKeys(t *testing.T) {
 
 func TestKeysWithSiblingsAreSetAndDeleted(t *testing.T) {
 	c := start(t, 1)
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "ap", Conflict: "siblings"})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "ap", Conflict: "siblings"})
 	notes, r := c.goClient(t).Keyspace("notes"), c.connect(t, 0, "SELECT notes")
 	for _, step := range [][3]string{ // a command, its answer, and the value after it
 		{"SET a 3", "+OK", "3"}, {"SETEX a 100 3", "+OK", "3"}, {"MSET a 3 b 4", "+OK", "3"},
@@ -175,7 +177,7 @@ func TestKeysWithSiblingsAreSetAndDeleted(t *testing.T) {
 func TestKeyWithLargeSiblingsIsReplaced(t *testing.T) {
 	linktest.Bulk(t)
 	c := start(t, 1)
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "ap", Conflict: "siblings"})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "ap", Conflict: "siblings"})
 	notes, r := c.goClient(t).Keyspace("notes"), c.connect(t, 0, "SELECT notes")
 	for range 5 {
 		if _, err := notes.Put(t.Context(), "a", make([]byte, store.MaxValue), kv.Blind()); err != nil {

@@ -13,9 +13,9 @@ import (
 	kv "github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/link"
-	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 )
 
 // cluster has nodes in this process, with disks and a network in memory, that serve clients of Redis on
@@ -48,21 +48,9 @@ func start(t *testing.T, size int, change ...func(*node.Config)) *cluster {
 		}
 		c.run(t, cfg)
 	}
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2})
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: uint32(size), W: "all"})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: uint32(size), W: "all"})
 	return c
-}
-
-func (c *cluster) create(t *testing.T, r *kvpb.CreateKeyspaceRequest) {
-	t.Helper()
-	conn, err := protocol.Dial("n1", func(ctx context.Context, _ string) (net.Conn, error) { return c.network.DialClient(ctx, "n1") })
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	if _, err := kvpb.NewAdminClient(conn).CreateKeyspace(t.Context(), r); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // goClient returns a Go client of the cluster, which is closed when the test ends.

@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 )
 
 func withoutFlag(cfg *node.Config) { cfg.Network.RedisKeyspace = "" }
@@ -55,7 +56,7 @@ func TestRefusedSelectOfANumberReachesNoKeys(t *testing.T) {
 
 	r := c.connect(t, 0)
 	r.Do("SELECT 1")
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "1", Mode: "cp"})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "1", Mode: "cp"})
 	r.check([][2]string{{"SET k one", noDatabase}, {"SELECT 1", "+OK"}, {"SET k one", "+OK"}, {"INFO keyspace", "# Keyspace\r\ndb1:keys=1,…"}}...)
 }
 
@@ -83,7 +84,7 @@ func TestNumberedDatabasesStayApartAtAllNodes(t *testing.T) {
 	c := start(t, 2, withoutFlag)
 	c.connect(t, 0, "SELECT orders", "SET k zero")
 	for _, name := range []string{"1", "2", "0"} {
-		c.create(t, &kvpb.CreateKeyspaceRequest{Name: name, Mode: "cp"})
+		nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: name, Mode: "cp"})
 	}
 	c.connect(t, 0, "SELECT 1", "SET k one", "SELECT 2", "SET k two", "FLUSHDB")
 	for at := range c.nodes {
@@ -132,6 +133,6 @@ func TestDatabaseZeroNeverBecomesAnotherKeyspace(t *testing.T) {
 
 	remove("carts")
 	get("zero")
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "later", Mode: "cp"})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "later", Mode: "cp"})
 	get("zero")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/redis/redistest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
+	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 )
 
 // exec runs commands as a transaction, and returns the answer to EXEC.
@@ -58,7 +59,7 @@ func TestWatchSeesEveryWriteOfAnAbsentKey(t *testing.T) {
 		}
 	}
 
-	c.create(t, &kvpb.CreateKeyspaceRequest{Name: "stock", Mode: "cp"})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "stock", Mode: "cp"})
 	r.check([][2]string{{"WATCH k", "+OK"}, {"SELECT stock", "+OK"}, {"WATCH k", "+OK"}, {"SELECT orders", "+OK"}}...)
 	if got := r.exec("SET k 1"); !strings.Contains(got, "watches keys of the keyspace stock") {
 		t.Errorf("a key with the same name in another keyspace: got %s", got)
@@ -81,5 +82,15 @@ func TestWatchSeesWhatItsConnectionReadsBeforeAnUpgrade(t *testing.T) {
 		if got := r.exec("SET k 2"); got != "nil" {
 			t.Errorf("%s between two writes: got %s", read, got)
 		}
+	}
+}
+
+func TestUnwatchForgetsTheKeys(t *testing.T) {
+	c := start(t, 1)
+	r := c.connect(t, 0, "WATCH k")
+	c.connect(t, 0, "SET k 1")
+	r.check([2]string{"UNWATCH", "+OK"})
+	if got := r.exec("GET k"); got != "[1]" {
+		t.Errorf("EXEC answers %s", got)
 	}
 }

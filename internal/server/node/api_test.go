@@ -12,7 +12,6 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/httpapi/httpapitest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/internal/server/node/pagetest"
 )
 
@@ -174,7 +173,7 @@ func TestAPIIsUnavailableUntilTheNodeHasJoined(t *testing.T) {
 	defer silent.Close()
 	cfg := onDisk(t, "n2", t.TempDir())
 	cfg.Network.API, cfg.Join = "127.0.0.1:0", []string{silent.Addr().String()}
-	n, stop := nodetest.Run(t, cfg)
+	n, stop := run(t, cfg)
 	if status, body := askAPI(t, n, "", "GET", "/keyspaces"); status != 503 || !strings.Contains(body, "belongs to no cluster yet") {
 		t.Errorf("the API is answered %d %s", status, body)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -41,7 +40,7 @@ func TestNodeBelongsToTheClusterOfItsCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, stop := nodetest.Start(t, withCerts(t, ca, "n1", disk))
+	n, stop := startReady(t, withCerts(t, ca, "n1", disk))
 	if got := n.Health().Cluster; got != own.Cluster {
 		t.Errorf("a new cluster has the ID %s, its certificate %s", got, own.Cluster)
 	}
@@ -55,7 +54,7 @@ func TestNodeBelongsToTheClusterOfItsCertificate(t *testing.T) {
 	err = n.Run(t.Context())
 	refused(t, err, store.Invalid, own.Cluster)
 	refused(t, err, store.Invalid, foreign.Cluster)
-	_, stop = nodetest.Start(t, withCerts(t, ca, "n1", disk))
+	_, stop = startReady(t, withCerts(t, ca, "n1", disk))
 	if err := stop(); err != nil {
 		t.Errorf("the node with its own certificate, after the other was refused: %v", err)
 	}
@@ -72,22 +71,22 @@ func TestNodeWithoutItsDiskIsNoMemberByItsCertificate(t *testing.T) {
 				t.Fatal(err)
 			}
 			first := withCerts(t, ca, "n1", vfs.NewMem())
-			n1, stopFirst := nodetest.Start(t, first)
+			n1, stopFirst := startReady(t, first)
 			first.Network.Listen = n1.Addr() // where the other looks for it
 			second := withCerts(t, ca, "n2", vfs.NewMem(), n1.Addr())
 			second.Expect = 2
-			_, stopSecond := nodetest.Start(t, second)
+			_, stopSecond := startReady(t, second)
 			if err := errors.Join(stopFirst(), stopSecond()); err != nil {
 				t.Fatal(err)
 			}
 			first.Storage.FS = vfs.NewMem()
 			for range restarts {
-				_, stop := nodetest.Start(t, first)
+				_, stop := startReady(t, first)
 				if err := stop(); err != nil {
 					t.Fatal(err)
 				}
 			}
-			_, stopSecond = nodetest.Run(t, second)
+			_, stopSecond = run(t, second)
 			t.Cleanup(func() { _ = stopSecond() }) // the test has ended
 			n, err := node.Open(first)
 			if err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/internal/security/certs"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 )
 
 func TestExpiredCertificateShowsInReadinessAndMetrics(t *testing.T) {
@@ -20,7 +19,7 @@ func TestExpiredCertificateShowsInReadinessAndMetrics(t *testing.T) {
 	cfg := withCerts(t, ca, "n1", vfs.NewMem())
 	cfg.Network.Admin = "127.0.0.1:0"
 	must(t, certs.Create(ca, cfg.Network.Certs, certs.Issue{Name: "n1", Node: true, Life: 6 * time.Second}))
-	n, stop := nodetest.Start(t, cfg)
+	n, stop := startReady(t, cfg)
 
 	for deadline := time.Now().Add(time.Minute); ; <-time.After(100 * time.Millisecond) {
 		status, body := ask(t, n.AdminAddr(), "/readyz")
@@ -45,7 +44,7 @@ func TestNodeWithAWarningIsReadyInMetrics(t *testing.T) {
 	cfg := withCerts(t, ca, "n1", vfs.NewMem())
 	cfg.Network.Admin = "127.0.0.1:0"
 	must(t, certs.Create(ca, cfg.Network.Certs, certs.Issue{Name: "n1", Node: true, Life: 24 * time.Hour}))
-	n, stop := nodetest.Start(t, cfg)
+	n, stop := startReady(t, cfg)
 
 	if health := n.Health(); len(health.Reasons) == 0 {
 		t.Errorf("no warning about the certificate: %+v", health)

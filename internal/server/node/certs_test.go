@@ -17,7 +17,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -49,7 +48,7 @@ func TestGossipKeysAreReplacedWhileNodesRun(t *testing.T) {
 		cfg := node.Config{Node: name, Join: join, Data: "/" + name, Timing: node.Classroom}
 		cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0", Certs: dir}
 		cfg.Storage.FS = vfs.NewMem()
-		n, stop := nodetest.Run(t, cfg)
+		n, stop := run(t, cfg)
 		t.Cleanup(func() { _ = stop() }) // the test has ended
 		select {
 		case <-n.Ready():
@@ -142,7 +141,7 @@ func openSecure(t *testing.T, ca string, cfg node.Config) *node.Node {
 	}
 	cfg.Data, cfg.Timing, cfg.Storage.FS = "/"+cfg.Node, node.Classroom, vfs.NewMem()
 	cfg.Network.Listen, cfg.Network.Gossip, cfg.Network.Certs = "127.0.0.1:0", "127.0.0.1:0", dir
-	n, stop := nodetest.Run(t, cfg)
+	n, stop := run(t, cfg)
 	t.Cleanup(func() { _ = stop() }) // the test has ended
 	select {
 	case <-n.Ready():
@@ -157,7 +156,7 @@ func TestNodeWithCertificatesJoinsPlainCluster(t *testing.T) {
 	t.Parallel()
 	cfg := node.Config{Node: "n1", Data: "/n1", Timing: node.Classroom, Network: node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0"}}
 	cfg.Storage.FS = vfs.NewMem()
-	n1, stop := nodetest.Start(t, cfg)
+	n1, stop := startReady(t, cfg)
 	t.Cleanup(func() { _ = stop() }) // the test has ended
 	ca := t.TempDir()
 	if err := certs.CreateCAFor(n1.Health().Cluster, ca); err != nil {

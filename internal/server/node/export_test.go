@@ -2,12 +2,10 @@ package node
 
 import (
 	"context"
-	"net/http"
 	"testing"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
-	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -28,9 +26,6 @@ func StepGossipKeys(ctx context.Context, n *Node) error {
 
 // Admin returns the handlers of the admin API of a node that has joined its cluster.
 func (n *Node) Admin() rpc.Admin { return n.handlers.Admin }
-
-// Metrics returns the handler of /metrics, for tests without sockets.
-func (n *Node) Metrics() http.Handler { return telemetry.MetricsHandler(n.collect) }
 
 // ClusterVersion returns the version that the node's storage and replicas follow.
 func (n *Node) ClusterVersion() clusterversion.Version { return n.version.Get() }

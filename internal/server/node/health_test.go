@@ -14,7 +14,6 @@ import (
 	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -35,7 +34,7 @@ func ask(t *testing.T, addr, path string) (status int, body []byte) {
 func TestANodeTellsOverHTTPHowItIs(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Admin = "127.0.0.1:0"
-	n, stop := nodetest.Run(t, cfg)
+	n, stop := run(t, cfg)
 	<-n.Ready()
 	if status, body := ask(t, n.AdminAddr(), "/livez"); status != 200 {
 		t.Errorf("livez: %d %s", status, body)
@@ -60,7 +59,7 @@ func TestANodeTellsOverHTTPHowItIs(t *testing.T) {
 func TestANodeThatCannotJoinIsAliveAndNotReady(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Admin, cfg.Join = "127.0.0.1:0", []string{linktest.ClosedAddr(t)}
-	n, stop := nodetest.Run(t, cfg)
+	n, stop := run(t, cfg)
 	if status, body := ask(t, n.AdminAddr(), "/livez"); status != 200 {
 		t.Errorf("livez: %d %s", status, body)
 	}

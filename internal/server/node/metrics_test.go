@@ -18,7 +18,6 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
@@ -79,7 +78,7 @@ func trio(t *testing.T) (network *link.Network, nodes []*node.Node) {
 		if i > 0 {
 			cfg.Join = []string{"n1"}
 		}
-		n, stop := nodetest.Run(t, cfg)
+		n, stop := run(t, cfg)
 		t.Cleanup(func() {
 			if err := stop(); err != nil {
 				t.Error(err)
@@ -252,7 +251,7 @@ func TestMetricsMeasureTheTimeWithoutALeader(t *testing.T) {
 func TestMetricsBeforeTheNodeBelongsToACluster(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Admin, cfg.Join = "127.0.0.1:0", []string{linktest.ClosedAddr(t)}
-	n, stop := nodetest.Run(t, cfg)
+	n, stop := run(t, cfg)
 	m := scrape(t, n)
 	if len(m["kv_node_ready"].GetMetric()) != 1 || m.sum("kv_node_ready") != 0 || m["go_goroutines"] == nil {
 		t.Errorf("it shows %d families, ready is %v", len(m), m["kv_node_ready"])

@@ -13,7 +13,6 @@ import (
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 )
 
 // site is a network in memory with nodes that keep their disks when they move.
@@ -38,7 +37,7 @@ func (s *site) run(t *testing.T, name, address string, join ...string) *node.Nod
 	if s.disks[name] == nil {
 		s.disks[name] = vfs.NewMem()
 	}
-	n, stop := nodetest.Run(t, node.Config{
+	n, stop := run(t, node.Config{
 		Node: name, Data: "/" + name, Join: join, Expect: s.nodes, Timing: node.Classroom,
 		Network: node.Network{Endpoint: door, DialSeed: s.network.DialClient},
 		Storage: node.Storage{FS: s.disks[name], MemTable: 256 << 10},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -86,7 +87,7 @@ func Open(cfg Config) (*Node, error) {
 		Node: cfg.Node, Admin: cfg.Network.Admin, Web: cfg.Network.Web, API: cfg.Network.API, Redis: cfg.Network.Redis,
 		RedisKeyspace: cfg.Network.RedisKeyspace, PlainHTTP: cfg.Network.PlainHTTP, AllowFaults: cfg.AllowFaults, PageJudge: cfg.PageJudge,
 		Hosts: cfg.Network.HTTPHosts, Endpoint: n.endpoint, Certs: n.certs, RPC: n.services(), Files: n.files, Buffers: n.buffers,
-		Memory: cfg.Memory, Health: n.Health, Metrics: telemetry.MetricsHandler(n.collect),
+		Memory: cfg.Memory, Health: n.Health, Metrics: n.Metrics(),
 		Limited: n.limited, Clock: n.cfg.Clock, Logger: cfg.Logger,
 	})
 	if err != nil {
@@ -181,6 +182,9 @@ func (n *Node) Addr() string { return n.endpoint.Addr() }
 // AdminAddr returns the address for health and metrics, or "". It begins with https:// if the server
 // uses TLS.
 func (n *Node) AdminAddr() string { return n.frontends.AdminAddr() }
+
+// Metrics returns a handler that serves the metrics of the node.
+func (n *Node) Metrics() http.Handler { return telemetry.MetricsHandler(n.collect) }
 
 // WebAddr returns the address of the page, or "".
 func (n *Node) WebAddr() string { return n.frontends.WebAddr() }

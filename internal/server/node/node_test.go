@@ -33,7 +33,7 @@ func onDisk(t *testing.T, name, dir string) node.Config {
 // start runs a node until it is ready, and returns how to stop it.
 func start(t *testing.T, cfg node.Config) (stop func() error) {
 	t.Helper()
-	n, stop := nodetest.Run(t, cfg)
+	n, stop := run(t, cfg)
 	select {
 	case <-n.Ready():
 	case <-time.After(20 * time.Second):
@@ -41,6 +41,8 @@ func start(t *testing.T, cfg node.Config) (stop func() error) {
 	}
 	return stop
 }
+
+var run, startReady = nodetest.Run, nodetest.Start
 
 func refused(t *testing.T, err error, code store.Code, says string) {
 	t.Helper()

@@ -15,7 +15,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/internal/server/node/pagetest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -160,7 +159,7 @@ func TestPageEndsWithTheTokenThatOpenedIt(t *testing.T) {
 func TestPageWithoutCertificatesIsOpen(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Web = "127.0.0.1:0"
-	n, stop := nodetest.Run(t, cfg)
+	n, stop := run(t, cfg)
 	<-n.Ready()
 	page, err := n.Admin().OpenPage(t.Context(), &kvpb.OpenPageRequest{})
 	if err != nil || page.GetUrl() != "http://"+n.WebAddr()+"/" || page.GetValidNs() != 0 {
@@ -175,7 +174,7 @@ func TestPageWithoutCertificatesIsOpen(t *testing.T) {
 }
 
 func TestNodeWithoutPageSaysSo(t *testing.T) {
-	n, stop := nodetest.Run(t, onDisk(t, "n1", t.TempDir()))
+	n, stop := run(t, onDisk(t, "n1", t.TempDir()))
 	<-n.Ready()
 	_, err := n.Admin().OpenPage(t.Context(), &kvpb.OpenPageRequest{})
 	refused(t, err, store.Unsupported, "serves no page")

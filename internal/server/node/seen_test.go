@@ -15,7 +15,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 )
 
 // tell sends a command to a node's page.
@@ -75,7 +74,7 @@ func TestANodeShowsTheClusterAsItSeesIt(t *testing.T) {
 		}
 		cfg.Network.Endpoint, cfg.Network.DialSeed, cfg.Timing = door, network.DialClient, node.Classroom
 		cfg.Data, cfg.Storage.FS = "/"+cfg.Node, vfs.NewMem()
-		n, stop := nodetest.Run(t, cfg)
+		n, stop := run(t, cfg)
 		select {
 		case <-n.Ready():
 		case <-time.After(20 * time.Second):
@@ -131,7 +130,7 @@ func TestANodeShowsTheClusterAsItSeesIt(t *testing.T) {
 func TestAPageOfANodeWithoutFaultsCutsNothing(t *testing.T) {
 	cfg := onDisk(t, "n1", t.TempDir())
 	cfg.Network.Web = "127.0.0.1:0"
-	n, stop := nodetest.Run(t, cfg)
+	n, stop := run(t, cfg)
 	<-n.Ready()
 	if status, answer := tell(t, n.WebAddr(), "links", `{"do":"isolate","what":"n1"}`); status != 400 || !strings.Contains(answer, "--allow-faults") {
 		t.Errorf("%d %s", status, answer)

@@ -21,7 +21,6 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
-	"github.com/dialkv/dialkv/internal/server/node/nodetest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -248,7 +247,7 @@ func TestUnreadCallsAndWatchesCountUntilTheyEnd(t *testing.T) {
 func TestDroppedAnswerDoesNotDenyTheWrite(t *testing.T) {
 	cfg := node.Config{Node: "n1", Data: "/n1", Timing: node.Classroom, Storage: node.Storage{FS: vfs.NewMem()}}
 	cfg.Network = node.Network{Listen: "127.0.0.1:0", Gossip: "127.0.0.1:0", API: "127.0.0.1:0", Redis: "127.0.0.1:0", Buffers: 1}
-	n, stop := nodetest.Start(t, cfg)
+	n, stop := startReady(t, cfg)
 	c := &secured{t: t, nodes: map[string]*node.Node{"n1": n}}
 	t.Cleanup(func() { must(t, stop()) })
 	cc, err := protocol.Dial(n.Addr(), func(ctx context.Context, addr string) (net.Conn, error) {

@@ -3,9 +3,13 @@ package nodetest
 
 import (
 	"context"
+	"net"
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node"
 )
 
@@ -32,4 +36,17 @@ func Start(t *testing.T, cfg node.Config) (n *node.Node, stop func() error) {
 		t.Fatalf("%s is not ready", cfg.Node)
 	}
 	return n, stop
+}
+
+// CreateKeyspace creates a keyspace through the node n1 of a network in memory.
+func CreateKeyspace(t *testing.T, network *link.Network, r *kvpb.CreateKeyspaceRequest) {
+	t.Helper()
+	conn, err := protocol.Dial("n1", func(ctx context.Context, _ string) (net.Conn, error) { return network.DialClient(ctx, "n1") })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := kvpb.NewAdminClient(conn).CreateKeyspace(t.Context(), r); err != nil {
+		t.Fatal(err)
+	}
 }
