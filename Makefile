@@ -4,10 +4,10 @@ GO   ?= go
 LINT := $(GO) tool -modfile=tools/go.mod golangci-lint
 BUF  := $(GO) tool -modfile=tools/go.mod buf
 
-.PHONY: help build dist site test quick check soak format generate generated lint tidy
+.PHONY: help build dist site test integration quick check soak format generate generated lint tidy
 
 help: ## the targets
-	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 12
+	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 13
 
 build: ## both programs, in bin/
 	CGO_ENABLED=0 $(GO) build -o bin/ ./cmd/...
@@ -15,12 +15,19 @@ build: ## both programs, in bin/
 dist: ## the archives and packages of a release for every system, in dist/
 	$(GO) -C tools run ./dist
 
-test: ## the tests, without the long ones
+test: ## the first tier of tests: those that need nothing but Go
 	$(GO) test ./...
 
+integration: ## both tiers: also the large tests, and those with processes, a browser and other programs
+	KV_TEST_LARGE=1 $(GO) test -timeout 40m ./...
+	KV_TEST_LARGE=1 $(GO) -C tests test -timeout 40m ./...
+
 quick: format ## format, vet, and the tests of what changed since HEAD
-	@changed=$$(.ci/changed); \
-	if [ -z "$$changed" ]; then echo "no package changed"; else echo "$$changed"; $(GO) vet $$changed && $(GO) test $$changed; fi
+	@for module in . tests; do \
+		changed=$$(.ci/changed $$module) || exit 1; \
+		echo "$${changed:-no package of module $$module changed}"; \
+		[ -z "$$changed" ] || { $(GO) -C $$module vet $$changed && $(GO) -C $$module test $$changed; } || exit 1; \
+	done
 
 check: generated ## all that must hold before a push
 	.ci/run
@@ -32,7 +39,7 @@ format: ## fail if a file is not formatted
 	@unformatted=$$(gofmt -l .); if [ -n "$$unformatted" ]; then echo "gofmt -w $$unformatted"; exit 1; fi
 
 tidy: ## go.mod of every module
-	for module in . bench tools; do $(GO) -C $$module mod tidy || exit 1; done
+	for module in . tests bench tools; do $(GO) -C $$module mod tidy || exit 1; done
 
 site: ## the lessons, the manual and a cluster in the browser as a static site, in site/; takes HOMEWORK=FILE
 	$(GO) -C tests test ./site -run '^TestSite$$' -count=1 -timeout 30m -out $(CURDIR)/site \
@@ -40,6 +47,7 @@ site: ## the lessons, the manual and a cluster in the browser as a static site, 
 
 lint: ## golangci-lint
 	$(LINT) run ./...
+	cd tests && $(GO) tool -modfile=../tools/go.mod golangci-lint run ./...
 
 generate: ## the code that is generated from proto/, web/dist, and pages of docs
 	$(BUF) generate

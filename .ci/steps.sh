@@ -11,6 +11,16 @@ trap '[ -z "$job" ] || kill -- "-$job" 2>/dev/null; rm -rf "$out"' EXIT
 # the builds of releases share compiled packages. Only the race detector needs cgo.
 GOFLAGS="$(go env GOFLAGS) -trimpath"
 export GOFLAGS CGO_ENABLED=0
+export KV_TEST_LARGE=1
+
+# With -trimpath, a package of a dependency is compiled apart from the same package of a main module. A
+# workspace makes both tiers main modules, so they share compiled packages, and one go test runs both.
+workspace=$out/go.work
+GOWORK=$workspace go work init "$PWD" "$PWD/tests"
+both_tiers=(./tests/... ./...) # the slowest packages start first
+
+# in_workspace COMMAND… runs a command that may name packages of both tiers.
+in_workspace() { GOWORK=$workspace "$@"; }
 
 # The race detector checks these packages on every push, and the others in .ci/soak.
 race_packages=(./store/... ./client/... ./membership ./internal/server/{node/internal/...,rpc} ./internal/feed ./internal/protocol/multiplex ./internal/security/auth)
@@ -59,11 +69,12 @@ finish() {
 	echo "all passed in ${SECONDS}s"
 }
 
-# run_tests ARGS… runs go test. It prints a line for each package, and keeps the output of failed
-# tests for finish.
+# run_tests ARGS… runs go test in the workspace. It prints a line for each package, and keeps the output
+# of failed tests for finish. The tests themselves are outside the workspace, because they build other modules.
 run_tests() {
 	local log=$out/test.log status
-	go test -v -count=1 -vet=off -timeout 40m "$@" 2>&1 | tee "$log" | grep -a --line-buffered -E '^(ok|FAIL|panic:)[[:space:]]'
+	in_workspace go test -exec 'env GOWORK=off' -v -count=1 -vet=off -timeout 40m "$@" 2>&1 |
+		tee "$log" | grep -a --line-buffered -E '^(ok|FAIL|panic:)[[:space:]]'
 	status=${PIPESTATUS[0]}
 	[ "$status" -eq 0 ] || { hung_tests "$log"; failures "$log"; } >>"$out/failures"
 	grep -aE '^ *--- (PASS|FAIL|SKIP)' "$log" >>"$out/results"
@@ -106,7 +117,7 @@ failures() {
 
 # lint MODULE PACKAGES… runs the linters of .golangci.yml.
 lint() (
-	linter=$(go -C tools tool -n golangci-lint) && cd "$1" && "$linter" run --timeout 0 --allow-parallel-runners "${@:2}"
+	linter=$(GOWORK=off go -C tools tool -n golangci-lint) && cd "$1" && "$linter" run --timeout 0 --allow-parallel-runners "${@:2}"
 )
 
 # check_proto uses the package that the makers of buf publish, if npm can install it.
