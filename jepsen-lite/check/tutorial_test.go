@@ -17,7 +17,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// docs/testing.md shows the following code.
+// docs/testing.md shows parts of the following code.
 
 // Prices reads the price of tea from the store, through a cache.
 type Prices struct {
