@@ -11,6 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	// The go command does not see what the tests below compile. With this import it repeats them after a
+	// change to the store, and has downloaded the libraries before.
+	_ "github.com/dialkv/dialkv/client/clienttest"
+
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/teaching/exercise"
 )

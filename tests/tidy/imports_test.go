@@ -7,9 +7,7 @@ import (
 )
 
 // helpsTests reports whether only tests and other such packages may import the package.
-func helpsTests(pkg string) bool {
-	return strings.HasSuffix(pkg, "test") || strings.HasPrefix(pkg, "tests/") || pkg == "jepsen-lite/sim"
-}
+func helpsTests(pkg string) bool { return strings.HasSuffix(pkg, "test") || pkg == "jepsen-lite/sim" }
 
 // never lists packages on which a package must not depend, not even indirectly. The rules for
 // direct imports are those of depguard in .golangci.yml.
