@@ -17,6 +17,10 @@ export KV_TEST_LARGE=1
 # workspace makes both tiers main modules, so they share compiled packages, and one go test runs both.
 workspace=$out/go.work
 GOWORK=$workspace go work init "$PWD" "$PWD/tests"
+# A workspace also sees modules that no build needs. One is an old genproto, whose packages are now in modules
+# of their own and would be ambiguous. An empty module takes its place.
+mkdir "$out/genproto" && echo "module google.golang.org/genproto" >"$out/genproto/go.mod"
+GOWORK=$workspace go work edit -replace "google.golang.org/genproto=$out/genproto"
 both_tiers=(./tests/... ./...) # the slowest packages start first
 
 # in_workspace COMMAND… runs a command that may name packages of both tiers.
