@@ -18,15 +18,16 @@ dist: ## the archives and packages of a release for every system, in dist/
 test: ## the first tier of tests: those that need nothing but Go
 	$(GO) test ./...
 
+# The cache of go test does not see changes of files outside a module, such as docs/ and web/src.
 integration: ## both tiers: also the large tests, and those with processes, a browser and other programs
 	KV_TEST_LARGE=1 $(GO) test -timeout 40m ./...
-	KV_TEST_LARGE=1 $(GO) -C tests test -timeout 40m ./...
+	KV_TEST_LARGE=1 $(GO) -C tests test -timeout 40m -count=1 ./...
 
 quick: format ## format, vet, and the tests of what changed since HEAD
 	@for module in . tests; do \
 		changed=$$(.ci/changed $$module) || exit 1; \
 		echo "$${changed:-no package of module $$module changed}"; \
-		[ -z "$$changed" ] || { $(GO) -C $$module vet $$changed && $(GO) -C $$module test $$changed; } || exit 1; \
+		[ -z "$$changed" ] || { $(GO) -C $$module vet $$changed && $(GO) -C $$module test -count=1 $$changed; } || exit 1; \
 	done
 
 check: generated ## all that must hold before a push

@@ -21,8 +21,9 @@ func Long(t testing.TB) {
 	}
 }
 
-// Large skips a test of large sizes or of many cases, unless KV_TEST_LARGE is set or IsLong. Unlike a long
-// test, it runs on every push. A smaller test must cover the same feature.
+// Large puts a test into the second tier without moving it to the module tests: it skips the test unless
+// KV_TEST_LARGE is set or IsLong. Unlike a long test, it runs on every push. It is for tests of large sizes or
+// many cases, whose feature a smaller test also covers, and for tests that start a process and need unexported names.
 func Large(t testing.TB) {
 	t.Helper()
 	if os.Getenv("KV_TEST_LARGE") == "" && !IsLong() {
