@@ -115,7 +115,10 @@ func TestHistoryIsNewestFirst(t *testing.T) {
 func TestHistoryBeginsWhereTheLogWasCut(t *testing.T) {
 	inBothModes(t, 4<<10, func(f *fixture) {
 		const last = 300
-		f.count("k", 1, last)
+		for n := 1; n <= last; n++ {
+			f.count("k", n, n)
+			time.Sleep(10 * time.Millisecond) // a replica that lags by the whole log gets a snapshot, and has no log
+		}
 		time.Sleep(time.Minute)
 		for _, k := range []*client.Keyspace{f.k, f.client("n2").Keyspace("data")} {
 			h, got := f.history(k, "k", 0)
