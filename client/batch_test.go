@@ -10,6 +10,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -52,6 +53,7 @@ func halves(t *testing.T, mode store.Mode, keys []string) (c *clienttest.Cluster
 // The keys that n3 holds would take every place of a batch, if a group had no share of its
 // own.
 func TestDuringACutEachKeyOfABatchHasItsOwnOutcome(t *testing.T) {
+	linktest.Large(t)
 	for _, mode := range []store.Mode{store.CP, store.AP} {
 		t.Run(mode.String(), func(t *testing.T) {
 			clienttest.Bubble(t, func(t *testing.T) {

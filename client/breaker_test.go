@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -178,6 +179,7 @@ func TestBusyClientOpensTheCircuitOfANodeThatHangs(t *testing.T) {
 // Reads that are due, whatever became of those before: of half a minute after the node hung
 // less than one in a hundred takes longer than it would have.
 func TestFewReadsWaitForANodeThatHangs(t *testing.T) {
+	linktest.Large(t)
 	for _, level := range []store.Level{client.Eventual, client.Causal} {
 		world(t, store.AP, func(t *testing.T, w *cluster) {
 			ks, _ := w.near(alone)
@@ -197,6 +199,7 @@ func TestFewReadsWaitForANodeThatHangs(t *testing.T) {
 // Even when more reads wait for a node than the budget has retries. Those for which it has
 // none go on waiting, in which they lose nothing if all nodes have stopped for a moment.
 func TestReadsOutliveASilenceWhateverIsLeftOfTheBudget(t *testing.T) {
+	linktest.Large(t)
 	for _, silent := range [][]string{{"n1"}, {"n1", "n2", "n3"}} {
 		world(t, store.AP, func(t *testing.T, w *cluster) {
 			ks, _ := w.near(alone)
@@ -220,6 +223,7 @@ func TestReadsOutliveASilenceWhateverIsLeftOfTheBudget(t *testing.T) {
 
 // A node that knows the topology and serves nothing is no better.
 func TestAnswersToProbesAreNoService(t *testing.T) {
+	linktest.Large(t)
 	world(t, store.AP, func(t *testing.T, w *cluster) {
 		w.nodes["n1"].counted()
 		stuck, end := new(atomic.Bool), make(chan struct{})
@@ -323,6 +327,7 @@ func TestWriteWaitsForASlowLeader(t *testing.T) {
 }
 
 func TestSlowAnswersOpenNoCircuit(t *testing.T) {
+	linktest.Large(t)
 	for name, c := range map[string]struct {
 		stall time.Duration // of the first answers
 		slow  time.Duration // of all

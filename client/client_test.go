@@ -16,6 +16,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
@@ -618,6 +619,7 @@ func TestExpiredSessionEndsItsCallAndTheNextOpensAnother(t *testing.T) {
 }
 
 func TestWriteAfterAnIdleHourOpensAnotherSession(t *testing.T) {
+	linktest.Large(t)
 	world(t, store.CP, func(t *testing.T, w *cluster) {
 		var session uint64 = 100
 		w.each(func(n *node) {

@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/storetest"
@@ -31,6 +32,7 @@ func putMany(t *testing.T, ks *client.Keyspace, prefix string, n int) {
 }
 
 func TestDeletePrefixLeavesOtherKeysWithADeadNode(t *testing.T) {
+	linktest.Large(t)
 	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
 		putMany(t, ks, "old/", 300)
 		putText(t, ks, "older", "stays")
@@ -102,6 +104,7 @@ func modelled(t *testing.T, w *cluster, intercept func(model store.Replica, c st
 
 // At version 1 the leader is of an earlier release. At version 2 it has not yet taken the last step.
 func TestDeletePrefixGoesKeyByKeyUntilTheUpgradeIsFinished(t *testing.T) {
+	linktest.Large(t)
 	for version, refusal := range map[clusterversion.Version]store.Code{1: store.Invalid, 2: store.Unsupported} {
 		world(t, store.CP, func(t *testing.T, w *cluster) {
 			w.setVersion(version, 0)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
@@ -57,6 +58,7 @@ func TestReplicaInTheClientsZoneComesFirst(t *testing.T) {
 
 // Neighbours differ by chance, and who went by that would bring all clients to one of them.
 func TestClientsSpreadOverReplicasThatAreAsNear(t *testing.T) {
+	linktest.Large(t)
 	world(t, store.AP, func(t *testing.T, w *cluster) {
 		w.nodes["n1"].way, w.nodes["n2"].way = 300*time.Microsecond, 500*time.Microsecond
 		by := map[string]int{}

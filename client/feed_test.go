@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -98,6 +99,7 @@ func TestEachWatchGetsItsOwnPartOfAChange(t *testing.T) {
 }
 
 func TestSlowWatchDelaysNoOtherAndJoinsAgain(t *testing.T) {
+	linktest.Large(t)
 	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
 		app := openCounting(t, c)
 		slow := openWatch(t, app.Keyspace("ks"), store.WatchQuery{All: true})

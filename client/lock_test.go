@@ -331,6 +331,7 @@ func TestLockWithTheShortestTTLIsRenewed(t *testing.T) {
 }
 
 func TestObserveSaysWhenItDoesNotKnowTheLeader(t *testing.T) {
+	linktest.Large(t)
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, ks *client.Keyspace) {
 		first, err := ks.Campaign(t.Context(), "e", []byte("a"), time.Hour)
 		must(t, err)

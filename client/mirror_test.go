@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -71,6 +72,7 @@ func TestMirrorFollowsItsPrefix(t *testing.T) {
 }
 
 func TestMirrorSurvivesDeadNodesAndRestarts(t *testing.T) {
+	linktest.Large(t)
 	onKeyspaces(t, func(t *testing.T, c *clienttest.Cluster, ks *client.Keyspace) {
 		m := openMirror(t, ks, client.MirrorConfig{})
 		for _, node := range c.Nodes() {

@@ -104,6 +104,7 @@ func amplify(t *testing.T, w *cluster, out outage, rate int) {
 // The budget that spares a cluster in an outage lets every call outlive a leader, of a client
 // that makes one a second and of one that makes hundreds.
 func TestCallsOutliveALeaderThatHangs(t *testing.T) {
+	linktest.Large(t)
 	for _, rate := range []int{1, 10, 100} {
 		t.Run(fmt.Sprintf("%d a second", rate), func(t *testing.T) {
 			world(t, store.CP, func(t *testing.T, w *cluster) {

@@ -140,6 +140,7 @@ func (s *stranding) otherKeys(t *testing.T) map[string]func() (store.Proof, erro
 }
 
 func TestDeadNodeStopsNoCallOnOtherKeys(t *testing.T) {
+	linktest.Large(t)
 	for name := range (&stranding{}).otherKeys(t) {
 		t.Run(name, func(t *testing.T) {
 			whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
@@ -186,6 +187,7 @@ func TestOnlyTheStrandedKeyWaitsUntilItsNodeIsBack(t *testing.T) {
 }
 
 func TestStrandedKeyOutlastsManyOtherKeys(t *testing.T) {
+	linktest.Large(t)
 	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
 		s := strand(t, m, nil, nil)
 		s.kill(t)
@@ -431,6 +433,7 @@ func TestSessionThatCannotBeShortenedStopsNoCall(t *testing.T) {
 }
 
 func TestLossInTheFloorKeepsOtherSpilledWrites(t *testing.T) {
+	linktest.Large(t)
 	whole(t, 16, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
 		admin, err := m.Admin("n1")
 		must(t, err)
@@ -585,6 +588,7 @@ func TestEveryPageOfAnUnorderedScanSaysSo(t *testing.T) {
 }
 
 func TestNeedsDoNotGrowWithRestarts(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := clienttest.Start(t, clienttest.Config{Nodes: 1})
 		ks := c.Create(plainAP)

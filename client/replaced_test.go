@@ -74,6 +74,7 @@ func wantReplaced(t *testing.T, what string, err error) {
 }
 
 func TestRebuiltClusterEndsAllThatAClientDoes(t *testing.T) {
+	linktest.Large(t)
 	eachRebuildable(t, func(t *testing.T, r rebuildable, at string) {
 		ctx, c := t.Context(), r.open(at, "")
 		ks := c.Keyspace("ks")
@@ -235,6 +236,7 @@ func takeable(t *testing.T, w *cluster) (c *client.Client, take func(up bool, ad
 }
 
 func TestClientEndsOnlyWhenItsClusterStaysReplaced(t *testing.T) {
+	linktest.Large(t)
 	for name, c := range map[string]struct {
 		up    bool
 		taken []string

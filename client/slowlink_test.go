@@ -15,6 +15,7 @@ import (
 
 // A megabyte takes 2.6 s on these links, and the node answers nothing else meanwhile.
 func TestLargeValuesPassASlowLink(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	slow := []link.Rule{{From: "*", To: "*", Action: link.Pass, Bandwidth: 400 << 10}}
 	for name, slowDown := range map[string]func(context.Context, *localcluster.Memory) error{

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 const (
@@ -182,6 +183,7 @@ type malformed struct {
 }
 
 func TestMalformedStreamEndsNoNode(t *testing.T) {
+	linktest.Large(t)
 	const alive, dead = 0, 2
 	for name, m := range map[string]malformed{
 		"empty after decompression":     {compressed(nil), errCompressed.Error()},
@@ -258,6 +260,7 @@ func TestMalformedEncryptionEndsNoNode(t *testing.T) {
 }
 
 func TestPlainStreamIsLimited(t *testing.T) {
+	linktest.Large(t)
 	msg := message(pingMsg, map[string]any{"Node": strings.Repeat("n", maxStreamBytes)})
 	if _, err := new(filter).readStream(bytes.NewReader(msg)); err != errTooLarge {
 		t.Errorf("got %v, want %v", err, errTooLarge)

@@ -7,11 +7,14 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 // Three members get keys one after the other, and then accept nothing else one after the other, in
 // every order. They always find each other, and understand each other's packets.
 func TestMembersGetKeysOneByOne(t *testing.T) {
+	linktest.Large(t)
 	orders := [][]string{{"n1", "n2", "n3"}, {"n1", "n3", "n2"}, {"n2", "n1", "n3"}, {"n2", "n3", "n1"}, {"n3", "n1", "n2"}, {"n3", "n2", "n1"}}
 	for i, first := range orders {
 		for _, then := range orders {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -69,7 +70,10 @@ func partition(t *testing.T, c *clienttest.Cluster) {
 	}
 }
 
-func TestBothSidesOfACutInRealTime(t *testing.T) { partition(t, cluster(t, 3)) }
+func TestBothSidesOfACutInRealTime(t *testing.T) {
+	linktest.Large(t)
+	partition(t, cluster(t, 3))
+}
 
 func TestBothSidesOfACutInVirtualTime(t *testing.T) {
 	clienttest.Bubble(t, func(t *testing.T) { partition(t, cluster(t, 3)) })
@@ -224,6 +228,7 @@ func (f *failing) Fatalf(format string, args ...any) {
 func (f *failing) Context() context.Context { return f.T.Context() }
 
 func TestImpossibleFaultFailsTheTest(t *testing.T) {
+	linktest.Large(t)
 	clienttest.Bubble(t, func(t *testing.T) {
 		ft := &failing{T: t}
 		c := clienttest.Start(ft, clienttest.Config{})

@@ -232,6 +232,7 @@ func TestWrongAnswerKeyFailsVerifyAndRun(t *testing.T) {
 }
 
 func TestAnswerKeyWithoutIfOnlyGetsAWarning(t *testing.T) {
+	linktest.Large(t)
 	text := strings.NewReplacer("What does Bob get?", "Which write does Bob miss?", "answer: old", "answer: new").Replace(staleLesson)
 	for _, args := range [][]string{{"verify"}, {"run", "--report", ""}} {
 		if status, stdout, stderr := runLabText(t, text, args...); status != 0 || !strings.Contains(stderr, `the answer key "new" may be wrong`) {

@@ -3,9 +3,12 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 func TestPrefixWithoutAValueSelectsWhatGetSelects(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	c := inMemory(t, 1)
 	run := func(status int, line string) string { return kvctl(t, c, status, strings.Fields(line)...) }
@@ -35,6 +38,7 @@ func TestPrefixWithoutAValueSelectsWhatGetSelects(t *testing.T) {
 }
 
 func TestStarIsAKeyAndIsNamed(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	c := inMemory(t, 1)
 	kvctl(t, c, 0, "put", "orders/a1", "v")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/data"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 )
 
@@ -63,6 +64,7 @@ func recoverLostGroup(t *testing.T) string {
 }
 
 func TestJSONHasTheDocumentedFields(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	c := inMemory(t, 1)
 	run := func(lines ...string) (said string) {

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 // Every command that the web page offers to copy works in the demo's shell and does what the page
 // says. On that page the value of a key is its own name.
 func TestTheShellTakesWhatThePageShows(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	c := inMemory(t, 5)
 	kvctl(t, c, 0, "keyspace", "create", "carts", "--mode", "ap", "--replicas", "5", "--conflict", "siblings")

@@ -99,6 +99,7 @@ func polls(t *testing.T) func(yield func() bool) {
 }
 
 func TestStrangerIsNotTakenForAMember(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	nodes, seeds := onSockets(t)
 	nodes[2].stop()
@@ -118,6 +119,7 @@ func TestStrangerIsNotTakenForAMember(t *testing.T) {
 }
 
 func TestClientWithAtDoesNotUseAnotherMember(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	nodes, _ := onSockets(t)
 	c := openClient(t, client.Config{
@@ -132,6 +134,7 @@ func TestClientWithAtDoesNotUseAnotherMember(t *testing.T) {
 }
 
 func TestDoctorNamesAnAddressThatOthersCannotReach(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	nodes, seeds := onSockets(t)
 	nodes[2].stop()

@@ -115,6 +115,7 @@ func behindTunnel(t *testing.T) (tunnel *forwarder, follower, leader string) {
 }
 
 func TestClientBehindATunnelIsToldWhichAddressItNeeds(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	tunnel, follower, leader := behindTunnel(t)
 	seed := tunnel.Addr().String()

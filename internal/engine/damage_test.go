@@ -77,6 +77,7 @@ func TestRotIsFoundAndNeverServed(t *testing.T) {
 
 // What was torn was never acknowledged, and takes nothing with it that was.
 func TestTornTailIsCutOff(t *testing.T) {
+	linktest.Large(t)
 	disk := crashed(t)
 	for seed := range seeds() {
 		copied := disk.CrashClone(vfs.CrashCloneCfg{})

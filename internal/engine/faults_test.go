@@ -54,6 +54,7 @@ func (f *faulty) String() string {
 // start ends with that, but for what is only to be removed. The next start has everything, and
 // the bubble ends only if nothing of the engine is left behind.
 func TestAnyFaultOfAStart(t *testing.T) {
+	linktest.Large(t)
 	for _, rows := range []int{0, 300} {
 		before := vfs.NewCrashableMem()
 		if rows > 0 {
@@ -103,6 +104,7 @@ func startMeets(t *testing.T, under *vfs.MemFS, rows int, at int64, lasts bool) 
 // Whether the process is killed then or ends in an orderly way, a suffix is gone at most, and
 // nothing that was synced.
 func TestAnyFaultLosesNothingSynced(t *testing.T) {
+	linktest.Large(t)
 	for seed := range seeds() {
 		linktest.Bubble(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -50,6 +51,7 @@ func firstKeys(t *testing.T, v *View, lo, hi string, back bool, n int) (keys []s
 }
 
 func TestScansDoNotStepOverDeletedRowsAgain(t *testing.T) {
+	linktest.Large(t)
 	const rounds = 3000
 	numbered := func(i int) string { return fmt.Sprintf("j%05d", i) }
 	for name, tc := range map[string]struct {
@@ -92,6 +94,7 @@ func TestScansDoNotStepOverDeletedRowsAgain(t *testing.T) {
 
 // Views of several ages scan any range, while rows come and go in runs.
 func TestGapsChangeNoResult(t *testing.T) {
+	linktest.Large(t)
 	for seed := range uint64(4) {
 		s := gapSpace(t, Config{MemTable: []uint64{32 << 10, 4 << 20}[seed%2]})
 		random, rows := rand.New(rand.NewPCG(seed, 0)), map[string]bool{}

@@ -74,6 +74,7 @@ func TestIdleQueueIsForgotten(t *testing.T) {
 }
 
 func TestQueueThatIsCutTakesBoundedSpace(t *testing.T) {
+	linktest.Large(t)
 	if testing.Short() {
 		t.Skip("writes 200 MB, which is slow under the race detector")
 	}

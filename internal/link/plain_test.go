@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 // plainStage has the nodes n1 and n2 with TLS, and n3 without. Changes apply to n1.
@@ -65,6 +67,7 @@ func TestNodeWithoutTLSIsRefusedUnlessPlainIsAccepted(t *testing.T) {
 
 // The limit of clients and the time to introduce oneself apply without TLS, too.
 func TestPlainClientsAreLimitedAtNodesWithTLS(t *testing.T) {
+	linktest.Large(t)
 	limited := make(chan string, 100)
 	s := plainStage(t, func(c *Config) {
 		c.files = 3 // one client

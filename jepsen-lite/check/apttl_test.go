@@ -13,6 +13,7 @@ import (
 
 // All checkers of registers must accept that a value may expire, and the consequences.
 func TestHonestClusterWithTTLsPasses(t *testing.T) {
+	linktest.Large(t)
 	gone := 0
 	for seed := range uint64(120) {
 		for _, mode := range []string{"lww", "siblings"} {

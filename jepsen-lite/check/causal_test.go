@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
@@ -274,6 +275,7 @@ func (n naive) explainedBy(order []int) bool {
 }
 
 func TestCausalAgreesWithTheDefinitions(t *testing.T) {
+	linktest.Large(t)
 	r := rand.New(rand.NewPCG(5, 6))
 	counts := map[[2]bool]int{}
 	for range 3000 {
@@ -324,6 +326,7 @@ func randomCausal(r *rand.Rand, ops int) string {
 // A violated session guarantee implies a violation of causal consistency. So the four checkers must
 // accept every history that causal accepts (Brzeziński et al., 2004).
 func TestGuaranteesAreImpliedByCausal(t *testing.T) {
+	linktest.Large(t)
 	r := rand.New(rand.NewPCG(8, 9))
 	found := map[string]int{}
 	for range 1500 {

@@ -186,6 +186,7 @@ func (c *cluster) watched(ops int) string {
 }
 
 func TestHonestClusterIsScannedAndWatched(t *testing.T) {
+	linktest.Large(t)
 	for seed := range uint64(80) {
 		for _, mode := range []string{"lww", "siblings"} {
 			text := newCluster(rand.New(rand.NewPCG(seed, 3)), mode, "", int(seed)%8).watched(60 + int(seed)%200)

@@ -111,6 +111,7 @@ func (op *plainOp) lines(id int, revisions bool) string {
 }
 
 func TestRunAgreesWithBruteForceOnLinearizable(t *testing.T) {
+	linktest.Large(t)
 	rounds := 2000
 	if linktest.IsLong() {
 		rounds = 40_000

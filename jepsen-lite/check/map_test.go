@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 func TestMapHasWhatWasPutAndNotRemoved(t *testing.T) {
@@ -96,6 +98,7 @@ func TestMapHasWhatWasPutAndNotRemoved(t *testing.T) {
 // A map on a single replica keeps all guarantees. The checker must notice if a field is lost or has
 // an earlier value.
 func TestCheckerOfMapsAcceptsOneReplica(t *testing.T) {
+	linktest.Large(t)
 	r := rand.New(rand.NewPCG(8, 8))
 	for range 150 {
 		state, last := map[string]string{}, map[string]string{}

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -113,6 +114,7 @@ func TestIsolationOfSessions(t *testing.T) {
 
 // Only the order within each session may decide, so every way to merge the sessions has the same verdicts.
 func TestVerdictsDoNotDependOnTheMerge(t *testing.T) {
+	linktest.Large(t)
 	failed := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 6))

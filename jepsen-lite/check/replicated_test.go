@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 )
 
@@ -308,6 +309,7 @@ func TestHonestClusterPasses(t *testing.T) {
 
 // Each bug must be caught by the checker that is named for it.
 func TestClusterBugsAreCaught(t *testing.T) {
+	linktest.Large(t)
 	for _, c := range []struct {
 		mode, bug, checker string
 		deletes, keys      int

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -263,6 +264,7 @@ func (l *lagging) run(ops, sessions int) string {
 
 // The search and the order of the revisions must agree with the definition.
 func TestSequentialAgreesWithTheDefinition(t *testing.T) {
+	linktest.Large(t)
 	counts := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1))
@@ -288,6 +290,7 @@ func TestSequentialAgreesWithTheDefinition(t *testing.T) {
 
 // A value that was written several times does not identify its write.
 func TestSequentialAgreesWithTheDefinitionOnRepeatedValues(t *testing.T) {
+	linktest.Large(t)
 	counts := map[bool]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		r := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 5))
@@ -310,6 +313,7 @@ func TestSequentialAgreesWithTheDefinitionOnRepeatedValues(t *testing.T) {
 }
 
 func TestSequentialPassesAnHonestGroup(t *testing.T) {
+	linktest.Large(t)
 	rapid.Check(t, func(t *rapid.T) {
 		l := lagging{r: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 2)), keys: rapid.IntRange(1, 5).Draw(t, "keys")}
 		text := l.run(rapid.IntRange(20, 300).Draw(t, "ops"), rapid.IntRange(2, 12).Draw(t, "sessions"))

@@ -154,6 +154,7 @@ func randomSiblings(r *rand.Rand, ops int) string {
 // causal past of a read, but not that of the deletes that may explain its result. So it misses
 // about one violation in a thousand.
 func TestSiblingsAgreeWithTheDefinition(t *testing.T) {
+	linktest.Large(t)
 	r := rand.New(rand.NewPCG(9, 10))
 	fine, wrong, missed := 0, 0, 0
 	for range 8000 {
@@ -228,6 +229,7 @@ func randomDumps(r *rand.Rand, h *history.History, text string, some uint) (stri
 // The dumps are correct if they are the result of all acknowledged writes and some of the writes
 // without outcome.
 func TestWhatIsLeftOfSiblingsAgreesWithTheDefinition(t *testing.T) {
+	linktest.Large(t)
 	r := rand.New(rand.NewPCG(19, 10))
 	counts := map[bool]int{}
 	for range linktest.Repeats(3000) {

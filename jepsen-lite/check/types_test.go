@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
@@ -197,6 +198,7 @@ func TestTypesHaveAFloorAndAreNoRegisters(t *testing.T) {
 // A single replica keeps all guarantees. If one answer is changed, the checker must notice it,
 // unless the new answer is also allowed.
 func TestCheckerOfCountersAcceptsOneReplica(t *testing.T) {
+	linktest.Large(t)
 	r := rand.New(rand.NewPCG(7, 7))
 	for range 200 {
 		sum, text, gets := 0, "", 0

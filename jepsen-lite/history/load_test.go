@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -114,6 +115,7 @@ func repeated(text string, n int) io.Reader {
 }
 
 func TestInputBeyondALimitIsRefused(t *testing.T) {
+	linktest.Large(t)
 	steps := func(n int) string { return `{"then":[` + strings.Repeat("0,", n-1) + "0]}\n" }
 	for want, in := range map[string]io.Reader{
 		"more than 4194304 lines":    repeated(strings.Repeat("\n", 1<<20), 5),

@@ -181,6 +181,7 @@ func tangledHistory(rng *rand.Rand, n int) []Transaction {
 }
 
 func TestVerdictsAgreeWithAllOrders(t *testing.T) {
+	linktest.Large(t)
 	histories := 200 // for each level and kind of history
 	if linktest.IsLong() {
 		histories = 4000

@@ -109,6 +109,7 @@ func TestKeyOfTwoTypesIsRefused(t *testing.T) {
 
 // The search never offers a wrong witness, so only this test shows that replay would refuse one.
 func TestReplayAcceptsSomeOrderExactlyIfTheLevelHolds(t *testing.T) {
+	linktest.Large(t)
 	counts := map[bool]int{}
 	for seed := range uint64(600) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -205,6 +206,7 @@ func satisfiable(variables int, clauses [][]int) bool {
 
 // Small histories need few choices. Formulas make the search backtrack deeply (Papadimitriou, 1979).
 func TestSearchDecidesFormulas(t *testing.T) {
+	linktest.Large(t)
 	const variables = 4
 	counts, formulas := map[bool]int{}, uint64(20)
 	if linktest.IsLong() {

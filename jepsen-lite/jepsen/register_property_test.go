@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -66,6 +67,7 @@ func repeatedValue(r *rand.Rand, _ int) string { return pick(r, "1", "2", "3", "
 func valueOrNil(r *rand.Rand, _ int) string    { return pick(r, "1", "2", "3", "nil") }
 
 func TestRegistersAgainstBruteForce(t *testing.T) {
+	linktest.Large(t)
 	for _, c := range []struct {
 		name, init string
 		value      func(*rand.Rand, int) string
@@ -241,6 +243,7 @@ func readAnyWrite(initial string) func(*rand.Rand, []*randomOp) {
 }
 
 func TestCausalClaimsAgainstBruteForce(t *testing.T) {
+	linktest.Large(t)
 	for claim, visible := range visibilities {
 		for name, c := range map[string]struct {
 			options   Options

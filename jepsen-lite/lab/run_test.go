@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 )
@@ -66,6 +67,7 @@ func TestAMissingVariableIsRefused(t *testing.T) {
 // A read right after heal returns the writes of both sides, even through a client that is already
 // connected.
 func TestHealingBringsWhatWasWritten(t *testing.T) {
+	linktest.Large(t)
 	text, err := os.ReadFile(filepath.Join("testdata", "two-carts.yaml"))
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
@@ -39,6 +40,7 @@ func lightLoad(dir string) scenario.Options {
 }
 
 func TestAScenarioThatCannotHealIsInvalidAndSaysWhy(t *testing.T) {
+	linktest.Large(t)
 	dir := t.TempDir()
 	out := recorded(t, lightLoad(dir), func(c *localcluster.Memory) scenario.Cluster { return &neverHeals{Memory: c} })
 	if out.Verdict != check.Invalid || !says(out, "nemesis", "was not healed") || !says(out, "nemesis", "a planted failure to heal") {
@@ -77,6 +79,7 @@ func (u hidesRule) Faults(ctx context.Context, r *kvpb.FaultsRequest, o ...grpc.
 }
 
 func TestALinkThatStaysCutOneWayIsNotHealed(t *testing.T) {
+	linktest.Large(t)
 	out := recorded(t, lightLoad(""), func(c *localcluster.Memory) scenario.Cluster { return &halfHealed{neverHeals{Memory: c}} })
 	if out.Verdict != check.Invalid || !says(out, "nemesis", "n4: Unavailable: its answers do not reach n2") {
 		t.Errorf("verdict %s", out.Verdict)
@@ -97,6 +100,7 @@ func (noSignals) Pause(_ context.Context, name string) error {
 }
 
 func TestARunWithoutPermissionForSignalsIsInvalidAndSaysWhy(t *testing.T) {
+	linktest.Large(t)
 	for _, fault := range []string{nemesis.Kill, nemesis.Pause} {
 		t.Run(fault, func(t *testing.T) {
 			o := short("")
@@ -143,6 +147,7 @@ func (s slowHeals) SetFaults(ctx context.Context, rules []link.Rule) error {
 }
 
 func TestShortRunWithSlowHealsIsJudged(t *testing.T) {
+	linktest.Large(t)
 	for _, faults := range [][]string{{nemesis.Kill}, {nemesis.Partition, nemesis.Kill}} {
 		t.Run(strings.Join(faults, ","), func(t *testing.T) {
 			o := short("")

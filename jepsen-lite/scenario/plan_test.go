@@ -129,6 +129,7 @@ func pipedWith(changes ...string) func(*localcluster.Memory) scenario.Cluster {
 }
 
 func TestEachWorkloadOfAProtocolPasses(t *testing.T) {
+	linktest.Large(t)
 	for _, entry := range []workload.Entry{workload.HTTP, workload.Redis} {
 		for _, name := range entry.Workloads() {
 			t.Run(string(entry)+"/"+name, func(t *testing.T) {
@@ -171,6 +172,7 @@ func TestRedisLoadEndsWithAReadOfEveryWrittenKey(t *testing.T) {
 
 // The library's SET loses its condition on the way to the Redis server.
 func TestTwoHoldersOfARedisLockAreCaught(t *testing.T) {
+	linktest.Large(t)
 	o := short("")
 	o.Entry, o.Faults, o.Load.Workload = workload.Redis, nil, "lock"
 	out := recorded(t, o, pipedWith("*6\r\n$3\r\nSET", "*5\r\n$3\r\nSET", "$2\r\nNX\r\n", ""))
@@ -181,6 +183,7 @@ func TestTwoHoldersOfARedisLockAreCaught(t *testing.T) {
 
 // Puts become deletes on their way to the HTTP API, and go to another key on their way to the Redis server.
 func TestLostWritesAreCaughtThroughEachProtocol(t *testing.T) {
+	linktest.Large(t)
 	for _, entry := range []workload.Entry{workload.HTTP, workload.Redis} {
 		o := short("")
 		o.Entry, o.Faults = entry, nil

@@ -91,6 +91,7 @@ func TestHonestClusterPassesUnderFaults(t *testing.T) {
 }
 
 func TestLoadRunsOnRestoredKeyspaces(t *testing.T) {
+	linktest.Large(t)
 	o := short("")
 	o.Restored, o.Load.Duration, o.Load.Rate = true, 6*time.Second, 200
 	if out := recorded(t, o, asItIs); out.Verdict != check.Pass {
@@ -130,6 +131,7 @@ type ignoresFaults struct{ *localcluster.Memory }
 func (ignoresFaults) SetFaults(context.Context, []link.Rule) error { return nil }
 
 func TestARunWhoseFaultsDoNothingIsInvalid(t *testing.T) {
+	linktest.Large(t)
 	out := recorded(t, short(""), func(c *localcluster.Memory) scenario.Cluster { return ignoresFaults{c} })
 	if out.Verdict != check.Invalid || !says(out, "nemesis", "no effect") {
 		t.Errorf("verdict %s", out.Verdict)
@@ -182,6 +184,7 @@ func (s stuck) SetFaults(_ context.Context, rules []link.Rule) error {
 }
 
 func TestAStuckRunStillReports(t *testing.T) {
+	linktest.Large(t)
 	dir := t.TempDir()
 	var out *scenario.Recording
 	onCluster(t, 2, func(t *testing.T, c *localcluster.Memory) {
@@ -205,6 +208,7 @@ func TestAStuckRunStillReports(t *testing.T) {
 }
 
 func TestARunThatHasNotEndedSaysSo(t *testing.T) {
+	linktest.Large(t)
 	dir := t.TempDir()
 	results := filepath.Join(dir, "results.json")
 	if err := os.WriteFile(results, []byte(`{"verdict":"pass"}`), 0o600); err != nil {
@@ -239,6 +243,7 @@ func journalOf(t *testing.T, dir string) (j struct{ Status, Start string }) {
 }
 
 func TestAnInterruptedRunIsInvalidAndHealed(t *testing.T) {
+	linktest.Large(t)
 	dir := t.TempDir()
 	var r *scenario.Recording
 	onCluster(t, 5, func(t *testing.T, c *localcluster.Memory) {

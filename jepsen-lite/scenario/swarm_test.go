@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/workload"
 )
@@ -45,6 +46,7 @@ func TestSwarmDrawsEveryWorkloadAndEntry(t *testing.T) {
 }
 
 func TestEveryPairIsDrawnOrExcluded(t *testing.T) {
+	linktest.Large(t)
 	c := Swarm{}.Coverage(1, 30_000)
 	if len(c.NotDrawn) > 0 {
 		t.Errorf("%d pairs are neither drawn nor excluded: %v", len(c.NotDrawn), c.NotDrawn)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -106,6 +107,7 @@ func TestScriptsFollowFromTheSeed(t *testing.T) {
 }
 
 func TestWhatCheckersRelyOn(t *testing.T) {
+	linktest.Large(t)
 	for _, name := range Names {
 		values := map[string]bool{}
 		clients, operations := map[string]map[int]bool{}, map[string]int{}

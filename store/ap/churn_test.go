@@ -29,6 +29,7 @@ type churn struct {
 // lost, replicas come out equal, and each bounded read shows what was acknowledged
 // before its bound.
 func TestNothingIsLostOrStaleWhileMembersComeAndGo(t *testing.T) {
+	linktest.Large(t)
 	for seed := range linktest.Repeats[uint64](5) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			run(t, 3, Config{LogBytes: 4 << 10}, func(w *world) {

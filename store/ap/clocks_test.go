@@ -62,6 +62,7 @@ func TestNodeWithAWrongClockStampsWithTheGroups(t *testing.T) {
 }
 
 func TestMedianIsCarriedOnThroughACutAndAJump(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	run(t, 3, Config{}, func(w *world) {
 		w.skew("n1", time.Hour)

@@ -141,6 +141,7 @@ func TestMemberThatWasAwayGetsExactlyWhatItLacks(t *testing.T) {
 }
 
 func TestWritesCutsAndReadsAtOnce(t *testing.T) {
+	linktest.Large(t)
 	for _, policy := range []store.Policy{store.LWW, store.Siblings} {
 		run(t, 3, Config{Policy: policy}, func(w *world) {
 			var clients sync.WaitGroup
@@ -249,6 +250,7 @@ var manyKeys = flag.Int("ap.keys", 10_000, "the most keys among which a member c
 
 // What a member lacks is what it is sent, once, however many keys there are.
 func TestCatchUpSendsWhatIsMissingAndLittleElse(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	for _, keys := range []int{100, *manyKeys} {
 		run(t, 3, Config{}, func(w *world) {

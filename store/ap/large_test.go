@@ -31,6 +31,7 @@ func largeValue(n int) string { return fmt.Sprintf("%0*d", 2*engine.LargeValue, 
 
 // Partitions make siblings and merges, and crashes empty the caches.
 func TestLargeValuesAreNeitherLostNorLeaked(t *testing.T) {
+	linktest.Large(t)
 	cfg, merged := shortLog(Config{Policy: store.LWW})
 	run(t, 3, cfg, func(w *world) {
 		const keys = 8
@@ -98,6 +99,7 @@ func (w *world) putLargest(node string, n int) (last store.Result) {
 }
 
 func TestSiblingsAreLimitedTo5MiB(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	run(t, 1, Config{Policy: store.Siblings}, func(w *world) {
 		last := w.putLargest("n1", 5)
@@ -110,6 +112,7 @@ func TestSiblingsAreLimitedTo5MiB(t *testing.T) {
 }
 
 func TestQuorumReadGetsLargeValuesFromTheStream(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	run(t, 2, Config{Policy: store.LWW}, func(w *world) {
 		w.late(200 * time.Millisecond)

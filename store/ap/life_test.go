@@ -67,6 +67,7 @@ func TestReplicaServesNothingBeforeItRuns(t *testing.T) {
 }
 
 func TestWriterIsToldWhenTooManyWait(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		// The disk takes a second for every sync, but not while it is opened or closed:
 		// Pebble then syncs under a mutex, and no virtual time passes for one who waits

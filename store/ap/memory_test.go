@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
 )
@@ -300,6 +301,7 @@ func TestReplicaInMemoryKeepsOnlyItsNoteOnDisk(t *testing.T) {
 // Members are ended one after the other, each when the one before it is full again, under
 // writes that a majority holds: none of them is lost.
 func TestWritesOfAMajoritySurviveRestartsInTurn(t *testing.T) {
+	linktest.Large(t)
 	run(t, 3, inMemory, func(w *world) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		acked := map[string]bool{}

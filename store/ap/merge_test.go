@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
@@ -41,6 +42,7 @@ func (w *world) fill(node, prefix string, n int) {
 }
 
 func TestLogIsCutBehindWhatEveryMemberHolds(t *testing.T) {
+	linktest.Large(t)
 	cfg, merged := shortLog(Config{})
 	run(t, 3, cfg, func(w *world) {
 		w.fill("n1", "k", 2000)
@@ -94,6 +96,7 @@ func TestLogIsBoundedWhileAMemberIsAway(t *testing.T) {
 // A month without a member, in which everything that it holds was deleted and nobody
 // remembers that there was something to delete.
 func TestNothingThatWasDeletedComesBackWithAMemberThatWasAway(t *testing.T) {
+	linktest.Large(t)
 	cfg, merged := shortLog(Config{})
 	run(t, 3, cfg, func(w *world) {
 		w.fill("n3", "k", 300)
@@ -254,6 +257,7 @@ func TestSnapshotOfWhatIsKnownIsSmall(t *testing.T) {
 }
 
 func TestWritesOfEverybodyThroughCutsCrashesAndSnapshots(t *testing.T) {
+	linktest.Large(t)
 	cfg, merged := shortLog(Config{Policy: store.Siblings})
 	cfg.LogBytes = 4 << 10
 	run(t, 3, cfg, func(w *world) {

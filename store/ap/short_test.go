@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/feed"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/store"
 )
@@ -24,6 +25,7 @@ func sizeOf(t *testing.T, entry store.Entry) int {
 }
 
 func TestTokensStayShortThroughManyRestarts(t *testing.T) {
+	linktest.Large(t)
 	run(t, 3, Config{}, func(w *world) {
 		c := &closed{world: w}
 		var first store.Page
@@ -102,6 +104,7 @@ func TestTokensStayShortThroughManyRestarts(t *testing.T) {
 // A replica that comes serves when it knows what is closed: its first answer names no actor
 // that another member's answers do not name any more.
 func TestJoinerLearnsWhatIsClosedBeforeItServes(t *testing.T) {
+	linktest.Large(t)
 	run(t, 3, Config{LogBytes: 8 << 10}, func(w *world) {
 		c := &closed{world: w}
 		for i := range 20 {
@@ -136,6 +139,7 @@ func TestJoinerLearnsWhatIsClosedBeforeItServes(t *testing.T) {
 
 // A closure comes without an entry of the log: a watch that is silent hears of it as well.
 func TestSilentWatchNamesWhatIsClosedByItsNumber(t *testing.T) {
+	linktest.Large(t)
 	run(t, 3, Config{}, func(w *world) {
 		c := &closed{world: w}
 		for i := range 20 {

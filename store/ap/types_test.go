@@ -123,6 +123,7 @@ func TestDeleteOfACounterTakesWhatItsReplicaHad(t *testing.T) {
 }
 
 func TestDeletedCountersLeaveNothingOnceAllMembersKnow(t *testing.T) {
+	linktest.Large(t)
 	run(t, 3, Config{Policy: store.Counter}, func(w *world) {
 		for i := range 50 {
 			for _, name := range w.names {
@@ -152,6 +153,7 @@ func TestDeletedCountersLeaveNothingOnceAllMembersKnow(t *testing.T) {
 }
 
 func TestCountersThroughCutsCrashesAndSnapshots(t *testing.T) {
+	linktest.Large(t)
 	cfg, merged := shortLog(Config{Policy: store.Counter})
 	cfg.LogBytes = 4 << 10
 	run(t, 3, cfg, func(w *world) {
@@ -292,6 +294,7 @@ func TestFieldOfAMapIsARegister(t *testing.T) {
 }
 
 func TestSetsAndMapsHaveLimits(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	run(t, 1, Config{Policy: store.Map}, func(w *world) {
 		for i := range store.MaxFields {

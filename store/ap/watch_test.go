@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -180,6 +181,7 @@ func (o oracle) siblings(key string, v causal.Vector) (list []causal.Sibling) {
 // member to member sees each write once, after what it depends on, and the key as it is
 // after all that was seen.
 func TestWatchThatMovesHasNoGapAndNoDuplicate(t *testing.T) {
+	linktest.Large(t)
 	for _, policy := range []store.Policy{store.LWW, store.Siblings} {
 		run(t, 3, Config{Policy: policy}, func(w *world) {
 			var clients sync.WaitGroup

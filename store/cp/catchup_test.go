@@ -29,6 +29,7 @@ func (l countedLog) GetLog(index uint64, log *raft.Log) error {
 }
 
 func TestLeaderReadsMissedEntriesOnce(t *testing.T) {
+	linktest.Large(t)
 	for _, test := range []struct {
 		name    string
 		entries int

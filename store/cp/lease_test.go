@@ -163,6 +163,7 @@ func TestEveryKeyOfALeaseGoesAtOneRevision(t *testing.T) {
 }
 
 func TestLimitsOfLeases(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)

@@ -26,6 +26,7 @@ func (c *cluster) has(key string) bool {
 }
 
 func TestTTLContinuesAfterEachRestart(t *testing.T) {
+	linktest.Large(t)
 	for _, ttl := range []time.Duration{8 * time.Second, 2 * time.Minute} {
 		linktest.Bubble(t, func(t *testing.T) {
 			c := newCluster(t, 3, frequent)
@@ -47,6 +48,7 @@ func TestTTLContinuesAfterEachRestart(t *testing.T) {
 // The first leader's stopwatch runs on while another one leads. That time must not count for a lease
 // that was granted later.
 func TestLeaseDoesNotEndEarlyWhenALeaderReturns(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		const ttl = time.Minute
 		c := newCluster(t, 3, nil)
@@ -73,6 +75,7 @@ func TestLeaseDoesNotEndEarlyWhenALeaderReturns(t *testing.T) {
 }
 
 func TestIdleSessionEndsOnlyInAGroupWithMany(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		use := func(session store.Result, number uint64) error {

@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
 )
 
 // Raft alone would keep thousands of entries, each of which can have a megabyte.
 func TestLogOfLargeValuesIsCut(t *testing.T) {
+	linktest.Large(t)
 	inBothFormats(t, func(t *testing.T, start starter) {
 		c := start(t, 3, func(cfg *cp.Config) {
 			cfg.Compaction = cp.Compaction{Bytes: 128 << 10, History: 32 << 10}

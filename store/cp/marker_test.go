@@ -138,6 +138,7 @@ func TestSnapshotsPassBetweenUpgradedAndLegacyMembers(t *testing.T) {
 // The member replaces a copy, takes a marker, installs a snapshot and replaces that. Before each operation on
 // its snapshots the power fails, or only its process ends.
 func TestMemberRecoversFromACrashAtEveryStepOfItsSnapshots(t *testing.T) {
+	linktest.Large(t)
 	type crash struct {
 		step string
 		disk *vfs.MemFS
@@ -218,6 +219,7 @@ func keepWriting(t *testing.T, leader *member, every time.Duration) (stop func()
 
 // The leader takes many markers during the transfer, and would cut the entries that follow the snapshot.
 func TestOneSnapshotIsEnoughWhileWritesGoOn(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *cp.Config) {
 			cfg.Compaction = cp.Compaction{Threshold: 20, Trailing: 40, Interval: 100 * time.Millisecond}
@@ -293,6 +295,7 @@ func TestMemberWithASlowDiskCatchesUpWhileWritesGoOn(t *testing.T) {
 }
 
 func TestUnreachableMemberKeepsNoViewOpen(t *testing.T) {
+	linktest.Large(t)
 	for name, sending := range map[string]time.Duration{"before the transfer": 0, "during the transfer": time.Second} {
 		t.Run(name, func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 // and says what it must, and nothing piles up: raft's futures are never answered then,
 // and whoever waited for one would wait for ever.
 func TestNothingPilesUpWhileTheMajorityIsGone(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.put("k", "v")

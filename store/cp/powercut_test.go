@@ -20,6 +20,7 @@ import (
 // of a snapshot, of a directory. What was acknowledged by then is there after a restart,
 // and what was refused or never asked for is not.
 func TestNoAcknowledgedWriteIsLostWhereverThePowerFails(t *testing.T) {
+	linktest.Large(t)
 	want := 10_000
 	if testing.Short() {
 		want = 1_000

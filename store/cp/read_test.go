@@ -120,6 +120,7 @@ func TestBoundedReadAsksAnewAfterASuspend(t *testing.T) {
 }
 
 func TestBoundedReadIsServedUntilItsBoundAfterTheLastProof(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		const bound = 2 * time.Second
 		c := newCluster(t, 3, nil)

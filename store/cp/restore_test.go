@@ -105,6 +105,7 @@ func TestRestoreBringsTheSavedStateBackUnderANewEpoch(t *testing.T) {
 }
 
 func TestWhatIsNoSoundSnapshotChangesNothing(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		for i := range 8 {
@@ -173,6 +174,7 @@ func (s *stalled) Read(b []byte) (int, error) {
 // A restore whose leader loses its seat in the middle changes nothing, and does not
 // keep another from its turn. Members crash in the middle, too, and take a snapshot.
 func TestRestoreIsWholeOrNotAtAll(t *testing.T) {
+	linktest.Large(t)
 	inBothFormats(t, func(t *testing.T, start starter) {
 		c := start(t, 3, frequent)
 		for i := range 8 {

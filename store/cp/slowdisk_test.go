@@ -136,6 +136,7 @@ func TestSlowDiskThatStopsEndsTheReplica(t *testing.T) {
 
 // Followers whose disks are behind hear their leader all the same.
 func TestSlowDisksChangeNoLeader(t *testing.T) {
+	linktest.Large(t)
 	for _, n := range []int{2, 3} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {

@@ -27,6 +27,7 @@ func threeSites() []link.Rule {
 }
 
 func TestThreeDistantSitesKeepTheirLeaderForAnHour(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, func(cfg *cp.Config) { cfg.Timing = cp.Timing{} })

@@ -34,6 +34,7 @@ func TestModel(t *testing.T) {
 
 // Three replicas that share one model are always consistent, so the tests must not ask for more.
 func TestModelWithThreeNodes(t *testing.T) {
+	linktest.Large(t)
 	for _, kind := range kinds {
 		t.Run(kind.name, func(t *testing.T) {
 			Run(t, Config{Mode: kind.mode, Policy: kind.policy, In: linktest.Bubble, Depose: depose, Open: func(t *testing.T) []store.Replica {

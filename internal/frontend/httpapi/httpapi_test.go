@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/internal/frontend/httpapi"
 	"github.com/dialkv/dialkv/internal/frontend/httpapi/httpapitest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -230,6 +231,7 @@ func TestSessionGoesFromNodeToNode(t *testing.T) {
 }
 
 func TestSmallerSideOfAPartitionRefuses(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	a := start(t, 3)
 	const key = "/keyspaces/orders/keys/42"

@@ -120,6 +120,7 @@ func TestClientsThatStopSendingAreCutOff(t *testing.T) {
 }
 
 func TestWatchersThatDoNotReadDelayNobody(t *testing.T) {
+	linktest.Large(t)
 	a := start(t, 1)
 	a.serve(nil)
 	for range 4 {
@@ -180,6 +181,7 @@ func TestAnErrorArrivesAfterALargeBody(t *testing.T) {
 }
 
 func TestSiblingsAboveTheBudgetAreRead(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	a := start(t, 1)
 	a.serve(budget.New(4<<20, time.Hour))

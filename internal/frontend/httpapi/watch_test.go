@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/frontend/httpapi/httpapitest"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 // events is an open event stream.
@@ -151,6 +152,7 @@ func TestTooManyWatchesAreRefused(t *testing.T) {
 
 // A node that cannot serve its requests refuses further ones at once.
 func TestTooManyRequestsAreRefused(t *testing.T) {
+	linktest.Large(t)
 	a := start(t, 3)
 	a.Isolate("n1")
 	var all sync.WaitGroup

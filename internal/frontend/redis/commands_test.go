@@ -68,6 +68,7 @@ func TestCommandsOfAPKeyspaces(t *testing.T) {
 }
 
 func TestWriteThatMayBeAppliedIsUnknown(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	c := start(t, 2)
 	r := c.connect(t, 0, "SELECT carts", "SET a 1")
@@ -175,6 +176,7 @@ func TestKeysWithSiblingsAreSetAndDeleted(t *testing.T) {
 }
 
 func TestKeyWithLargeSiblingsIsReplaced(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	c := start(t, 1)
 	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "notes", Mode: "ap", Conflict: "siblings"})

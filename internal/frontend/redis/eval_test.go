@@ -85,6 +85,7 @@ func (c *cluster) concurrently(t *testing.T, nodes int, f func(i int, r *client)
 }
 
 func TestClientsOfOneKeyGetAnExactCount(t *testing.T) {
+	linktest.Large(t)
 	const (
 		limiter = `local n = redis.call('INCR', KEYS[1]) if n == 1 then redis.call('PEXPIRE', KEYS[1], 1e6) end return n`
 		bucket  = `local n = (redis.call('GET', KEYS[1]) or 0) + 1 redis.call('SET', KEYS[1], n, 'EX', 1000) return n`
@@ -125,6 +126,7 @@ func TestClientsOfOneKeyGetAnExactCount(t *testing.T) {
 
 // Scripts that wait together share a commit. One that fails, or whose commit is refused, must not affect the others.
 func TestScriptsSeeAndKeepAnInvariant(t *testing.T) {
+	linktest.Large(t)
 	scripts := [][2]string{
 		{`redis.call('DECRBY', KEYS[1], 3) redis.call('INCRBY', KEYS[2], 3) return 'moved'`, "moved"},
 		{`redis.call('INCR', KEYS[1]) redis.call('DECR', '{t}b') return 'moved'`, "moved"},

@@ -52,6 +52,7 @@ func TestBadInputIsAnsweredAsByRedis(t *testing.T) {
 }
 
 func TestTooLargeCommandIsRefusedAndTheNextOneServed(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	c := start(t, 1)
 	r := c.connect(t, 0)

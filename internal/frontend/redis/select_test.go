@@ -95,6 +95,7 @@ func TestNumberedDatabasesStayApartAtAllNodes(t *testing.T) {
 }
 
 func TestDatabaseZeroNeverBecomesAnotherKeyspace(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	c := start(t, 1, withoutFlag)
 	own := c.goClient(t)

@@ -71,6 +71,7 @@ func TestLinkOpensThePageOnce(t *testing.T) {
 }
 
 func TestLoginEndsWithTheRightsOfItsUser(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	w, removed := webuitest.WithLogins(t)
 	jar, err := cookiejar.New(nil)

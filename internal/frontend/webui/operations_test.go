@@ -62,6 +62,7 @@ func TestWhatSomebodyElseDidIsNoLoss(t *testing.T) {
 // A second operation of a session is rejected while the first is in progress, because it needs the
 // token that the first one returns.
 func TestASessionDoesOneOperationAtATime(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	w := webuitest.Demo(t)
 	next, _ := w.Stream(t, "")
@@ -109,6 +110,7 @@ func (s failingAdmin) Dump(ctx context.Context, r *kvpb.DumpRequest, opts ...grp
 
 // An incomplete comparison is repeated even if there was no write.
 func TestAReplicaThatDidNotTellIsAskedAgain(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	w := webuitest.Demo(t)
 	var on atomic.Bool

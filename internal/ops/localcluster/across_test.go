@@ -402,6 +402,7 @@ func TestSideOfACutServesRecordedDependencies(t *testing.T) {
 // A restore ends the dependencies on the earlier state of its group. Sessions that begin later are
 // not taken for older ones.
 func TestRestoreDoesNotRefuseNewSessions(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := threeKeyspaces(t)
 		if err := c.Kill(t.Context(), "n3"); err != nil {
@@ -430,6 +431,7 @@ func TestRestoreDoesNotRefuseNewSessions(t *testing.T) {
 
 // The proof of a token does not displace the view that a scan reads from.
 func TestProofsLeaveScansAlone(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := threeKeyspaces(t)
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "alone", Mode: "ap", Replicas: 1})

@@ -122,7 +122,10 @@ func grow(t *testing.T, cfg localcluster.MemoryConfig, groups, count int) {
 	})
 }
 
-func TestThreeNodesBecomeSixAndNoCallFails(t *testing.T) { grow(t, localcluster.MemoryConfig{}, 4, 3) }
+func TestThreeNodesBecomeSixAndNoCallFails(t *testing.T) {
+	linktest.Large(t)
+	grow(t, localcluster.MemoryConfig{}, 4, 3)
+}
 
 func TestOtherClustersGrow(t *testing.T) {
 	linktest.Long(t)
@@ -258,6 +261,7 @@ func staysEmpty(t *testing.T, c *localcluster.Memory, why string) {
 }
 
 func TestBalancingWaitsForTheUpgradeTheOperatorAndAllNodes(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := withSpareNode(t, localcluster.MemoryConfig{OldFormat: true})
 		staysEmpty(t, c, "the upgrade is not finished")

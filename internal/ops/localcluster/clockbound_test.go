@@ -96,6 +96,7 @@ var clockCommands = []clockCommand{
 // TestBoundOnTheClock checks "Revisions after a restore" in docs/backup.md: "The clock must not be behind by more
 // than the time since the keyspace was last restored, recovered or created again."
 func TestBoundOnTheClock(t *testing.T) {
+	linktest.Large(t)
 	const since, beyond = 3 * time.Second, 20 * time.Second // a command takes up to 10 s
 	for _, clocks := range []struct {
 		first, second time.Duration // how far the clocks are ahead at the two skips

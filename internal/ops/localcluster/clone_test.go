@@ -77,6 +77,7 @@ func TestCloneOfARunningNodeIsRefused(t *testing.T) {
 // both processes can be reached, the clone must end, and the address that it had registered must be
 // gone.
 func TestCloneThatWasTakenForARestartIsRefusedLater(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memory(t, 3)
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 3})

@@ -32,6 +32,7 @@ func size(t *testing.T, tok string) int {
 // A session that lives through many starts of all nodes has a short token again once the earlier
 // starts are closed, and so has a new session. A token from long ago is still accepted.
 func TestTokenIsShortAfterManyStarts(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		m := memoryOf(t, localcluster.MemoryConfig{Nodes: 3})
 		create(t, m, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"})

@@ -168,6 +168,7 @@ func TestSmallNodeTakesOnlyWhatFits(t *testing.T) {
 }
 
 func TestCopiesOfGrowingGroupsAreCalledOff(t *testing.T) {
+	linktest.Large(t)
 	forEachCopy(t, 3, func(t *testing.T, d *diskTest) {
 		d.addSmall(smallDisk)
 		d.await("a copy begins", func() bool { return d.held() > 0 })
@@ -187,6 +188,7 @@ func TestCopiesOfGrowingGroupsAreCalledOff(t *testing.T) {
 }
 
 func TestNodeStartsOnADiskThatIsFullOfCopies(t *testing.T) {
+	linktest.Large(t)
 	forEachCopy(t, 3, func(t *testing.T, d *diskTest) {
 		d.store(6 << 20)
 		d.addSmall(largeDisk)

@@ -31,6 +31,7 @@ func putKeys(t *testing.T, k *client.Keyspace, prefix string, n int, opts ...cli
 
 // A session of so many groups is shortened, and its groups spill their dependencies into the floor.
 func TestLossIsReportedToASessionOfManyGroups(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memory(t, 3)
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Durability: "memory", Groups: 40})
@@ -62,6 +63,7 @@ func TestLossIsReportedToASessionOfManyGroups(t *testing.T) {
 
 // All sessions share the floor, so a mark also stands for the writes of others.
 func TestLossInTheFloorStopsNoOtherHolderOfAMark(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memory(t, 3)
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Durability: "memory", Groups: 40})

@@ -176,6 +176,7 @@ func TestInterruptedRecoveryServesNothing(t *testing.T) {
 
 // The former member has more writes than the new one, and closed actors or a later term.
 func TestFormerMemberOfARecoveredGroupJoinsWithoutItsData(t *testing.T) {
+	linktest.Large(t)
 	eachThinSite(t, func(g *thinSite) {
 		g.putAll("old")
 		g.must(nil, g.Restart(g.ctx(), "n3"))
@@ -216,6 +217,7 @@ func (s *site) restartCutOff(node string) (at *client.Client, heal func()) {
 }
 
 func TestFormerMemberOfARecoveredGroupServesNothingAfterItsStart(t *testing.T) {
+	linktest.Large(t)
 	eachThinSite(t, func(g *thinSite) {
 		g.putAll("old")
 		g.must(nil, g.Kill(g.ctx(), "n3"))
@@ -267,6 +269,7 @@ func TestRecoveredGroupRefusesOldSessionsAndUsesNoRevisionAgain(t *testing.T) {
 
 // The position of the watch names the actor of the lost member or, after a restart, only its closure.
 func TestAPWatchAndMirrorLearnOfARecovery(t *testing.T) {
+	linktest.Large(t)
 	for name, c := range map[string]struct{ backup, closed bool }{
 		"empty": {}, "empty, after a closure": {closed: true}, "from a backup": {backup: true},
 	} {

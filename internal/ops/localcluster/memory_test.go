@@ -93,6 +93,7 @@ func TestClusterServesBothModes(t *testing.T) {
 }
 
 func TestAcknowledgedWritesSurviveCutsAndCrashes(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memory(t, 5)
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})

@@ -216,6 +216,7 @@ func TestLatestDirectoryStartsAfterAnOldCopyWasRefused(t *testing.T) {
 }
 
 func TestOldCopyIsRefusedAfterStartsThatNobodySaw(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := withOldCopy(t)
 		for range 3 {

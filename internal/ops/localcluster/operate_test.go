@@ -490,6 +490,7 @@ func slowed(delay time.Duration, names ...string) (rules []link.Rule) {
 // The node that carries out a move is killed in the middle of it, again and again. The move is
 // finished all the same.
 func TestMoveGoesOnAfterCrashes(t *testing.T) {
+	linktest.Large(t)
 	for seed := range 4 {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			linktest.Bubble(t, func(t *testing.T) {
@@ -553,6 +554,7 @@ func TestMoveGoesOnAfterCrashes(t *testing.T) {
 }
 
 func TestLeadersOfSixteenGroupsAreSpreadAndStayQuiet(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3, Timing: node.Timing{Raft: slow, Membership: membership.Classroom}})
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 16})

@@ -14,6 +14,7 @@ import (
 // A restarted node gets messages from its leaders while it still opens their groups, and no further
 // ones as long as they lead.
 func TestRestartedNodeIsReadyThoughItsLeadersStay(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3})
 		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 4})
@@ -33,6 +34,7 @@ func TestRestartedNodeIsReadyThoughItsLeadersStay(t *testing.T) {
 // A node whose last replica to serve is of an ap keyspace is ready at once, although no leader
 // tells it so.
 func TestNodeIsReadyWhenItsLastAPReplicaServes(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memoryOf(t, localcluster.MemoryConfig{Nodes: 3})
 		for i := range 4 {

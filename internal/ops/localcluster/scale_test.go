@@ -270,6 +270,7 @@ func (c *largeCluster) deadNodeCosts() []cost {
 
 // All nodes are members of the catalog's group, but only its leader keeps in touch with all of them.
 func TestCatalogFollowersSendHeartbeatsToASample(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := startLarge(t, 12)
 		time.Sleep(2 * time.Second)

@@ -130,6 +130,7 @@ func TestEarlierClientGetsNoReceiptWhileItsTokenHasRoom(t *testing.T) {
 }
 
 func TestOldStreamGivesANewSessionNoDroppedDependency(t *testing.T) {
+	linktest.Large(t)
 	for _, c := range []struct {
 		mode   string
 		breaks bool // the stream, after which its first change has no dependencies
@@ -164,6 +165,7 @@ func TestOldStreamGivesANewSessionNoDroppedDependency(t *testing.T) {
 }
 
 func TestRestartsDoNotLengthenTokensOfAKeyspaceInMemory(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		s := &site{Memory: memory(t, 2), t: t}
 		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "memory"})
@@ -198,6 +200,7 @@ func TestRestartsDoNotLengthenTokensOfAKeyspaceInMemory(t *testing.T) {
 
 // The session's writes are in the floor, and their actors are closed, when all nodes lose their memory.
 func TestShortenedSessionOutlastsRestartsAndIsToldOfALoss(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		s := &site{Memory: memory(t, 2), t: t}
 		create(t, s, &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "memory", Groups: 26})

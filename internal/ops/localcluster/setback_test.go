@@ -157,6 +157,7 @@ func (s *site) checkRefused(old numbers) {
 }
 
 func TestNoNumberIsUsedTwice(t *testing.T) {
+	linktest.Large(t)
 	eachSetBack(t, func(t *testing.T, s *site, way string) {
 		for i := range 8 { // a restore into other groups gives these leases new IDs
 			s.must(s.operator.Keyspace("jobs").Put(s.ctx(), fmt.Sprint("{a}/ttl", i), nil, client.WithTTL(time.Hour)))
@@ -196,6 +197,7 @@ func TestFencesGrowInANewCluster(t *testing.T) {
 // The write session of the old client is lost. If a new client got its ID, the old one would get the answers
 // of the new one, and its write would not be applied.
 func TestWriteThatIsAcknowledgedAfterASetBackExists(t *testing.T) {
+	linktest.Large(t)
 	eachSetBack(t, func(t *testing.T, s *site, way string) {
 		s.save()
 		old := s.jobs()
@@ -230,6 +232,7 @@ type outcomes struct{ session, write, watch, mirror, lease store.Code }
 
 // The table in docs/backup.md has these outcomes.
 func TestRunningApplicationSeesWhatTheManualSays(t *testing.T) {
+	linktest.Large(t)
 	eachSetBack(t, func(t *testing.T, s *site, way string) {
 		s.save()
 		app := s.client()
@@ -277,6 +280,7 @@ func (s *site) checkLostSoon(l *client.Lock) {
 }
 
 func TestHolderLearnsThatASetBackTookItsLock(t *testing.T) {
+	linktest.Large(t)
 	eachSetBack(t, func(t *testing.T, s *site, way string) {
 		s.save()
 		held := s.lock(s.jobs(), "billing")
@@ -400,6 +404,7 @@ func TestWatchOfAnAPKeyspaceRefusesAPositionInADeletedOne(t *testing.T) {
 
 // The saved state has a holder and a waiter, which gets the lock afterwards. Only one of them may hold it again.
 func TestRestoredLockHasOneHolder(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		s := &site{Memory: memoryOf(t, localcluster.MemoryConfig{Nodes: 3, OldFormat: true}), t: t}
 		s.operator = s.client()

@@ -111,6 +111,7 @@ func (c *largeKey) expectReads(docs *client.Keyspace) {
 }
 
 func TestLargeKeyIsReadWatchedAndReplaced(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := withLargeKey(t, 2, store.Siblings)
@@ -151,6 +152,7 @@ func TestLargeKeyIsReadWatchedAndReplaced(t *testing.T) {
 
 // In one frame the key would take longer than a replica waits for its peer.
 func TestLargeKeyReachesANewReplicaOverASlowLink(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := withLargeKey(t, 2, store.Siblings)
@@ -163,6 +165,7 @@ func TestLargeKeyReachesANewReplicaOverASlowLink(t *testing.T) {
 }
 
 func TestLargeKeyIsSavedAndRestored(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := withLargeKey(t, 2, store.Siblings)
@@ -180,6 +183,7 @@ func TestLargeKeyIsSavedAndRestored(t *testing.T) {
 }
 
 func TestFullMapsOfAllSidesAreReplicatedAndRead(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		c := withLargeKey(t, 6, store.Map)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/store"
@@ -54,6 +55,7 @@ func increment(ctx context.Context, k *client.Keyspace) (value int64, err error)
 }
 
 func TestCAIsReplacedWhileAClientCalls(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	r := startSecured(t, "n1", "n2", "n3")
 	if err := r.call("n1", r.alice, func(ctx context.Context, admin kvpb.AdminClient) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/store"
@@ -63,6 +64,7 @@ func TestNodeBelongsToTheClusterOfItsCertificate(t *testing.T) {
 // The certificate gives a new cluster the ID of the old one. So a node whose disk is not mounted must
 // not pass as the member that it was: it has forgotten its votes.
 func TestNodeWithoutItsDiskIsNoMemberByItsCertificate(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	for name, restarts := range map[string]int{"at once": 0, "after it was alone": 2} {
 		t.Run(name, func(t *testing.T) {

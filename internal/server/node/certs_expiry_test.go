@@ -9,10 +9,12 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/security/certs"
 )
 
 func TestExpiredCertificateShowsInReadinessAndMetrics(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	ca := t.TempDir()
 	must(t, certs.CreateCA(ca))

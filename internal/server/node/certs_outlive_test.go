@@ -18,6 +18,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
@@ -26,6 +27,7 @@ import (
 )
 
 func TestOpenConnectionEndsWithItsCA(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	r := startSecured(t, "n1")
 	ctx := t.Context()
@@ -63,6 +65,7 @@ func TestOpenConnectionEndsWithItsCA(t *testing.T) {
 }
 
 func TestRemovedNodeHasNoRights(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	r := startSecured(t, "n1", "n2", "n3")
 	ctx, root := t.Context(), r.admin("root")

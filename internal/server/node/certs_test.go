@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -23,6 +24,7 @@ import (
 // A gossip key is replaced in three steps, in the files of running nodes. A node that knows only the
 // new key then finds the others.
 func TestGossipKeysAreReplacedWhileNodesRun(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	ca, other := t.TempDir(), t.TempDir()
 	if err := errors.Join(certs.CreateCA(ca), certs.CreateCA(other)); err != nil {

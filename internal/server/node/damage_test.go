@@ -99,6 +99,7 @@ func (u *usedCluster) undetectable(d dirdamage.Damage) bool {
 // Ganesan and others, "Redundancy Does Not Imply Fault Tolerance", FAST 2017, damage one block of one node
 // at a time, and find that most stores then lose data or serve it wrongly, although other replicas have it.
 func TestDamagedNodeServesAllOrRefuses(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	const sample = 23 // a short run tries one damage in so many
 	for _, names := range [][]string{{"n1"}, {"n1", "n2", "n3"}} {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node"
@@ -55,6 +56,7 @@ func TestGossipKeysAreGivenOnlyToNodes(t *testing.T) {
 }
 
 func TestRotationWaitsForANodeThatIsDown(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	r := startSecured(t, "n1", "n2", "n3")
 	before := r.keys()
@@ -78,6 +80,7 @@ func TestRotationWaitsForANodeThatIsDown(t *testing.T) {
 // All steps of the rotation are recorded without n4, as if the check had failed. Then half of the nodes
 // are down, so that n4 cannot learn the key from the catalog.
 func TestNodeThatMissedARotationFindsTheOthers(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	r := startSecured(t, "n1", "n2", "n3", "n4")
 	before := r.keys()

@@ -194,6 +194,7 @@ func checkBackupAge(ctx context.Context, t *testing.T, c *client.Client, n *node
 }
 
 func TestMetricNamesALostGroup(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	network, nodes := trio(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

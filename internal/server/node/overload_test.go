@@ -23,6 +23,7 @@ import (
 // Nodes that take on 32 writes at a time get 320: reads are served as before, writes that
 // find no place are told when to come back, and the group keeps its leader.
 func TestTenTimesTheWritesLeaveReadsAndLeadersAlone(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		disk := new(engine.Pace)
 		r := startLimited(t, func(fs vfs.FS) vfs.FS { return engine.Slow(fs, disk) }, rpc.Limits{Requests: 64})

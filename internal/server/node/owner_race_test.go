@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -49,6 +50,7 @@ func nextRevision(t *testing.T, k *client.Keyspace) uint64 {
 }
 
 func TestLeaseThatIsBeingGrantedBelongsToItsUser(t *testing.T) {
+	linktest.Large(t)
 	c := twoTenants(t)
 	ctx := t.Context()
 	alice := c.client(client.Config{Certs: c.issue("alice", false)}).Keyspace("orders")
@@ -79,6 +81,7 @@ func TestLeaseThatIsBeingGrantedBelongsToItsUser(t *testing.T) {
 }
 
 func TestWriteSessionThatIsBeingOpenedBelongsToItsUser(t *testing.T) {
+	linktest.Large(t)
 	c := twoTenants(t)
 	ctx := t.Context()
 	alice := c.client(client.Config{Certs: c.issue("alice", false)}).Keyspace("orders")
@@ -117,6 +120,7 @@ func TestWriteSessionThatIsBeingOpenedBelongsToItsUser(t *testing.T) {
 }
 
 func TestOneUserCannotTakeAllWriteSessions(t *testing.T) {
+	linktest.Large(t)
 	c := twoTenants(t)
 	ctx := t.Context()
 	first, err := c.client(client.Config{Certs: c.issue("alice", false)}).Keyspace("orders").Put(ctx, "eu/1", nil)

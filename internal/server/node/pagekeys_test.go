@@ -5,11 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/pagetest"
 )
 
 func TestRoutesOfThePageKeepToOnePrefix(t *testing.T) {
+	linktest.Large(t)
 	p, root := pagetest.StartWithAlice(t)
 	alice := p.Open(p.As("alice", false))
 	const denied = `"code":"Denied"`

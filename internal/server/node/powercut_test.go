@@ -27,6 +27,7 @@ type powerCut struct {
 // A sound node never refuses: the power fails before each change of its disk in turn, from its first start
 // to its last stop. None, half or all of what was not synced survives.
 func TestNoPowerCutMakesANodeRefuse(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	const stride = 40 // one run of the cluster collects one cut in so many, which limits the memory
 	offsets := 1

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 )
 
 // A user with the rights to a prefix writes one key after the other to a keyspace with several groups.
 // With three replicas it fails only while the replica of the node lags; with fewer it always does.
 func TestUserOfAPrefixWritesToSeveralGroupsThroughANode(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	c := startSecured(t, "n1", "n2", "n3")
 	ctx, root := t.Context(), c.admin("root")

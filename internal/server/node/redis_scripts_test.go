@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
@@ -72,6 +73,7 @@ func TestRedisScriptsHaveTheRightsOfTheirCaller(t *testing.T) {
 }
 
 func TestRestartedNodeFetchesAScriptForAUser(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	c := startSecured(t, "n1", "n2")
 	ctx, root := t.Context(), c.admin("root")

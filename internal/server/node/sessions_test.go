@@ -35,6 +35,7 @@ func TestFewGroupsNeverUseTheCatalog(t *testing.T) {
 
 // The write to the last group depends on more groups than it can note.
 func TestCauseInTheFloorIsSeenWithItsEffect(t *testing.T) {
+	linktest.Large(t)
 	for _, mode := range []string{"ap", "cp"} {
 		t.Run(mode, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -102,7 +103,10 @@ func TestNodeThatIsCutOffDoesNotServeANewerMark(t *testing.T) {
 	})
 }
 
-func TestManyGroupsWhileANodeIsDown(t *testing.T) { manyGroupsWhileANodeIsDown(t, 64, 32) }
+func TestManyGroupsWhileANodeIsDown(t *testing.T) {
+	linktest.Large(t)
+	manyGroupsWhileANodeIsDown(t, 64, 32)
+}
 
 func TestThousandGroupsWhileANodeIsDown(t *testing.T) {
 	linktest.Long(t)
@@ -146,6 +150,7 @@ func manyGroupsWhileANodeIsDown(t *testing.T, ap, cp int) {
 }
 
 func TestDefaultClientWritesToManyGroupsWhileANodeIsDown(t *testing.T) {
+	linktest.Large(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		groups := slices.Concat(w.create("ap", 64, 3), w.create("cp", 32, 3))
 		w.kill(w.far)
@@ -172,6 +177,7 @@ func TestDefaultClientWritesToManyGroupsWhileANodeIsDown(t *testing.T) {
 
 // A replica gets the dependencies of its peers' writes without a limit.
 func TestPeerOfABusyCoordinatorAnswersWithFewDependencies(t *testing.T) {
+	linktest.Large(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		causes, hot := w.create("ap", 64, 3), w.createNear("ap")
 		w.kill(w.far)
@@ -187,6 +193,7 @@ func TestPeerOfABusyCoordinatorAnswersWithFewDependencies(t *testing.T) {
 }
 
 func TestFloorSurvivesARestartOfAllNodes(t *testing.T) {
+	linktest.Large(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		groups := w.create("ap", 50, 3)
 		w.cut(w.far, link.RPC)
@@ -206,6 +213,7 @@ func TestFloorSurvivesARestartOfAllNodes(t *testing.T) {
 
 // Each write fits into the group, and all together do not.
 func TestConcurrentWritesDoNotCrowdAGroup(t *testing.T) {
+	linktest.Large(t)
 	for _, mode := range []string{"ap", "cp"} {
 		t.Run(mode, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

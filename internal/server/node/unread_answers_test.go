@@ -69,6 +69,7 @@ func (r *secured) awaitBacklog(least int64) {
 
 // A user without any right sends gets with a short timeout, and does not read the answers.
 func TestUnreadRefusalsDoNotFillTheMemory(t *testing.T) {
+	linktest.Large(t)
 	c := startSecured(t, "n1")
 	root := c.admin("root")
 	_, err := root.CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
@@ -94,12 +95,14 @@ func TestUnreadRefusalsDoNotFillTheMemory(t *testing.T) {
 
 // One small message asks for a value of 1 MiB again and again, and the answers are not read.
 func TestUnreadAnswersOfOneMessageDoNotFillTheMemory(t *testing.T) {
+	linktest.Large(t)
 	const n = 500 // a message may have 4096
 	testUnreadAnswers(t, gets(1, n, 0, "k", "eventual"))
 }
 
 // The gets of different messages are served at the same time, so their answers reach the limit of the stream.
 func TestUnreadAnswersOfManyMessagesDoNotFillTheMemory(t *testing.T) {
+	linktest.Large(t)
 	var messages []*kvpb.ManyRequest
 	for i := range uint64(500) {
 		messages = append(messages, gets(1+i, 1, 0, "k", "strong"))
@@ -169,6 +172,7 @@ func sendUnread(t *testing.T, addr, text string) {
 var getLarge = &kvpb.ReadRequest{Keyspace: "orders", Key: "k"}
 
 func TestClientsThatDoNotReadShareOneBudget(t *testing.T) {
+	linktest.Large(t)
 	c, orders := startLarge(t, smallBudget)
 	ctx, n := t.Context(), c.nodes["n1"]
 	_, err := c.admin("root").SetUser(ctx, &kvpb.SetUserRequest{Name: "alice"})
@@ -211,6 +215,7 @@ func TestClientsThatDoNotReadShareOneBudget(t *testing.T) {
 }
 
 func TestStalledConnectionsAreClosedForOthers(t *testing.T) {
+	linktest.Large(t)
 	c, orders := startLarge(t, smallBudget)
 	for range 6 { // their shares exceed the budget
 		callUnread(t.Context(), c.dial("alice", "n1"), 7, kvpb.KV_Read_FullMethodName, getLarge)

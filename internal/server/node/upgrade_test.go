@@ -223,6 +223,7 @@ func TestUpgradeChangesNothingWhileANodeIsAway(t *testing.T) {
 
 // n3 ends between the check and the first step. It could come back with an earlier release.
 func TestNoNodeUsesAVersionBeforeAllArePrepared(t *testing.T) {
+	linktest.Large(t)
 	eachUpgrade(t, func(t *testing.T, c *upgrading, to clusterversion.Version) {
 		prepared := to.Step() - 1
 		c.crash("n3")

@@ -43,6 +43,7 @@ func expectEnd(t *testing.T, p *nodeProcess, says string) {
 }
 
 func TestNodeEndsIfAFileIsDeleted(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	t.Parallel()
 	u := useCluster(t, []string{"n1"}, node.RaftLogBolt)
@@ -75,6 +76,7 @@ func TestNodeEndsIfAFileIsDeleted(t *testing.T) {
 }
 
 func TestNodeSavesTheWritesOfLogsThatAreRotatedAway(t *testing.T) {
+	linktest.Large(t)
 	t.Parallel()
 	u := useCluster(t, []string{"n1"}, "")
 	for harm, rotate := range map[string]func(string) error{

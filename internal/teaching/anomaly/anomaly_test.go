@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -153,6 +154,7 @@ func TestNoViolation(t *testing.T) {
 }
 
 func TestUndecidedIsAnError(t *testing.T) {
+	linktest.Large(t)
 	ambiguous := "W n1 put lww/k a open; W n1 put lww/k a open;" + strings.Repeat("Bob n1 get lww/k a;", 30) +
 		"Ada n1 put lww/j a; Ada n1 put lww/j a; Ada n1 put lww/j b; Ada n1 get lww/j a"
 	for _, c := range []struct {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/store"
 )
@@ -161,6 +162,7 @@ func withReads(ops []history.Op, ids []int64) []history.Op {
 }
 
 func TestAgreesWithBruteForce(t *testing.T) {
+	linktest.Large(t)
 	const histories = 2000
 	for _, model := range []Model{Linearizable, Sequential, Causal, ReadYourWrites, MonotonicReads} {
 		rng, violations := rand.New(rand.NewPCG(1, 2)), 0

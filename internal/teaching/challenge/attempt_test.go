@@ -112,6 +112,7 @@ func TestWriteIsLostOnlyIfACutSeparatesTheWriters(t *testing.T) {
 }
 
 func TestNeverStaleNeedsAWriteThatBobsNodeLacks(t *testing.T) {
+	linktest.Large(t)
 	cut := func(node string) Action { return Action{Do: Cut, Nodes: []string{node}} }
 	put, get, heal := Action{Do: Put, Client: "Ada"}, Action{Do: Get, Client: "Bob", Level: "strong"}, Action{Do: Heal}
 	for name, c := range map[string]struct {
@@ -135,6 +136,7 @@ func TestNeverStaleNeedsAWriteThatBobsNodeLacks(t *testing.T) {
 
 // A timeout that ends before the request arrives stands for a machine that stalls.
 func TestDisturbedActionIsRepeatedOnAFreshCluster(t *testing.T) {
+	linktest.Large(t)
 	for name, actions := range map[string][]Action{
 		"unknown-outcome": {{Do: Cut, Nodes: []string{"n1"}}, {Do: Put, Client: "Ada", W: "majority"}, {Do: Heal}, {Do: Get, Client: "Bob", Level: "eventual"}},
 		"own-write":       {{Do: Cut, Nodes: []string{"n3"}}, {Do: Move, Client: "Ada", Node: "n3"}, {Do: Get, Client: "Ada", Level: "read-your-writes"}},

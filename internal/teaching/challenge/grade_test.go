@@ -40,6 +40,7 @@ func grade(t *testing.T, path string) (report *Report) {
 }
 
 func TestSolutionsAreSolvedAndWrongAttemptsAreNot(t *testing.T) {
+	linktest.Large(t)
 	for file, want := range map[string]Status{"solutions.json": Solved, "wrong.json": NotSolved} {
 		rows := grade(t, filepath.Join("testdata", file)).Students[0].Rows
 		if len(rows) != 10 {

@@ -79,6 +79,7 @@ func TestPageSolvesAChallenge(t *testing.T) {
 }
 
 func TestLaterChoiceReplacesASolution(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		p := newPage(t)
 		id := p.begin("cheapest-cart", "").ID

@@ -112,6 +112,7 @@ func turn(t *testing.T, at, body string, want int) {
 
 // The browser gets neither the answer to a question nor its operations before the user has answered.
 func TestAnswerIsSentAfterTheChoice(t *testing.T) {
+	linktest.Large(t)
 	r := newPlayer(t, time.Minute)
 	must(t, r.Open(t.Context(), lessons.OwnName, false))
 	server := httptest.NewServer(r.Page(lessons.OwnName))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -197,6 +198,7 @@ func TestDeadNodeCatchesUpAfterItsRestart(t *testing.T) {
 }
 
 func TestConcurrentOperationsKeepTheirOwnMessages(t *testing.T) {
+	linktest.Large(t)
 	withCluster(t, 3, func(t *testing.T, c *recorded) {
 		c.create(&kvpb.CreateKeyspaceRequest{Name: "cp3", Mode: "cp", Groups: 3, Replicas: 3})
 		c.create(&kvpb.CreateKeyspaceRequest{Name: "ap3", Mode: "ap", Groups: 3, Replicas: 3})

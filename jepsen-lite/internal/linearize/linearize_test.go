@@ -195,8 +195,11 @@ func compare(t *testing.T, rounds, maxOps int, open float64, oracle func(*Histor
 	}
 }
 
-func TestAgreesWithBruteForce(t *testing.T) { compare(t, 20_000, 8, 0.7, byBruteForce) }
-func TestAgreesWithPorcupine(t *testing.T)  { compare(t, 1000, 60, 0.2, byPorcupine) }
+func TestAgreesWithBruteForce(t *testing.T) {
+	linktest.Large(t)
+	compare(t, 20_000, 8, 0.7, byBruteForce)
+}
+func TestAgreesWithPorcupine(t *testing.T) { compare(t, 1000, 60, 0.2, byPorcupine) }
 
 // The zero deadline allows only linear work.
 func TestLongHistoriesNeedNoTime(t *testing.T) {

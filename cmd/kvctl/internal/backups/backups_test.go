@@ -176,6 +176,7 @@ func (c *cluster) firstMember(keyspace string) string {
 }
 
 func TestSaveOutlivesANode(t *testing.T) {
+	linktest.Large(t)
 	bubble(t, func(t *testing.T) {
 		c := start(t, nodes(3))
 		c.fillLarge()

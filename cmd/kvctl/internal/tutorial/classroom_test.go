@@ -12,12 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/jepsen-lite/lab"
 	"github.com/dialkv/dialkv/store"
 )
 
 func TestDemoShowsOwnLessonAndClassroom(t *testing.T) {
+	linktest.Large(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	c, err := localcluster.NewMemory(ctx, localcluster.MemoryConfig{Nodes: 3})

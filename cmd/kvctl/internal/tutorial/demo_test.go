@@ -244,6 +244,7 @@ func executeData(ctx context.Context, ui *cli.Console, c localcluster.Cluster, a
 
 // In the demo's shell Ctrl-C ends only the command, and the shell executes the next line.
 func TestCtrlCEndsACommandOfTheShellAndNotTheDemo(t *testing.T) {
+	linktest.Large(t)
 	if runtime.GOOS == "windows" {
 		t.Skip("a process cannot interrupt itself")
 	}

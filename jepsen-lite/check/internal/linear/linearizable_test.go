@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/checktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/ledger"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -51,6 +52,7 @@ func rulingOf(h *history.History) (keyVerdict, []record.Act) {
 }
 
 func TestLinearizableAgreesWithBruteForce(t *testing.T) {
+	linktest.Large(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	counts := map[bool]int{}
 	for i := range 3000 {
@@ -154,6 +156,7 @@ func sequence(n int, op func(i int) string) string {
 }
 
 func TestKeysOfAnyLengthAreDecided(t *testing.T) {
+	linktest.Large(t)
 	for name, op := range map[string]func(i int) string{
 		"unique values":   func(i int) string { return fmt.Sprintf("%s x %d", []string{"put", "get"}[i%2], i/2) },
 		"repeated values": func(i int) string { return fmt.Sprintf("%s x %d", []string{"put", "get"}[i%2], i/2%7) },

@@ -334,6 +334,7 @@ func (m *model) complete(end Vector) error {
 }
 
 func TestModelClosesActors(t *testing.T) {
+	linktest.Large(t)
 	seeds := uint64(800)
 	if testing.Short() {
 		seeds = 200

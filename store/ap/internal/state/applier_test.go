@@ -175,6 +175,7 @@ const smallWrites = 10
 
 // Each write to a key puts all its siblings into the batch, so the size of the writes does not bound a commit.
 func TestCommitsToALargeKeyAreBounded(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	for name, c := range map[string]struct {
 		members []string

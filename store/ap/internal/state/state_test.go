@@ -18,6 +18,7 @@ import (
 )
 
 func TestEndOfTheLogInMemoryIsThatOnDisk(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	e, err := engine.Open(engine.Config{Dir: t.TempDir()})
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 )
@@ -44,6 +45,7 @@ func TestSecondCountReadsOnlyTheChanges(t *testing.T) {
 
 // Views of several ages count while keys come and go, the history is cut, and snapshots replace the state.
 func TestKeptCountsChangeNoResult(t *testing.T) {
+	linktest.Large(t)
 	m, random := started(t), rand.New(rand.NewPCG(3, 4))
 	var views []*View
 	for round := range 600 {

@@ -44,6 +44,7 @@ func reinstall(t *testing.T, m *Machine) {
 }
 
 func TestPutsSearchOnlyForKeysThatMemoryHasNoRoomFor(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	const keys = 20_000
 	for _, tc := range []struct {
@@ -70,6 +71,7 @@ func TestPutsSearchOnlyForKeysThatMemoryHasNoRoomFor(t *testing.T) {
 }
 
 func TestFewPutsLoadTheIndex(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	const keys = 20_000
 	m := startedWith(t, engine.Config{Memory: true}, nil)
@@ -84,6 +86,7 @@ func TestFewPutsLoadTheIndex(t *testing.T) {
 
 // The engine checks each answer of the index. A replica without memory for one must also give the same answers.
 func TestIndexChangesNoAnswer(t *testing.T) {
+	linktest.Large(t)
 	linktest.Bulk(t)
 	var replicas []*Machine
 	for _, budget := range []int64{2, 2 << 10, 16 << 10, 1 << 20} {

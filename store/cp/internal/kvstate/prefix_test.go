@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftgroup"
@@ -135,6 +136,7 @@ func reloaded(t *testing.T, m *Machine, fromSnapshot bool) *Machine {
 
 // The keys are long, so that a few hundred of them need a range deletion.
 func TestDeletePrefixEqualsDeletesOfEachKey(t *testing.T) {
+	linktest.Large(t)
 	const lease, hour = 1, 3_600_000
 	random, padding := rand.New(rand.NewPCG(1, 2)), strings.Repeat("k", 4000)
 	tested, plain, exist := started(t), started(t), make(map[string]bool)

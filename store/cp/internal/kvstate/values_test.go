@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dialkv/dialkv/internal/engine"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/logcodec"
@@ -156,6 +157,7 @@ func (s *sharing) compare(*rapid.T) {
 }
 
 func TestSharedValuesAreNeitherLostNorLeaked(t *testing.T) {
+	linktest.Large(t)
 	group, shared := store.GroupID{Keyspace: 7}, 0
 	rapid.Check(t, func(r *rapid.T) {
 		s := &sharing{T: r}

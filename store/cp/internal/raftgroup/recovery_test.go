@@ -19,6 +19,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftlog"
 )
@@ -207,6 +208,7 @@ func TestBoltLogSuffersTheFaultsOfTheDisk(t *testing.T) {
 // Every byte of the file in turn, as far as time allows: the replica must not open, or
 // remember all it promised.
 func TestFlippedByteInABoltLogIsFoundOrHarmless(t *testing.T) {
+	linktest.Large(t)
 	dir := t.TempDir()
 	e, err := engine.Open(engine.Config{Dir: dir})
 	if err != nil {
@@ -319,6 +321,7 @@ func put(t *testing.T, fs vfs.FS, path string, b []byte) {
 // torn: there only, the entries from the flip on may be gone. (So it is in the whole of
 // the first WAL of a new database, which has no marks of what was synced.)
 func TestFlippedByteInTheEnginesLogIsFoundOrHarmless(t *testing.T) {
+	linktest.Large(t)
 	const walBlock = 32 << 10
 	wal := vfs.NewMem()
 	if err := memory(t, wal).Close(); err != nil {
