@@ -6,7 +6,11 @@ var accepted = map[string]string{
 	`proto/kv/v1/kv.proto:File option "go_package" changed from "github.com/dialkv/dialkv/internal/kvpb" to "github.com/dialkv/dialkv/internal/protocol/kvpb".`:     internalPackage,
 	`proto/log/v1/log.proto:File option "go_package" changed from "github.com/dialkv/dialkv/internal/logpb" to "github.com/dialkv/dialkv/internal/protocol/logpb".`: internalPackage,
 
-	"package github.com/dialkv/dialkv/cmd/kvctl/operatortest: removed": "it had only tests, and exported nothing",
+	"package github.com/dialkv/dialkv/cmd/kvctl/operatortest: removed": onlyTests,
+	"package github.com/dialkv/dialkv/cmd/kvctl/systemtest: removed":   onlyTests,
 }
 
-const internalPackage = "other modules cannot import either package, so they set their own"
+const (
+	internalPackage = "other modules cannot import either package, so they set their own"
+	onlyTests       = "it had only tests, and exported nothing"
+)
