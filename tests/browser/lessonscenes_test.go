@@ -77,8 +77,9 @@ func (p lessonTab) look(name string) {
 		p.lookAt(name, 1280, "light")
 		return
 	}
-	const phoneHeight = 1250 // a phone scrolls; this window shows the whole page at once
-	p.Resize(390, phoneHeight)
+	// A phone scrolls beneath the buttons. This window grows until it shows the whole page at once.
+	p.Resize(390, 1250)
+	p.Resize(390, browsertest.Evaluate[int64](p.Tab, "document.documentElement.scrollHeight"))
 	p.lookAt(name, 390, "light")
 	p.SetScheme("dark")
 	p.lookAt(name, 390, "dark")
