@@ -96,8 +96,8 @@ func (c *Client) apWatchStart(group store.GroupID, seen *Session, from uint64, t
 }
 
 // resumePosition returns the session of a token after which a watch of an ap keyspace continues. It returns
-// Compacted if the token has read nothing of that keyspace, but of an earlier one that was deleted. That one may
-// have had the same name, and the watch would not report that its keys are gone.
+// Compacted if the token has no entry of this keyspace, and has one of an older, deleted keyspace. The deleted
+// keyspace may have had the same name, and the watch would not report that its keys are gone.
 func (c *Client) resumePosition(since string, keyspaceID uint64) (*Session, error) {
 	s, err := c.ResumeSession(since)
 	if err != nil {

@@ -60,7 +60,7 @@ func (p *Server) issue(name string, ofNode bool) (dir string) {
 	return dir
 }
 
-// As returns the admin API for whoever has a certificate.
+// As issues a certificate with the name, and returns an admin client that uses it.
 func (p *Server) As(name string, ofNode bool) kvpb.AdminClient {
 	p.t.Helper()
 	files, err := certs.Open(p.issue(name, ofNode))

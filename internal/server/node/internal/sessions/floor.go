@@ -99,8 +99,8 @@ func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
 // the group, it spills them together with those that the group has noted. refusals is how often the
 // replica has had no room for the write.
 //
-// Invariant: the result, together with the floor at the result's mark, covers everything in proved that a
-// reader may have to wait for. That is all of it, except what is settled or belongs to a deleted keyspace.
+// Invariant: the result, together with the floor at the result's mark, covers every dependency in proved,
+// except those that are settled or belong to a deleted keyspace. No reader has to wait for these.
 func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error) {
 	if !proved.Mark().Empty() {
 		proved = withMark(proved, s.cfg.Catalog.Floor())
@@ -171,7 +171,7 @@ func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token
 // spill moves there. It adds a mark in their place, and returns the dependencies that the write carries.
 //
 // The invariant of Fit holds for the write, and likewise for the dependencies of the replica, also after an error.
-// Marks are never dropped here, so each keeps standing for what it has replaced before.
+// It never drops a mark, so the dependencies that an earlier mark has replaced stay covered.
 func replaceByMark(
 	ctx context.Context, r replicas.Replica, proved, settled token.Deps, floor *catalog.Floor,
 	spill func(token.Deps) (spilled, mark token.Deps, err error),

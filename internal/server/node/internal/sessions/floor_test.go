@@ -55,7 +55,7 @@ func (r *notingReplica) Replace(_ context.Context, old, mark token.Deps) error {
 	return nil
 }
 
-// The test tries every combination of seven sets as what is noted, proved, settled, in the floor and fit to be spilled.
+// The test tries seven sets of dependencies in each of five roles: noted, proved, settled, in the floor, and spillable.
 func TestMarkCoversWhatItReplaces(t *testing.T) {
 	entry := func(keyspace, id, n uint64) token.Deps {
 		d, err := token.DepsOf(store.GroupID{Keyspace: keyspace}, token.EncodeEntry([]token.Component{{ID: id, N: n}}))
@@ -98,7 +98,7 @@ func checkReplaceByMark(t *testing.T, noted, proved, settled, spillable token.De
 		t.Fatalf("%s: noted %v becomes %v, proved %v becomes %v; settled %v, floor %v, spilled %v, error %v",
 			problem, noted, r.noted, proved, carried, settled, floor.Deps, spilled, err)
 	}
-	// covered returns d with what is settled and what its mark stands for.
+	// covered returns d, joined with the settled dependencies and those that its mark replaces.
 	covered := func(d token.Deps) token.Deps {
 		revision := d.Position().N
 		if revision >= floorRevision {
