@@ -106,3 +106,26 @@ func TestIdleSessionEndsOnlyInAGroupWithMany(t *testing.T) {
 		}
 	})
 }
+
+// A leader refuses proposals at once while it transfers leadership. If it repeats them without a pause,
+// virtual time stands still, and this test hangs.
+func TestLeaderPausesAfterFailingToEndALease(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.leader()
+		others := c.others(leader)
+		c.cut(others[0].name + "|" + leader.name + "," + others[1].name)
+		c.putFor("k", time.Second)
+		<-time.After(900 * time.Millisecond)
+
+		before := leader.replica.Figures().Entries
+		if err := leader.replica.TransferBlindly(others[0].name); err == nil {
+			t.Fatal("leadership went to a member that is cut off")
+		}
+		if n := leader.replica.Figures().Entries - before; n == 0 || n > 5 {
+			t.Errorf("proposals during the transfer: got %d, want 1 to 5", n)
+		}
+		c.heal()
+		c.gone("k")
+	})
+}

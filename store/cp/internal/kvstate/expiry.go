@@ -153,7 +153,10 @@ func (k *Expiry) add(l *logpb.Lease, left time.Duration) {
 	k.remove(l.Id)
 	t := &timer{Deadline: Deadline{l.Id, l.Renewals, time.Now().Add(left)}, renewedMS: l.RenewedMs, ttlMS: l.TtlMs}
 	k.timers[l.Id] = t
-	k.push(t)
+	heap.Push(&k.queue, t)
+	if t.index == 0 {
+		wake.Notify(k.earlier)
+	}
 }
 
 func (k *Expiry) remove(id uint64) {
@@ -161,12 +164,6 @@ func (k *Expiry) remove(id uint64) {
 		heap.Remove(&k.queue, t.index)
 	}
 	delete(k.timers, id)
-}
-
-func (k *Expiry) push(t *timer) {
-	if heap.Push(&k.queue, t); t.index == 0 {
-		wake.Notify(k.earlier)
-	}
 }
 
 // UntilNext returns the time until the next lease is due, or an hour if there is none.
@@ -195,13 +192,14 @@ func (k *Expiry) Due(most int) (list []Deadline, next time.Duration) {
 	return list, time.Hour
 }
 
-// PutBack puts back leases that Due has returned and that could not be ended.
+// PutBack puts back leases that Due has returned and that could not be ended. It does not signal
+// Earlier, so that the caller can pause before its next attempt.
 func (k *Expiry) PutBack(list []Deadline) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, d := range list {
 		if t := k.timers[d.Lease]; t != nil && t.index < 0 {
-			k.push(t)
+			heap.Push(&k.queue, t)
 		}
 	}
 }
