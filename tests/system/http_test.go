@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -68,6 +71,25 @@ func (n *apiNode) do(method, path, body string) string {
 	return string(text)
 }
 
+// servePage serves an empty page and the node's API at one origin, and returns the URL of the page.
+// The answers of the API itself cannot run scripts.
+func (n *apiNode) servePage() string {
+	n.t.Helper()
+	target, err := url.Parse(n.url)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	// An EventSource reconnects after a broken connection, but not after status 502.
+	proxy.ErrorHandler = func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }
+	mux := http.NewServeMux()
+	mux.Handle("/v1/", proxy)
+	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<!doctype html>") })
+	server := httptest.NewServer(mux)
+	n.t.Cleanup(server.Close)
+	return server.URL
+}
+
 func TestAPIAcceptsTheNamesOfItsNode(t *testing.T) {
 	t.Parallel()
 	n := startAPINode(t, "n1", "--new-cluster", "--http-hosts", "kv.example,db.example")
@@ -112,7 +134,7 @@ func TestEventSourceSurvivesOutages(t *testing.T) {
 	n1 := startAPINode(t, "n1", "--new-cluster")
 	n2, n3 := startAPINode(t, "n2", "--join", n1.listen), startAPINode(t, "n3", "--join", n1.listen)
 	n1.do("POST", "", `{"name":"shop","mode":"cp","groups":2,"replicas":3}`)
-	tab := browsertest.Open(t, browser, browsertest.Config{URL: n1.url + "/v1/keyspaces", Own: func(string) bool { return true }, Width: 800, Height: 600})
+	tab := browsertest.Open(t, browser, browsertest.Config{URL: n1.servePage(), Own: func(string) bool { return true }, Width: 800, Height: 600})
 	browsertest.Evaluate[bool](tab, `
 		var keys = [], problems = 0, source = new EventSource("/v1/keyspaces/shop/watch");
 		source.onmessage = (e) => keys.push(...JSON.parse(e.data).events.map((event) => event.key));
