@@ -103,6 +103,9 @@ func TestCloneThatWasTakenForARestartIsRefusedLater(t *testing.T) {
 		}
 		expectRefused(t, ended)
 		expectAtHome(t, c)
+		// The reports of the clone may have closed the actor of the first process. Until that one learns of
+		// it and draws a new actor, an ap write would be lost and end the node.
+		<-time.After(noticed)
 		orders, carts := write(t, c, "orders"), write(t, c, "carts")
 		<-time.After(2 * time.Second)
 		orders.check(t, c, "orders")
