@@ -99,23 +99,24 @@ hung_tests() {
 # printed: a package that does not build, a panic, a race.
 failures() {
 	awk '
-		function show(text,   lines, n, i) {
-			n = split(text, lines, "\n") - 1
+		# last has the last 60 lines of each test, and count the number of all its lines.
+		function show(name,   n, i) {
+			n = count[name]
 			if (n > 60) print "    … " n - 60 " lines before"
-			for (i = n > 60 ? n - 59 : 1; i <= n; i++) print lines[i]
+			for (i = n > 60 ? n - 59 : 1; i <= n; i++) print last[name, i % 60]
 		}
 		/^=== (RUN|PAUSE|CONT|NAME)/ { test = $3; next }
 		/^ *--- (PASS|SKIP|FAIL)/ {
-			if ($2 == "FAIL:") { show(said[$3]); print }
-			delete said[$3]
+			if ($2 == "FAIL:") { show($3); print }
+			delete count[$3]
 			test = ""
 			next
 		}
 		/^ +PASS$/ { next } # of a process that a test started
 		/^(ok|PASS|FAIL|\?|testing: warning:)/ { test = ""; next } # what is set in a test may have said
-		test != "" { said[test] = said[test] $0 "\n"; next }
+		test != "" { last[test, ++count[test] % 60] = $0; next }
 		{ print }
-		END { for (test in said) show(said[test]) } # never ended
+		END { for (test in count) show(test) } # never ended
 	' "$1" | head -n 400
 }
 
