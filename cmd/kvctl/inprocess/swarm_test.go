@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/dialkv/dialkv/cmd/kvctl/inprocess"
@@ -23,7 +24,7 @@ var (
 )
 
 // judge records a run in virtual time, and returns its outcome.
-func judge(t *testing.T, flags string) scenario.Outcome {
+func judge(t *testing.T, flags string, progress io.Writer) scenario.Outcome {
 	t.Helper()
 	var recording *scenario.Recording
 	linktest.Bubble(t, func(t *testing.T) {
@@ -32,7 +33,7 @@ func judge(t *testing.T, flags string) scenario.Outcome {
 			logs = t.Output()
 		}
 		args := append([]string{"--report="}, strings.Fields(flags)...)
-		if err := inprocess.Record(t.Context(), args, t.Output(), logs, func(r *scenario.Recording) { recording = r }); err != nil {
+		if err := inprocess.Record(t.Context(), args, progress, logs, func(r *scenario.Recording) { recording = r }); err != nil {
 			t.Error(err)
 		}
 	})
@@ -51,16 +52,34 @@ func judge(t *testing.T, flags string) scenario.Outcome {
 	return outcome
 }
 
+// textFinder notes whether a single write has contained its text. It is safe for concurrent use.
+type textFinder struct {
+	text  string
+	found atomic.Bool
+}
+
+func (f *textFinder) Write(p []byte) (int, error) {
+	if strings.Contains(string(p), f.text) {
+		f.found.Store(true)
+	}
+	return len(p), nil
+}
+
 func TestOperatorWorksAmongFaults(t *testing.T) {
 	linktest.Bulk(t)
-	for name, flags := range map[string]string{
-		"members":  "-w causal --nemesis partition --events add,remove,alter,crash",
-		"restores": "-w register --nemesis kill --events restore,delete",
-		"losses":   "-w register --nemesis none --replicas 1 --events backup,lose-majority",
+	for _, tt := range []struct{ name, flags, wantProgress string }{
+		{"members", "-w causal --nemesis partition --events add,remove,alter,crash", "$ kvctl cluster remove"},
+		{"restores", "-w register --nemesis kill --events restore,delete", "$ kvctl keyspace delete"},
+		{"losses", "-w register --nemesis none --replicas 1 --events backup,lose-majority", " is lost"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			if v := judge(t, flags+" --nodes 3 --time 6s --rate 60 --seed 1 --latency 10ms").Verdict; v != check.Pass {
+		t.Run(tt.name, func(t *testing.T) {
+			finder := &textFinder{text: tt.wantProgress}
+			flags := tt.flags + " --nodes 3 --time 6s --rate 60 --seed 1 --latency 10ms"
+			if v := judge(t, flags, io.MultiWriter(t.Output(), finder)).Verdict; v != check.Pass {
 				t.Errorf("verdict %s", v)
+			}
+			if !finder.found.Load() {
+				t.Errorf("the events had no effect: no line of progress has %q", tt.wantProgress)
 			}
 		})
 	}
@@ -72,7 +91,7 @@ func TestSwarm(t *testing.T) {
 	unchecked := 0
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			outcome := judge(t, fmt.Sprint(cmp.Or(*runFlags, "--swarm --rate 100"), " --seed ", seed))
+			outcome := judge(t, fmt.Sprint(cmp.Or(*runFlags, "--swarm --rate 100"), " --seed ", seed), t.Output())
 			switch {
 			case outcome.Verdict == check.Fail:
 				t.Error("verdict fail")

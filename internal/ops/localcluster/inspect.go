@@ -15,13 +15,22 @@ import (
 // returns.
 func (m *Memory) Tap() *tap.Tap { return &m.tap }
 
-// Replicas returns the state of a node's replicas. up is false if the node does not run.
+// Replicas returns the state of a node's replicas, except that of the catalog. up is false if the node does not run.
 func (m *Memory) Replicas(name string) (list []*kvpb.ReplicaStatus, up bool) {
 	r, err := m.get(name)
 	if err != nil || r.ended() {
 		return nil, false
 	}
 	return r.node.Replicas(), true
+}
+
+// CatalogMembers returns the members of the catalog's group that a node knows, or nil if the node does not run.
+func (m *Memory) CatalogMembers(name string) []string {
+	r, err := m.get(name)
+	if err != nil || r.ended() {
+		return nil
+	}
+	return r.node.CatalogMembers()
 }
 
 // Peek returns the item of a key in the replica of a node, as node.Node.Peek does.

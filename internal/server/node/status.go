@@ -115,6 +115,15 @@ func (n *Node) Replicas() []*kvpb.ReplicaStatus {
 	return n.replicas.Statuses(n.catalog.Topology())
 }
 
+// CatalogMembers returns the members of the catalog's group, as the node's replica knows them. It does not
+// wait, and returns nil before the node has joined its cluster.
+func (n *Node) CatalogMembers() []string {
+	if !n.joined.Load() {
+		return nil
+	}
+	return replicas.ToStatus(store.CatalogName, n.replicas.System().Status()).GetMembers()
+}
+
 // DefaultKeyspace returns the name of the keyspace that the catalog has as database 0 of Redis, or "".
 func (n *Node) DefaultKeyspace() string {
 	if !n.joined.Load() {

@@ -83,11 +83,9 @@ func (m *machines) canSpare(node string) bool {
 	others := slices.DeleteFunc(m.remaining(), func(other string) bool { return other == node })
 	known := false
 	for _, name := range m.cluster.Nodes() {
-		replicas, _ := m.cluster.Replicas(name)
-		for _, r := range replicas {
-			if members := r.GetMembers(); r.GetKeyspace() == store.CatalogName && slices.Contains(members, name) {
-				others, known = slices.DeleteFunc(others, func(other string) bool { return !slices.Contains(members, other) }), true
-			}
+		if members := m.cluster.CatalogMembers(name); slices.Contains(members, name) {
+			others = slices.DeleteFunc(others, func(other string) bool { return !slices.Contains(members, other) })
+			known = true
 		}
 	}
 	return known && len(others) > 0 && !m.isGone(node)

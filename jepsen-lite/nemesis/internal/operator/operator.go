@@ -39,7 +39,7 @@ type Cluster interface {
 	Stop(ctx context.Context, name string) error
 	Restart(ctx context.Context, name string) error
 	Ended(name string) error
-	Replicas(name string) (list []*kvpb.ReplicaStatus, up bool)
+	CatalogMembers(name string) []string
 	Damage(name string, do engine.Damage) (where string, err error)
 	Revisions(nodes ...string) (map[store.GroupID]uint64, error)
 	Recover(survivors ...string) error
