@@ -18,7 +18,7 @@ jobs:
   checks:
     name: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'soak' || 'ci' }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 240
     # The scripts install Debian's packages, and some tests create network namespaces as root.
     container:
       image: golang:1.26-bookworm
