@@ -99,7 +99,7 @@ hung_tests() {
 # printed: a package that does not build, a panic, a race.
 failures() {
 	awk '
-		# last has the last 60 lines of each test, and count the number of all its lines.
+		# The array last holds the last 60 lines of each test. The array count holds how many lines it has printed.
 		function show(name,   n, i) {
 			n = count[name]
 			if (n > 60) print "    … " n - 60 " lines before"
