@@ -118,7 +118,19 @@ func (c *recorded) put(at, name, value string, opts ...client.Option) Op {
 	return c.write(at, name, store.Command{Op: store.Put, Value: []byte(value), Blind: strings.HasPrefix(name, "ap")}, opts...)
 }
 
+// waitBetweenHeartbeats waits until the ap replicas are between two heartbeats. The probe of a heartbeat could
+// take the place of a bounded read's own, or add to it. The streams were opened at about the same time, and a
+// whole number of heartbeats before the recording began.
+func (c *recorded) waitBetweenHeartbeats() {
+	const heartbeat = 500 * time.Millisecond
+	now := time.Duration(c.rec.Run().Now * float64(time.Millisecond))
+	time.Sleep(heartbeat - (now+heartbeat/2)%heartbeat)
+}
+
 func (c *recorded) get(at, name string, level store.Level, opts ...client.Option) Op {
+	if level == store.Bounded && strings.HasPrefix(name, "ap") {
+		c.waitBetweenHeartbeats()
+	}
 	return c.do(at, name, history.Call{Kind: history.Get, Level: level.String()}, func(ctx context.Context, k *client.Keyspace, key string) ([][]byte, error) {
 		q := store.Query{Key: key, Level: level}
 		if level == store.Bounded {
