@@ -120,8 +120,9 @@ func (m *machines) start(ctx context.Context, node string) (err error) {
 		m.logf("%s is started", node)
 		ctx, cancel := context.WithTimeout(ctx, startWait)
 		defer cancel()
-		if err = m.cluster.Restart(ctx, node); m.cluster.Ended(node) == nil {
-			err = nil
+		err = m.cluster.Restart(ctx, node)
+		if ended := m.cluster.Ended(node); ended == nil || ctx.Err() != nil {
+			err = ended // the end of the wait says nothing about the node
 		}
 		m.setLost(node, isFinal(err))
 	})

@@ -1,0 +1,34 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// slowNode is a cluster whose one node is never ready in time.
+type slowNode struct {
+	Cluster
+
+	ended error // why the node has ended by then, or nil if it runs
+}
+
+func (slowNode) Nodes() []string { return []string{"n1"} }
+
+func (s slowNode) Ended(string) error { return s.ended }
+
+func (slowNode) Restart(ctx context.Context, _ string) error {
+	<-ctx.Done()
+	return store.Expired(ctx, "n1 to be ready")
+}
+
+// The error of a node has the advice that the repair needs. The end of the wait has none.
+func TestStartReturnsTheErrorOfTheNode(t *testing.T) {
+	for _, want := range []error{nil, errors.New("the group was recovered from another node")} {
+		if got := newMachines(slowNode{ended: want}, t.Logf).start(t.Context(), "n1"); !errors.Is(got, want) {
+			t.Errorf("start returned %v, want %v", got, want)
+		}
+	}
+}
