@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -11,7 +12,11 @@ func TestRefusedSessionsHaveARemedy(t *testing.T) {
 		later       = ` code=WritesLost answer{"gave_up":[{"group":"2/0","writer":"a","up_to":4,"lost":true}]}`
 		unreachable = ` code=SessionUnreachable answer{"gave_up":[{"group":"2/0","writer":"a","up_to":3}]}`
 		again, old  = "had given up", "after the last fault"
+		lostTwice   = "s1 21000-21001 get! x nil" + lost + "\ns1 22000-22001 get! x nil session=t" + lost
 	)
+	recovery := func(since, seq int) string {
+		return fmt.Sprintf("\n"+`ks line %d {"type":"restore","keyspace":"ks","mode":"ap","partial":true,"since":%d,"groups":[{"shard":0}]}`, seq, since)
+	}
 	for name, c := range map[string]struct{ text, fails string }{
 		"new session soon after a loss": {"s1 25000-25001 get! x nil code=WritesLost", ""},
 		"new session long after a loss": {"s1 55000-55001 get! x nil code=WritesLost", old},
@@ -21,11 +26,15 @@ func TestRefusedSessionsHaveARemedy(t *testing.T) {
 			"s1 55000-55001 get! x nil code=SessionUnreachable\ns2 56000-56001 get! x nil code=SessionUnreachable\ns3 57000-57001 get! x nil code=SessionUnreachable", old,
 		},
 
-		"lost write returns":          {"s1 21000-21001 get! x nil" + lost + "\ns1 22000-22001 get! x nil session=t" + lost, again},
+		"lost write returns":          {lostTwice, again},
 		"another write is lost":       {"s1 21000-21001 get! x nil" + lost + "\ns1 22000-22001 get! x nil session=t" + later, ""},
 		"another session has it":      {"s1 21000-21001 get! x nil" + lost + "\ns2 22000-22001 get! x nil call{\"process\":77}" + lost, ""},
 		"its node is still down":      {"s1 12000-12001 get! x nil" + unreachable + "\ns1 13000-13001 get! x nil session=t" + unreachable, again},
 		"its node may have been back": {"s1 12000-12001 get! x nil" + unreachable + "\ns1 22000-22001 get! x nil session=t" + unreachable, ""},
+
+		"group was recovered before":    {lostTwice + recovery(20500, 20600), again},
+		"group was recovered meanwhile": {lostTwice + recovery(20500, 21500), ""},
+		"group was recovered later":     {lostTwice + recovery(22500, 22600), again},
 
 		"the session has no room": {`s1 1-2 get! x nil code=TooLarge call{"via":"count"}`, "TooLarge"},
 	} {
