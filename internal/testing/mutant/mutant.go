@@ -99,6 +99,12 @@ var Bugs = []Bug{
 	{"ForgetGiveUp", "sessions: shortening a session forgets the writes that it has given up"},
 	{"SkipNewRows", "engine: scans keep skipping a range of deleted rows after a row was written into it"},
 	{"KeepStaleIndex", "cp: the index of keys keeps the first record of a key that is written again"},
+	{"StarveReturningSource", "ap: a member waits for its turn to send for as long as the peer gets any other writes"},
+	{"ProveInheritedDependencies", "sessions: a write is rejected if no reachable replica has a dependency of another group"},
+	{"RetryAcrossPartition", "client: an ap write whose session is rejected goes to a silent node with all its time"},
+	{"StayAtIsolatedNode", "client: writes with w=majority stay at a node that cannot replicate them"},
+	{"AskSeedsInTurn", "client: seeds are asked one after the other, always from the same one"},
+	{"WatchWaitsForLostWrites", "ap: a watch waits forever for writes that a crash has lost"},
 }
 
 // Names returns the names of the planted bugs.

@@ -97,6 +97,13 @@ const (
 	ForgetGiveUp           = false // sessions: shortening a session forgets the writes that it has given up
 	SkipNewRows            = false // engine: scans keep skipping a range of deleted rows after a row was written into it
 	KeepStaleIndex         = false // cp: the index of keys keeps the first record of a key that is written again
+
+	StarveReturningSource      = false // ap: a member waits for its turn to send for as long as the peer gets any other writes
+	ProveInheritedDependencies = false // sessions: a write is rejected if no reachable replica has a dependency of another group
+	RetryAcrossPartition       = false // client: an ap write whose session is rejected goes to a silent node with all its time
+	StayAtIsolatedNode         = false // client: writes with w=majority stay at a node that cannot replicate them
+	AskSeedsInTurn             = false // client: seeds are asked one after the other, always from the same one
+	WatchWaitsForLostWrites    = false // ap: a watch waits forever for writes that a crash has lost
 )
 
 // Name returns the selected bug; in this build "".
