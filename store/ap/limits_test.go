@@ -33,6 +33,9 @@ const (
 	mostPause    = time.Second
 	silence      = 3 * time.Second
 
+	maxTurnWait      = 1200 * time.Millisecond
+	snapshotPatience = 2 * time.Second
+
 	clockMemory = time.Hour
 	watchBatch  = 256
 	watchDeaf   = 5 * time.Second

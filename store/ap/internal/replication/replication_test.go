@@ -78,18 +78,28 @@ func TestSiblingsOfAnotherPolicyAreRefused(t *testing.T) {
 func TestBacklogOfOthersWritesWaitsOnce(t *testing.T) {
 	var p pace
 	now := time.Now()
-	if wait := p.delay(1, now); wait != forwardDelay {
+	if wait := p.delay(1, 1, now); wait != forwardDelay {
 		t.Errorf("the first frame waits %v", wait)
 	}
 	now = now.Add(forwardDelay)
 	for position := uint64(1); position < 5*frameEntries; position += frameEntries {
-		if wait := p.delay(position, now); wait > 0 {
+		if wait := p.delay(position, position, now); wait > 0 {
 			t.Errorf("the frame from %d on waits %v more", position, wait)
 		}
 	}
 	p.due = false
-	if wait := p.delay(5*frameEntries, now); wait != forwardDelay {
+	if wait := p.delay(5*frameEntries, 5*frameEntries, now); wait != forwardDelay {
 		t.Errorf("what comes later waits %v", wait)
+	}
+}
+
+func TestSlowProgressDelaysForwardingForALimitedTime(t *testing.T) {
+	var p pace
+	began := time.Now()
+	for first, now := uint64(1), began; p.delay(first, 1000*first, now) > 0; first, now = first+1, now.Add(forwardDelay/2) {
+		if now.Sub(began) > maxForwardDelay {
+			t.Fatalf("the source still waits after %v", now.Sub(began))
+		}
 	}
 }
 

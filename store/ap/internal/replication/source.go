@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -166,9 +165,7 @@ func (s *source) send() error {
 		select {
 		case <-l.changed:
 		case <-s.news:
-			if turn.progressed(s.confirmed()); turn.held() && s.lacksFew() {
-				turn.timer = nil // under load the peer always makes progress
-			}
+			turn.progressed(s.confirmed())
 		case <-turn.timer:
 			turn.timer = nil
 		case <-l.later:
@@ -285,7 +282,7 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 		s.pace.due = false
 	case probe != 0, l.own > 0:
 	default:
-		if wait := s.pace.delay(l.first, time.Now()); wait > 0 {
+		if wait := s.pace.delay(l.first, v.Position, time.Now()); wait > 0 {
 			l.writes, l.next, l.later = nil, l.first-1, time.After(wait)
 		}
 	}
@@ -348,47 +345,50 @@ func (s *source) collect(l *look, v *state.View) error {
 }
 
 // A peer that returns asks all members at once for the same missing writes. So the members take
-// turns, in the order of their names. Each waits for those before it, and waits longer while the
-// peer makes progress. If only a few writes are missing, all members send them at once.
+// turns, in the order of their names. Each waits for those before it, and waits longer while they
+// deliver its backlog. If only a few writes are missing, all members send them at once.
 const (
-	turnWait = 300 * time.Millisecond
-	turnFew  = 16 // writes
+	turnWait    = 300 * time.Millisecond
+	maxTurnWait = 4 * turnWait
+	turnFew     = 16 // writes
 )
 
 // turn is the time for which a source sends no writes, so that other members send them.
 type turn struct {
-	wait  time.Duration
-	had   uint64           // number of writes that the peer has
-	timer <-chan time.Time // nil once it is this source's turn
+	wait time.Duration
+	// backlog is the source's vector when the stream began. It never grows, so new writes cannot extend the wait.
+	backlog causal.Vector
+	have    causal.Vector    // the peer's vector when the timer was started
+	timer   <-chan time.Time // nil once it is this source's turn
 }
 
 // turn returns the turn of a new stream.
 func (s *source) turn() *turn {
-	t := &turn{}
-	if s.lacksFew() {
-		return t
+	t := &turn{have: s.confirmed()}
+	t.backlog, _, _ = s.e.views.Peek() // empty if the replica has stopped
+	for _, name := range s.e.tracker.Current().Peers {
+		if name < s.e.cfg.Node && name != s.peer {
+			t.wait = min(t.wait+turnWait, maxTurnWait)
+		}
 	}
-	names := append(slices.Clone(s.e.tracker.Current().Peers), s.e.cfg.Node)
-	slices.Sort(names)
-	names = slices.DeleteFunc(names, func(name string) bool { return name == s.peer })
-	if t.wait = time.Duration(slices.Index(names, s.e.cfg.Node)) * turnWait; t.wait > 0 {
-		t.had, t.timer = s.confirmed().Sum(), time.After(t.wait)
+	if t.wait > 0 && t.backlog.Beyond(t.have) > turnFew {
+		t.timer = time.After(t.wait)
 	}
 	return t
 }
 
-// lacksFew reports whether the peer lacks so few writes that members need not take turns.
-func (s *source) lacksFew() bool {
-	vector, _, err := s.e.views.Peek()
-	return err != nil || vector.Beyond(s.confirmed()) <= turnFew
-}
-
 func (t *turn) held() bool { return t.timer != nil }
 
-// progressed restarts the wait if the peer has received more writes since.
+// progressed restarts the wait if the peer has received more of the backlog, and ends it if little is left.
 func (t *turn) progressed(have causal.Vector) {
-	if sum := have.Sum(); t.held() && sum > t.had {
-		t.had, t.timer = sum, time.After(t.wait)
+	if !t.held() {
+		return
+	}
+	switch left := t.backlog.Beyond(have); {
+	case left <= turnFew:
+		t.timer = nil
+	case left < t.backlog.Beyond(t.have), mutant.StarveReturningSource && have.Sum() > t.have.Sum():
+		t.have, t.timer = have, time.After(t.wait)
 	}
 }
 
@@ -396,6 +396,8 @@ const (
 	// forwardDelay is how long a source waits before it sends writes of other members, which
 	// usually send them themselves.
 	forwardDelay = 40 * time.Millisecond
+	// maxForwardDelay limits the sum of these waits for the writes that were in the log at one moment.
+	maxForwardDelay = time.Second
 	// After a frame with at least manyWrites writes, the next frame is sent when the clock is at a
 	// multiple of batchDelay. For the peer, a group of writes that it receives, commits and
 	// acknowledges together costs little more than one write. The same holds for frames that two
@@ -413,6 +415,9 @@ type pace struct {
 	first uint64    // position of the first delayed write of another member
 	since time.Time
 	due   bool // no other member sends the delayed writes, so they are sent without delay until none are left
+
+	backlog  uint64    // a past end of the log
+	deadline time.Time // after which the writes up to backlog are not delayed
 }
 
 // sent records a frame with this number of writes. It delays the next frame after many writes, or if
@@ -427,19 +432,22 @@ func (p *pace) sent(writes int, manyGroups bool, now time.Time) {
 }
 
 // delay returns how long to wait before sending collected writes of other members. first is the
-// position of the first of them.
+// position of the first of them, and end that of the last entry in the log.
 //
 // Their authors usually send them to the peer at once. So the source waits a little for the peer to
 // confirm them. Otherwise each member would receive each write from every other member. A write of
 // this replica is sent at once, together with all entries before it in the log.
-func (p *pace) delay(first uint64, now time.Time) time.Duration {
+func (p *pace) delay(first, end uint64, now time.Time) time.Duration {
+	if first > p.backlog {
+		p.backlog, p.deadline = end, now.Add(maxForwardDelay)
+	}
 	switch {
 	case p.due:
 		return 0
 	case first != p.first:
 		p.first, p.since = first, now
 	}
-	left := forwardDelay - now.Sub(p.since)
+	left := min(forwardDelay-now.Sub(p.since), p.deadline.Sub(now))
 	p.due = left <= 0
 	return left
 }
