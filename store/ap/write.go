@@ -224,6 +224,9 @@ func (r *Replica) replicated(ctx context.Context, op string, d causal.Dot, w sto
 	return nil
 }
 
+// ReachesMajority reports whether a majority of the members has answered this replica within the last second.
+func (r *Replica) ReachesMajority() bool { return r.tracker.Fresh.HearsMajority(time.Now()) }
+
 // suits returns an error if the conflict policy does not support the command.
 func suits(p store.Policy, c store.Command) error {
 	unsupported := func(msg, try string) error {

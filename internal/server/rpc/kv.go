@@ -234,7 +234,24 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 	}
 	response := protocol.ToTopologyUpdate(topology, r.GetKnown())
 	response.Error = (&place{topology: topology}).explain("topology", r.GetKeyspace(), err)
+	response.NoMajority = s.groupsWithoutMajority(topology)
 	return response, nil
+}
+
+// groupsWithoutMajority returns the groups whose replica on this node reaches no majority.
+func (s *kv) groupsWithoutMajority(t shard.Topology) (groups []*kvpb.GroupRef) {
+	for _, k := range t.Keyspaces {
+		for n := range k.Groups {
+			id := store.GroupID{Keyspace: k.ID, Shard: n}
+			if t.Leaders[id] != "" {
+				continue // saves asking the replica
+			}
+			if r, ok := s.node.Replica(id); ok && !r.ReachesMajority() {
+				groups = append(groups, &kvpb.GroupRef{KeyspaceId: k.ID, Shard: n})
+			}
+		}
+	}
+	return groups
 }
 
 // without removes the keyspace that had the name before.

@@ -62,6 +62,8 @@ type Replica interface {
 	AwaitRemaining(ctx context.Context, e store.Entry) error
 	// Holding compares the replica's state with the entry. It returns false if the replica does not serve.
 	Holding(e store.Entry) (token.Holding, bool)
+	// ReachesMajority reports whether the replica is in contact with a majority of its group. It is a hint for routing.
+	ReachesMajority() bool
 	// ConfirmedSessionOwner returns to whom a write session belongs, or "" if anybody may use it.
 	ConfirmedSessionOwner(ctx context.Context, id uint64) (string, error)
 	// LeaseOwner returns to whom a lease belongs, or "", and its keys.

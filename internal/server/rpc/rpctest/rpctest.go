@@ -13,6 +13,7 @@ import (
 type Permissive struct{}
 
 func (Permissive) Holds(store.Entry) bool                                        { return true }
+func (Permissive) ReachesMajority() bool                                         { return true }
 func (Permissive) Await(context.Context, store.Entry) error                      { return nil }
 func (Permissive) AwaitRemaining(context.Context, store.Entry) error             { return nil }
 func (Permissive) Holding(store.Entry) (token.Holding, bool)                     { return token.Holding{}, false }

@@ -37,6 +37,7 @@ type proofs struct {
 	closed uint64        // number of the peer's newest closure in the last covered answer
 	open   []Answer      // answers that are not covered yet, oldest first
 	sent   time.Time     // when the last question was sent
+	came   time.Time     // when the last answer arrived, covered or not
 	ask    chan struct{} // has a buffer of one; a value asks the stream to send a question at once
 
 	// For a peer that does not serve: its actor, the first time at which it was seen in this state,
@@ -209,6 +210,19 @@ func (f *Freshness) Holders(writes []causal.Dot, now time.Time) (authors, silent
 	return authors, silent
 }
 
+// HearsMajority reports whether this replica and the peers that have answered recently are a majority.
+func (f *Freshness) HearsMajority(now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	heard := 0
+	for _, name := range f.members.Others {
+		if now.Sub(f.of(name).came) <= silentAfter {
+			heard++
+		}
+	}
+	return heard >= len(f.members.Counted)/2
+}
+
 // settled returns the proofs of a peer, updated with the answers that have covers. The caller holds mu.
 func (f *Freshness) settled(peer string, have causal.Vector) *proofs {
 	p := f.of(peer)
@@ -319,7 +333,7 @@ func (p *proofs) notes(what Answer) {
 	if what.Serves || what.Life != p.life {
 		p.idleFrom, p.idleTo = time.Time{}, time.Time{}
 	}
-	p.life = what.Life
+	p.life, p.came = what.Life, what.Came
 	if !what.Serves && p.idleFrom.IsZero() {
 		p.idleFrom = what.Came
 	}

@@ -31,6 +31,9 @@ type Replica interface {
 // CP adapts cp.Replica to Replica. Streams are unsupported.
 type CP struct{ *cp.Replica }
 
+// ReachesMajority reports whether the replica knows a leader. A leader without a majority steps down.
+func (r CP) ReachesMajority() bool { return r.Status().Leader != "" }
+
 var _ rpc.Prompt = CP{}
 
 // ServeStream returns Unsupported.
