@@ -32,13 +32,14 @@ const (
 	secondRelease = "bb42c55"
 	thirdRelease  = "985fcee3"
 	fourthRelease = "27080a60"
+	fifthRelease  = "90affe61"
 )
 
-var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease}
+var releases = []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease}
 
 // knowsNewestVersion reports whether a kvctl of releasedKvctl knows the newest cluster version of this build.
 func knowsNewestVersion(released string) bool {
-	return clusterversion.Newest == 3 && strings.Contains(released, "release-"+fourthRelease)
+	return clusterversion.Newest == 4 && strings.Contains(released, "release-"+fifthRelease)
 }
 
 // withEachRelease runs a long test once with the kvctl of each release.
@@ -75,7 +76,7 @@ func TestReleasedClusterIsUpgradedWhileInUse(t *testing.T) {
 func TestReleasedClusterIsUpgradedASecondTime(t *testing.T) {
 	linktest.Long(t)
 	t.Parallel()
-	for founder, release := range map[string]string{secondRelease: thirdRelease, thirdRelease: fourthRelease} {
+	for founder, release := range map[string]string{secondRelease: thirdRelease, thirdRelease: fourthRelease, fourthRelease: fifthRelease} {
 		for name, finished := range map[string]bool{"finished": true, "unfinished": false} {
 			t.Run(release+"-"+name, func(t *testing.T) {
 				t.Parallel()

@@ -20,6 +20,7 @@ var releases = []release{
 	"bb42c55f4c077bb65251d8fee75e873181a31cf7",
 	"985fcee393a12529ca86d6700412667a5dd237dd",
 	"27080a6002dfb459be5301344c914a3acb062063",
+	"90affe619456735c36609c4e36da7c3aa2d2a058",
 }
 
 // String returns the abbreviated hash.
