@@ -24,7 +24,7 @@ var orderFree = []string{
 }
 
 // acrossRestores has the checkers that judge a history as it was recorded, and need no timelines.
-var acrossRestores = []string{"restore", "rights", "availability"}
+var acrossRestores = []string{"restore", "rights", "availability", "liveness"}
 
 // weakerClaims has what can be checked instead of a claim if only sessions are ordered.
 var weakerClaims = map[string]string{"linearizable": "sequential", "strict-serializable": "serializable"}
@@ -135,6 +135,8 @@ func (s *suite) hasTTLs() bool {
 }
 
 func (s *suite) hasForbidden() bool { return len(s.r.Forbidden) > 0 }
+
+func (s *suite) hasLiveness() bool { return len(s.recorded.Networks) > 0 }
 
 func (s *suite) hasRestores() bool { return len(s.r.History.Restores) > 0 }
 

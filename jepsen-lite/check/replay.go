@@ -38,10 +38,10 @@ func isFinding(res Result) bool {
 	return res.Name != recordName && res.Name != "history" && !slices.Contains(Names(), res.Name)
 }
 
-// excusesAvailability reports whether a result says that availability could not be decided. A run on a
-// machine that was too busy says so instead of a fail.
+// excusesAvailability reports whether a result says that availability or liveness could not be decided. A run
+// on a machine that was too busy says so instead of a fail.
 func excusesAvailability(res Result) bool {
-	return res.Name == "availability" && res.Verdict == Unknown
+	return (res.Name == "availability" || res.Name == "liveness") && res.Verdict == Unknown
 }
 
 // Replay checks a history as its Judgement says, or as Run does if it has none. Claims and a Floor in o

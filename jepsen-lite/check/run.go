@@ -64,6 +64,7 @@ var checkers = []checker{
 	{"siblings", "of concurrent writes on a siblings keyspace none is dropped for another", floorFew, (*suite).hasSiblings, onDumps((*replicas.Checker).Siblings)},
 	{"restore", "after a restore or a recovery no revision or fence is used again, the restored values are served, and watches and holders of locks notice it", floorFew, (*suite).hasRestores, (*suite).restore},
 	{"availability", "each side of a cut serves what it can and no more, and after the heal everything is served again", floor{}, (*suite).owesAvailability, onWhole(timing.Availability)},
+	{"liveness", "after a grace period, every call succeeds that the network allows, and every write reaches the connected replicas, watches and mirrors", floorFew, (*suite).hasLiveness, (*suite).liveness},
 }
 
 // Names returns the names of the checkers in the order of the report.
@@ -102,7 +103,7 @@ func run(h *history.History, o Options) Report {
 	table := Availability(rec.History)
 	rep := Report{
 		Availability: table.Rows, RecoveryMS: table.recoveryMS(),
-		Operations: outcomesOf(h), Latency: latencies(rec.History), Staleness: []Ages{},
+		Operations: outcomesOf(h.BeforeLiveness()), Latency: latencies(rec.History), Staleness: []Ages{},
 	}
 	if rec.RealTime() {
 		rep.Staleness = ages(rec)

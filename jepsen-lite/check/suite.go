@@ -10,6 +10,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/epoch"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/ledger"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/linear"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/liveness"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/replicas"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
@@ -20,6 +21,8 @@ import (
 // suite has the checkers of one history. Claims that need the same ledgers, causal order or verdicts
 // on keys share them through it.
 type suite struct {
+	recorded *history.History // with the liveness phase, which the other fields lack
+
 	whole *record.Record // the history as it was recorded
 	// r is whole with the timelines of each restored keyspace in its place. If there can be no timelines, it is
 	// whole, and undivided has the reason.
@@ -39,7 +42,8 @@ type suite struct {
 	replicas func() *replicas.Checker // built at the first use
 }
 
-func newSuite(h *history.History, o Options) *suite {
+func newSuite(recorded *history.History, o Options) *suite {
+	h := recorded.BeforeLiveness()
 	whole, epochs := record.New(h), epoch.New(h)
 	r := whole
 	timelines, undivided := epochs.Timelines()
@@ -47,7 +51,7 @@ func newSuite(h *history.History, o Options) *suite {
 		r = record.New(timelines)
 	}
 	s := &suite{
-		whole: whole, r: r, epochs: epochs, undivided: undivided,
+		recorded: recorded, whole: whole, r: r, epochs: epochs, undivided: undivided,
 		handmade: o.Floor != nil && *o.Floor == 0, timeout: cmp.Or(o.PorcupineTimeout, 10*time.Second),
 		ledgers: ledger.NewIndex(r), causal: causal.New(r),
 	}
@@ -97,6 +101,8 @@ func byCausal(f func(*causal.Checker) verdict.Result) judge {
 func onDumps(f func(*replicas.Checker) verdict.Result) judge {
 	return func(s *suite) verdict.Result { return f(s.replicas()) }
 }
+
+func (s *suite) liveness() verdict.Result { return liveness.Check(s.recorded) }
 
 func (s *suite) restore() verdict.Result { return s.epochs.Check(s.r) }
 

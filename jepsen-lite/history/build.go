@@ -188,7 +188,7 @@ func (b *builder) addEarlyAnswer(number int, line []byte) error {
 }
 
 func (b *builder) addOther(at *entry, e Event) error {
-	if e.Type == FaultAt || e.Type == Restored || e.Type == Lost {
+	if e.Type == FaultAt || e.Type == Restored || e.Type == Lost || e.Type == NetworkAt {
 		if b.faults++; b.faults > maxFaults {
 			return tooLarge("more than %d lines of faults", maxFaults)
 		}

@@ -21,6 +21,9 @@ const (
 	WatchAt  Type = "watch-event"
 	Restored Type = "restore"
 	Lost     Type = "loss"
+
+	NetworkAt Type = "network"
+	Seen      Type = "seen"
 )
 
 // Kind is the kind of an operation.
@@ -91,12 +94,15 @@ type Call struct {
 	Volatile bool `json:"volatile,omitempty"`
 	// Via is watch, scan or count if a get began with such a call in its session, which may have shown the value.
 	Via string `json:"via,omitempty"`
+	// Region is where the client is in the liveness phase: see Network.Cut.
+	Region string `json:"from_region,omitempty"`
 }
 
 // Answer is the answer to an operation.
 type Answer struct {
 	Outcome  store.Outcome `json:"outcome"`
 	Code     store.Code    `json:"code,omitempty"`
+	Message  string        `json:"error_text,omitempty"` // of the error, in the liveness phase
 	Found    *bool         `json:"found,omitempty"`
 	Value    string        `json:"value,omitempty"`
 	Values   []string      `json:"values,omitempty"` // ap: all siblings; of a set its members, of a map the values of Fields
@@ -178,8 +184,8 @@ type Sibling struct {
 	Value string `json:"value"`
 }
 
-// Event is one line. Depending on Type, exactly one of Call, Answer, Change, Fault, Restore, Loss and Dump
-// is set. Line is the original line, including unknown fields.
+// Event is one line. Depending on Type, exactly one of its pointers is set.
+// Line is the original line, including unknown fields.
 type Event struct {
 	Seq  int64
 	T    time.Duration
@@ -194,6 +200,9 @@ type Event struct {
 
 	Restore *Restore
 	Loss    *Loss
+
+	Network  *Network
+	Sighting *Sighting
 
 	Line []byte
 }
@@ -223,6 +232,10 @@ func (e Event) encode() ([]byte, error) {
 		body = e.Restore
 	case Lost:
 		body = e.Loss
+	case NetworkAt:
+		body = e.Network
+	case Seen:
+		body = e.Sighting
 	default:
 		body = e.Dump
 	}

@@ -24,6 +24,9 @@ type History struct {
 	Torn     bool // the last line was incomplete and is not in Events
 	Order    Order
 
+	Networks  []Network // of the liveness phase
+	Sightings []Sighting
+
 	Skipped   []Skipped  // lines that are not part of any operation, fault or replica
 	Judgement *Judgement // how the history was judged, if the file says so
 

@@ -57,6 +57,11 @@ func (b *builder) joinEvent(at entry, dumps *dumps) error {
 	case Lost:
 		e.Loss.Seq = at.seq
 		b.h.Losses = append(b.h.Losses, *e.Loss)
+	case NetworkAt:
+		e.Network.Seq, e.Network.T = at.seq, at.t
+		b.h.Networks = append(b.h.Networks, *e.Network)
+	case Seen:
+		b.h.Sightings = append(b.h.Sightings, *e.Sighting)
 	default:
 		if dumps.add(at, e.Type, e.Dump); len(dumps.order) > maxReplicas {
 			return tooLarge("more than %d replicas", maxReplicas)

@@ -106,11 +106,17 @@ func (e *Event) body(line []byte, mode string) error {
 	case Lost:
 		e.Loss = new(Loss)
 		return decode(line, e.Loss, e.Loss.check)
+	case NetworkAt:
+		e.Network = new(Network)
+		return decode(line, e.Network, e.Network.check)
+	case Seen:
+		e.Sighting = &Sighting{T: e.T}
+		return decode(line, e.Sighting, e.Sighting.check)
 	case DumpKey, DumpEnd:
 		e.Dump = new(Dump)
 		return decode(line, e.Dump, func() error { return e.Dump.check(e.Type) })
 	}
-	return fmt.Errorf("type %q is none of invoke, complete, watch-event, fault, restore, loss, dump, dump-end", e.Type)
+	return fmt.Errorf("type %q is none of invoke, complete, watch-event, fault, restore, loss, dump, dump-end, network, seen", e.Type)
 }
 
 func decode(line []byte, into any, check func() error) error {

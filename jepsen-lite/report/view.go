@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"html/template"
+	"slices"
 	"strings"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
@@ -73,11 +74,12 @@ type witnessOp struct {
 	Client, Asked, Told, Ended, For string
 }
 
-func newView(h *history.History, rep check.Report, run Run) view {
+func newView(recorded *history.History, rep check.Report, run Run) view {
+	h := recorded.BeforeLiveness() // the figures describe the workload
 	v := view{
 		Style: template.CSS(pageStyle), Title: cmp.Or(run.Title, "a judged history"),
 		Report: rep, Ops: max(len(h.Ops), rep.Operations.OK+rep.Operations.Fail+rep.Operations.Unknown), Torn: h.Torn, Faults: len(h.Faults),
-		Length: fmt.Sprintf("%.1f s", h.Length().Seconds()), Wrong: failures(h, rep),
+		Length: fmt.Sprintf("%.1f s", h.Length().Seconds()), Wrong: failures(recorded, rep),
 		Plots: plots(h), Staleness: staleness(rep.Staleness),
 		Recovery: "not measured: no fault ended, or some operation never succeeded again",
 	}
@@ -94,9 +96,25 @@ func newView(h *history.History, rep check.Report, run Run) view {
 	v.LeftOut = len(rep.Latency) - len(v.Latency) + len(rep.Staleness) - len(v.Ages) + len(rep.Availability) - len(v.Availability)
 	around := witness(rep)
 	v.addOrder(h, around)
-	v.Timeline, v.Diagram = newTimeline(h, around, v.Order), newDiagram(h, around)
+	order := v.Order
+	if len(opsByID(h, around)) < len(opsByID(recorded, around)) { // the liveness phase has too many clients to draw
+		h, order = onlyCallersOf(recorded, around), nil
+	}
+	v.Timeline, v.Diagram = newTimeline(h, around, order), newDiagram(h, around)
 	v.Policy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; script-src " + scripts(v.Picture)
 	return v
+}
+
+// onlyCallersOf returns the history with only the operations of the processes that called those with the IDs.
+func onlyCallersOf(h *history.History, ids []int64) *history.History {
+	part, called := *h, opsByID(h, ids)
+	part.Ops = nil
+	for _, op := range h.Ops {
+		if slices.ContainsFunc(called, func(c *history.Op) bool { return c.Process == op.Process }) {
+			part.Ops = append(part.Ops, op)
+		}
+	}
+	return &part
 }
 
 func limitRows[T any](rows []T) []T { return rows[:min(len(rows), maxRows)] }

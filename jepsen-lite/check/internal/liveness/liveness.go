@@ -1,0 +1,165 @@
+// Package liveness checks the guarantees of docs/concepts.md on availability and convergence, for each call and each
+// write of the liveness phase. It derives what the cluster owes from the recorded network alone, and never from what
+// a node says about itself.
+package liveness
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+)
+
+// never is later than any time of a history. A grace period can be added to it.
+const never = time.Duration(math.MaxInt64 / 2)
+
+// checker has the indexes of one liveness phase.
+type checker struct {
+	periods   []*period
+	calls     []*history.Op
+	sessions  map[string][]*history.Op
+	writes    map[groupID][]*history.Op // that may have been applied
+	regions   []string
+	sightings map[observer]map[string][]time.Duration // by key, in order
+	followers []follower
+
+	owedCalls, owedSightings int
+	slowest                  time.Duration // of the owed sightings
+	tolerated                int           // violations that a busy machine may have caused
+}
+
+// observer identifies the replicas of a keyspace on a node, or a watch or a mirror in a region.
+type observer struct {
+	by           history.Observer
+	at, keyspace string
+}
+
+// follower is a watch or a mirror.
+type follower struct {
+	observer
+	began time.Duration
+}
+
+// Check checks the liveness phase of a history. In virtual time one violation fails it. In real time a violation must
+// last, because a busy machine can delay anything for a moment.
+func Check(h *history.History) verdict.Result {
+	if len(h.Networks) == 0 {
+		return verdict.Result{Verdict: verdict.Invalid, Sentence: "the history has no liveness phase; record one with kvctl check run --liveness"}
+	}
+	c := newChecker(h)
+	if v := c.ineffectiveCut(); v != nil {
+		return verdict.Result{Verdict: verdict.Invalid, Sentence: v.Text(), Witness: v.Witness()}
+	}
+	res := verdict.Result{Verdict: verdict.Pass}
+	// Calls may fail because writes do not spread, so convergence comes first.
+	if v := c.checkConvergence(); v != nil {
+		res = v.Result("writes")
+	} else if v := c.checkCalls(); v != nil {
+		res = v.Result("calls")
+	} else {
+		res.Sentence = fmt.Sprintf("%d of %d calls had to succeed, and writes had to become visible %d times, which took up to %v",
+			c.owedCalls, len(c.calls), c.owedSightings, c.slowest.Round(time.Millisecond))
+		if c.tolerated > 0 {
+			res.Sentence += fmt.Sprintf("; %d brief violations do not count in real time", c.tolerated)
+		}
+	}
+	return res.With(verdict.Compared{Ops: c.owedCalls})
+}
+
+func newChecker(h *history.History) *checker {
+	c := &checker{
+		periods: periodsOf(h), sessions: map[string][]*history.Op{}, writes: map[groupID][]*history.Op{},
+		sightings: map[observer]map[string][]time.Duration{},
+	}
+	for i := len(h.BeforeLiveness().Ops); i < len(h.Ops); i++ {
+		op := &h.Ops[i]
+		c.calls, c.sessions[op.Session] = append(c.calls, op), append(c.sessions[op.Session], op)
+		if op.Write() && !op.Failed() {
+			c.writes[groupOf(op)] = append(c.writes[groupOf(op)], op)
+		}
+		if !slices.Contains(c.regions, op.Region) {
+			c.regions = append(c.regions, op.Region)
+		}
+	}
+	for _, s := range h.Sightings {
+		o := observer{s.By, s.At, s.Keyspace}
+		if c.sightings[o] == nil {
+			if c.sightings[o] = map[string][]time.Duration{}; s.By != history.ByReplica {
+				c.followers = append(c.followers, follower{o, s.T})
+			}
+		}
+		for _, key := range s.Keys {
+			c.sightings[o][key] = append(c.sightings[o][key], s.T)
+		}
+	}
+	c.findLeaders()
+	return c
+}
+
+// steady returns the period and the group of a call that began after the grace period and returned before the next
+// change. For other calls it returns nil.
+func (c *checker) steady(op *history.Op) (*period, *group) {
+	for _, p := range c.periods {
+		if g := p.groups[groupOf(op)]; g != nil && op.Start >= g.since+p.Grace && op.Stop < p.end {
+			return p, g
+		}
+	}
+	return nil, nil
+}
+
+// findLeaders narrows the possible leaders of each cp group to those that have served its writes after the grace
+// period, if any has.
+func (c *checker) findLeaders() {
+	leaders := map[*group][]string{}
+	for _, op := range c.calls {
+		if _, g := c.steady(op); g != nil && g.cp && op.Write() && op.OK() && !slices.Contains(leaders[g], op.ServedBy) {
+			leaders[g] = append(leaders[g], op.ServedBy)
+		}
+	}
+	for g, nodes := range leaders {
+		g.leaders = nodes
+	}
+}
+
+// seenAt returns when an observer first showed a write from a time on, or never.
+func (c *checker) seenAt(o observer, w *history.Op, from time.Duration) time.Duration {
+	for _, t := range c.sightings[o][w.Key] {
+		if t >= from {
+			return t
+		}
+	}
+	return never
+}
+
+// shownAt returns when the process that a node has in a period first showed a write, or never.
+func (c *checker) shownAt(p *period, node string, w *history.Op) time.Duration {
+	return c.seenAt(observer{history.ByReplica, node, w.Keyspace}, w, c.startOf(p, node))
+}
+
+// heldAt is shownAt, but also counts the acknowledgement of the write.
+func (c *checker) heldAt(p *period, node string, w *history.Op) time.Duration {
+	if w.OK() && w.ServedBy == node && w.Start >= c.startOf(p, node) {
+		return min(w.Stop, c.shownAt(p, node, w))
+	}
+	return c.shownAt(p, node, w)
+}
+
+// startOf returns when the process that a node has in a period started, or 0 if that was before the phase.
+func (c *checker) startOf(p *period, node string) (start time.Duration) {
+	for _, q := range c.periods {
+		if q.T <= p.T && slices.Contains(q.Started, node) {
+			start = q.T
+		}
+	}
+	return start
+}
+
+// allLack reports whether each of the nodes lacks one of the writes at a time.
+func (c *checker) allLack(p *period, nodes []string, writes []*history.Op, t time.Duration) bool {
+	return !slices.ContainsFunc(nodes, func(node string) bool {
+		return !slices.ContainsFunc(writes, func(w *history.Op) bool { return c.heldAt(p, node, w) > t })
+	})
+}

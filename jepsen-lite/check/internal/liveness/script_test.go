@@ -1,0 +1,95 @@
+package liveness_test
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+)
+
+type object = map[string]any
+
+// parse returns a history of 30 s on the nodes n1 to n3, with the keyspaces cp and ap of two groups each. Each step of
+// the script has a time in seconds, a verb and fields:
+//
+//	0 network cut=A,n1|n2 down=n3   a state of the network; n1>n2 cuts one direction
+//	6 put in=A by=n1                a put or a get from a region, which takes 0.1 s; without by, it fails
+//	7 replica at=n2                 a replica, a watch or a mirror shows the key
+func parse(t *testing.T, script string) *history.History {
+	t.Helper()
+	var lines []object
+	add := func(at time.Duration, kind string, line object) {
+		line["t_ns"], line["type"] = at, kind
+		lines = append(lines, line)
+	}
+	for i, step := range strings.Split(script+"; 30 replica at=n1 key=", ";") {
+		words := strings.Fields(step)
+		at, err := time.ParseDuration(words[0] + "s")
+		if err != nil {
+			t.Fatal(err)
+		}
+		f := map[string]string{"mode": "ap", "key": "k", "shard": "0", "members": "n1,n2,n3", "outcome": "fail", "code": "Unavailable"}
+		for _, word := range words[2:] {
+			name, value, _ := strings.Cut(word, "=")
+			f[name] = value
+		}
+		switch verb := words[1]; verb {
+		case "network":
+			add(at, "network", network(at, f))
+		case "put", "get":
+			add(at, "invoke", object{
+				"op_id": i + 1, "op": verb, "keyspace": f["mode"], "mode": f["mode"], "key": f["key"], "value": fmt.Sprint(i),
+				"from_region": f["in"], "node": f["node"], "session": f["session"], "level": f["level"], "w": f["w"],
+			})
+			response := object{"op_id": i + 1, "group": "1/" + f["shard"], "outcome": "ok", "served_by": f["by"], "found": false}
+			if f["by"] == "" {
+				response["outcome"], response["code"] = f["outcome"], f["code"]
+			}
+			add(at+100*time.Millisecond, "complete", response)
+		default:
+			add(at, "seen", object{"by": verb, "at": f["at"], "keyspace": f["mode"], "keys": list(f["key"])})
+		}
+	}
+	slices.SortStableFunc(lines, func(a, b object) int { return cmp.Compare(a["t_ns"].(time.Duration), b["t_ns"].(time.Duration)) })
+	var file bytes.Buffer
+	for i, line := range lines {
+		line["seq"] = i + 1
+		if err := json.NewEncoder(&file).Encode(line); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h, err := history.Read(&file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+func network(at time.Duration, f map[string]string) object {
+	var cut [][2]string
+	from, to, _ := strings.Cut(strings.Replace(f["cut"], "|", ">", 1), ">")
+	for _, a := range list(from) {
+		for _, b := range list(to) {
+			if cut = append(cut, [2]string{a, b}); strings.Contains(f["cut"], "|") {
+				cut = append(cut, [2]string{b, a})
+			}
+		}
+	}
+	members := [][]string{list(f["members"]), list(f["members"])}
+	return object{
+		"since_ns": at, "nodes": list("n1,n2,n3"), "down": list(f["down"]), "started": list(f["started"]), "cut": cut,
+		"grace_ns": 5 * time.Second, "convergence_ns": 7 * time.Second, "virtual": f["time"] != "real",
+		"keyspaces": []object{
+			{"keyspace": "cp", "mode": "cp", "members": members},
+			{"keyspace": "ap", "mode": "ap", "members": members, "memory": f["memory"] != ""},
+		},
+	}
+}
+
+func list(names string) []string { return strings.Fields(strings.ReplaceAll(names, ",", " ")) }

@@ -1,0 +1,105 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+)
+
+// Network describes the cluster from its line until the next change begins. The first one begins the liveness
+// phase, which is the last part of a history.
+type Network struct {
+	Since       time.Duration `json:"since_ns"` // when the change to this state began
+	Nodes       []string      `json:"nodes"`
+	Down        []string      `json:"down,omitempty"`
+	Started     []string      `json:"started,omitempty"` // nodes that have restarted since the previous Network
+	Cut         [][2]string   `json:"cut,omitempty"`     // links that carry nothing, from one node or region to another
+	Keyspaces   []Placement   `json:"keyspaces"`
+	Grace       time.Duration `json:"grace_ns"`       // until calls must succeed
+	Convergence time.Duration `json:"convergence_ns"` // until writes must be visible
+	// Virtual is set if the run was in virtual time, where the machine cannot have caused a delay.
+	Virtual bool `json:"virtual,omitempty"`
+
+	Seq int64         `json:"-"`
+	T   time.Duration `json:"-"`
+}
+
+// Placement lists the replicas of a keyspace.
+type Placement struct {
+	Keyspace string     `json:"keyspace"`
+	Mode     string     `json:"mode"`
+	InMemory bool       `json:"memory,omitempty"` // a restart empties a replica
+	Members  [][]string `json:"members"`          // by shard
+}
+
+// Observer is the kind of thing that shows a write.
+type Observer string
+
+// The observers.
+const (
+	ByReplica Observer = "replica"
+	ByWatch   Observer = "watch"
+	ByMirror  Observer = "mirror"
+)
+
+// Sighting lists keys that have become visible to an observer. A watch or a mirror begins with a Sighting
+// without keys. After a restart, a replica lists its keys again.
+type Sighting struct {
+	By       Observer `json:"by"`
+	At       string   `json:"at"` // the node of a replica, or the region of a client
+	Keyspace string   `json:"keyspace"`
+	Keys     []string `json:"keys,omitempty"`
+
+	T time.Duration `json:"-"`
+}
+
+// MaxNetworkNodes limits the nodes of a Network, because the checker tries all their subsets.
+const MaxNetworkNodes = 12
+
+func (n *Network) check() error {
+	if len(n.Nodes) == 0 || len(n.Nodes) > MaxNetworkNodes {
+		return fmt.Errorf("a network of %d nodes; it must have 1 to %d", len(n.Nodes), MaxNetworkNodes)
+	}
+	if n.Grace <= 0 || n.Convergence <= 0 {
+		return errors.New("a network without grace_ns or convergence_ns")
+	}
+	unknown := func(node string) bool { return !slices.Contains(n.Nodes, node) }
+	for _, k := range n.Keyspaces {
+		for shard, members := range k.Members {
+			if len(members) > len(n.Nodes) || slices.ContainsFunc(members, unknown) {
+				return fmt.Errorf("the members of group %d of %q are not among the nodes", shard, k.Keyspace)
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Sighting) check() error {
+	if s.By != ByReplica && s.By != ByWatch && s.By != ByMirror {
+		return fmt.Errorf("by %q is none of replica, watch, mirror", s.By)
+	}
+	return nil
+}
+
+// Network records the state of the cluster. Call it when a change has taken effect.
+func (r *Recorder) Network(n Network) { r.add(Event{Type: NetworkAt, Network: &n}) }
+
+// Sighting records keys that an observer has shown.
+func (r *Recorder) Sighting(s Sighting) { r.add(Event{Type: Seen, Sighting: &s}) }
+
+// BeforeLiveness returns the history without its liveness phase. The result shares memory with h, and is only for
+// checking: it cannot be written.
+func (h *History) BeforeLiveness() *History {
+	if len(h.Networks) == 0 {
+		return h
+	}
+	before, seq := *h, h.Networks[0].Seq
+	events := sort.Search(h.NumEvents(), func(i int) bool { return h.Position(i).Seq >= seq })
+	before.Events, before.entries = h.Events[:min(events, len(h.Events))], h.entries[:min(events, len(h.entries))]
+	before.Ops = slices.Clip(h.Ops[:sort.Search(len(h.Ops), func(i int) bool { return h.Ops[i].Begin >= seq })])
+	before.Faults = slices.DeleteFunc(slices.Clone(h.Faults), func(w Window) bool { return w.Begin >= seq })
+	before.Networks, before.Sightings = nil, nil
+	return &before
+}
