@@ -77,6 +77,9 @@ func (o Options) checkOptions(h *history.History) check.Options {
 	if len(h.Losses) > 0 && slices.ContainsFunc(h.Ops, func(op history.Op) bool { return op.Mode == "ap" }) {
 		claims = without(claims, []string{"staleness"}) // the majority that held a write may be gone
 	}
+	if len(h.Networks) > 0 {
+		claims = append(claims, "liveness")
+	}
 	return check.Options{Claims: claims}
 }
 

@@ -31,6 +31,8 @@ const (
 	runLimit    = 5 * time.Minute
 	// operatorLimit is added to runLimit if there is an operator.
 	operatorLimit = 15 * time.Minute
+	// livenessLimit is added to runLimit if there is a liveness phase.
+	livenessLimit = 4 * time.Minute
 
 	pollInterval  = 100 * time.Millisecond
 	statusTimeout = time.Second
@@ -60,6 +62,9 @@ func (r *run) performSafely(ctx context.Context) findings {
 			done <- n
 		}()
 		err := r.perform(ctx, &n)
+		if err == nil && r.Liveness && !n.faults.Stopped && (n.settled || n.faults.Wrong == "") {
+			err = r.runLiveness(ctx, &n)
+		}
 		if err != nil && ctx.Err() != nil { // whichever call failed because of it
 			err = fmt.Errorf("the run was interrupted: %w", context.Cause(ctx))
 		}
@@ -73,6 +78,9 @@ func (r *run) performSafely(ctx context.Context) findings {
 	longest := r.Load.Duration + runLimit
 	if len(r.Events) > 0 {
 		longest += operatorLimit
+	}
+	if r.Liveness {
+		longest += livenessLimit
 	}
 	limit := time.NewTimer(longest)
 	defer limit.Stop()
@@ -133,39 +141,41 @@ func (r *run) perform(ctx context.Context, n *findings) error {
 	return r.judgeBackups(ctx, backups, n)
 }
 
-// create creates the keyspaces, by default with a replica on every node.
-func (r *run) create(ctx context.Context) error {
-	nodes := r.cluster.Nodes()
-	admin, err := r.cluster.Admin(nodes[0])
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, serveLimit)
-	defer cancel()
+// create creates the keyspaces of the workloads.
+func (r *run) create(ctx context.Context) (err error) {
 	for i, k := range r.keyspaces {
-		r.progress("creating the keyspace %s (%s)", k.Name, k.Mode)
-		request := &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode.String(), Replicas: uint32(cmp.Or(r.Replicas, len(nodes))), Groups: k.Groups}
-		if k.Mode == store.AP {
-			request.Conflict = k.Policy.String()
-			if r.Durability != 0 {
-				request.Durability = r.Durability.String()
-			}
-		}
-		made, err := admin.CreateKeyspace(ctx, request)
-		if err != nil {
-			return fmt.Errorf("create %s: %w", k.Name, protocol.FromStatus(err))
-		}
-		if r.keyspaces[i], err = protocol.FromKeyspace(made.GetKeyspace()); err != nil {
-			return fmt.Errorf("create %s: %w", k.Name, err)
+		if r.keyspaces[i], err = r.createKeyspace(ctx, k); err != nil {
+			return err
 		}
 	}
-	if r.needsSpare(len(nodes)) {
+	if nodes := r.cluster.Nodes(); r.needsSpare(len(nodes)) {
 		spare := &kvpb.CreateKeyspaceRequest{Name: "spare-" + suffix(), Mode: store.AP.String(), Replicas: uint32(len(nodes))}
-		if _, err := admin.CreateKeyspace(ctx, spare); err != nil {
-			return fmt.Errorf("create %s: %w", spare.Name, protocol.FromStatus(err))
+		if _, err := clusterstate.Call(ctx, r.cluster, nodes[0], serveLimit, kvpb.AdminClient.CreateKeyspace, spare); err != nil {
+			return fmt.Errorf("create %s: %w", spare.Name, err)
 		}
 	}
 	return nil
+}
+
+// createKeyspace creates a keyspace, by default with a replica on every node. It returns it with its ID and placement.
+func (r *run) createKeyspace(ctx context.Context, k shard.Keyspace) (shard.Keyspace, error) {
+	r.progress("creating the keyspace %s (%s)", k.Name, k.Mode)
+	nodes := r.cluster.Nodes()
+	request := &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode.String(), Replicas: uint32(cmp.Or(r.Replicas, len(nodes))), Groups: k.Groups}
+	if k.Mode == store.AP {
+		request.Conflict = k.Policy.String()
+		if r.Durability != 0 {
+			request.Durability = r.Durability.String()
+		}
+	}
+	made, err := clusterstate.Call(ctx, r.cluster, nodes[0], serveLimit, kvpb.AdminClient.CreateKeyspace, request)
+	if err == nil {
+		k, err = protocol.FromKeyspace(made.GetKeyspace())
+	}
+	if err != nil {
+		return k, fmt.Errorf("create %s: %w", request.Name, err)
+	}
+	return k, nil
 }
 
 // load runs the workload and the nemesis at the same time. The availability checker needs operations

@@ -42,6 +42,10 @@ type Options struct {
 	Only    []int         // selects from the drawn faults, as in nemesis.Config; nil selects all
 	// FinishUpgrade finishes the upgrade of the cluster among the faults, as in nemesis.Config.
 	FinishUpgrade bool
+	// Liveness ends the run with a liveness phase, which takes about 35 s.
+	Liveness bool
+	// LivenessFault names the only fault of that phase, such as region-cut. If it is empty, the seed draws the faults.
+	LivenessFault string
 	// Durability is that of the ap keyspaces; zero means fsync. With memory, or with os under
 	// faults that kill nodes, acknowledged writes may be lost, and the run does not check for such
 	// losses.
@@ -106,7 +110,7 @@ type findings struct {
 func Record(ctx context.Context, cluster Cluster, o Options) (*Recording, error) {
 	o = o.withDefaults()
 	keyspaces := o.keyspaces(suffix())
-	if err := o.check(cluster); err != nil {
+	if err := cmp.Or(o.check(cluster), o.checkLiveness(cluster)); err != nil {
 		return nil, err
 	}
 	if err := o.CheckPlan(len(cluster.Nodes())); err != nil {
@@ -209,6 +213,9 @@ func (o Options) about(nodes int) report.Run {
 	}
 	if o.Mirror {
 		command = append(command, "--mirror")
+	}
+	if o.Liveness != o.LivenessByDefault() {
+		command = append(command, fmt.Sprint("--liveness=", o.Liveness))
 	}
 	if o.FinishUpgrade {
 		command = append(command, "--finish-upgrade")

@@ -85,6 +85,17 @@ func TestOperatorWorksAmongFaults(t *testing.T) {
 	}
 }
 
+func TestRunEndsWithLivenessPhase(t *testing.T) {
+	linktest.Bulk(t)
+	outcome := judge(t, "-w causal --groups 2 --nodes 3 --nemesis none --time 3s --rate 150 --liveness --seed 1", t.Output())
+	if outcome.Verdict != check.Pass {
+		t.Errorf("verdict %s", outcome.Verdict)
+	}
+	if !slices.ContainsFunc(outcome.Checkers, func(c check.Result) bool { return c.Name == "liveness" }) {
+		t.Error("the checker liveness did not run")
+	}
+}
+
 // A seed fixes the plan and not the interleaving. Package dst fixes both, and is several times slower.
 func TestSwarm(t *testing.T) {
 	linktest.Long(t)
@@ -103,7 +114,7 @@ func TestSwarm(t *testing.T) {
 			}
 		})
 	}
-	if 5*unchecked > *seeds {
-		t.Errorf("%d of %d seeds were not checked, and at most a fifth may be", unchecked, *seeds)
+	if 10*unchecked > *seeds {
+		t.Errorf("%d of %d seeds were not checked, and at most a tenth may be", unchecked, *seeds)
 	}
 }

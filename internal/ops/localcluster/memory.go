@@ -323,11 +323,14 @@ func (m *Memory) Knock(ctx context.Context, name string) (net.Conn, error) {
 }
 
 // Outside returns the configuration for a client outside of the nodes' network.
-func (m *Memory) Outside() (client.Config, error) {
+func (m *Memory) Outside() (client.Config, error) { return m.OutsideUnder(m.clients) }
+
+// OutsideUnder is Outside for a client whose links have rules of their own, in which its name is link.Client.
+func (m *Memory) OutsideUnder(rules *link.Rules) (client.Config, error) {
 	cfg := client.Config{
 		Seeds: m.Nodes(),
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return m.net.DialClientUnder(ctx, m.clients, addr)
+			return m.net.DialClientUnder(ctx, rules, addr)
 		},
 	}
 	for i, name := range cfg.Seeds {

@@ -98,9 +98,24 @@ func (p *Procs) Client(ctx context.Context, at string) (*client.Client, error) {
 
 // ClientAs is Client for the user with the token. Without one it shows the cluster's own certificate.
 func (p *Procs) ClientAs(ctx context.Context, at, token string) (*client.Client, error) {
-	e, err := p.Entry()
+	cfg, err := p.configOn(p.outside, at)
 	if err != nil {
 		return nil, err
+	}
+	cfg.Token = token
+	return client.Open(ctx, cfg)
+}
+
+// OutsideUnder is Outside for a client whose links have rules of their own, in which its name is link.Client.
+func (p *Procs) OutsideUnder(rules *link.Rules) (client.Config, error) {
+	return p.configOn(link.NewOutside(rules), "")
+}
+
+// configOn returns the configuration of a client that dials through a network. at is as in Client.
+func (p *Procs) configOn(network *link.Outside, at string) (client.Config, error) {
+	e, err := p.Entry()
+	if err != nil {
+		return client.Config{}, err
 	}
 	var seeds []string
 	names := make(map[string]string) // by address, because a client knows only the address of a seed
@@ -112,14 +127,14 @@ func (p *Procs) ClientAs(ctx context.Context, at, token string) (*client.Client,
 	}
 	if len(seeds) == 0 {
 		_, err := e.node(at)
-		return nil, err
+		return client.Config{}, err
 	}
-	return client.Open(ctx, client.Config{
-		Seeds: seeds, Cluster: e.Cluster().Cluster, Certs: p.certsOf(e), Token: token, At: at,
+	return client.Config{
+		Seeds: seeds, Cluster: e.Cluster().Cluster, Certs: p.certsOf(e), At: at,
 		Dial: func(ctx context.Context, name, addr string) (net.Conn, error) {
-			return p.outside.Dial(ctx, cmp.Or(name, names[addr]), addr)
+			return network.Dial(ctx, cmp.Or(name, names[addr]), addr)
 		},
-	})
+	}, nil
 }
 
 // Knock connects to a node as a client does, but no link rule applies to the connection.

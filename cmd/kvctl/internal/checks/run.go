@@ -66,6 +66,7 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
   kvctl check run -w causal --nemesis partition --world procs --nodes 3
   kvctl check run --world procs --latency 150ms --nemesis partition,kill
   kvctl check run --swarm --seed 7
+  kvctl check run -w causal --groups 4 --time 5s --liveness
   kvctl check run -w lock --beside ap-watch --nemesis partition --events remove,restore,lose
   kvctl check run --nodes 5 --replicas 3 --nemesis partition,kill
   kvctl check run --world procs --entry redis --users
@@ -111,6 +112,7 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
 	f.BoolVar(&o.Backups, "backups", false, "save backups during the faults, then restore them and check what they hold")
 	f.BoolVar(&o.Mirror, "mirror", false, "keep a mirror of each keyspace in a client, and check it as one more replica")
+	f.BoolVar(&o.Liveness, "liveness", false, "end with about 35 s of lasting faults across regions, and check availability and convergence for each call (default: with faults and a --time of 30s or more)")
 	f.BoolVar(&o.FinishUpgrade, "finish-upgrade", false, "start the cluster at the first cluster version, and finish its upgrade just before one of the faults")
 	f.BoolVar(&o.Users, "users", false, "make each team of clients a user with rights only to its own keys")
 	f.Uint32Var(&o.Groups, "groups", 0, "groups of each keyspace, up to 256 (default: depends on the workload)")
@@ -132,6 +134,9 @@ func (r *runFlags) complete(ui *cli.Console, flags *pflag.FlagSet) error {
 	}
 	if err := r.parse(flags); err != nil {
 		return err
+	}
+	if !flags.Changed("liveness") {
+		r.options.Liveness = r.options.LivenessByDefault()
 	}
 	r.derive()
 	return nil

@@ -48,7 +48,7 @@ func (r *runFlags) draw(ui *cli.Console, flags *pflag.FlagSet) (err error) {
 	}
 	command := "kvctl check run"
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(drawn)), []string{"latency", "clients", "rate", "seed"}) {
-		if f := flags.Lookup(name); f.Value.String() != f.DefValue {
+		if f := flags.Lookup(name); f.Value.String() != f.DefValue || name == "liveness" { // its default depends on other flags
 			command += fmt.Sprintf(" --%s=%s", name, f.Value)
 		}
 	}
@@ -67,6 +67,7 @@ func flagsOf(c scenario.Combination) map[string]any {
 		"nodes": c.Nodes, "world": world, "time": c.Duration, "durability": c.Durability, "short-logs": c.ShortLogs,
 		"restored": c.Restored, "users": c.Users, "groups": c.Groups, "value-size": c.ValueSize, "replicas": c.Replicas,
 		"entry": c.Entry, "finish-upgrade": c.FinishUpgrade, "backups": c.Backups, "watches": c.Watches, "mirror": c.Mirror,
+		"liveness": true,
 	}
 }
 

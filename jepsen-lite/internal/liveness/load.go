@@ -1,0 +1,133 @@
+package liveness
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/store"
+)
+
+const (
+	// keyPrefix begins all keys of the phase. No workload uses it.
+	keyPrefix = "liveness/"
+	// firstProcess is above the numbers of the clients of all workloads.
+	firstProcess = 10_000
+)
+
+// load is the state that all callers and observers share.
+type load struct {
+	ctx     context.Context // canceled by stop
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	rec     *history.Recorder
+	cp, ap  *keyspace
+	timeout time.Duration
+	callers atomic.Int64
+}
+
+// keyspace hands out the keys of a keyspace. Each key is written once, so a key identifies its write.
+type keyspace struct {
+	shard.Keyspace
+	issued atomic.Int64
+}
+
+// keyOf returns the key with a number. Keys sort by their numbers.
+func keyOf(n int64) string { return fmt.Sprintf("%s%06d", keyPrefix, n) }
+
+func newLoad(ctx context.Context, cfg Config, rec *history.Recorder) *load {
+	l := &load{rec: rec, cp: &keyspace{Keyspace: cfg.CP}, ap: &keyspace{Keyspace: cfg.AP}, timeout: callTimeout + cfg.Slack}
+	l.ctx, l.cancel = context.WithCancel(ctx)
+	return l
+}
+
+// stop cancels all calls, and waits until the clients are closed.
+func (l *load) stop() {
+	l.cancel()
+	l.running.Wait()
+}
+
+// application is the clients of one region. They have default settings.
+type application struct {
+	*load
+	region string
+	nodes  []string // of the region
+	links  link.Rules
+	config client.Config
+	idle   *caller // calls only before and after a change of the network
+}
+
+// open returns a caller with a new client, which is closed when ctx is canceled. If at is not empty, the client
+// sends all calls through that node, as those of the HTTP API and the Redis protocol do.
+func (a *application) open(ctx context.Context, at string) (*caller, error) {
+	cfg := a.config
+	cfg.At = at
+	c, err := client.Open(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	a.running.Go(func() {
+		<-ctx.Done()
+		_ = c.Close()
+	})
+	return &caller{application: a, client: c, at: at, id: a.nextCaller()}, nil
+}
+
+func (l *load) nextCaller() int { return firstProcess + int(l.callers.Add(1)) }
+
+// startCallers starts the callers of the application. rate is that of its steady writes with w=local.
+func (a *application) startCallers(rng *rand.Rand, rate float64) error {
+	var mixed, writer, majorityWriter, pinned *caller
+	for _, c := range []**caller{&mixed, &writer, &majorityWriter, &a.idle, &pinned} {
+		at := ""
+		if c == &pinned && len(a.nodes) > 0 {
+			at = pick(rng, a.nodes...)
+		}
+		var err error
+		if *c, err = a.open(a.ctx, at); err != nil {
+			return err
+		}
+	}
+	writer = pick(rng, writer, mixed)
+	a.repeat(rng, rate, func(*rand.Rand) { writer.write(a.ap, store.WLocal) })
+	a.repeat(rng, pick(rng, 0, 1, 3.0), func(*rand.Rand) { majorityWriter.write(a.ap, store.WMajority) })
+	a.repeat(rng, pick(rng, 1, 4, 12.0), mixed.anyCall)
+	a.repeat(rng, 1, pinned.anyCall)
+	a.repeat(rng, pick(rng, 1, 2.0), func(rng *rand.Rand) { pick(rng, mixed, pinned).newSession(rng) })
+	a.repeat(rng, 1, a.newClient)
+	return nil
+}
+
+// repeat starts call so many times per second, whether or not the earlier calls have returned.
+func (l *load) repeat(rng *rand.Rand, rate float64, call func(*rand.Rand)) {
+	if rate == 0 {
+		return
+	}
+	rng = split(rng)
+	l.running.Go(func() {
+		for sleep.For(l.ctx, time.Duration((0.5+rng.Float64())/rate*float64(time.Second))) == nil {
+			own := split(rng)
+			l.running.Go(func() { call(own) })
+		}
+	})
+}
+
+// split returns a source for another goroutine.
+func split(rng *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(rng.Uint64(), rng.Uint64())) }
+
+// newClient opens a client for a single call.
+func (a *application) newClient(rng *rand.Rand) {
+	ctx, cancel := context.WithCancel(a.ctx)
+	defer cancel()
+	if c, err := a.open(ctx, ""); err == nil { // Open does not connect, and has accepted this configuration before
+		c.anyCall(rng)
+	}
+}

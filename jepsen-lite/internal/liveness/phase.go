@@ -1,0 +1,261 @@
+// Package liveness runs the liveness phase of a scenario, which follows "Simulation Testing For Liveness"
+// (TigerBeetle, 2023). It spreads the nodes over three regions with an application in each, and injects several
+// faults at once. Then it heals some of them and leaves the others, while the load continues.
+//
+// The phase records each state of the network, each call, and when each write becomes visible. The checker
+// liveness decides from that record which calls had to succeed.
+package liveness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/ops/clusterstate"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
+	"github.com/dialkv/dialkv/store"
+)
+
+// Cluster is a cluster whose clients can be in different places.
+type Cluster interface {
+	nemesis.Cluster
+	// KV returns the data API of a node. No fault applies to it.
+	KV(name string) (kvpb.KVClient, error)
+	// OutsideUnder returns the configuration of a client whose links follow the rules.
+	OutsideUnder(rules *link.Rules) (client.Config, error)
+}
+
+// Config configures the phase.
+type Config struct {
+	CP, AP shard.Keyspace // with their current placement
+	Seed   int64
+	// Slack is added to the grace periods and to the timeout of calls, if the cluster's own links are slow.
+	Slack time.Duration
+	// OnlyCuts is set if the cluster can only drop traffic, and neither delay it nor reset connections.
+	OnlyCuts bool
+	// Fault names the only kind of fault, such as region-cut. If it is empty, the seed draws the faults.
+	Fault    string
+	Progress func(format string, args ...any)
+}
+
+const (
+	// The grace periods of calls and of convergence. docs/concepts.md derives them.
+	grace, convergence = 5 * time.Second, 7 * time.Second
+	// callTimeout is the default of client.Config.Timeout.
+	callTimeout = 2 * time.Second
+	// warmUp lets nodes and clients measure their round trips before the faults.
+	warmUp = 4 * time.Second
+	// startLimit is how long a restarted node may take to respond.
+	startLimit = 30 * time.Second
+)
+
+// phase is the state of one liveness phase.
+type phase struct {
+	Config
+	cluster Cluster
+	rec     *history.Recorder
+	rng     *rand.Rand
+	plan    *plan
+	virtual bool
+	load    *load
+	apps    []*application
+
+	faults       []fault // in force
+	down         []string
+	stopObserver map[string]func() // by node
+}
+
+// Run runs the phase on a healthy cluster. At its end it heals all links and starts all nodes, but does not wait
+// until they are ready. After an error the phase proves nothing.
+func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder) error {
+	rng := rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6c697665))
+	p := &phase{Config: cfg, cluster: cluster, rec: rec, rng: rng, virtual: inVirtualTime(), stopObserver: map[string]func(){}}
+	p.plan = drawPlan(rng, cluster.Nodes(), cfg.OnlyCuts)
+	if cfg.Fault != "" {
+		if err := p.plan.focus(rng, cfg.Fault); err != nil {
+			return err
+		}
+	}
+	p.load = newLoad(ctx, cfg, rec)
+	cfg.Progress("liveness phase: %v", p.plan)
+	err := p.run(ctx)
+	ended := time.Now()
+	p.load.stop()
+	p.plan.trips = [3]time.Duration{}
+	return errors.Join(err, p.change(context.WithoutCancel(ctx), ended, nil, nil))
+}
+
+// inVirtualTime reports whether a timer fires at the exact nanosecond, which no real one does.
+func inVirtualTime() bool {
+	const odd = 1237 * time.Nanosecond
+	began := time.Now()
+	<-time.After(time.Millisecond + odd)
+	return time.Since(began) == time.Millisecond+odd
+}
+
+func (p *phase) run(ctx context.Context) error {
+	if err := p.startLoad(ctx); err != nil {
+		return err
+	}
+	if err := sleep.For(ctx, warmUp+p.Slack); err != nil {
+		return err
+	}
+	if err := p.hold(ctx, p.plan.faults, nil, 2*p.grace()); err != nil {
+		return err
+	}
+	var permanent []fault
+	var crash []string
+	for _, f := range p.plan.faults {
+		if crash = append(crash, without(f.crash, crash)...); f.permanent {
+			permanent = append(permanent, f)
+		}
+	}
+	return p.hold(ctx, permanent, crash, 3*p.grace())
+}
+
+func (p *phase) grace() time.Duration { return grace + p.Slack }
+
+// startLoad sets the distances, and starts the applications and the observers.
+func (p *phase) startLoad(ctx context.Context) error {
+	for i, name := range regions {
+		a := &application{load: p.load, region: name, nodes: without(p.plan.within(i), regions)}
+		var err error
+		if a.config, err = p.cluster.OutsideUnder(&a.links); err != nil {
+			return err
+		}
+		p.apps = append(p.apps, a)
+	}
+	if err := p.change(ctx, time.Now(), nil, nil); err != nil {
+		return err
+	}
+	p.observe(p.plan.nodes)
+	for i, a := range p.apps {
+		if err := errors.Join(a.startObservers(p.rng), a.startCallers(p.rng, p.plan.rates[i])); err != nil {
+			return fmt.Errorf("start the application of %s: %w", a.region, err)
+		}
+	}
+	return nil
+}
+
+// hold changes the faults and waits for d. The change hits writes that are still being replicated. Their clients
+// are then idle for the grace period, so they know nothing of the change when they call again.
+func (p *phase) hold(ctx context.Context, faults []fault, crash []string, d time.Duration) error {
+	for _, i := range p.rng.Perm(len(p.apps)) {
+		if c := p.apps[i].idle; len(p.faults) == 0 { // during faults these calls may take seconds
+			c.write(c.cp, store.WDefault)
+			if p.rng.IntN(2) == 0 {
+				c.write(c.ap, store.WLocal)
+			}
+		}
+	}
+	if err := sleep.For(ctx, pick(p.rng, 0, 2*ms+pick(p.rng, p.plan.trips[:]...)/2)); err != nil {
+		return err
+	}
+	if err := p.change(ctx, time.Now(), faults, crash); err != nil {
+		return err
+	}
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for _, a := range p.apps {
+		calls.Go(func() { a.idle.resumeAfter(p.grace()) })
+	}
+	return sleep.For(ctx, d)
+}
+
+// change replaces the faults in force, crashes and restarts some nodes, and records the new state.
+func (p *phase) change(ctx context.Context, began time.Time, faults []fault, crash []string) error {
+	n := history.Network{
+		Since: p.rec.TimeOf(began), Nodes: p.plan.nodes, Grace: p.grace(), Convergence: convergence + p.Slack, Virtual: p.virtual,
+		Keyspaces: []history.Placement{placementOf(p.CP), placementOf(p.AP)},
+	}
+	for _, f := range faults {
+		n.Cut, n.Down = append(n.Cut, f.cut...), append(n.Down, without(f.down, n.Down)...)
+	}
+	p.announce(faults, p.faults, history.Begin)
+	for _, node := range without(slices.Concat(n.Down, without(crash, n.Down)), p.down) {
+		p.stopObserver[node]()
+		if err := p.cluster.Kill(ctx, node); err != nil {
+			return err
+		}
+		p.down = append(p.down, node)
+	}
+	n.Started = without(p.down, n.Down)
+	if err := p.setLinks(ctx, faults); err != nil {
+		return err
+	}
+	if err := clusterstate.TryEach(n.Started, func(node string) error { return p.restart(ctx, node) }); err != nil {
+		return err
+	}
+	if err := p.setLinks(ctx, faults); err != nil { // a new process has no rules yet
+		return err
+	}
+	p.announce(p.faults, faults, history.End)
+	p.faults, p.down = faults, n.Down
+	p.rec.Network(n)
+	p.observe(n.Started)
+	return nil
+}
+
+// observe starts reading the replicas of nodes, unless the load has stopped.
+func (p *phase) observe(nodes []string) {
+	for _, node := range nodes {
+		if p.load.ctx.Err() == nil {
+			p.stopObserver[node] = p.load.observeReplicas(p.cluster, node)
+		}
+	}
+}
+
+func placementOf(k shard.Keyspace) history.Placement {
+	return history.Placement{Keyspace: k.Name, Mode: k.Mode.String(), InMemory: k.Durability == store.Memory, Members: k.Placement}
+}
+
+// announce records the beginning or the end of those faults that are not among others.
+func (p *phase) announce(faults, others []fault, event string) {
+	for _, f := range faults {
+		if !slices.ContainsFunc(others, f.equal) {
+			p.rec.Fault(f.name, event, f.detail)
+			p.Progress("liveness phase: %s %s %ss", f.name, f.detail, event)
+		}
+	}
+}
+
+func (p *phase) setLinks(ctx context.Context, faults []fault) error {
+	nodes := p.plan.nodes
+	for _, a := range p.apps {
+		app := []string{a.region}
+		if err := a.links.Set(slices.Concat(p.plan.rules(app, nodes, faults), p.plan.rules(nodes, app, faults))); err != nil {
+			return err
+		}
+	}
+	return p.cluster.SetFaults(ctx, p.plan.rules(nodes, nodes, faults))
+}
+
+// restart starts a node, and waits until it responds. A node that is cut off may never become ready.
+func (p *phase) restart(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
+	ready := make(chan error, 1)
+	go func() { ready <- p.cluster.Restart(ctx, node) }()
+	for {
+		select {
+		case err := <-ready:
+			return err
+		case <-time.After(20 * ms):
+		}
+		if _, err := clusterstate.Status(ctx, p.cluster, node, time.Second); err == nil {
+			cancel()
+			<-ready
+			return nil
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package liveness
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/link"
+)
+
+// regions names the places of the applications. No node can have such a name.
+var regions = []string{"region A", "region B", "region C"}
+
+// plan is everything that a seed decides before the phase begins.
+type plan struct {
+	nodes  []string
+	region map[string]int   // of each node and each application
+	trips  [3]time.Duration // round trips between the regions A and B, A and C, B and C
+	rates  [3]float64       // writes with w=local per second, by region
+	faults []fault
+}
+
+// fault cuts links or kills nodes.
+type fault struct {
+	name, detail string
+	cut          [][2]string // from one node or application to another
+	action       link.Action // on the links in cut
+	down         []string    // nodes that are down while the fault lasts
+	crash        []string    // nodes that crash and restart when the temporary faults heal
+	permanent    bool
+}
+
+func (f fault) equal(g fault) bool { return f.name == g.name && f.detail == g.detail }
+
+const ms = time.Millisecond
+
+// drawPlan draws the regions, the load and the faults. The first fault heals, and at least one other is permanent
+// in two plans of three.
+func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
+	p := &plan{nodes: nodes, region: map[string]int{}}
+	for i, name := range regions {
+		p.region[name] = i
+		p.rates[i] = pick(rng, 0, 3, 10, 30.0)
+	}
+	for i, n := range rng.Perm(len(nodes)) {
+		if p.region[nodes[n]] = i; i >= len(regions) {
+			p.region[nodes[n]] = rng.IntN(len(regions))
+		}
+	}
+	if !onlyCuts {
+		p.trips = pick(rng, [3]time.Duration{}, [3]time.Duration{80 * ms, 80 * ms, 80 * ms},
+			[3]time.Duration{20 * ms, 80 * ms, 150 * ms}, [3]time.Duration{10 * ms, 60 * ms, 70 * ms})
+	}
+	for i := range 1 + rng.IntN(3) {
+		f := pick(rng, p.drawFaults(rng)...)
+		f.permanent = i == 1 || i > 1 && rng.IntN(2) == 0
+		if f.action = link.Hole; !onlyCuts && rng.IntN(4) == 0 {
+			f.action = link.Reset
+		}
+		if !slices.ContainsFunc(p.faults, f.equal) {
+			p.faults = append(p.faults, f)
+		}
+	}
+	return p
+}
+
+// focus reduces the plan to one fault of a kind, which heals, with steady writes in all regions and 80 ms between them.
+func (p *plan) focus(rng *rand.Rand, kind string) error {
+	faults := p.drawFaults(rng)
+	i := slices.IndexFunc(faults, func(f fault) bool { return f.name == kind })
+	if i < 0 {
+		return fmt.Errorf("there is no fault %q", kind)
+	}
+	faults[i].action = link.Hole
+	p.faults, p.rates, p.trips = faults[i:i+1], [3]float64{10, 10, 10}, [3]time.Duration{80 * ms, 80 * ms, 80 * ms}
+	return nil
+}
+
+func pick[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
+
+// drawFaults returns a fault of each kind around a random node. The kinds that find most bugs are listed several times.
+func (p *plan) drawFaults(rng *rand.Rand) []fault {
+	node := []string{pick(rng, p.nodes...)}
+	home := p.region[node[0]]
+	region, next := p.within(home), p.within((home+1)%len(regions))
+	everyone, otherNodes := slices.Concat(p.nodes, regions), without(p.nodes, node)
+
+	regionCut := separate("region-cut", region, without(everyone, region))
+	regionCrash := separate("region-crash", region, without(everyone, region))
+	regionCrash.crash = without(region, regions)
+	isolate := separate("isolate", node, otherNodes)
+	return []fault{
+		regionCut, regionCut, regionCut, regionCrash, regionCrash, isolate, isolate,
+		separate("silent", node, without(everyone, node)),
+		separate("bridge", region, next),
+		separate("client-cut", regions[home:home+1], without(region, regions)),
+		pick(rng, oneWay(node, otherNodes), oneWay(otherNodes, node)),
+		{name: "kill", detail: node[0], down: node},
+		{name: "power", detail: strings.Join(p.nodes, ","), crash: p.nodes},
+	}
+}
+
+// within returns the nodes and the application of a region.
+func (p *plan) within(region int) []string {
+	return slices.DeleteFunc(slices.Concat(p.nodes, regions), func(name string) bool { return p.region[name] != region })
+}
+
+func without(all, some []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(some, name) })
+}
+
+func oneWay(from, to []string) fault {
+	f := fault{name: "oneway", detail: strings.Join(from, ",") + "->" + strings.Join(to, ",")}
+	for _, a := range from {
+		for _, b := range to {
+			f.cut = append(f.cut, [2]string{a, b})
+		}
+	}
+	return f
+}
+
+func separate(name string, a, b []string) fault {
+	return fault{name: name, detail: link.FormatPartition(a, b), cut: slices.Concat(oneWay(a, b).cut, oneWay(b, a).cut)}
+}
+
+// rules returns the distances and the faults of the links from each of one list to each of another. Applications
+// are named link.Client in them.
+func (p *plan) rules(from, to []string, faults []fault) (rules []link.Rule) {
+	for _, a := range from {
+		for _, b := range to {
+			rule := link.Rule{From: linkName(a), To: linkName(b)}
+			if p.region[a] != p.region[b] {
+				rule.Delay = p.trips[p.region[a]+p.region[b]-1] / 2
+			}
+			for _, f := range faults {
+				if slices.Contains(f.cut, [2]string{a, b}) {
+					rule.Action = max(rule.Action, f.action)
+				}
+			}
+			if rule.Delay > 0 || rule.Action != link.Pass {
+				rules = append(rules, rule)
+			}
+		}
+	}
+	return rules
+}
+
+func linkName(name string) string {
+	if slices.Contains(regions, name) {
+		return link.Client
+	}
+	return name
+}
+
+// String describes the regions.
+func (p *plan) String() string {
+	var parts []string
+	for i, name := range regions {
+		parts = append(parts, fmt.Sprintf("%s %v writes %v/s", name, without(p.within(i), regions), p.rates[i]))
+	}
+	return fmt.Sprintf("%s; round trips A-B %v, A-C %v, B-C %v", strings.Join(parts, ", "), p.trips[0], p.trips[1], p.trips[2])
+}

@@ -1,0 +1,70 @@
+package scenario
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/jepsen-lite/internal/liveness"
+	"github.com/dialkv/dialkv/store"
+)
+
+// LivenessByDefault reports whether kvctl check run adds a liveness phase without being told to. It does so for a run
+// with faults that is not shorter than the phase.
+func (o Options) LivenessByDefault() bool {
+	return len(o.Faults)+len(o.Events) > 0 && o.Load.Duration >= 30*time.Second
+}
+
+// checkLiveness returns Unsupported if the options ask for a liveness phase that the cluster cannot run.
+func (o Options) checkLiveness(cluster Cluster) error {
+	if _, ok := cluster.(liveness.Cluster); o.Liveness && (!ok || len(cluster.Nodes()) > history.MaxNetworkNodes) {
+		return &store.Error{
+			Code: store.Unsupported, Try: "--liveness=false",
+			Msg: fmt.Sprintf("the liveness phase needs a local cluster of at most %d nodes", history.MaxNetworkNodes),
+		}
+	}
+	return nil
+}
+
+// runLiveness runs the liveness phase on a cp and an ap keyspace of the run, in the state in which the faults have left
+// them. If the run lacks one of the modes, it creates a keyspace.
+func (r *run) runLiveness(ctx context.Context, n *findings) error {
+	rng := rand.New(rand.NewPCG(uint64(r.Load.Seed), 0x6b657973))
+	var chosen []int
+	for _, mode := range []store.Mode{store.CP, store.AP} {
+		order := rng.Perm(len(r.keyspaces))
+		if i := slices.IndexFunc(order, func(i int) bool { return r.keyspaces[i].Mode == mode }); i >= 0 {
+			chosen = append(chosen, order[i])
+			continue
+		}
+		k := shard.Keyspace{Name: "liveness-" + suffix(), Mode: mode, Policy: store.LWW, Groups: cmp.Or(min(r.Groups, maxOldGroups), pick[uint32](rng, 1, 4, 8))}
+		k, err := r.createKeyspace(ctx, k)
+		if err != nil {
+			return err
+		}
+		chosen, r.keyspaces = append(chosen, len(r.keyspaces)), append(r.keyspaces, k)
+	}
+	if err := cmp.Or(r.await(ctx, settleLimit, r.settled), r.updatePlacement(ctx)); err != nil {
+		return fmt.Errorf("the cluster is not healthy before the liveness phase: %w", err)
+	}
+	measured := measureDelays()
+	err := liveness.Run(ctx, r.cluster.(liveness.Cluster), liveness.Config{
+		CP: r.keyspaces[chosen[0]], AP: r.keyspaces[chosen[1]], Seed: r.Load.Seed, Progress: r.progress,
+		Slack: 2 * max(0, r.Load.Timeout-time.Second), OnlyCuts: r.World == "netns", Fault: r.LivenessFault,
+	}, r.rec)
+	if d := measured(); d.tooBusy() != "" {
+		n.delays = d
+	}
+	if err != nil {
+		return fmt.Errorf("liveness phase: %w", err)
+	}
+	if err := r.await(ctx, settleLimit, r.settled); err != nil {
+		return fmt.Errorf("the cluster is not healthy after the liveness phase: %w", err)
+	}
+	return nil
+}
