@@ -44,6 +44,7 @@ const (
 	Watches  Need = "many watches"
 	Redis    Need = "Redis protocol"
 	Events   Need = "events" // all of the plan's
+	Liveness Need = "liveness phase"
 )
 
 // Plan is a workload, the faults, and the configuration of the nodes.
@@ -60,6 +61,7 @@ type Plan struct {
 	Redis    bool          `json:"redis,omitempty"`    // the clients use the Redis protocol
 	Events   []string      `json:"events,omitempty"`   // of the operator
 	Replicas int           `json:"replicas,omitempty"` // of each group; one on every node if zero
+	Liveness string        `json:"liveness,omitempty"` // the fault of the liveness phase; no such phase if empty
 }
 
 // Pace is the length of a run and its operations per second.
@@ -104,7 +106,7 @@ func (p Plan) Needs() []Need {
 	var needs []Need
 	for need, has := range map[Need]bool{
 		Faults: len(p.Faults) > 0, Latency: p.Latency > 0, Short: p.Short, Unsynced: p.Unsynced, Users: p.Users, Backups: p.Backups,
-		Watches: p.Watches > 0, Redis: p.Redis, InMemory: p.InMemory, Events: len(p.Events) > 0,
+		Watches: p.Watches > 0, Redis: p.Redis, InMemory: p.InMemory, Events: len(p.Events) > 0, Liveness: p.Liveness != "",
 	} {
 		if has {
 			needs = append(needs, need)
@@ -137,6 +139,8 @@ func (p Plan) Without(need Need) Plan {
 		p.Watches = 0
 	case Redis:
 		p.Redis = false
+	case Liveness:
+		p.Liveness = ""
 	}
 	return p
 }
@@ -150,6 +154,8 @@ func (p Plan) Tell(need Need) string {
 		return "the events " + strings.Join(p.Events, ",")
 	case Latency:
 		return "link latency " + p.Latency.String()
+	case Liveness:
+		return "a liveness phase with " + p.Liveness
 	}
 	return string(need)
 }
@@ -171,6 +177,7 @@ func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	o := scenario.Options{
 		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed, Watches: p.Watches},
 		Faults: p.Faults, Events: p.Events, Durability: store.Fsync, Users: p.Users, Backups: p.Backups, Replicas: p.Replicas,
+		Liveness: p.Liveness != "", LivenessFault: p.Liveness,
 	}
 	if p.Redis {
 		o.Entry = workload.Redis

@@ -66,6 +66,9 @@ func TestRowsCanBeRun(t *testing.T) {
 		if row.Plan.Backups {
 			judges = append(judges, "backup")
 		}
+		if row.Plan.Liveness != "" {
+			judges = append(judges, "liveness")
+		}
 		for _, c := range row.CaughtBy {
 			if !slices.Contains(judges, c) {
 				t.Errorf("%s: %s is not asked of the workload %s", row.Bug, c, row.Plan.Workload)

@@ -161,6 +161,18 @@ var Table = []Row{
 	{Bug: "DrainedLeaderIdles", Plan: operated("migrate", 0), Must: []Need{Events}, Virtual: Pace{Length: 3 * time.Minute, Rate: 30}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"operator"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
+	livenessRow("StarveReturningSource", Plan{Workload: "causal", Liveness: "region-cut"}),
+	livenessRow("ProveInheritedDependencies", Plan{Workload: "default-client", Liveness: "region-cut"}),
+	livenessRow("RetryAcrossPartition", Plan{Workload: "default-client", Liveness: "region-cut"}),
+	livenessRow("StayAtIsolatedNode", Plan{Workload: "causal", Liveness: "isolate"}),
+	livenessRow("AskSeedsInTurn", Plan{Workload: "causal", Liveness: "region-cut"}),
+	livenessRow("WatchWaitsForLostWrites", Plan{Workload: "causal", Liveness: "region-crash", InMemory: true}),
+}
+
+// livenessRow returns the row of a bug that only the liveness phase reveals. The load before the phase is short.
+func livenessRow(bug string, plan Plan) Row {
+	short := Pace{Length: 5 * time.Second, Rate: 200}
+	return Row{Bug: bug, Plan: plan, Must: []Need{Liveness}, Virtual: short, Real: short, CaughtBy: by{"liveness"}}
 }
 
 // operated returns a plan with one event of the operator.
