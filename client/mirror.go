@@ -25,6 +25,9 @@ const (
 	defaultMirrorBytes = 64 << 20
 	mirrorKeyOverhead  = 256                        // bytes that a key costs beside its name and values
 	mirrorSilence      = 3 * transport.WatchSilence // without a progress notice, until a group is scanned again
+	// apMirrorSilence replaces mirrorSilence on ap, where other replicas keep accepting writes. It leaves the
+	// watch time for one attempt to move to them.
+	apMirrorSilence = transport.WatchSilence + time.Second
 )
 
 // MirrorConfig configures a Mirror. The zero value copies a whole keyspace of up to 64 MiB.
@@ -247,8 +250,9 @@ func (m *Mirror) follow(n uint32) error {
 	}
 	q := store.WatchQuery{Prefix: m.cfg.Prefix, All: m.cfg.Prefix == ""}
 	opts := []Option{InGroup(n), In(session), Progress()}
+	silence := mirrorSilence
 	if m.ks.Mode == store.AP {
-		opts = append(opts, Since(scanned))
+		opts, silence = append(opts, Since(scanned)), apMirrorSilence
 	} else {
 		q.From = from
 	}
@@ -259,7 +263,7 @@ func (m *Mirror) follow(n uint32) error {
 	defer w.Close()
 	for err == nil {
 		// A watch waits without end for a replica that has what it has seen.
-		ctx, cancel := context.WithTimeout(m.life, mirrorSilence)
+		ctx, cancel := context.WithTimeout(m.life, silence)
 		var change Change
 		if change, err = w.Next(ctx); err == nil {
 			err = m.apply(n, change)

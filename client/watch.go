@@ -122,10 +122,12 @@ func (w *Watch) establish(q store.WatchQuery, o options) (err error) {
 //
 // It returns Unavailable at the deadline of ctx, and about every ten seconds while no node serves one
 // of the groups. It returns Canceled if ctx is canceled. In these cases the watch goes on without a gap.
+// On ap, Unavailable also matches SessionUnreachable if the watch waits for a replica that has its last change.
 //
 // Any other error ends the watch, is not retryable, and is returned by all later calls: Canceled, if
 // the watch or the client was closed (ErrClosed) or the context of the watch has ended; Compacted, if
-// the group no longer has the next changes; NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
+// the group no longer has the next changes; WritesLost, if a crash has lost ap writes that the watch has
+// passed; NoSuchKeyspace; TokenMismatch; ClusterReplaced; Denied; Invalid.
 func (w *Watch) Next(ctx context.Context) (Change, error) {
 	for !w.ended() {
 		u, outage := w.watcher.Take()
@@ -151,8 +153,8 @@ func (w *Watch) Next(ctx context.Context) (Change, error) {
 			w.end()
 			break
 		}
-		if len(u.Events) > 0 || w.progress {
-			return Change{Group: u.Group, Revision: u.Revision, Events: u.CloneEvents(), Resume: resume}, nil
+		if revision := w.watcher.Revision(u); len(u.Events) > 0 || w.progress {
+			return Change{Group: u.Group, Revision: revision, Events: u.CloneEvents(), Resume: resume}, nil
 		}
 	}
 	return Change{}, w.err

@@ -255,14 +255,15 @@ func (r *Replica) tooStale(ctx context.Context, began time.Time, bound time.Dura
 	return e
 }
 
-// watchOpen limits the wait for this replica to cover the start of a watch.
-const watchOpen = 5 * time.Second
+// watchOpen limits the wait for this replica to cover the start of a watch. It is shorter than the attempt of a
+// client, which would otherwise not learn the reason, and would take the node for silent.
+const watchOpen = 400 * time.Millisecond
 
 // Watch follows the writes to a key or a range, in the order in which this replica applied them,
 // each once. A write is returned after all matching writes that it depends on.
 //
 // A watch can be continued at any member, after the entry of the last change that was returned. If
-// that member does not cover the entry within some seconds, Watch returns SessionUnreachable. It
+// that member does not cover the entry soon, Watch returns SessionUnreachable, or WritesLost. It
 // returns Compacted if the log of this replica lacks writes after the entry, because the log was
 // cut or they came with a snapshot.
 //
@@ -297,7 +298,7 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*feed.Watch, e
 	needed.Add(since)
 	ctx, cancel := context.WithTimeout(ctx, watchOpen)
 	defer cancel()
-	if _, err := r.await(ctx, "watch", needed); err != nil {
+	if _, err := r.await(ctx, opWatch, needed); err != nil {
 		return nil, err
 	}
 	var cursor feed.Cursor

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 	"github.com/dialkv/dialkv/store/ap/internal/codec"
@@ -34,7 +35,7 @@ func (r *Replica) await(ctx context.Context, op string, n codec.Need) (waited ti
 				return time.Since(began), nil
 			}
 		}
-		gone, heard := r.gone(began, n.Vector)
+		gone, heard := r.gone(op, began, n.Vector)
 		if gone {
 			return 0, r.fault(store.WritesLost, op, lostText, "a new session")
 		}
@@ -92,31 +93,40 @@ func (r *Replica) holdersOf(writes []causal.Dot) string {
 
 const lostText = "the session has seen writes that no member has any more: they were in memory only, and went with nodes that were started again"
 
+const opWatch = "watch"
+
 // gone reports whether a write that a session has seen is lost. That is so if the actor of the
 // write has ended, and if this replica has asked each member after the session began to wait and
-// now holds all that they had, but not the write. It applies only to replicas in memory: a write on
-// disk may return with its node. The channel is closed at the next answer of a member.
-func (r *Replica) gone(since time.Time, need causal.Vector) (yes bool, heard <-chan struct{}) {
+// now holds all that they had, but not the write. The channel is closed at the next answer of a member.
+//
+// For reads and writes it applies only in memory, because a disk may be put back, and only to known actors, because
+// a client can invent others. A watch retries forever, and a crash may leave no trace of an actor. So for a watch
+// it applies to all actors, and to durability os too.
+func (r *Replica) gone(op string, since time.Time, need causal.Vector) (yes bool, heard <-chan struct{}) {
+	watch := op == opWatch && r.cfg.Durability != store.Fsync && !mutant.WatchWaitsForLostWrites
 	have, _, err := r.views.Peek()
-	if r.cfg.Durability != store.Memory || err != nil || have == nil || !r.tracker.Current().Serves() {
+	if r.cfg.Durability != store.Memory && !watch || err != nil || have == nil || !r.tracker.Current().Serves() {
 		return false, nil
 	}
 	proved, heard := r.tracker.Fresh.ProvedSince(since, have)
 	if !proved {
+		if op == opWatch { // it gives up before the next heartbeat
+			r.tracker.Fresh.Request(since, 0)
+		}
 		return false, heard
 	}
 	have, _, err = r.views.Peek() // the proof may belong to a newer view
 	if err != nil {
 		return false, heard
 	}
-	return slices.ContainsFunc(have.Missing(need), func(d causal.Dot) bool { return r.ended(d.Actor, have) }), heard
+	return slices.ContainsFunc(have.Missing(need), func(d causal.Dot) bool {
+		return r.ended(d.Actor) && (watch || have[d.Actor] > 0 || r.applier.OnceHeld(d.Actor))
+	}), heard
 }
 
-// ended reports whether an actor is known and is not the current actor of any member. It returns
-// false for unknown actors, because a client can invent them.
-func (r *Replica) ended(a causal.Actor, have causal.Vector) bool {
-	known := have[a] > 0 || r.applier.OnceHeld(a)
-	return known && a != r.tracker.Actors.Own() && !r.tracker.Fresh.IsRunning(a)
+// ended reports whether an ID is that of an actor, and no member runs as that actor.
+func (r *Replica) ended(a causal.Actor) bool {
+	return a < token.FirstOrigin && a != r.tracker.Actors.Own() && !r.tracker.Fresh.IsRunning(a)
 }
 
 // Deps returns the known dependencies of this group's writes in other groups. They are empty before

@@ -319,7 +319,7 @@ func TestWatchWaitsForAMemberThatDoesNotCoverIt(t *testing.T) {
 		if waited := time.Since(began); waited != watchOpen {
 			t.Errorf("it was refused after %v", waited)
 		}
-		time.AfterFunc(time.Second, func() { w.heal([]string{"n1"}, []string{"n2"}) })
+		time.AfterFunc(watchOpen/2, func() { w.heal([]string{"n1"}, []string{"n2"}) })
 		w.watch("n2", store.WatchQuery{All: true, Since: ahead})
 	})
 }

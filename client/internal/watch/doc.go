@@ -19,6 +19,7 @@
 //   - A watcher subscribes with its cursor. The node sends the changes between that and the position of the
 //     feed, or refuses.
 //   - A feed that removes a subscriber hands over its position, and the cursor moves there.
+//   - A cursor moves back only to its checkpoint, and so only over writes that do not match.
 //
 // So no change is lost or delivered twice. If the group no longer has the changes after the position, the watch
 // ends with an error, which follows the delivered changes in the inbox.

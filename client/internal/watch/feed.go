@@ -23,6 +23,9 @@ const feedLinger = 10 * time.Second
 // errFeedOver ends a feed whose subscribers, if it has any, continue on their own.
 var errFeedOver = &store.Error{Code: store.Canceled, Msg: "the feed is over"}
 
+// errStranded ends a feed whose position no reachable replica covers. Each subscriber continues at its checkpoint.
+var errStranded = &store.Error{Code: store.Canceled, Msg: "no reachable replica covers the position of the feed"}
+
 // feed is one stream for the watchers of a group that keep up. They have one position, so they share each
 // change, each progress notice, and the move to another node.
 type feed struct {
@@ -87,6 +90,9 @@ func (f *feed) run(life context.Context) {
 		stream, node, err = f.cfg.Client.OpenFeed(life, ctx, f.ks, open, node)
 		if errors.Is(err, store.Overloaded) { // no node may have room for all subscribers
 			return errFeedOver
+		}
+		if isStranded(f.ks, err) {
+			return errStranded
 		}
 		return err
 	}
@@ -252,6 +258,7 @@ func (f *feed) deliverNotice(u *Update) {
 	for _, s := range f.subscriptions {
 		if s.joined {
 			s.inbox.putNotice(u)
+			s.checkpoint.note(u)
 		}
 	}
 }
@@ -279,7 +286,9 @@ func (f *feed) deliverChange(u *Update) {
 			own.Deps, s.depsVersion = f.deps.encoded, f.deps.version
 		}
 		s.events = nil
-		if !s.inbox.offer(own) {
+		if s.inbox.offer(own) {
+			s.checkpoint.note(u)
+		} else {
 			f.evict(s, nil)
 		}
 		if !s.needsSignal {

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/dialkv/dialkv/client/internal/transport"
@@ -25,6 +26,9 @@ type groupWatcher struct {
 	cursor  cursor // stands still during a subscription
 	retry   reconnector
 
+	checkpoint *checkpoint
+	stranded   bool // ap: the reachable replicas lack writes that the cursor covers
+
 	subscription *subscription
 	stream       *transport.WatchStream
 	node         string        // of the current stream, or of the last
@@ -33,11 +37,13 @@ type groupWatcher struct {
 
 func newGroupWatcher(m *Manager, opts Options, start Start, in *inbox) *groupWatcher {
 	ks, next := opts.Keyspace, start.Revision+1
+	var first *checkpoint
 	if ks.Mode == store.AP {
+		first = &checkpoint{seen: start.Seen.Token(), since: start.Since.Token()}
 		next = 1 // the node skips the writes that start.Since covers
 	}
 	return &groupWatcher{
-		manager: m, ks: ks, query: opts.Query, inbox: in, rejoinAfter: minRejoin,
+		manager: m, ks: ks, query: opts.Query, inbox: in, rejoinAfter: minRejoin, checkpoint: first,
 		cursor: cursor{cfg: &m.cfg, keyspace: ks.Name, group: start.Group, seen: start.Seen, next: next, since: start.Since},
 		retry:  reconnector{cfg: &m.cfg, keyspace: ks.Name, group: start.Group, report: in.setOutage},
 	}
@@ -66,16 +72,39 @@ func (g *groupWatcher) run(life context.Context) {
 
 // connect subscribes to a feed, or else opens a stream. ctx limits that, and life the stream.
 func (g *groupWatcher) connect(life, ctx context.Context) error {
-	if g.subscribe(ctx) {
+	switch {
+	case g.stranded: // it avoids feeds, where its wait would delay the joins of others
+		earlier, err := g.checkpoint.rewind(g.cursor)
+		if err == nil {
+			err = g.openStream(life, ctx, earlier)
+		}
+		if err == nil || store.AsError(err).Retryable() {
+			return err
+		}
+	case g.subscribe(ctx):
 		g.retry.reset()
 		return nil
 	}
-	r, err := g.cursor.request(g.query, g.node != "")
+	return g.openStream(life, ctx, g.cursor)
+}
+
+// openStream opens a stream at a position. If it succeeds, it moves the cursor there.
+func (g *groupWatcher) openStream(life, ctx context.Context, at cursor) error {
+	r, err := at.request(g.query, g.node != "")
 	if err != nil {
 		return err
 	}
 	g.stream, g.node, err = g.manager.cfg.Client.OpenStream(life, ctx, g.ks, r, g.node)
+	if err == nil {
+		g.cursor, g.stranded = at, false
+	}
+	g.stranded = g.stranded || isStranded(g.ks, err)
 	return err
+}
+
+// isStranded reports whether a stream was rejected because ap replicas lack writes before its start.
+func isStranded(ks shard.Keyspace, err error) bool {
+	return ks.Mode == store.AP && errors.Is(err, store.SessionUnreachable)
 }
 
 // subscribe tries to subscribe to a feed at the cursor, and reports whether it did.
@@ -89,7 +118,7 @@ func (g *groupWatcher) subscribe(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.manager.cfg.Client.JoinTimeout(ctx))
 	defer cancel()
-	g.subscription = g.manager.subscribe(ctx, g.ks, r, g.inbox)
+	g.subscription = g.manager.subscribe(ctx, g.ks, r, g.inbox, g.checkpoint)
 	if g.subscription == nil {
 		return false
 	}
@@ -118,7 +147,8 @@ func (g *groupWatcher) awaitRemoval(life context.Context) error {
 		return store.Expired(life, "a change")
 	case removed = <-g.subscription.removed:
 	}
-	if removed.err != nil {
+	g.stranded = removed.err == errStranded
+	if removed.err != nil && !g.stranded {
 		return removed.err
 	}
 	g.retry.reset()
@@ -155,6 +185,7 @@ func (g *groupWatcher) readStream(life context.Context) error {
 			return err
 		}
 		g.inbox.put(u)
+		g.checkpoint.note(u)
 		if err := g.cursor.advance(u); err != nil {
 			return err
 		}

@@ -77,7 +77,7 @@ func (m *Manager) usesFeeds() bool {
 
 // subscribe subscribes an inbox to a feed, for the keys and from the position of r. It returns nil if the node
 // refuses, or does not answer before ctx ends.
-func (m *Manager) subscribe(ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, in *inbox) *subscription {
+func (m *Manager) subscribe(ctx context.Context, ks shard.Keyspace, r *kvpb.WatchRequest, in *inbox, p *checkpoint) *subscription {
 	r.User = protocol.UserOf(ctx)
 	key := feedKey{group: store.GroupID{Keyspace: ks.ID, Shard: r.GetShard()}, user: r.GetUser()}
 	if route.LeaderPreferred(ctx) {
@@ -86,7 +86,7 @@ func (m *Manager) subscribe(ctx context.Context, ks shard.Keyspace, r *kvpb.Watc
 	span, traceContext := m.cfg.Client.TraceJoin(ctx, key.group)
 	defer tracing.End(span, nil)
 
-	s := newSubscription(keyindex.RangeOf(protocol.FromWatch(r)), in)
+	s := newSubscription(keyindex.RangeOf(protocol.FromWatch(r)), in, p)
 	m.addToFeed(ks, key, s, &kvpb.FeedJoin{Watch: r, Trace: traceContext})
 	select {
 	case <-ctx.Done():

@@ -25,6 +25,7 @@ type subscription struct {
 	removed  chan removal  // receives when the feed has removed it after it had joined
 
 	// These are guarded by the mutex of the feed.
+	checkpoint  *checkpoint
 	joined      bool          // stays set after the removal
 	needsSignal bool          // it is in feed.toSignal
 	depsVersion int           // of the dependencies that the inbox has received
@@ -37,8 +38,8 @@ type removal struct {
 	err      error   // if set, it has ended the feed
 }
 
-func newSubscription(keys keyindex.Range, in *inbox) *subscription {
-	return &subscription{keys: keys, inbox: in, answered: make(chan struct{}, 1), removed: make(chan removal, 1)}
+func newSubscription(keys keyindex.Range, in *inbox, p *checkpoint) *subscription {
+	return &subscription{keys: keys, inbox: in, checkpoint: p, answered: make(chan struct{}, 1), removed: make(chan removal, 1)}
 }
 
 // size returns about how many bytes the subscription takes in the first request of a stream.
@@ -102,6 +103,7 @@ func (f *feed) completeJoin(answer *kvpb.FeedJoined) error {
 	f.position = position
 	for _, u := range missed {
 		s.inbox.put(u)
+		s.checkpoint.note(u)
 	}
 	f.byKey.Add(s.keys, s)
 	s.joined = true

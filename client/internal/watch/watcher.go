@@ -28,13 +28,15 @@ type Start struct {
 }
 
 // Watcher collects the updates of one watch. Call Add for each group, and then either Run or Abort. After Run,
-// one goroutine calls Take and Consume.
+// one goroutine calls Take, Consume and Revision.
 type Watcher struct {
 	manager *Manager
 	opts    Options
 	inbox   *inbox
 	resume  Session // ap: covers the start of each group, and all that was consumed; nil on cp
 	running sync.WaitGroup
+
+	revisions map[uint32]uint64 // ap: the last result of Revision, by shard
 
 	mu     sync.Mutex // orders concurrent calls of Add
 	groups []*groupWatcher
@@ -67,7 +69,7 @@ func (w *Watcher) Abort() {
 func (w *Watcher) Run(life context.Context) error {
 	cfg := &w.manager.cfg
 	if w.opts.Keyspace.Mode == store.AP {
-		w.resume = cfg.Client.NewSession()
+		w.resume, w.revisions = cfg.Client.NewSession(), make(map[uint32]uint64)
 		for _, g := range w.groups {
 			if err := w.resume.Join(g.cursor.since.Token()); err != nil {
 				w.Abort()
@@ -108,4 +110,22 @@ func (w *Watcher) Consume(u *Update) (resume string, err error) {
 	default:
 		return resumeAfter(cfg, w.resume, u)
 	}
+}
+
+// Revision returns the revision that the application gets with an update from Take. On ap it keeps growing when a
+// cursor moves back to its checkpoint, because a client with Config.At drops changes with an old revision.
+func (w *Watcher) Revision(u *Update) uint64 {
+	if w.revisions == nil {
+		return u.Revision
+	}
+	last, started := w.revisions[u.Group.Shard]
+	if !started { // the first notice has the client's estimate, and all others the count of a node
+		w.revisions[u.Group.Shard] = 0
+		return u.Revision
+	}
+	if !u.isNotice() {
+		last++
+	}
+	w.revisions[u.Group.Shard] = max(last, u.Revision)
+	return max(last, u.Revision)
 }

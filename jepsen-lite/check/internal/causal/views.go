@@ -3,6 +3,7 @@ package causal
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -209,6 +210,7 @@ type watchState struct {
 	op       *history.Op
 	since    vector // the vector after which it began
 	seen     vector // writes that were reported or skipped
+	floor    vector // of the last change with events; a watch may go back over the writes that it has skipped since
 	reported map[dot]bool
 }
 
@@ -225,7 +227,7 @@ func (c *cuts) checkWatch(op *history.Op) (*watchState, *verdict.Violation, erro
 				return t, nil, err
 			}
 		}
-		if d := v.beyond(t.seen); d.n > 0 {
+		if d := v.beyond(t.floor); d.n > 0 {
 			return t, verdict.Violationf(nil, "goes back at %s: its vector no longer includes %s, which it had reported", show.Time(ch.T), d), nil
 		}
 		for _, e := range ch.Events {
@@ -233,7 +235,9 @@ func (c *cuts) checkWatch(op *history.Op) (*watchState, *verdict.Violation, erro
 				return t, v, err
 			}
 		}
-		t.seen = v
+		if t.seen.join(v); len(ch.Events) > 0 {
+			t.floor = v
+		}
 		if v := c.missingCause(record.GroupOf(op), v, ch.Seq); v != nil {
 			return t, v.SeenBy(op, "then, at "+show.Time(ch.T)+","), nil
 		}
@@ -257,7 +261,7 @@ func (t *watchState) begin(ch *history.Change, v vector) (err error) {
 			t.since[d.actor] = d.n - 1
 		}
 	}
-	t.seen = t.since
+	t.seen, t.floor = maps.Clone(t.since), t.since
 	return nil
 }
 
