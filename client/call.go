@@ -45,6 +45,7 @@ type operation struct {
 	level         store.Level // of a read
 	prefersLeader bool        // the leader serves it fastest
 	needsLeader   bool        // only the leader serves it
+	needsAcks     bool        // an ap write that waits for other replicas
 	repeatable    repeatable
 	pick          func(route []string) []string // changes the order of the members, or leaves some out; nil: no change
 	hosts         *route.Hosts                  // nodes that have served such calls where others could not; nil: every node can
@@ -68,12 +69,13 @@ const (
 type attempt struct {
 	transport.Exchange // its request is the same in all attempts
 
-	permit health.Permit          // of its circuit breaker
-	places bulkhead.Bulkhead[any] // of the node and the keyspace; nil: there is no limit
-	began  time.Time
-	since  time.Time // the beginning of the wait, or its last extension
-	moved  int64     // bytes that the connection had transferred then: see transfers
-	tapped *tap.Call // nil unless this is the client of a node and the call is observed
+	permit     health.Permit          // of its circuit breaker
+	places     bulkhead.Bulkhead[any] // of the node and the keyspace; nil: there is no limit
+	noMajority bool                   // the call needs a majority, and the node had reported that it reaches none
+	began      time.Time
+	since      time.Time // the beginning of the wait, or its last extension
+	moved      int64     // bytes that the connection had transferred then: see transfers
+	tapped     *tap.Call // nil unless this is the client of a node and the call is observed
 }
 
 // noAttempt is the last error of a call before its first attempt has ended.
@@ -131,7 +133,9 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	if k.patient {
 		k.Wait.Until = k.began.Add(backupConnect) // only connecting obeys it
 	}
-	err := k.ask(inner)
+	need := k.need()
+	k.noMajority = need.Majority && k.permit.Node.Evidence(need, k.began) == health.NoMajority
+	err := k.askWithEvidence(inner)
 	tracing.End(span, err)
 	if err == nil && k.servedLocally() {
 		k.permit.Took = max(time.Since(k.began), 1) // in virtual time it may be nothing
@@ -170,7 +174,7 @@ func (k *call) next(ctx context.Context, f failure) decision {
 	drawn, after := k.c.cfg.Resilience.Backoff.wait(k.backoffs, k.backoff), max(k.progress.last.RetryAfter, 0)
 	f.wait = max(drawn, after+rand.N(after/2+1)) // other clients were given the same time
 	next := decide(&k.operation, k.progress, f)
-	if next.charged && !k.takeRetry(next.delay) {
+	if next.charged && !k.takeRetry(ctx, next.delay) {
 		k.c.note(ctx, "retry refused by the budget", waitOf(next.delay))
 		return decision{}
 	}
@@ -185,9 +189,10 @@ func (k *call) next(ctx context.Context, f failure) decision {
 }
 
 // takeRetry takes a retry from the budget of the client. An attempt at a silent node has taken it already: see
-// isSilent.
-func (k *call) takeRetry(delay time.Duration) bool {
-	allowed := k.Wait.Err == errSilent || k.c.budget.TakeRetry(refusesLevel(k.progress.last) || k.progress.last.Code == store.Overloaded)
+// isSilent. A wrong guess is corrected even if other calls have used up the budget.
+func (k *call) takeRetry(ctx context.Context, delay time.Duration) bool {
+	lesser := refusesLevel(k.progress.last) || k.progress.last.Code == store.Overloaded
+	allowed := k.Wait.Err == errSilent || k.c.budget.TakeRetry(lesser) || !lesser && k.c.cfg.Resilience.Budget > 0 && k.guessedWrong(ctx)
 	notify(k.c.cfg.Observe.Retry, RetryEvent{k.op, k.keyspace.Name, delay, !allowed})
 	return allowed
 }
@@ -244,12 +249,14 @@ func (k *call) waitAtNode() time.Duration {
 func (k *call) verdict(err error) health.Verdict {
 	came, ended := k.Reach, k.Wait.Err
 	switch {
+	case err != nil && k.noMajority && came != transport.Unsent:
+		return health.Excused // the node still serves calls that need no majority
 	case came == transport.Answered && err != nil && store.AsError(err).Code == store.Unavailable:
 		// The node is alive, but each call that begins there needs a retry.
 		if k.keyspace.Mode == store.CP {
 			return health.NoQuorum
 		}
-		return health.TimedOutEarly
+		return health.Refused
 	case came == transport.Answered:
 		return health.Answered
 	case ended == errSilent && k.hosts == nil:
@@ -287,7 +294,7 @@ func (k *call) Begin(ctx context.Context) {
 		k.tapped.Send()
 	}
 	k.transfers() // notes what the connection has transferred so far
-	if k.repeatable == atSameNode || k.repeatable == nowhere || k.progress.received+1 == k.c.cfg.Attempts {
+	if k.bindsToNode() || k.progress.received+1 == k.c.cfg.Attempts {
 		k.Wait.Until = time.Time{} // no other attempt could use the time
 	} else if k.repeatable == inGroup {
 		k.Wait.LateAt = k.began.Add(k.Wait.Until.Sub(k.began) / 2)
@@ -303,7 +310,7 @@ func (k *call) Begin(ctx context.Context) {
 
 // Late is called when the answer is late. A read leaves a node that answers nobody. A write makes sure
 // that the node is there: if it is, another attempt would only add to its work.
-func (k *call) Late(ctx context.Context) error {
+func (k *call) Late(context.Context) error {
 	if k.repeatable != inGroup {
 		if k.isSilent() {
 			return errSilent
@@ -311,7 +318,7 @@ func (k *call) Late(ctx context.Context) error {
 		return nil
 	}
 	if n := k.permit.Node; n != nil && !n.AnsweredSince(k.since) {
-		k.c.discovery.Check(ctx, k.Node, n)
+		k.c.discovery.Ping(k.Node)
 	}
 	return nil
 }

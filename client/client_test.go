@@ -178,8 +178,10 @@ func TestNodeCanBeCalledAsSoonAsItIsBack(t *testing.T) {
 
 func TestUnreachableNodesAreTriedAgainAfterAWait(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
+		const backoff = 200 * time.Millisecond
 		var attempts []time.Time
 		ks := w.open(func(cfg *client.Config) {
+			cfg.Resilience.Backoff.Least = backoff
 			cfg.Observe.Attempt = func(client.AttemptEvent) { attempts = append(attempts, time.Now()) }
 		}).Keyspace("ks")
 		_, err := ks.Get(t.Context(), "k")
@@ -188,7 +190,7 @@ func TestUnreachableNodesAreTriedAgainAfterAWait(t *testing.T) {
 		attempts = nil
 		_, err = ks.Get(t.Context(), "k")
 		wantCode(t, err, store.Unavailable)
-		if len(attempts) < 4 || attempts[2] != attempts[0] || attempts[3] == attempts[0] {
+		if len(attempts) < 4 || attempts[2].Sub(attempts[0]) >= backoff || attempts[3].Sub(attempts[2]) < backoff {
 			t.Errorf("the attempts were made at %v", attempts)
 		}
 	})

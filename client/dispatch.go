@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -141,14 +142,14 @@ type direct struct {
 	boundedHosts route.Hosts
 
 	mu     sync.Mutex
-	groups map[store.GroupID]*sequence.Numbers
+	groups map[writeClass]*sequence.Numbers
 	opened map[store.GroupID]func() // closes the exactly-once session of a cp group
 }
 
 func newDirect(c *Client) *direct {
 	return &direct{
 		c: c, hedges: newHedges(c.cfg.Resilience.Hedge),
-		groups: make(map[store.GroupID]*sequence.Numbers), opened: make(map[store.GroupID]func()),
+		groups: make(map[writeClass]*sequence.Numbers), opened: make(map[store.GroupID]func()),
 	}
 }
 
@@ -198,12 +199,13 @@ func (d *direct) write(ctx context.Context, ks shard.Keyspace, group store.Group
 	w := writeCalls.Get().(*writeCall)
 	defer func() { *w = writeCall{}; writeCalls.Put(w) }()
 	w.operation = operation{c: d.c, op: cmd.Name(), keyspace: ks, group: group, repeatable: atSameNode, hosts: &s.hosts, sessionWait: wait}
+	w.needsAcks = ks.Mode == store.AP && cmp.Or(cmd.W, ks.W) > store.WLocal
 	open := randomSession
 	if ks.Mode == store.CP {
 		w.repeatable, w.prefersLeader, w.needsLeader = inGroup, true, true
 		open = func(ctx context.Context) (uint64, error) { return d.openWriteSession(ctx, ks, group) }
 	}
-	if cmd.Request, w.end, err = d.numbers(group).Begin(ctx, open); err != nil {
+	if cmd.Request, w.end, err = d.numbers(writeClass{group, w.needsAcks}).Begin(ctx, open); err != nil {
 		return result, err
 	}
 	w.setCommand(&cmd, tok)
@@ -238,13 +240,20 @@ func (k *writeCall) result(err error) (store.Result, error) {
 	return k.Response.(*protocol.WriteAnswer).Result, err
 }
 
-func (d *direct) numbers(group store.GroupID) *sequence.Numbers {
+// writeClass identifies the writes that share an exactly-once session and its limits. In a minority, writes that
+// wait for other replicas last until their deadline, and must not hold up those with w=local.
+type writeClass struct {
+	group     store.GroupID
+	needsAcks bool
+}
+
+func (d *direct) numbers(class writeClass) *sequence.Numbers {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	n := d.groups[group]
+	n := d.groups[class]
 	if n == nil {
 		n = sequence.New()
-		d.groups[group] = n
+		d.groups[class] = n
 	}
 	return n
 }

@@ -59,7 +59,7 @@ const (
 	exchanged    stage = iota // the transport was given the request
 	awaitingTurn              // another call has just looked for the leader
 	noMembers                 // no node is known to hold the group
-	circuitsOpen              // no node that could serve the call may be asked
+	circuitsOpen              // each untried node has an open circuit, or is unreachable
 	bulkheadFull              // too many calls are in progress at the node
 )
 
@@ -100,7 +100,7 @@ func decide(op *operation, p progress, f failure) decision {
 		return decision{again: othersLeft && op.repeatable != inGroup}
 	case f.stage == noMembers, op.hedge, !p.last.Retryable():
 		return decision{}
-	case f.stage == exchanged && p.failsFast(op):
+	case p.failsFast(op):
 		return decision{again: othersLeft && !op.needsLeader}
 	case !f.attemptsLeft:
 		return decision{}

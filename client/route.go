@@ -22,6 +22,7 @@ type routing struct {
 	tried         int       // so many of them were tried
 	rounds        int       // how often the route was made
 	repeatedAt    time.Time // when it was made the second time
+	failedAt      time.Time // when a call that binds to its node first failed: the network may have just changed
 	space         [5]string // for nodes, which saves an allocation
 	first         string    // the node that serves the call best, as far as is known; or ""
 	namedLeader   string    // the last that a node has named; or ""
@@ -40,7 +41,7 @@ func (r *routing) goTo(node string) {
 	r.nodes = slices.Insert(r.nodes, r.tried, node)
 }
 
-// choose sets the node of the next attempt: the next one of the route whose circuit admits it. If
+// choose sets the node of the next attempt: the best one of the route whose circuit admits it. If
 // there is none, it returns false and the reason.
 func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 	r := &k.route
@@ -58,6 +59,10 @@ func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 		}
 	}
 	for r.tried < len(r.nodes) {
+		if !k.steer(ctx) {
+			r.tried = len(r.nodes)
+			break
+		}
 		node := r.nodes[r.tried]
 		r.tried++
 		if k.permit, k.places, ok = k.c.router.Admit(node, k.group.Keyspace); ok {
@@ -136,6 +141,7 @@ func (k *call) seek(ctx context.Context) time.Duration {
 	k.keyspace = k.c.router.Current(k.keyspace) // the leader may have joined the group since the call began
 	node, wait := k.c.router.LeaderCandidate(k.group, k.keyspace.Members(k.group.Shard))
 	if wait > 0 {
+		k.c.discovery.PingExpired(k.keyspace.Members(k.group.Shard), k.need()) // their responses name the leader
 		k.c.note(ctx, "wait for a leader to be known", waitOf(wait))
 	}
 	if r := &k.route; node != "" {
@@ -154,6 +160,9 @@ func (k *call) seek(ctx context.Context) time.Duration {
 func (k *call) learn(ctx context.Context) failure {
 	r, err := &k.route, k.progress.last
 	f := failure{reach: k.Reach, slowLeader: k.slowLeader()}
+	if k.bindsToNode() && r.failedAt.IsZero() {
+		r.failedAt = time.Now()
+	}
 	switch {
 	case k.progress.failsFast(&k.operation):
 		rest := slices.DeleteFunc(r.nodes[r.tried:], func(node string) bool { return k.c.router.Node(node).Silent() })
@@ -168,7 +177,7 @@ func (k *call) learn(ctx context.Context) failure {
 		f.leaderKnown = k.c.router.Leader(k.group) != ""
 	case err.Code == store.Unavailable:
 		k.c.discovery.RenewSoon(ctx)
-		if k.c.local != nil && k.c.local.Node() == k.Node && k.servedLocally() {
+		if k.c.isLocal(k.Node) && k.servedLocally() {
 			now := time.Now()
 			k.c.ownRefusedAt.Store(&now) // for healthMode
 		}

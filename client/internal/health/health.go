@@ -43,12 +43,11 @@ type Breaker struct {
 
 // Node is what a client knows of a node by how it answers. It is safe for concurrent use.
 type Node struct {
-	healthy   atomic.Bool               // Condition returns Healthy: a call needs to look at nothing else
-	checking  atomic.Bool               // between BeginCheck and EndCheck
-	presentAt atomic.Pointer[time.Time] // when a check last found it; nil: never
+	healthy atomic.Bool // Condition returns Healthy: a call needs to look at nothing else
 
 	mu          sync.Mutex
 	circuit     circuit
+	contact     contact
 	silentSince time.Time // zero: it has answered since
 	timedOut    bool      // it was silent for long enough to have answered
 	answeredAt  time.Time // when it last answered a call
@@ -171,6 +170,8 @@ const (
 	TimedOutEarly         // it did not answer in a time in which it need not have
 	NoQuorum              // it answered that a cp group has no majority on its side
 	TimedOut              // it did not answer
+	Refused               // it answered that its ap replica does not serve
+	Excused               // it failed a call that needs a majority, and had reported that it reaches none
 )
 
 // Done notes the result of the attempt. A probe that was given up has proved nothing, and counts
@@ -183,6 +184,7 @@ func (p Permit) Done(v Verdict) {
 	n.mu.Lock()
 	defer n.unlock()
 	now := time.Now()
+	n.contact.note(v, now)
 	switch v {
 	case CallerLeft:
 		n.noteAbandoned(now)
@@ -194,7 +196,7 @@ func (p Permit) Done(v Verdict) {
 	case NoQuorum:
 		n.noteAnswer(now)
 		n.noQuorumAt = now
-	case TimedOutEarly:
+	case TimedOutEarly, Refused:
 		n.silentSince, n.timedOut, n.circuit.skipped, n.readTimes = now, false, 0, readTimes{}
 	case TimedOut:
 		n.silentSince, n.timedOut, n.readTimes = now, true, readTimes{} // it may be slow from now on
@@ -202,7 +204,7 @@ func (p Permit) Done(v Verdict) {
 	if n.circuit.version.Load() == p.version && !n.circuit.config.Off {
 		halfOpen := n.circuit.state() == circuitbreaker.HalfOpenState
 		switch {
-		case v == Answered || v == NoQuorum:
+		case v == Answered || v == NoQuorum || v == Excused:
 			n.circuit.breaker.RecordSuccess()
 		case v == TimedOut || halfOpen:
 			n.circuit.breaker.RecordFailure()
@@ -359,7 +361,7 @@ func (n *Node) endSilence() {
 func (n *Node) MayLead() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return time.Since(n.silentSince) > handover && n.circuit.state() == circuitbreaker.ClosedState
+	return n.contact.responded || time.Since(n.silentSince) > handover && n.circuit.state() == circuitbreaker.ClosedState
 }
 
 // AnsweredSince reports whether the node has answered any call since t.
@@ -367,25 +369,6 @@ func (n *Node) AnsweredSince(t time.Time) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.answeredAt.After(t)
-}
-
-// BeginCheck reports whether the caller must find out whether the node is there, and then call
-// EndCheck.
-func (n *Node) BeginCheck() bool { return n.checking.CompareAndSwap(false, true) }
-
-// EndCheck notes what the check has found.
-func (n *Node) EndCheck(present bool) {
-	if present {
-		now := time.Now()
-		n.presentAt.Store(&now)
-	}
-	n.checking.Store(false)
-}
-
-// PresentSince reports whether a check has found the node since t.
-func (n *Node) PresentSince(t time.Time) bool {
-	at := n.presentAt.Load()
-	return at != nil && at.After(t)
 }
 
 // ReadLimit returns how long a read may take before it is late; zero if that is unknown.

@@ -21,6 +21,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/deadline"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -36,9 +37,10 @@ type Discovery struct {
 	takeover takeover
 	replaced func(*store.Error)
 
-	fetching   chan struct{} // held by whoever fetches the topology
-	unanswered failedFetch   // the last one; guarded by fetching
-	renewing   atomic.Bool   // a task fetches it beside the calls
+	fetching   chan struct{}  // held by whoever fetches the topology
+	unanswered failedFetch    // the last one; guarded by fetching
+	renewing   atomic.Bool    // a task fetches it beside the calls
+	pinged     wake.Broadcast // a ping has ended
 
 	mu        sync.Mutex
 	refresher *time.Timer // of the next refresh
@@ -55,25 +57,24 @@ func NewDiscovery(
 	}
 }
 
-// endpoints returns everybody who might know the topology, the likeliest first.
-func (d *Discovery) endpoints(ctx context.Context) []transport.Endpoint {
-	var nodes []string
+// endpoints returns the nodes, the likeliest first, and the seeds.
+func (d *Discovery) endpoints(ctx context.Context) (nodes, seeds []transport.Endpoint) {
+	var names []string
 	for _, n := range d.router.Topology().Nodes {
-		nodes = append(nodes, n.Name)
+		names = append(names, n.Name)
 	}
-	var out []transport.Endpoint
-	order, due, _ := d.router.Order(nil, store.AP, nodes, "")
+	order, due, _ := d.router.Order(nil, store.AP, names, "")
 	d.Probe(ctx, due)
 	for _, node := range order {
-		out = append(out, transport.Endpoint{Node: node})
+		nodes = append(nodes, transport.Endpoint{Node: node})
 	}
 	for i := range d.seeds {
-		out = append(out, transport.Endpoint{Seed: d.seeds[(d.router.offset+i)%len(d.seeds)]})
+		seeds = append(seeds, transport.Endpoint{Seed: d.seeds[(d.router.offset+i)%len(d.seeds)]})
 	}
-	return out
+	return nodes, seeds
 }
 
-// Fetch asks one node after the other for the topology, until one knows it and, if a name is given,
+// Fetch asks the nodes and then the seeds for the topology, until one knows it and, if a name is given,
 // the keyspace with that name. Callers that arrive during a fetch wait for it and use its result.
 func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 	if d.traced {
@@ -100,32 +101,13 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 			d.unanswered = failedFetch{began, err}
 		}
 	}()
-	var last error = store.Expired(ctx, "the topology")
-	ask := d.endpoints(ctx)
+	r := race{d: d, keyspace: keyspace, err: store.Expired(ctx, "the topology")}
+	nodes, seeds := d.endpoints(ctx)
 	for range rounds {
-		var late []transport.Endpoint
-		for _, e := range ask {
-			if ctx.Err() != nil {
-				break
-			}
-			began := time.Now()
-			err := d.fetchFrom(ctx, e, keyspace)
-			if err == nil && keyspace != "" {
-				err = d.checkListed(keyspace)
-			}
-			if err == nil || store.AsError(err).Code == store.NoSuchKeyspace {
-				return err
-			}
-			if store.AsError(last).Code != store.Unauthenticated { // it says more than that others are unreachable
-				last = err
-			}
-			if time.Since(began) >= health.MinWait {
-				late = append(late, e)
-			}
-		}
-		ask = late
+		nodes = r.run(ctx, nodes)
+		seeds = r.run(ctx, seeds)
 	}
-	return last
+	return r.err
 }
 
 // errLagging marks the error of checkListed. It concerns one keyspace, so other callers of Fetch do not get it.
@@ -272,6 +254,7 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 		return health.Answered, err
 	}
 	d.takeover.reset()
+	d.router.noteReport(cmp.Or(e.Node, t.Node), t.Leaders, withoutMajority(response))
 	if keyspace == "" { // otherwise the node may have asked others, which takes longer
 		d.router.noteRoundTrip(t.Node, took)
 	}
@@ -283,6 +266,15 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 		return health.Answered, protocol.FromError(response.GetError())
 	}
 	return health.Answered, nil
+}
+
+// withoutMajority returns the groups in which the sender of a topology reaches no majority.
+func withoutMajority(response *kvpb.TopologyResponse) map[store.GroupID]bool {
+	groups := make(map[store.GroupID]bool)
+	for _, g := range response.GetNoMajority() {
+		groups[store.GroupID{Keyspace: g.GetKeyspaceId(), Shard: g.GetShard()}] = true
+	}
+	return groups
 }
 
 // versionOf returns the cluster version in the status of a node, or 0 if the node does not answer.
@@ -323,14 +315,6 @@ func (d *Discovery) Probe(ctx context.Context, due []string) {
 		}) {
 			n.SkipProbe()
 		}
-	}
-}
-
-// Check finds out in the background whether a node that keeps a call waiting is there, unless that is
-// being checked already: see health.Node.PresentSince.
-func (d *Discovery) Check(ctx context.Context, node string, n *health.Node) {
-	if n.BeginCheck() && !d.tasks.TryGo(func() { n.EndCheck(d.probeOnce(ctx, node) == health.Answered) }) {
-		n.EndCheck(false)
 	}
 }
 

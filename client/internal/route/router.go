@@ -159,6 +159,24 @@ func (r *Router) learn(t shard.Topology) error {
 	return nil
 }
 
+// noteReport records what a node has said about itself: which groups it leads, and in which it reaches no majority.
+// That replaces what other nodes have said about it.
+func (r *Router) noteReport(node string, leaders map[store.GroupID]string, noMajority map[store.GroupID]bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for group := range noMajority {
+		if r.leaders[group] == node {
+			delete(r.leaders, group)
+		}
+	}
+	for group, leader := range leaders {
+		if leader == node {
+			r.leaders[group] = node
+		}
+	}
+	r.state(node).NoteReport(noMajority)
+}
+
 // Leader returns the leader of a group, or "" if it is not known.
 func (r *Router) Leader(group store.GroupID) string {
 	r.mu.Lock()

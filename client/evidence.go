@@ -1,0 +1,121 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/testing/mutant"
+	"github.com/dialkv/dialkv/store"
+)
+
+// An attempt goes to the first node of its route that has recently shown that it can serve the call. Pings supply
+// the evidence that is missing. Only a call that can be repeated at another node may act on a guess, which saves a
+// round trip while nothing is wrong.
+
+// need returns what the call needs of a node.
+func (k *call) need() health.Need {
+	majority := k.needsLeader || k.needsAcks && !mutant.StayAtIsolatedNode || k.level == store.Strong || k.level == store.Quorum
+	return health.Need{Majority: majority, Group: k.group, Since: k.route.failedAt}
+}
+
+// bindsToNode reports whether the call cannot move to another node once it was sent.
+func (op *operation) bindsToNode() bool {
+	return op.repeatable == atSameNode || op.repeatable == nowhere
+}
+
+// skipsEvidence reports whether the call follows its route without pings.
+func (k *call) skipsEvidence() bool {
+	return k.patient || k.hedge || k.progress.onlySameNode(&k.operation) ||
+		mutant.RetryAcrossPartition && k.repeatable == atSameNode && !k.needsAcks
+}
+
+// isLocal reports whether this is the own client of the node.
+func (c *Client) isLocal(node string) bool { return c.local != nil && c.local.Node() == node }
+
+// steer makes the best of the untried nodes the next of the route. It returns false if none of them is reachable,
+// and the call should rather return to a node that is.
+func (k *call) steer(ctx context.Context) bool {
+	r, router := &k.route, k.c.router
+	if k.skipsEvidence() || len(r.nodes) == 1 || k.trusts(r.nodes[r.tried]) {
+		return true
+	}
+	if k.attempts > 0 {
+		k.c.discovery.PingExpired(r.nodes, k.need())
+	}
+	node, _ := k.find(ctx, r.nodes[r.tried:])
+	if node == "" {
+		reachable := func(node string) bool { return router.Evidence(node, health.Need{}) == health.Able }
+		return k.prefersLeader || !slices.ContainsFunc(r.nodes[:r.tried], reachable)
+	}
+	// The pings may have revealed the leader.
+	if leader := router.Leader(k.group); k.prefersLeader && slices.Contains(r.nodes[r.tried:], leader) && !router.Node(leader).Silent() {
+		node = leader
+	}
+	r.goTo(node)
+	return true
+}
+
+// trusts reports whether the next attempt goes to the node without a look at the others.
+func (k *call) trusts(node string) bool {
+	if k.c.isLocal(node) || k.prefersLeader && k.c.router.Leader(k.group) == node {
+		return true
+	}
+	n, need, now := k.c.router.Node(node), k.need(), time.Now()
+	e := n.Evidence(need, now)
+	if k.needsAcks && e == health.Able && n.Evidence(need, now.Add(health.MinWait)).Expired() {
+		k.c.discovery.Ping(node) // so that steady writes never wait for one
+	}
+	return e == health.Able || e == health.WasAble && k.attempts == 0 && !k.bindsToNode()
+}
+
+// halfOfTimeLeft returns half of the time until the deadline of ctx, but at most limit.
+func halfOfTimeLeft(ctx context.Context, limit time.Duration) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(limit, time.Until(deadline)/2)
+	}
+	return limit
+}
+
+// find is Discovery.Find for the need of the call.
+func (k *call) find(ctx context.Context, nodes []string) (node string, able bool) {
+	return k.c.discovery.Find(ctx, nodes, k.need(), len(k.keyspace.Members(k.group.Shard)), halfOfTimeLeft(ctx, health.MaxWait))
+}
+
+// askWithEvidence is ask, with a precaution if the node has not responded recently. A call that binds to the node
+// is sent only after the node has answered a ping. Any other is sent at once, and pings the members if it is late,
+// so that its next attempt knows where to go.
+func (k *call) askWithEvidence(ctx context.Context) error {
+	if k.skipsEvidence() || k.c.isLocal(k.Node) || k.permit.Node.Evidence(health.Need{Since: k.route.failedAt}, k.began) == health.Able {
+		return k.ask(ctx)
+	}
+	discovery := k.c.discovery
+	if !k.bindsToNode() {
+		nodes, need := slices.Clone(k.route.nodes[k.route.tried:]), k.need()
+		defer time.AfterFunc(health.MinWait, func() { discovery.PingExpired(nodes, need) }).Stop()
+		return k.ask(ctx)
+	}
+	// No better node is known, so this ping also waits for a slow one.
+	limit, cancel := context.WithTimeout(ctx, max(health.MinWait, halfOfTimeLeft(ctx, protocol.KeepaliveTimeout)))
+	defer cancel()
+	if v, err := discovery.Ask(limit, transport.Endpoint{Node: k.Node}, ""); v != health.Answered {
+		k.Wait.Err = limit.Err()
+		return err
+	}
+	k.Wait.Until = health.AttemptDeadline(ctx, time.Now())
+	return k.ask(ctx)
+}
+
+// guessedWrong reports whether pings show that an untried node can serve the call, and the node of the last attempt
+// cannot. Like a redirect, the next attempt then adds no load to a node that serves.
+func (k *call) guessedWrong(ctx context.Context) bool {
+	untried := k.route.nodes[k.route.tried:]
+	if k.skipsEvidence() || len(untried) == 0 {
+		return false
+	}
+	node, able := k.find(ctx, slices.Concat([]string{k.Node}, untried))
+	return able && node != k.Node
+}
