@@ -96,6 +96,14 @@ func TestReleasedHomeworkKeepsItsGrades(t *testing.T) {
 	})
 }
 
+// The first file solves a variant of each built-in challenge. In the second, one solution exceeds the limit on actions.
+func TestReleasedHomeworkOfVersion2KeepsItsGrades(t *testing.T) {
+	withReleasesSince(t, fifthRelease, func(t *testing.T, released string) {
+		checkSolved(t, released, 10, "testdata/released/week4.json", "--homework", "testdata/released/week4.yaml")
+		checkSolved(t, released, 1, "testdata/released/week4-long.json", "--homework", "testdata/released/week4.yaml")
+	})
+}
+
 // checkSolved checks that kvctl lab grade of the release and of this build count so many challenges as solved.
 func checkSolved(t *testing.T, released string, challenges int, args ...string) {
 	for _, program := range []string{released, kvctl(t)} {
