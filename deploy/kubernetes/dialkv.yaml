@@ -119,6 +119,8 @@ spec:
           livenessProbe:
             httpGet: {path: /livez, port: admin}
             timeoutSeconds: 5
+          # Rollouts and the disruption budget need /readyz. A load balancer for ap keyspaces should
+          # take all pods of the Service above, ready or not, and check /readyz/ap itself.
           readinessProbe:
             httpGet: {path: /readyz, port: admin}
             timeoutSeconds: 5

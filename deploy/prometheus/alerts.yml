@@ -82,6 +82,13 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.peer }} lacks {{ $value }} writes of {{ $labels.keyspace }} that {{ $labels.instance }} has"
+      - alert: ReplicationStuck
+        expr: kv_node_ap_stalled_seconds > 10
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} is connected to {{ $labels.peer }}, but does not receive its writes to {{ $labels.keyspace }}"
+          description: "Check the disk and the log of the receiver, and the bandwidth. The peer may have the only copy of these writes."
       - alert: Stale
         expr: kv_node_ap_staleness_seconds > 60
         for: 1m

@@ -171,6 +171,20 @@ func (r *Replica) Status() store.Status {
 	return s
 }
 
+// Behind reports whether the replica is more than a few seconds behind a member that it reaches. Members without a
+// stream count as unreachable a few seconds after since.
+func (r *Replica) Behind(since time.Time) bool {
+	have, _, _ := r.views.Peek() // empty unless the replica runs
+	return r.tracker.Lag.Behind(r.tracker.Current(), have, since)
+}
+
+// Stalled returns, for each reachable member, how long the replica has received none of the writes that it lacks and
+// that member has. It is 0 while the replica merges a snapshot.
+func (r *Replica) Stalled() map[string]time.Duration {
+	have, _, _ := r.views.Peek() // empty unless the replica runs
+	return r.tracker.Lag.Stalled(r.tracker.Current(), have)
+}
+
 // role is the role in Status. All replicas of a group have the same one, because there is no
 // leader.
 const role = "replica"

@@ -114,6 +114,11 @@ var alertCases = []alertCase{
 		healthy: `kv_node_ap_backlog_writes{keyspace="k",group="2/0",peer="n2"} 11000x8 9000x12`,
 	},
 	{
+		alert: "ReplicationStuck", labels: ofN1 + "," + ofGroup + `,peer="n2"`,
+		broken:  `kv_node_ap_stalled_seconds{keyspace="k",group="2/0",peer="n2"} 0+60x20`,
+		healthy: `kv_node_ap_stalled_seconds{keyspace="k",group="2/0",peer="n2"} 7x20`,
+	},
+	{
 		alert: "Stale", labels: ofN1 + "," + ofGroup,
 		broken:  `kv_node_ap_staleness_seconds{keyspace="k",group="2/0"} 0+60x20`,
 		healthy: `kv_node_ap_staleness_seconds{keyspace="k",group="2/0"} 50x20`,

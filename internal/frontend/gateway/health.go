@@ -58,17 +58,23 @@ type GroupHealth struct {
 
 // Watched provides what a node serves over HTTP.
 type Watched struct {
-	Health  func() Health
-	Metrics http.Handler // or nil
+	Health   func() Health
+	APHealth func() Health // for traffic to ap keyspaces; Health if nil
+	Metrics  http.Handler  // or nil
 }
 
-// Handler serves /livez, /readyz and /metrics.
+// Handler serves /livez, /readyz, /readyz/ap and /metrics.
 func (w Watched) Handler() http.Handler {
+	if w.APHealth == nil {
+		w.APHealth = w.Health
+	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(out http.ResponseWriter, _ *http.Request) { text(out, http.StatusOK, "alive\n") })
-	mux.HandleFunc("GET /readyz", w.readyz)
+	mux.HandleFunc("GET /readyz", func(out http.ResponseWriter, r *http.Request) { readyz(out, r, w.Health()) })
+	mux.HandleFunc("GET /readyz/ap", func(out http.ResponseWriter, r *http.Request) { readyz(out, r, w.APHealth()) })
 	mux.HandleFunc("GET /{$}", func(out http.ResponseWriter, _ *http.Request) {
-		text(out, http.StatusOK, "/livez    this process answers\n/readyz   this node serves; if not, why (?format=json)\n/metrics  for Prometheus\n")
+		text(out, http.StatusOK, "/livez      this process answers\n/readyz     this node serves; if not, why (?format=json)\n"+
+			"/readyz/ap  the same for ap keyspaces only\n/metrics    for Prometheus\n")
 	})
 	if w.Metrics != nil {
 		mux.Handle("GET /metrics", w.Metrics)
@@ -81,13 +87,12 @@ func (w Watched) Handler() http.Handler {
 }
 
 // readyz answers 200 if the node is ready, and otherwise 503 with the reasons.
-func (w Watched) readyz(out http.ResponseWriter, r *http.Request) {
+func readyz(out http.ResponseWriter, r *http.Request, h Health) {
 	asJSON, err := wantsJSON(r)
 	if err != nil {
 		text(out, http.StatusBadRequest, err.Error()+"\n")
 		return
 	}
-	h := w.Health()
 	status := http.StatusServiceUnavailable
 	if h.Ready {
 		status = http.StatusOK

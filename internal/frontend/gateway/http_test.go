@@ -102,6 +102,15 @@ func TestReadyzSaysWhyNot(t *testing.T) {
 	}
 }
 
+func TestAPProbeIsIndependentOfReadyz(t *testing.T) {
+	at := "http://" + open(t, Watched{Health: func() Health { return Health{} }, APHealth: func() Health { return Health{Ready: true} }})
+	for path, want := range map[string]int{"/readyz": 503, "/readyz/ap": 200} {
+		if status, _, _ := get(t, at+path, ""); status != want {
+			t.Errorf("%s = %d, want %d", path, status, want)
+		}
+	}
+}
+
 func TestOtherPathsAndMethodsAreRefused(t *testing.T) {
 	at := "http://" + open(t, Watched{Health: func() Health { return Health{} }})
 	if status, _, _ := get(t, at+"/debug/pprof/", ""); status != 404 {

@@ -8,7 +8,8 @@
 //	memory.go    divides Config.Memory among the caches and buffers
 //	node.go      Open and Run: the order of start and stop
 //	wiring.go    creates the parts and connects them
-//	status.go    health, readiness and the version
+//	readiness.go decides whether the node is ready, for all traffic and for ap
+//	status.go    the status and the version
 //	metrics.go   declares the metrics of a node, and says how to add one
 //	security.go  the node's certificate, and the audit log
 //	recovery.go  repairs the directories of stopped nodes after the loss of a majority

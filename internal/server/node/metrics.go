@@ -179,6 +179,7 @@ var (
 	readyMetric   = telemetry.Define("gauge", "kv_node_ready", "1 if the node serves, as /readyz says.")
 	infoMetric    = telemetry.Define("gauge", "kv_node_info", "1; what the node is stands in the labels.", "node", "cluster", "zone", "version")
 	backlogMetric = telemetry.Define("gauge", "kv_node_ap_backlog_writes", "Of the writes that are here, those that a peer has not confirmed to hold.", "keyspace", "group", "peer")
+	stalledMetric = telemetry.Define("gauge", "kv_node_ap_stalled_seconds", "How long the replica has received none of the writes that a reachable peer has and it lacks; absent for unreachable peers.", "keyspace", "group", "peer")
 	lostMetric    = telemetry.Define("gauge", "kv_node_group_lost", "1 for a group of the cluster of which gossip counts no replica as alive, or whose recovery is not finished; absent for others.", perGroup...)
 	fsyncsMetric  = telemetry.Define("histogram", "kv_node_fsync_seconds", "Syncs of the storage's log.")
 )
@@ -276,6 +277,9 @@ func (n *Node) collectGroup(out telemetry.Scrape, g replicas.State) {
 		telemetry.Read(out, cpMetrics, cpGroup{g.Status, r.Figures()}, labels...)
 	case replicas.AP:
 		telemetry.Read(out, apMetrics, apGroup{g.Status, r.Figures()}, labels...)
+		for peer, stalled := range r.Stalled() {
+			out.Put(stalledMetric, stalled.Seconds(), append(labels, peer)...)
+		}
 		for peer, writes := range g.Status.Backlog {
 			out.Put(backlogMetric, float64(writes), append(labels, peer)...)
 		}

@@ -60,6 +60,8 @@ type Node struct {
 	ready  chan struct{} // closed when the node serves for the first time
 	once   sync.Once     // of ready
 	ending atomic.Bool   // the node is being stopped
+
+	catchUp, apCatchUp catchUpGate // of Health and of APHealth
 }
 
 // Open opens the node's storage and sockets. It returns an error for a bad configuration, and for a
@@ -87,7 +89,7 @@ func Open(cfg Config) (*Node, error) {
 		Node: cfg.Node, Admin: cfg.Network.Admin, Web: cfg.Network.Web, API: cfg.Network.API, Redis: cfg.Network.Redis,
 		RedisKeyspace: cfg.Network.RedisKeyspace, PlainHTTP: cfg.Network.PlainHTTP, AllowFaults: cfg.AllowFaults, PageJudge: cfg.PageJudge,
 		Hosts: cfg.Network.HTTPHosts, Endpoint: n.endpoint, Certs: n.certs, RPC: n.services(), Files: n.files, Buffers: n.buffers,
-		Memory: cfg.Memory, Health: n.Health, Metrics: n.Metrics(),
+		Memory: cfg.Memory, Health: n.Health, APHealth: n.APHealth, Metrics: n.Metrics(),
 		Limited: n.limited, Clock: n.cfg.Clock, Logger: cfg.Logger,
 	})
 	if err != nil {
@@ -253,6 +255,7 @@ func (n *Node) serve(ctx context.Context) error {
 		func(ctx context.Context) error { return n.catalog.MirrorVersion(ctx, n.cfg.Node) },
 		n.member.FindSeeds,
 		n.catalog.SyncOnce,
+		n.pollReady,
 		n.placement.SpreadLeaders,
 		n.balancer.Run,
 		n.sessions.Run,

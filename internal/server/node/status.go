@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"os"
 	"runtime/debug"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/clusterversion"
-	"github.com/dialkv/dialkv/internal/frontend/gateway"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/server/node/internal/datadir"
@@ -23,69 +21,6 @@ import (
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
-
-// Health returns the health of the node. It never waits.
-func (n *Node) Health() gateway.Health {
-	h := gateway.Health{Node: n.cfg.Node, Reasons: []string{}, Groups: []gateway.GroupHealth{}}
-	if !n.joined.Load() {
-		h.Reasons = append(h.Reasons, "this node belongs to no cluster yet")
-		return h
-	}
-	h.Cluster, h.Draining = n.member.Identity().Cluster, n.placement.Draining()
-	if n.ending.Load() {
-		h.Reasons = append(h.Reasons, "this node is stopping")
-	}
-	if n.engine.Err() != nil {
-		h.Reasons = append(h.Reasons, "the storage of this node has failed, and it ends")
-	}
-	h.Reasons = append(h.Reasons, n.reasons()...)
-	h.Ready = len(h.Reasons) == 0
-	h.Reasons = append(h.Reasons, n.member.Warnings()...) // a node serves beside them
-	h.Reasons = append(h.Reasons, n.certWarnings()...)
-	h.Reasons = append(h.Reasons, n.gossipKeys.Warnings()...)
-	h.Reasons = append(h.Reasons, n.rightsWarnings()...)
-	for _, g := range n.replicas.States(n.catalog.Topology()) {
-		h.Groups = append(h.Groups, gateway.GroupHealth{
-			Group: g.Status.Group.String(), Keyspace: g.Keyspace, Mode: g.Status.Mode.String(),
-			Ready: g.Problem() == "", Role: g.Status.Role, Leader: g.Status.Leader, Detail: g.Detail(),
-		})
-	}
-	return h
-}
-
-// reasons returns why the node is not ready; nothing if it is.
-func (n *Node) reasons() []string {
-	var why []string
-	if _, ok := n.catalog.Topology().ByName(n.cfg.Node); !ok {
-		why = append(why, "the catalog does not name this node yet")
-	}
-	if !n.member.Confirmed() {
-		why = append(why, "the catalog's majority has not confirmed this node yet")
-	}
-	if left, ok := n.certLeft(); ok && left <= 0 {
-		why = append(why, "the certificate has ended, so no client or node can connect")
-	}
-	if n.member.Misplaced(n.catalog) {
-		why = append(why, "this node has started a new cluster on an empty directory, and another cluster misses it")
-	}
-	if had := n.catalog.Recorded(); had < n.cfg.Expect {
-		why = append(why, fmt.Sprintf("the cluster has %d of %d nodes", had, n.cfg.Expect))
-	}
-	for _, g := range n.replicas.States(n.catalog.Topology()) {
-		if lacks := g.Problem(); lacks != "" && !g.Unneeded {
-			why = append(why, lacks)
-		}
-	}
-	slices.Sort(why)
-	return why
-}
-
-// checkReady closes ready when there is no reason left why the node is not ready.
-func (n *Node) checkReady() {
-	if !wake.Closed(n.ready) && len(n.reasons()) == 0 {
-		n.once.Do(func() { close(n.ready) })
-	}
-}
 
 // status returns the state of the node and its replicas. It asks nobody.
 func (n *Node) status() *kvpb.StatusResponse {

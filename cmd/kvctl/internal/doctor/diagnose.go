@@ -82,6 +82,7 @@ const FarBehind = 1000
 const (
 	slowSync    = 50 * time.Millisecond // on average: every write waits for one
 	longUnheard = 10 * time.Second
+	longStalled = 10 * time.Second
 	manyLosses  = 10 // of leaders, in an hour
 )
 
@@ -159,7 +160,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 	default:
 		figures(n, e.Metrics[i], say)
 		d.leaderLosses(e, n.ID, e.Metrics[i])
-		d.staleness(e, n.ID, e.Metrics[i])
+		d.staleness(e, n.ID, e.Metrics[i], d.stalls(n.ID, e.Metrics[i]))
 	}
 }
 
@@ -307,10 +308,28 @@ func (d *Diagnosis) leaderLosses(e Examination, node string, m Metrics) {
 	}
 }
 
-// staleness adds a finding for each ap group of a node that has not heard from a member for long.
-func (d *Diagnosis) staleness(e Examination, node string, m Metrics) {
+// stalls adds a finding for each ap group and reachable peer whose writes do not arrive at a node. It returns the groups.
+func (d *Diagnosis) stalls(node string, m Metrics) (groups []string) {
+	for _, x := range m["kv_node_ap_stalled_seconds"].GetMetric() {
+		stalled := time.Duration(value(x) * float64(time.Second))
+		if stalled <= longStalled {
+			continue
+		}
+		peer, f := Label(x, "peer"), Finding{Severity: Fault, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group")}
+		f.general = fmt.Sprintf("replication from %s to %s is stuck, although they are connected", peer, node)
+		f.What = fmt.Sprintf("%s group %s: %s: no progress for %s", f.Keyspace, f.Group, f.general, format.Duration(stalled))
+		f.Try = fmt.Sprintf("check the disk and the log of %s, and the bandwidth from %s; keep the data of %[2]s, which may be the only copy", node, peer)
+		d.add(f)
+		groups = append(groups, f.Group)
+	}
+	return groups
+}
+
+// staleness adds a finding for each ap group of a node that has not heard from a member for long. It skips the
+// stalled groups, which are stale for another reason.
+func (d *Diagnosis) staleness(e Examination, node string, m Metrics, stalled []string) {
 	for _, x := range m["kv_node_ap_staleness_seconds"].GetMetric() {
-		if age := time.Duration(value(x) * float64(time.Second)); age > longUnheard {
+		if age := time.Duration(value(x) * float64(time.Second)); age > longUnheard && !slices.Contains(stalled, Label(x, "group")) {
 			members := e.members(Label(x, "group"))
 			try := advice.BringBack(e.silentOf(members)...).As("restart the member that does not answer, or heal the link: kvctl net show")
 			d.add(Finding{

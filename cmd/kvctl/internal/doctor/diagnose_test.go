@@ -98,6 +98,8 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"stalls":                      {shows(1, "kv_node_write_stalls_total 1\n"), doctor.Warning, "stopped writes once", "disk"},
 		"elections":                   {shows(1, "kv_node_raft_leader_losses_total 11\n"), doctor.Warning, "lost contact with a leader 11 times", "heartbeats"},
 		"a member that is not heard":  {shows(1, "kv_node_ap_staleness_seconds{keyspace=\"carts\",group=\"3/0\"} 12.5\n"), doctor.Warning, "n2 has not heard from all members of carts group 3/0 for 12.5s", "net show"},
+		"stuck replication":           {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 12\nkv_node_ap_staleness_seconds{group=\"3/0\"} 12\n"), doctor.Fault, "from n3 to n2 is stuck", "the log of n2"},
+		"a pause in replication":      {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 7\n"), "", "", ""},
 		"ten elections in many hours": {shows(1, fmt.Sprintf("kv_node_raft_leader_losses_total 30\nprocess_start_time_seconds %d\n", time.Now().Unix()-3*3600-60)), "", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

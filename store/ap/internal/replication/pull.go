@@ -138,10 +138,13 @@ func (e *Endpoint) pullOnce(ctx context.Context, peer string) error {
 // receive applies the writes of the peer. It stops the silence timer while it applies a frame,
 // because a slow disk on this side does not mean that the peer is silent.
 func (p *puller) receive() error {
-	hello, _, err := recvHello(p.stream)
+	hello, held, err := recvHello(p.stream)
 	if err != nil {
 		return err
 	}
+	have, _, _ := p.e.views.Peek() // empty if the replica has stopped
+	p.e.tracker.Lag.Heard(p.peer, held, have)
+	defer p.e.tracker.Lag.Disconnected(p.peer)
 	p.life = causal.Actor(hello.Actor)
 	p.ended = p.e.tracker.Actors.BeginReceiving(p.peer, p.life)
 	p.known.Store(hello.Closed)
@@ -233,6 +236,7 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 	if err != nil {
 		return err
 	}
+	p.e.tracker.Lag.Heard(p.peer, held, have)
 	p.e.tracker.Fresh.Answered(p.peer, tracker.Answer{
 		Asked: asked, Held: held, Epoch: frame.Epoch, Serves: frame.Serves, Whole: frame.Whole, Closed: frame.Closed, Life: p.life, Came: came,
 	}, have)

@@ -82,6 +82,7 @@ func (a *Applier) beginMerge(m *Merger) error {
 		return err
 	}
 	a.state.merging, m.ours = true, ours
+	a.Tracker.Lag.SetMerging(true)
 	m.batch = a.space.Batch()
 	return nil
 }
@@ -94,6 +95,7 @@ func (m *Merger) Close() {
 	m.a.Views.Release(m.ours)
 	_ = m.a.run(func() error { // if the applier has stopped, there is nothing to end
 		m.a.state.merging = false
+		m.a.Tracker.Lag.SetMerging(false)
 		return m.a.state.unstage()
 	})
 }

@@ -1,6 +1,6 @@
 // Package tracker holds what a replica of an ap group knows about the members: the placement ([Placed]), the
 // writes that each peer has acknowledged ([Acks]), how fresh its answers prove the replica to be ([Freshness]),
-// its clock ([Clocks]) and its actors ([Actors]).
+// how far the replica is behind it ([Lag]), its clock ([Clocks]) and its actors ([Actors]).
 //
 // The streams record what they hear, the applier changes the placement, and reads and writes wait for both.
 // The package starts no goroutine, and uses no disk and no network.
@@ -84,6 +84,7 @@ var ErrStranger = errors.New("the peer is not a member of the group any more")
 type Tracker struct {
 	Acks    *Acks
 	Fresh   *Freshness
+	Lag     *Lag
 	Clocks  *Clocks
 	Actors  *Actors
 	Emptied bool // this replica started without the writes that it held in its last life
@@ -96,6 +97,7 @@ type Tracker struct {
 // New returns a tracker that has heard of no peer. earlier are the actors of this replica's earlier lives.
 func New(p *Placed, clock func() time.Time, earlier []causal.Actor, emptied bool) *Tracker {
 	t := &Tracker{Acks: newAcks(), Fresh: newFreshness(p), Clocks: newClocks(clock), Actors: newActors(earlier), Emptied: emptied, whole: make(chan struct{})}
+	t.Lag = &Lag{peers: map[string]*peerLag{}}
 	t.placed.Store(p)
 	return t
 }

@@ -50,6 +50,7 @@ type Config struct {
 	Files    *link.ConnBudget
 	Buffers  *budget.Budget
 	Health   func() gateway.Health
+	APHealth func() gateway.Health
 	Metrics  http.Handler
 	// Limited is called when a connection is closed or refused because of a limit.
 	Limited func(limit, remote string)
@@ -187,7 +188,7 @@ func (s *Servers) ServeAdmin(ctx context.Context) error {
 	if s.admin == nil {
 		return nil
 	}
-	w := gateway.Watched{Health: s.cfg.Health, Metrics: s.forCertified(s.cfg.Metrics)}
+	w := gateway.Watched{Health: s.cfg.Health, APHealth: s.cfg.APHealth, Metrics: s.forCertified(s.cfg.Metrics)}
 	return s.serveHTTP(ctx, s.admin, w.Handler(), "the admin address")
 }
 

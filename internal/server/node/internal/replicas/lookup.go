@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/internal/advice"
 	"github.com/dialkv/dialkv/internal/protocol"
@@ -91,8 +92,10 @@ func (h *Host) list() map[store.GroupID]*group {
 type State struct {
 	Keyspace string
 	Status   store.Status
-	closed   string // why no replica is open; "" if one is
-	Unneeded bool   // nobody relies on this replica: it is on its way in, or out
+	replica  Replica // nil for the catalog, and if none is open
+	closed   string  // why no replica is open; "" if one is
+	opening  bool    // the replica is about to be opened
+	Unneeded bool    // nobody relies on this replica: it is on its way in, or out
 }
 
 // name returns the name of the keyspace and the number of the group.
@@ -113,6 +116,21 @@ func (g State) Problem() string {
 	return ""
 }
 
+// Behind returns why a starting node must wait for the replica to catch up, or "". For since, see ap.Replica.Behind.
+func (g State) Behind(since time.Time) string {
+	behind := g.opening
+	switch r := g.replica.(type) {
+	case CP:
+		behind = r.Behind()
+	case AP:
+		behind = r.Behind(since)
+	}
+	if !behind || g.Unneeded {
+		return ""
+	}
+	return g.name() + " is catching up with the other members"
+}
+
 // Detail is Problem without the name of the group. For a replica that serves it returns its remarks.
 func (g State) Detail() string {
 	if g.closed != "" {
@@ -131,14 +149,15 @@ func (h *Host) States(t shard.Topology) []State {
 			Unneeded: slices.Contains(m.Joining, h.cfg.Node) || slices.Contains(m.Leaving, h.cfg.Node),
 		}
 		if run := h.get(id); run == nil {
-			g.closed = "is not open yet"
-			if h.awaitsCatalog(t, k, id.Shard) {
+			g.closed, g.opening = "is not open yet", !h.awaitsCatalog(t, k, id.Shard)
+			if !g.opening {
 				g.closed = "waits for the catalog's majority, which may have recovered it without this node"
 			}
 		} else if r, ok := run.replica(); ok {
-			g.Status = r.Status()
+			g.Status, g.replica = r.Status(), r
 		} else {
-			g.closed = whyClosed(*run.failed.Load())
+			err := *run.failed.Load()
+			g.closed, g.opening = whyClosed(err), errors.Is(err, errNotYet)
 		}
 		all = append(all, g)
 	}

@@ -1,0 +1,114 @@
+package node_test
+
+import (
+	"crypto/rand"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/frontend/gateway"
+	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node"
+)
+
+// absence is a cluster whose node n3 is stopped, and has missed writes to the keyspace ks. The last one is to the key
+// "missed".
+type absence struct {
+	*site
+	t  *testing.T
+	ks *client.Keyspace
+}
+
+func newAbsence(t *testing.T, mode string) absence {
+	a := absence{site: newSite(3, link.NewNetwork(link.NetworkConfig{Latency: time.Millisecond})), t: t}
+	first := a.run(t, "n1", "n1")
+	a.run(t, "n2", "n2", "n1")
+	<-a.run(t, "n3", "n3", "n1").Ready()
+	<-first.Ready()
+	a.must(first.Admin().CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "ks", Mode: mode}))
+	a.must(first.Admin().CreateKeyspace(t.Context(), &kvpb.CreateKeyspaceRequest{Name: "cache", Mode: "ap", Durability: "memory"}))
+	time.Sleep(2 * time.Second)
+	a.must(nil, a.stops[2]())
+	a.stops, a.ks = a.stops[:2], a.keyspace(t, "ks", "n1")
+	value := make([]byte, 100<<10)
+	for i := range 80 {
+		a.must(rand.Read(value))
+		a.must(a.ks.Put(t.Context(), fmt.Sprint(i), value))
+	}
+	a.must(a.ks.Put(t.Context(), "missed", nil))
+	return a
+}
+
+func (a absence) must(_ any, err error) {
+	if a.t.Helper(); err != nil {
+		a.t.Fatal(err)
+	}
+}
+
+// connectSlowly delays the links to n3. In virtual time only latency makes a transfer take time.
+func (a absence) connectSlowly() {
+	const delay = 60 * time.Millisecond
+	a.must(nil, a.network.Rules().Set([]link.Rule{{From: "n1", To: "n3", Delay: delay}, {From: "n2", To: "n3", Delay: delay}}))
+}
+
+// writeUntilReady keeps writing until a probe succeeds.
+func (a absence) writeUntilReady(probe func() gateway.Health) {
+	a.t.Helper()
+	for began := time.Now(); !probe().Ready; time.Sleep(20 * time.Millisecond) {
+		if time.Since(began) > 30*time.Second {
+			a.t.Fatal(probe())
+		}
+		a.must(a.ks.Put(a.t.Context(), "new", nil))
+	}
+}
+
+func (a absence) wantCaughtUp(n *node.Node) {
+	a.t.Helper()
+	if items, err := n.Peek("ks", "missed"); len(items) == 0 {
+		a.t.Errorf("n3 is ready without the last write that it has missed: %v", err)
+	}
+}
+
+func TestReturningNodeIsReadyOnceItHasCaughtUp(t *testing.T) {
+	for _, mode := range []string{"ap", "cp"} {
+		t.Run(mode, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				a := newAbsence(t, mode)
+				defer a.stop(t)
+				a.connectSlowly()
+				n3 := a.run(t, "n3", "n3", "n1")
+				if mode == "ap" {
+					a.writeUntilReady(n3.APHealth)
+					a.wantCaughtUp(n3)
+				}
+				a.writeUntilReady(n3.Health)
+				a.wantCaughtUp(n3)
+			})
+		})
+	}
+}
+
+func TestNodeThatStartsInAPartitionIsReadyOnlyForAP(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		a := newAbsence(t, "ap")
+		defer a.stop(t)
+		a.must(nil, a.network.Rules().Set(link.Isolate("n3", []string{"n1", "n2", "n3"})))
+		n3 := a.run(t, "n3", "n3", "n1")
+		a.writeUntilReady(n3.APHealth)
+		if n3.Health().Ready {
+			t.Error("n3 is ready for all traffic without a majority")
+		}
+
+		a.connectSlowly()
+		a.writeUntilReady(func() gateway.Health {
+			if h := n3.APHealth(); !h.Ready {
+				t.Fatalf("after the heal, %v", h)
+			}
+			return n3.Health()
+		})
+		a.wantCaughtUp(n3)
+	})
+}

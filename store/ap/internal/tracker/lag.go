@@ -1,0 +1,124 @@
+package tracker
+
+import (
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+)
+
+const (
+	// farBehind is the lag above which a replica has not caught up with a peer.
+	farBehind = 5 * time.Second
+	// reconnectTime is how long it takes to replace a silent stream on a working link.
+	reconnectTime = 4 * time.Second
+	// minorityWait replaces reconnectTime if a majority is connected, so that a failed node delays starts less.
+	minorityWait = time.Second
+)
+
+// Lag measures how this replica keeps up with the peers that it reaches, for readiness and monitoring. For each peer
+// it keeps one vector as a target until the replica covers it. So new writes neither move the target nor count as
+// progress.
+type Lag struct {
+	mu      sync.Mutex
+	peers   map[string]*peerLag
+	merging bool // a snapshot is arriving, so no other writes of peers are applied
+}
+
+type peerLag struct {
+	connected      bool
+	disconnectedAt time.Time
+
+	target     causal.Vector
+	targetAt   time.Time // when the peer reported target
+	missing    uint64    // number of writes in target that this replica lacks
+	progressAt time.Time // when missing last fell, or was last 0
+	coveredAt  time.Time // targetAt of the last covered target
+}
+
+// reachable reports whether the stream of the peer is open, or may be about to be replaced. p may be nil.
+func (p *peerLag) reachable() bool {
+	return p != nil && (p.connected || time.Since(p.disconnectedAt) < reconnectTime)
+}
+
+// update compares the target with the vector of this replica.
+func (p *peerLag) update(have causal.Vector) {
+	if missing := p.target.Beyond(have); missing < p.missing || missing == 0 {
+		p.missing, p.progressAt = missing, time.Now()
+	}
+	if p.missing == 0 {
+		p.coveredAt = p.targetAt
+	}
+}
+
+// Heard records the vector that a peer has reported on its stream. have is the vector of this replica.
+func (l *Lag) Heard(peer string, held, have causal.Vector) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p := l.peers[peer]
+	if !p.reachable() {
+		p = &peerLag{}
+		l.peers[peer] = p
+	}
+	p.connected = true
+	p.update(have)
+	if p.missing == 0 || !held.Covers(p.target) { // a crash may have lost a part of the target
+		p.target, p.targetAt, p.missing = held, time.Now(), held.Beyond(have)
+	}
+}
+
+// Disconnected records that the stream of a peer has ended.
+func (l *Lag) Disconnected(peer string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if p := l.peers[peer]; p != nil && p.connected {
+		p.connected, p.disconnectedAt = false, time.Now()
+	}
+}
+
+// SetMerging records whether a snapshot is being merged.
+func (l *Lag) SetMerging(merging bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.merging = merging
+}
+
+// Behind reports whether a replica with this vector is far behind a member that it reaches. For a limited time after
+// since, it also returns true if a member has yet to connect.
+func (l *Lag) Behind(members *Placed, have causal.Vector, since time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	unreachable := 0
+	for _, name := range members.Others {
+		p := l.peers[name]
+		if !p.reachable() {
+			unreachable++
+			continue
+		}
+		if p.update(have); time.Since(p.coveredAt) > farBehind {
+			return true
+		}
+	}
+	wait := reconnectTime
+	if 2*unreachable < len(members.Counted) {
+		wait = minorityWait
+	}
+	return unreachable > 0 && time.Since(since) < wait
+}
+
+// Stalled returns, for each reachable peer, how long a replica with this vector has received none of the writes
+// that it lacks. That is 0 if it lacks none, and during a merge.
+func (l *Lag) Stalled(members *Placed, have causal.Vector) map[string]time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	stalled := make(map[string]time.Duration)
+	for _, name := range members.Peers {
+		if p := l.peers[name]; p.reachable() {
+			stalled[name] = 0
+			if p.update(have); p.missing > 0 && !l.merging {
+				stalled[name] = time.Since(p.progressAt)
+			}
+		}
+	}
+	return stalled
+}

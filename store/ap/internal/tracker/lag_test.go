@@ -1,0 +1,47 @@
+package tracker
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/dialkv/dialkv/store/ap/internal/causal"
+)
+
+func TestLagWhileWritesContinue(t *testing.T) {
+	const seconds = 30
+	for name, c := range map[string]struct {
+		applied func(second uint64) uint64 // n2 has 100 + 10 × second writes
+		event   func(*Lag)                 // once a second
+		behind  bool
+		stalled time.Duration
+	}{
+		"always a second behind": {applied: func(s uint64) uint64 { return 90 + 10*s }},
+		"caught up":              {applied: func(s uint64) uint64 { return min(20*s, 99+10*s) }},
+		"always far behind":      {applied: func(s uint64) uint64 { return 10 * s }, behind: true},
+		"stuck":                  {behind: true, stalled: seconds * time.Second},
+		"streams keep failing":   {event: func(l *Lag) { l.Disconnected("n2") }, behind: true, stalled: seconds * time.Second},
+		"merging":                {event: func(l *Lag) { l.SetMerging(true) }, behind: true},
+		"peer lost its writes":   {event: func(l *Lag) { l.Heard("n2", nil, nil) }},
+		"unreachable":            {event: func(l *Lag) { l.Disconnected("n2"); time.Sleep(reconnectTime) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				members := NewPlaced(Placement{Members: []string{"n1", "n2"}}, "n1", true)
+				lag, began, have := New(members, time.Now, nil, false).Lag, time.Now(), causal.Vector{}
+				for s := range uint64(seconds + 1) {
+					time.Sleep(time.Second)
+					if have[1] = s; c.applied != nil {
+						have[2] = c.applied(s)
+					}
+					if lag.Heard("n2", causal.Vector{1: s, 2: 100 + 10*s}, have); c.event != nil {
+						c.event(lag)
+					}
+				}
+				if behind, stalled := lag.Behind(members, have, began), lag.Stalled(members, have)["n2"]; behind != c.behind || stalled != c.stalled {
+					t.Errorf("behind %v and stalled for %v, want %v and %v", behind, stalled, c.behind, c.stalled)
+				}
+			})
+		})
+	}
+}
