@@ -4302,7 +4302,11 @@ type Holdings struct {
 	Groups []*Holding             `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
 	// In a question, in place of groups: wait briefly until the node has committed more than so many entries
 	// as a leader, and answer for their groups. The answer has the new number, unless the release lacks this field.
-	Commits       *uint64 `protobuf:"varint,2,opt,name=commits,proto3,oneof" json:"commits,omitempty"`
+	Commits *uint64 `protobuf:"varint,2,opt,name=commits,proto3,oneof" json:"commits,omitempty"`
+	// In a question: also return the next two fields for these groups. A release without this field ignores it.
+	Vouch         bool   `protobuf:"varint,3,opt,name=vouch,proto3" json:"vouch,omitempty"`
+	Recorded      []byte `protobuf:"bytes,4,opt,name=recorded,proto3" json:"recorded,omitempty"` // the entries that the node has recorded as dependencies
+	Settled       []byte `protobuf:"bytes,5,opt,name=settled,proto3" json:"settled,omitempty"`   // the entries for which nobody needs to wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4349,6 +4353,27 @@ func (x *Holdings) GetCommits() uint64 {
 		return *x.Commits
 	}
 	return 0
+}
+
+func (x *Holdings) GetVouch() bool {
+	if x != nil {
+		return x.Vouch
+	}
+	return false
+}
+
+func (x *Holdings) GetRecorded() []byte {
+	if x != nil {
+		return x.Recorded
+	}
+	return nil
+}
+
+func (x *Holdings) GetSettled() []byte {
+	if x != nil {
+		return x.Settled
+	}
+	return nil
 }
 
 type Holding struct {
@@ -10035,10 +10060,13 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\bnoted_ns\x18\n" +
 	" \x01(\x03R\anotedNs\x12)\n" +
 	"\x05trace\x18\v \x01(\v2\x13.dialkv.kv.v1.TraceR\x05trace\x12\x1a\n" +
-	"\bholdings\x18\f \x01(\bR\bholdings\"d\n" +
+	"\bholdings\x18\f \x01(\bR\bholdings\"\xb0\x01\n" +
 	"\bHoldings\x12-\n" +
 	"\x06groups\x18\x01 \x03(\v2\x15.dialkv.kv.v1.HoldingR\x06groups\x12\x1d\n" +
-	"\acommits\x18\x02 \x01(\x04H\x00R\acommits\x88\x01\x01B\n" +
+	"\acommits\x18\x02 \x01(\x04H\x00R\acommits\x88\x01\x01\x12\x14\n" +
+	"\x05vouch\x18\x03 \x01(\bR\x05vouch\x12\x1a\n" +
+	"\brecorded\x18\x04 \x01(\fR\brecorded\x12\x18\n" +
+	"\asettled\x18\x05 \x01(\fR\asettledB\n" +
 	"\n" +
 	"\b_commits\"\x80\x01\n" +
 	"\aHolding\x12\x1f\n" +

@@ -253,21 +253,19 @@ func TestConcurrentWritesDoNotCrowdAGroup(t *testing.T) {
 	}
 }
 
-func TestWithoutTheCatalogAGroupTakesWhatFits(t *testing.T) {
+func TestWithoutTheCatalogOnlyACPGroupLimitsDependencies(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		groups := w.create("ap", 33, 3)
+		groups, cp := w.create("ap", 33, 3), w.createOnEachNode("cp")[w.far]
 		w.cut(w.far)
 		time.Sleep(2 * time.Second)
 		s := w.sessionAt(w.far)
-		s.put("v", groups[:32]...)
-		s.put("v", groups[31])
-		other := w.sessionAt(w.far)
-		other.put("v", groups[32])
-		must(t, s.seen.Merge(other.seen))
-		refused(t, s.tryPut(groups[31], "w"), store.SessionUnreachable, "no room")
+		s.put("v", groups[:31]...)
+		s.put("v", cp)
+		s.put("v", groups...)
+		refused(t, s.tryPut(cp, "w"), store.SessionUnreachable, "no room")
 		w.heal()
 		time.Sleep(3 * time.Second)
-		s.put("w", groups[31])
+		s.put("w", cp)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// world is a cluster of three nodes in virtual time. Its sessions call the nodes without a client, so
+// world is a cluster in virtual time, usually of three nodes. Its sessions call the nodes without a client, so
 // that a test chooses the replica and the token of each request.
 type world struct {
 	*localcluster.Memory
@@ -27,9 +27,11 @@ type world struct {
 	topology          shard.Topology
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldOf(t, 3) }
+
+func newWorldOf(t *testing.T, nodes int) *world {
 	t.Helper()
-	c, err := localcluster.NewMemory(t.Context(), localcluster.MemoryConfig{Nodes: 3, Seed: 1, Latency: 500 * time.Microsecond})
+	c, err := localcluster.NewMemory(t.Context(), localcluster.MemoryConfig{Nodes: nodes, Seed: 1, Latency: 500 * time.Microsecond})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Close()) })
 	w := &world{Memory: c, t: t}

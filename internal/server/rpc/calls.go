@@ -166,6 +166,22 @@ func (p *Pool) Holdings(ctx context.Context, to string, d token.Deps) (Holdings,
 	return p.exchangeHoldings(ctx, to, list)
 }
 
+// Vouch returns what a node holds of some groups, and the result of its Sessions.Vouch, which is empty in earlier
+// releases. The cluster version must allow Holdings.
+func (p *Pool) Vouch(ctx context.Context, to string, groups []store.GroupID) (held Holdings, e Evidence, err error) {
+	list := &kvpb.Holdings{Vouch: true}
+	for _, group := range groups {
+		list.Groups = append(list.Groups, &kvpb.Holding{KeyspaceId: group.Keyspace, Shard: group.Shard})
+	}
+	if held, err = p.exchangeHoldings(ctx, to, list); err == nil {
+		e.Recorded, err = token.DecodeDeps(list.Recorded)
+	}
+	if err == nil {
+		e.Settled, err = token.DecodeDeps(list.Settled)
+	}
+	return held, e, err
+}
+
 // exchangeHoldings sends the question in list, and replaces it by the answer.
 func (p *Pool) exchangeHoldings(ctx context.Context, to string, list *kvpb.Holdings) (Holdings, error) {
 	payload, err := proto.Marshal(list)
@@ -185,7 +201,7 @@ func (p *Pool) exchangeHoldings(ctx context.Context, to string, list *kvpb.Holdi
 	return held, nil
 }
 
-// serveHoldings answers Pool.Holdings and Pool.NextCommits.
+// serveHoldings answers Pool.Holdings, Pool.Vouch and Pool.NextCommits.
 func (c *callServer) serveHoldings(ctx context.Context, r *kvpb.CallRequest) ([]byte, error) {
 	if err := c.peer.checkAddress(c.caller, r); err != nil {
 		return nil, err
@@ -193,6 +209,14 @@ func (c *callServer) serveHoldings(ctx context.Context, r *kvpb.CallRequest) ([]
 	var asked, answer kvpb.Holdings
 	if err := proto.Unmarshal(r.GetPayload(), &asked); err != nil {
 		return nil, undecoded(err)
+	}
+	if asked.Vouch {
+		groups := make([]store.GroupID, len(asked.Groups))
+		for i, g := range asked.Groups {
+			groups[i] = store.GroupID{Keyspace: g.KeyspaceId, Shard: g.Shard}
+		}
+		e := c.cfg.Node.Sessions().Vouch(groups)
+		answer.Recorded, answer.Settled = e.Recorded.Encode(), e.Settled.Encode()
 	}
 	if asked.Commits != nil && c.cfg.Commits != nil {
 		groups, count := c.cfg.Commits.await(ctx, asked.GetCommits())

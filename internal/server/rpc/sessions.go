@@ -22,7 +22,9 @@ type Sessions interface {
 	// those that a restore or a deletion has undone, and waits for those that may still arrive. If
 	// they do not, it returns SessionUnreachable or WritesLost.
 	Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error)
-	// Floor returns the entry of a group that a mark stands for. It waits until the node's catalog has reached
+	// Vouch returns the node's evidence of writes in some groups. It asks no other node.
+	Vouch(groups []store.GroupID) Evidence
+	// Floor returns the entry of a group that a mark stands for. It waits until a reachable catalog has reached
 	// the mark, and returns SessionUnreachable if ctx ends first. It returns WritesLost if mark also has a receipt
 	// from before a loss in the keyspace.
 	Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error)
@@ -38,6 +40,12 @@ type Sessions interface {
 	Compact(ctx context.Context, seen token.Deps, renews bool) (drop, add token.Deps)
 	// Missing returns the groups for which the node reaches no replica that holds the entry in seen.
 	Missing(ctx context.Context, seen token.Deps) []*kvpb.MissingWrites
+}
+
+// Evidence has entries that a node knows to be real, even if it does not hold their writes.
+type Evidence struct {
+	Recorded token.Deps // as dependencies, in its replicas or its floor
+	Settled  token.Deps // nobody needs to wait for them
 }
 
 func (s *kv) CompactSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CompactSessionResponse, error) {
@@ -133,7 +141,7 @@ func (s *kv) awaitSession(ctx context.Context, at *place, after store.Entry) err
 	})
 }
 
-// prove waits until replicas hold what the session has seen in other groups, and returns the dependencies
+// prove waits until the session's entries of other groups are proved, and returns the dependencies
 // that the write must carry.
 func (s *kv) prove(ctx context.Context, at *place) (deps token.Deps, err error) {
 	seen := at.session.Others(at.group)

@@ -354,6 +354,9 @@ func (a *Applier) newDependencies(w *Write) (token.Deps, error) {
 		return mark, nil
 	}
 	news = news.Join(mark)
+	if a.cfg.UnlimitedDeps != nil && a.cfg.UnlimitedDeps() {
+		return news, nil
+	}
 	return news, a.state.deps.Join(news).Check()
 }
 

@@ -135,11 +135,11 @@ func (c *Catalog) Follow(ctx context.Context) error {
 func (c *Catalog) advance(ctx context.Context) (*view, error) {
 	v := *c.view.Load()
 	if v.Revision == 0 {
-		return c.load(ctx)
+		return load(ctx, c.local.Read, "")
 	}
 	changes, current, err := c.local.ChangesAfter(ctx, v.floor.state())
 	if err != nil || slices.ContainsFunc(changes, changesMoreThanFloor) {
-		return c.load(ctx)
+		return load(ctx, c.local.Read, "")
 	}
 	if v.floor, err = v.floor.apply(changes, current); err != nil {
 		return nil, err
@@ -148,14 +148,18 @@ func (c *Catalog) advance(ctx context.Context) (*view, error) {
 	return &v, nil
 }
 
-func (c *Catalog) load(ctx context.Context) (*view, error) {
+// ReadFunc reads from one replica of the catalog.
+type ReadFunc func(context.Context, store.Query) (store.Page, error)
+
+// load returns the view of the records whose keys have a prefix.
+func load(ctx context.Context, read ReadFunc, prefix string) (*view, error) {
 	v := &view{
 		next: make(chan struct{}), step: clusterversion.First.Step(),
 		closed: make(map[store.GroupID][]Closure), floor: new(Floor),
 	}
 	var state store.Entry
 	for from, more, first := "", true, true; more; first = false {
-		page, err := c.local.Read(ctx, store.Query{Page: from, Level: store.Eventual, Limit: store.MaxPage})
+		page, err := read(ctx, store.Query{Prefix: prefix, Page: from, Level: store.Eventual, Limit: store.MaxPage})
 		if err != nil {
 			return nil, err
 		}

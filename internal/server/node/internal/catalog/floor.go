@@ -98,6 +98,18 @@ func (f *Floor) apply(changes []store.Change, state store.Entry) (*Floor, error)
 // Floor returns the floor as this node knows it.
 func (c *Catalog) Floor() *Floor { return c.view.Load().floor }
 
+// ReadFloor returns the floor of any replica of the catalog.
+func ReadFloor(ctx context.Context, read ReadFunc) (*Floor, error) {
+	v, err := load(ctx, read, floorPrefix)
+	if err != nil {
+		return nil, err
+	}
+	return v.floor, nil
+}
+
+// Position returns the epoch and the revision of the catalog that the floor belongs to.
+func (f *Floor) Position() token.Component { return f.at }
+
 // Revision returns the revision of the catalog that the floor belongs to.
 func (f *Floor) Revision() uint64 { return f.at.N }
 

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/observe/telemetry"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -95,7 +96,8 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 	cfg := ap.Config{
 		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard), Generation: k.Move(id.Shard).Generation,
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
-		Engine: h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id), p}, Clock: h.cfg.Clock,
+		UnlimitedDeps: func() bool { return h.cfg.Version.Allows(clusterversion.Floor) },
+		Engine:        h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id), p}, Clock: h.cfg.Clock,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
 	if k.Durability == store.Memory {

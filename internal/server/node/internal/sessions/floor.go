@@ -38,19 +38,6 @@ const (
 
 var errNoFloor = &store.Error{Code: store.Unavailable, Msg: "the catalog has no leader, or the upgrade is not finished"}
 
-// awaitMark returns the floor once this node's catalog has reached the mark.
-func (s *Service) awaitMark(ctx context.Context, mark token.Deps) (*catalog.Floor, error) {
-	floor, ok := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return f.Reached(mark) })
-	if !ok {
-		return nil, &store.Error{
-			Code: store.SessionUnreachable, Cause: context.Cause(ctx),
-			Msg: fmt.Sprintf("the session has seen revision %d of the catalog, and this node has revision %d", mark.Position().N, floor.Revision()),
-			Try: "a node that reaches a majority of the cluster",
-		}
-	}
-	return floor, nil
-}
-
 // Floor returns the entry of a group that a mark stands for. It returns WritesLost if the group's keyspace has lost
 // writes since the receipt beside the mark.
 func (s *Service) Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error) {
@@ -84,7 +71,7 @@ func withMark(d token.Deps, floor *catalog.Floor) token.Deps {
 // Shorten returns the dependencies of an answer without those in the floor. Otherwise a session would
 // learn again what it has just dropped. It gives a mark to no session that can do without.
 func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
-	floor := s.cfg.Catalog.Floor()
+	floor := s.floors.stable.Load()
 	if floor.Deps.Empty() {
 		return deps
 	}
@@ -103,7 +90,7 @@ func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
 // except those that are settled or belong to a deleted keyspace. No reader has to wait for these.
 func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error) {
 	if !proved.Mark().Empty() {
-		proved = withMark(proved, s.cfg.Catalog.Floor())
+		proved = withMark(proved, s.floors.stable.Load())
 	}
 	if refusals > 0 {
 		return s.fitAfterRefusal(ctx, group, proved, refusals)
@@ -113,6 +100,11 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 		return proved, nil
 	}
 	wake.Notify(s.crowded)
+	if _, ap := r.(replicas.AP); ap { // it accepts the write anyway, and tidy spills the rest
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, spillWait)
+		defer cancel()
+	}
 	carried, _ := s.makeRoom(ctx, r, proved, false) // the group may have room without that
 	return carried, nil
 }
@@ -154,7 +146,7 @@ func crowds(noted, proved token.Deps) bool {
 // makeRoom calls replaceByMark with what this node knows. After a refusal it always spills. Otherwise it spills
 // only if too much would remain, and waits only briefly for the catalog.
 func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token.Deps, refused bool) (token.Deps, error) {
-	floor := s.cfg.Catalog.Floor()
+	floor := s.floors.stable.Load()
 	_, settled := s.deps.progress()
 	return replaceByMark(ctx, r, proved, settled, floor, func(d token.Deps) (spilled, mark token.Deps, err error) {
 		switch {
@@ -193,9 +185,18 @@ func replaceByMark(
 }
 
 // spill moves as much of d into the floor as it can. It returns that part, with the entries of deleted
-// keyspaces, and the mark that stands for it. They are valid also if there is an error. wait limits the
-// wait for the catalog.
+// keyspaces, and a stable mark that stands for it. They are valid even if there is an error. wait limits the
+// wait for the catalog's majority.
 func (s *Service) spill(ctx context.Context, d token.Deps, wait time.Duration) (spilled, mark token.Deps, err error) {
+	spilled, mark, err = s.addToFloor(ctx, d, wait)
+	if err := s.awaitStable(ctx, mark); err != nil {
+		return token.Deps{}, token.Deps{}, err
+	}
+	return spilled, mark, err
+}
+
+// addToFloor is spill with a mark that may not be stable yet.
+func (s *Service) addToFloor(ctx context.Context, d token.Deps, wait time.Duration) (spilled, mark token.Deps, err error) {
 	rest, mark := beyondFloor(d, s.cfg.Catalog.Floor())
 	spilled = d.Beyond(rest)
 	failed := s.spillFailed.Load()
@@ -259,7 +260,7 @@ func (s *Service) writeFloor(ctx context.Context, d token.Deps) (token.Deps, err
 }
 
 // announce makes the catalog's followers apply the last spill. Without another entry in the log they would
-// learn of its commit only with the leader's next idle message, and requests with the mark would wait.
+// learn of its commit only with the leader's next idle message, and the mark would not be stable until then.
 func (s *Service) announce(ctx context.Context, _ token.Deps) (token.Deps, error) {
 	ctx, cancel := context.WithTimeout(ctx, floorWait)
 	defer cancel()
@@ -276,7 +277,7 @@ func (s *Service) compactFloor(ctx context.Context, after, upTo uint64, settled 
 }
 
 // tidy runs until ctx ends. While the floor is in use, it merges new records on the catalog's leader,
-// and makes room in ap replicas, which collect dependencies from their peers without any limit.
+// and makes room in ap replicas, which collect dependencies without any limit.
 func (s *Service) tidy(ctx context.Context) error {
 	for {
 		_, inUse := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return !f.Deps.Empty() })

@@ -45,22 +45,7 @@ func (s *Service) awaitReports(ctx context.Context, unproved token.Deps) token.D
 	if !expected {
 		return unproved
 	}
-	timeout := time.NewTimer(reportWait)
-	defer timeout.Stop()
-	for {
-		grown := s.deps.grown.Next()
-		proved, _ := s.deps.progress()
-		if unproved = unproved.Beyond(proved); unproved.Empty() {
-			return unproved
-		}
-		select {
-		case <-grown:
-		case <-timeout.C:
-			return unproved
-		case <-ctx.Done():
-			return unproved
-		}
-	}
+	return s.deps.awaitProof(ctx, unproved, reportWait)
 }
 
 // subscribe starts or extends the subscription to a node, and reports whether it was running.

@@ -9,25 +9,27 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
 // A group notes what its writes depend on in other groups, and its readers have to wait for that.
-// So a dependency is noted only if a member of the other group holds it: a made-up token costs only
-// its holder a wait. Dependencies that all members of the other group hold are dropped.
+// So a dependency is noted only if a member of the other group holds it, or a node vouches for it: a forged
+// token costs only its holder a wait. Dependencies that all members of the other group hold are dropped.
+
+// vouchDelay is how long the members of a group have to prove a dependency before all nodes are asked.
+const vouchDelay = 10 * time.Millisecond
 
 // The pause between two surveys for a proof doubles from the first of these to the second.
 const minProofPause, maxProofPause = time.Millisecond, 128 * time.Millisecond
 
 // tracker holds what this node knows of the progress of other groups.
 type tracker struct {
-	grown wake.Broadcast // proved has grown
+	grown wake.Broadcast // there is new evidence
 
 	mu      sync.Mutex
-	proved  token.Deps      // some member holds it, or held it up to a period ago
-	settled token.Deps      // every member does
+	proved  token.Deps      // a member held it, or a node vouched for it, up to a period ago
+	settled token.Deps      // every member holds it
 	known   map[uint64]bool // IDs of keyspaces that this node has heard of since it started
 }
 
@@ -38,12 +40,43 @@ func (d *tracker) progress() (proved, settled token.Deps) {
 	return d.proved, d.settled
 }
 
-// prove notes that members hold these writes.
-func (d *tracker) prove(held token.Deps) {
+// prove adds entries that are proved.
+func (d *tracker) prove(held token.Deps) { d.addEvidence(held, token.Deps{}) }
+
+// addEvidence adds entries that are proved, and entries that are settled.
+func (d *tracker) addEvidence(proved, settled token.Deps) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.proved = d.proved.Join(held)
+	if proved.Beyond(d.proved).Empty() && settled.Beyond(d.settled).Empty() {
+		return
+	}
+	d.proved, d.settled = d.proved.Join(proved), d.settled.Join(settled)
 	d.grown.All()
+}
+
+// unproved returns the part of deps that is neither proved nor settled.
+func (d *tracker) unproved(deps token.Deps) token.Deps {
+	proved, settled := d.progress()
+	return deps.Beyond(proved).Beyond(settled)
+}
+
+// awaitProof waits until deps is proved, for at most limit. It returns the part that is not.
+func (d *tracker) awaitProof(ctx context.Context, deps token.Deps, limit time.Duration) token.Deps {
+	timeout := time.NewTimer(limit)
+	defer timeout.Stop()
+	for {
+		grown := d.grown.Next()
+		if deps = d.unproved(deps); deps.Empty() {
+			return deps
+		}
+		select {
+		case <-grown:
+		case <-timeout.C:
+			return deps
+		case <-ctx.Done():
+			return deps
+		}
+	}
 }
 
 // NoteKeyspaces notes which keyspaces exist, so that one that is missing later is known to be deleted.
@@ -77,9 +110,8 @@ func (d *tracker) addSettled(more token.Deps, there func(store.GroupID) bool) to
 	return d.settled
 }
 
-// Prove returns the part of seen that the group has to note: what not all members hold yet, and at
-// least one does. What the group has noted before was proved then. A mark is proved by this node's
-// catalog.
+// Prove returns the part of seen that the group has to note: the entries that are proved and not settled. The group's
+// own dependencies were proved when it noted them. A mark is proved by a catalog that has reached it.
 func (s *Service) Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error) {
 	mark := seen.Mark()
 	if !mark.Empty() {
@@ -102,22 +134,29 @@ func (s *Service) Prove(ctx context.Context, group store.GroupID, seen token.Dep
 			unproved = unproved.Without(other)
 		}
 	}
-	gone, err := s.awaitHolders(ctx, s.awaitReports(ctx, unproved))
+	gone, err := s.awaitEvidence(ctx, s.awaitReports(ctx, unproved))
 	if err != nil {
 		return token.Deps{}, err
 	}
-	proved, _ = s.deps.progress()
-	return open.Beyond(gone).WithoutRestored(proved).Join(mark), nil
+	proved, settled = s.deps.progress()
+	return open.Beyond(gone).Beyond(settled).WithoutRestored(proved).Join(mark), nil
 }
 
-// awaitHolders repeats a survey until members hold everything in unproved. It returns the entries that
-// need no holder, because their groups were deleted or restored.
-func (s *Service) awaitHolders(ctx context.Context, unproved token.Deps) (gone token.Deps, err error) {
+// awaitEvidence repeats a survey until members hold everything in unproved, or nodes vouch for it. It returns the
+// entries that need no proof, because their groups were deleted or restored.
+func (s *Service) awaitEvidence(ctx context.Context, unproved token.Deps) (gone token.Deps, err error) {
+	if unproved.Empty() {
+		return gone, nil
+	}
+	gone = unproved.Select(s.isDeleted)
+	unproved = unproved.Beyond(gone)
 	var last *survey
-	for pause := minProofPause; !unproved.Empty(); pause = min(2*pause, maxProofPause) {
-		v := s.locate(ctx, unproved, settleWait)
-		v.shared = last == nil
-		s.ask(ctx, v, s.silentNodes(), (*finding).isDecided)
+	for pause := minProofPause; ; pause = min(2*pause, maxProofPause) {
+		s.proveLocally(unproved)
+		if unproved = s.deps.unproved(unproved); unproved.Empty() {
+			return gone, nil
+		}
+		v := s.seekEvidence(ctx, unproved, last == nil)
 		if last == nil || ctx.Err() == nil { // an interrupted survey does not show which nodes are silent
 			last = v
 		}
@@ -132,16 +171,35 @@ func (s *Service) awaitHolders(ctx context.Context, unproved token.Deps) (gone t
 		if !v.shared { // an answer may cover an entry without naming its actors, which were closed
 			s.deps.prove(v.where((*finding).isHeld))
 		}
-		proved, _ := s.deps.progress() // it includes the late answers of silent nodes
-		unproved = unproved.Beyond(gone).Beyond(proved)
-		if unproved.Empty() || sleep.For(ctx, pause) == nil {
+		if unproved = s.deps.unproved(unproved.Beyond(gone)); unproved.Empty() {
+			return gone, nil
+		}
+		s.askPeersToVouch(unproved)
+		if unproved = s.deps.awaitProof(ctx, unproved, pause); ctx.Err() == nil {
 			continue
 		}
 		for group := range unproved.All() {
 			return gone, s.unreachable(group, last.groups[group].unreachable(), context.Cause(ctx))
 		}
 	}
-	return gone, nil
+}
+
+// seekEvidence returns a survey of unproved. If that is slow, it also asks all nodes to vouch, and interrupts the
+// survey once they have. So a write does not wait for members beyond a partition.
+func (s *Service) seekEvidence(ctx context.Context, unproved token.Deps, shared bool) *survey {
+	ctx, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	slow := time.AfterFunc(vouchDelay, func() {
+		s.askPeersToVouch(unproved)
+		if s.deps.awaitProof(ctx, unproved, settleWait).Empty() {
+			interrupt()
+		}
+	})
+	defer slow.Stop()
+	v := s.locate(ctx, unproved, settleWait)
+	v.shared = shared
+	s.ask(ctx, v, s.silentNodes(), (*finding).isDecided)
+	return v
 }
 
 // lost returns the error for writes of a session that no member of the group will ever have.

@@ -1,8 +1,8 @@
 // Package sessions keeps causal sessions correct across groups, and keeps them small (ADR 0013).
 //
-// A write carries the dependencies of its session on other groups. The [Service] proves that some member
-// holds each of them (prove.go, leaders.go), drops those that all members hold (prune.go, formers.go), and moves the
-// excess into the catalog's floor, for which a short mark stands (floor.go). It also finds out which writes of
+// A write carries the dependencies of its session on other groups. The [Service] proves that each of them
+// is real (prove.go, leaders.go, vouch.go), drops those that all members hold (prune.go, formers.go), and moves the
+// excess into the catalog's floor, for which a short mark stands (floor.go, marks.go). It also finds out which writes of
 // a session cannot be reached, or were lost in the floor (losses.go). For all of that it asks other nodes what their replicas hold (survey.go).
 package sessions
 
@@ -59,6 +59,7 @@ type Service struct {
 	cfg           Config
 	deps          *tracker
 	formers       formerMembers
+	floors        floors
 	jobs          jobs
 	spills        batcher       // of writes to the floor
 	announcements batcher       // of these writes to the catalog's followers
@@ -84,12 +85,14 @@ func New(cfg Config) *Service {
 	}
 	s.spills.jobs, s.spills.do = &s.jobs, s.writeFloor
 	s.announcements.jobs, s.announcements.do = &s.jobs, s.announce
+	s.floors.fetches.jobs, s.floors.fetches.do = &s.jobs, s.fetchFloor
+	s.floors.stable.Store(new(catalog.Floor))
 	return s
 }
 
 // Run drops settled dependencies and compacts the floor until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	defer stage.Start(ctx, nil, s.dropSettled, s.tidy).Stop()
+	defer stage.Start(ctx, nil, s.dropSettled, s.tidy, s.stabilize).Stop()
 	return s.jobs.run(ctx)
 }
 

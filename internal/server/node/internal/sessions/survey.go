@@ -31,6 +31,7 @@ const (
 // peerState is the state of this node's questions to another node.
 type peerState struct {
 	shared  batcher     // of the questions of shared surveys; its result is all that is proved
+	vouches batcher     // of the calls of askToVouch
 	silent  atomic.Bool // it has not answered the last question in time
 	commits subscription
 }
@@ -41,7 +42,10 @@ func (s *Service) peer(node string) *peerState {
 	p := s.peers[node]
 	if p == nil {
 		p = new(peerState)
-		p.shared.jobs = &s.jobs
+		p.shared.jobs, p.vouches.jobs = &s.jobs, &s.jobs
+		p.vouches.do = func(ctx context.Context, d token.Deps) (token.Deps, error) {
+			return token.Deps{}, s.askToVouch(ctx, node, d)
+		}
 		p.shared.do = func(ctx context.Context, d token.Deps) (proved token.Deps, err error) {
 			if proved, _ = s.deps.progress(); !d.Beyond(proved).Empty() { // an earlier answer often suffices
 				_, err = s.holdings(ctx, node, d)
