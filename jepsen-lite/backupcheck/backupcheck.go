@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,7 +48,7 @@ type Config struct {
 	Timeout    time.Duration // of a write
 	Durability store.Durability
 	Lossy      bool // the faults may lose acknowledged ap writes
-	Recovers   bool // the cluster may be recovered from nodes that lack acknowledged cp writes
+	Recovers   bool // the cluster may be recovered from nodes that lack acknowledged cp writes; see NoteRecovery
 }
 
 // Check is one run of the checker. Its methods are called in the order Start, Run, Judge.
@@ -55,10 +56,10 @@ type Check struct {
 	cfg       Config
 	cluster   Cluster
 	keyspaces []client.KeyspaceConfig
-	events    atomic.Int64 // orders the beginnings and ends of calls
 	chains    atomic.Int32
 
 	mu     sync.Mutex
+	events []time.Time // the beginnings and ends of calls, in order
 	record record
 	files  [][]byte // of record.backups
 }
@@ -136,9 +137,9 @@ func (c *Check) writeAll(ctx context.Context, cl *client.Client, k client.Keyspa
 		if k.Mode == store.AP && writer == 0 {
 			command.W = store.WMajority
 		}
-		w.begin = c.events.Add(1)
+		w.begin = c.nextEvent()
 		result, err := cl.Keyspace(k.Name).Write(ctx, command, client.In(session), client.WithTimeout(c.cfg.Timeout))
-		w.end, w.outcome, w.copies = c.events.Add(1), store.OutcomeOf(err), result.Acked
+		w.end, w.outcome, w.copies = c.nextEvent(), store.OutcomeOf(err), result.Acked
 		c.mu.Lock()
 		c.record.writes = append(c.record.writes, w)
 		c.mu.Unlock()
@@ -153,16 +154,33 @@ func (c *Check) save(ctx context.Context, cl *client.Client) {
 	limited, cancel := context.WithTimeout(ctx, saveLimit)
 	defer cancel()
 	var file bytes.Buffer
-	begin := c.events.Add(1)
+	begin := c.nextEvent()
 	_, err := cl.SaveBackup(limited, &file, client.BackupConfig{Keyspaces: slices.Concat(c.names(), c.cfg.Others)})
+	end := c.nextEvent()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case err == nil:
-		c.record.backups, c.files = append(c.record.backups, saved{span: span{begin, c.events.Add(1)}}), append(c.files, file.Bytes())
+		c.record.backups, c.files = append(c.record.backups, saved{span: span{begin, end}}), append(c.files, file.Bytes())
 	case ctx.Err() == nil:
 		c.record.failed++
 	}
+}
+
+// nextEvent records the beginning or the end of a call, and returns its number.
+func (c *Check) nextEvent() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.events = append(c.events, time.Now())
+	return int64(len(c.events))
+}
+
+// NoteRecovery records a recovery that has kept all writes acknowledged before began, and was over at ended. Call it
+// between Run and Judge, for all recoveries or for none. With none, Config.Recovers allows one at any time.
+func (c *Check) NoteRecovery(began, ended time.Time) {
+	before := sort.Search(len(c.events), func(i int) bool { return !c.events[i].Before(began) })
+	upToEnd := sort.Search(len(c.events), func(i int) bool { return c.events[i].After(ended) })
+	c.record.recoveries = append(c.record.recoveries, span{int64(before), int64(upToEnd) + 1})
 }
 
 // Judge restores each backup in place of the keyspaces, every second one with another number of groups,

@@ -48,6 +48,8 @@ type record struct {
 	failed   int  // saves that ended with an error
 	lossy    bool // the faults may lose acknowledged ap writes
 	recovers bool // see Config
+
+	recoveries []span // empty if their times are unknown
 }
 
 // judge returns Fail for the first backup that breaks a promise, and Invalid if nothing was compared.
@@ -83,7 +85,7 @@ func (r record) judgeBackup(b saved) (required int, violation string) {
 		c.lossy = r.lossy && c.mode == store.AP
 		c.writes = slices.DeleteFunc(slices.Clone(r.writes), func(w write) bool { return w.keyspace != name })
 		if r.recovers && c.mode == store.CP {
-			c.doubtEndedChains()
+			c.doubtEndedChains(r.recoveries)
 		}
 		for _, w := range c.writes {
 			if c.must(w) {
@@ -106,14 +108,15 @@ type comparison struct {
 }
 
 // doubtEndedChains removes the outcome of the writes that a recovery may have taken back before the save ended. A
-// recovery ends all sessions, so a chain that went on afterwards has lost nothing.
-func (c comparison) doubtEndedChains() {
+// recovery loses only writes that overlap it. It ends all sessions, so a chain that continued afterwards has lost nothing.
+func (c comparison) doubtEndedChains(recoveries []span) {
 	wentOn := make(map[int]bool)
 	for _, w := range c.writes {
 		wentOn[w.chain] = wentOn[w.chain] || w.outcome == store.OK && w.begin > c.backup.end
 	}
 	for i, w := range c.writes {
-		if w.outcome == store.OK && !wentOn[w.chain] {
+		mayLose := func(r span) bool { return r.begin < min(w.end, c.backup.end) && w.begin < r.end }
+		if w.outcome == store.OK && !wentOn[w.chain] && (len(recoveries) == 0 || slices.ContainsFunc(recoveries, mayLose)) {
 			c.writes[i].outcome = store.Unclear
 		}
 	}

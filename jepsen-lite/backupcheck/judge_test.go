@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/store"
@@ -76,5 +77,31 @@ func TestVerdicts(t *testing.T) {
 	}
 	if got := (record{writes: puts, failed: 3}).judge(); got.Verdict != check.Invalid {
 		t.Errorf("without a backup: %s, %q", got.Verdict, got.Sentence)
+	}
+}
+
+func TestRecoveryExcusesOnlyWritesThatOverlapIt(t *testing.T) {
+	for name, tt := range map[string]struct {
+		began, ended int64
+		want         check.Verdict
+	}{
+		"before the write":  {3, 4, check.Fail},
+		"until its call":    {3, 5, check.Pass},
+		"from its response": {6, 8, check.Pass},
+		"after the write":   {7, 8, check.Fail},
+		"after the save":    {11, 12, check.Fail},
+	} {
+		c := Check{record: record{
+			recovers: true,
+			writes:   []write{{span{1, 2}, "ks", "kept", 1, store.OK, 0}, {span{5, 6}, "ks", "missing", 1, store.OK, 0}},
+			backups:  []saved{{span{9, 10}, map[string]restored{"ks": {mode: store.CP, values: map[string][]string{"kept": {"kept"}}}}, nil}},
+		}}
+		for n := range int64(10) {
+			c.events = append(c.events, time.Unix(n+1, 0))
+		}
+		c.NoteRecovery(time.Unix(tt.began, 0), time.Unix(tt.ended, 0))
+		if got := c.record.judge(); got.Verdict != tt.want {
+			t.Errorf("%s: %s, %q", name, got.Verdict, got.Sentence)
+		}
 	}
 }

@@ -32,9 +32,11 @@ func TestRefusedSessionsHaveARemedy(t *testing.T) {
 		"its node is still down":      {"s1 12000-12001 get! x nil" + unreachable + "\ns1 13000-13001 get! x nil session=t" + unreachable, again},
 		"its node may have been back": {"s1 12000-12001 get! x nil" + unreachable + "\ns1 22000-22001 get! x nil session=t" + unreachable, ""},
 
-		"group was recovered before":    {lostTwice + recovery(20500, 20600), again},
-		"group was recovered meanwhile": {lostTwice + recovery(20500, 21500), ""},
-		"group was recovered later":     {lostTwice + recovery(22500, 22600), again},
+		"group was recovered before":     {lostTwice + recovery(20500, 20600), again},
+		"group was recovered meanwhile":  {lostTwice + recovery(20500, 21500), ""},
+		"group was recovered later":      {lostTwice + recovery(22500, 22600), again},
+		"another group was recovered":    {lostTwice + strings.Replace(recovery(20500, 21500), `"shard":0`, `"shard":1`, 1), again},
+		"another keyspace was recovered": {lostTwice + recovery(20500, 21500) + "\ns1 1-2 put x 1 keyspace=other group=2/0", again},
 
 		"the session has no room": {`s1 1-2 get! x nil code=TooLarge call{"via":"count"}`, "TooLarge"},
 	} {
@@ -49,6 +51,11 @@ func TestRefusedSessionsHaveARemedy(t *testing.T) {
 
 func TestLostWriteIsOwedOnlyToSessionsThatHaveSeenIt(t *testing.T) {
 	const effect = "\ns1 3-4 put y 2 call{\"keyspace\":\"other\"}\ns2 5-6 get y 2 call{\"keyspace\":\"other\"}\n"
+	const (
+		post   = "s1 1-2 put x 1 volatile" + effect
+		missed = "\ns2 21000-21001 get x nil\n"
+		gaveUp = `s2 11-12 get! x nil code=SessionUnreachable answer{"gave_up":[{"group":"2/0","writer":"a","up_to":1}]}` + "\n"
+	)
 	for name, c := range map[string]struct {
 		text string
 		want Verdict
@@ -59,6 +66,15 @@ func TestLostWriteIsOwedOnlyToSessionsThatHaveSeenIt(t *testing.T) {
 		"its writer":     {"s1 1-2 put x 1 volatile" + effect + "s1 21000-21001 get x nil", Fail},
 		"its reader":     {"s1 1-2 put x 1 volatile" + effect + "s2 7-8 get x 1\ns2 21000-21001 get x nil", Fail},
 		"one group":      {"s1 1-2 put x 1 volatile\ns1 3-4 put y 2\ns2 5-6 get y 2\ns2 21000-21001 get x nil", Fail},
+
+		"reply in its group":       {post + "s1 7-8 put z 3\ns2 9-10 get z 3" + missed, Fail},
+		"reply of its reader":      {post + "s3 7-8 get x 1\ns3 9-10 put z 3\ns2 11-12 get z 3" + missed, Fail},
+		"reply to the other group": {post + "s3 7-8 get y 2 keyspace=other\ns3 20500-20501 put z 3\ns2 20600-20601 get z 3" + missed, Pass},
+		"read later":               {post + missed + "s3 22000-22001 get x 1", Fail},
+		"dumped later":             {post + missed + "n1 dump x 1\nn1 end", Fail},
+		"after a crash":            {post + faultLines("kill", 10, 20) + "s2 21-22 get x nil", Pass},
+		"after a partition":        {post + faultLines("partition", 10, 20) + "s2 21-22 get x nil", Fail},
+		"given up in a partition":  {post + faultLines("partition", 10, 20) + gaveUp + "t 13-14 get y 2 keyspace=other\nt 15-16 get x nil", Pass},
 	} {
 		if got := runClaim(t, clientScript(t, "lww", c.text, nodeDown), "causal"); got.Verdict != c.want {
 			t.Errorf("%s: %s: %s", name, got.Verdict, got.Sentence)

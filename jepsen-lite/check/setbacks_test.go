@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -28,6 +29,12 @@ func runSetbackCases(t *testing.T, cases []setbackCase) {
 // restoreLine returns the row of a restore between the lines 10 and 20.
 func restoreLine(fields string) string {
 	return "\nks line 20 " + `{"type":"restore","keyspace":"ks","since":10,` + fields + "}\n"
+}
+
+// faultLines returns the rows of a fault between two lines.
+func faultLines(name string, begin, end int) string {
+	const row = `ks line %d {"type":"fault","fault":%q,"phase":%q}` + "\n"
+	return fmt.Sprintf(row+row, begin, name, "begin", end, name, "end")
 }
 
 func TestRestoresOfSomeGroups(t *testing.T) {
@@ -74,6 +81,7 @@ func TestRestoresOfAP(t *testing.T) {
 		holdsX1 = `"groups":[{"shard":0,"values":[{"key":"x","value":"1"}]}]`
 	)
 	restored := writes + restoreLine(saved+holdsX1)
+	volatile := writes + restoreLine(`"volatile":true,`+saved+holdsX1) + faultLines("backup-restore", 9, 25)
 	emptied := writes + restoreLine(`"mode":"ap","partial":true,"groups":[{"shard":0,"outsiders":["n2"]}]`)
 	watch := func(span, rest string) string { // its op_id is 4
 		return "w " + span + ` - call{"since":"p:2"} group=7/0 ` + rest + "\nb 21-22 put x 3 group=7/0 dot=q:1 served_by=n2\n"
@@ -89,7 +97,12 @@ func TestRestoresOfAP(t *testing.T) {
 		{"missing after the heal", "lww", "restore", restored + `n1 end`, Fail, "n1 lacks ks/x"},
 		{"deleted since", "lww", "restore", restored + `a 21-? delete x d
 			b 23-24 get x nil group=8/0`, Pass, ""},
-		{"lost again without fsync", "lww", "causal", writes + restoreLine(`"volatile":true,`+saved+holdsX1) + `b 21-22 get x nil group=8/0`, Pass, ""},
+		{"not restored without fsync", "lww", "causal", volatile + `b 21-22 get x nil group=8/0`, Fail, "causal past"},
+		{"lost again in a crash", "lww", "causal", volatile + faultLines("power", 30, 40) + `b 41-42 get x nil group=8/0`, Pass, ""},
+		{"missing after a crash", "lww", "restore", volatile + faultLines("power", 30, 40) + `b 41-42 get x nil group=8/0`, Pass, ""},
+		{"missing before a crash", "lww", "restore", volatile + faultLines("power", 30, 40) + `b 21-22 get x nil group=8/0`, Fail, "lacks ks/x"},
+		{"missing after a partition", "lww", "restore", volatile + faultLines("partition", 30, 40) + `b 41-42 get x nil group=8/0`, Fail, "lacks ks/x"},
+		{"counter is missing", "counter", "restore", counter + `b 21-22 get n nil group=8/0`, Fail, "lacks ks/n"},
 		{"expired before the restore", "lww", "causal", writes + restoreLine(`"mode":"ap","new_id":8,"groups":[{"shard":0,"values":[{"key":"x","value":"1","expires_ms":9}]}]`) +
 			`b 21-22 get x nil group=8/0`, Pass, ""},
 		{"one of two siblings", "siblings", "causal", writes + restoreLine(`"mode":"ap","new_id":8,"groups":[{"shard":0,"values":[{"key":"x","value":"1"},{"key":"x","value":"2"}]}]`) +
@@ -107,8 +120,11 @@ func TestRestoresOfAP(t *testing.T) {
 
 		{"recovered group is empty", "lww", "causal", emptied + `a 21-22 get x nil group=7/0 served_by=n2`, Pass, ""},
 		{"new member has a lost value", "lww", "outcomes", emptied + `a 21-22 get x 2 group=7/0 served_by=n2`, Fail, "nobody wrote 2"},
-		{"former member returns", "lww", "outcomes", emptied + `a 9000-9001 get x 2 group=7/0 served_by=n1`, Pass, ""},
-		{"former member goes on", "lww", "outcomes", emptied + `a 9000-9001 get x 2 group=7/0 served_by=n1
+		{"former member starts again", "lww", "outcomes", emptied + faultLines("group-lost", 9, 9500) + `a 9000-9001 get x 2 group=7/0 served_by=n1`, Fail, "nobody wrote 2"},
+		{"former member was cut off", "lww", "outcomes", emptied + faultLines("partition", 9, 9500) + `a 9000-9001 get x 2 group=7/0 served_by=n1`, Pass, ""},
+		{"restarted member loses a put", "lww", "durability", emptied + faultLines("group-lost", 9, 50) + "a 30-31 put y 3 group=7/0 served_by=n1\nn2 end", Fail, "was acknowledged"},
+		{"cut-off member loses a put", "lww", "durability", emptied + faultLines("partition", 9, 50) + "a 30-31 put y 3 group=7/0 served_by=n1\nn2 end", Pass, ""},
+		{"former member goes on", "lww", "outcomes", emptied + faultLines("partition", 9, 9500) + `a 9000-9001 get x 2 group=7/0 served_by=n1
 			a 12000-12001 get x 2 group=7/0 served_by=n1`, Fail, "nobody wrote 2"},
 		{"watch is told", "lww", "restore", emptied + watch("9-30 watch!", "code=Compacted"), Pass, ""},
 		{"watch is not told", "lww", "restore", emptied + watch("9-5100 watch", ""), Fail, "was not told"},
@@ -128,7 +144,12 @@ func TestLosses(t *testing.T) {
 	const (
 		n2 = `{"node":"n2","keyspace":"ks","vector":"p:1","members":3}`
 		n3 = `{"node":"n3","keyspace":"ks","members":3}`
+
+		restarted = "a 1-2 put x 1 dot=p:1 served_by=n1\nb 3-4 put y 2 dot=q:1 served_by=n1"
+		deleted   = "a 1-2 put x 1 dot=p:1 served_by=n1\na 3-4 delete x d dot=p:2 served_by=n1\n"
 	)
+	closed := func(vector string) string { return strings.Replace(n2, "p:1", vector, 1) }
+	back := loss(n2) + "n2 dump x 1\nn2 end"
 	runSetbackCases(t, []setbackCase{
 		{"no other node holds it", "lww", "durability", `a 1-2 put x 1 dot=p:2 served_by=n1` + loss(n2) + "n2 end", Pass, ""},
 		{"another node holds it", "lww", "durability", `a 1-2 put x 1 dot=p:1 served_by=n1` + loss(n2) + "n2 end", Fail, "was acknowledged"},
@@ -137,9 +158,14 @@ func TestLosses(t *testing.T) {
 		{"majority is lost", "lww", "durability", `a 1-2 put x 1 w=majority dot=p:2 served_by=n1` + loss(n2) + "n2 end", Pass, ""},
 		{"majority remains", "lww", "durability", `a 1-2 put x 1 w=majority dot=p:2 served_by=n1` + loss(n2+","+n3) + "n2 end", Fail, "was acknowledged"},
 		{"increment", "counter", "counter", `a 1-2 incr n 1 dot=p:2 served_by=n1` + loss(n2) + "n2 end", Pass, ""},
-		{"delete that a session has seen", "lww", "resurrection", `a 1-2 put x 1 dot=p:1 served_by=n1
-			a 3-4 delete x d dot=p:2 served_by=n1
-			a 5-6 get x nil` + loss(n2) + "n2 dump x 1\nn2 end", Pass, ""},
+		{"held under a closed actor", "lww", "durability", restarted + loss(closed("closed:1,q:1")) + "n2 dump y 2\nn2 end", Fail, "ks/x"},
+		{"another actor is closed", "lww", "durability", restarted + loss(closed("closed:1,o:7")) + "n2 end", Pass, ""},
+		{"delete seen at the lost node", "lww", "resurrection", deleted + "a 5-6 get x nil served_by=n1" + back, Pass, ""},
+		{"delete seen at a remaining node", "lww", "resurrection", deleted + "a 5-6 get x nil served_by=n2" + back, Fail, "is back"},
+		{"delete seen by a quorum", "lww", "resurrection", deleted + "a 5-6 get x nil level=quorum served_by=n2" + back, Pass, ""},
+		{"delete seen after the loss", "lww", "resurrection", deleted + "a 11-12 get x nil served_by=n4" + back, Fail, "is back"},
+		{"only a put is lost", "lww", "resurrection", strings.Replace(deleted, "dot=p:2 served_by=n1", "served_by=n2", 1) +
+			"a 5-6 get x nil served_by=n1\nb 7-8 put x 2 dot=p:2 served_by=n1" + back, Fail, "is back"},
 		{"loss is hidden from its session", "lww", "read-your-writes", `a 1-2 put x 1 dot=p:2 served_by=n1` + loss(n2) + "a 11-12 get x nil", Fail, "had written"},
 	})
 }

@@ -97,6 +97,7 @@ func (r *runner) finishEvents(ctx context.Context) bool {
 func (r *runner) repaired(ctx context.Context, err error) bool {
 	if v, ok := errors.AsType[operator.Violation](err); ok {
 		r.result.Violation = v.Error()
+		r.result.Stalled = errors.Is(err, operator.Stalled{Violation: v})
 		r.progress("%v", v)
 	} else if err != nil {
 		r.fail("the operator has not repaired the cluster: %v", err)
@@ -167,7 +168,7 @@ func (r *runner) overlap(ctx context.Context, s Step, roundFirst bool) (err erro
 	began := time.Now()
 	r.progress("%s %s", s.Fault, f.detail)
 	r.rec.Fault(s.Fault, history.Begin, f.detail)
-	d := Done{Fault: s.Fault, Detail: f.detail}
+	d := Done{Fault: s.Fault, Detail: f.detail, Began: began}
 	if err = f.begin(ctx); err == nil {
 		d.Effect = f.awaitEffect(ctx, time.Now().Add(s.Hold))
 	}

@@ -45,6 +45,8 @@ type Result struct {
 	Rounds int // of the operator
 	// Violation is a fault of the cluster that the operator has found, such as advice that leads nowhere.
 	Violation string
+	// Stalled is set if the Violation is only that a repair did not finish within its limits.
+	Stalled bool
 	// Stopped is set if the operator could not repair the cluster, and has stopped all nodes.
 	Stopped bool
 }
@@ -57,8 +59,9 @@ func (r Result) has(fault string) bool {
 // Done is one fault that was injected and healed.
 type Done struct {
 	Fault  string
-	Detail string        // the sides of a cut, or the nodes
-	Effect string        // as observed
+	Detail string // the sides of a cut, or the nodes
+	Effect string // as observed
+	Began  time.Time
 	Held   time.Duration // until the heal was verified
 }
 
@@ -193,7 +196,7 @@ func (r *runner) injectAndHeal(ctx context.Context, s Step) (healed bool) {
 	f := r.makeFault(ctx, s)
 	r.progress("%s %s", s.Fault, f.detail)
 	r.rec.Fault(s.Fault, history.Begin, f.detail)
-	d := Done{Fault: s.Fault, Detail: f.detail}
+	d := Done{Fault: s.Fault, Detail: f.detail, Began: began}
 	var since int64
 	defer func() {
 		if v := recover(); v != nil {

@@ -152,6 +152,9 @@ func (r *Recording) ownResults() []check.Result {
 		if f.Violation != "" {
 			repaired.Verdict, repaired.Sentence = check.Fail, f.Violation
 		}
+		if f.Stalled {
+			repaired.Stage = "time"
+		}
 		own = append(own, repaired)
 	}
 	if r.findings.backups != nil {

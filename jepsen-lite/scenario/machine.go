@@ -51,14 +51,17 @@ func (d delays) tooBusy() string {
 		d.longest.Round(time.Millisecond), d.total.Round(time.Millisecond), d.of.Round(time.Second))
 }
 
-// blameMachine adds to the results of a run on a busy machine that this is why there is no verdict.
-// An operation that was not served in time proves nothing there, so availability cannot fail. Neither
-// does a restore that was noticed late, or a mirror that is behind.
+// dependsOnTime reports whether a failure only says that something was late: a call, a write, a repair, a mirror or
+// the notice of a restore. The stage cuts of availability finds a minority that has served what needs a majority.
+func dependsOnTime(r check.Result) bool {
+	return r.Name == "liveness" || r.Name == "availability" && r.Stage != "cuts" || r.Stage == "time"
+}
+
+// blameMachine voids the failures that a busy machine can cause. If the run then has no verdict, it adds a result
+// that gives the reason.
 func blameMachine(results []check.Result, why string) []check.Result {
 	for i := range results {
-		r := &results[i]
-		timed := r.Name == "availability" || r.Name == "operator" || r.Stage == "time"
-		if timed && r.Verdict == check.Fail {
+		if r := &results[i]; r.Verdict == check.Fail && dependsOnTime(*r) {
 			r.Verdict, r.Sentence = check.Unknown, why+"; otherwise this would be a violation: "+r.Sentence
 		}
 	}

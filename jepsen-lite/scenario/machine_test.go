@@ -7,6 +7,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 )
 
 func TestMachineIsTooBusyIfItsTimersAreLate(t *testing.T) {
@@ -53,10 +54,22 @@ func TestBusyMachineIsTheReasonWhereThereIsNoVerdict(t *testing.T) {
 		{"linearizable", check.Unknown, check.Invalid, true},
 		{"nemesis", check.Invalid, check.Invalid, true},
 		{"availability", check.Fail, check.Invalid, true},
+		{"availability/cuts", check.Fail, check.Fail, false},
+		{"liveness", check.Fail, check.Invalid, true},
 	} {
-		got := blameMachine([]check.Result{{Name: c.name, Verdict: c.verdict}}, why)
+		name, stage, _ := strings.Cut(c.name, "/")
+		got := blameMachine([]check.Result{{Name: name, Stage: stage, Verdict: c.verdict}}, why)
 		if blamed := strings.HasPrefix(got[0].Sentence, why); check.Worst(got) != c.want || blamed != c.blamed {
 			t.Errorf("%s %s: %+v", c.name, c.verdict, got)
+		}
+	}
+}
+
+func TestBusyMachineExcusesOnlyAStalledRepair(t *testing.T) {
+	for stalled, want := range map[bool]check.Verdict{true: check.Invalid, false: check.Fail} {
+		r := Recording{findings: findings{faults: nemesis.Result{Rounds: 1, Violation: "a group is lost", Stalled: stalled}}}
+		if got := check.Worst(blameMachine(r.ownResults(), "busy")); got != want {
+			t.Errorf("stalled %t: %s, want %s", stalled, got, want)
 		}
 	}
 }

@@ -149,7 +149,8 @@ func (w *watcher) watchOnce(ctx context.Context, c *client.Client, last bool) bo
 	return err == nil
 }
 
-// losesPosition reports whether a watch that has ended with a code cannot be resumed.
+// losesPosition reports whether the manual tells an application to scan again after a watch has failed with a code,
+// and the run can cause that. After any other error the watch must be able to resume.
 func (w *watcher) losesPosition(code store.Code) bool {
 	switch code {
 	case store.Compacted:
@@ -158,8 +159,6 @@ func (w *watcher) losesPosition(code store.Code) bool {
 		return w.space.Mode == store.AP && w.recovers
 	case store.WritesLost:
 		return w.space.Mode == store.AP && (w.recovers || w.lossy)
-	case store.SessionUnreachable: // a replica in memory cannot always tell that a write is lost
-		return w.space.Mode == store.AP && w.lossy
 	}
 	return false
 }

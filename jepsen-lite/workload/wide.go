@@ -80,7 +80,6 @@ func (w *wideWatcher) turn(ctx context.Context, last bool) error {
 	}
 	c, err := w.template.client(ctx)
 	if err == nil && !w.watchAll(ctx, c, last) {
-		w.since = "" // the next one begins at the present
 		_ = sleep.For(ctx, watchRest)
 	}
 	return err
@@ -105,8 +104,12 @@ func (w *wideWatcher) watchAll(ctx context.Context, c *client.Client, last bool)
 			w.activate(n)
 		}
 	})
+	a := answer(store.Proof{}, err)
 	for n := range parts {
-		parts[n].complete(ids[n], answer(store.Proof{}, err))
+		parts[n].complete(ids[n], a)
+	}
+	if all.losesPosition(a.Code) {
+		w.since = "" // the next one begins at the present
 	}
 	return err == nil
 }

@@ -166,20 +166,3 @@ func (s survey) skipsToClock() bool {
 		return protocol.StepOf(n.status).Version().Allows(clusterversion.FirstRevision)
 	})
 }
-
-// NoteDead is called before cluster remove --dead. The ap writes that no other node holds may be lost.
-func (r *Recorder) NoteDead(ctx context.Context, nodes ...string) {
-	loss := history.Loss{Nodes: nodes}
-	for _, n := range r.survey(ctx) {
-		for _, rep := range n.status.GetReplicas() {
-			id, err := store.ParseGroupID(rep.GetGroup())
-			ours := err == nil && rep.GetMode() == store.AP.String() && slices.Contains(r.keyspaces, rep.GetKeyspace())
-			if ours && rep.GetReady() && !slices.Contains(nodes, n.status.GetNode()) {
-				loss.Remaining = append(loss.Remaining, history.RemainingReplica{
-					Node: n.status.GetNode(), Keyspace: rep.GetKeyspace(), Shard: id.Shard, Vector: rep.GetVector(), Members: len(rep.GetMembers()),
-				})
-			}
-		}
-	}
-	r.rec.Loss(loss)
-}

@@ -2,6 +2,7 @@ package setback
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -116,6 +117,26 @@ func TestRecoveryThatUndoesACreationHasNoOutcome(t *testing.T) {
 
 		if r := s.lastRestore(); len(r.Groups) > 0 {
 			s.t.Errorf("recorded %+v, want an unknown outcome", r)
+		}
+	})
+}
+
+func TestLossNamesClosedActors(t *testing.T) {
+	onSite(t, 3, func(s *site) {
+		ctx := s.t.Context()
+		_, err := s.client.CreateKeyspace(ctx, client.KeyspaceConfig{Name: "ks", Mode: store.AP})
+		s.must(err)
+		put, err := s.client.Keyspace("ks").Write(ctx, store.Command{Op: store.Put, Key: "x"})
+		s.must(err)
+		s.must(s.Restart(ctx, put.Proof.Node))
+		time.Sleep(20 * time.Second) // its earlier actor is closed
+
+		s.setbacks.NoteDead(ctx, put.Proof.Node)
+
+		h, err := s.recorded.History()
+		s.must(err)
+		if got := h.Losses[0].Remaining[0].Vector; !strings.HasPrefix(got, "closed:") || !strings.HasSuffix(got, ","+put.Proof.Vector) {
+			s.t.Errorf("recorded %q, want a closure and %q", got, put.Proof.Vector)
 		}
 	})
 }

@@ -294,7 +294,8 @@ func (o *order) reappeared(r int) *verdict.Violation {
 
 // SeenGone returns one of the values of a key that a session had seen to be gone, with its write and
 // the read that found the key absent. w is nil if there is none, or if the history cannot prove it.
-func (ck *Checker) SeenGone(k record.Ref, values []string) (value string, w, read *history.Op) {
+// It ignores the reads for which excused returns true.
+func (ck *Checker) SeenGone(k record.Ref, values []string, excused func(read *history.Op) bool) (value string, w, read *history.Op) {
 	o, err := ck.causalOrder()
 	if err != nil || o.byKey[k] == nil || o.byKey[k].hasTTL {
 		return "", nil, nil
@@ -302,7 +303,7 @@ func (ck *Checker) SeenGone(k record.Ref, values []string) (value string, w, rea
 	s := o.byKey[k]
 	for _, session := range slices.Sorted(maps.Keys(s.absentReads)) {
 		for _, a := range s.absentReads[session] {
-			if value, w = o.supersededValue(s, a, values); w != nil {
+			if value, w = o.supersededValue(s, a, values); w != nil && !excused(o.nodes[a].op) && !o.mayBeForgotten(o.indexes[w], a) {
 				return value, w, o.nodes[a].op
 			}
 		}

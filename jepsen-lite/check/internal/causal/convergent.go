@@ -40,7 +40,7 @@ func (o *order) arbitration(judged func(*history.Op) bool) map[int][]int {
 		}
 		for _, t := range n.keyOps.writes {
 			for w := range o.decidingWrites(t, r) {
-				if !o.nodes[w].delete && w != won && !o.before(w, won) && !o.mayBeAbsent(w, r) && !o.mayBeForgotten(w, r) && !slices.Contains(lost[won], w) {
+				if !o.nodes[w].delete && w != won && !o.before(w, won) && !o.mayBeAbsent(w, r) && !slices.Contains(lost[won], w) && !o.mayBeForgotten(w, r) {
 					lost[won] = append(lost[won], w)
 				}
 			}

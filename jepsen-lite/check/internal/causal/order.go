@@ -38,10 +38,11 @@ type order struct {
 	cyclic       []int // nodes on a cycle or after one; empty in a valid history
 	readFailed   bool  // a value was read whose write failed
 
+	giveUps []*history.Op // calls after which a session gave up writes
+
 	// Computed once, at the first use.
-	past          func() *past // collectPast
-	suspects      func() []int // findSuspects
-	crossesGroups func() bool  // findCrossing
+	past     func() *past // collectPast
+	suspects func() []int // findSuspects
 }
 
 // keyOps has the operations on one key. Nodes point to it, which saves looking up the key.
@@ -106,7 +107,6 @@ func orderOf(r *record.Record) (*order, error) {
 	}
 	o := &order{r: r, expiry: expiry{r, skews(r.History)}, indexes: make(map[*history.Op]int, len(r.History.Ops)), nodes: make([]node, 0, len(r.History.Ops)), byKey: map[record.Ref]*keyOps{}}
 	o.past, o.suspects = sync.OnceValue(o.collectPast), sync.OnceValue(o.findSuspects)
-	o.crossesGroups = sync.OnceValue(o.findCrossing)
 	o.collect()
 	for _, k := range r.Keys {
 		o.indexDeletes(k)
@@ -128,6 +128,9 @@ func (o *order) collect() {
 	read := o.observedUnclear()
 	for i := range o.r.History.Ops {
 		op := &o.r.History.Ops[i]
+		if len(op.GaveUp) > 0 {
+			o.giveUps = append(o.giveUps, op)
+		}
 		if !o.r.InCausalOrder(op) {
 			continue
 		}

@@ -27,30 +27,51 @@ import (
 // lacks returns false if r need not show w, because w may be lost.
 func (o *order) lacks(w, r int) bool { return o.isMissing(w, r) && !o.mayBeForgotten(w, r) }
 
-// mayBeForgotten reports whether a fault may have lost w before r, and the session of r knows of w only through
-// other writes. A group drops its dependencies on the lost writes of other groups, so that new sessions can go on.
+// mayBeForgotten reports whether the dependency of r on w may have been dropped. A group drops its dependencies on the
+// lost writes of other groups, and a session drops the writes that it gives up. Within one group nothing is dropped,
+// because a replica holds the causes of all its writes.
 func (o *order) mayBeForgotten(w, r int) bool {
 	write, read := o.nodes[w].op, o.nodes[r].op
-	if !write.Volatile || write.Session == read.Session || !o.crossesGroups() {
+	if !write.Volatile || !o.before(w, r) {
 		return false
 	}
-	hasRead := func(i int) bool {
-		n := &o.nodes[i]
-		return n.op.Session == read.Session && n.op.End < read.Begin && slices.Contains(n.seen, write.Call.Value)
-	}
-	between := func(f history.Window) bool { return write.Begin < f.End && f.Begin < read.End }
-	return slices.ContainsFunc(o.r.History.Faults, between) && !slices.ContainsFunc(o.nodes[r].keyOps.reads, hasRead)
+	crashed := slices.ContainsFunc(o.r.History.Faults, func(f history.Window) bool {
+		return write.Begin < f.End && f.Begin < read.End && record.MayLoseWrites(f)
+	})
+	givenUp := slices.ContainsFunc(o.giveUps, func(op *history.Op) bool { return write.Begin < op.End && op.Begin < read.End })
+	return (givenUp || crashed && !o.existsAfter(w, read.End)) && !o.beforeInGroup(w, r)
 }
 
-// findCrossing reports whether a session has used several groups.
-func (o *order) findCrossing() bool {
-	first := map[string]*history.Op{}
-	for i := range o.nodes {
-		op := o.nodes[i].op
-		if f := first[op.Session]; f == nil || f.Keyspace == op.Keyspace && f.Group == "" {
-			first[op.Session] = op
-		} else if f.Keyspace != op.Keyspace || op.Group != "" && f.Group != op.Group {
+// existsAfter reports whether a dump or a read shows the value of w after seq, which proves that w was not lost.
+// Reads during a fault do not count, because a node that was removed as dead may still serve them.
+func (o *order) existsAfter(w int, seq int64) bool {
+	write := o.nodes[w].op
+	for rep, values := range record.Holders(o.r.History.Replicas, record.KeyOf(write)) {
+		if rep.Since >= seq && slices.Contains(values, write.Call.Value) {
 			return true
+		}
+	}
+	return slices.ContainsFunc(o.nodes[w].keyOps.reads, func(i int) bool {
+		n := &o.nodes[i]
+		return n.op.Begin > seq && slices.Contains(n.seen, write.Call.Value) && !o.r.History.InFault(n.op.Begin)
+	})
+}
+
+// beforeInGroup reports whether w is in the causal past of r even without the reads of other groups.
+func (o *order) beforeInGroup(w, r int) bool {
+	read, visited := &o.nodes[r], map[int]bool{}
+	for queue := []int{r}; len(queue) > 0; queue = queue[1:] {
+		n := &o.nodes[queue[0]]
+		inGroup := n.keyOps == read.keyOps || record.GroupOf(n.op) == record.GroupOf(read.op)
+		for _, p := range n.preds {
+			inSession := n.op.Session != "" && n.op.Session == o.nodes[p].op.Session
+			switch {
+			case visited[p] || !inGroup && !inSession:
+			case p == w:
+				return true
+			case o.before(w, p):
+				visited[p], queue = true, append(queue, p)
+			}
 		}
 	}
 	return false

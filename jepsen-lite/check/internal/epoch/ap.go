@@ -16,7 +16,7 @@ import (
 // This file makes the timelines of ap keyspaces. Their answers have no revisions, so the ID of the keyspace and
 // the node that answered assign an operation to an epoch.
 
-// learnTime is how long a former member of a recovered group may go on serving it once the faults are healed.
+// learnTime is how long a node that was cut off during a restore may serve the old group once the faults are healed.
 const learnTime = 2 * time.Second
 
 // answerer identifies a node after one restore of a keyspace.
@@ -57,6 +57,31 @@ func (x *Index) lastHeal(t time.Duration) (healed time.Duration) {
 	return healed
 }
 
+// membersDown reports whether r is a recovery whose former members were certainly not running. The fault group-lost
+// kills them. During any other fault they may only be cut off, or may miss a change of the cluster's nodes.
+func (x *Index) membersDown(r *history.Restore) bool {
+	return r.Partial && !slices.ContainsFunc(x.h.Faults, func(f history.Window) bool {
+		return f.Begin < r.Seq && r.Since < f.End && f.Fault != "group-lost"
+	})
+}
+
+// keptUntil returns the seq from which a fault may lose the values that cut i has restored, or history.Open. The
+// faults that make restores kill nodes only before each restore.
+func (x *Index) keptUntil(g group, i int) int64 {
+	until := int64(history.Open)
+	for _, f := range x.h.Faults {
+		makesCut := f.Begin <= g[i].Since && (f.Fault == "backup-restore" || f.Fault == "group-lost")
+		switch {
+		case !g[i].Volatile || f.End <= g[i].Since || !record.MayLoseWrites(f):
+		case !makesCut:
+			until = min(until, f.Begin)
+		case i+1 < len(g) && g[i+1].Since < f.End:
+			until = min(until, g[i+1].Since)
+		}
+	}
+	return until
+}
+
 func actorOf(dot string) string {
 	actor, _, _ := strings.Cut(dot, ":")
 	return actor
@@ -95,6 +120,9 @@ func (k *keyspace) epochsAP(op *history.Op) (first, last int) {
 
 // knows reports whether the node that answered an operation certainly knew of a cut.
 func (k *keyspace) knows(op *history.Op, c cut) bool {
+	if c.membersDown && op.Begin > c.Seq {
+		return true // a former member that starts again does not serve the group
+	}
 	until, answered := k.lagging[answerer{op.ServedBy, c.number}]
 	return op.Begin > c.Since && slices.Contains(c.Start().Outsiders, op.ServedBy) || answered && op.Start > until
 }
@@ -124,11 +152,13 @@ func (x *Index) restoredWrites() []history.Op {
 	var writes, volatile []history.Op
 	for k, g := range x.groups {
 		for i, c := range g {
+			mayBeLost := x.keptUntil(g, i) != history.Open
 			for _, v := range c.Start().Values {
 				w := k.writeOf(v)
 				w.Keyspace, w.Group = k.timeline(g, i+1), fmt.Sprint(c.Shard)
-				if c.Volatile {
-					volatile = append(volatile, withoutOutcome(w))
+				if mayBeLost {
+					w.Outcome, w.End = store.Unclear, history.Open
+					volatile = append(volatile, w)
 				} else {
 					writes = append(writes, w)
 				}

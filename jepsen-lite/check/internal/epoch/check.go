@@ -40,7 +40,7 @@ func (x *Index) Check(timelines *record.Record) verdict.Result {
 			c.Ops++
 		}
 	}
-	if v := checkRestoredValues(timelines); v != nil {
+	if v := x.checkRestoredValues(timelines); v != nil {
 		return v.Result("values").With(c)
 	}
 	if v := x.checkClientsGoOn(); v != nil {

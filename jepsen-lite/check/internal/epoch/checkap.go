@@ -51,10 +51,10 @@ func (x *Index) checkNoticedAP(op *history.Op, k *keyspace) *verdict.Violation {
 		show.Time(op.Start), g[epoch], show.Time(op.Stop), noticeTime, show.Time(since))
 }
 
-// checkRestoredValues looks for a read or a replica that lacks a restored ap register, although no write can have
-// removed it. That holds at every level. The checkers of counters, sets and maps require the same of their keys.
-func checkRestoredValues(timelines *record.Record) *verdict.Violation {
-	h, present := timelines.History, presentKeys{}
+// checkRestoredValues looks for a read or a replica that lacks a restored ap key, although no write or fault can have
+// removed it. That holds at every level.
+func (x *Index) checkRestoredValues(timelines *record.Record) *verdict.Violation {
+	h, present := timelines.History, x.restoredKeys()
 	for i := range h.Ops {
 		present.note(&h.Ops[i])
 	}
@@ -78,23 +78,36 @@ func checkRestoredValues(timelines *record.Record) *verdict.Violation {
 	return nil
 }
 
-// presentKeys has, by timeline and key, the seq until which a restored register must be present.
+// presentKeys has, by timeline and key, the seq until which a restored key must be present.
 type presentKeys map[string]map[string]int64
 
-// note adds the key of a restored write, or notes that a write may remove one.
+// restoredKeys returns the keys that were restored with a value that does not expire.
+func (x *Index) restoredKeys() presentKeys {
+	p := presentKeys{}
+	for k, g := range x.groups {
+		for i, c := range g {
+			timeline, until := k.timeline(g, i+1), x.keptUntil(g, i)
+			if p[timeline] == nil {
+				p[timeline] = map[string]int64{}
+			}
+			for _, v := range c.Start().Values {
+				if v.Expires == 0 && (k.conflict != "counter" || v.Value != "0") {
+					p[timeline][v.Key] = until
+				}
+			}
+		}
+	}
+	return p
+}
+
+// note stops requiring the keys that an operation may remove.
 func (p presentKeys) note(op *history.Op) {
-	if op.Mode != "ap" || record.IsTyped(op) || !op.Write() || op.Failed() {
+	if op.Failed() || record.Initial(op) {
 		return
 	}
-	until, restored := p[op.Keyspace][op.Key]
-	switch {
-	case record.Restored(op) && op.TTL == 0:
-		if p[op.Keyspace] == nil {
-			p[op.Keyspace] = map[string]int64{}
-		}
-		p[op.Keyspace][op.Key] = history.Open
-	case restored && !record.Initial(op) && (op.Kind == history.Delete || op.TTL > 0):
-		p[op.Keyspace][op.Key] = min(until, op.Begin)
+	keys := p[op.Keyspace]
+	if until, restored := keys[op.Key]; restored && (op.Kind == history.Delete || op.Kind == history.Remove || op.TTL > 0) {
+		keys[op.Key] = min(until, op.Begin)
 	}
 }
 

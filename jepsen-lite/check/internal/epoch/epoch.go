@@ -53,6 +53,8 @@ type cut struct {
 	history.RestoredGroup
 	number int    // of the restore, among those of its keyspace
 	lost   uint64 // the first revision that is certainly lost
+
+	membersDown bool // see Index.membersDown
 }
 
 func (c cut) String() string {
@@ -115,7 +117,7 @@ func (x *Index) addRestores() *verdict.Violation {
 			k = &keyspace{name: r.Keyspace, ap: r.Mode == "ap", groups: map[uint32]group{}}
 			x.keyspaces[r.Keyspace] = k
 		}
-		c := cut{Restore: r, number: len(k.all)}
+		c := cut{Restore: r, number: len(k.all), membersDown: x.membersDown(r)}
 		switch {
 		case x.h.Order == history.SessionOrder:
 			return verdict.Violationf(nil, "restores can be judged only if the history orders all operations")

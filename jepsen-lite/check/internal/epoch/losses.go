@@ -15,6 +15,7 @@ func (x *Index) ExcuseLosses(timelines *history.History) *history.History {
 	losses := make([]loss, len(x.h.Losses))
 	for i, l := range x.h.Losses {
 		losses[i] = newLoss(l)
+		losses[i].findLastHeld(x.h.Ops)
 	}
 	lost := map[int64]bool{}
 	for i := range x.h.Ops {
@@ -74,9 +75,10 @@ type loss struct {
 
 // remaining describes the replicas of a group that outlast a loss.
 type remaining struct {
-	nodes   []string
-	members int
-	vector  map[string]uint64 // the writes that one of them holds
+	nodes    []string
+	members  int
+	vector   map[string]uint64 // the writes that one of them holds
+	lastHeld map[string]int64  // by node: the Begin of its last write that is in vector
 }
 
 func newLoss(l history.Loss) loss {
@@ -85,7 +87,7 @@ func newLoss(l history.Loss) loss {
 		id := groupID{rep.Keyspace, rep.Shard}
 		r := byGroup[id]
 		if r.vector == nil {
-			r.vector = map[string]uint64{}
+			r.vector, r.lastHeld = map[string]uint64{}, map[string]int64{}
 		}
 		r.nodes, r.members = append(r.nodes, rep.Node), max(r.members, rep.Members)
 		for dot := range strings.SplitSeq(rep.Vector, ",") {
@@ -103,9 +105,24 @@ func numberOf(dot string) uint64 {
 	return n
 }
 
-// holds reports whether one of the replicas certainly holds a write. A vector does not name the actors that are
-// closed, and a write may have no dot.
+// findLastHeld fills in lastHeld of each group. ops must be in the order of their calls.
+func (l loss) findLastHeld(ops []history.Op) {
+	for i := range ops {
+		op := &ops[i]
+		shard, _ := parseShard(op.Group)
+		if r := l.remaining[groupID{op.Keyspace, shard}]; op.ServedBy != "" && r.includes(op.Dot) {
+			r.lastHeld[op.ServedBy] = op.Begin
+		}
+	}
+}
+
+func (r remaining) includes(dot string) bool {
+	n := numberOf(dot)
+	return n > 0 && n <= r.vector[actorOf(dot)]
+}
+
+// holds reports whether one of the replicas certainly holds a write. A vector may omit closed actors, and a write may
+// have no dot. But a replica that holds a write also holds those that the same node had accepted before.
 func (r remaining) holds(op *history.Op) bool {
-	n := numberOf(op.Dot)
-	return n > 0 && n <= r.vector[actorOf(op.Dot)] || slices.Contains(r.nodes, op.ServedBy) || op.W == "all" && len(r.nodes) > 0
+	return r.includes(op.Dot) || op.End < r.lastHeld[op.ServedBy] || slices.Contains(r.nodes, op.ServedBy) || op.W == "all" && len(r.nodes) > 0
 }

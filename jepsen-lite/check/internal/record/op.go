@@ -36,6 +36,11 @@ type GroupID struct{ Keyspace, Group string }
 // GroupOf returns the group that the answer of an operation names.
 func GroupOf(op *history.Op) GroupID { return GroupID{op.Keyspace, op.Group} }
 
+// InShard reports whether the name of a group, such as 7/0 or 0, ends in a shard. The empty name is that of shard 0.
+func InShard(group string, shard uint32) bool {
+	return cmp.Or(group[strings.LastIndexByte(group, '/')+1:], "0") == strconv.FormatUint(uint64(shard), 10)
+}
+
 // Never is a time that is later than any in a history.
 const Never = time.Duration(math.MaxInt64)
 
@@ -175,3 +180,13 @@ func Weaker(op *history.Op) bool {
 func Served(op *history.Op) bool {
 	return Conflicted(op) || op.OK() && (op.Write() || !Weaker(op))
 }
+
+// losslessFaults lists the faults during which every node keeps running with its data.
+var losslessFaults = []string{
+	"partition", "isolate-leader", "ring", "oneway", "away", "bridge", "reset", "matrix", "client-cut",
+	"delay", "jitter", "loss", "duplicate", "reorder", "bandwidth", "late",
+	"pause", "cpu", "flood", "disk-slow", "stall", "skew", "skew-hours", "strobe", "transfer", "snapshot-restore",
+}
+
+// MayLoseWrites reports whether a fault may lose volatile ap writes. A fault with an unknown name may.
+func MayLoseWrites(f history.Window) bool { return !slices.Contains(losslessFaults, f.Fault) }

@@ -205,14 +205,25 @@ func (ck *Checker) resurrectedOnAP(k record.Ref, rep record.Dump) *verdict.Viola
 			}
 		}
 	}
-	if len(ck.r.History.Losses) > 0 && slices.ContainsFunc(ck.r.ByKey[k], func(op *history.Op) bool { return op.Volatile && op.Unclear() }) {
-		return nil // a session may have seen the effect of a write that is lost
-	}
-	if v, w, gone := ck.causal.SeenGone(k, have); w != nil {
+	if v, w, gone := ck.causal.SeenGone(k, have, ck.mayShowLostDelete); w != nil {
 		return verdict.Violationf([]*history.Op{w, gone}, "%s of %s is back: after the heal %s holds it, and session %s had seen at %s that it was gone",
 			show.Text(v), k, show.Text(rep.Node), show.Text(gone.Session), show.Time(gone.Start))
 	}
 	return nil
+}
+
+// mayShowLostDelete reports whether a read may have found its key absent because of a delete that was then lost with
+// a node. A delete is not lost if the replica that served the read remains, unless the read also asked other replicas.
+func (ck *Checker) mayShowLostDelete(read *history.Op) bool {
+	mayBeLost := func(op *history.Op) bool {
+		return op.Kind == history.Delete && op.Volatile && op.Unclear() && op.Begin < read.End
+	}
+	served := func(rep history.RemainingReplica) bool {
+		return rep.Node == read.ServedBy && rep.Keyspace == read.Keyspace && record.InShard(read.Group, rep.Shard) && record.Level(read) != "quorum"
+	}
+	return slices.ContainsFunc(ck.r.ByKey[record.KeyOf(read)], mayBeLost) && slices.ContainsFunc(ck.r.History.Losses, func(l history.Loss) bool {
+		return slices.Contains(l.Nodes, read.ServedBy) || read.Begin < l.Seq && !slices.ContainsFunc(l.Remaining, served)
+	})
 }
 
 // Siblings checks that after the heal, every replica holds each of several concurrent writes on a

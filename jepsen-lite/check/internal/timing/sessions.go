@@ -76,7 +76,7 @@ func (s *session) refusedAgain(r *record.Record, op *history.Op) *verdict.Violat
 	for _, now := range op.GaveUp {
 		for _, was := range s.givenUp {
 			same := was.Group == now.Group && was.Writer == now.Writer && was.UpTo == now.UpTo
-			if same && (was.Lost || whileDown(r, was.by, op)) && !recoveredBetween(r, was.by, op) {
+			if same && (was.Lost || whileDown(r, was.by, op)) && !recoveredBetween(r, now.Group, was.by, op) {
 				return verdict.Violationf([]*history.Op{was.by, op}, "%s of %s at %s was refused (%s) for the write %s:%d of group %s, which its session had given up at %s",
 					op.Kind, record.KeyOf(op), show.Time(op.Start), show.Code(op), show.Text(now.Writer), now.UpTo, show.Text(now.Group), show.Time(was.by.Start))
 			}
@@ -100,10 +100,12 @@ func whileDown(r *record.Record, first, last *history.Op) bool {
 	})
 }
 
-// recoveredBetween reports whether ap groups were recovered between the beginning of first and the end of last. A
+// recoveredBetween reports whether an ap group was recovered between the beginning of first and the end of last. A
 // recovered group counts the writes of closed actors as applied, so a session can see them, and lose them again.
-func recoveredBetween(r *record.Record, first, last *history.Op) bool {
+func recoveredBetween(r *record.Record, group string, first, last *history.Op) bool {
 	return slices.ContainsFunc(r.History.Restores, func(restore history.Restore) bool {
-		return restore.Mode == "ap" && restore.Partial && first.Begin < restore.Seq && restore.Since < last.End
+		hasShard := slices.ContainsFunc(restore.Groups, func(g history.RestoredGroup) bool { return record.InShard(group, g.Shard) })
+		inOtherKeyspace := func(op *history.Op) bool { return op.Group == group && op.Keyspace != restore.Keyspace }
+		return restore.Mode == "ap" && restore.Partial && first.Begin < restore.Seq && restore.Since < last.End && hasShard && !r.Any(inOtherKeyspace)
 	})
 }

@@ -115,7 +115,7 @@ func (o *Operator) giveUp(ctx context.Context, why string) (err error) {
 		o.cfg.Progress("$ kvctl %s\n%s", command, out)
 	}
 	o.machines.withPower(func() { _, err = o.stopSurvivors(ctx) })
-	return cmp.Or(err, error(Violation(why)))
+	return cmp.Or(err, error(Stalled{Violation(why)}))
 }
 
 // follow takes one of the steps, and reports whether it has succeeded. Every step whose condition holds must be

@@ -65,6 +65,11 @@ type Violation string
 
 func (v Violation) Error() string { return string(v) }
 
+// Stalled is the Violation of a repair that has reached its limits. A busy machine can cause it too.
+type Stalled struct{ Violation }
+
+func (s Stalled) Unwrap() error { return s.Violation }
+
 // faultName is the name in the history of the time from a round to the end of the next repair.
 const faultName = "operator"
 
