@@ -108,7 +108,7 @@ func (s *suite) hasRepeatsOrCounters() bool {
 func (s *suite) hasBanks() bool { return audit.HasBanks(s.r) }
 
 func (s *suite) hasScans() bool {
-	return s.r.Any(func(op *history.Op) bool { return op.Kind == history.Scan && (op.Mode == "cp" || len(op.Vectors) > 0) })
+	return s.r.Any(func(op *history.Op) bool { return record.ReadsRange(op) && (op.Mode == "cp" || len(op.Vectors) > 0) })
 }
 
 func (s *suite) hasWatches() bool {

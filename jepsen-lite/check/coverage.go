@@ -98,7 +98,7 @@ func (c *coverage) judgedRead(op *history.Op) bool {
 		return c.ran["restore"]
 	case op.Kind == history.Watch:
 		return c.ran["watch"] && watchHasOrder(op)
-	case op.Kind == history.Scan:
+	case record.ReadsRange(op):
 		return c.ran["scan"] && (op.Mode == "cp" || len(op.Vectors) > 0) || c.linearized(op)
 	case record.IsTyped(op):
 		return c.ran[op.Conflict]
@@ -118,8 +118,8 @@ func (c *coverage) judgedInSession(op *history.Op) bool {
 // kindsOfPolicy has the kinds of operations, besides get, delete, scan and watch, that the checkers know
 // for each conflict policy of ap.
 var kindsOfPolicy = map[string][]history.Kind{
-	"lww":      {history.Put, history.CAS},
-	"siblings": {history.Put, history.CAS},
+	"lww":      {history.Put, history.CAS, history.Count, history.DeletePrefix},
+	"siblings": {history.Put, history.CAS, history.Count, history.DeletePrefix},
 	"counter":  {history.Incr},
 	"set":      {history.Add, history.Remove},
 	"map":      {history.Put, history.Remove},

@@ -45,6 +45,9 @@ const (
 	Watch  Kind = "watch"
 	Append Kind = "append" // an element to a list, in a txn only
 
+	Count        Kind = "count" // of the keys that a scan would return
+	DeletePrefix Kind = "delete-prefix"
+
 	Grant     Kind = "lease-grant"
 	KeepAlive Kind = "lease-keepalive"
 	Revoke    Kind = "lease-revoke"
@@ -53,7 +56,7 @@ const (
 var kinds = map[Kind]bool{
 	Get: true, Put: true, Delete: true, CAS: true, Incr: true, Scan: true,
 	Txn: true, Add: true, Remove: true, Lock: true, Unlock: true, Hold: true, Watch: true,
-	Grant: true, KeepAlive: true, Revoke: true,
+	Grant: true, KeepAlive: true, Revoke: true, Count: true, DeletePrefix: true,
 }
 
 // keyed has the kinds of operations on a single key.
@@ -127,6 +130,7 @@ type Answer struct {
 	Vectors []string `json:"vectors,omitempty"`
 	Fence   uint64   `json:"fence,omitempty"` // of a lock
 	Lease   uint64   `json:"granted,omitempty"`
+	Count   uint64   `json:"count,omitempty"` // the keys that a count has found, or a delete-prefix has deleted
 }
 
 // Fault is the beginning or the end of a fault. The beginning is recorded before the fault is in
@@ -276,7 +280,7 @@ func (o *Op) Unclear() bool { return !o.OK() && !o.Failed() }
 // Write reports whether the operation changes state if it happens.
 func (o *Op) Write() bool {
 	switch o.Kind {
-	case Get, Scan, Watch, Hold:
+	case Get, Scan, Count, Watch, Hold:
 		return false
 	case Txn:
 		return slices.ContainsFunc(slices.Concat(o.Then, o.Else), func(s Step) bool { return s.Kind != Get })

@@ -42,12 +42,14 @@ type StepSeen struct {
 	Replaced uint64 `json:"replaced,omitempty"` // of a write; 0 if there was none
 }
 
-// Span is the range of keys of a scan or a watch.
+// Span is the range of keys of a scan, a count, a prefix delete or a watch.
 type Span struct {
 	Prefix string `json:"prefix,omitempty"` // "" is every key, unless a watch has a key
 	Limit  int    `json:"limit,omitempty"`  // of a scan: most items; 0 is all
 	From   uint64 `json:"from,omitempty"`   // of a watch: the first revision; 0 is behind the present, or behind Since
 	Since  string `json:"since,omitempty"`  // of a watch on ap: the vector that it goes on behind
+
+	Reverse bool `json:"reverse,omitempty"` // of a scan: the items are in descending order
 }
 
 // Tenure has the lifetime of a key, and the lock that guards the write.

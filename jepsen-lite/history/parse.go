@@ -136,6 +136,8 @@ func (c *Call) check() error {
 		return fmt.Errorf("conflict %q on mode %q", c.Conflict, c.Mode)
 	case keyed[c.Kind] && c.Key == "":
 		return fmt.Errorf("a %s without key", c.Kind)
+	case c.Kind == DeletePrefix && (c.Prefix == "" || c.Key != ""):
+		return fmt.Errorf("a %s needs a prefix and no key", c.Kind)
 	}
 	if err := levelKnown(c.Level); err != nil {
 		return err

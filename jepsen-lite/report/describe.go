@@ -68,6 +68,8 @@ func describeResult(op *history.Op) string {
 	switch {
 	case op.Kind == history.Scan && op.OK():
 		return fmt.Sprintf("%d items", len(op.Items))
+	case (op.Kind == history.Count || op.Kind == history.DeletePrefix) && op.OK():
+		return fmt.Sprintf("%d keys", op.Count)
 	case op.Kind == history.Watch:
 		return fmt.Sprintf("received %d changes", len(op.Changes))
 	case op.Kind == history.Txn && op.OK():

@@ -9,7 +9,7 @@ import (
 )
 
 // folders reads and writes keys in small directories of an ap keyspace. Unless noScans is set, it
-// also scans the directories page by page.
+// also scans, counts and deletes whole directories.
 type folders struct {
 	scriptBase
 	noScans bool
@@ -22,12 +22,14 @@ func (f *folders) next() step {
 	switch {
 	case n < 40:
 		return f.put(key)
+	case n < 41 && !f.noScans:
+		return step{kind: history.DeletePrefix, space: f.space, key: dir + "/"}
 	case n < 52:
 		if s, ok := f.remove(key); ok {
 			return s
 		}
 		return f.get(key, store.Causal)
-	case n < 75 || f.noScans:
+	case n < 71 || f.noScans:
 		return f.get(key, store.Causal)
 	}
 	s := step{kind: history.Scan, space: f.space, key: dir + "/", level: store.Causal, page: scanPage}
@@ -37,7 +39,7 @@ func (f *folders) next() step {
 	case n >= 92:
 		s.level, s.bound = store.Bounded, readBound
 	}
-	return f.widenAtTimes(s)
+	return f.varyScan(s)
 }
 
 // expiringValues writes values with a TTL, refreshes and deletes them, and reads them. A refresh

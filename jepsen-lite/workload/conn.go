@@ -74,6 +74,9 @@ const answerTime = 250 * time.Millisecond
 // outcome.
 func (p *process) operateByProtocol(ctx context.Context, s step) store.Outcome {
 	s.widePrefix = ""
+	if s.kind == history.DeletePrefix { // only the Go client has it
+		s.kind, s.level = history.Count, store.Strong
+	}
 	at := p.chooseNode()
 	switch {
 	case s.watched && s.kind == history.Get:

@@ -59,6 +59,7 @@ type httpAnswer struct {
 	Steps   []httpEntry   `json:"steps"`
 	Items   []httpEntry   `json:"items"`
 	Next    string        `json:"next"`
+	Count   uint64        `json:"count"`
 
 	Node   string `json:"node"`
 	Group  string `json:"group"`
@@ -71,17 +72,19 @@ type httpAnswer struct {
 	MaybeApplied *bool      `json:"maybe_applied"`
 }
 
-// Read gets a key or, if the query has a prefix, a page of a scan.
+// Read gets a key or, if the query has a prefix, a count or a page of a scan.
 func (k *httpKeyspace) Read(ctx context.Context, q store.Query, _ ...client.Option) (store.Page, error) {
 	r := httpRequest{method: http.MethodGet, path: "keys/" + url.PathEscape(q.Key), header: http.Header{"Kv-Level": {q.Level.String()}}}
-	if q.Prefix != "" {
-		r.path = "keys?" + url.Values{"prefix": {q.Prefix}, "limit": {strconv.Itoa(q.Limit)}, "page": {q.Page}}.Encode()
+	if q.Count {
+		r.path = "keys?" + url.Values{"prefix": {q.Prefix}, "count": {"true"}}.Encode()
+	} else if q.Prefix != "" {
+		r.path = "keys?" + url.Values{"prefix": {q.Prefix}, "limit": {strconv.Itoa(q.Limit)}, "page": {q.Page}, "reverse": {strconv.FormatBool(q.Reverse)}}.Encode()
 	}
 	a, err := k.do(ctx, r)
 	if a.Code == store.NotFound && a.Found != nil { // the key is absent
 		err = nil
 	}
-	page := store.Page{Revision: a.Revision, Next: a.Next, Context: a.context(), Proof: a.proof()}
+	page := store.Page{Revision: a.Revision, Next: a.Next, Count: a.Count, Context: a.context(), Proof: a.proof()}
 	if a.found() {
 		page.Items = append(page.Items, a.item())
 	}

@@ -245,6 +245,10 @@ func (s step) send(ctx context.Context, c *client.Client, opts ...client.Option)
 		if s.widePrefix != "" {
 			return s.scanWide(ctx, k, opts), observation{}
 		}
+	case history.DeletePrefix:
+		if s.space.Mode == store.AP {
+			return s.deletePrefixOnAP(ctx, k, opts), observation{}
+		}
 	case history.KeepAlive, history.Revoke:
 		opts = append(opts, client.InGroup(s.space.Shard(s.key)))
 	case history.Lock:
@@ -269,7 +273,7 @@ func (s step) sendTo(ctx context.Context, k keyspace, opts []client.Option) (his
 	switch {
 	case s.kind == history.Get:
 		return s.read(k.Read(ctx, s.query(), opts...))
-	case s.kind == history.Scan:
+	case s.kind == history.Scan || s.kind == history.Count:
 		return s.scan(ctx, k, opts)
 	case s.ttlSteps != nil:
 		return s.wrote(s.putBySteps(ctx, k, opts))

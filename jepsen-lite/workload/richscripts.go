@@ -118,8 +118,8 @@ func (b *bank) observe(s step, what observation) {
 	b.views[strings.TrimSuffix(s.key, "/")] = view
 }
 
-// ranges reads and writes keys in small directories, sometimes several keys in one txn. Unless
-// noScans is set, it also scans the directories.
+// ranges reads and writes keys in small directories, sometimes several keys in one txn, and deletes whole
+// directories. Unless noScans is set, it also scans and counts them.
 type ranges struct {
 	scriptBase
 	noScans bool
@@ -132,19 +132,32 @@ func (r *ranges) next() step {
 	switch {
 	case n < 40:
 		return r.put(key())
+	case n < 41:
+		return step{kind: history.DeletePrefix, space: r.space, key: dir + "/"}
 	case n < 52:
 		s, _ := r.remove(key())
 		return s
 	case n < 65:
 		return r.several(dir)
-	case n < 75 || r.noScans:
+	case n < 71 || r.noScans:
 		return r.get(key(), store.Strong)
 	}
 	level := store.Strong
 	if n >= 95 {
 		level = store.Causal
 	}
-	return r.widenAtTimes(step{kind: history.Scan, space: r.space, key: dir + "/", level: level, page: scanPage})
+	return r.varyScan(step{kind: history.Scan, space: r.space, key: dir + "/", level: level, page: scanPage})
+}
+
+// varyScan turns a sixth of the scans into counts, and a third into reverse scans.
+func (a *scriptBase) varyScan(scan step) step {
+	n := a.rng.IntN(6)
+	if n == 0 {
+		scan.kind = history.Count
+		return scan
+	}
+	scan.reverse = n <= 2
+	return a.widenAtTimes(scan)
 }
 
 // several returns a txn that writes two keys and deletes a third, all at one revision.

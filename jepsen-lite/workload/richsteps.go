@@ -14,8 +14,8 @@ import (
 func (s step) describe(c *history.Call) {
 	c.Delta, c.TTL, c.Lease = s.delta, s.ttl.Milliseconds(), s.lease
 	switch s.kind {
-	case history.Scan:
-		c.Key, c.Prefix = "", cmp.Or(s.widePrefix, s.key)
+	case history.Scan, history.Count, history.DeletePrefix:
+		c.Key, c.Prefix, c.Reverse = "", cmp.Or(s.widePrefix, s.key), s.reverse
 	case history.Txn:
 		c.Key = ""
 		if c.Atomic.Then = s.lists; s.txn != nil {
@@ -49,6 +49,8 @@ func (s step) added(a history.Answer, r store.Result) (history.Answer, observati
 	switch s.kind {
 	case history.Incr:
 		a.Value = string(r.Value)
+	case history.DeletePrefix:
+		a.Replaced, a.Count = nil, r.Deleted
 	case history.Put:
 		return a, observation{lease: r.Lease}
 	case history.Txn:
@@ -69,12 +71,15 @@ func (s step) added(a history.Answer, r store.Result) (history.Answer, observati
 	return a, observation{}
 }
 
-// scan reads a range page by page, all pages of one view. If a page fails, the scan has failed.
+// scan reads or counts a range page by page, all pages of one view. If a page fails, the scan has failed.
 func (s step) scan(ctx context.Context, k keyspace, opts []client.Option) (history.Answer, observation) {
 	var a history.Answer
 	saw := observation{known: true}
 	ap := s.space.Mode == store.AP
-	q := store.Query{Prefix: s.key, Limit: s.page, Level: s.level, Bound: s.bound, Siblings: ap}
+	q := store.Query{Prefix: s.key, Limit: s.page, Level: s.level, Bound: s.bound, Siblings: ap, Reverse: s.reverse}
+	if s.kind == history.Count {
+		q.Count, q.CountStep, q.Limit, q.Siblings = true, uint32(s.page), 0, false
+	}
 	for first := true; first || q.Page != ""; first = false {
 		page, err := k.Read(ctx, q, opts...)
 		if err != nil {
@@ -93,10 +98,19 @@ func (s step) scan(ctx context.Context, k keyspace, opts []client.Option) (histo
 		for _, item := range page.Items {
 			a.Items = append(a.Items, itemOf(item))
 		}
+		a.Count += page.Count
 		q.Page = page.Next
 	}
 	saw.items = a.Items
 	return a, saw
+}
+
+// deletePrefixOnAP deletes a prefix key by key. The result names neither nodes nor dots.
+func (s step) deletePrefixOnAP(ctx context.Context, k *client.Keyspace, opts []client.Option) history.Answer {
+	r, err := k.DeletePrefix(ctx, s.key, opts...)
+	a := answer(store.Proof{}, err)
+	a.Count, a.Group = uint64(r.Deleted), groupName(s.space, s.space.Shard(s.key))
+	return a
 }
 
 func itemOf(item store.Item) history.Item {

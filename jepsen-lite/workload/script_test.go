@@ -165,12 +165,12 @@ func TestEveryKindOfOperationIsAsked(t *testing.T) {
 	want := map[string][]string{
 		"register":       {"get strong", "put", "cas", "delete", "incr"},
 		"bank":           {"txn", "scan strong"},
-		"scan":           {"put", "delete", "txn", "get strong", "scan strong", "scan causal"},
-		"watch":          {"put", "delete", "txn", "get strong"},
+		"scan":           {"put", "delete", "txn", "get strong", "scan strong", "scan causal", "scan reverse", "count", "delete-prefix"},
+		"watch":          {"put", "delete", "txn", "get strong", "delete-prefix"},
 		"exactly-once":   {"incr", "get strong"},
 		"lock":           {"lock"},
 		"ttl":            {"put", "put ttl", "delete", "get strong"},
-		"ap-scan":        {"put", "put covers", "put blind", "delete", "delete covers", "get causal", "scan causal", "scan eventual", "scan bounded"},
+		"ap-scan":        {"put", "put covers", "put blind", "delete", "delete covers", "get causal", "scan causal", "scan eventual", "scan bounded", "scan reverse", "count", "delete-prefix"},
 		"ap-watch":       {"put", "put covers", "put blind", "delete", "delete covers", "get causal"},
 		"ap-ttl":         {"put ttl", "put", "put covers", "delete", "delete covers", "get causal"},
 		"map":            {"put", "put majority", "remove", "remove majority", "delete", "get causal", "get quorum"},
@@ -209,6 +209,8 @@ func describe(op played) string {
 	switch {
 	case op.ttl > 0 && op.kind == history.Put:
 		what += " ttl"
+	case op.reverse:
+		what += " reverse"
 	case op.kind == history.Get || op.kind == history.Scan:
 		what += " " + op.level.String()
 	case op.w == store.WMajority:

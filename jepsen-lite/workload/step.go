@@ -35,7 +35,8 @@ type step struct {
 	delta    int64         // of an incr
 	txn      *store.Txn    // of a txn
 	lists    appending     // of a txn: what it does with lists; txn is then nil
-	page     int           // of a scan with prefix key: items per page
+	page     int           // of a scan or a count with prefix key: items per page
+	reverse  bool          // of a scan
 	ttl      time.Duration // of a put or a lock
 	ttlSteps []store.Step  // of a put: a transaction that is sent in its place, or nil
 	lease    uint64        // of a keepalive or a revoke
@@ -89,7 +90,7 @@ func (s step) call() history.Call {
 		Kind: s.kind, Keyspace: s.space.Name, Mode: s.space.Mode.String(),
 		Key: s.key, Field: s.field, Value: s.value, Expect: s.expect, Via: s.via,
 	}
-	if s.kind == history.Get || s.kind == history.Scan {
+	if s.kind == history.Get || s.kind == history.Scan || s.kind == history.Count {
 		c.Level = s.level.String()
 		if s.level == store.Bounded {
 			c.Level += ":" + s.bound.String()
@@ -127,6 +128,8 @@ func (s step) command() store.Command {
 		return store.Command{Op: store.Delete, Key: s.key, Field: cmp.Or(s.field, s.value), W: s.w}
 	case history.Txn:
 		return store.Command{Op: store.Transact, Txn: s.txn}
+	case history.DeletePrefix:
+		return store.Command{Op: store.DeletePrefix, Prefix: s.key}
 	case history.KeepAlive:
 		return store.Command{Op: store.KeepAlive, Lease: s.lease}
 	case history.Revoke:

@@ -35,7 +35,7 @@ func (a *scriptBase) widenAtTimes(scan step) step {
 // scanWide scans widePrefix in all groups, and returns the part of the group that has key. That part also gets each
 // item that is out of order, so that the checkers report it.
 func (s step) scanWide(ctx context.Context, k *client.Keyspace, opts []client.Option) history.Answer {
-	scan, err := k.BeginScan(ctx, store.Query{Prefix: s.widePrefix, Level: s.level, Bound: s.bound}, opts...)
+	scan, err := k.BeginScan(ctx, store.Query{Prefix: s.widePrefix, Level: s.level, Bound: s.bound, Reverse: s.reverse}, opts...)
 	if err != nil {
 		return answer(store.Proof{}, err)
 	}
@@ -46,7 +46,8 @@ func (s step) scanWide(ctx context.Context, k *client.Keyspace, opts []client.Op
 		if err != nil {
 			return answer(store.Proof{}, err)
 		}
-		if s.space.Shard(item.Key) == n || item.Key <= previous {
+		inOrder := previous == "" || item.Key != previous && item.Key < previous == s.reverse
+		if s.space.Shard(item.Key) == n || !inOrder {
 			items, proof = append(items, history.Item{Key: item.Key, Value: string(item.Value), Revision: item.Revision}), item.Proof
 		}
 		previous = item.Key

@@ -127,7 +127,7 @@ func checkValuesRead(r *record.Record, op *history.Op) *verdict.Violation {
 // has taken from a watch, or from a scan of several groups, names its group but neither a node nor a level.
 func NamesLevel(op *history.Op) bool {
 	derived := op.Group != "" && op.ServedBy == "" && op.Served == ""
-	return op.OK() && (op.Kind == history.Get || op.Kind == history.Scan) && !derived
+	return op.OK() && (op.Kind == history.Get || record.ReadsRange(op)) && !derived
 }
 
 // Levels checks that every answered read names the level at which it was served, and that this

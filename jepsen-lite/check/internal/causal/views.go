@@ -12,11 +12,11 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// CheckScans checks the scans of ap keyspaces. All pages of a scan must have the same vector. The
+// CheckScans checks the scans and counts of ap keyspaces. All pages of a scan must have the same vector. The
 // vector must be a causal cut, and must cover what the session had seen if the level promises that.
 // The items must be the result of the writes in the vector, with each key once.
 func (ck *Checker) CheckScans(c *verdict.Compared) (scans int, v *verdict.Violation, err error) {
-	if !hasAP(ck.r, history.Scan) {
+	if !ck.r.Any(readsRangeOnAP) {
 		return 0, nil, nil
 	}
 	k, err := ck.indexCuts()
@@ -30,13 +30,13 @@ func (ck *Checker) CheckScans(c *verdict.Compared) (scans int, v *verdict.Violat
 		keys[at.Keyspace] = append(keys[at.Keyspace], at.Key)
 	}
 	for _, op := range ck.r.Ops {
-		if !isAP(op, history.Scan) || !op.OK() {
+		if !readsRangeOnAP(op) || !op.OK() {
 			continue
 		}
 		scans++
 		v, err := k.checkScan(op, keys[op.Keyspace], views.before(op))
 		if v != nil || err != nil {
-			return scans, v.SeenBy(op, fmt.Sprintf("the scan of %s at %s", show.Text(op.Prefix), show.Time(op.Start))), err
+			return scans, v.SeenBy(op, fmt.Sprintf("the %s of %s at %s", op.Kind, show.Text(op.Prefix), show.Time(op.Start))), err
 		}
 		c.Ops++
 		ck.r.CountInFault(c, op.Begin)
@@ -76,7 +76,7 @@ func (s *sessionViews) before(op *history.Op) vector {
 		switch d := s.k.dots[was]; {
 		case d.n > 0:
 			v[d.actor] = d.n
-		case isAP(was, history.Scan) && len(was.Vectors) > 0:
+		case readsRangeOnAP(was) && len(was.Vectors) > 0:
 			v, _ = parseVector(was.Vectors[0]) // parsed without error when this scan was checked
 		}
 		if s.seen[at] == nil {
@@ -92,7 +92,7 @@ func (s *sessionViews) before(op *history.Op) vector {
 
 func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.Violation, error) {
 	if len(op.Vectors) == 0 {
-		return nil, fmt.Errorf("the scan at %s names no vector", show.Time(op.Start))
+		return nil, fmt.Errorf("the %s at %s names no vector", op.Kind, show.Time(op.Start))
 	}
 	v, err := parseVector(op.Vectors[0])
 	if err != nil {
@@ -109,7 +109,45 @@ func (c *cuts) checkScan(op *history.Op, keys []string, seen vector) (*verdict.V
 	if v := c.missingCause(record.GroupOf(op), v, op.End); v != nil {
 		return v, nil
 	}
+	if op.Kind == history.Count {
+		return c.checkCount(op, v), nil
+	}
 	return c.checkItems(op, v, keys)
+}
+
+// checkCount checks that a count lies between the number of keys that a scan of its view must show, and the number
+// that it may show.
+func (c *cuts) checkCount(op *history.Op, v vector) *verdict.Violation {
+	var least, most uint64
+	for key, writes := range c.o.r.KeysIn(op) {
+		k := record.Ref{Keyspace: op.Keyspace, Key: key}
+		mayShow := func(w *history.Op) bool {
+			values := []string{w.Call.Value}
+			return c.checkValues(k, v, op.End, values, false) == nil && c.checkPrefixDeletes(op, k, values) == nil
+		}
+		if c.checkValues(k, v, op.End, nil, true) != nil {
+			least++
+		}
+		if slices.ContainsFunc(writes, mayShow) {
+			most++
+		}
+	}
+	if op.Count < least || op.Count > most {
+		return verdict.Violationf(nil, "reports %d keys, but its view has at least %d and at most %d", op.Count, least, most)
+	}
+	return nil
+}
+
+// checkPrefixDeletes checks that a scan shows no value that its session has removed with a prefix delete.
+func (c *cuts) checkPrefixDeletes(op *history.Op, k record.Ref, values []string) *verdict.Violation {
+	for _, value := range values {
+		for _, d := range c.o.r.PrefixDeletesOf(k, value) {
+			if d.Session == op.Session && d.End < op.Begin && record.AtLeastCausal(op) {
+				return verdict.Violationf([]*history.Op{d}, "shows %s of %s, although its session had deleted the prefix %s", show.Text(value), k, show.Text(d.Prefix))
+			}
+		}
+	}
+	return nil
 }
 
 // checkItems checks the result of a scan for each key in its range.
@@ -117,17 +155,18 @@ func (c *cuts) checkItems(op *history.Op, v vector, keys []string) (*verdict.Vio
 	shown := map[string][]string{}
 	for i, item := range op.Items {
 		switch {
-		case i > 0 && item.Key <= op.Items[i-1].Key:
+		case i > 0 && !record.ScannedBefore(op, op.Items[i-1].Key, item.Key):
 			return verdict.Violationf(nil, "shows %s after %s", show.Text(item.Key), show.Text(op.Items[i-1].Key)), nil
 		case !c.o.r.InScan(op, item.Key):
 			return verdict.Violationf(nil, "shows %s", show.Text(item.Key)), nil
 		}
-		values, wrong, err := c.itemValues(record.Ref{Keyspace: op.Keyspace, Key: item.Key}, item)
-		if wrong != nil || err != nil {
+		k := record.Ref{Keyspace: op.Keyspace, Key: item.Key}
+		values, wrong, err := c.itemValues(k, item)
+		if wrong = cmp.Or(wrong, c.checkPrefixDeletes(op, k, values)); wrong != nil || err != nil {
 			return wrong, err
 		}
 		shown[item.Key] = values
-		if wrong := c.checkValues(record.Ref{Keyspace: op.Keyspace, Key: item.Key}, v, op.End, values, len(item.Siblings) > 0 || c.o.r.HasSiblingsPolicy(op.Keyspace)); wrong != nil {
+		if wrong := c.checkValues(k, v, op.End, values, len(item.Siblings) > 0 || c.o.r.HasSiblingsPolicy(op.Keyspace)); wrong != nil {
 			return wrong, nil
 		}
 	}
@@ -164,6 +203,10 @@ func (c *cuts) itemValues(k record.Ref, item history.Item) (values []string, wro
 }
 
 func isAP(op *history.Op, kind history.Kind) bool { return op.Kind == kind && op.Mode == "ap" }
+
+func readsRangeOnAP(op *history.Op) bool {
+	return isAP(op, history.Scan) || isAP(op, history.Count) && !record.IsTyped(op)
+}
 
 func hasAP(r *record.Record, kind history.Kind) bool {
 	return r.Any(func(op *history.Op) bool { return isAP(op, kind) })

@@ -149,7 +149,8 @@ func (o *order) returned(w, r int, asked map[int]bool) bool {
 	}
 	asked[w] = true
 	return slices.ContainsFunc(n.keyOps.coveredBy[value], func(c *history.Op) bool {
-		more := slices.ContainsFunc(c.Covers, func(v string) bool { return slices.Contains(n.seen, v) })
+		// A prefix delete may have removed any part of what it covers.
+		more := c.Prefix == "" && slices.ContainsFunc(c.Covers, func(v string) bool { return slices.Contains(n.seen, v) })
 		if c.Begin > o.r.Until(n.op) || more { // then the values that r returned would be superseded, too
 			return false
 		}

@@ -203,7 +203,7 @@ func opLines(t T, mode string, f []string, id int) (call, answer map[string]any)
 			answer["fence"] = seq(value)
 		case name == "ttl_ms" || name == "fence" || name == "lease":
 			call[name] = seq(value)
-		case name == "granted" || name == "term":
+		case name == "granted" || name == "count" || name == "term":
 			answer[name] = seq(value)
 		case name == "role" || name == "served_by" || name == "group" || name == "dot":
 			answer[name] = value
@@ -249,7 +249,7 @@ func fill(op string, refused bool, args []string, call, answer map[string]any) {
 	switch op {
 	case "get":
 		saw(args[0])
-	case "scan", "txn", "watch", "lock", "hold", "unlock", "lease-keepalive", "lease-revoke":
+	case "scan", "count", "delete-prefix", "txn", "watch", "lock", "hold", "unlock", "lease-keepalive", "lease-revoke":
 	case "incr":
 		call["delta"], _ = strconv.Atoi(args[0])
 	case "cas":

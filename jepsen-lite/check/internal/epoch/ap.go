@@ -100,7 +100,7 @@ func keyspaceID(group string) uint64 {
 func (k *keyspace) epochsAP(op *history.Op) (first, last int) {
 	g, _ := k.groupOf(op)
 	last = g.lastBegun(op.End)
-	if op.Kind == history.Watch { // it has no answer that names a node
+	if op.Kind == history.Watch || op.Kind == history.DeletePrefix { // it has no answer that names a node
 		if first, last, ok := k.epochsOfActors(op); ok {
 			return first, last
 		}

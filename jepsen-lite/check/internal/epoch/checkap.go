@@ -2,6 +2,7 @@ package epoch
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -106,6 +107,13 @@ func (p presentKeys) note(op *history.Op) {
 		return
 	}
 	keys := p[op.Keyspace]
+	if op.Kind == history.DeletePrefix {
+		for key, until := range keys {
+			if strings.HasPrefix(key, op.Prefix) {
+				keys[key] = min(until, op.Begin)
+			}
+		}
+	}
 	if until, restored := keys[op.Key]; restored && (op.Kind == history.Delete || op.Kind == history.Remove || op.TTL > 0) {
 		keys[op.Key] = min(until, op.Begin)
 	}

@@ -164,7 +164,7 @@ func (k *keyspace) checkFit(op *history.Op) *verdict.Violation {
 // needsRevision has the kinds of operations whose answers depend on the epoch.
 var needsRevision = map[history.Kind]bool{
 	history.Get: true, history.Put: true, history.Delete: true, history.CAS: true, history.Incr: true,
-	history.Txn: true, history.Scan: true, history.Lock: true, history.Revoke: true,
+	history.Txn: true, history.Scan: true, history.Lock: true, history.Revoke: true, history.Count: true, history.DeletePrefix: true,
 }
 
 // noteLoss narrows what a recovery may have kept. It has lost every write that was called after its copy was

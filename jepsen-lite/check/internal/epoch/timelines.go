@@ -148,7 +148,10 @@ func (g group) copyFor(epoch int, op *history.Op) (c history.Op, ok bool) {
 
 // withoutOutcome returns a write as if it had never been answered.
 func withoutOutcome(op history.Op) history.Op {
-	op.Answer, op.End = history.Answer{Outcome: store.Unclear, Lease: op.Answer.Lease}, history.Open
+	op.Answer = history.Answer{Outcome: store.Unclear, Lease: op.Answer.Lease}
+	if op.Kind != history.DeletePrefix || op.Mode != "ap" { // that removes only values from before its end
+		op.End = history.Open
+	}
 	return op
 }
 

@@ -173,6 +173,12 @@ func (l *Ledger) addOpenWrite(op *history.Op) {
 	if !op.Write() || !op.Unclear() {
 		return
 	}
+	if op.Kind == history.DeletePrefix {
+		for key := range l.r.KeysIn(op) {
+			l.open[key] = append(l.open[key], op)
+		}
+		return
+	}
 	if op.Kind != history.Txn {
 		l.open[op.Key] = append(l.open[op.Key], op)
 		return
@@ -200,6 +206,12 @@ func (l *Ledger) addVersions(op *history.Op, note func(key string, v version)) {
 		for _, item := range op.Items {
 			if op.OK() {
 				note(item.Key, version{rev: item.Revision, value: item.Value, seen: op})
+			}
+		}
+	case history.DeletePrefix:
+		for key := range l.r.KeysIn(op) {
+			if op.OK() {
+				note(key, version{rev: rev, gone: true, by: op})
 			}
 		}
 	case history.Txn:
@@ -328,7 +340,7 @@ func (l *Ledger) mayRemove(key string, before int64) bool {
 }
 
 func removes(op *history.Op, key string) bool {
-	if op.Kind == history.Delete {
+	if op.Kind == history.Delete || op.Kind == history.DeletePrefix {
 		return true
 	}
 	return slices.ContainsFunc(slices.Concat(op.Then, op.Else), func(s history.Step) bool { return s.Kind == history.Delete && s.Key == key })

@@ -96,9 +96,9 @@ func (l *Ledger) placementOf(op *history.Op) (p placement, ok bool) {
 			p.hi = next.rev
 		}
 		return p, true
-	case op.Kind == history.Scan && op.OK():
+	case record.ReadsRange(op) && op.OK():
 		return exactly()
-	case op.Kind == history.Txn && op.OK():
+	case (op.Kind == history.Txn || op.Kind == history.DeletePrefix) && op.OK():
 		if l.writers[p.lo] != op {
 			return exactly()
 		}
@@ -178,7 +178,7 @@ func atKey(op *history.Op) string {
 // revision.
 func (l *Ledger) checkRead(op *history.Op) *verdict.Violation {
 	switch op.Kind {
-	case history.Scan:
+	case history.Scan, history.Count, history.DeletePrefix:
 		return l.checkScan(op)
 	case history.Txn:
 		return l.checkTxn(op)

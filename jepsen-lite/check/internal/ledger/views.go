@@ -9,18 +9,18 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// Scans checks that each scan of a cp keyspace returned exactly the state at its revision. It
-// compares the scan with the revisions of each key that all other operations report. A pass has no
+// Scans checks that each scan, count and prefix delete of a cp keyspace found exactly the state at its revision. It
+// compares the result with the revisions of each key that all other operations report. A pass has no
 // sentence, because the caller adds the scans of ap.
 func (x *Index) Scans() verdict.Result {
 	var c verdict.Compared
 	for _, op := range x.r.Ops {
-		if op.Kind != history.Scan || !op.OK() || op.Mode != "cp" {
+		if !record.ReadsRange(op) && op.Kind != history.DeletePrefix || !op.OK() || op.Mode != "cp" {
 			continue
 		}
 		l := x.ofOp(op)
 		if l == nil || op.Revision == nil {
-			return verdict.Result{Verdict: verdict.Unknown, Compared: c, Sentence: fmt.Sprintf("the scan at %s names no revision, or not its group of %s", show.Time(op.Start), show.Text(op.Keyspace)), Witness: []int64{op.ID}}
+			return verdict.Result{Verdict: verdict.Unknown, Compared: c, Sentence: fmt.Sprintf("the %s at %s names no revision, or not its group of %s", op.Kind, show.Time(op.Start), show.Text(op.Keyspace)), Witness: []int64{op.ID}}
 		}
 		c.Ops++
 		x.r.CountInFault(&c, op.Begin)
@@ -36,20 +36,23 @@ func (x *Index) Scans() verdict.Result {
 	return verdict.Result{Verdict: verdict.Pass, Compared: c}
 }
 
-// checkScan compares a scan with the state at its revision.
+// checkScan compares a scan, a count or a prefix delete with the state at its revision.
 func (l *Ledger) checkScan(op *history.Op) *verdict.Violation {
 	rev := record.Revision(op)
 	for _, page := range op.Pages {
 		if page != rev {
-			return verdict.Violationf([]*history.Op{op}, "the scan at %s has a page of revision %d and one of %d", show.Time(op.Start), rev, page)
+			return verdict.Violationf([]*history.Op{op}, "the %s at %s has a page of revision %d and one of %d", op.Kind, show.Time(op.Start), rev, page)
 		}
+	}
+	if op.Kind != history.Scan {
+		return l.checkCount(op)
 	}
 	items := map[string]history.Item{}
 	for i, item := range op.Items {
 		items[item.Key] = item
 		v, ok := l.at(item.Key, rev)
 		switch {
-		case i > 0 && item.Key <= op.Items[i-1].Key:
+		case i > 0 && !record.ScannedBefore(op, op.Items[i-1].Key, item.Key):
 			return verdict.Violationf([]*history.Op{op}, "the scan at %s shows %s after %s", show.Time(op.Start), show.Text(item.Key), show.Text(op.Items[i-1].Key))
 		case item.Revision > rev:
 			return verdict.Violationf([]*history.Op{op}, "the scan at %s is of revision %d and shows revision %d of %s", show.Time(op.Start), rev, item.Revision, show.Text(item.Key))
@@ -69,6 +72,48 @@ func (l *Ledger) checkScan(op *history.Op) *verdict.Violation {
 			show.Time(op.Start), rev, show.Text(key), v.describe(), v.rev)
 	}
 	return nil
+}
+
+// checkCount checks the number of keys that a count has found or a prefix delete has deleted.
+func (l *Ledger) checkCount(op *history.Op) *verdict.Violation {
+	rev := record.Revision(op)
+	if op.Write() {
+		rev--
+	}
+	var least, most uint64
+	for key := range l.r.KeysIn(op) {
+		must, may := l.presence(key, rev, l.r.Until(op))
+		if must {
+			least++
+		}
+		if may {
+			most++
+		}
+	}
+	if op.Count >= least && (op.Count <= most || record.MayIncludeOpaque(op)) {
+		return nil
+	}
+	return verdict.Violationf([]*history.Op{op}, "the %s of %s at %s reports %d keys, but revision %d has at least %d and at most %d",
+		op.Kind, show.Text(op.Prefix), show.Time(op.Start), op.Count, rev, least, most)
+}
+
+// presence reports whether a key must, and whether it may, exist at a revision that was reached before seq.
+func (l *Ledger) presence(key string, rev uint64, seq int64) (must, may bool) {
+	v, known := l.at(key, rev)
+	if !known || v.gone {
+		return false, l.mayHide(key, seq)
+	}
+	next, _ := l.next(key, rev)
+	return next.replaced != nil && *next.replaced == v.rev || !l.mayRemove(key, seq), true
+}
+
+// mayHaveSkipped reports whether a version is that of a prefix delete that may not have found the key.
+func (l *Ledger) mayHaveSkipped(key string, v version) bool {
+	if v.by == nil || v.by.Kind != history.DeletePrefix {
+		return false
+	}
+	found, _ := l.presence(key, v.rev-1, l.r.Until(v.by))
+	return !found
 }
 
 // Watches checks each watch of a cp keyspace against the revisions. Its changes must be in order,
@@ -157,7 +202,7 @@ func (l *Ledger) checkComplete(op *history.Op, reported map[uint64]map[string]bo
 			continue
 		}
 		for _, v := range l.keys[key] {
-			if v.assumed || v.foundNothing() || v.rev < first || v.rev > last || reported[v.rev][key] {
+			if v.assumed || v.foundNothing() || v.rev < first || v.rev > last || reported[v.rev][key] || l.mayHaveSkipped(key, v) {
 				continue
 			}
 			how := "did not report"

@@ -23,6 +23,8 @@ func (r *Record) project(op *history.Op) {
 		r.projectIncr(op)
 	case history.Txn:
 		r.projectTxn(op)
+	case history.DeletePrefix:
+		r.projectPrefixDelete(op)
 	}
 }
 

@@ -37,6 +37,8 @@ type Record struct {
 	groupOfKey  map[Ref]string                 // the group that an answer has named for a key; see InScan
 	written     map[Ref]bool                   // keys to which some operation may have written a value; see Opaque
 
+	prefixDeletes map[Ref][]*history.Op // ap: the acknowledged ones of sessions that include the key
+
 	// Rich has the cp keyspaces with more than reads and writes of single keys. Their keys are in
 	// Acts and not in ByKey.
 	Rich     map[string]bool
@@ -48,6 +50,8 @@ type Record struct {
 	// Computed once, at the first use.
 	Groups  func() ([]Group, *verdict.Violation) // the dumps by group, or the reason why they prove nothing
 	AtDumps func() *Record                       // the record up to the time when the replicas were read
+
+	writeIndex func() map[string][]keyWrites // see indexWrites
 }
 
 // New indexes a history. It does not change h.
@@ -58,15 +62,15 @@ func New(h *history.History) *Record {
 		History: h, Timeless: timeless(h), Repeated: repeats(h), Forbidden: forbidden,
 		ByKey: map[Ref][]*history.Op{}, Writers: map[Ref]map[string]*history.Op{}, written: map[Ref]bool{},
 		Ambiguous: map[Ref][2]*history.Op{}, Unsupported: map[string][]*history.Op{},
-		LWW: policies(h), Lists: listSpaces(h), Typed: map[Ref]*TypedOps{},
+		LWW: policies(h), Lists: listSpaces(h), Typed: map[Ref]*TypedOps{}, prefixDeletes: map[Ref][]*history.Op{},
 		Rich: richSpaces(h), MultiKey: map[string]bool{}, Leases: map[string][]*history.Op{}, Acts: map[Ref][]Act{},
 	}
 	r.Groups, r.AtDumps = sync.OnceValues(r.sortDumps), sync.OnceValue(r.upToDumps)
-	r.Ops = r.calls()
+	r.Ops, r.writeIndex = r.calls(), sync.OnceValue(r.indexWrites)
 	r.groupOfKey = groupsOfKeys(r.Ops)
 	for _, op := range r.Ops {
 		switch op.Kind {
-		case history.Txn, history.Scan:
+		case history.Txn, history.Scan, history.Count, history.DeletePrefix:
 			r.MultiKey[op.Keyspace] = true
 		case history.KeepAlive, history.Revoke:
 			r.Leases[op.Keyspace] = append(r.Leases[op.Keyspace], op)
@@ -89,6 +93,9 @@ func New(h *history.History) *Record {
 func (r *Record) add(op *history.Op) {
 	switch op.Kind {
 	case history.Get, history.Put, history.Delete, history.CAS:
+	case history.DeletePrefix:
+		r.addPrefixDelete(op)
+		return
 	default:
 		if op.Write() && !op.Failed() {
 			r.Unsupported[op.Keyspace] = append(r.Unsupported[op.Keyspace], op)
@@ -244,7 +251,7 @@ func (r *Record) GroupsOf(keyspace string) []string {
 func groupsOfKeys(ops []*history.Op) map[Ref]string {
 	groups := map[Ref]string{}
 	for _, op := range ops {
-		if op.Group == "" || op.Kind == history.Scan {
+		if op.Group == "" || ReadsRange(op) {
 			continue
 		}
 		groups[KeyOf(op)] = op.Group
@@ -253,19 +260,6 @@ func groupsOfKeys(ops []*history.Op) map[Ref]string {
 		}
 	}
 	return groups
-}
-
-// InScan reports whether a scan would return the key if it existed. A scan that names its group returns no keys
-// of other groups.
-func (r *Record) InScan(op *history.Op, key string) bool {
-	if !strings.HasPrefix(key, op.Prefix) || key < op.Key {
-		return false
-	}
-	if group := r.groupOfKey[Ref{op.Keyspace, key}]; group != "" && op.Group != "" && group != op.Group {
-		return false
-	}
-	full := op.Limit > 0 && len(op.Items) >= op.Limit
-	return !full || key <= op.Items[len(op.Items)-1].Key
 }
 
 // HasClients reports whether the history has calls that name a client.

@@ -205,6 +205,12 @@ func (ck *Checker) resurrectedOnAP(k record.Ref, rep record.Dump) *verdict.Viola
 			}
 		}
 	}
+	for _, v := range have {
+		for _, d := range ck.r.PrefixDeletesOf(k, v) {
+			return verdict.Violationf(append(ck.r.WritersOf(k, []string{v}), d), "%s of %s is back: after the heal %s holds it, and the prefix %s was deleted at %s",
+				show.Text(v), k, show.Text(rep.Node), show.Text(d.Prefix), show.Time(d.Start))
+		}
+	}
 	if v, w, gone := ck.causal.SeenGone(k, have, ck.mayShowLostDelete); w != nil {
 		return verdict.Violationf([]*history.Op{w, gone}, "%s of %s is back: after the heal %s holds it, and session %s had seen at %s that it was gone",
 			show.Text(v), k, show.Text(rep.Node), show.Text(gone.Session), show.Time(gone.Start))

@@ -68,7 +68,7 @@ func Write(op *history.Op) string {
 	switch op.Kind {
 	case history.Delete:
 		return "delete " + Text(op.Call.Value)
-	case history.Txn, history.Incr:
+	case history.Txn, history.Incr, history.DeletePrefix:
 		return fmt.Sprintf("the %s of operation %d", op.Kind, op.ID)
 	}
 	return Text(op.Call.Value)

@@ -88,7 +88,7 @@ func Availability(r *record.Record) verdict.Result {
 // common has the kinds of calls that wait only for nodes, and not for other clients.
 var common = map[history.Kind]bool{
 	history.Get: true, history.Scan: true, history.Put: true, history.Delete: true, history.CAS: true,
-	history.Incr: true, history.Txn: true, history.Add: true, history.Remove: true,
+	history.Incr: true, history.Txn: true, history.Add: true, history.Remove: true, history.Count: true, history.DeletePrefix: true,
 }
 
 // describeLevel describes the level of a read or the w of a write.
