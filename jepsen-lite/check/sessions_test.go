@@ -17,6 +17,13 @@ func TestRefusedSessionsHaveARemedy(t *testing.T) {
 	recovery := func(since, seq int) string {
 		return fmt.Sprintf("\n"+`ks line %d {"type":"restore","keyspace":"ks","mode":"ap","partial":true,"since":%d,"groups":[{"shard":0}]}`, seq, since)
 	}
+	watches := func(from int, code string, positions ...string) (rows string) {
+		for i, since := range positions {
+			rows += fmt.Sprintf(`s1 %d-%d watch! - code=%s call{"since":%q}`+"\n", from+1000*i, from+1000*i+1, code, since)
+		}
+		return rows
+	}
+	const removal = `ks line 15000 {"type":"loss","nodes":["n1"]}`
 	for name, c := range map[string]struct{ text, fails string }{
 		"new session soon after a loss": {"s1 25000-25001 get! x nil code=WritesLost", ""},
 		"new session long after a loss": {"s1 55000-55001 get! x nil code=WritesLost", old},
@@ -38,6 +45,13 @@ func TestRefusedSessionsHaveARemedy(t *testing.T) {
 		"another group was recovered":    {lostTwice + strings.Replace(recovery(20500, 21500), `"shard":0`, `"shard":1`, 1), again},
 		"another keyspace was recovered": {lostTwice + recovery(20500, 21500) + "\ns1 1-2 put x 1 keyspace=other group=2/0", again},
 
+		"watch waits during a fault":       {watches(12000, "SessionUnreachable", "a:3", "a:3", "a:3"), ""},
+		"watch waits after the heal":       {watches(26000, "SessionUnreachable", "a:3", "a:3", "a:3"), "cannot resume"},
+		"watch advances":                   {watches(26000, "SessionUnreachable", "a:3", "a:3", "a:4"), ""},
+		"watch is told of the loss":        {watches(26000, "WritesLost", "a:3", "a:3", "a:3"), ""},
+		"watch waits soon after a removal": {watches(26000, "SessionUnreachable", "a:3", "a:3", "a:3") + removal, ""},
+		"watch waits long after a removal": {watches(51000, "SessionUnreachable", "a:3", "a:3", "a:3") + removal, "cannot resume"},
+
 		"the session has no room": {`s1 1-2 get! x nil code=TooLarge call{"via":"count"}`, "TooLarge"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -54,7 +68,8 @@ func TestLostWriteIsOwedOnlyToSessionsThatHaveSeenIt(t *testing.T) {
 	const (
 		post   = "s1 1-2 put x 1 volatile" + effect
 		missed = "\ns2 21000-21001 get x nil\n"
-		gaveUp = `s2 11-12 get! x nil code=SessionUnreachable answer{"gave_up":[{"group":"2/0","writer":"a","up_to":1}]}` + "\n"
+		gaveUp = `s2 11-12 get! x nil code=SessionUnreachable answer{"gave_up":[{"group":"2/0","writer":"a","up_to":1}]}` +
+			"\nt 13-14 get y 2 keyspace=other\nt 15-16 get x nil"
 	)
 	for name, c := range map[string]struct {
 		text string
@@ -67,14 +82,15 @@ func TestLostWriteIsOwedOnlyToSessionsThatHaveSeenIt(t *testing.T) {
 		"its reader":     {"s1 1-2 put x 1 volatile" + effect + "s2 7-8 get x 1\ns2 21000-21001 get x nil", Fail},
 		"one group":      {"s1 1-2 put x 1 volatile\ns1 3-4 put y 2\ns2 5-6 get y 2\ns2 21000-21001 get x nil", Fail},
 
-		"reply in its group":       {post + "s1 7-8 put z 3\ns2 9-10 get z 3" + missed, Fail},
-		"reply of its reader":      {post + "s3 7-8 get x 1\ns3 9-10 put z 3\ns2 11-12 get z 3" + missed, Fail},
-		"reply to the other group": {post + "s3 7-8 get y 2 keyspace=other\ns3 20500-20501 put z 3\ns2 20600-20601 get z 3" + missed, Pass},
-		"read later":               {post + missed + "s3 22000-22001 get x 1", Fail},
-		"dumped later":             {post + missed + "n1 dump x 1\nn1 end", Fail},
-		"after a crash":            {post + faultLines("kill", 10, 20) + "s2 21-22 get x nil", Pass},
-		"after a partition":        {post + faultLines("partition", 10, 20) + "s2 21-22 get x nil", Fail},
-		"given up in a partition":  {post + faultLines("partition", 10, 20) + gaveUp + "t 13-14 get y 2 keyspace=other\nt 15-16 get x nil", Pass},
+		"reply in its group":        {post + "s1 7-8 put z 3\ns2 9-10 get z 3" + missed, Fail},
+		"reply of its reader":       {post + "s3 7-8 get x 1\ns3 9-10 put z 3\ns2 11-12 get z 3" + missed, Fail},
+		"reply to the other group":  {post + "s3 7-8 get y 2 keyspace=other\ns3 20500-20501 put z 3\ns2 20600-20601 get z 3" + missed, Pass},
+		"read later":                {post + missed + "s3 22000-22001 get x 1", Fail},
+		"dumped later":              {post + missed + "n1 dump x 1\nn1 end", Fail},
+		"after a crash":             {post + faultLines("kill", 10, 20) + "s2 21-22 get x nil", Pass},
+		"after a partition":         {post + faultLines("partition", 10, 20) + "s2 21-22 get x nil", Fail},
+		"given up in a partition":   {"s1 1-2 put x 1 volatile group=2/0" + effect + faultLines("partition", 10, 20) + gaveUp, Pass},
+		"another group is given up": {"s1 1-2 put x 1 volatile group=2/1" + effect + faultLines("partition", 10, 20) + gaveUp, Fail},
 	} {
 		if got := runClaim(t, clientScript(t, "lww", c.text, nodeDown), "causal"); got.Verdict != c.want {
 			t.Errorf("%s: %s: %s", name, got.Verdict, got.Sentence)

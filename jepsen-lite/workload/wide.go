@@ -46,7 +46,7 @@ func (s step) scanWide(ctx context.Context, k *client.Keyspace, opts []client.Op
 		if err != nil {
 			return answer(store.Proof{}, err)
 		}
-		inOrder := previous == "" || item.Key != previous && item.Key < previous == s.reverse
+		inOrder := previous == "" || item.Key != previous && (item.Key < previous) == s.reverse
 		if s.space.Shard(item.Key) == n || !inOrder {
 			items, proof = append(items, history.Item{Key: item.Key, Value: string(item.Value), Revision: item.Revision}), item.Proof
 		}

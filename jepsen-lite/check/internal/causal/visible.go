@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
@@ -38,7 +39,12 @@ func (o *order) mayBeForgotten(w, r int) bool {
 	crashed := slices.ContainsFunc(o.r.History.Faults, func(f history.Window) bool {
 		return write.Begin < f.End && f.Begin < read.End && record.MayLoseWrites(f)
 	})
-	givenUp := slices.ContainsFunc(o.giveUps, func(op *history.Op) bool { return write.Begin < op.End && op.Begin < read.End })
+	inGroup := func(g history.GivenUp) bool { // in a timeline, a write names only its shard
+		return write.Group == "" || strings.HasSuffix("/"+g.Group, "/"+write.Group)
+	}
+	givenUp := slices.ContainsFunc(o.giveUps, func(op *history.Op) bool {
+		return write.Begin < op.End && op.Begin < read.End && slices.ContainsFunc(op.GaveUp, inGroup)
+	})
 	return (givenUp || crashed && !o.existsAfter(w, read.End)) && !o.beforeInGroup(w, r)
 }
 

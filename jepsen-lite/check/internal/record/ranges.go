@@ -17,7 +17,7 @@ import (
 func ReadsRange(op *history.Op) bool { return op.Kind == history.Scan || op.Kind == history.Count }
 
 // ScannedBefore reports whether a scan must return the key a before the key b.
-func ScannedBefore(op *history.Op, a, b string) bool { return a != b && a < b != op.Reverse }
+func ScannedBefore(op *history.Op, a, b string) bool { return a != b && (a < b) != op.Reverse }
 
 // InScan reports whether a scan would return the key if it existed, or whether a count or a prefix delete would
 // include it. An operation that names its group includes no keys of other groups.

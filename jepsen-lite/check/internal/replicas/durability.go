@@ -206,7 +206,8 @@ func (ck *Checker) resurrectedOnAP(k record.Ref, rep record.Dump) *verdict.Viola
 		}
 	}
 	for _, v := range have {
-		for _, d := range ck.r.PrefixDeletesOf(k, v) {
+		if deletes := ck.r.PrefixDeletesOf(k, v); len(deletes) > 0 {
+			d := deletes[0]
 			return verdict.Violationf(append(ck.r.WritersOf(k, []string{v}), d), "%s of %s is back: after the heal %s holds it, and the prefix %s was deleted at %s",
 				show.Text(v), k, show.Text(rep.Node), show.Text(d.Prefix), show.Time(d.Start))
 		}

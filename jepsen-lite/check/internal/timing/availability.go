@@ -78,7 +78,7 @@ func Availability(r *record.Record) verdict.Result {
 	if v := cmp.Or(blockedClient(r), needlesslyUnordered(r), outgrownSession(r)); v != nil {
 		return v.Result("clients").With(c)
 	}
-	if v := refusedSession(r); v != nil {
+	if v := cmp.Or(refusedSession(r), stuckWatch(r)); v != nil {
 		return v.Result("sessions").With(c)
 	}
 	sentence := fmt.Sprintf("%d calls on sides of cuts and after the last heal, and no kind of them was refused for long", owed)

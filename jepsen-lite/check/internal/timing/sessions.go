@@ -11,7 +11,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// This file checks that the two remedies for a refused session work: a new session, and giving up writes.
+// This file checks that the two remedies for a refused session work: a new session, and giving up writes. It also
+// checks that a watch does not wait for lost writes forever.
 
 // maxGivenUp is how many given-up writes a session must remember.
 const maxGivenUp = 64
@@ -88,6 +89,31 @@ func (s *session) refusedAgain(r *record.Record, op *history.Op) *verdict.Violat
 	if len(op.GaveUp) <= maxGivenUp {
 		for _, now := range op.GaveUp {
 			s.givenUp = append(s.givenUp, givenUp{now, op})
+		}
+	}
+	return nil
+}
+
+// stuckWatch looks for a watch that keeps failing with SessionUnreachable although all nodes are reachable. It must
+// resume, or fail with an error that tells the application to scan again.
+func stuckWatch(r *record.Record) *verdict.Violation {
+	wait := reorderTime
+	if len(r.History.Losses) > 0 { // the actors of a removed node must be closed first
+		wait = reorderTimeAfterLoss
+	}
+	type position struct {
+		process      int
+		group, since string
+	}
+	rejected := map[position][]*history.Op{}
+	for _, op := range r.Ops {
+		if op.Kind != history.Watch || op.Code != store.SessionUnreachable || op.Since == "" || op.Start < r.Deadline(0, wait, op.End) {
+			continue
+		}
+		at := position{op.Process, op.Group, op.Since}
+		if rejected[at] = append(rejected[at], op); len(rejected[at]) == blockedCalls {
+			return verdict.Violationf(rejected[at], "a watch of %s cannot resume: it failed %d times (%s) from %s on, more than %v after the last fault",
+				show.Text(op.Keyspace), blockedCalls, show.Code(op), show.Time(rejected[at][0].Start), wait)
 		}
 	}
 	return nil
