@@ -72,7 +72,7 @@ func TestCallSucceedsIfAReachableNodeCanServeIt(t *testing.T) {
 				if nodes > 3 || name != "isolated leader" {
 					linktest.Long(t)
 				}
-				Bubble(t, func(t *testing.T) { newPartition(t, nodes, drops).run() })
+				linktest.Bubble(t, func(t *testing.T) { newPartition(t, nodes, drops).run() })
 			})
 		}
 	}
@@ -229,7 +229,7 @@ func (s *site) busyClient() {
 }
 
 func TestPinnedClientStaysAtAnIsolatedNode(t *testing.T) {
-	Bubble(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		c := Start(t, Config{})
 		c.Create(Keyspace{Name: "ap", Mode: store.AP, W: store.WMajority})
 		c.Isolate("n3")
