@@ -203,7 +203,8 @@ func TestInheritedMarkIsServedWithoutTheCatalogsLeader(t *testing.T) {
 	for name, isolated := range map[string]bool{"isolated after the write": true, "only a peer has the floor": false} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				causes, shared := w.create("ap", 40, 1), w.create("ap", 2, 3)
+				causes, shared, cp := w.create("ap", 40, 1), w.create("ap", 2, 3), w.createOnEachNode("cp")[w.near]
+				time.Sleep(2500 * time.Millisecond) // past the first round of settling, which would end the mark
 				author := w.sessionAt(w.near)
 				for _, group := range causes {
 					one := w.sessionAt(w.members(group)[0])
@@ -215,10 +216,7 @@ func TestInheritedMarkIsServedWithoutTheCatalogsLeader(t *testing.T) {
 					rule = link.Rule{From: w.leader, To: w.far, Kind: link.Raft, Delay: 50 * time.Millisecond}
 				}
 				must(t, w.SetFaults(t.Context(), []link.Rule{rule}))
-				if author.put("effect", shared[0]); !isolated {
-					time.Sleep(1500 * time.Millisecond) // the others stop waiting for far
-				}
-				author.put("effect", shared[0], shared[0]) // the first response has the mark
+				author.put("effect", cp, shared[0]) // the cp group must spill, and its response has the mark
 				if time.Sleep(20 * time.Millisecond); isolated {
 					w.cut(w.far)
 					w.crashAndStart(w.far)

@@ -24,6 +24,8 @@ const (
 	spillWait = 250 * time.Millisecond
 	// spillPause is how long such requests do without after a write to the floor has failed.
 	spillPause = time.Second
+	// apSpillWait is how long an ap write waits for a whole spill. It is too short for a catalog in other regions.
+	apSpillWait = 50 * time.Millisecond
 	// floorWait limits a write to the floor.
 	floorWait = 2 * time.Second
 	// replicationWait is how long a spill waits for ap writes to reach a second member.
@@ -102,7 +104,7 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 	wake.Notify(s.crowded)
 	if _, ap := r.(replicas.AP); ap { // it accepts the write anyway, and tidy spills the rest
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, spillWait)
+		ctx, cancel = context.WithTimeout(ctx, apSpillWait)
 		defer cancel()
 	}
 	carried, _ := s.makeRoom(ctx, r, proved, false) // the group may have room without that
