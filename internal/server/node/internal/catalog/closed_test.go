@@ -58,7 +58,7 @@ func (s *shelf) Write(context.Context, store.Command) (store.Result, error) {
 // look brings the view up to date.
 func look(t *testing.T, c *Catalog) {
 	t.Helper()
-	v, err := c.load(t.Context())
+	v, err := load(t.Context(), c.local.Read, "")
 	if err != nil {
 		t.Fatal(err)
 	}
