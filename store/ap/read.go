@@ -286,10 +286,12 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*feed.Watch, e
 	if err != nil {
 		return nil, err
 	}
+	op := "watch"
 	if given { // before the wait, because the writes that a recovery has given up never arrive
 		if err := r.checkNotRecovered(since); err != nil {
 			return nil, err
 		}
+		op = opResume
 	}
 	needed, err := codec.DecodeNeed(q.After)
 	if err != nil {
@@ -298,7 +300,7 @@ func (r *Replica) watch(ctx context.Context, q store.WatchQuery) (*feed.Watch, e
 	needed.Add(since)
 	ctx, cancel := context.WithTimeout(ctx, watchOpen)
 	defer cancel()
-	if _, err := r.await(ctx, opWatch, needed); err != nil {
+	if _, err := r.await(ctx, op, needed); err != nil {
 		return nil, err
 	}
 	var cursor feed.Cursor

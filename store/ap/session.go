@@ -93,24 +93,25 @@ func (r *Replica) holdersOf(writes []causal.Dot) string {
 
 const lostText = "the session has seen writes that no member has any more: they were in memory only, and went with nodes that were started again"
 
-const opWatch = "watch"
+// opResume is the operation of a watch that starts at a position.
+const opResume = "resume watch"
 
 // gone reports whether a write that a session has seen is lost. That is so if the actor of the
 // write has ended, and if this replica has asked each member after the session began to wait and
 // now holds all that they had, but not the write. The channel is closed at the next answer of a member.
 //
 // For reads and writes it applies only in memory, because a disk may be put back, and only to known actors, because
-// a client can invent others. A watch retries forever, and a crash may leave no trace of an actor. So for a watch
+// a client can invent others. A watch retries forever, and a crash may leave no trace of an actor. So for opResume
 // it applies to all actors, and to durability os too.
 func (r *Replica) gone(op string, since time.Time, need causal.Vector) (yes bool, heard <-chan struct{}) {
-	watch := op == opWatch && r.cfg.Durability != store.Fsync && !mutant.WatchWaitsForLostWrites
+	watch := op == opResume && r.cfg.Durability != store.Fsync && !mutant.WatchWaitsForLostWrites
 	have, _, err := r.views.Peek()
 	if r.cfg.Durability != store.Memory && !watch || err != nil || have == nil || !r.tracker.Current().Serves() {
 		return false, nil
 	}
 	proved, heard := r.tracker.Fresh.ProvedSince(since, have)
 	if !proved {
-		if op == opWatch { // it gives up before the next heartbeat
+		if op == opResume { // it gives up before the next heartbeat
 			r.tracker.Fresh.Request(since, 0)
 		}
 		return false, heard
