@@ -59,6 +59,7 @@ func TestRangesOnAP(t *testing.T) {
 			{"prefix is deleted", policy, "scan", deleted + "a 9-10 scan" + view, Pass, ""},
 			{"concurrent put stays", policy, "scan", deleted + "a 9-10 scan" + view + scanned(y), Pass, ""},
 			{"own put stays", policy, "scan", deleted + "a 9-10 scan" + view + scanned(x), Fail, "had deleted the prefix"},
+			{"scanned put stays", policy, "scan", reverse + scanned(y+","+x) + "\na 9-10 delete-prefix - prefix=d/\na 11-12 scan" + view + scanned(y), Fail, "had deleted the prefix"},
 			{"own put is still counted", policy, "scan", deleted + "a 9-10 count" + view + "count=2", Fail, "at most 1"},
 			{"get finds nothing", policy, "causal", deleted + "a 9-10 get d/1 nil", Pass, ""},
 			{"another key is deleted", policy, "causal", deleted + "a 9-10 get e nil", Fail, "ks/e"},

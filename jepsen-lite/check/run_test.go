@@ -327,7 +327,7 @@ func TestTheSameIsSaidEachTime(t *testing.T) {
 		{"a vector goes back by two actors", "watch", "lww", `
 			a 1-2 put x 1 dot=A:1
 			b 3-4 put y 2 dot=B:1
-			w 5-20 watch - call{"from":1,"key":"z"}
+			w 5-20 watch - call{"since":"A:1,B:1","key":"z"}
 			w told 6 of 3 {"revision":1,"vector":"A:1,B:1"}
 			w told 7 of 3 {"revision":2,"vector":"C:1"}`, ""},
 		{"a view lacks two causes", "scan", "lww", `

@@ -13,17 +13,25 @@ import (
 type folders struct {
 	scriptBase
 	noScans bool
+	queued  []step
 }
 
 func (f *folders) next() step {
+	if len(f.queued) > 0 {
+		s := f.queued[0]
+		f.queued = f.queued[1:]
+		return s
+	}
 	dir := f.keys.pick()
 	key := fmt.Sprintf("%s/%d", dir, f.rng.IntN(scanKeys))
+	scan := step{kind: history.Scan, space: f.space, key: dir + "/", level: store.Causal, page: scanPage}
 	n := f.rng.IntN(100)
 	switch {
 	case n < 40:
 		return f.put(key)
-	case n < 41 && !f.noScans:
-		return step{kind: history.DeletePrefix, space: f.space, key: dir + "/"}
+	case n < 41 && !f.noScans: // the second scan must show nothing of the first
+		f.queued = []step{{kind: history.DeletePrefix, space: f.space, key: scan.key}, scan}
+		return scan
 	case n < 52:
 		if s, ok := f.remove(key); ok {
 			return s
@@ -32,14 +40,13 @@ func (f *folders) next() step {
 	case n < 71 || f.noScans:
 		return f.get(key, store.Causal)
 	}
-	s := step{kind: history.Scan, space: f.space, key: dir + "/", level: store.Causal, page: scanPage}
 	switch {
 	case n >= 95:
-		s.level = store.Eventual
+		scan.level = store.Eventual
 	case n >= 92:
-		s.level, s.bound = store.Bounded, readBound
+		scan.level, scan.bound = store.Bounded, readBound
 	}
-	return f.varyScan(s)
+	return f.varyScan(scan)
 }
 
 // expiringValues writes values with a TTL, refreshes and deletes them, and reads them. A refresh

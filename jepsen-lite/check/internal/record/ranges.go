@@ -113,17 +113,20 @@ func (r *Record) addPrefixDelete(op *history.Op) {
 }
 
 // PrefixDeletesOf returns the acknowledged prefix deletes on ap that have certainly removed a value, because their
-// session had written it or had read it with a get.
+// session had written or read it.
 func (r *Record) PrefixDeletesOf(k Ref, value string) (deletes []*history.Op) {
+	shows := func(item history.Item) bool {
+		return item.Key == k.Key && (item.Value == value || slices.ContainsFunc(item.Siblings, func(s history.Sibling) bool { return s.Value == value }))
+	}
 	for _, d := range r.prefixDeletes[k] {
 		knew := func(op *history.Op) bool {
 			if op.Session != d.Session || op.End > d.Begin || !op.OK() {
 				return false
 			}
 			seen, _ := op.Seen()
-			return op.Call.Value == value || OwnReads(op) && slices.Contains(seen, value)
+			return op.Call.Value == value || OwnReads(op) && (slices.Contains(seen, value) || slices.ContainsFunc(op.Items, shows))
 		}
-		if slices.ContainsFunc(r.ByKey[k], knew) {
+		if slices.ContainsFunc(r.ByKey[k], knew) || slices.ContainsFunc(r.scansOf[k], knew) {
 			deletes = append(deletes, d)
 		}
 	}

@@ -38,6 +38,7 @@ type Record struct {
 	written     map[Ref]bool                   // keys to which some operation may have written a value; see Opaque
 
 	prefixDeletes map[Ref][]*history.Op // ap: the acknowledged ones of sessions that include the key
+	scansOf       map[Ref][]*history.Op // ap: the scans that have returned the key
 
 	// Rich has the cp keyspaces with more than reads and writes of single keys. Their keys are in
 	// Acts and not in ByKey.
@@ -62,7 +63,8 @@ func New(h *history.History) *Record {
 		History: h, Timeless: timeless(h), Repeated: repeats(h), Forbidden: forbidden,
 		ByKey: map[Ref][]*history.Op{}, Writers: map[Ref]map[string]*history.Op{}, written: map[Ref]bool{},
 		Ambiguous: map[Ref][2]*history.Op{}, Unsupported: map[string][]*history.Op{},
-		LWW: policies(h), Lists: listSpaces(h), Typed: map[Ref]*TypedOps{}, prefixDeletes: map[Ref][]*history.Op{},
+		LWW: policies(h), Lists: listSpaces(h), Typed: map[Ref]*TypedOps{},
+		prefixDeletes: map[Ref][]*history.Op{}, scansOf: map[Ref][]*history.Op{},
 		Rich: richSpaces(h), MultiKey: map[string]bool{}, Leases: map[string][]*history.Op{}, Acts: map[Ref][]Act{},
 	}
 	r.Groups, r.AtDumps = sync.OnceValues(r.sortDumps), sync.OnceValue(r.upToDumps)
@@ -95,6 +97,12 @@ func (r *Record) add(op *history.Op) {
 	case history.Get, history.Put, history.Delete, history.CAS:
 	case history.DeletePrefix:
 		r.addPrefixDelete(op)
+		return
+	case history.Scan:
+		for _, item := range op.Items {
+			k := Ref{op.Keyspace, item.Key}
+			r.scansOf[k] = append(r.scansOf[k], op)
+		}
 		return
 	default:
 		if op.Write() && !op.Failed() {
