@@ -47,6 +47,8 @@ func TestRefusedSessionsHaveARemedy(t *testing.T) {
 
 		"watch waits during a fault":       {watches(12000, "SessionUnreachable", "a:3", "a:3", "a:3"), ""},
 		"watch waits after the heal":       {watches(26000, "SessionUnreachable", "a:3", "a:3", "a:3"), "cannot resume"},
+		"watch times out after the heal":   {watches(26000, "Unavailable", "a:3", "a:3", "a:3"), "cannot resume"},
+		"watch resumes in between":         {watches(26000, "Unavailable", "a:3", "a:3", "a:3") + `s1 27500-27600 watch - call{"since":"a:3"}`, ""},
 		"watch advances":                   {watches(26000, "SessionUnreachable", "a:3", "a:3", "a:4"), ""},
 		"watch is told of the loss":        {watches(26000, "WritesLost", "a:3", "a:3", "a:3"), ""},
 		"watch waits soon after a removal": {watches(26000, "SessionUnreachable", "a:3", "a:3", "a:3") + removal, ""},

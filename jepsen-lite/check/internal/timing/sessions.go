@@ -94,7 +94,7 @@ func (s *session) refusedAgain(r *record.Record, op *history.Op) *verdict.Violat
 	return nil
 }
 
-// stuckWatch looks for a watch that keeps failing with SessionUnreachable although all nodes are reachable. It must
+// stuckWatch looks for an ap watch that keeps failing at one position although all nodes are reachable. It must
 // resume, or fail with an error that tells the application to scan again.
 func stuckWatch(r *record.Record) *verdict.Violation {
 	wait := reorderTime
@@ -107,11 +107,13 @@ func stuckWatch(r *record.Record) *verdict.Violation {
 	}
 	rejected := map[position][]*history.Op{}
 	for _, op := range r.Ops {
-		if op.Kind != history.Watch || op.Code != store.SessionUnreachable || op.Since == "" || op.Start < r.Deadline(0, wait, op.End) {
+		if op.Kind != history.Watch || op.Since == "" || op.Start < r.Deadline(0, wait, op.End) {
 			continue
 		}
 		at := position{op.Process, op.Group, op.Since}
-		if rejected[at] = append(rejected[at], op); len(rejected[at]) == blockedCalls {
+		if op.Code != store.SessionUnreachable && !unserved(op) {
+			delete(rejected, at)
+		} else if rejected[at] = append(rejected[at], op); len(rejected[at]) == blockedCalls {
 			return verdict.Violationf(rejected[at], "a watch of %s cannot resume: it failed %d times (%s) from %s on, more than %v after the last fault",
 				show.Text(op.Keyspace), blockedCalls, show.Code(op), show.Time(rejected[at][0].Start), wait)
 		}
