@@ -72,6 +72,7 @@ type attempt struct {
 	permit     health.Permit          // of its circuit breaker
 	places     bulkhead.Bulkhead[any] // of the node and the keyspace; nil: there is no limit
 	noMajority bool                   // the call needs a majority, and the node had reported that it reaches none
+	briefWait  bool                   // see limitSessionWait
 	began      time.Time
 	since      time.Time // the beginning of the wait, or its last extension
 	moved      int64     // bytes that the connection had transferred then: see transfers
@@ -133,6 +134,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	if k.patient {
 		k.Wait.Until = k.began.Add(backupConnect) // only connecting obeys it
 	}
+	k.limitSessionWait(ctx)
 	need := k.need()
 	k.noMajority = need.Majority && k.permit.Node.Evidence(need, k.began) == health.NoMajority
 	err := k.askWithEvidence(inner)
@@ -161,6 +163,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 // next completes the description of a failure, and prepares the next attempt as decide says.
 func (k *call) next(ctx context.Context, f failure) decision {
 	f.untried, f.attemptsLeft = k.route.tried < len(k.route.nodes), k.progress.received < k.c.cfg.Attempts
+	f.briefWait = k.briefWait && k.route.rounds == 1
 	f.ended, f.timeLeft = ctx.Err() != nil || k.c.pool.Closed(), math.MaxInt64
 	if deadline, ok := ctx.Deadline(); ok {
 		f.timeLeft = time.Until(deadline)
@@ -242,6 +245,24 @@ func (k *call) waitAtNode() time.Duration {
 		return k.sessionWait
 	}
 	return max(k.sessionWait/time.Duration(max(len(k.keyspace.Members(k.group.Shard)), 1)), 1)
+}
+
+// limitSessionWait sets how long the node may wait for the session of a write that has no limit of its own. A
+// rejection must arrive before the deadline, or the outcome is unknown. An ap write from outside the cluster first
+// waits briefly at each replica, because its session may have used the other side of a partition.
+func (k *call) limitSessionWait(ctx context.Context) {
+	r, isWrite := k.Request.(*kvpb.WriteRequest)
+	deadline, ok := ctx.Deadline()
+	if !isWrite || !ok || k.sessionWait > 0 || k.c.isLocal(k.Node) {
+		return
+	}
+	left, replicas := deadline.Sub(k.began), len(k.route.nodes)
+	wait := left - min(health.MinWait, left/4)
+	mayMove := k.repeatable == atSameNode && replicas > 1 && k.c.cfg.Attempts > 1 && left > 2*health.MinWait
+	if k.briefWait = mayMove && k.c.local == nil && k.route.rounds == 1; k.briefWait {
+		wait = min(health.MinWait, left/time.Duration(2*replicas))
+	}
+	r.SessionWaitNs = int64(max(wait, 1))
 }
 
 // verdict returns what the attempt says about the node. It says little if our own caller did not

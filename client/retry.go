@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -69,6 +70,7 @@ type failure struct {
 	reach       transport.Reach
 	slowLeader  bool // see call.slowLeader
 	redirected  bool // the node has named a leader that is in the cluster and was not tried
+	briefWait   bool // see call.limitSessionWait
 	leaderKnown bool // the client knows a leader of the group
 
 	untried      bool          // the route has more nodes
@@ -102,6 +104,10 @@ func decide(op *operation, p progress, f failure) decision {
 		return decision{}
 	case p.failsFast(op):
 		return decision{again: othersLeft && !op.needsLeader}
+	case p.last.Code == store.SessionUnreachable && op.repeatable != anywhere && f.timeLeft <= health.MinWait:
+		return decision{} // a late attempt would turn the rejection into an unknown outcome
+	case p.last.Code == store.SessionUnreachable && f.briefWait:
+		return decision{again: true}
 	case !f.attemptsLeft:
 		return decision{}
 	case f.stage == circuitsOpen:

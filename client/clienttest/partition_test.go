@@ -228,6 +228,30 @@ func (s *site) busyClient() {
 	}
 }
 
+// Each node in turn is isolated with a write of the session. Only it can take the next ap write, and no leader can
+// take a cp write.
+func TestWriteFindsTheSideOfItsSession(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		p := newPartition(t, 5, nodeFaults["none"])
+		for _, node := range p.names {
+			p.Heal()
+			p.Isolate(node)
+			c := p.newSite(-1).open()
+			p.must(callKind{mode: store.CP, level: store.Eventual}.call(t.Context(), c))
+			time.Sleep(gracePeriod)
+			session := client.In(new(client.Session))
+			_, err := p.At(node).Keyspace("ap").Put(t.Context(), "first", nil, session)
+			p.must(err)
+			if _, err := c.Keyspace("ap").Put(t.Context(), "second", nil, session); err != nil {
+				t.Errorf("ap write after one at %s: %v", node, err)
+			}
+			if _, err := c.Keyspace("cp").Put(t.Context(), "third", nil, session); !errors.Is(err, store.SessionUnreachable) || store.AsError(err).MaybeApplied() {
+				t.Errorf("cp write after one at %s: got %v, want SessionUnreachable", node, err)
+			}
+		}
+	})
+}
+
 func TestPinnedClientStaysAtAnIsolatedNode(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := Start(t, Config{})
