@@ -99,3 +99,22 @@ func TestLostWriteIsOwedOnlyToSessionsThatHaveSeenIt(t *testing.T) {
 		}
 	}
 }
+
+func TestViewMayLackOnlyACauseThatAnotherGroupHasDropped(t *testing.T) {
+	const (
+		post = "s1 1-2 put x 1 dot=a:1 volatile\ns1 3-4 put y 2 keyspace=other\n"
+		view = `s3 22000-22001 scan - answer{"vectors":["b:1"],"items":[{"key":"z","value":"3"}]}`
+	)
+	for name, c := range map[string]struct {
+		reply string
+		want  Verdict
+	}{
+		"after the crash":  {"s2 21000-21001 get y 2 keyspace=other\ns2 21002-21003 put z 3", Pass},
+		"before the crash": {"s2 5-6 get y 2 keyspace=other\ns2 7-8 put z 3", Fail},
+		"within the group": {"s2 5-6 get x 1\ns2 21002-21003 put z 3", Fail},
+	} {
+		if got := runClaim(t, clientScript(t, "lww", post+c.reply+" dot=b:1\n"+view, nodeDown), "scan"); got.Verdict != c.want {
+			t.Errorf("%s: %s: %s", name, got.Verdict, got.Sentence)
+		}
+	}
+}

@@ -27,6 +27,7 @@ type cuts struct {
 	byDot        map[string]map[dot]*history.Op    // by keyspace
 	supersededBy map[*history.Op][]*history.Op     // writes that may have superseded a put
 	chains       map[record.GroupID][]chainHeights // writes of each chain to one group of a keyspace
+	forgotten    map[[2]int]bool                   // caches order.mayBeForgotten
 }
 
 // chainHeights has the dots of one chain's writes to a group.
@@ -43,7 +44,7 @@ func (ck *Checker) indexCuts() (*cuts, error) {
 		return nil, err
 	}
 	c := &cuts{
-		o: o, dots: map[*history.Op]dot{}, byDot: map[string]map[dot]*history.Op{},
+		o: o, dots: map[*history.Op]dot{}, byDot: map[string]map[dot]*history.Op{}, forgotten: map[[2]int]bool{},
 		supersededBy: map[*history.Op][]*history.Op{}, chains: map[record.GroupID][]chainHeights{},
 	}
 	for _, k := range ck.r.Keys {
@@ -144,17 +145,33 @@ func (c *cuts) missingCause(p record.GroupID, v vector, seq int64) *verdict.Viol
 			continue
 		}
 		for _, from := range c.chains[p] {
-			if d := from.beyond(v, c.o.clockOf(effect)[c.o.chains[from.chain].column]); d.n > 0 {
-				cause, op := c.byDot[p.Keyspace][d], c.o.nodes[effect].op
-				ops := []*history.Op{cause, op}
-				if i, known := c.o.indexes[cause]; known {
-					ops = c.o.path(i, effect)
-				}
-				return verdict.Violationf(ops, "includes %s of %s (%s) and not its cause, %s of %s (%s)", show.Write(op), record.KeyOf(op), c.dots[op], show.Write(cause), record.KeyOf(cause), d)
+			if from.beyond(v, c.o.clockOf(effect)[c.o.chains[from.chain].column]).n == 0 {
+				continue
+			}
+			if i := c.lastRequired(from.chain, effect, v); i >= 0 {
+				cause, op := c.o.nodes[i].op, c.o.nodes[effect].op
+				return verdict.Violationf(c.o.path(i, effect), "includes %s of %s (%s) and not its cause, %s of %s (%s)",
+					show.Write(op), record.KeyOf(op), c.dots[op], show.Write(cause), record.KeyOf(cause), c.dots[cause])
 			}
 		}
 	}
 	return nil
+}
+
+// lastRequired returns the last write of a chain that v lacks although effect depends on it, or -1 if there is none.
+func (c *cuts) lastRequired(chain, effect int, v vector) int {
+	for _, i := range slices.Backward(c.o.chains[chain].nodes) {
+		op, pair := c.o.nodes[i].op, [2]int{i, effect}
+		d, named := c.dots[op]
+		if !named || v.has(d) || v.unsure(d) || record.GroupOf(op) != record.GroupOf(c.o.nodes[effect].op) || !c.o.before(i, effect) {
+			continue
+		}
+		if !c.forgotten[pair] && !c.o.mayBeForgotten(i, effect) {
+			return i
+		}
+		c.forgotten[pair] = true
+	}
+	return -1
 }
 
 // lastIncluded returns the last write of a chain to the group that v includes, or -1 if there is
