@@ -144,6 +144,7 @@ var Table = []Row{
 	{Bug: "DropLockLookalikes", Plan: Plan{Workload: "ttl", Faults: faults{nemesis.SnapshotRestore}, Latency: 5 * time.Millisecond}, Must: []Need{Faults}, Virtual: fewRestores, Real: fewRestores, CaughtBy: by{"ttl"}},
 	// The members must come back, which they do in three faults of four.
 	{Bug: "TrustOwnMembership", Plan: Plan{Workload: "register", Faults: faults{nemesis.GroupLost}, Replicas: 1}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"restore"}},
+	{Bug: "TrustOwnMembership", Plan: Plan{Workload: "causal", Faults: faults{nemesis.GroupLost}, Replicas: 1}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"outcomes", "causal"}},
 	// No fault may follow the recovery for five seconds.
 	{Bug: "HideAPRecovery", Plan: Plan{Workload: "ap-watch", Faults: faults{nemesis.GroupLost}, Replicas: 1}, Must: []Need{Faults}, Real: Pace{Length: time.Minute}, CaughtBy: by{"restore"}},
 	// A minority must miss the restore, which it does in half of the faults.
