@@ -3,9 +3,9 @@ package liveness
 import (
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 
 	"github.com/dialkv/dialkv/internal/link"
+	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
 var fiveNodes = []string{"n1", "n2", "n3", "n4", "n5"}
@@ -48,7 +48,7 @@ func TestVirtualTimeIsDetected(t *testing.T) {
 	if inVirtualTime() {
 		t.Error("real time counts as virtual")
 	}
-	synctest.Test(t, func(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
 		if !inVirtualTime() {
 			t.Error("virtual time counts as real")
 		}

@@ -2,9 +2,9 @@ package tracker
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
 )
 
@@ -13,6 +13,7 @@ func TestLagWhileWritesContinue(t *testing.T) {
 	for name, c := range map[string]struct {
 		applied func(second uint64) uint64 // n2 has 100 + 10 × second writes
 		event   func(*Lag)                 // once a second
+		pause   time.Duration              // after each event
 		behind  bool
 		stalled time.Duration
 	}{
@@ -23,10 +24,10 @@ func TestLagWhileWritesContinue(t *testing.T) {
 		"streams keep failing":   {event: func(l *Lag) { l.Disconnected("n2") }, behind: true, stalled: seconds * time.Second},
 		"merging":                {event: func(l *Lag) { l.SetMerging(true) }, behind: true},
 		"peer lost its writes":   {event: func(l *Lag) { l.Heard("n2", nil, nil) }},
-		"unreachable":            {event: func(l *Lag) { l.Disconnected("n2"); time.Sleep(reconnectTime) }},
+		"unreachable":            {event: func(l *Lag) { l.Disconnected("n2") }, pause: reconnectTime},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
 				members := NewPlaced(Placement{Members: []string{"n1", "n2"}}, "n1", true)
 				lag, began, have := New(members, time.Now, nil, false).Lag, time.Now(), causal.Vector{}
 				for s := range uint64(seconds + 1) {
@@ -36,6 +37,7 @@ func TestLagWhileWritesContinue(t *testing.T) {
 					}
 					if lag.Heard("n2", causal.Vector{1: s, 2: 100 + 10*s}, have); c.event != nil {
 						c.event(lag)
+						time.Sleep(c.pause)
 					}
 				}
 				if behind, stalled := lag.Behind(members, have, began), lag.Stalled(members, have)["n2"]; behind != c.behind || stalled != c.stalled {
