@@ -40,6 +40,7 @@ type Config struct {
 	CP, AP shard.Keyspace // with their current placement
 	Seed   int64
 	// Slack is added to the grace periods and to the timeout of calls, if the cluster's own links are slow.
+	// The regions then add no distance.
 	Slack time.Duration
 	// OnlyCuts is set if the cluster can only drop traffic, and neither delay it nor reset connections.
 	OnlyCuts bool
@@ -81,6 +82,9 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 	rng := rand.New(rand.NewPCG(uint64(cfg.Seed), 0x6c697665))
 	p := &phase{Config: cfg, cluster: cluster, rec: rec, rng: rng, virtual: inVirtualTime(), stopObserver: map[string]func(){}}
 	p.plan = drawPlan(rng, cluster.Nodes(), cfg.OnlyCuts)
+	if cfg.Slack > 0 {
+		p.plan.trips = [3]time.Duration{}
+	}
 	if cfg.Fault != "" {
 		if err := p.plan.focus(rng, cfg.Fault); err != nil {
 			return err
@@ -133,6 +137,7 @@ func (p *phase) startLoad(ctx context.Context) error {
 		if a.config, err = p.cluster.OutsideUnder(&a.links); err != nil {
 			return err
 		}
+		a.config.Timeout = p.load.timeout
 		p.apps = append(p.apps, a)
 	}
 	if err := p.change(ctx, time.Now(), nil, nil); err != nil {
