@@ -115,13 +115,12 @@ func (a *application) startObservers(rng *rand.Rand) error {
 		return err
 	}
 	for _, k := range []*keyspace{a.cp, a.ap} {
-		ks := c.client.Keyspace(k.Name)
 		if rng.IntN(2) == 0 {
 			delay := pick(rng, 0, 0, warmUp+grace)
 			a.running.Go(func() { a.watchAfter(delay, c.client, k) })
 			continue
 		}
-		m, err := ks.Mirror(a.ctx, client.MirrorConfig{Prefix: keyPrefix})
+		m, err := a.openMirror(c.client.Keyspace(k.Name))
 		if err != nil {
 			return err
 		}
@@ -133,6 +132,17 @@ func (a *application) startObservers(rng *rand.Rand) error {
 		})
 	}
 	return nil
+}
+
+// openMirror tries for a grace period, because the distances have just changed, which may cause elections.
+func (a *application) openMirror(ks *client.Keyspace) (*client.Mirror, error) {
+	for end := time.Now().Add(grace); ; {
+		last := time.Now().After(end)
+		m, err := ks.Mirror(a.ctx, client.MirrorConfig{Prefix: keyPrefix})
+		if err == nil || last || sleep.For(a.ctx, pollInterval) != nil {
+			return m, err
+		}
+	}
 }
 
 // watchAfter waits for delay, and then follows each group of the keyspace until the load stops.
