@@ -75,6 +75,13 @@ func (n *Node) Evidence(need Need, at time.Time) Evidence {
 	return WasAble
 }
 
+// PresumeAble makes a new node count as one whose last news was good.
+func (n *Node) PresumeAble() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.contact.responded = true
+}
+
 // NoteReport records a topology response, with the groups in which the node reaches no majority.
 func (n *Node) NoteReport(noMajority map[store.GroupID]bool) {
 	n.mu.Lock()

@@ -303,6 +303,9 @@ func (r *Router) state(node string) *nodeState {
 	if p == nil {
 		p = &nodeState{name: node, bulkheads: make(map[uint64]bulkhead.Bulkhead[any])}
 		p.Node = health.New(r.cfg.Breaker, func(from, to circuitbreaker.State) { r.cfg.OnBreaker(node, from, to) })
+		if node == r.cfg.Near { // so that the first read goes there without a ping
+			p.PresumeAble()
+		}
 		r.nodes[node] = p
 		r.updateDistances()
 	}
