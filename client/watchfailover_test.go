@@ -143,3 +143,30 @@ func TestWatchesAndMirrorsLeaveASilentNode(t *testing.T) {
 		wantMirrored(t, mirror, "x1=v x2=v")
 	})
 }
+
+// The client of a node that has left a failed replica reports a session and revisions that no other replica has.
+func TestForwardedWatchResumesAfterItsNodeLeftAFailedReplica(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{Nodes: 4})
+		c.Create(clienttest.Keyspace{Name: "ks", Mode: store.AP, Replicas: 3})
+		failing, other := c.At("n1").Keyspace("ks"), c.At("n2").Keyspace("ks")
+		c.Cut("n1,n4|n2,n3") // n4 has no replica
+		time.Sleep(5 * time.Second)
+		watch := watchPrefix(t, c.At("n4").Keyspace("ks"), "w")
+		for range 5 {
+			putText(t, failing, "unwatched", "v")
+		}
+		time.Sleep(2 * time.Second)
+		c.Kill("n1")
+		c.Heal()
+		putText(t, other, "w1", "v")
+		watch.want("w1", 7*time.Second)
+
+		c.Restart("n4")
+		putText(t, other, "w2", "v")
+		watch.want("w2", 7*time.Second)
+		c.Restart("n1")
+		putText(t, other, "w3", "v")
+		watch.want("w3", 7*time.Second)
+	})
+}
