@@ -24,8 +24,9 @@ const (
 	spillWait = 250 * time.Millisecond
 	// spillPause is how long such requests do without after a write to the floor has failed.
 	spillPause = time.Second
-	// apSpillWait is how long an ap write waits for a whole spill. It is too short for a catalog in other regions.
-	apSpillWait = 50 * time.Millisecond
+	// optionalSpillWait is how long a write waits for a whole spill before its group has rejected it. It is too short
+	// for a catalog in other regions, where only later writes profit from the spill.
+	optionalSpillWait = 50 * time.Millisecond
 	// floorWait limits a write to the floor.
 	floorWait = 2 * time.Second
 	// replicationWait is how long a spill waits for ap writes to reach a second member.
@@ -102,11 +103,8 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 		return proved, nil
 	}
 	wake.Notify(s.crowded)
-	if _, ap := r.(replicas.AP); ap { // it accepts the write anyway, and tidy spills the rest
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, apSpillWait)
-		defer cancel()
-	}
+	ctx, cancel := context.WithTimeout(ctx, optionalSpillWait)
+	defer cancel()
 	carried, _ := s.makeRoom(ctx, r, proved, false) // the group may have room without that
 	return carried, nil
 }
