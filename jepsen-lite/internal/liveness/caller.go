@@ -105,7 +105,11 @@ func (c *caller) record(k *keyspace, call history.Call, send func(context.Contex
 	if c.ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.timeout)
+	timeout := c.timeout
+	if k == c.cp && call.Kind == history.Put {
+		timeout = max(timeout, cpWriteTrips*c.longestTrip)
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
 	call.Process, call.Region, call.Node, call.Keyspace, call.Mode = c.id, c.region, c.at, k.Name, k.Mode.String()
 	if c.session != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,17 +22,21 @@ const (
 	keyPrefix = "liveness/"
 	// firstProcess is above the numbers of the clients of all workloads.
 	firstProcess = 10_000
+	// cpWriteTrips is how many round trips a cp write may take even beyond the timeout. A client's first one needs
+	// about ten: it connects, finds the leader, and commits twice.
+	cpWriteTrips = 20
 )
 
 // load is the state that all callers and observers share.
 type load struct {
-	ctx     context.Context // canceled by stop
-	cancel  context.CancelFunc
-	running sync.WaitGroup
-	rec     *history.Recorder
-	cp, ap  *keyspace
-	timeout time.Duration
-	callers atomic.Int64
+	ctx         context.Context // canceled by stop
+	cancel      context.CancelFunc
+	running     sync.WaitGroup
+	rec         *history.Recorder
+	cp, ap      *keyspace
+	timeout     time.Duration
+	longestTrip time.Duration // between two regions
+	callers     atomic.Int64
 }
 
 // keyspace hands out the keys of a keyspace. Each key is written once, so a key identifies its write.
@@ -43,8 +48,9 @@ type keyspace struct {
 // keyOf returns the key with a number. Keys sort by their numbers.
 func keyOf(n int64) string { return fmt.Sprintf("%s%06d", keyPrefix, n) }
 
-func newLoad(ctx context.Context, cfg Config, rec *history.Recorder) *load {
+func newLoad(ctx context.Context, cfg Config, p *plan, rec *history.Recorder) *load {
 	l := &load{rec: rec, cp: &keyspace{Keyspace: cfg.CP}, ap: &keyspace{Keyspace: cfg.AP}, timeout: callTimeout + cfg.Slack}
+	l.longestTrip = slices.Max(p.trips[:])
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l
 }

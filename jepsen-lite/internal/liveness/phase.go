@@ -90,7 +90,7 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 			return err
 		}
 	}
-	p.load = newLoad(ctx, cfg, rec)
+	p.load = newLoad(ctx, cfg, p.plan, rec)
 	cfg.Progress("liveness phase: %v", p.plan)
 	err := p.run(ctx)
 	ended := time.Now()
