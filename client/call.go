@@ -136,7 +136,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	}
 	k.limitSessionWait(ctx)
 	need := k.need()
-	k.noMajority = need.Majority && k.permit.Node.Evidence(need, k.began) == health.NoMajority
+	k.noMajority = need.Majority && k.permit.Node.Evidence(need, k.began) == health.Unable
 	err := k.askWithEvidence(inner)
 	tracing.End(span, err)
 	if err == nil && k.servedLocally() {

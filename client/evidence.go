@@ -46,7 +46,7 @@ func (k *call) steer(ctx context.Context) bool {
 	if k.attempts > 0 {
 		k.c.discovery.PingExpired(r.nodes, k.need())
 	}
-	node, _ := k.find(ctx, r.nodes[r.tried:])
+	node, _ := k.find(ctx, r.nodes[r.tried:], k.need())
 	if node == "" {
 		reachable := func(node string) bool { return router.Evidence(node, health.Need{}) == health.Able }
 		return k.prefersLeader || !slices.ContainsFunc(r.nodes[:r.tried], reachable)
@@ -80,9 +80,9 @@ func halfOfTimeLeft(ctx context.Context, limit time.Duration) time.Duration {
 	return limit
 }
 
-// find is Discovery.Find for the need of the call.
-func (k *call) find(ctx context.Context, nodes []string) (node string, able bool) {
-	return k.c.discovery.Find(ctx, nodes, k.need(), len(k.keyspace.Members(k.group.Shard)), halfOfTimeLeft(ctx, health.MaxWait))
+// find is Discovery.Find within the time of the call.
+func (k *call) find(ctx context.Context, nodes []string, need health.Need) (node string, able bool) {
+	return k.c.discovery.Find(ctx, nodes, need, len(k.keyspace.Members(k.group.Shard)), halfOfTimeLeft(ctx, health.MaxWait))
 }
 
 // askWithEvidence is ask, with a precaution if the node has not responded recently. A call that binds to the node
@@ -116,6 +116,8 @@ func (k *call) guessedWrong(ctx context.Context) bool {
 	if k.skipsEvidence() || len(untried) == 0 {
 		return false
 	}
-	node, able := k.find(ctx, slices.Concat([]string{k.Node}, untried))
+	need := k.need()
+	need.Reported = true // the node may have responded with an error
+	node, able := k.find(ctx, slices.Concat([]string{k.Node}, untried), need)
 	return able && node != k.Node
 }

@@ -12,6 +12,7 @@ const EvidenceFor = time.Second
 // Need is what a call needs of a node. The zero value needs only a reachable node.
 type Need struct {
 	Majority bool // the node must reach a majority of Group
+	Reported bool // only a report counts, and no other response
 	Group    store.GroupID
 	Since    time.Time // earlier responses do not count
 }
@@ -23,20 +24,25 @@ const (
 	Unknown     Evidence = iota // nothing recent is known, and the last news, if any, was bad
 	WasAble                     // nothing recent is known, and the last news was good
 	Able                        // it meets the need
-	NoMajority                  // it is reachable, and has reported that it reaches no majority
+	Unable                      // it is reachable, and has reported that it does not meet the need
 	Unreachable                 // a ping has failed
 )
 
 // Expired reports whether only a ping can tell if the node meets the need.
 func (e Evidence) Expired() bool { return e == Unknown || e == WasAble }
 
+// Report has the groups that a node cannot fully serve, as its topology response lists them.
+type Report struct {
+	NotServing, NoMajority map[store.GroupID]bool
+}
+
 // contact is the last news of a node. It is guarded by the node's mu.
 type contact struct {
 	at         time.Time // of the last response or failed ping; zero after a timeout of a call
 	responded  bool
 	reportedAt time.Time
-	noMajority map[store.GroupID]bool // in that report
-	pingBegan  time.Time              // zero: no ping is in progress
+	report     Report
+	pingBegan  time.Time // zero: no ping is in progress
 }
 
 // note records the verdict of an attempt. A timeout does not prove that the node is unreachable, because the
@@ -57,17 +63,17 @@ func (n *Node) Evidence(need Need, at time.Time) Evidence {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c := &n.contact
-	news, minority := c.at, false
-	if need.Majority && c.responded {
-		news, minority = c.reportedAt, c.noMajority[need.Group]
+	news, unable := c.at, c.report.NotServing[need.Group] || need.Majority && c.report.NoMajority[need.Group]
+	if c.responded && (unable || need.Majority || need.Reported) {
+		news = c.reportedAt
 	}
 	recent := store.Elapsed(news, at) < EvidenceFor
 	switch {
 	case recent && !c.responded:
 		return Unreachable
-	case recent && minority:
-		return NoMajority
-	case minority || !c.responded:
+	case recent && unable:
+		return Unable
+	case unable || !c.responded:
 		return Unknown
 	case recent && !news.Before(need.Since):
 		return Able
@@ -82,12 +88,12 @@ func (n *Node) PresumeAble() {
 	n.contact.responded = true
 }
 
-// NoteReport records a topology response, with the groups in which the node reaches no majority.
-func (n *Node) NoteReport(noMajority map[store.GroupID]bool) {
+// NoteReport records a topology response.
+func (n *Node) NoteReport(r Report) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	c, now := &n.contact, time.Now()
-	c.at, c.responded, c.reportedAt, c.noMajority = now, true, now, noMajority
+	c.at, c.responded, c.reportedAt, c.report = now, true, now, r
 }
 
 // BeginPing returns when the ping in progress began. If it returns true, that is a new one, which the caller must
@@ -102,9 +108,9 @@ func (n *Node) BeginPing() (began time.Time, mine bool) {
 }
 
 // EndPing ends a ping. The node is unreachable unless NoteReport was called during it. If silent is set, the
-// failure also counts for a closed circuit.
+// failure also counts for the circuit, unless the node was silent already.
 func (n *Node) EndPing(silent bool) {
-	if p := (Permit{Node: n, version: n.circuit.version.Load()}); silent && !p.IsProbe() {
+	if p := (Permit{Node: n, version: n.circuit.version.Load()}); silent && !n.Silent() {
 		p.Done(TimedOut)
 	}
 	n.mu.Lock()

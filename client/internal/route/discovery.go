@@ -254,7 +254,8 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 		return health.Answered, err
 	}
 	d.takeover.reset()
-	d.router.noteReport(cmp.Or(e.Node, t.Node), t.Leaders, withoutMajority(response))
+	report := health.Report{NotServing: groupSet(response.GetNotServing()), NoMajority: groupSet(response.GetNoMajority())}
+	d.router.noteReport(cmp.Or(e.Node, t.Node), t.Leaders, report)
 	if keyspace == "" { // otherwise the node may have asked others, which takes longer
 		d.router.noteRoundTrip(t.Node, took)
 	}
@@ -268,10 +269,9 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	return health.Answered, nil
 }
 
-// withoutMajority returns the groups in which the sender of a topology reaches no majority.
-func withoutMajority(response *kvpb.TopologyResponse) map[store.GroupID]bool {
+func groupSet(list []*kvpb.GroupRef) map[store.GroupID]bool {
 	groups := make(map[store.GroupID]bool)
-	for _, g := range response.GetNoMajority() {
+	for _, g := range list {
 		groups[store.GroupID{Keyspace: g.GetKeyspaceId(), Shard: g.GetShard()}] = true
 	}
 	return groups

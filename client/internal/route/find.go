@@ -40,7 +40,7 @@ func (d *Discovery) Find(ctx context.Context, nodes []string, need health.Need, 
 		}
 		wait := time.Until(end)
 		// A connected majority would share a node with the majority that has reported none.
-		if !c.pending || c.noMajority > members/2 || wait <= 0 {
+		if !c.pending || need.Majority && c.unable > members/2 || wait <= 0 {
 			return c.reachable, false
 		}
 		if c.headStart > 0 {
@@ -57,11 +57,11 @@ func (d *Discovery) Find(ctx context.Context, nodes []string, need health.Need, 
 
 // candidates is the evidence about a list of nodes at one moment.
 type candidates struct {
-	able       string        // the first node that meets the need
-	reachable  string        // the first node that has reported no majority
-	noMajority int           // the number of such nodes
-	pending    bool          // a ping is in progress
-	headStart  time.Duration // left for the first such ping; until then, later nodes are ignored
+	able      string        // the first node that meets the need
+	reachable string        // the first node that responds but does not meet the need
+	unable    int           // the number of such nodes
+	pending   bool          // a ping is in progress
+	headStart time.Duration // left for the first such ping; until then, later nodes are ignored
 }
 
 // canvass collects the evidence about the nodes in their order, and starts the pings that are due.
@@ -71,8 +71,8 @@ func (d *Discovery) canvass(nodes []string, need health.Need, mostHeadStart time
 		case e == health.Able:
 			c.able = node
 			return c
-		case e == health.NoMajority:
-			if c.noMajority++; c.reachable == "" {
+		case e == health.Unable:
+			if c.unable++; c.reachable == "" {
 				c.reachable = node
 			}
 		case e.Expired() && c.pending:

@@ -161,10 +161,10 @@ func (r *Router) learn(t shard.Topology) error {
 
 // noteReport records what a node has said about itself: which groups it leads, and in which it reaches no majority.
 // That replaces what other nodes have said about it.
-func (r *Router) noteReport(node string, leaders map[store.GroupID]string, noMajority map[store.GroupID]bool) {
+func (r *Router) noteReport(node string, leaders map[store.GroupID]string, report health.Report) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for group := range noMajority {
+	for group := range report.NoMajority {
 		if r.leaders[group] == node {
 			delete(r.leaders, group)
 		}
@@ -174,7 +174,7 @@ func (r *Router) noteReport(node string, leaders map[store.GroupID]string, noMaj
 			r.leaders[group] = node
 		}
 	}
-	r.state(node).NoteReport(noMajority)
+	r.state(node).NoteReport(report)
 }
 
 // Leader returns the leader of a group, or "" if it is not known.

@@ -3686,7 +3686,9 @@ type TopologyResponse struct {
 	Leaders        []*GroupLeader `protobuf:"bytes,9,rep,name=leaders,proto3" json:"leaders,omitempty"`                                       // only if unchanged
 	ClusterVersion uint32         `protobuf:"varint,10,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // at this revision; 0 from releases up to 985fcee3
 	// The groups whose replica on this node reaches no majority; releases up to 90affe61 send none.
-	NoMajority    []*GroupRef `protobuf:"bytes,11,rep,name=no_majority,json=noMajority,proto3" json:"no_majority,omitempty"`
+	NoMajority []*GroupRef `protobuf:"bytes,11,rep,name=no_majority,json=noMajority,proto3" json:"no_majority,omitempty"`
+	// The groups of this node whose replica does not serve; releases up to 90affe61 send none.
+	NotServing    []*GroupRef `protobuf:"bytes,12,rep,name=not_serving,json=notServing,proto3" json:"not_serving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3794,6 +3796,13 @@ func (x *TopologyResponse) GetClusterVersion() uint32 {
 func (x *TopologyResponse) GetNoMajority() []*GroupRef {
 	if x != nil {
 		return x.NoMajority
+	}
+	return nil
+}
+
+func (x *TopologyResponse) GetNotServing() []*GroupRef {
+	if x != nil {
+		return x.NotServing
 	}
 	return nil
 }
@@ -9999,7 +10008,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06answer\"C\n" +
 	"\x0fTopologyRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x14\n" +
-	"\x05known\x18\x02 \x01(\x06R\x05known\"\xb2\x03\n" +
+	"\x05known\x18\x02 \x01(\x06R\x05known\"\xeb\x03\n" +
 	"\x10TopologyResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -10013,7 +10022,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x0fcluster_version\x18\n" +
 	" \x01(\rR\x0eclusterVersion\x127\n" +
 	"\vno_majority\x18\v \x03(\v2\x16.dialkv.kv.v1.GroupRefR\n" +
-	"noMajority\"A\n" +
+	"noMajority\x127\n" +
+	"\vnot_serving\x18\f \x03(\v2\x16.dialkv.kv.v1.GroupRefR\n" +
+	"notServing\"A\n" +
 	"\bGroupRef\x12\x1f\n" +
 	"\vkeyspace_id\x18\x01 \x01(\x04R\n" +
 	"keyspaceId\x12\x14\n" +
@@ -10737,144 +10748,145 @@ var file_kv_v1_kv_proto_depIdxs = []int32{
 	24,  // 50: dialkv.kv.v1.TopologyResponse.error:type_name -> dialkv.kv.v1.Error
 	41,  // 51: dialkv.kv.v1.TopologyResponse.leaders:type_name -> dialkv.kv.v1.GroupLeader
 	40,  // 52: dialkv.kv.v1.TopologyResponse.no_majority:type_name -> dialkv.kv.v1.GroupRef
-	44,  // 53: dialkv.kv.v1.Keyspace.placement:type_name -> dialkv.kv.v1.Group
-	22,  // 54: dialkv.kv.v1.CallRequest.trace:type_name -> dialkv.kv.v1.Trace
-	47,  // 55: dialkv.kv.v1.Holdings.groups:type_name -> dialkv.kv.v1.Holding
-	24,  // 56: dialkv.kv.v1.CallResponse.error:type_name -> dialkv.kv.v1.Error
-	23,  // 57: dialkv.kv.v1.CallResponse.spans:type_name -> dialkv.kv.v1.Span
-	53,  // 58: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
-	54,  // 59: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
-	42,  // 60: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
-	87,  // 61: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
-	52,  // 62: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
-	135, // 63: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
-	1,   // 64: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
-	24,  // 65: dialkv.kv.v1.StatusResponse.failures:type_name -> dialkv.kv.v1.Error
-	136, // 66: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
-	42,  // 67: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
-	1,   // 68: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
-	42,  // 69: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
-	120, // 70: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	1,   // 71: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
-	43,  // 72: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	43,  // 73: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
-	71,  // 74: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
-	71,  // 75: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
-	19,  // 76: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
-	76,  // 77: dialkv.kv.v1.InspectResponse.log:type_name -> dialkv.kv.v1.InspectedEntry
-	77,  // 78: dialkv.kv.v1.InspectResponse.siblings:type_name -> dialkv.kv.v1.InspectedSibling
-	80,  // 79: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
-	88,  // 80: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
-	91,  // 81: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
-	91,  // 82: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
-	96,  // 83: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
-	97,  // 84: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
-	98,  // 85: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
-	106, // 86: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
-	108, // 87: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
-	107, // 88: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
-	109, // 89: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
-	109, // 90: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
-	120, // 91: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
-	137, // 92: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
-	1,   // 93: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
-	129, // 94: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
-	1,   // 95: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
-	132, // 96: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
-	133, // 97: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
-	5,   // 98: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 99: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
-	38,  // 100: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
-	26,  // 101: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	28,  // 102: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
-	35,  // 103: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
-	7,   // 104: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
-	7,   // 105: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
-	5,   // 106: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
-	12,  // 107: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
-	26,  // 108: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
-	49,  // 109: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
-	50,  // 110: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
-	55,  // 111: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
-	57,  // 112: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
-	61,  // 113: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
-	59,  // 114: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
-	63,  // 115: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
-	65,  // 116: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
-	67,  // 117: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
-	69,  // 118: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
-	72,  // 119: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
-	78,  // 120: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
-	74,  // 121: dialkv.kv.v1.Admin.Inspect:input_type -> dialkv.kv.v1.InspectRequest
-	81,  // 122: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
-	92,  // 123: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
-	94,  // 124: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
-	130, // 125: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
-	83,  // 126: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
-	85,  // 127: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
-	89,  // 128: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
-	99,  // 129: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
-	101, // 130: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
-	102, // 131: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
-	104, // 132: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
-	110, // 133: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
-	112, // 134: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
-	114, // 135: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
-	116, // 136: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
-	118, // 137: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
-	121, // 138: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
-	123, // 139: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
-	125, // 140: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
-	127, // 141: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
-	6,   // 142: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 143: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
-	39,  // 144: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
-	27,  // 145: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	32,  // 146: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
-	37,  // 147: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
-	8,   // 148: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
-	9,   // 149: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
-	6,   // 150: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
-	18,  // 151: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
-	27,  // 152: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
-	49,  // 153: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
-	51,  // 154: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
-	56,  // 155: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
-	58,  // 156: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
-	62,  // 157: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
-	60,  // 158: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
-	64,  // 159: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
-	66,  // 160: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
-	68,  // 161: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
-	70,  // 162: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
-	73,  // 163: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
-	79,  // 164: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
-	75,  // 165: dialkv.kv.v1.Admin.Inspect:output_type -> dialkv.kv.v1.InspectResponse
-	82,  // 166: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
-	93,  // 167: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
-	95,  // 168: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
-	131, // 169: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
-	84,  // 170: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
-	86,  // 171: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
-	90,  // 172: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
-	100, // 173: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
-	102, // 174: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
-	103, // 175: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
-	105, // 176: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
-	111, // 177: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
-	113, // 178: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
-	115, // 179: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
-	117, // 180: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
-	119, // 181: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
-	122, // 182: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
-	124, // 183: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
-	126, // 184: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
-	128, // 185: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
-	142, // [142:186] is the sub-list for method output_type
-	98,  // [98:142] is the sub-list for method input_type
-	98,  // [98:98] is the sub-list for extension type_name
-	98,  // [98:98] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	40,  // 53: dialkv.kv.v1.TopologyResponse.not_serving:type_name -> dialkv.kv.v1.GroupRef
+	44,  // 54: dialkv.kv.v1.Keyspace.placement:type_name -> dialkv.kv.v1.Group
+	22,  // 55: dialkv.kv.v1.CallRequest.trace:type_name -> dialkv.kv.v1.Trace
+	47,  // 56: dialkv.kv.v1.Holdings.groups:type_name -> dialkv.kv.v1.Holding
+	24,  // 57: dialkv.kv.v1.CallResponse.error:type_name -> dialkv.kv.v1.Error
+	23,  // 58: dialkv.kv.v1.CallResponse.spans:type_name -> dialkv.kv.v1.Span
+	53,  // 59: dialkv.kv.v1.StatusResponse.replicas:type_name -> dialkv.kv.v1.ReplicaStatus
+	54,  // 60: dialkv.kv.v1.StatusResponse.members:type_name -> dialkv.kv.v1.Member
+	42,  // 61: dialkv.kv.v1.StatusResponse.self:type_name -> dialkv.kv.v1.Node
+	87,  // 62: dialkv.kv.v1.StatusResponse.balancing:type_name -> dialkv.kv.v1.Balancing
+	52,  // 63: dialkv.kv.v1.StatusResponse.disk:type_name -> dialkv.kv.v1.DiskSpace
+	135, // 64: dialkv.kv.v1.StatusResponse.group_sizes:type_name -> dialkv.kv.v1.StatusResponse.GroupSizesEntry
+	1,   // 65: dialkv.kv.v1.StatusResponse.format:type_name -> dialkv.kv.v1.Format
+	24,  // 66: dialkv.kv.v1.StatusResponse.failures:type_name -> dialkv.kv.v1.Error
+	136, // 67: dialkv.kv.v1.ReplicaStatus.backlog:type_name -> dialkv.kv.v1.ReplicaStatus.BacklogEntry
+	42,  // 68: dialkv.kv.v1.JoinRequest.node:type_name -> dialkv.kv.v1.Node
+	1,   // 69: dialkv.kv.v1.JoinRequest.newest_format:type_name -> dialkv.kv.v1.Format
+	42,  // 70: dialkv.kv.v1.JoinResponse.nodes:type_name -> dialkv.kv.v1.Node
+	120, // 71: dialkv.kv.v1.JoinResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	1,   // 72: dialkv.kv.v1.JoinResponse.format:type_name -> dialkv.kv.v1.Format
+	43,  // 73: dialkv.kv.v1.CreateKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	43,  // 74: dialkv.kv.v1.AlterKeyspaceResponse.keyspace:type_name -> dialkv.kv.v1.Keyspace
+	71,  // 75: dialkv.kv.v1.SetFaultsRequest.rules:type_name -> dialkv.kv.v1.LinkRule
+	71,  // 76: dialkv.kv.v1.FaultsResponse.rules:type_name -> dialkv.kv.v1.LinkRule
+	19,  // 77: dialkv.kv.v1.DumpResponse.items:type_name -> dialkv.kv.v1.Item
+	76,  // 78: dialkv.kv.v1.InspectResponse.log:type_name -> dialkv.kv.v1.InspectedEntry
+	77,  // 79: dialkv.kv.v1.InspectResponse.siblings:type_name -> dialkv.kv.v1.InspectedSibling
+	80,  // 80: dialkv.kv.v1.DigestResponse.keys:type_name -> dialkv.kv.v1.KeyDigest
+	88,  // 81: dialkv.kv.v1.Balancing.shortages:type_name -> dialkv.kv.v1.SpaceShortage
+	91,  // 82: dialkv.kv.v1.BalancePlanResponse.running:type_name -> dialkv.kv.v1.ReplicaMove
+	91,  // 83: dialkv.kv.v1.BalancePlanResponse.planned:type_name -> dialkv.kv.v1.ReplicaMove
+	96,  // 84: dialkv.kv.v1.PlacementResponse.nodes:type_name -> dialkv.kv.v1.PlacedNode
+	97,  // 85: dialkv.kv.v1.PlacementResponse.keyspaces:type_name -> dialkv.kv.v1.PlacedKeyspace
+	98,  // 86: dialkv.kv.v1.PlacedKeyspace.groups:type_name -> dialkv.kv.v1.PlacedGroup
+	106, // 87: dialkv.kv.v1.AccessResponse.users:type_name -> dialkv.kv.v1.User
+	108, // 88: dialkv.kv.v1.AccessResponse.roles:type_name -> dialkv.kv.v1.Role
+	107, // 89: dialkv.kv.v1.User.tokens:type_name -> dialkv.kv.v1.Token
+	109, // 90: dialkv.kv.v1.Role.grants:type_name -> dialkv.kv.v1.KeyRange
+	109, // 91: dialkv.kv.v1.GrantRequest.range:type_name -> dialkv.kv.v1.KeyRange
+	120, // 92: dialkv.kv.v1.GossipKeysResponse.gossip:type_name -> dialkv.kv.v1.GossipKeys
+	137, // 93: dialkv.kv.v1.RotateGossipKeyResponse.waiting:type_name -> dialkv.kv.v1.RotateGossipKeyResponse.WaitingEntry
+	1,   // 94: dialkv.kv.v1.FinishUpgradeResponse.format:type_name -> dialkv.kv.v1.Format
+	129, // 95: dialkv.kv.v1.FinishUpgradeResponse.nodes:type_name -> dialkv.kv.v1.NodeFormat
+	1,   // 96: dialkv.kv.v1.NodeFormat.format:type_name -> dialkv.kv.v1.Format
+	132, // 97: dialkv.kv.v1.CheckLinksResponse.broken:type_name -> dialkv.kv.v1.BrokenLink
+	133, // 98: dialkv.kv.v1.Span.Note.attributes:type_name -> dialkv.kv.v1.Span.Attribute
+	5,   // 99: dialkv.kv.v1.KV.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 100: dialkv.kv.v1.KV.Write:input_type -> dialkv.kv.v1.WriteRequest
+	38,  // 101: dialkv.kv.v1.KV.Topology:input_type -> dialkv.kv.v1.TopologyRequest
+	26,  // 102: dialkv.kv.v1.KV.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	28,  // 103: dialkv.kv.v1.KV.Feed:input_type -> dialkv.kv.v1.FeedRequest
+	35,  // 104: dialkv.kv.v1.KV.Many:input_type -> dialkv.kv.v1.ManyRequest
+	7,   // 105: dialkv.kv.v1.KV.CompactSession:input_type -> dialkv.kv.v1.SessionRequest
+	7,   // 106: dialkv.kv.v1.KV.CheckSession:input_type -> dialkv.kv.v1.SessionRequest
+	5,   // 107: dialkv.kv.v1.Front.Read:input_type -> dialkv.kv.v1.ReadRequest
+	12,  // 108: dialkv.kv.v1.Front.Write:input_type -> dialkv.kv.v1.WriteRequest
+	26,  // 109: dialkv.kv.v1.Front.Watch:input_type -> dialkv.kv.v1.WatchRequest
+	49,  // 110: dialkv.kv.v1.Peer.Stream:input_type -> dialkv.kv.v1.StreamFrame
+	50,  // 111: dialkv.kv.v1.Admin.Status:input_type -> dialkv.kv.v1.StatusRequest
+	55,  // 112: dialkv.kv.v1.Admin.Join:input_type -> dialkv.kv.v1.JoinRequest
+	57,  // 113: dialkv.kv.v1.Admin.CreateKeyspace:input_type -> dialkv.kv.v1.CreateKeyspaceRequest
+	61,  // 114: dialkv.kv.v1.Admin.DeleteKeyspace:input_type -> dialkv.kv.v1.DeleteKeyspaceRequest
+	59,  // 115: dialkv.kv.v1.Admin.AlterKeyspace:input_type -> dialkv.kv.v1.AlterKeyspaceRequest
+	63,  // 116: dialkv.kv.v1.Admin.SetFaults:input_type -> dialkv.kv.v1.SetFaultsRequest
+	65,  // 117: dialkv.kv.v1.Admin.Faults:input_type -> dialkv.kv.v1.FaultsRequest
+	67,  // 118: dialkv.kv.v1.Admin.SlowDisk:input_type -> dialkv.kv.v1.SlowDiskRequest
+	69,  // 119: dialkv.kv.v1.Admin.Skew:input_type -> dialkv.kv.v1.SkewRequest
+	72,  // 120: dialkv.kv.v1.Admin.Dump:input_type -> dialkv.kv.v1.DumpRequest
+	78,  // 121: dialkv.kv.v1.Admin.Digest:input_type -> dialkv.kv.v1.DigestRequest
+	74,  // 122: dialkv.kv.v1.Admin.Inspect:input_type -> dialkv.kv.v1.InspectRequest
+	81,  // 123: dialkv.kv.v1.Admin.RemoveNode:input_type -> dialkv.kv.v1.RemoveNodeRequest
+	92,  // 124: dialkv.kv.v1.Admin.CancelRemoval:input_type -> dialkv.kv.v1.CancelRemovalRequest
+	94,  // 125: dialkv.kv.v1.Admin.Placement:input_type -> dialkv.kv.v1.PlacementRequest
+	130, // 126: dialkv.kv.v1.Admin.CheckLinks:input_type -> dialkv.kv.v1.CheckLinksRequest
+	83,  // 127: dialkv.kv.v1.Admin.TransferLeader:input_type -> dialkv.kv.v1.TransferLeaderRequest
+	85,  // 128: dialkv.kv.v1.Admin.Drain:input_type -> dialkv.kv.v1.DrainRequest
+	89,  // 129: dialkv.kv.v1.Admin.BalancePlan:input_type -> dialkv.kv.v1.BalancePlanRequest
+	99,  // 130: dialkv.kv.v1.Admin.PauseBalancing:input_type -> dialkv.kv.v1.PauseBalancingRequest
+	101, // 131: dialkv.kv.v1.Admin.SaveSnapshot:input_type -> dialkv.kv.v1.SaveSnapshotRequest
+	102, // 132: dialkv.kv.v1.Admin.RestoreSnapshot:input_type -> dialkv.kv.v1.SnapshotChunk
+	104, // 133: dialkv.kv.v1.Admin.Access:input_type -> dialkv.kv.v1.AccessRequest
+	110, // 134: dialkv.kv.v1.Admin.SetUser:input_type -> dialkv.kv.v1.SetUserRequest
+	112, // 135: dialkv.kv.v1.Admin.RemoveUser:input_type -> dialkv.kv.v1.RemoveUserRequest
+	114, // 136: dialkv.kv.v1.Admin.AddToken:input_type -> dialkv.kv.v1.AddTokenRequest
+	116, // 137: dialkv.kv.v1.Admin.RevokeToken:input_type -> dialkv.kv.v1.RevokeTokenRequest
+	118, // 138: dialkv.kv.v1.Admin.Grant:input_type -> dialkv.kv.v1.GrantRequest
+	121, // 139: dialkv.kv.v1.Admin.GossipKeys:input_type -> dialkv.kv.v1.GossipKeysRequest
+	123, // 140: dialkv.kv.v1.Admin.RotateGossipKey:input_type -> dialkv.kv.v1.RotateGossipKeyRequest
+	125, // 141: dialkv.kv.v1.Admin.OpenPage:input_type -> dialkv.kv.v1.OpenPageRequest
+	127, // 142: dialkv.kv.v1.Admin.FinishUpgrade:input_type -> dialkv.kv.v1.FinishUpgradeRequest
+	6,   // 143: dialkv.kv.v1.KV.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 144: dialkv.kv.v1.KV.Write:output_type -> dialkv.kv.v1.WriteResponse
+	39,  // 145: dialkv.kv.v1.KV.Topology:output_type -> dialkv.kv.v1.TopologyResponse
+	27,  // 146: dialkv.kv.v1.KV.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	32,  // 147: dialkv.kv.v1.KV.Feed:output_type -> dialkv.kv.v1.FeedResponse
+	37,  // 148: dialkv.kv.v1.KV.Many:output_type -> dialkv.kv.v1.ManyResponse
+	8,   // 149: dialkv.kv.v1.KV.CompactSession:output_type -> dialkv.kv.v1.CompactSessionResponse
+	9,   // 150: dialkv.kv.v1.KV.CheckSession:output_type -> dialkv.kv.v1.CheckSessionResponse
+	6,   // 151: dialkv.kv.v1.Front.Read:output_type -> dialkv.kv.v1.ReadResponse
+	18,  // 152: dialkv.kv.v1.Front.Write:output_type -> dialkv.kv.v1.WriteResponse
+	27,  // 153: dialkv.kv.v1.Front.Watch:output_type -> dialkv.kv.v1.WatchResponse
+	49,  // 154: dialkv.kv.v1.Peer.Stream:output_type -> dialkv.kv.v1.StreamFrame
+	51,  // 155: dialkv.kv.v1.Admin.Status:output_type -> dialkv.kv.v1.StatusResponse
+	56,  // 156: dialkv.kv.v1.Admin.Join:output_type -> dialkv.kv.v1.JoinResponse
+	58,  // 157: dialkv.kv.v1.Admin.CreateKeyspace:output_type -> dialkv.kv.v1.CreateKeyspaceResponse
+	62,  // 158: dialkv.kv.v1.Admin.DeleteKeyspace:output_type -> dialkv.kv.v1.DeleteKeyspaceResponse
+	60,  // 159: dialkv.kv.v1.Admin.AlterKeyspace:output_type -> dialkv.kv.v1.AlterKeyspaceResponse
+	64,  // 160: dialkv.kv.v1.Admin.SetFaults:output_type -> dialkv.kv.v1.SetFaultsResponse
+	66,  // 161: dialkv.kv.v1.Admin.Faults:output_type -> dialkv.kv.v1.FaultsResponse
+	68,  // 162: dialkv.kv.v1.Admin.SlowDisk:output_type -> dialkv.kv.v1.SlowDiskResponse
+	70,  // 163: dialkv.kv.v1.Admin.Skew:output_type -> dialkv.kv.v1.SkewResponse
+	73,  // 164: dialkv.kv.v1.Admin.Dump:output_type -> dialkv.kv.v1.DumpResponse
+	79,  // 165: dialkv.kv.v1.Admin.Digest:output_type -> dialkv.kv.v1.DigestResponse
+	75,  // 166: dialkv.kv.v1.Admin.Inspect:output_type -> dialkv.kv.v1.InspectResponse
+	82,  // 167: dialkv.kv.v1.Admin.RemoveNode:output_type -> dialkv.kv.v1.RemoveNodeResponse
+	93,  // 168: dialkv.kv.v1.Admin.CancelRemoval:output_type -> dialkv.kv.v1.CancelRemovalResponse
+	95,  // 169: dialkv.kv.v1.Admin.Placement:output_type -> dialkv.kv.v1.PlacementResponse
+	131, // 170: dialkv.kv.v1.Admin.CheckLinks:output_type -> dialkv.kv.v1.CheckLinksResponse
+	84,  // 171: dialkv.kv.v1.Admin.TransferLeader:output_type -> dialkv.kv.v1.TransferLeaderResponse
+	86,  // 172: dialkv.kv.v1.Admin.Drain:output_type -> dialkv.kv.v1.DrainResponse
+	90,  // 173: dialkv.kv.v1.Admin.BalancePlan:output_type -> dialkv.kv.v1.BalancePlanResponse
+	100, // 174: dialkv.kv.v1.Admin.PauseBalancing:output_type -> dialkv.kv.v1.PauseBalancingResponse
+	102, // 175: dialkv.kv.v1.Admin.SaveSnapshot:output_type -> dialkv.kv.v1.SnapshotChunk
+	103, // 176: dialkv.kv.v1.Admin.RestoreSnapshot:output_type -> dialkv.kv.v1.RestoreSnapshotResponse
+	105, // 177: dialkv.kv.v1.Admin.Access:output_type -> dialkv.kv.v1.AccessResponse
+	111, // 178: dialkv.kv.v1.Admin.SetUser:output_type -> dialkv.kv.v1.SetUserResponse
+	113, // 179: dialkv.kv.v1.Admin.RemoveUser:output_type -> dialkv.kv.v1.RemoveUserResponse
+	115, // 180: dialkv.kv.v1.Admin.AddToken:output_type -> dialkv.kv.v1.AddTokenResponse
+	117, // 181: dialkv.kv.v1.Admin.RevokeToken:output_type -> dialkv.kv.v1.RevokeTokenResponse
+	119, // 182: dialkv.kv.v1.Admin.Grant:output_type -> dialkv.kv.v1.GrantResponse
+	122, // 183: dialkv.kv.v1.Admin.GossipKeys:output_type -> dialkv.kv.v1.GossipKeysResponse
+	124, // 184: dialkv.kv.v1.Admin.RotateGossipKey:output_type -> dialkv.kv.v1.RotateGossipKeyResponse
+	126, // 185: dialkv.kv.v1.Admin.OpenPage:output_type -> dialkv.kv.v1.OpenPageResponse
+	128, // 186: dialkv.kv.v1.Admin.FinishUpgrade:output_type -> dialkv.kv.v1.FinishUpgradeResponse
+	143, // [143:187] is the sub-list for method output_type
+	99,  // [99:143] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	99,  // [99:99] is the sub-list for extension extendee
+	0,   // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_kv_v1_kv_proto_init() }

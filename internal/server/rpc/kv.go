@@ -234,24 +234,33 @@ func (s *kv) Topology(ctx context.Context, r *kvpb.TopologyRequest) (*kvpb.Topol
 	}
 	response := protocol.ToTopologyUpdate(topology, r.GetKnown())
 	response.Error = (&place{topology: topology}).explain("topology", r.GetKeyspace(), err)
-	response.NoMajority = s.groupsWithoutMajority(topology)
+	response.NotServing, response.NoMajority = s.impairedGroups(topology)
 	return response, nil
 }
 
-// groupsWithoutMajority returns the groups whose replica on this node reaches no majority.
-func (s *kv) groupsWithoutMajority(t shard.Topology) (groups []*kvpb.GroupRef) {
+// impairedGroups returns the groups whose replica on this node does not serve, and those whose replica reaches no majority.
+func (s *kv) impairedGroups(t shard.Topology) (notServing, noMajority []*kvpb.GroupRef) {
 	for _, k := range t.Keyspaces {
 		for n := range k.Groups {
 			id := store.GroupID{Keyspace: k.ID, Shard: n}
-			if t.Leaders[id] != "" {
-				continue // saves asking the replica
+			r, open := s.node.Replica(id)
+			if !open && !slices.Contains(k.Members(n), t.Node) {
+				continue
 			}
-			if r, ok := s.node.Replica(id); ok && !r.ReachesMajority() {
-				groups = append(groups, &kvpb.GroupRef{KeyspaceId: k.ID, Shard: n})
+			if !open || !serves(r) {
+				notServing = append(notServing, &kvpb.GroupRef{KeyspaceId: k.ID, Shard: n})
+			}
+			if open && t.Leaders[id] == "" && !r.ReachesMajority() {
+				noMajority = append(noMajority, &kvpb.GroupRef{KeyspaceId: k.ID, Shard: n})
 			}
 		}
 	}
-	return groups
+	return notServing, noMajority
+}
+
+func serves(r Replica) bool {
+	_, ok := r.Holding(nil)
+	return ok
 }
 
 // without removes the keyspace that had the name before.

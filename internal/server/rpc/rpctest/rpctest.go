@@ -16,6 +16,6 @@ func (Permissive) Holds(store.Entry) bool                                       
 func (Permissive) ReachesMajority() bool                                         { return true }
 func (Permissive) Await(context.Context, store.Entry) error                      { return nil }
 func (Permissive) AwaitRemaining(context.Context, store.Entry) error             { return nil }
-func (Permissive) Holding(store.Entry) (token.Holding, bool)                     { return token.Holding{}, false }
+func (Permissive) Holding(store.Entry) (token.Holding, bool)                     { return token.Holding{}, true }
 func (Permissive) ConfirmedSessionOwner(context.Context, uint64) (string, error) { return "", nil }
 func (Permissive) LeaseOwner(context.Context, uint64) (string, []string, error)  { return "", nil, nil }
