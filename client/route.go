@@ -45,7 +45,8 @@ func (r *routing) goTo(node string) {
 // there is none, it returns false and the reason.
 func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 	r := &k.route
-	if r.leaderUnknown && !k.patient {
+	// A call that needs no leader first tries all members.
+	if r.leaderUnknown && !k.patient && (k.prefersLeader || r.tried == len(r.nodes)) {
 		if wait := k.seek(ctx); wait > 0 {
 			return failure{stage: awaitingTurn, wait: wait}, false
 		}

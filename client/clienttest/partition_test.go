@@ -252,6 +252,52 @@ func TestWriteFindsTheSideOfItsSession(t *testing.T) {
 	})
 }
 
+// After a restart in isolation, the near node responds but keeps its replicas closed. Other calls fail meanwhile: they
+// use up the retry budget, search for a leader, and give the other member a bad record too.
+func TestReadsAvoidAReplicaThatDoesNotServe(t *testing.T) {
+	for _, mode := range []store.Mode{store.CP, store.AP} {
+		t.Run(mode.String(), func(t *testing.T) {
+			linktest.Bubble(t, func(t *testing.T) {
+				c := Start(t, Config{Nodes: 5})
+				c.Create(Keyspace{Name: "k", Mode: mode, Replicas: 2})
+				c.Create(Keyspace{Name: "memory", Mode: store.AP, Durability: store.Memory})
+				c.Settle()
+				topology, err := c.Client().Topology(t.Context())
+				c.must(err)
+				k, _ := topology.Keyspace("k")
+				cfg := c.Config()
+				cfg.Near, cfg.Resilience.Budget = k.Members(0)[0], 0.001
+				app, err := client.Open(t.Context(), cfg)
+				c.must(err)
+				defer app.Close()
+				read := func() error {
+					_, err := app.Keyspace("k").Get(t.Context(), "key", client.At(store.Eventual))
+					return err
+				}
+				c.must(read())
+
+				c.Isolate(cfg.Near)
+				for _, node := range c.Nodes() {
+					c.Kill(node)
+				}
+				brief, cancel := context.WithTimeout(t.Context(), 2*gracePeriod)
+				defer cancel()
+				_ = c.nodes.RestartAll(brief) // the keyspace in memory waits for the isolated node
+				var others sync.WaitGroup
+				defer others.Wait()
+				for i := range 100 {
+					others.Go(func() { _, _ = app.Keyspace("k").Get(t.Context(), "key", client.At(store.Quorum)) })
+					_, _ = app.Keyspace("memory").Get(t.Context(), "key")
+					if err := read(); err != nil {
+						t.Fatalf("read %d: %v", i, err)
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+			})
+		})
+	}
+}
+
 func TestPinnedClientStaysAtAnIsolatedNode(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := Start(t, Config{})
