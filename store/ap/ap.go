@@ -75,7 +75,7 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	on := cfg.Events
 	a, err := state.Open(state.Config{
-		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability, UnlimitedDeps: cfg.UnlimitedDeps,
+		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability, ManyGroupDeps: cfg.ManyGroupDeps,
 		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Recent: cfg.Recent, Rounds: cfg.Rounds, Clock: cfg.Clock, Tap: cfg.Tap,
 		Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
 	})

@@ -39,9 +39,9 @@ type Config struct {
 	// before, and those of the last commit may exceed the limit. A member that lacks dropped entries
 	// receives a snapshot. Default 64 MiB.
 	LogBytes uint64
-	// UnlimitedDeps is optional. While it returns true, no write is rejected with TooManyDeps, and the caller keeps
-	// the dependencies small with Replace.
-	UnlimitedDeps func() bool
+	// ManyGroupDeps is optional. While it returns true, only the size of the group's dependencies is limited, and
+	// not the number of their groups.
+	ManyGroupDeps func() bool
 	// Engine holds the state, in a space for this group. The caller owns it, and closes it after
 	// Run has returned.
 	Engine *engine.Engine

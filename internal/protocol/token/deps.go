@@ -248,6 +248,11 @@ func (d Deps) Check() error {
 	if n := d.Len(); n >= MaxGroups {
 		return crowded("groups", n, MaxGroups-1)
 	}
+	return d.CheckBytes()
+}
+
+// CheckBytes is Check without the limit on the number of groups.
+func (d Deps) CheckBytes() error {
 	var space [MaxBytes / 2]byte
 	if n := len(d.append(space[:0])); n > len(space) {
 		return crowded("bytes", n, len(space))

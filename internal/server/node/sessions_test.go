@@ -253,7 +253,29 @@ func TestConcurrentWritesDoNotCrowdAGroup(t *testing.T) {
 	}
 }
 
-func TestWithoutTheCatalogOnlyACPGroupLimitsDependencies(t *testing.T) {
+func TestDependenciesOfAnAPGroupFitIntoANewSession(t *testing.T) {
+	linktest.Large(t)
+	inWorld(t, func(t *testing.T, w *world) {
+		groups := w.create("ap", 160, 3)
+		w.cut(w.far)
+		time.Sleep(2 * time.Second)
+		var err error
+		written := 0
+		for ; written < len(groups) && err == nil; written++ {
+			s := w.sessionAt(w.far)
+			s.put("v", groups[written])
+			err = s.tryPut(groups[0], "v")
+		}
+		if refused(t, err, store.SessionUnreachable, "no room"); written < 120 {
+			t.Errorf("the group was full with dependencies in %d groups", written)
+		}
+		s := w.sessionAt(w.far)
+		s.mustGet(groups[0], store.Causal, "v")
+		s.put("w", groups[0])
+	})
+}
+
+func TestWithoutTheCatalogOnlyCPLimitsTheNumberOfGroups(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		groups, cp := w.create("ap", 33, 3), w.createOnEachNode("cp")[w.far]
 		w.cut(w.far)

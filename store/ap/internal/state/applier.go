@@ -35,7 +35,7 @@ type Config struct {
 	Policy         store.Policy
 	Durability     store.Durability
 	LogBytes       uint64
-	UnlimitedDeps  func() bool
+	ManyGroupDeps  func() bool
 	Engine, Memory *engine.Engine
 	Recent         *recent.Budget
 	Rounds         *groupcommit.Rounds

@@ -354,8 +354,8 @@ func (a *Applier) newDependencies(w *Write) (token.Deps, error) {
 		return mark, nil
 	}
 	news = news.Join(mark)
-	if a.cfg.UnlimitedDeps != nil && a.cfg.UnlimitedDeps() {
-		return news, nil
+	if a.cfg.ManyGroupDeps != nil && a.cfg.ManyGroupDeps() {
+		return news, a.state.deps.Join(news).CheckBytes()
 	}
 	return news, a.state.deps.Join(news).Check()
 }

@@ -96,7 +96,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 	cfg := ap.Config{
 		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard), Generation: k.Move(id.Shard).Generation,
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
-		UnlimitedDeps: func() bool { return h.cfg.Version.Allows(clusterversion.Floor) },
+		ManyGroupDeps: func() bool { return h.cfg.Version.Allows(clusterversion.Floor) },
 		Engine:        h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id), p}, Clock: h.cfg.Clock,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}

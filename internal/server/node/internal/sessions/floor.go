@@ -277,7 +277,7 @@ func (s *Service) compactFloor(ctx context.Context, after, upTo uint64, settled 
 }
 
 // tidy runs until ctx ends. While the floor is in use, it merges new records on the catalog's leader,
-// and makes room in ap replicas, which collect dependencies without any limit.
+// and makes room in ap replicas, which accept any dependencies from their peers.
 func (s *Service) tidy(ctx context.Context) error {
 	for {
 		_, inUse := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return !f.Deps.Empty() })
