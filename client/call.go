@@ -134,7 +134,6 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	if k.patient {
 		k.Wait.Until = k.began.Add(backupConnect) // only connecting obeys it
 	}
-	k.limitSessionWait(ctx)
 	need := k.need()
 	k.noMajority = need.Majority && k.permit.Node.Evidence(need, k.began) == health.Unable
 	err := k.askWithEvidence(inner)
@@ -256,7 +255,7 @@ func (k *call) limitSessionWait(ctx context.Context) {
 	if !isWrite || !ok || k.sessionWait > 0 || k.c.isLocal(k.Node) {
 		return
 	}
-	left, replicas := deadline.Sub(k.began), len(k.route.nodes)
+	left, replicas := time.Until(deadline), len(k.route.nodes)
 	wait := left - min(health.MinWait, left/4)
 	mayMove := k.repeatable == atSameNode && replicas > 1 && k.c.cfg.Attempts > 1 && left > 2*health.MinWait
 	if k.briefWait = mayMove && k.c.local == nil && k.route.rounds == 1; k.briefWait {
@@ -314,6 +313,7 @@ func (k *call) Begin(ctx context.Context) {
 	if k.Conn != nil {
 		k.tapped.Send()
 	}
+	k.limitSessionWait(ctx)
 	k.transfers() // notes what the connection has transferred so far
 	if k.bindsToNode() || k.progress.received+1 == k.c.cfg.Attempts {
 		k.Wait.Until = time.Time{} // no other attempt could use the time
