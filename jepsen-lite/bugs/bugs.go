@@ -61,7 +61,9 @@ type Plan struct {
 	Redis    bool          `json:"redis,omitempty"`    // the clients use the Redis protocol
 	Events   []string      `json:"events,omitempty"`   // of the operator
 	Replicas int           `json:"replicas,omitempty"` // of each group; one on every node if zero
-	Liveness string        `json:"liveness,omitempty"` // the fault of the liveness phase; no such phase if empty
+	Liveness string        `json:"liveness,omitempty"` // the preset of the liveness phase; no such phase if empty
+	Nodes    int           `json:"nodes,omitempty"`    // five if zero
+	Groups   uint32        `json:"groups,omitempty"`   // of each keyspace; as the workload has if zero
 }
 
 // Pace is the length of a run and its operations per second.
@@ -155,7 +157,7 @@ func (p Plan) Tell(need Need) string {
 	case Latency:
 		return "link latency " + p.Latency.String()
 	case Liveness:
-		return "a liveness phase with " + p.Liveness
+		return "the liveness phase " + p.Liveness
 	}
 	return string(need)
 }
@@ -165,6 +167,12 @@ func (p Plan) String() string {
 	words := []string{p.Workload}
 	for _, need := range p.Needs() {
 		words = append(words, p.Tell(need))
+	}
+	if p.Nodes > 0 {
+		words = append(words, format.Count(p.Nodes, "node"))
+	}
+	if p.Groups > 0 {
+		words = append(words, format.Count(int(p.Groups), "group"))
 	}
 	if p.Replicas > 0 {
 		words = append(words, format.Count(p.Replicas, "replica"))
@@ -177,7 +185,7 @@ func (p Plan) Options(pace Pace, seed int64) scenario.Options {
 	o := scenario.Options{
 		Load:   workload.Config{Workload: p.Workload, Duration: pace.Length, Rate: pace.Rate, Seed: seed, Watches: p.Watches},
 		Faults: p.Faults, Events: p.Events, Durability: store.Fsync, Users: p.Users, Backups: p.Backups, Replicas: p.Replicas,
-		Liveness: p.Liveness != "", LivenessFault: p.Liveness,
+		Liveness: p.Liveness != "", LivenessPreset: p.Liveness, Groups: p.Groups,
 	}
 	if p.Redis {
 		o.Entry = workload.Redis
@@ -203,9 +211,12 @@ const slowLatency = 50 * time.Millisecond
 // takes four election timeouts, so they have to be short.
 func (p Plan) Cluster(seed int64) localcluster.MemoryConfig {
 	latency := cmp.Or(p.Latency, time.Millisecond)
-	c := localcluster.MemoryConfig{Seed: uint64(seed), Latency: latency, Jitter: latency / 2, Certs: p.Users}
+	c := localcluster.MemoryConfig{Nodes: p.Nodes, Seed: uint64(seed), Latency: latency, Jitter: latency / 2, Certs: p.Users}
 	if p.Short {
 		c.Storage = ShortLogs()
+	}
+	if p.Liveness != "" { // slower elections would exceed the grace period
+		c.Timing = node.Classroom
 	}
 	if latency >= slowLatency {
 		c.Timing = node.Classroom

@@ -162,12 +162,14 @@ var Table = []Row{
 	{Bug: "DrainedLeaderIdles", Plan: operated("migrate", 0), Must: []Need{Events}, Virtual: Pace{Length: 3 * time.Minute, Rate: 30}, Real: Pace{Length: 3 * time.Minute}, CaughtBy: by{"operator"}},
 	// Other clients must put a watched key before it is read, and delete it before the EXEC.
 	{Bug: "WatchMissesDeletes", Plan: Plan{Workload: "register", Redis: true}, Must: []Need{Redis}, Virtual: Pace{Length: 20 * time.Second, Rate: 200}, Real: quick, CaughtBy: by{"linearizable"}},
-	livenessRow("StarveReturningSource", Plan{Workload: "causal", Liveness: "region-cut"}),
-	livenessRow("ProveInheritedDependencies", Plan{Workload: "default-client", Liveness: "region-cut"}),
-	livenessRow("RetryAcrossPartition", Plan{Workload: "default-client", Liveness: "region-cut"}),
-	livenessRow("StayAtIsolatedNode", Plan{Workload: "causal", Liveness: "isolate"}),
-	livenessRow("AskSeedsInTurn", Plan{Workload: "causal", Liveness: "region-cut"}),
-	livenessRow("WatchWaitsForLostWrites", Plan{Workload: "causal", Liveness: "region-crash", InMemory: true}),
+	livenessRow("StarveReturningSource", Plan{Workload: "causal", Liveness: "region-returns"}),
+	// With three replicas, the region has none of some groups that its writes depend on.
+	livenessRow("ProveInheritedDependencies", Plan{Workload: "causal", Liveness: "region-lost", Groups: 8, Replicas: 3}),
+	livenessRow("StayAtIsolatedNode", Plan{Workload: "causal", Liveness: "node-isolated"}),
+	// It takes five silent seeds to use up a call's time.
+	livenessRow("AskSeedsInTurn", Plan{Workload: "causal", Liveness: "region-lost-local", Nodes: 7}),
+	// The crash must lose a write that a watch has returned.
+	livenessRow("WatchWaitsForLostWrites", Plan{Workload: "causal", Liveness: "region-crashes", Unsynced: true}),
 }
 
 // livenessRow returns the row of a bug that only the liveness phase reveals. The load before the phase is short.
@@ -226,6 +228,10 @@ var Missed = []Unseen{
 	{
 		"M48", "the bug breaks no promise about the data: clients only send more requests while the cluster is overloaded",
 		"client", "TestTotalOutageIsAmplifiedByAFifthAtMost",
+	},
+	{
+		"RetryAcrossPartition", "only the first write of a client goes to the silent node: the liveness phase catches that in virtual time, but must tolerate a single failure in real time",
+		"client/clienttest", "TestCallSucceedsIfAReachableNodeCanServeIt",
 	},
 	{"M51", "the users of a workload make no administrative calls", "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},
 	{"M52", fixedRights, "internal/server/node", "TestUsersReachOnlyWhatTheyMay"},

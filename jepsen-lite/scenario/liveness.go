@@ -55,7 +55,7 @@ func (r *run) runLiveness(ctx context.Context, n *findings) error {
 	measured := measureDelays()
 	err := liveness.Run(ctx, r.cluster.(liveness.Cluster), liveness.Config{
 		CP: r.keyspaces[chosen[0]], AP: r.keyspaces[chosen[1]], Seed: r.Load.Seed, Progress: r.progress,
-		Slack: 2 * max(0, r.Load.Timeout-time.Second), OnlyCuts: r.World == "netns", Fault: r.LivenessFault,
+		Slack: 2 * max(0, r.Load.Timeout-time.Second), OnlyCuts: r.World == "netns", Preset: r.LivenessPreset,
 	}, r.rec)
 	if d := measured(); d.tooBusy() != "" {
 		n.delays = d

@@ -44,8 +44,8 @@ type Options struct {
 	FinishUpgrade bool
 	// Liveness ends the run with a liveness phase, which takes about 35 s.
 	Liveness bool
-	// LivenessFault names the only fault of that phase, such as region-cut. If it is empty, the seed draws the faults.
-	LivenessFault string
+	// LivenessPreset names a fixed plan of that phase, for package bugs. If it is empty, the seed draws one.
+	LivenessPreset string
 	// Durability is that of the ap keyspaces; zero means fsync. With memory, or with os under
 	// faults that kill nodes, acknowledged writes may be lost, and the run does not check for such
 	// losses.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
@@ -25,19 +26,26 @@ type caller struct {
 func (c *caller) anyCall(rng *rand.Rand) {
 	switch rng.IntN(9) {
 	case 0, 1:
-		c.write(c.ap, store.WLocal)
-	case 2, 3:
 		c.write(c.cp, store.WDefault)
-	case 4:
+	case 2:
 		c.write(c.ap, store.WMajority)
-	case 5:
+	case 3:
 		c.read(c.cp, c.cp.anyKey(rng), store.Strong)
-	case 6: // nobody writes this key, so the client needs nothing for it
-		c.read(c.ap, c.ap.anyKey(rng)+"-absent", store.Quorum)
+	case 4: // no other call uses this key, so the client needs nothing for it
+		c.read(c.ap, fmt.Sprint(keyPrefix, "absent-", rng.Uint32()), store.Quorum)
 	default:
-		k := pick(rng, c.ap, c.cp)
-		c.read(k, k.anyKey(rng), store.Eventual)
+		c.localCall(rng)
 	}
+}
+
+// localCall makes a write with w=local or an eventual read.
+func (c *caller) localCall(rng *rand.Rand) {
+	if rng.IntN(2) == 0 {
+		c.write(c.ap, store.WLocal)
+		return
+	}
+	k := pick(rng, c.ap, c.cp)
+	c.read(k, k.anyKey(rng), store.Eventual)
 }
 
 func (k *keyspace) anyKey(rng *rand.Rand) string { return keyOf(rng.Int64N(k.issued.Load() + 1)) }
@@ -59,6 +67,15 @@ func (c *caller) resumeAfter(d time.Duration) {
 		c.write(c.ap, store.WLocal)
 		c.write(c.cp, store.WDefault)
 	}
+}
+
+// writeAtOnce makes n concurrent writes, and waits for them.
+func (c *caller) writeAtOnce(n int, k *keyspace, w store.W) {
+	var writes sync.WaitGroup
+	for range n {
+		writes.Go(func() { c.write(k, w) })
+	}
+	writes.Wait()
 }
 
 // write creates a new key, in the way that the conflict policy requires.

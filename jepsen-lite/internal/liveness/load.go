@@ -89,8 +89,8 @@ func (a *application) open(ctx context.Context, at string) (*caller, error) {
 
 func (l *load) nextCaller() int { return firstProcess + int(l.callers.Add(1)) }
 
-// startCallers starts the callers of the application. rate is that of its steady writes with w=local.
-func (a *application) startCallers(rng *rand.Rand, rate float64) error {
+// startCallers starts the callers of the application.
+func (a *application) startCallers(rng *rand.Rand, p *plan) error {
 	var mixed, writer, majorityWriter, pinned *caller
 	for _, c := range []**caller{&mixed, &writer, &majorityWriter, &a.idle, &pinned} {
 		at := ""
@@ -103,12 +103,17 @@ func (a *application) startCallers(rng *rand.Rand, rate float64) error {
 		}
 	}
 	writer = pick(rng, writer, mixed)
-	a.repeat(rng, rate, func(*rand.Rand) { writer.write(a.ap, store.WLocal) })
-	a.repeat(rng, pick(rng, 0, 1, 3.0), func(*rand.Rand) { majorityWriter.write(a.ap, store.WMajority) })
+	a.repeat(rng, p.rates[p.region[a.region]], func(*rand.Rand) { writer.write(a.ap, store.WLocal) })
+	if p.localOnly {
+		a.repeat(rng, 1, pinned.localCall)
+		a.repeat(rng, 3, a.inNewClient((*caller).localCall))
+		return nil
+	}
+	a.repeat(rng, p.majorityRate, func(*rand.Rand) { majorityWriter.write(a.ap, store.WMajority) })
 	a.repeat(rng, pick(rng, 1, 4, 12.0), mixed.anyCall)
 	a.repeat(rng, 1, pinned.anyCall)
-	a.repeat(rng, pick(rng, 1, 2.0), func(rng *rand.Rand) { pick(rng, mixed, pinned).newSession(rng) })
-	a.repeat(rng, 1, a.newClient)
+	a.repeat(rng, p.sessionRate, func(rng *rand.Rand) { pick(rng, mixed, pinned).newSession(rng) })
+	a.repeat(rng, 1, a.inNewClient((*caller).anyCall))
 	return nil
 }
 
@@ -129,11 +134,13 @@ func (l *load) repeat(rng *rand.Rand, rate float64, call func(*rand.Rand)) {
 // split returns a source for another goroutine.
 func split(rng *rand.Rand) *rand.Rand { return rand.New(rand.NewPCG(rng.Uint64(), rng.Uint64())) }
 
-// newClient opens a client for a single call.
-func (a *application) newClient(rng *rand.Rand) {
-	ctx, cancel := context.WithCancel(a.ctx)
-	defer cancel()
-	if c, err := a.open(ctx, ""); err == nil { // Open does not connect, and has accepted this configuration before
-		c.anyCall(rng)
+// inNewClient returns a function that opens a client for a single call.
+func (a *application) inNewClient(call func(*caller, *rand.Rand)) func(*rand.Rand) {
+	return func(rng *rand.Rand) {
+		ctx, cancel := context.WithCancel(a.ctx)
+		defer cancel()
+		if c, err := a.open(ctx, ""); err == nil { // Open does not connect, and has accepted this configuration before
+			call(c, rng)
+		}
 	}
 }

@@ -108,16 +108,16 @@ func scanReplicas(ctx context.Context, cluster Cluster, node string, k *keyspace
 	return found
 }
 
-// startObservers starts a mirror or watches of each keyspace. The watches may begin during the faults.
+// startObservers starts watches of each keyspace, which may begin during the faults, and half of the time a mirror.
 func (a *application) startObservers(rng *rand.Rand) error {
 	c, err := a.open(a.ctx, "")
 	if err != nil {
 		return err
 	}
 	for _, k := range []*keyspace{a.cp, a.ap} {
+		delay := pick(rng, 0, 0, warmUp+grace)
+		a.running.Go(func() { a.watchAfter(delay, c.client, k) })
 		if rng.IntN(2) == 0 {
-			delay := pick(rng, 0, 0, warmUp+grace)
-			a.running.Go(func() { a.watchAfter(delay, c.client, k) })
 			continue
 		}
 		m, err := a.openMirror(c.client.Keyspace(k.Name))

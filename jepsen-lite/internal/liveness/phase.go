@@ -44,8 +44,8 @@ type Config struct {
 	Slack time.Duration
 	// OnlyCuts is set if the cluster can only drop traffic, and neither delay it nor reset connections.
 	OnlyCuts bool
-	// Fault names the only kind of fault, such as region-cut. If it is empty, the seed draws the faults.
-	Fault    string
+	// Preset names a fixed plan, such as region-lost. If it is empty, the seed draws one.
+	Preset   string
 	Progress func(format string, args ...any)
 }
 
@@ -85,8 +85,9 @@ func Run(ctx context.Context, cluster Cluster, cfg Config, rec *history.Recorder
 	if cfg.Slack > 0 {
 		p.plan.trips = [3]time.Duration{}
 	}
-	if cfg.Fault != "" {
-		if err := p.plan.focus(rng, cfg.Fault); err != nil {
+	if cfg.Preset != "" {
+		var err error
+		if p.plan, err = presetPlan(rng, cluster.Nodes(), cfg.Preset); err != nil {
 			return err
 		}
 	}
@@ -112,6 +113,9 @@ func (p *phase) run(ctx context.Context) error {
 		return err
 	}
 	if err := sleep.For(ctx, warmUp+p.Slack); err != nil {
+		return err
+	}
+	if err := p.writeLast(ctx); err != nil {
 		return err
 	}
 	if err := p.hold(ctx, p.plan.faults, nil, 2*p.grace()); err != nil {
@@ -144,28 +148,27 @@ func (p *phase) startLoad(ctx context.Context) error {
 		return err
 	}
 	p.observe(p.plan.nodes)
-	for i, a := range p.apps {
-		if err := errors.Join(a.startObservers(p.rng), a.startCallers(p.rng, p.plan.rates[i])); err != nil {
+	for _, a := range p.apps {
+		if err := errors.Join(a.startObservers(p.rng), a.startCallers(p.rng, p.plan)); err != nil {
 			return fmt.Errorf("start the application of %s: %w", a.region, err)
 		}
 	}
 	return nil
 }
 
-// hold changes the faults and waits for d. The change hits writes that are still being replicated. Their clients
-// are then idle for the grace period, so they know nothing of the change when they call again.
+// writeLast lets each idle client make ap writes that depend on cp writes. The faults then hit the last of these
+// while they are being replicated.
+func (p *phase) writeLast(ctx context.Context) error {
+	for i := range p.apps {
+		c := p.apps[(p.plan.lastWriter+1+i)%len(p.apps)].idle
+		c.writeAtOnce(min(int(c.cp.Groups), 6), c.cp, store.WDefault)
+		c.writeAtOnce(2, c.ap, store.WLocal)
+	}
+	return sleep.For(ctx, p.plan.lastWriteAge)
+}
+
+// hold changes the faults and waits for d. The idle clients call after the grace period, and know nothing of the change.
 func (p *phase) hold(ctx context.Context, faults []fault, crash []string, d time.Duration) error {
-	for _, i := range p.rng.Perm(len(p.apps)) {
-		if c := p.apps[i].idle; len(p.faults) == 0 { // during faults these calls may take seconds
-			c.write(c.cp, store.WDefault)
-			if p.rng.IntN(2) == 0 {
-				c.write(c.ap, store.WLocal)
-			}
-		}
-	}
-	if err := sleep.For(ctx, pick(p.rng, 0, 2*ms+pick(p.rng, p.plan.trips[:]...)/2)); err != nil {
-		return err
-	}
 	if err := p.change(ctx, time.Now(), faults, crash); err != nil {
 		return err
 	}

@@ -20,6 +20,23 @@ type plan struct {
 	trips  [3]time.Duration // round trips between the regions A and B, A and C, B and C
 	rates  [3]float64       // writes with w=local per second, by region
 	faults []fault
+
+	majorityRate float64 // writes with w=majority per second, in each region
+	sessionRate  float64 // new sessions per second, in each region
+	// localOnly leaves out all calls that make a node ask others. Such calls can hide that replication is stuck.
+	localOnly bool
+	// The region lastWriter writes just before the faults, which begin lastWriteAge later.
+	lastWriter   int
+	lastWriteAge time.Duration
+}
+
+// newPlan returns a plan in which only the applications have regions.
+func newPlan(nodes []string) *plan {
+	p := &plan{nodes: nodes, region: map[string]int{}}
+	for i, name := range regions {
+		p.region[name] = i
+	}
+	return p
 }
 
 // fault cuts links or kills nodes.
@@ -39,9 +56,8 @@ const ms = time.Millisecond
 // drawPlan draws the regions, the load and the faults. The first fault heals, and at least one other is permanent
 // in two plans of three.
 func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
-	p := &plan{nodes: nodes, region: map[string]int{}}
-	for i, name := range regions {
-		p.region[name] = i
+	p := newPlan(nodes)
+	for i := range regions {
 		p.rates[i] = pick(rng, 0, 3, 10, 30.0)
 	}
 	for i, n := range rng.Perm(len(nodes)) {
@@ -54,7 +70,7 @@ func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
 			[3]time.Duration{20 * ms, 80 * ms, 150 * ms}, [3]time.Duration{10 * ms, 60 * ms, 70 * ms})
 	}
 	for i := range 1 + rng.IntN(3) {
-		f := pick(rng, p.drawFaults(rng)...)
+		f := pick(rng, p.faultsAround(rng, pick(rng, nodes...))...)
 		f.permanent = i == 1 || i > 1 && rng.IntN(2) == 0
 		if f.action = link.Hole; !onlyCuts && rng.IntN(4) == 0 {
 			f.action = link.Reset
@@ -63,27 +79,48 @@ func drawPlan(rng *rand.Rand, nodes []string, onlyCuts bool) *plan {
 			p.faults = append(p.faults, f)
 		}
 	}
+	p.majorityRate, p.sessionRate, p.localOnly = pick(rng, 0, 1, 3.0), pick(rng, 1, 2, 4.0), rng.IntN(4) == 0
+	p.lastWriter, p.lastWriteAge = rng.IntN(len(regions)), pick(rng, 0, 2*ms+pick(rng, p.trips[:]...)/2)
 	return p
 }
 
-// focus reduces the plan to one fault of a kind, which heals, with steady writes in all regions and 80 ms between them.
-func (p *plan) focus(rng *rand.Rand, kind string) error {
-	faults := p.drawFaults(rng)
-	i := slices.IndexFunc(faults, func(f fault) bool { return f.name == kind })
-	if i < 0 {
-		return fmt.Errorf("there is no fault %q", kind)
+// presets are the plans that planted bugs need. Each has one fault.
+var presets = map[string]struct {
+	fault                string
+	permanent, localOnly bool
+}{
+	"region-returns":    {fault: "region-cut", localOnly: true},
+	"region-crashes":    {fault: "region-crash", localOnly: true},
+	"region-lost":       {fault: "region-cut", permanent: true},
+	"region-lost-local": {fault: "region-cut", permanent: true, localOnly: true},
+	"node-isolated":     {fault: "isolate", permanent: true},
+}
+
+// presetPlan returns the plan of a preset. Its fault hits the last node, which is alone in region C.
+func presetPlan(rng *rand.Rand, nodes []string, name string) (*plan, error) {
+	preset, ok := presets[name]
+	if !ok {
+		return nil, fmt.Errorf("there is no preset %q", name)
 	}
-	faults[i].action = link.Hole
-	p.faults, p.rates, p.trips = faults[i:i+1], [3]float64{10, 10, 10}, [3]time.Duration{80 * ms, 80 * ms, 80 * ms}
-	return nil
+	p := newPlan(nodes)
+	p.rates, p.trips, p.localOnly = [3]float64{10, 10, 10}, [3]time.Duration{80 * ms, 80 * ms, 80 * ms}, preset.localOnly
+	for i, node := range nodes {
+		p.region[node] = i % 2
+	}
+	last := nodes[len(nodes)-1]
+	p.region[last], p.lastWriter, p.majorityRate, p.sessionRate = 2, 2, 3, 6
+	faults := p.faultsAround(rng, last)
+	f := faults[slices.IndexFunc(faults, func(f fault) bool { return f.name == preset.fault })]
+	f.action, f.permanent = link.Hole, preset.permanent
+	p.faults = []fault{f}
+	return p, nil
 }
 
 func pick[T any](rng *rand.Rand, list ...T) T { return list[rng.IntN(len(list))] }
 
-// drawFaults returns a fault of each kind around a random node. The kinds that find most bugs are listed several times.
-func (p *plan) drawFaults(rng *rand.Rand) []fault {
-	node := []string{pick(rng, p.nodes...)}
-	home := p.region[node[0]]
+// faultsAround returns a fault of each kind around a node. The kinds that find most bugs are listed several times.
+func (p *plan) faultsAround(rng *rand.Rand, name string) []fault {
+	node, home := []string{name}, p.region[name]
 	region, next := p.within(home), p.within((home+1)%len(regions))
 	everyone, otherNodes := slices.Concat(p.nodes, regions), without(p.nodes, node)
 
@@ -97,7 +134,7 @@ func (p *plan) drawFaults(rng *rand.Rand) []fault {
 		separate("bridge", region, next),
 		separate("client-cut", regions[home:home+1], without(region, regions)),
 		pick(rng, oneWay(node, otherNodes), oneWay(otherNodes, node)),
-		{name: "kill", detail: node[0], down: node},
+		{name: "kill", detail: name, down: node},
 		{name: "power", detail: strings.Join(p.nodes, ","), crash: p.nodes},
 	}
 }
@@ -159,6 +196,9 @@ func (p *plan) String() string {
 	var parts []string
 	for i, name := range regions {
 		parts = append(parts, fmt.Sprintf("%s %v writes %v/s", name, without(p.within(i), regions), p.rates[i]))
+	}
+	if p.localOnly {
+		parts = append(parts, "only local calls")
 	}
 	return fmt.Sprintf("%s; round trips A-B %v, A-C %v, B-C %v", strings.Join(parts, ", "), p.trips[0], p.trips[1], p.trips[2])
 }

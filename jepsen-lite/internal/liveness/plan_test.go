@@ -23,7 +23,7 @@ func TestSeedsDrawEachFaultAsHealingAndAsPermanent(t *testing.T) {
 		for _, f := range p.faults {
 			drawn[kind{f.name, f.permanent}] = true
 		}
-		all = p.drawFaults(rng)
+		all = p.faultsAround(rng, "n1")
 	}
 	for _, f := range all {
 		if !drawn[kind{f.name, false}] || !drawn[kind{f.name, true}] {
