@@ -82,7 +82,7 @@ func (h *cleanRuns) check(t *testing.T, plan bugs.Plan, seed int64) {
 			one.Pace = bugs.Pace{Length: max(one.Pace.Length, pace.Length), Rate: max(one.Pace.Rate, pace.Rate)}
 		}
 	}
-	name := fmt.Sprintf("%+v", one)
+	name := fmt.Sprintf("%v, seed %d", plan, seed)
 	h.mu.Lock()
 	once := h.plans[name]
 	if once == nil {
