@@ -82,14 +82,14 @@ func TestInheritedDependencyBlocksOnlyItsGroup(t *testing.T) {
 		for _, cause := range slices.Concat(w.create("ap", 1, 1), w.create("ap", 1, 3), w.create("cp", 1, 1), w.create("cp", 1, 3)) {
 			// Without a move or a restart the node would still have the author's proof in its cache. After a restart,
 			// a group with a single replica serves only with the catalog's majority.
-			inheritance{cause: cause, sideSize: 2, moves: true}.check(w, effects, cp, ap)
-			inheritance{cause: cause, sideSize: 3, moves: true, restarts: true}.check(w, effects, ap, cp)
-			inheritance{cause: cause, sideSize: 3, restarts: true}.check(w, effects, ap, cp)
+			inheritance{cause: cause, sideSize: 2, moves: true}.inherit(w, effects, cp, ap)
+			inheritance{cause: cause, sideSize: 3, moves: true, restarts: true}.inherit(w, effects, ap, cp)
+			inheritance{cause: cause, sideSize: 3, restarts: true}.inherit(w, effects, ap, cp)
 		}
 	})
 }
 
-func (c inheritance) check(w *world, effects map[string]store.GroupID, targets ...map[string]store.GroupID) {
+func (c inheritance) inherit(w *world, effects map[string]store.GroupID, targets ...map[string]store.GroupID) {
 	t, value, nodes := w.t, fmt.Sprintf("%+v", c), w.nodesFor(c.cause)
 	t.Log(value)
 	second, first := nodes[2], nodes[3] // second is a member of a cause with three replicas
