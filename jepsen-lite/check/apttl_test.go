@@ -209,3 +209,25 @@ func TestValueMayEndEarlyIfItsNodeStartedWithItsClockBehind(t *testing.T) {
 		}
 	}
 }
+
+// Without fsync, a crash may lose the delete of an expired value (docs/concepts.md, Durability).
+func TestExpiredValueReturnsOnlyAfterACrashWithoutFsync(t *testing.T) {
+	const script = `a 100-110 put x v1 ttl_ms=500 %s
+		b 200-201 get x v1 served_by=n1 level=eventual
+		b 700-701 get x nil served_by=n1 level=eventual
+		b 900-901 get x v1 served_by=n1 level=eventual
+		%s`
+	for name, c := range map[string]struct {
+		put, fault string
+		want       Verdict
+	}{
+		"crash":         {"volatile", faultLines("power", 750, 850), Pass},
+		"with fsync":    {"", faultLines("power", 750, 850), Fail},
+		"partition":     {"volatile", faultLines("partition", 750, 850), Fail},
+		"earlier crash": {"volatile", faultLines("power", 120, 150), Fail},
+	} {
+		if got := runClaim(t, clientScript(t, "lww", fmt.Sprintf(script, c.put, c.fault), ""), "ttl"); got.Verdict != c.want {
+			t.Errorf("%s: %s: %s", name, got.Verdict, got.Sentence)
+		}
+	}
+}

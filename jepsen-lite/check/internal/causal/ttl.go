@@ -233,6 +233,8 @@ func (e *expiry) shownAgainBy(k record.Ref, w *history.Op, reads []*history.Op) 
 	for _, op := range reads {
 		seen, _ := op.Seen()
 		switch there := slices.Contains(seen, w.Call.Value); {
+		case there && gone != nil && w.Volatile && crashBetween(e.r.History, shown, op): // it may have lost the put or its delete
+			shown, gone = op, nil
 		case there && gone != nil && gone.End < op.Begin:
 			return verdict.Violationf([]*history.Op{w, gone, op}, "%s, which %s had shown to be gone at %s", show.Read(op), show.Text(op.ServedBy), show.Time(gone.Stop))
 		case there && (shown == nil || op.End < shown.End):

@@ -36,9 +36,7 @@ func (o *order) mayBeForgotten(w, r int) bool {
 	if !write.Volatile || !o.before(w, r) {
 		return false
 	}
-	crashed := slices.ContainsFunc(o.r.History.Faults, func(f history.Window) bool {
-		return write.Begin < f.End && f.Begin < read.End && record.MayLoseWrites(f)
-	})
+	crashed := crashBetween(o.r.History, write, read)
 	inGroup := func(g history.GivenUp) bool { // in a timeline, a write names only its shard
 		return write.Group == "" || strings.HasSuffix("/"+g.Group, "/"+write.Group)
 	}
@@ -46,6 +44,13 @@ func (o *order) mayBeForgotten(w, r int) bool {
 		return write.Begin < op.End && op.Begin < read.End && slices.ContainsFunc(op.GaveUp, inGroup)
 	})
 	return (givenUp || crashed && !o.existsAfter(w, read.End)) && !o.beforeInGroup(w, r)
+}
+
+// crashBetween reports whether a fault may have lost volatile writes between two operations.
+func crashBetween(h *history.History, first, last *history.Op) bool {
+	return slices.ContainsFunc(h.Faults, func(f history.Window) bool {
+		return first.Begin < f.End && f.Begin < last.End && record.MayLoseWrites(f)
+	})
 }
 
 // existsAfter reports whether a dump or a read shows the value of w after seq, which proves that w was not lost.
