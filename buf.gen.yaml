@@ -1,6 +1,6 @@
 version: v2
 plugins:
-  - local: [go, tool, -modfile=tools/go.mod, protoc-gen-go]
+  - local: [go, -C, tools, run, ./protogen]
     out: .
     opt: module=github.com/dialkv/dialkv
   - local: [go, tool, -modfile=tools/go.mod, protoc-gen-go-grpc]

@@ -60,7 +60,7 @@ func Dial(name string, dial func(ctx context.Context, name string) (net.Conn, er
 		}),
 		// A connection whose peer is silent ends after 13 s; 10 s is gRPC's minimum.
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: KeepaliveTimeout, PermitWithoutStream: true}),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxAnswer)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxAnswer), grpc.ForceCodecV2(Codec{})),
 	)...)
 }
 

@@ -173,8 +173,8 @@ func FromStatus(err error) error {
 // Carried returns the error in the details of a status; nil if there is none.
 func Carried(err error) *store.Error {
 	s, _ := status.FromError(err)
-	for _, detail := range s.Details() {
-		if e, ok := detail.(*kvpb.Error); ok {
+	for _, detail := range s.Proto().GetDetails() { // s.Details would look for the type in the global registry
+		if e := new(kvpb.Error); detail.UnmarshalTo(e) == nil {
 			return FromError(e)
 		}
 	}

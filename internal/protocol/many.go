@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -322,33 +321,48 @@ func (e Encoded) Free() { buffers.Put(e.buffer) }
 
 // Codec is the codec of protobuf, which also encodes Batch and Frames as messages of Many, sends Encoded, and
 // decodes ReadAnswer and WriteAnswer. The bytes on the wire are the same.
-type Codec struct{ encoding.CodecV2 }
+//
+// It does not use the codec that is registered with gRPC, because an application may have replaced that.
+type Codec struct{}
 
-// NewCodec returns the codec for both ends.
-func NewCodec() Codec { return Codec{encoding.GetCodecV2("proto")} }
+// Name returns the content subtype.
+func (Codec) Name() string { return "proto" }
 
 // Marshal encodes a message.
-func (c Codec) Marshal(v any) (mem.BufferSlice, error) {
+func (Codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
 	case Batch:
 		return m.encode(), nil
 	case Encoded:
 		return mem.BufferSlice{mem.NewBuffer(m.buffer, buffers)}, nil
+	case proto.Message:
+		return marshalProto(m)
 	}
-	return c.CodecV2.Marshal(v)
+	return nil, fmt.Errorf("%T is not a protobuf message", v)
+}
+
+// marshalProto encodes a generated message, into a buffer of the pool if it is large.
+func marshalProto(m proto.Message) (_ mem.BufferSlice, err error) {
+	size, sized := proto.Size(m), proto.MarshalOptions{UseCachedSize: true}
+	if mem.IsBelowBufferPoolingThreshold(size) { // gRPC would not return the buffer
+		b, err := sized.Marshal(m)
+		return mem.BufferSlice{mem.SliceBuffer(b)}, err
+	}
+	buffer := buffers.Get(size)
+	if *buffer, err = sized.MarshalAppend((*buffer)[:0], m); err != nil {
+		return nil, err
+	}
+	return mem.BufferSlice{mem.NewBuffer(buffer, buffers)}, nil
 }
 
 // Unmarshal decodes a message.
-func (c Codec) Unmarshal(data mem.BufferSlice, v any) error {
+func (Codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if frames, ok := v.(*Frames); ok {
 		return frames.decode(data)
 	}
-	if codecOf(v) != nil {
-		buffer := data.MaterializeToBuffer(buffers)
-		defer buffer.Free()
-		return unmarshal(buffer.ReadOnlyData(), v)
-	}
-	return c.CodecV2.Unmarshal(data, v)
+	buffer := data.MaterializeToBuffer(buffers)
+	defer buffer.Free()
+	return unmarshal(buffer.ReadOnlyData(), v)
 }
 
 // CheckSize returns an error for a message that the other end would not accept.

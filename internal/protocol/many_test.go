@@ -25,7 +25,7 @@ func sealedBytes(t interface{ Fatal(...any) }, s ...*Sealed) []byte {
 	for _, one := range s {
 		batch = append(batch, *one)
 	}
-	slice, err := NewCodec().Marshal(batch)
+	slice, err := Codec{}.Marshal(batch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func sealedBytes(t interface{ Fatal(...any) }, s ...*Sealed) []byte {
 
 func framesOf(b []byte) (Frames, error) {
 	var fs Frames
-	err := NewCodec().Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, &fs)
+	err := Codec{}.Unmarshal(mem.BufferSlice{mem.SliceBuffer(b)}, &fs)
 	return fs, err
 }
 

@@ -11,9 +11,11 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
@@ -37,6 +39,27 @@ type Conn struct {
 	stream  atomic.Pointer[multiplex.Stream] // the last that was opened; nil before the first
 	opening chan struct{}                    // held while a stream is opened
 	running sync.WaitGroup                   // the goroutines of streams
+}
+
+// Invoke makes a unary call without the application's metadata.
+func (cc *Conn) Invoke(ctx context.Context, method string, request, response any, opts ...grpc.CallOption) error {
+	return cc.ClientConn.Invoke(withoutMetadata(ctx), method, request, response, opts...)
+}
+
+// NewStream opens a stream without the application's metadata.
+func (cc *Conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	return cc.ClientConn.NewStream(withoutMetadata(ctx), desc, method, opts...)
+}
+
+// withoutMetadata removes the outgoing metadata of ctx, except for the trace context. The application means it for
+// its own services. A node would take its "authorization" for the token of all calls that share the stream.
+func withoutMetadata(ctx context.Context) context.Context {
+	all, ok := metadata.FromOutgoingContext(ctx)
+	if !ok {
+		return ctx
+	}
+	kept := metadata.MD{tracing.ParentField: all[tracing.ParentField], tracing.StateField: all[tracing.StateField]}
+	return metadata.NewOutgoingContext(ctx, kept)
 }
 
 // Unreachable returns the error of a request that was not sent. For a socket it also names the address,
@@ -182,7 +205,7 @@ func (cc *Conn) Unary(ctx context.Context, method string, request proto.Message,
 	if err := protocol.CheckSize(request); err != nil {
 		return Unsent, err
 	}
-	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method, grpc.ForceCodecV2(protocol.NewCodec()))
+	stream, err := cc.NewStream(ctx, &grpc.StreamDesc{}, method)
 	if err != nil {
 		return Unsent, cc.Unreachable(err)
 	}
@@ -221,7 +244,7 @@ func (cc *Conn) openStream(ctx context.Context, w *Wait) (_ *multiplex.Stream, e
 	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	opened := context.AfterFunc(limit, end)
-	stream, err := cc.NewStream(life, &manyDesc, kvpb.KV_Many_FullMethodName, grpc.ForceCodecV2(protocol.NewCodec()))
+	stream, err := cc.NewStream(life, &manyDesc, kvpb.KV_Many_FullMethodName)
 	if !opened() && err == nil {
 		err = context.Cause(limit)
 	}

@@ -9,6 +9,7 @@
 package kvpb
 
 import (
+	registry "github.com/dialkv/dialkv/internal/protocol/registry"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -324,7 +325,9 @@ func file_kv_v1_scripts_proto_init() {
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
+		TypeRegistry: registry.Types,
 		File: protoimpl.DescBuilder{
+			FileRegistry:  registry.Files,
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_kv_v1_scripts_proto_rawDesc), len(file_kv_v1_scripts_proto_rawDesc)),
 			NumEnums:      0,

@@ -10,6 +10,7 @@
 package logpb
 
 import (
+	registry "github.com/dialkv/dialkv/internal/protocol/registry"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -468,7 +469,9 @@ func file_log_v1_appends_proto_init() {
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
+		TypeRegistry: registry.Types,
 		File: protoimpl.DescBuilder{
+			FileRegistry:  registry.Files,
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_log_v1_appends_proto_rawDesc), len(file_log_v1_appends_proto_rawDesc)),
 			NumEnums:      0,

@@ -10,6 +10,7 @@
 package logpb
 
 import (
+	registry "github.com/dialkv/dialkv/internal/protocol/registry"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -444,7 +445,9 @@ func file_log_v1_backup_proto_init() {
 	file_log_v1_log_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
+		TypeRegistry: registry.Types,
 		File: protoimpl.DescBuilder{
+			FileRegistry:  registry.Files,
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_log_v1_backup_proto_rawDesc), len(file_log_v1_backup_proto_rawDesc)),
 			NumEnums:      0,

@@ -23,11 +23,14 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
+	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
+	reflectionalphapb "google.golang.org/grpc/reflection/grpc_reflection_v1alpha"
 
 	"github.com/dialkv/dialkv/internal/budget"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/registry"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/security/auth"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -150,7 +153,7 @@ func NewServer(cfg Config) *Server {
 		grpc.MaxRecvMsgSize(protocol.MaxMessage),
 		grpc.StaticStreamWindowSize(protocol.StreamWindow),
 		grpc.StaticConnWindowSize(protocol.ConnWindow),
-		grpc.ForceServerCodecV2(codec{protocol.NewCodec()}),
+		grpc.ForceServerCodecV2(codec{}),
 		withAccounts(cfg.Memory),
 		grpc.UnaryInterceptor(cfg.answerUnary),
 		grpc.StreamInterceptor(cfg.answerStream),
@@ -163,7 +166,9 @@ func NewServer(cfg Config) *Server {
 	kvpb.RegisterPeerServer(s, &peer{node: cfg.Node, traffic: cfg.Traffic})
 	kvpb.RegisterAdminServer(s, cfg.Admin)
 	healthpb.RegisterHealthServer(s, &health{admin: cfg.Admin})
-	reflection.Register(s)
+	described := reflection.ServerOptions{Services: s, DescriptorResolver: registry.Resolver{}}
+	reflectionpb.RegisterServerReflectionServer(s, reflection.NewServerV1(described))
+	reflectionalphapb.RegisterServerReflectionServer(s, reflection.NewServer(described))
 	return &Server{s, data}
 }
 

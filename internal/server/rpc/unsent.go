@@ -177,7 +177,7 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 	var b []byte
 	var err error
 	if m, ok := u.message.(proto.Message); ok {
-		b, err = proto.Marshal(m) // the pool of gRPC would take 1 MiB for anything above 32 KiB
+		b, err = proto.Marshal(m) // a buffer of the pool could be twice as large
 	} else if u.encoded, err = c.Codec.Marshal(u.message); err == nil {
 		b = u.encoded[0].ReadOnlyData()
 	}
