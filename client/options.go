@@ -8,7 +8,8 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Option changes one call. A call with an option that does not apply to it is Invalid.
+// Option changes one call. A call with an option that does not apply to it is Invalid. So is a write with two
+// different conditions (Create, IfRevision, IfUnchanged) or two different fences.
 type Option func(*options)
 
 type options struct {
@@ -37,6 +38,7 @@ type writeOptions struct {
 	fence   *Fence
 	read    uint64 // the ID of the keyspace in which IfUnchanged has read the key, or 0
 	place   string // a key of the group, for a command that has none
+	clash   bool   // a condition or a fence has replaced a different one
 }
 
 // In makes the call part of a session. The default is the session of the context (see
@@ -67,7 +69,7 @@ func Blind() Option { return func(o *options) { o.write.blind = true } }
 
 // Create makes a write fail with Conflict if the key exists. cp only.
 func Create() Option {
-	return func(o *options) { o.write.If = store.Condition{Kind: store.IfAbsent} }
+	return func(o *options) { o.write.require(store.IfAbsent, 0) }
 }
 
 // IfRevision makes a write fail with Conflict unless the key was last written at this revision. cp
@@ -79,7 +81,7 @@ func IfRevision(revision uint64) Option {
 	if revision == 0 {
 		return Create()
 	}
-	return func(o *options) { o.write.If = store.Condition{Kind: store.IfRevision, Revision: revision} }
+	return func(o *options) { o.write.require(store.IfRevision, revision) }
 }
 
 // IfUnchanged makes a write fail with Conflict unless its key is as a Get has returned it, or still absent.
@@ -90,7 +92,18 @@ func IfUnchanged(item Item) Option {
 	if item.Found {
 		condition = IfRevision(item.Revision)
 	}
-	return func(o *options) { condition(o); o.write.read = item.Proof.Group.Keyspace }
+	return func(o *options) {
+		condition(o)
+		read := item.Proof.Group.Keyspace
+		o.write.clash = o.write.clash || o.write.read != 0 && o.write.read != read
+		o.write.read = read
+	}
+}
+
+// require sets the condition of the write.
+func (o *writeOptions) require(kind store.ConditionKind, revision uint64) {
+	o.clash = o.clash || o.If.Kind != store.Always && (o.If.Kind != kind || o.If.Revision != revision)
+	o.If = store.Condition{Kind: kind, Revision: revision}
 }
 
 // WithTTL deletes the key of a Put, or on cp of an Increment, after d, and never earlier, unless it is
@@ -113,7 +126,12 @@ func WithLease(l *Lease) Option { return func(o *options) { o.write.lease, o.wri
 // successor has written. All keys must be in the keyspace and the group of the fence, or the write
 // is Invalid. Before it returns Conflict, the write looks for the fence in the other cp keyspaces, for up to a
 // second. A fenced Txn cannot write in its Else. cp only.
-func Fenced(f Fence) Option { return func(o *options) { o.write.fence = &f } }
+func Fenced(f Fence) Option {
+	return func(o *options) {
+		o.write.clash = o.write.clash || o.write.fence != nil && *o.write.fence != f
+		o.write.fence = &f
+	}
+}
 
 // InGroup restricts a Scan, a Count, Leases, a Watch, or a Read of one page to one group, given by
 // its shard. For a Write without a key it selects the group of the lease.
@@ -185,6 +203,8 @@ func (c *Client) writeOptions(ctx context.Context, opts []Option) (options, erro
 		err = invalid("a write has no level, it was given "+o.level.String(), "a read at that level in the same session")
 	case o.prefer != nil || o.forWatch() || o.anywhere:
 		err = invalid("a write takes no option of a read, a watch or a restore", "")
+	case o.write.clash:
+		err = invalid("the write has two conditions or two fences", "a Txn, which takes several comparisons")
 	case o.write.leased:
 		err = c.checkLease(o.write.lease)
 	}

@@ -270,3 +270,40 @@ func TestFencedTransactionAnswersWithItsElse(t *testing.T) {
 		wantCode(t, err, store.Conflict)
 	})
 }
+
+func TestNoConditionIsDropped(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		type condition struct {
+			name   string
+			option client.Option
+			holds  bool
+		}
+		ctx := t.Context()
+		conditions := func() []condition {
+			must(t, errOf(ks.Put(ctx, "k", value)))
+			item, err := ks.Get(ctx, "k")
+			must(t, err)
+			foreign := item
+			foreign.Proof.Group.Keyspace++
+			return []condition{
+				{"create", client.Create(), false},
+				{"revision", client.IfRevision(item.Revision), true},
+				{"other revision", client.IfRevision(item.Revision + 1), false},
+				{"unchanged", client.IfUnchanged(item), true},
+				{"other keyspace", client.IfUnchanged(foreign), false},
+				{"fence", client.Fenced(client.Fence{Key: "k", Revision: item.Created}), true},
+				{"lost fence", client.Fenced(client.Fence{Key: "gone", Revision: 1}), false},
+			}
+		}
+		n := len(conditions())
+		for _, op := range []store.Op{store.Put, store.Delete, store.RemoveTTL} {
+			for pair := range n * n {
+				all := conditions()
+				a, b := all[pair/n], all[pair%n]
+				if _, err := ks.Write(ctx, store.Command{Op: op, Key: "k"}, a.option, b.option); (err == nil) != (a.holds && b.holds) {
+					t.Errorf("%v with %s and %s: error is %v", op, a.name, b.name, err)
+				}
+			}
+		}
+	}, plainCP)
+}
