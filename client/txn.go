@@ -160,8 +160,8 @@ func fencedTxnOf(f Fence, c store.Command) (*store.Txn, error) {
 		t.Then = c.Txn.Then
 		t.Else = append(append(t.Else, c.Txn.Else...), GetStep(f.Key))
 	case store.Put, store.Delete, store.Increment, store.SetTTL, store.RemoveTTL:
-		if c.Context != nil || c.Blind || c.Field != "" || c.W != store.WDefault {
-			return nil, invalid("a fenced write has no w, no context and no member or field, and is not blind", "")
+		if c.Context != nil || c.Blind || c.InheritExpiry || c.Field != "" || c.W != store.WDefault {
+			return nil, invalid("a fenced write has no w, no context, no inherited expiry time and no member or field, and is not blind", "")
 		}
 		t.If = append(t.If, compares(c)...)
 		t.Then = []store.Step{{Op: c.Op, Key: c.Key, Value: c.Value, Delta: c.Delta, Lease: c.Lease, TTL: c.TTL, KeepTTL: c.KeepTTL}}

@@ -29,7 +29,8 @@ var ErrDeleteKey = errors.New("delete the key")
 //   - On an lww keyspace conflicts are not detected: one of several concurrent updates wins.
 //   - Counters, sets and maps return Unsupported. Their own methods merge concurrent writes.
 //
-// The key keeps its lease or the rest of its TTL, unless WithLease or WithTTL is given. Update also
+// The key keeps its lease or its expiry time, unless WithLease or WithTTL is given. If it expires
+// between the read and a write that would keep them, Update begins again. Update also
 // takes In, WithW and Fenced. It goes on as long as ctx and WithTimeout allow, and then returns
 // Unavailable. Without a deadline each read and write has the timeout of a call.
 //
@@ -147,10 +148,11 @@ func (k *Keyspace) keepExpiry(put *store.Command, item Item) {
 		return
 	}
 	put.Lease, put.TTL = item.Lease, remainingTTL(item)
+	put.InheritExpiry = put.TTL != 0
 }
 
-// remainingTTL returns the TTL with which a put keeps that of an ap item, or 0. Nodes of earlier releases
-// refuse less than store.MinTTL.
+// remainingTTL returns the TTL with which a put roughly keeps that of an ap item, or 0. It is for nodes of earlier
+// releases, which ignore InheritExpiry and may refuse less than store.MinTTL.
 func remainingTTL(item Item) time.Duration {
 	if item.Lease != 0 || item.TTL() == 0 {
 		return 0

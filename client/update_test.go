@@ -141,7 +141,33 @@ func TestUpdateBeginsAgainIfTheKeyExpires(t *testing.T) {
 		})
 		must(t, err)
 		wantText(t, ks, "n", "1")
-	}, plainCP)
+	}, plainCP, plainAP, siblingsAP)
+}
+
+func TestBusyKeyExpiresOnTime(t *testing.T) {
+	onKeyspaces(t, func(t *testing.T, _ *clienttest.Cluster, ks *client.Keyspace) {
+		putText(t, ks, "k", "x", client.WithTTL(time.Second))
+		began := time.Now()
+		var updaters sync.WaitGroup
+		for _, work := range []time.Duration{13 * time.Millisecond, 30 * time.Millisecond} {
+			updaters.Go(func() {
+				var err error
+				for err == nil && time.Since(began) < 2*time.Second {
+					_, err = ks.Update(t.Context(), "k", func(item client.Item) ([]byte, error) {
+						if !item.Found {
+							return nil, store.NotFound
+						}
+						time.Sleep(work)
+						return value, nil
+					})
+				}
+				if lived := time.Since(began); !errors.Is(err, store.NotFound) || lived < 990*time.Millisecond || lived > 1100*time.Millisecond {
+					t.Errorf("a key with a TTL of 1s has lived for %v; the error is %v", lived, err)
+				}
+			})
+		}
+		updaters.Wait()
+	}, plainAP, siblingsAP)
 }
 
 func TestUpdateReturnsTheErrorOfItsFunctionAsNotApplied(t *testing.T) {

@@ -52,6 +52,7 @@ func (c Command) checkOnly() error {
 		only("delta", c.Delta != 0, c.Op == Increment),
 		only("TTL", c.TTL != 0, c.Op == Put || c.Op == Increment || c.Op == SetTTL || c.Op == Grant),
 		only("keep-ttl", c.KeepTTL, c.Op == Put || c.Op == Increment),
+		only("expiry time to inherit", c.InheritExpiry, c.Op == Put && c.Field == ""),
 		only("lease", c.Lease != 0, c.Op == Put || c.Op == KeepAlive || c.Op == Revoke),
 		only("queue", c.Enqueue, c.Op == Put),
 		only("txn", c.Txn != nil, c.Op == Transact || c.Op == DeletePrefix),

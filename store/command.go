@@ -96,6 +96,10 @@ type Command struct {
 	// slash form a queue, in the order in which they were created. The caller needs the right to read them.
 	// Once the upgrade of the cluster is finished, the lease for TTL outlives the key, like one of a Grant.
 	Enqueue bool
+	// InheritExpiry makes a Put keep the expiry time of the values that it supersedes, or of the key's other values
+	// if those are gone. It is Conflict if the key is absent. TTL then applies only at nodes of earlier releases,
+	// which ignore this field. For lww and siblings keyspaces.
+	InheritExpiry bool
 	// Owner is the user to whom the session or the lease of the command belongs; nodes set it. cp only.
 	Owner string
 

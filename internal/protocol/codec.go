@@ -141,7 +141,7 @@ func (m *readRequest) parsePlain(b []byte) bool {
 func (m *writeRequest) plainSize() (int, bool) {
 	size, valid := textSize(m.Keyspace, m.Key, m.W, m.Field, m.Cluster, m.User)
 	size += plainOverhead + len(m.Value) + len(m.Token) + len(m.Context)
-	rare := m.Condition != nil || m.Delta != 0 || m.Txn != nil || m.Prefix != "" || m.KeepTtl || m.Enqueue
+	rare := m.Condition != nil || m.Delta != 0 || m.Txn != nil || m.Prefix != "" || m.KeepTtl || m.Enqueue || m.InheritExpiry
 	return size, valid && !rare && m.Trace == nil && !hasUnknown((*kvpb.WriteRequest)(m))
 }
 

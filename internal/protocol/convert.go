@@ -172,6 +172,8 @@ func SetCommand(m *kvpb.WriteRequest, c *store.Command) {
 		Txn:       toTxn(c.Txn),
 		Prefix:    c.Prefix,
 		Enqueue:   c.Enqueue,
+
+		InheritExpiry: c.InheritExpiry,
 	}
 }
 
@@ -211,6 +213,8 @@ func FromCommand(r *kvpb.WriteRequest) (store.Command, error) {
 		Prefix:  r.GetPrefix(),
 		Enqueue: r.GetEnqueue(),
 		Request: store.Request{Session: r.GetSession(), Number: r.GetNumber(), Lowest: r.GetLowest(), Retry: r.GetRetry()},
+
+		InheritExpiry: r.GetInheritExpiry(),
 	}, nil
 }
 

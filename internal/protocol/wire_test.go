@@ -70,7 +70,8 @@ func (d draw) command() store.Command {
 		Op: one(d, "op", keysOf(ops)), Prefix: d.text("prefix"), Key: d.text("key"), Field: d.text("field"), Value: d.bytes("value"), Context: d.bytes("context"), Blind: d.yes("blind"),
 		W:     one(d, "w", []store.W{store.WDefault, store.WLocal, store.WMajority, store.WAll}),
 		Delta: int64(d.number("delta")), TTL: d.span("ttl"), KeepTTL: d.yes("keep"), Lease: d.number("lease"), Enqueue: d.yes("enqueue"),
-		Request: store.Request{Session: d.number("session"), Number: d.number("number"), Lowest: d.number("lowest"), Retry: d.yes("retry")},
+		InheritExpiry: d.yes("inherit"),
+		Request:       store.Request{Session: d.number("session"), Number: d.number("number"), Lowest: d.number("lowest"), Retry: d.yes("retry")},
 	}
 	if c.If.Kind = one(d, "if", keysOf(conditions)); c.If.Kind != store.Always {
 		c.If.Value, c.If.Revision = d.bytes("expected"), d.number("revision")

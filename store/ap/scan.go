@@ -169,7 +169,7 @@ func (p presenter) shown(key string, siblings []causal.Sibling, dots bool) store
 		item.Values = [][]byte{[]byte(causal.Total(siblings).String())}
 	case store.Set:
 		for _, of := range byField(siblings) {
-			item.Values, deadlines = append(item.Values, []byte(of[0].Field)), append(deadlines, lastDeadline(of))
+			item.Values, deadlines = append(item.Values, []byte(of[0].Field)), append(deadlines, causal.LastDeadline(of))
 		}
 	case store.Map:
 		for _, of := range byField(siblings) {
@@ -225,16 +225,4 @@ func remaining(clock func() time.Time, deadlines []uint64) []time.Duration {
 		}
 	}
 	return left
-}
-
-// lastDeadline returns the latest deadline of several adds of one member, or 0 if one of them has
-// none.
-func lastDeadline(siblings []causal.Sibling) (last uint64) {
-	for _, s := range siblings {
-		if s.Deadline == 0 {
-			return 0
-		}
-		last = max(last, s.Deadline)
-	}
-	return last
 }

@@ -118,9 +118,9 @@ func (r *Replica) admit(ctx context.Context, c store.Command) error {
 
 // checkCommand returns an error if c is invalid, or has options of ap keyspaces.
 func checkCommand(c store.Command) error {
-	if c.Context != nil || c.Blind || c.W != store.WDefault {
+	if c.Context != nil || c.Blind || c.InheritExpiry || c.W != store.WDefault {
 		return &store.Error{
-			Code: store.Unsupported, Msg: "a causal context, a blind write and w belong to ap keyspaces",
+			Code: store.Unsupported, Msg: "a causal context, a blind write, an inherited expiry time and w belong to ap keyspaces",
 			Try: "a condition on the value or the revision instead",
 		}
 	}

@@ -1093,6 +1093,7 @@ type WriteRequest struct {
 	Prefix        string                 `protobuf:"bytes,29,opt,name=prefix,proto3" json:"prefix,omitempty"`                                       // of OP_DELETE_PREFIX
 	KeepTtl       bool                   `protobuf:"varint,30,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`                     // cp: an existing key keeps its TTL or lease; ttl_ns is for a new key
 	Enqueue       bool                   `protobuf:"varint,31,opt,name=enqueue,proto3" json:"enqueue,omitempty"`                                    // cp, a put if absent: asks for queued and ahead; earlier releases ignore it
+	InheritExpiry bool                   `protobuf:"varint,32,opt,name=inherit_expiry,json=inheritExpiry,proto3" json:"inherit_expiry,omitempty"`   // ap, a put: keeps the expiry time of the key; earlier releases ignore it, and use ttl_ns
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1312,6 +1313,13 @@ func (x *WriteRequest) GetKeepTtl() bool {
 func (x *WriteRequest) GetEnqueue() bool {
 	if x != nil {
 		return x.Enqueue
+	}
+	return false
+}
+
+func (x *WriteRequest) GetInheritExpiry() bool {
+	if x != nil {
+		return x.InheritExpiry
 	}
 	return false
 }
@@ -9740,7 +9748,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ns\x18\x02 \x01(\x03R\x05ttlNs\x12!\n" +
 	"\fremaining_ns\x18\x03 \x01(\x03R\vremainingNs\x12\x12\n" +
-	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\xe2\x05\n" +
+	"\x04keys\x18\x04 \x01(\x04R\x04keys\"\x89\x06\n" +
 	"\fWriteRequest\x12\x1a\n" +
 	"\bkeyspace\x18\x01 \x01(\tR\bkeyspace\x12\x1f\n" +
 	"\vkeyspace_id\x18\x02 \x01(\x04R\n" +
@@ -9770,7 +9778,8 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x0fsession_wait_ns\x18\x1c \x01(\x03R\rsessionWaitNs\x12\x16\n" +
 	"\x06prefix\x18\x1d \x01(\tR\x06prefix\x12\x19\n" +
 	"\bkeep_ttl\x18\x1e \x01(\bR\akeepTtl\x12\x18\n" +
-	"\aenqueue\x18\x1f \x01(\bR\aenqueue\"|\n" +
+	"\aenqueue\x18\x1f \x01(\bR\aenqueue\x12%\n" +
+	"\x0einherit_expiry\x18  \x01(\bR\rinheritExpiry\"|\n" +
 	"\x03Txn\x12%\n" +
 	"\x02if\x18\x01 \x03(\v2\x15.dialkv.kv.v1.CompareR\x02if\x12&\n" +
 	"\x04then\x18\x02 \x03(\v2\x12.dialkv.kv.v1.StepR\x04then\x12&\n" +

@@ -77,6 +77,17 @@ func Winner(siblings []Sibling) (winner Sibling, ok bool) {
 	}), true
 }
 
+// LastDeadline returns the latest deadline of the siblings, or 0 if one of them has none.
+func LastDeadline(siblings []Sibling) (last uint64) {
+	for _, s := range siblings {
+		if s.Deadline == 0 {
+			return 0
+		}
+		last = max(last, s.Deadline)
+	}
+	return last
+}
+
 // Context is what a writer has read of one key, and so what its write supersedes. A session's token
 // is not a context. It combines the reads of many keys, so a write with it would supersede siblings
 // that the writer has not read.

@@ -54,6 +54,19 @@ func deadlineOf(now time.Time, ttl time.Duration) uint64 {
 	return uint64(max(1, now.Add(ttl+time.Millisecond-1).UnixMilli()))
 }
 
+// inheritedDeadline returns the deadline that a read shows for the superseded siblings. If a concurrent write has
+// replaced them, it returns that of all siblings.
+func inheritedDeadline(policy store.Policy, siblings []causal.Sibling, superseded []causal.Dot) uint64 {
+	if len(superseded) > 0 {
+		siblings = slices.DeleteFunc(slices.Clone(siblings), func(s causal.Sibling) bool { return !slices.Contains(superseded, s.Dot) })
+	}
+	if policy == store.LWW {
+		winner, _ := causal.Winner(siblings)
+		return winner.Deadline
+	}
+	return causal.LastDeadline(siblings)
+}
+
 // dueRow returns the key of the row for the write d, which is due at the given time.
 func dueRow(due uint64, d causal.Dot) []byte {
 	return numbered(rowDeadline, due, uint64(d.Actor), d.N)

@@ -203,6 +203,9 @@ func (a *Applier) execute(g *group, w *Write) (Result, error) {
 	did.Dot = a.nextDot()
 	write.Dot, write.Stamp = did.Dot, a.state.clock.Next(g.now)
 	write.Deadline = deadlineOf(g.now, w.Cmd.TTL)
+	if w.Cmd.InheritExpiry {
+		write.Deadline = inheritedDeadline(a.cfg.Policy, siblings, write.Supersedes)
+	}
 	e := &codec.Entry{Key: w.Cmd.Key, Request: w.Cmd.Request, Deps: deps, Write: write}
 	e.Encode()
 	if w.Origin != nil {
@@ -231,6 +234,9 @@ func notTaken() error {
 func (a *Applier) decide(w *Write, siblings []causal.Sibling) (causal.Write, Result, error) {
 	if a.cfg.Policy == store.Counter {
 		return a.count(w, siblings)
+	}
+	if w.Cmd.InheritExpiry && len(siblings) == 0 {
+		return causal.Write{}, Result{}, &store.Error{Code: store.Conflict, Msg: "the key has expired or was deleted", Try: "read it again"}
 	}
 	own := siblings
 	if w.Cmd.Field != "" {
