@@ -34,6 +34,8 @@ type call struct {
 	attempts int
 	backoffs int
 	backoff  time.Duration // the last of them, as it was drawn
+
+	outOfTime bool // the deadline has left no time for the next attempt
 }
 
 // operation is what a call does, and who may do it.
@@ -87,8 +89,8 @@ func (k *call) run(ctx context.Context) (err error) {
 	if k.end != nil {
 		defer func() { k.end(err) }()
 	}
+	began := time.Now()
 	if told := k.c.cfg.Observe.Call; told != nil && !k.hedge {
-		began := time.Now()
 		defer func() { told(CallEvent{k.op, k.keyspace.Name, k.level, time.Since(began), err}) }()
 	}
 	k.progress.last = noAttempt
@@ -112,7 +114,11 @@ func (k *call) run(ctx context.Context) (err error) {
 	default:
 		k.progress.last = k.explainUnreachable(k.progress.last)
 	}
-	return k.c.forCaller(ctx, k.progress.outcome(&k.operation, k.Node))
+	err = k.c.forCaller(ctx, k.progress.outcome(&k.operation, k.Node))
+	if k.outOfTime {
+		return timedOut(err)
+	}
+	return noteTimeout(ctx, began, err)
 }
 
 // try makes one attempt, and adds it to the progress.
@@ -171,11 +177,11 @@ func (k *call) next(ctx context.Context, f failure) decision {
 		f.attemptsLeft = k.route.rounds == 1 || time.Since(k.route.repeatedAt) < backupPatience
 	}
 	if f.stage == awaitingTurn {
-		return decide(&k.operation, k.progress, f)
+		return k.decide(f)
 	}
 	drawn, after := k.c.cfg.Resilience.Backoff.wait(k.backoffs, k.backoff), max(k.progress.last.RetryAfter, 0)
 	f.wait = max(drawn, after+rand.N(after/2+1)) // other clients were given the same time
-	next := decide(&k.operation, k.progress, f)
+	next := k.decide(f)
 	if next.charged && !k.takeRetry(ctx, next.delay) {
 		k.c.note(ctx, "retry refused by the budget", waitOf(next.delay))
 		return decision{}
@@ -187,6 +193,14 @@ func (k *call) next(ctx context.Context, f failure) decision {
 		k.backoffs, k.backoff = k.backoffs+1, drawn
 		k.c.note(ctx, "wait before another attempt", waitOf(next.delay))
 	}
+	return next
+}
+
+// decide returns what follows a failed attempt, and notes whether only the deadline prevents another one.
+func (k *call) decide(f failure) decision {
+	next := decide(&k.operation, k.progress, f)
+	f.timeLeft = math.MaxInt64
+	k.outOfTime = !next.again && decide(&k.operation, k.progress, f).again
 	return next
 }
 

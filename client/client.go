@@ -22,7 +22,8 @@
 //
 // A call that ends because its context was canceled, or because the client was closed, returns an
 // error that is not retryable and that matches [context.Canceled] or [ErrClosed]. Its code is
-// [store.Canceled], unless it is a write that may have been applied.
+// [store.Canceled], unless it is a write that may have been applied. The error of a call that runs out
+// of time keeps its code, and also matches [context.DeadlineExceeded].
 //
 // A client belongs to the cluster that it has first reached. If that is rebuilt at the same addresses,
 // the client ends as by Close, but its errors have the code [store.ClusterReplaced]. Open a new one.
@@ -387,7 +388,7 @@ func (c *Client) contact(ctx context.Context, keyspace string) error {
 		}
 		wait = backoff(wait)
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= wait || c.pause(ctx, wait) != nil {
-			return c.forCaller(ctx, err)
+			return timedOut(c.forCaller(ctx, err))
 		}
 	}
 }

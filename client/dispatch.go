@@ -54,7 +54,8 @@ func (p pinned) findsGroups() bool { return true }
 func (p pinned) close() {}
 
 func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
-	defer func() { err = p.explain("get", ks, p.c.forCaller(ctx, err)) }()
+	began := time.Now()
+	defer func() { err = p.explain("get", ks, noteTimeout(ctx, began, p.c.forCaller(ctx, err))) }()
 	var tok []byte
 	if isResumable(ks, q) { // the entries of the other groups must not be shortened
 		tok, err = s.encodeFor(group)
@@ -79,7 +80,8 @@ func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID
 }
 
 func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupID, c store.Command, s *Session, wait time.Duration) (result store.Result, err error) {
-	defer func() { err = p.explain(c.Name(), ks, p.c.forCaller(ctx, err)) }()
+	began := time.Now()
+	defer func() { err = p.explain(c.Name(), ks, noteTimeout(ctx, began, p.c.forCaller(ctx, err))) }()
 	tok, err := p.c.wholeToken(ctx, s)
 	if err != nil {
 		return result, err

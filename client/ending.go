@@ -23,7 +23,8 @@ var (
 //
 // If ctx was canceled or the client was closed, an error that invites another attempt is replaced by
 // Canceled, and by ClusterReplaced if that has ended the client. A write that may have been applied keeps
-// saying so, and has the other error as its cause. Other errors get their hint in the terms of Go.
+// saying so, and has the other error as its cause. Other errors get their hint in the terms of Go, and after the
+// deadline they pass through timedOut.
 func (c *Client) forCaller(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -38,6 +39,9 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 	case errors.Is(ctx.Err(), context.Canceled) && e.Retryable():
 		ending = &store.Error{Code: store.Canceled, Cause: causeOf(ctx)}
 	default:
+		if end, ok := ctx.Deadline(); ok && time.Until(end) <= 0 {
+			return timedOut(e)
+		}
 		return e
 	}
 	if !e.MaybeApplied() {
@@ -48,6 +52,29 @@ func (c *Client) forCaller(ctx context.Context, err error) error {
 	}
 	e.Cause = ending
 	return e
+}
+
+// timedOut makes an error match context.DeadlineExceeded if more time might have helped.
+func timedOut(err error) *store.Error {
+	e := storeerr.Copy(err)
+	e.TimedOut = e.TimedOut || e.Retryable()
+	return e
+}
+
+// deadlineMargin is how long before the deadline a node may give up, so that its response arrives in time. It
+// covers protocol.AnswerWithin at two nodes, and call.limitSessionWait.
+const deadlineMargin = 500 * time.Millisecond
+
+// noteTimeout applies timedOut to the error of a call that has used at least half of its time, and all but
+// deadlineMargin. nil stays nil.
+func noteTimeout(ctx context.Context, began time.Time, err error) error {
+	if err == nil {
+		return nil
+	}
+	if end, ok := ctx.Deadline(); ok && time.Until(end) <= min(time.Since(began), deadlineMargin) {
+		return timedOut(err)
+	}
+	return err
 }
 
 // endReplaced ends the client because its cluster was replaced, unless it has ended before. Unlike Close
@@ -84,7 +111,7 @@ func expired(ctx context.Context, waitedFor string) *store.Error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return &store.Error{Code: store.Canceled, Cause: causeOf(ctx)}
 	}
-	return store.Expired(ctx, waitedFor)
+	return timedOut(store.Expired(ctx, waitedFor))
 }
 
 // whileOpen returns a context that also ends when the client is closed. The caller must call cancel.

@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"errors"
+	"io"
 	"runtime/pprof"
 	"strings"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/store"
 )
@@ -77,6 +79,73 @@ func TestCallsAfterCancelOrCloseAreCanceled(t *testing.T) {
 					wantEnded(t, at+" closed "+name, err, store.Canceled, client.ErrClosed)
 				}
 			}
+		}
+	})
+}
+
+func TestCallsAfterTheDeadlineMatchDeadlineExceeded(t *testing.T) {
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+		ctx, cancel := context.WithTimeoutCause(t.Context(), 0, errors.New("the application's own cause"))
+		defer cancel()
+		for _, at := range []string{"", "n1"} {
+			c := join(t, m, at)
+			for _, state := range []string{"new", "used"} {
+				for name, err := range everyCall(ctx, c) {
+					if name != "prefer" && !errors.Is(err, context.DeadlineExceeded) { // prefer has a fallback
+						t.Errorf("%s of a %s client at %q: %v", name, state, at, err)
+					}
+				}
+				must(t, errOf(c.Keyspace("ks").Put(t.Context(), "k", value)))
+			}
+		}
+	})
+}
+
+func TestCallsThatRunOutOfTimeMatchDeadlineExceeded(t *testing.T) {
+	calls := func(ctx context.Context, c *client.Client) map[string]func() error {
+		ks := c.Keyspace("ks")
+		return map[string]func() error{
+			"get":    func() error { return errOf(ks.Get(ctx, "k")) },
+			"put":    func() error { return errOf(ks.Put(ctx, "k", value)) },
+			"ap put": func() error { return errOf(c.Keyspace("ap").Put(ctx, "k", value, client.WithW(store.WAll))) },
+			"update": func() error { return errOf(ks.Update(ctx, "k", addOne)) },
+			"count":  func() error { return errOf(ks.Count(ctx, store.Query{})) },
+			"prefix": func() error { return errOf(ks.DeletePrefix(ctx, "k")) },
+			"watch":  func() error { return errOf(ks.Watch(ctx, everything)) },
+			"lock":   func() error { return errOf(ks.Lock(ctx, "l", time.Minute)) },
+			"delete": func() error { return c.DeleteKeyspace(ctx, "ks") },
+			"backup": func() error { return errOf(c.SaveBackup(ctx, io.Discard, client.BackupConfig{})) },
+		}
+	}
+	whole(t, 1, func(t *testing.T, m *localcluster.Memory, _ *client.Keyspace) {
+		must(t, m.SetFaults(t.Context(), append(link.Isolate("n1", m.Nodes()), link.Isolate("n2", []string{"n2", "n3"})...)))
+		var all sync.WaitGroup
+		for _, limit := range []time.Duration{15 * time.Millisecond, 200 * time.Millisecond, 2 * time.Second} {
+			for _, at := range []string{"", "n1"} {
+				for name, call := range calls(within(t, limit), join(t, m, at)) {
+					all.Go(func() {
+						began := time.Now()
+						err := call() // a call that fails early has used up its attempts
+						if took := time.Since(began); err != nil && took >= limit*3/4 && !errors.Is(err, context.DeadlineExceeded) {
+							t.Errorf("%s at %q, after %v of %v: %v", name, at, took, limit, err)
+						}
+					})
+				}
+			}
+		}
+		all.Wait()
+	})
+}
+
+func TestEarlyFailureIsNoTimeout(t *testing.T) {
+	world(t, store.CP, func(t *testing.T, w *cluster) {
+		w.each(func(n *node) {
+			n.read = func(context.Context, store.Query) (store.Page, error) { return store.Page{}, store.Unavailable }
+		})
+		c := w.open(func(cfg *client.Config) { cfg.Attempts = 1 })
+		_, err := c.Keyspace("ks").Get(within(t, 100*time.Millisecond), "k")
+		if !errors.Is(err, store.Unavailable) || errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("error is %#v, want only Unavailable", err)
 		}
 	})
 }

@@ -112,6 +112,9 @@ type Error struct {
 	// Advice is set if Try advises an operator to act. It is a JSON object with the fields "try" and "advice" of a
 	// finding of kvctl doctor.
 	Advice string
+	// TimedOut makes the error match context.DeadlineExceeded, whatever its Cause is. Only the Go client sets it.
+	// Nodes never send it.
+	TimedOut bool
 }
 
 func (e *Error) Error() string {
@@ -157,9 +160,9 @@ func (e *Error) cause() *Error {
 // MaybeApplied reports whether the write may have happened, or may still happen.
 func (e *Error) MaybeApplied() bool { return e.Code.MaybeApplied() }
 
-// Is lets errors.Is compare with a Code or a Reason.
+// Is lets errors.Is compare with a Code, a Reason or context.DeadlineExceeded.
 func (e *Error) Is(target error) bool {
-	return target == e.Code || e.Reason != "" && target == e.Reason
+	return target == e.Code || e.Reason != "" && target == e.Reason || e.TimedOut && target == context.DeadlineExceeded
 }
 
 // Unwrap returns Cause. It hides the codes in it if they would misreport the outcome: see Error.
