@@ -73,6 +73,7 @@ type RestoredKeyspace struct {
 //
 // A keyspace that was deleted from this cluster gets back the grants that it had then, also with SkipUsers.
 // The cluster of the backup keeps its users and roles as they are, if it has a saved user besides the caller.
+// Database 0 of Redis stays what it is. A new cluster gets the saved one.
 //
 // Each keyspace is filled under another name, and appears whole or not at all. After an error the result
 // lists those that are complete. The call may then be repeated, and skips them.
@@ -112,7 +113,7 @@ func (r *backupRestorer) restore(ctx context.Context) error {
 		return err
 	}
 	r.access = savedAccess(m)
-	request, begun := &kvpb.BeginRestoreRequest{Backup: m.Id}, new(kvpb.BeginRestoreResponse)
+	request, begun := &kvpb.BeginRestoreRequest{Backup: m.Id, DefaultKeyspace: savedDefault(m)}, new(kvpb.BeginRestoreResponse)
 	if !r.cfg.SkipUsers && len(r.access.Users) > 0 {
 		request.Access = r.access
 	}
@@ -132,6 +133,15 @@ func (r *backupRestorer) restore(ctx context.Context) error {
 		return nil
 	}
 	return r.restoreUsers(ctx)
+}
+
+// savedDefault returns database 0 of Redis in a backup, which releases up to 90affe61 do not save.
+func savedDefault(m *logpb.BackupManifest) string {
+	var names []string
+	for _, k := range m.Keyspaces {
+		names = append(names, k.Name)
+	}
+	return cmp.Or(m.DefaultKeyspace, backup.ImpliedDefault(names))
 }
 
 // savedAccess returns the users and roles of a backup with their origin, which release 985fcee3 does not save.

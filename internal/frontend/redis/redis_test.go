@@ -29,6 +29,15 @@ type cluster struct {
 // start starts a cluster with the keyspaces orders (cp, two groups) and carts (ap, held by all nodes).
 func start(t *testing.T, size int, change ...func(*node.Config)) *cluster {
 	t.Helper()
+	c := startEmpty(t, size, change...)
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2})
+	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: uint32(size), W: "all"})
+	return c
+}
+
+// startEmpty starts a cluster without keyspaces.
+func startEmpty(t *testing.T, size int, change ...func(*node.Config)) *cluster {
+	t.Helper()
 	c := &cluster{network: link.NewNetwork(link.NetworkConfig{})}
 	for i := range size {
 		name := fmt.Sprint("n", i+1)
@@ -48,8 +57,6 @@ func start(t *testing.T, size int, change ...func(*node.Config)) *cluster {
 		}
 		c.run(t, cfg)
 	}
-	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 2})
-	nodetest.CreateKeyspace(t, c.network, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap", Replicas: uint32(size), W: "all"})
 	return c
 }
 

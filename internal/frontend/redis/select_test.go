@@ -129,8 +129,17 @@ func TestDatabaseZeroNeverBecomesAnotherKeyspace(t *testing.T) {
 	get("zero")
 
 	remove("orders", "carts")
-	restore() // carts comes first
-	get("-ERR NoSuchKeyspace: no keyspace is database 0…")
+	restoreInTwoSteps := func() {
+		restore("carts")
+		get("-ERR NoSuchKeyspace…")
+		restore()
+		get("zero")
+	}
+	restoreInTwoSteps()
+
+	c = startEmpty(t, 1, withoutFlag)
+	own = c.goClient(t)
+	restoreInTwoSteps()
 
 	remove("carts")
 	get("zero")

@@ -330,12 +330,13 @@ func (*RecordBackupResponse) Descriptor() ([]byte, []int) {
 }
 
 type BeginRestoreRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Backup        string                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"` // its ID
-	Keyspaces     []string               `protobuf:"bytes,2,rep,name=keyspaces,proto3" json:"keyspaces,omitempty"`
-	Access        *logpb.BackupAccess    `protobuf:"bytes,3,opt,name=access,proto3" json:"access,omitempty"` // absent: users are not restored
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Backup          string                 `protobuf:"bytes,1,opt,name=backup,proto3" json:"backup,omitempty"` // its ID
+	Keyspaces       []string               `protobuf:"bytes,2,rep,name=keyspaces,proto3" json:"keyspaces,omitempty"`
+	Access          *logpb.BackupAccess    `protobuf:"bytes,3,opt,name=access,proto3" json:"access,omitempty"`                                          // absent: users are not restored
+	DefaultKeyspace string                 `protobuf:"bytes,4,opt,name=default_keyspace,json=defaultKeyspace,proto3" json:"default_keyspace,omitempty"` // as in the manifest; if empty, it is derived from keyspaces
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *BeginRestoreRequest) Reset() {
@@ -387,6 +388,13 @@ func (x *BeginRestoreRequest) GetAccess() *logpb.BackupAccess {
 		return x.Access
 	}
 	return nil
+}
+
+func (x *BeginRestoreRequest) GetDefaultKeyspace() string {
+	if x != nil {
+		return x.DefaultKeyspace
+	}
+	return ""
 }
 
 type BeginRestoreResponse struct {
@@ -1016,11 +1024,12 @@ const file_kv_v1_backup_proto_rawDesc = "" +
 	"\x13RecordBackupRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x19\n" +
 	"\bbegan_ms\x18\x02 \x01(\x03R\abeganMs\"\x16\n" +
-	"\x14RecordBackupResponse\"\x80\x01\n" +
+	"\x14RecordBackupResponse\"\xab\x01\n" +
 	"\x13BeginRestoreRequest\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x1c\n" +
 	"\tkeyspaces\x18\x02 \x03(\tR\tkeyspaces\x123\n" +
-	"\x06access\x18\x03 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\"H\n" +
+	"\x06access\x18\x03 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\x12)\n" +
+	"\x10default_keyspace\x18\x04 \x01(\tR\x0fdefaultKeyspace\"H\n" +
 	"\x14BeginRestoreResponse\x12\x1a\n" +
 	"\brestored\x18\x01 \x03(\tR\brestored\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\rR\x05nodes\"\xb2\x01\n" +

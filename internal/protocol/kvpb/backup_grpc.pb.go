@@ -44,6 +44,7 @@ type BackupClient interface {
 	RecordBackup(ctx context.Context, in *RecordBackupRequest, opts ...grpc.CallOption) (*RecordBackupResponse, error)
 	// BeginRestore returns an error if a restore would meet keyspaces or users that are in use.
 	// If users will be restored into a cluster without any, the caller becomes its administrator.
+	// It also records database 0 of Redis, so that no restored keyspace takes its place.
 	BeginRestore(ctx context.Context, in *BeginRestoreRequest, opts ...grpc.CallOption) (*BeginRestoreResponse, error)
 	// RestoreGroup fills a group of a staging keyspace, or one that was reset. A cp group is replaced, at
 	// its leader. An ap group must be empty; after the error Unknown it may hold a part of the data.
@@ -182,6 +183,7 @@ type BackupServer interface {
 	RecordBackup(context.Context, *RecordBackupRequest) (*RecordBackupResponse, error)
 	// BeginRestore returns an error if a restore would meet keyspaces or users that are in use.
 	// If users will be restored into a cluster without any, the caller becomes its administrator.
+	// It also records database 0 of Redis, so that no restored keyspace takes its place.
 	BeginRestore(context.Context, *BeginRestoreRequest) (*BeginRestoreResponse, error)
 	// RestoreGroup fills a group of a staging keyspace, or one that was reset. A cp group is replaced, at
 	// its leader. An ap group must be empty; after the error Unknown it may hold a part of the data.

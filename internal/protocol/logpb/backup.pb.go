@@ -27,15 +27,18 @@ const (
 
 // BackupManifest lists the contents of a backup.
 type BackupManifest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                           // drawn at random
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                 // from which it was saved
-	BeganMs       int64                  `protobuf:"varint,3,opt,name=began_ms,json=beganMs,proto3" json:"began_ms,omitempty"` // unix time, by the clock of a node
-	Keyspaces     []*BackupKeyspace      `protobuf:"bytes,4,rep,name=keyspaces,proto3" json:"keyspaces,omitempty"`
-	Access        *BackupAccess          `protobuf:"bytes,5,opt,name=access,proto3" json:"access,omitempty"`
-	Partial       bool                   `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"` // only chosen keyspaces were saved
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                           // drawn at random
+	Cluster   string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                 // from which it was saved
+	BeganMs   int64                  `protobuf:"varint,3,opt,name=began_ms,json=beganMs,proto3" json:"began_ms,omitempty"` // unix time, by the clock of a node
+	Keyspaces []*BackupKeyspace      `protobuf:"bytes,4,rep,name=keyspaces,proto3" json:"keyspaces,omitempty"`
+	Access    *BackupAccess          `protobuf:"bytes,5,opt,name=access,proto3" json:"access,omitempty"`
+	Partial   bool                   `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"` // only chosen keyspaces were saved
+	// The name of the keyspace that is database 0 of Redis, which need not be in the backup, or "(none)".
+	// Releases up to 90affe61 do not write it.
+	DefaultKeyspace string `protobuf:"bytes,7,opt,name=default_keyspace,json=defaultKeyspace,proto3" json:"default_keyspace,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *BackupManifest) Reset() {
@@ -108,6 +111,13 @@ func (x *BackupManifest) GetPartial() bool {
 		return x.Partial
 	}
 	return false
+}
+
+func (x *BackupManifest) GetDefaultKeyspace() string {
+	if x != nil {
+		return x.DefaultKeyspace
+	}
+	return ""
 }
 
 // BackupKeyspace is the definition of a keyspace, and its saved groups.
@@ -371,14 +381,15 @@ var File_log_v1_backup_proto protoreflect.FileDescriptor
 
 const file_log_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x13log/v1/backup.proto\x12\rdialkv.log.v1\x1a\x10log/v1/log.proto\"\xe1\x01\n" +
+	"\x13log/v1/backup.proto\x12\rdialkv.log.v1\x1a\x10log/v1/log.proto\"\x8c\x02\n" +
 	"\x0eBackupManifest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x19\n" +
 	"\bbegan_ms\x18\x03 \x01(\x03R\abeganMs\x12;\n" +
 	"\tkeyspaces\x18\x04 \x03(\v2\x1d.dialkv.log.v1.BackupKeyspaceR\tkeyspaces\x123\n" +
 	"\x06access\x18\x05 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\x12\x18\n" +
-	"\apartial\x18\x06 \x01(\bR\apartial\"\xf8\x01\n" +
+	"\apartial\x18\x06 \x01(\bR\apartial\x12)\n" +
+	"\x10default_keyspace\x18\a \x01(\tR\x0fdefaultKeyspace\"\xf8\x01\n" +
 	"\x0eBackupKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +

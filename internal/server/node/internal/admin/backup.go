@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -106,7 +107,7 @@ func pacedWriter(stream grpc.ServerStreamingServer[kvpb.SaveGroupResponse], byte
 	}}
 }
 
-// BeginRestore checks that a restore meets no keyspace or user that is in use.
+// BeginRestore checks that a restore meets no keyspace or user that is in use, and then records database 0 of Redis.
 func (a backupServer) BeginRestore(ctx context.Context, r *kvpb.BeginRestoreRequest) (*kvpb.BeginRestoreResponse, error) {
 	if !a.cfg.Catalog.Sync(ctx) {
 		return nil, a.noCatalog()
@@ -123,10 +124,12 @@ func (a backupServer) BeginRestore(ctx context.Context, r *kvpb.BeginRestoreRequ
 			resp.Restored = append(resp.Restored, name)
 		}
 	}
-	if r.GetAccess() == nil || a.cfg.Catalog.Supersedes(access) {
-		return resp, nil
+	if r.GetAccess() != nil && !a.cfg.Catalog.Supersedes(access) {
+		if err := a.changeUsers(ctx, func() error { return a.prepareAccess(ctx, access) }); err != nil {
+			return nil, err
+		}
 	}
-	return resp, a.changeUsers(ctx, func() error { return a.prepareAccess(ctx, access) })
+	return resp, a.cfg.Catalog.PinDefault(ctx, cmp.Or(r.GetDefaultKeyspace(), backup.ImpliedDefault(r.GetKeyspaces())))
 }
 
 func (a backupServer) accessRestore(ctx context.Context, id string, saved *logpb.BackupAccess) catalog.AccessRestore {

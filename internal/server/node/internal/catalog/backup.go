@@ -16,11 +16,12 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
-// Manifest returns the keyspaces, users and roles of one view, as a backup stores them. It leaves out
+// Manifest returns the keyspaces, database 0, users and roles of one view, as a backup stores them. It leaves out
 // keyspaces that are being restored. It also leaves out the grants on deleted keyspaces, which a
 // restore would otherwise apply to a later keyspace of the same name.
 func (c *Catalog) Manifest() *logpb.BackupManifest {
 	v, m := c.view.Load(), &logpb.BackupManifest{Access: new(logpb.BackupAccess)}
+	m.DefaultKeyspace = v.currentDefault()
 	names := map[uint64]string{0: auth.Everything}
 	for _, k := range v.Keyspaces {
 		if backup.IsStaging(k.Name) {
@@ -154,11 +155,6 @@ func (c *Catalog) Publish(ctx context.Context, r KeyspaceRestore) error {
 		if err != nil {
 			return err
 		}
-		v := c.view.Load()
-		defaultName, err := c.defaultAfterRestoring(ctx, v, r)
-		if err != nil {
-			return err
-		}
 		rename := &store.Txn{
 			If: []store.Compare{
 				{Key: keyspacePrefix + staging, Target: store.TargetChanged, Relation: store.Equal, Number: revision},
@@ -170,7 +166,6 @@ func (c *Catalog) Publish(ctx context.Context, r KeyspaceRestore) error {
 				{Op: store.Put, Key: restoredPrefix + name, Value: []byte(originRecord(backupID, id))},
 			},
 		}
-		v.setDefault(rename, defaultName)
 		result, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: rename})
 		if err != nil || result.Held {
 			return err

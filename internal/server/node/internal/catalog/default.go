@@ -1,9 +1,9 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"strings"
+	"slices"
 
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/store"
@@ -12,72 +12,68 @@ import (
 // DefaultKeyspace returns the name of the keyspace that is database 0 of the Redis protocol, or "" if there is none.
 //
 // The catalog records the name of the first keyspace. The record outlives that keyspace, so that its clients get
-// errors, and not the keys of another application. Earlier releases and restores may leave no record. Then the
-// default is the only keyspace, and it is recorded when a second one is added.
+// errors, and not the keys of another application. Earlier releases may leave no record. Then the default is the
+// only keyspace, and it is recorded when a second one is added.
 func (c *Catalog) DefaultKeyspace() string {
-	v := c.view.Load()
-	if names := v.defaultCandidates(); v.defaultName == "" && len(names) == 1 {
-		return names[0]
+	if name := c.view.Load().currentDefault(); name != backup.NoDefault {
+		return name
 	}
-	return v.defaultName
+	return ""
 }
 
-// canBeDefault reports whether a keyspace can be database 0. One whose name is a positive number is the database
-// with that number.
-func canBeDefault(name string) bool {
-	numbered := strings.Trim(name, "0123456789") == "" && !strings.HasPrefix(name, "0")
-	return !numbered && !backup.IsStaging(name)
+// currentDefault returns the record of the default, or else the result of backup.ImpliedDefault.
+func (v *view) currentDefault() string {
+	if v.defaultName != "" {
+		return v.defaultName
+	}
+	return backup.ImpliedDefault(v.keyspaceNames())
 }
 
-// defaultCandidates returns the names of the keyspaces that can be the default.
-func (v *view) defaultCandidates() (names []string) {
+func (v *view) keyspaceNames() (names []string) {
 	for _, k := range v.Keyspaces {
-		if canBeDefault(k.Name) {
-			names = append(names, k.Name)
-		}
+		names = append(names, k.Name)
 	}
 	return names
 }
 
-// defaultAfterAdding returns what the record of the default must be once a keyspace with the name is added.
+// defaultAfterAdding returns what the record of the default must be once a keyspace with the name is created.
 func (v *view) defaultAfterAdding(name string) string {
-	switch others := v.defaultCandidates(); {
-	case !canBeDefault(name):
-	case len(others) == 0:
+	others := v.keyspaceNames()
+	switch implied := backup.ImpliedDefault(others); {
+	case !backup.CanBeDefault(name), implied == backup.NoDefault:
+		return v.defaultName
+	case implied == "" && !slices.ContainsFunc(others, backup.IsStaging): // a restore may bring the default back
 		return name
-	case len(others) == 1 && v.defaultName == "":
-		return others[0]
 	}
-	return v.defaultName
+	return cmp.Or(v.currentDefault(), name)
 }
 
-// defaultAfterRestoring is defaultAfterAdding for a keyspace of a backup. A backup does not say which of its
-// keyspaces was the default, so the order in which they are restored must not decide that.
-func (c *Catalog) defaultAfterRestoring(ctx context.Context, v *view, r KeyspaceRestore) (string, error) {
-	switch name := v.defaultAfterAdding(r.Name); name {
-	case v.defaultName:
-		return name, nil
-	case r.Name:
-		return "", nil
-	default:
-		_, err := c.RestoredFrom(ctx, r.Backup, name)
-		if errors.Is(err, store.AlreadyExists) { // it is not of this backup
-			return name, nil
+// defaultForRestore returns what the record of the default must be before a backup with the saved default is restored.
+func (v *view) defaultForRestore(saved string) string { return cmp.Or(v.currentDefault(), saved) }
+
+// PinDefault records the default before a restore, so that it does not depend on which keyspaces exist. The saved
+// default of the backup applies only if the cluster has neither a record nor a keyspace that can be the default.
+func (c *Catalog) PinDefault(ctx context.Context, saved string) error {
+	if saved != "" && saved != backup.NoDefault {
+		if err := store.CheckName("keyspace", saved); err != nil {
+			return err
 		}
-		return "", err
 	}
+	v, pin := c.view.Load(), new(store.Txn)
+	if v.setDefault(pin, v.defaultForRestore(saved)); len(pin.Then) == 0 {
+		return nil
+	}
+	// If the condition fails, another call has just recorded a default, which stays.
+	_, err := c.remote.Write(ctx, store.Command{Op: store.Transact, Txn: pin})
+	return err
 }
 
-// setDefault extends a transaction so that it records the default, or deletes the record if name is "". The
-// transaction then fails if the record has changed since the view.
+// setDefault extends a transaction so that it records the default. The transaction then fails if the record has
+// changed since the view.
 func (v *view) setDefault(t *store.Txn, name string) {
 	if name == v.defaultName {
 		return
 	}
-	step := store.Step{Op: store.Put, Key: defaultKey, Value: []byte(name)}
-	if name == "" {
-		step = store.Step{Op: store.Delete, Key: defaultKey}
-	}
 	t.If = append(t.If, store.Compare{Key: defaultKey, Target: store.TargetChanged, Relation: store.Less, Number: v.Revision + 1})
-	t.Then = append(t.Then, step)
+	t.Then = append(t.Then, store.Step{Op: store.Put, Key: defaultKey, Value: []byte(name)})
 }
