@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -139,6 +140,9 @@ func TestSnapshotRestoreWithNodeDown(t *testing.T) {
 }
 
 func TestSnapshotIsReadableByOwnerOnly(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no permission bits")
+	}
 	c := inMemory(t, 1)
 	path := filepath.Join(t.TempDir(), "orders.snap")
 	kvctl(t, c, 0, "snapshot", "save", "orders", path)

@@ -1,11 +1,11 @@
 package engine
 
 import (
-	"errors"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/dialkv/dialkv/internal/sys/oserr"
 )
 
 // A node that has stopped because its disk was full may find it still full at the next start.
@@ -30,7 +30,7 @@ func (e *Engine) whenThereIsSpace(do func() error) error {
 }
 
 // IsFull reports whether err means that a disk has no space left, or that a quota is used up.
-func IsFull(err error) bool { return vfs.IsNoSpaceError(err) || errors.Is(err, syscall.EDQUOT) }
+func IsFull(err error) bool { return oserr.DiskFull(err) }
 
 // patient is a file whose writes wait for space.
 type patient struct {

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"io"
 	"net"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -90,7 +90,7 @@ func TestCutHidesThatThePeerClosed(t *testing.T) {
 		expectSilence(t, there)
 		send(t, there, "to nobody")
 		s.set(t)
-		if err := ending(there); err != nil && !errors.Is(err, syscall.ECONNRESET) {
+		if err := ending(there); err != nil && !oserr.Reset(err) {
 			t.Errorf("after the heal: %v", err)
 		}
 	})
@@ -134,17 +134,17 @@ func TestResetFailsBothEndsForGood(t *testing.T) {
 		here, there := s.connect(t, "n1", "n2", Raft)
 		other, far := s.connect(t, "n1", "n3", Raft)
 		s.set(t, bothWays(Reset)...)
-		if _, err := s.dial("n1", "n2", Raft, patience); !errors.Is(err, syscall.ECONNRESET) {
+		if _, err := s.dial("n1", "n2", Raft, patience); !oserr.Reset(err) {
 			t.Errorf("dial: %v", err)
 		}
-		if err := ending(here); !errors.Is(err, syscall.ECONNRESET) {
+		if err := ending(here); !oserr.Reset(err) {
 			t.Errorf("read: %v", err)
 		}
 		s.set(t)
-		if _, err := here.Write([]byte("x")); !errors.Is(err, syscall.ECONNRESET) {
+		if _, err := here.Write([]byte("x")); !oserr.Reset(err) {
 			t.Errorf("write after the heal: %v", err)
 		}
-		if err := ending(there); !errors.Is(err, syscall.ECONNRESET) {
+		if err := ending(there); !oserr.Reset(err) {
 			t.Errorf("far read: %v", err)
 		}
 		send(t, other, "untouched")
@@ -156,13 +156,13 @@ func TestKillResetsPeersAndFreesTheName(t *testing.T) {
 	onEach(t, func(t *testing.T, s *stage) {
 		here, there := s.connect(t, "n1", "n2", Raft)
 		s.nodes["n2"].Kill()
-		if err := ending(here); !errors.Is(err, syscall.ECONNRESET) {
+		if err := ending(here); !oserr.Reset(err) {
 			t.Errorf("the peer of a killed node reads %v", err)
 		}
 		if _, err := there.Write([]byte("x")); err == nil {
 			t.Error("a killed node wrote")
 		}
-		if _, err := s.dial("n1", "n2", Raft, patience); !errors.Is(err, syscall.ECONNREFUSED) {
+		if _, err := s.dial("n1", "n2", Raft, patience); !oserr.Refused(err) {
 			t.Errorf("dial to a killed node: %v", err)
 		}
 		if _, err := s.dial("n2", "n1", Raft, patience); !errors.Is(err, net.ErrClosed) {

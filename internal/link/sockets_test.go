@@ -10,10 +10,10 @@ import (
 	"io"
 	"math/big"
 	"net"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/dialkv/dialkv/internal/sys/oserr"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -52,7 +52,7 @@ func TestWithoutFaultsTheSocketIsBareAndRulesAreRefused(t *testing.T) {
 		t.Errorf("heal: %v", err)
 	}
 	s.nodes["n2"].Kill()
-	if err := ending(here); !errors.Is(err, syscall.ECONNRESET) {
+	if err := ending(here); !oserr.Reset(err) {
 		t.Errorf("after a kill: %v", err)
 	}
 }

@@ -34,3 +34,18 @@ func TestNoFileNamesAMachine(t *testing.T) {
 		}
 	}
 }
+
+// Git for Windows converts line endings by default, unless an attribute fixes them.
+func TestCheckoutIsTheSameOnEverySystem(t *testing.T) {
+	cmd := exec.Command("git", "ls-files", "--eol")
+	cmd.Dir = root
+	out, err := cmd.Output()
+	if err != nil {
+		t.Skipf("not a git checkout: %v", err)
+	}
+	for line := range bytes.Lines(out) {
+		if !bytes.Contains(line, []byte("eol=lf")) && !bytes.Contains(line, []byte("attr/-text")) {
+			t.Fatalf(".gitattributes does not fix the line endings of %s", line)
+		}
+	}
+}

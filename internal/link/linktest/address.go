@@ -18,6 +18,18 @@ func FreeAddr(t testing.TB) string {
 	return l.Addr().String()
 }
 
+// ClosedAddr returns a local address that refuses connections. On Linux, no other program gets its port until the
+// end of the test.
+func ClosedAddr(t testing.TB) string {
+	t.Helper()
+	addr, release, err := Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(release)
+	return addr
+}
+
 // FreePorts returns the first of n consecutive local ports at which nobody listens. They are below the ports that
 // systems and local clusters choose.
 func FreePorts(t testing.TB, n int) int {

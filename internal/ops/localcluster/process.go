@@ -30,16 +30,13 @@ const (
 )
 
 // alive reports whether the process that was started still exists.
-func (p Process) alive() bool {
-	started, _, ok := inspect(p.PID)
-	return ok && started == p.Started
-}
+func (p Process) alive() bool { return p.State() != "down" }
 
 // State returns "up", "paused" or "down".
 func (p Process) State() string {
 	started, paused, ok := inspect(p.PID)
 	switch {
-	case !ok || started != p.Started:
+	case !ok || started != p.Started && !p.startedInLocalTime():
 		return "down"
 	case paused:
 		return "paused"

@@ -20,6 +20,8 @@ func detached() *syscall.SysProcAttr { return nil }
 
 func inspect(int) (started string, paused, ok bool) { return "", false, false }
 
+func (p Process) startedInLocalTime() bool { return false }
+
 func (p Process) send(syscall.Signal) (bool, error) { return false, unsupported() }
 
 func lockFile(string) (unlock func(), err error) { return nil, unsupported() }

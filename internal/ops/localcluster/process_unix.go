@@ -32,7 +32,7 @@ func inspect(pid int) (started string, paused, ok bool) {
 		return "", false, false
 	}
 	started, state := fromProc(pid)
-	if started == "" {
+	if started == "" && !hasProc() {
 		started, state = fromPS(pid)
 	}
 	if state == 'Z' || state == 'X' {
@@ -71,12 +71,29 @@ func readStat(stat string) (began string, state byte) {
 	return fields[19], state
 }
 
-// fromPS asks ps, on systems without /proc.
-func fromPS(pid int) (started string, state byte) {
-	if _, err := os.Stat("/proc/self/stat"); err == nil {
-		return "", 0
+func hasProc() bool {
+	_, err := os.Stat("/proc/self/stat")
+	return err == nil
+}
+
+// fromPS asks ps, on systems without /proc. The result does not depend on the time zone or the locale.
+func fromPS(pid int) (started string, state byte) { return runPS(pid, "TZ=UTC0", "LC_ALL=C") }
+
+// startedInLocalTime reports whether p.Started is the start of the process in the user's time zone and locale.
+// Earlier releases record it in that form on systems without /proc.
+func (p Process) startedInLocalTime() bool {
+	if hasProc() {
+		return false
 	}
-	out, err := exec.Command("ps", "-o", "state=,lstart=", "-p", strconv.Itoa(pid)).Output()
+	started, _ := runPS(p.PID)
+	return started != "" && started == p.Started
+}
+
+// runPS runs ps with additional environment variables.
+func runPS(pid int, env ...string) (started string, state byte) {
+	cmd := exec.Command("ps", "-o", "state=,lstart=", "-p", strconv.Itoa(pid))
+	cmd.Env = append(os.Environ(), env...)
+	out, err := cmd.Output()
 	condition, began, ok := strings.Cut(strings.TrimSpace(string(out)), " ")
 	if err != nil || !ok {
 		return "", 0

@@ -2,7 +2,12 @@
 
 package localcluster
 
-import "testing"
+import (
+	"os"
+	"testing"
+
+	"github.com/dialkv/dialkv/internal/link/linktest"
+)
 
 // A killed process is a zombie as soon as its first thread has ended. The other threads still hold
 // its files and their locks for a moment.
@@ -15,5 +20,39 @@ func TestAProcessIsDeadWhenItsLastThreadIs(t *testing.T) {
 	}
 	if began, _ := readStat("4711 (kvnode) Z"); began != "" {
 		t.Errorf("a line that is cut short is of a process begun at %s", began)
+	}
+}
+
+func TestStartTimeDoesNotDependOnTheTimeZone(t *testing.T) {
+	linktest.Large(t) // it starts processes
+	t.Setenv("TZ", "EST5")
+	before, _ := fromPS(os.Getpid())
+	if before == "" {
+		t.Skip("ps is not installed")
+	}
+	t.Setenv("TZ", "JST-9")
+	if after, _ := fromPS(os.Getpid()); after != before {
+		t.Errorf("the process started at %q, and then at %q", before, after)
+	}
+}
+
+func TestUpdateIsOneAtATime(t *testing.T) {
+	r := testRegistry(t)
+	done := make(chan error)
+	for range 20 {
+		go func() {
+			done <- r.update("t", func(e *Entry) error {
+				e.Nodes = append(e.Nodes, Process{ID: "n"})
+				return nil
+			})
+		}()
+	}
+	for range 20 {
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}
+	if e, err := r.Entry("t"); err != nil || len(e.Nodes) != 20 {
+		t.Errorf("%d changes are left, %v", len(e.Nodes), err)
 	}
 }

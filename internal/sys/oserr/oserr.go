@@ -20,6 +20,7 @@ var (
 	addressed = kind{[]syscall.Errno{syscall.EADDRINUSE}, []syscall.Errno{10048}}                       // WSAEADDRINUSE
 	files     = kind{[]syscall.Errno{syscall.EMFILE, syscall.ENFILE}, []syscall.Errno{10024, 4}}        // WSAEMFILE, ERROR_TOO_MANY_OPEN_FILES
 	locked    = kind{[]syscall.Errno{syscall.EAGAIN, syscall.EWOULDBLOCK}, []syscall.Errno{32, 33}}     // ERROR_SHARING_VIOLATION, ERROR_LOCK_VIOLATION
+	full      = kind{[]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT}, []syscall.Errno{112, 39, 1295}}   // ERROR_DISK_FULL, ERROR_HANDLE_DISK_FULL, ERROR_DISK_QUOTA_EXCEEDED
 )
 
 // Refused reports whether nothing listens at the address that was dialled.
@@ -37,7 +38,10 @@ func TooManyFiles(err error) bool { return files.is(err, runtime.GOOS) }
 // Locked reports whether another process holds the lock of a file.
 func Locked(err error) bool { return locked.is(err, runtime.GOOS) }
 
-// is also recognizes the numbers of Unix on Windows, because connections within a process use them.
+// DiskFull reports whether a disk has no space left, or a quota is used up.
+func DiskFull(err error) bool { return full.is(err, runtime.GOOS) }
+
+// is also recognizes the numbers of Unix on Windows, because simulated connections and disks use them.
 func (k kind) is(err error, system string) bool {
 	same := func(number syscall.Errno) bool { return errors.Is(err, number) }
 	return slices.ContainsFunc(k.unix, same) || system == "windows" && slices.ContainsFunc(k.windows, same)

@@ -14,7 +14,7 @@ func TestErrorsOfWindowsAreRecognized(t *testing.T) {
 		kind   kind
 	}{
 		{"connectex", 10061, refused}, {"wsarecv", 10054, reset}, {"wsasend", 10053, reset}, {"bind", 10048, addressed},
-		{"socket", 10024, files}, {"CreateFile", 32, locked},
+		{"socket", 10024, files}, {"CreateFile", 32, locked}, {"WriteFile", 112, full}, {"WriteFile", 39, full}, {"WriteFile", 1295, full},
 	} {
 		err := &net.OpError{Op: c.call, Net: "tcp", Err: os.NewSyscallError(c.call, c.number)}
 		if !c.kind.is(err, "windows") {
@@ -23,6 +23,12 @@ func TestErrorsOfWindowsAreRecognized(t *testing.T) {
 		if c.kind.is(err, "linux") {
 			t.Errorf("%s: %d is recognized on Linux, where it is something else", c.call, c.number)
 		}
+	}
+}
+
+func TestSimulatedFullDiskIsRecognizedOnWindows(t *testing.T) {
+	if !full.is(syscall.ENOSPC, "windows") {
+		t.Error("ENOSPC is not recognized")
 	}
 }
 

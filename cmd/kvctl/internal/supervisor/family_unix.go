@@ -69,6 +69,7 @@ func (f *family) signal(sig syscall.Signal) {
 func psTable() map[int]process {
 	var out strings.Builder
 	cmd := exec.Command("ps", "-A", "-o", "pid=,ppid=,state=,lstart=")
+	cmd.Env = append(os.Environ(), "TZ=UTC0", "LC_ALL=C") // the system's time zone may change between two calls
 	cmd.Stdout = &out
 	if cmd.Start() != nil {
 		return nil

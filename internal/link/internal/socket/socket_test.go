@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/net/nettest"
+
+	"github.com/dialkv/dialkv/internal/sys/oserr"
 )
 
 func pipe() (a, b net.Conn, stop func(), err error) {
@@ -65,7 +67,8 @@ func TestErrorsAreThoseOfPackageNet(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := own.Read(make([]byte, 1))
-		if e, ok := err.(*net.OpError); !ok || e.Op != "read" || !errors.Is(err, want) {
+		same := errors.Is(err, want) || oserr.Reset(want) && oserr.Reset(err) // Windows has another number
+		if e, ok := err.(*net.OpError); !ok || e.Op != "read" || !same {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}

@@ -1,25 +1,10 @@
-//go:build unix
-
 package linktest
 
 import (
 	"net"
 	"strconv"
 	"syscall"
-	"testing"
 )
-
-// ClosedAddr returns a local address that refuses connections until the end of the test. Unlike that of
-// FreeAddr, no other program gets its port meanwhile.
-func ClosedAddr(t testing.TB) string {
-	t.Helper()
-	addr, release, err := Reserve()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(release)
-	return addr
-}
 
 // Reserve binds a local address and does not listen there, so that it refuses connections until release
 // is called.
