@@ -104,8 +104,7 @@ func (p *Procs) connect(ctx context.Context, name string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	var d net.Dialer
-	raw, err := d.DialContext(ctx, "tcp", n.Listen)
+	raw, err := p.dialOwn(ctx, name, n.Listen)
 	if err != nil || n.AcceptPlain == "" {
 		return raw, err
 	}

@@ -23,6 +23,9 @@ func (p *Procs) Add(ctx context.Context, name string) (string, error) {
 		if err := checkNew(name, e.ids(), e.Removed); err != nil {
 			return err
 		}
+		if err := e.checkOwnership(); err != nil {
+			return err
+		}
 		placed, err := p.place(*e, name)
 		if err != nil {
 			return err

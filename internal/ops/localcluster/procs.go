@@ -88,7 +88,7 @@ func (p *Procs) Outside() (client.Config, error) {
 	for _, n := range e.Nodes {
 		seeds = append(seeds, n.Listen)
 	}
-	return client.Config{Seeds: seeds, Cluster: e.Cluster().Cluster, Certs: p.certsOf(e)}, nil
+	return client.Config{Seeds: seeds, Cluster: e.Cluster().Cluster, Certs: p.certsOf(e), Dial: p.dialOwn}, nil
 }
 
 // Client returns a client over TCP.
@@ -132,7 +132,11 @@ func (p *Procs) configOn(network *link.Outside, at string) (client.Config, error
 	return client.Config{
 		Seeds: seeds, Cluster: e.Cluster().Cluster, Certs: p.certsOf(e), At: at,
 		Dial: func(ctx context.Context, name, addr string) (net.Conn, error) {
-			return network.Dial(ctx, cmp.Or(name, names[addr]), addr)
+			conn, err := network.Dial(ctx, cmp.Or(name, names[addr]), addr)
+			if err != nil {
+				return nil, err
+			}
+			return p.ifOwn(conn, addr)
 		},
 	}, nil
 }
@@ -257,7 +261,7 @@ func (p *Procs) Data(name string) (dir, state string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	return e.data(name), n.State(), nil
+	return e.data(name), n.State(), e.checkDirectory()
 }
 
 // Kill ends a node with SIGKILL. It does nothing if the node is down.
@@ -317,6 +321,9 @@ func (p *Procs) RestartBy(ctx context.Context, program, name string) error {
 func (p *Procs) restart(ctx context.Context, command []string, name string) error {
 	n, err := p.process(name)
 	if err != nil {
+		return err
+	}
+	if err := p.registry.update(p.name, (*Entry).checkOwnership); err != nil {
 		return err
 	}
 	if err := n.end(); err != nil {

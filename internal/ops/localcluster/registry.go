@@ -116,7 +116,7 @@ func (r *Registry) Entry(name string) (Entry, error) {
 	if err := store.CheckName("cluster", name); err != nil {
 		return Entry{}, err
 	}
-	e, err := readEntry(r.file(name))
+	e, err := r.read(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Entry{}, r.unknown(name)
 	}
@@ -182,7 +182,7 @@ func (r *Registry) update(name string, change func(*Entry) error) error {
 		return fmt.Errorf("localcluster: registry: %w", err)
 	}
 	defer unlock()
-	e, err := readEntry(r.file(name))
+	e, err := r.read(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		e, err = Entry{Name: name}, nil
 	}

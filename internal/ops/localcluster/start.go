@@ -69,7 +69,8 @@ func (cfg StartConfig) placer() placer {
 // holds one, it starts the nodes of that cluster again. It returns when every node is ready and
 // knows all others. If a new cluster does not become ready, Start ends the processes that it
 // started. If a node of an older cluster cannot start, Start returns the error, and the other nodes
-// keep running. If a fixed port is in use, Start returns Invalid and changes nothing.
+// keep running. If a fixed port is in use or a copy of the cluster runs, Start returns Invalid and
+// changes nothing.
 func (r *Registry) Start(ctx context.Context, cfg StartConfig) (*Procs, error) {
 	if err := store.CheckName("cluster", cfg.Name); err != nil {
 		return nil, err
@@ -150,20 +151,6 @@ func (r *Registry) resolve(e *Entry, cfg StartConfig) error {
 	return e.checkPorts(e.Nodes)
 }
 
-func (r *Registry) directory(e *Entry, cfg StartConfig) (string, error) {
-	dir, err := filepath.Abs(cmp.Or(cfg.Dir, e.Dir, r.DataDir(cfg.Name)))
-	if err != nil {
-		return "", fmt.Errorf("localcluster: %w", err)
-	}
-	if e.Dir != "" && e.Dir != dir {
-		return "", &store.Error{
-			Code: store.AlreadyExists, Msg: fmt.Sprintf("cluster %s is in %s", e.Name, e.Dir),
-			Try: "another --name, or kvctl cluster destroy --name " + e.Name,
-		}
-	}
-	return dir, nil
-}
-
 // fromDirectory replaces the entry by the one in dir, if there is one.
 func (e *Entry) fromDirectory(dir string) error {
 	there, err := readEntry(filepath.Join(dir, entryFile))
@@ -210,6 +197,9 @@ func (e *Entry) create(dir string, nodes int, place placer) error {
 // spawnMissing starts the nodes that are down and resumes those that are paused. If no node was
 // running, it also drops the fault rules.
 func (e *Entry) spawnMissing(command []string) (started []Process, err error) {
+	if err := e.checkOwnership(); err != nil {
+		return nil, err
+	}
 	for i := range e.Nodes {
 		n := &e.Nodes[i]
 		if n.alive() {
@@ -239,6 +229,9 @@ func (r *Registry) markFounded(name string) error {
 }
 
 func (e Entry) keepCopy() error {
+	if err := e.checkDirectory(); err != nil {
+		return err
+	}
 	nodes := make([]Process, len(e.Nodes))
 	for i, n := range e.Nodes {
 		nodes[i] = Process{ID: n.ID, Listen: n.Listen, Gossip: n.Gossip, Admin: n.Admin, Web: n.Web, HTTP: n.HTTP, Redis: n.Redis, AcceptPlain: n.AcceptPlain}
@@ -335,6 +328,10 @@ func (w *waiter) ask(ctx context.Context) (bool, error) {
 		w.askOverHTTP(context.WithoutCancel(ctx))
 		return false, nil
 	}
+	if n, err := w.p.process(w.name); err != nil || n.PID != int(status.GetPid()) {
+		w.lacks = "another process has its address" // a copy that was started at the same time
+		return false, err
+	}
 	topology, err := kvpb.NewKVClient(w.conn).Topology(ctx, &kvpb.TopologyRequest{})
 	known := len(topology.GetNodes())
 	w.lacks = strings.Join(status.GetReasons(), ", ")
@@ -384,7 +381,8 @@ func (p *Procs) down() (names []string) {
 	return names
 }
 
-// Destroy stops every node and deletes the cluster with its data.
+// Destroy stops every node and deletes the cluster with its data. It deletes no files if another cluster has taken
+// the directory.
 func (p *Procs) Destroy() error {
 	e, err := p.Entry()
 	if err != nil {
@@ -392,6 +390,9 @@ func (p *Procs) Destroy() error {
 	}
 	if err := p.Close(); err != nil {
 		return err
+	}
+	if e.Displaced() {
+		return p.registry.forget(p.name)
 	}
 	for _, id := range append(e.ids(), append(e.Removed, certsDir)...) {
 		if err := os.RemoveAll(filepath.Join(e.Dir, id)); err != nil {

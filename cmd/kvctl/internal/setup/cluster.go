@@ -207,7 +207,11 @@ func (cs *Commands) destroyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := consent.Ask(cmd.Context(), fmt.Sprintf("delete cluster %s and everything in %s?", e.Name, e.Dir)); err != nil {
+			question := fmt.Sprintf("delete cluster %s and everything in %s?", e.Name, e.Dir)
+			if e.Displaced() {
+				question = fmt.Sprintf("delete cluster %s, and keep the other cluster that is now in %s?", e.Name, e.Dir)
+			}
+			if err := consent.Ask(cmd.Context(), question); err != nil {
 				return err
 			}
 			if err := p.Destroy(); err != nil {

@@ -49,7 +49,7 @@ func overHTTP(ctx context.Context, c localcluster.Cluster, name string) *kvpb.St
 	switch c := c.(type) {
 	case *localcluster.Procs:
 		if e, err := c.Entry(); err == nil {
-			if i := slices.IndexFunc(e.Nodes, func(p localcluster.Process) bool { return p.ID == name }); i >= 0 {
+			if i := slices.IndexFunc(e.Nodes, func(p localcluster.Process) bool { return p.ID == name }); i >= 0 && e.Nodes[i].State() != clusterstate.Down {
 				at, cluster = e.Nodes[i].Admin, e.Cluster().Cluster
 			}
 		}
