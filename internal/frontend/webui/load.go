@@ -3,11 +3,15 @@ package webui
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -20,6 +24,7 @@ import (
 type load struct {
 	user     string // who has started it, or ""
 	keyspace shard.Keyspace
+	name     string // the names of its clients begin with it
 	key      string // of the traffic; the keys of a measurement begin with it
 	levels   []string
 	duration time.Duration
@@ -29,6 +34,7 @@ type load struct {
 const (
 	loadPause      = 150 * time.Millisecond  // between two operations of a client
 	trafficTimeout = 1500 * time.Millisecond // of an operation; a shorter one also shortens its attempts
+	cleanUpPause   = 2 * time.Second         // between two attempts to delete the keys of a load
 	maxLoad        = 60                      // seconds
 	maxLevels      = 32                      // of a load
 )
@@ -95,17 +101,51 @@ func levelsOf(m store.Mode, measure bool) []string {
 	return levels
 }
 
-// runLoads runs the requested loads, one at a time, until ctx ends.
+// runLoads runs the requested loads, one at a time, until ctx ends. Their keys are random, so that they overwrite no
+// data, and are deleted afterwards.
 func (p *Page) runLoads(ctx context.Context) {
+	var cleanUps sync.WaitGroup
+	defer cleanUps.Wait()
 	for n := 1; ; n++ {
 		select {
 		case l := <-p.loads:
-			l.key = fmt.Sprintf("load-%d", n)
-			p.runLoad(protocol.WithUser(ctx, l.user), l)
+			l.name = fmt.Sprintf("load-%d", n)
+			l.key = l.name + "-" + strings.ToLower(rand.Text()[:8])
+			asUser := protocol.WithUser(ctx, l.user)
+			p.runLoad(asUser, l)
+			cleanUps.Go(func() { p.cleanUp(asUser, l) })
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// cleanUp deletes the keys of a load. Loads often run during faults, so it retries until ctx ends. It makes one attempt
+// even if ctx has ended.
+func (p *Page) cleanUp(ctx context.Context, l load) {
+	nodes := []string{""}
+	if l.keyspace.Mode == store.AP {
+		nodes = p.cfg.Cluster.Nodes() // each may have writes that the others lack
+	}
+	clusterstate.Each(nodes, func(_ int, node string) {
+		for range sleep.Ticks(ctx, cleanUpPause) {
+			err := p.deleteKeys(context.WithoutCancel(ctx), l, node)
+			removed := node != "" && !slices.Contains(p.cfg.Cluster.Nodes(), node)
+			if err == nil || removed || !store.AsError(err).Retryable() && store.OutcomeOf(err) != store.Unclear {
+				return
+			}
+		}
+	})
+}
+
+func (p *Page) deleteKeys(ctx context.Context, l load, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
+	defer cancel()
+	c, err := p.clients.at(ctx, node)
+	if err == nil {
+		_, err = c.Keyspace(l.keyspace.Name).DeletePrefix(ctx, l.key, client.In(c.NewSession()))
+	}
+	return err
 }
 
 // loadState describes the current load to browsers.
@@ -142,7 +182,7 @@ type loadClient struct {
 
 // newLoadClient returns a client at a node. role tells several clients of one node apart.
 func (p *Page) newLoadClient(l load, node, role string, timeout time.Duration) *loadClient {
-	name := strings.TrimSpace(fmt.Sprintf("%s %s %s", l.key, strings.ToLower(node), role))
+	name := strings.TrimSpace(fmt.Sprintf("%s %s %s", l.name, strings.ToLower(node), role))
 	return &loadClient{page: p, load: l, request: opRequest{At: node, Keyspace: l.keyspace.Name, Key: l.key, Client: name, Timeout: timeout.Seconds() * 1000}}
 }
 

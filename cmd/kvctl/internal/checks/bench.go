@@ -31,6 +31,9 @@ func (cs *Commands) Bench() *cobra.Command {
 		Long: `bench runs clients on ten thousand keys with values of 256 bytes, and prints the throughput,
 the latency and the errors. Each client has a session of its own. The first second is not counted.
 
+The keys have a new random prefix, and bench deletes them at the end, even after Ctrl-C. It does
+not change other keys. Watches of the whole keyspace see its writes.
+
 Without --rate each client sends its next operation when the last one is answered: a closed
 loop. It measures what the cluster can do, but understates the latency, because no operation
 is sent while the cluster does not answer. With --rate operations are due at fixed times, even if

@@ -78,6 +78,7 @@ type bench struct {
 	level string // of the reads of this run
 
 	conns    []*client.Client
+	sessions []*client.Session // of all clients so far
 	breakers *breakers
 }
 
@@ -121,7 +122,8 @@ func parseMix(mix string) (reads int, err error) {
 	return reads, nil
 }
 
-// Measure writes the keys that are read, and runs the load once for each level.
+// Measure writes the keys that are read, and runs the load once for each level. It uses only keys with a new
+// prefix, and deletes them even if it fails or ctx ends. Keys that it cannot delete are reported to Progress.
 func Measure(ctx context.Context, c Cluster, cfg Config) (Result, error) {
 	b := &bench{Config: cfg, breakers: newBreakers(cfg.Breaker)}
 	var err error
@@ -139,6 +141,8 @@ func Measure(ctx context.Context, c Cluster, cfg Config) (Result, error) {
 	if err := b.probe(ctx); err != nil {
 		return Result{}, err
 	}
+	b.Progress("using temporary keys with the prefix %s", b.load.prefix)
+	defer b.cleanUp(context.WithoutCancel(ctx))
 	if b.load.reads() {
 		b.Progress("writing %d keys", keyCount)
 		if err := b.fill(ctx); err != nil {
@@ -163,7 +167,7 @@ func Measure(ctx context.Context, c Cluster, cfg Config) (Result, error) {
 }
 
 func (b *bench) open(ctx context.Context, c Cluster) error {
-	b.load.value = make([]byte, valueSize)
+	b.load.prefix, b.load.value = newPrefix(), make([]byte, valueSize)
 	_, _ = rand.Read(b.load.value) // never fails
 	cfg, err := c.Outside()
 	if err != nil {
@@ -225,7 +229,7 @@ func (b *bench) probe(ctx context.Context) error {
 	for _, level := range b.Levels {
 		var err error
 		for again := true; again; {
-			_, err = b.conns[0].Keyspace(b.Keyspace).Get(ctx, keyName(0), append(slices.Clone(level.Read), client.WithTimeout(opTimeout))...)
+			_, err = b.conns[0].Keyspace(b.Keyspace).Get(ctx, b.load.key(0), append(slices.Clone(level.Read), client.WithTimeout(opTimeout))...)
 			again = err != nil && store.AsError(err).Retryable() && sleep.For(ctx, probePause) == nil
 		}
 		if err != nil && !errors.Is(err, store.NotFound) {
@@ -241,21 +245,10 @@ func (b *bench) each(do func(client int, k *client.Keyspace, s *client.Session) 
 	var all sync.WaitGroup
 	for i := range b.Clients {
 		c := b.conns[i%len(b.conns)]
-		all.Go(func() { errs[i] = do(i, c.Keyspace(b.Keyspace), c.NewSession()) })
+		s := c.NewSession()
+		b.sessions = append(b.sessions, s)
+		all.Go(func() { errs[i] = do(i, c.Keyspace(b.Keyspace), s) })
 	}
 	all.Wait()
-	return errors.Join(errs...)
-}
-
-func keyName(n int) string { return fmt.Sprintf("bench-%05d", n) }
-
-func (b *bench) fill(ctx context.Context) error {
-	return b.each(func(i int, k *client.Keyspace, s *client.Session) error {
-		for n := i; n < keyCount; n += b.Clients {
-			if _, err := k.Put(ctx, keyName(n), b.load.value, client.In(s), client.WithTimeout(opTimeout)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	return cmp.Or(errs...)
 }

@@ -25,6 +25,7 @@ type load struct {
 	op, mix string
 	read    int // percent
 	at      []client.Option
+	prefix  string // of all keys
 	value   []byte
 }
 
@@ -78,13 +79,15 @@ func (w *worker) end() {
 	}
 }
 
-// operate does one operation and returns its kind.
+// operate does one operation and returns its kind. It does not cancel a write, which could then be applied after
+// cleanUp.
 func (w *worker) operate(ctx context.Context) (kind opKind, err error) {
-	key := keyName(rand.IntN(keyCount))
+	ctx = context.WithoutCancel(ctx)
+	key := w.key(rand.IntN(keyCount))
 	opts := []client.Option{client.In(w.session), client.WithTimeout(opTimeout)}
 	switch {
 	case w.op == "incr":
-		_, _, err = w.k.Increment(ctx, "count-"+key, 1, opts...)
+		_, _, err = w.k.Increment(ctx, key, 1, opts...)
 	case w.op == "txn":
 		_, err = w.k.Txn(ctx, w.txn(key), opts...)
 	case w.op == "scan":
@@ -102,7 +105,8 @@ func (w *worker) operate(ctx context.Context) (kind opKind, err error) {
 
 // txn returns a transaction with one comparison and writes to two keys of a group.
 func (w *worker) txn(key string) store.Txn {
-	a, b := "{"+key+"}/value", "{"+key+"}/writes"
+	tagged := key + "{" + strings.TrimPrefix(key, w.prefix) + "}"
+	a, b := tagged+"/value", tagged+"/writes"
 	return store.Txn{
 		If:   []store.Compare{{Key: a, Target: store.TargetLease, Relation: store.Equal}},
 		Then: []store.Step{client.PutStep(a, w.value), client.IncrementStep(b, 1)},
@@ -110,7 +114,7 @@ func (w *worker) txn(key string) store.Txn {
 }
 
 func (w *worker) scan(ctx context.Context, from string, opts []client.Option) error {
-	for _, err := range w.k.Scan(ctx, store.Query{Key: from, Limit: scanSize}, opts...) {
+	for _, err := range w.k.Scan(ctx, store.Query{Prefix: w.prefix, Key: from, Limit: scanSize}, opts...) {
 		if err != nil {
 			return err
 		}

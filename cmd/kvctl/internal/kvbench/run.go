@@ -62,7 +62,7 @@ func (b *bench) run(ctx context.Context) (Run, error) {
 	var watching sync.WaitGroup
 	watching.Go(func() { t.watch(over, b.Second) })
 	err := b.each(func(i int, k *client.Keyspace, s *client.Session) error {
-		w := &worker{load: b.load, k: k, session: s, own: fmt.Sprintf("watched-%04d", i)}
+		w := &worker{load: b.load, k: k, session: s, own: b.load.key(i)}
 		if err := w.begin(ctx); err != nil {
 			return err
 		}
