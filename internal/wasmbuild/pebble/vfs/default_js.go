@@ -15,9 +15,6 @@ var (
 	errUnsupported = errors.New("there is no disk in a browser")
 )
 
-// IsNoSpaceError reports whether the disk is out of space.
-func IsNoSpaceError(err error) bool { return errors.Is(err, syscall.ENOSPC) }
-
 type jsFile struct{ *os.File }
 
 func wrapOSFileImpl(f *os.File) File { return jsFile{f} }
