@@ -61,7 +61,10 @@ func (p *Procs) Remove(ctx context.Context, name string, dead bool, progress fun
 	if !slices.Contains(p.Nodes(), name) {
 		return Retire(ctx, p, name, dead, progress)
 	}
-	n, err := p.process(name)
+	e, n, err := p.lookup(name)
+	if err == nil {
+		err = e.checkDirectory()
+	}
 	if err != nil {
 		return nil, err
 	}

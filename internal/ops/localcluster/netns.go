@@ -147,6 +147,9 @@ func (n *Netns) Move(ctx context.Context) error {
 				return err
 			}
 		}
+		if err := e.keepCopy(); err != nil {
+			return err
+		}
 		_, err := e.spawnMissing(n.command)
 		return err
 	})

@@ -229,9 +229,6 @@ func (r *Registry) markFounded(name string) error {
 }
 
 func (e Entry) keepCopy() error {
-	if err := e.checkDirectory(); err != nil {
-		return err
-	}
 	nodes := make([]Process, len(e.Nodes))
 	for i, n := range e.Nodes {
 		nodes[i] = Process{ID: n.ID, Listen: n.Listen, Gossip: n.Gossip, Admin: n.Admin, Web: n.Web, HTTP: n.HTTP, Redis: n.Redis, AcceptPlain: n.AcceptPlain}
