@@ -1,49 +1,64 @@
-// Command protogen is protoc-gen-go with one change: the generated code registers its files and types with
-// package registry, and not globally. buf.gen.yaml runs it.
+// Command protogen runs protoc-gen-go and edits its output, so that the generated code registers its files and types
+// with package registry, and not globally. protoc-gen-go has no option for that. buf.gen.yaml runs this command.
 package main
 
 import (
 	"fmt"
+	"go/format"
+	"os"
+	"os/exec"
 	"strings"
 
-	gengo "google.golang.org/protobuf/cmd/protoc-gen-go/internal_gengo"
-	"google.golang.org/protobuf/compiler/protogen"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/pluginpb"
 )
 
-const registry protogen.GoImportPath = "github.com/dialkv/dialkv/internal/protocol/registry"
-
-func main() {
-	protogen.Options{}.Run(func(plugin *protogen.Plugin) error {
-		plugin.SupportedFeatures = gengo.SupportedFeatures
-		plugin.SupportedEditionsMinimum, plugin.SupportedEditionsMaximum = gengo.SupportedEditionsMinimum, gengo.SupportedEditionsMaximum
-		for _, file := range plugin.Files {
-			if !file.Generate {
-				continue
-			}
-			if err := generate(plugin, file); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+// insertions lists lines of the generated code, and the line to insert after each.
+var insertions = []struct{ after, line string }{
+	{"import (", `registry "github.com/dialkv/dialkv/internal/protocol/registry"`},
+	{"out := protoimpl.TypeBuilder{", "TypeRegistry: registry.Types,"},
+	{"File: protoimpl.DescBuilder{", "FileRegistry: registry.Files,"},
 }
 
-// generate adds the code for one file to the response. protoc-gen-go has no option for the registries, so it edits
-// the text, and returns an error if that has an unexpected form.
-func generate(plugin *protogen.Plugin, file *protogen.File) error {
-	original := gengo.GenerateFile(plugin, file)
-	original.Skip()
-	types, files := original.QualifiedGoIdent(registry.Ident("Types")), original.QualifiedGoIdent(registry.Ident("Files"))
-	code, err := original.Content()
+func main() {
+	if err := run(); err != nil {
+		fmt.Fprintln(os.Stderr, "protogen:", err)
+		os.Exit(1)
+	}
+}
+
+func run() error {
+	plugin := exec.Command("go", "tool", "protoc-gen-go")
+	plugin.Stdin, plugin.Stderr = os.Stdin, os.Stderr
+	out, err := plugin.Output()
 	if err != nil {
 		return err
 	}
-	const builder = "File: protoimpl.DescBuilder{\n"
-	before, after, found := strings.Cut(string(code), builder)
-	if !found {
-		return fmt.Errorf("the code for %s does not contain %q", file.Desc.Path(), builder)
+	var response pluginpb.CodeGeneratorResponse
+	if err := proto.Unmarshal(out, &response); err != nil {
+		return err
 	}
-	edited := plugin.NewGeneratedFile(file.GeneratedFilenamePrefix+".pb.go", file.GoImportPath)
-	edited.P(before, "TypeRegistry: ", types, ",\n", builder, "FileRegistry: ", files, ",\n", after)
-	return nil
+	for _, file := range response.File {
+		code, err := edit(file.GetContent())
+		if err != nil {
+			return fmt.Errorf("%s: %w", file.GetName(), err)
+		}
+		file.Content = &code
+	}
+	if out, err = proto.Marshal(&response); err == nil {
+		_, err = os.Stdout.Write(out)
+	}
+	return err
+}
+
+// edit applies the insertions. It returns an error if the code has an unexpected form.
+func edit(code string) (string, error) {
+	for _, in := range insertions {
+		if n := strings.Count(code, in.after+"\n"); n != 1 {
+			return "", fmt.Errorf("the line %q occurs %d times", in.after, n)
+		}
+		code = strings.Replace(code, in.after+"\n", in.after+"\n"+in.line+"\n", 1)
+	}
+	formatted, err := format.Source([]byte(code))
+	return string(formatted), err
 }
