@@ -87,6 +87,36 @@ func TestListOfSnapshotsReadsHeadsOnly(t *testing.T) {
 }
 
 // A transfer may have the copy open.
+func TestForeignFilesAmongSnapshotsAreIgnored(t *testing.T) {
+	disk := vfs.NewMem()
+	e := memory(t, disk)
+	defer e.Close()
+	kept := map[string]bool{"._80-2.snap": true, "80-2 copy.snap": true, ".DS_Store": true, "@eaDir/index": true, "80-2.1.part": false}
+	for name := range kept {
+		path := e.Path(snapshotsFolder, "7-0", name)
+		if err := disk.MkdirAll(disk.PathDir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		f, err := disk.Create(path, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = f.Close()
+	}
+	s, err := OpenSnapshots(e, store.GroupID{Keyspace: 7}, nil, func(err error) { t.Error(err) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if list, err := s.List(); len(list) > 0 || err != nil {
+		t.Errorf("List returns %v, %v", list, err)
+	}
+	for name, want := range kept {
+		if _, err := disk.Stat(s.Path(name)); (err == nil) != want {
+			t.Errorf("%s: %v, want it kept: %t", name, err, want)
+		}
+	}
+}
+
 func TestMarkerReplacesACopyThatStaysReadable(t *testing.T) {
 	e := memory(t, vfs.NewMem())
 	defer e.Close()

@@ -10,6 +10,7 @@ import (
 	"hash/crc32"
 	"io"
 	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -52,6 +53,12 @@ const (
 	maxMeta        = 1 << 20
 )
 
+// The names of the store's own files. It ignores all others, such as those that an archiver adds.
+var (
+	completedName  = regexp.MustCompile(`^\d+-\d+\.snap$`)
+	unfinishedName = regexp.MustCompile(`^\w.*\.part$`)
+)
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // OpenSnapshots opens the snapshots of a group and removes unfinished files. The store calls
@@ -68,10 +75,13 @@ func OpenSnapshots(e *engine.Engine, group store.GroupID, completed func(*raft.S
 		return nil, fmt.Errorf("cp: snapshots: %w", err)
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, snapshotSuffix) {
+		switch {
+		case completedName.MatchString(name):
 			e.Watch(s.Path(name))
-		} else if err := s.fs.Remove(s.Path(name)); err != nil {
-			return nil, fmt.Errorf("cp: snapshots: %w", err)
+		case unfinishedName.MatchString(name):
+			if err := s.fs.Remove(s.Path(name)); err != nil {
+				return nil, fmt.Errorf("cp: snapshots: %w", err)
+			}
 		}
 	}
 	return s, nil
@@ -92,7 +102,7 @@ func (s *Snapshots) names() ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cp: snapshots: %w", err)
 	}
-	names = slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, snapshotSuffix) })
+	names = slices.DeleteFunc(names, func(n string) bool { return !completedName.MatchString(n) })
 	slices.Sort(names)
 	slices.Reverse(names)
 	return names, nil
