@@ -175,7 +175,9 @@ func (id Identity) encode() ([]byte, error) {
 // identityRow is the identity in the database. It is stored as replaces, in eight bytes, and the content of the file.
 type identityRow struct {
 	Identity
-	replaces uint64 // the Start in the file when the row was written; a crash may have left that file in place
+	// replaces is the Start in the file when the row was written. A crash may have left that file in place.
+	// It is 0 if the file could not be read, for example because the directory had been renamed.
+	replaces uint64
 }
 
 var identityKey = []byte("identity")

@@ -91,7 +91,7 @@ func load(e *engine.Engine) (Identity, error) {
 			return file, nil
 		}
 		return Identity{}, engine.Damaged(e.DatabasePath(), "is older than %s", path)
-	case file.hasRow && row.Start != file.Start && row.replaces != file.Start:
+	case file.hasRow && row.Start != file.Start && row.replaces != file.Start && row.replaces != 0:
 		return Identity{}, engine.Damaged(path, "is not the file that was last written with %s", e.DatabasePath())
 	case file.hasRow:
 		return row.Identity, nil // the same, unless a crash has interrupted Save

@@ -100,6 +100,26 @@ func TestLostIdentityIsRestoredFromTheDatabase(t *testing.T) {
 	}
 }
 
+func TestDirectoryOpensAfterItWasRenamedDuringASave(t *testing.T) {
+	disk := vfs.NewMem()
+	id, _ := mustStart(t, disk)
+	e, err := engine.Open(engine.Config{Dir: "data", FS: disk})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := disk.Rename("data", "renamed"); err != nil {
+		t.Fatal(err)
+	}
+	id.Start++
+	if id.Save(e) == nil {
+		t.Error("the file was written to a directory that is gone")
+	}
+	if err := errors.Join(disk.Rename("renamed", "data"), e.Close()); err != nil {
+		t.Fatal(err)
+	}
+	mustStart(t, disk)
+}
+
 func TestIdentityOfAnotherDirectoryIsRefused(t *testing.T) {
 	disk := vfs.NewMem()
 	mustStart(t, disk)
