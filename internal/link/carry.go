@@ -204,8 +204,8 @@ func (c *Carrier) dial(ctx context.Context, to string, kind Kind) (ownedConn, er
 }
 
 // ask finds nobody: only those who carry the messages know which processes exist.
-func (c *Carrier) ask(context.Context, string, string) (uint64, error) {
-	return 0, errors.New("link: nobody can be asked in messages which process it is")
+func (c *Carrier) ask(context.Context, string, string, uint64) (presence, error) {
+	return presence{}, errors.New("link: nobody can be asked in messages which process it is")
 }
 
 // send sends a packet.

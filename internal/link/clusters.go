@@ -47,6 +47,9 @@ func (c clusterError) Unwrap() error { return c.err }
 // errOtherCluster reports that the process that was asked belongs to another cluster.
 var errOtherCluster = errors.New("link: the node belongs to another cluster")
 
+// maxKnown limits the names in a table from which any may be dropped.
+const maxKnown = 1024
+
 // outsider is what an endpoint remembers of a process of another cluster.
 type outsider struct {
 	presence

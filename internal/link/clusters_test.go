@@ -100,7 +100,7 @@ func TestEarlierReleaseOfAnotherClusterIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer raw.Close()
-		_, _ = raw.Write(append(preface{"n3", "n1", Raft}.encode(), old.encode()...))
+		_, _ = raw.Write(append(preface{from: "n3", to: "n1", kind: Raft}.encode(), old.encode()...))
 		_ = raw.SetReadDeadline(time.Now().Add(patience))
 		if answer, err := io.ReadAll(raw); err != nil || len(answer) == 0 || answer[0] == welcome || answer[0] == refused {
 			t.Errorf("answered %x, %v", answer, err)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -84,8 +85,8 @@ func TestProcessThatOnlyAsksIsJudgedAndNotRecorded(t *testing.T) {
 		if err := old.Ask(t.Context(), "n1"); !errors.Is(err, store.Denied) {
 			t.Errorf("n1 knows a later date, and answers %v", err)
 		}
-		if date, refused := old.Lacks(); !refused || date != 12 {
-			t.Errorf("the copy lacks %d, %t", date, refused)
+		if r := old.Rejection(); r != (Rejection{12, "n1"}) {
+			t.Errorf("the copy has the rejection %+v", r)
 		}
 		s.again(t, 13, 12)
 		s.connect(t, "n3", "n2", Raft)
@@ -125,6 +126,56 @@ func TestOldCopyIsRefusedAfterARestartOfAll(t *testing.T) {
 	})
 }
 
+func TestConcurrentConnectionsStoreARestartOnce(t *testing.T) {
+	inMemory(t, NetworkConfig{}, func(t *testing.T, s *stage) {
+		stored := 0
+		s.nodes["n1"].Introduce(Introduction{Cluster: "c", Start: 10, Remember: func(string, Run) error {
+			stored++
+			time.Sleep(time.Millisecond)
+			return nil
+		}})
+		e := s.again(t, 12, 10)
+		var all sync.WaitGroup
+		for range 4 {
+			all.Go(func() {
+				if _, err := dialFrom(e, "n1"); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		if all.Wait(); stored != 1 {
+			t.Errorf("the process was stored %d times", stored)
+		}
+	})
+}
+
+// n1 belongs to a copy of the cluster, in which both nodes have had other starts.
+func TestStaleNodeExpelsNobody(t *testing.T) {
+	onEachCluster(t, func(t *testing.T, s *stage) {
+		other := Run{Incarnation: Incarnation{20, 77}, Written: 20}
+		s.nodes["n1"].Recall(map[string]Run{"n3": other})
+		s.nodes["n3"].Recall(map[string]Run{"n1": other})
+		if _, err := s.dial("n3", "n1", Raft, patience); !errors.Is(err, store.Denied) {
+			t.Errorf("the dial: %v", err)
+		}
+		expectNotExpelled(t, s.nodes["n3"])
+	})
+}
+
+func TestOnlyANodeThatHasCheckedADirectoryAcceptsIt(t *testing.T) {
+	onEachCluster(t, func(t *testing.T, s *stage) {
+		s.connect(t, "n3", "n1", Raft)
+		s.nodes["n3"].Kill()
+		e := s.restart(t, "n3")
+		e.Prepare(Introduction{Cluster: "c", Follows: 10, Resolve: s.resolve})
+		for name, want := range map[string]bool{"n1": true, "n2": false} {
+			if got := e.Accepts(t.Context(), name, s.nodes[name].Addr()); got != want {
+				t.Errorf("%s accepts it: %t", name, got)
+			}
+		}
+	})
+}
+
 // An earlier release sends back the question which start it follows.
 func TestEarlierReleaseSaysNothingOfItsDirectory(t *testing.T) {
 	s := listen(t, func(*Config) {})
@@ -139,7 +190,7 @@ func TestEarlierReleaseSaysNothingOfItsDirectory(t *testing.T) {
 	}
 	defer raw.Close()
 	who := presence{Incarnation: Incarnation{11, 77}, cluster: clusterNumber("c"), addr: "127.0.0.1:1"}
-	_, _ = raw.Write(append(preface{"n3", "n1", Raft}.encode(), who.encode()...))
+	_, _ = raw.Write(append(preface{from: "n3", to: "n1", kind: Raft}.encode(), who.encode()...))
 	_ = raw.SetReadDeadline(time.Now().Add(patience))
 	for answer := make([]byte, 1); ; {
 		if _, err := io.ReadFull(raw, answer); err != nil {

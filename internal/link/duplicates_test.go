@@ -36,10 +36,7 @@ func (s *stage) copied(t *testing.T, name string, start uint64) *Endpoint {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = e.Close() })
-	first := s.nodes[name]
-	first.mu.Lock()
-	e.Recall(first.runs)
-	first.mu.Unlock()
+	e.Recall(map[string]Run{"n1": s.nodes[name].incumbentOf("n1")})
 	s.introduce(e, start)
 	return e
 }
@@ -88,29 +85,12 @@ func TestSecondProcessOfANodeIsRefused(t *testing.T) {
 		expectNotExpelled(t, s.nodes["n3"])
 		send(t, here, "the first goes on")
 		expect(t, there, "the first goes on")
+		if len(s.nodes["n3"].Contested()) == 0 {
+			t.Error("the first was not asked for a date")
+		}
 		if len(told) != 1 || told[0].Node != "n3" || told[0].Kept.Start != 10 || told[0].Refused.Start != 11 || told[0].RefusedAddr != clone.Addr() {
 			t.Errorf("n1 told of %+v", told)
 		}
-	})
-}
-
-// Whom a member met first does not matter: all refuse the same one.
-func TestLaterProcessIsRefusedWhereItWasMetFirst(t *testing.T) {
-	onEachCluster(t, func(t *testing.T, s *stage) {
-		clone := s.copied(t, "n3", 11)
-		conn, err := dialFrom(clone, "n1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		here, there := s.connect(t, "n3", "n1", RPC)
-		if err := ending(conn); isTimeout(err) {
-			t.Error("the later process keeps its connection")
-		}
-		send(t, here, "hello")
-		expect(t, there, "hello")
-		_, err = dialFrom(clone, "n1")
-		expectExpelled(t, clone, err)
-		expectNotExpelled(t, s.nodes["n3"])
 	})
 }
 
@@ -128,8 +108,8 @@ func TestDialThatReachesTheLaterProcessFails(t *testing.T) {
 		send(t, here, "hello")
 		expect(t, there, "hello")
 		expectNotExpelled(t, first)
-		_, err := dialFrom(clone, "n1")
-		expectExpelled(t, clone, err)
+		_, _ = dialFrom(clone, "n1") // on sockets a process learns the verdict when it dials
+		expectExpelled(t, clone, clone.Err())
 	})
 }
 
@@ -150,9 +130,8 @@ func TestRestartedNodeIsNoSecondProcess(t *testing.T) {
 	})
 }
 
-// A member that cannot reach the first takes the copy for a restart, until the first is
-// back: then the copy is refused, though it was there all the time.
-func TestCopyIsRefusedWhenTheFirstIsBack(t *testing.T) {
+// A member that cannot reach the first process admits the copy, and then fences the first.
+func TestPredecessorIsFenced(t *testing.T) {
 	onEachCluster(t, func(t *testing.T, s *stage) {
 		before, _ := s.connect(t, "n3", "n1", Raft)
 		s.set(t, Rule{From: "n1", To: "n3", Kind: Asking, Action: Hole})
@@ -165,13 +144,15 @@ func TestCopyIsRefusedWhenTheFirstIsBack(t *testing.T) {
 			t.Error("the first keeps its connection, and need not introduce itself again")
 		}
 		s.set(t)
-		s.connect(t, "n3", "n1", RPC)
-		if err := ending(conn); isTimeout(err) {
-			t.Error("the copy keeps its connection")
+		if _, err := s.dial("n1", "n3", Raft, patience); !errors.Is(err, store.Denied) {
+			t.Errorf("a dial to the first: %v", err)
 		}
-		_, err = dialFrom(clone, "n1")
-		expectExpelled(t, clone, err)
-		expectNotExpelled(t, s.nodes["n3"])
+		_ = s.nodes["n3"].Ask(t.Context(), "n1")
+		if err := s.nodes["n3"].Err(); !errors.Is(err, store.Denied) {
+			t.Errorf("the first was told: %v", err)
+		}
+		send(t, conn, "hello")
+		expectNotExpelled(t, clone)
 	})
 }
 
@@ -188,15 +169,15 @@ func TestLatePrefaceOfAnEndedProcessIsNoSecondProcess(t *testing.T) {
 	}
 	defer raw.Close()
 	old := presence{Incarnation: Incarnation{9, 77}, cluster: clusterNumber("c"), addr: "127.0.0.1:1"}
-	_, _ = raw.Write(append(preface{"n3", "n1", Raft}.encode(), old.encode()...))
+	_, _ = raw.Write(append(preface{from: "n3", to: "n1", kind: Raft}.encode(), old.encode()...))
 	_ = raw.SetReadDeadline(time.Now().Add(patience))
 	for question := make([]byte, 1+proofLen); ; {
 		_, err := io.ReadFull(raw, question)
-		if isTimeout(err) || err == nil && question[0] != prove {
-			t.Fatalf("answered %x, %v; want a question or the end of the connection", question, err)
-		}
-		if err != nil {
+		if question[0] == outdated {
 			break
+		}
+		if err != nil || question[0] != prove {
+			t.Fatalf("answered %x, %v; want a question or a rejection", question, err)
 		}
 		_, _ = raw.Write(make([]byte, proofLen))
 	}

@@ -1,7 +1,6 @@
 package link
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -19,9 +18,9 @@ import (
 const (
 	welcome  = 1 // the acceptor's presence follows
 	refused  = 2 // the presence of the process of that name that stays follows
-	prove    = 3 // eight bytes follow, and are to be sent back
+	prove    = 3 // a question of eight bytes follows: see history.answer
 	stranger = 4 // the acceptor's presence follows: it belongs to another cluster
-	outdated = 5 // eight bytes follow: a date of the caller's node that its directory does not know of
+	outdated = 5 // a date that the caller's directory lacks follows, and then the acceptor's presence and history
 )
 
 const proofLen = 8
@@ -36,7 +35,7 @@ func (s *sockets) admitDialed(ctx context.Context, sock net.Conn, p preface, wit
 			return nil, err
 		}
 	}
-	if err := s.endpoint.admit(ctx, p.to, with, nil); err != nil {
+	if err := s.endpoint.admit(p.to, with, false); err != nil {
 		return nil, err
 	}
 	c, err := s.wrap(sock, p.to, p.kind)
@@ -78,12 +77,12 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 	}
 	own := s.endpoint.presence()
 	if p.kind == Asking {
-		own = s.endpoint.asking()
+		own = s.endpoint.question(p.seeks)
 	}
 	if _, err := sock.Write(append(p.encode(), own.encode()...)); err != nil {
 		return nil, presence{}, err
 	}
-	with, err := s.readAnswer(sock, own)
+	with, err := s.readAnswer(sock, p.to, own)
 	if errors.Is(err, errOtherCluster) {
 		err = cmp.Or(s.endpoint.checkCluster(p.to, with, false), err)
 	}
@@ -95,15 +94,18 @@ func (s *sockets) sendPreface(ctx context.Context, raw net.Conn, p preface, secu
 }
 
 // readAnswer reads the answer to a preface.
-func (s *sockets) readAnswer(sock net.Conn, own presence) (presence, error) {
+func (s *sockets) readAnswer(sock net.Conn, peer string, own presence) (presence, error) {
 	var proof [1 + proofLen]byte
+	examined := false
 	for {
 		if _, err := io.ReadFull(sock, proof[:1]); err != nil {
 			return presence{}, err
 		}
 		switch proof[0] {
 		case welcome:
-			return readPresence(sock)
+			with, err := readPresence(sock)
+			with.examined = examined
+			return with, err
 		case refused:
 			kept, err := readPresence(sock)
 			if err != nil {
@@ -116,13 +118,14 @@ func (s *sockets) readAnswer(sock net.Conn, own presence) (presence, error) {
 			if _, err := io.ReadFull(sock, proof[1:]); err != nil {
 				return presence{}, err
 			}
-			why := oldCopy(s.cfg.Node, binary.BigEndian.Uint64(proof[1:]))
-			s.endpoint.expelCopy(why)
+			why := copyError{s.cfg.Node, Rejection{Lacks: binary.BigEndian.Uint64(proof[1:]), By: peer}}
+			s.endpoint.obey(why, readRejecter(sock))
 			return presence{}, why
 		case stranger:
 			with, err := readPresence(sock)
 			return with, cmp.Or(err, errOtherCluster)
 		case prove:
+			examined = true
 			if _, err := io.ReadFull(sock, proof[1:]); err != nil {
 				return presence{}, err
 			}
@@ -135,33 +138,17 @@ func (s *sockets) readAnswer(sock net.Conn, own presence) (presence, error) {
 	}
 }
 
-// proved asks the caller to return random bytes, which shows that it is alive.
-func proved(sock net.Conn) error {
-	question := binary.BigEndian.AppendUint64([]byte{prove}, newRun())
-	if _, err := sock.Write(question); err != nil {
-		return err
-	}
-	var answer [proofLen]byte
-	if _, err := io.ReadFull(sock, answer[:]); err != nil {
-		return err
-	}
-	if !bytes.Equal(answer[:], question[1:]) {
-		return errPreface
-	}
-	return nil
-}
-
 // ask dials and returns the answer to the preface.
-func (s *sockets) ask(ctx context.Context, node, address string) (uint64, error) {
+func (s *sockets) ask(ctx context.Context, node, address string, seeks uint64) (presence, error) {
 	if err := s.cfg.Rules.await(ctx, route{s.cfg.Node, node, Asking}); err != nil {
-		return 0, err
+		return presence{}, err
 	}
-	sock, with, err := s.call(ctx, address, preface{from: s.cfg.Node, to: node, kind: Asking})
+	sock, with, err := s.call(ctx, address, preface{from: s.cfg.Node, to: node, kind: Asking, seeks: seeks})
 	if err != nil {
-		return 0, err
+		return presence{}, err
 	}
 	_ = sock.Close()
-	return with.Run, nil
+	return with, nil
 }
 
 // greet reads who calls and passes the connection to its listener.
@@ -267,9 +254,9 @@ func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface) (ad
 	if p.kind == Asking {
 		err = s.endpoint.answerAsking(p.from, who, func() (history, error) { return askHistory(sock) })
 	} else {
-		err = s.endpoint.admit(ctx, p.from, who, func() error { return proved(sock) })
+		err = s.endpoint.admit(p.from, who, true)
 	}
-	if r, ok := errors.AsType[refusal](err); ok && r.Refused == who.Incarnation {
+	if r, ok := errors.AsType[refusal](err); ok {
 		kept := presence{Incarnation: r.Kept, addr: r.KeptAddr}
 		_, _ = sock.Write(append([]byte{refused}, kept.encode()...)) // if it is lost, the caller comes again
 	}
@@ -277,7 +264,7 @@ func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface) (ad
 		_, _ = sock.Write(append([]byte{stranger}, own.encode()...))
 	}
 	if c, ok := errors.AsType[copyError](err); ok {
-		_, _ = sock.Write(binary.BigEndian.AppendUint64([]byte{outdated}, c.written))
+		_, _ = sock.Write(slices.Concat(binary.BigEndian.AppendUint64([]byte{outdated}, c.Lacks), s.endpoint.asking().encodeWithHistory()))
 	}
 	if err != nil {
 		return admittedCaller{}, err
@@ -287,7 +274,7 @@ func (s *sockets) receiveNode(ctx context.Context, sock net.Conn, p preface) (ad
 	}
 	answer := append([]byte{welcome}, own.encode()...)
 	if p.kind == Asking { // an earlier release does not read the rest
-		answer = slices.Concat(answer, own.answer(followsQuestion), own.answer(gapsQuestion))
+		answer = append([]byte{welcome}, own.encodeWithHistory()...)
 	}
 	if _, err := sock.Write(answer); err != nil || p.kind == Asking {
 		return admittedCaller{}, err

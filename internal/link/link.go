@@ -25,6 +25,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/store"
@@ -152,19 +153,20 @@ type Endpoint struct {
 	listeners    [Packet]*listener // by Kind
 	packets      chan Datagram
 	outages      outages
+	hung         atomic.Bool // see Network.Hang
 
 	work sync.WaitGroup // goroutines of real sockets; none in memory
 
 	prepared   chan struct{} // closed by Prepare or Introduce
 	introduced chan struct{} // closed by Introduce
 	expelled   chan struct{} // closed by Expel
+	contested  chan struct{} // see Contested
 
 	mu            sync.Mutex
 	over          bool
 	open          map[ownedConn]presence // every connection it handed out, and who is at its other end
 	air           map[string]*rand.Rand  // draws for packets, by destination
 	own           presence               // but for its address
-	known         map[string]presence    // by name, of those that were admitted
 	resolve       func(name string) (addr, gossip string, ok bool)
 	duplicateNode func(DuplicateNode)
 	why           error // of its expulsion
@@ -172,17 +174,18 @@ type Endpoint struct {
 	outsiders    map[string]outsider // by name: processes of other clusters that were refused
 	otherCluster func(OtherCluster)
 
-	runs     map[string]Run // by name: the last process that was met, also by an earlier one of this node
-	remember func(name string, run Run) error
-	asker    presence // see asking
-	lacks    uint64   // a date that a peer knows and the directory of this process lacks, or 0
+	nodes     map[string]*nodeState // by name
+	remember  func(name string, run Run) error
+	asker     presence // see asking
+	rejection Rejection
 }
 
 // transport transports the bytes of an endpoint.
 type transport interface {
 	dial(ctx context.Context, to string, kind Kind) (ownedConn, error)
-	// ask returns the run of the process that answers for the node at the address.
-	ask(ctx context.Context, node, address string) (run uint64, err error)
+	// ask returns the process that answers for the node at the address. If seeks is not 0, the caller
+	// sends only that run in place of its own presence: see Endpoint.Contested.
+	ask(ctx context.Context, node, address string, seeks uint64) (presence, error)
 	send(to string, b []byte) error // b is the world's from now on
 	close()
 }
@@ -201,11 +204,11 @@ func newEndpoint(name string, rules *Rules, l line) *Endpoint {
 		open:    map[ownedConn]presence{},
 		air:     map[string]*rand.Rand{},
 		own:     presence{Incarnation: Incarnation{Run: newRun()}},
-		known:   map[string]presence{},
 
-		outsiders: map[string]outsider{}, runs: map[string]Run{},
+		outsiders: map[string]outsider{}, nodes: map[string]*nodeState{},
 
 		prepared: make(chan struct{}), introduced: make(chan struct{}), expelled: make(chan struct{}),
+		contested: make(chan struct{}, 1),
 	}
 	for k := Raft; k < Packet; k++ {
 		e.listeners[k] = newListener(name)
@@ -378,9 +381,14 @@ func (e *Endpoint) end(hard bool) {
 func (e *Endpoint) register(c ownedConn, with presence) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	known, ok := e.known[c.RemoteAddr().String()]
-	if e.over || ok && with.rivals(known) || with.outdated(e.own.cluster) {
+	if e.over || e.hung.Load() || with.outdated(e.own.cluster) {
 		return false
+	}
+	if s := e.nodes[c.RemoteAddr().String()]; s != nil && with.cluster != 0 && with.cluster == e.own.cluster {
+		if s.last.Run != with.Run {
+			return false
+		}
+		s.addr = with.addr
 	}
 	e.open[c] = with
 	e.outages.end(c.RemoteAddr().String())

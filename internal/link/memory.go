@@ -4,9 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -35,7 +36,8 @@ type Network struct {
 	lives map[string]uint64    // how many endpoints a name has had
 	usage map[route]*usage
 
-	advertised map[string]string // by node: see Advertise
+	advertised map[string]string    // by node: see Advertise
+	resumed    map[string]*Endpoint // by address: see Hang
 }
 
 // NewNetwork returns an empty network.
@@ -45,6 +47,7 @@ func NewNetwork(cfg NetworkConfig) *Network {
 	}
 	return &Network{
 		cfg: cfg, nodes: map[string]*Endpoint{}, lives: map[string]uint64{}, usage: map[route]*usage{}, advertised: map[string]string{},
+		resumed: map[string]*Endpoint{},
 	}
 }
 
@@ -142,7 +145,7 @@ func (n *Network) connect(ctx context.Context, address string, here, there *conn
 	if err := sleep.For(ctx, here.out.tripTime()+here.in.tripTime()); err != nil {
 		return presence{}, err
 	}
-	target := n.alive(address)
+	target := n.reach(here.owner, address)
 	if target == nil || here.owner != nil && target.name != here.out.to {
 		return presence{}, syscall.ECONNREFUSED
 	}
@@ -151,7 +154,7 @@ func (n *Network) connect(ctx context.Context, address string, here, there *conn
 	if here.owner != nil {
 		who = here.owner.presence()
 		who.told, with.told = with.cluster, who.cluster
-		if err := target.admitBoth(ctx, here.owner); err != nil {
+		if err := target.admitBoth(here.owner); err != nil {
 			return presence{}, err
 		}
 	}
@@ -196,9 +199,39 @@ type identifiedConn struct {
 
 func (c identifiedConn) RemoteAddr() net.Addr { return c.remote }
 
-func (n *Network) alive(address string) *Endpoint {
+// Hang disconnects an endpoint, as if its machine hung, and frees its address for another. After resume, nodes
+// reach it at that address again for as long as it runs. Clients do not.
+func (n *Network) Hang(e *Endpoint) (resume func()) {
+	n.mu.Lock()
+	maps.DeleteFunc(n.nodes, func(_ string, other *Endpoint) bool { return other == e })
+	n.mu.Unlock()
+	e.mu.Lock()
+	e.hung.Store(true)
+	open := slices.Collect(maps.Keys(e.open))
+	e.mu.Unlock()
+	for _, c := range open {
+		c.shutDown(true)
+	}
+	return func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.resumed[e.addr] = e
+		e.hung.Store(false)
+	}
+}
+
+// reach returns the running endpoint that a caller finds at an address, or nil. from is nil for a client.
+func (n *Network) reach(from *Endpoint, address string) *Endpoint {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if from != nil {
+		if from.hung.Load() {
+			return nil
+		}
+		if e := n.resumed[address]; e != nil && e.life.Err() == nil && (e == from || e.name != from.name) {
+			return e
+		}
+	}
 	if e := n.nodes[address]; e != nil && e.life.Err() == nil {
 		return e
 	}
@@ -242,34 +275,35 @@ func (m *memory) where(name string) (addr, gossip string) {
 	return name, name
 }
 
-func (m *memory) ask(ctx context.Context, node, address string) (uint64, error) {
+func (m *memory) ask(ctx context.Context, node, address string, seeks uint64) (presence, error) {
 	r := route{m.endpoint.name, node, Asking}
 	if err := m.endpoint.rules.await(ctx, r); err != nil {
-		return 0, err
+		return presence{}, err
 	}
 	here, _ := m.network.pair(r, m.endpoint.rules)
 	if err := sleep.For(ctx, here.out.tripTime()+here.in.tripTime()); err != nil {
-		return 0, err
+		return presence{}, err
 	}
-	target := m.network.alive(address)
+	target := m.network.reach(m.endpoint, address)
 	if target == nil || target.name != node {
-		return 0, syscall.ECONNREFUSED
+		return presence{}, syscall.ECONNREFUSED
 	}
 	if m.endpoint.life.Err() != nil {
-		return 0, net.ErrClosed
+		return presence{}, net.ErrClosed
 	}
-	who := m.endpoint.asking()
-	err := target.answerAsking(m.endpoint.name, who, func() (history, error) { return who.history, nil })
-	if c, ok := errors.AsType[copyError](err); ok {
-		m.endpoint.expelCopy(c)
-	}
-	return target.presence().Run, err
+	who, with := m.endpoint.question(seeks), target.presence()
+	err := target.answerAsking(m.endpoint.name, who, func() (history, error) {
+		with.examined = true
+		return who.history, nil
+	})
+	m.endpoint.obey(err, target.asking())
+	return with, err
 }
 
 func (m *memory) send(to string, b []byte) error {
 	m.network.usageOf(route{m.endpoint.name, to, Packet}).addBytes(len(b))
 	_, address := m.where(to)
-	if target := m.network.alive(address); target != nil && target.name == to {
+	if target := m.network.reach(m.endpoint, address); target != nil && target.name == to {
 		target.receive(m.endpoint.name, b)
 	}
 	return nil

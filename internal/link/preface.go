@@ -22,6 +22,7 @@ const (
 type preface struct {
 	from, to string
 	kind     Kind
+	seeks    uint64 // see transport.ask; not encoded here
 }
 
 var errPreface = errors.New("link: not a preface")

@@ -12,7 +12,7 @@ import (
 
 func TestPrefaceReadsBackAndNoByteMore(t *testing.T) {
 	long := strings.Repeat("n", store.MaxName)
-	for _, p := range []preface{{"n1", "n2", Raft}, {long, long, Packet}} {
+	for _, p := range []preface{{"n1", "n2", Raft, 0}, {long, long, Packet, 0}} {
 		r := bytes.NewReader(append(p.encode()[len(magic):], "rest"...))
 		got, err := readPreface(r)
 		rest, _ := io.ReadAll(r)
@@ -44,8 +44,8 @@ func TestPrefaceErrors(t *testing.T) {
 }
 
 func FuzzPreface(f *testing.F) {
-	f.Add(preface{"n1", "n2", Raft}.encode())
-	f.Add(append(preface{"n1", "n2", Packet}.encode(), "payload"...))
+	f.Add(preface{from: "n1", to: "n2", kind: Raft}.encode())
+	f.Add(append(preface{from: "n1", to: "n2", kind: Packet}.encode(), "payload"...))
 	f.Add([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		rest, ours := bytes.CutPrefix(b, []byte(magic))

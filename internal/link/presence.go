@@ -15,11 +15,6 @@ type Incarnation struct {
 	Run   uint64 // drawn by the process
 }
 
-// before orders the starts of a node. All nodes use the same order, so all refuse the same process.
-func (i Incarnation) before(o Incarnation) bool {
-	return i.Start < o.Start || i.Start == o.Start && i.Run < o.Run
-}
-
 // presence is how a process introduces itself besides its name: its cluster, its start and run, and
 // its address. A process without a cluster has the number 0.
 type presence struct {
@@ -27,18 +22,14 @@ type presence struct {
 	cluster uint64
 	addr    string
 
-	told    uint64 // the cluster that this process named to it; not sent
-	history        // of its directory; asked for, see copies.go
+	told     uint64 // the cluster that this process named to it; not sent
+	examined bool   // it has asked for the history of this process; not sent
+	history         // of its directory; see history.go
 }
 
 // outdated reports whether the process was told another cluster than own. Clients and processes
 // behind a Carrier have no run and are told nothing.
 func (p presence) outdated(own uint64) bool { return p.Run != 0 && p.told != own }
-
-// rivals reports whether the two are different processes of one name in one cluster.
-func (p presence) rivals(o presence) bool {
-	return p.cluster != 0 && p.cluster == o.cluster && p.Run != o.Run
-}
 
 func clusterNumber(name string) uint64 {
 	if name == "" {
@@ -89,7 +80,7 @@ func readPresence(r io.Reader) (presence, error) {
 // directory.
 type DuplicateNode struct {
 	Node                  string
-	Kept, Refused         Incarnation // the one that was started later is refused
+	Kept, Refused         Incarnation
 	KeptAddr, RefusedAddr string
 }
 
@@ -99,7 +90,7 @@ func (t DuplicateNode) error() *store.Error {
 		Code: store.AlreadyExists, Op: "start", Node: t.Node,
 		Msg: fmt.Sprintf("two processes run as node %s: this one at %s, and one at %s that was started before; one data directory is a copy of the other, and the later process stops",
 			t.Node, t.RefusedAddr, t.KeptAddr),
-		Try: "a new node with an empty --data directory and an --id that was never used; delete the copy only when kvctl doctor finds the cluster healthy without it",
+		Try: "a new node with an empty --data directory and an --id that was never used. To move the node, stop it before you copy its directory. If this directory has served since it was copied, keep it, and start it again once the other process has exited",
 	}
 }
 
@@ -108,8 +99,10 @@ func (t DuplicateNode) error() *store.Error {
 func (e *Endpoint) Met(name string) (addr string, start uint64, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	p, ok := e.known[name]
-	return p.addr, p.Start, ok && p.addr != ""
+	if s := e.nodes[name]; s != nil && s.addr != "" {
+		return s.addr, s.last.Start, true
+	}
+	return "", 0, false
 }
 
 // Plain reports whether the node was last met without TLS, by an endpoint that uses it.

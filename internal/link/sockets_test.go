@@ -86,8 +86,8 @@ func TestWrongPrefaceIsClosed(t *testing.T) {
 		"version":  append([]byte(magic), 99, byte(Raft)),
 		"kind":     append([]byte(magic), prefaceVersion, 77),
 		"oversize": append(big, make([]byte, 300)...),
-		"packet":   preface{"n2", "n1", Packet}.encode(),
-		"other":    preface{"n2", "n9", Raft}.encode(),
+		"packet":   preface{from: "n2", to: "n1", kind: Packet}.encode(),
+		"other":    preface{from: "n2", to: "n9", kind: Raft}.encode(),
 	} {
 		c, err := net.Dial("tcp", s.nodes["n1"].Addr())
 		if err != nil {

@@ -31,3 +31,29 @@ func (m *Memory) Clone(ctx context.Context, name string) (ended <-chan error, er
 	m.clones = append(m.clones, clone)
 	return done, nil
 }
+
+// FailOver makes a running node hang, and leaves it down with a copy of its disk, on which Restart starts it.
+// resume lets the original process reach the other nodes again until it exits or ctx ends, and returns the
+// error with which it has exited. Close stops an original that was never resumed.
+func (m *Memory) FailOver(name string) (resume func(ctx context.Context) error, err error) {
+	r, err := m.get(name)
+	if err != nil {
+		return nil, err
+	}
+	reconnect := m.net.Hang(r.endpoint)
+	m.markDown(name, r, r.disk.CrashClone(vfs.CrashCloneCfg{}))
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.clones = append(m.clones, r)
+	return func(ctx context.Context) error {
+		reconnect()
+		select {
+		case <-r.done:
+		case <-ctx.Done():
+		}
+		r.endpoint.Kill()
+		r.stop()
+		<-r.done
+		return r.err
+	}, nil
+}

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -73,42 +72,41 @@ func TestCloneOfARunningNodeIsRefused(t *testing.T) {
 	})
 }
 
-// For a while no other node can reach the first process, and all take the clone for a restart. Once
-// both processes can be reached, the clone must end, and the address that it had registered must be
-// gone.
-func TestCloneThatWasTakenForARestartIsRefusedLater(t *testing.T) {
-	linktest.Large(t)
+// A service manager starts a refused copy again and again, and the original crashes before its next regular date.
+func TestRefusedCloneStaysRefusedWithoutTheOriginal(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := memory(t, 3)
-		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 3})
-		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"})
-		var deaf []link.Rule
-		for _, from := range []string{"n1", "n2"} {
-			deaf = append(deaf, link.Rule{From: from, To: "n3", Kind: link.Asking, Action: link.Hole})
-		}
-		if err := c.SetFaults(t.Context(), deaf); err != nil {
-			t.Fatal(err)
-		}
+		copied := c.Backup("n3")
 		ended, err := c.Clone(t.Context(), "n3")
-		if err != nil {
-			t.Fatal(err)
-		}
-		select {
-		case err := <-ended:
-			t.Fatalf("the clone ended before any node could detect it: %v", err)
-		case <-time.After(20 * time.Second):
-		}
-		if err := c.SetFaults(t.Context(), nil); err != nil {
+		if err := errors.Join(copied, err); err != nil {
 			t.Fatal(err)
 		}
 		expectRefused(t, ended)
-		expectAtHome(t, c)
-		// The reports of the clone may have closed the actor of the first process. Until that one learns of
-		// it and draws a new actor, an ap write would be lost and end the node.
-		<-time.After(noticed)
+		time.Sleep(time.Second)
+		if err := errors.Join(c.Kill(t.Context(), "n3"), c.MountBackup("n3")); err != nil {
+			t.Fatal(err)
+		}
+		expectOldCopy(t, c, "n3")
+		_ = c.Kill(t.Context(), "n3")
+	})
+}
+
+func TestWokenOriginalIsFenced(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memory(t, 3)
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp", Groups: 3, Replicas: 1})
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"})
+		resume, err := c.FailOver("n3")
+		if err := errors.Join(err, c.Restart(within(t, 10*time.Second), "n3")); err != nil {
+			t.Fatal(err)
+		}
 		orders, carts := write(t, c, "orders"), write(t, c, "carts")
-		<-time.After(2 * time.Second)
+		time.Sleep(time.Second)
+		if err := resume(within(t, noticed)); !errors.Is(err, store.Denied) {
+			t.Errorf("the original exits with %v", err)
+		}
 		orders.check(t, c, "orders")
 		carts.checkRead(t, c, "carts", store.Causal)
+		expectAtHome(t, c)
 	})
 }

@@ -174,7 +174,7 @@ func withOldCopy(t *testing.T) *localcluster.Memory {
 
 func expectOldCopy(t *testing.T, c *localcluster.Memory, name string) {
 	t.Helper()
-	if err := c.Restart(within(t, 10*time.Second), name); !errors.Is(err, store.Denied) || !strings.Contains(err.Error(), "old copy") {
+	if err := c.Restart(within(t, time.Minute), name); !errors.Is(err, store.Denied) || !strings.Contains(err.Error(), "old copy") {
 		t.Fatalf("%s starts with %v, want a refusal of the old copy", name, err)
 	}
 }
@@ -192,7 +192,7 @@ func TestOldCopyStaysRefusedWhenTheNodeThatKnowsItIsDown(t *testing.T) {
 		}
 		expectOldCopy(t, c, "n3")
 
-		if err := errors.Join(c.Mount("n3"), c.Restart(within(t, 10*time.Second), "n3")); err != nil {
+		if err := errors.Join(c.Kill(t.Context(), "n3"), c.Mount("n3"), c.Restart(within(t, 10*time.Second), "n3")); err != nil {
 			t.Fatal(err)
 		}
 		checkValue(t, c, "a", "2")
@@ -272,6 +272,27 @@ func TestBackupOfAllNodesStarts(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		checkValue(t, c, "a", "1")
+	})
+}
+
+// Two of the copies are tried beside the original nodes first.
+func TestRejectedCopiesOfAllNodesStartTogether(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		c := memory(t, 3)
+		create(t, c, &kvpb.CreateKeyspaceRequest{Name: "orders", Mode: "cp"})
+		must := func(errs ...error) {
+			t.Helper()
+			if err := errors.Join(errs...); err != nil {
+				t.Fatal(err)
+			}
+		}
+		must(put(t, c, "n2", "a", "1"), c.Backup("n1"), c.Backup("n2"), c.Backup("n3"), c.RestartAll(t.Context()), put(t, c, "n2", "a", "2"))
+		for _, name := range []string{"n1", "n2"} {
+			must(c.Kill(t.Context(), name), c.MountBackup(name))
+			expectOldCopy(t, c, name)
+		}
+		must(c.Kill(t.Context(), "n3"), c.MountBackup("n3"), c.RestartAll(within(t, time.Minute)))
 		checkValue(t, c, "a", "1")
 	})
 }

@@ -64,18 +64,18 @@ func Recover(dir string, fsys vfs.FS, clock func() time.Time) (Stock, error) {
 		return cp.Force(cfg)
 	})
 	if err == nil && s.oldCopy {
-		err = acceptOldCopy(dir, fsys)
+		err = acceptOldCopy(dir, fsys, clock())
 	}
 	return s, err
 }
 
 // acceptOldCopy lets a node start on an old copy again. All of its cp groups must have been forced or discarded.
-func acceptOldCopy(dir string, fsys vfs.FS) error {
+func acceptOldCopy(dir string, fsys vfs.FS, now time.Time) error {
 	e, _, err := datadir.OpenAny(engine.Config{Dir: dir, FS: fsys, Version: clusterversion.NewLocal(clusterversion.First)})
 	if err != nil {
 		return err
 	}
-	return errors.Join(datadir.MarkOldCopy(e, 0), e.Close())
+	return errors.Join(datadir.AcceptOldCopy(e, now), e.Close())
 }
 
 func takeStock(dir string, fsys vfs.FS, of func(cp.Config) (cp.Held, error)) (s Stock, err error) {
@@ -271,7 +271,7 @@ func ApplyRecovery(dir string, fsys vfs.FS, clock func() time.Time, planned Stoc
 		return step(cfg)
 	})
 	if err == nil && now.oldCopy && planned.held(store.CatalogGroup).Superseded { // otherwise the plan has relied on it
-		err = acceptOldCopy(dir, fsys)
+		err = acceptOldCopy(dir, fsys, clock())
 	}
 	return err
 }

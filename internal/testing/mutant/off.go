@@ -70,6 +70,7 @@ const (
 	IgnoreLostLog       = false // engine: a directory whose logs were deleted or shortened is opened
 	IgnoreLostDatabase  = false // engine: a directory whose database was deleted is opened as a new one
 	TrustRefusedStart   = false // link: an old copy of a directory is accepted at its second start
+	AdmitPredecessor    = false // link: a process that wakes up replaces the one that has succeeded it
 	AdmitUnbornIDs      = false // cp: a user may name a lease or a session before another user gets its ID
 	RestartTTLs         = false // cp: each restart begins the TTLs again
 	ExpireByOwnClock    = false // ap: a node ends values by its own clock, however wrong that is

@@ -78,6 +78,7 @@ var (
 	IgnoreLostLog       = name == "IgnoreLostLog"       // engine: a directory whose logs were deleted or shortened is opened
 	IgnoreLostDatabase  = name == "IgnoreLostDatabase"  // engine: a directory whose database was deleted is opened as a new one
 	TrustRefusedStart   = name == "TrustRefusedStart"   // link: an old copy of a directory is accepted at its second start
+	AdmitPredecessor    = name == "AdmitPredecessor"    // link: a process that wakes up replaces the one that has succeeded it
 	AdmitUnbornIDs      = name == "AdmitUnbornIDs"      // cp: a user may name a lease or a session before another user gets its ID
 	RestartTTLs         = name == "RestartTTLs"         // cp: each restart begins the TTLs again
 	ExpireByOwnClock    = name == "ExpireByOwnClock"    // ap: a node ends values by its own clock, however wrong that is

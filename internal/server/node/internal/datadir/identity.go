@@ -9,7 +9,6 @@ import (
 	"io"
 	"io/fs"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -41,8 +40,8 @@ type Identity struct {
 	Upgraded bool `json:"upgraded,omitempty"`
 	// Gaps are the last periods in which no process ran on the directory, oldest first.
 	Gaps []link.Gap `json:"gaps,omitempty"`
-	// Lacks is a date that another node knows and this directory does not, so that it is an old copy; or 0.
-	Lacks uint64 `json:"lacks,omitempty"`
+	// Rejection is set if another node has found the directory stale.
+	link.Rejection
 
 	// Restored reports that the file was missing or damaged, and the identity is that of the row.
 	Restored bool `json:"-"`
@@ -76,29 +75,37 @@ func (id *Identity) RaiseStep(s clusterversion.Step) {
 // BeginStart gives the identity the date of a new start, and records the gap before it. The caller must save it.
 func (id *Identity) BeginStart(now time.Time) {
 	gap := link.Gap{After: id.Start, Before: StartAfter(id.Start, now)}
-	if id.Start != 0 {
-		id.Gaps = append(slices.Clone(id.Gaps[max(len(id.Gaps)+1-link.MaxGaps, 0):]), gap)
-	}
-	id.Start = gap.Before
+	id.Start, id.Gaps = gap.Before, link.AppendGap(id.Gaps, gap)
 }
 
 // StartAfter returns a new date for a directory: the wall clock in milliseconds, but more than the
-// last date. So a process on a copy of a running node's directory has the later start. See
-// link.DuplicateNode.
+// last date.
 func StartAfter(last uint64, now time.Time) uint64 {
 	return max(last+1, uint64(max(now.UnixMilli(), 0)))
 }
 
 // RenewIdentity writes a new date to a directory that is used again on purpose, so that other nodes do not
-// take it for an old copy. It keeps the mark of MarkOldCopy.
+// take it for an old copy. It does not change a rejected directory: see AcceptOldCopy.
 func RenewIdentity(e *engine.Engine, now time.Time) error {
-	return update(e, func(id *Identity) { id.Start, id.Gaps = StartAfter(max(id.Start, id.Lacks), now), nil })
+	return update(e, func(id *Identity) {
+		if id.Lacks == 0 {
+			id.renew(now)
+		}
+	})
 }
 
-// MarkOldCopy records that the directory lacks a date that another node knows. Open then refuses it, also
-// while that node is down. The date 0 removes the mark.
-func MarkOldCopy(e *engine.Engine, date uint64) error {
-	return update(e, func(id *Identity) { id.Lacks = date })
+// AcceptOldCopy is RenewIdentity for a rejected directory, and removes the rejection.
+func AcceptOldCopy(e *engine.Engine, now time.Time) error {
+	return update(e, func(id *Identity) { id.renew(now) })
+}
+
+func (id *Identity) renew(now time.Time) {
+	id.Start, id.Gaps, id.Rejection = StartAfter(max(id.Start, id.Lacks), now), nil, link.Rejection{}
+}
+
+// MarkOldCopy records a rejection, so that it also holds while the rejecting node is down.
+func MarkOldCopy(e *engine.Engine, r link.Rejection) error {
+	return update(e, func(id *Identity) { id.Rejection = r })
 }
 
 func update(e *engine.Engine, change func(*Identity)) error {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp"
@@ -21,8 +20,8 @@ import (
 // anything that it acknowledged must not. The table in the node's DESIGN.md lists the cases. A new directory
 // gets an identity without a cluster, which Open does not save. Open raises cfg.Version to that of the directory.
 //
-// It returns Corrupt for a directory that has lost data or is of a later release, Denied for an old copy,
-// and Invalid for the directory of another node.
+// It returns Corrupt for a directory that has lost data or is of a later release, and Invalid for the directory
+// of another node. The caller must check Identity.Rejection.
 func Open(cfg engine.Config, node string) (*engine.Engine, Identity, error) {
 	e, id, err := OpenAny(cfg)
 	switch {
@@ -34,8 +33,6 @@ func Open(cfg engine.Config, node string) (*engine.Engine, Identity, error) {
 			Msg:  fmt.Sprintf("the data directory is of node %s, not %s", id.Node, node),
 			Try:  "--id " + id.Node + ", or another --data directory",
 		}
-	case id.Lacks != 0:
-		err = link.OldCopy(node, id.Lacks)
 	default:
 		id.Node = node
 		return e, id, nil
@@ -43,7 +40,7 @@ func Open(cfg engine.Config, node string) (*engine.Engine, Identity, error) {
 	return nil, Identity{}, errors.Join(err, e.Close())
 }
 
-// OpenAny is Open for the recovery of a cluster. It accepts the directory of any node, and an old copy.
+// OpenAny is Open for the recovery of a cluster. It accepts the directory of any node.
 func OpenAny(cfg engine.Config) (*engine.Engine, Identity, error) {
 	// The file is read before the engine is opened, because a directory of a later release must not be changed.
 	disk := cmp.Or(cfg.FS, vfs.Default)

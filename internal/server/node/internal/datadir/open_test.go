@@ -95,7 +95,7 @@ func TestLostIdentityIsRestoredFromTheDatabase(t *testing.T) {
 	if err := disk.Remove(identityPath); err != nil {
 		t.Fatal(err)
 	}
-	if is, _ := mustStart(t, disk); !is.Restored || is.Disk != was.Disk || is.Gaps[0].After != was.Start {
+	if is, _ := mustStart(t, disk); !is.Restored || is.Disk != was.Disk || is.Gaps[1].After != was.Start {
 		t.Errorf("%+v has become %+v", was, is)
 	}
 }
@@ -168,11 +168,11 @@ func TestNewDateKeepsAnOldCopyRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(MarkOldCopy(e, was.Start+1), RenewIdentity(e, time.Now()), e.Close()); err != nil {
+	if err := errors.Join(MarkOldCopy(e, link.Rejection{Lacks: was.Start + 1}), RenewIdentity(e, time.Now()), e.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := start(disk); !errors.Is(err, store.Denied) {
-		t.Errorf("got %v, want Denied", err)
+	if is, err := ReadIdentity(disk, "data"); err != nil || is.Lacks == 0 || is.Start != was.Start {
+		t.Errorf("got %+v, %v; want the rejection and the old date", is, err)
 	}
 }
 

@@ -1,16 +1,21 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -29,7 +34,7 @@ func (m *Member) introduction() link.Introduction {
 
 // announceMember announces the node as a member of its cluster. It returns an error if others refuse this
 // process, or if its certificate is of another cluster. Replicas are opened only afterwards, so that an old
-// copy does not vote. Nodes that do not answer delay it by about a second at most.
+// copy does not vote. Nodes that do not answer delay it by about a second at most, unless it needs them as witnesses.
 //
 // announceMember first asks the known nodes whether the directory is an old copy, because a node that admits a copy
 // then refuses the latest directory. Next it writes the date of the start, and only then introduces the process.
@@ -50,6 +55,9 @@ func (m *Member) announceMember(ctx context.Context) error {
 	m.markSoleMember(met)
 	m.cfg.Endpoint.Recall(met)
 	m.cfg.Endpoint.Prepare(m.introduction())
+	if err := m.awaitWitnesses(ctx, met); err != nil {
+		return err
+	}
 	known := slices.Collect(maps.Keys(met))
 	if err := m.contact(ctx, known, verdictGrace, m.cfg.Endpoint.Ask); err != nil {
 		return err
@@ -67,6 +75,52 @@ const (
 	verdictGrace = 250 * time.Millisecond // the same for the question whether the directory is an old copy
 	contactLimit = 3 * time.Second        // for one node
 )
+
+// witnessWait is how long a rejected directory waits for its witnesses, which may be starting, too.
+const witnessWait = 30 * time.Second
+
+// awaitWitnesses returns nil if the directory was never rejected, or once its witnesses accept it. They do so if they
+// run on copies of the same age. It then removes the rejection from the identity, which the caller must save.
+func (m *Member) awaitWitnesses(ctx context.Context, met map[string]link.Run) error {
+	if m.id.Lacks == 0 {
+		return nil
+	}
+	why, witnesses := m.id.Err(m.cfg.Node), m.id.Witnesses(met)
+	if len(witnesses) == 0 {
+		return why
+	}
+	names := strings.Join(witnesses, ", ")
+	m.cfg.Logger.Warn("the data directory was rejected before, and waits for other nodes to check it again", "node", m.cfg.Node, "nodes", names)
+	why.Try += fmt.Sprintf(". Then start %s within %v of this node, and name new addresses in --join", names, witnessWait)
+	wait, cancel := context.WithTimeout(ctx, witnessWait)
+	defer cancel()
+	for _, name := range witnesses {
+		for !m.accepts(wait, name, append([]string{met[name].Addr}, m.cfg.Seeds...)) {
+			if m.cfg.Endpoint.Err() != nil || sleep.For(wait, joinPause) != nil {
+				return cmp.Or(m.cfg.Endpoint.Err(), ctx.Err(), error(why))
+			}
+		}
+	}
+	m.id.Rejection = link.Rejection{}
+	return nil
+}
+
+// accepts reports whether a node accepts the directory at one of the addresses.
+func (m *Member) accepts(ctx context.Context, node string, addrs []string) bool {
+	ctx, cancel := context.WithTimeout(ctx, contactLimit)
+	defer cancel()
+	var accepted atomic.Bool
+	var all sync.WaitGroup
+	for _, addr := range addrs {
+		all.Go(func() {
+			if m.cfg.Endpoint.Accepts(ctx, node, addr) {
+				accepted.Store(true)
+			}
+		})
+	}
+	all.Wait()
+	return accepted.Load()
+}
 
 // connect makes a node admit or refuse this process.
 func (m *Member) connect(ctx context.Context, node string) error {

@@ -40,14 +40,27 @@ func dateEvery(nodes int) time.Duration {
 }
 
 // RenewIdentity writes the identity again after each dateEvery, when the catalog has a later step than the
-// directory, and when ctx ends. Each time it writes a later date and tells the others. So they also
-// recognize copies that were made since the last start, except for those since the last date.
+// directory, when another process uses the node's name, and when ctx ends. Each time it writes a later date and
+// tells the others. So they also recognize copies that were made since the last start, except for those since
+// the last date.
 func (m *Member) RenewIdentity(ctx context.Context, c *catalog.Catalog, gossip *membership.Members) error {
 	for id := m.id; ; {
 		was := m.Step()
 		wait, cancel := context.WithTimeout(ctx, dateEvery(len(c.Topology().Nodes)))
+		go func() {
+			select {
+			case <-m.cfg.Endpoint.Contested():
+				cancel()
+			case <-wait.Done():
+			}
+		}()
 		c.Await(wait, func() bool { return c.Step() > was })
 		cancel()
+		// A process that has hung may have been replaced. A new date would then make its successor stale at
+		// the nodes that have not met it yet.
+		if err := m.askOthers(context.WithoutCancel(ctx), verdictGrace); err != nil {
+			return err
+		}
 		id.Start = datadir.StartAfter(id.Start, m.cfg.Clock())
 		if ctx.Err() != nil {
 			if m.save(id) == nil { // the last date only helps to recognize copies
@@ -76,8 +89,13 @@ func (m *Member) RenewIdentity(ctx context.Context, c *catalog.Catalog, gossip *
 // tellDate tells the other nodes a date that is on disk.
 func (m *Member) tellDate(ctx context.Context, date uint64) {
 	m.cfg.Endpoint.SetDate(date)
+	_ = m.askOthers(ctx, contactGrace) // a refusal also closes the endpoint, which stops the node
+}
+
+// askOthers contacts all other nodes, and returns an error if one of them expels this process.
+func (m *Member) askOthers(ctx context.Context, grace time.Duration) error {
 	others := slices.DeleteFunc(m.cfg.Book.Names(), func(name string) bool { return name == m.cfg.Node })
-	_ = m.contact(ctx, others, contactGrace, m.cfg.Endpoint.Ask) // a refusal ends the node by itself
+	return m.contact(ctx, others, grace, m.cfg.Endpoint.Ask)
 }
 
 // stepFor returns the step that a joining node must give its directory. It returns Denied if the node's

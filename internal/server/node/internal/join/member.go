@@ -88,14 +88,14 @@ func New(cfg Config) *Member {
 // copy, it records that. It must be called after all other methods have returned, and before the engine is closed.
 func (m *Member) Close() error {
 	m.runs.Close()
-	date, refused := m.cfg.Endpoint.Lacks()
-	if !refused {
+	rejection := m.cfg.Endpoint.Rejection()
+	if rejection.Lacks == 0 {
 		return nil
 	}
 	if mutant.TrustRefusedStart {
 		return datadir.RenewIdentity(m.cfg.Engine, m.cfg.Clock())
 	}
-	return datadir.MarkOldCopy(m.cfg.Engine, date)
+	return datadir.MarkOldCopy(m.cfg.Engine, rejection)
 }
 
 // Identity returns the identity of the node, with the date of this start.

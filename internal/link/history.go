@@ -1,0 +1,100 @@
+package link
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"time"
+)
+
+// These questions follow the byte prove, and ask a process for its history. An
+// earlier release that does not know a question returns it.
+const (
+	followsQuestion = "follows?" // the answer is history.follows
+	gapsQuestion    = "gaps????" // the answer is the number of gaps, and both ends of each
+)
+
+// answer returns the answer to a question. Each number has eight bytes.
+func (h history) answer(question string) []byte {
+	switch question {
+	case followsQuestion:
+		return binary.BigEndian.AppendUint64(nil, h.follows)
+	case gapsQuestion:
+		b := binary.BigEndian.AppendUint64(nil, uint64(len(h.gaps)))
+		b, _ = binary.Append(b, binary.BigEndian, h.gaps) // fails only for types without a fixed size
+		return b
+	}
+	return []byte(question)
+}
+
+// encodeWithHistory encodes the presence and the answers to both questions.
+func (p presence) encodeWithHistory() []byte {
+	return slices.Concat(p.encode(), p.answer(followsQuestion), p.answer(gapsQuestion))
+}
+
+// readRejecter decodes the result of encodeWithHistory. It returns the zero value if that is missing.
+func readRejecter(r io.Reader) presence {
+	p, err := readPresence(r)
+	if err == nil {
+		p.history, err = readHistory(r)
+	}
+	if err != nil {
+		return presence{}
+	}
+	return p
+}
+
+// readHistory reads the answers to both questions. An earlier release gives fewer, or returns the questions.
+func readHistory(r io.Reader) (h history, err error) {
+	number := func(question string) (uint64, error) {
+		var answer [proofLen]byte
+		if _, err := io.ReadFull(r, answer[:]); err != nil || string(answer[:]) == question {
+			return 0, err
+		}
+		return binary.BigEndian.Uint64(answer[:]), nil
+	}
+	if h.follows, err = number(followsQuestion); err != nil {
+		return h, err
+	}
+	count, err := number(gapsQuestion)
+	if err != nil || count == 0 {
+		return h, err
+	}
+	if count > MaxGaps {
+		return h, fmt.Errorf("%w: %d gaps, the limit is %d", errPreface, count, MaxGaps)
+	}
+	h.gaps = make([]Gap, count)
+	return h, binary.Read(r, binary.BigEndian, h.gaps)
+}
+
+// askHistory asks the caller of a connection for the history of its directory.
+func askHistory(sock net.Conn) (history, error) {
+	if _, err := sock.Write(slices.Concat([]byte{prove}, []byte(followsQuestion), []byte{prove}, []byte(gapsQuestion))); err != nil {
+		return history{}, err
+	}
+	return readHistory(sock)
+}
+
+// history asks a process that was dialed for the history of its directory, over a separate connection.
+func (s *sockets) history(ctx context.Context, node, address string, run uint64) (history, error) {
+	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+	defer cancel()
+	sock, with, err := s.call(ctx, address, preface{from: s.cfg.Node, to: node, kind: Asking})
+	if err != nil {
+		return history{}, err
+	}
+	defer sock.Close()
+	if with.Run != run {
+		return history{}, errors.New("link: another process of the node answers now")
+	}
+	_ = sock.SetReadDeadline(time.Now().Add(greetTimeout))
+	h, err := readHistory(sock)
+	if errors.Is(err, io.EOF) { // an earlier release says no more
+		err = nil
+	}
+	return h, err
+}
