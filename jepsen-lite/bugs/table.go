@@ -108,6 +108,7 @@ var Table = []Row{
 	// the other nodes must need its vote.
 	{Bug: "M50", Plan: Plan{Workload: "register", Faults: faults{nemesis.Backup}}, Must: []Need{Faults}, Virtual: Pace{Length: time.Minute}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
 	{Bug: "TrustRefusedStart", Plan: Plan{Workload: "register", Faults: faults{nemesis.Backup}}, Must: []Need{Faults}, Virtual: Pace{Length: time.Minute}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
+	{Bug: "AdmitPredecessor", Plan: Plan{Workload: "register", Faults: faults{nemesis.Clone}}, Must: []Need{Faults}, Virtual: Pace{Length: time.Minute}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
 	{Bug: "M53", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
 	{Bug: "M54", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},
 	{Bug: "M56", Plan: withOutsider, Must: []Need{Users}, Virtual: quick, Real: quick, CaughtBy: by{"rights"}},

@@ -112,7 +112,7 @@ func (r *runner) repaired(ctx context.Context, err error) bool {
 // procedures are the faults that do an operator's work themselves, and verify each of its steps. A round of the
 // operator follows such a fault. It overlaps all others.
 var procedures = []string{
-	Restart, Upgrade, Membership, Rebalance, Wipe, Corrupt, LogLost, Unmounted, Backup,
+	Restart, Upgrade, Membership, Rebalance, Wipe, Corrupt, LogLost, Unmounted, Backup, Clone,
 	Recover, RecoverLossy, SnapshotRestore, BackupRestore, GroupLost,
 }
 

@@ -69,6 +69,7 @@ const (
 
 	Unmounted = "unmounted" // a node starts without its disk and bootstraps a new cluster; later it gets its disk back
 	Backup    = "backup"    // a node starts on an old copy of its disk; later it gets its own disk back
+	Clone     = "clone"     // a node hangs and is started from a copy of its disk; later the original wakes up
 )
 
 // kind describes one fault.
@@ -106,6 +107,7 @@ func clients(c Cluster) bool     { _, ok := c.(ClientLinks); return ok }
 func hosts(c Cluster) bool       { _, ok := c.(Hosts); return ok }
 func programs(c Cluster) bool    { _, ok := c.(Programs); return ok }
 func mounts(c Cluster) bool      { _, ok := c.(Mounts); return ok }
+func clones(c Cluster) bool      { _, ok := c.(Clones); return ok }
 func replaceable(c Cluster) bool { return disks(c) && members(c) }
 func recoverable(c Cluster) bool { _, ok := c.(Recoverer); return ok && disks(c) }
 func callable(c Cluster) bool    { _, ok := c.(Callable); return ok }
@@ -166,6 +168,7 @@ var kinds = []kind{
 	{name: SnapshotRestore, nodes: 1, slot: 10 * time.Second, needs: callable, make: func(n *nemesis, _ context.Context, _ Step) fault { return n.restore(n.saveSnapshots, nil) }},
 	{name: BackupRestore, nodes: 1, slot: 10 * time.Second, links: true, needs: callable, make: func(n *nemesis, _ context.Context, s Step) fault { return n.restoreFromBackup(s.Nodes) }},
 	{name: GroupLost, nodes: 3, slot: 16 * time.Second, links: true, needs: callable, make: func(n *nemesis, ctx context.Context, _ Step) fault { return n.groupLost(ctx) }},
+	{name: Clone, nodes: 3, on: one, slot: 12 * time.Second, hold: 0.4, links: true, needs: clones, make: func(n *nemesis, _ context.Context, s Step) fault { return n.clone(s.Nodes[0], s.Hold) }},
 }
 
 // Names lists the faults. Parse also accepts "none", for a run without faults.
@@ -191,5 +194,5 @@ func Restores(fault string) bool {
 
 // Crashes reports whether a fault ends nodes before they can write buffered data to disk.
 func Crashes(fault string) bool {
-	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Torn, DiskFull, DiskError, DiskRead, Recover, RecoverLossy, BackupRestore, GroupLost, Rebalance}, fault)
+	return Wipes(fault) || slices.Contains([]string{Kill, Zone, Power, Succession, Revive, Down, Jump, Unmounted, Backup, Clone, Torn, DiskFull, DiskError, DiskRead, Recover, RecoverLossy, BackupRestore, GroupLost, Rebalance}, fault)
 }

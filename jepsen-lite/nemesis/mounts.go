@@ -28,6 +28,13 @@ type Mounts interface {
 	StartAlone(ctx context.Context, name string) error
 }
 
+// Clones is a cluster that can run two processes of one node.
+type Clones interface {
+	// FailOver makes a running node hang, and leaves it down with a copy of its disk. resume lets the
+	// original process run until it exits or ctx ends, and returns the error with which it has exited.
+	FailOver(name string) (resume func(ctx context.Context) error, err error)
+}
+
 // exchangeTime is how long a node may communicate with the nodes that it reaches before the next
 // change of links.
 const exchangeTime = time.Second
@@ -103,13 +110,7 @@ func (n *nemesis) backup(node string, hold time.Duration) fault {
 			if err := mounts.Backup(node); err != nil {
 				return err
 			}
-			if err := n.cluster.Restart(ctx, node); err != nil {
-				return err
-			}
-			if err := sleep.For(ctx, exchangeTime); err != nil { // so that all nodes connect to the new process
-				return err
-			}
-			if err := n.runPhases(ctx, phase{n.view.isolateWith(node, first), hold / 2}); err != nil {
+			if err := n.restartBeside(ctx, node, first, hold/2); err != nil {
 				return err
 			}
 			if err := n.cluster.Kill(ctx, node); err != nil {
@@ -143,6 +144,48 @@ func (n *nemesis) backup(node string, hold time.Duration) fault {
 			return n.rejoin(ctx, node)
 		},
 	}
+}
+
+// clone replaces a hung node by a copy of its disk, which acknowledges writes together with half of the others.
+// Then the original wakes up. The other half needs the node for a majority, and must fence the original.
+func (n *nemesis) clone(node string, hold time.Duration) fault {
+	first, second := n.view.quorums(node)
+	fenced := ""
+	return fault{
+		detail: fmt.Sprintf("%s fails over to a copy, and the original wakes up beside %s", node, strings.Join(second, ",")),
+		begin: func(ctx context.Context) error {
+			resume, err := n.cluster.(Clones).FailOver(node)
+			if err != nil {
+				return err
+			}
+			if err := n.restartBeside(ctx, node, first, hold/2); err != nil {
+				return err
+			}
+			if err := n.cluster.SetFaults(ctx, n.view.isolateWith(node, second)); err != nil {
+				return err
+			}
+			awake, cancel := context.WithTimeout(ctx, hold)
+			defer cancel()
+			if errors.Is(resume(awake), store.Denied) {
+				fenced = "the original of " + node + " was fenced"
+			}
+			return nil
+		},
+		effect: func(context.Context) string { return fenced },
+		heal:   func(ctx context.Context) error { return n.rejoin(ctx, node) },
+	}
+}
+
+// restartBeside restarts a node, lets all nodes connect to the new process, and then isolates it with some of them
+// for a while.
+func (n *nemesis) restartBeside(ctx context.Context, node string, others []string, hold time.Duration) error {
+	if err := n.cluster.Restart(ctx, node); err != nil {
+		return err
+	}
+	if err := sleep.For(ctx, exchangeTime); err != nil {
+		return err
+	}
+	return n.runPhases(ctx, phase{n.view.isolateWith(node, others), hold})
 }
 
 // rejoin starts a node again if it does not answer, lets it serve with the nodes that it reaches,

@@ -73,6 +73,15 @@ func (f *fake) Unmount(name string) error {
 	return nil
 }
 
+func (f *fake) FailOver(string) (func(context.Context) error, error) {
+	return func(context.Context) error {
+		if f.ignoresFaults {
+			return nil
+		}
+		return store.Denied
+	}, nil
+}
+
 func (f *fake) Backup(string) error { return nil }
 
 // MountBackup gives a node a disk with which it is refused, unless f.ignoresFaults is set.

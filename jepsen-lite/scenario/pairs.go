@@ -107,7 +107,7 @@ type Exclusion struct {
 // The features that only one kind of cluster has.
 var (
 	onlyProcesses = featuresOf("fault", nemesis.Pause, nemesis.CPU, nemesis.Memory)
-	onlyInMemory  = slices.Concat(featuresOf("fault", nemesis.Unmounted, nemesis.Backup, nemesis.DiskRead), featuresOf("event", nemesis.Events...))
+	onlyInMemory  = slices.Concat(featuresOf("fault", nemesis.Unmounted, nemesis.Backup, nemesis.Clone, nemesis.DiskRead), featuresOf("event", nemesis.Events...))
 )
 
 var exclusions = []Exclusion{
@@ -125,7 +125,7 @@ var exclusions = []Exclusion{
 	{
 		featuresOf("fault", nemesis.GroupLost),
 		featuresOf("fault", nemesis.Wipe, nemesis.Corrupt, nemesis.LogLost, nemesis.Stall, nemesis.Succession, nemesis.DiskSlow,
-			nemesis.DiskFull, nemesis.DiskError, nemesis.Unmounted, nemesis.Backup, nemesis.Recover, nemesis.RecoverLossy),
+			nemesis.DiskFull, nemesis.DiskError, nemesis.Unmounted, nemesis.Backup, nemesis.Clone, nemesis.Recover, nemesis.RecoverLossy),
 		"the first needs replicas on fewer than half of the nodes, and the others on three of five or on all",
 	},
 	{[]string{"version=newest"}, featuresOf("event", nemesis.UpgradeEvent), "there is no upgrade to finish"},

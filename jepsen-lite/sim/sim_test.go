@@ -128,6 +128,10 @@ func TestDisksGoAndNodesRestart(t *testing.T) {
 	busyMinutes(t, []string{"register", "roaming"}, nemesis.Wipe, nemesis.Restart)
 }
 
+func TestNodesFailOverToCopies(t *testing.T) {
+	busyMinutes(t, []string{"register", "roaming"}, nemesis.Clone)
+}
+
 // TestLinksAreCutAndBad cuts off leaders, cuts the links except for a ring, loses and delays
 // traffic, and cuts the power of a zone.
 func TestLinksAreCutAndBad(t *testing.T) {
