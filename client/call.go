@@ -278,6 +278,23 @@ func (k *call) limitSessionWait(ctx context.Context) {
 	r.SessionWaitNs = int64(max(wait, 1))
 }
 
+// limitReadWait is limitSessionWait for a read. The rejection must arrive before the attempt ends, or a far node
+// looks silent.
+func (k *call) limitReadWait(ctx context.Context) {
+	r, isRead := k.Request.(*kvpb.ReadRequest)
+	if !isRead || k.hosts == nil || len(r.Token) == 0 || k.sessionWait > 0 || k.c.isLocal(k.Node) {
+		return
+	}
+	end, ok := ctx.Deadline()
+	if until := k.Wait.Until; !until.IsZero() && (!ok || until.Before(end)) {
+		end, ok = until, true
+	}
+	if r.SessionWaitNs = 0; ok {
+		left := time.Until(end)
+		r.SessionWaitNs = int64(max(left-min(health.MinWait, left/3), 1))
+	}
+}
+
 // verdict returns what the attempt says about the node. It says little if our own caller did not
 // wait, and nothing if the request could not be sent.
 func (k *call) verdict(err error) health.Verdict {
@@ -334,6 +351,7 @@ func (k *call) Begin(ctx context.Context) {
 	} else if k.repeatable == inGroup {
 		k.Wait.LateAt = k.began.Add(k.Wait.Until.Sub(k.began) / 2)
 	}
+	k.limitReadWait(ctx)
 	if !k.servedLocally() || k.hedge || k.progress.received > 0 || k.c.cfg.Attempts == 1 {
 		return
 	}

@@ -298,6 +298,21 @@ func TestReadsAvoidAReplicaThatDoesNotServe(t *testing.T) {
 	}
 }
 
+func TestFarNodeRejectsTheSessionOfAReadInTime(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		p := newPartition(t, 3, nodeFaults["none"])
+		p.Isolate(p.names[0])
+		session := client.In(new(client.Session))
+		_, err := p.At(p.names[0]).Keyspace("ap").Put(t.Context(), "k", nil, session)
+		p.must(err)
+		far := p.newSite(0b110)
+		far.setLinks(0b110)
+		if _, err := far.open().Keyspace("ap").Get(t.Context(), "k", session); !errors.Is(err, store.SessionUnreachable) {
+			t.Errorf("got %v, want SessionUnreachable", err)
+		}
+	})
+}
+
 func TestPinnedClientStaysAtAnIsolatedNode(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
 		c := Start(t, Config{})
