@@ -40,7 +40,7 @@ func (c *checker) checkCalls() *verdict.Violation {
 			continue
 		}
 		reason := owed(p, g, op)
-		if reason == "" || c.sessionExcuses(p, g, op) {
+		if reason == "" || c.sessionExcuses(p, g, op) || c.restoreExcuses(op) {
 			continue
 		}
 		if c.owedCalls++; record.Served(op) {
@@ -70,6 +70,19 @@ func owed(p *period, g *group, op *history.Op) string {
 		return "the replicas on " + show.Text(strings.Join(p.linkedTo(from, g.serving), ","))
 	}
 	return ""
+}
+
+// restoreExcuses reports whether a call is the first cp write that a node has sent to a restored group, and has failed
+// because the node's write session is from before the restore.
+func (c *checker) restoreExcuses(op *history.Op) bool {
+	if op.Code != store.SessionExpired || op.Node == "" {
+		return false
+	}
+	restored := func(r history.Restore) bool { return r.Keyspace == op.Keyspace }
+	renewed := func(w *history.Op) bool {
+		return w.Write() && w.Node == op.Node && groupOf(w) == groupOf(op) && w.End < op.Begin && (w.OK() || w.Code == op.Code)
+	}
+	return slices.ContainsFunc(c.restores, restored) && !slices.ContainsFunc(c.calls, renewed)
 }
 
 // sessionExcuses reports whether a call was rejected because of its named session, and the manual allows that. The

@@ -23,6 +23,7 @@ type checker struct {
 	sessions  map[string][]*history.Op
 	writes    map[groupID][]*history.Op // that may have been applied
 	regions   []string
+	restores  []history.Restore                       // before the phase
 	sightings map[observer]map[string][]time.Duration // by key, in order
 	followers []follower
 
@@ -72,7 +73,7 @@ func Check(h *history.History) verdict.Result {
 func newChecker(h *history.History) *checker {
 	c := &checker{
 		periods: periodsOf(h), sessions: map[string][]*history.Op{}, writes: map[groupID][]*history.Op{},
-		sightings: map[observer]map[string][]time.Duration{},
+		sightings: map[observer]map[string][]time.Duration{}, restores: h.Restores,
 	}
 	for i := len(h.BeforeLiveness().Ops); i < len(h.Ops); i++ {
 		op := &h.Ops[i]

@@ -61,6 +61,8 @@ func TestCallsThatNeedAMajority(t *testing.T) {
 		"the majority is not connected": "0 network down=n1 {/cut=n2>n3}; 6 put in=A w=majority",
 		"the leader is out of reach":    "0 network cut=A|n1; 6 put mode=cp in=A key=x; 28 put mode=cp in=B by={n2/n1}",
 		"the leader is unknown":         "0 network cut=A|n1 {down=n1/}; 6 put mode=cp in=A",
+		"a write session is restored":   "{/0 restore;} 1 network; 7 put mode=cp in=A node=n1 code=SessionExpired",
+		"it expires only once":          "0 restore; 1 network; 2 put mode=cp in=A node={n1/n2} code=SessionExpired; 7 put mode=cp in=A node=n1 code=SessionExpired",
 		"an emptied replica":            "0 network memory=yes down=n3 {/started=n1}; 11 put in=A w=majority",
 	})
 }

@@ -19,6 +19,7 @@ type object = map[string]any
 // the script has a time in seconds, a verb and fields:
 //
 //	0 network cut=A,n1|n2 down=n3   a state of the network; n1>n2 cuts one direction
+//	0 restore                       the keyspace cp was restored
 //	6 put in=A by=n1                a put or a get from a region, which takes 0.1 s; without by, it fails
 //	7 replica at=n2                 a replica, a watch or a mirror shows the key
 func parse(t *testing.T, script string) *history.History {
@@ -42,6 +43,8 @@ func parse(t *testing.T, script string) *history.History {
 		switch verb := words[1]; verb {
 		case "network":
 			add(at, "network", network(at, f))
+		case "restore":
+			add(at, "restore", object{"keyspace": "cp"})
 		case "put", "get":
 			add(at, "invoke", object{
 				"op_id": i + 1, "op": verb, "keyspace": f["mode"], "mode": f["mode"], "key": f["key"], "value": fmt.Sprint(i),
