@@ -123,8 +123,8 @@ func (c *caller) record(k *keyspace, call history.Call, send func(context.Contex
 		return
 	}
 	timeout := c.timeout
-	if k == c.cp && call.Kind == history.Put {
-		timeout = max(timeout, cpWriteTrips*c.longestTrip)
+	if k == c.cp && call.Kind == history.Put || call.W == "majority" || call.Level == "strong" || call.Level == "quorum" {
+		timeout = max(timeout, majorityTrips*c.longestTrip)
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()

@@ -22,9 +22,11 @@ const (
 	keyPrefix = "liveness/"
 	// firstProcess is above the numbers of the clients of all workloads.
 	firstProcess = 10_000
-	// cpWriteTrips is how many round trips a cp write may take even beyond the timeout. A client's first one needs
-	// about ten: it connects, finds the leader, and commits twice.
-	cpWriteTrips = 20
+	// majorityTrips is how many round trips a call that needs a majority may take, even beyond the timeout. A client's
+	// first cp write connects to a seed and to the leader, perhaps with TLS, and commits twice.
+	majorityTrips = 20
+	// ownTrip is the longest mean round trip that a cluster's own links have by default.
+	ownTrip = 40 * ms
 )
 
 // load is the state that all callers and observers share.
@@ -50,7 +52,7 @@ func keyOf(n int64) string { return fmt.Sprintf("%s%06d", keyPrefix, n) }
 
 func newLoad(ctx context.Context, cfg Config, p *plan, rec *history.Recorder) *load {
 	l := &load{rec: rec, cp: &keyspace{Keyspace: cfg.CP}, ap: &keyspace{Keyspace: cfg.AP}, timeout: callTimeout + cfg.Slack}
-	l.longestTrip = slices.Max(p.trips[:])
+	l.longestTrip = slices.Max(p.trips[:]) + ownTrip
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l
 }
