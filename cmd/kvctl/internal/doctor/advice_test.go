@@ -44,3 +44,31 @@ func TestNodeHasTheStepsOfItsFailedReplica(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+// The catalog has no finding of its own, so without a cp keyspace only the finding of a node can advise a recovery.
+func TestRecoveryIsAdvisedIfTheCatalogLacksItsMajority(t *testing.T) {
+	for name, c := range map[string]struct {
+		members, nonVoters, leader string
+		want                       bool
+	}{
+		"a majority answers":           {members: "n1 n2 n3"},
+		"half of the voters answer":    {members: "n1 n2 n3", nonVoters: "n2", want: true},
+		"a voter was removed":          {members: "n1 n3 n4", want: true},
+		"the silent node has no vote":  {members: "n1 n3", nonVoters: "n3"},
+		"another node knows a leader":  {members: "n1 n3", leader: "n2"},
+		"the node knows no member yet": {},
+	} {
+		for _, state := range []string{clusterstate.Starting, clusterstate.NoQuorum} {
+			e := doctortest.Healthy(t)
+			e.Nodes[0].State, e.Nodes[2].State, e.Nodes[2].Status = state, clusterstate.Down, nil
+			e.Nodes[0].Status.Replicas = []*kvpb.ReplicaStatus{
+				{Keyspace: store.CatalogName, Members: strings.Fields(c.members), NonVoters: strings.Fields(c.nonVoters)},
+			}
+			e.Nodes[1].Status.Replicas = []*kvpb.ReplicaStatus{{Keyspace: store.CatalogName, Leader: c.leader}}
+			f := doctor.Diagnose(e).Findings[0]
+			if got := len(f.Advice) == 2 && reflect.DeepEqual(f.Advice[1], advice.RecoverCluster().IfGone()); got != c.want {
+				t.Errorf("%s, %s: %+v", name, state, f)
+			}
+		}
+	}
+}

@@ -164,6 +164,9 @@ func (d *Diagnosis) node(e Examination, i int) {
 	}
 }
 
+// quorumAdvice is the first advice for a node that reaches no majority.
+var quorumAdvice = advice.BringBack().As("bring the other nodes back, or heal the cut between them; it serves again by itself")
+
 // recoverAdvice is the last resort of groups without a majority.
 var recoverAdvice = advice.Format("if they are gone for good, keep their directories, and %v, which loses the writes that only they have",
 	advice.RecoverCluster().IfGone())
@@ -175,8 +178,8 @@ func failureFinding(e Examination, n clusterstate.Node) Finding {
 	switch restart := e.restartAdvice(n.ID); {
 	case n.State == clusterstate.NoQuorum:
 		f.What = n.ID + " has lost its quorum: " + firstReasons(n.Reasons)
-		try = advice.BringBack().As("bring the other nodes back, or heal the cut between them; it serves again by itself")
-		if silent := e.silent(); 2*len(silent) >= len(e.Nodes) {
+		try = quorumAdvice
+		if silent := e.silent(); 2*len(silent) >= len(e.Nodes) || e.lacksCatalogMajority(n) {
 			try = advice.Format("%v; %v", try, recoverAdvice)
 			f.CausedBy, f.general = silent, "the quorum is lost"
 		}
@@ -220,6 +223,8 @@ func (e Examination) startingAdvice(n clusterstate.Node) advice.Advice {
 	case slices.ContainsFunc(n.Reasons, func(r string) bool { return strings.Contains(r, "disk is full") }):
 		// A node that waits for space says so only in this text. Its answer has no field for it.
 		return advice.Room(n.ID).As("free space there; nothing that it acknowledged is lost")
+	case e.lacksCatalogMajority(n):
+		return advice.Format("%v; %v", quorumAdvice, recoverAdvice)
 	case e.hasBrokenLink(n.ID):
 		return advice.Text("repair its broken links, which another finding names")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/ops/clusterstate"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/store"
 )
 
 // Examination is the observed state of a cluster. The caller sets how its nodes run, because that
@@ -56,6 +57,28 @@ func (e Examination) silent() (names []string) {
 // silentOf returns those of the named nodes that did not answer.
 func (e Examination) silentOf(names []string) []string {
 	return slices.DeleteFunc(e.silent(), func(name string) bool { return !slices.Contains(names, name) })
+}
+
+// lacksCatalogMajority reports whether the catalog has no leader, and cannot elect one without the silent nodes. It
+// counts the voters that n knows.
+func (e Examination) lacksCatalogMajority(n clusterstate.Node) bool {
+	catalog := catalogReplica(n)
+	voters := slices.DeleteFunc(slices.Clone(catalog.GetMembers()), func(name string) bool {
+		return slices.Contains(catalog.GetNonVoters(), name)
+	})
+	silent := len(e.silentOf(voters))
+	hasLeader := slices.ContainsFunc(e.Nodes, func(other clusterstate.Node) bool { return catalogReplica(other).GetLeader() != "" })
+	return !hasLeader && silent > 0 && len(e.listed(voters))-silent <= len(voters)/2
+}
+
+// catalogReplica returns the status of a node's replica of the catalog, or nil.
+func catalogReplica(n clusterstate.Node) *kvpb.ReplicaStatus {
+	for _, r := range n.Status.GetReplicas() {
+		if r.GetKeyspace() == store.CatalogName {
+			return r
+		}
+	}
+	return nil
 }
 
 // listed returns those of the names that are nodes of the cluster.
