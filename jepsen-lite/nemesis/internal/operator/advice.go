@@ -18,7 +18,7 @@ import (
 // The limits of a repair.
 const (
 	maxSteps      = 40              // that succeed
-	maxWait       = 2 * time.Minute // without such a step
+	maxWait       = 2 * time.Minute // without such a step, or progress of the moves
 	lookPause     = 2 * time.Second // before each call of doctor
 	maxDepth      = 4               // of advice that comes from the error of an advised command
 	adviceTimeout = "15s"           // of a command that waits for the cluster
@@ -49,18 +49,35 @@ type repair struct {
 	finding finding         // whose advice is followed
 	tried   map[string]bool // steps, as text
 	fatal   error           // ends the repair
+	moves   int             // that are running or planned; 0 if the pass has not asked
+}
+
+// stallTimer decides when a repair has stalled. Moves are throttled, so their total time grows with the number of groups.
+type stallTimer struct {
+	since  time.Time // the last progress
+	fewest int       // moves that were left at any pass since the last step; 0 if none were seen
+}
+
+// expired records how many moves are left, and reports whether maxWait has passed without progress. Only a new
+// minimum is progress, so moves that are called off and planned again do not extend the wait.
+func (p *stallTimer) expired(now time.Time, moves int) bool {
+	if moves > 0 && moves < p.fewest {
+		p.since, p.fewest = now, moves
+	}
+	p.fewest = cmp.Or(p.fewest, moves)
+	return now.Sub(p.since) > maxWait
 }
 
 // followAdvice takes one step after the other, until nothing is left to do.
 func (o *Operator) followAdvice(ctx context.Context) error {
-	for steps, last := 0, time.Now(); ; {
+	for steps, wait := 0, (stallTimer{since: time.Now()}); ; {
 		if err := sleep.For(ctx, lookPause); err != nil {
 			return err
 		}
 		r := &repair{Operator: o, tried: map[string]bool{}}
 		problem, progressed := r.takeOneStep(ctx)
 		if progressed {
-			steps, last = steps+1, time.Now()
+			steps, wait = steps+1, stallTimer{since: time.Now()}
 		}
 		switch {
 		case r.fatal != nil:
@@ -70,7 +87,7 @@ func (o *Operator) followAdvice(ctx context.Context) error {
 		case problem == "":
 			o.cfg.Progress("the cluster is repaired after %d steps", steps)
 			return nil
-		case steps == maxSteps || time.Since(last) > maxWait:
+		case steps == maxSteps || wait.expired(time.Now(), r.moves):
 			return o.giveUp(ctx, fmt.Sprintf("the advice leads nowhere after %d steps: %s", steps, problem))
 		}
 	}
@@ -98,7 +115,7 @@ func (r *repair) takeOneStep(ctx context.Context) (problem string, progressed bo
 		return d.Findings[0].What, false
 	}
 	state := stateOf(ctx, r.cluster)
-	problem = inProgress(state)
+	problem, r.moves = inProgress(state), state.Balancing.Running+state.Balancing.Planned
 	if change := r.layout.nextChange(state); change != "" && (problem == "" || state.Balancing.Paused) {
 		return "kvctl " + change + " does not succeed", r.kvctl(ctx, "%s", change) == nil
 	}
