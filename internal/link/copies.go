@@ -94,7 +94,7 @@ func (e *Endpoint) examine(name string, last Run, who presence) error {
 	if report != nil {
 		report(t)
 	}
-	return refusal{t}
+	return refusal{t, e.name}
 }
 
 // askWithin limits the question whether the incumbent runs.
@@ -189,8 +189,10 @@ func (e *Endpoint) answerAsking(node string, who presence, askHistory func() (hi
 
 // obey expels this process if err is a peer's verdict against it. It ignores a peer that is stale itself, so that
 // a copy of a cluster cannot stop the original. peer is the zero value if an earlier release has not sent it.
+//
+// A duplicate keeps running if another peer has admitted it. That peer fences the other process, so both would exit.
 func (e *Endpoint) obey(err error, peer presence) {
-	if r, ok := errors.AsType[refusal](err); ok {
+	if r, ok := errors.AsType[refusal](err); ok && !e.hasPeerOtherThan(r.by) {
 		e.Expel(r.error())
 	}
 	if c, ok := errors.AsType[copyError](err); ok && e.incumbentOf(c.By).decide(peer, false) != stale {
@@ -199,6 +201,18 @@ func (e *Endpoint) obey(err error, peer presence) {
 		e.mu.Unlock()
 		e.Expel(c.Err(e.name))
 	}
+}
+
+// hasPeerOtherThan reports whether this process has a connection with a third node of its cluster.
+func (e *Endpoint) hasPeerOtherThan(name string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for c, with := range e.open {
+		if peer := c.RemoteAddr().String(); with.cluster != 0 && peer != name && peer != e.name {
+			return true
+		}
+	}
+	return false
 }
 
 // admitBoth lets both ends of a connection in memory decide about each other.
@@ -213,7 +227,10 @@ func (e *Endpoint) admitBoth(dialer *Endpoint) error {
 }
 
 // refusal is the error for a duplicate.
-type refusal struct{ DuplicateNode }
+type refusal struct {
+	DuplicateNode
+	by string // the peer
+}
 
 func (r refusal) Error() string { return r.error().Error() }
 func (r refusal) Unwrap() error { return r.error() }

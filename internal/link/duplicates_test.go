@@ -156,6 +156,30 @@ func TestPredecessorIsFenced(t *testing.T) {
 	})
 }
 
+// n2 has missed the failover, and meets the copy just after the original has woken up.
+func TestSuccessorSurvivesAPeerThatStillReachesItsPredecessor(t *testing.T) {
+	onEachCluster(t, func(t *testing.T, s *stage) {
+		s.connect(t, "n3", "n1", Raft)
+		s.connect(t, "n3", "n2", Raft)
+		s.set(t, Rule{From: "n1", To: "n3", Kind: Asking, Action: Hole})
+		clone := s.copied(t, "n3", 11)
+		if _, err := dialFrom(clone, "n1"); err != nil {
+			t.Fatal(err)
+		}
+		s.set(t)
+		if _, err := dialFrom(clone, "n2"); !errors.Is(err, store.AlreadyExists) {
+			t.Errorf("the dial while the original runs: %v", err)
+		}
+		expectNotExpelled(t, clone)
+		if err := s.nodes["n3"].Ask(t.Context(), "n1"); !errors.Is(err, store.Denied) {
+			t.Errorf("the original was told: %v", err)
+		}
+		if _, err := dialFrom(clone, "n2"); err != nil {
+			t.Errorf("the dial after the original has exited: %v", err)
+		}
+	})
+}
+
 // What arrives late from a process that has ended does not end the one that lives.
 func TestLatePrefaceOfAnEndedProcessIsNoSecondProcess(t *testing.T) {
 	s := listen(t, func(*Config) {})

@@ -112,8 +112,9 @@ func (s *sockets) readAnswer(sock net.Conn, peer string, own presence) (presence
 				return presence{}, err
 			}
 			t := DuplicateNode{Node: s.cfg.Node, Kept: kept.Incarnation, KeptAddr: kept.addr, Refused: own.Incarnation, RefusedAddr: own.addr}
-			s.endpoint.Expel(t.error())
-			return presence{}, refusal{t}
+			why := refusal{t, peer}
+			s.endpoint.obey(why, presence{})
+			return presence{}, why
 		case outdated:
 			if _, err := io.ReadFull(sock, proof[1:]); err != nil {
 				return presence{}, err

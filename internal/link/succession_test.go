@@ -92,7 +92,7 @@ func (m *trial) contact(d int, who presence, accepted func(*modelPeer, verdict))
 			dir.running, dir.rejection = false, Rejection{p.last.Written, "01"[i : i+1]}
 		case duplicate:
 			m.require(responds, "the only process is a duplicate")
-			dir.running = false
+			dir.running = !dir.cut[1-i] && m.peers[1-i].last.Run == who.Run
 			m.date(1 - d)
 		case incumbent, successor:
 			m.require(!responds, "a running incumbent is replaced")
