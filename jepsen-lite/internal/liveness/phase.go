@@ -250,10 +250,12 @@ func (p *phase) setLinks(ctx context.Context, faults []fault) error {
 
 // restart starts a node, and waits until it responds. A node that is cut off may never become ready.
 func (p *phase) restart(ctx context.Context, node string) error {
+	var starting sync.WaitGroup
+	defer starting.Wait()
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
 	ready := make(chan error, 1)
-	go func() { ready <- p.cluster.Restart(ctx, node) }()
+	starting.Go(func() { ready <- p.cluster.Restart(ctx, node) })
 	for {
 		select {
 		case err := <-ready:
@@ -261,8 +263,6 @@ func (p *phase) restart(ctx context.Context, node string) error {
 		case <-time.After(20 * ms):
 		}
 		if _, err := clusterstate.Status(ctx, p.cluster, node, time.Second); err == nil {
-			cancel()
-			<-ready
 			return nil
 		}
 	}

@@ -33,7 +33,7 @@ type Replica interface {
 type CP struct{ *cp.Replica }
 
 // ReachesMajority reports whether the replica knows a leader. A leader without a majority steps down.
-func (r CP) ReachesMajority() bool { return r.Status().Leader != "" }
+func (c CP) ReachesMajority() bool { return c.Status().Leader != "" }
 
 var _ rpc.Prompt = CP{}
 
