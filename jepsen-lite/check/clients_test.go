@@ -94,6 +94,8 @@ func TestOneDeadNodeStopsNoUnrelatedKey(t *testing.T) {
 		"new keys are refused":         {"lww", stranded + eachSecond(12, 18, "put! k# # code=SessionUnreachable"), nodeDown, blocked},
 		"new keys are refused on cp":   {"cp", stranded + eachSecond(12, 18, "put! k# # code=SessionUnreachable"), nodeDown, blocked},
 		"new keys time out":            {"lww", stranded + eachSecond(12, 18, "get! k# nil code=Unavailable"), nodeDown, blocked},
+		"the only replica is down":     {"lww", eachSecond(12, 18, "get! k# nil code=Unavailable") + "\nn1 end", nodeDown, ""},
+		"one of two replicas is down":  {"lww", eachSecond(12, 18, "get! k# nil code=Unavailable") + "\nn1 end\nn2 end", nodeDown, blocked},
 		"cp elects a leader":           {"cp", stranded + eachSecond(12, 16, "get! k# nil code=Unavailable"), nodeDown, ""},
 		"new keys are served":          {"lww", stranded + eachSecond(12, 18, "put k# # unordered"), nodeDown, ""},
 		"the client waits at first":    {"lww", stranded + eachSecond(12, 14, "put! k# # code=SessionUnreachable"), nodeDown, ""},

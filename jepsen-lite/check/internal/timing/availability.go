@@ -277,16 +277,32 @@ func lastFault(r *record.Record, seq int64) int {
 	return -1
 }
 
+// unreplicated reports whether the dumps show that the groups of an ap keyspace have one replica each.
+func unreplicated(r *record.Record, keyspace string) bool {
+	holder := map[string]string{} // by group
+	for _, rep := range r.History.Replicas {
+		if rep.Keyspace != keyspace || rep.ServedOnly || rep.Backup {
+			continue
+		}
+		if node, ok := holder[rep.Group]; ok && node != rep.Node {
+			return false
+		}
+		holder[rep.Group] = rep.Node
+	}
+	return len(holder) > 0
+}
+
 // failedForOtherKeys reports whether a call failed although its client had seen nothing of its key that
 // may be unreachable. fault is the index of the last fault that began before the call.
 //
 // While exactly one node is down, the others hold all that was seen since it died, and they must serve
-// ap calls. So then earlier calls count only if they began before that, and any unserved ap call counts.
+// ap calls. So then earlier calls count only if they began before that, and any unserved ap call counts,
+// unless that node may have the only replica.
 func failedForOtherKeys(r *record.Record, op *history.Op, fault int) bool {
 	refused, horizon := op.Code == store.SessionUnreachable || op.Code == store.WritesLost, op.End
 	if fault >= 0 {
 		if w := r.History.Faults[fault]; w.Fault == "down" && w.Since < op.Begin && op.End <= w.Until {
-			refused, horizon = refused || op.Mode == "ap" && !byMajority(op) && unserved(op), w.Since
+			refused, horizon = refused || op.Mode == "ap" && !byMajority(op) && unserved(op) && !unreplicated(r, op.Keyspace), w.Since
 		}
 	}
 	if !refused {
