@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -42,7 +44,7 @@ func (r *run) startMirrors(ctx context.Context) (*mirrors, error) {
 	if !r.Mirror && (r.Load.Workload != "watch" || !r.restores()) {
 		return nil, nil
 	}
-	c, err := r.cluster.Client(ctx, "")
+	c, err := r.lastingClient(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -62,6 +64,33 @@ func (r *run) startMirrors(ctx context.Context) (*mirrors, error) {
 		})
 	}
 	return m, nil
+}
+
+// lastingClient returns a client that finds the cluster even if the operator replaces all nodes within seconds. One of
+// its seeds leads to any current node, as a DNS name would.
+func (r *run) lastingClient(ctx context.Context) (*client.Client, error) {
+	const anyNode = "any-node:1"
+	local, ok := r.cluster.(interface{ Outside() (client.Config, error) })
+	if !ok || len(r.Events) == 0 {
+		return r.cluster.Client(ctx, "")
+	}
+	cfg, err := local.Outside()
+	if err != nil {
+		return nil, err
+	}
+	dial := cfg.Dial
+	cfg.Seeds = append(cfg.Seeds, anyNode)
+	cfg.Dial = func(ctx context.Context, node, addr string) (net.Conn, error) {
+		if addr == anyNode {
+			now, err := local.Outside()
+			if err != nil {
+				return nil, err
+			}
+			addr = now.Seeds[rand.IntN(len(now.Seeds))]
+		}
+		return dial(ctx, node, addr)
+	}
+	return client.Open(ctx, cfg)
 }
 
 // open replaces the mirror of a keyspace by a new one.
