@@ -245,7 +245,14 @@ func (p *phase) setLinks(ctx context.Context, faults []fault) error {
 			return err
 		}
 	}
-	return p.cluster.SetFaults(ctx, p.plan.rules(nodes, nodes, faults))
+	ctx, cancel := context.WithTimeout(ctx, startLimit)
+	defer cancel()
+	for { // a new process reports its status before it accepts rules
+		err := p.cluster.SetFaults(ctx, p.plan.rules(nodes, nodes, faults))
+		if err == nil || errors.Is(err, store.Denied) || sleep.For(ctx, 50*ms) != nil {
+			return err
+		}
+	}
 }
 
 // restart starts a node, and waits until it responds. A node that is cut off may never become ready.
