@@ -291,7 +291,11 @@ func (k *call) limitReadWait(ctx context.Context) {
 	}
 	if r.SessionWaitNs = 0; ok {
 		left := time.Until(end)
-		r.SessionWaitNs = int64(max(left-min(health.MinWait, left/3), 1))
+		reserve := left / 3
+		if k.attempts > 1 && k.progress.refusal == nil { // later attempts are short, and no node has given a reason yet
+			reserve *= 2
+		}
+		r.SessionWaitNs = int64(max(left-min(health.MinWait, reserve), 1))
 	}
 }
 
