@@ -73,7 +73,7 @@ type RestoredKeyspace struct {
 //
 // A keyspace that was deleted from this cluster gets back the grants that it had then, also with SkipUsers.
 // The cluster of the backup keeps its users and roles as they are, if it has a saved user besides the caller.
-// Database 0 of Redis stays what it is. A new cluster gets the saved one.
+// A restore does not change Redis database 0. A new cluster gets the saved one.
 //
 // Each keyspace is filled under another name, and appears whole or not at all. After an error the result
 // lists those that are complete. The call may then be repeated, and skips them.

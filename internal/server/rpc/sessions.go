@@ -45,7 +45,7 @@ type Sessions interface {
 // Evidence has entries that a node knows to be real, even if it does not hold their writes.
 type Evidence struct {
 	Recorded token.Deps // as dependencies, in its replicas or its floor
-	Settled  token.Deps // nobody needs to wait for them
+	Settled  token.Deps // held by all members, or lost
 }
 
 func (s *kv) CompactSession(ctx context.Context, r *kvpb.SessionRequest) (*kvpb.CompactSessionResponse, error) {
