@@ -36,6 +36,7 @@ const (
 	CompareDeleted
 	MemoryClosures
 	Receipts
+	LeaderZone
 )
 
 var table = [...]struct {
@@ -57,6 +58,7 @@ var table = [...]struct {
 	CompareDeleted:   {3, "comparing the revision at which a key was deleted"},
 	MemoryClosures:   {4, "closing actors in keyspaces in memory"},
 	Receipts:         {4, "shortening sessions in keyspaces without fsync"},
+	LeaderZone:       {5, "a preferred zone for the leaders of a keyspace"},
 }
 
 // Allows reports whether a cluster of version v may use f.
