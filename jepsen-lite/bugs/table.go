@@ -153,6 +153,10 @@ var Table = []Row{
 	// The cp groups depend on the lost writes for some seconds, in which a session must be shortened.
 	{Bug: "ForgetGiveUp", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
 	{Bug: "KeepStreamDependencies", Plan: afterLoss, Must: []Need{Faults, InMemory}, Virtual: Pace{Length: 30 * time.Second}, CaughtBy: by{"availability"}},
+	// Only distant nodes have pipelines and overlapping rounds.
+	{Bug: "AckWhenSent", Plan: Plan{Workload: "register", Faults: faults{nemesis.Isolate}, Latency: 10 * time.Millisecond}, Must: []Need{Latency}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
+	// The follower that serves the read must learn of a write later than the writer.
+	{Bug: "JoinRunningRound", Plan: Plan{Workload: "register", Faults: faults{nemesis.Delay}, Latency: 10 * time.Millisecond}, Real: Pace{Length: time.Minute}, CaughtBy: by{"linearizable", "versions"}},
 	// Only a cluster in one process checks its caches.
 	{Bug: "KeepStaleIndex", Plan: Plan{Workload: "register"}, Virtual: quick, Real: quick, CaughtBy: by{"caches", "versions"}},
 	{Bug: "SkipNewRows", Plan: Plan{Workload: "scan"}, Virtual: quick, Real: quick, CaughtBy: by{"caches", "scan"}},

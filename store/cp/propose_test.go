@@ -91,7 +91,8 @@ func TestEntryWaitsOnlyForCallersWhoAreExpected(t *testing.T) {
 					r.queue.Put(&pending{size: c.size})
 				}
 			})
-			if r.nextBatch(); time.Since(first) != c.wait {
+			r.awaitCommand()
+			if r.nextBatch(false); time.Since(first) != c.wait {
 				t.Errorf("%s: waited for %v, want %v", name, time.Since(first), c.wait)
 			}
 		})

@@ -98,6 +98,8 @@ var Bugs = []Bug{
 	{"KeepStreamDependencies", "client: the shared watch stream gives each new session all dependencies that it has seen"},
 	{"DropLockLookalikes", "cp: a restore drops keys whose names resemble the waiters of a lock"},
 	{"ForgetGiveUp", "sessions: shortening a session forgets the writes that it has given up"},
+	{"AckWhenSent", "cp: a pipelined append counts as accepted as soon as it is sent"},
+	{"JoinRunningRound", "cp: over distance, a strong read uses a round that began before it"},
 	{"SkipNewRows", "engine: scans keep skipping a range of deleted rows after a row was written into it"},
 	{"KeepStaleIndex", "cp: the index of keys keeps the first record of a key that is written again"},
 	{"StarveReturningSource", "ap: a member waits for its turn to send for as long as the peer gets any other writes"},

@@ -96,6 +96,8 @@ const (
 	KeepStreamDependencies = false // client: the shared watch stream gives each new session all dependencies that it has seen
 	DropLockLookalikes     = false // cp: a restore drops keys whose names resemble the waiters of a lock
 	ForgetGiveUp           = false // sessions: shortening a session forgets the writes that it has given up
+	AckWhenSent            = false // cp: a pipelined append counts as accepted as soon as it is sent
+	JoinRunningRound       = false // cp: over distance, a strong read uses a round that began before it
 	SkipNewRows            = false // engine: scans keep skipping a range of deleted rows after a row was written into it
 	KeepStaleIndex         = false // cp: the index of keys keeps the first record of a key that is written again
 

@@ -104,6 +104,8 @@ var (
 	KeepStreamDependencies = name == "KeepStreamDependencies" // client: the shared watch stream gives each new session all dependencies that it has seen
 	DropLockLookalikes     = name == "DropLockLookalikes"     // cp: a restore drops keys whose names resemble the waiters of a lock
 	ForgetGiveUp           = name == "ForgetGiveUp"           // sessions: shortening a session forgets the writes that it has given up
+	AckWhenSent            = name == "AckWhenSent"            // cp: a pipelined append counts as accepted as soon as it is sent
+	JoinRunningRound       = name == "JoinRunningRound"       // cp: over distance, a strong read uses a round that began before it
 	SkipNewRows            = name == "SkipNewRows"            // engine: scans keep skipping a range of deleted rows after a row was written into it
 	KeepStaleIndex         = name == "KeepStaleIndex"         // cp: the index of keys keeps the first record of a key that is written again
 

@@ -4,7 +4,7 @@
 // [Open] recovers a member from disk, and [Group.Run] runs it together with the [Service] of its user.
 // The operations are:
 //
-//	propose     Propose, Result
+//	propose     Propose, Result, MajorityDistance
 //	read index  ReadIndex
 //	members     Join, Demote, Remove, Members, Force
 //	transfer    Transfer, Drain, Redirect
@@ -138,8 +138,17 @@
 // Raft would send it each entry by itself. Invariant: the followers that do not pause are a majority with the
 // leader. Tests: TestPausedFollowersLeaveAMajority, TestWritesWaitBrieflyForASpareFollower.
 //
-// Appends are not pipelined, because a pipeline can hang when its connection ends (hashicorp/raft#612).
-// Invariant: a follower has one append with entries in flight. Test: TestPipelineIsRefused.
+// Only appends to distant followers are pipelined (raftnet's pipeline), because batches would shrink for near
+// ones (hashicorp/raft#541). Invariant: a pipeline has at most 4 MiB in flight, or one append. Tests:
+// TestOnlyADistantFollowerGetsAPipeline, TestPipelineLimitsWhatIsInFlight.
+//
+// A pipeline reports every failure as an unsuccessful response, and drops all later appends. The library's
+// pipeline can block its sender forever (hashicorp/raft#612). Invariant: nothing waits in a pipeline that has
+// failed. Tests: TestFailedPipelineNeverBlocksItsSender, TestRaftReplicatesAfterItsPipelineHasFailed.
+//
+// A pipeline sends no empty append while others are in flight (raftnet's sendEmpty), because Raft would repeat
+// it without a pause during a transfer. Invariant: the next response ends the wait. Test:
+// TestTransferWithEntriesInFlight.
 //
 // An outgoing append is cut to a megabyte (storage.Load), because Raft limits only the number of
 // entries. Invariant: it keeps at least one, and Raft counts only those that remain. Test:
@@ -158,6 +167,10 @@
 // TestSnapshotsThatHelpNothingAreReportedAndSlowedDown, TestMemberWithASlowDiskCatchesUpWhileWritesGoOn.
 //
 // # Receiving
+//
+// Appends that wait for the same member are merged (raftnet's appendQueues), because Raft would sync each.
+// Invariant: they are from one leader, and each begins where the one before ends. Tests:
+// TestPipelineKeepsTheOrderAndMergesAtASlowDisk, TestOnlyConsecutiveAppendsOfOneLeaderAreMerged.
 //
 // An incoming append is trimmed (trimAppend). Raft would commit entries that the append does not
 // confirm, and cannot match entries that are in a snapshot. Invariant: only committed entries are

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -68,9 +68,9 @@ type fsm struct {
 	engine  *engine.Engine
 	version *clusterversion.Local
 
-	broken   error                             // the first error
-	applying wake.Broadcast                    // entries are being applied
-	spans    atomic.Pointer[[]*tracing.Origin] // of the last entry that this leader has proposed; nil: none
+	broken   error          // the first error
+	applying wake.Broadcast // entries are being applied
+	spans    sync.Map       // of the traced proposals in flight: []*tracing.Origin by the address of their data
 }
 
 var _ raft.BatchingFSM = (*fsm)(nil)
@@ -81,10 +81,10 @@ var errStopped = errors.New("cp: the state machine has stopped")
 // ApplyBatch applies committed entries.
 func (f *fsm) ApplyBatch(logs []*raft.Log) (results []any) {
 	defer f.dog.watch("a write of the state")()
-	f.note("committed")
+	f.note(logs, "committed")
 	if waited, err := f.log.awaitPersisted(logs[len(logs)-1].Index); waited {
 		f.fail(err)
-		f.note("on the disk of the leader")
+		f.note(logs, "on the disk of the leader")
 	}
 	f.applying.All()
 	if f.broken == nil {
@@ -107,10 +107,15 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) (results []any) {
 func (f *fsm) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0] }
 
 // note adds an event to the spans of the commands that are being applied.
-func (f *fsm) note(event string) {
-	if traced := f.spans.Load(); traced != nil {
-		for _, from := range *traced {
-			from.Note(event)
+func (f *fsm) note(logs []*raft.Log, event string) {
+	for _, log := range logs {
+		if len(log.Data) == 0 {
+			continue
+		}
+		if traced, ok := f.spans.Load(&log.Data[0]); ok {
+			for _, from := range traced.([]*tracing.Origin) {
+				from.Note(event)
+			}
 		}
 	}
 }
@@ -153,20 +158,31 @@ type Proposal struct {
 	Applying <-chan struct{}
 
 	future raft.ApplyFuture
+	traced *byte // its key in fsm.spans, or nil
 }
 
 // Propose passes an entry to Raft and returns without waiting for its result. The spans in traced,
 // which may be nil, get an event at each stage. The caller must pass each proposal to Result, in order.
-func (g *Group) Propose(data []byte, traced *[]*tracing.Origin) Proposal {
-	g.fsm.spans.Store(traced)
-	return Proposal{Applying: g.fsm.applying.Next(), future: g.inst.raft.Load().ApplyLog(raft.Log{Data: data}, EnqueueTimeout)}
+func (g *Group) Propose(data []byte, traced []*tracing.Origin) Proposal {
+	p := Proposal{Applying: g.fsm.applying.Next()}
+	if len(traced) > 0 && len(data) > 0 {
+		p.traced = &data[0]
+		g.fsm.spans.Store(p.traced, traced)
+	}
+	p.future = g.inst.raft.Load().ApplyLog(raft.Log{Data: data}, EnqueueTimeout)
+	return p
 }
+
+// MajorityDistance returns the round trip to the nearest majority if appends to it are pipelined, and otherwise 0.
+// Raft must have started.
+func (g *Group) MajorityDistance() time.Duration { return g.timers.net.MajorityDistance() }
 
 // Result waits until a majority has the entry on disk and this member has applied it, and returns the
 // result of the state machine. After NotLeader and Overloaded the entry is not in the log. After
 // Unknown it may be committed.
 func (g *Group) Result(p Proposal) (any, error) {
 	err := p.future.Error()
+	g.fsm.spans.Delete(p.traced)
 	g.noteProposal(err)
 	if err == nil {
 		err, _ = p.future.Response().(error)

@@ -94,6 +94,8 @@ type Mux struct {
 	net     *raftnet.Mux
 	rounds  groupcommit.Rounds
 	dogs    watchdogs
+
+	overlapping atomic.Int32 // read-index rounds of all groups that run in the background
 }
 
 // NewMux returns the mux of a node. The groups can communicate only while Run runs.
@@ -215,7 +217,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 		err = g.cfg.Engine.Err()
 	}
 	close(g.inst.down)
-	select { // after its shutdown Raft may never answer the entry in flight
+	select { // after its shutdown Raft may never answer the entries in flight
 	case <-drained:
 	case <-time.After(drainTimeout):
 	}
@@ -232,7 +234,7 @@ func (g *Group) Run(ctx context.Context, service Service) error {
 	})
 }
 
-// drainTimeout limits the wait for the entry in flight when the member ends. A leader without
+// drainTimeout limits the wait for the entries in flight when the member ends. A leader without
 // connections gets a result within its lease; the limit is for a disk that hangs.
 const drainTimeout = 5 * time.Second
 

@@ -85,7 +85,7 @@ func (r pacedReader) Read(b []byte) (int, error) {
 var errBehind = errors.New("cp: the disk is behind")
 
 // maxHoldBack is how long an append may wait while the engine accepts no writes. It is below
-// raftnet.RequestTimeout, for which the leader waits, so the leader has only one such append in flight.
+// raftnet.RequestTimeout, for which the leader waits, so the leader does not repeat an append that still waits.
 const maxHoldBack = raftnet.RequestTimeout / 2
 
 // awaitDisk holds an append with entries back while the disk cannot keep up. It would block Raft's main

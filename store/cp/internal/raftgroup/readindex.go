@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -15,13 +16,14 @@ import (
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
 )
 
 // rounds runs the read-index rounds of a member (Ongaro, "Consensus: Bridging Theory and Practice",
-// 6.4), one at a time.
+// 6.4). Each round is a complete proof, so rounds may overlap and end in any order.
 type rounds struct {
 	inst    *instance
 	machine StateMachine
@@ -30,10 +32,9 @@ type rounds struct {
 	tap     tap.Port
 
 	requests    chan *indexRequest                 // for the next round
-	poll        voterPoll                          // only for the goroutine that runs the rounds
-	cancelRound atomic.Pointer[context.CancelFunc] // ends the current round
-	published   atomic.Pointer[voterPoll]          // a copy of poll, for rounds of several groups
-	joined      atomic.Uint64                      // the number of such rounds
+	cancelRound atomic.Pointer[context.CancelFunc] // ends every round in progress
+	poll        atomic.Pointer[voterPoll]          // nil until a round has succeeded
+	joined      atomic.Uint64                      // the number of rounds of several groups
 
 	count, reads, failed atomic.Uint64 // for Figures
 }
@@ -103,17 +104,60 @@ func (r *rounds) awaitRetry(ctx context.Context, changed <-chan struct{}, last e
 	return e
 }
 
-// run runs read-index rounds until ctx ends. Each serves all reads that wait when it begins.
+// maxOverlapping limits the rounds that a node runs in the background. Each may be a call to another node, and
+// they must leave capacity for other calls.
+const maxOverlapping = 512
+
+// run runs read-index rounds until ctx ends. Each serves all reads that wait when it begins. Among near nodes
+// one round runs at a time, which saves CPU time. Among distant ones rounds overlap.
 func (r *rounds) run(ctx context.Context) {
-	for {
-		requests := r.nextRequests(ctx)
-		if requests == nil {
-			return
+	var running sync.WaitGroup
+	defer running.Wait()
+	var inFlight atomic.Int32
+	onNode := &r.timers.mux.overlapping
+	sameLeader := r.untilLeaderChanges(ctx)
+	for requests := r.nextRequests(ctx); requests != nil; requests = r.nextRequests(ctx) {
+		if sameLeader.Err() != nil {
+			sameLeader = r.untilLeaderChanges(ctx)
 		}
-		result := r.runRound(ctx, requests)
-		for _, request := range requests {
-			request.done <- result
+		roundCtx, trip := sameLeader, r.distance()
+		if trip == 0 || onNode.Load() >= maxOverlapping || mutant.JoinRunningRound {
+			r.serve(roundCtx, requests)
+			continue
 		}
+		onNode.Add(1)
+		pause := raftnet.Spacing(trip, int(inFlight.Add(1)))
+		running.Go(func() {
+			r.serve(roundCtx, requests)
+			inFlight.Add(-1)
+			onNode.Add(-1)
+		})
+		_ = sleep.For(ctx, pause) // nextRequests notices the end of ctx
+	}
+}
+
+// untilLeaderChanges returns a context that cancelRound ends.
+func (r *rounds) untilLeaderChanges(ctx context.Context) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	r.cancelRound.Store(&cancel)
+	return ctx
+}
+
+// distance returns the longest round trip to a distant node that a round needs, or 0. A follower near its leader
+// is as far from the majority as the leader is.
+func (r *rounds) distance() time.Duration {
+	toLeader, _ := r.timers.net.Distance(leaderOf(r.inst.raft.Load()))
+	return max(toLeader, r.timers.net.MajorityDistance())
+}
+
+// serve runs a round and passes its result to the requests.
+func (r *rounds) serve(ctx context.Context, requests []*indexRequest) {
+	result := r.runRound(ctx, requests)
+	if mutant.JoinRunningRound && r.distance() > 0 {
+		requests = r.appendWaiting(requests)
+	}
+	for _, request := range requests {
+		request.done <- result
 	}
 }
 
@@ -126,6 +170,11 @@ func (r *rounds) nextRequests(ctx context.Context) (requests []*indexRequest) {
 		return nil
 	}
 	runtime.Gosched() // lets reads that are about to ask join, if they wait for a processor
+	return r.appendWaiting(requests)
+}
+
+// appendWaiting appends the reads that wait for a round.
+func (r *rounds) appendWaiting(requests []*indexRequest) []*indexRequest {
 	for {
 		select {
 		case next := <-r.requests:
@@ -142,7 +191,6 @@ func (r *rounds) nextRequests(ctx context.Context) (requests []*indexRequest) {
 func (r *rounds) runRound(ctx context.Context, requests []*indexRequest) *round {
 	ctx, cancel := context.WithTimeout(ctx, 4*r.timers.electionTimeout())
 	defer cancel()
-	r.cancelRound.Store(&cancel)
 	ctx, span := traceRound(ctx, requests)
 	ctx = r.tapRound(ctx, requests)
 	result := &round{ReadIndex: store.ReadIndex{AskedAt: time.Now()}}
@@ -285,10 +333,14 @@ func (r *rounds) askVoters(ctx context.Context, members []raft.Server, term uint
 	began := time.Now()
 	needed := voters/2 + 1 - confirmed
 	r.tap.Need(ctx, needed)
-	first, rest := r.poll.split(others, needed, question.Round)
+	var poll voterPoll // asks all voters: over distance a late one would cost further round trips
+	if known := r.poll.Load(); known != nil && r.timers.net.MajorityDistance() == 0 {
+		poll = *known
+	}
+	first, rest := poll.split(others, needed, question.Round)
 	askedAll := len(rest) == 0
 	ask(first)
-	late := time.NewTimer(r.poll.patience)
+	late := time.NewTimer(poll.patience)
 	defer late.Stop()
 	var agreed []string
 	var last error
@@ -313,14 +365,11 @@ func (r *rounds) askVoters(ctx context.Context, members []raft.Server, term uint
 		ask(rest)
 		waiting, rest = waiting+len(rest), nil
 	}
-	if len(rest) == 0 {
-		r.poll.fastest = agreed
-	}
 	if askedAll {
-		r.poll.patience = min(max(2*time.Since(began), leastPatience), r.timers.heartbeatTimeout()/2)
+		poll.patience = min(max(2*time.Since(began), leastPatience), r.timers.heartbeatTimeout()/2)
 	}
 	if len(rest) == 0 {
-		r.published.Store(new(r.poll))
+		r.poll.Store(&voterPoll{agreed, poll.patience})
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (m *Mux) beginConfirmations(groups []store.GroupID) (parts map[store.GroupI
 			continue
 		}
 		r := found.(*rounds)
-		ra, poll := r.inst.raft.Load(), r.published.Load()
+		ra, poll := r.inst.raft.Load(), r.poll.Load()
 		term := ra.CurrentTerm()
 		_, applied := r.machine.Applied()
 		if poll == nil || ra.State() != raft.Leader || applied != term || r.tap.Active() || r.joined.Add(1)%surveyEvery == 0 {

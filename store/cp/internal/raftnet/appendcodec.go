@@ -53,7 +53,10 @@ func fromAppend(a *logpb.Append) *raft.AppendEntriesRequest {
 	return args
 }
 
-func toAnswer(number uint64, rpc raft.RPCResponse) *logpb.AppendAnswer {
+func toAnswer(number uint64, rpc raft.RPCResponse, processed bool) *logpb.AppendAnswer {
+	if !processed {
+		return &logpb.AppendAnswer{Number: number, Refused: true}
+	}
 	if rpc.Error != nil {
 		return &logpb.AppendAnswer{Number: number, Error: strings.ToValidUTF8(rpc.Error.Error(), "?")}
 	}

@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -25,7 +26,7 @@ import (
 
 // The small appends of all groups from one node to another share a connection. Appends that are
 // ready at the same time take one write, the receiver stores them with one sync, and their answers
-// take one write again. The receiver processes each append by itself, so a slow group delays no other.
+// take one write again. The receiver processes each group by itself, so a slow group delays no other.
 //
 // The connection begins like that of shared heartbeats, but its header names appendGroup. Then the
 // dialer sends messages of type logpb.Append, and gets a logpb.AppendAnswer for each.
@@ -51,51 +52,46 @@ var (
 
 // appendSender keeps the shared connection to one other node while appends need it.
 type appendSender struct {
-	mux    *Mux
 	wanted chan struct{}              // has a value if an append has found no connection
 	conn   atomic.Pointer[sharedConn] // nil while there is none
 }
 
-func newAppendSender(m *Mux) *appendSender {
-	return &appendSender{mux: m, wanted: make(chan struct{}, 1)}
+func newAppendSender() *appendSender {
+	return &appendSender{wanted: make(chan struct{}, 1)}
 }
 
 // use sends appends over conn until it fails or is no longer used, and closes it.
 func (s *appendSender) use(ctx context.Context, conn net.Conn) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	c := &sharedConn{
-		ctx: ctx, fail: cancel, queue: make(chan *logpb.Append, maxUnanswered),
-		unanswered: make(map[uint64]sentAppend),
-	}
+	c := newSharedConn(ctx, maxUnansweredBytes)
 	s.conn.Store(c)
 	defer s.conn.Store(nil)
-	var running sync.WaitGroup
-	running.Go(func() { cancel(writeBatches(ctx, conn, c.queue, c.shared)) })
-	running.Go(func() { cancel(c.receive(conn)) })
-	c.awaitUnused()
-	_ = conn.Close()
-	running.Wait()
+	go c.awaitUnused()
+	c.run(conn)
 }
 
-// send sends an append and waits for its answer, for RequestTimeout at most. It returns errNotShared
-// if the group's own connection must take the append. s may be nil.
-func (s *appendSender) send(t *Transport, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+// sendShared sends an append and waits for its answer, for RequestTimeout at most. It returns errNotShared
+// if the group's own connection must take the append. p may be zero.
+func (p peer) sendShared(t *Transport, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	size := sizeOf(args)
-	if s == nil || size > maxSharedAppend {
+	if p.appends == nil || size > maxSharedAppend {
 		return errNotShared
 	}
-	c := s.conn.Load()
+	c := cmp.Or(p.beats.pipelineConn(), p.appends.conn.Load())
 	if c == nil {
-		wake.Notify(s.wanted)
+		wake.Notify(p.appends.wanted)
 		return errNotShared
 	}
 	answered := c.enqueue(toAppend(t.cfg.Group, t.cfg.Lineage.Own(), args), size)
 	if answered == nil {
 		return errNotShared
 	}
-	s.mux.wake()
-	timeout := time.NewTimer(RequestTimeout)
+	t.mux.wake()
+	return c.await(t.ctx, answered, RequestTimeout, resp)
+}
+
+// await waits for the answer to an append, and fills in resp. It ends the connection if none comes within limit.
+func (c *sharedConn) await(ctx context.Context, answered <-chan *logpb.AppendAnswer, limit time.Duration, resp *raft.AppendEntriesResponse) error {
+	timeout := time.NewTimer(limit)
 	defer timeout.Stop()
 	select {
 	case answer := <-answered:
@@ -105,21 +101,38 @@ func (s *appendSender) send(t *Transport, args *raft.AppendEntriesRequest, resp 
 		return errNoAnswer
 	case <-c.ctx.Done():
 		return context.Cause(c.ctx)
-	case <-t.ctx.Done():
+	case <-ctx.Done():
 		return raft.ErrTransportShutdown
 	}
 }
 
 // sharedConn is the sending end of one shared connection.
 type sharedConn struct {
-	ctx   context.Context // ends with the connection
-	fail  context.CancelCauseFunc
-	queue chan *logpb.Append // not written yet
+	ctx      context.Context // ends with the connection
+	fail     context.CancelCauseFunc
+	queue    chan *logpb.Append // not written yet
+	maxBytes int                // of the unanswered appends, unless there is only one
 
 	mu         sync.Mutex
 	last       uint64                // number of the newest append
 	unanswered map[uint64]sentAppend // by number
 	bytes      int                   // of unanswered
+}
+
+func newSharedConn(ctx context.Context, maxBytes int) *sharedConn {
+	c := &sharedConn{queue: make(chan *logpb.Append, maxUnanswered), maxBytes: maxBytes, unanswered: make(map[uint64]sentAppend)}
+	c.ctx, c.fail = context.WithCancelCause(ctx)
+	return c
+}
+
+// run sends the queued appends over conn until c.ctx ends or conn fails, and closes conn.
+func (c *sharedConn) run(conn net.Conn) {
+	var running sync.WaitGroup
+	running.Go(func() { c.fail(writeBatches(c.ctx, conn, c.queue, c.shared)) })
+	running.Go(func() { c.fail(c.receive(conn)) })
+	<-c.ctx.Done()
+	_ = conn.Close()
+	running.Wait()
 }
 
 type sentAppend struct {
@@ -132,7 +145,7 @@ type sentAppend struct {
 func (c *sharedConn) enqueue(a *logpb.Append, size int) <-chan *logpb.AppendAnswer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.unanswered) == maxUnanswered || c.bytes+size > maxUnansweredBytes {
+	if len(c.unanswered) == maxUnanswered || c.bytes > 0 && c.bytes+size > c.maxBytes {
 		return nil
 	}
 	c.last++
@@ -174,22 +187,22 @@ func (c *sharedConn) receive(conn net.Conn) error {
 	}
 }
 
-// awaitUnused ends the connection when nothing was sent for keepConnections. It returns when the
-// connection has ended for any reason.
+// awaitUnused ends the connection when nothing was sent for keepConnections and nothing is in flight. It
+// returns when the connection has ended for any reason.
 func (c *sharedConn) awaitUnused() {
 	for before := uint64(0); sleep.For(c.ctx, keepConnections) == nil; {
 		c.mu.Lock()
-		last := c.last
+		last, inFlight := c.last, len(c.unanswered)
 		c.mu.Unlock()
-		if last == before {
+		if last == before && inFlight == 0 {
 			c.fail(errUnused)
 		}
 		before = last
 	}
 }
 
-// sharedDecoding leaves room for the fields that sizeOf does not count.
-var sharedDecoding = protodelim.UnmarshalOptions{MaxSize: 4 * maxSharedAppend}
+// sharedDecoding accepts an append with the largest entry.
+var sharedDecoding = protodelim.UnmarshalOptions{MaxSize: 64 << 20}
 
 // writeBatches writes the queued messages until ctx ends or a write fails. Messages that are queued
 // together take one write. more reports whether other messages may be about to follow.
@@ -218,9 +231,6 @@ func writeBatches[M proto.Message](ctx context.Context, conn io.Writer, queue <-
 // receiveAppends answers the appends of a shared connection until it ends.
 func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
-	if _, err := conn.Write([]byte{sharedHello}); err != nil {
-		return
-	}
 	running, ctx := errgroup.WithContext(ctx)
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
@@ -229,6 +239,19 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 	running.Go(func() error {
 		return writeBatches(ctx, conn, answers, func() bool { return len(slots) > 0 })
 	})
+	queues := appendQueues{waiting: make(map[appendTarget][]receivedAppend)}
+	serve := func(to appendTarget) {
+		for args, numbers := queues.take(to); args != nil; args, numbers = queues.take(to) {
+			resp, ok := m.process(to, args)
+			for _, number := range numbers {
+				select {
+				case answers <- toAnswer(number, resp, ok):
+				case <-ctx.Done():
+				}
+				<-slots
+			}
+		}
+	}
 	running.Go(func() error {
 		in := bufio.NewReaderSize(conn, requestBuffer)
 		for {
@@ -241,27 +264,21 @@ func (m *Mux) receiveAppends(ctx context.Context, conn net.Conn) {
 			case <-ctx.Done():
 				return nil
 			}
-			go func() { // it ends with the group, which may outlive the connection
-				answer := m.answer(a)
-				select {
-				case answers <- answer:
-				case <-ctx.Done():
-				}
-				<-slots
-			}()
+			to := appendTarget{store.GroupID{Keyspace: a.Keyspace, Shard: a.Shard}, a.Lineage}
+			if queues.add(to, receivedAppend{a.Number, fromAppend(a)}) {
+				go serve(to) // it ends with the group, which may outlive the connection
+			}
 		}
 	})
 	_ = running.Wait() // the sender notices the end by itself
 }
 
-// answer passes an append to the member of its group, and returns the answer.
-func (m *Mux) answer(a *logpb.Append) *logpb.AppendAnswer {
-	t := m.transport(store.GroupID{Keyspace: a.Keyspace, Shard: a.Shard})
-	if t != nil && t.ctx.Err() == nil && t.cfg.Lineage.Admits(a.Lineage) {
-		m.wake()
-		if resp, ok := t.receive(raft.RPC{Command: fromAppend(a)}); ok {
-			return toAnswer(a.Number, resp)
-		}
+// process passes an append to its member, and returns the response. It returns false if the member is not running.
+func (m *Mux) process(to appendTarget, args *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
+	t := m.transport(to.group)
+	if t == nil || t.ctx.Err() != nil || !t.cfg.Lineage.Admits(to.lineage) {
+		return raft.RPCResponse{}, false
 	}
-	return &logpb.AppendAnswer{Number: a.Number, Refused: true}
+	m.wake()
+	return t.receive(raft.RPC{Command: args})
 }

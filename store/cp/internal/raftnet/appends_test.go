@@ -166,12 +166,12 @@ func TestSharedAppendKeepsItsFields(t *testing.T) {
 			}
 			return answer, true
 		})
-		resp, shared := new(raft.AppendEntriesResponse), n.muxes["n1"].peer("n2").appends
-		if err := shared.send(trans, args, resp); err != nil || !reflect.DeepEqual(resp, answer.Response) {
+		resp, shared := new(raft.AppendEntriesResponse), n.muxes["n1"].peer("n2")
+		if err := shared.sendShared(trans, args, resp); err != nil || !reflect.DeepEqual(resp, answer.Response) {
 			t.Errorf("the answer is %+v, %v, want %+v", resp, err, answer.Response)
 		}
 		answer = raft.RPCResponse{Error: errors.New("the disk is behind")}
-		if err := shared.send(trans, args, resp); !errors.Is(err, remoteError("the disk is behind")) {
+		if err := shared.sendShared(trans, args, resp); !errors.Is(err, remoteError("the disk is behind")) {
 			t.Errorf("the error is %v, want that of the follower", err)
 		}
 	})

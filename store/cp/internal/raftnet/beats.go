@@ -11,9 +11,11 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -58,10 +60,13 @@ type beatSender struct {
 	mux *Mux
 	to  string
 
-	mu     sync.Mutex
-	trip   roundTrips
-	pauses pauses     // between answers
-	sent   []sentBeat // not answered yet, oldest first
+	pipelines atomic.Pointer[sharedConn] // nil unless the node is distant
+
+	mu        sync.Mutex
+	connected bool
+	trip      roundTrips
+	pauses    pauses     // between answers
+	sent      []sentBeat // not answered yet, oldest first
 }
 
 type sentBeat struct {
@@ -94,23 +99,24 @@ func (s *beatSender) connect(ctx context.Context) error {
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	s.reset()
-	defer s.reset()
-	received := make(chan struct{})
-	defer func() { _ = conn.Close(); <-received }()
-	go func() {
-		defer close(received)
+	s.reset(true)
+	defer s.reset(false)
+	var running sync.WaitGroup
+	defer func() { _ = conn.Close(); running.Wait() }()
+	distant := make(chan struct{}, 1)
+	running.Go(func() {
 		defer cancel()
-		s.receive(conn)
-	}()
+		s.receive(conn, distant)
+	})
+	running.Go(func() { s.mux.shareWhenWanted(ctx, s.to, pipelineGroup, distant, s.usePipelines) })
 	return s.send(ctx, conn)
 }
 
 // reset records that a connection has begun or ended. The next one may lead to another process, so
 // everything that is known about the followers there is forgotten.
-func (s *beatSender) reset() {
+func (s *beatSender) reset(connected bool) {
 	s.mu.Lock()
-	s.sent = nil
+	s.sent, s.connected = nil, connected
 	s.mu.Unlock()
 	for _, t := range s.mux.groups() {
 		t.followers.get(s.to).mayHaveLeft()
@@ -160,6 +166,13 @@ func (s *beatSender) unsettled() bool {
 	return s.trip.unsettled()
 }
 
+// distant reports whether the link to the node is long enough for pipelines.
+func (s *beatSender) distant() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.trip.distant
+}
+
 // note records a beat that is about to be sent. It returns false if too many are unanswered, and an
 // error if the other node has been silent for too long.
 func (s *beatSender) note(b sentBeat) (bool, error) {
@@ -176,8 +189,8 @@ func (s *beatSender) note(b sentBeat) (bool, error) {
 	return true, nil
 }
 
-// receive processes answers until the connection ends.
-func (s *beatSender) receive(conn net.Conn) {
+// receive processes answers until the connection ends. It notifies distant while the node is distant.
+func (s *beatSender) receive(conn net.Conn, distant chan<- struct{}) {
 	in := bufio.NewReaderSize(conn, 512)
 	for {
 		if _, err := in.Peek(1); err != nil {
@@ -186,6 +199,11 @@ func (s *beatSender) receive(conn net.Conn) {
 		b, ok := s.answered(time.Now())
 		if !ok {
 			return // there is no beat that this could answer
+		}
+		if s.distant() {
+			wake.Notify(distant)
+		} else if c := s.pipelineConn(); c != nil {
+			c.fail(errNotDistant)
 		}
 		follows := make([]byte, answerLen(len(b.claims)))
 		if _, err := io.ReadFull(in, follows); err != nil {

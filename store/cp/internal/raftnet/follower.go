@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -54,6 +55,8 @@ type follower struct {
 	matchLost     wake.Broadcast // match is no longer valid
 
 	paused bool // independent of state, and guarded by followers.mu: see pauseIfSpare
+
+	bulk atomic.Pointer[sharedConn] // independent of state: see pipeline.bulkConn
 }
 
 // followers has what a leader knows about each member of its group, by the member's name.

@@ -32,7 +32,7 @@ import (
 // connection begins with twenty bytes: its group and the group's lineage.
 //
 // Mux also sends and receives what the node's groups share: heartbeats (beats.go), small appends
-// (appends.go) and the questions of read-index rounds (terms.go).
+// (appends.go), pipelines to distant nodes (distance.go) and the questions of read-index rounds (terms.go).
 type Mux struct {
 	ep    *link.Endpoint
 	began time.Time
@@ -103,7 +103,10 @@ func (m *Mux) route(ctx context.Context, conn net.Conn) {
 	case termGroup:
 		m.receiveQuestions(conn)
 		return
-	case appendGroup:
+	case appendGroup, pipelineGroup:
+		_, _ = conn.Write([]byte{sharedHello}) // after an error the first read fails, too
+		fallthrough
+	case bulkGroup:
 		m.receiveAppends(ctx, conn)
 		return
 	}
@@ -200,7 +203,7 @@ func (m *Mux) dial(ctx context.Context, to string, group store.GroupID, lineage 
 
 var errNoSharing = errors.New("cp: the node shares no connections")
 
-// dialShared opens a connection that groups share. kind is beatGroup, appendGroup or termGroup.
+// dialShared opens a connection that groups share. kind is beatGroup, appendGroup, pipelineGroup or termGroup.
 func (m *Mux) dialShared(ctx context.Context, to string, kind store.GroupID) (net.Conn, error) {
 	conn, err := m.dial(ctx, to, kind, 0)
 	if err != nil {
@@ -341,7 +344,7 @@ func (m *Mux) runPeers(ctx context.Context) {
 		}
 		for name := range needed {
 			if needed[name] && stops[name] == nil {
-				p := peer{&beatSender{mux: m, to: name}, newAppendSender(m), newTermSender(name)}
+				p := peer{&beatSender{mux: m, to: name}, newAppendSender(), newTermSender(name)}
 				life, stop := context.WithCancel(ctx)
 				stops[name] = stop
 				m.setPeer(name, p)

@@ -157,15 +157,13 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	for wait := firstRetry; ; wait = min(2*wait, lastRetry) {
 		resets, changed := f.beginAppend(args)
 		if changed != nil {
-			t.awaitEntries(args.PrevLogEntry, changed)
+			t.awaitEntries(t.ctx, args.PrevLogEntry, changed)
 			*resp = raft.AppendEntriesResponse{Term: args.Term, LastLog: args.PrevLogEntry, Success: true}
 			return nil
 		}
 		err := t.sendAppend(id, target, args, resp)
 		if err == nil && resp.Success {
-			t.loops.appended(id)
-			t.catchUps.appended(id, args)
-			f.acknowledged(args, resets)
+			t.noteAccepted(f, id, args, resets)
 			t.pauseIfSpare(string(id), f, args)
 		}
 		if err == nil || t.cfg.Member.Stale(args.Term, string(id)) || sleep.For(t.ctx, wait) != nil {
@@ -174,13 +172,20 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	}
 }
 
+// noteAccepted records that a follower has accepted an append. resets is the result of beginAppend.
+func (t *Transport) noteAccepted(f *follower, id raft.ServerID, args *raft.AppendEntriesRequest, resets uint64) {
+	t.loops.appended(id)
+	t.catchUps.appended(id, args)
+	f.acknowledged(args, resets)
+}
+
 // maxIdle is the longest time for which awaitEntries keeps Raft from checking again whether there
 // is something to send.
 const maxIdle = 10 * time.Second
 
-// awaitEntries returns when the log has entries after last, when changed is closed, or after
-// maxIdle.
-func (t *Transport) awaitEntries(last uint64, changed <-chan struct{}) {
+// awaitEntries returns when the log has entries after last, when changed is closed, when ctx ends,
+// or after maxIdle.
+func (t *Transport) awaitEntries(ctx context.Context, last uint64, changed <-chan struct{}) {
 	over := time.NewTimer(maxIdle)
 	defer over.Stop()
 	for {
@@ -194,7 +199,7 @@ func (t *Transport) awaitEntries(last uint64, changed <-chan struct{}) {
 			return
 		case <-over.C:
 			return
-		case <-t.ctx.Done():
+		case <-ctx.Done():
 			return
 		}
 	}
@@ -234,7 +239,7 @@ func (ids tappedEntries) contain(id tap.WriteID) bool { return slices.Contains(i
 func (t *Transport) sendAppend(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	entries := t.tapped(args)
 	t.cfg.Tap.SendEntries(string(id), entries)
-	err := t.mux.peer(string(target)).appends.send(t, args, resp)
+	err := t.mux.peer(string(target)).sendShared(t, args, resp)
 	if errors.Is(err, errNotShared) {
 		err = t.network.AppendEntries(id, target, args, resp)
 	}

@@ -1,7 +1,6 @@
 package raftnet
 
 import (
-	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -73,12 +72,6 @@ func TestIdleLeaderKnowsHowLongHeartbeatsPause(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestPipelineIsRefused(t *testing.T) {
-	if _, err := new(network).AppendEntriesPipeline("n2", "n2"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
-		t.Errorf("AppendEntriesPipeline returns %v", err)
-	}
 }
 
 func TestOnlyAnAppendWithoutNewsIsAnsweredLocally(t *testing.T) {

@@ -11,6 +11,8 @@ const (
 	maxTrip = 2 * time.Second
 	// tripNoise is the usual difference between round trips on a busy machine.
 	tripNoise = 20 * time.Millisecond
+	// distantTrip is the round trip from which a node is distant.
+	distantTrip = 8 * time.Millisecond
 )
 
 // roundTrips keeps the last round trips to a node, and their median. A lost packet, a busy machine
@@ -20,16 +22,19 @@ type roundTrips struct {
 	last    [tripSamples]time.Duration
 	count   int
 	typical time.Duration
+	// distant is set when all samples are long and most are similar, which those of a busy machine are not.
+	// One sample below half of distantTrip clears it.
+	distant bool
 }
 
-// unsettled reports whether there are few samples, or the last one is far from the others:
-// the link may have changed.
+// unsettled reports whether there are few samples, or the link may have changed: the last sample is far
+// from the others, or the node may be about to become distant.
 func (t *roundTrips) unsettled() bool {
 	if t.count < tripSamples {
 		return true
 	}
 	last := t.last[(t.count-1)%tripSamples]
-	return (last - t.typical).Abs() > t.typical/2+tripNoise
+	return (last-t.typical).Abs() > t.typical/2+tripNoise || !t.distant && last >= 2*distantTrip
 }
 
 func (t *roundTrips) add(trip time.Duration) {
@@ -39,6 +44,11 @@ func (t *roundTrips) add(trip time.Duration) {
 	sorted := known[:min(t.count, tripSamples)]
 	slices.Sort(sorted)
 	t.typical = min(sorted[len(sorted)/2], maxTrip)
+	if least := sorted[0]; least < distantTrip/2 {
+		t.distant = false
+	} else if t.count >= tripSamples/3 && least >= distantTrip && t.typical <= least*3/2 {
+		t.distant = true
+	}
 }
 
 // pauses records the longest recent pause between two messages of a node. The value decreases over

@@ -88,12 +88,6 @@ func (n *network) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.
 	return n.call(to, timeoutNow, args, resp)
 }
 
-// AppendEntriesPipeline is not supported. Only one entry at a time is replicated, and Raft's pipeline
-// can hang when its connection ends (hashicorp/raft#612).
-func (n *network) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
-	return nil, raft.ErrPipelineReplicationNotSupported
-}
-
 func (n *network) LocalAddr() raft.ServerAddress { return raft.ServerAddress(n.node) }
 
 func (n *network) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte { return []byte(addr) }
