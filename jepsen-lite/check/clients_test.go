@@ -86,9 +86,10 @@ func eachSecond(from, to int, row string) (text string) {
 
 func TestOneDeadNodeStopsNoUnrelatedKey(t *testing.T) {
 	const (
-		stranded  = "c1 10500-10505 put x 1"
-		blocked   = "although their keys needed nothing"
-		unordered = "gave up the order across keys, although"
+		stranded   = "c1 10500-10505 put x 1"
+		oldCluster = `c1 1-2 put x 1 call{"no_floor":true}`
+		blocked    = "although their keys needed nothing"
+		unordered  = "gave up the order across keys, although"
 	)
 	for name, c := range map[string]struct{ mode, text, faults, fails string }{
 		"new keys are refused":         {"lww", stranded + eachSecond(12, 18, "put! k# # code=SessionUnreachable"), nodeDown, blocked},
@@ -114,6 +115,9 @@ func TestOneDeadNodeStopsNoUnrelatedKey(t *testing.T) {
 		"the value has no room":        {"lww", "c1 1-2 put! x " + strings.Repeat("v", timing.SmallValue+1) + " code=TooLarge", "", ""},
 		"unordered until a loss shows": {"lww", eachSecond(20, 45, "put k# # unordered volatile"), nodeDown, ""},
 		"unordered long after a loss":  {"lww", eachSecond(20, 55, "put k# # unordered volatile"), nodeDown, unordered},
+		"unordered at version 1":       {"lww", oldCluster + eachSecond(1, 5, "put k# # unordered"), "", ""},
+		"unordered after the upgrade":  {"lww", oldCluster + eachSecond(1, 7, "put k# # unordered"), "", unordered},
+		"another client is limited":    {"lww", oldCluster + "\nc2 3-4 put y 1 unordered", "", unordered},
 		"ordered and without a fault":  {"lww", "c1 1-2 put x 1", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

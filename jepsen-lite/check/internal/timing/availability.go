@@ -328,15 +328,19 @@ const (
 	reorderTimeAfterLoss = 30 * time.Second
 )
 
-// needlesslyUnordered looks for a call that gave up the order across keys without a recent fault.
+// needlesslyUnordered looks for a call that gave up the order across keys without a recent fault or session limit.
 func needlesslyUnordered(r *record.Record) *verdict.Violation {
 	limit := reorderTime
 	if r.Any(func(op *history.Op) bool { return op.Volatile }) {
 		limit = reorderTimeAfterLoss
 	}
+	excusedUntil := make(map[string]time.Duration) // by client
 	for _, op := range r.Ops {
+		if op.NoFloor {
+			excusedUntil[op.Client] = op.Start + reorderTime
+		}
 		recent := func(w history.Window) bool { return w.Begin < op.End && op.Start <= w.Stop+limit }
-		if op.Unordered && !slices.ContainsFunc(r.History.Faults, recent) {
+		if op.Unordered && op.Start >= excusedUntil[op.Client] && !slices.ContainsFunc(r.History.Faults, recent) {
 			return verdict.Violationf([]*history.Op{op}, "%s of %s at %s gave up the order across keys, although there was no fault in the %v before",
 				op.Kind, record.KeyOf(op), show.Time(op.Start), limit)
 		}
