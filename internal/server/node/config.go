@@ -38,6 +38,9 @@ type Config struct {
 	// and without Join the node does the same, and logs a warning. It has no effect on a directory
 	// that belongs to a cluster.
 	NewCluster bool
+	// Trial states that the directory is a copy that is being tried out. The node connects only with other such
+	// nodes, and finds them through Join.
+	Trial bool
 	// OldFormat makes a cluster that this node starts begin at the first cluster version. It is for tests of
 	// the upgrade.
 	OldFormat bool

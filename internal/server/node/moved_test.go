@@ -21,6 +21,7 @@ type site struct {
 	nodes   int // that each node expects
 	disks   map[string]vfs.FS
 	stops   []func() error
+	trial   bool
 }
 
 func newSite(nodes int, network *link.Network) *site {
@@ -35,10 +36,10 @@ func (s *site) run(t *testing.T, name, address string, join ...string) *node.Nod
 		t.Fatal(err)
 	}
 	if s.disks[name] == nil {
-		s.disks[name] = vfs.NewMem()
+		s.disks[name] = vfs.NewCrashableMem()
 	}
 	n, stop := run(t, node.Config{
-		Node: name, Data: "/" + name, Join: join, Expect: s.nodes, Timing: node.Classroom,
+		Node: name, Data: "/" + name, Join: join, Expect: s.nodes, Timing: node.Classroom, Trial: s.trial,
 		Network: node.Network{Endpoint: door, DialSeed: s.network.DialClient},
 		Storage: node.Storage{FS: s.disks[name], MemTable: 256 << 10},
 	})

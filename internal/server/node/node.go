@@ -84,7 +84,7 @@ func Open(cfg Config) (*Node, error) {
 	if n.endpoint, err = n.openListener(); err != nil {
 		return nil, err
 	}
-	n.book.Met = n.endpoint.Met
+	n.book.Met, n.book.NamesOnly = n.endpoint.Met, cfg.Trial
 	n.frontends, err = frontends.Listen(frontends.Config{
 		Node: cfg.Node, Admin: cfg.Network.Admin, Web: cfg.Network.Web, API: cfg.Network.API, Redis: cfg.Network.Redis,
 		RedisKeyspace: cfg.Network.RedisKeyspace, PlainHTTP: cfg.Network.PlainHTTP, AllowFaults: cfg.AllowFaults, PageJudge: cfg.PageJudge,
@@ -102,7 +102,7 @@ func Open(cfg Config) (*Node, error) {
 	n.member = join.New(join.Config{
 		Node: cfg.Node, Zone: cfg.Zone, Data: cfg.Data, Seeds: cfg.Join, NewCluster: cfg.NewCluster, DialSeed: n.cfg.Network.DialSeed,
 		AdminAddr: n.AdminAddr, Engine: n.engine, Identity: id, Endpoint: n.endpoint, Certs: n.certs, Book: n.book, Clock: n.cfg.Clock, Logger: cfg.Logger,
-		Version: n.version, OldFormat: cfg.OldFormat, Moved: n.refresh, Recorded: n.checkReady,
+		Version: n.version, OldFormat: cfg.OldFormat, Trial: cfg.Trial, Moved: n.refresh, Recorded: n.checkReady,
 	})
 	return n, nil
 }

@@ -55,6 +55,7 @@ func newFlags(usage io.Writer) *flags {
 	s.StringVar(&f.cfg.Network.Redis, "redis", "", "address for clients of Redis, for example 127.0.0.1:6379 (default: none)")
 	s.StringVar(&f.cfg.Network.RedisKeyspace, "redis-keyspace", "", "keyspace that clients of Redis use as database 0 (default: the cluster's first keyspace)")
 	s.StringSliceVar(&f.cfg.Join, "join", nil, "--listen addresses of nodes to join; without it a node with an empty directory starts a new cluster")
+	s.BoolVar(&f.cfg.Trial, "trial", false, "try out a copy of a data directory, isolated from the original cluster; name the other copies in --join")
 	s.BoolVar(&f.cfg.NewCluster, "new-cluster", false, "start a new cluster if the data directory is empty; without this flag and --join a node does so with a warning")
 	s.StringVar(&f.cfg.Zone, "zone", "", "zone of the node, such as a rack or a data centre: replicas are spread over zones")
 	s.IntVar(&f.cfg.Expect, "expect", 0, "report ready only after the cluster has had this many nodes")

@@ -22,7 +22,7 @@ import (
 // introduction describes this process to the link.
 func (m *Member) introduction() link.Introduction {
 	return link.Introduction{
-		Cluster: m.id.Cluster, Start: m.id.Start, Resolve: m.cfg.Book.Resolve,
+		Cluster: m.linkCluster(), Start: m.id.Start, Resolve: m.cfg.Book.Resolve,
 		Follows: m.follows, Gaps: m.id.Gaps, Remember: m.remember,
 		DuplicateNode: func(t link.DuplicateNode) {
 			m.cfg.Logger.Warn("two processes of one node were met, and the later one is refused",
@@ -50,6 +50,10 @@ func (m *Member) announceMember(ctx context.Context) error {
 		return err
 	}
 	for name, run := range met {
+		if m.cfg.Trial {
+			run.Addr = ""
+			met[name] = run
+		}
 		m.cfg.Book.Learn([]shard.Node{{Name: name, Addr: run.Addr}})
 	}
 	m.markSoleMember(met)
@@ -227,6 +231,9 @@ func (m *Member) reportOtherCluster(other link.OtherCluster) {
 // Warnings returns which nodes of other clusters were refused lately, and what to do.
 func (m *Member) Warnings() []string {
 	var list []string
+	if m.cfg.Trial {
+		list = append(list, trialWarning)
+	}
 	for _, other := range m.cfg.Endpoint.OtherClusters() {
 		why := other.Err(m.cfg.Node)
 		list = append(list, why.Msg+"; "+why.Try)

@@ -38,6 +38,8 @@ type Config struct {
 	Seeds []string
 	// NewCluster states that starting a cluster is intended.
 	NewCluster bool
+	// Trial isolates the node from all nodes without it: see trial.go.
+	Trial bool
 	// OldFormat makes a cluster that this node starts begin at the first cluster version.
 	OldFormat bool
 	DialSeed  func(ctx context.Context, addr string) (net.Conn, error)
@@ -123,6 +125,8 @@ func (m *Member) Self() shard.Node {
 func (m *Member) Enter(ctx context.Context) (*kvpb.GossipKeys, error) {
 	m.cfg.Book.Note(m.cfg.Node, m.cfg.Endpoint.Addr(), m.cfg.Endpoint.GossipAddr(), m.id.Start)
 	switch {
+	case m.cfg.Trial && m.id.Cluster == "":
+		return nil, m.emptyTrial()
 	case len(m.cfg.Seeds) > 0 && m.id.Cluster == "":
 		// The number of the directory is saved first: the cluster may record it before the answer
 		// arrives, and must find the same number when the node asks again.
@@ -250,6 +254,9 @@ func (m *Member) Admit(ctx context.Context, c *catalog.Catalog, r *kvpb.JoinRequ
 			Try: "another --data directory, or --join addresses of its own cluster",
 		}
 	}
+	if m.cfg.Trial {
+		return nil, m.closedTrial()
+	}
 	if m.Misplaced(c) {
 		return nil, m.refuseJoin()
 	}
@@ -320,6 +327,10 @@ func (m *Member) findSeed(ctx context.Context, seed string) {
 	defer cc.Close()
 	s, err := kvpb.NewAdminClient(cc).Status(ctx, &kvpb.StatusRequest{})
 	if err != nil || s.GetCluster() != m.id.Cluster || s.GetNode() == m.cfg.Node || s.GetSelf() == nil {
+		return
+	}
+	if s.GetTrial() != m.cfg.Trial {
+		m.cfg.Logger.Warn("a seed is ignored, because only one of the two nodes runs with --trial", "node", m.cfg.Node, "seed", seed)
 		return
 	}
 	m.cfg.Book.Note(s.GetNode(), s.GetSelf().GetAddr(), s.GetSelf().GetGossip(), s.GetStart())

@@ -22,6 +22,8 @@ import (
 type Book struct {
 	// Met returns what the node said when it connected, as link.Endpoint.Met does.
 	Met func(name string) (addr string, start uint64, ok bool)
+	// NamesOnly makes Learn ignore addresses. In a copy of a cluster, the stored ones lead to the original.
+	NamesOnly bool
 
 	mu    sync.Mutex
 	addrs map[string]address
@@ -47,6 +49,9 @@ func (b *Book) Learn(nodes []shard.Node) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, n := range nodes {
+		if b.NamesOnly {
+			n.Addr, n.Gossip = "", ""
+		}
 		if !b.addrs[n.Name].said {
 			b.addrs[n.Name] = address{addr: n.Addr, gossip: n.Gossip}
 		}
@@ -93,7 +98,7 @@ func (b *Book) Resolve(name string) (addr, gossip string, ok bool) {
 func (b *Book) Correct(nodes []shard.Node) []shard.Node {
 	nodes = slices.Clone(nodes)
 	for i := range nodes {
-		if addr, gossip, ok := b.Resolve(nodes[i].Name); ok {
+		if addr, gossip, ok := b.Resolve(nodes[i].Name); ok || b.NamesOnly {
 			nodes[i].Addr, nodes[i].Gossip = addr, gossip
 		}
 	}

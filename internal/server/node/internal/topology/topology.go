@@ -100,7 +100,8 @@ func (v *View) Refresh() {
 	t.Cluster, t.Epoch, t.Node = v.cfg.Cluster, v.cfg.Epoch, v.cfg.Node
 	// After a start, the copy of the catalog may be behind the directory.
 	t.Version = max(t.Version, v.cfg.Version.Get())
-	if !v.cfg.Catalog.HasLeader() { // nobody can tell the catalog that a node has moved
+	// Without a leader, nobody can tell the catalog that a node has moved.
+	if !v.cfg.Catalog.HasLeader() || v.cfg.Book.NamesOnly {
 		t.Nodes = v.cfg.Book.Correct(t.Nodes)
 	}
 	t.Keyspaces = append([]shard.Keyspace{v.System()}, serving(t.Keyspaces)...)
