@@ -204,7 +204,7 @@ func (p Permit) Done(v Verdict) {
 	if n.circuit.version.Load() == p.version && !n.circuit.config.Off {
 		halfOpen := n.circuit.state() == circuitbreaker.HalfOpenState
 		switch {
-		case v == Answered || v == NoQuorum || v == Excused:
+		case v == Answered || v == NoQuorum || v == Refused || v == Excused:
 			n.circuit.breaker.RecordSuccess()
 		case v == TimedOut || halfOpen:
 			n.circuit.breaker.RecordFailure()
