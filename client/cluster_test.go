@@ -382,9 +382,11 @@ func must(t *testing.T, err error) {
 // noFloor is the part of a fake node that accepts all dependencies of sessions.
 type noFloor struct{ rpc.Sessions }
 
-func (noFloor) Prove(_ context.Context, _ store.GroupID, seen token.Deps) (token.Deps, error) {
+func (noFloor) Prove(_ context.Context, _ store.GroupID, seen token.Deps, _ token.Token) (token.Deps, error) {
 	return seen, nil
 }
+
+func (noFloor) Sign(store.GroupID, store.Entry, store.Deps, token.Token) []byte { return nil }
 
 func (noFloor) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _ int) (token.Deps, error) {
 	return proved, nil

@@ -177,7 +177,7 @@ func (d *direct) read(ctx context.Context, ks shard.Keyspace, group store.GroupI
 		s.noteError(err)
 		return store.Page{}, err
 	}
-	return r.page, s.read(d.c.router.Topology(), answer{r.group, r.page.Entry, r.page.Deps, r.token, q.Level, isResumable(ks, q)})
+	return r.page, s.read(d.c.router.Topology(), answer{r.group, r.page.Entry, r.page.Deps, r.page.Signatures, r.token, q.Level, isResumable(ks, q)})
 }
 
 // hostsOf returns the nodes that are known to serve such reads. For bounded reads all sessions

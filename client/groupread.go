@@ -296,7 +296,7 @@ func cloned(p store.Page) store.Page {
 		item.Fields, item.Remaining = slices.Clone(item.Fields), slices.Clone(item.Remaining)
 	}
 	p.Context, p.Entry, p.Deps = bytes.Clone(p.Context), bytes.Clone(p.Entry), bytes.Clone(p.Deps)
-	p.KeyEntry = bytes.Clone(p.KeyEntry)
+	p.KeyEntry, p.Signatures = bytes.Clone(p.KeyEntry), bytes.Clone(p.Signatures)
 	return p
 }
 

@@ -132,11 +132,12 @@ func (s *Session) emptyBranch() *Session {
 // answer is what a session must remember of an answer: its entry, and its dependencies in other
 // groups.
 type answer struct {
-	group store.GroupID
-	entry store.Entry
-	deps  store.Deps
-	token []byte      // that was sent, if the answer covers it
-	level store.Level // at which the answer covers it
+	group      store.GroupID
+	entry      store.Entry
+	deps       store.Deps
+	signatures []byte
+	token      []byte      // that was sent, if the answer covers it
+	level      store.Level // at which the answer covers it
 	// resumable reports that a watch may continue after the answer: see Since.
 	resumable bool
 }
@@ -167,6 +168,7 @@ func (s *Session) fold(t shard.Topology, a answer, into func(*token.Token, store
 	if err := into(&s.tok, a.group, a.entry); err != nil {
 		return err
 	}
+	s.tok.AddSignatures(a.signatures)
 	if len(a.token) == 0 || !token.HasClosed(a.entry) {
 		return nil
 	}
@@ -300,7 +302,7 @@ const MaxToken = token.MaxString
 // the Conflict.
 func (c *Client) remember(s *Session, group store.GroupID, tok []byte, r store.Result, outcome error) error {
 	t := c.router.Topology()
-	came := answer{group: group, entry: r.Entry, deps: r.Deps, token: tok}
+	came := answer{group: group, entry: r.Entry, deps: r.Deps, signatures: r.Signatures, token: tok}
 	switch {
 	case outcome == nil:
 		if err := s.wrote(t, came); err != nil {

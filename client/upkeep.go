@@ -48,6 +48,9 @@ func (c *Client) compactIfDue(ctx context.Context, s *Session, keep uint64) {
 	last := s.compaction
 	due := size.Exceeds(token.Large) && last.running == nil &&
 		(size.Groups >= last.left+compactAgainGroups || time.Since(last.ended) >= compactAgainAfter)
+	if due && s.own == nil && size.Components <= token.Large.Components {
+		due = !c.router.SpansRegions() // a shorter token is not worth the wait
+	}
 	if due {
 		s.compaction.running = make(chan struct{})
 	}

@@ -348,16 +348,17 @@ func ParseDurability(name string) (Durability, error) {
 
 // Result is the result of a command.
 type Result struct {
-	Revision uint64 // cp: of this write; on Conflict, of what the condition saw
-	Replaced uint64 // cp: the revision this write replaced, 0 if there was none
-	Found    bool   // the key, or its field, was there before; on Conflict, when the condition looked
-	Value    []byte // on Conflict: the value the condition saw; of an Increment, the sum
-	Context  Entry  // ap: covers this write and what it superseded
-	Acked    int    // ap: replicas known to hold it, this one included
-	Wanted   int    // ap: replicas that w asked for
-	Entry    Entry  // what a session must remember of having written this
-	Deps     Deps   // and of other groups, as the answer may show what depends on them
-	Proof    Proof
+	Revision   uint64 // cp: of this write; on Conflict, of what the condition saw
+	Replaced   uint64 // cp: the revision this write replaced, 0 if there was none
+	Found      bool   // the key, or its field, was there before; on Conflict, when the condition looked
+	Value      []byte // on Conflict: the value the condition saw; of an Increment, the sum
+	Context    Entry  // ap: covers this write and what it superseded
+	Acked      int    // ap: replicas known to hold it, this one included
+	Wanted     int    // ap: replicas that w asked for
+	Entry      Entry  // what a session must remember of having written this
+	Deps       Deps   // and of other groups, as the answer may show what depends on them
+	Signatures []byte `json:"-"` // as in Page
+	Proof      Proof
 
 	Lease uint64        // of a Grant, or the last one that the command made for the TTL of a key
 	TTL   time.Duration // of a Grant and a KeepAlive: how long from when the call was made

@@ -55,7 +55,9 @@ type Page struct {
 	Context  Entry   // ap: the causal context of everything in the view
 	Entry    Entry   // what a session must remember of having read this
 	Deps     Deps    // and of other groups: what is shown may depend on it
-	Proof    Proof
+	// Signatures let other nodes trust Entry and Deps. Nodes add them, and replicas do not.
+	Signatures []byte `json:"-"`
+	Proof      Proof
 	// KeyEntry is the part of Entry that a replica must cover to show the key of a get in this state,
 	// or a later one. If it is nil, that takes all of Entry.
 	KeyEntry Entry

@@ -36,6 +36,8 @@ const (
 	CompareDeleted
 	MemoryClosures
 	Receipts
+	Signatures
+	ManyGroupDeps
 	LeaderZone
 )
 
@@ -58,6 +60,8 @@ var table = [...]struct {
 	CompareDeleted:   {3, "comparing the revision at which a key was deleted"},
 	MemoryClosures:   {4, "closing actors in keyspaces in memory"},
 	Receipts:         {4, "shortening sessions in keyspaces without fsync"},
+	Signatures:       {5, "signing the revisions in session tokens"},
+	ManyGroupDeps:    {5, "dependencies of a cp group in more than 31 groups"},
 	LeaderZone:       {5, "a preferred zone for the leaders of a keyspace"},
 }
 

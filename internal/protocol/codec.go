@@ -29,7 +29,7 @@ type plainCodec interface {
 
 // plainOverhead is an upper bound of the bytes of all tags, lengths, numbers and names of constants in
 // a plain message.
-const plainOverhead = 336
+const plainOverhead = 344
 
 // itemOverhead is the same for each item of an answer.
 const itemOverhead = 80
@@ -197,7 +197,7 @@ func (a *ReadAnswer) plainSize() (int, bool) {
 			size += len(item.Values[0])
 		}
 	}
-	return plainOverhead + size + len(a.Context) + len(a.Entry) + len(a.Deps) + len(a.KeyEntry), valid
+	return plainOverhead + size + len(a.Context) + len(a.Entry) + len(a.Deps) + len(a.KeyEntry) + len(a.Signatures), valid
 }
 
 func (a *ReadAnswer) appendPlain(b []byte) []byte {
@@ -214,7 +214,8 @@ func (a *ReadAnswer) appendPlain(b []byte) []byte {
 	b = wire.AppendUint(b, 10, uint64(a.Group.Shard))
 	b = wire.AppendUint(b, 12, a.Count)
 	b = wire.AppendBytes(b, 14, a.Deps)
-	return wire.AppendBytes(b, 16, a.KeyEntry)
+	b = wire.AppendBytes(b, 16, a.KeyEntry)
+	return wire.AppendBytes(b, 30, a.Signatures)
 }
 
 func (a *ReadAnswer) parsePlain(b []byte) bool {
@@ -223,14 +224,15 @@ func (a *ReadAnswer) parsePlain(b []byte) bool {
 	a.Page = store.Page{Items: items, Next: r.Text(2), Revision: r.Uint(3), Context: r.Copy(4), Entry: r.Copy(5)}
 	proof := r.Bytes(6)
 	a.Envelope = Envelope{Mode: r.Name(8), Group: store.GroupID{Keyspace: r.Uint(9), Shard: uint32(r.Uint(10))}}
-	a.Count, a.Deps, a.KeyEntry = r.Uint(12), r.Copy(14), r.Copy(16)
+	a.Count, a.Deps, a.KeyEntry, a.Signatures = r.Uint(12), r.Copy(14), r.Copy(16), r.Copy(30)
+	a.Leader = ""
 	return ok && r.Done() && parseProof(proof, &a.Proof)
 }
 
 func (a *WriteAnswer) plainSize() (int, bool) {
 	p := &a.Proof
 	size, valid := textSize(a.Mode, a.Ahead, p.Node, p.Role, p.Vector, p.WaitedFor)
-	size += plainOverhead + len(a.Value) + len(a.Context) + len(a.Entry) + len(a.Deps)
+	size += plainOverhead + len(a.Value) + len(a.Context) + len(a.Entry) + len(a.Deps) + len(a.Signatures)
 	return size, valid && a.Error == nil && len(a.Spans) == 0 && !a.Held && len(a.Steps) == 0 && a.Deleted == 0 && !a.More
 }
 
@@ -251,7 +253,8 @@ func (a *WriteAnswer) appendPlain(b []byte) []byte {
 	b = wire.AppendUint(b, 16, uint64(a.TTL))
 	b = wire.AppendBytes(b, 19, a.Deps)
 	b = wire.AppendBool(b, 23, a.Queued)
-	return wire.AppendBytes(b, 24, a.Ahead)
+	b = wire.AppendBytes(b, 24, a.Ahead)
+	return wire.AppendBytes(b, 30, a.Signatures)
 }
 
 func (a *WriteAnswer) parsePlain(b []byte) bool {
@@ -263,7 +266,7 @@ func (a *WriteAnswer) parsePlain(b []byte) bool {
 	proof := r.Bytes(9)
 	a.Envelope = Envelope{Mode: r.Name(11), Group: store.GroupID{Keyspace: r.Uint(12), Shard: uint32(r.Uint(13))}}
 	a.Lease, a.TTL, a.Deps = r.Uint(15), time.Duration(r.Uint(16)), r.Copy(19)
-	a.Queued, a.Ahead = r.Bool(23), r.Text(24)
+	a.Queued, a.Ahead, a.Signatures = r.Bool(23), r.Text(24), r.Copy(30)
 	return r.Done() && parseProof(proof, &a.Proof)
 }
 

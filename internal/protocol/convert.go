@@ -241,16 +241,17 @@ func fromCondition(c *kvpb.Condition) (store.Condition, error) {
 // ToPage returns the answer to a read.
 func ToPage(p store.Page) *kvpb.ReadResponse {
 	return &kvpb.ReadResponse{
-		Items:    ToItems(p.Items),
-		Leases:   toLeases(p.Leases),
-		Count:    p.Count,
-		Next:     p.Next,
-		Revision: p.Revision,
-		Context:  p.Context,
-		Entry:    p.Entry,
-		KeyEntry: p.KeyEntry,
-		Deps:     p.Deps,
-		Proof:    ToProof(p.Proof),
+		Items:      ToItems(p.Items),
+		Leases:     toLeases(p.Leases),
+		Count:      p.Count,
+		Next:       p.Next,
+		Revision:   p.Revision,
+		Context:    p.Context,
+		Entry:      p.Entry,
+		KeyEntry:   p.KeyEntry,
+		Deps:       p.Deps,
+		Signatures: p.Signatures,
+		Proof:      ToProof(p.Proof),
 	}
 }
 
@@ -264,16 +265,17 @@ func FromPage(r *kvpb.ReadResponse) (store.Page, error) {
 		return store.Page{}, err
 	}
 	return store.Page{
-		Items:    FromItems(r.GetItems()),
-		Leases:   fromLeases(r.GetLeases()),
-		Count:    r.GetCount(),
-		Next:     r.GetNext(),
-		Revision: r.GetRevision(),
-		Context:  r.GetContext(),
-		Entry:    r.GetEntry(),
-		KeyEntry: r.GetKeyEntry(),
-		Deps:     r.GetDeps(),
-		Proof:    proof,
+		Items:      FromItems(r.GetItems()),
+		Leases:     fromLeases(r.GetLeases()),
+		Count:      r.GetCount(),
+		Next:       r.GetNext(),
+		Revision:   r.GetRevision(),
+		Context:    r.GetContext(),
+		Entry:      r.GetEntry(),
+		KeyEntry:   r.GetKeyEntry(),
+		Deps:       r.GetDeps(),
+		Signatures: r.GetSignatures(),
+		Proof:      proof,
 	}, nil
 }
 
@@ -317,24 +319,25 @@ func FromItems(items []*kvpb.Item) []store.Item {
 // ToResult returns the answer to a write. After an error the caller sets Error.
 func ToResult(r store.Result) *kvpb.WriteResponse {
 	return &kvpb.WriteResponse{
-		Revision: r.Revision,
-		Replaced: r.Replaced,
-		Found:    r.Found,
-		Value:    r.Value,
-		Context:  r.Context,
-		Acked:    uint32(r.Acked),
-		Wanted:   uint32(r.Wanted),
-		Entry:    r.Entry,
-		Deps:     r.Deps,
-		Proof:    ToProof(r.Proof),
-		Lease:    r.Lease,
-		TtlNs:    int64(r.TTL),
-		Held:     r.Held,
-		Steps:    toStepResults(r.Steps),
-		Deleted:  r.Deleted,
-		More:     r.More,
-		Queued:   r.Queued,
-		Ahead:    r.Ahead,
+		Revision:   r.Revision,
+		Replaced:   r.Replaced,
+		Found:      r.Found,
+		Value:      r.Value,
+		Context:    r.Context,
+		Acked:      uint32(r.Acked),
+		Wanted:     uint32(r.Wanted),
+		Entry:      r.Entry,
+		Deps:       r.Deps,
+		Signatures: r.Signatures,
+		Proof:      ToProof(r.Proof),
+		Lease:      r.Lease,
+		TtlNs:      int64(r.TTL),
+		Held:       r.Held,
+		Steps:      toStepResults(r.Steps),
+		Deleted:    r.Deleted,
+		More:       r.More,
+		Queued:     r.Queued,
+		Ahead:      r.Ahead,
 	}
 }
 
@@ -342,23 +345,24 @@ func ToResult(r store.Result) *kvpb.WriteResponse {
 // answer cannot be read, the outcome is Unknown.
 func FromResult(r *kvpb.WriteResponse) (store.Result, error) {
 	result := store.Result{
-		Revision: r.GetRevision(),
-		Replaced: r.GetReplaced(),
-		Found:    r.GetFound(),
-		Value:    r.GetValue(),
-		Context:  r.GetContext(),
-		Acked:    int(r.GetAcked()),
-		Wanted:   int(r.GetWanted()),
-		Entry:    r.GetEntry(),
-		Deps:     r.GetDeps(),
-		Lease:    r.GetLease(),
-		TTL:      time.Duration(r.GetTtlNs()),
-		Held:     r.GetHeld(),
-		Steps:    fromStepResults(r.GetSteps()),
-		Deleted:  r.GetDeleted(),
-		More:     r.GetMore(),
-		Queued:   r.GetQueued(),
-		Ahead:    r.GetAhead(),
+		Revision:   r.GetRevision(),
+		Replaced:   r.GetReplaced(),
+		Found:      r.GetFound(),
+		Value:      r.GetValue(),
+		Context:    r.GetContext(),
+		Acked:      int(r.GetAcked()),
+		Wanted:     int(r.GetWanted()),
+		Entry:      r.GetEntry(),
+		Deps:       r.GetDeps(),
+		Signatures: r.GetSignatures(),
+		Lease:      r.GetLease(),
+		TTL:        time.Duration(r.GetTtlNs()),
+		Held:       r.GetHeld(),
+		Steps:      fromStepResults(r.GetSteps()),
+		Deleted:    r.GetDeleted(),
+		More:       r.GetMore(),
+		Queued:     r.GetQueued(),
+		Ahead:      r.GetAhead(),
 	}
 	var err error
 	result.Proof, err = FromProof(r.GetProof())

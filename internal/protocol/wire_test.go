@@ -106,7 +106,7 @@ func (d draw) item() store.Item {
 func (d draw) page() store.Page {
 	return store.Page{
 		Items: some(d, "items", d.item), Count: d.number("count"), Next: d.text("next"), Revision: d.number("revision"),
-		Context: d.bytes("context"), Entry: d.bytes("entry"), KeyEntry: d.bytes("key entry"), Deps: d.bytes("deps"), Proof: proof(),
+		Context: d.bytes("context"), Entry: d.bytes("entry"), KeyEntry: d.bytes("key entry"), Deps: d.bytes("deps"), Signatures: d.bytes("signatures"), Proof: proof(),
 		Leases: some(d, "leases", func() store.Lease {
 			return store.Lease{ID: d.number("id"), TTL: d.span("ttl"), Remaining: d.span("remaining"), Keys: d.number("keys")}
 		}),
@@ -116,7 +116,7 @@ func (d draw) page() store.Page {
 func (d draw) result() store.Result {
 	return store.Result{
 		Revision: d.number("revision"), Replaced: d.number("replaced"), Found: d.yes("found"), Value: d.bytes("value"), Context: d.bytes("context"),
-		Acked: 2, Wanted: 3, Entry: d.bytes("entry"), Deps: d.bytes("deps"), Proof: proof(), Lease: d.number("lease"), TTL: d.span("ttl"), Held: d.yes("held"),
+		Acked: 2, Wanted: 3, Entry: d.bytes("entry"), Deps: d.bytes("deps"), Signatures: d.bytes("signatures"), Proof: proof(), Lease: d.number("lease"), TTL: d.span("ttl"), Held: d.yes("held"),
 		Deleted: d.number("deleted"), More: d.yes("more"), Queued: d.yes("queued"), Ahead: d.text("ahead"),
 		Steps: some(d, "steps", func() store.StepResult {
 			return store.StepResult{Found: d.yes("found"), Value: d.bytes("value"), Revision: d.number("revision"), Replaced: d.number("replaced"), Remaining: d.span("left")}

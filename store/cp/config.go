@@ -45,6 +45,9 @@ type Config struct {
 	Tap        tap.Port         // takes reports about messages and values; optional
 	// Version limits the commands that the replica proposes, and the snapshots that it writes. nil is the newest.
 	Version *clusterversion.Local
+	// ManyGroupDeps is optional. While it returns true, only the size of the group's dependencies is limited, and not
+	// their number of groups. All members must support that, and it must not become false again.
+	ManyGroupDeps func() bool
 	// DiskLatency measures the disk at start. If it is nil, the replica writes a few small files to
 	// do so, or measures nothing if the engine's file system is not the real one.
 	DiskLatency func() time.Duration

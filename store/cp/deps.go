@@ -104,6 +104,7 @@ func (r *Replica) reserve(ctx context.Context, p *pending, freed token.Deps) err
 		return err
 	}
 	p.deps = d.Without(r.cfg.Group)
+	p.command.ManyGroups = r.cfg.ManyGroupDeps != nil && r.cfg.ManyGroupDeps()
 	return r.room.add(p, p.deps, func() token.Deps { return r.Deps().Beyond(freed) })
 }
 
@@ -111,9 +112,10 @@ func (r *Replica) reserve(ctx context.Context, p *pending, freed token.Deps) err
 // of every release apply. Each replica then joins them once. The group also notes those of a command that fails.
 func joinDeps(batch []*pending) {
 	var all []token.Deps
+	many := false
 	for _, c := range batch {
 		if !c.deps.Empty() {
-			all = append(all, c.deps)
+			all, many = append(all, c.deps), many || c.command.ManyGroups
 		}
 	}
 	if len(all) < 2 {
@@ -121,10 +123,10 @@ func joinDeps(batch []*pending) {
 	}
 	for _, c := range batch {
 		if !c.deps.Empty() {
-			c.command.Deps = nil
+			c.command.Deps, c.command.ManyGroups = nil, false
 		}
 	}
-	batch[0].before = &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: &logpb.Txn{}, Deps: token.JoinAll(all).Encode()}
+	batch[0].before = &logpb.Command{Op: logpb.Command_OP_TRANSACT, Txn: &logpb.Txn{}, Deps: token.JoinAll(all).Encode(), ManyGroups: many}
 }
 
 // add reserves room for d until p has ended. inState returns the dependencies that the state will keep.
@@ -136,13 +138,13 @@ func (room *reservations) add(p *pending, d token.Deps, inState func() token.Dep
 	}
 	// The state is read after the list, so that it includes the commands that have left the list.
 	joined := room.joined.Join(d)
-	if len(room.list) == 0 || inState().Join(joined).Check() != nil {
+	if len(room.list) == 0 || inState().Join(joined).CheckLimits(p.command.ManyGroups) != nil {
 		room.list, room.joined = slices.DeleteFunc(room.list, reservation.ended), token.Deps{}
 		for _, other := range room.list {
 			room.joined = room.joined.Join(other.deps)
 		}
 		joined = room.joined.Join(d)
-		if err := inState().Join(joined).Check(); err != nil {
+		if err := inState().Join(joined).CheckLimits(p.command.ManyGroups); err != nil {
 			return err
 		}
 	}

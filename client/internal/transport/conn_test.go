@@ -17,6 +17,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/multiplex"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/server/rpc/rpctest"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -42,7 +43,7 @@ func newTrivial() *trivial {
 func (n *trivial) Topology() shard.Topology                   { return n.topology }
 func (n *trivial) Replica(store.GroupID) (rpc.Replica, bool)  { return n, true }
 func (n *trivial) Peer(store.GroupID) (rpc.PeerReplica, bool) { return nil, false }
-func (n *trivial) Sessions() rpc.Sessions                     { return nil }
+func (n *trivial) Sessions() rpc.Sessions                     { return unsigned{} }
 func (n *trivial) Status() store.Status                       { return store.Status{} }
 func (n *trivial) Run(ctx context.Context) error              { return nil }
 func (n *trivial) Keyspace(context.Context, uint64, string) (shard.Keyspace, error) {
@@ -443,3 +444,7 @@ func TestNothingRunsAfterClose(t *testing.T) {
 		}
 	})
 }
+
+type unsigned struct{ rpc.Sessions }
+
+func (unsigned) Sign(store.GroupID, store.Entry, store.Deps, token.Token) []byte { return nil }

@@ -52,7 +52,7 @@ func (n *node) Replica(group store.GroupID) (rpc.Replica, bool) {
 }
 
 func (n *node) Peer(store.GroupID) (rpc.PeerReplica, bool) { return nil, false }
-func (n *node) Sessions() rpc.Sessions                     { return nil }
+func (n *node) Sessions() rpc.Sessions                     { return unsigned{} }
 func (n *node) Status() store.Status                       { return store.Status{Revision: 9} }
 func (n *node) Run(context.Context) error                  { return nil }
 
@@ -234,3 +234,7 @@ func TestWatchThatCannotEnterSaysSo(t *testing.T) {
 		}
 	})
 }
+
+type unsigned struct{ rpc.Sessions }
+
+func (unsigned) Sign(store.GroupID, store.Entry, store.Deps, token.Token) []byte { return nil }

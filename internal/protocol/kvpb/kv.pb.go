@@ -577,6 +577,7 @@ type ReadResponse struct {
 	Spans         []*Span                `protobuf:"bytes,15,rep,name=spans,proto3" json:"spans,omitempty"`                       // of a request whose trace has echo
 	KeyEntry      []byte                 `protobuf:"bytes,16,opt,name=key_entry,json=keyEntry,proto3" json:"key_entry,omitempty"` // the part of entry that covers the key of a get; empty: all of it
 	Leader        string                 `protobuf:"bytes,17,opt,name=leader,proto3" json:"leader,omitempty"`                     // of the group, if a follower has served a strong read; the leader serves it faster
+	Signatures    []byte                 `protobuf:"bytes,30,opt,name=signatures,proto3" json:"signatures,omitempty"`             // of revisions in entry and deps, for the token; a client may ignore them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -728,6 +729,13 @@ func (x *ReadResponse) GetLeader() string {
 		return x.Leader
 	}
 	return ""
+}
+
+func (x *ReadResponse) GetSignatures() []byte {
+	if x != nil {
+		return x.Signatures
+	}
+	return nil
 }
 
 // SessionRequest names what a session has seen, or a part of it.
@@ -1708,12 +1716,13 @@ type WriteResponse struct {
 	TtlNs         int64                  `protobuf:"varint,16,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	Held          bool                   `protobuf:"varint,17,opt,name=held,proto3" json:"held,omitempty"` // of a txn
 	Steps         []*StepResult          `protobuf:"bytes,18,rep,name=steps,proto3" json:"steps,omitempty"`
-	Deps          []byte                 `protobuf:"bytes,19,opt,name=deps,proto3" json:"deps,omitempty"`        // what the session must remember of other groups
-	Spans         []*Span                `protobuf:"bytes,20,rep,name=spans,proto3" json:"spans,omitempty"`      // of a request whose trace has echo
-	Deleted       uint64                 `protobuf:"varint,21,opt,name=deleted,proto3" json:"deleted,omitempty"` // of OP_DELETE_PREFIX: the number of keys
-	More          bool                   `protobuf:"varint,22,opt,name=more,proto3" json:"more,omitempty"`       // of OP_DELETE_PREFIX: keys are left for another command
-	Queued        bool                   `protobuf:"varint,23,opt,name=queued,proto3" json:"queued,omitempty"`   // of a put with enqueue: ahead is known
-	Ahead         string                 `protobuf:"bytes,24,opt,name=ahead,proto3" json:"ahead,omitempty"`      // the youngest older key that differs only after the last slash; empty if there is none
+	Deps          []byte                 `protobuf:"bytes,19,opt,name=deps,proto3" json:"deps,omitempty"`             // what the session must remember of other groups
+	Spans         []*Span                `protobuf:"bytes,20,rep,name=spans,proto3" json:"spans,omitempty"`           // of a request whose trace has echo
+	Deleted       uint64                 `protobuf:"varint,21,opt,name=deleted,proto3" json:"deleted,omitempty"`      // of OP_DELETE_PREFIX: the number of keys
+	More          bool                   `protobuf:"varint,22,opt,name=more,proto3" json:"more,omitempty"`            // of OP_DELETE_PREFIX: keys are left for another command
+	Queued        bool                   `protobuf:"varint,23,opt,name=queued,proto3" json:"queued,omitempty"`        // of a put with enqueue: ahead is known
+	Ahead         string                 `protobuf:"bytes,24,opt,name=ahead,proto3" json:"ahead,omitempty"`           // the youngest older key that differs only after the last slash; empty if there is none
+	Signatures    []byte                 `protobuf:"bytes,30,opt,name=signatures,proto3" json:"signatures,omitempty"` // as in ReadResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1914,6 +1923,13 @@ func (x *WriteResponse) GetAhead() string {
 		return x.Ahead
 	}
 	return ""
+}
+
+func (x *WriteResponse) GetSignatures() []byte {
+	if x != nil {
+		return x.Signatures
+	}
+	return nil
 }
 
 type Item struct {
@@ -4316,11 +4332,9 @@ func (x *CallRequest) GetHoldings() bool {
 // Holdings asks what the replicas of a node hold, or answers that. The answer leaves out groups
 // of which the node has no replica that serves.
 type Holdings struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Groups []*Holding             `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	// In a question, in place of groups: wait briefly until the node has committed more than so many entries
-	// as a leader, and answer for their groups. The answer has the new number, unless the release lacks this field.
-	Commits *uint64 `protobuf:"varint,2,opt,name=commits,proto3,oneof" json:"commits,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Groups  []*Holding             `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	Commits *uint64                `protobuf:"varint,2,opt,name=commits,proto3,oneof" json:"commits,omitempty"` // only sent by earlier releases, which ask about groups if the answer lacks it
 	// In a question: also return the next two fields for these groups. A release without this field ignores it.
 	Vouch         bool   `protobuf:"varint,3,opt,name=vouch,proto3" json:"vouch,omitempty"`
 	Recorded      []byte `protobuf:"bytes,4,opt,name=recorded,proto3" json:"recorded,omitempty"` // the entries that the node has recorded as dependencies
@@ -9711,7 +9725,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x0fsession_wait_ns\x18\x15 \x01(\x03R\rsessionWaitNs\x12\x1d\n" +
 	"\n" +
 	"count_step\x18\x16 \x01(\rR\tcountStep\x12\x1b\n" +
-	"\tlast_page\x18\x17 \x01(\bR\blastPage\"\x85\x04\n" +
+	"\tlast_page\x18\x17 \x01(\bR\blastPage\"\xa5\x04\n" +
 	"\fReadResponse\x12(\n" +
 	"\x05items\x18\x01 \x03(\v2\x12.dialkv.kv.v1.ItemR\x05items\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x1a\n" +
@@ -9731,7 +9745,10 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x04deps\x18\x0e \x01(\fR\x04deps\x12(\n" +
 	"\x05spans\x18\x0f \x03(\v2\x12.dialkv.kv.v1.SpanR\x05spans\x12\x1b\n" +
 	"\tkey_entry\x18\x10 \x01(\fR\bkeyEntry\x12\x16\n" +
-	"\x06leader\x18\x11 \x01(\tR\x06leader\"\x97\x01\n" +
+	"\x06leader\x18\x11 \x01(\tR\x06leader\x12\x1e\n" +
+	"\n" +
+	"signatures\x18\x1e \x01(\fR\n" +
+	"signatures\"\x97\x01\n" +
 	"\x0eSessionRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
@@ -9838,7 +9855,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05VALUE\x10\x01\x12\f\n" +
 	"\bREVISION\x10\x02\x12\n" +
 	"\n" +
-	"\x06ABSENT\x10\x03\"\x93\x05\n" +
+	"\x06ABSENT\x10\x03\"\xb3\x05\n" +
 	"\rWriteResponse\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1a\n" +
 	"\breplaced\x18\x02 \x01(\x04R\breplaced\x12\x14\n" +
@@ -9865,7 +9882,10 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\adeleted\x18\x15 \x01(\x04R\adeleted\x12\x12\n" +
 	"\x04more\x18\x16 \x01(\bR\x04more\x12\x16\n" +
 	"\x06queued\x18\x17 \x01(\bR\x06queued\x12\x14\n" +
-	"\x05ahead\x18\x18 \x01(\tR\x05ahead\"\x84\x02\n" +
+	"\x05ahead\x18\x18 \x01(\tR\x05ahead\x12\x1e\n" +
+	"\n" +
+	"signatures\x18\x1e \x01(\fR\n" +
+	"signatures\"\x84\x02\n" +
 	"\x04Item\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\fR\x06values\x12\x1a\n" +

@@ -443,12 +443,13 @@ type Command struct {
 	Renewals       uint64                 `protobuf:"varint,13,opt,name=renewals,proto3" json:"renewals,omitempty"`
 	Txn            *Txn                   `protobuf:"bytes,14,opt,name=txn,proto3" json:"txn,omitempty"`
 	Restore        *Restore               `protobuf:"bytes,15,opt,name=restore,proto3" json:"restore,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,16,opt,name=epoch,proto3" json:"epoch,omitempty"`                    // of an expiry: the group's when the leader found it due
-	Deps           []byte                 `protobuf:"bytes,17,opt,name=deps,proto3" json:"deps,omitempty"`                       // what the writer had seen of other groups
-	Owner          string                 `protobuf:"bytes,18,opt,name=owner,proto3" json:"owner,omitempty"`                     // of the session or the lease that it creates
-	Budget         uint64                 `protobuf:"varint,19,opt,name=budget,proto3" json:"budget,omitempty"`                  // of OP_DELETE_PREFIX: it ends when the keys that it has deleted cost so much
-	KeepTtl        bool                   `protobuf:"varint,20,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"` // an existing key keeps its lease; ttl_ms is for a new key
-	Grant          bool                   `protobuf:"varint,21,opt,name=grant,proto3" json:"grant,omitempty"`                    // of a put: the lease for ttl_ms outlives its keys, like one of OP_GRANT
+	Epoch          uint64                 `protobuf:"varint,16,opt,name=epoch,proto3" json:"epoch,omitempty"`                             // of an expiry: the group's when the leader found it due
+	Deps           []byte                 `protobuf:"bytes,17,opt,name=deps,proto3" json:"deps,omitempty"`                                // what the writer had seen of other groups
+	Owner          string                 `protobuf:"bytes,18,opt,name=owner,proto3" json:"owner,omitempty"`                              // of the session or the lease that it creates
+	Budget         uint64                 `protobuf:"varint,19,opt,name=budget,proto3" json:"budget,omitempty"`                           // of OP_DELETE_PREFIX: it ends when the keys that it has deleted cost so much
+	KeepTtl        bool                   `protobuf:"varint,20,opt,name=keep_ttl,json=keepTtl,proto3" json:"keep_ttl,omitempty"`          // an existing key keeps its lease; ttl_ms is for a new key
+	Grant          bool                   `protobuf:"varint,21,opt,name=grant,proto3" json:"grant,omitempty"`                             // of a put: the lease for ttl_ms outlives its keys, like one of OP_GRANT
+	ManyGroups     bool                   `protobuf:"varint,22,opt,name=many_groups,json=manyGroups,proto3" json:"many_groups,omitempty"` // only the size of the state's deps is limited, not their number of groups
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -626,6 +627,13 @@ func (x *Command) GetKeepTtl() bool {
 func (x *Command) GetGrant() bool {
 	if x != nil {
 		return x.Grant
+	}
+	return false
+}
+
+func (x *Command) GetManyGroups() bool {
+	if x != nil {
+		return x.ManyGroups
 	}
 	return false
 }
@@ -4826,7 +4834,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tleader_ms\x18\x03 \x01(\x03R\bleaderMs\x12\x1d\n" +
 	"\n" +
 	"elapsed_ms\x18\x04 \x01(\x03R\telapsedMs\x12\x12\n" +
-	"\x04term\x18\x05 \x01(\x04R\x04term\"\x9e\b\n" +
+	"\x04term\x18\x05 \x01(\x04R\x04term\"\xbf\b\n" +
 	"\aCommand\x12)\n" +
 	"\x02op\x18\x01 \x01(\x0e2\x19.dialkv.log.v1.Command.OpR\x02op\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
@@ -4849,7 +4857,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05owner\x18\x12 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06budget\x18\x13 \x01(\x04R\x06budget\x12\x19\n" +
 	"\bkeep_ttl\x18\x14 \x01(\bR\akeepTtl\x12\x14\n" +
-	"\x05grant\x18\x15 \x01(\bR\x05grant\"\xc3\x02\n" +
+	"\x05grant\x18\x15 \x01(\bR\x05grant\x12\x1f\n" +
+	"\vmany_groups\x18\x16 \x01(\bR\n" +
+	"manyGroups\"\xc3\x02\n" +
 	"\x02Op\x12\x12\n" +
 	"\x0eOP_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +

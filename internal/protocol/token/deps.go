@@ -15,7 +15,7 @@ import (
 const MaxEpoch = 1 << 32
 
 // MaxGroups is how many groups an answer may name: its own, and those that its group depends on.
-// Replicas of a cp group must agree on it, so it cannot change.
+// It applies to cp groups before cluster version 5. Their replicas must agree on it, so it cannot change.
 const MaxGroups = 32
 
 // Limits of a part of Split, and so of a request.
@@ -249,6 +249,14 @@ func (d Deps) Check() error {
 		return crowded("groups", n, MaxGroups-1)
 	}
 	return d.CheckBytes()
+}
+
+// CheckLimits is CheckBytes if a group may depend on many groups, and Check otherwise.
+func (d Deps) CheckLimits(manyGroups bool) error {
+	if manyGroups {
+		return d.CheckBytes()
+	}
+	return d.Check()
 }
 
 // CheckBytes is Check without the limit on the number of groups.

@@ -175,7 +175,7 @@ func (t *Token) lower(c dependency, n uint64) {
 	if !known || t.seen[i].dependency().N > c.N {
 		return
 	}
-	t.seen[i].read, t.seen[i].write = min(t.seen[i].read, n), min(t.seen[i].write, n)
+	t.seen[i] = progress{group: c.group, id: c.ID, read: min(t.seen[i].read, n), write: min(t.seen[i].write, n)}
 	if n == 0 {
 		t.seen = slices.Delete(t.seen, i, i+1)
 	}

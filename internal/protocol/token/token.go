@@ -6,7 +6,8 @@
 // 1994), as a [store.Entry].
 //
 // A token belongs to a cluster and its epoch, and has a checksum. It is not secret and not trusted:
-// one with impossible contents costs only its holder a wait.
+// one with impossible contents costs only its holder a wait. Only the revisions that a [SigningKey] has signed
+// need no other proof.
 //
 // The write context of a key has a similar form and another meaning: what was read of this key.
 // [SealContext] encodes it.
@@ -67,6 +68,11 @@ type progress struct {
 	group       store.GroupID
 	id          uint64
 	read, write uint64
+	signature   uint64 // of the larger number, or 0
+}
+
+func (m progress) append(b []byte) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(binary.BigEndian.AppendUint64(b, m.id), m.read), m.write)
 }
 
 // search returns the position that a component has or would have.
@@ -84,6 +90,9 @@ func (t *Token) raise(m progress) {
 	i, known := t.search(m.group, m.id)
 	switch {
 	case known && (m.read > t.seen[i].read || m.write > t.seen[i].write):
+		if m.dependency().N > t.seen[i].dependency().N {
+			t.seen[i].signature = m.signature
+		}
 		t.seen[i].read, t.seen[i].write = max(m.read, t.seen[i].read), max(m.write, t.seen[i].write)
 	case !known && (m.read > 0 || m.write > 0):
 		t.seen = slices.Insert(t.seen, i, m)
@@ -106,13 +115,6 @@ func (t *Token) groups() iter.Seq2[store.GroupID, []progress] {
 			}
 		}
 	}
-}
-
-func (t *Token) groupCount() (n int) {
-	for range t.groups() {
-		n++
-	}
-	return n
 }
 
 // Read adds an answer that the entry covers.
@@ -260,17 +262,23 @@ func (t *Token) append() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b = binary.AppendUvarint(b, uint64(t.groupCount()))
+	// The signatures get the space that the groups leave, but their place is among them.
+	body, count, split := make([]byte, 0, 1024), 0, 0
 	for group, list := range t.groups() {
-		b = appendGroup(b, group)
-		b = binary.AppendUvarint(b, uint64(len(list)))
+		body = binary.AppendUvarint(appendGroup(body, group), uint64(len(list)))
 		for _, m := range list {
-			b = binary.BigEndian.AppendUint64(b, m.id)
-			b = binary.AppendUvarint(b, m.read)
-			b = binary.AppendUvarint(b, m.write)
+			body = m.append(body)
+		}
+		if count++; compareGroups(group, signatureGroup) < 0 {
+			split = len(body)
 		}
 	}
-	return seal(b), nil
+	end := len(body)
+	if body = t.appendSignatures(body, signedBytes-len(b)-end); len(body) > end {
+		count++
+	}
+	b = binary.AppendUvarint(slices.Grow(b, len(body)+8), uint64(count))
+	return seal(append(append(append(b, body[:split]...), body[end:]...), body[split:end]...)), nil
 }
 
 // Decode decodes the result of Encode. Other input is Invalid.
@@ -285,6 +293,7 @@ func decode(b []byte, limit int) (Token, error) {
 	}
 	var t Token
 	r := unseal(b, tokenForm, &t.Cluster, &t.Epoch)
+	t.seen = make([]progress, 0, len(r.b)/12)
 	var last store.GroupID
 	for i := range r.count(limit/10, "groups") {
 		group := r.group()
@@ -296,6 +305,7 @@ func decode(b []byte, limit int) (Token, error) {
 	if r.err != nil {
 		return Token{}, r.invalid("token")
 	}
+	t.attachSignatures()
 	return t, nil
 }
 

@@ -142,7 +142,7 @@ func TestTokenTravelsUnchanged(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tok := Token{Cluster: cluster, Epoch: rapid.Uint64().Draw(t, "epoch")}
 		for range rapid.IntRange(0, 5).Draw(t, "steps") {
-			g := store.GroupID{Keyspace: rapid.Uint64Range(1, 3).Draw(t, "keyspace"), Shard: rapid.Uint32().Draw(t, "shard")}
+			g := store.GroupID{Keyspace: rapid.Uint64Range(1, 3).Draw(t, "keyspace"), Shard: rapid.Uint32Max(signatureGroup.Shard-1).Draw(t, "shard")}
 			fold := rapid.SampledFrom([]func(store.GroupID, store.Entry) error{tok.Read, tok.Wrote}).Draw(t, "part")
 			if err := fold(g, entries(t, "entry")); err != nil {
 				t.Fatal(err)
@@ -406,7 +406,13 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		b := seal(bytes.Clone(body)) // else the checksum keeps the fuzzer out
 		if tok, err := Decode(b); err == nil && len(b) > 0 {
-			if again, err := tok.Encode(); err != nil || !bytes.Equal(again, b) {
+			again, err := tok.Encode()
+			equal := bytes.Equal(again, b)
+			if bytes.Contains(b, appendGroup(nil, signatureGroup)) { // useless signatures are dropped
+				decoded, err := Decode(again)
+				equal = err == nil && same(decoded.All(), tok.All())
+			}
+			if err != nil || !equal {
 				t.Errorf("%x was read as %v, which is %x (%v)", b, tok, again, err)
 			}
 		}

@@ -51,7 +51,6 @@ type Node struct {
 	metrics  *metrics
 	tracing  *telemetry.Tracing
 	traffic  rpc.Traffic
-	commits  rpc.Commits
 	circuits circuits
 
 	*parts // Run sets it

@@ -203,8 +203,8 @@ func TestInheritedMarkIsServedWithoutTheCatalogsLeader(t *testing.T) {
 	for name, isolated := range map[string]bool{"isolated after the write": true, "only a peer has the floor": false} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				causes, shared, cp := w.create("ap", 40, 1), w.create("ap", 2, 3), w.createOnEachNode("cp")[w.near]
-				time.Sleep(2500 * time.Millisecond) // past the first round of settling, which would end the mark
+				causes, shared, cp := w.create("ap", 160, 1), w.create("ap", 2, 3), w.createOnEachNode("cp")[w.near]
+				time.Sleep(500 * time.Millisecond) // past a round of settling, which would end the mark
 				author := w.sessionAt(w.near)
 				for _, group := range causes {
 					one := w.sessionAt(w.members(group)[0])
@@ -216,7 +216,7 @@ func TestInheritedMarkIsServedWithoutTheCatalogsLeader(t *testing.T) {
 					rule = link.Rule{From: w.leader, To: w.far, Kind: link.Raft, Delay: 50 * time.Millisecond}
 				}
 				must(t, w.SetFaults(t.Context(), []link.Rule{rule}))
-				author.put("effect", cp, shared[0]) // the cp group must spill, and its response has the mark
+				author.put("effect", cp, shared[0]) // they do not fit into the cp group, so its response has the mark
 				if time.Sleep(20 * time.Millisecond); isolated {
 					w.cut(w.far)
 					w.crashAndStart(w.far)
@@ -228,6 +228,7 @@ func TestInheritedMarkIsServedWithoutTheCatalogsLeader(t *testing.T) {
 				}
 				s.put("v", shared[1])
 				s.mustGet(shared[1], store.Causal, "v")
+				author.seen.Drop(author.seen.All().Select(func(g store.GroupID) bool { return slices.Contains(causes[40:], g) }))
 				author.at(w.far).put("w", shared[1]) // only the floor has its entries
 			})
 		})

@@ -33,7 +33,7 @@ func TestFewGroupsNeverUseTheCatalog(t *testing.T) {
 	})
 }
 
-// The write to the last group depends on more groups than it can note.
+// The write to the last group depends on more groups than it keeps.
 func TestCauseInTheFloorIsSeenWithItsEffect(t *testing.T) {
 	linktest.Large(t)
 	for _, mode := range []string{"ap", "cp"} {
@@ -275,19 +275,15 @@ func TestDependenciesOfAnAPGroupFitIntoANewSession(t *testing.T) {
 	})
 }
 
-func TestWithoutTheCatalogOnlyCPLimitsTheNumberOfGroups(t *testing.T) {
+func TestWithoutTheCatalogAWriteMayDependOnManyGroups(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		groups, cp := w.create("ap", 33, 3), w.createOnEachNode("cp")[w.far]
 		w.cut(w.far)
 		time.Sleep(2 * time.Second)
-		s := w.sessionAt(w.far)
-		s.put("v", groups[:31]...)
-		s.put("v", cp)
-		s.put("v", groups...)
-		refused(t, s.tryPut(cp, "w"), store.SessionUnreachable, "no room")
-		w.heal()
-		time.Sleep(3 * time.Second)
-		s.put("w", cp)
+		w.sessionAt(w.far).put("v", append(groups, cp)...)
+		if deps := w.sessionAt(w.far).mustGet(cp, store.Causal, "v"); deps.Len() != len(groups) {
+			t.Errorf("the cp group depends on %d groups, want %d", deps.Len(), len(groups))
+		}
 	})
 }
 

@@ -97,7 +97,7 @@ func (n *Node) assemble(ctx context.Context, seedKeys *kvpb.GossipKeys) (p *part
 		MemTable: n.cfg.Storage.MemTable, CausalLog: n.cfg.Storage.CausalLog, Clock: n.cfg.Clock,
 		Recent:  recent.NewBudget(n.cfg.Storage.KeyCaches),
 		Manage:  func(ctx context.Context, id store.GroupID, r replicas.Replica) { p.placement.Manage(ctx, id, r) },
-		Changed: n.refresh, Committed: n.commits.Note, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
+		Changed: n.refresh, Counters: &n.metrics.replicas, Tap: n.cfg.Tap, Logger: n.cfg.Logger,
 	})
 	if err != nil {
 		return p, err
@@ -122,7 +122,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	}
 	p.placement, p.balancer = placement.New(placing), placement.NewBalancer(placing)
 	p.sessions = sessions.New(sessions.Config{
-		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Members: p.members, Pool: p.pool, Logger: log,
+		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Members: p.members, Pool: p.pool, Clock: n.cfg.Clock, Logger: log,
 	})
 	p.links = peers.NewLinks(peers.LinksConfig{
 		Node: self, Logger: log,
@@ -153,7 +153,7 @@ func (n *Node) refresh() {
 // services returns the configuration of the RPC servers.
 func (n *Node) services() rpc.Config {
 	return rpc.Config{
-		Node: n, Admin: &n.handlers, Traffic: &n.traffic, Commits: &n.commits, Limits: n.cfg.Limits, Memory: n.buffers, Access: n.rights(), Expelled: n.expelled,
+		Node: n, Admin: &n.handlers, Traffic: &n.traffic, Limits: n.cfg.Limits, Memory: n.buffers, Access: n.rights(), Expelled: n.expelled,
 		AcceptPlain: n.cfg.Network.AcceptPlain != "", Audit: n.audit,
 		Served: func(s rpc.Served) {
 			n.metrics.requests.Served(s.Keyspace, s.Op, s.Level, s.Err, string(s.Limit), s.Took)

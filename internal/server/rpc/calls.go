@@ -126,7 +126,7 @@ func sealCall(r *kvpb.CallResponse) protocol.Sealed {
 func (c *callServer) serve(ctx context.Context, r *kvpb.CallRequest) (payload []byte, err error) {
 	defer func() { err = c.cfg.recovered(ctx, recover(), err) }()
 	if r.GetHoldings() {
-		return c.serveHoldings(ctx, r)
+		return c.serveHoldings(r)
 	}
 	replica, err := c.peer.find(c.caller, r)
 	if r.GetSettled() > 0 && errors.Is(err, store.Unavailable) {
@@ -201,8 +201,8 @@ func (p *Pool) exchangeHoldings(ctx context.Context, to string, list *kvpb.Holdi
 	return held, nil
 }
 
-// serveHoldings answers Pool.Holdings, Pool.Vouch and Pool.NextCommits.
-func (c *callServer) serveHoldings(ctx context.Context, r *kvpb.CallRequest) ([]byte, error) {
+// serveHoldings answers Pool.Holdings and Pool.Vouch.
+func (c *callServer) serveHoldings(r *kvpb.CallRequest) ([]byte, error) {
 	if err := c.peer.checkAddress(c.caller, r); err != nil {
 		return nil, err
 	}
@@ -217,13 +217,6 @@ func (c *callServer) serveHoldings(ctx context.Context, r *kvpb.CallRequest) ([]
 		}
 		e := c.cfg.Node.Sessions().Vouch(groups)
 		answer.Recorded, answer.Settled = e.Recorded.Encode(), e.Settled.Encode()
-	}
-	if asked.Commits != nil && c.cfg.Commits != nil {
-		groups, count := c.cfg.Commits.await(ctx, asked.GetCommits())
-		for _, group := range groups {
-			asked.Groups = append(asked.Groups, &kvpb.Holding{KeyspaceId: group.Keyspace, Shard: group.Shard})
-		}
-		answer.Commits = &count
 	}
 	for _, g := range asked.Groups {
 		if replica, ok := c.cfg.Node.Replica(store.GroupID{Keyspace: g.KeyspaceId, Shard: g.Shard}); ok {

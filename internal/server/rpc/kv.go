@@ -99,6 +99,7 @@ func (s *kv) read(ctx context.Context, r *kvpb.ReadRequest, batch *store.ReadBat
 	if err == nil {
 		a.Page, err = at.replica.Read(ctx, q)
 		a.Deps = s.shorten(&at, a.Deps)
+		a.Signatures = s.sign(&at, a.Entry, a.Deps)
 		at.wait.describe(&a.Proof)
 	}
 	if err == nil && a.Proof.Served == store.Strong {
@@ -178,6 +179,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	if err == nil {
 		a.Result, err = s.writeWithDeps(ctx, &at, c, deps)
 		a.Deps = s.shorten(&at, a.Deps)
+		a.Signatures = s.sign(&at, a.Entry, a.Deps)
 		at.wait.describe(&a.Proof)
 		err = at.sealResult(c.Key, &a.Result, err)
 	}

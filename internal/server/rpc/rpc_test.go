@@ -508,10 +508,12 @@ type fakeSessions struct {
 	f *fake
 }
 
-func (s fakeSessions) Prove(_ context.Context, _ store.GroupID, seen token.Deps) (token.Deps, error) {
+func (s fakeSessions) Prove(_ context.Context, _ store.GroupID, seen token.Deps, _ token.Token) (token.Deps, error) {
 	s.f.proved = seen
 	return s.f.open, s.f.unproved
 }
+
+func (fakeSessions) Sign(store.GroupID, store.Entry, store.Deps, token.Token) []byte { return nil }
 
 func (fakeSessions) Fit(_ context.Context, _ store.GroupID, proved token.Deps, _ int) (token.Deps, error) {
 	return proved, nil

@@ -118,8 +118,6 @@ type Config struct {
 	// Served, if set, is called after each read and write. It must not wait, and must not keep the
 	// error.
 	Served func(Served)
-	// Commits, if set, are reported to the nodes that ask for them.
-	Commits *Commits
 	// Traffic, if set, is updated.
 	Traffic *Traffic
 	Limits  Limits

@@ -20,8 +20,10 @@ type Sessions interface {
 	// Prove returns which of the writes that a session has seen in other groups this group must
 	// note, before the session writes to it: those that not all members hold yet. It leaves out
 	// those that a restore or a deletion has undone, and waits for those that may still arrive. If
-	// they do not, it returns SessionUnreachable or WritesLost.
-	Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error)
+	// they do not, it returns SessionUnreachable or WritesLost. session has the signatures of seen.
+	Prove(ctx context.Context, group store.GroupID, seen token.Deps, session token.Token) (token.Deps, error)
+	// Sign returns the signatures for the entry and the dependencies of a response to the session.
+	Sign(group store.GroupID, entry store.Entry, deps store.Deps, session token.Token) []byte
 	// Vouch returns the node's evidence of writes in some groups. It asks no other node.
 	Vouch(groups []store.GroupID) Evidence
 	// Floor returns the entry of a group that a mark stands for. It waits until a reachable catalog has reached
@@ -29,8 +31,8 @@ type Sessions interface {
 	// from before a loss in the keyspace.
 	Floor(ctx context.Context, mark token.Deps, group store.GroupID) (store.Entry, error)
 	// Fit returns the dependencies that a write carries in place of the proved ones, so that its group
-	// keeps room. refusals is how often the replica has answered TooLarge. If there was none, Fit waits
-	// only briefly, and does not fail.
+	// keeps room. refusals is how often the replica has answered TooLarge. If there was none, Fit neither
+	// waits nor fails.
 	Fit(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error)
 	// Shorten returns the dependencies of an answer, with a mark in place of those in the floor if that
 	// is worthwhile. marked reports whether the session has a mark already.
@@ -152,7 +154,7 @@ func (s *kv) prove(ctx context.Context, at *place) (deps token.Deps, err error) 
 		if err := s.checkReceipts(ctx, at); err != nil {
 			return err
 		}
-		deps, err = s.node.Sessions().Prove(ctx, at.group, seen)
+		deps, err = s.node.Sessions().Prove(ctx, at.group, seen, at.session)
 		return err
 	})
 	return deps, err
@@ -199,6 +201,17 @@ func (s *kv) shorten(at *place, deps store.Deps) store.Deps {
 		return deps
 	}
 	return s.node.Sessions().Shorten(deps, !at.session.Mark().Empty())
+}
+
+// sign returns the signatures for a response to the session.
+func (s *kv) sign(at *place, entry store.Entry, deps store.Deps) []byte {
+	if at.keyspace.Mode != store.CP {
+		entry = nil
+	}
+	if len(entry)+len(deps) == 0 {
+		return nil
+	}
+	return s.node.Sessions().Sign(at.group, entry, deps, at.session)
 }
 
 // sessionWait limits how long a request waits in all for what its token names.

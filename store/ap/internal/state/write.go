@@ -360,10 +360,7 @@ func (a *Applier) newDependencies(w *Write) (token.Deps, error) {
 		return mark, nil
 	}
 	news = news.Join(mark)
-	if a.cfg.ManyGroupDeps != nil && a.cfg.ManyGroupDeps() {
-		return news, a.state.deps.Join(news).CheckBytes()
-	}
-	return news, a.state.deps.Join(news).Check()
+	return news, a.state.deps.Join(news).CheckLimits(a.cfg.ManyGroupDeps != nil && a.cfg.ManyGroupDeps())
 }
 
 // Replace removes the dependencies in old and adds the mark that stands for them, at this replica only.

@@ -190,7 +190,7 @@ func (t *tx) joinDeps(c *logpb.Command) (token.Deps, *logpb.Answer) {
 		return t.s.deps, &logpb.Answer{}
 	}
 	joined := t.s.deps.Join(d.Without(t.s.group))
-	if err := joined.Check(); err != nil {
+	if err := joined.CheckLimits(c.ManyGroups); err != nil {
 		e := store.AsError(err)
 		return t.s.deps, &logpb.Answer{Code: string(e.Code), Reason: string(e.Reason), Msg: e.Msg, Revision: t.s.meta.Revision}
 	}

@@ -39,6 +39,7 @@ const (
 	namesKey       = "keyspace-names"
 	defaultKey     = "default-keyspace"
 	gossipKey      = "gossip-keys"
+	signingKey     = "token-signing-key"
 	stepKey        = "format"
 	statesKey      = "node-states" // is written with each change of a node's state
 	pausedKey      = "balancing-paused"
@@ -88,6 +89,7 @@ type view struct {
 	roles   []auth.Role
 	access  *auth.Table // of users and roles
 	gossip  GossipKeys
+	signing *token.SigningKey
 	step    clusterversion.Step // of which Topology.Version is the version
 	paused  bool                // balancing is paused
 	readers []string            // nodes with a record for release 985fcee3: see MirrorVersion
@@ -186,6 +188,8 @@ func (v *view) add(item store.Item) error {
 		g, err := decodeGossip(item.Values[0])
 		v.gossip = g
 		return err
+	case item.Key == signingKey && len(item.Values[0]) == len(v.signing):
+		v.signing = (*token.SigningKey)(item.Values[0])
 	case item.Key == stepKey:
 		step, err := decodeStep(item.Values[0])
 		v.step = step

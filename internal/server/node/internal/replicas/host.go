@@ -50,12 +50,10 @@ type Config struct {
 	// Manage runs beside each open replica, except that of the catalog, until ctx ends.
 	Manage func(ctx context.Context, id store.GroupID, r Replica)
 	// Changed is called when a replica was opened, has become ready, or has another leader.
-	Changed func()
-	// Committed, if set, is the cp.Events.Committed of all cp replicas.
-	Committed func(store.GroupID)
-	Counters  *Counters
-	Tap       *tap.Tap // may be nil
-	Logger    *slog.Logger
+	Changed  func()
+	Counters *Counters
+	Tap      *tap.Tap // may be nil
+	Logger   *slog.Logger
 }
 
 // Host runs the replicas of one node. Reconcile, Sweep and StopAll must not be called concurrently;

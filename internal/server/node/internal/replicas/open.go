@@ -138,14 +138,15 @@ func (h *Host) apEvents(id store.GroupID) ap.Events {
 func (h *Host) openCP(id store.GroupID, bootstrap []string, firstRevision uint64, pace func(context.Context, int)) (*cp.Replica, error) {
 	return cp.Open(cp.Config{
 		Node: h.cfg.Node, Group: id, Bootstrap: bootstrap, FirstRevision: firstRevision, Pace: pace, Version: h.cfg.Version,
-		Engine: h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
+		ManyGroupDeps: func() bool { return h.cfg.Version.Allows(clusterversion.ManyGroupDeps) },
+		Engine:        h.cfg.Engine, Mux: h.cfg.Mux, Peers: h.cfg.Pool.Peers(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 		OpenLog: h.cfg.OpenLog(id), Timing: h.cfg.Timing, Compaction: h.cfg.Compaction, Recent: h.cfg.Recent, Clock: h.cfg.Clock,
 		Events: cp.Events{Logger: telemetry.Raft(h.cfg.Logger, "node", h.cfg.Node, "group", id.String()), Leader: func(group store.GroupID, leader string, term uint64) {
 			h.cfg.Counters.Leaderless.Leader(group, leader)
 			h.cfg.Logger.Info("leader", "node", h.cfg.Node, "group", group.String(), "leader", leader, "term", term)
 			h.cfg.Changed()
 			h.cfg.Tap.Changed()
-		}, Committed: h.cfg.Committed},
+		}},
 	})
 }
 

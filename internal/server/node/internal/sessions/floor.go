@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -24,9 +25,6 @@ const (
 	spillWait = 250 * time.Millisecond
 	// spillPause is how long such requests do without after a write to the floor has failed.
 	spillPause = time.Second
-	// optionalSpillWait is how long a write waits for a whole spill before its group has rejected it. It is too short
-	// for a catalog in other regions, where only later writes profit from the spill.
-	optionalSpillWait = 50 * time.Millisecond
 	// floorWait limits a write to the floor.
 	floorWait = 2 * time.Second
 	// replicationWait is how long a spill waits for ap writes to reach a second member.
@@ -85,9 +83,8 @@ func (s *Service) Shorten(deps store.Deps, marked bool) store.Deps {
 	return withMark(d, floor).Encode()
 }
 
-// Fit returns the dependencies that a write carries in place of the proved ones. If they would crowd
-// the group, it spills them together with those that the group has noted. refusals is how often the
-// replica has had no room for the write.
+// Fit returns the dependencies that a write carries in place of the proved ones. If they crowd the group, tidy
+// makes room later. refusals is how often the replica has had no room for the write; only then does Fit wait.
 //
 // Invariant: the result, together with the floor at the result's mark, covers every dependency in proved,
 // except those that are settled or belong to a deleted keyspace. No reader has to wait for these.
@@ -102,23 +99,33 @@ func (s *Service) Fit(ctx context.Context, group store.GroupID, proved token.Dep
 	if !ok || group == store.CatalogGroup || !crowds(r.Deps(), proved) {
 		return proved, nil
 	}
-	wake.Notify(s.crowded)
-	ctx, cancel := context.WithTimeout(ctx, optionalSpillWait)
-	defer cancel()
-	carried, _ := s.makeRoom(ctx, r, proved, false) // the group may have room without that
-	return carried, nil
+	s.noteCrowded()
+	return withMark(proved, s.floors.stable.Load()), nil
 }
 
-// fitAfterRefusal is Fit for a write that the replica has refused. It pauses, and then spills all that it can.
+// noteCrowded wakes the loops that make room in groups.
+func (s *Service) noteCrowded() {
+	wake.Notify(s.crowded)
+	wake.Notify(s.untidy)
+}
+
+// fitAfterRefusal is Fit for a write that the replica has refused. It first spills only the write's dependencies,
+// because a mark nearly always fits. After further refusals it pauses, and also spills those of the group.
 // It returns an error if the write is not to be tried again.
 func (s *Service) fitAfterRefusal(ctx context.Context, group store.GroupID, proved token.Deps, refusals int) (token.Deps, error) {
+	if s.noteCrowded(); refusals == 1 {
+		spilled, mark, err := s.spill(ctx, proved.Without(store.CatalogGroup), floorWait)
+		if ctx.Err() != nil {
+			return proved, noRoom(group, err)
+		}
+		return proved.Beyond(spilled).Join(mark), nil
+	}
 	r, ok := s.cfg.Replicas.Find(group)
-	wake.Notify(s.crowded)
 	pause := (time.Millisecond << refusals) / 2
 	if !ok || sleep.For(ctx, pause) != nil {
 		return proved, noRoom(group, nil)
 	}
-	carried, err := s.makeRoom(ctx, r, proved, true)
+	carried, err := s.makeRoom(ctx, r, proved)
 	if refusals >= maxRefusals || ctx.Err() != nil {
 		return carried, noRoom(group, err)
 	}
@@ -143,19 +150,11 @@ func crowds(noted, proved token.Deps) bool {
 	return noted.Join(proved).Size().Exceeds(token.Large) && !proved.Without(store.CatalogGroup).Beyond(noted).Empty()
 }
 
-// makeRoom calls replaceByMark with what this node knows. After a refusal it always spills. Otherwise it spills
-// only if too much would remain, and waits only briefly for the catalog.
-func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token.Deps, refused bool) (token.Deps, error) {
-	floor := s.floors.stable.Load()
+// makeRoom calls replaceByMark with what this node knows.
+func (s *Service) makeRoom(ctx context.Context, r replicas.Replica, proved token.Deps) (token.Deps, error) {
 	_, settled := s.deps.progress()
-	return replaceByMark(ctx, r, proved, settled, floor, func(d token.Deps) (spilled, mark token.Deps, err error) {
-		switch {
-		case refused:
-			return s.spill(ctx, d, floorWait)
-		case d.Size().Exceeds(token.Large):
-			return s.spill(ctx, d, spillWait)
-		}
-		return token.Deps{}, token.Deps{}, nil
+	return replaceByMark(ctx, r, proved, settled, s.floors.stable.Load(), func(d token.Deps) (spilled, mark token.Deps, err error) {
+		return s.spill(ctx, d, floorWait)
 	})
 }
 
@@ -276,28 +275,47 @@ func (s *Service) compactFloor(ctx context.Context, after, upTo uint64, settled 
 	}
 }
 
-// tidy runs until ctx ends. While the floor is in use, it merges new records on the catalog's leader,
-// and makes room in ap replicas, which accept any dependencies from their peers.
+// tidy runs until ctx ends. It makes room in crowded groups, and merges new records of the floor on the catalog's leader.
 func (s *Service) tidy(ctx context.Context) error {
 	for {
-		_, inUse := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return !f.Deps.Empty() })
-		if !inUse || sleep.For(ctx, tidyPeriod) != nil {
+		// While the floor is in use, peers may crowd an ap replica without any local write.
+		if stabilized := s.floors.stabilized.Next(); s.floors.stable.Load().Deps.Empty() {
+			select {
+			case <-s.untidy:
+			case <-stabilized:
+			case <-ctx.Done():
+			}
+		}
+		if sleep.For(ctx, tidyPeriod) != nil {
 			return nil
 		}
 		if _, leads := s.cfg.Replicas.Leader(store.CatalogGroup); leads && s.cfg.Catalog.Floor().RecordsAfter(s.settling.Load()) >= mergeRecords {
 			s.compactFloor(ctx, s.settling.Load(), math.MaxUint64, token.Deps{})
 		}
-		crowded := slices.DeleteFunc(s.cfg.Replicas.IDs(), func(id store.GroupID) bool {
-			r, _ := s.cfg.Replicas.Find(id)
-			_, ap := r.(replicas.AP)
-			return !ap || r.Deps().Check() == nil
-		})
-		limited, cancel := context.WithTimeout(ctx, floorWait)
-		inParallel(limited, crowded, func(id store.GroupID) {
-			if r, ok := s.cfg.Replicas.Find(id); ok {
-				_, _ = s.makeRoom(limited, r, token.Deps{}, false) // the next round tries again
-			}
-		})
-		cancel()
+		s.relieveCrowded(ctx)
 	}
+}
+
+// relieveCrowded spills the dependencies of all Large groups that this node can write to, with one write to the floor.
+// It ignores errors, because the next round tries again.
+func (s *Service) relieveCrowded(ctx context.Context) {
+	crowded := make(map[store.GroupID]replicas.Replica)
+	var all []token.Deps
+	for id, r := range s.cfg.Replicas.All() {
+		if _, ap := r.(replicas.AP); r.Deps().Size().Exceeds(token.Large) && (ap || r.Status().Role == "leader") {
+			crowded[id], all = r, append(all, r.Deps())
+		}
+	}
+	if len(crowded) == 0 {
+		return
+	}
+	_, settled := s.deps.progress()
+	spilled, mark, _ := s.spill(ctx, token.JoinAll(all).Without(store.CatalogGroup).Beyond(settled), floorWait)
+	ctx, cancel := context.WithTimeout(ctx, floorWait)
+	defer cancel()
+	inParallel(ctx, slices.Collect(maps.Keys(crowded)), func(id store.GroupID) {
+		_, _ = replaceByMark(ctx, crowded[id], token.Deps{}, settled, s.floors.stable.Load(), func(token.Deps) (token.Deps, token.Deps, error) {
+			return spilled, mark, nil
+		})
+	})
 }

@@ -8,14 +8,18 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
+	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
 // A group notes what its writes depend on in other groups, and its readers have to wait for that.
-// So a dependency is noted only if a member of the other group holds it, or a node vouches for it: a forged
+// So a dependency is noted only if a member of the other group holds it, or a node signs or vouches for it: a forged
 // token costs only its holder a wait. Dependencies that all members of the other group hold are dropped.
+
+// arrivalWait is how long a write waits for the replication of its ap dependencies before it asks other nodes.
+const arrivalWait = 30 * time.Millisecond
 
 // vouchDelay is how long the members of a group have to prove a dependency before all nodes are asked.
 const vouchDelay = 10 * time.Millisecond
@@ -112,7 +116,7 @@ func (d *tracker) addSettled(more token.Deps, there func(store.GroupID) bool) to
 
 // Prove returns the part of seen that the group has to note: the entries that are proved and not settled. The group's
 // own dependencies were proved when it noted them. A mark is proved by a catalog that has reached it.
-func (s *Service) Prove(ctx context.Context, group store.GroupID, seen token.Deps) (token.Deps, error) {
+func (s *Service) Prove(ctx context.Context, group store.GroupID, seen token.Deps, session token.Token) (token.Deps, error) {
 	mark := seen.Mark()
 	if !mark.Empty() {
 		floor, err := s.awaitMark(ctx, mark)
@@ -129,17 +133,45 @@ func (s *Service) Prove(ctx context.Context, group store.GroupID, seen token.Dep
 	if r, ok := s.cfg.Replicas.Find(group); ok {
 		unproved = unproved.Beyond(r.Deps())
 	}
-	for other, entry := range unproved.All() {
-		if r, ok := s.cfg.Replicas.Find(other); ok && r.Holds(entry) {
-			unproved = unproved.Without(other)
-		}
-	}
-	gone, err := s.awaitEvidence(ctx, s.awaitReports(ctx, unproved))
+	gone, err := s.awaitEvidence(ctx, s.needEvidence(unproved, &session))
 	if err != nil {
 		return token.Deps{}, err
 	}
 	proved, settled = s.deps.progress()
 	return open.Beyond(gone).Beyond(settled).WithoutRestored(proved).Join(mark), nil
+}
+
+// needEvidence returns the part of d that is neither held by this node nor signed. It ignores the signature of an
+// entry that is known to be undone.
+func (s *Service) needEvidence(d token.Deps, session *token.Token) token.Deps {
+	var undone token.Deps
+	lacking := d.Select(func(group store.GroupID) bool {
+		entry, lost := d.Of(group), false
+		if r, ok := s.cfg.Replicas.Find(group); !ok {
+			lost = s.isDeleted(group)
+		} else if r.Holds(entry) {
+			return false
+		} else if h, serves := r.Holding(entry); serves {
+			lost = h.Lost
+		}
+		if lost {
+			undone = undone.Join(d.Beyond(d.Without(group)))
+		}
+		return true
+	})
+	return lacking.Beyond(s.signed(lacking.Beyond(undone), session))
+}
+
+// awaitArrival waits briefly until this node's ap replicas hold their entries in d, and returns the rest of d. Such
+// writes left their node together with the session, so they arrive sooner than the response to a question would.
+func (s *Service) awaitArrival(ctx context.Context, d token.Deps) token.Deps {
+	ctx, cancel := context.WithTimeout(ctx, arrivalWait)
+	defer cancel()
+	return d.Select(func(group store.GroupID) bool {
+		r, _ := s.cfg.Replicas.Find(group)
+		_, ap := r.(replicas.AP)
+		return !ap || r.Await(ctx, d.Of(group)) != nil
+	})
 }
 
 // awaitEvidence repeats a survey until members hold everything in unproved, or nodes vouch for it. It returns the
@@ -153,7 +185,10 @@ func (s *Service) awaitEvidence(ctx context.Context, unproved token.Deps) (gone 
 	var last *survey
 	for pause := minProofPause; ; pause = min(2*pause, maxProofPause) {
 		s.proveLocally(unproved)
-		if unproved = s.deps.unproved(unproved); unproved.Empty() {
+		if unproved = s.deps.unproved(unproved); last == nil {
+			unproved = s.awaitArrival(ctx, unproved)
+		}
+		if unproved.Empty() {
 			return gone, nil
 		}
 		v := s.seekEvidence(ctx, unproved, last == nil)

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -63,6 +64,7 @@ func (s *Service) dropSettled(ctx context.Context) error {
 				s.compactFloor(ctx, 0, floor.Revision(), settled.Beyond(unsynced(s.cfg.Catalog.Topology(), settled)))
 			}
 			s.dropDependencies(ctx, settled)
+			wake.Notify(s.untidy) // for what has not settled
 		}
 		was, since = noted, time.Now()
 	}

@@ -1,7 +1,7 @@
 // Package sessions keeps causal sessions correct across groups, and keeps them small (ADR 0013).
 //
 // A write carries the dependencies of its session on other groups. The [Service] proves that each of them
-// is real (prove.go, leaders.go, vouch.go), drops those that all members hold (prune.go, formers.go), and moves the
+// is real (prove.go, sign.go, vouch.go), drops those that all members hold (prune.go, formers.go), and moves the
 // excess into the catalog's floor, for which a short mark stands (floor.go, marks.go). It also finds out which writes of
 // a session cannot be reached, or were lost in the floor (losses.go). For all of that it asks other nodes what their replicas hold (survey.go).
 package sessions
@@ -50,6 +50,7 @@ type Config struct {
 	Topology *topology.View
 	Members  *membership.Members
 	Pool     *rpc.Pool
+	Clock    func() time.Time
 	Logger   *slog.Logger
 }
 
@@ -65,6 +66,7 @@ type Service struct {
 	announcements batcher       // of these writes to the catalog's followers
 	settleAsked   *rate.Limiter // by compactions
 	crowded       chan struct{} // tells dropSettled that a group has little room
+	untidy        chan struct{} // tells tidy the same
 	// settling is the revision of the floor that dropSettled has looked at last. Later records are not
 	// merged into earlier ones, so that old marks end even while new records arrive.
 	settling atomic.Uint64
@@ -81,7 +83,7 @@ var _ rpc.Sessions = (*Service)(nil)
 func New(cfg Config) *Service {
 	s := &Service{
 		cfg: cfg, deps: &tracker{known: make(map[uint64]bool)}, peers: make(map[string]*peerState),
-		settleAsked: rate.NewLimiter(compactSettleRate, compactSettleRate), crowded: make(chan struct{}, 1),
+		settleAsked: rate.NewLimiter(compactSettleRate, compactSettleRate), crowded: make(chan struct{}, 1), untidy: make(chan struct{}, 1),
 	}
 	s.spills.jobs, s.spills.do = &s.jobs, s.writeFloor
 	s.announcements.jobs, s.announcements.do = &s.jobs, s.announce
@@ -92,7 +94,7 @@ func New(cfg Config) *Service {
 
 // Run drops settled dependencies and compacts the floor until ctx ends.
 func (s *Service) Run(ctx context.Context) error {
-	defer stage.Start(ctx, nil, s.dropSettled, s.tidy, s.stabilize).Stop()
+	defer stage.Start(ctx, nil, s.dropSettled, s.tidy, s.stabilize, s.createKey).Stop()
 	return s.jobs.run(ctx)
 }
 

@@ -33,7 +33,6 @@ type peerState struct {
 	shared  batcher     // of the questions of shared surveys; its result is all that is proved
 	vouches batcher     // of the calls of askToVouch
 	silent  atomic.Bool // it has not answered the last question in time
-	commits subscription
 }
 
 func (s *Service) peer(node string) *peerState {
