@@ -156,7 +156,7 @@ var Table = []Row{
 	// Only distant nodes have pipelines and overlapping rounds.
 	{Bug: "AckWhenSent", Plan: Plan{Workload: "register", Faults: faults{nemesis.Isolate}, Latency: 10 * time.Millisecond}, Must: []Need{Latency}, Real: Pace{Length: 40 * time.Second}, CaughtBy: by{"linearizable", "versions", "durability"}},
 	// The follower that serves the read must learn of a write later than the writer.
-	{Bug: "JoinRunningRound", Plan: Plan{Workload: "register", Faults: faults{nemesis.Delay}, Latency: 10 * time.Millisecond}, Real: Pace{Length: time.Minute}, CaughtBy: by{"linearizable", "versions"}},
+	{Bug: "JoinRunningRound", Plan: Plan{Workload: "register", Faults: faults{nemesis.Loss}, Latency: 10 * time.Millisecond, Nodes: 3}, Virtual: Pace{Rate: 200}, Real: Pace{Length: time.Minute}, CaughtBy: by{"linearizable", "versions"}},
 	// Only a cluster in one process checks its caches.
 	{Bug: "KeepStaleIndex", Plan: Plan{Workload: "register"}, Virtual: quick, Real: quick, CaughtBy: by{"caches", "versions"}},
 	{Bug: "SkipNewRows", Plan: Plan{Workload: "scan"}, Virtual: quick, Real: quick, CaughtBy: by{"caches", "scan"}},
