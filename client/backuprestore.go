@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/transport"
 	"github.com/dialkv/dialkv/internal/backup"
 	"github.com/dialkv/dialkv/internal/backup/archive"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/logpb"
@@ -60,6 +61,7 @@ type RestoredBackup struct {
 type RestoredKeyspace struct {
 	Saved            SavedKeyspace
 	Groups, Replicas uint32 // in this cluster; zero with Earlier
+	LeaderZone       string // as saved; "" if this cluster lacks the zone or cluster version 5, and with Earlier
 	Earlier          bool   // an earlier restore of the backup has completed it, and this one has not changed it
 	Clamped          uint64 // counters beyond 64 bits, which got the nearest value within
 }
@@ -182,11 +184,16 @@ func (r *backupRestorer) restoreKeyspace(ctx context.Context, k *logpb.BackupKey
 		r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{Saved: saved, Earlier: true})
 		return nil
 	}
+	if t := r.c.router.Topology(); !t.Version.Allows(clusterversion.LeaderZone) || !slices.Contains(t.Zones(), cfg.LeaderZone) {
+		cfg.LeaderZone = ""
+	}
 	for attempt, before := 1, r.meter.Done; ; attempt++ {
 		r.meter.Done = before
 		clamped, err := r.stageAndPublish(ctx, k, cfg)
 		if err == nil {
-			r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{Saved: saved, Groups: cfg.Groups, Replicas: cfg.Replicas, Clamped: clamped})
+			r.done.Keyspaces = append(r.done.Keyspaces, RestoredKeyspace{
+				Saved: saved, Groups: cfg.Groups, Replicas: cfg.Replicas, LeaderZone: cfg.LeaderZone, Clamped: clamped,
+			})
 		}
 		if !errors.Is(err, errPartlyFilled) || attempt == stagingAttempts || ctx.Err() != nil {
 			return err

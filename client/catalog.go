@@ -8,6 +8,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/client/internal/transport"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/storeerr"
@@ -24,10 +25,11 @@ type KeyspaceConfig struct {
 	Policy     store.Policy     // ap: LWW if zero
 	W          store.W          // ap: WLocal if zero
 	Durability store.Durability // ap: Fsync if zero
+	LeaderZone string           // cp: see Client.SetLeaderZone
 }
 
 func (k KeyspaceConfig) request() *kvpb.CreateKeyspaceRequest {
-	r := &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: k.Replicas}
+	r := &kvpb.CreateKeyspaceRequest{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: k.Replicas, LeaderZone: k.LeaderZone}
 	if k.Policy != 0 {
 		r.Conflict = k.Policy.String()
 	}
@@ -43,7 +45,7 @@ func (k KeyspaceConfig) request() *kvpb.CreateKeyspaceRequest {
 func configOf(k shard.Keyspace) KeyspaceConfig {
 	return KeyspaceConfig{
 		Name: k.Name, Mode: k.Mode, Groups: k.Groups, Replicas: uint32(len(k.Members(0))),
-		Policy: k.Policy, W: k.W, Durability: k.Durability,
+		Policy: k.Policy, W: k.W, Durability: k.Durability, LeaderZone: k.LeaderZone,
 	}
 }
 
@@ -61,6 +63,11 @@ func (c *Client) CreateKeyspace(ctx context.Context, cfg KeyspaceConfig) (*Keysp
 	}
 	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
 	defer cancel()
+	if cfg.LeaderZone != "" {
+		if err := c.checkLeaderZones(ctx, "create", cfg.Name); err != nil {
+			return nil, err
+		}
+	}
 	made := new(kvpb.CreateKeyspaceResponse)
 	node, err := c.changeCatalog(ctx, "create", cfg.Name, kvpb.Admin_CreateKeyspace_FullMethodName, cfg.request(), made)
 	if err != nil {
@@ -121,6 +128,36 @@ func (c *Client) AlterKeyspace(ctx context.Context, name string, replicas uint32
 		return len(k.Members(0)) == int(replicas)
 	})
 	return nil
+}
+
+// SetLeaderZone sets the zone that the leaders of a cp keyspace prefer. "" removes the preference. It returns when
+// the zone is recorded, and the leaders move afterwards. Without a deadline it takes a minute at most.
+//
+// The error is Invalid if no node is in the zone, and Unsupported for an ap keyspace or below cluster version 5.
+func (c *Client) SetLeaderZone(ctx context.Context, name, zone string) error {
+	ctx, cancel := limited(ctx, 0, keyspaceTimeout)
+	defer cancel()
+	if err := c.checkLeaderZones(ctx, "alter", name); err != nil {
+		return err
+	}
+	r := &kvpb.AlterKeyspaceRequest{Name: name, LeaderZone: &zone}
+	node, err := c.changeCatalog(ctx, "alter", name, kvpb.Admin_AlterKeyspace_FullMethodName, r, new(kvpb.AlterKeyspaceResponse))
+	if err == nil {
+		c.learnChange(ctx, node, func(t shard.Topology) bool {
+			k, _ := t.Keyspace(name)
+			return k.LeaderZone == zone
+		})
+	}
+	return err
+}
+
+// checkLeaderZones returns Unsupported if the cluster may have nodes that would ignore a leader zone in a request.
+func (c *Client) checkLeaderZones(ctx context.Context, op, keyspace string) error {
+	t, err := c.Topology(ctx)
+	if err != nil || t.Version.Allows(clusterversion.LeaderZone) {
+		return err
+	}
+	return clusterversion.LeaderZone.Refusal().WithCall(op, keyspace, store.GroupID{}, "")
 }
 
 // DeleteKeyspace deletes a keyspace and everything in it. If there is none, the error is

@@ -1,6 +1,11 @@
 package engine
 
-import "github.com/cockroachdb/pebble/v2/vfs"
+import (
+	"sync"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
 
 // Progress returns a number that grows whenever the disk completes a write or sync of a log, or of
 // a table that is flushed or compacted. It stops growing if the disk does not answer, but not if
@@ -9,6 +14,26 @@ func (e *Engine) Progress() uint64 { return e.progress.Load() }
 
 // NoteProgress makes Progress grow. A caller that reads for a long time shows with it that the disk answers.
 func (e *Engine) NoteProgress() { e.progress.Add(1) }
+
+// SyncTimes returns how many syncs of the log have completed, and their total duration. Unlike Figures, it is cheap.
+func (e *Engine) SyncTimes() (count int64, total time.Duration) {
+	e.syncTimes.mu.Lock()
+	defer e.syncTimes.mu.Unlock()
+	return e.syncTimes.count, e.syncTimes.total
+}
+
+type syncTimes struct {
+	mu    sync.Mutex
+	count int64
+	total time.Duration
+}
+
+func (s *syncTimes) add(began time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.count++
+	s.total += time.Since(began)
+}
 
 // counted is a file whose finished writes and syncs count as progress.
 type counted struct {

@@ -39,6 +39,7 @@ func ToKeyspace(k shard.Keyspace) *kvpb.Keyspace {
 		Conflict:   orDefault(k.Policy),
 		W:          orDefault(k.W),
 		Durability: orDefault(k.Durability),
+		LeaderZone: k.LeaderZone,
 	}
 	for s := range uint32(len(k.Placement)) {
 		out.Placement = append(out.Placement, &kvpb.Group{Shard: s, Members: k.Listed(s)})
@@ -53,7 +54,7 @@ func FromKeyspace(k *kvpb.Keyspace) (shard.Keyspace, error) {
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
-	out := shard.Keyspace{ID: k.GetId(), Name: k.GetName(), Mode: mode, Groups: k.GetGroups()}
+	out := shard.Keyspace{ID: k.GetId(), Name: k.GetName(), Mode: mode, Groups: k.GetGroups(), LeaderZone: k.GetLeaderZone()}
 	if mode == store.AP {
 		if err := fromAP(k, &out); err != nil {
 			return shard.Keyspace{}, err
@@ -123,6 +124,9 @@ func TopologyDigest(t shard.Topology) uint64 {
 		add(k.ID, k.Name, orDefault(k.Mode))
 		if k.Mode == store.AP { // FromKeyspace ignores these for cp
 			add(0, orDefault(k.Policy), orDefault(k.W), orDefault(k.Durability))
+		}
+		if k.LeaderZone != "" { // otherwise the digest is that of earlier releases
+			add(0, k.LeaderZone)
 		}
 		add(uint64(k.Groups))
 		for s, members := range k.Placement {

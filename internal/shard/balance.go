@@ -59,7 +59,7 @@ func Relocating(t Topology) (running []Relocation) {
 //
 // The goals are, by priority:
 //
-//  1. The members of each group are spread over the zones as evenly as possible.
+//  1. The members of each group are spread over the zones as evenly as possible, and one is in the leader zone.
 //  2. The nodes differ by at most one replica of each keyspace.
 //  3. The nodes differ by at most one replica in all.
 //
@@ -124,15 +124,16 @@ func newBalancer(t Topology) *balancer {
 	return b
 }
 
-// spreadOverZones plans a relocation from the group's fullest zone to one with at least two members fewer.
+// spreadOverZones plans a relocation from the group's most crowded zone to a less crowded one.
 // It reports whether there is one.
 func (b *balancer) spreadOverZones(g *movable) bool {
-	to, ok := b.best(g.held, g.members, b.withRoom(b.staying, g.id()))
+	zone := g.keyspace.LeaderZone
+	to, ok := b.best(g.held, g.members, b.withRoom(b.staying, g.id()), zone)
 	if !ok {
 		return false
 	}
-	from := slices.MaxFunc(g.members, func(x, y int) int { return b.compare(g.held, g.members, x, y) })
-	if b.inZoneOf(from, g.members)-b.inZoneOf(to, g.members) < 2 {
+	from := slices.MaxFunc(g.members, func(x, y int) int { return b.compare(g.held, g.members, zone, x, y) })
+	if b.crowding(from, except(g.members, from), zone) <= b.crowding(to, g.members, zone) {
 		return false
 	}
 	b.relocate(g, from, to)
@@ -184,7 +185,8 @@ func (b *balancer) relieve(from int, targets []int, eligible func(*movable) bool
 
 // keepsZones reports whether a relocation leaves the group as evenly spread over the zones as it is.
 func (b *balancer) keepsZones(g *movable, from, to int) bool {
-	return b.zone[from] == b.zone[to] || b.inZoneOf(to, g.members) < b.inZoneOf(from, g.members)
+	zone := g.keyspace.LeaderZone
+	return b.zone[from] == b.zone[to] || b.crowding(to, g.members, zone) <= b.crowding(from, except(g.members, from), zone)
 }
 
 // movesBefore reports whether g has moved less than the other group. A group has one relocation at a time,

@@ -247,7 +247,7 @@ func (p *planner) spare(k Keyspace, target []string) (string, bool) {
 	if len(choices) == 0 {
 		return "", false
 	}
-	n := slices.MaxFunc(choices, func(a, b int) int { return p.compare(held, members, a, b) })
+	n := slices.MaxFunc(choices, func(a, b int) int { return p.compare(held, members, k.LeaderZone, a, b) })
 	p.count(held, n, -1)
 	return p.nodes[n].Name, true
 }
@@ -255,7 +255,7 @@ func (p *planner) spare(k Keyspace, target []string) (string, bool) {
 // choose chooses the node that gets a replica of a group. target are the members that stay.
 func (p *planner) choose(k Keyspace, s uint32, members, target []string) (string, bool) {
 	id := store.GroupID{Keyspace: k.ID, Shard: s}
-	n, ok := p.best(p.held[k.ID], p.indexes(target), p.withRoom(p.outsiders(members), id))
+	n, ok := p.best(p.held[k.ID], p.indexes(target), p.withRoom(p.outsiders(members), id), k.LeaderZone)
 	if !ok {
 		return "", false
 	}

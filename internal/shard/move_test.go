@@ -198,7 +198,7 @@ func TestRepairComesToRest(t *testing.T) {
 		nodes := rapid.IntRange(1, 7).Draw(t, "nodes")
 		top := cluster(make([]State, nodes)...)
 		replicas := rapid.IntRange(1, nodes).Draw(t, "replicas")
-		placement, err := Place(top, everybody, replicas, 3)
+		placement, err := Place(top, everybody, replicas, 3, "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 // Place chooses the members of the groups of a new keyspace. It prefers nodes that are alive, and among
 // them those that [layout.compare] puts first. Of equal nodes, group g takes node g and the next ones.
 // The first member of a group tends to become its leader, so the groups begin with different nodes.
-func Place(t Topology, alive func(node string) bool, replicas, groups int) ([][]string, error) {
+func Place(t Topology, alive func(node string) bool, replicas, groups int, leaderZone string) ([][]string, error) {
 	l := newLayout(t)
 	switch nodes := len(l.staying); {
 	case replicas < 1 || groups < 1:
@@ -27,7 +27,7 @@ func Place(t Topology, alive func(node string) bool, replicas, groups int) ([][]
 	placement := make([][]string, groups)
 	for g := range placement {
 		order := rotate(l.staying, g%len(l.staying))
-		members := l.placeGroup(held, order, alive, replicas)
+		members := l.placeGroup(held, order, alive, replicas, leaderZone)
 		members = slices.DeleteFunc(order, func(n int) bool { return !slices.Contains(members, n) })
 		leader := slices.MinFunc(members, func(a, b int) int { return cmp.Compare(first[a], first[b]) })
 		first[leader]++
@@ -42,12 +42,12 @@ func Place(t Topology, alive func(node string) bool, replicas, groups int) ([][]
 func rotate(list []int, i int) []int { return slices.Concat(list[i:], list[:i]) }
 
 // placeGroup chooses the members of one group from the nodes in order, and counts their replicas.
-func (l *layout) placeGroup(held, order []int, alive func(string) bool, replicas int) (members []int) {
+func (l *layout) placeGroup(held, order []int, alive func(string) bool, replicas int, leaderZone string) (members []int) {
 	up := slices.DeleteFunc(slices.Clone(order), func(n int) bool { return !alive(l.nodes[n].Name) })
 	for range replicas {
-		n, ok := l.best(held, members, up)
+		n, ok := l.best(held, members, up, leaderZone)
 		if !ok {
-			n, _ = l.best(held, members, order)
+			n, _ = l.best(held, members, order, leaderZone)
 		}
 		members = append(members, n)
 		l.count(held, n, +1)
@@ -105,28 +105,41 @@ func (l *layout) count(held []int, node, replicas int) {
 	l.total[node] += replicas
 }
 
-// inZoneOf returns how many of the members are in the zone of a node.
-func (l *layout) inZoneOf(node int, members []int) (count int) {
+// crowding returns how many of the members are in the zone of a node. It returns -1 if there are none and that
+// is the leader zone, so a group gets a member there first and gives it up last.
+func (l *layout) crowding(node int, members []int, leaderZone string) (count int) {
 	for _, m := range members {
 		if l.zone[m] == l.zone[node] {
 			count++
 		}
 	}
+	if count == 0 && l.nodes[node].In(leaderZone) {
+		return -1
+	}
 	return count
 }
 
+// except returns the members without a node. The result may share their memory.
+func except(members []int, node int) []int {
+	if i := slices.Index(members, node); i >= 0 {
+		return slices.Concat(members[:i], members[i+1:])
+	}
+	return members
+}
+
 // compare orders two nodes by how well they suit a group with these members. First comes the node whose
-// zone has fewer of the members, then the one with fewer replicas of the keyspace, then the one with
+// zone is less crowded, then the one with fewer replicas of the keyspace, then the one with
 // fewer replicas in all. The keyspace counts first because keyspaces differ in size and load, while the
 // groups of one keyspace are alike.
-func (l *layout) compare(held, members []int, a, b int) int {
-	return cmp.Or(cmp.Compare(l.inZoneOf(a, members), l.inZoneOf(b, members)), cmp.Compare(held[a], held[b]), cmp.Compare(l.total[a], l.total[b]))
+func (l *layout) compare(held, members []int, leaderZone string, a, b int) int {
+	crowding := func(n int) int { return l.crowding(n, except(members, n), leaderZone) }
+	return cmp.Or(crowding(a)-crowding(b), held[a]-held[b], l.total[a]-l.total[b])
 }
 
 // best returns the first of the candidates that suit the group best and are not among its members.
-func (l *layout) best(held, members, candidates []int) (node int, ok bool) {
+func (l *layout) best(held, members, candidates []int, leaderZone string) (node int, ok bool) {
 	for _, n := range candidates {
-		if !slices.Contains(members, n) && (!ok || l.compare(held, members, n, node) < 0) {
+		if !slices.Contains(members, n) && (!ok || l.compare(held, members, leaderZone, n, node) < 0) {
 			node, ok = n, true
 		}
 	}

@@ -22,7 +22,7 @@ func addNodes(top *Topology, zones ...string) {
 // addKeyspace places a new keyspace, and returns its placement.
 func addKeyspace(t rapid.TB, top *Topology, replicas, groups int) [][]string {
 	t.Helper()
-	placement, err := Place(*top, everybody, replicas, groups)
+	placement, err := Place(*top, everybody, replicas, groups, "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func keep(placement [][]string, nodes ...string) (kept [][]string) {
 func TestPlaceAvoidsNodesThatLeaveOrAreDown(t *testing.T) {
 	top, up := cluster(Member, Leaving, Member, Member, Member), func(node string) bool { return node != "n1" }
 	for replicas, want := range map[int]string{3: "[[n3 n4 n5]]", 4: "[[n1 n3 n4 n5]]"} {
-		if got, err := Place(top, up, replicas, 1); err != nil || fmt.Sprint(got) != want {
+		if got, err := Place(top, up, replicas, 1, ""); err != nil || fmt.Sprint(got) != want {
 			t.Errorf("%d replicas are on %v, want %s: %v", replicas, got, want, err)
 		}
 	}
@@ -114,12 +114,12 @@ func TestPlaceBeginsWithTheFirstNodes(t *testing.T) {
 }
 
 func TestPlaceRefusesWhatTheClusterCannotHold(t *testing.T) {
-	_, err := Place(cluster(Member, Member), everybody, 3, 1)
+	_, err := Place(cluster(Member, Member), everybody, 3, 1, "")
 	if !errors.Is(err, store.Invalid) || !strings.Contains(err.Error(), "3 replicas were asked for, the cluster has 2 nodes") {
 		t.Errorf("error is %v", err)
 	}
 	for _, bad := range [][2]int{{0, 1}, {1, 0}, {-1, 1}} {
-		if _, err := Place(cluster(Member), everybody, bad[0], bad[1]); !errors.Is(err, store.Invalid) {
+		if _, err := Place(cluster(Member), everybody, bad[0], bad[1], ""); !errors.Is(err, store.Invalid) {
 			t.Errorf("%v: error is %v", bad, err)
 		}
 	}

@@ -27,6 +27,9 @@ type Node struct {
 	State  State  // known to nodes only
 }
 
+// In reports whether the node is in a zone. No node is in the zone "".
+func (n Node) In(zone string) bool { return zone != "" && n.Zone == zone }
+
 // Keyspace describes a keyspace and where its groups are.
 type Keyspace struct {
 	ID         uint64
@@ -36,6 +39,7 @@ type Keyspace struct {
 	Policy     store.Policy     // ap
 	W          store.W          // ap
 	Durability store.Durability // ap
+	LeaderZone string           // cp: the zone that its leaders prefer, or ""
 	Placement  [][]string       // names of the nodes of each group, by shard
 	Replicas   int              // members that each group shall have; known to nodes only
 	Moves      []Move           // by shard; nil or shorter: nothing moves there; known to nodes only
@@ -112,6 +116,17 @@ type Topology struct {
 // ByName returns the node with the name.
 func (t Topology) ByName(node string) (Node, bool) {
 	return find(t.Nodes, func(n Node) bool { return n.Name == node })
+}
+
+// Zones returns the zones of the nodes, in order.
+func (t Topology) Zones() (zones []string) {
+	for _, n := range t.Nodes {
+		if n.Zone != "" {
+			zones = append(zones, n.Zone)
+		}
+	}
+	slices.Sort(zones)
+	return slices.Compact(zones)
 }
 
 // Keyspace returns the keyspace that currently has the name.

@@ -15,11 +15,12 @@ type keyspaceJSON struct {
 	Conflict   string `json:"conflict,omitempty"`
 	W          string `json:"w,omitempty"`
 	Durability string `json:"durability,omitempty"`
+	LeaderZone string `json:"leader_zone,omitempty"`
 	Groups     uint32 `json:"groups"`
 }
 
 func keyspaceOf(k client.KeyspaceConfig) keyspaceJSON {
-	out := keyspaceJSON{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups}
+	out := keyspaceJSON{Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, LeaderZone: k.LeaderZone}
 	if k.Mode == store.AP {
 		out.Conflict, out.W, out.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 	}
@@ -48,12 +49,13 @@ type newKeyspaceJSON struct {
 	Conflict   string `json:"conflict"`
 	W          string `json:"w"`
 	Durability string `json:"durability"`
+	LeaderZone string `json:"leader_zone"`
 	Groups     uint32 `json:"groups"`
 	Replicas   uint32 `json:"replicas"`
 }
 
 func (in newKeyspaceJSON) config() (cfg client.KeyspaceConfig, err error) {
-	cfg = client.KeyspaceConfig{Name: in.Name, Groups: in.Groups, Replicas: in.Replicas}
+	cfg = client.KeyspaceConfig{Name: in.Name, Groups: in.Groups, Replicas: in.Replicas, LeaderZone: in.LeaderZone}
 	if cfg.Mode, err = named("mode", in.Mode, store.CP, store.AP); err != nil {
 		return cfg, err
 	}

@@ -581,6 +581,7 @@ components:
               conflict: {type: string, enum: [lww, siblings, counter, set, map]}
               w: {type: string, enum: [local, majority, all]}
               durability: {type: string, enum: [fsync, os, memory]}
+              leader_zone: {type: string}
               groups: {type: integer}
     NewKeyspace:
       type: object
@@ -594,6 +595,7 @@ components:
         conflict: {type: string, enum: [lww, siblings, counter, set, map], description: "ap: lww if it is missing"}
         w: {type: string, enum: [local, majority, all], description: "ap: local if it is missing"}
         durability: {type: string, enum: [fsync, os, memory], description: "ap: fsync if it is missing"}
+        leader_zone: {type: string, description: "cp: the zone that its leaders prefer"}
     Done:
       type: object
       required: [outcome]

@@ -45,6 +45,8 @@ type MemoryConfig struct {
 	// that tables are written, and Cache is 1 MiB if zero. If KeyCaches is zero, the nodes with even numbers get
 	// 4 KiB, so that replicas with and without a cached answer meet. CheckCaches is always set.
 	Storage node.Storage
+	// Zone returns the zone of the named node; if it is nil, nodes have no zones.
+	Zone func(name string) string
 	// Clock returns the wall clock of the named node; nil is time.Now.
 	Clock  func(name string) func() time.Time
 	Logger *slog.Logger
@@ -205,6 +207,9 @@ func (m *Memory) open(ctx context.Context, name string, disk *vfs.MemFS, endpoin
 		Network: node.Network{Endpoint: endpoint, DialSeed: m.net.DialClient},
 		Storage: m.cfg.Storage,
 		Timing:  m.cfg.Timing, Clock: m.cfg.Clock(name), Logger: m.cfg.Logger, Spans: m.cfg.Spans, Tap: &m.tap,
+	}
+	if m.cfg.Zone != nil {
+		cfg.Zone = m.cfg.Zone(name)
 	}
 	if name[len(name)-1]%2 == 0 {
 		cfg.Storage.KeyCaches = cmp.Or(cfg.Storage.KeyCaches, tinyKeyCaches)

@@ -4038,6 +4038,7 @@ type Keyspace struct {
 	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`                   // ap
 	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"` // ap
 	Placement     []*Group               `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`
+	LeaderZone    string                 `protobuf:"bytes,9,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"` // cp: the zone that its leaders prefer, if any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4126,6 +4127,13 @@ func (x *Keyspace) GetPlacement() []*Group {
 		return x.Placement
 	}
 	return nil
+}
+
+func (x *Keyspace) GetLeaderZone() string {
+	if x != nil {
+		return x.LeaderZone
+	}
+	return ""
 }
 
 type Group struct {
@@ -4722,6 +4730,8 @@ type StatusResponse struct {
 	NewestVersion uint32   `protobuf:"varint,23,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"` // the newest cluster version that its release knows
 	Failures      []*Error `protobuf:"bytes,40,rep,name=failures,proto3" json:"failures,omitempty"`                                 // of replicas that are not open, if they advise a step; reasons has their texts
 	Trial         bool     `protobuf:"varint,50,opt,name=trial,proto3" json:"trial,omitempty"`                                      // it runs with --trial
+	SyncNs        int64    `protobuf:"varint,41,opt,name=sync_ns,json=syncNs,proto3" json:"sync_ns,omitempty"`                      // mean duration of the latest syncs of its log; 0: unknown
+	SlowDisk      bool     `protobuf:"varint,42,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"`                // its disk was recently far slower than those of its peers, so it avoids leading
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4948,6 +4958,20 @@ func (x *StatusResponse) GetFailures() []*Error {
 func (x *StatusResponse) GetTrial() bool {
 	if x != nil {
 		return x.Trial
+	}
+	return false
+}
+
+func (x *StatusResponse) GetSyncNs() int64 {
+	if x != nil {
+		return x.SyncNs
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetSlowDisk() bool {
+	if x != nil {
+		return x.SlowDisk
 	}
 	return false
 }
@@ -5442,6 +5466,7 @@ type CreateKeyspaceRequest struct {
 	Conflict      string                 `protobuf:"bytes,5,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	W             string                 `protobuf:"bytes,6,opt,name=w,proto3" json:"w,omitempty"`
 	Durability    string                 `protobuf:"bytes,7,opt,name=durability,proto3" json:"durability,omitempty"`
+	LeaderZone    string                 `protobuf:"bytes,8,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"` // cp; needs cluster version 5, and releases up to 90affe61 ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5525,6 +5550,13 @@ func (x *CreateKeyspaceRequest) GetDurability() string {
 	return ""
 }
 
+func (x *CreateKeyspaceRequest) GetLeaderZone() string {
+	if x != nil {
+		return x.LeaderZone
+	}
+	return ""
+}
+
 type CreateKeyspaceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keyspace      *Keyspace              `protobuf:"bytes,1,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
@@ -5570,9 +5602,12 @@ func (x *CreateKeyspaceResponse) GetKeyspace() *Keyspace {
 }
 
 type AlterKeyspaceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Replicas      uint32                 `protobuf:"varint,2,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Replicas uint32                 `protobuf:"varint,2,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	// Empty: no preference. If it is present, replicas may be 0, which keeps their number.
+	// It needs cluster version 5, and releases up to 90affe61 ignore it.
+	LeaderZone    *string `protobuf:"bytes,3,opt,name=leader_zone,json=leaderZone,proto3,oneof" json:"leader_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5619,6 +5654,13 @@ func (x *AlterKeyspaceRequest) GetReplicas() uint32 {
 		return x.Replicas
 	}
 	return 0
+}
+
+func (x *AlterKeyspaceRequest) GetLeaderZone() string {
+	if x != nil && x.LeaderZone != nil {
+		return *x.LeaderZone
+	}
+	return ""
 }
 
 type AlterKeyspaceResponse struct {
@@ -7004,7 +7046,7 @@ type TransferLeaderRequest struct {
 	KeyspaceId    uint64                 `protobuf:"varint,1,opt,name=keyspace_id,json=keyspaceId,proto3" json:"keyspace_id,omitempty"`
 	Keyspace      string                 `protobuf:"bytes,2,opt,name=keyspace,proto3" json:"keyspace,omitempty"`
 	Shard         uint32                 `protobuf:"varint,3,opt,name=shard,proto3" json:"shard,omitempty"`
-	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"` // empty: the member that is furthest
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"` // empty: the best successor, as for a drain
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10078,7 +10120,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06gossip\x18\x03 \x01(\tR\x06gossip\x12\x14\n" +
 	"\x05admin\x18\x04 \x01(\tR\x05admin\x12\x12\n" +
 	"\x04zone\x18\x05 \x01(\tR\x04zone\x12\x12\n" +
-	"\x04disk\x18\x06 \x01(\x06R\x04disk\"\xd7\x01\n" +
+	"\x04disk\x18\x06 \x01(\x06R\x04disk\"\xf8\x01\n" +
 	"\bKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -10089,7 +10131,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\n" +
 	"durability\x18\a \x01(\tR\n" +
 	"durability\x121\n" +
-	"\tplacement\x18\b \x03(\v2\x13.dialkv.kv.v1.GroupR\tplacement\"O\n" +
+	"\tplacement\x18\b \x03(\v2\x13.dialkv.kv.v1.GroupR\tplacement\x12\x1f\n" +
+	"\vleader_zone\x18\t \x01(\tR\n" +
+	"leaderZone\"O\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x16\n" +
@@ -10141,7 +10185,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"0\n" +
 	"\rStatusRequest\x12\x1f\n" +
 	"\vgroup_sizes\x18\x01 \x01(\bR\n" +
-	"groupSizes\"\x9a\b\n" +
+	"groupSizes\"\xd0\b\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -10173,7 +10217,9 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\fupgrade_step\x18\x16 \x01(\rR\vupgradeStep\x12%\n" +
 	"\x0enewest_version\x18\x17 \x01(\rR\rnewestVersion\x12/\n" +
 	"\bfailures\x18( \x03(\v2\x13.dialkv.kv.v1.ErrorR\bfailures\x12\x14\n" +
-	"\x05trial\x182 \x01(\bR\x05trial\x1a=\n" +
+	"\x05trial\x182 \x01(\bR\x05trial\x12\x17\n" +
+	"\async_ns\x18) \x01(\x03R\x06syncNs\x12\x1b\n" +
+	"\tslow_disk\x18* \x01(\bR\bslowDisk\x1a=\n" +
 	"\x0fGroupSizesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x88\x01\n" +
@@ -10223,7 +10269,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x05nodes\x18\x03 \x03(\v2\x12.dialkv.kv.v1.NodeR\x05nodes\x120\n" +
 	"\x06gossip\x18\x04 \x01(\v2\x18.dialkv.kv.v1.GossipKeysR\x06gossip\x12,\n" +
 	"\x06format\x18\x05 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12!\n" +
-	"\fupgrade_step\x18\x06 \x01(\rR\vupgradeStep\"\xbd\x01\n" +
+	"\fupgrade_step\x18\x06 \x01(\rR\vupgradeStep\"\xde\x01\n" +
 	"\x15CreateKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x1a\n" +
@@ -10233,12 +10279,17 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x01w\x18\x06 \x01(\tR\x01w\x12\x1e\n" +
 	"\n" +
 	"durability\x18\a \x01(\tR\n" +
-	"durability\"L\n" +
+	"durability\x12\x1f\n" +
+	"\vleader_zone\x18\b \x01(\tR\n" +
+	"leaderZone\"L\n" +
 	"\x16CreateKeyspaceResponse\x122\n" +
-	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"F\n" +
+	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"|\n" +
 	"\x14AlterKeyspaceRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
-	"\breplicas\x18\x02 \x01(\rR\breplicas\"K\n" +
+	"\breplicas\x18\x02 \x01(\rR\breplicas\x12$\n" +
+	"\vleader_zone\x18\x03 \x01(\tH\x00R\n" +
+	"leaderZone\x88\x01\x01B\x0e\n" +
+	"\f_leader_zone\"K\n" +
 	"\x15AlterKeyspaceResponse\x122\n" +
 	"\bkeyspace\x18\x01 \x01(\v2\x16.dialkv.kv.v1.KeyspaceR\bkeyspace\"+\n" +
 	"\x15DeleteKeyspaceRequest\x12\x12\n" +
@@ -10950,6 +11001,7 @@ func file_kv_v1_kv_proto_init() {
 		(*ManyResponse_Write)(nil),
 	}
 	file_kv_v1_kv_proto_msgTypes[41].OneofWrappers = []any{}
+	file_kv_v1_kv_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		TypeRegistry: registry.Types,

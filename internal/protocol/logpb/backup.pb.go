@@ -132,6 +132,7 @@ type BackupKeyspace struct {
 	W             string                 `protobuf:"bytes,7,opt,name=w,proto3" json:"w,omitempty"`
 	Durability    string                 `protobuf:"bytes,8,opt,name=durability,proto3" json:"durability,omitempty"`
 	Saved         []*BackupGroup         `protobuf:"bytes,9,rep,name=saved,proto3" json:"saved,omitempty"` // by shard
+	LeaderZone    string                 `protobuf:"bytes,10,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -227,6 +228,13 @@ func (x *BackupKeyspace) GetSaved() []*BackupGroup {
 		return x.Saved
 	}
 	return nil
+}
+
+func (x *BackupKeyspace) GetLeaderZone() string {
+	if x != nil {
+		return x.LeaderZone
+	}
+	return ""
 }
 
 // BackupGroup describes the section of the file that holds a group.
@@ -389,7 +397,7 @@ const file_log_v1_backup_proto_rawDesc = "" +
 	"\tkeyspaces\x18\x04 \x03(\v2\x1d.dialkv.log.v1.BackupKeyspaceR\tkeyspaces\x123\n" +
 	"\x06access\x18\x05 \x01(\v2\x1b.dialkv.log.v1.BackupAccessR\x06access\x12\x18\n" +
 	"\apartial\x18\x06 \x01(\bR\apartial\x12)\n" +
-	"\x10default_keyspace\x18\a \x01(\tR\x0fdefaultKeyspace\"\xf8\x01\n" +
+	"\x10default_keyspace\x18\a \x01(\tR\x0fdefaultKeyspace\"\x99\x02\n" +
 	"\x0eBackupKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -401,7 +409,10 @@ const file_log_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"durability\x18\b \x01(\tR\n" +
 	"durability\x120\n" +
-	"\x05saved\x18\t \x03(\v2\x1a.dialkv.log.v1.BackupGroupR\x05saved\"\x99\x01\n" +
+	"\x05saved\x18\t \x03(\v2\x1a.dialkv.log.v1.BackupGroupR\x05saved\x12\x1f\n" +
+	"\vleader_zone\x18\n" +
+	" \x01(\tR\n" +
+	"leaderZone\"\x99\x01\n" +
 	"\vBackupGroup\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\x12\x12\n" +

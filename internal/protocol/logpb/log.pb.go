@@ -2394,7 +2394,8 @@ func (x *ReadIndexResponse) GetTerm() uint64 {
 type AppliedRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Synced        bool                   `protobuf:"varint,2,opt,name=synced,proto3" json:"synced,omitempty"` // answer once it is on disk, too
+	Synced        bool                   `protobuf:"varint,2,opt,name=synced,proto3" json:"synced,omitempty"`                     // answer once it is on disk, too
+	TakeOver      bool                   `protobuf:"varint,3,opt,name=take_over,json=takeOver,proto3" json:"take_over,omitempty"` // the caller is about to transfer its leadership to the receiver
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2443,10 +2444,18 @@ func (x *AppliedRequest) GetSynced() bool {
 	return false
 }
 
+func (x *AppliedRequest) GetTakeOver() bool {
+	if x != nil {
+		return x.TakeOver
+	}
+	return false
+}
+
 type AppliedResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"` // the one it is at
+	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`                            // the one it is at
+	TakesOver     bool                   `protobuf:"varint,3,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"` // it holds writes until it leads; releases up to 90affe61 do not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2493,6 +2502,13 @@ func (x *AppliedResponse) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *AppliedResponse) GetTakesOver() bool {
+	if x != nil {
+		return x.TakesOver
+	}
+	return false
 }
 
 // An ap log entry: one write, named by its dot; or, without a name, a mark.
@@ -4328,6 +4344,7 @@ type CatalogKeyspace struct {
 	Placement     []*CatalogGroup        `protobuf:"bytes,8,rep,name=placement,proto3" json:"placement,omitempty"`                                // by shard
 	Replicas      uint32                 `protobuf:"varint,9,opt,name=replicas,proto3" json:"replicas,omitempty"`                                 // members each group shall have; 0: as many as it has
 	FirstRevision uint64                 `protobuf:"varint,10,opt,name=first_revision,json=firstRevision,proto3" json:"first_revision,omitempty"` // cp: of each group while it is empty
+	LeaderZone    string                 `protobuf:"bytes,11,opt,name=leader_zone,json=leaderZone,proto3" json:"leader_zone,omitempty"`           // cp
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4430,6 +4447,13 @@ func (x *CatalogKeyspace) GetFirstRevision() uint64 {
 		return x.FirstRevision
 	}
 	return 0
+}
+
+func (x *CatalogKeyspace) GetLeaderZone() string {
+	if x != nil {
+		return x.LeaderZone
+	}
+	return ""
 }
 
 type CatalogGroup struct {
@@ -5049,13 +5073,16 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x10ReadIndexRequest\"=\n" +
 	"\x11ReadIndexResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\">\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"[\n" +
 	"\x0eAppliedRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06synced\x18\x02 \x01(\bR\x06synced\";\n" +
+	"\x06synced\x18\x02 \x01(\bR\x06synced\x12\x1b\n" +
+	"\ttake_over\x18\x03 \x01(\bR\btakeOver\"Z\n" +
 	"\x0fAppliedResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"\xcb\x03\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
+	"\n" +
+	"takes_over\x18\x03 \x01(\bR\ttakesOver\"\xcb\x03\n" +
 	"\x05Write\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\x06R\x05actor\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x14\n" +
@@ -5201,7 +5228,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\rSTATE_LEAVING\x10\x01\x12\x0e\n" +
 	"\n" +
 	"STATE_DEAD\x10\x02\x12\x11\n" +
-	"\rSTATE_REMOVED\x10\x03\"\xa9\x02\n" +
+	"\rSTATE_REMOVED\x10\x03\"\xca\x02\n" +
 	"\x0fCatalogKeyspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -5215,7 +5242,9 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\tplacement\x18\b \x03(\v2\x1b.dialkv.log.v1.CatalogGroupR\tplacement\x12\x1a\n" +
 	"\breplicas\x18\t \x01(\rR\breplicas\x12%\n" +
 	"\x0efirst_revision\x18\n" +
-	" \x01(\x04R\rfirstRevision\"\xb6\x01\n" +
+	" \x01(\x04R\rfirstRevision\x12\x1f\n" +
+	"\vleader_zone\x18\v \x01(\tR\n" +
+	"leaderZone\"\xb6\x01\n" +
 	"\fCatalogGroup\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x18\n" +
 	"\ajoining\x18\x02 \x03(\tR\ajoining\x12\x18\n" +

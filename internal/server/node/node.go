@@ -231,8 +231,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return errors.Join(n.explainDamage(err), closed, n.engine.Close())
 }
 
-// serve runs the parts and finally stops them in order: the replicas first, so that requests in
-// progress are answered; then the catalog, the servers and the rest.
+// serve runs the parts. Finally it hands over the leaderships and stops the parts in order: the replicas
+// first, so that requests in progress are answered; then the catalog, the servers and the rest.
 func (n *Node) serve(ctx context.Context) error {
 	base := context.WithoutCancel(ctx)
 	failed := stage.NewFirstError()
@@ -255,7 +255,7 @@ func (n *Node) serve(ctx context.Context) error {
 		n.member.FindSeeds,
 		n.catalog.SyncOnce,
 		n.pollReady,
-		n.placement.SpreadLeaders,
+		n.placement.SteerLeaders,
 		n.balancer.Run,
 		n.sessions.Run,
 		n.placement.CloseActors,
@@ -278,6 +278,9 @@ func (n *Node) serve(ctx context.Context) error {
 	}
 	n.ending.Store(true)
 	n.cfg.Logger.Info("stopping", "node", n.cfg.Node)
+	if failed.Err() == nil && n.endpoint.Err() == nil {
+		n.placement.Resign(base)
+	}
 	work.Stop()
 	system.Stop()
 	n.server.Stop()

@@ -27,12 +27,14 @@ func (n *Node) status() *kvpb.StatusResponse {
 	health, step := n.Health(), n.member.Step()
 	resp := &kvpb.StatusResponse{
 		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready, Reasons: health.Reasons, Trial: n.cfg.Trial,
-		Draining: n.placement.Draining(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
+		Draining: n.placement.RefusesToLead(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
 		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: wake.Closed(n.ready),
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,
 		Format: protocol.ToFormat(step), UpgradeStep: uint32(step), NewestVersion: uint32(clusterversion.Newest),
 	}
 	resp.Balancing, resp.Disk, resp.Failures = n.balancer.Progress(), n.replicas.DiskSpace(), n.replicas.Failures()
+	syncTime, slow := n.placement.Disk()
+	resp.SyncNs, resp.SlowDisk = int64(syncTime), slow
 	resp.Replicas = append(n.Replicas(), replicas.ToStatus(store.CatalogName, n.replicas.System().Status()))
 	slices.SortFunc(resp.Replicas, func(a, b *kvpb.ReplicaStatus) int { return replicas.CompareNames(a.Group, b.Group) })
 	for _, m := range n.members.List() {

@@ -118,6 +118,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	})
 	placing := placement.Config{
 		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Peers: others,
+		RoundTrip: p.mux.RoundTrip, SyncTimes: n.engine.SyncTimes,
 		FaultRules: n.endpoint.Rules().List, GossipChanged: p.members.Changed, Woken: n.checkReady, Logger: log,
 	}
 	p.placement, p.balancer = placement.New(placing), placement.NewBalancer(placing)

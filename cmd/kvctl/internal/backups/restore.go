@@ -90,6 +90,9 @@ func (cs *commands) warnOfChanges(done client.RestoredBackup, cfg client.Restore
 		if !k.Earlier && cfg.Replicas == 0 && k.Replicas < k.Saved.Replicas {
 			cs.ui.Progress("warning: %s has %s instead of %d, because the cluster has no more nodes", k.Saved.Name, format.Count(int(k.Replicas), "replica"), k.Saved.Replicas)
 		}
+		if !k.Earlier && k.LeaderZone != k.Saved.LeaderZone {
+			cs.ui.Progress("warning: %s has no leader zone, because the cluster lacks the zone %q or its upgrade is not finished", k.Saved.Name, k.Saved.LeaderZone)
+		}
 		if k.Clamped > 0 {
 			cs.ui.Progress("warning: in %s, %s beyond 64 bits got the nearest value within", k.Saved.Name, format.Count(int(k.Clamped), "counter"))
 		}

@@ -268,6 +268,7 @@ func (w world) cluster(o scenario.Options) target.Temporary {
 // that is a multiple of four has links of 20 ms.
 func (w world) memory() localcluster.MemoryConfig {
 	cfg := target.MemoryConfig(w.nodes, w.seed)
+	cfg.Zone = func(node string) string { return node } // for the event leader-zone; replicas are placed as without zones
 	if w.short {
 		cfg.Storage = bugs.ShortLogs()
 		cfg.Storage.Compaction.History = w.history

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/target"
+	"github.com/dialkv/dialkv/internal/clusterversion"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
@@ -35,6 +36,7 @@ type keyspaceJSON struct {
 	Conflict   string            `json:"conflict,omitempty"`
 	W          string            `json:"w,omitempty"`
 	Durability string            `json:"durability,omitempty"`
+	LeaderZone string            `json:"leader_zone,omitempty"`
 	Replicas   int               `json:"replicas"`
 	Groups     []groupMembers    `json:"groups"`
 	PACELC     map[string]string `json:"pacelc"` // by level
@@ -46,7 +48,7 @@ type groupMembers struct {
 }
 
 func keyspaceOf(k shard.Keyspace) keyspaceJSON {
-	out := keyspaceJSON{ID: k.ID, Name: k.Name, Mode: k.Mode.String(), PACELC: map[string]string{}}
+	out := keyspaceJSON{ID: k.ID, Name: k.Name, Mode: k.Mode.String(), LeaderZone: k.LeaderZone, PACELC: map[string]string{}}
 	if k.Mode == store.AP {
 		out.Conflict, out.W, out.Durability = k.Policy.String(), k.W.String(), k.Durability.String()
 	}
@@ -85,6 +87,11 @@ func (cs *Commands) createCommand() *cobra.Command {
 				return err
 			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
+				if r.LeaderZone != "" {
+					if err := checkLeaderZones(ctx, c); err != nil {
+						return err
+					}
+				}
 				k, err := target.CreateKeyspace(ctx, c, &r)
 				if err != nil {
 					return err
@@ -97,6 +104,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 	f.StringVar(&r.Mode, "mode", "", "cp (Raft, linearizable) or ap (always writable, causal)")
 	f.IntVar(&replicas, "replicas", 0, "nodes that hold each group (default: all, at most 5)")
 	f.IntVar(&groups, "groups", 1, "shards; can be changed only by kvctl export and import")
+	f.StringVar(&r.LeaderZone, "leader-zone", "", "cp: the zone (kvnode --zone) that leaders prefer")
 	f.StringVar(&r.Conflict, "conflict", "", "ap: "+strings.Join(store.PolicyNames, ", ")+" (default lww)")
 	cli.Complete(cmd, "mode", "cp", "ap")
 	cli.Complete(cmd, "conflict", store.PolicyNames...)
@@ -127,8 +135,24 @@ func checkCreate(cmd *cobra.Command, r *kvpb.CreateKeyspaceRequest, replicas, gr
 	return nil
 }
 
+// checkLeaderZones returns Unsupported if the cluster may have nodes that would ignore a leader zone in a request.
+func checkLeaderZones(ctx context.Context, c localcluster.Cluster) error {
+	t, err := target.Topology(ctx, c)
+	if err != nil || t.Version.Allows(clusterversion.LeaderZone) {
+		return err
+	}
+	return clusterversion.LeaderZone.Refusal()
+}
+
+func (cs *Commands) printLeaderZone(k shard.Keyspace) {
+	if k.LeaderZone != "" {
+		fmt.Fprintf(cs.ui.Out, "leaders prefer the zone %s\n", k.LeaderZone)
+	}
+}
+
 func (cs *Commands) created(k shard.Keyspace) {
 	fmt.Fprintf(cs.ui.Out, "%s keyspace %s: %s, %s on %s\n", cs.ui.Green("✓"), k.Name, k.Mode, format.Count(int(k.Groups), "group"), format.Count(len(k.Members(0)), "node"))
+	cs.printLeaderZone(k)
 	if k.Mode == store.CP && len(k.Members(0)) == 2 {
 		fmt.Fprintln(cs.ui.Out, "with two replicas every write needs both; with three, one may fail")
 	}
@@ -199,6 +223,7 @@ func (cs *Commands) keyspaceShowCommand() *cobra.Command {
 
 func (cs *Commands) describeKeyspace(k shard.Keyspace) {
 	cs.keyspaceTable([]keyspaceJSON{keyspaceOf(k)})
+	cs.printLeaderZone(k)
 	fmt.Fprintln(cs.ui.Out)
 	rows := [][]string{{"GROUP", "NODES"}}
 	for _, g := range keyspaceOf(k).Groups {
@@ -258,16 +283,31 @@ func awaitGone(ctx context.Context, c localcluster.Cluster, keyspace string) {
 
 func (cs *Commands) alterCommand() *cobra.Command {
 	var replicas int
+	var zone string
 	var patience time.Duration
 	cmd := &cobra.Command{
-		Use: "alter NAME --replicas N", Short: "change how many replicas a keyspace has", Args: cli.RangeArgs(1, 1),
-		Example: `  kvctl keyspace alter orders --replicas 5`,
+		Use: "alter NAME", Short: "change the number of replicas or the leader zone of a keyspace", Args: cli.RangeArgs(1, 1),
+		Example: `  kvctl keyspace alter orders --replicas 5
+  kvctl keyspace alter orders --leader-zone eu-west
+  kvctl keyspace alter orders --leader-zone=`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if replicas < 1 {
+			r := &kvpb.AlterKeyspaceRequest{Name: args[0], Replicas: uint32(replicas)}
+			if cmd.Flags().Changed("leader-zone") {
+				r.LeaderZone = &zone
+			}
+			switch resize := cmd.Flags().Changed("replicas"); {
+			case !resize && r.LeaderZone == nil:
+				return cli.Invalid("nothing to change", "--replicas 3, or --leader-zone ZONE")
+			case resize && replicas < 1:
 				return &store.Error{Code: store.Invalid, Keyspace: args[0], Msg: fmt.Sprintf("%d replicas: there must be at least 1", replicas), Try: "--replicas 3"}
 			}
 			return cs.target.Within(cmd, patience, func(ctx context.Context, c localcluster.Cluster) error {
-				resp, err := target.CallAny(ctx, c, kvpb.AdminClient.AlterKeyspace, &kvpb.AlterKeyspaceRequest{Name: args[0], Replicas: uint32(replicas)})
+				if r.LeaderZone != nil {
+					if err := checkLeaderZones(ctx, c); err != nil {
+						return err
+					}
+				}
+				resp, err := target.CallAny(ctx, c, kvpb.AdminClient.AlterKeyspace, r)
 				if err != nil {
 					return err
 				}
@@ -275,14 +315,17 @@ func (cs *Commands) alterCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if err := target.AwaitServing(ctx, c, k); err != nil {
-					return err
+				if r.Replicas > 0 { // the leader zone may be changed while a zone is down
+					if err := target.AwaitServing(ctx, c, k); err != nil {
+						return err
+					}
 				}
 				return cs.ui.Show(keyspaceOf(k), func() { cs.created(k) })
 			})
 		},
 	}
 	cmd.Flags().IntVar(&replicas, "replicas", 0, "number of replicas of each group")
+	cmd.Flags().StringVar(&zone, "leader-zone", "", "cp: the zone (kvnode --zone) that leaders prefer; empty for none")
 	cmd.Flags().DurationVar(&patience, "timeout", time.Minute, "how long to wait; the change continues after that")
 	return cmd
 }

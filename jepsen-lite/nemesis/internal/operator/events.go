@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/store"
 )
 
 // Effect is the most that an event can take from the cluster.
@@ -41,6 +42,7 @@ var events = []event{
 	{"cancel", Harmless, (*Operator).cancelRemoval},
 	{"drain", Harmless, (*Operator).drain},
 	{"alter", Harmless, (*Operator).alter},
+	{"leader-zone", Harmless, (*Operator).setLeaderZone},
 	{"pause", Harmless, (*Operator).pause},
 	{Upgrade, Harmless, (*Operator).upgrade},
 	{"backup", Harmless, (*Operator).saveBackup},
@@ -149,6 +151,19 @@ func (o *Operator) drain(ctx context.Context, r *rand.Rand) {
 
 func (o *Operator) alter(ctx context.Context, r *rand.Rand) {
 	_ = o.kvctl(ctx, "keyspace alter %s --replicas %d --timeout %v", pick(r, o.cfg.Keyspaces), 1+r.IntN(4), patience(r))
+}
+
+// setLeaderZone gives each cp keyspace the zone of some node, or no leader zone.
+func (o *Operator) setLeaderZone(ctx context.Context, r *rand.Rand) {
+	state, zones := stateOf(ctx, o.cluster), []string{""}
+	for _, n := range state.Nodes {
+		zones = append(zones, n.Zone)
+	}
+	for _, name := range o.cfg.Keyspaces {
+		if k, ok := state.Keyspace(name); ok && k.Mode == store.CP.String() {
+			_ = o.kvctl(ctx, "keyspace alter %s --leader-zone=%s --timeout %v", name, pick(r, zones), patience(r))
+		}
+	}
 }
 
 func (o *Operator) pause(ctx context.Context, _ *rand.Rand) {

@@ -219,6 +219,9 @@ func (g *Group) serve(ctx context.Context, ra *raft.Raft, req *logpb.CPRequest) 
 		}
 		return &logpb.CPResponse{Kind: &logpb.CPResponse_ReadIndex{ReadIndex: &logpb.ReadIndexResponse{Index: out.Index, Term: ra.CurrentTerm()}}}, nil
 	case *logpb.CPRequest_Applied:
+		if kind.Applied.TakeOver {
+			return g.prepareTakeover(ctx, ra)
+		}
 		applied, err := g.cfg.Machine.AwaitApplied(ctx, func(index, _ uint64) bool { return index >= kind.Applied.Index })
 		if err != nil {
 			return nil, err

@@ -203,6 +203,11 @@
 // majority. Invariant: Raft still compares the logs, and gives one vote in a term. Test:
 // TestMemberThatMissedAJoinVotesForTheNewMember.
 //
+// A request for a pre-vote waits while the follower is about to give up its leader (timers.holdPreVotes), and
+// of two simultaneous candidates one gets its pre-votes late (raftnet.Transport.RequestPreVote). Raft would
+// need a second campaign. Invariant: messages are only delayed. Tests: TestOneCampaignReplacesADistantLeader in
+// localcluster, TestOneOfTwoCandidatesWaits.
+//
 // # Reads, members and transfers
 //
 // The read index does not use VerifyLeader (rounds.confirmLeader), which counts non-voters and replies
@@ -221,6 +226,13 @@
 // never ends is stopped (Group.noteProposal). Raft's transfer flag can remain set forever
 // (hashicorp/raft#696). Invariant: no leader refuses proposals for longer than a transfer takes. Tests:
 // TestTransferToADeadMemberLeavesTheLeaderAtWork, TestLeaderWhoseTransferFlagIsStuckEnds.
+//
+// A transfer is first announced to the successor (takeover.go). Raft would connect while writes wait, and would
+// let a voter campaign that reaches no majority. Invariant: the announcement changes nothing in Raft. Test:
+// TestVoterWithoutAMajorityDoesNotTakeOver.
+//
+// TimeoutNow is sent when the entries in flight are committed (raftnet.Transport.TimeoutNow). Raft waits only for
+// the successor. Invariant: the wait is shorter than a transfer may take. Test: TestTransferLetsWritesInFlightCommit.
 //
 // A group is forced without RecoverCluster (Group.Force), because its snapshot must also begin a new
 // lineage. Invariant: one snapshot file makes the whole change. Test:

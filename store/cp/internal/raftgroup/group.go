@@ -104,6 +104,9 @@ func NewMux(ep *link.Endpoint) *Mux { return &Mux{net: raftnet.NewMux(ep)} }
 // Run passes incoming connections to their groups, and sends shared heartbeats, until ctx ends.
 func (m *Mux) Run(ctx context.Context) error { return m.net.Run(ctx) }
 
+// RoundTrip returns the typical round trip to another node, or 0 while it is unknown.
+func (m *Mux) RoundTrip(node string) time.Duration { return m.net.RoundTrip(node) }
+
 // Rounds returns the rounds in which the groups of the node propose small entries together, or nil if
 // the member has no Mux.
 func (g *Group) Rounds() *groupcommit.Rounds {
@@ -130,6 +133,8 @@ type Group struct {
 	refusedSince atomic.Int64  // the time on the watchdog's clock when this first happened; 0 if the last proposal was not refused
 
 	transferEnded wake.Broadcast
+	redirectTo    atomic.Pointer[string] // the successor during a transfer, if it holds writes
+	takeover      atomic.Pointer[takeover]
 }
 
 // Open opens the member's log and snapshots and verifies them. It restores the state machine from a
@@ -243,7 +248,8 @@ func (g *Group) start(life context.Context) (*raft.Raft, error) {
 	in := newInbox(g.inst, g.log, g.cfg.Engine, life.Done())
 	trans, err := g.cfg.Mux.net.Open(life, raftnet.Config{
 		Node: g.cfg.Node, Group: g.cfg.Group, Beat: g.timers.beatEvery(), Lineage: g.cfg.Lineage, Member: g.timers, Log: g.log,
-		Tap: g.cfg.Tap, Rounds: g.Rounds(), Process: withPace(life, g.cfg.Pace, in.process), Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
+		Tap: g.cfg.Tap, Rounds: g.Rounds(), Requests: in.requests, SnapshotLoop: g.cfg.Events.SnapshotLoop,
+		Process: withPace(life, g.cfg.Pace, g.timers.holdPreVotes(life, in.process)),
 	})
 	if err != nil {
 		return nil, err

@@ -122,6 +122,22 @@ func (in *instance) awaitRole(ctx context.Context, leads bool) {
 	}
 }
 
+// awaitChange waits until done returns true, which it checks at each change of the leader or the role. It gives up
+// after limit, or when ctx or the replica ends.
+func (in *instance) awaitChange(ctx context.Context, limit time.Duration, done func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for changed := in.changed.Next(); !done(); changed = in.changed.Next() {
+		select {
+		case <-changed:
+		case <-in.down:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // endOrAbandon calls end, which stops what Run has started, and returns err together with the error
 // of end. If the disk does not answer, end may hang. endOrAbandon then returns without it: after
 // drainTimeout if err is ErrStuck, or as soon as the watchdog reports ErrStuck.

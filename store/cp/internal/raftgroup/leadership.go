@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -102,14 +103,16 @@ func (g *Group) TermOpen() bool {
 	return g.Leads() && applied == g.Term()
 }
 
-// CheckLeader returns NotLeader, with the leader if one is known, unless this member leads.
+// CheckLeader returns NotLeader, with the leader if one is known, unless this member leads. It first waits
+// for a transfer to this member that is in progress.
 func (g *Group) CheckLeader(ctx context.Context) error {
+	g.awaitTakeover(ctx)
 	_, err := g.inst.leading(ctx)
 	return err
 }
 
-// Transfer transfers leadership to the voter to. If to is "", it chooses the voter with the most
-// log entries applied, of those that answer. It returns when this replica sees that voter lead.
+// Transfer transfers leadership to the voter to. If to is "", it chooses the nearest voter that
+// has caught up, of those that answer. It returns when this replica sees that voter lead.
 // Proposals are refused meanwhile. See cp.Replica.Transfer for the errors.
 func (g *Group) Transfer(ctx context.Context, to string) error {
 	ra, err := g.inst.awaitRaft(ctx)
@@ -152,6 +155,13 @@ func (g *Group) transfer(ctx context.Context, ra *raft.Raft, to string) error {
 	if err != nil {
 		return err
 	}
+	holds, err := g.announceTransfer(ctx, to)
+	if err != nil {
+		return err
+	}
+	if holds && g.redirectTo.CompareAndSwap(nil, &to) {
+		defer g.redirectTo.Store(nil)
+	}
 	defer g.timers.useFastTimers(ra)() // a failed transfer lasts for Raft's election time-out
 	defer g.beginTransfer()()
 	done := make(chan error, 1)
@@ -182,13 +192,16 @@ func (g *Group) beginTransfer() (end func()) {
 	}
 }
 
-// Redirect adds the next leader to a NotLeader error that names none. If this replica is transferring its
-// leadership, it waits for that, at most for an election time-out. So the caller need not search for the
-// leader. Other errors are returned unchanged.
+// Redirect adds the next leader to a NotLeader error that names none, so that the caller need not search for it.
+// During a transfer to a node of an earlier release it waits for the outcome, at most for an election time-out.
+// Other errors are returned unchanged.
 func (g *Group) Redirect(ctx context.Context, err error) error {
 	ended := g.transferEnded.Next()
 	if refused := store.AsError(err); refused.Code != store.NotLeader || refused.Leader != "" {
 		return err
+	}
+	if to := g.redirectTo.Load(); to != nil {
+		return &store.Error{Code: store.NotLeader, Leader: *to}
 	}
 	if g.log.transfers.Load() > 0 {
 		select {
@@ -203,11 +216,11 @@ func (g *Group) Redirect(ctx context.Context, err error) error {
 	return err
 }
 
-// successor returns to if it is a voter that answers. If to is "", it returns the voter with the
-// most log entries applied, of those that answer. It asks all of them at once and waits for one
+// successor returns to if it is a voter that answers. If to is "", it returns the
+// shard.Successor of those that answer. It asks all of them at once and waits for one
 // heartbeat time-out.
 func (g *Group) successor(ctx context.Context, to string) (string, error) {
-	others := slices.DeleteFunc(g.log.confs.latest().voters(), func(v string) bool { return v == g.cfg.Node })
+	others := g.otherVoters()
 	switch {
 	case to != "" && !slices.Contains(others, to):
 		return "", &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("%q is no voter of the group", to), Try: "one of its other voters"}
@@ -218,22 +231,25 @@ func (g *Group) successor(ctx context.Context, to string) (string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.timers.heartbeatTimeout())
 	defer cancel()
-	slices.Sort(others) // of equal voters the first is chosen
+	own, _ := g.cfg.Machine.Applied()
 	applied := make([]uint64, len(others))
 	errs := askAll(others, func(i int, voter string) (err error) {
 		applied[i], err = g.calls.askApplied(ctx, voter, 0)
 		return err
 	})
-	best := slices.Index(errs, nil)
-	if best < 0 {
-		return "", &store.Error{Code: store.Unavailable, Cause: errs[0], Msg: "no voter that could take over answers"}
-	}
-	for i := range others {
-		if applied[i] > applied[best] { // a voter that has not answered has 0
-			best = i
+	var voters []shard.Voter
+	for i, name := range others {
+		if errs[i] == nil {
+			voters = append(voters, shard.Voter{
+				Name: name, Applied: applied[i], LastResort: applied[i]+shard.MaxLag < own, RoundTrip: g.cfg.Mux.RoundTrip(name),
+			})
 		}
 	}
-	return others[best], nil
+	best, ok := shard.Successor(voters)
+	if !ok {
+		return "", &store.Error{Code: store.Unavailable, Cause: errs[0], Msg: "no voter that could take over answers"}
+	}
+	return best.Name, nil
 }
 
 // awaitLeader waits until this replica sees that to leads.
@@ -264,7 +280,7 @@ func (g *Group) awaitLeader(ctx context.Context, ra *raft.Raft, to string) error
 // handOver transfers leadership before the replica stops. Clients then wait only for one election,
 // and not also for the followers to notice that there is no leader.
 func (g *Group) handOver(life context.Context, ra *raft.Raft) {
-	ctx, cancel := context.WithTimeout(life, 2*g.timers.electionTimeout())
+	ctx, cancel := context.WithTimeout(life, 3*g.timers.electionTimeout())
 	defer cancel()
 	_ = g.drain(ctx, ra) // without it the others elect a leader by themselves
 }

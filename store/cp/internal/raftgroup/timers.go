@@ -2,6 +2,7 @@ package raftgroup
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -130,6 +131,20 @@ func (t *timers) maxSilence(ra *raft.Raft) time.Duration {
 	beat := t.beatEvery()
 	pause := min(max(time.Duration(t.beatPause.Load()), beat), beat+t.timing.Heartbeat)
 	return t.timing.Heartbeat + pause + 2*trip + time.Duration(rank)*(beat/2+trip)
+}
+
+// holdPreVotes returns a function that passes requests to process. It delays a request for a pre-vote while this
+// follower is about to give up its silent leader. Raft would refuse it, and the candidate would ask again only
+// after an election time-out, even if no other member can win.
+func (t *timers) holdPreVotes(ctx context.Context, process processFunc) processFunc {
+	return func(rpc raft.RPC) (raft.RPCResponse, bool) {
+		_, isPreVote := rpc.Command.(*raft.RequestPreVoteRequest)
+		if ra := t.inst.raft.Load(); isPreVote && ra != nil && t.leaderSilence() > t.timing.Heartbeat {
+			left := t.maxSilence(ra) - t.leaderSilence() + t.beatEvery()
+			t.inst.awaitChange(ctx, min(left, raftnet.RequestTimeout/2), func() bool { return leaderOf(ra) == "" })
+		}
+		return process(rpc)
+	}
 }
 
 // setTimeouts sets Raft's time-outs to factor times the configured ones.

@@ -110,6 +110,7 @@ type Transport struct {
 	mux       *Mux
 	loops     snapshotLoops
 	catchUps  catchUps
+	rivals    rivals
 	followers followers // as this node knows them when it leads
 	// Raft's requests have no context, so the transport has its own.
 	ctx    context.Context
@@ -261,6 +262,9 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 
 // receive processes a request of another member. It reports appends, requests for votes, and their answers.
 func (t *Transport) receive(rpc raft.RPC) (raft.RPCResponse, bool) {
+	if args, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok {
+		return t.receivePreVote(rpc, args)
+	}
 	if t.cfg.Tap.Active() {
 		switch args := rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:

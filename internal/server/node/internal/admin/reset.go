@@ -41,7 +41,7 @@ func (a backupServer) ResetGroups(ctx context.Context, r *kvpb.ResetGroupsReques
 	if err != nil {
 		return nil, err
 	}
-	placement, err := shard.Place(t, func(node string) bool { return statuses[node] != nil }, 1, len(r.GetShards()))
+	placement, err := shard.Place(t, func(node string) bool { return statuses[node] != nil }, 1, len(r.GetShards()), k.LeaderZone)
 	founders := make(map[uint32]string)
 	for i, members := range placement {
 		founders[r.GetShards()[i]] = members[0]

@@ -142,7 +142,12 @@ func (a *Server) TransferLeader(ctx context.Context, r *kvpb.TransferLeaderReque
 			Code: store.Unavailable, Op: "transfer", Node: r.To, Keyspace: k.Name, Group: id, Msg: r.To + " is drained and leads nothing",
 		})
 	}
-	if err := own.Transfer(ctx, r.To); err != nil {
+	to := r.To
+	if to == "" {
+		best, _ := a.cfg.Placement.Successor(ctx, own) // without one, Transfer chooses or says why it cannot
+		to = best.Name
+	}
+	if err := own.Transfer(ctx, to); err != nil {
 		return nil, err
 	}
 	a.cfg.Topology.Refresh()
@@ -221,7 +226,7 @@ func (a *Server) unfitNodes(ctx context.Context) (unfit []string) {
 }
 
 func specOf(r *kvpb.CreateKeyspaceRequest) (catalog.Spec, error) {
-	s := catalog.Spec{Name: r.Name, Replicas: int(r.Replicas), Groups: int(r.Groups)}
+	s := catalog.Spec{Name: r.Name, Replicas: int(r.Replicas), Groups: int(r.Groups), LeaderZone: r.LeaderZone}
 	var err error
 	if s.Mode, err = store.ParseMode(r.Mode); err != nil {
 		return s, err
@@ -268,11 +273,15 @@ func (a *Server) serves(ctx context.Context, member string, groups []store.Group
 }
 
 // AlterKeyspace changes the number of replicas of a keyspace and returns when its groups have that
-// many. The change is completed even if the caller does not wait.
+// many. The change is completed even if the caller does not wait. A leader zone is only recorded.
 func (a *Server) AlterKeyspace(ctx context.Context, r *kvpb.AlterKeyspaceRequest) (*kvpb.AlterKeyspaceResponse, error) {
-	k, err := a.cfg.Catalog.AlterKeyspace(ctx, r.Name, int(r.Replicas))
+	k, err := a.cfg.Catalog.AlterKeyspace(ctx, r.Name, int(r.Replicas), r.LeaderZone)
 	if err != nil {
 		return nil, err
+	}
+	a.cfg.Catalog.Sync(ctx) // if it fails, this node reports the change later
+	if r.Replicas == 0 {
+		return &kvpb.AlterKeyspaceResponse{Keyspace: protocol.ToKeyspace(k)}, nil
 	}
 	ctx, cancel := leaveAnswerTime(ctx)
 	defer cancel()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -36,6 +37,7 @@ type Spec struct {
 	Policy     store.Policy
 	W          store.W
 	Durability store.Durability
+	LeaderZone string
 }
 
 // CreateKeyspace chooses nodes for the groups and records the keyspace. It returns when a majority
@@ -50,7 +52,10 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 	if err := c.checkUpgraded(ctx, s); err != nil {
 		return shard.Keyspace{}, err
 	}
-	placement, err := shard.Place(t, alive, s.Replicas, s.Groups)
+	if err := c.checkLeaderZone(ctx, s.Name, s.Mode, s.LeaderZone); err != nil {
+		return shard.Keyspace{}, err
+	}
+	placement, err := shard.Place(t, alive, s.Replicas, s.Groups, s.LeaderZone)
 	if err != nil {
 		return shard.Keyspace{}, err
 	}
@@ -59,7 +64,7 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 		return shard.Keyspace{}, err
 	}
 	k := shard.Keyspace{
-		ID: id, Name: s.Name, Mode: s.Mode, Groups: uint32(s.Groups),
+		ID: id, Name: s.Name, Mode: s.Mode, Groups: uint32(s.Groups), LeaderZone: s.LeaderZone,
 		Policy: s.Policy, W: s.W, Durability: s.Durability, Placement: placement, Replicas: s.Replicas,
 	}
 	if nameUsed && k.Mode == store.CP {
@@ -81,7 +86,7 @@ func (c *Catalog) CreateKeyspace(ctx context.Context, s Spec, alive func(node st
 		}
 		c.Sync(ctx) // if it fails, so does the next attempt
 		t = c.Topology()
-		if k.Placement, err = shard.Place(t, alive, s.Replicas, s.Groups); err != nil {
+		if k.Placement, err = shard.Place(t, alive, s.Replicas, s.Groups, s.LeaderZone); err != nil {
 			return shard.Keyspace{}, err
 		}
 	}
@@ -158,15 +163,47 @@ func (c *Catalog) checkUpgraded(ctx context.Context, s Spec) error {
 	return advice.Format("%v, or at most %d groups", advice.Upgrade(), maxOldGroups).On(e)
 }
 
+// checkLeaderZone returns an error unless a keyspace may prefer the zone, or the zone is "".
+func (c *Catalog) checkLeaderZone(ctx context.Context, keyspace string, mode store.Mode, zone string) error {
+	if zone == "" {
+		return nil
+	}
+	if mode != store.CP {
+		return &store.Error{Code: store.Unsupported, Keyspace: keyspace, Msg: "an ap keyspace has no leaders", Try: "no leader zone, or a cp keyspace"}
+	}
+	if allowed, err := c.Allows(ctx, clusterversion.LeaderZone); err != nil || !allowed {
+		return cmp.Or(err, error(clusterversion.LeaderZone.Refusal()))
+	}
+	c.Sync(ctx) // the zone's first node may have just joined
+	zones, try := c.Topology().Zones(), "start the nodes with kvnode --zone"
+	if slices.Contains(zones, zone) {
+		return nil
+	}
+	if len(zones) > 0 {
+		try = "one of the zones " + strings.Join(zones, ", ")
+	}
+	return &store.Error{Code: store.Invalid, Keyspace: keyspace, Msg: fmt.Sprintf("no node is in the zone %.64q", zone), Try: try}
+}
+
 // AlterKeyspace records how many members each group of a keyspace should have. The catalog's leader
-// then plans the changes, one member of a group at a time.
-func (c *Catalog) AlterKeyspace(ctx context.Context, name string, replicas int) (shard.Keyspace, error) {
+// then plans the changes, one member of a group at a time. If leaderZone is not nil, it is recorded too,
+// and replicas may be 0 to keep their number.
+func (c *Catalog) AlterKeyspace(ctx context.Context, name string, replicas int, leaderZone *string) (shard.Keyspace, error) {
 	return c.changeKeyspace(ctx, name, func(k *shard.Keyspace) (bool, error) {
-		if err := c.checkAlter(*k, replicas); err != nil || k.Replicas == replicas {
-			return false, err
+		before := *k
+		if replicas != 0 || leaderZone == nil {
+			if err := c.checkAlter(*k, replicas); err != nil {
+				return false, err
+			}
+			k.Replicas = replicas
 		}
-		k.Replicas = replicas
-		return true, nil
+		if leaderZone != nil {
+			if err := c.checkLeaderZone(ctx, name, k.Mode, *leaderZone); err != nil {
+				return false, err
+			}
+			k.LeaderZone = *leaderZone
+		}
+		return k.Replicas != before.Replicas || k.LeaderZone != before.LeaderZone, nil
 	})
 }
 
@@ -331,7 +368,7 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 	if err := proto.Unmarshal(b, r); err != nil {
 		return shard.Keyspace{}, err
 	}
-	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas), FirstRevision: r.FirstRevision}
+	k := shard.Keyspace{ID: r.Id, Name: r.Name, Groups: r.Groups, Replicas: int(r.Replicas), FirstRevision: r.FirstRevision, LeaderZone: r.LeaderZone}
 	for _, g := range r.Placement {
 		k.Placement = append(k.Placement, g.Members)
 		k.Moves = append(k.Moves, shard.Move{
@@ -352,6 +389,7 @@ func decodeKeyspace(b []byte) (shard.Keyspace, error) {
 func encodeKeyspace(k shard.Keyspace) ([]byte, error) {
 	r := &logpb.CatalogKeyspace{
 		Id: k.ID, Name: k.Name, Mode: k.Mode.String(), Groups: k.Groups, Replicas: uint32(k.Replicas), FirstRevision: k.FirstRevision,
+		LeaderZone: k.LeaderZone,
 	}
 	if k.Mode == store.AP {
 		r.Conflict, r.W, r.Durability = k.Policy.String(), k.W.String(), k.Durability.String()

@@ -141,6 +141,8 @@ type Client struct {
 	Admin func(node string) (kvpb.AdminClient, error)
 	// GroupSizes makes other nodes add the sizes of their replicas.
 	GroupSizes bool
+	// Slack is added to Timeout.
+	Slack time.Duration
 }
 
 // Status returns the status of a node, or nil if it does not answer. This node always answers.
@@ -153,7 +155,7 @@ func (c Client) Status(ctx context.Context, name string) *kvpb.StatusResponse {
 
 // Call is like Status, but also asks this node over its link.
 func (c Client) Call(ctx context.Context, name string) *kvpb.StatusResponse {
-	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	ctx, cancel := context.WithTimeout(ctx, Timeout+c.Slack)
 	defer cancel()
 	admin, err := c.Admin(name)
 	if err != nil {

@@ -3,7 +3,8 @@
 // cp group carries out those of its group, and each member of an ap group records its own steps
 // (members.go). The catalog's leader also moves replicas to balance the nodes (balancer.go, throttle.go).
 // It plans only copies for which the disks have room (space.go).
-// Every node spreads its leaderships (spread.go), and gives them up when it is drained (leaders.go).
+// Every node hands leaderships to better voters (steer.go, census.go, disk.go), and gives all up when it is
+// drained or stops (leaders.go).
 package placement
 
 import (
@@ -32,6 +33,10 @@ type Config struct {
 	Replicas *replicas.Host
 	Topology *topology.View
 	Peers    peers.Client
+	// RoundTrip returns the typical round trip to another node, or 0.
+	RoundTrip func(node string) time.Duration
+	// SyncTimes returns the number and the total duration of the syncs of the node's log.
+	SyncTimes func() (int64, time.Duration)
 	// FaultRules returns the rules that cut or slow the node's links on purpose.
 	FaultRules func() []link.Rule
 	// GossipChanged returns a channel that is closed when gossip finds a node or loses one.
@@ -46,19 +51,19 @@ type Controller struct {
 	cfg      Config
 	draining atomic.Bool   // Drain was called
 	drain    chan struct{} // closed when draining is set
-	held     holds
+	resigned atomic.Bool
+	held     expiringSet[hold]
+	avoided  expiringSet[string] // nodes: see avoidTime
+	disk     diskMonitor
 	// removedAt holds since when each removed node is known to be still a member of the catalog's group.
 	// Only ManageCatalog uses it.
 	removedAt map[string]time.Time
 }
 
-// New returns a controller. The caller runs ManageCatalog, SpreadLeaders and CloseActors once, and Manage
+// New returns a controller. The caller runs ManageCatalog, SteerLeaders and CloseActors once, and Manage
 // for each replica.
 func New(cfg Config) *Controller {
-	return &Controller{
-		cfg: cfg, drain: make(chan struct{}), removedAt: make(map[string]time.Time),
-		held: holds{until: make(map[store.GroupID]time.Time)},
-	}
+	return &Controller{cfg: cfg, drain: make(chan struct{}), removedAt: make(map[string]time.Time)}
 }
 
 const (

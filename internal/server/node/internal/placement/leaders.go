@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
-	"github.com/dialkv/dialkv/internal/server/node/internal/peers"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -42,31 +43,83 @@ func (c *Controller) lead(ctx context.Context, r *cp.Replica, work func() error)
 func (c *Controller) transferLeadership(ctx context.Context, r *cp.Replica) error {
 	ctx, cancel := context.WithTimeout(ctx, transferWait)
 	defer cancel()
-	status := r.Status()
-	var best string
-	var furthest uint64
-	for name, s := range c.cfg.Peers.Statuses(ctx, otherVoters(status)) {
-		other := peers.ReplicaOf(s, status.Group)
-		if s.GetDraining() || !other.GetReady() {
-			continue
-		}
-		if applied := other.Applied; best == "" || applied > furthest || applied == furthest && name < best {
-			best, furthest = name, applied
-		}
-	}
-	if best == "" {
+	g := c.describe(r)
+	to, ok := c.successorOf(ctx, g)
+	// A voter whose removal is the next step would hand the leadership back.
+	if move := g.keyspace.Move(g.status.Group.Shard); !ok || len(move.Newcomers()) == 0 && slices.Contains(move.Leaving, to.Name) {
 		return errLater
 	}
-	return r.Transfer(ctx, best)
+	return r.Transfer(ctx, to.Name)
 }
+
+// Successor returns the best voter to take over a group that this node leads. It returns false if all others are
+// silent, drained or not ready.
+func (c *Controller) Successor(ctx context.Context, r *cp.Replica) (shard.Voter, bool) {
+	return c.successorOf(ctx, c.describe(r))
+}
+
+func (c *Controller) successorOf(ctx context.Context, g ledGroup) (shard.Voter, bool) {
+	census := c.newCensus()
+	census.ask(ctx, otherVoters(g.status))
+	return shard.Successor(census.voters(g))
+}
+
+// transfer is a planned transfer of a leadership.
+type transfer struct {
+	ledGroup
+	to, reason string
+}
+
+// transferAll makes the transfers at the same time, and returns how many have succeeded.
+func (c *Controller) transferAll(ctx context.Context, plan []transfer) int {
+	ctx, cancel := context.WithTimeout(ctx, transferWait)
+	defer cancel()
+	var running sync.WaitGroup
+	var succeeded atomic.Int32
+	for _, t := range plan {
+		running.Go(func() {
+			err := t.replica.Transfer(ctx, t.to)
+			c.cfg.Logger.Info("leadership is transferred", "node", c.cfg.Node, "group", t.status.Group.String(), "to", t.to, "reason", t.reason, "error", err)
+			if err == nil {
+				succeeded.Add(1)
+			} else {
+				c.avoided.add(t.to, avoidTime)
+			}
+		})
+	}
+	running.Wait()
+	return int(succeeded.Load())
+}
+
+// Resign makes one attempt to transfer all leaderships of a node that is about to stop. Its replicas must still
+// run, so that they serve until their successors are ready.
+func (c *Controller) Resign(ctx context.Context) {
+	c.resigned.Store(true)
+	census, groups := c.newCensus(), c.led()
+	var nodes []string
+	for _, g := range groups {
+		nodes = append(nodes, otherVoters(g.status)...)
+	}
+	census.ask(ctx, nodes)
+	var plan []transfer
+	for _, g := range groups {
+		if to, ok := shard.Successor(census.voters(g)); ok {
+			plan = append(plan, census.assign(g, to.Name, "stop"))
+		}
+	}
+	c.transferAll(ctx, plan)
+}
+
+// RefusesToLead reports whether the node is draining or has resigned.
+func (c *Controller) RefusesToLead() bool { return c.resigned.Load() || c.Draining() }
 
 // Drain transfers all leaderships of this node, and returns when it leads nothing that another node
 // could lead. Until it restarts, the node transfers each new leadership at once.
 func (c *Controller) Drain(ctx context.Context) (*kvpb.DrainResponse, error) {
 	led := c.led()
 	c.beginDrain()
-	for _, r := range led {
-		if err := awaitHandedOver(ctx, r); err != nil {
+	for _, g := range led {
+		if err := awaitHandedOver(ctx, g.replica); err != nil {
 			return nil, err
 		}
 	}
@@ -103,15 +156,27 @@ func (c *Controller) drained() <-chan struct{} {
 	return c.drain
 }
 
-// led returns the replicas that lead a group which another voter could lead.
-func (c *Controller) led() []*cp.Replica {
-	var led []*cp.Replica
+// ledGroup is a group that this node leads.
+type ledGroup struct {
+	replica  *cp.Replica
+	status   store.Status   // from before other voters were asked, so that they do not seem to lag
+	keyspace shard.Keyspace // zero for the catalog
+}
+
+func (c *Controller) describe(r *cp.Replica) ledGroup {
+	g := ledGroup{replica: r, status: r.Status()}
+	g.keyspace, _ = c.cfg.Catalog.Topology().KeyspaceByID(g.status.Group.Keyspace)
+	return g
+}
+
+// led returns the groups that this node leads and another voter could lead.
+func (c *Controller) led() (led []ledGroup) {
 	for _, id := range append([]store.GroupID{store.CatalogGroup}, c.cfg.Replicas.IDs()...) {
-		if r, ok := c.cfg.Replicas.Leader(id); ok && len(otherVoters(r.Status())) > 0 {
-			led = append(led, r)
+		if r, ok := c.cfg.Replicas.Leader(id); ok {
+			led = append(led, c.describe(r))
 		}
 	}
-	return led
+	return slices.DeleteFunc(led, func(g ledGroup) bool { return len(otherVoters(g.status)) == 0 })
 }
 
 func awaitHandedOver(ctx context.Context, r *cp.Replica) error {

@@ -52,10 +52,10 @@ func (c *Controller) manageGroup(ctx context.Context, id store.GroupID, r *cp.Re
 func (c *Controller) handOver(ctx context.Context, r *cp.Replica, target []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, transferWait)
 	defer cancel()
-	status := r.Status()
-	staying := slices.DeleteFunc(otherVoters(status), func(name string) bool { return !slices.Contains(target, name) })
-	to, ok := c.newCensus().successor(ctx, status, staying)
-	return ok && r.Transfer(ctx, to) == nil
+	g := c.describe(r)
+	g.status.Members = slices.DeleteFunc(g.status.Members, func(name string) bool { return !slices.Contains(target, name) })
+	to, ok := c.successorOf(ctx, g)
+	return ok && !to.LastResort && r.Transfer(ctx, to.Name) == nil
 }
 
 // asRecorded reports whether the group has its recorded members, and no change is pending.

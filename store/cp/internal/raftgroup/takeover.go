@@ -1,0 +1,63 @@
+package raftgroup
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
+	"github.com/dialkv/dialkv/store"
+	"github.com/dialkv/dialkv/store/cp/internal/raftnet"
+)
+
+// A leader announces a transfer to its successor while it still accepts writes. Both open the connections for the
+// election. During the transfer the leader redirects writes at once, and the successor holds them until it leads.
+// So neither connecting nor redirecting adds to the pause in writes.
+
+// takeover is a transfer that was announced to this member.
+type takeover struct {
+	term  uint64    // of the leader that has announced it
+	until time.Time // it has failed by then
+}
+
+// announceTransfer prepares a transfer to a voter. It reports whether the voter holds writes until it leads.
+func (g *Group) announceTransfer(ctx context.Context, to string) (holds bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, raftnet.RequestTimeout+g.timers.heartbeatTimeout())
+	defer cancel()
+	g.timers.net.Connect(ctx, []string{to}, 0)
+	resp, err := g.calls.call(ctx, to, &logpb.CPRequest{Kind: &logpb.CPRequest_Applied{Applied: &logpb.AppliedRequest{TakeOver: true}}})
+	if err != nil {
+		return false, &store.Error{Code: store.Unavailable, Msg: to + " cannot take over", Cause: err}
+	}
+	return resp.GetApplied().GetTakesOver(), nil
+}
+
+// prepareTakeover responds to announceTransfer. It returns Unavailable if this member reaches no majority, because
+// its campaign would only depose the leader.
+func (g *Group) prepareTakeover(ctx context.Context, ra *raft.Raft) (*logpb.CPResponse, error) {
+	others := g.otherVoters()
+	if !g.timers.net.Connect(ctx, others, (len(others)+1)/2) {
+		return nil, &store.Error{Code: store.Unavailable, Msg: "it reaches no majority of the voters"}
+	}
+	g.takeover.Store(&takeover{term: ra.CurrentTerm(), until: time.Now().Add(g.timers.electionTimeout())})
+	return &logpb.CPResponse{Kind: &logpb.CPResponse_Applied{Applied: &logpb.AppliedResponse{TakesOver: true}}}, nil
+}
+
+// awaitTakeover waits while a transfer to this member is in progress.
+func (g *Group) awaitTakeover(ctx context.Context) {
+	t := g.takeover.Load()
+	if t == nil {
+		return
+	}
+	ra := g.inst.raft.Load()
+	g.inst.awaitChange(ctx, time.Until(t.until), func() bool { return ra.CurrentTerm() > t.term && leaderOf(ra) != "" })
+	if ctx.Err() == nil {
+		g.takeover.CompareAndSwap(t, nil)
+	}
+}
+
+func (g *Group) otherVoters() []string {
+	return slices.DeleteFunc(g.log.confs.latest().voters(), func(v string) bool { return v == g.cfg.Node })
+}

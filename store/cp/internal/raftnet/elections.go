@@ -1,0 +1,122 @@
+package raftnet
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/internal/sys/wake"
+)
+
+// rivals holds the latest pre-vote that this member has granted to each other candidate.
+type rivals struct {
+	mu     sync.Mutex
+	byName map[string]rival
+}
+
+type rival struct {
+	request *raft.RequestPreVoteRequest
+	dueAt   time.Time // its request for the real vote arrives before this
+}
+
+// precedes reports whether candidate a has a longer log than b, or the same log and an earlier name.
+func precedes(a, b *raft.RequestPreVoteRequest) bool {
+	return cmp.Or(cmp.Compare(a.LastLogTerm, b.LastLogTerm), cmp.Compare(a.LastLogIndex, b.LastLogIndex), cmp.Compare(string(b.Addr), string(a.Addr))) > 0
+}
+
+func (r *rivals) add(request *raft.RequestPreVoteRequest, dueIn time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byName == nil {
+		r.byName = make(map[string]rival)
+	}
+	r.byName[string(request.Addr)] = rival{request, time.Now().Add(dueIn)}
+}
+
+// headStart returns how long this member's campaign waits for the rivals that precede it.
+func (r *rivals) headStart(own *raft.RequestPreVoteRequest) (wait time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, other := range r.byName {
+		if precedes(other.request, own) {
+			wait = max(wait, time.Until(other.dueAt))
+		}
+	}
+	return wait
+}
+
+// receivePreVote processes a request for a pre-vote, and records the candidate if it is granted.
+func (t *Transport) receivePreVote(rpc raft.RPC, args *raft.RequestPreVoteRequest) (raft.RPCResponse, bool) {
+	resp, ok := t.cfg.Process(rpc)
+	if vote, _ := resp.Response.(*raft.RequestPreVoteResponse); vote != nil && vote.Granted {
+		t.rivals.add(args, 2*t.mux.RoundTrip(string(args.Addr))+t.cfg.Beat/4)
+	}
+	return resp, ok
+}
+
+// RequestPreVote asks a member whether it would vote for this one. Two candidates that grant each other's
+// pre-votes would split the real vote, so one of them gets its response late.
+func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	err := t.network.RequestPreVote(id, target, args, resp)
+	if wait := t.rivals.headStart(args); err == nil && resp.Granted && wait > 0 {
+		return sleep.For(t.ctx, wait)
+	}
+	return err
+}
+
+// TimeoutNow tells a follower that has the whole log to campaign. It first waits briefly until that log is
+// committed, because a leader that steps down reports the outcome of other entries as unknown.
+func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	var longest time.Duration
+	for _, voter := range t.cfg.Member.Voters() {
+		longest = max(longest, t.mux.RoundTrip(voter))
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, t.cfg.Beat+longest)
+	defer cancel()
+	for range sleep.Ticks(ctx, time.Millisecond) { // Raft has no event for a commit
+		if !t.followers.get(string(id)).holds(Position{Index: t.cfg.Member.Committed() + 1}) {
+			break
+		}
+	}
+	return t.network.TimeoutNow(id, target, args, resp)
+}
+
+// Connect opens the connections to members that a change of leader needs. It returns true as soon as it has
+// reached enough of the members, and continues with the others.
+func (t *Transport) Connect(ctx context.Context, members []string, enough int) bool {
+	t.busy.Store(true) // for dropConnections
+	reached := make(chan bool, len(members))
+	for _, name := range members {
+		if appends := t.mux.peer(name).appends; appends != nil {
+			wake.Notify(appends.wanted)
+		}
+		to := raft.ServerAddress(name)
+		t.closeIdleTo(to) // the member may have restarted
+		go t.addIdle(to)  // a heartbeat takes a connection of its own
+		go func() { reached <- t.addIdle(to) }()
+	}
+	for left := len(members); enough > 0 && left > 0; left-- {
+		select {
+		case ok := <-reached:
+			if ok {
+				enough--
+			}
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return enough <= 0
+}
+
+// addIdle opens a connection for later requests, and reports whether it has succeeded.
+func (n *network) addIdle(to raft.ServerAddress) bool {
+	c, err := n.dial(to)
+	if err == nil {
+		n.keep(to, c)
+	}
+	return err == nil
+}
