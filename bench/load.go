@@ -138,7 +138,8 @@ func (l *load) client(ctx context.Context, number int) (took []time.Duration) {
 	op, random := operations[l.row.Op], newRandom()
 	r := request{client: number, value: make([]byte, l.row.Value*max(1, op.request.values()))}
 	for {
-		n, deadline, ok := l.nextKey(number == 0 && len(took) == 0)
+		overtime := number == 0 && len(took) == 0
+		n, deadline, ok := l.nextKey(overtime)
 		if !ok {
 			return took
 		}
@@ -150,6 +151,9 @@ func (l *load) client(ctx context.Context, number int) (took []time.Duration) {
 			stamp(r.value)
 		}
 		began := l.awaitDue(ctx)
+		if l.time > 0 && !overtime && !began.Before(l.ends) { // it is due after the end of a timed run
+			return took
+		}
 		if ctx.Err() != nil || retry(ctx, deadline, func() error { return l.attempt(ctx, op.request, n, r) }) != nil {
 			return took
 		}
