@@ -290,6 +290,18 @@ func TestSteadyRateCountsTheWaitOfLateRequests(t *testing.T) {
 	})
 }
 
+func TestSteadyRateCountsNoRequestAfterTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &contender{system: &fake{takes: time.Millisecond}, row: row{Op: "put", Clients: 64, Value: 8, Keys: 10}}
+		if err := c.measure(t.Context(), atSteadyRate(3*time.Second), 1); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.runs[0].Ops; got != steadyRate {
+			t.Errorf("offered %d puts/s, reported %.1f", steadyRate, got)
+		}
+	})
+}
+
 func TestRunFailsWithItsCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &contender{system: &fake{takes: time.Millisecond}, row: row{Op: "put", Clients: 2, Value: 8, Keys: 10}}
@@ -319,7 +331,7 @@ func TestFlagsRefuse(t *testing.T) {
 		"-ops get", "-ops put,", "-clients 0", "-clients many", "-value 0", "-value 2MiB", "-keys 0",
 		"-rounds 0", "-time 0s", "-full -clients 3", "put",
 		"-wait 0s", "-full -storage", "-full -keys 5", "-storage -ops put", "-growth -ops put", "-growth -storage", "-scale -full", "-scale -keys 5",
-		"-calls -clients 3", "-calls -full", "-calls -ops put", "-ops watch -value 7",
+		"-calls -clients 3", "-calls -full", "-calls -ops put", "-ops watch -value 7", "-regions -full", "-regions -json", "-regions -ops scan",
 	} {
 		if _, err := parse(strings.Fields(args)); err == nil {
 			t.Errorf("%s was accepted", args)

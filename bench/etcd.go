@@ -30,7 +30,7 @@ type etcd struct {
 
 func (*etcd) version() string { return "etcd " + version.Version }
 
-func startEtcd(ctx context.Context, _ programs, dir string) (system, error) {
+func startEtcd(ctx context.Context, p programs, dir string) (system, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -43,13 +43,19 @@ func startEtcd(ctx context.Context, _ programs, dir string) (system, error) {
 	e.endpoints = addresses[:3]
 	peers := addresses[3:]
 	var cluster []string
+	advertised := slices.Clone(peers)
 	for i, peer := range peers {
-		cluster = append(cluster, fmt.Sprintf("e%d=http://%s", i+1, peer))
+		if p.wan != nil { // the distances are equal, so any other region stands for the caller's
+			if advertised[i], err = p.wan.proxy(ctx, peer, i, inRegion((i+1)%regions)); err != nil {
+				return nil, err
+			}
+		}
+		cluster = append(cluster, fmt.Sprintf("e%d=http://%s", i+1, advertised[i]))
 	}
 	for i := range 3 {
 		data := filepath.Join(dir, fmt.Sprintf("e%d", i+1))
 		cmd := exec.CommandContext(ctx, self, "etcd", "-name", fmt.Sprintf("e%d", i+1), "-client", e.endpoints[i],
-			"-peer", peers[i], "-cluster", strings.Join(cluster, ","), "-data", data)
+			"-peer", peers[i], "-advertise", advertised[i], "-cluster", strings.Join(cluster, ","), "-data", data)
 		cmd.Stderr = os.Stderr
 		if err := e.add(cmd, data); err != nil {
 			return nil, errors.Join(err, e.stop())
@@ -81,12 +87,13 @@ func serveEtcd(args []string) error {
 	f.StringVar(&cfg.InitialCluster, "cluster", "", "")
 	client := f.String("client", "", "")
 	peer := f.String("peer", "", "")
+	advertise := f.String("advertise", "", "")
 	if err := f.Parse(args); err != nil {
 		return err
 	}
 	at := func(addr string) []url.URL { return []url.URL{{Scheme: "http", Host: addr}} }
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = at(*client), at(*client)
-	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = at(*peer), at(*peer)
+	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = at(*peer), at(*advertise)
 	cfg.LogLevel = "fatal"          // it reports its normal end as an error
 	cfg.QuotaBackendBytes = 8 << 30 // the default of 2 GiB is too small: etcd keeps every version of a key
 	server, err := embed.StartEtcd(cfg)
@@ -194,4 +201,21 @@ func (e *etcd) leader(ctx context.Context) (string, error) {
 		}
 	}
 	return "", errors.New("etcd has no leader")
+}
+
+func (e *etcd) leaderRegion(ctx context.Context) (region int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	err = retry(ctx, time.Now().Add(patience), func() error {
+		leader, err := e.leader(ctx)
+		region = slices.Index(e.endpoints, leader)
+		return err
+	})
+	return region, err
+}
+
+// connectIn returns a connection to the server of the region, which forwards to the leader.
+func (e *etcd) connectIn(_ context.Context, region int) (connection, error) {
+	c, err := clientv3.New(clientv3.Config{Endpoints: e.endpoints[region : region+1], Logger: zap.NewNop()})
+	return etcdConnection{leader: []*clientv3.Client{c}}, err
 }

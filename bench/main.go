@@ -6,6 +6,7 @@
 //	go run .                      # five operations with 64 clients, about 6 minutes
 //	go run . -ops put -clients 1  # one row
 //	go run . -full -markdown      # the first table of docs/speed.md
+//	go run . -regions -markdown   # three regions, 80 ms apart, about 6 minutes
 //	go run . -storage -markdown   # large values, the last release, and bytes on disk
 //	go run . -scale -markdown     # a million keys, many groups and queues
 //	go run . -growth -markdown    # new nodes, backups and imports
@@ -69,7 +70,7 @@ func exit(err error) {
 }
 
 func run(ctx context.Context, o options) (err error) {
-	if o.rows = withoutMissingPeers(o.rows); len(o.rows) == 0 {
+	if o.rows = withoutMissingPeers(o.rows); len(o.rows)+len(o.regions) == 0 {
 		return errors.New("nothing is left to compare with")
 	}
 	dir, err := os.MkdirTemp(o.dir, "dialkv-bench-")
@@ -81,6 +82,9 @@ func run(ctx context.Context, o options) (err error) {
 	p, err := build(ctx, cmp.Or(o.profile, dir), slices.ContainsFunc(o.rows, against(release)))
 	if err != nil {
 		return err
+	}
+	if o.regions != nil {
+		return runRegions(ctx, o, p, filepath.Join(dir, "regions"))
 	}
 	var done []row
 	versions := map[string]bool{}

@@ -16,7 +16,8 @@ import (
 )
 
 type options struct {
-	rows     []row // without results
+	rows     []row       // without results
+	regions  []regionRow // in place of rows
 	time     time.Duration
 	rounds   int
 	wait     time.Duration
@@ -34,13 +35,12 @@ func full() []row {
 		{Op: "stale", Clients: 64, Value: small, Keys: few},
 		{Op: "strong", Clients: 1, Value: small, Keys: few},
 		{Op: "strong", Clients: 64, Value: small, Keys: few},
+		{Op: "put", Clients: 1, Value: small, Keys: few},
 		{Op: "put", Clients: 64, Value: small, Keys: few},
-		{Op: "put", Clients: 256, Value: small, Keys: few},
+		{Op: "put", Clients: 1000, Value: small, Keys: few},
+		{Op: "put", Clients: 64, Value: big, Keys: few},
 		{Op: "local-put", Clients: 64, Value: small, Keys: few},
 		{Op: "eventual", Clients: 64, Value: small, Keys: few},
-		{Op: "stale", Clients: 1000, Value: small, Keys: few},
-		{Op: "put", Clients: 1000, Value: small, Keys: few},
-		{Op: "strong", Clients: 64, Value: big, Keys: few},
 	}
 }
 
@@ -116,11 +116,12 @@ func parse(args []string) (o options, err error) {
 	clients := f.String("clients", "64", "`numbers` of clients, a row for each; a client sends one request at a time")
 	values := f.String("value", "", "`sizes` of the values, a row for each, for example 256,16KiB (default: 256; 4KiB for space and ap-space)")
 	keys := f.Int("keys", 0, "how many keys the load uses (default: 10000, or as many as make 250 MiB; 125000 for space and ap-space; 10000000 for large; 200000 for backup; 1000000 for import, many-put, long-put and warm-stale; 20000 for queue; 100000 for scan-all and count; 5000 for watch-each)")
-	fullTable := f.Bool("full", false, "run the first table of docs/speed.md, about 10 minutes, in place of -ops, -clients, -value and -keys")
+	fullTable := f.Bool("full", false, "run the first table of docs/speed.md, in place of -ops, -clients, -value and -keys")
 	storageTable := f.Bool("storage", false, "run the rows about storage, about 15 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s")
 	growthTable := f.Bool("growth", false, "run the rows about new nodes, backups and imports, about 12 minutes, in place of -ops, -clients and -value; the defaults are then -rounds 3 -time 3s -wait 20s")
 	callsTable := f.Bool("calls", false, "run the rows about watches, locks, scans and other calls, about 8 minutes, in place of -clients and -value; -ops selects among them; the defaults are then -rounds 3 -time 1.5s")
 	scaleTable := f.Bool("scale", false, "run the rows about a million keys, many groups and queues, about 25 minutes, in place of -ops, -clients, -value and -keys; the defaults are then -rounds 3 -time 3s")
+	regionsTable := f.Bool("regions", false, "run the rows about three regions, about 6 minutes; -ops selects among "+strings.Join(regionRowNames(), ",")+"; a round is one stop and seven elections; the defaults are then -rounds 3 -time 8s")
 	f.DurationVar(&o.time, "time", 5*time.Second, "how long each run counts, after a warm-up of "+warmUp.String())
 	f.IntVar(&o.rounds, "rounds", 5, "runs of each system and row; the medians are printed")
 	f.DurationVar(&o.wait, "wait", time.Minute, "how long space and ap-space wait after their single run, before they count the bytes, and grow after balancing; how long warm-stale reads before it counts")
@@ -144,6 +145,8 @@ func parse(args []string) (o options, err error) {
 		err = errors.New("-rounds, -time and -wait must be above 0")
 	case given["keys"] && (*keys < 1 || *keys > 100_000_000):
 		err = fmt.Errorf("-keys %d: a number between 1 and 100000000", *keys)
+	case *regionsTable:
+		err = o.chooseRegions(given, *ops)
 	case *fullTable && (chosen || given["keys"] || *storageTable):
 		err = errors.New("-full has rows of its own: leave out -ops, -clients, -value, -keys and -storage")
 	case *storageTable && chosen:
@@ -170,6 +173,25 @@ func parse(args []string) (o options, err error) {
 		o.rows, err = rows(*ops, *values, *clients, *keys)
 	}
 	return o, err
+}
+
+// chooseRegions sets the rows and the defaults of -regions.
+func (o *options) chooseRegions(given map[string]bool, ops string) (err error) {
+	for name := range given {
+		if !slices.Contains([]string{"regions", "ops", "rounds", "time", "markdown", "dir"}, name) {
+			return fmt.Errorf("-regions cannot be combined with -%s", name)
+		}
+	}
+	if !given["rounds"] {
+		o.rounds = 3
+	}
+	if !given["time"] {
+		o.time = 8 * time.Second
+	}
+	if o.regions = regionRows; given["ops"] {
+		o.regions, err = selectRegionRows(strings.Split(ops, ","))
+	}
+	return err
 }
 
 // shorten sets the defaults of a table with many rows, except for the flags that were given.

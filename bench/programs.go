@@ -15,7 +15,10 @@ import (
 const release = "90affe61"
 
 // programs are the paths of kvctl. Each starts its nodes with the kvnode beside it.
-type programs struct{ current, released string }
+type programs struct {
+	current, released string
+	wan               *wan // connects the servers in the rows about regions; otherwise nil
+}
 
 // build builds the programs of this checkout into dir. If withRelease is set, it gets those of the
 // release from tools/compat, which builds them in the same way from the git history and caches them.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -37,12 +38,27 @@ const legend = "Each cell is the ratio, then dialkv's figure and the peer's. Byt
 	"Reads of the engine, log entries and syncs are those of all nodes of dialkv, for each request.\n" +
 	"A row of events counts each delivery as a request, which lasts from the put to the arrival."
 
-func (o options) text(to io.Writer, rows []row, versions []string) error {
+func writeColumns(to io.Writer, table [][]string) error {
 	w := tabwriter.NewWriter(to, 0, 0, 3, ' ', 0)
-	for _, line := range cells(rows) {
+	for _, line := range table {
 		fmt.Fprintln(w, strings.Join(line, "\t"))
 	}
-	if err := w.Flush(); err != nil {
+	return w.Flush()
+}
+
+func writeMarkdown(to io.Writer, table [][]string) error {
+	w := bufio.NewWriter(to)
+	for i, line := range table {
+		fmt.Fprintf(w, "| %s |\n", strings.Join(line, " | "))
+		if i == 0 {
+			fmt.Fprintf(w, "|%s\n", strings.Repeat("---|", len(line)))
+		}
+	}
+	return w.Flush()
+}
+
+func (o options) text(to io.Writer, rows []row, versions []string) error {
+	if err := writeColumns(to, cells(rows)); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(to, "\n%s%s\n%s\n", notes(rows), legend, o.machine(versions))
@@ -52,12 +68,7 @@ func (o options) text(to io.Writer, rows []row, versions []string) error {
 func (o options) markdownTable(to io.Writer, rows []row, versions []string) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\n", o.machine(versions))
-	for i, line := range cells(rows) {
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(line, " | "))
-		if i == 0 {
-			fmt.Fprintf(&b, "|%s\n", strings.Repeat("---|", len(line)))
-		}
-	}
+	_ = writeMarkdown(&b, cells(rows)) // a Builder never fails
 	if text := notes(rows); text != "" {
 		fmt.Fprintf(&b, "\n%s", text)
 	}
@@ -150,12 +161,17 @@ func (o options) machine(versions []string) string {
 	if slices.ContainsFunc(o.rows, func(r row) bool { return operations[r.Op].kind == growing }) {
 		runs += fmt.Sprintf("; a cluster grows once, its server CPU is that of the busiest node, and its 6 nodes are measured %v later", o.wait)
 	}
+	return measuredOn(versions) + "; " + runs + "."
+}
+
+// measuredOn names the date, the machine and the versions of the peers.
+func measuredOn(versions []string) string {
 	with := ""
 	if len(versions) > 0 {
 		with = ", with " + strings.Join(versions, " and ")
 	}
-	return fmt.Sprintf("Measured %s on %d cores%s, %s%s; %s.", time.Now().Format(time.DateOnly),
-		runtime.NumCPU(), processor(), runtime.GOOS, with, runs)
+	return fmt.Sprintf("Measured %s on %d cores%s, %s%s", time.Now().Format(time.DateOnly),
+		runtime.NumCPU(), processor(), runtime.GOOS, with)
 }
 
 // processor returns the model's name where Linux knows it.

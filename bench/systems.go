@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"os"
 	"os/exec"
 )
 
@@ -52,16 +53,21 @@ func (r request) check(value []byte) error {
 // each client.
 const shared = 4
 
-// freeAddresses returns n addresses of loopback on which nobody listens.
+// givenAddresses has the results of freeAddresses, whose servers may not be listening yet.
+var givenAddresses = map[string]bool{}
+
+// freeAddresses returns n addresses of loopback on which nobody listens, and which it has not returned before.
 func freeAddresses(n int) ([]string, error) {
 	var all []string
-	for range n {
+	for len(all) < n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return nil, err
 		}
 		defer l.Close() // at the end, so that all differ
-		all = append(all, l.Addr().String())
+		if addr := l.Addr().String(); !givenAddresses[addr] {
+			all, givenAddresses[addr] = append(all, addr), true
+		}
 	}
 	return all, nil
 }
@@ -78,6 +84,21 @@ func (c *children) add(cmd *exec.Cmd, dir string) error {
 		return err
 	}
 	c.servers, c.commands = append(c.servers, server{cmd.Process.Pid, dir}), append(c.commands, cmd)
+	return nil
+}
+
+func (c *children) signal(i int, s os.Signal) error { return c.commands[i].Process.Signal(s) }
+
+// respawn waits until a server has exited, and starts it again.
+func (c *children) respawn(ctx context.Context, i int) error {
+	old := c.commands[i]
+	_ = old.Wait() // the exit status after a signal does not matter
+	cmd := exec.CommandContext(ctx, old.Path, old.Args[1:]...)
+	cmd.Stderr = old.Stderr
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	c.commands[i], c.servers[i].pid = cmd, cmd.Process.Pid
 	return nil
 }
 
