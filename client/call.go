@@ -74,7 +74,7 @@ type attempt struct {
 	permit     health.Permit          // of its circuit breaker
 	places     bulkhead.Bulkhead[any] // of the node and the keyspace; nil: there is no limit
 	noMajority bool                   // the call needs a majority, and the node had reported that it reaches none
-	briefWait  bool                   // see limitSessionWait
+	briefWait  bool                   // see setBriefWait
 	began      time.Time
 	since      time.Time // the beginning of the wait, or its last extension
 	moved      int64     // bytes that the connection had transferred then: see transfers
@@ -118,7 +118,7 @@ func (k *call) run(ctx context.Context) (err error) {
 	if k.outOfTime {
 		return timedOut(err)
 	}
-	return noteTimeout(ctx, began, err)
+	return noteTimeout(ctx, began, k.Wait.RoundTrip, err)
 }
 
 // try makes one attempt, and adds it to the progress.
@@ -134,9 +134,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	inner, span := k.traceAttempt(ctx)
 	k.began = time.Now()
 	k.since, k.moved, k.Conn, k.Reach = k.began, 0, nil, transport.Unsent
-	// A write of a cp group may use all of the call's time at the node, because the caller waits on while
-	// the node answers others.
-	k.Wait = transport.Wait{Policy: k, Until: health.AttemptDeadline(ctx, k.began), NodeIgnoresUntil: k.repeatable == inGroup}
+	k.Wait = transport.Wait{Policy: k, Until: health.AttemptDeadline(ctx, k.began)}
 	if k.patient {
 		k.Wait.Until = k.began.Add(backupConnect) // only connecting obeys it
 	}
@@ -144,8 +142,11 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 	k.noMajority = need.Majority && k.permit.Node.Evidence(need, k.began) == health.Unable
 	err := k.askWithEvidence(inner)
 	tracing.End(span, err)
-	if err == nil && k.servedLocally() {
-		k.permit.Took = max(time.Since(k.began), 1) // in virtual time it may be nothing
+	if err == nil {
+		took := max(time.Since(k.began), 1) // in virtual time it may be nothing
+		if k.permit.Node.LimitRoundTrip(took); k.servedLocally() {
+			k.permit.Took = took
+		}
 	}
 	k.permit.Done(k.verdict(err))
 	if told := k.c.cfg.Observe.Attempt; told != nil {
@@ -168,7 +169,7 @@ func (k *call) try(ctx context.Context) (_ failure, ok bool) {
 // next completes the description of a failure, and prepares the next attempt as decide says.
 func (k *call) next(ctx context.Context, f failure) decision {
 	f.untried, f.attemptsLeft = k.route.tried < len(k.route.nodes), k.progress.received < k.c.cfg.Attempts
-	f.briefWait = k.briefWait && k.route.rounds == 1
+	f.briefWait, f.roundTrip = k.briefWait && k.route.rounds == 1, k.Wait.RoundTrip
 	f.ended, f.timeLeft = ctx.Err() != nil || k.c.pool.Closed(), math.MaxInt64
 	if deadline, ok := ctx.Deadline(); ok {
 		f.timeLeft = time.Until(deadline)
@@ -227,6 +228,10 @@ func (k *call) ask(ctx context.Context) error {
 	if k.Reach == transport.Answered {
 		k.tapped.ReceiveReply()
 	}
+	if reported, ok := k.Wait.Err.(reportedError); ok {
+		k.Reach, k.Wait.Err = transport.Answered, nil
+		return reported.error
+	}
 	if err != nil || k.Response == nil {
 		return err
 	}
@@ -258,45 +263,6 @@ func (k *call) waitAtNode() time.Duration {
 		return k.sessionWait
 	}
 	return max(k.sessionWait/time.Duration(max(len(k.keyspace.Members(k.group.Shard)), 1)), 1)
-}
-
-// limitSessionWait sets how long the node may wait for the session of a write that has no limit of its own. A
-// rejection must arrive before the deadline, or the outcome is unknown. An ap write from outside the cluster first
-// waits briefly at each replica, because its session may have used the other side of a partition.
-func (k *call) limitSessionWait(ctx context.Context) {
-	r, isWrite := k.Request.(*kvpb.WriteRequest)
-	deadline, ok := ctx.Deadline()
-	if !isWrite || !ok || k.sessionWait > 0 || k.c.isLocal(k.Node) {
-		return
-	}
-	left, replicas := time.Until(deadline), len(k.route.nodes)
-	wait := left - min(health.MinWait, left/4)
-	mayMove := k.repeatable == atSameNode && replicas > 1 && k.c.cfg.Attempts > 1 && left > 2*health.MinWait
-	if k.briefWait = mayMove && k.c.local == nil && k.route.rounds == 1; k.briefWait {
-		wait = min(health.MinWait, left/time.Duration(2*replicas))
-	}
-	r.SessionWaitNs = int64(max(wait, 1))
-}
-
-// limitReadWait is limitSessionWait for a read. The rejection must arrive before the attempt ends, or a far node
-// looks silent.
-func (k *call) limitReadWait(ctx context.Context) {
-	r, isRead := k.Request.(*kvpb.ReadRequest)
-	if !isRead || k.hosts == nil || len(r.Token) == 0 || k.sessionWait > 0 || k.c.isLocal(k.Node) {
-		return
-	}
-	end, ok := ctx.Deadline()
-	if until := k.Wait.Until; !until.IsZero() && (!ok || until.Before(end)) {
-		end, ok = until, true
-	}
-	if r.SessionWaitNs = 0; ok {
-		left := time.Until(end)
-		reserve := left / 3
-		if k.attempts > 1 && k.progress.refusal == nil { // later attempts are short, and no node has given a reason yet
-			reserve *= 2
-		}
-		r.SessionWaitNs = int64(max(left-min(health.MinWait, reserve), 1))
-	}
 }
 
 // verdict returns what the attempt says about the node. It says little if our own caller did not
@@ -333,95 +299,4 @@ func (k *call) verdict(err error) health.Verdict {
 // redirected the call.
 func (k *call) slowLeader() bool {
 	return k.Reach == transport.Unanswered && k.needsLeader && k.permit.Node != nil && k.permit.Node.AnsweredSince(k.since)
-}
-
-// A call is the transport.Policy of its attempts.
-
-// errSilent ends the first attempt of a read at a node that answers nobody any more.
-var errSilent = &store.Error{Code: store.Unavailable, Msg: "it answers nobody"}
-
-// servedLocally reports whether the call is one that a node answers without asking others.
-func (k *call) servedLocally() bool { return k.op == "get" && !k.prefersLeader }
-
-// Begin limits how long the attempt waits for its answer.
-func (k *call) Begin(ctx context.Context) {
-	if k.Conn != nil {
-		k.tapped.Send()
-	}
-	k.limitSessionWait(ctx)
-	k.transfers() // notes what the connection has transferred so far
-	if k.bindsToNode() || k.progress.received+1 == k.c.cfg.Attempts {
-		k.Wait.Until = time.Time{} // no other attempt could use the time
-	} else if k.repeatable == inGroup {
-		k.Wait.LateAt = k.began.Add(k.Wait.Until.Sub(k.began) / 2)
-	}
-	k.limitReadWait(ctx)
-	if !k.servedLocally() || k.hedge || k.progress.received > 0 || k.c.cfg.Attempts == 1 {
-		return
-	}
-	limit, now := k.permit.Node.ReadLimit(), time.Now()
-	if deadline, ok := ctx.Deadline(); limit > 0 && limit < health.MaxWait && (!ok || deadline.Sub(now) >= limit+health.MinWait) {
-		k.Wait.LateAt = now.Add(limit)
-	}
-}
-
-// Late is called when the answer is late. A read leaves a node that answers nobody. A write makes sure
-// that the node is there: if it is, another attempt would only add to its work.
-func (k *call) Late(context.Context) error {
-	if k.repeatable != inGroup {
-		if k.isSilent() {
-			return errSilent
-		}
-		return nil
-	}
-	if n := k.permit.Node; n != nil && !n.AnsweredSince(k.since) {
-		k.c.discovery.Ping(k.Node)
-	}
-	return nil
-}
-
-// Extend gives the attempt more time if its data is in transit or its node is only busy.
-func (k *call) Extend(now time.Time) bool {
-	if !k.transfers() && !k.waitsForBusyNode() {
-		return false
-	}
-	k.since, k.Wait.Until = now, now.Add(health.MaxWait)
-	if k.repeatable == inGroup {
-		k.Wait.LateAt = now.Add(health.MaxWait / 2)
-	}
-	return true
-}
-
-// isSilent reports whether the attempt ends early, because the node has answered nobody since it
-// began. If the budget has no retry left, the call waits on.
-func (k *call) isSilent() bool {
-	return !k.permit.Node.AnsweredSince(k.began) && !k.transfers() && k.c.budget.TakeRetry(false)
-}
-
-// leastMoved is how many bytes show that an answer is arriving. What gRPC sends by itself is less.
-const leastMoved = 4 << 10
-
-// transfers reports whether the connection has transferred data since it was last asked, and so may be
-// transferring this answer, or a large request. Otherwise large values would never pass a slow link.
-func (k *call) transfers() bool {
-	if k.Conn == nil {
-		return false
-	}
-	before := k.moved
-	k.moved = k.Conn.Transferred(k.Request)
-	return k.moved-before >= leastMoved
-}
-
-// waitsForBusyNode reports whether the attempt waits on for a node that answers others, and so has
-// too much to do. Another attempt would add to its load. A read that may wait until the node has
-// what its session has seen is better sent to another node.
-func (k *call) waitsForBusyNode() bool {
-	n, since := k.permit.Node, k.since
-	switch {
-	case n == nil:
-		return false
-	case k.repeatable == inGroup:
-		return n.AnsweredSince(since) || n.PresentSince(since)
-	}
-	return k.repeatable == anywhere && (k.hosts == nil || k.prefersLeader) && n.AnsweredSince(since)
 }

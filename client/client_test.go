@@ -971,7 +971,7 @@ func TestFirstCallsOfAClientShareWhatOneHasLearned(t *testing.T) {
 	world(t, store.AP, func(t *testing.T, w *cluster) {
 		asked := new(atomic.Int64)
 		w.each(func(n *node) { n.named = func() { asked.Add(1); time.Sleep(10 * time.Millisecond) } })
-		ks := w.keyspace()
+		ks := w.open(func(c *client.Config) { c.Seeds = c.Seeds[:1] }).Keyspace("ks")
 		var wg sync.WaitGroup
 		for i := range 250 {
 			wg.Go(func() {

@@ -55,7 +55,7 @@ func (p pinned) close() {}
 
 func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session, wait time.Duration) (page store.Page, err error) {
 	began := time.Now()
-	defer func() { err = p.explain("get", ks, noteTimeout(ctx, began, p.c.forCaller(ctx, err))) }()
+	defer func() { err = p.explain("get", ks, p.forCaller(ctx, began, err)) }()
 	var tok []byte
 	if isResumable(ks, q) { // the entries of the other groups must not be shortened
 		tok, err = s.encodeFor(group)
@@ -81,7 +81,7 @@ func (p pinned) read(ctx context.Context, ks shard.Keyspace, group store.GroupID
 
 func (p pinned) write(ctx context.Context, ks shard.Keyspace, group store.GroupID, c store.Command, s *Session, wait time.Duration) (result store.Result, err error) {
 	began := time.Now()
-	defer func() { err = p.explain(c.Name(), ks, noteTimeout(ctx, began, p.c.forCaller(ctx, err))) }()
+	defer func() { err = p.explain(c.Name(), ks, p.forCaller(ctx, began, err)) }()
 	tok, err := p.c.wholeToken(ctx, s)
 	if err != nil {
 		return result, err
@@ -121,11 +121,21 @@ func (p pinned) roundTrip(ctx context.Context, x *transport.Exchange) error {
 			return &store.Error{Code: store.Invalid, Node: p.node, Msg: "the cluster has no node of this name"}
 		}
 	}
+	node, began := p.c.router.Node(p.node), time.Now()
+	x.Wait.RoundTrip = node.RoundTrip()
 	err := p.c.transport.RoundTrip(ctx, x)
+	if err == nil {
+		node.LimitRoundTrip(time.Since(began))
+	}
 	if x.Response != nil {
 		protocol.FromSpans(ctx, x.Response.GetSpans())
 	}
 	return err
+}
+
+// forCaller returns the error of a read or a write as the application gets it. nil stays nil.
+func (p pinned) forCaller(ctx context.Context, began time.Time, err error) error {
+	return noteTimeout(ctx, began, p.c.router.Node(p.node).RoundTrip(), p.c.forCaller(ctx, err))
 }
 
 // explain adds the operation, the node and the keyspace to an error that lacks them.

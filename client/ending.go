@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dialkv/dialkv/client/internal/health"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/text/hint"
 	"github.com/dialkv/dialkv/store"
@@ -61,17 +62,13 @@ func timedOut(err error) *store.Error {
 	return e
 }
 
-// deadlineMargin is how long before the deadline a node may give up, so that its response arrives in time. It
-// covers protocol.AnswerWithin at two nodes, and call.limitSessionWait.
-const deadlineMargin = 500 * time.Millisecond
-
-// noteTimeout applies timedOut to the error of a call that has used at least half of its time, and all but
-// deadlineMargin. nil stays nil.
-func noteTimeout(ctx context.Context, began time.Time, err error) error {
+// noteTimeout applies timedOut to the error of a call that has used at least half of its time, and has too little
+// left for another attempt. A node gives up that shortly before the deadline. nil stays nil.
+func noteTimeout(ctx context.Context, began time.Time, roundTrip time.Duration, err error) error {
 	if err == nil {
 		return nil
 	}
-	if end, ok := ctx.Deadline(); ok && time.Until(end) <= min(time.Since(began), deadlineMargin) {
+	if end, ok := ctx.Deadline(); ok && time.Until(end) <= min(time.Since(began), health.ShortestAttempt(roundTrip)) {
 		return timedOut(err)
 	}
 	return err

@@ -69,7 +69,12 @@ func (k *call) trusts(node string) bool {
 	if k.needsAcks && e == health.Able && n.Evidence(need, now.Add(health.MinWait)).Expired() {
 		k.c.discovery.Ping(node) // so that steady writes never wait for one
 	}
-	return e == health.Able || e == health.WasAble && k.attempts == 0 && !k.bindsToNode()
+	return e == health.Able || e == health.WasAble && k.attempts == 0 && (!k.bindsToNode() || k.presumesReachable(n, now))
+}
+
+// presumesReachable reports whether the call is a w=local write that need not wait for a ping of the node.
+func (k *call) presumesReachable(n *health.Node, now time.Time) bool {
+	return k.repeatable == atSameNode && !k.needsAcks && k.route.failedAt.IsZero() && n.PresumedReachable(now)
 }
 
 // halfOfTimeLeft returns half of the time until the deadline of ctx, but at most limit.
@@ -86,8 +91,8 @@ func (k *call) find(ctx context.Context, nodes []string, need health.Need) (node
 }
 
 // askWithEvidence is ask, with a precaution if the node has not responded recently. A call that binds to the node
-// is sent only after the node has answered a ping. Any other is sent at once, and pings the members if it is late,
-// so that its next attempt knows where to go.
+// is sent only after the node has answered a ping, unless presumesReachable holds. Any other is sent at once, and
+// pings the members if it is late, so that its next attempt knows where to go.
 func (k *call) askWithEvidence(ctx context.Context) error {
 	if k.skipsEvidence() || k.c.isLocal(k.Node) || k.permit.Node.Evidence(health.Need{Since: k.route.failedAt}, k.began) == health.Able {
 		return k.ask(ctx)
@@ -96,6 +101,10 @@ func (k *call) askWithEvidence(ctx context.Context) error {
 	if !k.bindsToNode() {
 		nodes, need := slices.Clone(k.route.nodes[k.route.tried:]), k.need()
 		defer time.AfterFunc(health.MinWait, func() { discovery.PingExpired(nodes, need) }).Stop()
+		return k.ask(ctx)
+	}
+	if k.presumesReachable(k.permit.Node, k.began) {
+		discovery.Ping(k.Node) // for the next writes
 		return k.ask(ctx)
 	}
 	// No better node is known, so this ping also waits for a slow one.

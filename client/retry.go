@@ -70,13 +70,14 @@ type failure struct {
 	reach       transport.Reach
 	slowLeader  bool // see call.slowLeader
 	redirected  bool // the node has named a leader that is in the cluster and was not tried
-	briefWait   bool // see call.limitSessionWait
+	briefWait   bool // see call.setBriefWait
 	leaderKnown bool // the client knows a leader of the group
 
 	untried      bool          // the route has more nodes
 	attemptsLeft bool          // Config.Attempts allows another; for a patient call, backupPatience another round
 	ended        bool          // the context has ended, or the client was closed
 	timeLeft     time.Duration // until the deadline; the largest Duration without one
+	roundTrip    time.Duration // to the node of the attempt
 	wait         time.Duration // if the call waits: its backoff, or the time until its turn
 }
 
@@ -104,7 +105,7 @@ func decide(op *operation, p progress, f failure) decision {
 		return decision{}
 	case p.failsFast(op):
 		return decision{again: othersLeft && !op.needsLeader}
-	case p.last.Code == store.SessionUnreachable && op.repeatable != anywhere && f.timeLeft <= health.MinWait:
+	case p.last.Code == store.SessionUnreachable && op.repeatable != anywhere && f.timeLeft <= health.ShortestAttempt(f.roundTrip):
 		return decision{} // a late attempt would turn the rejection into an unknown outcome
 	case p.last.Code == store.SessionUnreachable && f.briefWait:
 		return decision{again: true}

@@ -40,3 +40,20 @@ func VerdictOf(ended error, began time.Time) Verdict {
 	}
 	return TimedOut
 }
+
+// ShortestAttempt returns the least time that an attempt needs at a node with this round trip.
+func ShortestAttempt(roundTrip time.Duration) time.Duration { return max(MinWait, 2*roundTrip) }
+
+// RoundTrip returns the duration of the node's last topology request, or of a faster call since then. It returns
+// zero before the first such request.
+func (n *Node) RoundTrip() time.Duration { return time.Duration(n.roundTrip.Load()) }
+
+// SetRoundTrip records the duration of a topology request.
+func (n *Node) SetRoundTrip(took time.Duration) { n.roundTrip.Store(int64(max(took, 1))) }
+
+// LimitRoundTrip records the duration of a call, which corrects a measurement from a busy moment.
+func (n *Node) LimitRoundTrip(took time.Duration) {
+	if took < n.RoundTrip() {
+		n.SetRoundTrip(took)
+	}
+}

@@ -9,6 +9,11 @@ import (
 // EvidenceFor is how long a response or a failed ping counts as evidence.
 const EvidenceFor = time.Second
 
+// presumedFor is how long a node is presumed reachable after a topology response. Together with MaxWait, which
+// limits the request, it must stay below the grace period of 5 s in docs/concepts.md. A write after the grace period
+// then never relies on a request from before the fault.
+const presumedFor = 4 * time.Second
+
 // Need is what a call needs of a node. The zero value needs only a reachable node.
 type Need struct {
 	Majority bool // the node must reach a majority of Group
@@ -79,6 +84,16 @@ func (n *Node) Evidence(need Need, at time.Time) Evidence {
 		return Able
 	}
 	return WasAble
+}
+
+// PresumedReachable reports whether the node has sent the topology within presumedFor, no request has timed out
+// since, and no ping is overdue.
+func (n *Node) PresumedReachable(now time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	c := &n.contact
+	overdue := !c.pingBegan.IsZero() && now.Sub(c.pingBegan) > n.RoundTrip()
+	return c.responded && !overdue && store.Elapsed(c.reportedAt, now) < presumedFor
 }
 
 // PresumeAble makes a new node count as one whose last news was good.

@@ -43,7 +43,8 @@ type Breaker struct {
 
 // Node is what a client knows of a node by how it answers. It is safe for concurrent use.
 type Node struct {
-	healthy atomic.Bool // Condition returns Healthy: a call needs to look at nothing else
+	healthy   atomic.Bool  // Condition returns Healthy: a call needs to look at nothing else
+	roundTrip atomic.Int64 // see RoundTrip
 
 	mu          sync.Mutex
 	circuit     circuit

@@ -107,6 +107,9 @@ func (d *Discovery) Fetch(ctx context.Context, keyspace string) (err error) {
 		nodes = r.run(ctx, nodes)
 		seeds = r.run(ctx, seeds)
 	}
+	if r.err == nil {
+		d.pool.CloseSeeds()
+	}
 	return r.err
 }
 
@@ -255,7 +258,7 @@ func (d *Discovery) Ask(ctx context.Context, e transport.Endpoint, keyspace stri
 	}
 	d.takeover.reset()
 	report := health.Report{NotServing: groupSet(response.GetNotServing()), NoMajority: groupSet(response.GetNoMajority())}
-	d.router.noteReport(cmp.Or(e.Node, t.Node), t.Leaders, report)
+	d.router.noteReport(cmp.Or(e.Node, t.Node), t.Leaders, report, took)
 	if keyspace == "" { // otherwise the node may have asked others, which takes longer
 		d.router.noteRoundTrip(t.Node, took)
 	}
@@ -319,7 +322,7 @@ func (d *Discovery) Probe(ctx context.Context, due []string) {
 }
 
 func (d *Discovery) probeOnce(ctx context.Context, node string) health.Verdict {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), health.MinWait)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), health.ShortestAttempt(d.router.Node(node).RoundTrip()))
 	defer cancel()
 	v, _ := d.Ask(ctx, transport.Endpoint{Node: node}, "")
 	return v

@@ -1,7 +1,9 @@
 package route
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -22,19 +24,21 @@ const (
 	surveyEvery = time.Minute
 	// mostSurveyed limits how many nodes are asked.
 	mostSurveyed = 32
-	// equalWithin is by how much round trips may differ, beside a factor of two, and count as equal:
-	// among near nodes the client stays with the one it uses.
-	equalWithin = time.Millisecond
 )
 
-// distance is the class of a node's distance, by which nodes are ordered.
+// equallyNear reports whether a round trip counts as equal to a shorter one. Round trips within a region differ by
+// chance, and clients should spread over such nodes.
+func equallyNear(shorter, longer time.Duration) bool {
+	return longer-shorter <= min(shorter+time.Millisecond, 10*time.Millisecond)
+}
+
+// distance is the class of a node's distance, by which nodes are ordered. The nearest nodes, and those that were not
+// measured, have class 0.
 type distance int
 
 const (
-	near      distance = 0
-	slow      distance = 1 // another node answers in half the time
-	otherZone distance = 2 // in another zone than the client; added to slow
-	farthest           = otherZone + slow
+	otherZone distance = 1 << 16 // is added for a node in another zone than the client
+	farthest           = 2 * otherZone
 )
 
 // surveyDue reports whether the caller must survey the nodes now.
@@ -59,6 +63,7 @@ func (r *Router) toSurvey() []shard.Node {
 func (r *Router) surveyDone() {
 	r.mu.Lock()
 	r.entry = ""
+	r.updateDistances()
 	r.mu.Unlock()
 }
 
@@ -79,20 +84,19 @@ func (r *Router) noteRoundTrip(node string, took time.Duration) {
 
 // updateDistances sets the distance of each node. It must be called with mu held.
 func (r *Router) updateDistances() {
-	least := time.Duration(math.MaxInt64 / 4)
-	for _, p := range r.nodes {
-		if p.roundTrip > 0 {
-			least = min(least, p.roundTrip)
+	var class distance
+	var least time.Duration // of the class
+	byRoundTrip := func(a, b *nodeState) int { return cmp.Compare(a.roundTrip, b.roundTrip) }
+	for _, p := range slices.SortedFunc(maps.Values(r.nodes), byRoundTrip) {
+		if least = cmp.Or(least, p.roundTrip); !equallyNear(least, p.roundTrip) {
+			class, least = class+1, p.roundTrip
 		}
+		p.distance = class
 	}
-	for _, p := range r.nodes {
-		p.distance = near
-		if p.roundTrip > 2*least+equalWithin {
-			p.distance += slow
-		}
-	}
+	entry, _ := r.topology.ByName(r.entry)
+	zone := cmp.Or(r.cfg.Zone, entry.Zone) // before the survey, the fastest seed is the best guess
 	for _, n := range r.topology.Nodes {
-		if p := r.nodes[n.Name]; p != nil && r.cfg.Zone != "" && n.Zone != r.cfg.Zone {
+		if p := r.nodes[n.Name]; p != nil && zone != "" && n.Zone != zone {
 			p.distance += otherZone
 		}
 	}

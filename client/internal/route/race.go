@@ -13,6 +13,10 @@ import (
 // waveSize is how many more endpoints are asked each time that those in progress are late.
 const waveSize = 8
 
+// seedHeadStart is the head start of the first seed. It is shorter than a connection to another region takes, so
+// the nearest seed wins the race.
+const seedHeadStart = 5 * time.Millisecond
+
 // race is one fetch of the topology. Its requests overlap, so that silent endpoints do not use up its time.
 type race struct {
 	d        *Discovery
@@ -38,8 +42,12 @@ func (r *race) run(ctx context.Context, waiting []transport.Endpoint) (slow []tr
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	waves := time.NewTicker(r.d.router.HeadStart(waiting[0].Node))
+	headStart := r.d.router.HeadStart(waiting[0].Node)
+	waves := time.NewTimer(headStart)
 	defer waves.Stop()
+	if waiting[0].Seed != "" {
+		waves.Reset(seedHeadStart)
+	}
 	if mutant.AskSeedsInTurn {
 		waves.Stop()
 	}
@@ -55,6 +63,7 @@ func (r *race) run(ctx context.Context, waiting []transport.Endpoint) (slow []tr
 		select {
 		case <-waves.C:
 			start(waveSize)
+			waves.Reset(headStart)
 		case got := <-results:
 			running--
 			if r.note(got.err); isFinal(r.err) {

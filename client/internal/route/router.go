@@ -50,7 +50,7 @@ type Router struct {
 type nodeState struct {
 	*health.Node
 	name      string
-	roundTrip time.Duration                     // zero: unknown
+	roundTrip time.Duration                     // smoothed, so that the order is stable; zero: unknown
 	distance  distance                          // that follows from it and the zones
 	bulkheads map[uint64]bulkhead.Bulkhead[any] // by keyspace
 }
@@ -160,8 +160,8 @@ func (r *Router) learn(t shard.Topology) error {
 }
 
 // noteReport records what a node has said about itself: which groups it leads, and in which it reaches no majority.
-// That replaces what other nodes have said about it.
-func (r *Router) noteReport(node string, leaders map[store.GroupID]string, report health.Report) {
+// That replaces what other nodes have said about it. took is the duration of the request.
+func (r *Router) noteReport(node string, leaders map[store.GroupID]string, report health.Report, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for group := range report.NoMajority {
@@ -174,6 +174,7 @@ func (r *Router) noteReport(node string, leaders map[store.GroupID]string, repor
 			r.leaders[group] = node
 		}
 	}
+	r.state(node).SetRoundTrip(took)
 	r.state(node).NoteReport(report)
 }
 

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -56,6 +57,35 @@ func TestClientsOfALargeClusterSurveyDifferentNodes(t *testing.T) {
 	for _, n := range cluster.Nodes {
 		if surveys[n.Name] != mostSurveyed {
 			t.Fatalf("%d of 100 clients survey node %s, want %d", surveys[n.Name], n.Name, mostSurveyed)
+		}
+	}
+}
+
+func TestNodesAreOrderedByRoundTrip(t *testing.T) {
+	nodes := []string{"1ms", "20ms", "80ms", "100ms", "150ms"}
+	for offset := range nodes {
+		r := New(Config{Breaker: breaker})
+		r.offset = offset
+		for _, node := range nodes {
+			took, _ := time.ParseDuration(node)
+			r.noteRoundTrip(node, took)
+		}
+		if got, _, _ := r.Order(nil, store.AP, nodes, ""); !slices.Equal(got, nodes) {
+			t.Errorf("offset %d: %v", offset, got)
+		}
+	}
+}
+
+func TestNewClientPrefersTheZoneOfItsFastestSeed(t *testing.T) {
+	nodes := []shard.Node{{Name: "seed", Zone: "b"}, {Name: "n1", Zone: "a"}, {Name: "n2", Zone: "b"}, {Name: "n3", Zone: "c"}}
+	for offset := range 3 {
+		r := New(Config{Breaker: breaker})
+		r.offset = offset
+		if err := r.learn(shard.Topology{Cluster: "c", Node: "seed", Nodes: nodes}); err != nil {
+			t.Fatal(err)
+		}
+		if got, _, _ := r.Order(nil, store.AP, []string{"n1", "n2", "n3"}, ""); got[0] != "n2" {
+			t.Errorf("offset %d: %v", offset, got)
 		}
 	}
 }

@@ -174,8 +174,8 @@ func (cc *Conn) exchange(ctx context.Context, w *Wait, request proto.Message, re
 
 // readAlone sends a read as a unary call.
 func (cc *Conn) readAlone(ctx context.Context, w *Wait, r *kvpb.ReadRequest, response Response) (Reach, error) {
-	if !w.Until.IsZero() {
-		r.WaitNs = int64(max(time.Until(w.Until), 1))
+	if at := w.nodeDeadline(ctx); !at.IsZero() {
+		r.WaitNs = int64(max(time.Until(at), 1))
 		defer func() { r.WaitNs = 0 }() // it is the time of this attempt only
 	}
 	return cc.exchangeAlone(ctx, w, kvpb.KV_Read_FullMethodName, r, response)
@@ -185,6 +185,9 @@ func (cc *Conn) readAlone(ctx context.Context, w *Wait, r *kvpb.ReadRequest, res
 func (cc *Conn) exchangeAlone(ctx context.Context, w *Wait, method string, request proto.Message, response protocol.Message) (Reach, error) {
 	w.Err = nil
 	ctx, end := w.watched(ctx)
+	if method == kvpb.KV_Write_FullMethodName { // a read carries the node's deadline as WaitNs
+		ctx = w.forUnary(ctx)
+	}
 	came, err := cc.Unary(ctx, method, request, response)
 	ended := ctx.Err()
 	end()

@@ -32,10 +32,8 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 		return l.others.RoundTrip(ctx, x)
 	}
 	x.Wait.begin(ctx)
-	whole := deadline.With(ctx, x.Wait.nodeDeadline(ctx))
-	defer whole.Free()
-	at, ok := whole.Deadline()
-	if now := time.Now(); ok {
+	at := x.Wait.nodeDeadline(ctx)
+	if now := time.Now(); !at.IsZero() {
 		at = now.Add(protocol.AnswerWithin(at.Sub(now)))
 	}
 	limited := deadline.With(ctx, at)
@@ -47,15 +45,20 @@ func (l *Local) RoundTrip(ctx context.Context, x *Exchange) error {
 	r := x.Request.(*kvpb.ReadRequest)
 	came := make(chan *protocol.ReadAnswer, 1)
 	l.run(func() { came <- l.node.Read(limited, r) }) // the disk may hang
-	select {
-	case response := <-came:
-		x.Reach, x.Response = Answered, response
-		return nil
-	case <-whole.Done():
-		x.Request = proto.Clone(r) // the read still uses r
-		x.Reach, x.Wait.Err = Unanswered, whole.Err()
-		return protocol.FromStatus(whole.Err())
+	for x.Wait.Err == nil {
+		due := deadline.With(ctx, x.Wait.Due(ctx))
+		select {
+		case x.Response = <-came:
+			due.Free()
+			x.Reach = Answered
+			return nil
+		case <-due.Done():
+			due.Free()
+			x.Wait.Err = x.Wait.Check(ctx)
+		}
 	}
+	x.Request, x.Reach = proto.Clone(r), Unanswered // the read still uses r
+	return protocol.FromStatus(x.Wait.Err)
 }
 
 // restFor is how long a goroutine waits for the next function.

@@ -102,6 +102,11 @@ func (p *Pool) Identify(seed Endpoint, node string) {
 	}
 }
 
+// CloseSeeds closes the connections to seeds that Identify has not given to a node. They must not be in use.
+func (p *Pool) CloseSeeds() {
+	p.closeIf(func(e Endpoint, _ *Conn) bool { return e.Seed != "" })
+}
+
 // DialError returns the error of [Conn.Unreachable] if the last attempt to connect to the socket of a node has
 // failed, and otherwise nil.
 func (p *Pool) DialError(node string) *store.Error {
@@ -119,10 +124,16 @@ func (p *Pool) DialError(node string) *store.Error {
 
 // Prune closes the broken connections to nodes that have left the cluster.
 func (p *Pool) Prune() {
+	p.closeIf(func(e Endpoint, cc *Conn) bool {
+		return e.Node != "" && p.cfg.Addr(e.Node) == "" && cc.GetState() != connectivity.Ready
+	})
+}
+
+func (p *Pool) closeIf(unused func(Endpoint, *Conn) bool) {
 	var gone []*Conn
 	p.mu.Lock()
 	for e, cc := range p.open {
-		if e.Node != "" && p.cfg.Addr(e.Node) == "" && cc.GetState() != connectivity.Ready {
+		if unused(e, cc) {
 			gone = append(gone, cc)
 			delete(p.open, e)
 		}

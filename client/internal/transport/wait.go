@@ -17,7 +17,8 @@ type Wait struct {
 	// NodeIgnoresUntil gives the node all the time of the context, for a request that the caller
 	// waits for as long as the node answers others.
 	NodeIgnoresUntil bool
-	Err              error // why the wait ended without an answer: of package context, or of Policy.Late
+	RoundTrip        time.Duration // to the node; zero if it is unknown
+	Err              error         // why the wait ended without an answer: of package context, or of Policy.Late
 }
 
 // Policy decides how long an exchange waits. Its methods may change Until and LateAt.
@@ -49,10 +50,36 @@ func (w *Wait) deadline(ctx context.Context) time.Time {
 func (w *Wait) nodeDeadline(ctx context.Context) time.Time {
 	if w.NodeIgnoresUntil {
 		at, _ := ctx.Deadline()
-		return at
+		return w.beforeRoundTrip(at)
 	}
-	return w.deadline(ctx)
+	return w.beforeRoundTrip(w.deadline(ctx))
 }
+
+// beforeRoundTrip returns the deadline for a node whose response must arrive by end. A deadline travels as a
+// timeout, which starts when the request arrives, so both directions are subtracted. The node keeps an eighth of
+// the time in any case, because the round trip is an estimate.
+func (w *Wait) beforeRoundTrip(end time.Time) time.Time {
+	if end.IsZero() {
+		return end
+	}
+	return end.Add(-min(w.RoundTrip, max(time.Until(end), 0)/8*7))
+}
+
+// forUnary returns the context of a unary call. It ends with ctx, but gRPC sends the node an earlier deadline.
+func (w *Wait) forUnary(ctx context.Context) context.Context {
+	if end, ok := ctx.Deadline(); ok {
+		return earlyDeadline{ctx, w.beforeRoundTrip(end)}
+	}
+	return ctx
+}
+
+// earlyDeadline is a context that reports a deadline before its real one.
+type earlyDeadline struct {
+	context.Context
+	at time.Time
+}
+
+func (c earlyDeadline) Deadline() (time.Time, bool) { return c.at, true }
 
 // watched returns a context that ends when Check says so. The caller must call end before it uses w
 // again.
@@ -91,6 +118,9 @@ func (w *Wait) Check(ctx context.Context) error {
 		return err
 	}
 	now := time.Now()
+	if end, ok := ctx.Deadline(); ok && !now.Before(end) {
+		return context.DeadlineExceeded // the timer of ctx may fire late
+	}
 	if !w.LateAt.IsZero() && !now.Before(w.LateAt) {
 		w.LateAt = time.Time{}
 		if err := w.Policy.Late(ctx); err != nil {
