@@ -11,7 +11,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
-// What docs/speed.md says is measured by these:
+// These benchmarks measure the checkers on long histories:
 //
 //	go test ./jepsen-lite/check -run - -bench Speed -benchtime 1x
 
