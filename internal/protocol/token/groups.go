@@ -105,6 +105,9 @@ func (t *Token) LearnUnread(group store.GroupID, d Deps) {
 	t.Learn(group, d)
 }
 
+// Unseen returns the part of d that Learn would add to the token.
+func (t *Token) Unseen(d Deps) Deps { return d.where(func(c dependency) bool { return !t.hasPassed(c) }) }
+
 // hasPassed reports whether the session has seen the dependency or a later epoch, or has given it up.
 func (t *Token) hasPassed(c dependency) bool {
 	i, known := t.search(c.group, c.ID)

@@ -178,7 +178,7 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	defer func() { load.end(err) }()
 	if err == nil {
 		a.Result, err = s.writeWithDeps(ctx, &at, c, deps)
-		a.Deps = s.shorten(&at, a.Deps)
+		a.Deps = s.shorten(&at, at.unseen(a.Deps))
 		a.Signatures = s.sign(&at, a.Entry, a.Deps)
 		at.wait.describe(&a.Proof)
 		err = at.sealResult(c.Key, &a.Result, err)

@@ -203,6 +203,15 @@ func (s *kv) shorten(at *place, deps store.Deps) store.Deps {
 	return s.node.Sessions().Shorten(deps, !at.session.Mark().Empty())
 }
 
+// unseen returns the dependencies of a response without those that the session has sent.
+func (p *place) unseen(deps store.Deps) store.Deps {
+	d, err := token.DecodeDeps(deps)
+	if err != nil {
+		return deps
+	}
+	return p.session.Unseen(d).Encode()
+}
+
 // sign returns the signatures for a response to the session.
 func (s *kv) sign(at *place, entry store.Entry, deps store.Deps) []byte {
 	if at.keyspace.Mode != store.CP {

@@ -121,6 +121,7 @@ func parseCommand(b []byte, m *logpb.Command) error {
 	r := wire.NewReader(b)
 	m.Op, m.Key, m.Value = logpb.Command_Op(r.Uint(1)), r.Text(2), r.Bytes(3)
 	m.Session, m.Number, m.Lowest = r.Uint(7), r.Uint(8), r.Uint(9)
+	m.Deps, m.ManyGroups = r.Bytes(17), r.Bool(22)
 	if r.Done() {
 		return nil
 	}
