@@ -4729,7 +4729,6 @@ type StatusResponse struct {
 	UpgradeStep   uint32   `protobuf:"varint,22,opt,name=upgrade_step,json=upgradeStep,proto3" json:"upgrade_step,omitempty"`
 	NewestVersion uint32   `protobuf:"varint,23,opt,name=newest_version,json=newestVersion,proto3" json:"newest_version,omitempty"` // the newest cluster version that its release knows
 	Failures      []*Error `protobuf:"bytes,40,rep,name=failures,proto3" json:"failures,omitempty"`                                 // of replicas that are not open, if they advise a step; reasons has their texts
-	Trial         bool     `protobuf:"varint,50,opt,name=trial,proto3" json:"trial,omitempty"`                                      // it runs with --trial
 	SyncNs        int64    `protobuf:"varint,41,opt,name=sync_ns,json=syncNs,proto3" json:"sync_ns,omitempty"`                      // mean duration of the latest syncs of its log; 0: unknown
 	SlowDisk      bool     `protobuf:"varint,42,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"`                // its disk was recently far slower than those of its peers, so it avoids leading
 	unknownFields protoimpl.UnknownFields
@@ -4953,13 +4952,6 @@ func (x *StatusResponse) GetFailures() []*Error {
 		return x.Failures
 	}
 	return nil
-}
-
-func (x *StatusResponse) GetTrial() bool {
-	if x != nil {
-		return x.Trial
-	}
-	return false
 }
 
 func (x *StatusResponse) GetSyncNs() int64 {
@@ -10185,7 +10177,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"0\n" +
 	"\rStatusRequest\x12\x1f\n" +
 	"\vgroup_sizes\x18\x01 \x01(\bR\n" +
-	"groupSizes\"\xd0\b\n" +
+	"groupSizes\"\xba\b\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
@@ -10216,8 +10208,7 @@ const file_kv_v1_kv_proto_rawDesc = "" +
 	"\x06format\x18\x15 \x01(\x0e2\x14.dialkv.kv.v1.FormatR\x06format\x12!\n" +
 	"\fupgrade_step\x18\x16 \x01(\rR\vupgradeStep\x12%\n" +
 	"\x0enewest_version\x18\x17 \x01(\rR\rnewestVersion\x12/\n" +
-	"\bfailures\x18( \x03(\v2\x13.dialkv.kv.v1.ErrorR\bfailures\x12\x14\n" +
-	"\x05trial\x182 \x01(\bR\x05trial\x12\x17\n" +
+	"\bfailures\x18( \x03(\v2\x13.dialkv.kv.v1.ErrorR\bfailures\x12\x17\n" +
 	"\async_ns\x18) \x01(\x03R\x06syncNs\x12\x1b\n" +
 	"\tslow_disk\x18* \x01(\bR\bslowDisk\x1a=\n" +
 	"\x0fGroupSizesEntry\x12\x10\n" +

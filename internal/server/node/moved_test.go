@@ -31,6 +31,13 @@ func newSite(nodes int, network *link.Network) *site {
 // run runs a node at an address.
 func (s *site) run(t *testing.T, name, address string, join ...string) *node.Node {
 	t.Helper()
+	n, stop := run(t, s.config(t, name, address, join...))
+	s.stops = append(s.stops, stop)
+	return n
+}
+
+func (s *site) config(t *testing.T, name, address string, join ...string) node.Config {
+	t.Helper()
 	door, err := s.network.EndpointAt(name, address)
 	if err != nil {
 		t.Fatal(err)
@@ -38,13 +45,11 @@ func (s *site) run(t *testing.T, name, address string, join ...string) *node.Nod
 	if s.disks[name] == nil {
 		s.disks[name] = vfs.NewCrashableMem()
 	}
-	n, stop := run(t, node.Config{
+	return node.Config{
 		Node: name, Data: "/" + name, Join: join, Expect: s.nodes, Timing: node.Classroom, Trial: s.trial,
 		Network: node.Network{Endpoint: door, DialSeed: s.network.DialClient},
 		Storage: node.Storage{FS: s.disks[name], MemTable: 256 << 10},
-	})
-	s.stops = append(s.stops, stop)
-	return n
+	}
 }
 
 // stop ends all nodes.

@@ -26,7 +26,7 @@ import (
 func (n *Node) status() *kvpb.StatusResponse {
 	health, step := n.Health(), n.member.Step()
 	resp := &kvpb.StatusResponse{
-		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready, Reasons: health.Reasons, Trial: n.cfg.Trial,
+		Node: n.cfg.Node, Cluster: n.member.Identity().Cluster, Ready: health.Ready, Reasons: health.Reasons,
 		Draining: n.placement.RefusesToLead(), AllowFaults: n.cfg.AllowFaults, Pid: uint32(os.Getpid()), Version: Version(), Self: protocol.ToNode(n.member.Self()),
 		Start: n.member.Identity().Start, OpenCircuits: n.circuits.list(), Served: wake.Closed(n.ready),
 		Encrypted: n.certs != nil, AcceptsPlain: n.cfg.Network.AcceptPlain == AcceptPlainAll, Rights: true, Users: n.catalog.HasUsers(), Catalog: n.catalog.Topology().Revision, GossipKeys: n.gossipKeys.Used().Number,

@@ -13,6 +13,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -85,6 +86,9 @@ func tryColdCopy(t *testing.T, originals, copies int) {
 	}
 	expect(entry, "original")
 	put(entry, "trial")
+	if n3.Topology().Cluster == first.Topology().Cluster {
+		t.Error("clients and tokens cannot tell the trial from the original")
+	}
 	for _, n := range n3.Topology().Nodes {
 		if n.Addr != entry && strings.HasPrefix(n.Addr, "live") {
 			t.Errorf("the trial sends its clients to %s", n.Addr)
@@ -101,7 +105,11 @@ func tryColdCopy(t *testing.T, originals, copies int) {
 	expect("live-n3", "original")
 	live.stop(t)
 	restored := trial.copy(false)
+	marked, err := node.Open(restored.config(t, "n3", "forgotten"))
+	must(t, err)
+	refused(t, marked.Run(t.Context()), store.Denied, "has run with --trial")
 	for _, name := range names {
+		must(t, restored.disks[name].RemoveAll("/"+name+"/TRIAL"))
 		restored.run(t, name, "new-"+name, "new-n1")
 	}
 	expect("new-n1", "trial")

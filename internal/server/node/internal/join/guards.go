@@ -22,7 +22,7 @@ import (
 // introduction describes this process to the link.
 func (m *Member) introduction() link.Introduction {
 	return link.Introduction{
-		Cluster: m.linkCluster(), Start: m.id.Start, Resolve: m.cfg.Book.Resolve,
+		Cluster: m.cluster(), Start: m.id.Start, Resolve: m.cfg.Book.Resolve,
 		Follows: m.follows, Gaps: m.id.Gaps, Remember: m.remember,
 		DuplicateNode: func(t link.DuplicateNode) {
 			m.cfg.Logger.Warn("two processes of one node were met, and the later one is refused",
@@ -232,7 +232,7 @@ func (m *Member) reportOtherCluster(other link.OtherCluster) {
 func (m *Member) Warnings() []string {
 	var list []string
 	if m.cfg.Trial {
-		list = append(list, trialWarning)
+		list = append(list, "runs with --trial")
 	}
 	for _, other := range m.cfg.Endpoint.OtherClusters() {
 		why := other.Err(m.cfg.Node)

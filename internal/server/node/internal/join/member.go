@@ -100,8 +100,12 @@ func (m *Member) Close() error {
 	return datadir.MarkOldCopy(m.cfg.Engine, rejection)
 }
 
-// Identity returns the identity of the node, with the date of this start.
-func (m *Member) Identity() datadir.Identity { return m.id }
+// Identity returns the identity of the node, with the date of this start. In a trial it has the trial's cluster.
+func (m *Member) Identity() datadir.Identity {
+	id := m.id
+	id.Cluster = m.cluster()
+	return id
+}
 
 // FirstStart reports whether the data directory was empty at this start, so that the node has missed nothing.
 func (m *Member) FirstStart() bool { return m.follows == 0 }
@@ -124,9 +128,10 @@ func (m *Member) Self() shard.Node {
 // new one. It returns the gossip keys that a seed has sent, if any.
 func (m *Member) Enter(ctx context.Context) (*kvpb.GossipKeys, error) {
 	m.cfg.Book.Note(m.cfg.Node, m.cfg.Endpoint.Addr(), m.cfg.Endpoint.GossipAddr(), m.id.Start)
+	if err := m.checkTrial(); err != nil {
+		return nil, err
+	}
 	switch {
-	case m.cfg.Trial && m.id.Cluster == "":
-		return nil, m.emptyTrial()
 	case len(m.cfg.Seeds) > 0 && m.id.Cluster == "":
 		// The number of the directory is saved first: the cluster may record it before the answer
 		// arrives, and must find the same number when the node asks again.
@@ -326,11 +331,7 @@ func (m *Member) findSeed(ctx context.Context, seed string) {
 	}
 	defer cc.Close()
 	s, err := kvpb.NewAdminClient(cc).Status(ctx, &kvpb.StatusRequest{})
-	if err != nil || s.GetCluster() != m.id.Cluster || s.GetNode() == m.cfg.Node || s.GetSelf() == nil {
-		return
-	}
-	if s.GetTrial() != m.cfg.Trial {
-		m.cfg.Logger.Warn("a seed is ignored, because only one of the two nodes runs with --trial", "node", m.cfg.Node, "seed", seed)
+	if err != nil || s.GetCluster() != m.cluster() || s.GetNode() == m.cfg.Node || s.GetSelf() == nil {
 		return
 	}
 	m.cfg.Book.Note(s.GetNode(), s.GetSelf().GetAddr(), s.GetSelf().GetGossip(), s.GetStart())

@@ -1,26 +1,57 @@
 package join
 
-import "github.com/dialkv/dialkv/store"
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/dialkv/dialkv/store"
+)
 
 // To its peers, the copy of a stopped node looks exactly like that node after a move. Only the operator knows which
-// it is, and says so with --trial. Such a node ignores all stored addresses, so that neither it nor its clients dial
-// the original. It also has a cluster of its own in handshakes, in case the original dials it.
+// it is, and says so with --trial. Such a node has another cluster ID, so the nodes, clients and tokens of the
+// original do not mix with its own. It also ignores all stored addresses.
 
-const trialWarning = "this node runs with --trial, so it connects only with other nodes that do; to restore the cluster, stop the original and start all copies without the flag"
+// trialFile marks a directory that has run with --trial. Its Raft logs may have diverged from the original's.
+const trialFile = "TRIAL"
 
-// linkCluster returns the cluster that the node names in handshakes.
-func (m *Member) linkCluster() string {
-	if m.cfg.Trial && m.id.Cluster != "" {
-		return m.id.Cluster + " trial"
+// cluster returns the ID that the node shows to others.
+func (m *Member) cluster() string {
+	if !m.cfg.Trial || m.id.Cluster == "" {
+		return m.id.Cluster
 	}
-	return m.id.Cluster
+	sum := sha256.Sum256([]byte("trial of " + m.id.Cluster))
+	return hex.EncodeToString(sum[:16])
 }
 
-// emptyTrial returns the error for a trial of a directory that belongs to no cluster.
-func (m *Member) emptyTrial() error {
+// checkTrial durably marks the directory of a trial, and returns Denied for a marked one without --trial.
+func (m *Member) checkTrial() error {
+	disk, path := m.cfg.Engine.FS(), m.cfg.Engine.Path(trialFile)
+	if m.cfg.Trial && m.id.Cluster == "" {
+		return &store.Error{
+			Code: store.Invalid, Op: "start", Node: m.cfg.Node,
+			Msg: "--trial needs a copy of a node's data directory, and " + m.cfg.Data + " belongs to no cluster", Try: "check --data",
+		}
+	}
+	if m.cfg.Trial {
+		f, err := disk.Create(path, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return err
+		}
+		return errors.Join(f.Sync(), f.Close(), m.cfg.Engine.SyncFolder())
+	}
+	if _, err := disk.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
 	return &store.Error{
-		Code: store.Invalid, Op: "start", Node: m.cfg.Node,
-		Msg: "--trial needs a copy of a node's data directory, and " + m.cfg.Data + " belongs to no cluster", Try: "check --data",
+		Code: store.Denied, Op: "start", Node: m.cfg.Node,
+		Msg: "the data directory has run with --trial, so its writes may conflict with those of the original cluster",
+		Try: "--trial, or an untouched copy. To replace the original by the trial, with the trial's writes, stop all original nodes permanently and delete " + path,
 	}
 }
 

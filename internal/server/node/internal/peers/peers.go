@@ -101,6 +101,9 @@ func (b *Book) Correct(nodes []shard.Node) []shard.Node {
 		if addr, gossip, ok := b.Resolve(nodes[i].Name); ok || b.NamesOnly {
 			nodes[i].Addr, nodes[i].Gossip = addr, gossip
 		}
+		if nodes[i].Addr == "" {
+			nodes[i].Admin = ""
+		}
 	}
 	return nodes
 }
