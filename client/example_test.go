@@ -93,6 +93,7 @@ func ExampleClient_CreateKeyspace() {
 	_, err = invoices.Put(ctx, "2026-1", []byte("open"))
 	check(err)
 	check(c.AlterKeyspace(ctx, "invoices", 2))
+	check(c.SetLeaderZone(ctx, "invoices", "")) // no preference; or the --zone of some nodes
 
 	keyspaces, err := c.Keyspaces(ctx)
 	check(err)

@@ -106,7 +106,9 @@ func (t *Token) LearnUnread(group store.GroupID, d Deps) {
 }
 
 // Unseen returns the part of d that Learn would add to the token.
-func (t *Token) Unseen(d Deps) Deps { return d.where(func(c dependency) bool { return !t.hasPassed(c) }) }
+func (t *Token) Unseen(d Deps) Deps {
+	return d.where(func(c dependency) bool { return !t.hasPassed(c) })
+}
 
 // hasPassed reports whether the session has seen the dependency or a later epoch, or has given it up.
 func (t *Token) hasPassed(c dependency) bool {
