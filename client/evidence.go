@@ -48,8 +48,11 @@ func (k *call) steer(ctx context.Context) bool {
 	}
 	node, _ := k.find(ctx, r.nodes[r.tried:], k.need())
 	if node == "" {
-		reachable := func(node string) bool { return router.Evidence(node, health.Need{}) == health.Able }
-		return k.prefersLeader || !slices.ContainsFunc(r.nodes[:r.tried], reachable)
+		if k.prefersLeader {
+			return true
+		}
+		_, reachable := k.find(ctx, r.nodes[:r.tried], health.Need{}) // its ping may still be in progress
+		return !reachable
 	}
 	// The pings may have revealed the leader.
 	if leader := router.Leader(k.group); k.prefersLeader && slices.Contains(r.nodes[r.tried:], leader) && !router.Node(leader).Silent() {

@@ -173,3 +173,32 @@ func TestIdleWriterLeavesASilentNodeWithinTheGracePeriod(t *testing.T) {
 		all.Wait()
 	})
 }
+
+// A replica that waits for the session looks silent at first. The read must return to it, and not go to a node that is
+// known to be unreachable.
+func TestReadReturnsToTheOnlyReachableReplica(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		p := newPartition(t, 3, nodeFaults["none"])
+		p.Isolate(p.names[2])
+		session := client.In(new(client.Session))
+		_, err := p.At(p.names[2]).Keyspace("ap").Put(t.Context(), "k", nil, session)
+		p.must(err)
+		cfg, err := p.nodes.OutsideUnder(&p.siteAt(2, unreachable, unreachable).links)
+		p.must(err)
+		cfg.Observe.Attempt = func(e client.AttemptEvent) {
+			if e.Node != p.names[0] {
+				t.Errorf("an attempt went to %s", e.Node)
+			}
+		}
+		c, err := client.Open(t.Context(), cfg)
+		p.must(err)
+		defer c.Close()
+		for range 6 {
+			_, err := c.Keyspace("ap").Get(t.Context(), "k", client.At(store.Eventual))
+			p.must(err)
+			if _, err := c.Keyspace("ap").Get(t.Context(), "k", session); !errors.Is(err, store.SessionUnreachable) {
+				t.Error(err)
+			}
+		}
+	})
+}
