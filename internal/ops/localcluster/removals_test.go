@@ -104,6 +104,7 @@ func TestCanceledRemovalEndsItsCommandAndLetsTheNodeLead(t *testing.T) {
 		}
 		s.must(nil, errors.Join(cancel(""), cancel("n1")))
 		waiting.Wait()
+		time.Sleep(time.Second) // until the catalog's followers have applied it
 
 		if err := cancel("n4"); !errors.Is(err, store.Invalid) {
 			t.Errorf("a node that is out: %v", err)
