@@ -169,3 +169,17 @@ func TestLosses(t *testing.T) {
 		{"loss is hidden from its session", "lww", "read-your-writes", `a 1-2 put x 1 dot=p:2 served_by=n1` + loss(n2) + "a 11-12 get x nil", Fail, "had written"},
 	})
 }
+
+// A write without a response names no group. Its context is still valid if only another group was recovered.
+func TestUnknownWriteCoversAReadOfAnIntactGroup(t *testing.T) {
+	history := func(covers string) string {
+		return "a 1-2 put x 1 covers= group=7/1\nb 3-4 get x 1 group=7/1" + restoreLine(`"mode":"ap","partial":true,"groups":[{"shard":0}]`) +
+			"b 21-? put x 2 covers=" + covers + `
+			n1 line 30 {"type":"dump","node":"n1","keyspace":"ks","key":"x","siblings":[{"dot":"q:2","value":"2"}]}
+			n1 end`
+	}
+	runSetbackCases(t, []setbackCase{
+		{"covered", "siblings", "durability", history("1"), Pass, ""},
+		{"not covered", "siblings", "durability", history(""), Fail, "nothing that superseded it"},
+	})
+}

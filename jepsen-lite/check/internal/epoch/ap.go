@@ -260,7 +260,8 @@ func (k *keyspace) dumpOf(g history.RestoredGroup, timeline string, saved *histo
 // copierAP copies ap operations to their timelines. It must be given the operations in the order of their calls.
 type copierAP struct {
 	restored map[value]bool
-	lastRead map[reader][2]int // its first and last epoch
+	lastRead map[reader][2]int    // its first and last epoch
+	groups   map[record.Ref]group // of the keys that were read
 }
 
 // value identifies a value of a register in a timeline.
@@ -273,7 +274,7 @@ type reader struct {
 }
 
 func newCopierAP(restored []history.Op) *copierAP {
-	c := &copierAP{restored: map[value]bool{}, lastRead: map[reader][2]int{}}
+	c := &copierAP{restored: map[value]bool{}, lastRead: map[reader][2]int{}, groups: map[record.Ref]group{}}
 	for i := range restored {
 		if w := &restored[i]; !record.IsTyped(w) {
 			c.restored[value{w.Keyspace, w.Key, w.Call.Value}] = true
@@ -289,7 +290,7 @@ func (c *copierAP) appendCopies(ops []history.Op, k *keyspace, op *history.Op) [
 	first, last := k.epochsAP(op)
 	at := reader{op.Process, record.KeyOf(op)}
 	if op.Kind == history.Get && op.OK() {
-		c.lastRead[at] = [2]int{first, last}
+		c.lastRead[at], c.groups[at.Ref] = [2]int{first, last}, g
 	}
 	in := *op
 	in.Group = shardOf(op.Group)
@@ -297,6 +298,9 @@ func (c *copierAP) appendCopies(ops []history.Op, k *keyspace, op *history.Op) [
 	covers := hasRead && len(op.Covers) > 0
 	switch {
 	case op.Write() && op.Unclear(): // it may be applied later, or by a node that is behind
+		if covers { // the write may name no group, and each group numbers its own epochs
+			g = c.groups[at.Ref]
+		}
 		first, last = 0, len(g)
 	case !op.OK() && len(op.Changes) == 0:
 		first, last = g.epochAt(op.Begin), g.epochAt(op.Begin)
