@@ -177,7 +177,8 @@ func (p progress) outcome(op *operation, node string) error {
 	if e == nil {
 		return nil
 	}
-	unheard := e.Code == store.Unavailable || e.Code == store.CircuitOpen || e.Code == store.Unknown && op.repeatable == anywhere
+	unheard := e.Code == store.Unavailable || e.Code == store.CircuitOpen || e.Code == store.Unknown && op.repeatable == anywhere ||
+		e.Code == store.NotLeader && !op.prefersLeader // the node has no open replica
 	if unheard && p.refusal != nil {
 		// A replica that refused has given the reason, which says more than that others were silent.
 		e = p.refusal

@@ -135,6 +135,7 @@ func TestOutcomeCoversAllAttempts(t *testing.T) {
 		{"unanswered write, then the group's answer", cpWrite, attempts{noAnswer, answeredWith(store.Conflict)}, store.Conflict},
 		{"unanswered read", cpRead, attempts{noAnswer}, store.Unavailable},
 		{"a refusal says more than silence", cpRead, attempts{answeredWith(store.TooStale), noAnswer}, store.TooStale},
+		{"and than a closed replica", cpRead, attempts{answeredWith(store.TooStale), answeredWith(store.NotLeader)}, store.TooStale},
 	} {
 		if got := store.AsError(progressAfter(&c.op, c.attempts).outcome(&c.op, "n1")); got.Code != c.want {
 			t.Errorf("%s: got %v, want %s", c.name, got, c.want)

@@ -27,6 +27,7 @@ type routing struct {
 	first         string    // the node that serves the call best, as far as is known; or ""
 	namedLeader   string    // the last that a node has named; or ""
 	leaderUnknown bool      // to a node that was asked
+	received      bool      // a node of this round has received the call, and has not redirected it
 	searching     bool      // another call was looking for the leader when the route was made
 }
 
@@ -45,8 +46,8 @@ func (r *routing) goTo(node string) {
 // there is none, it returns false and the reason.
 func (k *call) choose(ctx context.Context) (_ failure, ok bool) {
 	r := &k.route
-	// A call that needs no leader first tries all members.
-	if r.leaderUnknown && !k.patient && (k.prefersLeader || r.tried == len(r.nodes)) {
+	// A call that needs no leader first tries all members, and does so again if one of them has a replica.
+	if r.leaderUnknown && !k.patient && (k.prefersLeader || r.tried == len(r.nodes) && !r.received) {
 		if wait := k.seek(ctx); wait > 0 {
 			return failure{stage: awaitingTurn, wait: wait}, false
 		}
@@ -115,7 +116,7 @@ func (k *call) plan(ctx context.Context) *store.Error {
 	if k.pick != nil {
 		route = k.pick(route)
 	}
-	k.route.nodes, k.route.tried = route, 0
+	k.route.nodes, k.route.tried, k.route.received = route, 0, false
 	if len(route) == 0 {
 		return &store.Error{Code: store.Unavailable, Msg: "no node is known to hold the group"}
 	}
@@ -161,6 +162,7 @@ func (k *call) seek(ctx context.Context) time.Duration {
 func (k *call) learn(ctx context.Context) failure {
 	r, err := &k.route, k.progress.last
 	f := failure{reach: k.Reach, slowLeader: k.slowLeader()}
+	r.received = r.received || wasReceived(k.Reach, err)
 	if k.bindsToNode() && r.failedAt.IsZero() {
 		r.failedAt = time.Now()
 	}
