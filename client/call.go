@@ -199,7 +199,10 @@ func (k *call) next(ctx context.Context, f failure) decision {
 
 // decide returns what follows a failed attempt, and notes whether only the deadline prevents another one.
 func (k *call) decide(f failure) decision {
-	next := decide(&k.operation, k.progress, f)
+	var next decision
+	if f.timeLeft > 0 { // the context may end a moment after its deadline
+		next = decide(&k.operation, k.progress, f)
+	}
 	f.timeLeft = math.MaxInt64
 	k.outOfTime = !next.again && decide(&k.operation, k.progress, f).again
 	return next
