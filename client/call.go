@@ -54,6 +54,7 @@ type operation struct {
 	sessionWait   time.Duration                 // limits the wait for what the session has seen, at all nodes together; 0: no limit
 	hedge         bool                          // another call does the same: this one makes one attempt
 	patient       bool                          // a step of a backup: it asks the members in rounds, until backupPatience has passed
+	ordered       *ownSession                   // of a cp write that is sent with the whole own session, until it gives up the order
 	end           func(error)                   // called with the outcome, also if an Observer panics; nil: nothing
 }
 
@@ -179,6 +180,10 @@ func (k *call) next(ctx context.Context, f failure) decision {
 	}
 	if f.stage == awaitingTurn {
 		return k.decide(f)
+	}
+	if k.ordered != nil && k.progress.maybeApplied && blocksSession(k.progress.last) && !f.ended {
+		k.continueUnordered(ctx)
+		return decision{again: true}
 	}
 	drawn, after := k.c.cfg.Resilience.Backoff.wait(k.backoffs, k.backoff), max(k.progress.last.RetryAfter, 0)
 	f.wait = max(drawn, after+rand.N(after/2+1)) // other clients were given the same time

@@ -214,7 +214,7 @@ func (d *direct) write(ctx context.Context, ks shard.Keyspace, group store.Group
 	w.needsAcks = ks.Mode == store.AP && cmp.Or(cmd.W, ks.W) > store.WLocal
 	open := randomSession
 	if ks.Mode == store.CP {
-		w.repeatable, w.prefersLeader, w.needsLeader = inGroup, true, true
+		w.repeatable, w.prefersLeader, w.needsLeader, w.ordered = inGroup, true, true, s.own
 		open = func(ctx context.Context) (uint64, error) { return d.openWriteSession(ctx, ks, group) }
 	}
 	if cmd.Request, w.end, err = d.numbers(writeClass{group, w.needsAcks}).Begin(ctx, open); err != nil {
@@ -222,6 +222,7 @@ func (d *direct) write(ctx context.Context, ks shard.Keyspace, group store.Group
 	}
 	w.setCommand(&cmd, tok)
 	result, err = w.result(w.run(ctx))
+	result.Proof.Unordered = ks.Mode == store.CP && w.ordered != s.own
 	return result, d.c.remember(s, group, tok, result, err)
 }
 

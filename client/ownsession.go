@@ -12,6 +12,7 @@ import (
 	"github.com/dialkv/dialkv/client/internal/needs"
 	"github.com/dialkv/dialkv/internal/observe/tracing"
 	"github.com/dialkv/dialkv/internal/protocol"
+	"github.com/dialkv/dialkv/internal/protocol/kvpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/storeerr"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
@@ -105,9 +106,22 @@ func (k *Keyspace) withSession(ctx context.Context, s *Session, a access, send s
 			return false, err
 		}
 	}
-	notify(k.c.cfg.Observe.Unordered, k.name)
-	k.c.note(ctx, "unordered", tracing.Kind.String("the order across keys was given up"))
+	k.c.noteUnordered(ctx, k.name)
 	return true, own.sendUnordered(ctx, s, a, send)
+}
+
+func (c *Client) noteUnordered(ctx context.Context, keyspace string) {
+	notify(c.cfg.Observe.Unordered, keyspace)
+	c.note(ctx, "unordered", tracing.Kind.String("the order across keys was given up"))
+}
+
+// continueUnordered repeats a cp write without its token. An earlier attempt may have been applied, so the write
+// must keep its request number, and cannot start again like other calls.
+func (k *call) continueUnordered(ctx context.Context) {
+	k.ordered.giveUpOrder(k.Node)
+	k.c.noteUnordered(ctx, k.keyspace.Name)
+	k.ordered, k.progress.refusal, k.Request.(*kvpb.WriteRequest).Token = nil, nil, nil
+	k.route.goTo(k.Node)
 }
 
 // locate sets the group of an access, and reports whether a replica would wait for the session.

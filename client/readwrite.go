@@ -165,7 +165,7 @@ func (k *Keyspace) writeGroup(ctx context.Context, ks shard.Keyspace, group stor
 		}
 		return err
 	})
-	result.Proof.Unordered = unordered
+	result.Proof.Unordered = result.Proof.Unordered || unordered
 	switch group = cmp.Or(group, result.Proof.Group); {
 	case err == nil:
 		s.own.note(group, a.keys, needs.Need{Wrote: result.Entry})

@@ -327,3 +327,21 @@ func TestPinnedClientStaysAtAnIsolatedNode(t *testing.T) {
 		}
 	})
 }
+
+// The silent node was the leader, and has the only copy of the client's last ap write.
+func TestWriteGivesUpTheOrderAfterAnUnansweredAttempt(t *testing.T) {
+	linktest.Bubble(t, func(t *testing.T) {
+		p := newPartition(t, 3, nodeFaults["none"])
+		s := p.siteAt(0, 40, 40)
+		c := s.open()
+		time.Sleep(8 * time.Second) // until it knows the distances
+		p.must(callKind{mode: store.CP}.call(t.Context(), c))
+		p.Isolate(p.names[0])
+		p.must(callKind{mode: store.AP, w: store.WLocal}.call(t.Context(), c))
+		s.setRoundTrips(unreachable, 40, 40)
+		result, err := c.Keyspace("cp").Put(t.Context(), "k", nil, client.WithTimeout(10*time.Second))
+		if err != nil || !result.Proof.Unordered {
+			t.Errorf("unordered: %t, %v", result.Proof.Unordered, err)
+		}
+	})
+}

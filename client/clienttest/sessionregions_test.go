@@ -15,6 +15,7 @@ import (
 // An application in each region alternates between a cp and an ap keyspace, which together have more than 31 groups.
 func TestSessionsCostNoRoundTripBetweenRegions(t *testing.T) {
 	linktest.Large(t)
+	linktest.Bulk(t)
 	linktest.Bubble(t, func(t *testing.T) {
 		const roundTrip = 80 * time.Millisecond
 		cluster := Start(t, Config{Nodes: 3})
