@@ -236,7 +236,7 @@ func (k *call) ask(ctx context.Context) error {
 	if k.Reach == transport.Answered {
 		k.tapped.ReceiveReply()
 	}
-	if reported, ok := k.Wait.Err.(reportedError); ok {
+	if reported, ok := errors.AsType[reportedError](k.Wait.Err); ok {
 		k.Reach, k.Wait.Err = transport.Answered, nil
 		return reported.error
 	}
