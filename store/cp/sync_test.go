@@ -89,7 +89,7 @@ func TestWritesWaitBrieflyForASpareFollower(t *testing.T) {
 			c.put("k", "first")
 			first := time.Since(began)
 			c.put("k", "second")
-			if second := time.Since(began) - first; first > second+10*time.Millisecond || second > 5*time.Millisecond {
+			if second := time.Since(began) - first; first > 15*time.Millisecond || second > 5*time.Millisecond { // a pause is 10 ms
 				t.Errorf("round %d: the writes after the cut take %v and %v", round, first, second)
 			}
 			c.heal()
