@@ -2,6 +2,7 @@ package doctor_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -129,5 +130,17 @@ func TestDoctorListsNodesWithoutMetrics(t *testing.T) {
 	e.Metrics[0], e.Metrics[2] = nil, nil
 	if d := doctor.Diagnose(e); !d.Healthy || len(d.Findings) != 0 || strings.Join(d.Unseen, " ") != "n1 n3" {
 		t.Errorf("%+v", d)
+	}
+}
+
+// After a recovery, the empty replica of a group may open before the one with the data.
+func TestNoRecoveryIsAdvisedWhileReplicasOpen(t *testing.T) {
+	e := doctortest.Healthy(t)
+	g := &e.Keyspaces[slices.IndexFunc(e.Keyspaces, func(k clusterstate.Keyspace) bool { return k.Name == "orders" })].Groups[0]
+	e.Nodes[0].State = clusterstate.Starting
+	g.Leader, g.Placed, g.Members, g.Replicas = "", g.Members, nil, g.Replicas[1:]
+	findings := fmt.Sprint(doctor.Diagnose(e).Findings)
+	if !strings.Contains(findings, "n1 has not opened its replica") || strings.Contains(findings, "recover") {
+		t.Error(findings)
 	}
 }

@@ -24,7 +24,7 @@ func (d *Diagnosis) group(e Examination, k clusterstate.Keyspace, g clusterstate
 			add(f)
 		}
 	}
-	if f, ok := availabilityFinding(k, g, e.silentOf(g.Members)); ok {
+	if f, ok := availabilityFinding(k, g, e.silentOf(g.Members), e.opening(g)); ok {
 		f.CausedBy = e.failed(g.Members)
 		add(f)
 	} else if f, ok := redundancyFinding(k, g, e.staying()); ok {
@@ -45,9 +45,21 @@ func replicaFinding(r clusterstate.Replica) (f Finding, ok bool) {
 	return f, f.What != ""
 }
 
+// opening returns a member of the group that is starting and has not opened its replica yet, or "".
+func (e Examination) opening(g clusterstate.Group) string {
+	for _, n := range e.Nodes {
+		open := func(r clusterstate.Replica) bool { return r.Node == n.ID && r.Role != clusterstate.Unreachable }
+		starting := n.State == clusterstate.Starting && len(n.Status.GetFailures()) == 0
+		if starting && slices.Contains(slices.Concat(g.Placed, g.Members), n.ID) && !slices.ContainsFunc(g.Replicas, open) {
+			return n.ID
+		}
+	}
+	return ""
+}
+
 // availabilityFinding returns the finding of a group that does not serve, or would not after one more failure.
-// silent are its members that do not answer.
-func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group, silent []string) (f Finding, ok bool) {
+// silent are its members that do not answer, and opening is one that is still starting, or "".
+func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group, silent []string, opening string) (f Finding, ok bool) {
 	voters, answer := len(g.Members)-len(g.NonVoters), 0
 	for _, r := range g.Replicas {
 		if r.Role != clusterstate.Unreachable && slices.Contains(g.Members, r.Node) && !slices.Contains(g.NonVoters, r.Node) {
@@ -64,6 +76,9 @@ func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group, silent [
 		f.What, f.Kind, f.Shard = "lost: no node that answers has the data; no reads, no writes", LostGroup, &g.Shard
 		f = f.with(advice.Format("%v; if all are gone for good, keep their directories, and %v", bringBack.As("bring back a member"), recovery))
 	case k.Mode != store.CP.String():
+	case g.Leader == "" && opening != "" && (voters == 0 || voters-len(silent) >= majority):
+		f.What = fmt.Sprintf("no leader: %s has not opened its replica yet; no writes, no strong reads", opening)
+		f.Try = "wait, because a node opens its groups one after the other"
 	case g.Leader == "" && answer < majority:
 		f.What = fmt.Sprintf("no leader: %d of %d members answer and a majority is %d; no writes, no strong reads", answer, voters, majority)
 		f = f.with(advice.Format("%v; %v; with one node left, kvctl node recover does the same", bringBack.As("restart the others"), recoverAdvice))
