@@ -3,6 +3,7 @@ package sessions
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -163,8 +164,13 @@ func (s *Service) needEvidence(d token.Deps, session *token.Token) token.Deps {
 }
 
 // awaitArrival waits briefly until this node's ap replicas hold their entries in d, and returns the rest of d. Such
-// writes left their node together with the session, so they arrive sooner than the response to a question would.
+// writes left their node together with the session, so they arrive sooner than a response from another region would.
+// Among near nodes it does not wait, because replication is batched and a question is faster.
 func (s *Service) awaitArrival(ctx context.Context, d token.Deps) token.Deps {
+	distant := func(n shard.Node) bool { return n.Name != s.cfg.Node && s.cfg.RoundTrip(n.Name) > arrivalWait/2 }
+	if !slices.ContainsFunc(s.cfg.Catalog.Topology().Nodes, distant) {
+		return d
+	}
 	ctx, cancel := context.WithTimeout(ctx, arrivalWait)
 	defer cancel()
 	return d.Select(func(group store.GroupID) bool {
