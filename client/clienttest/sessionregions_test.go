@@ -41,7 +41,7 @@ func TestSessionsCostNoRoundTripBetweenRegions(t *testing.T) {
 	})
 }
 
-// alternate puts in the client's own session or, for odd workers, in one that is resumed from its token for each call.
+// alternate writes to cp and ap in turn. Even workers use the client's own session, and odd workers resume a token.
 func alternate(t *testing.T, c *client.Client, worker int, roundTrip time.Duration) {
 	const warmUp = 60 // calls, which open the connections and write sessions
 	limits, token := map[string]time.Duration{"cp": 2*roundTrip + roundTrip/4, "ap": roundTrip / 4}, ""

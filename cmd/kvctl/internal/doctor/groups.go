@@ -58,7 +58,7 @@ func (e Examination) opening(g clusterstate.Group) string {
 }
 
 // availabilityFinding returns the finding of a group that does not serve, or would not after one more failure.
-// silent are its members that do not answer, and opening is one that is still starting, or "".
+// silent lists the members that do not respond. opening names a member that is still starting, or is "".
 func availabilityFinding(k clusterstate.Keyspace, g clusterstate.Group, silent []string, opening string) (f Finding, ok bool) {
 	voters, answer := len(g.Members)-len(g.NonVoters), 0
 	for _, r := range g.Replicas {

@@ -64,7 +64,7 @@ func (s *Service) dropSettled(ctx context.Context) error {
 				s.compactFloor(ctx, 0, floor.Revision(), settled.Beyond(unsynced(s.cfg.Catalog.Topology(), settled)))
 			}
 			s.dropDependencies(ctx, settled)
-			wake.Notify(s.untidy) // for what has not settled
+			wake.Notify(s.untidy) // tidy spills the dependencies that remain
 		}
 		was, since = noted, time.Now()
 	}
