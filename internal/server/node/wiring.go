@@ -124,7 +124,7 @@ func (n *Node) assembleServices(p *parts, cluster string) {
 	p.placement, p.balancer = placement.New(placing), placement.NewBalancer(placing)
 	p.sessions = sessions.New(sessions.Config{
 		Node: self, Catalog: p.catalog, Replicas: p.replicas, Topology: p.topology, Members: p.members, Pool: p.pool, Clock: n.cfg.Clock, Logger: log,
-		RoundTrip: p.mux.RoundTrip,
+		Distant: p.mux.Distant,
 	})
 	p.links = peers.NewLinks(peers.LinksConfig{
 		Node: self, Logger: log,

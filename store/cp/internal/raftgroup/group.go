@@ -107,6 +107,9 @@ func (m *Mux) Run(ctx context.Context) error { return m.net.Run(ctx) }
 // RoundTrip returns the typical round trip to another node, or 0 while it is unknown.
 func (m *Mux) RoundTrip(node string) time.Duration { return m.net.RoundTrip(node) }
 
+// Distant reports whether another node is far away. Unlike its round trip, that does not depend on the load.
+func (m *Mux) Distant(node string) bool { return m.net.Distant(node) }
+
 // Rounds returns the rounds in which the groups of the node propose small entries together, or nil if
 // the member has no Mux.
 func (g *Group) Rounds() *groupcommit.Rounds {

@@ -322,6 +322,12 @@ func (m *Mux) RoundTrip(to string) time.Duration {
 	return s.trip.typical
 }
 
+// Distant reports whether another node is far away. Unlike its round trip, that does not depend on the load.
+func (m *Mux) Distant(to string) bool {
+	s := m.peer(to).beats
+	return s != nil && s.distant()
+}
+
 // peer returns the senders to another node. They are nil if it has no group in common with this one.
 func (m *Mux) peer(name string) peer {
 	m.mu.Lock()

@@ -167,7 +167,7 @@ func (s *Service) needEvidence(d token.Deps, session *token.Token) token.Deps {
 // writes left their node together with the session, so they arrive sooner than a response from another region would.
 // Among near nodes it does not wait, because replication is batched and a question is faster.
 func (s *Service) awaitArrival(ctx context.Context, d token.Deps) token.Deps {
-	distant := func(n shard.Node) bool { return n.Name != s.cfg.Node && s.cfg.RoundTrip(n.Name) > arrivalWait/2 }
+	distant := func(n shard.Node) bool { return s.cfg.Distant(n.Name) }
 	if !slices.ContainsFunc(s.cfg.Catalog.Topology().Nodes, distant) {
 		return d
 	}

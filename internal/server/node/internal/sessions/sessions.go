@@ -52,8 +52,8 @@ type Config struct {
 	Pool     *rpc.Pool
 	Clock    func() time.Time
 	Logger   *slog.Logger
-	// RoundTrip returns the typical round trip to another node, or 0.
-	RoundTrip func(node string) time.Duration
+	// Distant reports whether another node is far away.
+	Distant func(node string) bool
 }
 
 // Service proves, stores and drops the dependencies of sessions on one node. It is safe for concurrent
