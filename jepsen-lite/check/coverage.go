@@ -28,10 +28,11 @@ type coverage struct {
 	sequential map[string]bool     // the keyspaces that sequential has judged
 	expiring   map[record.Ref]bool // the keys that ttl has judged
 	observed   map[string]bool     // the keyspaces with an answer or a dump that was judged
+	raised     map[int64]bool      // the operations that a claim of Options.AllReads has judged
 }
 
-func newCoverage(r *record.Record, results []Result) *coverage {
-	c := &coverage{r: r, ran: map[string]bool{}, expiring: map[record.Ref]bool{}, observed: map[string]bool{}}
+func newCoverage(r *record.Record, results []Result, raised map[int64]bool) *coverage {
+	c := &coverage{r: r, raised: raised, ran: map[string]bool{}, expiring: map[record.Ref]bool{}, observed: map[string]bool{}}
 	for _, res := range results {
 		if !r.RealTime() && !slices.Contains(orderFree, res.Name) {
 			continue
@@ -94,6 +95,8 @@ func (c *coverage) linearized(op *history.Op) bool {
 
 func (c *coverage) judgedRead(op *history.Op) bool {
 	switch {
+	case c.raised[op.ID]:
+		return true
 	case op.Kind == history.Hold:
 		return c.ran["restore"]
 	case op.Kind == history.Watch:
@@ -191,8 +194,8 @@ func (c *coverage) whyUnjudged(op *history.Op) string {
 
 // addCoverage counts the lines that the checkers of the report have not judged. If an operation without a
 // model has succeeded, it replaces a pass by a refusal that names the operation.
-func (rep *Report) addCoverage(r *record.Record, epochs *epoch.Index) {
-	c := newCoverage(r, rep.Checkers)
+func (rep *Report) addCoverage(r *record.Record, epochs *epoch.Index, raised map[int64]bool) {
+	c := newCoverage(r, rep.Checkers, raised)
 	skipped := skipCounter{h: r.History, list: slices.Clone(r.History.Skipped), index: map[string]int{}}
 	for _, op := range r.Forbidden {
 		if !c.ran["rights"] {

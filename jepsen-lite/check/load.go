@@ -5,10 +5,10 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/stale"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -93,8 +93,8 @@ func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
 // Ages describes how stale the reads of one level were (t-visibility). The staleness of a read is
 // the time for which a newer write of the key had been acknowledged when the read began. A write
-// counts as newer if it began after the returned write had ended. So this is a lower bound, and it
-// is 0 for reads that were not stale.
+// counts as newer if it has a larger revision, or began after the returned write had ended. So this is
+// a lower bound, and it is 0 for reads that were not stale.
 type Ages struct {
 	Mode  string  `json:"mode"`
 	Level string  `json:"level"`
@@ -107,25 +107,27 @@ type Ages struct {
 	Behind []time.Duration `json:"-"` // of every read, sorted
 }
 
-// ages measures the reads of registers that returned a value. It skips keys to which a value was
-// written twice, because such a value does not identify its write. O(n log n).
+// ReadAge is the staleness of one get, as Ages defines it.
+type ReadAge struct {
+	Op     *history.Op
+	Behind time.Duration // 0 if the get was not stale
+}
+
+// ReadAges returns the staleness of the answered gets of plain values, key by key. Values may repeat.
+func ReadAges(h *history.History) (all []ReadAge) {
+	for read := range stale.Gets(record.New(h)) {
+		all = append(all, ReadAge{read.Op, read.Behind()})
+	}
+	return all
+}
+
+// ages sums up the staleness of the gets by mode and level. O(n log n).
 func ages(r *record.Record) []Ages {
 	type kind struct{ mode, level string }
 	behind := map[kind][]time.Duration{}
-	for _, k := range r.Keys {
-		if _, ambiguous := r.Ambiguous[k]; ambiguous {
-			continue
-		}
-		newer := newerThan(r.ByKey[k])
-		for _, op := range r.ByKey[k] {
-			if op.Kind != history.Get || !op.OK() || op.Found == nil || !*op.Found {
-				continue
-			}
-			if over, known := readEnd(r, k, op); known {
-				id := kind{op.Mode, record.Level(op)}
-				behind[id] = append(behind[id], newer.since(over, op))
-			}
-		}
+	for read := range stale.Gets(r) {
+		id := kind{read.Op.Mode, record.Level(read.Op)}
+		behind[id] = append(behind[id], read.Behind())
 	}
 	out := []Ages{}
 	for _, id := range slices.SortedFunc(maps.Keys(behind), func(a, b kind) int {
@@ -140,53 +142,4 @@ func ages(r *record.Record) []Ages {
 		})
 	}
 	return out
-}
-
-// readEnd returns the latest end, as a seq, of the writes that a read returned. known is false if
-// the writer of a value is unknown.
-func readEnd(r *record.Record, k record.Ref, op *history.Op) (end int64, known bool) {
-	seen, _ := op.Seen()
-	for _, v := range seen {
-		w := r.Writers[k][v]
-		if w == nil {
-			return 0, false
-		}
-		end = max(end, w.End)
-	}
-	return end, len(seen) > 0
-}
-
-// newerWrites has the acknowledged writes of a key, sorted by Begin. For each index, first has the
-// write that was acknowledged first among those from that index on.
-type newerWrites struct {
-	ops   []*history.Op
-	first []*history.Op
-}
-
-func newerThan(ops []*history.Op) newerWrites {
-	var n newerWrites
-	for _, op := range ops {
-		// On ap, a delete removes only the values that it has seen, so a read that returns another
-		// value is not stale.
-		if op.OK() && op.Write() && (op.Kind != history.Delete || op.Mode == "cp") {
-			n.ops = append(n.ops, op)
-		}
-	}
-	n.first = slices.Clone(n.ops)
-	for i := len(n.first) - 2; i >= 0; i-- {
-		if n.first[i+1].End < n.first[i].End {
-			n.first[i] = n.first[i+1]
-		}
-	}
-	return n
-}
-
-// since returns how long a newer write had been acknowledged when the read began. Newer writes are
-// those that began after the seq over.
-func (n newerWrites) since(over int64, read *history.Op) time.Duration {
-	i := sort.Search(len(n.ops), func(i int) bool { return n.ops[i].Begin > over })
-	if i == len(n.ops) || n.first[i].End > read.Begin {
-		return 0
-	}
-	return max(1, read.Start-n.first[i].Stop)
 }

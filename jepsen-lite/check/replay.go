@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/show"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -19,7 +20,7 @@ func (rep Report) Judgement() *history.Judgement {
 	if rep.options == nil {
 		return nil
 	}
-	j := &history.Judgement{Claims: rep.options.Claims, Floor: rep.options.Floor, Wiped: rep.options.Wiped, Seed: rep.Seed}
+	j := &history.Judgement{Claims: rep.options.Claims, AllReads: rep.options.AllReads, Floor: rep.options.Floor, Wiped: rep.options.Wiped, Seed: rep.Seed}
 	for _, res := range rep.Checkers {
 		if isFinding(res) && !slices.Contains(j.Claims, res.Name) || excusesAvailability(res) {
 			j.Findings = append(j.Findings, res.Finding())
@@ -35,7 +36,8 @@ func (res Result) Finding() history.Finding {
 
 // isFinding reports whether a result comes from a run and not from this package.
 func isFinding(res Result) bool {
-	return res.Name != recordName && res.Name != "history" && !slices.Contains(Names(), res.Name)
+	_, notClaim := guarantee.Parse(res.Name)
+	return notClaim != nil && res.Name != recordName && res.Name != "history" && !slices.Contains(Names(), res.Name)
 }
 
 // excusesAvailability reports whether a result says that availability or liveness could not be decided. A run
@@ -45,19 +47,23 @@ func excusesAvailability(res Result) bool {
 }
 
 // Replay checks a history as its Judgement says, or as Run does if it has none. Claims and a Floor in o
-// replace the recorded ones, and with Claims the findings of the run are left out.
+// replace the recorded ones, and with Claims the findings of the run are left out. If no get of the history has
+// a level that promises one of these Claims, all reads are checked against it, as with AllReads.
 //
 // All checkers run again. A finding can turn a pass into another verdict, but no verdict into a pass.
 // The first result of the report names the recorded options that were used.
 func Replay(h *history.History, o Options) Report {
+	if h != nil {
+		o = o.withStrongerClaims(h)
+	}
 	if h == nil || h.Judgement == nil {
 		return Run(h, o)
 	}
 	used := *h.Judgement
-	if len(o.Claims) > 0 {
-		used.Claims, used.Findings = nil, nil
+	if len(o.Claims)+len(o.AllReads) > 0 {
+		used.Claims, used.AllReads, used.Findings = nil, nil, nil
 	} else {
-		o.Claims = used.Claims
+		o.Claims, o.AllReads = used.Claims, used.AllReads
 	}
 	if o.Floor != nil {
 		used.Floor = nil
@@ -81,7 +87,7 @@ func Replay(h *history.History, o Options) Report {
 		case isFinding(res):
 			first = append(first, res)
 		case excusesAvailability(res) && i >= 0 && rep.Checkers[i].Verdict == Fail:
-			rep.Checkers[i].Verdict, rep.Checkers[i].Sentence = res.Verdict, res.Sentence
+			rep.Checkers[i].Verdict, rep.Checkers[i].Sentence, rep.Checkers[i].Explanation = res.Verdict, res.Sentence, nil
 		}
 	}
 	rep.Checkers = append(first, rep.Checkers...)
@@ -111,6 +117,9 @@ func describeOptions(j history.Judgement) string {
 	var parts []string
 	if len(j.Claims) > 0 {
 		parts = append(parts, "--claim "+strings.Join(j.Claims, ","))
+	}
+	for _, claim := range j.AllReads {
+		parts = append(parts, fmt.Sprintf("(%s for all reads)", claim))
 	}
 	if j.Floor != nil {
 		parts = append(parts, fmt.Sprintf("--floor %d", *j.Floor))

@@ -15,6 +15,7 @@ import (
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/replicas"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/timing"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/isolation"
 )
@@ -97,6 +98,8 @@ func guarded(judge func() Report) (rep Report) {
 	return judge()
 }
 
+const nothingCompared = "nothing was compared"
+
 func run(h *history.History, o Options) Report {
 	s := newSuite(h, o)
 	rec := s.whole
@@ -109,27 +112,30 @@ func run(h *history.History, o Options) Report {
 		rep.Staleness = ages(rec)
 	}
 	for _, c := range checkers {
-		if !c.wanted(s, o.Claims) {
+		if !c.wanted(s, o.Claims) || slices.Contains(o.AllReads, guarantee.Claim(c.name)) {
 			continue
 		}
 		res := c.run(s, o)
 		if res.Verdict == verdict.Pass && c.floor.vacuous(res.Compared) && !o.vacuous {
 			switch {
 			case slices.Contains(o.Claims, c.name):
-				res.Verdict, res.Sentence = verdict.Invalid, "nothing was compared"
+				res.Verdict, res.Sentence = verdict.Invalid, nothingCompared
 			case c.floor != (floor{}):
 				continue // the history has nothing for it
 			}
 		}
-		rep.Checkers = append(rep.Checkers, publish(c.name, c.claim, res))
+		rep.Checkers = append(rep.Checkers, s.explained(c, res, s))
+	}
+	for _, claim := range o.AllReads {
+		rep.Checkers = append(rep.Checkers, s.checkAllReads(claim, o))
 	}
 	for _, name := range o.Claims {
-		if !slices.Contains(Names(), name) {
+		if !slices.Contains(Names(), name) && !slices.Contains(o.AllReads, guarantee.Claim(name)) {
 			rep.Checkers = append(rep.Checkers, unknownChecker(name))
 		}
 	}
 	rep.Verdict, rep.options = Worst(rep.Checkers), &o
-	rep.addCoverage(rec, s.epochs)
+	rep.addCoverage(rec, s.epochs, s.raised)
 	return rep
 }
 

@@ -33,8 +33,9 @@ type suite struct {
 	// of such a loss, so only the checkers of what replicas hold use it.
 	durable func() *record.Record
 
-	handmade bool          // all floors are 0, so that missing parts are intended
-	timeout  time.Duration // for the searches of one claim
+	handmade bool           // all floors are 0, so that missing parts are intended
+	timeout  time.Duration  // for the searches of one claim
+	raised   map[int64]bool // the operations that a claim of Options.AllReads has judged
 
 	ledgers  *ledger.Index
 	linear   *linear.Checker
@@ -53,7 +54,7 @@ func newSuite(recorded *history.History, o Options) *suite {
 	s := &suite{
 		recorded: recorded, whole: whole, r: r, epochs: epochs, undivided: undivided,
 		handmade: o.Floor != nil && *o.Floor == 0, timeout: cmp.Or(o.PorcupineTimeout, 10*time.Second),
-		ledgers: ledger.NewIndex(r), causal: causal.New(r),
+		ledgers: ledger.NewIndex(r), causal: causal.New(r), raised: map[int64]bool{},
 	}
 	s.linear = linear.New(r, s.ledgers, s.timeout)
 	s.durable = sync.OnceValue(func() *record.Record {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
@@ -56,6 +57,8 @@ type Result struct {
 	Sentence string   `json:"sentence"` // what was found, for people
 	Witness  []int64  `json:"witness"`  // op ids that show it, at most 8
 	Stage    string   `json:"-"`        // which part of the checker decided
+
+	Explanation *Explanation `json:"explanation,omitempty"` // of each Fail of Run, Replay and Verify
 }
 
 // publish converts the result of a checker to its public form.
@@ -149,6 +152,10 @@ func OfDisks() []string { return []string{"durability", "resurrection", "sibling
 // checker uses its own floor.
 type Options struct {
 	Claims []string // names of checkers; if empty, those for the modes and levels in the history
+	// AllReads has further claims, which all reads must satisfy whatever their mode and level. Values may repeat.
+	// A call without a session belongs to that of its client or process. Claims about sessions, and those about
+	// order on ap, leave out the keys with a TTL or with other writes than put, delete and cas.
+	AllReads []guarantee.Claim
 	// Floor replaces all floors, if set. With 0, even the smallest hand-made history can pass.
 	Floor *int
 	// Wiped means that disks were lost, and with them writes that only one replica of an ap
@@ -157,6 +164,7 @@ type Options struct {
 	Wiped bool
 	// PorcupineTimeout limits the time that the searches of one claim take together. Work that takes
 	// linear time does not count. The default is 10 s. A search that reaches the limit decides nothing.
+	// With a negative timeout there are no searches, so that Run also ends in a synctest bubble.
 	PorcupineTimeout time.Duration
 
 	vacuous bool // a checker that compared nothing may pass, as tests of small histories need it

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 )
 
 // Judgement records how a history was judged, so that a replay comes to the same verdict. It does not
@@ -16,6 +18,8 @@ type Judgement struct {
 	Floor  *int     `json:"floor,omitempty"`
 	Wiped  bool     `json:"wiped,omitempty"`
 	Seed   int64    `json:"seed,omitempty"`
+	// AllReads has the claims that all reads had to satisfy, whatever their level.
+	AllReads []guarantee.Claim `json:"all_reads,omitempty"`
 	// Findings has the results that do not follow from the history, such as a fault without effect.
 	Findings []Finding `json:"findings,omitempty"`
 

@@ -63,6 +63,7 @@ func blameMachine(results []check.Result, why string) []check.Result {
 	for i := range results {
 		if r := &results[i]; r.Verdict == check.Fail && dependsOnTime(*r) {
 			r.Verdict, r.Sentence = check.Unknown, why+"; otherwise this would be a violation: "+r.Sentence
+			r.Explanation = nil
 		}
 	}
 	if v := check.Worst(results); v != check.Invalid && v != check.Unknown {

@@ -268,7 +268,7 @@ func (o *order) missingWrite(w, r int) *verdict.Violation {
 		by = "a client without a session"
 	}
 	return verdict.Violationf(path, "%s (session %s), but %s, written at %s by %s, is in its causal past and nothing newer is there",
-		show.Read(o.nodes[r].op), show.Text(o.nodes[r].op.Session), show.Write(o.nodes[w].op), show.Time(o.nodes[w].op.Start), by)
+		show.Read(o.nodes[r].op), show.Text(o.nodes[r].op.Session), show.Write(o.nodes[w].op), show.Time(o.nodes[w].op.Start), by).Missing(o.nodes[w].op, o.nodes[r].op)
 }
 
 // reappeared looks for a value that the session of r had already seen gone. If an earlier read

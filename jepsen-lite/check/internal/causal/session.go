@@ -169,7 +169,7 @@ func (o *order) findMissing(judged func(*history.Op) bool, moments func(*past, *
 			for _, past := range of(p, m, n, all) {
 				if o.lacks(past.w, r) {
 					ops := append(slices.Clone(m.by), o.nodes[past.w].op, o.nodes[past.by].op, n.op)
-					return verdict.Violationf(ops, "%s (session %s), but "+why, show.Read(n.op), show.Text(s), show.Write(o.nodes[past.w].op))
+					return verdict.Violationf(ops, "%s (session %s), but "+why, show.Read(n.op), show.Text(s), show.Write(o.nodes[past.w].op)).Missing(o.nodes[past.w].op, n.op)
 				}
 			}
 		}

@@ -220,7 +220,7 @@ func (ck *Checker) Staleness() verdict.Result {
 			}
 			owed++
 			if o.provesMissing(w, i) {
-				return missedWrite(w, n.op).Result("staleness").With(c)
+				return missedWrite(w, n.op).Missing(w, n.op).Result("staleness").With(c)
 			}
 		}
 		if owed == 0 {

@@ -227,6 +227,12 @@ func SideIn(w history.Window, node string) string {
 	return ""
 }
 
+// InMinority reports whether a fault is a partition that leaves the node on a side without a majority.
+func InMinority(w history.Window, node string) bool {
+	side := SideIn(w, node)
+	return side != "" && w.Fault != "bridge" && !split{Window: w}.majority(side)
+}
+
 // nodesIn returns the nodes in the detail of a partition or of one side.
 func nodesIn(detail string) []string {
 	return strings.FieldsFunc(detail, func(r rune) bool { return strings.ContainsRune(", |", r) })

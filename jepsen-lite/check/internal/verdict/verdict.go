@@ -45,7 +45,11 @@ type Result struct {
 	Sentence string  // what was found, for people
 	Witness  []int64 // op ids that show it
 	Stage    string  // which part of the checker decided
+	Miss     *Miss   // nil unless the violation is a read that lacks one write
 }
+
+// Miss has the IDs of a wrong read and of the write that it lacks.
+type Miss struct{ Read, Write int64 }
 
 // With returns the result with the numbers of compared operations.
 func (res Result) With(c Compared) Result {
@@ -63,6 +67,13 @@ const MaxWitness = 8
 type Violation struct {
 	Sentence string
 	Ops      []*history.Op
+	miss     *Miss
+}
+
+// Missing notes that the violation is a read that lacks a write, and returns v.
+func (v *Violation) Missing(write, read *history.Op) *Violation {
+	v.miss = &Miss{Read: read.ID, Write: write.ID}
+	return v
 }
 
 // Violationf returns a violation with a formatted sentence.
@@ -93,7 +104,7 @@ func (v *Violation) Witness() []int64 {
 
 // Result returns the violation as a fail that was decided by stage.
 func (v *Violation) Result(stage string) Result {
-	return Result{Verdict: Fail, Stage: stage, Sentence: v.Text(), Witness: v.Witness()}
+	return Result{Verdict: Fail, Stage: stage, Sentence: v.Text(), Witness: v.Witness(), Miss: v.miss}
 }
 
 // Text returns the sentence. If Witness omits operations, it adds a note.

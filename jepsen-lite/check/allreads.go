@@ -1,0 +1,140 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/explain"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/raise"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/stale"
+	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
+	"github.com/dialkv/dialkv/jepsen-lite/history"
+)
+
+// Verify checks all reads of a history against a claim, whatever their mode and level: see Options.AllReads.
+// It applies no floor, but returns Invalid if no read could be compared.
+func Verify(h *history.History, claim guarantee.Claim) Result {
+	if h == nil || len(h.Ops) == 0 {
+		return Reject(history.ErrEmpty).Checkers[0]
+	}
+	o := Options{Floor: new(0)}
+	return guarded(func() Report { return ReportOf(newSuite(h, o).checkAllReads(claim, o)) }).Checkers[0]
+}
+
+// checkAllReads checks one claim of Options.AllReads, and notes the operations that it has judged.
+func (s *suite) checkAllReads(name guarantee.Claim, o Options) Result {
+	claim, err := guarantee.Parse(string(name))
+	if err != nil {
+		return Result{Name: printable(string(name)), Verdict: Invalid, Sentence: err.Error(), Witness: []int64{}}
+	}
+	if bound, ok := claim.Bound(); ok {
+		return s.checkAges(claim, bound, o)
+	}
+	c := checkers[slices.Index(Names(), string(claim))]
+	if strings.HasPrefix(c.claim, "on ") { // the restriction to cp does not apply
+		_, c.claim, _ = strings.Cut(c.claim, ", ")
+	}
+	c.claim = "at any level, " + c.claim
+	raised := newSuite(raise.History(s.r, claim), o)
+	raised.undivided = s.undivided
+	for _, op := range raised.r.Ops {
+		s.raised[op.ID] = true
+	}
+	res := c.run(raised, o)
+	if res.Verdict == verdict.Pass && c.floor.vacuous(res.Compared) {
+		res.Verdict, res.Sentence = verdict.Invalid, nothingCompared
+	}
+	if n := answeredGets(s.r) - answeredGets(raised.r); n > 0 && res.Verdict != verdict.Fail {
+		res.Sentence += fmt.Sprintf("; %d of %d gets were left out, because they read no plain key or fit several writes", n, answeredGets(s.r))
+	}
+	return s.explained(c, res, raised)
+}
+
+func answeredGets(r *record.Record) (n int) {
+	for _, op := range r.Ops {
+		if op.Kind == history.Get && op.OK() {
+			n++
+		}
+	}
+	return n
+}
+
+// checkAges checks that no get is more than bound behind.
+func (s *suite) checkAges(claim guarantee.Claim, bound time.Duration, o Options) Result {
+	c := checker{name: string(claim), claim: "at any level, a read shows every write that was acknowledged before it began", floor: floorFew}
+	if bound > 0 {
+		c.claim = fmt.Sprintf("at any level, a read shows every write that was acknowledged more than %v before it began", bound)
+	}
+	var story *explain.Story
+	c.judge = func(s *suite) verdict.Result {
+		var compared verdict.Compared
+		var worst stale.Read
+		for read := range stale.Gets(s.r) {
+			s.raised[read.Op.ID] = true
+			compared.Ops++
+			s.r.CountInFault(&compared, read.Call)
+			if read.Behind() > worst.Behind() {
+				worst = read
+			}
+		}
+		switch {
+		case compared.Ops == 0:
+			return verdict.Result{Verdict: verdict.Invalid, Sentence: nothingCompared}
+		case bound > 0 && s.r.Timeless:
+			return verdict.WithoutClock
+		case worst.Behind() > bound:
+			story = explain.StaleRead(s.r, worst)
+			return verdict.Result{Verdict: verdict.Fail, Compared: compared, Sentence: story.Lines[0], Witness: story.Ops}
+		}
+		return verdict.Result{Verdict: verdict.Pass, Compared: compared, Sentence: fmt.Sprintf("no read was more than %v behind", worst.Behind().Round(time.Microsecond))}
+	}
+	res := publish(c.name, c.claim, c.run(s, o))
+	res.Explanation = (*Explanation)(story)
+	return res
+}
+
+// promisedBy has the reads that the ordinary checker of a claim judges.
+var promisedBy = map[guarantee.Claim]func(*history.Op) bool{
+	guarantee.Linearizable: record.Strong, guarantee.Sequential: record.Sequenced,
+	guarantee.Causal: record.AtLeastCausal, guarantee.MonotonicWrites: record.AtLeastCausal, guarantee.WritesFollowReads: record.AtLeastCausal,
+	guarantee.ReadYourWrites: record.OwnWrites, guarantee.MonotonicReads: record.OwnReads,
+}
+
+// withStrongerClaims adds those of the Claims to AllReads that no get of the history promises, or that its Judgement
+// has there.
+func (o Options) withStrongerClaims(h *history.History) Options {
+	o.Claims, o.AllReads = slices.Clone(o.Claims), slices.Clone(o.AllReads)
+	for i, name := range o.Claims {
+		claim, err := guarantee.Parse(name)
+		if err != nil {
+			continue
+		}
+		o.Claims[i] = string(claim)
+		recorded := h.Judgement != nil && slices.Contains(h.Judgement.AllReads, claim)
+		if (recorded || exceedsLevels(h, claim)) && !slices.Contains(o.AllReads, claim) {
+			o.AllReads = append(o.AllReads, claim)
+		}
+	}
+	return o
+}
+
+// exceedsLevels reports whether no ordinary checker would hold a get of the workload to the claim.
+func exceedsLevels(h *history.History, claim guarantee.Claim) (exceeds bool) {
+	promises, ops := promisedBy[claim], h.BeforeLiveness().Ops
+	if promises == nil {
+		return true
+	}
+	for i := range ops {
+		if op := &ops[i]; op.Kind == history.Get {
+			if promises(op) {
+				return false
+			}
+			exceeds = true
+		}
+	}
+	return exceeds
+}
