@@ -183,3 +183,16 @@ func TestUnknownWriteCoversAReadOfAnIntactGroup(t *testing.T) {
 		{"not covered", "siblings", "durability", history(""), Fail, "nothing that superseded it"},
 	})
 }
+
+// The error that reports a loss names no group. It counts even if another group is recovered later.
+func TestLossIsReportedBeforeAnotherGroupIsRecovered(t *testing.T) {
+	history := func(key string) string {
+		const own = ` session= client=c1 call{"volatile":true}` + "\n"
+		return "c1 1-2 put x 1 group=7/1" + own + "c1 3-4 get! " + key + " nil code=WritesLost" + own +
+			"c1 5-6 get x nil group=7/1" + own + restoreLine(`"mode":"ap","partial":true,"groups":[{"shard":0}]`)[1:]
+	}
+	runSetbackCases(t, []setbackCase{
+		{"of the key", "lww", "read-your-writes", history("x"), Pass, ""},
+		{"of another key", "lww", "read-your-writes", history("y"), Fail, "had written"},
+	})
+}

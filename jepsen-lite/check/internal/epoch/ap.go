@@ -261,7 +261,7 @@ func (k *keyspace) dumpOf(g history.RestoredGroup, timeline string, saved *histo
 type copierAP struct {
 	restored map[value]bool
 	lastRead map[reader][2]int    // its first and last epoch
-	groups   map[record.Ref]group // of the keys that were read
+	groups   map[record.Ref]group // of the keys whose group a response has named
 }
 
 // value identifies a value of a register in a timeline.
@@ -283,14 +283,29 @@ func newCopierAP(restored []history.Op) *copierAP {
 	return c
 }
 
+// groupOf returns the group of an operation. A call on one key that has not succeeded names none, and gets that of an
+// earlier call on its key.
+func (c *copierAP) groupOf(k *keyspace, op *history.Op) group {
+	g, named := k.groupOf(op)
+	if op.Kind != history.Get && !op.Write() || op.Kind == history.DeletePrefix {
+		return g
+	}
+	if named {
+		c.groups[record.KeyOf(op)] = g
+	} else if earlier, ok := c.groups[record.KeyOf(op)]; ok && !op.OK() {
+		return earlier
+	}
+	return g
+}
+
 // appendCopies appends a copy of an operation for each timeline that it is part of. If several epochs may have
 // answered it, a read is left out, and a write has no outcome in any of them.
 func (c *copierAP) appendCopies(ops []history.Op, k *keyspace, op *history.Op) []history.Op {
-	g, _ := k.groupOf(op)
+	g := c.groupOf(k, op)
 	first, last := k.epochsAP(op)
 	at := reader{op.Process, record.KeyOf(op)}
 	if op.Kind == history.Get && op.OK() {
-		c.lastRead[at], c.groups[at.Ref] = [2]int{first, last}, g
+		c.lastRead[at] = [2]int{first, last}
 	}
 	in := *op
 	in.Group = shardOf(op.Group)
@@ -298,9 +313,6 @@ func (c *copierAP) appendCopies(ops []history.Op, k *keyspace, op *history.Op) [
 	covers := hasRead && len(op.Covers) > 0
 	switch {
 	case op.Write() && op.Unclear(): // it may be applied later, or by a node that is behind
-		if covers { // the write may name no group, and each group numbers its own epochs
-			g = c.groups[at.Ref]
-		}
 		first, last = 0, len(g)
 	case !op.OK() && len(op.Changes) == 0:
 		first, last = g.epochAt(op.Begin), g.epochAt(op.Begin)
