@@ -53,7 +53,7 @@ func (o *Operator) damage(ctx context.Context, r *rand.Rand) {
 func (o *Operator) whileStopped(ctx context.Context, node string, do func(disk vfs.FS, dir string) error) (done bool) {
 	m := o.machines
 	m.withPower(func() {
-		if m.canSpare(node) && o.cluster.Stop(ctx, node) == nil {
+		if m.canSpare(node) && m.stop(ctx, node) == nil {
 			_, err := o.cluster.Damage(node, func(disk vfs.FS, dir string) (string, error) { return "", do(disk, dir) })
 			done = err == nil
 		}

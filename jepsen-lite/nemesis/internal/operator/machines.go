@@ -70,6 +70,12 @@ func (m *machines) stopped() []string {
 	return slices.DeleteFunc(m.remaining(), func(node string) bool { return m.cluster.Ended(node) == nil })
 }
 
+// stop stops a node that is not gone, so that it can be started again. The caller holds the power.
+func (m *machines) stop(ctx context.Context, node string) error {
+	m.setLost(node, false) // the heal of another fault may have started it
+	return m.cluster.Stop(ctx, node)
+}
+
 func (m *machines) kill(ctx context.Context, node string) {
 	m.withPower(func() {
 		m.logf("%s is killed", node)

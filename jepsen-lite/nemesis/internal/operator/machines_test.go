@@ -32,3 +32,20 @@ func TestStartReturnsTheErrorOfTheNode(t *testing.T) {
 		}
 	}
 }
+
+// stoppableNode is a cluster whose one node runs until it is stopped.
+type stoppableNode struct{ slowNode }
+
+func (s *stoppableNode) Stop(context.Context, string) error {
+	s.ended = errors.New("stopped")
+	return nil
+}
+
+func TestLostNodeThatRunsAgainSurvivesAStop(t *testing.T) {
+	m := newMachines(new(stoppableNode), t.Logf)
+	m.setLost("n1", true)
+
+	if err := m.stop(t.Context(), "n1"); err != nil || len(m.stopped()) != 1 {
+		t.Errorf("the nodes to start are %v, and the error is %v", m.stopped(), err)
+	}
+}

@@ -284,7 +284,7 @@ func (o *Operator) recoverCluster(ctx context.Context) (err error) {
 func (o *Operator) stopSurvivors(ctx context.Context) (survivors []string, err error) {
 	remaining, hasCatalog := o.machines.remaining(), false
 	for _, node := range remaining {
-		_ = o.cluster.Stop(ctx, node) // it may be down already
+		_ = o.machines.stop(ctx, node) // it may be down already
 		if held, err := o.cluster.Revisions(node); err == nil {
 			_, ok := held[store.CatalogGroup]
 			survivors, hasCatalog = append(survivors, node), hasCatalog || ok
