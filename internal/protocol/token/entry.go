@@ -27,7 +27,8 @@ const (
 
 // FirstOrigin is the lowest ID of an origin; the others follow up to ClosedSum. An origin is no actor either. It
 // names one list of closures of a group in memory, and its N is 1. The group begins a new list when it has lost
-// closed writes. An entry that is joined with a later one keeps its origin, so the loss stays visible.
+// closed writes. An entry that is joined with a later one keeps its origin, so the loss stays visible. A
+// provisional closure has such an ID too.
 const FirstOrigin = ClosedSum - 1<<32
 
 // IsOrigin reports whether an ID is that of an origin.

@@ -74,10 +74,10 @@ func (d Deps) LowerTo(held Deps) (lowered Deps) {
 	return lowered
 }
 
-// Fold returns the actors of d that held covers by its closures, and the components of these closures. held is what
+// Fold returns the actors and origins of d that held covers by its closures, and the components of these closures. held is what
 // a replica has answered that holds all of d.
 func (d Deps) Fold(held Deps) (actors, closures Deps) {
-	actors = d.where(func(c dependency) bool { return !c.OfClosures() && held.number(c) == 0 })
+	actors = d.where(func(c dependency) bool { return c.ID < ClosedSum && held.number(c) == 0 })
 	if !actors.Empty() {
 		closures = held.where(dependency.OfClosures)
 	}
@@ -92,6 +92,16 @@ func (d Deps) Select(keep func(store.GroupID) bool) (kept Deps) {
 		}
 	}
 	return kept
+}
+
+// LongerThan returns the groups of d that have more than this many components.
+func (d Deps) LongerThan(components int) (long Deps) {
+	for list := range d.groups() {
+		if len(list) > components {
+			long.list = append(long.list, list...)
+		}
+	}
+	return long
 }
 
 // Within returns the part of d that e covers.

@@ -156,7 +156,7 @@ func (t *Token) Fold(group store.GroupID, sent, came store.Entry) error {
 	t.encoded = encoding{}
 	for _, c := range had {
 		i, known := t.search(group, c.ID)
-		if !known || named[c.ID] > 0 || c.OfClosures() || max(t.seen[i].read, t.seen[i].write) > c.N {
+		if !known || named[c.ID] > 0 || c.ID >= ClosedSum || max(t.seen[i].read, t.seen[i].write) > c.N {
 			continue
 		}
 		m := t.seen[i]

@@ -31,6 +31,7 @@ const (
 	nodePrefix     = "node/"
 	keyspacePrefix = "keyspace/"
 	closedPrefix   = "closed/"
+	afterClosed    = "closed0" // the first key after those with closedPrefix
 	userPrefix     = "user/"
 	rolePrefix     = "role/"
 	floorPrefix    = "seen/"
@@ -133,15 +134,25 @@ func (c *Catalog) Follow(ctx context.Context) error {
 	}
 }
 
-// advance returns the current view. It reads the whole catalog only if more than the floor has changed.
+// advance returns the current view. Closures and the floor change often, and there may be many closures, so it applies
+// their changes instead of reading them again.
 func (c *Catalog) advance(ctx context.Context) (*view, error) {
-	v := *c.view.Load()
-	if v.Revision == 0 {
-		return load(ctx, c.local.Read, "")
+	old := c.view.Load()
+	if old.Revision == 0 {
+		return load(ctx, c.local.Read, store.Query{})
 	}
-	changes, current, err := c.local.ChangesAfter(ctx, v.floor.state())
-	if err != nil || slices.ContainsFunc(changes, changesMoreThanFloor) {
-		return load(ctx, c.local.Read, "")
+	v := *old
+	changes, current, err := c.local.ChangesAfter(ctx, old.floor.state())
+	switch {
+	case err != nil:
+		return load(ctx, c.local.Read, store.Query{})
+	case !onlyUnder(changes, floorPrefix, closedPrefix):
+		return c.reload(ctx, old)
+	case !onlyUnder(changes, floorPrefix):
+		v.next = make(chan struct{})
+		if v.closed, err = applyToClosures(v.closed, changes); err != nil {
+			return nil, err
+		}
 	}
 	if v.floor, err = v.floor.apply(changes, current); err != nil {
 		return nil, err
@@ -150,18 +161,48 @@ func (c *Catalog) advance(ctx context.Context) (*view, error) {
 	return &v, nil
 }
 
+// onlyUnder reports whether each changed key has one of the prefixes.
+func onlyUnder(changes []store.Change, prefixes ...string) bool {
+	for _, c := range changes {
+		for _, e := range c.Events {
+			if !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(e.Key, prefix) }) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// reload reads all records except closures, which it derives from those of the old view.
+func (c *Catalog) reload(ctx context.Context, old *view) (*view, error) {
+	v, err := load(ctx, c.local.Read, store.Query{Key: afterClosed}, store.Query{To: closedPrefix})
+	if err != nil {
+		return nil, err
+	}
+	changes, _, err := c.local.ChangesAfter(ctx, old.floor.state())
+	if err != nil {
+		return load(ctx, c.local.Read, store.Query{})
+	}
+	// A later closure may belong to a keyspace that v lacks, and would be taken for that of a deleted one.
+	changes = slices.DeleteFunc(changes, func(c store.Change) bool { return c.Revision > v.Revision })
+	v.closed, err = applyToClosures(old.closed, changes)
+	return v, err
+}
+
 // ReadFunc reads from one replica of the catalog.
 type ReadFunc func(context.Context, store.Query) (store.Page, error)
 
-// load returns the view of the records whose keys have a prefix.
-func load(ctx context.Context, read ReadFunc, prefix string) (*view, error) {
+// load returns the view of the records in some ranges of keys. Its revision is that of the first range.
+func load(ctx context.Context, read ReadFunc, ranges ...store.Query) (*view, error) {
 	v := &view{
 		next: make(chan struct{}), step: clusterversion.First.Step(),
 		closed: make(map[store.GroupID][]Closure), floor: new(Floor),
 	}
 	var state store.Entry
-	for from, more, first := "", true, true; more; first = false {
-		page, err := read(ctx, store.Query{Prefix: prefix, Page: from, Level: store.Eventual, Limit: store.MaxPage})
+	for from, first := "", true; len(ranges) > 0; first = false {
+		q := ranges[0]
+		q.Page, q.Level, q.Limit = from, store.Eventual, store.MaxPage
+		page, err := read(ctx, q)
 		if err != nil {
 			return nil, err
 		}
@@ -173,7 +214,9 @@ func load(ctx context.Context, read ReadFunc, prefix string) (*view, error) {
 		if first {
 			v.Revision, state = page.Revision, page.Entry // what changed since is looked at again
 		}
-		from, more = page.Next, page.Next != ""
+		if from = page.Next; from == "" {
+			ranges = ranges[1:]
+		}
 	}
 	v.Version = v.step.Version()
 	v.access = auth.NewTable(v.users, v.roles)

@@ -1,8 +1,11 @@
 package catalog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -38,6 +41,45 @@ func decodeClosure(item store.Item) (c Closure, err error) {
 	c.Number, err = strconv.ParseUint(parts[2], 16, 64)
 	c.Value = item.Values[0]
 	return c, err
+}
+
+// SearchClosure returns the position that a number has or would have among the closures of a group.
+func SearchClosure(closures []Closure, number uint64) (i int, found bool) {
+	return slices.BinarySearchFunc(closures, number, func(c Closure, n uint64) int { return cmp.Compare(c.Number, n) })
+}
+
+// applyToClosures returns the closures after some changes of the catalog. It appends
+// to the lists of the argument, so that must be the newest state.
+func applyToClosures(closed map[store.GroupID][]Closure, changes []store.Change) (map[store.GroupID][]Closure, error) {
+	closed = maps.Clone(closed)
+	for _, change := range changes {
+		for _, e := range change.Events {
+			if !strings.HasPrefix(e.Key, closedPrefix) {
+				continue
+			}
+			c, err := decodeClosure(store.Item{Key: e.Key, Values: [][]byte{e.Value}})
+			if err != nil {
+				return nil, fmt.Errorf("catalog: %s: %w", e.Key, err)
+			}
+			if closed[c.Group] = withClosure(closed[c.Group], c, e.Deleted); len(closed[c.Group]) == 0 {
+				delete(closed, c.Group)
+			}
+		}
+	}
+	return closed, nil
+}
+
+// withClosure returns the list with or without a closure. It changes no element of the list.
+func withClosure(list []Closure, c Closure, deleted bool) []Closure {
+	switch i, found := SearchClosure(list, c.Number); {
+	case found != deleted:
+		return list
+	case deleted:
+		return slices.Concat(list[:i], list[i+1:])
+	case i < len(list):
+		return slices.Insert(slices.Clip(list), i, c)
+	}
+	return append(list, c)
 }
 
 // Closed returns the closures of a group that this node knows, in order. The result is shared and

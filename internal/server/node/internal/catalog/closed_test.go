@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -58,7 +59,7 @@ func (s *shelf) Write(context.Context, store.Command) (store.Result, error) {
 // look brings the view up to date.
 func look(t *testing.T, c *Catalog) {
 	t.Helper()
-	v, err := load(t.Context(), c.local.Read, "")
+	v, err := load(t.Context(), c.local.Read, store.Query{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,6 +132,33 @@ func TestKeyOfNoClosureIsRefused(t *testing.T) {
 	for _, key := range []string{"closed/", "closed/2/0", "closed/x/0/1", "closed/2/4294967296/1", "closed/2/0/z", "closed/2/0/1/1"} {
 		if c, err := decodeClosure(store.Item{Key: key, Values: [][]byte{{1}}}); err == nil {
 			t.Errorf("%s is %+v", key, c)
+		}
+	}
+}
+
+// It tries every sequence of five puts and deletes of three closures.
+func TestChangesOfClosuresEqualAReload(t *testing.T) {
+	const choices, steps, sequences = 6, 5, 6 * 6 * 6 * 6 * 6
+	for sequence := range sequences {
+		s := &shelf{values: map[string][]byte{}}
+		closed := map[store.GroupID][]Closure{}
+		var got, want []map[store.GroupID][]Closure
+		for rest := sequence; len(got) < steps; rest /= choices {
+			e := store.Event{Key: Closure{Number: uint64(1 + rest%choices/2)}.key(), Value: []byte{1}, Deleted: rest%2 == 1}
+			if s.values[e.Key] = e.Value; e.Deleted {
+				delete(s.values, e.Key)
+			}
+			v, err := load(t.Context(), s.Read, store.Query{})
+			if err == nil {
+				closed, err = applyToClosures(closed, []store.Change{{Events: []store.Event{e, {Key: stepKey}}}})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, want = append(got, closed), append(want, v.closed)
+		}
+		if !reflect.DeepEqual(got, want) { // at the end, because later changes must leave earlier views alone
+			t.Fatalf("the views are %v, want %v", got, want)
 		}
 	}
 }

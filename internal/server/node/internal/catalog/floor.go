@@ -15,6 +15,8 @@ import (
 const (
 	maxFloorRecords = 2048
 	maxFloorBytes   = store.MaxValue * 3 / 4 // of all records, which must fit into one value
+	// maxFloorComponents limits the entry of one group. Concurrent spills stay below what an entry can have.
+	maxFloorComponents = 2048
 )
 
 // Floor holds dependencies for which sessions and groups had no room (ADR 0013). They keep a mark
@@ -65,15 +67,14 @@ func joinRecords(records []floorRecord) token.Deps {
 
 func (f *Floor) state() store.Entry { return token.EncodeEntry([]token.Component{f.at}) }
 
-func changesMoreThanFloor(c store.Change) bool {
-	return slices.ContainsFunc(c.Events, func(e store.Event) bool { return !strings.HasPrefix(e.Key, floorPrefix) })
-}
-
-// apply returns the floor after changes of its records, which have led to the state.
+// apply returns the floor after changes of the catalog, which have led to the state.
 func (f *Floor) apply(changes []store.Change, state store.Entry) (*Floor, error) {
 	records, onlyAdded := slices.Clone(f.records), true
 	for _, c := range changes {
 		for _, e := range c.Events {
+			if !strings.HasPrefix(e.Key, floorPrefix) {
+				continue
+			}
 			deps, err := token.DecodeParts(e.Value)
 			if err != nil {
 				return nil, fmt.Errorf("catalog: %s: %w", e.Key, err)
@@ -100,7 +101,7 @@ func (c *Catalog) Floor() *Floor { return c.view.Load().floor }
 
 // ReadFloor returns the floor of any replica of the catalog.
 func ReadFloor(ctx context.Context, read ReadFunc) (*Floor, error) {
-	v, err := load(ctx, read, floorPrefix)
+	v, err := load(ctx, read, store.Query{Prefix: floorPrefix})
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +141,8 @@ func (f *Floor) createdIn(after, upTo uint64) []floorRecord {
 // proved them. The error is Overloaded if the floor is full.
 func (c *Catalog) Spill(ctx context.Context, d token.Deps) (mark token.Deps, err error) {
 	value := d.EncodeParts()
-	if f := c.Floor(); len(f.records) >= maxFloorRecords || f.bytes+len(value) > maxFloorBytes {
+	if f := c.Floor(); len(f.records) >= maxFloorRecords || f.bytes+len(value) > maxFloorBytes ||
+		!f.Deps.LongerThan(maxFloorComponents).Empty() {
 		return mark, &store.Error{
 			Code: store.Overloaded,
 			Msg:  fmt.Sprintf("the catalog holds %d bytes of dependencies in %d records, and has no room for more", f.bytes, len(f.records)),

@@ -42,27 +42,30 @@ func (s *Service) receiptsOfDeleted(seen token.Deps) (receipts token.Deps) {
 	return receipts
 }
 
-// reviewFloor compares the floor's entries of keyspaces without fsync with what the members hold.
+// longEntry is the number of components from which a stored entry is shortened. Each start of a node adds one.
+const longEntry = 32
+
+// reviewFloor compares the floor's long entries, and those of keyspaces without fsync, with what the members hold.
 func (s *Service) reviewFloor(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, floorWait)
 	defer cancel()
 	floor := s.cfg.Catalog.Floor()
-	v := s.locate(ctx, unsynced(s.cfg.Catalog.Topology(), floor.Deps), locateWait)
+	v := s.locate(ctx, unsynced(s.cfg.Catalog.Topology(), floor.Deps).Join(floor.Deps.LongerThan(longEntry)), locateWait)
 	s.ask(ctx, v, s.downNodes(), (*finding).isHeld)
 	s.reviseFloor(ctx, floor, v)
 }
 
-// reviseFloor applies a survey of the floor to its entries of keyspaces without fsync. It replaces closed actors by
-// their closures, and lost writes by a higher count of losses. It reports whether it has found such writes.
+// reviseFloor applies a survey of the floor to its ap entries. It replaces closed actors by their closures and,
+// without fsync, lost writes by a higher count of losses. It reports whether it has found such writes.
 func (s *Service) reviseFloor(ctx context.Context, floor *catalog.Floor, v *survey) (lost bool) {
 	var old, by []token.Deps
 	for group, f := range v.groups {
 		switch {
-		case f.durability == store.Fsync:
+		case f.mode != store.AP:
 		case f.isHeld():
 			actors, closures := f.seen.Fold(f.held)
 			old, by = append(old, actors), append(by, closures)
-		case len(f.unreachable()) == 0 && f.isLost(group):
+		case f.durability != store.Fsync && len(f.unreachable()) == 0 && f.isLost(group):
 			old, by, lost = append(old, f.lacking), append(by, f.lacking.LowerTo(f.held), floor.Deps.NextLoss(group.Keyspace)), true
 		}
 	}

@@ -107,11 +107,11 @@ func (d *tracker) discardProofs() {
 	d.proved = token.Deps{}
 }
 
-// addSettled adds what all members of existing groups hold.
+// addSettled adds what all members of existing groups hold. It drops long entries first, which are mostly closed actors.
 func (d *tracker) addSettled(more token.Deps, there func(store.GroupID) bool) token.Deps {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.settled = d.settled.Join(more).Select(there)
+	d.settled = d.settled.Beyond(d.settled.LongerThan(longEntry)).Join(more).Select(there)
 	return d.settled
 }
 
