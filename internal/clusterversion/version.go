@@ -36,6 +36,7 @@ const (
 	CompareDeleted
 	MemoryClosures
 	Receipts
+	CompactActors
 	Signatures
 	ManyGroupDeps
 	LeaderZone
@@ -60,6 +61,7 @@ var table = [...]struct {
 	CompareDeleted:   {3, "comparing the revision at which a key was deleted"},
 	MemoryClosures:   {4, "closing actors in keyspaces in memory"},
 	Receipts:         {4, "shortening sessions in keyspaces without fsync"},
+	CompactActors:    {5, "compacting counters, and version vectors while a member is away"},
 	Signatures:       {5, "signing the revisions in session tokens"},
 	ManyGroupDeps:    {5, "dependencies of a cp group in more than 31 groups"},
 	LeaderZone:       {5, "a preferred zone for the leaders of a keyspace"},

@@ -61,6 +61,7 @@ type Replica struct {
 	present presenter
 	pins    *engine.Pins[pinned] // views of scans between their pages
 	watches *feed.Hub            // wakes the watches of the keys that were written
+	learned chan struct{}        // gets a value when the replica has learned a closure
 	running atomic.Bool
 }
 
@@ -77,12 +78,12 @@ func Open(cfg Config) (*Replica, error) {
 	a, err := state.Open(state.Config{
 		Node: cfg.Node, Group: cfg.Group, Placement: cfg.Placement, Policy: cfg.Policy, Durability: cfg.Durability, ManyGroupDeps: cfg.ManyGroupDeps,
 		LogBytes: cfg.LogBytes, Engine: cfg.Engine, Memory: cfg.Memory, Recent: cfg.Recent, Rounds: cfg.Rounds, Clock: cfg.Clock, Tap: cfg.Tap,
-		Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
+		CompactActors: cfg.CompactActors, Ready: on.Ready, Committed: on.Committed, Emptied: on.Emptied, Refilled: on.Refilled,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("ap: open group %s: %w", cfg.Group, err)
 	}
-	r := &Replica{cfg: cfg, applier: a, views: a.Views, tracker: a.Tracker, pins: engine.NewPins[pinned]()}
+	r := &Replica{cfg: cfg, applier: a, views: a.Views, tracker: a.Tracker, pins: engine.NewPins[pinned](), learned: make(chan struct{}, 1)}
 	r.present = presenter{policy: cfg.Policy, now: a.Tracker.Clocks.Now, wall: cfg.Clock}
 	r.watches = feed.NewHub(r.latestCursor, func(err error) error { return r.annotate("watch", err) })
 	r.peers = replication.New(a, replication.Config{
@@ -101,7 +102,7 @@ func (r *Replica) Run(ctx context.Context) error {
 	if !r.running.CompareAndSwap(false, true) {
 		return errors.New("ap: run: called twice")
 	}
-	if err := r.applier.Run(ctx, r.peers.Run, r.awaitComplete, r.keepPins, r.refill); err != nil {
+	if err := r.applier.Run(ctx, r.peers.Run, r.awaitComplete, r.keepPins, r.refill, r.compactCounters); err != nil {
 		return fmt.Errorf("ap: group %s: %w", r.cfg.Group, err)
 	}
 	return nil
@@ -214,6 +215,8 @@ type Figures struct {
 	// has answered once.
 	Age    time.Duration
 	Proved bool
+	// Open is the number of actors in the vector whose end is not certain. Tokens name Listed of them.
+	Open, Listed int
 }
 
 // Figures returns the current measurements. It is cheap, asks no other node, and never blocks.
@@ -223,7 +226,9 @@ func (r *Replica) Figures() Figures {
 	if err != nil || vector == nil {
 		return f
 	}
-	f.Actors, f.Closed = len(vector), closures.Count()
+	base := vector.Base().Totals()
+	f.Listed = len(vector.Open())
+	f.Actors, f.Open, f.Closed = f.Listed+base.Writers, f.Listed+base.Pending, closures.Totals().Closed
 	f.Age, f.Proved = r.tracker.Fresh.Age(time.Now(), vector)
 	return f
 }

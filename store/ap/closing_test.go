@@ -41,12 +41,12 @@ func (c *closed) close() int {
 		if err != nil || closure == nil || after != c.last() {
 			continue
 		}
-		ends, _, err := codec.DecodeClosure(closure)
+		next, _, err := codec.DecodeClosure(closure)
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		c.list, c.numbers = append(c.list, closure), append(c.numbers, after+1+uint64(len(c.list)%2)*7) // as after a change of the catalog's epoch
-		return len(ends)
+		return len(next.Ends)
 	}
 	return 0
 }
@@ -156,6 +156,7 @@ func TestWritesOfAMemberThatIsAwayAreNotLost(t *testing.T) {
 		time.Sleep(time.Second)
 		w.cut([]string{"n3"}, []string{"n1", "n2"})
 		alone := w.put("n3", "k", "alone").Entry
+		w.put("n2", "other", "v")
 		time.Sleep(5 * time.Second)
 		w.anew("n2")
 		if n := c.close(); n != 0 {
@@ -321,6 +322,7 @@ func TestWhoComesBackIsAnotherActor(t *testing.T) {
 		w.expect("n1", "k", "v2")
 		w.converged()
 		// All hear it as what it is now.
+		w.put("n1", "other", "v")
 		w.anew("n1")
 		if n := c.close(); n != 1 {
 			t.Errorf("%d actors were closed, want that of n1", n)

@@ -42,6 +42,9 @@ type Config struct {
 	// ManyGroupDeps is optional. While it returns true, only the size of the group's dependencies is limited, and
 	// not the number of their groups.
 	ManyGroupDeps func() bool
+	// CompactActors is optional. It reports whether all members run a release with cluster version 5, and always will.
+	// Then counters merge the sums of closed actors, and vectors stay short while a member is away.
+	CompactActors func() bool
 	// Engine holds the state, in a space for this group. The caller owns it, and closes it after
 	// Run has returned.
 	Engine *engine.Engine

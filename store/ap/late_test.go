@@ -79,14 +79,14 @@ func TestLateFrameOfAnEarlierLifeAcknowledgesNothing(t *testing.T) {
 				current.deliver(helloOf(t, 2, nil))
 
 				old.deliver(frame)
-				if r.tracker.Acks.IncludeAll([]string{"n2"}, all) {
+				if r.tracker.Acks.IncludeAll([]string{"n2"}, all.History()) {
 					t.Error("the peer counts as a holder of the write that it has lost")
 				}
 				if err := <-oldEnded; !errors.Is(err, replication.ErrSuperseded) {
 					t.Errorf("the old stream ends with %v", err)
 				}
 				current.deliver(ackOf(t, all))
-				if !r.tracker.Acks.IncludeAll([]string{"n2"}, all) {
+				if !r.tracker.Acks.IncludeAll([]string{"n2"}, all.History()) {
 					t.Error("the acknowledgement on the current stream does not count")
 				}
 			})
@@ -104,7 +104,7 @@ func TestStreamThatOpensLateDoesNotEndTheCurrentOne(t *testing.T) {
 		_, lateEnded := openTo(t, r)
 		held := causal.Vector{2: 1}
 		current.deliver(ackOf(t, held))
-		if !r.tracker.Acks.IncludeAll([]string{"n2"}, held) {
+		if !r.tracker.Acks.IncludeAll([]string{"n2"}, held.History()) {
 			t.Error("the acknowledgement on the current stream does not count")
 		}
 		if err := <-lateEnded; !errors.Is(err, replication.ErrSilent) {
@@ -129,7 +129,7 @@ func TestPeerThatFallsSilentInASnapshotIsGivenUp(t *testing.T) {
 			t.Errorf("the stream ends with %v", err)
 		}
 		time.Sleep(2 * mostPause)
-		if have, _, err := r.views.Peek(); err != nil || have[5] != 0 || have[6] != 2 {
+		if have, _, err := r.views.Peek(); err != nil || have.Get(5) != 0 || have.Get(6) != 2 {
 			t.Errorf("the replica holds %v: %v", have, err)
 		}
 	})

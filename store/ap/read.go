@@ -191,7 +191,7 @@ func (r *Replica) quorumPage(ctx context.Context, v *state.View, q store.Query, 
 		proof.Waited += time.Since(began)
 		proof.WaitedFor = "a majority"
 	}
-	seen := codec.Shortened(saw.Vector, v.Closures, v.Covered) // the join below covers everything that v covers
+	seen := codec.Shortened(saw.Vector, v.Covered)
 	proof.Vector = seen.Text()
 	page := store.Page{Entry: codec.EncodeDots(seen.EntryDots(v.Closures)), Context: codec.EncodeContext(seen, v.Closures), Deps: saw.Deps.Encode()}
 	if alive := causal.Alive(saw.Siblings); len(alive) > 0 {

@@ -66,10 +66,7 @@ func (r *Replica) unreachable(ctx context.Context, op string, v *state.View, n c
 		e = r.fault(store.SessionUnreachable, op,
 			fmt.Sprintf("this replica has heard of closures of actors up to number %d, the session names %d", v.Closures.Number(), n.Closed), elsewhere)
 	default:
-		all, _ := v.Closures.Up(n.Closed)
-		all.Join(n.Vector)
-		n.Vector = all
-		missing := v.Vector.Missing(n.Vector)
+		missing := v.Vector.Missing(n.History(v.Closures))
 		e = r.fault(store.SessionUnreachable, op,
 			fmt.Sprintf("%s writes of this session that this replica lacks (up to %s)", r.holdersOf(missing), missing[:min(mostNamed, len(missing))]),
 			elsewhere)
@@ -120,14 +117,14 @@ func (r *Replica) gone(op string, since time.Time, need causal.Vector) (yes bool
 	if err != nil {
 		return false, heard
 	}
-	return slices.ContainsFunc(have.Missing(need), func(d causal.Dot) bool {
-		return r.ended(d.Actor) && (watch || have[d.Actor] > 0 || r.applier.OnceHeld(d.Actor))
+	return slices.ContainsFunc(have.Missing(need.History()), func(d causal.Dot) bool {
+		return r.ended(d.Actor) && (watch || have.Get(d.Actor) > 0 || r.applier.OnceHeld(d.Actor))
 	}), heard
 }
 
-// ended reports whether an ID is that of an actor, and no member runs as that actor.
+// ended reports whether no member runs as the actor.
 func (r *Replica) ended(a causal.Actor) bool {
-	return a < token.FirstOrigin && a != r.tracker.Actors.Own() && !r.tracker.Fresh.IsRunning(a)
+	return a != r.tracker.Actors.Own() && !r.tracker.Fresh.IsRunning(a)
 }
 
 // Deps returns the known dependencies of this group's writes in other groups. They are empty before
@@ -232,7 +229,7 @@ func (r *Replica) Settle(ctx context.Context, settled token.Deps) error {
 // The first is what every member has on disk, including members that join or leave. So each of them
 // shows these writes to any later reader. All members must have confirmed exactly this replica's
 // placement. A member that joins later shows nothing before it has caught up with one of them. On a
-// keyspace without fsync this part has only the closed writes of noted, because a member may lose other writes that
+// keyspace without fsync this part has only the writes of noted in final closures, because a member may lose other writes that
 // it has acknowledged, and then show less than another one. That cannot happen to the only member of a group.
 //
 // The second is the lost part of noted. Some member held all of noted at least ago before now. If
@@ -244,38 +241,37 @@ func (r *Replica) Settled(_ context.Context, noted store.Entry, ago time.Duratio
 	if err != nil {
 		return nil, r.annotate("settled", err)
 	}
-	n, err := codec.DecodeNeed(noted)
+	named, err := codec.DecodeDots(noted)
 	if err != nil {
 		return nil, r.annotate("settled", err)
 	}
-	all := causal.Vector{}
-	if p := r.tracker.Current(); r.cfg.Durability == store.Fsync || len(p.Peers) == 0 {
+	var all *causal.History
+	p := r.tracker.Current()
+	if r.cfg.Durability == store.Fsync || len(p.Peers) == 0 {
 		all = here.Clone()
 		for _, peer := range p.Peers {
 			all.Meet(r.tracker.Acks.Latest(peer, p.Epoch, p.Epoch))
 		}
+		all.Rebase(known)
 	}
-	settled := codec.Shortened(all, known, known.Covered(all, 0))
-	for a := range n.Vector { // noted may name an actor that was closed since
-		if all[a] > 0 {
-			settled.Vector[a] = all[a]
+	age, fresh := r.tracker.Fresh.Age(now, here)
+	fresh = fresh && age < ago && p.Serves()
+	closed := all.Base() // the closures that every member shows
+	if r.cfg.Durability != store.Fsync && !closed.Includes(known.Final()) {
+		closed = known.Final()
+	}
+	dots := codec.Shortened(all, known).EntryDots(known)
+	for _, d := range named {
+		end, ended := known.End(d.Actor)
+		switch {
+		case d.Actor == token.ClosedID:
+			d.N = min(d.N, closed.Number())
+		case d.Actor == token.ClosedSum: // no replica waits for it
+		case ended && d.N > end, fresh && !here.Has(d): // lost
+		default:
+			d.N = max(all.Get(d.Actor), closed.Get(d.Actor))
 		}
-	}
-	lost := known.Beyond(n.Vector)
-	if age, fresh := r.tracker.Fresh.Age(now, here); fresh && age < ago && r.tracker.Current().Serves() {
-		lost = here.Missing(n.Vector)
-	}
-	for _, d := range lost {
-		settled.Vector[d.Actor] = d.N
-	}
-	dots := settled.EntryDots(known)
-	if r.cfg.Durability != store.Fsync {
-		named, _ := codec.DecodeDots(noted) // it was decoded above
-		for _, d := range named {
-			if _, closed := known.End(d.Actor); closed || d.Actor >= token.FirstOrigin {
-				dots = append(dots, d)
-			}
-		}
+		dots = append(dots, d)
 	}
 	return codec.EncodeDots(dots), nil
 }

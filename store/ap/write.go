@@ -80,14 +80,12 @@ func (r *Replica) result(after store.Entry, did state.Result) store.Result {
 		return result
 	}
 	result.Deps, result.Proof.Vector = v.EncodedDeps(), v.Text()
-	if v.Covered == 0 {
+	if v.Covered == nil {
 		return result
 	}
-	seen := codec.Need{Vector: causal.VectorOf(did.Dot), Closed: v.Covered}
-	if had, err := codec.DecodeNeed(after); err == nil {
-		seen.Vector.Join(v.Closures.Open(had.Vector, v.Covered))
-	}
-	result.Entry = codec.EncodeDots(seen.EntryDots(v.Closures))
+	had, _ := codec.DecodeNeed(after) // prepare has decoded it
+	had.Vector[did.Dot.Actor] = max(had.Vector[did.Dot.Actor], did.Dot.N)
+	result.Entry = codec.EncodeDots(codec.Shortened(causal.NewHistory(v.Covered, had.Vector), v.Covered).EntryDots(v.Covered))
 	return result
 }
 
@@ -146,8 +144,7 @@ func (r *Replica) expandClosures(w *state.Write) error {
 	if err != nil {
 		return err
 	}
-	all, _ := v.Closures.Up(w.Closed)
-	w.Context.Seen.Join(all)
+	w.Context.Closed, _ = v.Closures.Find(w.Closed)
 	return nil
 }
 

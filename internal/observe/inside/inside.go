@@ -35,7 +35,7 @@ type Replica struct {
 	// On ap. Actors have the names that Actors gives them.
 	Actor        string            `json:"actor,omitempty"`         // that numbers the writes which this replica accepts
 	Vector       map[string]uint64 `json:"vector,omitempty"`        // by actor; it counts the writes to all keys of the group
-	Closed       bool              `json:"closed,omitempty"`        // Vector leaves out ended actors whose writes all replicas have
+	Closed       bool              `json:"closed,omitempty"`        // Vector leaves out closed actors
 	Siblings     []Sibling         `json:"siblings,omitempty"`      // of the key, by dot
 	MoreSiblings int               `json:"more_siblings,omitempty"` // that are left out
 }

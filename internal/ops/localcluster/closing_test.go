@@ -37,7 +37,7 @@ func TestTokenIsShortAfterManyStarts(t *testing.T) {
 		m := memoryOf(t, localcluster.MemoryConfig{Nodes: 3})
 		create(t, m, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"})
 		tok, old := "", ""
-		for i := range 8 {
+		for i := range 6 { // more starts would be closed at once
 			for _, name := range m.Nodes() {
 				d := userAt(t, m, name)
 				d.resume(tok)
@@ -55,7 +55,7 @@ func TestTokenIsShortAfterManyStarts(t *testing.T) {
 			}
 		}
 		d := userAt(t, m, "n2")
-		if n := size(t, tok); n < 250 {
+		if n := size(t, tok); n < 200 {
 			t.Fatalf("the token of a session that wrote before every start has %d bytes: nothing is shown", n)
 		}
 		reader, writer := tok, tok

@@ -342,7 +342,7 @@ func (x CatalogNode_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use CatalogNode_State.Descriptor instead.
 func (CatalogNode_State) EnumDescriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{47, 0}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{48, 0}
 }
 
 // A cp log entry: the commands of one batch, applied in order.
@@ -2537,6 +2537,7 @@ type Write struct {
 	// What the writer had seen of other groups, beyond what the coordinator had noted of
 	// earlier writes, all of which come before this one.
 	Deps          []byte `protobuf:"bytes,22,opt,name=deps,proto3" json:"deps,omitempty"`
+	Fold          *Fold  `protobuf:"bytes,23,opt,name=fold,proto3" json:"fold,omitempty"` // of an increment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2690,6 +2691,74 @@ func (x *Write) GetDeps() []byte {
 	return nil
 }
 
+func (x *Write) GetFold() *Fold {
+	if x != nil {
+		return x.Fold
+	}
+	return nil
+}
+
+// Merges the sums of closed actors into the first of them.
+type Fold struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dots          []*Dot                 `protobuf:"bytes,1,rep,name=dots,proto3" json:"dots,omitempty"`        // in order
+	Merged        int64                  `protobuf:"zigzag64,2,opt,name=merged,proto3" json:"merged,omitempty"` // as in Sum
+	Folds         uint64                 `protobuf:"varint,3,opt,name=folds,proto3" json:"folds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fold) Reset() {
+	*x = Fold{}
+	mi := &file_log_v1_log_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fold) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fold) ProtoMessage() {}
+
+func (x *Fold) ProtoReflect() protoreflect.Message {
+	mi := &file_log_v1_log_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fold.ProtoReflect.Descriptor instead.
+func (*Fold) Descriptor() ([]byte, []int) {
+	return file_log_v1_log_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Fold) GetDots() []*Dot {
+	if x != nil {
+		return x.Dots
+	}
+	return nil
+}
+
+func (x *Fold) GetMerged() int64 {
+	if x != nil {
+		return x.Merged
+	}
+	return 0
+}
+
+func (x *Fold) GetFolds() uint64 {
+	if x != nil {
+		return x.Folds
+	}
+	return 0
+}
+
 type Dot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Actor         uint64                 `protobuf:"fixed64,1,opt,name=actor,proto3" json:"actor,omitempty"`
@@ -2700,7 +2769,7 @@ type Dot struct {
 
 func (x *Dot) Reset() {
 	*x = Dot{}
-	mi := &file_log_v1_log_proto_msgTypes[26]
+	mi := &file_log_v1_log_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +2781,7 @@ func (x *Dot) String() string {
 func (*Dot) ProtoMessage() {}
 
 func (x *Dot) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[26]
+	mi := &file_log_v1_log_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +2794,7 @@ func (x *Dot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dot.ProtoReflect.Descriptor instead.
 func (*Dot) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{26}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Dot) GetActor() uint64 {
@@ -2754,7 +2823,7 @@ type Executed struct {
 
 func (x *Executed) Reset() {
 	*x = Executed{}
-	mi := &file_log_v1_log_proto_msgTypes[27]
+	mi := &file_log_v1_log_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2835,7 @@ func (x *Executed) String() string {
 func (*Executed) ProtoMessage() {}
 
 func (x *Executed) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[27]
+	mi := &file_log_v1_log_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2848,7 @@ func (x *Executed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executed.ProtoReflect.Descriptor instead.
 func (*Executed) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{27}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Executed) GetDot() *Dot {
@@ -2813,7 +2882,7 @@ type Siblings struct {
 
 func (x *Siblings) Reset() {
 	*x = Siblings{}
-	mi := &file_log_v1_log_proto_msgTypes[28]
+	mi := &file_log_v1_log_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +2894,7 @@ func (x *Siblings) String() string {
 func (*Siblings) ProtoMessage() {}
 
 func (x *Siblings) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[28]
+	mi := &file_log_v1_log_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +2907,7 @@ func (x *Siblings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Siblings.ProtoReflect.Descriptor instead.
 func (*Siblings) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{28}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Siblings) GetSiblings() []*Sibling {
@@ -2863,7 +2932,7 @@ type Sibling struct {
 
 func (x *Sibling) Reset() {
 	*x = Sibling{}
-	mi := &file_log_v1_log_proto_msgTypes[29]
+	mi := &file_log_v1_log_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2875,7 +2944,7 @@ func (x *Sibling) String() string {
 func (*Sibling) ProtoMessage() {}
 
 func (x *Sibling) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[29]
+	mi := &file_log_v1_log_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2888,7 +2957,7 @@ func (x *Sibling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sibling.ProtoReflect.Descriptor instead.
 func (*Sibling) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{29}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Sibling) GetActor() uint64 {
@@ -2944,16 +3013,18 @@ func (x *Sibling) GetDeadlineMs() uint64 {
 type Sum struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Total         int64                  `protobuf:"zigzag64,1,opt,name=total,proto3" json:"total,omitempty"`
-	Base          uint64                 `protobuf:"varint,2,opt,name=base,proto3" json:"base,omitempty"` // number up to which they were deleted
-	Off           int64                  `protobuf:"zigzag64,3,opt,name=off,proto3" json:"off,omitempty"` // what of the total was
-	By            *Dot                   `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`      // the delete
+	Base          uint64                 `protobuf:"varint,2,opt,name=base,proto3" json:"base,omitempty"`       // number up to which they were deleted
+	Off           int64                  `protobuf:"zigzag64,3,opt,name=off,proto3" json:"off,omitempty"`       // what of the total was
+	By            *Dot                   `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`            // the delete
+	Merged        int64                  `protobuf:"zigzag64,5,opt,name=merged,proto3" json:"merged,omitempty"` // the value that it has taken over from other actors
+	Folds         uint64                 `protobuf:"varint,6,opt,name=folds,proto3" json:"folds,omitempty"`     // how often merged was set
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Sum) Reset() {
 	*x = Sum{}
-	mi := &file_log_v1_log_proto_msgTypes[30]
+	mi := &file_log_v1_log_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3036,7 @@ func (x *Sum) String() string {
 func (*Sum) ProtoMessage() {}
 
 func (x *Sum) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[30]
+	mi := &file_log_v1_log_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3049,7 @@ func (x *Sum) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sum.ProtoReflect.Descriptor instead.
 func (*Sum) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{30}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Sum) GetTotal() int64 {
@@ -3009,6 +3080,20 @@ func (x *Sum) GetBy() *Dot {
 	return nil
 }
 
+func (x *Sum) GetMerged() int64 {
+	if x != nil {
+		return x.Merged
+	}
+	return 0
+}
+
+func (x *Sum) GetFolds() uint64 {
+	if x != nil {
+		return x.Folds
+	}
+	return 0
+}
+
 // A version vector. On disk: what an ap replica keeps of itself, in the same batch as
 // the keys; and where its log is cut or may be.
 type Vector struct {
@@ -3020,8 +3105,8 @@ type Vector struct {
 	Version  uint32                 `protobuf:"varint,5,opt,name=version,proto3" json:"version,omitempty"`   // 1; on disk only
 	Bytes    uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"`       // of all entries that were ever in the log, up to that one
 	Deps     []byte                 `protobuf:"bytes,7,opt,name=deps,proto3" json:"deps,omitempty"`          // what the writes depend on in other groups; on disk only
-	// With what was closed up to this number. On disk: what an ap replica keeps of itself. On
-	// streams: the receiver has said that it knows the closure.
+	// The vector also includes the closures up to this number. Before cluster version 5, only the
+	// replica's own row, Held, Entries and Ack use it.
 	Closed        uint64 `protobuf:"varint,8,opt,name=closed,proto3" json:"closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3029,7 +3114,7 @@ type Vector struct {
 
 func (x *Vector) Reset() {
 	*x = Vector{}
-	mi := &file_log_v1_log_proto_msgTypes[31]
+	mi := &file_log_v1_log_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3126,7 @@ func (x *Vector) String() string {
 func (*Vector) ProtoMessage() {}
 
 func (x *Vector) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[31]
+	mi := &file_log_v1_log_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3139,7 @@ func (x *Vector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Vector.ProtoReflect.Descriptor instead.
 func (*Vector) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{31}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Vector) GetActors() []uint64 {
@@ -3118,16 +3203,18 @@ func (x *Vector) GetClosed() uint64 {
 // "closed/KEYSPACE/SHARD/NUMBER", and every replica under the number.
 type Closure struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Actors        []uint64               `protobuf:"fixed64,1,rep,packed,name=actors,proto3" json:"actors,omitempty"` // in order
-	Ends          []uint64               `protobuf:"varint,2,rep,packed,name=ends,proto3" json:"ends,omitempty"`      // 0: it left nothing
-	After         uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`           // number of the one before it, 0 if it is the first
+	Actors        []uint64               `protobuf:"fixed64,1,rep,packed,name=actors,proto3" json:"actors,omitempty"`    // in order
+	Ends          []uint64               `protobuf:"varint,2,rep,packed,name=ends,proto3" json:"ends,omitempty"`         // 0: it left nothing
+	After         uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`              // number of the one before it, 0 if it is the first
+	Provisional   uint64                 `protobuf:"fixed64,4,opt,name=provisional,proto3" json:"provisional,omitempty"` // a random ID if not all members have agreed, so that the ends are not final
+	Dropped       uint32                 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`          // how many provisional closures before it have lost writes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Closure) Reset() {
 	*x = Closure{}
-	mi := &file_log_v1_log_proto_msgTypes[32]
+	mi := &file_log_v1_log_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3226,7 @@ func (x *Closure) String() string {
 func (*Closure) ProtoMessage() {}
 
 func (x *Closure) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[32]
+	mi := &file_log_v1_log_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3239,7 @@ func (x *Closure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Closure.ProtoReflect.Descriptor instead.
 func (*Closure) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{32}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Closure) GetActors() []uint64 {
@@ -3176,6 +3263,20 @@ func (x *Closure) GetAfter() uint64 {
 	return 0
 }
 
+func (x *Closure) GetProvisional() uint64 {
+	if x != nil {
+		return x.Provisional
+	}
+	return 0
+}
+
+func (x *Closure) GetDropped() uint32 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
 // What an ap replica keeps of its group's members, so that it never goes back to an
 // older epoch than one it has confirmed.
 type Placement struct {
@@ -3191,7 +3292,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_log_v1_log_proto_msgTypes[33]
+	mi := &file_log_v1_log_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3304,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[33]
+	mi := &file_log_v1_log_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3317,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{33}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Placement) GetEpoch() uint64 {
@@ -3257,15 +3358,17 @@ func (x *Placement) GetComplete() bool {
 // What a replica in memory keeps on disk: not what it held, but that it held it.
 type Held struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Vector        *Vector                `protobuf:"bytes,1,opt,name=vector,proto3" json:"vector,omitempty"`    // the writes that it held at some time, as of the last look
-	Emptied       uint64                 `protobuf:"varint,2,opt,name=emptied,proto3" json:"emptied,omitempty"` // how often it was started again, and so emptied
+	Vector        *Vector                `protobuf:"bytes,1,opt,name=vector,proto3" json:"vector,omitempty"`                                  // the writes that it held at some time, as of the last look
+	Emptied       uint64                 `protobuf:"varint,2,opt,name=emptied,proto3" json:"emptied,omitempty"`                               // how often it was started again, and so emptied
+	ClosedWrites  uint64                 `protobuf:"varint,3,opt,name=closed_writes,json=closedWrites,proto3" json:"closed_writes,omitempty"` // the number of writes in the closures of vector
+	Forgotten     uint64                 `protobuf:"varint,4,opt,name=forgotten,proto3" json:"forgotten,omitempty"`                           // the number of lost writes that vector no longer names
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_log_v1_log_proto_msgTypes[34]
+	mi := &file_log_v1_log_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3277,7 +3380,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[34]
+	mi := &file_log_v1_log_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3393,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{34}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Held) GetVector() *Vector {
@@ -3303,6 +3406,20 @@ func (x *Held) GetVector() *Vector {
 func (x *Held) GetEmptied() uint64 {
 	if x != nil {
 		return x.Emptied
+	}
+	return 0
+}
+
+func (x *Held) GetClosedWrites() uint64 {
+	if x != nil {
+		return x.ClosedWrites
+	}
+	return 0
+}
+
+func (x *Held) GetForgotten() uint64 {
+	if x != nil {
+		return x.Forgotten
 	}
 	return 0
 }
@@ -3325,7 +3442,7 @@ type Frame struct {
 
 func (x *Frame) Reset() {
 	*x = Frame{}
-	mi := &file_log_v1_log_proto_msgTypes[35]
+	mi := &file_log_v1_log_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3454,7 @@ func (x *Frame) String() string {
 func (*Frame) ProtoMessage() {}
 
 func (x *Frame) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[35]
+	mi := &file_log_v1_log_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3467,7 @@ func (x *Frame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frame.ProtoReflect.Descriptor instead.
 func (*Frame) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{35}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Frame) GetKind() isFrame_Kind {
@@ -3434,13 +3551,14 @@ type Hello struct {
 	Lives         []uint64 `protobuf:"fixed64,5,rep,packed,name=lives,proto3" json:"lives,omitempty"`
 	Closed        uint64   `protobuf:"varint,6,opt,name=closed,proto3" json:"closed,omitempty"`                        // number of the newest closure that the sender has learned
 	JoinsRows     bool     `protobuf:"varint,7,opt,name=joins_rows,json=joinsRows,proto3" json:"joins_rows,omitempty"` // the sender accepts a row of a snapshot in parts
+	Unused        []uint64 `protobuf:"fixed64,8,rep,packed,name=unused,proto3" json:"unused,omitempty"`                // recent actors of the sender that ended without a write
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_log_v1_log_proto_msgTypes[36]
+	mi := &file_log_v1_log_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3570,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[36]
+	mi := &file_log_v1_log_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3583,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{36}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Hello) GetVersion() uint32 {
@@ -3517,6 +3635,13 @@ func (x *Hello) GetJoinsRows() bool {
 	return false
 }
 
+func (x *Hello) GetUnused() []uint64 {
+	if x != nil {
+		return x.Unused
+	}
+	return nil
+}
+
 type Entries struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Writes        [][]byte               `protobuf:"bytes,1,rep,name=writes,proto3" json:"writes,omitempty"`                   // each an encoded Write, as it lies in the log
@@ -3533,7 +3658,7 @@ type Entries struct {
 
 func (x *Entries) Reset() {
 	*x = Entries{}
-	mi := &file_log_v1_log_proto_msgTypes[37]
+	mi := &file_log_v1_log_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3545,7 +3670,7 @@ func (x *Entries) String() string {
 func (*Entries) ProtoMessage() {}
 
 func (x *Entries) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[37]
+	mi := &file_log_v1_log_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3558,7 +3683,7 @@ func (x *Entries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entries.ProtoReflect.Descriptor instead.
 func (*Entries) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{37}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Entries) GetWrites() [][]byte {
@@ -3629,7 +3754,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_log_v1_log_proto_msgTypes[38]
+	mi := &file_log_v1_log_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3766,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[38]
+	mi := &file_log_v1_log_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3779,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{38}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Ack) GetDurable() *Vector {
@@ -3701,7 +3826,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_log_v1_log_proto_msgTypes[39]
+	mi := &file_log_v1_log_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3838,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[39]
+	mi := &file_log_v1_log_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3851,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{39}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Snapshot) GetVector() *Vector {
@@ -3784,7 +3909,7 @@ type SnapshotRow struct {
 
 func (x *SnapshotRow) Reset() {
 	*x = SnapshotRow{}
-	mi := &file_log_v1_log_proto_msgTypes[40]
+	mi := &file_log_v1_log_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3796,7 +3921,7 @@ func (x *SnapshotRow) String() string {
 func (*SnapshotRow) ProtoMessage() {}
 
 func (x *SnapshotRow) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[40]
+	mi := &file_log_v1_log_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3809,7 +3934,7 @@ func (x *SnapshotRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRow.ProtoReflect.Descriptor instead.
 func (*SnapshotRow) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{40}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotRow) GetKey() string {
@@ -3854,7 +3979,7 @@ type APRequest struct {
 
 func (x *APRequest) Reset() {
 	*x = APRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[41]
+	mi := &file_log_v1_log_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3866,7 +3991,7 @@ func (x *APRequest) String() string {
 func (*APRequest) ProtoMessage() {}
 
 func (x *APRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[41]
+	mi := &file_log_v1_log_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3879,7 +4004,7 @@ func (x *APRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APRequest.ProtoReflect.Descriptor instead.
 func (*APRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{41}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *APRequest) GetKind() isAPRequest_Kind {
@@ -3936,7 +4061,7 @@ type APResponse struct {
 
 func (x *APResponse) Reset() {
 	*x = APResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[42]
+	mi := &file_log_v1_log_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3948,7 +4073,7 @@ func (x *APResponse) String() string {
 func (*APResponse) ProtoMessage() {}
 
 func (x *APResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[42]
+	mi := &file_log_v1_log_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3961,7 +4086,7 @@ func (x *APResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APResponse.ProtoReflect.Descriptor instead.
 func (*APResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{42}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *APResponse) GetKind() isAPResponse_Kind {
@@ -4014,7 +4139,7 @@ type APReportRequest struct {
 
 func (x *APReportRequest) Reset() {
 	*x = APReportRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[43]
+	mi := &file_log_v1_log_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4026,7 +4151,7 @@ func (x *APReportRequest) String() string {
 func (*APReportRequest) ProtoMessage() {}
 
 func (x *APReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[43]
+	mi := &file_log_v1_log_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4039,7 +4164,7 @@ func (x *APReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APReportRequest.ProtoReflect.Descriptor instead.
 func (*APReportRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{43}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{44}
 }
 
 type APReportResponse struct {
@@ -4056,7 +4181,7 @@ type APReportResponse struct {
 
 func (x *APReportResponse) Reset() {
 	*x = APReportResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[44]
+	mi := &file_log_v1_log_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4068,7 +4193,7 @@ func (x *APReportResponse) String() string {
 func (*APReportResponse) ProtoMessage() {}
 
 func (x *APReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[44]
+	mi := &file_log_v1_log_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4081,7 +4206,7 @@ func (x *APReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APReportResponse.ProtoReflect.Descriptor instead.
 func (*APReportResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{44}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *APReportResponse) GetEpoch() uint64 {
@@ -4136,7 +4261,7 @@ type APGetRequest struct {
 
 func (x *APGetRequest) Reset() {
 	*x = APGetRequest{}
-	mi := &file_log_v1_log_proto_msgTypes[45]
+	mi := &file_log_v1_log_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4273,7 @@ func (x *APGetRequest) String() string {
 func (*APGetRequest) ProtoMessage() {}
 
 func (x *APGetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[45]
+	mi := &file_log_v1_log_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4286,7 @@ func (x *APGetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APGetRequest.ProtoReflect.Descriptor instead.
 func (*APGetRequest) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{45}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *APGetRequest) GetKey() string {
@@ -4189,7 +4314,7 @@ type APGetResponse struct {
 
 func (x *APGetResponse) Reset() {
 	*x = APGetResponse{}
-	mi := &file_log_v1_log_proto_msgTypes[46]
+	mi := &file_log_v1_log_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4201,7 +4326,7 @@ func (x *APGetResponse) String() string {
 func (*APGetResponse) ProtoMessage() {}
 
 func (x *APGetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[46]
+	mi := &file_log_v1_log_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4214,7 +4339,7 @@ func (x *APGetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use APGetResponse.ProtoReflect.Descriptor instead.
 func (*APGetResponse) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{46}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *APGetResponse) GetVector() *Vector {
@@ -4254,7 +4379,7 @@ type CatalogNode struct {
 
 func (x *CatalogNode) Reset() {
 	*x = CatalogNode{}
-	mi := &file_log_v1_log_proto_msgTypes[47]
+	mi := &file_log_v1_log_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4266,7 +4391,7 @@ func (x *CatalogNode) String() string {
 func (*CatalogNode) ProtoMessage() {}
 
 func (x *CatalogNode) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[47]
+	mi := &file_log_v1_log_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4279,7 +4404,7 @@ func (x *CatalogNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogNode.ProtoReflect.Descriptor instead.
 func (*CatalogNode) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{47}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CatalogNode) GetName() string {
@@ -4351,7 +4476,7 @@ type CatalogKeyspace struct {
 
 func (x *CatalogKeyspace) Reset() {
 	*x = CatalogKeyspace{}
-	mi := &file_log_v1_log_proto_msgTypes[48]
+	mi := &file_log_v1_log_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4363,7 +4488,7 @@ func (x *CatalogKeyspace) String() string {
 func (*CatalogKeyspace) ProtoMessage() {}
 
 func (x *CatalogKeyspace) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[48]
+	mi := &file_log_v1_log_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4376,7 +4501,7 @@ func (x *CatalogKeyspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogKeyspace.ProtoReflect.Descriptor instead.
 func (*CatalogKeyspace) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{48}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CatalogKeyspace) GetId() uint64 {
@@ -4472,7 +4597,7 @@ type CatalogGroup struct {
 
 func (x *CatalogGroup) Reset() {
 	*x = CatalogGroup{}
-	mi := &file_log_v1_log_proto_msgTypes[49]
+	mi := &file_log_v1_log_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4484,7 +4609,7 @@ func (x *CatalogGroup) String() string {
 func (*CatalogGroup) ProtoMessage() {}
 
 func (x *CatalogGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[49]
+	mi := &file_log_v1_log_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4497,7 +4622,7 @@ func (x *CatalogGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGroup.ProtoReflect.Descriptor instead.
 func (*CatalogGroup) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{49}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CatalogGroup) GetMembers() []string {
@@ -4554,7 +4679,7 @@ type CatalogUser struct {
 
 func (x *CatalogUser) Reset() {
 	*x = CatalogUser{}
-	mi := &file_log_v1_log_proto_msgTypes[50]
+	mi := &file_log_v1_log_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4566,7 +4691,7 @@ func (x *CatalogUser) String() string {
 func (*CatalogUser) ProtoMessage() {}
 
 func (x *CatalogUser) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[50]
+	mi := &file_log_v1_log_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4579,7 +4704,7 @@ func (x *CatalogUser) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogUser.ProtoReflect.Descriptor instead.
 func (*CatalogUser) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{50}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *CatalogUser) GetName() string {
@@ -4614,7 +4739,7 @@ type CatalogToken struct {
 
 func (x *CatalogToken) Reset() {
 	*x = CatalogToken{}
-	mi := &file_log_v1_log_proto_msgTypes[51]
+	mi := &file_log_v1_log_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4626,7 +4751,7 @@ func (x *CatalogToken) String() string {
 func (*CatalogToken) ProtoMessage() {}
 
 func (x *CatalogToken) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[51]
+	mi := &file_log_v1_log_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4639,7 +4764,7 @@ func (x *CatalogToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogToken.ProtoReflect.Descriptor instead.
 func (*CatalogToken) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{51}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CatalogToken) GetId() string {
@@ -4674,7 +4799,7 @@ type CatalogRole struct {
 
 func (x *CatalogRole) Reset() {
 	*x = CatalogRole{}
-	mi := &file_log_v1_log_proto_msgTypes[52]
+	mi := &file_log_v1_log_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +4811,7 @@ func (x *CatalogRole) String() string {
 func (*CatalogRole) ProtoMessage() {}
 
 func (x *CatalogRole) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[52]
+	mi := &file_log_v1_log_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +4824,7 @@ func (x *CatalogRole) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogRole.ProtoReflect.Descriptor instead.
 func (*CatalogRole) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{52}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CatalogRole) GetName() string {
@@ -4728,7 +4853,7 @@ type CatalogGrant struct {
 
 func (x *CatalogGrant) Reset() {
 	*x = CatalogGrant{}
-	mi := &file_log_v1_log_proto_msgTypes[53]
+	mi := &file_log_v1_log_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4740,7 +4865,7 @@ func (x *CatalogGrant) String() string {
 func (*CatalogGrant) ProtoMessage() {}
 
 func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[53]
+	mi := &file_log_v1_log_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4753,7 +4878,7 @@ func (x *CatalogGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGrant.ProtoReflect.Descriptor instead.
 func (*CatalogGrant) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{53}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CatalogGrant) GetKeyspace() uint64 {
@@ -4798,7 +4923,7 @@ type CatalogGossip struct {
 
 func (x *CatalogGossip) Reset() {
 	*x = CatalogGossip{}
-	mi := &file_log_v1_log_proto_msgTypes[54]
+	mi := &file_log_v1_log_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4810,7 +4935,7 @@ func (x *CatalogGossip) String() string {
 func (*CatalogGossip) ProtoMessage() {}
 
 func (x *CatalogGossip) ProtoReflect() protoreflect.Message {
-	mi := &file_log_v1_log_proto_msgTypes[54]
+	mi := &file_log_v1_log_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4823,7 +4948,7 @@ func (x *CatalogGossip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogGossip.ProtoReflect.Descriptor instead.
 func (*CatalogGossip) Descriptor() ([]byte, []int) {
-	return file_log_v1_log_proto_rawDescGZIP(), []int{54}
+	return file_log_v1_log_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CatalogGossip) GetNumber() uint64 {
@@ -5082,7 +5207,7 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
-	"takes_over\x18\x03 \x01(\bR\ttakesOver\"\xcb\x03\n" +
+	"takes_over\x18\x03 \x01(\bR\ttakesOver\"\xf4\x03\n" +
 	"\x05Write\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\x06R\x05actor\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x14\n" +
@@ -5103,7 +5228,12 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\vdeadline_ms\x18\x14 \x01(\x04R\n" +
 	"deadlineMs\x12\x18\n" +
 	"\aexpired\x18\x15 \x01(\bR\aexpired\x12\x12\n" +
-	"\x04deps\x18\x16 \x01(\fR\x04deps\"3\n" +
+	"\x04deps\x18\x16 \x01(\fR\x04deps\x12'\n" +
+	"\x04fold\x18\x17 \x01(\v2\x13.dialkv.log.v1.FoldR\x04fold\"\\\n" +
+	"\x04Fold\x12&\n" +
+	"\x04dots\x18\x01 \x03(\v2\x12.dialkv.log.v1.DotR\x04dots\x12\x16\n" +
+	"\x06merged\x18\x02 \x01(\x12R\x06merged\x12\x14\n" +
+	"\x05folds\x18\x03 \x01(\x04R\x05folds\"3\n" +
 	"\x03Dot\x12\x14\n" +
 	"\x05actor\x18\x01 \x01(\x06R\x05actor\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\"\\\n" +
@@ -5121,12 +5251,14 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05field\x18\b \x01(\tR\x05field\x12$\n" +
 	"\x03sum\x18\t \x01(\v2\x12.dialkv.log.v1.SumR\x03sum\x12\x1f\n" +
 	"\vdeadline_ms\x18\x14 \x01(\x04R\n" +
-	"deadlineMs\"e\n" +
+	"deadlineMs\"\x93\x01\n" +
 	"\x03Sum\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x12R\x05total\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12\x10\n" +
 	"\x03off\x18\x03 \x01(\x12R\x03off\x12\"\n" +
-	"\x02by\x18\x04 \x01(\v2\x12.dialkv.log.v1.DotR\x02by\"\xc8\x01\n" +
+	"\x02by\x18\x04 \x01(\v2\x12.dialkv.log.v1.DotR\x02by\x12\x16\n" +
+	"\x06merged\x18\x05 \x01(\x12R\x06merged\x12\x14\n" +
+	"\x05folds\x18\x06 \x01(\x04R\x05folds\"\xc8\x01\n" +
 	"\x06Vector\x12\x16\n" +
 	"\x06actors\x18\x01 \x03(\x06R\x06actors\x12\x18\n" +
 	"\anumbers\x18\x02 \x03(\x04R\anumbers\x12\x14\n" +
@@ -5135,26 +5267,30 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\aversion\x18\x05 \x01(\rR\aversion\x12\x14\n" +
 	"\x05bytes\x18\x06 \x01(\x04R\x05bytes\x12\x12\n" +
 	"\x04deps\x18\a \x01(\fR\x04deps\x12\x16\n" +
-	"\x06closed\x18\b \x01(\x04R\x06closed\"K\n" +
+	"\x06closed\x18\b \x01(\x04R\x06closed\"\x87\x01\n" +
 	"\aClosure\x12\x16\n" +
 	"\x06actors\x18\x01 \x03(\x06R\x06actors\x12\x12\n" +
 	"\x04ends\x18\x02 \x03(\x04R\x04ends\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\x04R\x05after\"\x8b\x01\n" +
+	"\x05after\x18\x03 \x01(\x04R\x05after\x12 \n" +
+	"\vprovisional\x18\x04 \x01(\x06R\vprovisional\x12\x18\n" +
+	"\adropped\x18\x05 \x01(\rR\adropped\"\x8b\x01\n" +
 	"\tPlacement\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x18\n" +
 	"\amembers\x18\x02 \x03(\tR\amembers\x12\x18\n" +
 	"\ajoining\x18\x03 \x03(\tR\ajoining\x12\x18\n" +
 	"\aleaving\x18\x04 \x03(\tR\aleaving\x12\x1a\n" +
-	"\bcomplete\x18\x05 \x01(\bR\bcomplete\"O\n" +
+	"\bcomplete\x18\x05 \x01(\bR\bcomplete\"\x92\x01\n" +
 	"\x04Held\x12-\n" +
 	"\x06vector\x18\x01 \x01(\v2\x15.dialkv.log.v1.VectorR\x06vector\x12\x18\n" +
-	"\aemptied\x18\x02 \x01(\x04R\aemptied\"\xd0\x01\n" +
+	"\aemptied\x18\x02 \x01(\x04R\aemptied\x12#\n" +
+	"\rclosed_writes\x18\x03 \x01(\x04R\fclosedWrites\x12\x1c\n" +
+	"\tforgotten\x18\x04 \x01(\x04R\tforgotten\"\xd0\x01\n" +
 	"\x05Frame\x12,\n" +
 	"\x05hello\x18\x01 \x01(\v2\x14.dialkv.log.v1.HelloH\x00R\x05hello\x122\n" +
 	"\aentries\x18\x02 \x01(\v2\x16.dialkv.log.v1.EntriesH\x00R\aentries\x12&\n" +
 	"\x03ack\x18\x03 \x01(\v2\x12.dialkv.log.v1.AckH\x00R\x03ack\x125\n" +
 	"\bsnapshot\x18\x04 \x01(\v2\x17.dialkv.log.v1.SnapshotH\x00R\bsnapshotB\x06\n" +
-	"\x04kind\"\xc9\x01\n" +
+	"\x04kind\"\xe1\x01\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12-\n" +
 	"\x06vector\x18\x02 \x01(\v2\x15.dialkv.log.v1.VectorR\x06vector\x12\x14\n" +
@@ -5163,7 +5299,8 @@ const file_log_v1_log_proto_rawDesc = "" +
 	"\x05lives\x18\x05 \x03(\x06R\x05lives\x12\x16\n" +
 	"\x06closed\x18\x06 \x01(\x04R\x06closed\x12\x1d\n" +
 	"\n" +
-	"joins_rows\x18\a \x01(\bR\tjoinsRows\"\xdd\x01\n" +
+	"joins_rows\x18\a \x01(\bR\tjoinsRows\x12\x16\n" +
+	"\x06unused\x18\b \x03(\x06R\x06unused\"\xdd\x01\n" +
 	"\aEntries\x12\x16\n" +
 	"\x06writes\x18\x01 \x03(\fR\x06writes\x12\x14\n" +
 	"\x05probe\x18\x02 \x01(\x04R\x05probe\x12-\n" +
@@ -5291,7 +5428,7 @@ func file_log_v1_log_proto_rawDescGZIP() []byte {
 }
 
 var file_log_v1_log_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_log_v1_log_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_log_v1_log_proto_goTypes = []any{
 	(Command_Op)(0),           // 0: dialkv.log.v1.Command.Op
 	(Command_Condition)(0),    // 1: dialkv.log.v1.Command.Condition
@@ -5324,35 +5461,36 @@ var file_log_v1_log_proto_goTypes = []any{
 	(*AppliedRequest)(nil),    // 28: dialkv.log.v1.AppliedRequest
 	(*AppliedResponse)(nil),   // 29: dialkv.log.v1.AppliedResponse
 	(*Write)(nil),             // 30: dialkv.log.v1.Write
-	(*Dot)(nil),               // 31: dialkv.log.v1.Dot
-	(*Executed)(nil),          // 32: dialkv.log.v1.Executed
-	(*Siblings)(nil),          // 33: dialkv.log.v1.Siblings
-	(*Sibling)(nil),           // 34: dialkv.log.v1.Sibling
-	(*Sum)(nil),               // 35: dialkv.log.v1.Sum
-	(*Vector)(nil),            // 36: dialkv.log.v1.Vector
-	(*Closure)(nil),           // 37: dialkv.log.v1.Closure
-	(*Placement)(nil),         // 38: dialkv.log.v1.Placement
-	(*Held)(nil),              // 39: dialkv.log.v1.Held
-	(*Frame)(nil),             // 40: dialkv.log.v1.Frame
-	(*Hello)(nil),             // 41: dialkv.log.v1.Hello
-	(*Entries)(nil),           // 42: dialkv.log.v1.Entries
-	(*Ack)(nil),               // 43: dialkv.log.v1.Ack
-	(*Snapshot)(nil),          // 44: dialkv.log.v1.Snapshot
-	(*SnapshotRow)(nil),       // 45: dialkv.log.v1.SnapshotRow
-	(*APRequest)(nil),         // 46: dialkv.log.v1.APRequest
-	(*APResponse)(nil),        // 47: dialkv.log.v1.APResponse
-	(*APReportRequest)(nil),   // 48: dialkv.log.v1.APReportRequest
-	(*APReportResponse)(nil),  // 49: dialkv.log.v1.APReportResponse
-	(*APGetRequest)(nil),      // 50: dialkv.log.v1.APGetRequest
-	(*APGetResponse)(nil),     // 51: dialkv.log.v1.APGetResponse
-	(*CatalogNode)(nil),       // 52: dialkv.log.v1.CatalogNode
-	(*CatalogKeyspace)(nil),   // 53: dialkv.log.v1.CatalogKeyspace
-	(*CatalogGroup)(nil),      // 54: dialkv.log.v1.CatalogGroup
-	(*CatalogUser)(nil),       // 55: dialkv.log.v1.CatalogUser
-	(*CatalogToken)(nil),      // 56: dialkv.log.v1.CatalogToken
-	(*CatalogRole)(nil),       // 57: dialkv.log.v1.CatalogRole
-	(*CatalogGrant)(nil),      // 58: dialkv.log.v1.CatalogGrant
-	(*CatalogGossip)(nil),     // 59: dialkv.log.v1.CatalogGossip
+	(*Fold)(nil),              // 31: dialkv.log.v1.Fold
+	(*Dot)(nil),               // 32: dialkv.log.v1.Dot
+	(*Executed)(nil),          // 33: dialkv.log.v1.Executed
+	(*Siblings)(nil),          // 34: dialkv.log.v1.Siblings
+	(*Sibling)(nil),           // 35: dialkv.log.v1.Sibling
+	(*Sum)(nil),               // 36: dialkv.log.v1.Sum
+	(*Vector)(nil),            // 37: dialkv.log.v1.Vector
+	(*Closure)(nil),           // 38: dialkv.log.v1.Closure
+	(*Placement)(nil),         // 39: dialkv.log.v1.Placement
+	(*Held)(nil),              // 40: dialkv.log.v1.Held
+	(*Frame)(nil),             // 41: dialkv.log.v1.Frame
+	(*Hello)(nil),             // 42: dialkv.log.v1.Hello
+	(*Entries)(nil),           // 43: dialkv.log.v1.Entries
+	(*Ack)(nil),               // 44: dialkv.log.v1.Ack
+	(*Snapshot)(nil),          // 45: dialkv.log.v1.Snapshot
+	(*SnapshotRow)(nil),       // 46: dialkv.log.v1.SnapshotRow
+	(*APRequest)(nil),         // 47: dialkv.log.v1.APRequest
+	(*APResponse)(nil),        // 48: dialkv.log.v1.APResponse
+	(*APReportRequest)(nil),   // 49: dialkv.log.v1.APReportRequest
+	(*APReportResponse)(nil),  // 50: dialkv.log.v1.APReportResponse
+	(*APGetRequest)(nil),      // 51: dialkv.log.v1.APGetRequest
+	(*APGetResponse)(nil),     // 52: dialkv.log.v1.APGetResponse
+	(*CatalogNode)(nil),       // 53: dialkv.log.v1.CatalogNode
+	(*CatalogKeyspace)(nil),   // 54: dialkv.log.v1.CatalogKeyspace
+	(*CatalogGroup)(nil),      // 55: dialkv.log.v1.CatalogGroup
+	(*CatalogUser)(nil),       // 56: dialkv.log.v1.CatalogUser
+	(*CatalogToken)(nil),      // 57: dialkv.log.v1.CatalogToken
+	(*CatalogRole)(nil),       // 58: dialkv.log.v1.CatalogRole
+	(*CatalogGrant)(nil),      // 59: dialkv.log.v1.CatalogGrant
+	(*CatalogGossip)(nil),     // 60: dialkv.log.v1.CatalogGossip
 }
 var file_log_v1_log_proto_depIdxs = []int32{
 	6,  // 0: dialkv.log.v1.Batch.commands:type_name -> dialkv.log.v1.Command
@@ -5378,40 +5516,42 @@ var file_log_v1_log_proto_depIdxs = []int32{
 	25, // 20: dialkv.log.v1.CPResponse.term:type_name -> dialkv.log.v1.TermResponse
 	27, // 21: dialkv.log.v1.CPResponse.read_index:type_name -> dialkv.log.v1.ReadIndexResponse
 	29, // 22: dialkv.log.v1.CPResponse.applied:type_name -> dialkv.log.v1.AppliedResponse
-	31, // 23: dialkv.log.v1.Write.supersedes:type_name -> dialkv.log.v1.Dot
-	36, // 24: dialkv.log.v1.Write.merged:type_name -> dialkv.log.v1.Vector
-	31, // 25: dialkv.log.v1.Executed.dot:type_name -> dialkv.log.v1.Dot
-	34, // 26: dialkv.log.v1.Siblings.siblings:type_name -> dialkv.log.v1.Sibling
-	35, // 27: dialkv.log.v1.Sibling.sum:type_name -> dialkv.log.v1.Sum
-	31, // 28: dialkv.log.v1.Sum.by:type_name -> dialkv.log.v1.Dot
-	36, // 29: dialkv.log.v1.Held.vector:type_name -> dialkv.log.v1.Vector
-	41, // 30: dialkv.log.v1.Frame.hello:type_name -> dialkv.log.v1.Hello
-	42, // 31: dialkv.log.v1.Frame.entries:type_name -> dialkv.log.v1.Entries
-	43, // 32: dialkv.log.v1.Frame.ack:type_name -> dialkv.log.v1.Ack
-	44, // 33: dialkv.log.v1.Frame.snapshot:type_name -> dialkv.log.v1.Snapshot
-	36, // 34: dialkv.log.v1.Hello.vector:type_name -> dialkv.log.v1.Vector
-	36, // 35: dialkv.log.v1.Entries.vector:type_name -> dialkv.log.v1.Vector
-	36, // 36: dialkv.log.v1.Ack.durable:type_name -> dialkv.log.v1.Vector
-	36, // 37: dialkv.log.v1.Snapshot.vector:type_name -> dialkv.log.v1.Vector
-	45, // 38: dialkv.log.v1.Snapshot.rows:type_name -> dialkv.log.v1.SnapshotRow
-	31, // 39: dialkv.log.v1.SnapshotRow.held:type_name -> dialkv.log.v1.Dot
-	50, // 40: dialkv.log.v1.APRequest.get:type_name -> dialkv.log.v1.APGetRequest
-	48, // 41: dialkv.log.v1.APRequest.report:type_name -> dialkv.log.v1.APReportRequest
-	51, // 42: dialkv.log.v1.APResponse.get:type_name -> dialkv.log.v1.APGetResponse
-	49, // 43: dialkv.log.v1.APResponse.report:type_name -> dialkv.log.v1.APReportResponse
-	36, // 44: dialkv.log.v1.APReportResponse.holds:type_name -> dialkv.log.v1.Vector
-	36, // 45: dialkv.log.v1.APGetRequest.vector:type_name -> dialkv.log.v1.Vector
-	36, // 46: dialkv.log.v1.APGetResponse.vector:type_name -> dialkv.log.v1.Vector
-	34, // 47: dialkv.log.v1.APGetResponse.siblings:type_name -> dialkv.log.v1.Sibling
-	4,  // 48: dialkv.log.v1.CatalogNode.state:type_name -> dialkv.log.v1.CatalogNode.State
-	54, // 49: dialkv.log.v1.CatalogKeyspace.placement:type_name -> dialkv.log.v1.CatalogGroup
-	56, // 50: dialkv.log.v1.CatalogUser.tokens:type_name -> dialkv.log.v1.CatalogToken
-	58, // 51: dialkv.log.v1.CatalogRole.grants:type_name -> dialkv.log.v1.CatalogGrant
-	52, // [52:52] is the sub-list for method output_type
-	52, // [52:52] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	32, // 23: dialkv.log.v1.Write.supersedes:type_name -> dialkv.log.v1.Dot
+	37, // 24: dialkv.log.v1.Write.merged:type_name -> dialkv.log.v1.Vector
+	31, // 25: dialkv.log.v1.Write.fold:type_name -> dialkv.log.v1.Fold
+	32, // 26: dialkv.log.v1.Fold.dots:type_name -> dialkv.log.v1.Dot
+	32, // 27: dialkv.log.v1.Executed.dot:type_name -> dialkv.log.v1.Dot
+	35, // 28: dialkv.log.v1.Siblings.siblings:type_name -> dialkv.log.v1.Sibling
+	36, // 29: dialkv.log.v1.Sibling.sum:type_name -> dialkv.log.v1.Sum
+	32, // 30: dialkv.log.v1.Sum.by:type_name -> dialkv.log.v1.Dot
+	37, // 31: dialkv.log.v1.Held.vector:type_name -> dialkv.log.v1.Vector
+	42, // 32: dialkv.log.v1.Frame.hello:type_name -> dialkv.log.v1.Hello
+	43, // 33: dialkv.log.v1.Frame.entries:type_name -> dialkv.log.v1.Entries
+	44, // 34: dialkv.log.v1.Frame.ack:type_name -> dialkv.log.v1.Ack
+	45, // 35: dialkv.log.v1.Frame.snapshot:type_name -> dialkv.log.v1.Snapshot
+	37, // 36: dialkv.log.v1.Hello.vector:type_name -> dialkv.log.v1.Vector
+	37, // 37: dialkv.log.v1.Entries.vector:type_name -> dialkv.log.v1.Vector
+	37, // 38: dialkv.log.v1.Ack.durable:type_name -> dialkv.log.v1.Vector
+	37, // 39: dialkv.log.v1.Snapshot.vector:type_name -> dialkv.log.v1.Vector
+	46, // 40: dialkv.log.v1.Snapshot.rows:type_name -> dialkv.log.v1.SnapshotRow
+	32, // 41: dialkv.log.v1.SnapshotRow.held:type_name -> dialkv.log.v1.Dot
+	51, // 42: dialkv.log.v1.APRequest.get:type_name -> dialkv.log.v1.APGetRequest
+	49, // 43: dialkv.log.v1.APRequest.report:type_name -> dialkv.log.v1.APReportRequest
+	52, // 44: dialkv.log.v1.APResponse.get:type_name -> dialkv.log.v1.APGetResponse
+	50, // 45: dialkv.log.v1.APResponse.report:type_name -> dialkv.log.v1.APReportResponse
+	37, // 46: dialkv.log.v1.APReportResponse.holds:type_name -> dialkv.log.v1.Vector
+	37, // 47: dialkv.log.v1.APGetRequest.vector:type_name -> dialkv.log.v1.Vector
+	37, // 48: dialkv.log.v1.APGetResponse.vector:type_name -> dialkv.log.v1.Vector
+	35, // 49: dialkv.log.v1.APGetResponse.siblings:type_name -> dialkv.log.v1.Sibling
+	4,  // 50: dialkv.log.v1.CatalogNode.state:type_name -> dialkv.log.v1.CatalogNode.State
+	55, // 51: dialkv.log.v1.CatalogKeyspace.placement:type_name -> dialkv.log.v1.CatalogGroup
+	57, // 52: dialkv.log.v1.CatalogUser.tokens:type_name -> dialkv.log.v1.CatalogToken
+	59, // 53: dialkv.log.v1.CatalogRole.grants:type_name -> dialkv.log.v1.CatalogGrant
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_log_v1_log_proto_init() }
@@ -5429,17 +5569,17 @@ func file_log_v1_log_proto_init() {
 		(*CPResponse_ReadIndex)(nil),
 		(*CPResponse_Applied)(nil),
 	}
-	file_log_v1_log_proto_msgTypes[35].OneofWrappers = []any{
+	file_log_v1_log_proto_msgTypes[36].OneofWrappers = []any{
 		(*Frame_Hello)(nil),
 		(*Frame_Entries)(nil),
 		(*Frame_Ack)(nil),
 		(*Frame_Snapshot)(nil),
 	}
-	file_log_v1_log_proto_msgTypes[41].OneofWrappers = []any{
+	file_log_v1_log_proto_msgTypes[42].OneofWrappers = []any{
 		(*APRequest_Get)(nil),
 		(*APRequest_Report)(nil),
 	}
-	file_log_v1_log_proto_msgTypes[42].OneofWrappers = []any{
+	file_log_v1_log_proto_msgTypes[43].OneofWrappers = []any{
 		(*APResponse_Get)(nil),
 		(*APResponse_Report)(nil),
 	}
@@ -5451,7 +5591,7 @@ func file_log_v1_log_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_log_v1_log_proto_rawDesc), len(file_log_v1_log_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   55,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

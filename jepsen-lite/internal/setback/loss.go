@@ -42,7 +42,7 @@ type closedActor struct{ id, end, closure uint64 }
 // closedActors returns the closed actors of each group in a node's copy of the catalog. After an error it returns
 // those that it has read, and the checkers then require fewer writes.
 func (r *Recorder) closedActors(ctx context.Context, node string) map[store.GroupID][]closedActor {
-	actors := map[store.GroupID][]closedActor{}
+	actors, numbers := map[store.GroupID][]closedActor{}, map[store.GroupID][]uint64{}
 	for request := (&kvpb.DumpRequest{KeyspaceId: store.CatalogKeyspace}); ; {
 		page, _ := clusterstate.Call(ctx, r.cluster, node, answerLimit, kvpb.AdminClient.Dump, request)
 		for _, item := range page.GetItems() {
@@ -53,6 +53,10 @@ func (r *Recorder) closedActors(ctx context.Context, node string) map[store.Grou
 			if err != nil || proto.Unmarshal(slices.Concat(item.GetValues()...), &closure) != nil {
 				continue
 			}
+			kept := len(numbers[group]) - int(closure.Dropped)
+			dropped := numbers[group][max(kept, 0):]
+			actors[group] = slices.DeleteFunc(actors[group], func(a closedActor) bool { return slices.Contains(dropped, a.closure) })
+			numbers[group] = append(numbers[group], number)
 			for i := range min(len(closure.Actors), len(closure.Ends)) {
 				actors[group] = append(actors[group], closedActor{closure.Actors[i], closure.Ends[i], number})
 			}

@@ -109,7 +109,7 @@ func (cs *Commands) createCommand() *cobra.Command {
 	cli.Complete(cmd, "mode", "cp", "ap")
 	cli.Complete(cmd, "conflict", store.PolicyNames...)
 	f.StringVar(&r.W, "w", "", "ap: replicas that must hold a write: local, majority or all (default local)")
-	f.StringVar(&r.Durability, "durability", "", "ap: "+strings.Join(store.DurabilityNames, ", ")+" (default fsync); with memory, each start of a node makes tokens 12 bytes longer, and after about 400 starts they are too large")
+	f.StringVar(&r.Durability, "durability", "", "ap: "+strings.Join(store.DurabilityNames, ", ")+" (default fsync)")
 	cli.Complete(cmd, "w", "local", "majority", "all")
 	cli.Complete(cmd, "durability", store.DurabilityNames...)
 	f.DurationVar(&patience, "timeout", 20*time.Second, "how long to wait until every group is ready")

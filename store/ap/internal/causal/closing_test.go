@@ -6,8 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"pgregory.net/rapid"
-
 	"github.com/dialkv/dialkv/internal/link/linktest"
 )
 
@@ -179,7 +177,8 @@ func (m *model) hear(i int) error {
 	if m.closed == nil || !m.isMember(i) {
 		return nil
 	}
-	for a, n := range m.closed.ends {
+	for a := range m.closed.archive.ends {
+		n := m.closed.Get(a)
 		switch {
 		case m.guess && n > 0:
 			r.vector[a] = max(r.vector[a], n)
@@ -236,7 +235,7 @@ func (m *model) report(i int) {
 		m.sync(i)
 	}
 	r := m.replicas[i]
-	said := Report{Node: fmt.Sprint(i), Epoch: uint64(r.epoch), Actor: r.actor, Holds: r.vector.Clone(), Hears: map[string]Actor{}}
+	said := Report{Node: fmt.Sprint(i), Epoch: uint64(r.epoch), Actor: r.actor, Holds: r.vector.History(), Hears: map[string]Actor{}}
 	for j := range m.replicas {
 		if s := m.streams[[2]int{j, i}]; s != nil && j != i {
 			said.Hears[fmt.Sprint(j)] = s.life
@@ -273,7 +272,7 @@ func (m *model) decide() error {
 	if len(ends) == 0 {
 		return nil
 	}
-	m.closed = m.closed.With(m.closed.Number()+1, ends)
+	m.closed = m.closed.With(m.closed.Number()+1, Closure{Ends: ends})
 	m.reports = nil
 	m.owed = append(m.owed, owed{ends, map[int]bool{}})
 	for i, in := range m.placements[m.epoch] {
@@ -292,7 +291,7 @@ func (m *model) decide() error {
 // wrong is what a wrong way makes of the reports.
 func (m *model) wrong(reports []Report) {
 	if m.asMuch {
-		all := Vector{}
+		all := NewHistory(nil, nil)
 		for _, r := range reports {
 			all.Join(r.Holds)
 		}
@@ -346,7 +345,7 @@ func TestModelClosesActors(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		if closed += m.closed.Number(); m.closed != nil {
-			actors += len(m.closed.ends)
+			actors += m.closed.Totals().Closed
 		}
 	}
 	t.Logf("%d closures of %d actors in %d runs", closed, actors, seeds)
@@ -381,52 +380,4 @@ func TestModelCatchesWrongClosings(t *testing.T) {
 			t.Error("it passed")
 		})
 	}
-}
-
-// A vector is what is left of it and the number up to which it has what was closed.
-func TestNumberStandsForWhatWasClosed(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		var c *Closures
-		for range rapid.IntRange(0, 4).Draw(t, "closures") {
-			next := Vector{}
-			for range rapid.IntRange(1, 3).Draw(t, "actors") {
-				a := Actor(rapid.Uint64Range(1, 12).Draw(t, "actor"))
-				if _, closed := c.End(a); !closed {
-					next[a] = rapid.Uint64Range(0, 3).Draw(t, "end")
-				}
-			}
-			c = c.With(c.Number()+rapid.Uint64Range(1, 3).Draw(t, "step"), next)
-		}
-		v := Vector{}
-		for range rapid.IntRange(0, 12).Draw(t, "seen") {
-			v[Actor(rapid.Uint64Range(1, 16).Draw(t, "actor"))] = rapid.Uint64Range(1, 3).Draw(t, "n")
-		}
-		if all, ok := c.Up(c.Number()); ok && rapid.Bool().Draw(t, "covers") {
-			v.Join(all)
-		}
-		maps.DeleteFunc(v, func(_ Actor, n uint64) bool { return n == 0 })
-		for _, d := range c.Beyond(v) {
-			n, _ := c.End(d.Actor)
-			v[d.Actor] = n
-		}
-		maps.DeleteFunc(v, func(_ Actor, n uint64) bool { return n == 0 })
-		number := c.Covered(v, 0)
-		back, ok := c.Up(number)
-		if !ok {
-			t.Fatalf("%d is not known, of %d", number, c.Number())
-		}
-		back.Join(c.Open(v, number))
-		if !slices.Equal(back.Dots(), v.Dots()) {
-			t.Errorf("%s is %s behind %d, which is %s", v, c.Open(v, number), number, back)
-		}
-		if _, ok := c.Up(c.Number() + 1); ok || c.Knows(c.Number()+1) {
-			t.Error("a closure is known that there is not")
-		}
-		if known, all := c.Since(number), c.Since(0); len(known) > len(all) || len(known) > 0 && known[0] <= number {
-			t.Errorf("behind %d of %v come %v", number, all, known)
-		}
-		if n := c.Sum(number) + c.Open(v, number).Sum(); n != v.Sum() {
-			t.Errorf("%d writes are %d", v.Sum(), n)
-		}
-	})
 }

@@ -22,16 +22,18 @@ import (
 // anomalies of Baquero, Almeida and Lerche, "The Problem with Embedded CRDT Counters and a
 // Solution", PaPoC 2016.
 type Sum struct {
-	Total int64  // of all increments from the start of this sum up to the sibling's dot
-	Base  uint64 // increments up to this number are deleted
-	Off   int64  // the deleted part of Total
-	By    Dot    // the delete that set Base; zero in a new sum
+	Total  int64  // of all increments from the start of this sum up to the sibling's dot
+	Base   uint64 // increments up to this number are deleted
+	Off    int64  // the deleted part of Total
+	By     Dot    // the delete that set Base; zero in a new sum
+	Merged Merged // counts until the sibling is gone
 }
 
 // Value returns the sum of the increments that are not deleted. After several concurrent deletes it
 // may exceed 64 bits, although no total does.
 func (s Sum) Value() *big.Int {
-	return new(big.Int).Sub(big.NewInt(s.Total), big.NewInt(s.Off))
+	value := new(big.Int).Sub(big.NewInt(s.Total), big.NewInt(s.Off))
+	return value.Add(value, big.NewInt(s.Merged.Value))
 }
 
 // Count is the effect of a write on a counter: it adds Delta or, with Write.Delete, removes what it
@@ -39,6 +41,7 @@ func (s Sum) Value() *big.Int {
 type Count struct {
 	Delta  int64
 	Totals []int64 // of the siblings in Write.Supersedes, as the coordinator had them
+	Fold   *Fold   // optional part of an increment
 }
 
 // Gone reports whether all increments of the sibling are deleted. Such a sibling is kept until no
@@ -58,7 +61,7 @@ func Alive(siblings []Sibling) []Sibling {
 func Total(siblings []Sibling) *big.Int {
 	sum := new(big.Int)
 	for _, s := range siblings {
-		if s.Sum != nil {
+		if s.Sum != nil && !s.Gone() {
 			sum.Add(sum, s.Sum.Value())
 		}
 	}
@@ -79,7 +82,7 @@ func Counted(siblings []Sibling, actor Actor) (supersedes []Dot, totals []int64)
 func count(siblings []Sibling, w Write) []Sibling {
 	next := slices.Clone(siblings)
 	if !w.Delete {
-		return put(next, increment(next, w))
+		return w.Count.Fold.apply(put(next, increment(next, w)))
 	}
 	for i, d := range w.Supersedes {
 		at := slices.IndexFunc(next, func(s Sibling) bool { return s.Dot.Actor == d.Actor })
@@ -123,7 +126,7 @@ func counter(siblings []Sibling) bool { return len(siblings) > 0 && siblings[0].
 
 // mergeCounter is Merge for a counter. Of two siblings of one actor, it keeps the later one, with
 // the larger deleted part.
-func mergeCounter(local []Sibling, have Vector, remote []Sibling, theirs Vector) []Sibling {
+func mergeCounter(local []Sibling, have Writes, remote []Sibling, theirs Writes) []Sibling {
 	var merged []Sibling
 	for _, s := range local {
 		i := slices.IndexFunc(remote, func(r Sibling) bool { return r.Dot.Actor == s.Dot.Actor })
@@ -151,11 +154,12 @@ func (s Sibling) join(other Sibling) Sibling {
 	if other.Dot.N > s.Dot.N {
 		s, other = other, s
 	}
-	if other.Sum.Base > s.Sum.Base {
-		sum := *s.Sum
+	sum := *s.Sum
+	if other.Sum.Base > sum.Base {
 		sum.Base, sum.Off, sum.By = other.Sum.Base, other.Sum.Off, other.Sum.By
-		s.Sum = &sum
 	}
+	sum.Merged = sum.Merged.later(other.Sum.Merged)
+	s.Sum = &sum
 	return s
 }
 
@@ -169,6 +173,6 @@ func Settled(siblings []Sibling, applied func(Dot) bool) []Sibling {
 // Same reports whether two replicas hold the same siblings of a key.
 func Same(a, b []Sibling) bool {
 	return slices.EqualFunc(a, b, func(a, b Sibling) bool {
-		return a.Dot == b.Dot && (a.Sum == nil || b.Sum == nil || a.Sum.Base == b.Sum.Base)
+		return a.Dot == b.Dot && (a.Sum == nil || b.Sum == nil || a.Sum.Base == b.Sum.Base && a.Sum.Merged == b.Sum.Merged)
 	})
 }

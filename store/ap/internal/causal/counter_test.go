@@ -23,6 +23,7 @@ type countVariant struct {
 	foldAtOnce bool // a delete takes an actor's sum away whole, or not at all (planted bug M36)
 	noBase     bool // what is gone is dropped at once
 	saidIsHere bool // a delete is settled when all have it, whatever else they have
+	foldClosed bool // sums are folded as soon as their actors are closed
 }
 
 type countWrite struct {
@@ -41,9 +42,9 @@ type countReplica struct {
 	vector   Vector
 	siblings []Sibling
 	log      []countEntry
-	said     []Vector // by each peer, last
-	had      []Vector // of it, settled
-	next     []Vector // of it, waited for
+	reports  []Report // of the current round, in the order of the replicas
+	known    *Closures
+	foldable *Closures
 }
 
 // countState is a state on its way to another replica.
@@ -58,13 +59,15 @@ type countModel struct {
 	flying   map[[2]int]countState
 	written  map[Dot]*countWrite
 	actors   Actor
+	closed   *Closures
+	folds    int
 }
 
 func newCountModel(n int, v countVariant) *countModel {
 	m := &countModel{countVariant: v, flying: map[[2]int]countState{}, written: map[Dot]*countWrite{}}
 	for range n {
 		m.actors++
-		m.replicas = append(m.replicas, &countReplica{actor: m.actors, vector: Vector{}, said: make([]Vector, n), had: make([]Vector, n), next: make([]Vector, n)})
+		m.replicas = append(m.replicas, &countReplica{actor: m.actors, vector: Vector{}})
 	}
 	return m
 }
@@ -76,7 +79,7 @@ func (m *countModel) step(draw func(n int) int) error {
 	switch dice := draw(100); {
 	case dice < 25:
 		m.write(r, Write{Count: &Count{Delta: int64(draw(19) - 9)}})
-	case dice < 35:
+	case dice < 28:
 		m.write(r, Write{Count: &Count{}, Delete: true})
 	case dice < 55:
 		m.deliver(i, j)
@@ -84,9 +87,15 @@ func (m *countModel) step(draw func(n int) int) error {
 		m.flying[[2]int{i, j}] = countState{r.siblings, r.vector.Clone()}
 	case dice < 60: // and arrives, at any time
 		m.land(i, j)
-	case dice < 82:
-		m.replicas[j].said[i] = r.vector.Clone()
-	case dice < 83:
+	case dice < 65:
+		m.progress(draw)
+	case dice < 68:
+		m.close()
+	case dice < 76:
+		r.known = m.closed
+	case dice < 84:
+		m.ask(r, 1+j)
+	case dice < 95:
 		m.actors++
 		r.actor = m.actors
 	default:
@@ -103,6 +112,10 @@ func (m *countModel) write(r *countReplica, w Write) {
 		}
 	} else {
 		w.Supersedes, w.Count.Totals = Counted(r.siblings, r.actor)
+		if fold := NewFold(r.siblings, r.known); fold != nil && (r.foldable == r.known || m.foldClosed) {
+			w.Count.Fold = fold
+			m.folds++
+		}
 	}
 	written := &countWrite{Write: w, seen: r.vector.Clone()}
 	m.written[w.Dot] = written
@@ -154,32 +167,73 @@ func (m *countModel) land(from, to int) {
 	r.log = append(r.log, countEntry{merged: s.vector})
 }
 
-// sweep drops what is settled, as package ap does.
-func (m *countModel) sweep(r *countReplica) {
-	for p := range m.replicas {
-		if r.next[p] == nil {
-			r.next[p] = r.said[p]
-		}
-		if r.next[p] != nil && (m.saidIsHere || r.vector.Covers(r.next[p])) {
-			r.had[p], r.next[p] = r.next[p], nil
-		}
-	}
-	r.siblings = Settled(r.siblings, func(d Dot) bool {
-		for p, other := range m.replicas {
-			if other != r && !r.had[p].Has(d) {
-				return false
+// progress takes most of the steps that lead to a fold.
+func (m *countModel) progress(draw func(n int) int) {
+	for _, step := range []func(int, *countReplica){
+		func(i int, r *countReplica) {
+			for j := range m.replicas {
+				m.flying[[2]int{i, j}] = countState{r.siblings, r.vector.Clone()}
+				m.land(i, j)
+			}
+		},
+		func(_ int, r *countReplica) { m.close(); r.known = m.closed },
+		func(_ int, r *countReplica) { m.sweep(r); m.ask(r, len(m.replicas)); m.sweep(r) },
+	} {
+		for i, r := range m.replicas {
+			if draw(8) > 0 {
+				step(i, r)
 			}
 		}
-		return true
-	})
+	}
+}
+
+func (r *countReplica) report() Report {
+	return Report{Actor: r.actor, Holds: r.vector.History(), Known: r.known.Number()}
+}
+
+// close closes the actors that have ended, if all replicas hold their writes.
+func (m *countModel) close() {
+	var open []Actor
+	for a := range m.actors {
+		if !m.closed.IsClosed(a + 1) {
+			open = append(open, a+1)
+		}
+	}
+	all := new(countReplica)
+	m.ask(all, len(m.replicas))
+	if ends := Agreed(open, all.reports); len(ends) > 0 {
+		m.closed = m.closed.With(m.closed.Number()+1, Closure{Ends: ends})
+	}
+}
+
+// ask gets up to n more reports for the round of a replica.
+func (m *countModel) ask(r *countReplica, n int) {
+	for _, other := range m.replicas[len(r.reports):min(len(r.reports)+n, len(m.replicas))] {
+		r.reports = append(r.reports, other.report())
+	}
+}
+
+// sweep finishes the round of a replica if it can, as package ap does.
+func (m *countModel) sweep(r *countReplica) {
+	if len(r.reports) < len(m.replicas) {
+		return
+	}
+	stable := StableOf(r.reports)
+	if !m.saidIsHere && !r.vector.History().Covers(stable.Any) {
+		return
+	}
+	if stable.AllowsFold(r.known) {
+		r.foldable = r.known
+	}
+	r.siblings, r.reports = Settled(r.siblings, stable.All.Has), nil
 }
 
 // judge compares every replica with what the writes it has applied come to.
 func (m *countModel) judge() error {
 	for i, r := range m.replicas {
-		want := new(big.Int)
+		want, deleted := new(big.Int), m.deleted(r.vector)
 		for d, w := range m.written {
-			if !w.Delete && r.vector.Has(d) && !m.deleted(d, r.vector) {
+			if !w.Delete && r.vector.Has(d) && !deleted.Has(d) {
 				want.Add(want, big.NewInt(w.Count.Delta))
 			}
 		}
@@ -193,24 +247,26 @@ func (m *countModel) judge() error {
 	return nil
 }
 
-func (m *countModel) deleted(d Dot, applied Vector) bool {
+// deleted returns the writes that the applied deletes have seen.
+func (m *countModel) deleted(applied Vector) Vector {
+	seen := Vector{}
 	for _, w := range m.written {
-		if w.Delete && applied.Has(w.Dot) && w.seen.Has(d) {
-			return true
+		if w.Delete && applied.Has(w.Dot) {
+			seen.Join(w.seen)
 		}
 	}
-	return false
+	return seen
 }
 
 // settle deletes all and lets everything arrive: nothing may be left.
 func (m *countModel) settle() error {
 	for range len(m.replicas) * 4 {
 		for i := range m.replicas {
-			for j, to := range m.replicas {
+			for j := range m.replicas {
 				m.flying[[2]int{i, j}] = countState{m.replicas[i].siblings, m.replicas[i].vector.Clone()}
 				m.land(i, j)
-				m.replicas[i].said[j] = to.vector.Clone()
 			}
+			m.ask(m.replicas[i], len(m.replicas))
 			m.sweep(m.replicas[i])
 		}
 		if err := m.judge(); err != nil {
@@ -245,22 +301,27 @@ func TestCounterModelInLongSchedules(t *testing.T) {
 	if testing.Short() {
 		seeds = 60
 	}
+	all := 0
 	for seed := range seeds {
-		if err := playCounters(seed, countVariant{}); err != nil {
+		folds, err := playCounters(seed, countVariant{})
+		if all += folds; err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
+	if t.Logf("%d folds", all); all == 0 {
+		t.Error("no schedule has a fold")
+	}
 }
 
-func playCounters(seed uint64, v countVariant) error {
+func playCounters(seed uint64, v countVariant) (folds int, err error) {
 	rng := rand.New(rand.NewPCG(seed, 36))
-	m := newCountModel(3+rng.IntN(2), v)
-	for range 100 {
+	m := newCountModel(2+rng.IntN(3), v)
+	for range 200 {
 		if err := m.step(rng.IntN); err != nil {
-			return err
+			return m.folds, err
 		}
 	}
-	return m.settle()
+	return m.folds, m.settle()
 }
 
 // A model that never fails proves nothing.
@@ -268,10 +329,11 @@ func TestCounterModelCatchesWrongDesigns(t *testing.T) {
 	for name, v := range map[string]countVariant{
 		"a sum folded at once":            {foldAtOnce: true},
 		"what is gone is dropped at once": {noBase: true},
+		"closed sums are folded at once":  {foldClosed: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(300) {
-				if err := playCounters(seed, v); err != nil {
+				if _, err := playCounters(seed, v); err != nil {
 					t.Logf("seed %d: %v", seed, err)
 					return
 				}
@@ -297,8 +359,8 @@ func TestSettledIsWhatCameBeforeWhatIsHere(t *testing.T) {
 			for range 3 {
 				m.deliver(1, j)
 			}
-			m.replicas[1].said[j] = m.replicas[j].vector.Clone()
 		}
+		m.ask(m.replicas[1], 3)
 		m.sweep(m.replicas[1])
 		m.land(0, 1)
 		if err := m.judge(); (err == nil) == v.saidIsHere {

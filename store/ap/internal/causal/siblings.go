@@ -98,8 +98,9 @@ func LastDeadline(siblings []Sibling) (last uint64) {
 // write superseded need not be in the context, because they are gone wherever the write has been
 // applied.
 type Context struct {
-	Seen  Vector
-	Exact bool // Seen holds single dots, without the writes before them
+	Seen   Vector
+	Closed *Closures // whose writes were read too
+	Exact  bool      // Seen holds single dots, without the writes before them
 }
 
 // Of returns the context of a writer that has read nothing but its own write d.
@@ -110,7 +111,7 @@ func (c Context) Covers(d Dot) bool {
 	if c.Exact {
 		return c.Seen[d.Actor] == d.N
 	}
-	return c.Seen.Has(d)
+	return c.Seen.Has(d) || c.Closed.Has(d)
 }
 
 // exactly identifies an exact context in its encoding. No replica has the actor zero.
@@ -139,6 +140,9 @@ func ContextOf(dots []Dot) Context {
 	return c
 }
 
+// Writes is a [Vector] or a [History].
+type Writes interface{ Has(Dot) bool }
+
 // Merge returns the siblings of a key, in dot order, after the writes of two replicas. This replica
 // holds local and has applied have. The other one holds remote and has applied theirs.
 //
@@ -150,7 +154,7 @@ func ContextOf(dots []Dot) Context {
 //
 // Merge is commutative, and idempotent while have does not change. It does not change its
 // arguments. A sibling that both sides hold is taken from local.
-func Merge(local []Sibling, have Vector, remote []Sibling, theirs Vector) []Sibling {
+func Merge[W Writes](local []Sibling, have W, remote []Sibling, theirs W) []Sibling {
 	if counter(local) || counter(remote) {
 		return mergeCounter(local, have, remote, theirs)
 	}

@@ -7,8 +7,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -58,6 +56,31 @@ func (e *Entry) Encode() {
 	b = wire.AppendUint(b, 20, e.Deadline)
 	b = wire.AppendBool(b, 21, e.Expired)
 	e.Raw = wire.AppendBytes(b, 22, deps)
+	if e.Count != nil && e.Count.Fold != nil {
+		e.Raw = appendFold(e.Raw, e.Count.Fold)
+	}
+}
+
+func appendFold(b []byte, f *causal.Fold) []byte {
+	b, start := wire.Begin(b, 23)
+	for _, d := range f.Dots {
+		b = appendDotField(b, 1, d)
+	}
+	return wire.End(wire.AppendUint(wire.AppendSint(b, 2, f.Merged.Value), 3, f.Merged.Folds), start)
+}
+
+func foldOf(pb *logpb.Fold) *causal.Fold {
+	if pb == nil {
+		return nil
+	}
+	return &causal.Fold{Dots: dotsOf(pb.Dots), Merged: causal.Merged{Value: pb.Merged, Folds: pb.Folds}}
+}
+
+func dotsOf(pb []*logpb.Dot) (dots []causal.Dot) {
+	for _, d := range pb {
+		dots = append(dots, causal.Dot{Actor: causal.Actor(d.Actor), N: d.Number})
+	}
+	return dots
 }
 
 // maxSuperseded limits how many siblings one write may supersede. A coordinator refuses to add more
@@ -106,11 +129,9 @@ func decodeAnyEntry(raw []byte) (Entry, error) {
 	}
 	e.Deps = deps
 	if w.Count {
-		e.Count = &causal.Count{Delta: w.Delta, Totals: w.Totals}
+		e.Count = &causal.Count{Delta: w.Delta, Totals: w.Totals, Fold: foldOf(w.Fold)}
 	}
-	for _, d := range w.Supersedes {
-		e.Supersedes = append(e.Supersedes, causal.Dot{Actor: causal.Actor(d.Actor), N: d.Number})
-	}
+	e.Supersedes = dotsOf(w.Supersedes)
 	if d, err := DotOf(raw); err != nil || d != e.Dot {
 		return Entry{}, fmt.Errorf("the write is named %s and %s: %w", d, e.Dot, err)
 	}
@@ -140,7 +161,7 @@ func decodeAnyEntry(raw []byte) (Entry, error) {
 func checkCount(e *Entry, w *logpb.Write) error {
 	wrong := func(what string) error { return fmt.Errorf("the write %s %s", e.Dot, what) }
 	switch {
-	case e.Count == nil && (w.Delta != 0 || len(w.Totals) > 0):
+	case e.Count == nil && (w.Delta != 0 || len(w.Totals) > 0 || w.Fold != nil):
 		return wrong("counts and does not say so")
 	case e.Count == nil:
 		return nil
@@ -148,6 +169,8 @@ func checkCount(e *Entry, w *logpb.Write) error {
 		return wrong("does not tell the total of each sibling it supersedes")
 	case e.Field != "" || len(e.Value) > 0 || e.Delete && e.Count.Delta != 0:
 		return wrong("counts and is something else, too")
+	case w.Fold != nil && (e.Delete || len(w.Fold.Dots) < 2 || !slices.IsSortedFunc(e.Count.Fold.Dots, causal.Dot.Compare)):
+		return wrong("has an invalid fold")
 	case !e.Delete && len(e.Supersedes) > 1:
 		return wrong("adds to more than one sum")
 	case !e.Delete && len(e.Supersedes) == 1 && (e.Supersedes[0].Actor != e.Dot.Actor || e.Supersedes[0].N >= e.Dot.N):
@@ -158,7 +181,7 @@ func checkCount(e *Entry, w *logpb.Write) error {
 
 // NameOf decodes only the dot of an encoded entry. For a merge entry it returns the merged
 // vector.
-func NameOf(raw []byte) (causal.Dot, causal.Vector, error) {
+func NameOf(raw []byte, known *causal.Closures) (causal.Dot, *causal.History, error) {
 	d, err := DotOf(raw)
 	if err == nil {
 		return d, nil, nil
@@ -167,7 +190,7 @@ func NameOf(raw []byte) (causal.Dot, causal.Vector, error) {
 	if proto.Unmarshal(raw, &w) != nil || w.Merged == nil {
 		return d, nil, err
 	}
-	merged, err := VectorOf(w.Merged)
+	merged, err := HistoryOf(w.Merged, known)
 	return causal.Dot{}, merged, err
 }
 
@@ -220,7 +243,9 @@ func AppendSiblings(b []byte, siblings []causal.Sibling) []byte {
 			b = wire.AppendSint(b, 1, s.Sum.Total)
 			b = wire.AppendUint(b, 2, s.Sum.Base)
 			b = wire.AppendSint(b, 3, s.Sum.Off)
-			b = wire.End(appendDotField(b, 4, s.Sum.By), sum)
+			b = appendDotField(b, 4, s.Sum.By)
+			b = wire.AppendSint(b, 5, s.Sum.Merged.Value)
+			b = wire.End(wire.AppendUint(b, 6, s.Sum.Merged.Folds), sum)
 		}
 		b = wire.AppendUint(b, 20, s.Deadline)
 		b = wire.End(b, start)
@@ -234,7 +259,9 @@ func ProtoSiblings(siblings []causal.Sibling) []*logpb.Sibling {
 	for i, s := range siblings {
 		pb[i] = &logpb.Sibling{Actor: uint64(s.Dot.Actor), Number: s.Dot.N, Stamp: uint64(s.Stamp), Field: s.Field, Value: s.Value, DeadlineMs: s.Deadline}
 		if s.Sum != nil {
-			pb[i].Sum = &logpb.Sum{Total: s.Sum.Total, Base: s.Sum.Base, Off: s.Sum.Off, By: ProtoDot(s.Sum.By)}
+			pb[i].Sum = &logpb.Sum{
+				Total: s.Sum.Total, Base: s.Sum.Base, Off: s.Sum.Off, By: ProtoDot(s.Sum.By), Merged: s.Sum.Merged.Value, Folds: s.Sum.Merged.Folds,
+			}
 		}
 	}
 	return pb
@@ -285,7 +312,7 @@ func SiblingsOf(pb []*logpb.Sibling) ([]causal.Sibling, error) {
 		}
 		if sum := s.Sum; sum != nil {
 			by := causal.Dot{Actor: causal.Actor(sum.By.GetActor()), N: sum.By.GetNumber()}
-			siblings[i].Sum = &causal.Sum{Total: sum.Total, Base: sum.Base, Off: sum.Off, By: by}
+			siblings[i].Sum = &causal.Sum{Total: sum.Total, Base: sum.Base, Off: sum.Off, By: by, Merged: causal.Merged{Value: sum.Merged, Folds: sum.Folds}}
 		}
 	}
 	return siblings, nil
@@ -294,36 +321,6 @@ func SiblingsOf(pb []*logpb.Sibling) ([]causal.Sibling, error) {
 // Corrupt returns the error for a stored row that cannot be decoded.
 func Corrupt(what string, cause error) error {
 	return &store.Error{Code: store.Corrupt, Msg: what + " does not read as it was written", Cause: cause}
-}
-
-// ProtoVector converts a vector to its message.
-func ProtoVector(v causal.Vector) *logpb.Vector {
-	pb := &logpb.Vector{}
-	for _, d := range v.Dots() {
-		pb.Actors = append(pb.Actors, uint64(d.Actor))
-		pb.Numbers = append(pb.Numbers, d.N)
-	}
-	return pb
-}
-
-// maxActors limits the vectors that are accepted from peers. Every start of a process that wrote
-// adds one actor.
-const maxActors = 1 << 16
-
-// VectorOf is the inverse of ProtoVector. It returns an error for a message that is not a vector.
-func VectorOf(pb *logpb.Vector) (causal.Vector, error) {
-	actors, numbers := pb.GetActors(), pb.GetNumbers()
-	if len(actors) != len(numbers) || len(actors) > maxActors {
-		return nil, fmt.Errorf("a vector has %d actors and %d numbers, the limit is %d", len(actors), len(numbers), maxActors)
-	}
-	v := make(causal.Vector, len(actors))
-	for i, a := range actors {
-		if a == 0 || numbers[i] == 0 || numbers[i] == math.MaxUint64 || i > 0 && actors[i-1] >= a {
-			return nil, fmt.Errorf("a vector is out of order at actor %s", causal.Actor(a))
-		}
-		v[causal.Actor(a)] = numbers[i]
-	}
-	return v, nil
 }
 
 // appendDot appends the first fields of a dot, a write or a sibling.
@@ -371,34 +368,3 @@ func (e GarbageError) Unwrap() error { return e.Cause }
 
 // Garbage formats a GarbageError.
 func Garbage(format string, args ...any) error { return GarbageError{fmt.Errorf(format, args...)} }
-
-// MaxClosed is the largest number of actors in one closure.
-const MaxClosed = 1024
-
-// EncodeClosure encodes the ends of closed actors, with the number of the closure that this one follows.
-func EncodeClosure(ends causal.Vector, after uint64) ([]byte, error) {
-	pb := &logpb.Closure{After: after}
-	for _, a := range slices.Sorted(maps.Keys(ends)) {
-		pb.Actors, pb.Ends = append(pb.Actors, uint64(a)), append(pb.Ends, ends[a])
-	}
-	return proto.Marshal(pb)
-}
-
-// DecodeClosure decodes the result of EncodeClosure.
-func DecodeClosure(b []byte) (ends causal.Vector, after uint64, err error) {
-	var pb logpb.Closure
-	if err := proto.Unmarshal(b, &pb); err != nil {
-		return nil, 0, Corrupt("a closure", err)
-	}
-	if len(pb.Actors) != len(pb.Ends) || len(pb.Actors) == 0 || len(pb.Actors) > MaxClosed {
-		return nil, 0, Corrupt("a closure", fmt.Errorf("it has %d actors and %d numbers, the limit is %d", len(pb.Actors), len(pb.Ends), MaxClosed))
-	}
-	ends = make(causal.Vector, len(pb.Actors))
-	for i, a := range pb.Actors {
-		if a == 0 || i > 0 && pb.Actors[i-1] >= a {
-			return nil, 0, Corrupt("a closure", fmt.Errorf("it is out of order at actor %s", causal.Actor(a)))
-		}
-		ends[causal.Actor(a)] = pb.Ends[i]
-	}
-	return ends, pb.After, nil
-}

@@ -136,7 +136,7 @@ func FuzzEntryFromTheWire(f *testing.F) {
 
 func FuzzRowsAndVectors(f *testing.F) {
 	f.Add([]byte{})
-	if closure, err := EncodeClosure(causal.Vector{7: 0, 9: 3}, 2); err == nil {
+	if closure, err := EncodeClosure(causal.Closure{Ends: causal.Vector{7: 0, 9: 3}}, 2); err == nil {
 		f.Add(closure)
 	}
 	f.Add([]byte("\x0a\x0b\x09\x01\x00\x00\x00\x00\x00\x00\x00\x10\x01"))

@@ -10,7 +10,7 @@ import (
 
 // The entries of a session and the contexts of keys contain dots and, under these two reserved
 // actors, the closures that they include: the number of the newest one, and the sum of the writes
-// closed up to it. In a group in memory they also contain the origin of these closures, as a dot.
+// closed up to it. They also contain the markers of these closures, as dots.
 const (
 	closedActor = causal.Actor(token.ClosedID)
 	closedSum   = causal.Actor(token.ClosedSum)
@@ -55,22 +55,29 @@ func (n Need) EntryDots(known *causal.Closures) []causal.Dot {
 	if n.Closed == 0 {
 		return dots
 	}
-	if origin := known.Origin(); origin != 0 {
-		dots = append(dots, causal.Dot{Actor: origin, N: 1})
+	list, _ := known.Find(n.Closed)
+	for _, marker := range []causal.Actor{list.Origin(), list.Provisional()} {
+		if marker != 0 {
+			dots = append(dots, causal.Dot{Actor: marker, N: 1})
+		}
 	}
-	if sum := known.Sum(n.Closed); sum > 0 {
+	if sum := list.Sum(); sum > 0 {
 		dots = append(dots, causal.Dot{Actor: closedSum, N: sum})
 	}
 	return append(dots, causal.Dot{Actor: closedActor, N: n.Closed})
 }
 
-// Shortened returns v as a need of the smallest size: without the actors of the closures up to number,
-// which v must cover. The result may share v.
-func Shortened(v causal.Vector, known *causal.Closures, number uint64) Need {
-	if number == 0 {
-		return Need{Vector: v}
-	}
-	return Need{known.Open(v, number), number}
+// History returns the writes of the need. It leaves out those of its closures unless they are known.
+func (n Need) History(known *causal.Closures) *causal.History {
+	base, _ := known.Find(n.Closed)
+	return causal.NewHistory(base, n.Vector)
+}
+
+// Shortened returns h as a need, with a number in place of as much of its base as list includes. The result may
+// share memory with h.
+func Shortened(h *causal.History, list *causal.Closures) Need {
+	base := h.Base().Common(list)
+	return Need{h.Since(base), base.Number()}
 }
 
 // EncodeContext returns the context of a reader whose view covers n.

@@ -25,7 +25,7 @@ import (
 
 // KeyState is the state of one key at one replica.
 type KeyState struct {
-	Vector   causal.Vector
+	Vector   *causal.History
 	Siblings []causal.Sibling
 	Deps     token.Deps // dependencies in other groups of the writes that it includes
 }
@@ -68,9 +68,8 @@ func (e *Endpoint) Quorum(ctx context.Context, key string, own KeyState) (KeySta
 	e.cfg.Tap.Need(ctx, need)
 	peers := members.Others
 	replies := make(chan reply, len(peers))
-	question := &logpb.APGetRequest{Key: key, Vector: codec.ProtoVector(own.Vector)}
 	for _, peer := range peers {
-		go func() { replies <- e.askUntil(ctx, peer, question) }()
+		go func() { replies <- e.askUntil(ctx, peer, key, own.Vector) }()
 	}
 	merged := own
 	silent := slices.Clone(peers)
@@ -107,11 +106,11 @@ func noMajority(ctx context.Context, silent []string, heard, needed int, last er
 const askPause = 50 * time.Millisecond
 
 // askUntil repeats a question until the peer has answered or ctx ends.
-func (e *Endpoint) askUntil(ctx context.Context, peer string, question *logpb.APGetRequest) reply {
+func (e *Endpoint) askUntil(ctx context.Context, peer, key string, have *causal.History) reply {
 	for {
-		saw, err := e.askGet(ctx, peer, question)
+		saw, err := e.askGet(ctx, peer, key, have)
 		if errors.Is(err, store.TooLarge) {
-			saw, err = e.askFromLatest(ctx, peer, question.Key)
+			saw, err = e.askFromLatest(ctx, peer, key)
 		}
 		if err == nil {
 			return reply{peer, saw, nil}
@@ -136,7 +135,7 @@ func (e *Endpoint) askFromLatest(ctx context.Context, peer, key string) (KeyStat
 	if err != nil {
 		return KeyState{}, codec.Unreadable(err)
 	}
-	saw, err := e.askGet(ctx, peer, &logpb.APGetRequest{Key: key, Vector: codec.ProtoVector(own.Vector)})
+	saw, err := e.askGet(ctx, peer, key, own.Vector)
 	if err != nil {
 		return KeyState{}, err
 	}
@@ -159,7 +158,8 @@ func (e *Endpoint) ask(ctx context.Context, peer string, question *logpb.APReque
 	return &pb, nil
 }
 
-func (e *Endpoint) askGet(ctx context.Context, peer string, question *logpb.APGetRequest) (KeyState, error) {
+func (e *Endpoint) askGet(ctx context.Context, peer, key string, have *causal.History) (KeyState, error) {
+	question := &logpb.APGetRequest{Key: key, Vector: e.compact(have, e.knownTo(peer))}
 	pb, err := e.ask(ctx, peer, &logpb.APRequest{Kind: &logpb.APRequest_Get{Get: question}})
 	if err != nil {
 		return KeyState{}, err
@@ -167,12 +167,13 @@ func (e *Endpoint) askGet(ctx context.Context, peer string, question *logpb.APGe
 	if pb.GetGet() == nil {
 		return KeyState{}, codec.Garbage("the answer to a quorum read is something else")
 	}
-	vector, err := recvVector(pb.GetGet().Vector)
+	vector, err := e.recvVector(pb.GetGet().Vector)
 	if err != nil {
 		return KeyState{}, err
 	}
-	if _, known, _, err := e.views.Seen(); err == nil && len(known.Beyond(vector)) > 0 {
-		return KeyState{}, codec.Garbage("the answer to a quorum read includes %s, of an actor that was closed before", known.Beyond(vector)[0])
+	_, known, _, _ := e.views.Seen() // empty if the replica has stopped
+	if beyond := known.Beyond(vector.Since(known)); len(beyond) > 0 {
+		return KeyState{}, codec.Garbage("the answer to a quorum read includes %s, of an actor that was closed before", beyond[0])
 	}
 	siblings, err := codec.SiblingsOf(pb.GetGet().Siblings)
 	if err != nil {
@@ -216,7 +217,7 @@ func (e *Endpoint) askReport(ctx context.Context, node string) (causal.Report, e
 	if said == nil || len(said.Peers) != len(said.Lives) {
 		return causal.Report{}, codec.Garbage("the answer of %s is no report", node)
 	}
-	holds, err := recvVector(said.Holds)
+	holds, err := e.recvVector(said.Holds)
 	if err != nil {
 		return causal.Report{}, err
 	}
@@ -236,7 +237,7 @@ func (e *Endpoint) ServeCall(ctx context.Context, from string, payload []byte) (
 	var answer logpb.APResponse
 	if request.GetReport() != nil {
 		var said *logpb.APReportResponse
-		said, err = e.serveReport()
+		said, err = e.serveReport(from)
 		answer.Kind = &logpb.APResponse_Report{Report: said}
 	} else {
 		var got *logpb.APGetResponse
@@ -253,7 +254,7 @@ func (e *Endpoint) ServeCall(ctx context.Context, from string, payload []byte) (
 // asker's vector covers, because the asker has them or has superseded them. If the asker knows
 // writes that this replica lacks, this replica requests them at once.
 func (e *Endpoint) serveGet(ctx context.Context, from string, question *logpb.APGetRequest) (*logpb.APGetResponse, error) {
-	theirs, err := codec.VectorOf(question.Vector)
+	theirs, err := e.recvVector(question.Vector)
 	if err != nil {
 		return nil, &store.Error{Code: store.Invalid, Msg: "a call from " + from + ": " + err.Error()}
 	}
@@ -281,15 +282,17 @@ func (e *Endpoint) serveGet(ctx context.Context, from string, question *logpb.AP
 			siblings[i].Value = nil
 		}
 	}
-	return &logpb.APGetResponse{Vector: codec.ProtoVector(v.Vector), Siblings: codec.ProtoSiblings(siblings), Deps: v.EncodedDeps()}, nil
+	return &logpb.APGetResponse{
+		Vector: e.compact(v.Vector, question.Vector.GetClosed()), Siblings: codec.ProtoSiblings(siblings), Deps: v.EncodedDeps(),
+	}, nil
 }
 
-func (e *Endpoint) serveReport() (*logpb.APReportResponse, error) {
+func (e *Endpoint) serveReport(from string) (*logpb.APReportResponse, error) {
 	said, err := e.applier.Report()
 	if err != nil {
 		return nil, err
 	}
-	pb := &logpb.APReportResponse{Epoch: said.Epoch, Actor: uint64(said.Actor), Holds: codec.ProtoVector(said.Holds), Closed: said.Known}
+	pb := &logpb.APReportResponse{Epoch: said.Epoch, Actor: uint64(said.Actor), Holds: e.compact(said.Holds, e.knownTo(from)), Closed: said.Known}
 	for peer, a := range said.Hears {
 		pb.Peers, pb.Lives = append(pb.Peers, peer), append(pb.Lives, uint64(a))
 	}

@@ -138,7 +138,7 @@ func (e *Endpoint) pullOnce(ctx context.Context, peer string) error {
 // receive applies the writes of the peer. It stops the silence timer while it applies a frame,
 // because a slow disk on this side does not mean that the peer is silent.
 func (p *puller) receive() error {
-	hello, held, err := recvHello(p.stream)
+	hello, held, err := p.e.recvHello(p.stream, p.peer)
 	if err != nil {
 		return err
 	}
@@ -222,11 +222,12 @@ func (p *puller) answered(frame *logpb.Entries, came time.Time) error {
 	if frame.Probe == 0 {
 		return nil
 	}
-	held, err := p.e.recvShared(frame.Vector)
+	held, err := p.e.recvVector(frame.Vector)
 	if err != nil {
 		return err
 	}
 	p.known.Store(frame.Closed)
+	p.e.known.Store(p.peer, frame.Closed)
 	asked, ok := p.probes.take(frame.Probe)
 	if !ok {
 		return codec.Garbage("an answer names the probe %d, which was not sent or is answered", frame.Probe)
@@ -252,7 +253,8 @@ func (p *puller) acknowledge() error {
 		return err
 	}
 	p.tapSent(held, 0)
-	if err := sendHello(p.stream, p.e.tracker.Actors.Own(), placement, held, p.e.tracker.Actors.All()); err != nil {
+	p.known.CompareAndSwap(0, p.e.assumed(held)) // until the peer's hello arrives
+	if err := p.e.sendHello(p.stream, p.e.tracker.Actors.Own(), placement, held, p.e.tracker.Actors.All()); err != nil {
 		return err
 	}
 	beat := time.NewTicker(heartbeat)
@@ -288,7 +290,7 @@ func (p *puller) acknowledge() error {
 }
 
 func (p *puller) ack(held *state.View, placement uint64, probe bool) error {
-	ack := &logpb.Ack{Durable: held.Shared(p.known.Load()), Epoch: placement, Closed: held.Closures.Number()}
+	ack := &logpb.Ack{Durable: p.e.frequent(held, p.known.Load()), Epoch: placement, Closed: held.Closures.Number()}
 	if probe {
 		now := time.Now()
 		if ack.Probe = p.probes.add(now); ack.Probe != 0 {

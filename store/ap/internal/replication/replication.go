@@ -59,6 +59,7 @@ type Endpoint struct {
 	applier *state.Applier
 	views   *state.Views
 	tracker *tracker.Tracker
+	known   sync.Map // by peer: the number of the newest closure that it has learned
 }
 
 // New returns the endpoint of the replica whose state a owns.
@@ -148,10 +149,24 @@ func decodeFrame(b []byte) (*logpb.Frame, error) {
 	return &f, nil
 }
 
-func sendHello(s Stream, actor causal.Actor, placement uint64, held *state.View, lives []causal.Actor) error {
-	hello := &logpb.Hello{Version: wireVersion, Actor: uint64(actor), Epoch: placement, JoinsRows: true}
+// helloActors is how many closed actors a hello names at least, because the receiver may not have learned their
+// closures. A receiver that is further behind must first learn them from the catalog.
+const helloActors = 128
+
+// assumed returns the number of the newest closure that the receiver of a hello needs.
+func (e *Endpoint) assumed(v *state.View) uint64 {
+	if v == nil || !e.applier.CompactActors() {
+		return 0
+	}
+	return v.Vector.Base().Before(helloActors).Number()
+}
+
+func (e *Endpoint) sendHello(s Stream, actor causal.Actor, placement uint64, held *state.View, lives []causal.Actor) error {
+	hello := &logpb.Hello{
+		Version: wireVersion, Actor: uint64(actor), Epoch: placement, JoinsRows: true, Unused: e.tracker.Actors.Unused(e.cfg.Node),
+	}
 	if held != nil {
-		hello.Vector, hello.Closed = codec.ProtoVector(held.Vector), held.Closures.Number()
+		hello.Vector, hello.Closed = e.compact(held.Vector, e.assumed(held)), held.Closures.Number()
 	}
 	for _, a := range lives {
 		hello.Lives = append(hello.Lives, uint64(a))
@@ -160,7 +175,7 @@ func sendHello(s Stream, actor causal.Actor, placement uint64, held *state.View,
 }
 
 // recvHello receives the hello of the other side and the vector in it.
-func recvHello(s Stream) (*logpb.Hello, causal.Vector, error) {
+func (e *Endpoint) recvHello(s Stream, peer string) (*logpb.Hello, *causal.History, error) {
 	f, err := recv(s)
 	if err != nil {
 		return nil, nil, err
@@ -172,10 +187,15 @@ func recvHello(s Stream) (*logpb.Hello, causal.Vector, error) {
 	if hello.Version != wireVersion {
 		return nil, nil, codec.Garbage("the hello has version %d, this program knows %d", hello.Version, wireVersion)
 	}
-	if len(hello.Lives) > tracker.MaxActors {
-		return nil, nil, codec.Garbage("the hello names %d lives, the limit is %d", len(hello.Lives), tracker.MaxActors)
+	if n := max(len(hello.Lives), len(hello.Unused)); n > tracker.MaxActors {
+		return nil, nil, codec.Garbage("the hello names %d lives, the limit is %d", n, tracker.MaxActors)
 	}
-	v, err := recvVector(hello.Vector)
+	e.known.Store(peer, hello.Closed)
+	e.tracker.Actors.SetUnused(peer, hello.Unused)
+	v, err := e.recvVector(hello.Vector)
+	if errors.Is(err, codec.ErrUnknownClosure) {
+		err = codec.ErrUnknownClosure // not the fault of the peer
+	}
 	return hello, v, err
 }
 
@@ -186,26 +206,37 @@ func (e *Endpoint) noteActors(hello *logpb.Hello) {
 	}
 }
 
-// recvShared decodes a peer's vector in the form of shared.
-func (e *Endpoint) recvShared(pb *logpb.Vector) (causal.Vector, error) {
-	v, err := recvVector(pb)
-	if err != nil || pb.GetClosed() == 0 {
-		return v, err
+// compact encodes a vector for a peer that has learned the closures up to a number. Earlier releases get all actors.
+func (e *Endpoint) compact(v *causal.History, known uint64) *logpb.Vector {
+	if !e.applier.CompactActors() {
+		return codec.ProtoHistory(v, nil)
 	}
-	_, closures, _, err := e.views.Seen()
+	list, _ := v.Base().Find(min(known, v.Base().Number()))
+	return codec.ProtoHistory(v, list)
+}
+
+// frequent is compact for acknowledgements and probes. There, earlier releases accept the number that they have named.
+func (e *Endpoint) frequent(v *state.View, known uint64) *logpb.Vector {
+	if list, _ := v.Covered.Find(known); list != nil && v.Covered.Includes(list) {
+		return codec.ProtoHistory(v.Vector, list)
+	}
+	return e.compact(v.Vector, known)
+}
+
+// knownTo returns the number of the newest closure that a peer has said it has learned.
+func (e *Endpoint) knownTo(peer string) uint64 {
+	stored, _ := e.known.Load(peer)
+	number, _ := stored.(uint64)
+	return number
+}
+
+// recvVector decodes a peer's vector.
+func (e *Endpoint) recvVector(pb *logpb.Vector) (*causal.History, error) {
+	_, known, _, err := e.views.Seen()
 	if err != nil {
 		return nil, err
 	}
-	all, known := closures.Up(pb.GetClosed())
-	if !known {
-		return nil, codec.Garbage("a vector stands on the closure %d, which this replica has not named", pb.GetClosed())
-	}
-	v.Join(all)
-	return v, nil
-}
-
-func recvVector(pb *logpb.Vector) (causal.Vector, error) {
-	v, err := codec.VectorOf(pb)
+	v, err := codec.HistoryOf(pb, known)
 	if err != nil {
 		return nil, codec.GarbageError{Cause: err}
 	}
@@ -235,7 +266,7 @@ func writeIDs(frame *logpb.Entries) (ids []tap.WriteID) {
 }
 
 // heldIn returns a function that reports whether the vector has a write.
-func heldIn(v causal.Vector) func(tap.WriteID) bool {
+func heldIn(v *causal.History) func(tap.WriteID) bool {
 	return func(id tap.WriteID) bool { return v.Has(causal.Dot{Actor: causal.Actor(id.Actor), N: id.Number}) }
 }
 
@@ -264,7 +295,7 @@ func (p *puller) tapSent(held *state.View, probe uint64) {
 }
 
 // tapReceived reports a hello or an acknowledgement that has arrived from the peer.
-func (s *source) tapReceived(held causal.Vector, probe uint64) {
+func (s *source) tapReceived(held *causal.History, probe uint64) {
 	if port := s.e.cfg.Tap; port.Active() {
 		port.ReceiveAck(s.peer, heldIn(held))
 		port.ReceiveProbe(s.peer, probe)

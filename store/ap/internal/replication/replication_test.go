@@ -171,7 +171,7 @@ func TestLateSnapshotOfAnEarlierLifeUndoesNothing(t *testing.T) {
 		deleted, replaced := put(t, n1, "deleted", "old"), put(t, n1, "replaced", "old")
 		var late recorder
 		sender := &source{e: New(n1, Config{Sent: func(string, int, time.Duration) {}}), stream: &late}
-		if err := sendHello(&late, deleted.Actor, 0, nil, nil); err != nil {
+		if err := sender.e.sendHello(&late, deleted.Actor, 0, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := sender.snapshot(t.Context()); err != nil {
@@ -207,7 +207,7 @@ func TestLateSnapshotOfAnEarlierLifeUndoesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer n2.Views.Release(v)
-		if !maps.Equal(v.Vector, want) {
+		if !maps.Equal(v.Vector.Open(), want) {
 			t.Errorf("the vector is %s, want %s", v.Vector, want)
 		}
 		for key, n := range map[string]int{"deleted": 0, "replaced": 1, "added": 1} {
@@ -234,7 +234,7 @@ func TestLargeRowIsSentInPartsToPeersThatJoinThem(t *testing.T) {
 			var sent recorder
 			e := New(n1, Config{Sent: func(string, int, time.Duration) {}})
 			sender := &source{e: e, stream: &sent, joinsRows: joinsRows}
-			if err := sendHello(&sent, last.Actor, 0, nil, nil); err != nil {
+			if err := sender.e.sendHello(&sent, last.Actor, 0, nil, nil); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := sender.snapshot(t.Context()); err != nil {

@@ -43,7 +43,7 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	defer s.e.views.Release(v)
-	first := &logpb.Snapshot{Vector: codec.ProtoVector(v.Vector), Deps: v.EncodedDeps()}
+	first := &logpb.Snapshot{Vector: s.e.compact(v.Vector, s.e.knownTo(s.peer)), Deps: v.EncodedDeps()}
 	first.Vector.Stamp = uint64(v.Stamp)
 	began, out := time.Now(), &pieces{stream: s.stream, sum: newChecksum(), piece: first, sent: time.Now()}
 	add := out.add
@@ -79,7 +79,7 @@ func (s *source) snapshot(ctx context.Context) (uint64, error) {
 	return v.Position, nil
 }
 
-func snapshotRow(key string, row []byte, siblings []causal.Sibling, have causal.Vector) *logpb.SnapshotRow {
+func snapshotRow(key string, row []byte, siblings []causal.Sibling, have *causal.History) *logpb.SnapshotRow {
 	var held []*logpb.Dot
 	for _, sibling := range siblings {
 		if sibling.Sum != nil || !have.Has(sibling.Dot) { // the dot of a sum does not show which part is deleted
@@ -140,7 +140,7 @@ func (p *pieces) end() error {
 // incoming is a snapshot that is arriving from a peer.
 type incoming struct {
 	merger *state.Merger
-	theirs causal.Vector
+	theirs *causal.History
 	policy store.Policy
 	sum    hash.Hash64
 	count  uint64
@@ -156,7 +156,7 @@ func (p *puller) takeSnapshot(piece *logpb.Snapshot) error {
 	if p.incoming == nil {
 		of := state.Summary{Stamp: causal.Stamp(piece.Vector.GetStamp())}
 		var err error
-		if of.Vector, err = codec.VectorOf(piece.Vector); err != nil || len(of.Vector) == 0 {
+		if of.Vector, err = p.e.recvVector(piece.Vector); err != nil || of.Vector.Sum() == 0 {
 			return codec.Garbage("a snapshot begins without the writes it includes: %v", err)
 		}
 		if of.Deps, err = token.DecodeDeps(piece.Deps); err != nil {

@@ -34,10 +34,10 @@ type source struct {
 	joinsRows bool // the peer accepts a row of a snapshot in parts; set before the first news
 
 	mu     sync.Mutex
-	have   causal.Vector // writes that the peer has confirmed
-	author causal.Actor  // the peer's actor
-	known  uint64        // number of the newest closure that the peer has learned
-	probe  uint64        // newest probe without an answer, or 0
+	have   *causal.History // writes that the peer has confirmed
+	author causal.Actor    // the peer's actor
+	known  uint64          // number of the newest closure that the peer has learned
+	probe  uint64          // newest probe without an answer, or 0
 }
 
 // ServeStream sends the log to the peer that has opened the stream, and returns why the stream has ended. The
@@ -80,7 +80,7 @@ func (s *source) watch() error {
 
 // receive receives the hello, and then acknowledgements and probes.
 func (s *source) receive() error {
-	hello, durable, err := recvHello(s.stream)
+	hello, durable, err := s.e.recvHello(s.stream, s.peer)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (s *source) receive() error {
 		if ack == nil {
 			return codec.Garbage("a puller sends acknowledgements, not %T", f.GetKind())
 		}
-		durable, err := s.e.recvShared(ack.Durable)
+		durable, err := s.e.recvVector(ack.Durable)
 		if err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func (s *source) send() error {
 	return context.Cause(ctx)
 }
 
-func (s *source) heard(durable causal.Vector, known, probe uint64) {
+func (s *source) heard(durable *causal.History, known, probe uint64) {
 	s.mu.Lock()
 	s.have, s.known = durable, known
 	s.probe = cmp.Or(probe, s.probe)
@@ -189,14 +189,14 @@ func (s *source) heard(durable causal.Vector, known, probe uint64) {
 	wake.Notify(s.news)
 }
 
-func (s *source) confirmed() causal.Vector {
+func (s *source) confirmed() *causal.History {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.have
 }
 
 // has reports whether the peer has a write: the peer has confirmed it, or has written it itself.
-func (s *source) has(have causal.Vector, d causal.Dot) bool {
+func (s *source) has(have *causal.History, d causal.Dot) bool {
 	return d.Actor == s.author || have.Has(d)
 }
 
@@ -222,7 +222,7 @@ func (s *source) begin() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return cursor, sendHello(s.stream, s.life, s.e.tracker.Current().Epoch, v, nil)
+	return cursor, s.e.sendHello(s.stream, s.life, s.e.tracker.Current().Epoch, v, nil)
 }
 
 // skipConfirmed advances the cursor past the writes that other members have sent during their turn.
@@ -291,7 +291,7 @@ func (s *source) look(cursor uint64, held bool) (look, error) {
 	}
 	switch {
 	case probe != 0:
-		l.frame.Probe, l.frame.Vector, l.frame.ClockMs = probe, v.Shared(known), s.e.cfg.Clock().UnixMilli()
+		l.frame.Probe, l.frame.Vector, l.frame.ClockMs = probe, s.e.frequent(v, known), s.e.cfg.Clock().UnixMilli()
 		l.frame.Closed = v.Closures.Number()
 		l.frame.Epoch, l.frame.Serves = members.Epoch, members.Serves()
 		l.frame.Whole = l.frame.Serves && s.e.tracker.CountsInMajority()
@@ -311,7 +311,7 @@ func (s *source) collect(l *look, v *state.View) error {
 	}
 	var failed error
 	for position, entry := range v.Outlines(l.next+1, &failed) {
-		d, merged, err := codec.NameOf(entry.Raw)
+		d, merged, err := codec.NameOf(entry.Raw, v.Closures)
 		if err != nil {
 			return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
 		}
@@ -357,8 +357,8 @@ const (
 type turn struct {
 	wait time.Duration
 	// backlog is the source's vector when the stream began. It never grows, so new writes cannot extend the wait.
-	backlog causal.Vector
-	have    causal.Vector    // the peer's vector when the timer was started
+	backlog *causal.History
+	have    *causal.History  // the peer's vector when the timer was started
 	timer   <-chan time.Time // nil once it is this source's turn
 }
 
@@ -380,7 +380,7 @@ func (s *source) turn() *turn {
 func (t *turn) held() bool { return t.timer != nil }
 
 // progressed restarts the wait if the peer has received more of the backlog, and ends it if little is left.
-func (t *turn) progressed(have causal.Vector) {
+func (t *turn) progressed(have *causal.History) {
 	if !t.held() {
 		return
 	}
@@ -455,10 +455,10 @@ func (p *pace) delay(first, end uint64, now time.Time) time.Duration {
 // counted is mutant M33: it treats an acknowledgement of a member as proof of all writes that the
 // member has accepted, but compares only the writes of its current actor. Writes that the member
 // accepted before a restart are ignored.
-func (e *Endpoint) counted(peer string, actor causal.Actor, held causal.Vector) {
+func (e *Endpoint) counted(peer string, actor causal.Actor, held *causal.History) {
 	have, _, err := e.views.Peek()
 	if err != nil {
 		return
 	}
-	e.tracker.Fresh.Answered(peer, tracker.Answer{Asked: time.Now(), Held: causal.VectorOf(causal.Dot{Actor: actor, N: held[actor]})}, have)
+	e.tracker.Fresh.Answered(peer, tracker.Answer{Asked: time.Now(), Held: causal.Vector{actor: held.Get(actor)}.History()}, have)
 }

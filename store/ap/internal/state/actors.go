@@ -1,10 +1,15 @@
 package state
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -40,6 +45,45 @@ func (a *Applier) drawActor() error {
 	return nil
 }
 
+// maxUnused is how many unused actors a replica remembers. Peers that missed an older one close it.
+const maxUnused = 4
+
+// loadUnused finds the earlier actors of this replica that never wrote. No session names them, so they need no
+// closure, and a restart leaves nothing behind in a group that it does not write to.
+func (a *Applier) loadUnused() error {
+	row, _, err := cmp.Or(a.disk, a.space).Get([]byte{rowUnused})
+	if err != nil {
+		return err
+	}
+	var pb logpb.Hello
+	if err := proto.Unmarshal(row, &pb); err != nil {
+		return codec.Corrupt("the unused actors", err)
+	}
+	a.Tracker.Actors.SetUnused(a.cfg.Node, pb.Unused)
+	if !a.syncs() {
+		return nil // a crash may have lost all writes of an actor
+	}
+	return a.noteUnused(a.state.lives...)
+}
+
+// noteUnused records those of the replica's ended actors of which the state has no write.
+func (a *Applier) noteUnused(ended ...causal.Actor) error {
+	ended = slices.DeleteFunc(slices.Clone(ended), func(actor causal.Actor) bool { return a.state.vector.Get(actor) > 0 })
+	if len(ended) == 0 {
+		return nil
+	}
+	unused, batch := slices.Clone(a.Tracker.Actors.Unused(a.cfg.Node)), cmp.Or(a.disk, a.space).Batch()
+	for _, actor := range ended {
+		unused = append(unused, uint64(actor))
+		batch.Delete(numbered(rowLife, uint64(actor)))
+	}
+	unused = unused[max(0, len(unused)-maxUnused):]
+	a.Tracker.Actors.SetUnused(a.cfg.Node, unused)
+	row, _ := proto.Marshal(&logpb.Hello{Unused: unused}) // numbers always encode
+	batch.Set([]byte{rowUnused}, row)
+	return batch.Commit(false)
+}
+
 // Report returns this replica's own report. It is taken between two commits, and all writes in it
 // are on disk, whatever the keyspace's durability.
 func (a *Applier) Report() (said causal.Report, err error) {
@@ -61,9 +105,13 @@ func (a *Applier) Report() (said causal.Report, err error) {
 
 // Learn stores a closure under its number, unless it is known. Run ends if the state contradicts the closure.
 func (a *Applier) Learn(number uint64, closure []byte) error {
-	ends, after, err := codec.DecodeClosure(closure)
+	next, after, err := codec.DecodeClosure(closure)
 	if err != nil {
 		return err
+	}
+	var ends causal.Vector // the final ones
+	if next.Provisional == 0 {
+		ends = next.Ends
 	}
 	return a.run(func() error {
 		s := a.state
@@ -79,9 +127,8 @@ func (a *Applier) Learn(number uint64, closure []byte) error {
 		for actor := range ends {
 			s.batch.Delete(numbered(rowLife, uint64(actor)))
 		}
-		if s.closures = s.closures.With(number, ends); s.closures.Replaced(s.covered) {
-			s.covered = 0
-		}
+		s.closures = s.closures.With(number, next)
+		s.vector.Rebase(s.closures)
 		if err := s.commit(false); err != nil {
 			return storageError{err}
 		}
@@ -101,8 +148,7 @@ func (a *Applier) Learn(number uint64, closure []byte) error {
 // It syncs with every durability, because nobody repeats it after a power cut.
 func (a *Applier) ForgoClosed(more causal.Vector) error {
 	return a.run(func() error {
-		ends, _ := a.state.closures.Up(a.state.closures.Number())
-		ends.Join(more)
+		ends := causal.NewHistory(a.state.closures, more)
 		if a.state.vector.Covers(ends) {
 			return nil
 		}
@@ -123,7 +169,7 @@ func (a *Applier) Closure(number uint64) (closure []byte, found bool, err error)
 // checkClosed returns an error if this state holds writes beyond the end of a closed actor. Such a
 // state is never shown or sent.
 func (s *state) checkClosed() error {
-	dots := s.closures.Beyond(s.vector)
+	dots := s.closures.Beyond(s.vector.Since(s.closures))
 	if len(dots) == 0 {
 		return nil
 	}
@@ -135,8 +181,8 @@ func (s *state) checkClosed() error {
 }
 
 // checkVector returns an error if a peer's vector includes writes beyond the end of a closed actor.
-func (s *state) checkVector(theirs causal.Vector) error {
-	if dots := s.closures.Beyond(theirs); len(dots) > 0 {
+func (s *state) checkVector(theirs *causal.History) error {
+	if dots := s.closures.Beyond(theirs.Since(s.closures)); len(dots) > 0 {
 		return codec.Garbage("the peer's state includes %s, of an actor that was closed before", dots[0])
 	}
 	return nil
@@ -146,14 +192,14 @@ func (s *state) checkVector(theirs causal.Vector) error {
 func (s *state) loadClosures() error {
 	var failed error
 	for key, value := range s.rows(rowClosure, &failed) {
-		ends, after, err := codec.DecodeClosure(value)
+		next, after, err := codec.DecodeClosure(value)
 		if err == nil && (len(key) != 9 || after != s.closures.Number()) {
 			err = fmt.Errorf("it has the key %x and comes behind %d", key, after)
 		}
 		if err != nil {
 			return codec.Corrupt("a closure", err)
 		}
-		s.closures = s.closures.With(binary.BigEndian.Uint64(key[1:]), ends)
+		s.closures = s.closures.With(binary.BigEndian.Uint64(key[1:]), next)
 	}
 	for key := range s.rows(rowLife, &failed) {
 		if len(key) != 9 {

@@ -36,6 +36,7 @@ type Config struct {
 	Durability     store.Durability
 	LogBytes       uint64
 	ManyGroupDeps  func() bool
+	CompactActors  func() bool
 	Engine, Memory *engine.Engine
 	Recent         *recent.Budget
 	Rounds         *groupcommit.Rounds
@@ -65,7 +66,6 @@ type Applier struct {
 
 	// Only the goroutine of Run uses these.
 	state    *state
-	settled  settled
 	departed bool // the replica has left
 }
 
@@ -78,13 +78,16 @@ func Open(cfg Config) (_ *Applier, err error) {
 	if cfg.Durability == store.Memory {
 		a.disk, a.space = a.space, cfg.Memory.Space(cfg.Group, 'a')
 	}
-	if a.state, err = load(a.space, cfg.LogBytes/cutsPerLog, graceOf(cfg)); err != nil {
+	if a.state, err = load(a.space, cfg.LogBytes/cutsPerLog, graceOf(cfg), a.CompactActors); err != nil {
 		return nil, err
 	}
 	a.state.cache.Budget = cfg.Recent
 	a.state.prune = mutant.M17 && cfg.Policy == store.LWW || mutant.M13 && cfg.Policy == store.Siblings
 	a.state.tie = mutant.M14 && cfg.Policy == store.LWW
 	if err := a.loadMembers(); err != nil {
+		return nil, err
+	}
+	if err := a.loadUnused(); err != nil {
 		return nil, err
 	}
 	return a, a.drawActor()
@@ -98,7 +101,7 @@ func (a *Applier) Run(ctx context.Context, parts ...func(context.Context)) error
 	defer cancel()
 	a.publish()
 	if a.Tracker.Emptied {
-		a.cfg.Emptied(a.held.Load().vector.Sum())
+		a.cfg.Emptied(a.held.Load().sum())
 	}
 	if a.Tracker.Current().Serves() {
 		a.cfg.Ready()
@@ -115,7 +118,10 @@ func (a *Applier) Run(ctx context.Context, parts ...func(context.Context)) error
 	close(a.stopped)
 	running.Wait()
 	if a.disk != nil {
-		_ = a.note(a.state.vector) // the last note is kept if the engine has failed
+		_ = a.note(a.state.vector, a.state.closures) // the last note is kept if the engine has failed
+	}
+	if err == nil {
+		_ = a.noteUnused(a.state.own) // otherwise the actor is closed like any other
 	}
 	a.Views.close()
 	return err
@@ -123,6 +129,9 @@ func (a *Applier) Run(ctx context.Context, parts ...func(context.Context)) error
 
 // Stopped returns a channel that is closed when the applier takes no more work.
 func (a *Applier) Stopped() <-chan struct{} { return a.stopped }
+
+// CompactActors returns the current result of Config.CompactActors.
+func (a *Applier) CompactActors() bool { return a.cfg.CompactActors != nil && a.cfg.CompactActors() }
 
 // Queued returns the bytes of the clients' writes that wait for the applier.
 func (a *Applier) Queued() int64 { return a.local.Bytes() }
@@ -309,11 +318,7 @@ func (a *Applier) gather(g *group) (changed bool, err error) {
 		return false, err
 	}
 	trimmed, err := a.trim(g)
-	if err != nil {
-		return false, err
-	}
-	swept, err := a.sweep(g)
-	if err != nil || g.applied+g.swept == 0 && !trimmed && !swept {
+	if err != nil || g.applied+g.swept == 0 && !trimmed {
 		return false, err
 	}
 	return true, a.state.seal()
@@ -376,7 +381,7 @@ func (a *Applier) applyRemote(g *group, b *remoteBatch) error {
 			break
 		}
 		e := &b.entries[i]
-		have := a.state.vector[e.Dot.Actor]
+		have := a.state.vector.Get(e.Dot.Actor)
 		if e.Dot.N <= have {
 			continue
 		}

@@ -104,7 +104,7 @@ func TestMergeThatCannotReadItsFirstRowIsEnded(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if _, err := a.Merge(Summary{Vector: causal.Vector{7: 1}}); err == nil || errors.Is(err, errMerging) {
+			if _, err := a.Merge(Summary{Vector: causal.Vector{7: 1}.History()}); err == nil || errors.Is(err, errMerging) {
 				t.Errorf("Merge returned %v, want the error of the row", err)
 			}
 		}
@@ -151,7 +151,7 @@ func TestCursorBeginsNearWhatThePeerLacks(t *testing.T) {
 			2*milestone + 17: 2 * milestone,
 			3*milestone + 10: 3*milestone + 10,
 		} {
-			got, err := v.CursorOf(causal.Vector{a.Tracker.Actors.Own(): have})
+			got, err := v.CursorOf(causal.Vector{a.Tracker.Actors.Own(): have}.History())
 			if err != nil || got != want {
 				t.Errorf("with %d the cursor begins behind %d, want %d (%v)", have, got, want, err)
 			}

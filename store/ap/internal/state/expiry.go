@@ -3,11 +3,9 @@ package state
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap/internal/causal"
@@ -195,100 +193,10 @@ func (a *Applier) logExpiry(g *group, key string, value []causal.Dot) error {
 	return a.applyEntry(g, e)
 }
 
-// dotsOf returns the dots of the siblings. The planted bug M40 deletes all values of the key with
-// it.
+// dotsOf returns the dots of the siblings.
 func dotsOf(siblings []causal.Sibling) (dots []causal.Dot) {
 	for _, s := range siblings {
 		dots = append(dots, s.Dot)
 	}
 	return dots
-}
-
-// settled is the stable cut. For each member it has a vector that the member has applied durably
-// and this replica has applied, too. A write is settled if all of these vectors include it. Then
-// this replica has already applied everything that any member sent, or will send, from a state
-// without that write. Only the applier uses it.
-type settled struct {
-	members map[string]*settling
-}
-
-// settling is the part of one member. The newest acknowledgement is nearly always ahead of the
-// writes that have arrived from the member. So one acknowledgement is kept until this replica
-// covers it, and only then is the next one read.
-type settling struct {
-	had  causal.Vector // the settled part
-	next causal.Vector // acknowledged by the member, not covered by this replica yet
-}
-
-func newSettled(peers []string) settled {
-	s := settled{members: make(map[string]*settling, len(peers))}
-	for _, peer := range peers {
-		s.members[peer] = &settling{}
-	}
-	return s
-}
-
-// advance updates the cut. here is the vector of this replica, and said returns the last
-// acknowledgement of a peer.
-func (s settled) advance(here causal.Vector, said func(peer string) causal.Vector) {
-	for peer, m := range s.members {
-		if m.next == nil {
-			m.next = said(peer)
-		}
-		if m.next != nil && here.Covers(m.next) {
-			m.had, m.next = m.next, nil
-		}
-	}
-}
-
-// has reports whether the write d is settled.
-func (s settled) has(d causal.Dot) bool {
-	for _, m := range s.members {
-		if !m.had.Has(d) {
-			return false
-		}
-	}
-	return true
-}
-
-// sweepKeys limits the keys of one sweep.
-const sweepKeys = 4096
-
-// sweep removes what counters keep of settled deletes, and reports whether it changed anything. On
-// a keyspace without fsync nothing settles, because a member may lose writes that it has
-// acknowledged.
-func (a *Applier) sweep(g *group) (bool, error) {
-	if a.cfg.Policy != store.Counter || !a.syncs() {
-		return false, nil
-	}
-	placement := a.Tracker.Current().Epoch
-	a.settled.advance(a.state.vector, func(peer string) causal.Vector { return a.Tracker.Acks.Latest(peer, placement, math.MaxUint64) })
-	if !g.idle {
-		return false, nil
-	}
-	return a.state.sweep(a.settled.has)
-}
-
-// sweep visits the keys that keep remains of a delete, and removes those that are settled.
-func (s *state) sweep(settled func(causal.Dot) bool) (bool, error) {
-	var failed error
-	left, swept := sweepKeys, false
-	for row := range s.rows(rowGone, &failed) {
-		if left--; left < 0 {
-			break
-		}
-		key := string(row[1:])
-		siblings, err := s.siblings(key)
-		if err != nil {
-			return false, err
-		}
-		kept := causal.Settled(siblings, settled)
-		if len(kept) == len(siblings) && len(causal.Alive(siblings)) < len(siblings) {
-			continue
-		}
-		swept = true
-		s.batch.Delete(row)
-		s.store(key, siblings, kept, engine.ValueID{})
-	}
-	return swept, failed
 }

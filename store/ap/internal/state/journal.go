@@ -45,8 +45,8 @@ type logged struct {
 // cut is a place in the log, after the entry at its position.
 type cut struct {
 	position uint64
-	bytes    uint64        // size of all entries up to this place
-	vector   causal.Vector // the replica's vector at this place
+	bytes    uint64          // size of all entries up to this place
+	vector   *causal.History // the replica's vector at this place
 }
 
 // recentBytes limits the end of the log that is kept in memory, for peers and watches that keep up.
@@ -85,18 +85,18 @@ func (j *journal) last() cut {
 	return j.base
 }
 
-func (c cut) encode() ([]byte, error) {
-	pb := codec.ProtoVector(c.vector)
+func (s *state) encodeCut(c cut) ([]byte, error) {
+	pb := s.encode(c.vector)
 	pb.Position, pb.Bytes = c.position, c.bytes
 	return proto.Marshal(pb)
 }
 
-func decodeCut(b []byte) (cut, error) {
+func (s *state) decodeCut(b []byte) (cut, error) {
 	var pb logpb.Vector
 	if err := proto.Unmarshal(b, &pb); err != nil {
 		return cut{}, err
 	}
-	v, err := codec.VectorOf(&pb)
+	v, err := codec.HistoryOf(&pb, s.closures)
 	return cut{pb.Position, pb.Bytes, v}, err
 }
 
@@ -106,15 +106,14 @@ func (s *state) loadCuts() error {
 	if err != nil {
 		return err
 	}
-	s.base = cut{vector: causal.Vector{}}
 	if found {
-		if s.base, err = decodeCut(row); err != nil {
+		if s.base, err = s.decodeCut(row); err != nil {
 			return codec.Corrupt("where the log begins", err)
 		}
 	}
 	var failed error
 	for key, row := range s.rows(rowCut, &failed) {
-		c, err := decodeCut(row)
+		c, err := s.decodeCut(row)
 		if err != nil {
 			return codec.Corrupt(fmt.Sprintf("the place %x of the log", key), err)
 		}
@@ -136,7 +135,7 @@ func (s *state) append(raw, siblingsRow []byte, links []engine.Link) error {
 		return nil
 	}
 	c := cut{s.position, s.bytes, s.vector.Clone()}
-	row, err := c.encode()
+	row, err := s.encodeCut(c)
 	if err != nil {
 		return fmt.Errorf("encode a place of the log: %w", err)
 	}
@@ -152,14 +151,14 @@ func (a *Applier) trim(g *group) (bool, error) {
 		return false, nil
 	}
 	peers := a.Tracker.Current().Peers
-	return a.state.trim(a.cfg.LogBytes/keepPart, a.cfg.LogBytes, func(v causal.Vector) bool { return a.Tracker.Acks.IncludeAll(peers, v) })
+	return a.state.trim(a.cfg.LogBytes/keepPart, a.cfg.LogBytes, func(v *causal.History) bool { return a.Tracker.Acks.IncludeAll(peers, v) })
 }
 
 // trim cuts off the beginning of the log. It drops entries that every member holds, except for the
 // newest keep bytes, and all entries beyond limit bytes. The limit spares the entries of the current
 // batch: no stream has read them, so even a peer that keeps up would need a snapshot. held reports
 // whether every member holds a vector. trim reports whether it dropped anything.
-func (s *state) trim(keep, limit uint64, held func(causal.Vector) bool) (bool, error) {
+func (s *state) trim(keep, limit uint64, held func(*causal.History) bool) (bool, error) {
 	at := -1 // the last of s.cuts up to which the log goes
 	for i, c := range s.cuts {
 		over := s.bytes-s.base.bytes > limit
@@ -181,7 +180,7 @@ func (s *state) trim(keep, limit uint64, held func(causal.Vector) bool) (bool, e
 // cutOff drops the log up to the cut with the given index.
 func (s *state) cutOff(at int) error {
 	to := s.cuts[at]
-	row, err := to.encode()
+	row, err := s.encodeCut(to)
 	if err != nil {
 		return fmt.Errorf("encode where the log begins: %w", err)
 	}
@@ -195,8 +194,8 @@ func (s *state) cutOff(at int) error {
 	for _, c := range s.cuts[:at+1] {
 		s.batch.Delete(numbered(rowCut, c.position))
 	}
-	for _, d := range to.vector.Dots() {
-		first := (s.base.vector[d.Actor]+milestone-1)/milestone*milestone + 1
+	for _, d := range s.base.vector.Missing(to.vector) {
+		first := (s.base.vector.Get(d.Actor)+milestone-1)/milestone*milestone + 1
 		s.clear(first, d.N, milestone, rowMilestone, uint64(d.Actor))
 	}
 	s.base, s.cuts = to, append([]cut(nil), s.cuts[at+1:]...)
@@ -226,8 +225,8 @@ func (s *state) clear(first, last, every uint64, row byte, under ...uint64) {
 }
 
 // logMerge appends a merge entry to the log: a snapshot with this vector was merged here.
-func (s *state) logMerge(merged causal.Vector) error {
-	raw, err := proto.Marshal(&logpb.Write{Merged: codec.ProtoVector(merged)})
+func (s *state) logMerge(merged *causal.History) error {
+	raw, err := proto.Marshal(&logpb.Write{Merged: s.encode(merged)})
 	if err != nil {
 		return fmt.Errorf("encode a merge entry: %w", err)
 	}

@@ -137,6 +137,7 @@ func (s *state) store(key string, before, siblings []causal.Sibling, value engin
 	}
 	if slices.ContainsFunc(siblings, causal.Sibling.Gone) {
 		s.batch.Set(goneRow(key), nil)
+		s.remains = true
 	}
 }
 

@@ -45,7 +45,7 @@ type Merger struct {
 
 // Summary is the part of a peer's state that is not in rows.
 type Summary struct {
-	Vector causal.Vector
+	Vector *causal.History
 	Deps   token.Deps   // dependencies of its writes in other groups
 	Stamp  causal.Stamp // not below the stamp of any of its writes, including those without a row
 }
@@ -195,7 +195,7 @@ func (m *Merger) Install(peer string) error {
 // stores the vector. Between them the rows do not form a consistent state, and no view of them may
 // be published.
 func (s *state) install(of Summary, sync bool) error {
-	pb := codec.ProtoVector(of.Vector)
+	pb := s.encode(of.Vector)
 	pb.Stamp = uint64(of.Stamp)
 	pb.Deps = of.Deps.Encode()
 	note, err := proto.Marshal(pb)
@@ -226,7 +226,7 @@ func (s *state) install(of Summary, sync bool) error {
 	return s.installed(of, sync)
 }
 
-func (s *state) mergeRow(key string, row []byte, theirs causal.Vector) error {
+func (s *state) mergeRow(key string, row []byte, theirs *causal.History) error {
 	remote, err := codec.DecodeSiblings(row)
 	if err != nil {
 		return err
@@ -273,7 +273,7 @@ func (s *state) resume() error {
 		return codec.Corrupt("the note of a merge", err)
 	}
 	of := Summary{Stamp: causal.Stamp(pb.Stamp)}
-	of.Vector, err = codec.VectorOf(&pb)
+	of.Vector, err = codec.HistoryOf(&pb, s.closures)
 	var undecoded error
 	of.Deps, undecoded = token.DecodeDeps(pb.Deps)
 	if err := errors.Join(err, undecoded); err != nil {

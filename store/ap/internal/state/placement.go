@@ -1,11 +1,9 @@
 package state
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -33,7 +31,7 @@ func (a *Applier) loadMembers() (err error) {
 	if !opened {
 		a.Tracker.SetWhole()
 	}
-	a.settled, a.state.closed = newSettled(p.Peers), !p.IsMember()
+	a.state.closed = !p.IsMember()
 	return nil
 }
 
@@ -139,7 +137,6 @@ func (a *Applier) place(p *tracker.Placed) error {
 		}
 	}
 	a.state.closed, a.departed = !p.IsMember(), false
-	a.settled = newSettled(p.Peers)
 	a.Tracker.Place(p)
 	return nil
 }
@@ -163,7 +160,7 @@ func (a *Applier) Complete(p *tracker.Placed) error {
 }
 
 // BeginLeave stops applying the writes of peers. It returns the placement and the last vector of the replica.
-func (a *Applier) BeginLeave() (p *tracker.Placed, last causal.Vector, err error) {
+func (a *Applier) BeginLeave() (p *tracker.Placed, last *causal.History, err error) {
 	err = a.run(func() error {
 		p = a.Tracker.Current()
 		if !slices.Contains(p.Leaving, a.cfg.Node) || len(p.Heirs) == 0 {
@@ -186,109 +183,3 @@ func (a *Applier) EndLeave(p *tracker.Placed, succeeded bool) error {
 		return nil
 	})
 }
-
-// A replica in memory loses its state when its process ends. On disk it records that it has
-// existed, so that it does not take itself for the founder of an empty group. After a restart, it
-// serves no reads and accepts no writes until it has the state of a member that serves. It also
-// records on disk, once a second, which writes it holds, so that lost writes can be counted.
-//
-// If all members were restarted before one of them had caught up, none serves, and the writes that
-// they hold together are all that is left. A replica must prove this, and must not assume it of
-// members that it cannot reach. So each of the others must have been seen not serving, with one
-// actor and without a break, and all these periods must have a moment in common. A replica that
-// then has everything the members hold starts to serve.
-//
-// The state of one member is enough to read and write, but not to count in a majority. This replica
-// may be the only common member of the majority that acknowledged a write and the majority that a
-// read asks, and it has lost the write. So it counts again only when it has the states of enough
-// counting members: each majority that includes this replica must include one of them.
-
-// heldWrites is the record of the writes that a replica in memory has held.
-type heldWrites struct {
-	vector  causal.Vector // writes held in this life and earlier ones; it only grows
-	emptied uint64
-}
-
-// loadHeld reads the record. If the replica was emptied by a restart, it counts that on disk first.
-func (a *Applier) loadHeld(emptied bool) error {
-	row, found, err := a.disk.Get([]byte{rowHeld})
-	if err != nil {
-		return err
-	}
-	h := &heldWrites{vector: causal.Vector{}}
-	if found {
-		var pb logpb.Held
-		if err := proto.Unmarshal(row, &pb); err != nil {
-			return codec.Corrupt("what the replica held", err)
-		}
-		if h.vector, err = codec.VectorOf(pb.Vector); err != nil {
-			return codec.Corrupt("what the replica held", err)
-		}
-		h.emptied = pb.Emptied
-	}
-	a.held.Store(h)
-	if !emptied {
-		return nil
-	}
-	h.emptied++
-	return h.keep(a.disk)
-}
-
-func (h *heldWrites) keep(disk *engine.Space) error {
-	row, err := proto.Marshal(&logpb.Held{Vector: codec.ProtoVector(h.vector), Emptied: h.emptied})
-	if err != nil {
-		return fmt.Errorf("encode what the replica held: %w", err)
-	}
-	return setSynced(disk, []byte{rowHeld}, row)
-}
-
-// notePeriod is the interval at which the record is written.
-const notePeriod = time.Second
-
-// noteHeld writes the record periodically. It runs next to the applier, so that no write waits for
-// a disk.
-func (a *Applier) noteHeld(ctx context.Context) {
-	tick := time.NewTicker(notePeriod)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-		have, _, err := a.Views.Peek()
-		if err != nil || a.note(have) != nil {
-			return // the engine has failed, which the applier reports
-		}
-	}
-}
-
-func (a *Applier) note(have causal.Vector) error {
-	was := a.held.Load()
-	if was.vector.Covers(have) {
-		return nil
-	}
-	h := &heldWrites{was.vector.Clone(), was.emptied}
-	h.vector.Join(have)
-	if err := h.keep(a.disk); err != nil {
-		return err
-	}
-	a.held.Store(h)
-	return nil
-}
-
-// Lost returns how often a replica in memory was emptied, and how many of the writes that it once held
-// are missing from its state. Both are zero for a replica on disk.
-func (a *Applier) Lost() (emptied, lost uint64) {
-	h := a.held.Load()
-	if h == nil {
-		return 0, 0
-	}
-	if have, _, err := a.Views.Peek(); err == nil && a.Tracker.Current().Serves() {
-		lost = h.vector.Beyond(have)
-	}
-	return h.emptied, lost
-}
-
-// OnceHeld reports whether a replica in memory has recorded a write of the actor, in any of its lives.
-func (a *Applier) OnceHeld(actor causal.Actor) bool { return a.held.Load().vector[actor] > 0 }

@@ -163,7 +163,7 @@ func (s *state) recall() error {
 	first := max(s.base.position, s.position-min(s.position, maxAnswers)) + 1
 	var failed error
 	for key, raw := range view.ExpandAll(view.Scan(numbered(rowLog, first), []byte{rowLog + 1}, &failed), &failed) {
-		if d, _, err := codec.NameOf(raw); err != nil || !slices.Contains(s.lives, d.Actor) {
+		if d, err := codec.DotOf(raw); err != nil || !slices.Contains(s.lives, d.Actor) {
 			continue // written by another member, or a merge entry
 		}
 		e, err := codec.DecodeEntry(raw)

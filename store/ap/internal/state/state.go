@@ -37,6 +37,7 @@ const (
 	rowPlacement = 'n' // → Placement
 	rowRequest   = 'r' // session, number → Executed
 	rowStaged    = 's' // key → Siblings of a snapshot
+	rowUnused    = 'u' // → Hello with only the unused actors; always on disk
 )
 
 func numbered(row byte, numbers ...uint64) []byte {
@@ -71,10 +72,10 @@ const milestone = 64
 type state struct {
 	space  *engine.Space
 	values *engine.Values
-	vector causal.Vector
+	vector *causal.History
 	// removed covers every write that has left no sibling of its own, such as a delete. If removedShared
 	// is set, a view refers to it, and it must be copied before a change.
-	removed       causal.Vector
+	removed       *causal.History
 	removedShared bool
 	journal
 	deadlines
@@ -88,7 +89,9 @@ type state struct {
 	deps     token.Deps       // dependencies of the writes in other groups
 	lives    []causal.Actor   // earlier actors of this replica that are not closed
 	closures *causal.Closures // learned so far
-	covered  uint64           // vector includes all closures up to this number
+	foldable *causal.Closures // increments fold the sums of closed actors while this equals closures
+	remains  bool             // a counter may keep remains of a delete
+	compact  func() bool      // Config.CompactActors
 	closed   bool             // no writes of peers are applied: the replica is about to leave, or has left
 
 	batch    *engine.Batch
@@ -99,12 +102,11 @@ type state struct {
 }
 
 // load reads the state as of the last commit, and completes a merge that a crash interrupted.
-func load(space *engine.Space, cutEvery, grace uint64) (*state, error) {
+func load(space *engine.Space, cutEvery, grace uint64, compact func() bool) (*state, error) {
 	s := &state{
-		space: space, vector: causal.Vector{}, cutEvery: cutEvery, requests: newRequests(),
-		pending: map[string]cached{},
+		space: space, vector: causal.NewHistory(nil, nil), cutEvery: cutEvery, requests: newRequests(),
+		pending: map[string]cached{}, deadlines: deadlines{grace: grace}, compact: compact,
 	}
-	s.base.vector, s.grace = causal.Vector{}, grace
 	self, found, err := space.Get([]byte{rowSelf})
 	if err != nil {
 		return nil, err
@@ -127,6 +129,7 @@ func load(space *engine.Space, cutEvery, grace uint64) (*state, error) {
 	defer view.Close()
 	last, _, _, err := view.Last([]byte{rowKey + 1})
 	s.wasEmpty = err == nil && !bytes.HasPrefix(last, []byte{rowKey})
+	s.remains = !s.wasEmpty
 	return s, errors.Join(err, s.resume(), s.checkClosed(), s.sweepValues())
 }
 
@@ -138,15 +141,9 @@ func (s *state) loadSelf(self []byte) (err error) {
 	if pb.Version != formatVersion {
 		return codec.Corrupt("the replica's own row", fmt.Errorf("it has format %d, this program knows %d", pb.Version, formatVersion))
 	}
-	if s.vector, err = codec.VectorOf(&pb); err != nil {
+	if s.vector, err = codec.HistoryOf(&pb, s.closures); err != nil {
 		return codec.Corrupt("the replica's own row", err)
 	}
-	all, known := s.closures.Up(pb.Closed)
-	if !known {
-		return codec.Corrupt("the replica's own row", fmt.Errorf("it stands on the closure %d, which is not there", pb.Closed))
-	}
-	s.vector.Join(all)
-	s.covered = pb.Closed
 	if s.deps, err = token.DecodeDeps(pb.Deps); err != nil {
 		return codec.Corrupt("the replica's own row", err)
 	}
@@ -187,12 +184,12 @@ func (s *state) apply(e *codec.Entry) error {
 		}
 	}
 	s.store(e.Key, before, after, value)
-	s.vector[e.Dot.Actor] = e.Dot.N
+	s.vector.Set(e.Dot)
 	if !slices.ContainsFunc(after, func(is causal.Sibling) bool { return is.Dot == e.Dot }) {
 		if s.removedShared {
 			s.removed, s.removedShared = s.removed.Clone(), false
 		}
-		s.removed[e.Dot.Actor] = e.Dot.N
+		s.removed.Set(e.Dot)
 	}
 	s.deps = s.deps.Join(e.Deps)
 	s.clock.Observe(e.Stamp)
@@ -232,8 +229,7 @@ func (s *state) commit(sync bool) error {
 
 // seal completes the batch with the log entries and the replica's own row.
 func (s *state) seal() error {
-	self := codec.ProtoVector(codec.Shortened(s.vector, s.closures, s.covered).Vector)
-	self.Closed = s.covered
+	self := codec.ProtoHistory(s.vector, s.closures)
 	self.Version, self.Position, self.Bytes, self.Stamp = formatVersion, s.position, s.bytes, uint64(s.clock.Last())
 	self.Deps = s.deps.Encode()
 	row, err := proto.Marshal(self)
@@ -243,6 +239,14 @@ func (s *state) seal() error {
 	s.batch.Set([]byte{rowSelf}, row)
 	s.writeLog()
 	return nil
+}
+
+// encode converts a vector for a row other than the replica's own. Earlier releases expect all actors there.
+func (s *state) encode(h *causal.History) *logpb.Vector {
+	if !s.compact() {
+		return codec.ProtoHistory(h, nil)
+	}
+	return codec.ProtoHistory(h, s.closures)
 }
 
 // rows yields the committed rows of one type, as they are when the loop begins. An error ends the sequence

@@ -24,7 +24,7 @@ func TestEndOfTheLogInMemoryIsThatOnDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := load(e.Space(store.GroupID{Keyspace: 1}, 'a'), 1<<20, 0)
+	s, err := load(e.Space(store.GroupID{Keyspace: 1}, 'a'), 1<<20, 0, never)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,18 +104,18 @@ func TestInstallThatWasInterruptedIsEndedBeforeAnythingIsServed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := s.mergeRow(fmt.Sprintf("k%02d", i), row, theirs); err != nil {
+			if err := s.mergeRow(fmt.Sprintf("k%02d", i), row, theirs.History()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if err := s.batch.Commit(true); err != nil {
 			t.Fatal(err)
 		}
-		again, err := load(space, 1<<20, 0)
+		again, err := load(space, 1<<20, 0, never)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !again.vector.Covers(theirs) || again.vector[5] != keys {
+		if !again.vector.Covers(theirs.History()) || again.vector.Get(5) != keys {
 			t.Errorf("after %d rows and a restart the vector is %s", done, again.vector)
 		}
 		if !bytes.Equal(again.deps.Encode(), deps.Encode()) {
@@ -141,7 +141,7 @@ func TestInstallThatWasInterruptedIsEndedBeforeAnythingIsServed(t *testing.T) {
 // staged is a state with keys of actor 5, of which a peer has superseded all by keys of
 // actor 8, whose rows are staged.
 func staged(t *testing.T, space *engine.Space, keys int, theirs causal.Vector) *state {
-	s, err := load(space, 1<<20, 0)
+	s, err := load(space, 1<<20, 0, never)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,3 +162,5 @@ func staged(t *testing.T, space *engine.Space, keys int, theirs causal.Vector) *
 	}
 	return s
 }
+
+func never() bool { return false }

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/dialkv/dialkv/internal/engine"
-	"github.com/dialkv/dialkv/internal/protocol/logpb"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/scan"
 	"github.com/dialkv/dialkv/internal/sys/wake"
@@ -21,7 +20,7 @@ import (
 // View is the state as of one commit. It is immutable.
 type View struct {
 	snap     *engine.View
-	Vector   causal.Vector
+	Vector   *causal.History
 	Position uint64       // of the last entry in the log
 	base     cut          // where the log begins
 	cuts     []cut        // places where it can be cut
@@ -30,7 +29,7 @@ type View struct {
 	Deps     token.Deps   // dependencies of its writes in other groups
 	Stamp    causal.Stamp // not below the stamp of any write in the view
 	Closures *causal.Closures
-	Covered  uint64 // Vector includes all closures up to this number
+	Covered  *causal.Closures // the part of Closures that responses name; Vector includes it
 
 	// The vector in the forms that answers need. Each is computed once and shared, and must not be
 	// changed.
@@ -45,21 +44,24 @@ type View struct {
 }
 
 func newView(snap *engine.View, s *state) *View {
-	s.covered = s.closures.Covered(s.vector, s.covered)
-	if s.closures.Origin() != 0 && s.covered != s.closures.Number() {
-		s.covered = 0 // an origin stands for all closed writes
+	covered := s.vector.Rebase(s.closures).Base()
+	if covered.Origin() != 0 && !covered.Includes(s.closures.Final()) {
+		covered = nil // the list may be about to be replaced, and new sessions have lost nothing
 	}
 	v := &View{
 		snap: snap, Vector: s.vector.Clone(), Position: s.position, base: s.base, cuts: s.cuts, Remote: s.remote, recent: s.recent,
-		Deps: s.deps, Stamp: s.clock.Last(), Closures: s.closures, Covered: s.covered, holders: 1,
+		Deps: s.deps, Stamp: s.clock.Last(), Closures: s.closures, Covered: covered, holders: 1,
 	}
-	seen := sync.OnceValue(func() codec.Need { return codec.Shortened(v.Vector, v.Closures, v.Covered) })
+	seen := sync.OnceValue(func() codec.Need { return codec.Shortened(v.Vector, v.Covered) })
 	v.Entry = sync.OnceValue(func() store.Entry { return codec.EncodeDots(seen().EntryDots(v.Closures)) })
 	v.context = sync.OnceValue(func() store.Entry { return codec.EncodeContext(seen(), v.Closures) })
 	v.EncodedDeps = sync.OnceValue(v.Deps.Encode)
+	if s.removed.Base() != covered {
+		s.removed = causal.NewHistory(covered, s.removed.Since(covered))
+	}
 	removed := s.removed
 	s.removedShared = true
-	v.removals = sync.OnceValue(func() []causal.Dot { return codec.Shortened(removed, v.Closures, v.Covered).EntryDots(v.Closures) })
+	v.removals = sync.OnceValue(func() []causal.Dot { return codec.Shortened(removed, v.Covered).EntryDots(v.Closures) })
 	v.Text = sync.OnceValue(func() string { return seen().Text() })
 	return v
 }
@@ -116,7 +118,9 @@ func (v *View) KeyEntry(siblings []causal.Sibling) store.Entry {
 		components = append(components, token.Component{ID: uint64(d.Actor), N: d.N})
 	}
 	for _, s := range siblings {
-		components = append(components, token.Component{ID: uint64(s.Dot.Actor), N: s.Dot.N})
+		if !v.Covered.Has(s.Dot) {
+			components = append(components, token.Component{ID: uint64(s.Dot.Actor), N: s.Dot.N})
+		}
 	}
 	if len(components) == 0 {
 		return token.None()
@@ -139,45 +143,31 @@ func (v *View) Covers(n codec.Need) bool {
 			return false
 		}
 	}
-	return n.Closed <= v.Covered && v.Closures.Knows(n.Closed)
+	return v.Covered.Knows(n.Closed)
 }
 
 // Includes reports whether the view covers one component of an entry.
 func (v *View) Includes(c token.Component) bool {
-	switch c.ID {
-	case token.ClosedID:
-		return c.N <= v.Covered && v.Closures.Knows(c.N)
-	case token.ClosedSum:
-		return c.N <= v.Closures.Sum(v.Covered)
-	case uint64(v.Closures.Origin()):
-		if v.Covered > 0 && c.ID != 0 {
-			return c.N <= 1
-		}
+	switch {
+	case c.ID == token.ClosedID:
+		return v.Covered.Knows(c.N)
+	case c.ID == token.ClosedSum:
+		return c.N <= v.Covered.Sum()
+	case c.OfClosures():
+		return c.N <= v.Covered.Get(causal.Actor(c.ID))
 	}
-	return c.N <= v.Vector[causal.Actor(c.ID)]
-}
-
-// Shared returns the view's vector in the form for a peer that knows the closures up to known. If
-// this replica covers these closures, their number replaces their actors. So the size of frequent
-// messages does not grow with every start of a node.
-func (v *View) Shared(known uint64) *logpb.Vector {
-	if known == 0 || known > v.Covered || !v.Closures.Knows(known) {
-		return codec.ProtoVector(v.Vector)
-	}
-	pb := codec.ProtoVector(codec.Shortened(v.Vector, v.Closures, known).Vector)
-	pb.Closed = known
-	return pb
+	return c.N <= v.Vector.Get(causal.Actor(c.ID))
 }
 
 // Base returns the writes before the beginning of the log. The caller must not change it.
-func (v *View) Base() causal.Vector { return v.base.vector }
+func (v *View) Base() *causal.History { return v.base.vector }
 
 // Reaches reports whether the log has all writes of the view that have lacks, apart from those of snapshots.
-func (v *View) Reaches(have causal.Vector) bool { return have.Covers(v.base.vector) }
+func (v *View) Reaches(have *causal.History) bool { return have.Covers(v.base.vector) }
 
 // SkipCut returns the cursor from which a reader that has the writes in have continues: the given one, or the
 // beginning of the log if that is later. It returns false if the reader lacks writes that were cut off.
-func (v *View) SkipCut(cursor uint64, have causal.Vector) (uint64, bool) {
+func (v *View) SkipCut(cursor uint64, have *causal.History) (uint64, bool) {
 	if cursor < v.base.position && !v.Reaches(have) {
 		return cursor, false
 	}
@@ -188,13 +178,13 @@ func (v *View) SkipCut(cursor uint64, have causal.Vector) (uint64, bool) {
 // milestone before the first missing write of each actor, and returns the earliest of these
 // positions. If a milestone is missing, that write came with a snapshot, and CursorOf returns the
 // beginning of the log. It returns 0 if have lacks writes that were cut off.
-func (v *View) CursorOf(have causal.Vector) (uint64, error) {
+func (v *View) CursorOf(have *causal.History) (uint64, error) {
 	if !v.Reaches(have) {
 		return 0, nil
 	}
 	cursor := v.Position
 	for _, last := range have.Missing(v.Vector) {
-		n := have[last.Actor]/milestone*milestone + 1
+		n := have.Get(last.Actor)/milestone*milestone + 1
 		row, found, err := v.snap.Get(numbered(rowMilestone, uint64(last.Actor), n))
 		switch {
 		case err != nil:
@@ -211,7 +201,7 @@ func (v *View) CursorOf(have causal.Vector) (uint64, error) {
 
 // PositionBefore returns a late position in the log whose vector since covers, and that vector. since must cover
 // the beginning of the log.
-func (v *View) PositionBefore(since causal.Vector) (uint64, causal.Vector) {
+func (v *View) PositionBefore(since *causal.History) (uint64, *causal.History) {
 	if position, vector, ok := v.recentBefore(since); ok {
 		return position, vector
 	}
@@ -227,7 +217,7 @@ func (v *View) PositionBefore(since causal.Vector) (uint64, causal.Vector) {
 
 // recentBefore is PositionBefore for the part of the log that is in memory. It goes back until it has passed
 // all writes that since lacks.
-func (v *View) recentBefore(since causal.Vector) (position uint64, vector causal.Vector, ok bool) {
+func (v *View) recentBefore(since *causal.History) (position uint64, vector *causal.History, ok bool) {
 	lacking := v.Vector.Beyond(since)
 	if lacking > uint64(len(v.recent)) {
 		return 0, nil, false
@@ -237,14 +227,15 @@ func (v *View) recentBefore(since causal.Vector) (position uint64, vector causal
 		if lacking == 0 {
 			break
 		}
-		d, merged, err := codec.NameOf(l.raw)
+		d, merged, err := codec.NameOf(l.raw, v.Closures)
 		if err != nil || merged != nil {
 			return 0, nil, false
 		}
 		if !since.Has(d) {
 			lacking--
 		}
-		position, vector[d.Actor] = l.position-1, d.N-1
+		position = l.position - 1
+		vector.Remove(d)
 	}
 	return position, vector, lacking == 0 && position >= v.base.position
 }
@@ -376,13 +367,13 @@ var ErrStopped = &store.Error{Code: store.Unavailable, Msg: "the replica has sto
 
 // Peek returns the current vector, which must not be changed, and a channel that is closed when
 // there is a newer one. The vector is nil before the first publish.
-func (vs *Views) Peek() (causal.Vector, <-chan struct{}, error) {
+func (vs *Views) Peek() (*causal.History, <-chan struct{}, error) {
 	vector, _, changed, err := vs.Seen()
 	return vector, changed, err
 }
 
 // Seen returns the same as Peek, and the closures of the view.
-func (vs *Views) Seen() (causal.Vector, *causal.Closures, <-chan struct{}, error) {
+func (vs *Views) Seen() (*causal.History, *causal.Closures, <-chan struct{}, error) {
 	v, changed, err := vs.Latest()
 	if v == nil {
 		return nil, nil, changed, err

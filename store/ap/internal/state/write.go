@@ -38,7 +38,7 @@ const (
 )
 
 // maxCounting limits the siblings of a counter to which a coordinator adds another one. Each start
-// of a node that has incremented the counter since its last delete has one sibling.
+// of a node that has incremented the counter has one sibling, until its actor is closed and the sibling is folded.
 const maxCounting = 4096
 
 // Write is the write of a client on its way through the applier.
@@ -219,7 +219,7 @@ func (a *Applier) execute(g *group, w *Write) (Result, error) {
 }
 
 func (a *Applier) nextDot() causal.Dot {
-	return causal.Dot{Actor: a.state.own, N: a.state.vector[a.state.own] + 1}
+	return causal.Dot{Actor: a.state.own, N: a.state.vector.Get(a.state.own) + 1}
 }
 
 func notTaken() error {
@@ -263,7 +263,7 @@ func (a *Applier) superseded(w *Write, siblings []causal.Sibling) ([]causal.Dot,
 	case w.Cmd.Blind || len(siblings) == 0:
 		return nil, nil
 	case a.cfg.Policy != store.Siblings:
-		return causal.Context{Seen: a.state.vector}.Supersedes(siblings), nil
+		return dotsOf(siblings), nil
 	}
 	return nil, &store.Error{
 		Code: store.Conflict, Msg: "the key has a value, and the write says neither what it has read nor that it is blind",
@@ -317,11 +317,11 @@ func (a *Applier) count(w *Write, siblings []causal.Sibling) (causal.Write, Resu
 		return write, did, nil
 	}
 	write.Supersedes, c.Totals = causal.Counted(siblings, a.state.own)
-	if len(write.Supersedes) == 0 && len(siblings) >= maxCounting {
+	if c.Fold = a.state.fold(siblings); c.Fold == nil && len(write.Supersedes) == 0 && len(siblings) >= maxCounting {
 		return write, did, &store.Error{
 			Code: store.TooManySiblings,
 			Msg:  fmt.Sprintf("%d starts of nodes have counted under this key, the limit is %d", len(siblings), maxCounting),
-			Try:  "a delete of the key, and an increment by what it was",
+			Try:  "start or remove the members that are down; or delete the key, and increment it by its value",
 		}
 	}
 	total := big.NewInt(c.Delta)

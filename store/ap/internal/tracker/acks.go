@@ -21,7 +21,7 @@ type Acks struct {
 // confirmed is the last acknowledgement of one peer, received on its newest stream.
 type confirmed struct {
 	stream    uint64 // its number; older streams are ignored
-	vector    causal.Vector
+	vector    *causal.History
 	placement uint64 // number of the placement that the peer had confirmed by then
 }
 
@@ -44,7 +44,7 @@ func (a *Acks) OpenStream() uint64 {
 // Confirm records a hello or an acknowledgement. It returns false, and records nothing, if the peer has
 // spoken on a newer stream. The vector replaces the earlier one even if it is smaller: the peer may have
 // crashed and lost writes that were not synced.
-func (a *Acks) Confirm(peer string, stream uint64, vector causal.Vector, placement uint64) bool {
+func (a *Acks) Confirm(peer string, stream uint64, vector *causal.History, placement uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p := a.peers[peer]
@@ -92,7 +92,7 @@ func (a *Acks) Holders(peers []string, d causal.Dot) ([]string, <-chan struct{})
 
 // Latest returns the vector that the peer acknowledged last, if the placement that it had confirmed by then has
 // a number between oldest and newest. Otherwise it returns nil.
-func (a *Acks) Latest(peer string, oldest, newest uint64) causal.Vector {
+func (a *Acks) Latest(peer string, oldest, newest uint64) *causal.History {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if p := a.peers[peer]; p != nil && oldest <= p.placement && p.placement <= newest {
@@ -103,7 +103,7 @@ func (a *Acks) Latest(peer string, oldest, newest uint64) causal.Vector {
 
 // Backlog returns, for each peer with an acknowledgement, how many writes in v it has not
 // acknowledged.
-func (a *Acks) Backlog(v causal.Vector) map[string]uint64 {
+func (a *Acks) Backlog(v *causal.History) map[string]uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	behind := make(map[string]uint64)
@@ -116,7 +116,7 @@ func (a *Acks) Backlog(v causal.Vector) map[string]uint64 {
 }
 
 // IncludeAll reports whether each of the peers has acknowledged all of v.
-func (a *Acks) IncludeAll(peers []string, v causal.Vector) bool {
+func (a *Acks) IncludeAll(peers []string, v *causal.History) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, node := range peers {

@@ -21,10 +21,11 @@ type Actors struct {
 	known   map[causal.Actor]bool           // actors named by peers, and earlier actors of this replica
 	streams map[string]map[int]causal.Actor // by peer: the streams from which frames may still arrive
 	opened  int
+	unused  map[string][]uint64 // by member: its recent actors that ended without a write, and need no closure
 }
 
 func newActors(own []causal.Actor) *Actors {
-	l := &Actors{known: map[causal.Actor]bool{}, streams: map[string]map[int]causal.Actor{}}
+	l := &Actors{known: map[causal.Actor]bool{}, streams: map[string]map[int]causal.Actor{}, unused: map[string][]uint64{}}
 	for _, a := range own {
 		l.known[a] = true
 	}
@@ -36,7 +37,7 @@ func (l *Actors) NoteNamed(named []uint64, known *causal.Closures) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, a := range named {
-		if _, closed := known.End(causal.Actor(a)); !closed {
+		if !known.IsClosed(causal.Actor(a)) {
 			l.note(causal.Actor(a))
 		}
 	}
@@ -52,7 +53,29 @@ func (l *Actors) SetOwn(a causal.Actor) {
 	l.note(causal.Actor(l.own.Swap(uint64(a))))
 }
 
+// SetUnused records which recent actors of a member have ended without a write, and forgets them.
+func (l *Actors) SetUnused(member string, unused []uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.unused[member] = unused
+	for _, a := range unused {
+		delete(l.known, causal.Actor(a))
+	}
+}
+
+// Unused returns the last argument of SetUnused for a member.
+func (l *Actors) Unused(member string) []uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.unused[member]
+}
+
 func (l *Actors) note(a causal.Actor) {
+	for _, unused := range l.unused {
+		if slices.Contains(unused, uint64(a)) {
+			return
+		}
+	}
 	if a != 0 && len(l.known) < MaxActors {
 		l.known[a] = true
 	}

@@ -49,7 +49,7 @@ type proofs struct {
 // Answer is a peer's answer to a probe.
 type Answer struct {
 	Asked  time.Time
-	Held   causal.Vector
+	Held   *causal.History
 	Epoch  uint64       // number of the placement that the peer knew
 	Serves bool         // the peer serves
 	Whole  bool         // the peer counts in majorities
@@ -110,7 +110,7 @@ func (f *Freshness) AskNow(peer string) {
 }
 
 // Answered records a peer's answer. have is the vector of this replica.
-func (f *Freshness) Answered(peer string, what Answer, have causal.Vector) {
+func (f *Freshness) Answered(peer string, what Answer, have *causal.History) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := f.of(peer)
@@ -134,14 +134,14 @@ func (f *Freshness) StreamReopened(peer string) {
 // Age returns an upper bound for the age, at now, of a view with this vector. It includes the time
 // for which the machine was suspended. It returns false if a peer has never answered, or not since
 // the wall clock was set back.
-func (f *Freshness) Age(now time.Time, have causal.Vector) (time.Duration, bool) {
+func (f *Freshness) Age(now time.Time, have *causal.History) (time.Duration, bool) {
 	_, age, ok := f.Oldest(now, have)
 	return age, ok
 }
 
 // Oldest returns the result of Age, and the peer that determines it. If several peers have never
 // answered, it returns one of them.
-func (f *Freshness) Oldest(now time.Time, have causal.Vector) (peer string, age time.Duration, ok bool) {
+func (f *Freshness) Oldest(now time.Time, have *causal.History) (peer string, age time.Duration, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range f.members.Others {
@@ -160,7 +160,7 @@ func (f *Freshness) Oldest(now time.Time, have causal.Vector) (peer string, age 
 // CaughtUp reports whether a view, with this vector and the closures up to known, has all writes
 // and closures that some serving member had after it had confirmed the placement. The channel is
 // closed at the next answer.
-func (f *Freshness) CaughtUp(members *Placed, have causal.Vector, known uint64) (done bool, heard <-chan struct{}) {
+func (f *Freshness) CaughtUp(members *Placed, have *causal.History, known uint64) (done bool, heard <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range members.Others {
@@ -224,7 +224,7 @@ func (f *Freshness) HearsMajority(now time.Time) bool {
 }
 
 // settled returns the proofs of a peer, updated with the answers that have covers. The caller holds mu.
-func (f *Freshness) settled(peer string, have causal.Vector) *proofs {
+func (f *Freshness) settled(peer string, have *causal.History) *proofs {
 	p := f.of(peer)
 	p.settle(have, f.members.Epoch)
 	return p
@@ -233,7 +233,7 @@ func (f *Freshness) settled(peer string, have causal.Vector) *proofs {
 // CoversEnough reports whether a view with this vector has the states of enough counting members, so
 // that each majority that includes this replica includes one of them, or the states of all other
 // members. The channel is closed at the next answer.
-func (f *Freshness) CoversEnough(members *Placed, have causal.Vector) (done bool, heard <-chan struct{}) {
+func (f *Freshness) CoversEnough(members *Placed, have *causal.History) (done bool, heard <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	vouched, known := 0, 0
@@ -268,13 +268,13 @@ func (f *Freshness) IsRunning(a causal.Actor) bool {
 
 // ProvedSince reports whether a view with this vector has everything that each member had when it
 // was asked, at the given moment or later. The channel is closed at the next answer.
-func (f *Freshness) ProvedSince(moment time.Time, have causal.Vector) (all bool, heard <-chan struct{}) {
+func (f *Freshness) ProvedSince(moment time.Time, have *causal.History) (all bool, heard <-chan struct{}) {
 	unproved, heard := f.UnprovedSince(moment, have)
 	return len(unproved) == 0, heard
 }
 
 // UnprovedSince returns the members because of which ProvedSince returns false.
-func (f *Freshness) UnprovedSince(moment time.Time, have causal.Vector) (members []string, heard <-chan struct{}) {
+func (f *Freshness) UnprovedSince(moment time.Time, have *causal.History) (members []string, heard <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, name := range f.members.Others {
@@ -287,7 +287,7 @@ func (f *Freshness) UnprovedSince(moment time.Time, have causal.Vector) (members
 
 // IsLastState reports whether no member serves and a view with this vector has everything that the
 // members hold.
-func (f *Freshness) IsLastState(members *Placed, have causal.Vector) bool {
+func (f *Freshness) IsLastState(members *Placed, have *causal.History) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var instant time.Time // the latest start of the periods without service
@@ -311,7 +311,7 @@ func (f *Freshness) IsLastState(members *Placed, have causal.Vector) bool {
 // settle updates the proof with the answers that have covers. The vectors on one stream only grow,
 // so the oldest answer is covered first. An answer from a placement that this replica does not know
 // yet proves nothing: it may have a member that this replica does not ask.
-func (p *proofs) settle(have causal.Vector, placement uint64) {
+func (p *proofs) settle(have *causal.History, placement uint64) {
 	for len(p.open) > 0 && p.open[0].Epoch <= placement && have.Covers(p.open[0].Held) {
 		r := p.open[0]
 		if r.Asked.After(p.proved) {

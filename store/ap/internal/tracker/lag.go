@@ -29,7 +29,7 @@ type peerLag struct {
 	connected      bool
 	disconnectedAt time.Time
 
-	target     causal.Vector
+	target     *causal.History
 	targetAt   time.Time // when the peer reported target
 	missing    uint64    // number of writes in target that this replica lacks
 	progressAt time.Time // when missing last fell, or was last 0
@@ -42,7 +42,7 @@ func (p *peerLag) reachable() bool {
 }
 
 // update compares the target with the vector of this replica.
-func (p *peerLag) update(have causal.Vector) {
+func (p *peerLag) update(have *causal.History) {
 	if missing := p.target.Beyond(have); missing < p.missing || missing == 0 {
 		p.missing, p.progressAt = missing, time.Now()
 	}
@@ -52,7 +52,7 @@ func (p *peerLag) update(have causal.Vector) {
 }
 
 // Heard records the vector that a peer has reported on its stream. have is the vector of this replica.
-func (l *Lag) Heard(peer string, held, have causal.Vector) {
+func (l *Lag) Heard(peer string, held, have *causal.History) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.peers[peer]
@@ -85,7 +85,7 @@ func (l *Lag) SetMerging(merging bool) {
 
 // Behind reports whether a replica with this vector is far behind a member that it reaches. For a limited time after
 // since, it also returns true if a member has yet to connect.
-func (l *Lag) Behind(members *Placed, have causal.Vector, since time.Time) bool {
+func (l *Lag) Behind(members *Placed, have *causal.History, since time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	unreachable := 0
@@ -108,7 +108,7 @@ func (l *Lag) Behind(members *Placed, have causal.Vector, since time.Time) bool 
 
 // Stalled returns, for each reachable peer, how long a replica with this vector has received none of the writes
 // that it lacks. That is 0 if it lacks none, and during a merge.
-func (l *Lag) Stalled(members *Placed, have causal.Vector) map[string]time.Duration {
+func (l *Lag) Stalled(members *Placed, have *causal.History) map[string]time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stalled := make(map[string]time.Duration)

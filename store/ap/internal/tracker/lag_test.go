@@ -35,12 +35,12 @@ func TestLagWhileWritesContinue(t *testing.T) {
 					if have[1] = s; c.applied != nil {
 						have[2] = c.applied(s)
 					}
-					if lag.Heard("n2", causal.Vector{1: s, 2: 100 + 10*s}, have); c.event != nil {
+					if lag.Heard("n2", causal.Vector{1: s, 2: 100 + 10*s}.History(), have.History()); c.event != nil {
 						c.event(lag)
 						time.Sleep(c.pause)
 					}
 				}
-				if behind, stalled := lag.Behind(members, have, began), lag.Stalled(members, have)["n2"]; behind != c.behind || stalled != c.stalled {
+				if behind, stalled := lag.Behind(members, have.History(), began), lag.Stalled(members, have.History())["n2"]; behind != c.behind || stalled != c.stalled {
 					t.Errorf("behind %v and stalled for %v, want %v and %v", behind, stalled, c.behind, c.stalled)
 				}
 			})

@@ -11,7 +11,7 @@ import (
 func TestProofFromBeforeASuspensionIsOld(t *testing.T) {
 	f := newFreshness(NewPlaced(Placement{Members: []string{"n1", "n2"}}, "n1", true))
 	now := time.Now()
-	f.Answered("n2", Answer{Asked: now}, causal.Vector{})
+	f.Answered("n2", Answer{Asked: now}, causal.Vector{}.History())
 	if age, ok := f.Age(now.Add(time.Second), nil); !ok || age != time.Second {
 		t.Errorf("age %v, %v", age, ok)
 	}
@@ -44,7 +44,7 @@ func TestBoundedReadAsksAnewAfterASuspend(t *testing.T) {
 func TestAnswersThatWaitAreBounded(t *testing.T) {
 	f := newFreshness(NewPlaced(Placement{Members: []string{"n1", "n2"}}, "n1", true))
 	began := time.Now()
-	ahead := causal.Vector{5: 1}
+	ahead := causal.Vector{5: 1}.History()
 	for i := range 10 * mostOpen {
 		f.Answered("n2", Answer{Asked: began.Add(time.Duration(i)), Held: ahead}, nil)
 	}

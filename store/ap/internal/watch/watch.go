@@ -31,11 +31,10 @@ type Config struct {
 // Cursor is a feed.Cursor whose index is the position in the log.
 type Cursor struct {
 	cfg    Config
-	seen   causal.Vector // all writes that were returned or skipped, and those before the start
-	count  uint64        // number of writes in seen
-	cursor uint64        // last log position that was read
-	known  *causal.Closures
-	closed uint64 // seen includes all closures up to this number
+	seen   *causal.History  // all writes that were returned or skipped, and those before the start
+	count  uint64           // number of writes in seen
+	cursor uint64           // last log position that was read
+	known  *causal.Closures // that entries may name
 	bridge bridge
 	told   token.Deps // the dependencies of the group at the last change
 
@@ -52,7 +51,7 @@ func Latest(cfg Config) (*Cursor, error) {
 		return nil, err
 	}
 	w := &Cursor{cfg: cfg, seen: v.Vector.Clone(), count: v.Vector.Sum(), cursor: v.Position, opened: v.Position, openedAt: time.Now()}
-	w.updateClosures(v)
+	w.known = v.Covered
 	return w, nil
 }
 
@@ -65,10 +64,7 @@ func After(cfg Config, q store.WatchQuery, since codec.Need) (*Cursor, error) {
 	}
 	defer cfg.Views.Release(v)
 	w := &Cursor{cfg: cfg, opened: v.Position, openedAt: time.Now()}
-	all, _ := v.Closures.Up(since.Closed)
-	all.Join(since.Vector)
-	delete(all, v.Closures.Origin())
-	return w, w.resume(v, q, all)
+	return w, w.resume(v, q, since.History(v.Closures))
 }
 
 // Index returns the last log position that was read.
@@ -87,7 +83,7 @@ func (w *Cursor) Position() feed.Position {
 
 // SkipTo moves to a position.
 func (w *Cursor) SkipTo(m feed.Position) {
-	w.seen.Join(m.State.(causal.Vector))
+	w.seen.Join(m.State.(*causal.History))
 	w.cursor, w.count = m.Index, w.seen.Sum()
 }
 
@@ -103,21 +99,12 @@ func (w *Cursor) Progress() (store.Change, error) {
 	if err != nil {
 		return store.Change{}, err
 	}
-	w.updateClosures(v) // closures arrive without a log entry
+	w.known = v.Covered // closures arrive without a log entry
 	return w.change(nil), nil
 }
 
 func (w *Cursor) change(events []store.Event) store.Change {
-	return store.Change{Revision: w.count, Events: events, Entry: codec.EncodeDots(codec.Shortened(w.seen, w.known, w.closed).EntryDots(w.known))}
-}
-
-// updateClosures updates the closures from a view, so that returned entries can name a closure
-// number in place of actors.
-func (w *Cursor) updateClosures(v *state.View) {
-	if w.known = v.Closures; w.known.Replaced(w.closed) {
-		w.closed = 0
-	}
-	w.closed = min(w.known.Covered(w.seen, w.closed), v.Covered)
+	return store.Change{Revision: w.count, Events: events, Entry: codec.EncodeDots(codec.Shortened(w.seen.Rebase(w.known), w.known).EntryDots(w.known))}
 }
 
 // Read returns the changes in the next part of the log: see feed.Cursor.
@@ -141,7 +128,7 @@ func (w *Cursor) Read(f feed.Filter, until uint64) (changes []store.Change, next
 
 // readView returns one batch of the changes up to a position.
 func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) (changes []store.Change, failed error) {
-	w.updateClosures(v)
+	w.known = v.Covered
 	var ok bool
 	if w.cursor, ok = v.SkipCut(w.cursor, w.seen); !ok {
 		return nil, compacted(v, w.seen, v.Base())
@@ -151,7 +138,7 @@ func (w *Cursor) readView(v *state.View, f feed.Filter, until uint64) (changes [
 		if position > until || len(changes) >= feed.BatchChanges || size >= feed.BatchBytes {
 			break
 		}
-		d, merged, err := codec.NameOf(raw)
+		d, merged, err := codec.NameOf(raw, v.Closures)
 		switch {
 		case err != nil:
 			return changes, codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
@@ -178,7 +165,7 @@ func (w *Cursor) take(v *state.View, position uint64, raw []byte, f feed.Filter)
 	if err != nil {
 		return change, codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
 	}
-	w.seen[e.Dot.Actor] = e.Dot.N
+	w.seen.Set(e.Dot)
 	w.count++
 	if !f.Matches(e.Key) || e.Delete && len(e.Supersedes) == 0 {
 		return change, nil // a delete without siblings changes nothing at any replica
@@ -207,7 +194,7 @@ func (w *Cursor) take(v *state.View, position uint64, raw []byte, f feed.Filter)
 
 // resume sets the cursor so that all writes that since lacks lie after it. The view must cover
 // since.
-func (w *Cursor) resume(v *state.View, q store.WatchQuery, since causal.Vector) error {
+func (w *Cursor) resume(v *state.View, q store.WatchQuery, since *causal.History) error {
 	if !v.Reaches(since) {
 		return compacted(v, since, v.Base())
 	}
@@ -220,7 +207,7 @@ func (w *Cursor) resume(v *state.View, q store.WatchQuery, since causal.Vector) 
 		if have.Covers(since) {
 			break
 		}
-		d, merged, err := codec.NameOf(raw)
+		d, merged, err := codec.NameOf(raw, v.Closures)
 		if err != nil {
 			return codec.Corrupt(fmt.Sprintf("entry %d of the log", position), err)
 		}
@@ -231,7 +218,7 @@ func (w *Cursor) resume(v *state.View, q store.WatchQuery, since causal.Vector) 
 		case merged != nil:
 			have.Join(merged)
 		default:
-			have[d.Actor] = d.N
+			have.Set(d)
 		}
 		switch {
 		case merged == nil && !since.Has(d):
@@ -268,12 +255,11 @@ func (w *Cursor) remember(q store.WatchQuery, position uint64, raw []byte) error
 }
 
 // compacted returns the error of a watch that can continue only after the writes of all the vectors.
-func compacted(v *state.View, vectors ...causal.Vector) error {
-	after := Cursor{seen: causal.Vector{}}
+func compacted(v *state.View, vectors ...*causal.History) error {
+	after := Cursor{seen: causal.NewHistory(nil, nil), known: v.Covered}
 	for _, vector := range vectors {
 		after.seen.Join(vector)
 	}
-	after.updateClosures(v)
 	return &store.Error{
 		Code: store.Compacted, Msg: fmt.Sprintf("the writes that come next are not in the log any more; the state includes %.300s", v.Text()),
 		Cause: &token.Gap{Revision: after.seen.Sum(), Entry: after.change(nil).Entry}, Try: "read what there is now, and watch from behind that",

@@ -7,11 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dialkv/dialkv/internal/clusterversion"
-	"github.com/dialkv/dialkv/internal/server/node/internal/catalog"
 	"github.com/dialkv/dialkv/internal/server/node/internal/replicas"
 	"github.com/dialkv/dialkv/internal/shard"
-	"github.com/dialkv/dialkv/internal/sys/sleep"
 	"github.com/dialkv/dialkv/store"
 	"github.com/dialkv/dialkv/store/ap"
 	"github.com/dialkv/dialkv/store/cp"
@@ -182,97 +179,4 @@ func (c *Controller) recordStep(ctx context.Context, patience time.Duration, wai
 		return err
 	}
 	return withRecordWait(ctx, record)
-}
-
-// Each start of a node leaves an actor in the vectors of its ap groups. Actors that have ended are
-// closed: one member of the group asks all others and records the result in the catalog, from which
-// all members learn it in the same order. While the catalog has no majority, or a member is away,
-// nothing is closed.
-
-const (
-	// closePeriod is the interval of the checks. After a rolling restart, one check finds many
-	// actors.
-	closePeriod = 10 * time.Second
-	closeWait   = 5 * time.Second // for all members of one group
-)
-
-// CloseActors closes actors in the groups in which it is this node's turn, until ctx ends.
-func (c *Controller) CloseActors(ctx context.Context) error {
-	for sleep.For(ctx, closePeriod) == nil {
-		for id, found := range c.cfg.Replicas.All() {
-			r, ok := found.(replicas.AP)
-			if !ok {
-				continue
-			}
-			if err := c.closeActorsOnce(ctx, id, r.Replica); err != nil {
-				c.cfg.Logger.Debug("actors of a group are not closed yet", "node", c.cfg.Node, "group", id.String(), "error", err)
-			}
-		}
-	}
-	return nil
-}
-
-func (c *Controller) closeActorsOnce(ctx context.Context, id store.GroupID, r *ap.Replica) error {
-	ctx, cancel := context.WithTimeout(ctx, closeWait)
-	defer cancel()
-	k, ok := c.cfg.Catalog.Topology().KeyspaceByID(id.Keyspace)
-	if !ok || k.Durability == store.Memory && !c.cfg.Catalog.Version().Allows(clusterversion.MemoryClosures) {
-		return nil
-	}
-	if missing := c.unrecorded(id, r); len(missing) > 0 {
-		return c.recordMissingClosures(ctx, id, r, missing) // a member that joins waits for them
-	}
-	question, ok := r.Closing()
-	if !ok {
-		return nil
-	}
-	k, err := c.cfg.Catalog.Fresh(ctx, k)
-	if err != nil || k.Move(id.Shard).Changes != question.Epoch {
-		return err // if it is not the newest, this node will hear
-	}
-	after, closure, err := r.Ended(ctx, question)
-	if err != nil || closure == nil {
-		return err
-	}
-	if err = c.cfg.Catalog.Close(ctx, id, after, closure); err == nil {
-		c.cfg.Logger.Info("actors of a group that run no more were closed", "node", c.cfg.Node, "group", id.String())
-	}
-	return err
-}
-
-// unrecorded returns the numbers of closures that a replica knows and the catalog lacks. The
-// catalog may lack some after it was forced to go on without its majority.
-func (c *Controller) unrecorded(id store.GroupID, r *ap.Replica) []uint64 {
-	recorded := c.cfg.Catalog.Closed(id)
-	return slices.DeleteFunc(slices.Clone(r.Closed(0)), func(number uint64) bool {
-		return slices.ContainsFunc(recorded, func(c catalog.Closure) bool { return c.Number == number })
-	})
-}
-
-func (c *Controller) recordMissingClosures(ctx context.Context, id store.GroupID, r *ap.Replica, numbers []uint64) error {
-	for _, number := range numbers {
-		value, err := r.Closure(number)
-		if err == nil {
-			err = c.cfg.Catalog.RecordClosed(ctx, catalog.Closure{Group: id, Number: number, Value: value})
-		}
-		if err != nil && !errors.Is(err, store.Conflict) {
-			return err
-		}
-	}
-	return nil
-}
-
-// LearnClosed passes new closures to a replica.
-func (c *Controller) LearnClosed(id store.GroupID, r *ap.Replica) error {
-	closed := c.cfg.Catalog.Closed(id)
-	known := r.Closed(0)
-	for _, c := range closed {
-		if len(known) > 0 && c.Number <= known[len(known)-1] {
-			continue
-		}
-		if err := r.Learn(c.Number, c.Value); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -97,6 +97,7 @@ func (h *Host) openReplica(id store.GroupID, k shard.Keyspace, p *pacer) (Replic
 		Node: h.cfg.Node, Group: id, Placement: PlacementOf(k, id.Shard), Generation: k.Move(id.Shard).Generation,
 		Policy: k.Policy, W: k.W, Durability: k.Durability,
 		ManyGroupDeps: func() bool { return h.cfg.Version.Allows(clusterversion.Floor) },
+		CompactActors: func() bool { return h.cfg.Version.Allows(clusterversion.CompactActors) },
 		Engine:        h.cfg.Engine, Peers: streams{h.cfg.Pool.Peers(id), p}, Clock: h.cfg.Clock,
 		LogBytes: h.cfg.CausalLog, Recent: h.cfg.Recent, Rounds: &h.rounds, Events: h.apEvents(id), Tap: h.cfg.Tap.Port(h.cfg.Node).Of(id),
 	}
@@ -205,6 +206,9 @@ func (m memory) ifOpen(do func(*engine.Engine) error) error {
 	}
 	return do(e)
 }
+
+// WithMemory calls do with the engine in memory, if that is open.
+func (h *Host) WithMemory(do func(*engine.Engine) error) error { return h.memory.ifOpen(do) }
 
 // MemoryFigures returns the figures of the engine in memory, or zeros if it is not open.
 func (h *Host) MemoryFigures() (f engine.Figures) {
