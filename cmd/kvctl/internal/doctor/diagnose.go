@@ -160,6 +160,7 @@ func (d *Diagnosis) node(e Examination, i int) {
 	default:
 		figures(n, e.Metrics[i], say)
 		d.leaderLosses(e, n.ID, e.Metrics[i])
+		d.restarts(e, n.ID, e.Metrics[i])
 		d.staleness(e, n.ID, e.Metrics[i], d.stalls(n.ID, e.Metrics[i]))
 	}
 }

@@ -100,6 +100,9 @@ func TestDoctorFindsWhatIsWrong(t *testing.T) {
 		"elections":                   {shows(1, "kv_node_raft_leader_losses_total 11\n"), doctor.Warning, "lost contact with a leader 11 times", "heartbeats"},
 		"a member that is not heard":  {shows(1, "kv_node_ap_staleness_seconds{keyspace=\"carts\",group=\"3/0\"} 12.5\n"), doctor.Warning, "n2 has not heard from all members of carts group 3/0 for 12.5s", "net show"},
 		"stuck replication":           {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 12\nkv_node_ap_staleness_seconds{group=\"3/0\"} 12\n"), doctor.Fault, "from n3 to n2 is stuck", "the log of n2"},
+		"many restarts":               {shows(1, "kv_node_ap_open_actors{group=\"3/0\"} 600\n"), doctor.Warning, "restarted 600 times", "remove the member"},
+		"long tokens":                 {shows(1, "kv_node_ap_token_actors{group=\"3/0\"} 120\n"), doctor.Warning, "about 300 starts", "a majority"},
+		"some restarts":               {shows(1, "kv_node_ap_open_actors{group=\"3/0\"} 120\n"), "", "", ""},
 		"a pause in replication":      {shows(1, "kv_node_ap_stalled_seconds{group=\"3/0\",peer=\"n3\"} 7\n"), "", "", ""},
 		"ten elections in many hours": {shows(1, fmt.Sprintf("kv_node_raft_leader_losses_total 30\nprocess_start_time_seconds %d\n", time.Now().Unix()-3*3600-60)), "", "", ""},
 	} {

@@ -1,0 +1,35 @@
+package doctor
+
+import (
+	"fmt"
+
+	"github.com/dialkv/dialkv/internal/advice"
+)
+
+// restartLimits are the limits on the node starts that an ap group cannot compact, lowest first.
+var restartLimits = []struct {
+	metric      string
+	warn, limit int
+	try         string
+}{
+	{"kv_node_ap_token_actors", 100, 300, "bring back a majority of the nodes, and finish any upgrade; stop nodes that keep crashing"},
+	{"kv_node_ap_open_actors", 500, 4000, "start or remove the member that is away; stop nodes that keep crashing"},
+}
+
+// restarts adds a finding for each ap group of a node that approaches one of the restartLimits.
+func (d *Diagnosis) restarts(e Examination, node string, m Metrics) {
+	reported := make(map[string]bool)
+	for _, l := range restartLimits {
+		for _, x := range m[l.metric].GetMetric() {
+			f := Finding{Severity: Warning, Node: node, Keyspace: Label(x, "keyspace"), Group: Label(x, "group")}
+			if int(value(x)) < l.warn || reported[f.Group] {
+				continue
+			}
+			reported[f.Group] = true
+			f.general = fmt.Sprintf("nodes have restarted many times while a member was away; calls may fail after about %d starts", l.limit)
+			f.What = fmt.Sprintf("%s group %s: nodes have restarted %.0f times while a member was away; calls may fail after about %d starts",
+				f.Keyspace, f.Group, value(x), l.limit)
+			d.add(f.with(advice.BringBack(e.silentOf(e.members(f.Group))...).As(l.try)))
+		}
+	}
+}
