@@ -6,6 +6,7 @@ import (
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/observe/tap"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/server/node"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -22,6 +23,15 @@ func (m *Memory) Replicas(name string) (list []*kvpb.ReplicaStatus, up bool) {
 		return nil, false
 	}
 	return r.node.Replicas(), true
+}
+
+// Node returns a node that was started and not stopped.
+func (m *Memory) Node(name string) (*node.Node, error) {
+	r, err := m.get(name)
+	if err != nil {
+		return nil, err
+	}
+	return r.node, nil
 }
 
 // CatalogMembers returns the members of the catalog's group that a node knows, or nil if the node does not run.

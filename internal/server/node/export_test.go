@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dialkv/dialkv/internal/clusterversion"
+	"github.com/dialkv/dialkv/internal/engine"
 	"github.com/dialkv/dialkv/internal/security/certs"
 	"github.com/dialkv/dialkv/internal/server/rpc"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
@@ -26,6 +27,13 @@ func StepGossipKeys(ctx context.Context, n *Node) error {
 
 // Admin returns the handlers of the admin API of a node that has joined its cluster.
 func (n *Node) Admin() rpc.Admin { return n.handlers.Admin }
+
+// Engines returns the node's engine on disk and, if it is open, that in memory.
+func (n *Node) Engines() []*engine.Engine {
+	all := []*engine.Engine{n.engine}
+	_ = n.replicas.WithMemory(func(e *engine.Engine) error { all = append(all, e); return nil })
+	return all
+}
 
 // ClusterVersion returns the version that the node's storage and replicas follow.
 func (n *Node) ClusterVersion() clusterversion.Version { return n.version.Get() }
