@@ -47,7 +47,7 @@ func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Opti
 	if err := d.command.Check(); err != nil {
 		return PrefixResult{}, err
 	}
-	o, err := k.c.unconditionalOptions(ctx, d.opts)
+	o, err := k.unconditionalOptions(ctx, d.opts)
 	if err != nil {
 		return PrefixResult{}, err
 	}

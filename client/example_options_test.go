@@ -213,3 +213,17 @@ func ExampleAsk() {
 	fmt.Printf("%s, degraded: %v\n", item.Value, item.Degraded)
 	// Output: o56 is on paper, degraded: true
 }
+
+func ExampleKeyspace_With() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	c := open(ctx)
+	defer c.Close()
+	orders := c.Keyspace("orders").With(client.At(client.Causal))
+	usual, err := orders.Get(ctx, "42")
+	check(err)
+	exact, err := orders.Get(ctx, "42", client.At(client.Strong))
+	check(err)
+	fmt.Println(usual.Proof.Asked, exact.Proof.Asked)
+	// Output: causal strong
+}

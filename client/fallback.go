@@ -47,7 +47,7 @@ const maxSteps = 8
 // Item.Degraded, Item.Fallback and Item.Proof describe an answer of a later step. Prefer replaces
 // At and Bounded.
 func Prefer(steps ...Step) Option {
-	return func(o *options) { o.prefer = append([]Step{}, steps...) }
+	return func(o *options) { o.prefer, o.hasLevel = append([]Step{}, steps...), true }
 }
 
 // Try reads at a level. A timeout of 0 allows all the time that is left of the call.

@@ -131,7 +131,7 @@ type queue struct {
 
 // queue returns a queue, and the context of the call with these options that waits in it.
 func (k *Keyspace) queue(ctx context.Context, kind, name string, opts []Option) (context.Context, context.CancelFunc, queue, error) {
-	o, err := k.c.writeOptions(ctx, opts)
+	o, err := k.writeOptions(ctx, opts)
 	if err == nil && (o.write.set() || o.shard != nil) {
 		err = invalid("a lock or an election takes a session and a timeout, and no other option", "client.In, client.WithTimeout")
 	}
@@ -143,7 +143,7 @@ func (k *Keyspace) queue(ctx context.Context, kind, name string, opts []Option) 
 		return nil, nil, queue{}, err
 	}
 	ctx, cancel := limited(ctx, o.timeout, 0)
-	return ctx, cancel, queue{k, prefix, o.session}, nil
+	return ctx, cancel, queue{k.forInternalUse(), prefix, o.session}, nil
 }
 
 // queuePrefix returns the prefix of a queue's keys. It always has a {tag}, so that all of them are in

@@ -81,7 +81,7 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 		return nil, invalid("MaxBytes is negative", "0 for the default")
 	}
 	cfg.MaxBytes = cmp.Or(cfg.MaxBytes, defaultMirrorBytes)
-	m := &Mirror{k: k, cfg: cfg, parent: ctx}
+	m := &Mirror{k: k.forInternalUse(), cfg: cfg, parent: ctx}
 	timed, cancel := k.c.bounded(ctx, 0)
 	defer cancel()
 	var list []uint32

@@ -9,13 +9,14 @@ import (
 )
 
 // Option changes one call. A call with an option that does not apply to it is Invalid. So is a write with two
-// different conditions (Create, IfRevision, IfUnchanged) or two different fences.
+// different conditions (Create, IfRevision, IfUnchanged) or two different fences. [Keyspace.With] sets defaults.
 type Option func(*options)
 
 type options struct {
 	session  *Session
 	timeout  time.Duration
 	level    store.Level // reads
+	hasLevel bool        // the default level of the handle does not apply
 	bound    time.Duration
 	prefer   []Step            // gets; nil: no list
 	shard    *uint32           // of calls on a range
@@ -50,12 +51,14 @@ func In(s *Session) Option { return func(o *options) { o.session = s } }
 func WithTimeout(d time.Duration) Option { return func(o *options) { o.timeout = d } }
 
 // At sets the consistency level of a read. The default is Strong on cp and Causal on ap.
-func At(level store.Level) Option { return func(o *options) { o.level, o.bound = level, 0 } }
+func At(level store.Level) Option {
+	return func(o *options) { o.level, o.bound, o.hasLevel = level, 0, true }
+}
 
 // Bounded makes a read show every write that was acknowledged more than d before it began. It
 // replaces At.
 func Bounded(d time.Duration) Option {
-	return func(o *options) { o.level, o.bound = store.Bounded, d }
+	return func(o *options) { o.level, o.bound, o.hasLevel = store.Bounded, d, true }
 }
 
 // WithW sets how many replicas must hold a write before it is acknowledged. ap only.
@@ -158,8 +161,8 @@ func FromAnywhere() Option { return func(o *options) { o.anywhere = true } }
 // inGroupOf selects the group of a key for a command without one.
 func inGroupOf(key string) Option { return func(o *options) { o.write.place = key } }
 
-func (c *Client) options(s *Session, opts []Option) (options, error) {
-	o := options{session: s}
+// applyOptions returns o with the options applied, and checks what no call allows.
+func applyOptions(o options, opts []Option) (options, error) {
 	for _, opt := range opts {
 		opt(&o)
 	}
@@ -175,16 +178,16 @@ func (c *Client) options(s *Session, opts []Option) (options, error) {
 }
 
 // readOptions evaluates the options of all reads but Get, which also takes Prefer.
-func (c *Client) readOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := c.getOptions(ctx, opts)
+func (k *Keyspace) readOptions(ctx context.Context, opts []Option) (options, error) {
+	o, err := k.getOptions(ctx, opts)
 	if err == nil && o.prefer != nil {
 		err = invalid("a list of steps is for a Get", "client.At")
 	}
 	return o, err
 }
 
-func (c *Client) getOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := c.options(c.sessionIn(ctx), opts)
+func (k *Keyspace) getOptions(ctx context.Context, opts []Option) (options, error) {
+	o, err := k.options(ctx, opts)
 	switch {
 	case err != nil:
 	case o.write.set():
@@ -195,8 +198,8 @@ func (c *Client) getOptions(ctx context.Context, opts []Option) (options, error)
 	return o, err
 }
 
-func (c *Client) writeOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := c.options(c.sessionIn(ctx), opts)
+func (k *Keyspace) writeOptions(ctx context.Context, opts []Option) (options, error) {
+	o, err := k.options(ctx, opts)
 	switch {
 	case err != nil:
 	case o.level != store.LevelDefault:
@@ -206,7 +209,7 @@ func (c *Client) writeOptions(ctx context.Context, opts []Option) (options, erro
 	case o.write.clash:
 		err = invalid("the write has two conditions or two fences", "a Txn, which takes several comparisons")
 	case o.write.leased:
-		err = c.checkLease(o.write.lease)
+		err = k.c.checkLease(o.write.lease)
 	}
 	return o, err
 }
@@ -222,8 +225,8 @@ func (c *Client) checkLease(l *Lease) error {
 	return nil
 }
 
-func (c *Client) watchOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := c.options(c.sessionIn(ctx), opts)
+func (k *Keyspace) watchOptions(ctx context.Context, opts []Option) (options, error) {
+	o, err := k.options(ctx, opts)
 	if err == nil && (o.forRead() || o.write.set() || o.anywhere) {
 		err = invalid("a watch has no level, and takes no option of a write or a restore", "")
 	}
@@ -232,7 +235,7 @@ func (c *Client) watchOptions(ctx context.Context, opts []Option) (options, erro
 
 func (c *Client) snapshotOptions(opts []Option) (options, error) {
 	own := c.session.Load()
-	o, err := c.options(own, opts)
+	o, err := applyOptions(options{session: own}, opts)
 	if err == nil && (o.session != own || o.shard != nil || o.forRead() || o.forWatch() || o.write.set()) {
 		err = invalid("a snapshot has a timeout, and takes no option of a read, a watch or a write", "")
 	}

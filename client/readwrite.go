@@ -23,7 +23,7 @@ import (
 func (k *Keyspace) Read(ctx context.Context, q store.Query, opts ...Option) (page store.Page, err error) {
 	ctx, traced := k.begin(ctx, opOf(q))
 	defer func() { tracing.End(traced, err) }()
-	o, err := k.c.readOptions(ctx, opts)
+	o, err := k.readOptions(ctx, opts)
 	if err != nil {
 		return store.Page{}, err
 	}
@@ -32,9 +32,7 @@ func (k *Keyspace) Read(ctx context.Context, q store.Query, opts ...Option) (pag
 
 // read checks a query and reads from the keyspace that currently has the name.
 func (k *Keyspace) read(ctx context.Context, q store.Query, o options) (page store.Page, err error) {
-	if o.level != store.LevelDefault {
-		q.Level, q.Bound = o.level, o.bound
-	}
+	k.setLevel(&q, &o)
 	if err := cmp.Or(q.Check(), checkBounds(q.Key, q.To, q.Prefix, q.Page)); err != nil {
 		return page, err
 	}
@@ -95,12 +93,15 @@ func isResumable(ks shard.Keyspace, q store.Query) bool { return q.Scan() && ks.
 func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (result store.Result, err error) {
 	ctx, traced := k.begin(ctx, c.Name())
 	defer func() { tracing.End(traced, err) }()
-	o, err := k.c.writeOptions(ctx, opts)
+	o, err := k.writeOptions(ctx, opts)
 	if err != nil {
 		return store.Result{}, err
 	}
 	if err := o.write.addTo(&c); err != nil {
 		return store.Result{}, err
+	}
+	if k.defaults != nil {
+		c.W = cmp.Or(c.W, k.defaults.w)
 	}
 	if err := c.Check(); err != nil {
 		return store.Result{}, err

@@ -206,12 +206,10 @@ type pageFetch struct {
 func (s *scan) begin(ctx context.Context, opts []Option) (err error) {
 	ctx, traced := s.k.begin(ctx, "scan")
 	defer func() { tracing.End(traced, err) }()
-	if s.o, err = s.k.c.readOptions(ctx, opts); err != nil {
+	if s.o, err = s.k.readOptions(ctx, opts); err != nil {
 		return err
 	}
-	if s.o.level != store.LevelDefault {
-		s.q.Level, s.q.Bound = s.o.level, s.o.bound
-	}
+	s.k.setLevel(&s.q, &s.o)
 	if s.q.Page != "" || s.q.Limit < 0 || s.q.Leases {
 		return invalid("a scan has no page, no leases, and no limit below 0", "Read, for one page; Leases")
 	}

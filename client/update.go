@@ -37,7 +37,7 @@ var ErrDeleteKey = errors.New("delete the key")
 // Update never begins again after a write that may have been applied, because that could apply
 // change twice. It returns the error of that write: see store.OutcomeOf.
 func (k *Keyspace) Update(ctx context.Context, key string, change func(Item) ([]byte, error), opts ...Option) (Result, error) {
-	o, err := k.c.unconditionalOptions(ctx, opts)
+	o, err := k.unconditionalOptions(ctx, opts)
 	if err != nil {
 		return Result{}, asCall(err, "update")
 	}
@@ -168,17 +168,17 @@ func keyChanged(err error) bool {
 }
 
 // unconditionalOptions evaluates the options of a call that sets the conditions of its writes itself.
-func (c *Client) unconditionalOptions(ctx context.Context, opts []Option) (options, error) {
-	o, err := c.writeOptions(ctx, opts)
+func (k *Keyspace) unconditionalOptions(ctx context.Context, opts []Option) (options, error) {
+	o, err := k.writeOptions(ctx, opts)
 	if w := o.write; err == nil && (w.If.Kind != store.Always || w.context != nil || w.blind || o.shard != nil) {
 		err = invalid("the call sets the conditions, contexts and groups of its writes itself", "Put or Delete")
 	}
 	return o, err
 }
 
-// forReading returns the options without those that only a write takes.
+// forReading returns the options without those that only a write takes, and without the default level.
 func forReading(opts []Option) []Option {
-	return append(slices.Clip(opts), func(o *options) { o.write = writeOptions{} })
+	return append(slices.Clip(opts), func(o *options) { o.write, o.hasLevel = writeOptions{}, true })
 }
 
 // forCommand returns the options without a TTL or a lease if the command is a delete.

@@ -56,7 +56,7 @@ type Watch struct {
 // continue this one: see Since and Change.Resume. q.From is 0, or 1 for everything in the log of
 // the replica.
 func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option) (*Watch, error) {
-	o, err := k.c.watchOptions(ctx, opts)
+	o, err := k.watchOptions(ctx, opts)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,82 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/dialkv/dialkv/store"
+)
+
+// defaults are the default options of a handle. They never change.
+type defaults struct {
+	session *Session
+	timeout time.Duration
+	level   store.Level
+	bound   time.Duration
+	prefer  []Step
+	w       store.W
+	err     error // why the options cannot be defaults
+}
+
+// With returns a handle on the same keyspace with default options, so that an application sets its
+// consistency level in one place. It does not change k.
+//
+//   - At and Bounded apply to Get, GetMulti, Read, Scan, Count and Leases, and Prefer to Get and GetMulti. Update,
+//     DeletePrefix, locks and elections still read at the level that they need.
+//   - WithW applies to writes.
+//   - In and WithTimeout apply as if each call had them.
+//
+// The options, query or command of a call override a default, and so does a later With. Mirrors, snapshots and the
+// methods of a Lease have no defaults. With any other option, the calls of the handle return Invalid.
+func (k *Keyspace) With(opts ...Option) *Keyspace {
+	var d defaults
+	if k.defaults != nil {
+		d = *k.defaults
+	}
+	noSession := new(Session)
+	o, err := applyOptions(options{session: noSession, timeout: d.timeout, write: writeOptions{w: d.w}}, opts)
+	if o.session != noSession {
+		d.session = o.session
+	}
+	if o.hasLevel {
+		d.level, d.bound, d.prefer = o.level, o.bound, o.prefer
+	}
+	d.timeout, d.w, o.write.w = o.timeout, o.write.w, store.WDefault
+	switch {
+	case err != nil:
+	case o.write.set() || o.forWatch() || o.anywhere || o.shard != nil:
+		err = invalid("an option of Keyspace.With cannot be a default", "only At, Bounded, Prefer, WithW, In and WithTimeout")
+	case o.prefer != nil:
+		err = checkSteps(o)
+	}
+	d.err = cmp.Or(d.err, err)
+	handle := *k
+	handle.defaults = &d
+	return &handle
+}
+
+// forInternalUse returns the handle for the calls that a lock, an election or a mirror makes. It has no defaults.
+func (k *Keyspace) forInternalUse() *Keyspace { return &Keyspace{c: k.c, name: k.name, id: k.id} }
+
+// options evaluates the options of a call, with the default session and timeout of the handle.
+func (k *Keyspace) options(ctx context.Context, opts []Option) (options, error) {
+	o := options{session: k.c.sessionIn(ctx)}
+	if d := k.defaults; d != nil {
+		if d.err != nil {
+			return o, k.explain(d.err)
+		}
+		o.session, o.timeout = cmp.Or(d.session, o.session), d.timeout
+	}
+	return applyOptions(o, opts)
+}
+
+// setLevel gives a query the level of the options. If neither has one, it uses the default of the handle.
+func (k *Keyspace) setLevel(q *store.Query, o *options) {
+	switch {
+	case o.level != store.LevelDefault:
+		q.Level, q.Bound = o.level, o.bound
+	case k.defaults != nil && !o.hasLevel && q.Level == store.LevelDefault && q.Bound == 0:
+		q.Level, q.Bound = k.defaults.level, k.defaults.bound
+	}
+}
