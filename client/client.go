@@ -111,6 +111,10 @@ type Config struct {
 	Resilience Resilience
 	// Observe has functions that are called when the client does any of that.
 	Observe Observer
+	// SampleStaleness is the share of the gets below the level Strong, from 0 to 1, for which the client finds out
+	// whether they were stale, and tells Observe.Staleness. A sample costs a request to each replica of the key, in
+	// the background. It never delays or fails a call, and changes no session.
+	SampleStaleness float64
 	// TracerProvider records a span of each call and of its attempts; nodes that record spans
 	// continue the trace. If it is nil, no call is traced, even if its context has a span.
 	TracerProvider trace.TracerProvider
@@ -156,6 +160,10 @@ func (c Config) validate() error {
 		return invalid("the client has a certificate and a token", "one of them")
 	case c.Timeout < 0 || c.Attempts < 0:
 		return invalid("Timeout and Attempts must not be negative", "")
+	case !(c.SampleStaleness >= 0 && c.SampleStaleness <= 1):
+		return invalid("SampleStaleness is a share of the reads, from 0 to 1", "0.01")
+	case c.SampleStaleness > 0 && c.Observe.Staleness == nil:
+		return invalid("SampleStaleness is set, and nothing receives the samples", "Observe.Staleness, or clientprom.Observe")
 	}
 	return c.Resilience.validate()
 }
@@ -183,6 +191,7 @@ type Client struct {
 	marks        marks                   // for mirrors
 	seen         seen                    // for LastSeen
 	absent       absentReads
+	sampling     atomic.Int32              // staleness samples in progress
 	ownRefusedAt atomic.Pointer[time.Time] // when local last refused a read that needs no quorum; nil: never
 }
 

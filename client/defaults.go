@@ -56,8 +56,11 @@ func (k *Keyspace) With(opts ...Option) *Keyspace {
 	return &handle
 }
 
-// forInternalUse returns the handle for the calls that a lock, an election or a mirror makes. It has no defaults.
-func (k *Keyspace) forInternalUse() *Keyspace { return &Keyspace{c: k.c, name: k.name, id: k.id} }
+// forInternalUse returns the handle for the calls that a lock, an election, a watch or a mirror makes. It has no
+// defaults, and its calls are not sampled.
+func (k *Keyspace) forInternalUse() *Keyspace {
+	return &Keyspace{c: k.c, name: k.name, id: k.id, internal: true}
+}
 
 // options evaluates the options of a call, with the default session and timeout of the handle.
 func (k *Keyspace) options(ctx context.Context, opts []Option) (options, error) {

@@ -18,7 +18,7 @@ import (
 // called from the goroutines of calls, several at once, and must return soon, because the calls
 // wait for them. They must not use the client.
 //
-// A client with Config.At makes no attempts itself and reports only Fallback, Unordered and Lost.
+// A client with Config.At makes no attempts itself and reports only Fallback, Unordered, Lost and Staleness.
 type Observer struct {
 	// Call is called at the end of each call on one group, after all its attempts.
 	Call func(CallEvent)
@@ -44,6 +44,8 @@ type Observer struct {
 	// Lost is called, from a goroutine of the client, when writes that calls without a session have seen
 	// are lost for good, and the client goes on without them.
 	Lost func(Missing)
+	// Staleness is called, from a goroutine of the client, for each read that Config.SampleStaleness has selected.
+	Staleness func(StalenessEvent)
 }
 
 // CallEvent describes a call that has ended.

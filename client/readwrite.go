@@ -66,6 +66,10 @@ func (k *Keyspace) readGroup(ctx context.Context, ks shard.Keyspace, group store
 	if q.Page != "" {
 		a.level = store.Eventual // the first page has covered the session
 	}
+	var sampledAt time.Time
+	if k.c.samples(&q) {
+		sampledAt = time.Now()
+	}
 	unordered, err := k.withSession(ctx, s, a, func(s *Session, wait time.Duration) (err error) {
 		page, err = k.c.dispatch.read(ctx, ks, group, q, s, wait)
 		return err
@@ -74,6 +78,9 @@ func (k *Keyspace) readGroup(ctx context.Context, ks shard.Keyspace, group store
 		return store.Page{}, transport.AsRead(err)
 	}
 	page.Proof.Unordered = unordered
+	if !sampledAt.IsZero() && !k.internal {
+		k.startSample(q.Key, sampledAt, &page)
+	}
 	if s.own != nil && !q.Leases {
 		s.own.note(cmp.Or(group, page.Proof.Group), a.keys, readNeed(q, &page))
 	}

@@ -38,7 +38,7 @@ func Observe(reg prometheus.Registerer) (client.Observer, error) {
 type metrics struct {
 	calls                                *prometheus.HistogramVec
 	route, failures, rejected, fallbacks *prometheus.CounterVec
-	hedges, changes                      *prometheus.CounterVec
+	hedges, changes, sampled             *prometheus.CounterVec
 	retries, refused, joined             prometheus.Counter
 	unordered, lost                      prometheus.Counter
 	breaker                              *prometheus.GaugeVec
@@ -65,6 +65,7 @@ func newMetrics() *metrics {
 		changes:   counter("kv_client_breaker_changes_total", "Changes of a node's circuit, by what it became", "node", "to"),
 		fallbacks: counter("kv_client_fallbacks_total", "Gets that a later step of their list answered, by its kind", "kind"),
 		hedges:    counter("kv_client_hedges_total", "Reads that were sent a second time, by whether the second answer was the first to come", "won"),
+		sampled:   counter("kv_client_sampled_reads_total", "Reads that were sampled for staleness, by the result: fresh, stale or unknown", "level", "result"),
 		joined:    single("kv_client_joined_total", "Reads that got the answer of an identical one that was under way"),
 		unordered: single("kv_client_unordered_total", "Calls without a session that gave up the order across keys"),
 		lost:      single("kv_client_lost_total", "Times that a group had lost writes which calls without a session had seen"),
@@ -72,7 +73,7 @@ func newMetrics() *metrics {
 }
 
 func (m *metrics) all() []prometheus.Collector {
-	return []prometheus.Collector{m.calls, m.route, m.failures, m.retries, m.refused, m.rejected, m.breaker, m.changes, m.fallbacks, m.hedges, m.joined, m.unordered, m.lost}
+	return []prometheus.Collector{m.calls, m.route, m.failures, m.retries, m.refused, m.rejected, m.breaker, m.changes, m.fallbacks, m.hedges, m.joined, m.unordered, m.lost, m.sampled}
 }
 
 // states has the values of kv_client_breaker_state.
@@ -110,5 +111,19 @@ func (m *metrics) observer() client.Observer {
 		Joined:    func(string) { m.joined.Inc() },
 		Unordered: func(string) { m.unordered.Inc() },
 		Lost:      func(client.Missing) { m.lost.Inc() },
+		Staleness: m.countSample,
+	}
+}
+
+func (m *metrics) countSample(e client.StalenessEvent) {
+	level := e.Level.String()
+	stale := m.sampled.WithLabelValues(level, "stale") // creates the series, so that a share of 0 is not absent
+	switch {
+	case e.Err != nil:
+		m.sampled.WithLabelValues(level, "unknown").Inc()
+	case e.Stale:
+		stale.Inc()
+	default:
+		m.sampled.WithLabelValues(level, "fresh").Inc()
 	}
 }

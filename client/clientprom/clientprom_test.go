@@ -148,6 +148,7 @@ func everything(t *testing.T) map[string]float64 {
 	observe.Fallback(client.FallbackEvent{Kind: client.FallbackLast})
 	observe.Hedge(client.HedgeEvent{Won: true})
 	observe.Joined("orders")
+	observe.Staleness(client.StalenessEvent{Stale: true})
 	observe.Unordered("carts")
 	observe.Lost(client.Missing{Keyspace: "carts", Lost: true})
 	return sums(t, reg)
@@ -159,7 +160,7 @@ func TestEveryMetricIsInTheReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	told := everything(t)
-	if len(told) != 13 || told["kv_client_breaker_state"] != 2 {
+	if len(told) != 14 || told["kv_client_breaker_state"] != 2 {
 		t.Errorf("%v", told)
 	}
 	for name, n := range told {
@@ -195,6 +196,29 @@ func TestDashboardAndAlertsAskForWhatThereIs(t *testing.T) {
 		}
 		if len(found) == 0 || c.all && len(found) != len(told) {
 			t.Errorf("%s names %d of %d metrics", c.path, len(found), len(told))
+		}
+	}
+}
+
+func TestSamplesAreCountedByResult(t *testing.T) {
+	for want, e := range map[string]client.StalenessEvent{"fresh": {}, "stale": {Stale: true}, "unknown": {Err: store.Unavailable}} {
+		reg := prometheus.NewRegistry()
+		observe, err := clientprom.Observe(reg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		observe.Staleness(e)
+		families, err := reg.Gather()
+		got := ""
+		for _, f := range families {
+			for _, m := range f.GetMetric() {
+				if m.GetCounter().GetValue() > 0 {
+					got += m.GetLabel()[1].GetValue()
+				}
+			}
+		}
+		if got != want || err != nil {
+			t.Errorf("got %q, %v; want %s", got, err, want)
 		}
 	}
 }

@@ -31,6 +31,7 @@ const (
 	KV_Many_FullMethodName           = "/dialkv.kv.v1.KV/Many"
 	KV_CompactSession_FullMethodName = "/dialkv.kv.v1.KV/CompactSession"
 	KV_CheckSession_FullMethodName   = "/dialkv.kv.v1.KV/CheckSession"
+	KV_MissedWrites_FullMethodName   = "/dialkv.kv.v1.KV/MissedWrites"
 )
 
 // KVClient is the client API for KV service.
@@ -58,6 +59,9 @@ type KVClient interface {
 	// CheckSession returns the groups of a session for which this node reaches no replica
 	// that holds what the session has seen.
 	CheckSession(ctx context.Context, in *SessionRequest, opts ...grpc.CallOption) (*CheckSessionResponse, error)
+	// MissedWrites returns when this node acknowledged the writes of a key that a read has
+	// missed. It needs the permission to read the key. Nodes of earlier releases lack it.
+	MissedWrites(ctx context.Context, in *MissedWritesRequest, opts ...grpc.CallOption) (*MissedWritesResponse, error)
 }
 
 type kVClient struct {
@@ -163,6 +167,16 @@ func (c *kVClient) CheckSession(ctx context.Context, in *SessionRequest, opts ..
 	return out, nil
 }
 
+func (c *kVClient) MissedWrites(ctx context.Context, in *MissedWritesRequest, opts ...grpc.CallOption) (*MissedWritesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MissedWritesResponse)
+	err := c.cc.Invoke(ctx, KV_MissedWrites_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // KVServer is the server API for KV service.
 // All implementations must embed UnimplementedKVServer
 // for forward compatibility.
@@ -188,6 +202,9 @@ type KVServer interface {
 	// CheckSession returns the groups of a session for which this node reaches no replica
 	// that holds what the session has seen.
 	CheckSession(context.Context, *SessionRequest) (*CheckSessionResponse, error)
+	// MissedWrites returns when this node acknowledged the writes of a key that a read has
+	// missed. It needs the permission to read the key. Nodes of earlier releases lack it.
+	MissedWrites(context.Context, *MissedWritesRequest) (*MissedWritesResponse, error)
 	mustEmbedUnimplementedKVServer()
 }
 
@@ -221,6 +238,9 @@ func (UnimplementedKVServer) CompactSession(context.Context, *SessionRequest) (*
 }
 func (UnimplementedKVServer) CheckSession(context.Context, *SessionRequest) (*CheckSessionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckSession not implemented")
+}
+func (UnimplementedKVServer) MissedWrites(context.Context, *MissedWritesRequest) (*MissedWritesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MissedWrites not implemented")
 }
 func (UnimplementedKVServer) mustEmbedUnimplementedKVServer() {}
 func (UnimplementedKVServer) testEmbeddedByValue()            {}
@@ -358,6 +378,24 @@ func _KV_CheckSession_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _KV_MissedWrites_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MissedWritesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(KVServer).MissedWrites(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: KV_MissedWrites_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(KVServer).MissedWrites(ctx, req.(*MissedWritesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // KV_ServiceDesc is the grpc.ServiceDesc for KV service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -384,6 +422,10 @@ var KV_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckSession",
 			Handler:    _KV_CheckSession_Handler,
+		},
+		{
+			MethodName: "MissedWrites",
+			Handler:    _KV_MissedWrites_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

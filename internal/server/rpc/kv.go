@@ -26,6 +26,7 @@ type kv struct {
 	traffic   *Traffic
 	admission admission
 	writes    writeLoads
+	acks      ackLog
 	tokens    token.Cache
 	feeds     atomic.Int64 // that are open
 	began     time.Time
@@ -177,7 +178,9 @@ func (s *kv) write(ctx context.Context, r *kvpb.WriteRequest, a *protocol.WriteA
 	}
 	defer func() { load.end(err) }()
 	if err == nil {
+		logged := s.acks.begin(at.group, &c, time.Since(s.began))
 		a.Result, err = s.writeWithDeps(ctx, &at, c, deps)
+		s.acks.end(logged, &c, &a.Result, err, time.Since(s.began))
 		a.Deps = s.shorten(&at, at.unseen(a.Deps))
 		a.Signatures = s.sign(&at, a.Entry, a.Deps)
 		at.wait.describe(&a.Proof)

@@ -44,6 +44,7 @@ var requirements = map[string]requirement{
 	kvpb.KV_Topology_FullMethodName: {},
 
 	kvpb.KV_CompactSession_FullMethodName: {checkedByHandler: true},
+	kvpb.KV_MissedWrites_FullMethodName:   {checkedByHandler: true},
 	kvpb.KV_CheckSession_FullMethodName:   {checkedByHandler: true},
 
 	// The node's own client sends these requests on, with the name of the caller.

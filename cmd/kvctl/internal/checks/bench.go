@@ -45,10 +45,15 @@ The operations: mix, reads and writes in the proportion of --mix; get; put; incr
 comparison and two writes at one revision; scan, a page of a hundred keys; watch, from a put
 until a watch of the key has received the change.
 
+STALE READS is the share of the sampled gets that missed a write which was acknowledged before
+they began. Each sample costs a request to every replica; --sample 0 turns that off. Strong reads
+and loads without writes cannot be stale, and are not sampled.
+
 The clients share a few connections, each with its own circuit breakers. The JSON output lists
 their changes as breakers, and --events prints each change at once, with the number of requests
 that went to the node and to other nodes since the previous change.`,
 		Example: `  kvctl bench orders --level strong,causal,bounded:2s --mix r100
+  kvctl bench orders --level strong,causal,eventual --mix r50w50 --sample 0.1
   kvctl bench orders --op txn --clients 16 --time 30s
   kvctl bench orders --rate 2000 --level strong,eventual --html bench.html
   kvctl bench carts --mix w100 -o json
@@ -90,6 +95,7 @@ that went to the node and to other nodes since the previous change.`,
 	f.StringVar(&b.Mix, "mix", "r90w10", "percent of reads and writes: r90w10, r100, w100")
 	f.StringSliceVar(&levels, "level", []string{""}, "levels of the reads, one run for each (default: the keyspace's)")
 	f.DurationVar(&b.Time, "time", 10*time.Second, "how long each run is measured")
+	f.Float64Var(&b.Sample, "sample", 0.01, "share of the weak reads that are checked for staleness, from 0 to 1")
 	f.StringVar(&b.Near, "near", "", "node that is asked first if it has a replica of the key")
 	f.BoolVar(&events, "events", false, "print each change of a circuit breaker on stderr")
 	f.StringVar(&page, "html", "", "write a page with charts of the runs to this file")
@@ -150,19 +156,19 @@ func (cs *Commands) eachSecond(whole time.Duration) func(kvbench.Second) {
 }
 
 func (cs *Commands) benchTable(runs []kvbench.Run) {
-	rows := [][]string{{"LEVEL", "MIX", "CLIENTS", "OPS/S", "P50 MS", "P99 MS", "P99.9 MS", "MAX MS", "ERRORS", "BEHIND"}}
+	rows := [][]string{{"LEVEL", "MIX", "CLIENTS", "OPS/S", "P50 MS", "P99 MS", "P99.9 MS", "MAX MS", "ERRORS", "BEHIND", "STALE READS"}}
 	ms := func(v float64) string { return fmt.Sprintf("%.3f", v) }
 	for _, r := range runs {
 		rows = append(rows, []string{
 			r.Level, r.Mix, strconv.Itoa(r.Clients), fmt.Sprintf("%.0f", r.Ops),
-			ms(r.P50), ms(r.P99), ms(r.P999), ms(r.Max), strconv.Itoa(r.Errors), strconv.Itoa(r.Behind),
+			ms(r.P50), ms(r.P99), ms(r.P999), ms(r.Max), strconv.Itoa(r.Errors), strconv.Itoa(r.Behind), r.StaleReads(),
 		})
 		if r.Reads != nil {
 			for _, part := range []struct {
 				name string
 				of   *kvbench.Latencies
 			}{{"reads", r.Reads}, {"writes", r.Writes}} {
-				rows = append(rows, []string{"", part.name, "", "", ms(part.of.P50), ms(part.of.P99), ms(part.of.P999), ms(part.of.Max), "", ""})
+				rows = append(rows, []string{"", part.name, "", "", ms(part.of.P50), ms(part.of.P99), ms(part.of.P999), ms(part.of.Max), "", "", ""})
 			}
 		}
 	}

@@ -15,8 +15,8 @@ import (
 func TestBenchTable(t *testing.T) {
 	var out, told bytes.Buffer
 	cs := New(&cli.Console{Out: &out, Err: &told}, nil, nil)
-	cs.benchTable([]kvbench.Run{{Level: "strong", Mix: "r90w10", Clients: 8, Ops: 1000, Reads: &kvbench.Latencies{P50: 1}, Writes: &kvbench.Latencies{P50: 2}, Codes: map[store.Code]int{store.Unavailable: 3}}})
-	for _, want := range []string{"BEHIND", "reads", "writes", "2.000"} {
+	cs.benchTable([]kvbench.Run{{Level: "strong", Mix: "r90w10", Clients: 8, Ops: 1000, Staleness: &kvbench.Staleness{Sampled: 200, Stale: 3, Share: 0.015}, Reads: &kvbench.Latencies{P50: 1}, Writes: &kvbench.Latencies{P50: 2}, Codes: map[store.Code]int{store.Unavailable: 3}}})
+	for _, want := range []string{"BEHIND", "reads", "writes", "2.000", "1.50% of 200"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s is not in\n%s", want, &out)
 		}

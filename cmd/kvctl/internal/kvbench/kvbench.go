@@ -56,7 +56,8 @@ type Config struct {
 	Op       string  // one of Ops
 	Mix      string  // percent of reads and writes, for OpMix: r90w10
 	Time     time.Duration
-	Near     string // node that the connections prefer; "" is any
+	Near     string  // node that the connections prefer; "" is any
+	Sample   float64 // share of the weak gets that are checked for staleness, if the load also writes
 
 	// Progress is called with each step, Second with the result of each second of a run, and
 	// Breaker, from several goroutines, with each change of a circuit breaker.
@@ -80,6 +81,7 @@ type bench struct {
 	conns    []*client.Client
 	sessions []*client.Session // of all clients so far
 	breakers *breakers
+	samples  samples
 }
 
 // Validate returns store.Invalid if c cannot be measured.
@@ -95,6 +97,9 @@ func (c Config) Validate() error {
 	}
 	if c.Rate < 0 || c.Rate > maxRate || math.IsNaN(c.Rate) {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--rate %v must be above 0 and at most %d", c.Rate, maxRate), Try: "--rate 2000"}
+	}
+	if !(c.Sample >= 0 && c.Sample <= 1) {
+		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--sample %v must be a share from 0 to 1", c.Sample), Try: "--sample 0.01"}
 	}
 	if c.Time <= 0 || c.Time > maxTime {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--time %v must be above 0 and at most an hour", c.Time), Try: "--time 10s"}
@@ -178,6 +183,9 @@ func (b *bench) open(ctx context.Context, c Cluster) error {
 	}
 	for i := range min(connections, b.Clients) {
 		cfg.Observe = b.breakers.observe(i + 1)
+		if b.load.read < 100 { // without writes no read is stale
+			cfg.SampleStaleness, cfg.Observe.Staleness = b.Sample, b.samples.add
+		}
 		conn, err := client.Open(ctx, cfg)
 		if err != nil {
 			b.close()

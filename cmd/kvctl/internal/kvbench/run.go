@@ -33,6 +33,8 @@ type Run struct {
 	Reads  *Latencies `json:"reads,omitempty"` // where a run has both
 	Writes *Latencies `json:"writes,omitempty"`
 
+	Staleness *Staleness `json:"staleness,omitempty"` // nil if no read was sampled
+
 	Curve   []Quantile `json:"percentiles"`
 	Seconds []Second   `json:"seconds"`
 }
@@ -58,6 +60,7 @@ func (c Config) paced() string {
 func (b *bench) run(ctx context.Context) (Run, error) {
 	start := time.Now()
 	t := newTally(start.Add(warmUp), start.Add(warmUp+b.Time))
+	b.samples.reset(t.from)
 	over := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() { t.watch(over, b.Second) })
@@ -123,7 +126,7 @@ func (b *bench) result(t *tally, took time.Duration) Run {
 	run := Run{
 		Level: b.level, Mix: b.load.String(), Clients: b.Clients, Rate: b.Rate,
 		Ops: math.Round(float64(of.Ops)/took.Seconds()*10) / 10,
-		P50: of.P50, P99: of.P99, P999: of.P999, Max: of.Max,
+		P50: of.P50, P99: of.P99, P999: of.P999, Max: of.Max, Staleness: b.samples.result(),
 		Errors: all.failed(), Codes: all.codes, Behind: all.behind, Curve: all.curve(), Seconds: t.seconds,
 	}
 	if kinds[aRead].ops() > 0 && kinds[aWrite].ops() > 0 {
