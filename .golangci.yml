@@ -60,7 +60,7 @@ linters:
           deny:
             - {pkg: github.com/dialkv/dialkv/internal/ops/localcluster, desc: "it starts whole clusters"}
         harness:
-          files: ["!$test", "!${config-path}/{jepsen-lite,internal/frontend/webui,internal/teaching,internal/testing/reporttest,cmd/kvctl,tests/site}/**"]
+          files: ["!$test", "!${config-path}/{jepsen-lite,client/clienttest,internal/frontend/webui,internal/teaching,internal/testing/reporttest,cmd/kvctl,tests/site}/**"]
           deny:
             - {pkg: github.com/dialkv/dialkv/jepsen-lite, desc: "the harness tests the store, and is no part of it"}
         teaching:

@@ -61,7 +61,8 @@ func (k *Keyspace) GetMulti(ctx context.Context, keys []string, opts ...Option) 
 	}
 	ctx, cancel := k.c.bounded(ctx, o.timeout)
 	defer cancel()
-	seen := o.session.branch()
+	seen, end := k.beginBatch(o.session)
+	defer end()
 	got := make([]Got, len(keys))
 	var bytes atomic.Int64
 	err = k.spread(ctx, len(keys), o.session, func(i int) string { return keys[i] }, func(i int) {
@@ -106,7 +107,8 @@ func (k *Keyspace) Batch(ctx context.Context, commands []store.Command, opts ...
 	}
 	ctx, cancel := k.c.bounded(ctx, o.timeout)
 	defer cancel()
-	seen := o.session.branch()
+	seen, end := k.beginBatch(o.session)
+	defer end()
 	done := make([]Done, len(commands))
 	err = k.spread(ctx, len(commands), o.session, func(i int) string { return commands[i].Key }, func(i int) {
 		done[i].Err = k.branch(o.session, seen, func(in Option) error {
@@ -159,6 +161,7 @@ func byGroup(ks shard.Keyspace, n int, key func(i int) string) map[store.GroupID
 // calls do not depend on each other. Afterwards the session has also seen what the call has seen.
 func (k *Keyspace) branch(s, seen *Session, do func(in Option) error) error {
 	branch := seen.branch()
+	branch.batch = seen.batch
 	return k.explain(s.absorb(branch, do(In(branch))))
 }
 

@@ -49,6 +49,7 @@ import (
 
 	"github.com/dialkv/dialkv/client/internal/background"
 	"github.com/dialkv/dialkv/client/internal/health"
+	"github.com/dialkv/dialkv/client/internal/recording"
 	"github.com/dialkv/dialkv/client/internal/retrybudget"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/client/internal/transport"
@@ -118,6 +119,8 @@ type Config struct {
 	// TracerProvider records a span of each call and of its attempts; nodes that record spans
 	// continue the trace. If it is nil, no call is traced, even if its context has a span.
 	TracerProvider trace.TracerProvider
+	// Recorder records the calls for a test. Only package clienttest sets it.
+	Recorder *recording.Log
 }
 
 func (c Config) withDefaults() Config {
@@ -309,7 +312,9 @@ func (c *Client) await(wait func()) {
 func (c *Client) NewSession() *Session { return &Session{} }
 
 // Keyspace returns a handle on the keyspace with the name. It does not check that it exists.
-func (c *Client) Keyspace(name string) *Keyspace { return &Keyspace{c: c, name: name} }
+func (c *Client) Keyspace(name string) *Keyspace {
+	return &Keyspace{c: c, name: name, recorder: c.cfg.Recorder}
+}
 
 // Topology returns the nodes, keyspaces and leaders as a node knows them now.
 func (c *Client) Topology(ctx context.Context) (shard.Topology, error) {

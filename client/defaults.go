@@ -57,7 +57,7 @@ func (k *Keyspace) With(opts ...Option) *Keyspace {
 }
 
 // forInternalUse returns the handle for the calls that a lock, an election, a watch or a mirror makes. It has no
-// defaults, and its calls are not sampled.
+// defaults, and its calls are neither sampled nor recorded.
 func (k *Keyspace) forInternalUse() *Keyspace {
 	return &Keyspace{c: k.c, name: k.name, id: k.id, internal: true}
 }

@@ -42,7 +42,7 @@ type PrefixResult struct {
 // It stops at the first error. If some keys may have been deleted by then, the error is one that
 // MaybeApplied. Call it again to delete the rest.
 func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Option) (PrefixResult, error) {
-	d := &prefixDelete{k: k, command: store.Command{Op: store.DeletePrefix, Prefix: prefix}}
+	d := &prefixDelete{k: k.unrecorded(), command: store.Command{Op: store.DeletePrefix, Prefix: prefix}}
 	d.deleted, d.opts = newKeyCounter(opts)
 	if err := d.command.Check(); err != nil {
 		return PrefixResult{}, err
@@ -55,6 +55,7 @@ func (k *Keyspace) DeletePrefix(ctx context.Context, prefix string, opts ...Opti
 	if _, ok := ctx.Deadline(); !ok && o.timeout == 0 {
 		d.timeout = max(k.c.cfg.Timeout, prefixTimeout)
 	}
+	k.recorder.Untrack(k.name, prefix, "DeletePrefix")
 	err = d.run(ctx, o)
 	r := PrefixResult{Deleted: int(d.deleted.keys), Changed: d.changed}
 	if e := store.AsError(err); e != nil && r.Deleted > 0 && !e.MaybeApplied() {

@@ -161,6 +161,7 @@ func (k *Keyspace) mark(ctx context.Context, item Item, first, s Step, i int) It
 	item.Degraded, item.Fallback, item.Proof.Degraded, item.Proof.Asked = true, s.kind, true, first.level
 	if s.kind != FallbackLevel {
 		item.Proof.Served = store.LevelDefault
+		k.recorder.Skip(k.name, "a fallback that is not a level")
 	}
 	notify(k.c.cfg.Observe.Fallback, FallbackEvent{Keyspace: k.name, Kind: s.kind})
 	k.c.note(ctx, "fallback", tracing.Kind.String(string(s.kind)))

@@ -32,7 +32,7 @@ func (k *Keyspace) explainFence(ctx context.Context, f Fence, err error) error {
 		}
 		search.Go(func() error {
 			// The new session keeps the caller's from depending on the other keyspace.
-			item, err := k.c.Keyspace(other.Name).Get(ctx, f.Key, At(Strong), In(k.c.NewSession()))
+			item, err := k.c.Keyspace(other.Name).forInternalUse().Get(ctx, f.Key, At(Strong), In(k.c.NewSession()))
 			// An ordinary key can have the same name and revision by chance. The key of a holder has a lease.
 			if held := err == nil && item.Created == f.Revision && item.Lease != 0; !held {
 				return nil // also if the keyspace cannot be read, because the fence was refused in any case

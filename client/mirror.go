@@ -81,6 +81,7 @@ func (k *Keyspace) Mirror(ctx context.Context, cfg MirrorConfig) (*Mirror, error
 		return nil, invalid("MaxBytes is negative", "0 for the default")
 	}
 	cfg.MaxBytes = cmp.Or(cfg.MaxBytes, defaultMirrorBytes)
+	k.recorder.Skip(k.name, "a Mirror")
 	m := &Mirror{k: k.forInternalUse(), cfg: cfg, parent: ctx}
 	timed, cancel := k.c.bounded(ctx, 0)
 	defer cancel()

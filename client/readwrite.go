@@ -62,6 +62,9 @@ func (k *Keyspace) readPage(ctx context.Context, ks shard.Keyspace, q store.Quer
 
 // readGroup reads from a group, and records the answer in the session.
 func (k *Keyspace) readGroup(ctx context.Context, ks shard.Keyspace, group store.GroupID, q store.Query, s *Session) (page store.Page, err error) {
+	if k.recorder != nil {
+		return k.readRecorded(ctx, ks, group, q, s)
+	}
 	a := access{group: group, keys: []needs.Span{needs.SpanOf(q)}, level: q.Level}
 	if q.Page != "" {
 		a.level = store.Eventual // the first page has covered the session
@@ -127,6 +130,10 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 			return store.Result{}, store.AsError(err).WithCall(c.Name(), k.name, store.GroupID{}, "")
 		}
 	}
+	var recordResult func(store.Result, error)
+	if k.recorder != nil {
+		recordResult = k.recordWrite(o.session, c, fence != nil)
+	}
 	if k.c.dispatch.findsGroups() && hasKey(sent) && sent.Prefix == "" && o.write.lease == nil && o.write.read == 0 {
 		result, err = k.writeGroup(timed, shard.Keyspace{Name: k.name}, store.GroupID{}, sent, o.session)
 	} else {
@@ -143,6 +150,9 @@ func (k *Keyspace) Write(ctx context.Context, c store.Command, opts ...Option) (
 	if fence != nil {
 		result, err = fence.result(k.name, c, result, err)
 		err = k.explainFence(timed, *fence, err)
+	}
+	if recordResult != nil {
+		recordResult(result, err)
 	}
 	return result, err
 }

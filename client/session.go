@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dialkv/dialkv/client/internal/recording"
 	"github.com/dialkv/dialkv/client/internal/route"
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
@@ -23,6 +24,8 @@ type Session struct {
 	refusal  atomic.Pointer[store.Error] // of the last call that blocksSession reports, until GiveUp
 	own      *ownSession                 // nil, unless it is the client's own session or a branch of it
 	isBranch bool                        // it is a copy for some calls, and is not shortened
+	batch    *recording.Call             // of a branch in a recorded batch
+	imports  atomic.Int32                // see recording.Session
 
 	mu         sync.Mutex
 	tok        token.Token
@@ -36,7 +39,13 @@ func (c *Client) ResumeSession(tok string) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Session{tok: t}, nil
+	return resumed(t), nil
+}
+
+func resumed(t token.Token) *Session {
+	s := &Session{tok: t}
+	s.imports.Store(1)
+	return s
 }
 
 // Token returns the session as a string that can be sent in a header or a cookie. It is not secret.
@@ -279,7 +288,7 @@ func (c *Client) AdmitSession(ctx context.Context, tok string) (*Session, error)
 			return nil, err
 		}
 	}
-	return &Session{tok: t}, nil
+	return resumed(t), nil
 }
 
 // Join adds the Token of an answer from another process, to which this session was sent.
@@ -290,6 +299,7 @@ func (s *Session) Join(tok string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.imports.Add(1)
 	return s.tok.Merge(t)
 }
 

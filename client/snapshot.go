@@ -114,6 +114,7 @@ func (k *Keyspace) Restore(ctx context.Context, in io.ReadSeeker, opts ...Option
 	}
 	ctx, cancel := limited(ctx, o.timeout, snapshotTimeout)
 	defer cancel()
+	k.recorder.Untrack(k.name, "", "Restore")
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return Restored{}, k.explain(fileError("the snapshot cannot be read", err))
 	}

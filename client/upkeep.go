@@ -191,6 +191,7 @@ func (c *Client) GiveUp(ctx context.Context, s *Session) ([]Missing, error) {
 			return list, err
 		}
 		list = append(list, m.Missing)
+		c.cfg.Recorder.GaveUp(recordedSession{s})
 	}
 	s.refusal.CompareAndSwap(refusal, nil)
 	return list, nil

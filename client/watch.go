@@ -66,6 +66,7 @@ func (k *Keyspace) Watch(ctx context.Context, q store.WatchQuery, opts ...Option
 	if q.Since != nil || o.since != nil && q.From > 0 {
 		return nil, invalid("a watch goes on behind a token, and then from no revision", "client.Since")
 	}
+	k.recorder.Skip(k.name, "a Watch")
 	w := &Watch{k: k.forInternalUse(), session: o.session, progress: o.progress, parent: ctx}
 	w.life, w.end = k.c.whileOpen(ctx)
 	if err := w.establish(q, o); err != nil {

@@ -16,6 +16,9 @@
 // Cuts apply to the links between nodes. [Cluster.Client] reaches every node, on both sides of a
 // partition. A client of [Cluster.At] reaches what that node reaches.
 //
+// [Cluster.RunWithFaults] runs an application during random faults, and [Cluster.Check] checks its calls
+// against a claim such as "linearizable".
+//
 // In a testing/synctest bubble a cluster runs in virtual time: waiting takes no time, and a minute
 // of three idle nodes takes one or two seconds. See [Bubble].
 //
@@ -27,11 +30,13 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/client/internal/recording"
 	"github.com/dialkv/dialkv/internal/link"
 	"github.com/dialkv/dialkv/internal/link/linktest"
 	"github.com/dialkv/dialkv/internal/ops/localcluster"
@@ -56,10 +61,12 @@ type Config struct {
 	// Latency is the one-way latency of every link, including those to clients; 500 µs if zero. It
 	// varies by two fifths.
 	Latency time.Duration
-	// Seed is the seed of the random latencies.
+	// Seed is the seed of the random latencies, and of the faults of RunWithFaults.
 	Seed uint64
 	// Logger receives the logs of the nodes; nil drops them.
 	Logger *slog.Logger
+	// Record records the calls of all clients of Client, At, Config and RunWithFaults, for Check.
+	Record bool
 }
 
 // Cluster is the cluster of a test.
@@ -69,6 +76,9 @@ type Cluster struct {
 	client *client.Client
 	cuts   []link.Rule
 	slow   []link.Rule
+	seed   uint64
+	random *rand.Rand
+	log    *recording.Log // nil without Config.Record
 }
 
 // Start starts a cluster that ends with the test. It returns when every node serves.
@@ -88,7 +98,10 @@ func Start(t TB, cfg Config) *Cluster {
 	if err != nil {
 		t.Fatalf("clienttest: %v", err)
 	}
-	c := &Cluster{t: t, nodes: nodes}
+	c := &Cluster{t: t, nodes: nodes, seed: cfg.Seed, random: rand.New(rand.NewPCG(cfg.Seed, 0))}
+	if cfg.Record {
+		c.log = recording.New()
+	}
 	t.Cleanup(c.close)
 	c.client = c.At("")
 	return c
@@ -115,7 +128,11 @@ func (c *Cluster) Client() *client.Client { return c.client }
 // reaches. It is closed with the cluster.
 func (c *Cluster) At(node string) *client.Client {
 	c.t.Helper()
-	cl, err := c.nodes.Client(c.t.Context(), node)
+	cfg := c.Config()
+	if cfg.At = node; node != "" {
+		c.known(node)
+	}
+	cl, err := client.Open(c.t.Context(), cfg)
 	c.must(err)
 	c.t.Cleanup(func() { _ = cl.Close() }) // fails only if a node was down
 	return cl
@@ -127,6 +144,7 @@ func (c *Cluster) Config() client.Config {
 	c.t.Helper()
 	cfg, err := c.nodes.Outside()
 	c.must(err)
+	cfg.Recorder = c.log
 	return cfg
 }
 

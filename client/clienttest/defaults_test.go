@@ -2,6 +2,7 @@ package clienttest_test
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,10 +43,10 @@ func TestCallOverridesTheDefaultLevel(t *testing.T) {
 
 func TestDefaultLevelAppliesOnlyToReads(t *testing.T) {
 	onCP(t, func(t *testing.T, c *clienttest.Cluster, plain *client.Keyspace) {
-		ctx, cfg, weakReads := t.Context(), c.Config(), 0
+		ctx, cfg, weakReads := t.Context(), c.Config(), new(atomic.Int32)
 		cfg.Observe.Call = func(e client.CallEvent) {
 			if e.Level == store.Monotonic {
-				weakReads++
+				weakReads.Add(1)
 			}
 		}
 		weak := openClient(t, cfg).Keyspace(plain.Name()).With(client.At(client.Monotonic))
@@ -56,15 +57,15 @@ func TestDefaultLevelAppliesOnlyToReads(t *testing.T) {
 		ok(weak.Leader(ctx, "election"))
 		ok(weak.Mirror(ctx, client.MirrorConfig{Prefix: "k"}))
 		ok(weak.Watch(ctx, store.WatchQuery{Key: "k"}))
-		if weakReads != 0 {
-			t.Fatalf("%d internal reads had the default level", weakReads)
+		if n := weakReads.Load(); n != 0 {
+			t.Fatalf("%d internal reads had the default level", n)
 		}
 		ok(weak.GetMulti(ctx, []string{"k"}))
 		ok(weak.Read(ctx, store.Query{Key: "k"}))
-		ok(weak.BeginScan(ctx, store.Query{}))
-		ok(weak.Count(ctx, store.Query{}))
-		if weakReads != 4 {
-			t.Errorf("%d of 4 reads had the default level", weakReads)
+		ok(weak.BeginScan(ctx, store.Query{}, client.InGroup(0)))
+		ok(weak.Count(ctx, store.Query{}, client.InGroup(0)))
+		if n := weakReads.Load(); n != 4 {
+			t.Errorf("%d of 4 reads had the default level", n)
 		}
 	})
 }

@@ -171,3 +171,21 @@ func ExampleCluster_RestartAll() {
 	fmt.Printf("%s\n", item.Value)
 	// Output: paid
 }
+
+// An ap keyspace keeps the guarantees of a session during a partition.
+func ExampleCluster_Check() {
+	t := new(standIn) // in a test, use its *testing.T
+	defer t.end()
+	ctx := t.Context()
+	c := clienttest.Start(t, clienttest.Config{Record: true, Seed: 1})
+	c.Create(clienttest.Keyspace{Name: "orders", Mode: store.AP})
+
+	c.RunWithFaults(time.Second, func(_ string, app *client.Client) {
+		orders := app.Keyspace("orders").With(client.At(client.Causal))
+		_, _ = orders.Get(ctx, "o17") // calls may fail during a fault
+		_, _ = orders.Put(ctx, "o17", []byte("paid"))
+	})
+	c.Check("monotonic-reads")
+	fmt.Println("causal:", c.Violation("causal") == "")
+	// Output: causal: true
+}

@@ -10,6 +10,13 @@ import (
 	"github.com/dialkv/dialkv/store"
 )
 
+// The names of faults in a history.
+const (
+	faultPartition = "partition"
+	faultDelay     = "delay"
+	faultKill      = "kill"
+)
+
 // Cut separates nodes: in Cut("n1|n2,n3") the two sides cannot reach each other. Every node must be
 // named once. It replaces earlier cuts. Messages between the sides get no error: they wait, as in a
 // network that drops packets, and arrive after Heal.
@@ -18,6 +25,8 @@ func (c *Cluster) Cut(sides string) {
 	cuts, err := link.ParsePartition(sides, c.Nodes())
 	c.must(err)
 	c.cuts = cuts
+	c.log.EndFaults(faultPartition, "")
+	c.log.BeginFault(faultPartition, sides)
 	c.setRules()
 }
 
@@ -26,6 +35,8 @@ func (c *Cluster) Isolate(node string) {
 	c.t.Helper()
 	c.known(node)
 	c.cuts = append(c.cuts, link.Isolate(node, c.Nodes())...)
+	others := slices.DeleteFunc(c.Nodes(), func(other string) bool { return other == node })
+	c.log.BeginFault(faultPartition, node+"|"+strings.Join(others, ","))
 	c.setRules()
 }
 
@@ -38,6 +49,7 @@ func (c *Cluster) Slow(links string, delay time.Duration) {
 	for _, p := range pairs {
 		c.slow = append(c.slow, link.Rule{From: p.From, To: p.To, Delay: delay})
 	}
+	c.log.BeginFault(faultDelay, fmt.Sprint(links, " by ", delay))
 	c.setRules()
 }
 
@@ -46,6 +58,8 @@ func (c *Cluster) Slow(links string, delay time.Duration) {
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.cuts, c.slow = nil, nil
+	c.log.EndFaults(faultPartition, "")
+	c.log.EndFaults(faultDelay, "")
 	c.setRules()
 }
 
@@ -64,6 +78,7 @@ func (c *Cluster) Stop(node string) {
 // Kill ends a node like a power cut: data that was not synced to its disk is lost.
 func (c *Cluster) Kill(node string) {
 	c.t.Helper()
+	c.log.BeginFault(faultKill, node)
 	c.must(c.nodes.Kill(c.t.Context(), node))
 }
 
@@ -74,6 +89,7 @@ func (c *Cluster) Restart(node string) {
 	ctx, cancel := c.patient()
 	defer cancel()
 	c.must(c.nodes.Restart(ctx, node))
+	c.log.EndFaults(faultKill, node)
 }
 
 // RestartAll stops all running nodes, starts every node again with the data on its disk, and returns
@@ -84,6 +100,7 @@ func (c *Cluster) RestartAll() {
 	ctx, cancel := c.patient()
 	defer cancel()
 	c.must(c.nodes.RestartAll(ctx))
+	c.log.EndFaults(faultKill, "")
 }
 
 // Add adds a node to the cluster and returns its name when it serves. Earlier cuts do not apply to

@@ -114,3 +114,35 @@ func TestTeapotIsSoldOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestOrdersAreLinearizable(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{Record: true, Seed: 1})
+		c.Create(clienttest.Keyspace{Name: "orders", Mode: store.CP})
+		c.RunWithFaults(10*time.Second, func(_ string, app *client.Client) {
+			Toggle(t.Context(), app.Keyspace("orders").With(client.At(client.Strong)))
+		})
+		c.Check("linearizable")
+	})
+}
+
+// Toggle is the code under test. Its calls may fail during a fault.
+func Toggle(ctx context.Context, orders *client.Keyspace) {
+	next := map[string]string{"": "open", "open": "paid", "paid": "open"}
+	if item, err := orders.Get(ctx, "42"); err == nil {
+		_, _ = orders.Put(ctx, "42", []byte(next[string(item.Value)]))
+	}
+}
+
+func TestEventualOrdersAreNotLinearizable(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		c := clienttest.Start(t, clienttest.Config{Record: true, Seed: 1})
+		c.Create(clienttest.Keyspace{Name: "orders", Mode: store.CP})
+		c.RunWithFaults(10*time.Second, func(_ string, app *client.Client) {
+			Toggle(t.Context(), app.Keyspace("orders").With(client.At(client.Eventual)))
+		})
+		violation := c.Violation("linearizable")
+		t.Log(violation)
+		wantComplaint(t, "eventual", violation, "Stale read")
+	})
+}

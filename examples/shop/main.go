@@ -13,7 +13,7 @@
 //	curl           127.0.0.1:8080/stock/teapot
 //
 // On the smaller side of a partition it still fills carts, shows the last known stock, marked as
-// such, and sells nothing. /metrics has the metrics of the client.
+// such, and sells nothing. /metrics has the metrics of the client, including a sample of stale reads.
 package main
 
 import (
@@ -52,7 +52,7 @@ func run(ctx context.Context, listen string, seeds []string) error {
 	if err != nil {
 		return err
 	}
-	c, err := client.Open(ctx, client.Config{Seeds: seeds, Observe: observe})
+	c, err := client.Open(ctx, client.Config{Seeds: seeds, Observe: observe, SampleStaleness: 0.01})
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,15 @@ type Shop struct {
 
 // New returns a shop on a cluster that has its two keyspaces.
 func New(ctx context.Context, c *client.Client) (*Shop, error) {
-	s := &Shop{stock: c.Keyspace("stock"), carts: c.Keyspace("carts")}
+	// The consistency levels of all reads are set here. TestClaimsDuringRandomFaults checks what they give.
+	s := &Shop{
+		stock: c.Keyspace("stock").With(client.Prefer(
+			client.Try(store.Strong, 500*time.Millisecond),
+			client.Try(store.Eventual, 100*time.Millisecond),
+			client.LastSeen(time.Hour),
+		)),
+		carts: c.Keyspace("carts").With(client.At(store.ReadYourWrites)),
+	}
 	for _, k := range []*client.Keyspace{s.stock, s.carts} {
 		if _, err := k.Mode(ctx); err != nil {
 			return nil, err
@@ -75,11 +83,7 @@ func (s *Shop) order(w http.ResponseWriter, r *http.Request) {
 // left returns the stock. If no current value is available it returns the last known one, marked as
 // such.
 func (s *Shop) left(w http.ResponseWriter, r *http.Request) {
-	item, err := s.stock.Get(r.Context(), leftOf(r), client.Prefer(
-		client.Try(store.Strong, 500*time.Millisecond),
-		client.Try(store.Eventual, 100*time.Millisecond),
-		client.LastSeen(time.Hour),
-	))
+	item, err := s.stock.Get(r.Context(), leftOf(r))
 	if err != nil {
 		refuse(w, err)
 		return
@@ -99,7 +103,7 @@ func (s *Shop) refill(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Shop) cart(w http.ResponseWriter, r *http.Request) {
-	item, err := s.carts.Get(r.Context(), r.PathValue("user"), client.At(store.ReadYourWrites))
+	item, err := s.carts.Get(r.Context(), r.PathValue("user"))
 	if err != nil {
 		refuse(w, err)
 		return

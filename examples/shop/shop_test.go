@@ -1,11 +1,14 @@
 package main
 
 import (
+	"crypto/rand"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/dialkv/dialkv/client"
 	"github.com/dialkv/dialkv/client/clienttest"
 	"github.com/dialkv/dialkv/store"
 )
@@ -16,9 +19,8 @@ type visitor struct {
 	cookie map[string]*http.Cookie
 }
 
-// asks sends a request, and checks the status and the words in the answer.
-func (v visitor) asks(s *Shop, method, url string, status int, words string) {
-	v.t.Helper()
+// sends sends a request and returns the response.
+func (v visitor) sends(s *Shop, method, url string) *httptest.ResponseRecorder {
 	r := httptest.NewRequestWithContext(v.t.Context(), method, url, nil)
 	for _, c := range v.cookie {
 		r.AddCookie(c)
@@ -28,24 +30,57 @@ func (v visitor) asks(s *Shop, method, url string, status int, words string) {
 	for _, c := range w.Result().Cookies() {
 		v.cookie[c.Name] = c
 	}
-	if w.Code != status || !strings.Contains(w.Body.String(), words) {
+	return w
+}
+
+// asks sends a request, and checks the status and the words in the answer.
+func (v visitor) asks(s *Shop, method, url string, status int, words string) {
+	v.t.Helper()
+	if w := v.sends(s, method, url); w.Code != status || !strings.Contains(w.Body.String(), words) {
 		v.t.Errorf("%s %s: %d %s, want %d and %s", method, url, w.Code, w.Body, status, words)
 	}
 }
 
+// openShops starts a cluster with a shop at each node.
+func openShops(t *testing.T) (*clienttest.Cluster, map[string]*Shop) {
+	c := clienttest.Start(t, clienttest.Config{Nodes: 3, Record: true, Seed: 1})
+	c.Create(clienttest.Keyspace{Name: "stock", Mode: store.CP})
+	c.Create(clienttest.Keyspace{Name: "carts", Mode: store.AP, Policy: store.Set})
+	shops := map[string]*Shop{}
+	for _, node := range c.Nodes() {
+		s, err := New(t.Context(), c.At(node))
+		if err != nil {
+			t.Fatal(err)
+		}
+		shops[node] = s
+	}
+	return c, shops
+}
+
+// With the level Eventual for the carts, this test fails and shows the visitor who missed an own write.
+func TestClaimsDuringRandomFaults(t *testing.T) {
+	clienttest.Bubble(t, func(t *testing.T) {
+		c, shops := openShops(t)
+		visitor{t, map[string]*http.Cookie{}}.asks(shops["n1"], "PUT", "/stock/tea?left=1000", 204, "")
+		c.RunWithFaults(10*time.Second, func(node string, _ *client.Client) {
+			v, user := visitor{t, map[string]*http.Cookie{}}, rand.Text()[:8]
+			v.sends(shops[node], "PUT", "/orders/tea/"+user+"?user="+user)
+			v.sends(shops[node], "POST", "/carts/"+user+"/cup")
+			for _, shop := range shops { // as behind a load balancer
+				visitor{t, map[string]*http.Cookie{}}.sends(shop, "GET", "/stock/tea")
+				v.sends(shop, "GET", "/carts/"+user)
+			}
+		})
+		c.Check("read-your-writes", "carts")
+		if c.Violation("linearizable", "stock") == "" {
+			t.Error("no shop has shown an outdated stock during a partition")
+		}
+	})
+}
+
 func TestShopDuringACut(t *testing.T) {
 	clienttest.Bubble(t, func(t *testing.T) {
-		c := clienttest.Start(t, clienttest.Config{Nodes: 3})
-		c.Create(clienttest.Keyspace{Name: "stock", Mode: store.CP})
-		c.Create(clienttest.Keyspace{Name: "carts", Mode: store.AP, Policy: store.Set})
-		shops := map[string]*Shop{}
-		for _, node := range []string{"n1", "n2"} {
-			s, err := New(t.Context(), c.At(node))
-			if err != nil {
-				t.Fatal(err)
-			}
-			shops[node] = s
-		}
+		c, shops := openShops(t)
 		here, there := shops["n1"], shops["n2"]
 		ann, bob := visitor{t, map[string]*http.Cookie{}}, visitor{t, map[string]*http.Cookie{}}
 

@@ -15,7 +15,7 @@ var never = map[string][]string{
 	"store/cp": {"google.golang.org/grpc", module + "internal/protocol/kvpb"},
 	"store/ap": {"google.golang.org/grpc", module + "internal/protocol/kvpb"},
 	"client":   storage, "client/sessionhttp": storage, "client/sessiongrpc": storage, "client/clientprom": storage,
-	"cmd/kvnode": checkers, "internal/server/nodeflags": checkers, "client/clienttest": checkers,
+	"cmd/kvnode": checkers, "internal/server/nodeflags": checkers,
 }
 
 // checkers judge histories. A node does not need them.

@@ -198,3 +198,24 @@ func TestParseMix(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyDecidedSamplesOfTheRunCount(t *testing.T) {
+	var s samples
+	now := time.Now()
+	s.add(client.StalenessEvent{Began: now, Stale: true})
+	s.reset(now)
+	for _, step := range []struct {
+		event client.StalenessEvent
+		want  string
+	}{
+		{client.StalenessEvent{Began: now.Add(-time.Second), Stale: true}, "-"},
+		{client.StalenessEvent{Began: now, Err: store.Unavailable}, "unknown"},
+		{client.StalenessEvent{Began: now}, "0.00% of 1"},
+		{client.StalenessEvent{Began: now, Stale: true}, "50.00% of 2"},
+	} {
+		s.add(step.event)
+		if got := (Run{Staleness: s.result()}).StaleReads(); got != step.want {
+			t.Errorf("after %+v: got %s, want %s", step.event, got, step.want)
+		}
+	}
+}

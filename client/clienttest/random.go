@@ -1,0 +1,69 @@
+package clienttest
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dialkv/dialkv/client"
+	"github.com/dialkv/dialkv/internal/sys/sleep"
+)
+
+const (
+	stepPause  = 100 * time.Millisecond // between two steps of a client
+	faultPause = 500 * time.Millisecond // before each fault
+	leastFault = 2 * time.Second        // a fault lasts up to twice as long
+)
+
+// RunWithFaults runs an application for about d during random faults. It opens a client at each node, as At does, and
+// calls step with each of them in a goroutine of its own, again and again with a pause of 100 ms. Calls may fail, so
+// step should accept errors.
+//
+// Faults come one at a time and last 2 to 4 s: first a network partition, then partitions, crashes and slow links.
+// Config.Seed determines them, but not the order of goroutines. All nodes must be running, and d must be at least a
+// second. When RunWithFaults returns, all steps have ended and the network is healed.
+func (c *Cluster) RunWithFaults(d time.Duration, step func(node string, app *client.Client)) {
+	c.t.Helper()
+	if d < time.Second {
+		c.t.Fatalf("clienttest: %v is too short for a fault; run for at least a second", d)
+	}
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	ctx, cancel := context.WithCancel(c.t.Context())
+	defer cancel()
+	for _, node := range c.Nodes() {
+		app := c.At(node)
+		clients.Go(func() {
+			for again := true; again; again = sleep.For(ctx, stepPause) == nil {
+				step(node, app)
+			}
+		})
+	}
+	// The time of restarts does not count, so that the seed alone determines the faults.
+	for left := d; left > faultPause; {
+		time.Sleep(faultPause)
+		length := min(leastFault+time.Duration(c.random.Int64N(int64(leastFault))), left-faultPause)
+		c.randomFault(length, left == d)
+		left -= faultPause + length
+	}
+}
+
+// randomFault injects a fault, and removes it after its length.
+func (c *Cluster) randomFault(length time.Duration, first bool) {
+	c.t.Helper()
+	nodes := c.Nodes()
+	c.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	switch kind := c.random.IntN(3); {
+	case len(nodes) > 1 && (first || kind == 0):
+		minority := 1 + c.random.IntN(len(nodes)/2)
+		c.Cut(strings.Join(nodes[:minority], ",") + "|" + strings.Join(nodes[minority:], ","))
+	case len(nodes) > 1 && kind == 1:
+		c.Slow(nodes[0]+"<->"+nodes[1], time.Duration(20+c.random.IntN(180))*time.Millisecond)
+	default:
+		c.Kill(nodes[0])
+		defer c.Restart(nodes[0])
+	}
+	time.Sleep(length)
+	c.Heal()
+}
