@@ -53,7 +53,7 @@ func ExampleClient_AdmitSession() {
 func goFiles(t *testing.T, each func(dir string, tests bool, f *ast.File)) {
 	t.Helper()
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
-		if path == "internal" {
+		if filepath.Base(path) == "internal" {
 			return fs.SkipDir
 		}
 		if err != nil || !strings.HasSuffix(path, ".go") {

@@ -153,3 +153,16 @@ func BenchmarkAuthorize(b *testing.B) {
 		}
 	}
 }
+
+func TestMissedWritesNeedsThePermissionToReadTheKey(t *testing.T) {
+	table := auth.NewTable([]auth.User{{Name: "alice"}}, []auth.Role{{Name: "alice", Grants: []auth.Grant{{Keyspace: 7, Name: "ks", Prefix: "eu/", Rights: auth.Read}}}})
+	f := newFake()
+	s := &kv{cfg: Config{Access: func() *auth.Table { return table }}, node: f, traffic: new(Traffic)}
+	ctx := s.cfg.identify(grpcpeer.NewContext(t.Context(), &grpcpeer.Peer{Addr: link.Identity{User: "alice"}.Addr("10.0.0.9")}))
+	for key, want := range map[string]error{"eu/1": nil, "us/1": store.Denied} {
+		request := &kvpb.MissedWritesRequest{Keyspace: "ks", Shard: f.topology.Keyspaces[0].Shard(key), Key: key}
+		if _, err := s.MissedWrites(ctx, request); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", key, err, want)
+		}
+	}
+}
