@@ -234,3 +234,23 @@ func TestInheritedMarkIsServedWithoutTheCatalogsLeader(t *testing.T) {
 		})
 	}
 }
+
+// A node that only receives gets no new catalog entries, because Raft needs its responses, and cannot fetch the floor.
+func TestMarkDoesNotCrossAOneWayPartition(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		causes, shared := w.create("ap", 32, 3), w.create("ap", 2, 3)
+		must(t, w.SetFaults(t.Context(), []link.Rule{{From: w.far, To: w.leader, Action: link.Hole}, {From: w.far, To: w.near, Action: link.Hole}}))
+		author := w.sessionAt(w.near)
+		if author.putAll("cause", causes); !author.marked() {
+			t.Fatal("the author has no mark")
+		}
+		author.put("effect", shared[0])
+		time.Sleep(5 * time.Second)
+
+		s := w.sessionAt(w.far)
+		_, _, err := s.tryGet(shared[0], store.Causal)
+		must(t, err)
+		s.put("v", shared[1])
+		s.mustGet(shared[1], store.Causal, "v")
+	})
+}

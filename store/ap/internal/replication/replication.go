@@ -75,6 +75,9 @@ const (
 	wireVersion = 1
 	heartbeat   = 500 * time.Millisecond
 	silence     = 3 * time.Second
+	// sendWindow is how long after an acknowledgement a source sends writes. A peer that only receives cannot follow
+	// the catalog, on which later writes may depend. Nodes issue marks without a peer after a second of its silence.
+	sendWindow = heartbeat * 3 / 2
 
 	// frameEntries and frameBytes limit a frame of entries. A frame with a single entry may exceed
 	// frameBytes.

@@ -33,11 +33,12 @@ type source struct {
 	pace      pace // only used by send
 	joinsRows bool // the peer accepts a row of a snapshot in parts; set before the first news
 
-	mu     sync.Mutex
-	have   *causal.History // writes that the peer has confirmed
-	author causal.Actor    // the peer's actor
-	known  uint64          // number of the newest closure that the peer has learned
-	probe  uint64          // newest probe without an answer, or 0
+	mu      sync.Mutex
+	have    *causal.History // writes that the peer has confirmed
+	author  causal.Actor    // the peer's actor
+	known   uint64          // number of the newest closure that the peer has learned
+	probe   uint64          // newest probe without an answer, or 0
+	heardAt time.Time       // of the last acknowledgement
 }
 
 // ServeStream sends the log to the peer that has opened the stream, and returns why the stream has ended. The
@@ -132,7 +133,7 @@ func (s *source) send() error {
 	}
 	turn := s.turn()
 	var lost <-chan time.Time // fires when it is time to send a snapshot
-	for held := turn.held(); ctx.Err() == nil; {
+	for held := turn.held(); s.awaitHeard(); {
 		if held && !turn.held() {
 			held = false
 			if cursor, err = s.skipConfirmed(cursor); err != nil {
@@ -170,6 +171,9 @@ func (s *source) send() error {
 			turn.timer = nil
 		case <-l.later:
 		case <-lost:
+			if !s.awaitHeard() {
+				break
+			}
 			if cursor, err = s.snapshot(ctx); err != nil {
 				return err
 			}
@@ -182,11 +186,28 @@ func (s *source) send() error {
 
 func (s *source) heard(durable *causal.History, known, probe uint64) {
 	s.mu.Lock()
-	s.have, s.known = durable, known
+	s.have, s.known, s.heardAt = durable, known, time.Now()
 	s.probe = cmp.Or(probe, s.probe)
 	s.mu.Unlock()
 	s.quiet.Reset(silence)
 	wake.Notify(s.news)
+}
+
+// awaitHeard waits while the last acknowledgement is older than sendWindow. It returns false if the stream has ended.
+func (s *source) awaitHeard() bool {
+	for s.ctx.Err() == nil {
+		s.mu.Lock()
+		heardAt := s.heardAt
+		s.mu.Unlock()
+		if time.Since(heardAt) < sendWindow {
+			return true
+		}
+		select {
+		case <-s.news:
+		case <-s.ctx.Done():
+		}
+	}
+	return false
 }
 
 func (s *source) confirmed() *causal.History {

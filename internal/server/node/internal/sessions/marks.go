@@ -37,6 +37,7 @@ func (s *Service) stabilize(ctx context.Context) error {
 		floor, ok := s.cfg.Catalog.AwaitFloor(ctx, func(f *catalog.Floor) bool { return f != last })
 		if ok && !floor.Mark().Beyond(last.Mark()).Empty() {
 			s.awaitPeers(ctx, floor.Mark(), last.Mark())
+			s.awaitSilence(ctx)
 		}
 		if ctx.Err() != nil {
 			return nil
@@ -71,6 +72,16 @@ func (s *Service) awaitPeers(ctx context.Context, mark, previous token.Deps) {
 			}
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// awaitSilence waits until each silent node has been silent for stableWait. Such a node may still receive, but by then
+// ap replicas have stopped sending it writes, so it gets no mark that it cannot serve.
+func (s *Service) awaitSilence(ctx context.Context) {
+	for _, node := range s.silentNodes() {
+		if since := s.peer(node).silentSince.Load(); since != nil {
+			_ = sleep.For(ctx, stableWait-time.Since(*since)) // the caller checks ctx
 		}
 	}
 }

@@ -30,9 +30,11 @@ const (
 
 // peerState is the state of this node's questions to another node.
 type peerState struct {
-	shared  batcher     // of the questions of shared surveys; its result is all that is proved
-	vouches batcher     // of the calls of askToVouch
-	silent  atomic.Bool // it has not answered the last question in time
+	shared  batcher // of the questions of shared surveys; its result is all that is proved
+	vouches batcher // of the calls of askToVouch
+	// silentSince is when the first of the questions was sent that it has not answered in time. It is nil if it has
+	// answered the last one.
+	silentSince atomic.Pointer[time.Time]
 }
 
 func (s *Service) peer(node string) *peerState {
@@ -66,8 +68,13 @@ func (s *Service) holdings(ctx context.Context, node string, d token.Deps) (rpc.
 	if !s.cfg.Catalog.Version().Allows(clusterversion.Holdings) {
 		ask = s.readHoldings
 	}
+	asked := time.Now()
 	held, err := ask(ctx, node, d)
-	s.peer(node).silent.Store(err != nil && ctx.Err() != nil)
+	if p := s.peer(node); err != nil && ctx.Err() != nil {
+		p.silentSince.CompareAndSwap(nil, &asked)
+	} else {
+		p.silentSince.Store(nil)
+	}
 	s.noteHeld(held)
 	return held, err
 }
@@ -296,7 +303,7 @@ func (s *Service) silentNodes() (silent []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for node, p := range s.peers {
-		if _, member := t.ByName(node); member && p.silent.Load() {
+		if _, member := t.ByName(node); member && p.silentSince.Load() != nil {
 			silent = append(silent, node)
 		}
 	}
