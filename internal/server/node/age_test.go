@@ -91,8 +91,8 @@ func numberedKeys(prefix string, n int) (keys []string) {
 	return keys
 }
 
-// restart restarts a node, and writes to the key "hot" of each keyspace there.
-func (c *agingCluster) restart(name string, kill bool) {
+// restartAndWrite restarts a node, and writes to the key "hot" of each keyspace there.
+func (c *agingCluster) restartAndWrite(name string, kill bool) {
 	c.t.Helper()
 	time.Sleep(500 * time.Millisecond) // earlier writes spread
 	if kill {
@@ -113,7 +113,7 @@ func (c *agingCluster) ageTo(age int) {
 	ctx := c.t.Context()
 	for ; c.age < age; c.age++ {
 		for _, name := range c.Nodes() {
-			c.restart(name, c.age%2 == 0)
+			c.restartAndWrite(name, c.age%2 == 0)
 		}
 		replaced := c.Nodes()[2]
 		must(c.t, second(c.Add(ctx, "")))
@@ -186,15 +186,15 @@ func (c *agingCluster) logged(k client.KeyspaceConfig, group store.GroupID) func
 
 const catalogBytes = "catalog: bytes stored"
 
-// costs returns counts by name.
-func (c *agingCluster) costs() map[string]uint64 {
+// measureCosts returns counts by name.
+func (c *agingCluster) measureCosts() map[string]uint64 {
 	const calls = 20
 	costs := map[string]uint64{}
-	c.restart("n1", false)
+	c.restartAndWrite("n1", false)
 	time.Sleep(15 * time.Second)
 	costs["node: rows read since its start"] = c.sum(rowsRead)
 	costs["node: rows read for a peer's start"] = c.during(rowsRead, func() {
-		c.restart("n2", false)
+		c.restartAndWrite("n2", false)
 		time.Sleep(25 * time.Second)
 	})
 	costs[catalogBytes] = c.stored(store.CatalogGroup)
@@ -233,9 +233,9 @@ func TestCostDoesNotGrowWithAge(t *testing.T) {
 		})
 		time.Sleep(5 * time.Second) // the other members need snapshots
 		c.ageTo(1)
-		young := c.costs()
+		young := c.measureCosts()
 		c.ageTo(10)
-		old := c.costs()
+		old := c.measureCosts()
 
 		for _, name := range slices.Sorted(maps.Keys(young)) {
 			limit := young[name]*3/2 + 4
@@ -262,9 +262,9 @@ func TestThousandsOfStartsWhileAMemberIsDown(t *testing.T) {
 		must(t, c.Kill(t.Context(), "n1"))
 
 		for i := range starts {
-			c.restart(c.Nodes()[1+i%2], i%3 == 0)
+			c.restartAndWrite(c.Nodes()[1+i%2], i%3 == 0)
 		}
-		c.restart("n1", false)
+		c.restartAndWrite("n1", false)
 		time.Sleep(time.Minute)
 
 		c.at("n1", func(cl *client.Client) {
