@@ -71,6 +71,12 @@ func (s watchSession) Observe(t shard.Topology, u *watch.Update) error {
 	return s.read(t, answer{group: u.Group, entry: u.Entry, deps: u.Deps})
 }
 
+func (s watchSession) Fold(group store.GroupID, earlier, later store.Entry) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tok.Fold(group, earlier, later)
+}
+
 func (s watchSession) Advance(t shard.Topology, group store.GroupID, entry store.Entry) error {
 	before, err := s.encodeFor(group)
 	if err != nil {

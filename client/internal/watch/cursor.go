@@ -5,6 +5,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/protocol/kvpb"
+	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/testing/mutant"
 	"github.com/dialkv/dialkv/store"
@@ -22,6 +23,42 @@ type Session interface {
 	Observe(t shard.Topology, u *Update) error
 	// Advance adds an entry that covers all that the session has read of the group.
 	Advance(t shard.Topology, group store.GroupID, entry store.Entry) error
+	// Fold removes the actors of an earlier entry that a later one covers by its closures.
+	Fold(group store.GroupID, earlier, later store.Entry) error
+}
+
+// foldClosed shortens a session that has observed an ap update, which covers the earlier entry. Otherwise the session
+// would grow with each start of a node. It returns the entry that the next update covers, unless the cursor is rewound.
+func foldClosed(s Session, earlier store.Entry, u *Update) (store.Entry, error) {
+	later := u.Entry
+	if len(u.Token) > 0 {
+		t, err := token.Decode(u.Token)
+		if err != nil {
+			return nil, err
+		}
+		later = t.For(u.Group, store.Causal)
+	}
+	switch {
+	case len(later) == 0:
+		return earlier, nil
+	case closedIn(later) <= closedIn(earlier):
+		return later, nil
+	}
+	return later, s.Fold(u.Group, earlier, later)
+}
+
+// closedIn returns the number of the newest closure in an entry, or 0.
+func closedIn(e store.Entry) uint64 {
+	if !token.HasClosed(e) {
+		return 0
+	}
+	components, _ := token.DecodeEntry(e) // a session has decoded it
+	for _, c := range components {
+		if c.ID == token.ClosedID {
+			return c.N
+		}
+	}
+	return 0
 }
 
 // cursor is a position in a group, from which any replica can continue.
@@ -32,6 +69,8 @@ type cursor struct {
 	seen     Session // the caller's session when the watch began, and every update since
 	next     uint64  // the first revision that was not delivered
 	since    Session // ap: covers all changes of the group that were delivered or skipped; nil on cp
+
+	observed store.Entry // ap: the last result of foldClosed for seen
 }
 
 // hasPassed reports whether an update is from before the cursor. A notice may repeat the last revision.
@@ -43,13 +82,16 @@ func (c *cursor) hasPassed(u *Update) bool {
 }
 
 // advance moves the cursor past an update.
-func (c *cursor) advance(u *Update) error {
+func (c *cursor) advance(u *Update) (err error) {
 	c.next = u.Revision + 1
 	if err := c.seen.Observe(c.cfg.Router.Topology(), u); err != nil {
 		return err
 	}
 	if c.since == nil {
 		return nil
+	}
+	if c.observed, err = foldClosed(c.seen, c.observed, u); err != nil {
+		return err
 	}
 	return advanceSince(c.cfg, c.since, u)
 }
@@ -67,7 +109,7 @@ func (c *cursor) request(q store.WatchQuery, reconnect bool) (r *kvpb.WatchReque
 	}
 	r.Token, err = c.seen.EncodeFor(c.group)
 	if err != nil && c.since != nil {
-		// seen keeps the actors of hundreds of restarts. since has their closures in their place.
+		// seen may keep the actors of hundreds of restarts. since has their closures in their place.
 		r.Token, err = c.since.EncodeFor(c.group)
 	}
 	return r, err
@@ -75,10 +117,18 @@ func (c *cursor) request(q store.WatchQuery, reconnect bool) (r *kvpb.WatchReque
 
 // advanceSince moves a position in an ap keyspace past an update.
 func advanceSince(cfg *Config, since Session, u *Update) error {
-	if u.since != "" {
-		return since.Join(u.since)
+	entry := u.Entry
+	if u.since != "" { // the join alone would keep the actors that were closed since the last update
+		position, err := token.Parse(u.since)
+		if err != nil {
+			return err
+		}
+		entry = position.For(u.Group, store.Causal)
+		if err := since.Join(u.since); err != nil {
+			return err
+		}
 	}
-	return since.Advance(cfg.Router.Topology(), u.Group, u.Entry)
+	return since.Advance(cfg.Router.Topology(), u.Group, entry)
 }
 
 // resumeAfter calls advanceSince, and returns the token from which another watch continues.

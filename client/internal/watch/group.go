@@ -78,6 +78,9 @@ func (g *groupWatcher) connect(life, ctx context.Context) error {
 		if err == nil {
 			err = g.openStream(life, ctx, earlier)
 		}
+		if err == nil {
+			g.inbox.put(&Update{Group: earlier.group, rewound: true})
+		}
 		if err == nil || store.AsError(err).Retryable() {
 			return err
 		}

@@ -58,7 +58,7 @@ func (in *inbox) offer(u *Update) bool {
 func (in *inbox) putNotice(u *Update) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for i := len(in.updates) - 1; i >= in.head && in.updates[i].isNotice(); i-- {
+	for i := len(in.updates) - 1; i >= in.head && in.updates[i].isNotice() && !in.updates[i].rewound; i-- {
 		if old := in.updates[i]; old.Group == u.Group && old.Entry != nil {
 			in.updates[i] = u
 			in.signalNotice()

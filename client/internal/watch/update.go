@@ -24,6 +24,7 @@ type Update struct {
 
 	allDeps bool   // see store.Change
 	since   string // ap: the position after the update, if the client of a node serves the watch
+	rewound bool   // it only says that the next update of the group may not cover the previous one
 	size    int    // of the events
 
 	observedBy atomic.Value           // the last Session that it was added to; watches often share one

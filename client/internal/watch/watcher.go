@@ -36,7 +36,8 @@ type Watcher struct {
 	resume  Session // ap: covers the start of each group, and all that was consumed; nil on cp
 	running sync.WaitGroup
 
-	revisions map[uint32]uint64 // ap: the last result of Revision, by shard
+	revisions map[uint32]uint64      // ap: the last result of Revision, by shard
+	observed  map[uint32]store.Entry // ap: the last result of foldClosed, by shard
 
 	mu     sync.Mutex // orders concurrent calls of Add
 	groups []*groupWatcher
@@ -69,7 +70,7 @@ func (w *Watcher) Abort() {
 func (w *Watcher) Run(life context.Context) error {
 	cfg := &w.manager.cfg
 	if w.opts.Keyspace.Mode == store.AP {
-		w.resume, w.revisions = cfg.Client.NewSession(), make(map[uint32]uint64)
+		w.resume, w.revisions, w.observed = cfg.Client.NewSession(), make(map[uint32]uint64), make(map[uint32]store.Entry)
 		for _, g := range w.groups {
 			if err := w.resume.Join(g.cursor.since.Token()); err != nil {
 				w.Abort()
@@ -93,7 +94,14 @@ func (w *Watcher) Ready() <-chan struct{} { return w.inbox.ready }
 
 // Take returns the report of an outage, after which the watch goes on, or else the next update. Both are nil if
 // there is neither. It does not wait.
-func (w *Watcher) Take() (u *Update, outage error) { return w.inbox.take() }
+func (w *Watcher) Take() (u *Update, outage error) {
+	for {
+		if u, outage = w.inbox.take(); u == nil || !u.rewound {
+			return u, outage
+		}
+		delete(w.observed, u.Group.Shard)
+	}
+}
 
 // Consume adds an update from Take to the session of the watch. On ap it returns the token from which another
 // watch continues after the update.
@@ -102,9 +110,12 @@ func (w *Watcher) Consume(u *Update) (resume string, err error) {
 	if err := u.addTo(cfg, w.opts.Session); err != nil {
 		return "", err
 	}
-	switch {
-	case w.resume == nil:
+	if w.resume == nil {
 		return "", nil
+	}
+	switch w.observed[u.Group.Shard], err = foldClosed(w.opts.Session, w.observed[u.Group.Shard], u); {
+	case err != nil:
+		return "", err
 	case len(w.groups) == 1 && len(u.Entry) > 0:
 		return u.resumeToken(cfg)
 	default:

@@ -126,3 +126,35 @@ func TestSessionIsToldOfWritesLostWithADeadNode(t *testing.T) {
 		}
 	})
 }
+
+// The position and the session of a watch do not grow with the starts that it passes, even if a node forwards it.
+func TestWatchTokensAreShortAfterManyStarts(t *testing.T) {
+	linktest.Large(t)
+	linktest.Bubble(t, func(t *testing.T) {
+		m := memoryOf(t, localcluster.MemoryConfig{Nodes: 3})
+		create(t, m, &kvpb.CreateKeyspaceRequest{Name: "carts", Mode: "ap"})
+		watches := make(map[*user]*client.Watch)
+		for _, at := range []string{"", "n1"} {
+			d := userAt(t, m, at)
+			w, err := d.c.Keyspace("carts").Watch(t.Context(), store.WatchQuery{All: true}, client.In(d.session))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer w.Close()
+			watches[d] = w
+		}
+		for i := range 15 {
+			if err := errors.Join(m.Kill(t.Context(), "n2"), m.Restart(within(t, 30*time.Second), "n2")); err != nil {
+				t.Fatal(err)
+			}
+			userAt(t, m, "n2").put("carts", fmt.Sprint(i))
+			<-time.After(4 * time.Second)
+			for d, w := range watches {
+				change, err := w.Next(within(t, time.Minute))
+				if position, session := size(t, change.Resume), size(t, d.session.Token()); err != nil || max(position, session) > 140 {
+					t.Fatalf("after %d starts the position has %d bytes, and the session %d: %v", i+1, position, session, err)
+				}
+			}
+		}
+	})
+}
