@@ -87,14 +87,14 @@ func suggestion(root *cobra.Command, unknown, similar string) string {
 
 // ownCluster lists the commands that start a cluster for themselves. They refuse the flags that
 // select a cluster, because their result would be taken for a result of that cluster.
-var ownCluster = []string{"demo", "lab run", "lab step", "check run", "check bugs", "maelstrom"}
+var ownCluster = []string{"demo", "lab run", "lab step", "check run", "check levels", "check bugs", "maelstrom"}
 
 // noCluster lists the commands that connect to no cluster. They only warn of the flags that select
 // one, so that a script can pass the same flags to every command.
 var noCluster = []string{
 	"lab list", "lab show", "lab new", "lab verify", "lab schema", "lab grade", "check replay", "check compare", "check pairs", "cluster list", "use", "explain",
 	"snapshot verify", "backup verify", "cert ca", "cert node", "cert client", "cert show", "cert rotate ca", "version",
-	"lab exercise",
+	"lab exercise", "check list",
 }
 
 // checkGlobalFlags returns Invalid if the global flags have wrong values or do not suit the command.

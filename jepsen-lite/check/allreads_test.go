@@ -39,18 +39,18 @@ func TestFailureIsExplained(t *testing.T) {
 	}{
 		{"linearizable", "lww", `s1 1-2 put x 1; s1 4000-4060 put x 2; s8 4340-4350 get x 1 node=n1;
 			ks line 9 {"type":"fault","fault":"partition","phase":"begin","detail":"n1|n2,n3"}`, 3,
-			"Stale read: client 8 read ks/x = 1 from n1 at 4.34 s, but ks/x = 2 was acknowledged at 4.06 s.\nn1 was cut off.\nOperation 3 is wrong"},
+			"Stale read: client 8 read ks/x = 1 from n1 at 4.34 s, but ks/x = 2 was acknowledged at 4.06 s.\nn1 was cut off.\nOperation 3 of the history is wrong; see also 1, 2."},
 		// By their values, either read may be the wrong one.
 		{"linearizable", "cp", strings.ReplaceAll("s2 10-20 put K a rev=41; s4 30-90 delete K d rev=50; s8 40-50 get K nil rev=24; s6 60-70 get K a rev=41", "K", long), 3,
-			"Stale read: client 8 found no x at 0.04 s, but x = a was acknowledged at 0.02 s.\nOperation 3 is wrong (operations 1 3).\nHere x is ks/" + long + "."},
+			"Stale read: client 8 found no x at 0.04 s, but x = a was acknowledged at 0.02 s.\nOperation 3 of the history is wrong; see also 1.\nHere x is ks/" + long + "."},
 		{"linearizable", "cp", "s1 1-2 put x a; s1 3-6 cas x a b; s2 4-7 cas x a c", 3, "Lost update: client 2 changed ks/x from a to c"},
 		{"linearizable", "cp", "s1 1-2 put x a; s1 3-4 put x b; s2 5-6 cas x a c", 3, "Lost update: client 2 changed ks/x from a to c"},
 		{"linearizable", "cp", "s1 1-2 put x a; s1 3-90 put x b; s2 10-11 get x b; s3 12-13 get x a", 4,
-			"Non-monotonic read: client 3 read ks/x = a at 0.012 s, but client 2 had read the newer ks/x = b at 0.011 s."},
+			"Non-monotonic read: client 3 read ks/x = a at 0.01 s, but client 2 had read the newer ks/x = b just before."},
 		{"linearizable", "siblings", "s1 1-3 put x a; s2 2-4 put x b; s3 5-6 get x a,b", 3, "Conflicting values: client 3 read ks/x = a and b"},
 		{"linearizable", "cp", "s1 1-2 put x a-value-that-is-too-long; s1 3-4 delete x d; s2 5-6 get x a-value-that-is-too-long", 3, "Stale read: client 2 read ks/x = ‹A›"},
-		{"sequential", "lww", "s1 1-2 put x a; s1 3-4 put x b; s1 5-6 get x a", 3, "Stale read of its own write"},
-		{"read-your-writes", "lww", "s1 1-2 put x open; s1 3-4 put x open; s1 5-6 put x paid; s1 7-8 get x open", 4, "Stale read of its own write: client 1 read ks/x = open"},
+		{"sequential", "lww", "s1 1-2 put x a; s1 3-4 put x b; s1 5-6 get x a", 3, "Stale read: client 1 read ks/x = a at 0.01 s, but its own write, ks/x = b,"},
+		{"read-your-writes", "lww", "s1 1-2 put x open; s1 3-4 put x open; s1 5-6 put x paid; s1 7-8 get x open", 4, "Stale read: client 1 read ks/x = open"},
 		{"monotonic-reads", "cp", "s1 1-2 put x open rev=1; s1 3-4 put x paid rev=2; s1 5-6 put x open rev=3; s2 7-8 get x paid rev=2; s2 9-10 get x open rev=1", 5, "Non-monotonic read"},
 		{"causal", "lww", "s1 1-2 put q why; s2 3-4 get q why; s2 5-6 put r so; s3 7-8 get r so; s3 10-11 get q nil", 5,
 			"Causality violation: client 3 found no ks/q at 0.01 s, but it had read ks/r = so, which depends on ks/q = why."},

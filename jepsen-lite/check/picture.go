@@ -18,6 +18,9 @@ func Focus(h *history.History, rep Report) (keyspace, key string, ok bool) {
 		if c.Name != "linearizable" || len(c.Witness) == 0 {
 			continue
 		}
+		if c.Explanation != nil {
+			c.Witness = c.Explanation.Ops
+		}
 		for i := range h.Ops {
 			if op := &h.Ops[i]; op.Key != "" && slices.Contains(c.Witness, op.ID) {
 				return op.Keyspace, op.Key, true

@@ -146,7 +146,7 @@ func TestTheHistoryOfThePageFails(t *testing.T) {
 	few := 0
 	verdict := check.Run(h, check.Options{Floor: &few})
 	for _, c := range verdict.Checkers {
-		if c.Verdict == check.Fail && strings.Contains(string(page), c.Sentence) {
+		if c.Verdict == check.Fail && strings.Contains(string(page), c.Explanation.Lines[0]) {
 			return
 		}
 	}

@@ -61,27 +61,3 @@ func Parse(name string) (Claim, error) {
 	}
 	return "", &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("claim %.80q is not known", name), Try: "one of " + strings.Join(Names(), ", ")}
 }
-
-// Status compares a guarantee with a measurement.
-type Status string
-
-// The statuses.
-const (
-	Held       Status = "guaranteed and held"
-	Violated   Status = "violated"
-	NotSeen    Status = "not guaranteed, not seen"
-	NotChecked Status = "not checked" // too few reads were answered
-)
-
-// StatusOf returns the status of a claim. checked means that the measurement was large enough to count.
-func StatusOf(guaranteed, checked, violated bool) Status {
-	switch {
-	case violated:
-		return Violated
-	case !checked:
-		return NotChecked
-	case guaranteed:
-		return Held
-	}
-	return NotSeen
-}

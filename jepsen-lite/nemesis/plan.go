@@ -99,7 +99,7 @@ func (c Config) Plan(nodes []string) ([]Step, error) {
 		return nil, err
 	}
 	rng := rand.New(rand.NewPCG(uint64(c.Seed), 0x6e656d65736973))
-	most := min(longSlot, (c.Duration-c.minDuration())/time.Duration(len(c.Faults))+minSlot)
+	most := min(longSlot, (c.Duration-c.MinDuration())/time.Duration(len(c.Faults))+minSlot)
 	least := min(shortSlot, most)
 	var steps []Step
 	var round []string
@@ -133,8 +133,8 @@ func (c Config) only(drawn []Step) ([]Step, error) {
 	return steps, nil
 }
 
-// minDuration returns the shortest time in which every fault can happen once.
-func (c Config) minDuration() (need time.Duration) {
+// MinDuration returns the shortest time in which every fault can happen once.
+func (c Config) MinDuration() (need time.Duration) {
 	for _, fault := range c.Faults {
 		need += max(minSlot, kindOf(fault).slot)
 	}
@@ -176,7 +176,7 @@ func (c Config) check(nodes []string) error {
 	case !asked && c.Program != "":
 		return &store.Error{Code: store.Invalid, Op: "nemesis", Msg: fmt.Sprintf("another kvnode is given (%.80q), but only the fault upgrade uses it", c.Program), Try: "--nemesis upgrade"}
 	}
-	if need := c.minDuration(); c.Duration < need {
+	if need := c.MinDuration(); c.Duration < need {
 		return &store.Error{
 			Code: store.Invalid, Op: "nemesis", Msg: fmt.Sprintf("%v is too short for the faults %s, which need %v", c.Duration.Round(time.Millisecond), strings.Join(c.Faults, " and "), need),
 			Try: "a longer --time, of which five sixths are for faults, or fewer faults",

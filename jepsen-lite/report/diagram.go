@@ -3,222 +3,215 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
+	"github.com/dialkv/dialkv/jepsen-lite/check"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 )
 
+// Sizes of a diagram.
 const (
-	maxParticipants = 16 // maximum number of operations in a diagram
-	column          = 64.0
-	rowHeight       = 64.0
+	laneStart    = 100.0
+	headHeight   = 30.0 // for the names of faults
+	clientHeight = 68.0
+	nodeHeight   = 48.0
+	boxHeight    = 48.0
+	eventGap     = 28.0
+	maxFaults    = 3
+	valueColours = 8 // page.css defines them
 )
 
-// diagram shows the operations around the witness, and which of them read whose writes. The columns
-// are events in their order, with equal distances. Their times are above them.
+// diagram is a space-time diagram in the style of the lessons. Each operation is a box on the lane of its client, with
+// arrows to and from its node. Events are in their order, but not to scale.
 type diagram struct {
 	drawing
-	Missing int // number of writes to the same keys in that time that are not drawn
+	x       map[int64]float64 // by seq
+	clients []int
+	nodes   []string
+	colours map[keyValue]int
 }
 
-// keyID identifies a key.
-type keyID struct{ keyspace, key string }
-
-// keyValue is a value at a key.
-type keyValue struct {
-	keyID
-	value string
+// newDiagram draws the operations of an explanation. The drawing has no marks if there are none.
+func newDiagram(h *history.History, e *check.Explanation) drawing {
+	boxes := boxesOf(h, e)
+	if len(boxes) == 0 {
+		return drawing{}
+	}
+	d := diagram{drawing: drawing{Class: "diagram", Name: "space-time diagram. " + e.String()}, colours: map[keyValue]int{}}
+	faults := faultsAround(h, boxes)
+	d.placeEvents(boxes, faults)
+	d.addLanes(boxes, faults)
+	for _, w := range faults {
+		d.addFault(w)
+	}
+	for _, b := range boxes {
+		d.addMessages(b)
+	}
+	for _, b := range boxes {
+		d.addBox(b, e)
+	}
+	return d.drawing
 }
 
-func newDiagram(h *history.History, around []int64) diagram {
-	d := diagram{drawing: drawing{Class: "small", Name: "space-time diagram of the witness: arrows lead from a write to the operations that read it"}}
-	witness := opsByID(h, around)
-	if len(witness) == 0 {
-		return d
-	}
-	ops, missing := participants(h, witness)
-	d.Missing = missing
-	columns := eventSeqs(ops)
-	all := clients(ops)
-	d.Width = left + column*float64(len(columns)+1)
-	d.Height = top + rowHeight*float64(len(all)) + 8
-	x := func(seq int64) float64 {
-		i, _ := slices.BinarySearch(columns, seq)
-		return left + column*(float64(i)+0.5)
-	}
-	rows := map[clientRow]float64{}
-	for i, w := range all {
-		y := top + rowHeight*(float64(i)+0.5)
-		rows[w] = y - thick/2
-		d.Labels = append(d.Labels, label{X: left - 6, Y: y + 4, Anchor: "end", Text: shorten(w.String(), 17)})
-		d.Rules = append(d.Rules, rule{left, y, d.Width, y})
-	}
-	d.faults(h, columns, x)
-	d.bars(ops, around, rows, x)
-	d.arrows(ops, rows, x)
-	return d
-}
-
-// participants returns the operations to draw: the witness, the operations whose writes it read,
-// and the latest of the other writes to its keys in that time. missing is the number of those
-// writes that are left out.
-func participants(h *history.History, witness []*history.Op) (ops []*history.Op, missing int) {
-	chosen := map[int64]bool{}
-	keys, values := map[keyID]bool{}, map[keyValue]bool{}
-	from, to := witness[0].Begin, int64(0)
-	for _, op := range witness {
-		chosen[op.ID] = true
-		to = max(to, op.Begin)
-		if op.End != history.Open {
-			to = max(to, op.End)
-		}
-		for _, e := range append(valuesRead(op), valuesWritten(op)...) {
-			keys[e.keyID] = true
-		}
-		for _, e := range valuesRead(op) {
-			values[e] = true
+// faultsAround returns the last faults that overlap the operations.
+func faultsAround(h *history.History, boxes []box) (faults []history.Window) {
+	var end int64
+	for _, b := range boxes {
+		if end = max(end, b.op.Begin); b.op.End != history.Open {
+			end = max(end, b.op.End)
 		}
 	}
-	var meanwhile []*history.Op
-	for i := range h.Ops {
-		op := &h.Ops[i]
-		touches := slices.ContainsFunc(valuesWritten(op), func(e keyValue) bool { return keys[e.keyID] })
-		switch {
-		case chosen[op.ID]:
-		case slices.ContainsFunc(valuesWritten(op), func(e keyValue) bool { return values[e] }) && len(ops) < maxParticipants-len(witness):
-			ops = append(ops, op)
-		case touches && op.Begin < to && op.End > from && !op.Failed():
-			meanwhile = append(meanwhile, op)
-		}
-	}
-	room := max(0, maxParticipants-len(witness)-len(ops))
-	missing = max(0, len(meanwhile)-room)
-	ops = slices.Concat(witness, ops, meanwhile[missing:])
-	slices.SortFunc(ops, func(a, b *history.Op) int { return cmp.Compare(a.Begin, b.Begin) })
-	return ops, missing
-}
-
-// eventSeqs returns the beginnings and ends of the operations, sorted.
-func eventSeqs(ops []*history.Op) (all []int64) {
-	for _, op := range ops {
-		all = append(all, op.Begin)
-		if op.End != history.Open {
-			all = append(all, op.End)
-		}
-	}
-	slices.Sort(all)
-	return all
-}
-
-// faults shades the events during which a fault was in force.
-func (d *diagram) faults(h *history.History, columns []int64, x func(int64) float64) {
 	for _, w := range h.Faults {
-		from, _ := slices.BinarySearch(columns, w.Begin)
-		to, _ := slices.BinarySearch(columns, w.End)
-		if from == to || len(d.Bands) == maxBands {
-			continue
+		if w.Begin < end && w.End > boxes[0].op.Begin {
+			faults = append(faults, w)
 		}
-		start := x(columns[from]) - column/2
-		d.Bands = append(d.Bands, band{X: start, W: x(columns[to-1]) + column/2 - start, H: d.Height, Title: window(w)})
+	}
+	return faults[max(0, len(faults)-maxFaults):]
+}
+
+// placeEvents gives each beginning and end an x coordinate, so that all texts fit.
+func (d *diagram) placeEvents(boxes []box, faults []history.Window) {
+	type span struct {
+		end   int64
+		width float64
+	}
+	spans := map[int64]span{}
+	d.x = map[int64]float64{history.Open: 0}
+	for _, b := range boxes {
+		spans[b.op.Begin] = span{b.op.End, b.width()}
+	}
+	for _, w := range faults {
+		spans[w.Begin] = span{w.End, 7.5 * float64(len(faultName(w)))}
+	}
+	for begin, s := range spans {
+		d.x[begin], d.x[s.end] = 0, 0
+	}
+	x := laneStart
+	for _, seq := range slices.Sorted(maps.Keys(d.x)) {
+		x = max(x+eventGap, d.x[seq])
+		d.x[seq] = x
+		if s, begins := spans[seq]; begins {
+			d.x[s.end] = max(d.x[s.end], x+s.width)
+		}
+	}
+	d.Width = x + eventGap
+}
+
+func nodeOf(op *history.Op) string { return cmp.Or(op.ServedBy, op.Node) }
+
+// sideOf returns the index of the side of a partition that has the node, or -1.
+func sideOf(w history.Window, node string) int {
+	return slices.IndexFunc(strings.Split(w.Detail, "|"), func(side string) bool {
+		side, _, _ = strings.Cut(side, " around ") // a bridge is on no side
+		return slices.Contains(strings.Fields(strings.ReplaceAll(side, ",", " ")), node)
+	})
+}
+
+func (d *diagram) addLanes(boxes []box, faults []history.Window) {
+	for _, b := range boxes {
+		if !slices.Contains(d.clients, b.op.Process) {
+			d.clients = append(d.clients, b.op.Process)
+		}
+		if node := nodeOf(b.op); node != "" && !slices.Contains(d.nodes, node) {
+			d.nodes = append(d.nodes, node)
+		}
+	}
+	slices.Sort(d.nodes)
+	for _, w := range faults {
+		slices.SortStableFunc(d.nodes, func(a, b string) int { return sideOf(w, a) - sideOf(w, b) })
+	}
+	add := func(class, name string, y float64) {
+		d.Labels = append(d.Labels, label{X: 10, Y: y + 5, Anchor: "start", Class: class, Text: shorten(name, 11)})
+		d.Rules = append(d.Rules, rule{laneStart, y, d.Width - 10, y})
+	}
+	for _, process := range d.clients {
+		name := fmt.Sprint("client ", process)
+		if process < 0 {
+			name = "initially"
+		}
+		add("word", name, d.clientY(process))
+	}
+	for _, node := range d.nodes {
+		add("word soft", node, d.nodeY(node))
+	}
+	d.Height = d.nodesTop() + nodeHeight*float64(len(d.nodes)) + 26
+	d.Labels = append(d.Labels, label{X: laneStart, Y: d.Height - 8, Anchor: "start", Text: "time → (not to scale)"})
+}
+
+func (d *diagram) clientY(process int) float64 {
+	return headHeight + clientHeight*float64(slices.Index(d.clients, process)+1) - boxHeight/2
+}
+
+func (d *diagram) nodesTop() float64 { return headHeight + clientHeight*float64(len(d.clients)) + 16 }
+
+func (d *diagram) nodeY(node string) float64 {
+	return d.nodesTop() + nodeHeight*(float64(slices.Index(d.nodes, node))+0.5)
+}
+
+func faultName(w history.Window) string {
+	return shorten(w.Fault+" "+strings.NewReplacer("|", " | ", ",", " ").Replace(w.Detail), 40)
+}
+
+// addFault shades the nodes during a fault, and draws a jagged line between the sides of a partition.
+func (d *diagram) addFault(w history.Window) {
+	from, to, height := d.x[w.Begin], d.x[w.End], nodeHeight*float64(len(d.nodes))
+	d.Bands = append(d.Bands, band{X: from, Y: d.nodesTop(), W: to - from, H: height, Title: window(w)})
+	d.Labels = append(d.Labels, label{X: from + 5, Y: 20, Anchor: "start", Class: "alarm", Text: faultName(w)})
+	d.Marks = append(d.Marks, mark{"cut dashed", fmt.Sprintf("M%.1f 8V%.1f", from, d.nodesTop()+height), window(w)})
+	for i := 1; i < len(d.nodes); i++ {
+		if a, b := sideOf(w, d.nodes[i-1]), sideOf(w, d.nodes[i]); a != b && min(a, b) >= 0 {
+			path := fmt.Sprintf("M%.1f %.1f", from, d.nodeY(d.nodes[i])-nodeHeight/2+2) + strings.Repeat("l5 -4l5 4", int(to-from)/10)
+			d.Marks = append(d.Marks, mark{"cut", path, window(w)})
+		}
 	}
 }
 
-func (d *diagram) bars(ops []*history.Op, around []int64, rows map[clientRow]float64, x func(int64) float64) {
-	above := map[clientRow]bool{}
-	for _, op := range ops {
-		y, from, to := rows[client(op)], x(op.Begin), d.Width-20
-		d.Labels = append(d.Labels, label{X: from, Y: top - 10, Anchor: "middle", Text: at(op.Start)})
-		if op.End != history.Open {
-			to = x(op.End)
-			d.Labels = append(d.Labels, label{X: to, Y: top - 10, Anchor: "middle", Text: at(op.Stop)})
-		}
-		d.Marks = append(d.Marks, opMark(op, from, y, to-from, slices.Contains(around, op.ID)))
-		// The texts of successive operations are above and below the bars in turn, so that they do
-		// not overlap.
-		words := label{X: from, Y: y + thick + 14, Anchor: "start", Text: opLabel(op)}
-		if above[client(op)] = !above[client(op)]; above[client(op)] {
-			words.Y = y - 5
-		}
-		d.Labels = append(d.Labels, words)
+// addMessages draws the request and the response of an operation, and the value that its node then had.
+func (d *diagram) addMessages(b box) {
+	node := nodeOf(b.op)
+	if node == "" {
+		return
+	}
+	from, to, top, y := d.x[b.op.Begin], d.x[b.op.End], d.clientY(b.op.Process)+boxHeight/2, d.nodeY(node)
+	d.Marks = append(d.Marks, mark{"message", arrow(from+6, top, from+18, y), "request"})
+	if !b.op.Unclear() {
+		d.Marks = append(d.Marks, mark{"message", arrow(to-18, y, to-6, top), "response"})
+	}
+	if last := b.words[len(b.words)-1]; b.op.OK() && last.value != nil {
+		d.addWord(last, (from+to-last.width())/2, y)
 	}
 }
 
-func opLabel(op *history.Op) string {
-	s := fmt.Sprintf("%d %s", op.ID, op.Kind)
-	if w := valuesWritten(op); len(w) > 0 && op.Kind != history.Delete {
-		s += " " + shorten(w[0].value, 10)
+func (d *diagram) addBox(b box, e *check.Explanation) {
+	from, to, y, class := d.x[b.op.Begin], d.x[b.op.End], d.clientY(b.op.Process), "box"
+	middle := (from + to) / 2
+	if b.op.Unclear() {
+		class += " dashed"
 	}
-	if r := valuesRead(op); len(r) > 0 {
-		s += " → " + shorten(r[0].value, 10)
-	} else if seen, ok := op.Seen(); ok && len(seen) == 0 {
-		s += " → nothing"
+	if e.Wrong != 0 && b.op.ID == e.Wrong {
+		class += " blamed"
+		d.Labels = append(d.Labels, label{X: middle, Y: y - boxHeight/2 - 6, Anchor: "middle", Class: "alarm", Text: "✗ " + e.Anomaly})
 	}
-	return s
+	d.Marks = append(d.Marks, mark{class, rounded(from, y-boxHeight/2, to-from, boxHeight, 6), title(b.op)})
+	x := middle - b.textWidth()/2
+	for _, w := range b.words {
+		d.addWord(w, x, y-8)
+		x += w.width()
+	}
+	d.Labels = append(d.Labels, label{X: middle, Y: y + 18, Anchor: "middle", Text: b.note})
 }
 
-// arrows draws an arrow from each write to the operations that read it.
-func (d *diagram) arrows(ops []*history.Op, rows map[clientRow]float64, x func(int64) float64) {
-	writers := map[keyValue]*history.Op{}
-	for _, op := range ops {
-		for _, e := range valuesWritten(op) {
-			writers[e] = op
+// addWord draws a word that begins at x and is centred on y.
+func (d *diagram) addWord(w word, x, y float64) {
+	class := "word"
+	if w.value != nil {
+		if _, known := d.colours[*w.value]; !known {
+			d.colours[*w.value] = len(d.colours) % valueColours
 		}
+		class += fmt.Sprint(" value-", d.colours[*w.value])
+		d.Marks = append(d.Marks, mark{class, rounded(x+2, y-10, w.width()-4, 20, 10), valueText(w.value.value)})
 	}
-	for _, op := range ops {
-		for _, e := range valuesRead(op) {
-			w := writers[e]
-			if w == nil || w == op {
-				continue
-			}
-			d.Marks = append(d.Marks, mark{
-				Class: "reads", Title: fmt.Sprintf("op %d saw %s of op %d", op.ID, shorten(e.value, 40), w.ID),
-				Path: arrow(x(w.Begin)+column/3, rows[client(w)]+thick/2, x(op.Begin)+column/3, rows[client(op)]+thick/2),
-			})
-		}
-	}
-}
-
-// valuesRead returns the values that an operation has read, with their keys.
-func valuesRead(op *history.Op) (all []keyValue) {
-	note := func(key, value string) { all = append(all, keyValue{keyID{op.Keyspace, key}, value}) }
-	seen, _ := op.Seen()
-	if op.Kind == history.CAS && op.OK() {
-		seen = []string{op.Expect}
-	}
-	for _, v := range seen {
-		note(op.Key, v)
-	}
-	for _, item := range op.Items {
-		note(item.Key, item.Value)
-	}
-	for _, change := range op.Changes {
-		for _, e := range change.Events {
-			note(e.Key, e.Value)
-		}
-	}
-	if branch, saw, ok := op.Branch(); ok {
-		for i, s := range branch {
-			if s.Kind == history.Get && saw[i].Found {
-				note(s.Key, saw[i].Value)
-			}
-		}
-	}
-	return all
-}
-
-// valuesWritten returns the values that an operation may have written, with their keys.
-func valuesWritten(op *history.Op) (all []keyValue) {
-	switch op.Kind {
-	case history.Put, history.CAS, history.Delete, history.Add, history.Remove:
-		return []keyValue{{keyID{op.Keyspace, op.Key}, op.Call.Value}}
-	case history.Incr:
-		return []keyValue{{keyID{op.Keyspace, op.Key}, op.Answer.Value}}
-	case history.Txn:
-		for _, s := range slices.Concat(op.Then, op.Else) {
-			if s.Kind != history.Get {
-				all = append(all, keyValue{keyID{op.Keyspace, s.Key}, s.Value})
-			}
-		}
-	}
-	return all
+	d.Labels = append(d.Labels, label{X: x + w.width()/2, Y: y + 5, Anchor: "middle", Class: class, Text: w.text})
 }

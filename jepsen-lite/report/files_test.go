@@ -38,7 +38,7 @@ func TestJUnitHasOneCaseForEachChecker(t *testing.T) {
 		}
 		if tc.Failure != nil {
 			failed++
-			if tc.Failure.Message != c.Sentence || !strings.Contains(tc.Failure.Text, "op 5: get ks/x; saw v1") {
+			if tc.Failure.Message != c.Explanation.String() || !strings.Contains(tc.Failure.Text, "op 5: get ks/x; saw v1") {
 				t.Errorf("%+v", tc.Failure)
 			}
 		}

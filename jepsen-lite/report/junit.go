@@ -65,7 +65,7 @@ func junit(h *history.History, rep check.Report, run Run) ([]byte, error) {
 			t.Out = &outText{c.Claim + ": " + c.Sentence}
 		case check.Fail:
 			s.Failures++
-			t.Failure = &problem{string(c.Verdict), c.Sentence, evidence(h, c)}
+			t.Failure = &problem{string(c.Verdict), cmp.Or(c.Explanation.String(), c.Sentence), evidence(h, c)}
 		default:
 			s.Errors++
 			t.Error = &problem{string(c.Verdict), c.Verdict.Label() + ": " + c.Sentence, evidence(h, c)}
@@ -80,7 +80,7 @@ func junit(h *history.History, rep check.Report, run Run) ([]byte, error) {
 func evidence(h *history.History, c check.Result) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "claim: %s\n", c.Claim)
-	for _, op := range opsByID(h, c.Witness) {
+	for _, op := range opsByID(h, explanationOf(c).Ops) {
 		fmt.Fprintln(&out, title(op))
 	}
 	return out.String()

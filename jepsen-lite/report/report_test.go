@@ -83,12 +83,29 @@ func TestHistoryIsNotOverwritten(t *testing.T) {
 
 func TestWitnessIsMarked(t *testing.T) {
 	page, rep, _ := write(t, fixture(t, "stale-read"))
-	// One mark is in the timeline and one in the diagram. The legend has one more.
-	if n, want := strings.Count(page, ` witness" d="M`)-1, 2*len(witness(rep)); n != want || want == 0 {
+	// The legend of the timeline has one more mark.
+	if n, want := strings.Count(page, ` witness" d="M`)-1, len(witness(rep)); n != want || want == 0 {
 		t.Errorf("%d operations are marked, want %d", n, want)
 	}
 	if !strings.Contains(page, "<iframe sandbox=\"allow-scripts\"") || !strings.Contains(page, "put v2") {
 		t.Error("porcupine's page is not there")
+	}
+}
+
+func TestDiagramBlamesTheReadAndDrawsACASFromOldToNew(t *testing.T) {
+	page, _, _ := write(t, `{"seq":1,"type":"invoke","op_id":1,"process":1,"op":"put","mode":"cp","key":"k","value":"old"}
+{"seq":2,"type":"complete","op_id":1,"outcome":"ok"}
+{"seq":3,"type":"invoke","op_id":2,"process":1,"op":"cas","mode":"cp","key":"k","expect":"old","value":"new"}
+{"seq":4,"type":"complete","op_id":2,"outcome":"ok"}
+{"seq":5,"type":"invoke","op_id":3,"process":2,"op":"get","mode":"cp","key":"k"}
+{"seq":6,"type":"complete","op_id":3,"outcome":"ok","found":true,"value":"old"}
+`)
+	var texts []string
+	for _, m := range regexp.MustCompile(`>([^<]+)</text>`).FindAllStringSubmatch(page, -1) {
+		texts = append(texts, m[1])
+	}
+	if got, want := strings.Join(texts, " "), "put k old cas k old → new ✗ stale read get k → old"; !strings.Contains(got, want) {
+		t.Errorf("the pictures say %q, want %q", got, want)
 	}
 }
 

@@ -25,6 +25,7 @@ type drawing struct {
 type label struct {
 	X, Y   float64
 	Anchor string // start, middle or end
+	Class  string
 	Text   string
 }
 
@@ -127,21 +128,22 @@ func window(w history.Window) string {
 // at formats a time of the run.
 func at(t time.Duration) string { return fmt.Sprintf("%.3f s", t.Seconds()) }
 
-// arrow returns the path of a curved arrow from one point to another.
+// arrow returns the path of an arrow from one point to another.
 func arrow(x1, y1, x2, y2 float64) string {
-	mx, my := (x1+x2)/2, (y1+y2)/2
-	if math.Abs(y2-y1) < 1 {
-		my -= 26
-	} else {
-		mx += 12
-	}
-	angle := math.Atan2(y2-my, x2-mx)
+	angle := math.Atan2(y2-y1, x2-x1)
 	head := func(turn float64) (x, y float64) {
 		return x2 - 8*math.Cos(angle+turn), y2 - 8*math.Sin(angle+turn)
 	}
 	ax, ay := head(0.45)
 	bx, by := head(-0.45)
-	return fmt.Sprintf("M%.1f %.1fQ%.1f %.1f %.1f %.1fM%.1f %.1fL%.1f %.1fL%.1f %.1f", x1, y1, mx, my, x2, y2, ax, ay, x2, y2, bx, by)
+	return fmt.Sprintf("M%.1f %.1fL%.1f %.1fM%.1f %.1fL%.1f %.1fL%.1f %.1f", x1, y1, x2, y2, ax, ay, x2, y2, bx, by)
+}
+
+// rounded returns the path of a rectangle with corners of radius r.
+func rounded(x, y, w, h, r float64) string {
+	corner := func(dx, dy float64) string { return fmt.Sprintf("a%g %g 0 0 1 %g %g", r, r, dx, dy) }
+	w, h = w-2*r, h-2*r
+	return fmt.Sprintf("M%.1f %.1fh%.1f%sv%.1f%sh%.1f%sv%.1f%sz", x+r, y, w, corner(r, r), h, corner(-r, r), -w, corner(-r, -r), -h, corner(r, -r))
 }
 
 // dot returns the path of a small disc.

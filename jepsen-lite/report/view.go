@@ -12,7 +12,9 @@ import (
 	"strings"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/store"
 )
 
 //go:embed page.html
@@ -27,6 +29,7 @@ var pageStyle string
 var pageTemplate = func() *template.Template {
 	t := template.New("page").Funcs(template.FuncMap{"mark": verdictText, "percent": percent})
 	template.Must(t.New("drawing").Parse(drawingText))
+	template.Must(t.New("levels").Parse(levelsText))
 	return template.Must(t.Parse(pageText))
 }()
 
@@ -47,7 +50,6 @@ type view struct {
 	Restores     []string  // what each restore has announced
 	Wrong        []failure // checkers that did not pass, the worst verdict first
 	Timeline     timeline
-	Diagram      diagram
 	Plots        []drawing
 	Staleness    *drawing
 	Latency      []check.Latency
@@ -66,6 +68,7 @@ type failure struct {
 	check.Result
 	When    string
 	Witness []witnessOp
+	Diagram drawing
 }
 
 // witnessOp describes an operation in words.
@@ -100,7 +103,7 @@ func newView(recorded *history.History, rep check.Report, run Run) view {
 	if len(opsByID(h, around)) < len(opsByID(recorded, around)) { // the liveness phase has too many clients to draw
 		h, order = onlyCallersOf(recorded, around), nil
 	}
-	v.Timeline, v.Diagram = newTimeline(h, around, order), newDiagram(h, around)
+	v.Timeline = newTimeline(h, around, order)
 	v.Policy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; script-src " + scripts(v.Picture)
 	return v
 }
@@ -119,21 +122,35 @@ func onlyCallersOf(h *history.History, ids []int64) *history.History {
 
 func limitRows[T any](rows []T) []T { return rows[:min(len(rows), maxRows)] }
 
-// failures returns the checkers that did not pass, the worst verdict first.
-func failures(h *history.History, rep check.Report) (all []failure) {
-	for _, verdict := range []check.Verdict{check.Fail, check.Invalid, check.Unknown} {
-		for _, c := range rep.Checkers {
-			if c.Verdict != verdict {
-				continue
-			}
-			f := failure{Result: c}
-			ops := opsByID(h, c.Witness)
-			for _, op := range ops {
-				f.Witness = append(f.Witness, witnessOp{op.ID, client(op).String(), describeRequest(op), describeResult(op), describeOutcome(op), describeTimes(op)})
-			}
-			f.When = describeWhen(h, ops)
-			all = append(all, f)
+// explanationOf returns the explanation of a result, or else one with only its witness.
+func explanationOf(c check.Result) *check.Explanation {
+	return cmp.Or(c.Explanation, &check.Explanation{Ops: c.Witness})
+}
+
+// clearestFirst returns the results by verdict, the worst first. Failures that name a wrong operation precede the others.
+func clearestFirst(rep check.Report) []check.Result {
+	rank := func(c check.Result) int {
+		if explanationOf(c).Wrong != 0 {
+			return -1
 		}
+		return slices.Index([]check.Verdict{check.Fail, check.Invalid, check.Unknown, check.Pass}, c.Verdict)
+	}
+	return slices.SortedStableFunc(slices.Values(rep.Checkers), func(a, b check.Result) int { return rank(a) - rank(b) })
+}
+
+// failures returns the checkers that did not pass.
+func failures(h *history.History, rep check.Report) (all []failure) {
+	for _, c := range clearestFirst(rep) {
+		if c.Verdict == check.Pass {
+			break
+		}
+		e := explanationOf(c)
+		ops := opsByID(h, e.Ops)
+		f := failure{Result: c, When: describeWhen(h, ops), Diagram: newDiagram(h, e)}
+		for _, op := range ops {
+			f.Witness = append(f.Witness, witnessOp{op.ID, client(op).String(), describeRequest(op), describeResult(op), describeOutcome(op), describeTimes(op)})
+		}
+		all = append(all, f)
 	}
 	return all
 }
@@ -176,6 +193,12 @@ func (v *view) addOrder(h *history.History, around []int64) {
 		v.NoPicture = "the history has no strong operation on a cp keyspace"
 		return
 	}
+	for _, op := range opsByID(h, around) { // the picture would lack the wrong read
+		if op.Key == key && op.Kind == history.Get && !isLinearizable(op) {
+			v.NoPicture = "it shows only strong reads of cp keyspaces, and the failure has others"
+			return
+		}
+	}
 	v.Key = shorten(keyspace+"/"+key, 80)
 	order := check.OrderOf(h, keyspace, key, around)
 	v.Order = &order
@@ -187,17 +210,18 @@ func (v *view) addOrder(h *history.History, around []int64) {
 	v.Picture = out.String()
 }
 
+// isLinearizable reports whether the mode and level of a read guarantee linearizability.
+func isLinearizable(op *history.Op) bool {
+	level, _, _ := store.ParseLevelBound(op.Level)
+	return op.Mode == store.CP.String() && guarantee.Setting{Mode: store.CP, Level: level}.Guarantees(guarantee.Linearizable)
+}
+
 // witness returns the operations that prove the first failure. If no failure has any, it returns
 // those of the first checker that has.
 func witness(rep check.Report) []int64 {
-	for _, c := range rep.Checkers {
-		if c.Verdict == check.Fail && len(c.Witness) > 0 {
-			return c.Witness
-		}
-	}
-	for _, c := range rep.Checkers {
-		if len(c.Witness) > 0 {
-			return c.Witness
+	for _, c := range clearestFirst(rep) {
+		if ops := explanationOf(c).Ops; len(ops) > 0 {
+			return ops
 		}
 	}
 	return nil

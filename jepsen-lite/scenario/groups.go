@@ -18,6 +18,12 @@ const (
 // keyspaces returns the keyspaces of the run, without IDs and placement. suffix is part of their names.
 func (o Options) keyspaces(suffix string) []shard.Keyspace {
 	keyspaces := workload.Keyspaces(o.Load.Workload, suffix)
+	if s := o.Load.Setting; s != nil {
+		keyspaces[0].Mode, keyspaces[0].Groups = s.Mode, 1
+		if s.Mode == store.AP {
+			keyspaces[0].Policy = store.LWW
+		}
+	}
 	if o.Beside != "" {
 		keyspaces = append(keyspaces, workload.Keyspaces(o.Beside, suffix+besideSuffix)...)
 	}

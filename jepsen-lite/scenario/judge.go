@@ -64,7 +64,7 @@ func (r *Recording) Unjudged() (Unjudged, error) {
 		return Unjudged{}, err
 	}
 	o := r.o.checkOptions(h)
-	j := history.Judgement{Claims: o.Claims, Seed: r.o.Load.Seed}
+	j := history.Judgement{Claims: o.Claims, AllReads: o.AllReads, Seed: r.o.Load.Seed}
 	for _, own := range r.ownResults() {
 		j.Findings = append(j.Findings, own.Finding())
 	}
@@ -80,7 +80,7 @@ func (o Options) checkOptions(h *history.History) check.Options {
 	if len(h.Networks) > 0 {
 		claims = append(claims, "liveness")
 	}
-	return check.Options{Claims: claims}
+	return check.Options{Claims: claims, AllReads: o.Claims}
 }
 
 // claims returns the names of the checkers that judge the run. In an ap keyspace, a write may be lost
@@ -89,7 +89,11 @@ func (o Options) checkOptions(h *history.History) check.Options {
 func (o Options) claims() []string {
 	var claims []string
 	for _, load := range o.loads() {
-		claims = append(claims, without(o.Entry.Claims(load.Workload), claims)...)
+		own := o.Entry.Claims(load.Workload)
+		if load.Setting != nil {
+			own = checkersOf(*load.Setting)
+		}
+		claims = append(claims, without(own, claims)...)
 	}
 	if o.Groups > 1 {
 		claims = without(claims, []string{"sequential"}) // it is promised only for one group

@@ -24,7 +24,7 @@ func (o Options) loads() []workload.Config {
 		return []workload.Config{o.Load}
 	}
 	second := o.Load
-	second.Workload, second.Watches, second.ProcessOffset = o.Beside, 0, besideProcesses
+	second.Workload, second.Watches, second.ProcessOffset, second.Setting = o.Beside, 0, besideProcesses, nil
 	return []workload.Config{o.Load, second}
 }
 

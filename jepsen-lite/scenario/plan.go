@@ -21,7 +21,7 @@ func (o Options) CheckPlan(nodes int) error {
 	if err := o.checkGroups(); err != nil {
 		return err
 	}
-	if err := o.checkRestores(); err != nil {
+	if err := cmp.Or(o.checkRestores(), o.checkSetting()); err != nil {
 		return err
 	}
 	if o.Backups && len(o.Events) > 0 {

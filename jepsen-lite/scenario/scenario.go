@@ -15,6 +15,7 @@ import (
 
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/nemesis"
 	"github.com/dialkv/dialkv/jepsen-lite/report"
@@ -32,6 +33,8 @@ type Cluster interface {
 type Options struct {
 	// Load is the workload. The run creates its Keyspaces. If Seed is zero, a random one is drawn.
 	Load workload.Config
+	// Claims must hold for all reads, in addition to the guarantees of their levels.
+	Claims []guarantee.Claim
 	// Beside names a second workload. It has keyspaces and clients of its own, and otherwise the settings of Load.
 	Beside  string
 	Faults  []string      // of nemesis.Names
@@ -179,6 +182,9 @@ func createHistory(dir string) (*os.File, error) {
 func (o Options) about(nodes int) report.Run {
 	faults := strings.Join(o.Faults, ",")
 	title := strings.TrimSuffix(o.Load.Workload+" and "+o.Beside, " and ")
+	if o.Load.Setting != nil {
+		title += " at " + o.Load.Setting.String()
+	}
 	if faults == "" && len(o.Events) == 0 {
 		title += " without faults"
 	} else if faults != "" {
@@ -238,7 +244,7 @@ func (o Options) about(nodes int) report.Run {
 	if o.Load.Watches > 0 {
 		command = append(command, "--watches", strconv.Itoa(o.Load.Watches))
 	}
-	command = append(command, o.Flags...)
+	command = slices.Concat(command, o.settingFlags(), o.Flags)
 	return report.Run{
 		Title: title, Began: time.Now(),
 		Command: command, History: historyIn(o.Dir),
@@ -264,6 +270,9 @@ func (o Options) StartsAtFirstVersion() bool {
 
 // suffix returns a random suffix, which keeps the keyspaces of different runs apart.
 func suffix() string { return fmt.Sprintf("%08x", rand.Uint32()) }
+
+// MinDuration returns a duration of the load that has time for each fault.
+func (o Options) MinDuration() time.Duration { return o.nemesis(nil).MinDuration() * 6 / 5 }
 
 // nemesis returns the configuration of the faults. They end before the load does, so that the
 // history shows the recovery.

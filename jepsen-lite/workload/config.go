@@ -9,11 +9,38 @@ import (
 
 	"github.com/dialkv/dialkv/internal/protocol/token"
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/store"
 )
 
 // Names lists the workloads.
 var Names = []string{"register", "roaming", "causal", "bank", "scan", "watch", "exactly-once", "lock", "ttl", "bounded", "counter", "set", "delete", "across", "ap-watch", "ap-scan", "ap-ttl", "map", "list-append", "default-client", "many-groups", namedSessions}
+
+// Descriptions has one line about each workload.
+var Descriptions = map[string]string{
+	"register":       "cp: get, put, cas, delete and incr at strong; with --mode, --level or --w only get and put",
+	"bank":           "cp: transfers between accounts in transactions, and reads of all accounts",
+	"scan":           "cp: puts, deletes and transactions, with paged scans and counts",
+	"watch":          "cp: puts, deletes and transactions, with watches that resume at other nodes",
+	"list-append":    "cp: transactions that read lists and append to them",
+	"exactly-once":   "cp: increments whose requests are sent again",
+	"lock":           "cp: locks, and writes with current and outdated fencing tokens",
+	"ttl":            "cp: keys with leases that expire, are renewed and are revoked",
+	"causal":         "ap: posts and replies; the reader of a reply must see the post",
+	"bounded":        "ap: writes, with bounded and quorum reads",
+	"delete":         "ap: deletes of keys that were read, and new writes to them",
+	"counter":        "ap: increments, decrements and deletes of counters",
+	"set":            "ap: adds and removes of set members",
+	"map":            "ap: puts and removes of map fields",
+	"ap-watch":       "ap: writes, with watches that resume at other nodes",
+	"ap-scan":        "ap: writes, with paged scans",
+	"ap-ttl":         "ap: values with a TTL that are refreshed, deleted and read",
+	"roaming":        "cp and ap: sessions that move to another node before every operation",
+	"across":         "cp and ap: causality from one keyspace to the other",
+	"default-client": "cp and ap: posts and replies through shared Go clients with default settings",
+	"many-groups":    "cp and ap: as default-client, on forty groups",
+	namedSessions:    "cp and ap: sessions that learn of a reply by a watch, a scan or a count",
+}
 
 // Config describes the load of one run.
 type Config struct {
@@ -25,6 +52,9 @@ type Config struct {
 	Timeout   time.Duration    // of one operation; 1 s if zero
 	Seed      int64            // of all random choices
 	ValueSize int              // least number of bytes of the value of a put; see WithoutPadding
+	// Setting, if not nil, restricts the workload register to gets and puts with that consistency. Its keyspace must
+	// have the mode, and on ap the policy lww.
+	Setting *guarantee.Setting `json:",omitempty"`
 	// InBursts makes half of the clients begin an operation at the same time, at the same rate. In virtual time an
 	// operation is so short that few would overlap otherwise.
 	InBursts bool
@@ -96,6 +126,13 @@ func (c Config) Check() error {
 		return invalid("the workload %s takes no further watches: watch, ap-watch and lock do", c.Workload)
 	case c.Duration <= 0 || c.Timeout <= 0:
 		return invalid("duration %v and timeout %v must be above 0", c.Duration, c.Timeout)
+	case c.Setting != nil && c.Workload != "register":
+		return &store.Error{
+			Code: store.Invalid, Op: "workload", Msg: fmt.Sprintf("the workload %s has modes and levels of its own", c.Workload),
+			Try: "the workload register, or the same without --mode, --level and --w",
+		}
+	case c.Setting != nil:
+		return c.Setting.Check()
 	}
 	return nil
 }

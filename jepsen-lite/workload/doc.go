@@ -15,7 +15,7 @@
 //
 //	register      get, put, cas, delete and incr at strong on a cp keyspace. Some clients stay
 //	              at one node, others move. Some gets read a replica directly, which need not
-//	              be the leader's.
+//	              be the leader's. With Config.Setting, only gets and puts at that mode and level.
 //	roaming       sessions that move to a random node before every operation and take only
 //	              their token along; on lww, siblings and cp keyspaces, mostly at
 //	              read-your-writes, monotonic and causal

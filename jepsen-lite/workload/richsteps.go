@@ -19,7 +19,7 @@ func (s step) describe(c *history.Call) {
 	case history.Txn:
 		c.Key = ""
 		if c.Atomic.Then = s.lists; s.txn != nil {
-			c.Atomic = atomic(s.txn)
+			c.Atomic = atomicOf(s.txn)
 		}
 	case history.KeepAlive, history.Revoke:
 		c.Key = ""
@@ -29,7 +29,7 @@ func (s step) describe(c *history.Call) {
 	}
 }
 
-func atomic(t *store.Txn) history.Atomic {
+func atomicOf(t *store.Txn) history.Atomic {
 	var a history.Atomic
 	for _, x := range t.If {
 		a.If = append(a.If, history.Compare{Key: x.Key, Target: x.Target.String(), Relation: x.Relation.String(), Value: string(x.Value), Number: x.Number})

@@ -154,6 +154,9 @@ func (c Config) newProcess(id, team int, target Target, rec *history.Recorder) *
 // newProcesses creates the clients and divides them into teams. A team shares its keys and has one
 // keyspace, and its clients connect to several nodes.
 func (c Config) newProcesses(target Target, rec *history.Recorder) []*process {
+	if c.Setting != nil {
+		return c.newProbes(target, rec)
+	}
 	teams := c.teams()
 	keys := make([]*keyRotation, teams)
 	for i := range keys {

@@ -89,13 +89,13 @@ func showsFailure(t *testing.T, p *browsertest.Tab, said string) {
 			t.Errorf("%s is not shown as text", word)
 		}
 	}
-	for _, id := range []string{"op-0-3", "op-0-5"} {
-		bottom := browsertest.Evaluate[float64](p, fmt.Sprintf(`document.getElementById(%q).getBoundingClientRect().bottom`, id))
+	for _, part := range []string{".wrong .sentence", "svg.diagram"} {
+		bottom := browsertest.Evaluate[float64](p, fmt.Sprintf(`document.querySelector(%q).getBoundingClientRect().bottom`, part))
 		if bottom <= 0 || bottom > 800 {
-			t.Errorf("%s ends %v px below the top: it is not on the first screen", id, bottom)
+			t.Errorf("%s ends %v px below the top: it is not on the first screen", part, bottom)
 		}
 	}
-	if n := browsertest.Evaluate[int](p, `document.querySelectorAll("svg path.witness").length`); n < 7 {
+	if n := browsertest.Evaluate[int](p, `document.querySelectorAll("svg path.witness, svg path.box").length`); n < 7 {
 		t.Errorf("%d operations of the witness are drawn", n)
 	}
 }

@@ -21,7 +21,8 @@ export interface Checker { name: string; claim: string; verdict: string; sentenc
 export interface Verdict { verdict: string; ops: number; ok: number; failed: number; unknown: number; checkers: Checker[]; not?: string[] }
 export type SessionKind = "writer" | "witness" | "stranger";
 export interface Series {
-  answered: number; failed: number; missed: number; prevented?: boolean;
+  answered: number; failed: number; missed: number;
+  status?: "guaranteed and held" | "violated" | "not guaranteed, not seen" | "not checked";
   timed: number; p50_ms: number; max_ms: number; leader_p50_ms?: number;
 }
 export interface LevelRow {

@@ -90,8 +90,8 @@ function timeCell(s: Series, longest: number): Element {
 function anomalyCell(s: Series): Element {
   if (s.answered === 0) return h("td", {}, ...failures(s));
   const count = `${s.missed} of ${s.answered}`;
-  const [style, text] = s.missed > 0 ? ["happened", `✕ ${count}`]
-    : s.prevented ? ["prevented", `✓ prevented: ${count}`] : ["unpromised", `not promised: ${count}`];
+  const [style, text] = s.status === "violated" ? ["happened", `✕ ${count}`]
+    : s.status === "guaranteed and held" ? ["prevented", `✓ prevented: ${count}`] : ["unpromised", `not promised: ${count}`];
   return h("td", { class: style }, text, ...failures(s));
 }
 

@@ -1,11 +1,11 @@
 package webui
 
 import (
-	"math"
 	"slices"
 	"sync"
 
 	"github.com/dialkv/dialkv/internal/shard"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -29,7 +29,6 @@ type summaryRow struct {
 	Bound  string `json:"bound,omitempty"`
 	PACELC string `json:"pacelc,omitempty"`
 	*series
-	P99    float64 `json:"p99_ms"`
 	Stale  int     `json:"stale"`
 	OldP99 float64 `json:"old_p99_ms"`
 }
@@ -38,10 +37,15 @@ type summaryRow struct {
 type sessionKind string
 
 const (
-	ofWriter   sessionKind = "writer"   // it has made the write; a miss violates read-your-writes
-	ofWitness  sessionKind = "witness"  // it has read the write; a miss violates monotonic reads
-	ofStranger sessionKind = "stranger" // it knows nothing of the write; a miss violates linearizability
+	ofWriter   sessionKind = "writer"   // it has made the write
+	ofWitness  sessionKind = "witness"  // it has read the write
+	ofStranger sessionKind = "stranger" // it knows nothing of the write
 )
+
+// violatedByMiss has the claim that is violated if a session misses the write.
+var violatedByMiss = map[sessionKind]guarantee.Claim{
+	ofWriter: guarantee.ReadYourWrites, ofWitness: guarantee.MonotonicReads, ofStranger: guarantee.FreshReads,
+}
 
 // levelRow has the reads of one level.
 type levelRow struct {
@@ -67,13 +71,12 @@ type writeRow struct {
 
 // series has the results of equal operations. Times are in milliseconds.
 type series struct {
-	Answered  int     `json:"answered"`
-	Failed    int     `json:"failed"`              // or with unknown outcome
-	Missed    int     `json:"missed"`              // answered reads that did not show the write
-	Prevented bool    `json:"prevented,omitempty"` // the level promises that Missed is 0
-	Timed     int     `json:"timed"`               // number of operations behind the times
-	P50       float64 `json:"p50_ms"`
-	Max       float64 `json:"max_ms"`
+	Answered  int              `json:"answered"`
+	Failed    int              `json:"failed"`              // or with unknown outcome
+	Missed    int              `json:"missed"`              // answered reads that did not show the write
+	Prevented bool             `json:"prevented,omitempty"` // the level promises that Missed is 0
+	Status    guarantee.Status `json:"status,omitempty"`    // of reads
+	guarantee.Latency
 	// LeaderP50 is the median for the clients at the leader of a cp group, or 0 if there were none.
 	LeaderP50 float64 `json:"leader_p50_ms,omitempty"`
 
@@ -87,18 +90,19 @@ func newChart(k shard.Keyspace, levels []string) chart {
 	plain, majority := &writeRow{}, &writeRow{W: store.WMajority.String()}
 	for _, name := range levels {
 		level, bound, _ := store.ParseLevelBound(name)
-		level = level.Or(k.Mode)
+		setting := guarantee.Setting{Mode: k.Mode, Level: level, Bound: bound}.WithDefaults()
+		level = setting.Level
 		row := &levelRow{Level: level.String(), PACELC: level.PACELC(k.Mode), request: name}
 		row.Queues = k.Mode == store.CP && (level == store.Quorum || level == store.Strong)
 		row.Reads = make(map[sessionKind]*series)
-		for _, kind := range []sessionKind{ofWriter, ofWitness, ofStranger} {
-			row.Reads[kind] = &series{Prevented: prevents(k.Mode, level, kind)}
+		for kind, claim := range violatedByMiss {
+			row.Reads[kind] = &series{Prevented: setting.Guarantees(claim)}
 		}
 		if level == store.Bounded {
 			row.Bound = bound.String()
 		}
 		c.Levels = append(c.Levels, row)
-		if k.Mode == store.AP && level == store.Quorum { // it promises nothing about other writes
+		if setting.W == store.WMajority {
 			majority.levels = append(majority.levels, row)
 		} else {
 			plain.levels = append(plain.levels, row)
@@ -106,25 +110,6 @@ func newChart(k shard.Keyspace, levels []string) chart {
 	}
 	c.Writes = slices.DeleteFunc([]*writeRow{plain, majority}, func(w *writeRow) bool { return len(w.levels) == 0 })
 	return c
-}
-
-// prevents reports whether a level rules out the anomaly of a kind of session: see docs/concepts.md.
-func prevents(mode store.Mode, level store.Level, kind sessionKind) bool {
-	switch level {
-	case store.Monotonic:
-		return kind == ofWitness
-	case store.ReadYourWrites:
-		return kind == ofWriter
-	case store.Causal:
-		return kind != ofStranger
-	case store.Quorum:
-		// On ap, one read may show a write in progress that the next one misses.
-		return mode == store.CP || kind != ofWitness
-	case store.Strong:
-		return mode == store.CP
-	default:
-		return false
-	}
 }
 
 // addRead records a read that has begun age milliseconds after its write. It may be called concurrently.
@@ -166,6 +151,7 @@ func (c *chart) summarize() {
 	for _, row := range c.Levels {
 		for _, s := range row.Reads {
 			s.summarize()
+			s.Status = guarantee.StatusOf(s.Prevented, s.Answered > 0, s.Missed > 0)
 		}
 		c.addSummary(summaryRow{Level: row.Level, Bound: row.Bound, PACELC: row.PACELC, series: row.Reads[ofStranger]})
 	}
@@ -178,19 +164,10 @@ func (c *chart) summarize() {
 }
 
 func (c *chart) addSummary(row summaryRow) {
-	row.P99, row.Stale, row.OldP99 = quantile(row.took, 0.99), row.Missed, quantile(row.ages, 0.99)
+	row.Stale, row.OldP99 = row.Missed, guarantee.LatencyOf(row.ages).P99
 	c.Rows = append(c.Rows, row)
 }
 
 func (s *series) summarize() {
-	s.Timed, s.P50, s.Max = len(s.took), quantile(s.took, 0.5), quantile(s.took, 1)
-	s.LeaderP50 = quantile(s.tookAtLeader, 0.5)
-}
-
-// quantile returns the smallest value that a part q of the values does not exceed, or 0 if there are none.
-func quantile(values []float64, q float64) float64 {
-	if len(values) == 0 {
-		return 0
-	}
-	return slices.Sorted(slices.Values(values))[int(math.Ceil(q*float64(len(values))))-1]
+	s.Latency, s.LeaderP50 = guarantee.LatencyOf(s.took), guarantee.LatencyOf(s.tookAtLeader).P50
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/dialkv/dialkv/internal/protocol"
 	"github.com/dialkv/dialkv/internal/shard"
 	"github.com/dialkv/dialkv/internal/sys/sleep"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/store"
 )
 
@@ -88,15 +89,15 @@ func (p *Page) startLoad(r *http.Request, in loadRequest) (any, error) {
 
 // levelsOf returns all levels of a mode.
 func levelsOf(m store.Mode, measure bool) []string {
-	bounded := "bounded:1s"
+	bound := time.Second
 	if measure {
 		// A replica that nobody reads stops proving its freshness, and its next bounded read costs as much as
 		// a strong one. A measurement reads each node only every few seconds.
-		bounded = "bounded:10s"
+		bound = 10 * time.Second
 	}
-	levels := []string{"eventual", bounded, "monotonic", "read-your-writes", "causal", "quorum"}
-	if m == store.CP {
-		levels = append(levels, "strong")
+	var levels []string
+	for _, s := range guarantee.Settings(m, bound) {
+		levels = append(levels, s.LevelName())
 	}
 	return levels
 }

@@ -30,7 +30,8 @@ func New(ui *cli.Console, t *target.Selector, kvctl func(localcluster.Cluster) n
 
 // Check returns the command kvctl check.
 func (cs *Commands) Check() *cobra.Command {
-	return cli.Group("check", "test a cluster under load and faults", cs.checkRunCommand(), cs.replayCommand(), cs.compareCommand(), cs.checkBugsCommand(), cs.pairsCommand())
+	return cli.Group("check", "test a cluster under load and faults",
+		cs.checkRunCommand(), cs.levelsCommand(), cs.listCommand(), cs.replayCommand(), cs.compareCommand(), cs.checkBugsCommand(), cs.pairsCommand())
 }
 
 // Maelstrom returns the command kvctl maelstrom.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dialkv/dialkv/cmd/kvctl/internal/cli"
 	"github.com/dialkv/dialkv/jepsen-lite/check"
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
 	"github.com/dialkv/dialkv/jepsen-lite/jepsen"
 	"github.com/dialkv/dialkv/jepsen-lite/report"
@@ -28,6 +29,7 @@ import (
 // replayOptions are the flags of check replay.
 type replayOptions struct {
 	claims            []string
+	allReads          bool
 	floor             *int
 	model, init, mode string
 	order             string // history.Order, or "" for that of the file
@@ -47,6 +49,9 @@ It recognizes histories of Jepsen, Knossos, Elle and Maelstrom (history.edn, his
 jepsen.log, the same operations as JSON, or the directory of a test), the files of porcupine's tests,
 and the JSON lines of kvctl. A file may be compressed with gzip. Lines that are not used are counted.
 The report of a run is checked as the run was, unless flags say otherwise.
+
+A claim applies to the reads whose level guarantees it. If there are none, or with --all-reads, it
+applies to all reads. So a history of eventual reads can be checked with --claim linearizable.
 
 Some files have only the order of each client's own operations: EDN without :invoke, and JSON lines
 without seq. What needs the order between clients is then unknown, and the rest is checked. With
@@ -68,6 +73,7 @@ without seq. What needs the order between clients is then unknown, and the rest 
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&o.claims, "claim", nil, "checkers to run, or what a history of another tool promises (default: what follows from the history)")
+	f.BoolVar(&o.allReads, "all-reads", false, "check reads of every level against --claim, even if some have a level that guarantees it")
 	f.IntVar(&floor, "floor", 0, "minimum number of operations for a verdict (default: each checker's own; 0 for histories written by hand)")
 	f.StringVar(&o.model, "model", "", "what a history of another tool is about: "+strings.Join(jepsen.Models(), ", ")+" (default: by its operations)")
 	f.StringVar(&o.init, "init", "", "value of every key at the beginning (default: none)")
@@ -76,11 +82,17 @@ without seq. What needs the order between clients is then unknown, and the rest 
 	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "time limit of the search for each claim; reading and checks without a search are not limited")
 	f.Uint32Var(&o.maxMemory, "max-memory", history.DefaultMemory>>20, "refuse JSON lines that need more than this many MiB of memory")
 	f.StringVar(&o.report, "report", "", "directory for a report")
-	cli.Complete(cmd, "claim", append(check.Names(), jepsen.Claims()...)...)
+	cli.Complete(cmd, "claim", append(claimNames(), jepsen.Claims()...)...)
 	cli.Complete(cmd, "model", jepsen.Models()...)
 	cli.Complete(cmd, "order", knownOrders...)
 	cli.Complete(cmd, "mode", "cp", "ap")
 	return cmd
+}
+
+// claimNames returns the checkers, and the claims that have no checker of their name.
+func claimNames() []string {
+	checkers := check.Names()
+	return append(checkers, slices.DeleteFunc(guarantee.Names(), func(name string) bool { return slices.Contains(checkers, name) })...)
 }
 
 var knownOrders = []string{string(history.RealTime), string(history.SessionOrder)}
@@ -92,6 +104,9 @@ var knownOrders = []string{string(history.RealTime), string(history.SessionOrder
 func (cs *Commands) replay(ctx context.Context, path string, o replayOptions) error {
 	if o.order != "" && !slices.Contains(knownOrders, o.order) {
 		return &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--order %q is not known", o.order), Try: "--order " + strings.Join(knownOrders, ", or ")}
+	}
+	if o.allReads && len(o.claims) == 0 {
+		return cli.Invalid("--all-reads needs a claim", "--all-reads --claim linearizable")
 	}
 	path = historyIn(path)
 	f, err := os.Open(path)
@@ -159,8 +174,8 @@ func historyIn(path string) string {
 // checkOwn checks a history in the format of kvctl.
 func (cs *Commands) checkOwn(path string, text *bufio.Reader, o replayOptions) (*history.History, check.Report, error) {
 	for _, name := range o.claims {
-		if !slices.Contains(check.Names(), name) {
-			return nil, check.Report{}, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("there is no checker %q", name), Try: "one of " + strings.Join(check.Names(), ", ")}
+		if _, err := guarantee.Parse(name); err != nil && !slices.Contains(check.Names(), name) {
+			return nil, check.Report{}, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("there is no checker %q", name), Try: "one of " + strings.Join(claimNames(), ", ")}
 		}
 	}
 	switch {
@@ -168,6 +183,13 @@ func (cs *Commands) checkOwn(path string, text *bufio.Reader, o replayOptions) (
 		return nil, check.Report{}, &store.Error{Code: store.Invalid, Msg: fmt.Sprintf("--mode %q is not known", o.mode), Try: "--mode cp, or ap"}
 	case o.model != "":
 		return nil, check.Report{}, &store.Error{Code: store.Invalid, Msg: "--model is for histories of other tools; each line of this one names its operation", Try: "the same without --model"}
+	}
+	options := check.Options{Claims: o.claims, Floor: o.floor, PorcupineTimeout: o.timeout}
+	if o.allReads {
+		var err error
+		if options.AllReads, err = parseClaims(o.claims); err != nil {
+			return nil, check.Report{}, err
+		}
 	}
 	h, err := history.Load(text, history.Defaults{Mode: o.mode, Init: o.init, Order: history.Order(o.order)}, int64(o.maxMemory)<<20)
 	if errors.Is(err, history.ErrMemoryLimit) {
@@ -181,7 +203,7 @@ func (cs *Commands) checkOwn(path string, text *bufio.Reader, o replayOptions) (
 	if len(h.Ops) > 200_000 && cs.ui.Getenv("GOGC") == "" {
 		debug.SetGCPercent(25)
 	}
-	return h, scenario.Replay(h, path, check.Options{Claims: o.claims, Floor: o.floor, PorcupineTimeout: o.timeout}), nil
+	return h, scenario.Replay(h, path, options), nil
 }
 
 // checkForeign checks a history of another tool.

@@ -57,10 +57,10 @@ func (cs *Commands) verdictTable(rep check.Report) {
 		if r.Compared.Ops > 0 {
 			line += fmt.Sprintf("  %d operations", r.Compared.Ops)
 		}
-		if r.Sentence != "" {
+		if r.Sentence != "" && r.Explanation == nil {
 			line += "  " + cs.finding(r)
 		}
-		fmt.Fprintln(cs.ui.Out, line)
+		fmt.Fprintf(cs.ui.Out, "%s\n%s", line, cs.indented(r.Explanation))
 	}
 	for _, s := range rep.Skipped {
 		fmt.Fprintf(cs.ui.Out, "  %s not used, the first is line %d: %s\n", format.Count(s.Lines, "line"), s.First, cs.oneLine(s.Reason))
@@ -97,6 +97,15 @@ func (cs *Commands) finding(r check.Result) string {
 		return cs.oneLine(r.Sentence)
 	}
 	return cs.oneLine(r.Sentence) + "  (operations " + strings.Trim(fmt.Sprint(r.Witness), "[]") + ")"
+}
+
+// indented returns the lines of an explanation, which may be nil.
+func (cs *Commands) indented(e *check.Explanation) string {
+	var text strings.Builder
+	for line := range strings.Lines(e.String()) {
+		fmt.Fprintf(&text, "    %s\n", cs.oneLine(strings.TrimSuffix(line, "\n")))
+	}
+	return text.String()
 }
 
 // oneLine escapes text that quotes a history, so that it cannot imitate a line of the verdict.

@@ -53,6 +53,7 @@ type runFlags struct {
 	world                      world
 	options                    scenario.Options
 	faults, events, durability string
+	setting                    settingFlags
 	swarm                      bool
 	restrictions               scenario.Swarm
 }
@@ -61,21 +62,15 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
 	r := runFlags{options: scenario.Options{Progress: func(line string) { cs.ui.Progress("%s", line) }}}
 	cmd := &cobra.Command{
 		Use: "run", Short: "start a cluster, apply load and faults, and check the results", Args: cli.RangeArgs(0, 0),
-		Example: `  kvctl check run
+		Long: `Start a cluster, apply load and faults, and check what the clients saw. Each read is checked against
+the guarantee of its level, and against --claim. The first example below fails with a stale read, and
+the second passes. kvctl check list describes the workloads and faults.`,
+		Example: `  kvctl check run --level eventual --claim linearizable
+  kvctl check run --level strong --claim linearizable
+  kvctl check run --mode ap --level quorum --w majority
   kvctl check run -w bank --nemesis partition,kill --time 1m --seed 7
-  kvctl check run -w causal --nemesis partition --world procs --nodes 3
-  kvctl check run --world procs --latency 150ms --nemesis partition,kill
-  kvctl check run --swarm --seed 7
-  kvctl check run -w causal --groups 4 --time 5s --liveness
-  kvctl check run -w lock --beside ap-watch --nemesis partition --events remove,restore,lose
-  kvctl check run --nodes 5 --replicas 3 --nemesis partition,kill
-  kvctl check run --world procs --entry redis --users
-  kvctl check run --restored --nemesis kill
-  kvctl check run --backups --nemesis partition,kill
-  kvctl check run --finish-upgrade --value-size 4096 --nemesis power,torn
-  kvctl check run --nemesis matrix --cut 'n1->n2; n3<->n4'
-  kvctl check run --world procs --nemesis upgrade --other-binary ./next/kvnode
-  sudo kvctl check run --world netns --nemesis partition,oneway`,
+  kvctl check run --world procs --latency 150ms --nemesis matrix --cut 'n1->n2; n3<->n4'
+  kvctl check run --swarm --seed 7`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := r.complete(cs.ui, cmd.Flags()); err != nil {
 				return err
@@ -84,6 +79,7 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
 		},
 	}
 	r.define(cmd.Flags())
+	completeSetting(cmd)
 	cli.Complete(cmd, "entry", workload.EntryNames...)
 	cli.Complete(cmd, "workload", workload.Names...)
 	cli.Complete(cmd, "beside", workload.Names...)
@@ -95,19 +91,26 @@ func (cs *Commands) checkRunCommand() *cobra.Command {
 
 func (r *runFlags) define(f *pflag.FlagSet) {
 	w, o := &r.world, &r.options
-	f.StringVarP(&o.Load.Workload, "workload", "w", "register", "one of "+strings.Join(workload.Names, ", ")+"; txn is another name for bank")
+	f.SortFlags = false // the common ones come first
+	r.setting.define(f)
+	f.StringVarP(&o.Load.Workload, "workload", "w", "register", "what the clients do, such as bank, lock or causal; only register takes --mode, --level and --w")
+	f.StringVar(&r.faults, "nemesis", "partition", "faults, such as partition,kill, or none")
+	f.DurationVar(&o.Load.Duration, "time", 30*time.Second, "how long the load lasts, 12s with --mode, --level or --w; slow heals prolong it")
+	f.IntVar(&w.nodes, "nodes", 5, "number of nodes")
+	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
+	f.StringVar(&o.Dir, "report", "report", "directory for the report")
+	f.StringVar(&w.name, "world", "local", "local (one process), procs (real processes, sockets and disks), netns (as procs, on a network that the kernel cuts; Linux, root)")
+	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
+	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time; four for each node with --mode, --level or --w")
+	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
+
 	f.StringVar(&o.Beside, "beside", "", "a second workload, with keyspaces and clients of its own")
-	f.StringVar(&r.faults, "nemesis", "partition", "faults, separated by commas, or none: "+strings.Join(nemesis.Names, ", "))
 	f.StringVar(&r.events, "events", "", "commands and accidents of an operator, separated by commas, or all (--world local): "+strings.Join(nemesis.Events, ", "))
 	f.StringVar(&o.Links, "cut", "", "links that the fault matrix cuts: 'n1,n2|n3,n4,n5', or 'n1->n2; n3<->n4'")
 	f.StringVar(&o.Program, "other-binary", "", "another kvnode program, to which the fault upgrade switches nodes; not with --world local")
 	f.StringVar(&r.durability, "durability", "fsync", "durability of the ap keyspaces: "+strings.Join(store.DurabilityNames, ", ")+"; lost writes are not checked with memory, nor with os if nodes are killed")
-	f.DurationVar(&o.Load.Duration, "time", 30*time.Second, "how long the load lasts; slow heals prolong it")
-	f.StringVar(&w.name, "world", "local", "local (one process), procs (real processes, sockets and disks), netns (as procs, on a network that the kernel cuts; Linux, root)")
-	f.IntVar(&w.nodes, "nodes", 5, "number of nodes")
 	f.IntVar(&o.Replicas, "replicas", 0, "replicas of each group; some faults need one on every node (default: one on every node)")
 	f.StringVar((*string)(&o.Entry), "entry", "", "how operations reach the cluster: client (the Go client chooses nodes), at (it calls one node), http or redis (not with --world netns) (default: client and at)")
-	f.DurationVar(&w.latency, "latency", 0, "one-way delay between two nodes, as between distant sites (default: that of one machine)")
 	f.BoolVar(&w.short, "short-logs", true, "shorten logs all the time, so that nodes need snapshots and merges after an absence (--world local)")
 	f.BoolVar(&o.Restored, "restored", false, "save and restore the cp keyspaces before the load")
 	f.BoolVar(&o.Backups, "backups", false, "save backups during the faults, then restore them and check what they hold")
@@ -118,13 +121,9 @@ func (r *runFlags) define(f *pflag.FlagSet) {
 	f.Uint32Var(&o.Groups, "groups", 0, "groups of each keyspace, up to 256 (default: depends on the workload)")
 	f.IntVar(&o.Load.ValueSize, "value-size", 0, "pad the values of puts to this many bytes; reads verify the padding")
 	f.IntVar(&o.Load.Watches, "watches", 0, "number of further watches, in one shared client (workloads watch, ap-watch and lock)")
-	f.IntVar(&o.Load.Clients, "clients", 10, "number of clients, each with one operation at a time")
-	f.Float64Var(&o.Load.Rate, "rate", 400, "operations a second, all clients together")
-	f.Int64Var(&o.Load.Seed, "seed", 0, "seed for load and faults (default: random)")
 	f.BoolVar(&r.swarm, "swarm", false, "draw the workload, the faults and the cluster from the seed, unless flags name them")
 	f.BoolVar(&r.restrictions.Restores, "swarm-restores", false, "as --swarm, and one of the faults is recover-lossy, snapshot-restore, backup-restore or group-lost")
 	f.BoolVar(&r.restrictions.Operator, "swarm-operator", false, "as --swarm, and there is an operator")
-	f.StringVar(&o.Dir, "report", "report", "directory for the report")
 }
 
 // complete draws, checks and derives the options from the flags.
@@ -158,6 +157,9 @@ func (r *runFlags) parse(flags *pflag.FlagSet) error {
 	}
 	if err == nil {
 		o.Durability, err = store.ParseDurability(r.durability)
+	}
+	if err == nil {
+		err = r.parseSetting(flags)
 	}
 	if err == nil {
 		err = o.CheckPlan(w.nodes)

@@ -26,6 +26,9 @@ func (r *runFlags) draw(ui *cli.Console, flags *pflag.FlagSet) (err error) {
 	if !r.swarm && !swarm.Restores && !swarm.Operator {
 		return nil
 	}
+	if hasSetting(flags) {
+		return cli.Invalid("--swarm draws workloads with modes and levels of their own", "the same without --mode, --level and --w")
+	}
 	if swarm.Events, err = nemesis.ParseEvents(r.events); err != nil {
 		return err
 	}
@@ -51,6 +54,9 @@ func (r *runFlags) draw(ui *cli.Console, flags *pflag.FlagSet) (err error) {
 		if f := flags.Lookup(name); f.Value.String() != f.DefValue || name == "liveness" { // its default depends on other flags
 			command += fmt.Sprintf(" --%s=%s", name, f.Value)
 		}
+	}
+	for _, claim := range r.setting.claims {
+		command += " --claim=" + claim
 	}
 	ui.Progress("%s", command)
 	return nil

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/record"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/stale"
 	"github.com/dialkv/dialkv/jepsen-lite/check/internal/verdict"
 	"github.com/dialkv/dialkv/jepsen-lite/history"
+	"github.com/dialkv/dialkv/jepsen-lite/isolation"
 )
 
 const (
@@ -24,6 +26,9 @@ var anomalies = map[string]string{
 	"convergence": "divergent replicas", "durability": "lost write", "resurrection": "resurrected value", "siblings": lostUpdate,
 	"raft": "split brain",
 }
+
+// maxSentence limits the bytes that a story quotes of the sentence of a checker.
+const maxSentence = 320
 
 // Failure explains the result of the named checker. judged is the record that the checker saw, which may be a
 // rewritten copy of r.
@@ -59,6 +64,9 @@ func Failure(r, judged *record.Record, name string, res verdict.Result) *Story {
 			sentence = strings.ReplaceAll(sentence, k.String(), t.key(k))
 		}
 	}
+	if _, cycle := isolation.ParseLevel(name); !cycle && len(sentence) > maxSentence { // a cycle needs all of its steps
+		sentence = strings.ToValidUTF8(sentence[:maxSentence], "") + "… (the JSON output has the rest)"
+	}
 	return t.tell(anomalies[name], nil, "%s", strings.TrimSuffix(strings.ReplaceAll(sentence, "\n", " "), "."))
 }
 
@@ -83,8 +91,7 @@ func StaleRead(r *record.Record, read stale.Read) *Story {
 	if read.Writes {
 		anomaly = lostUpdate
 	}
-	t.distinguish(read.Op.Start, read.Missed.Op.Stop)
-	when := "acknowledged" + t.at(read.Missed.Op.Stop, " before")
+	when := "acknowledged " + t.ended(read.Missed.Op, read.Op)
 	if record.Initial(read.Missed.Op) {
 		when = "there from the beginning"
 	}
@@ -103,9 +110,7 @@ func inSession(r *record.Record, name string, read, missed *record.Act, witness 
 	direct := earlier != nil && earlier.Ref() == read.Ref() && earlier.Seen == missed.Value
 	switch {
 	case sameSession(missed.Op, read.Op) && missed.Sure && name != "monotonic-reads":
-		t.distinguish(read.Op.Start, missed.Op.Stop)
-		return t.tell("stale read of its own write", read.Op, "%s, but %s was acknowledged to it%s",
-			t.did(read), t.written(missed, read), t.at(missed.Op.Stop, " before"))
+		return t.tell(staleRead, read.Op, "%s, but its own write, %s, was acknowledged %s", t.did(read), t.written(missed, read), t.ended(missed.Op, read.Op))
 	case direct:
 		return wentBack(t, earlier, read)
 	case earlier != nil:
@@ -120,13 +125,12 @@ func sameSession(a, b *history.Op) bool {
 
 // wentBack explains a read that returned an older value than an earlier read.
 func wentBack(t *teller, earlier, read *record.Act) *Story {
-	t.distinguish(read.Op.Start, earlier.Op.Stop)
 	who := "it"
 	if earlier.Op.Process != read.Op.Process {
 		who = fmt.Sprint("client ", earlier.Op.Process)
 	}
 	newer := strings.Replace(t.seen(earlier), "read ", "read the newer ", 1)
-	return t.tell(nonMonotonic, read.Op, "%s, but %s had %s%s", t.did(read), who, newer, t.at(earlier.Op.Stop, " before"))
+	return t.tell(nonMonotonic, read.Op, "%s, but %s had %s %s", t.did(read), who, newer, t.ended(earlier.Op, read.Op))
 }
 
 // notLinearizable looks for an anomaly with a name, because a search stops at an operation that need not be the wrong
@@ -139,7 +143,7 @@ func notLinearizable(r, judged *record.Record, witness []*history.Op) *Story {
 			continue
 		}
 		key := newKey(judged.ActsOf(k))
-		if read := key.stalest(key.Missed); read.Behind() > stalest.Behind() {
+		if read := key.stalest(key.Missed); clarity(read) > clarity(stalest) {
 			stalest = read
 		}
 		if other != nil || !slices.ContainsFunc(key.reads, func(a *record.Act) bool { return has(witness, a.Op) }) {
@@ -181,10 +185,18 @@ func newKey(acts []record.Act) key {
 	return k
 }
 
-// stalest returns the read that is furthest behind, or the zero Read.
+// clarity ranks stale reads as examples. One that returned an old value is easier to follow than one that found none.
+func clarity(read stale.Read) time.Duration {
+	if read.Missed != nil && !read.Absent {
+		return 4 * read.Behind()
+	}
+	return read.Behind()
+}
+
+// stalest returns the clearest stale read, or the zero Read.
 func (k key) stalest(missed func(*record.Act) *record.Act) (worst stale.Read) {
 	for _, a := range k.reads {
-		if read := (stale.Read{Act: a, Missed: missed(a)}); read.Behind() > worst.Behind() {
+		if read := (stale.Read{Act: a, Missed: missed(a)}); clarity(read) > clarity(worst) {
 			if s, _ := k.SourcesOf(a); s.End() < read.Missed.Return {
 				read.Source = s.Last
 			}

@@ -27,8 +27,9 @@ type Story struct {
 
 // Keys and values that are longer than this get a short name.
 const (
-	maxKey   = 20
-	maxValue = 16
+	maxKeyspace = 10
+	maxKey      = 20
+	maxValue    = 16
 )
 
 // teller writes a story.
@@ -36,14 +37,13 @@ type teller struct {
 	Story
 	r       *record.Record
 	ops     []*history.Op // in call order
-	digits  int           // of times, after the point
 	legend  []string
 	letters int // number of keys that have got a letter
 }
 
 // newTeller begins a story about operations, of which any may be nil.
 func newTeller(r *record.Record, ops ...*history.Op) *teller {
-	t := &teller{r: r, digits: 2, Story: Story{Ops: []int64{}, Keys: map[string]string{}, Values: map[string]string{}}}
+	t := &teller{r: r, Story: Story{Ops: []int64{}, Keys: map[string]string{}, Values: map[string]string{}}}
 	t.ops = slices.DeleteFunc(slices.Clone(ops), func(op *history.Op) bool { return op == nil })
 	slices.SortFunc(t.ops, func(a, b *history.Op) int { return cmp.Compare(a.Begin, b.Begin) })
 	t.ops = slices.CompactFunc(t.ops, func(a, b *history.Op) bool { return a.ID == b.ID })
@@ -61,17 +61,29 @@ func (t *teller) tell(anomaly string, wrong *history.Op, format string, args ...
 		if cause := t.fault(cmp.Or(wrong, t.ops[len(t.ops)-1])); cause != "" {
 			t.Lines = append(t.Lines, cause)
 		}
-		ids := strings.Trim(fmt.Sprint(t.Ops), "[]")
-		line := fmt.Sprintf("See the history (operations %s).", ids)
-		if wrong != nil {
-			t.Wrong, line = wrong.ID, fmt.Sprintf("Operation %d is wrong (operations %s).", wrong.ID, ids)
-		}
-		t.Lines = append(t.Lines, line)
+		t.Lines = append(t.Lines, t.blame(wrong))
 	}
 	if len(t.legend) > 0 {
 		t.Lines = append(t.Lines, "Here "+strings.Join(t.legend, ", ")+".")
 	}
 	return &t.Story
+}
+
+// blame sets Wrong, and returns the line with the IDs of the operations.
+func (t *teller) blame(wrong *history.Op) string {
+	var others []string
+	for _, id := range t.Ops {
+		if wrong == nil || id != wrong.ID {
+			others = append(others, fmt.Sprint(id))
+		}
+	}
+	if wrong == nil {
+		return fmt.Sprintf("Operations in the history: %s.", strings.Join(others, ", "))
+	}
+	if t.Wrong = wrong.ID; len(others) == 0 {
+		return fmt.Sprintf("Operation %d of the history is wrong.", wrong.ID)
+	}
+	return fmt.Sprintf("Operation %d of the history is wrong; see also %s.", wrong.ID, strings.Join(others, ", "))
 }
 
 // fault describes the last fault that was in force between the other operations and the end of op, or returns "".
@@ -86,7 +98,7 @@ func (t *teller) fault(op *history.Op) string {
 		}
 		until := ""
 		if w.End < op.Begin && !t.r.Timeless {
-			until = " until " + t.seconds(w.Stop)
+			until = " until " + seconds(w.Stop)
 		}
 		for _, candidate := range append([]*history.Op{op}, t.ops...) {
 			if node := nodeOf(candidate); candidate.End > w.Begin && timing.InMinority(w, node) {
@@ -114,7 +126,7 @@ func (t *teller) key(k record.Ref) string {
 		return slices.ContainsFunc(t.ops, func(op *history.Op) bool { return op.Key == name && record.KeyOf(op) != k })
 	}
 	name := k.String()
-	if utf8.RuneCountInString(name) > maxKey {
+	if utf8.RuneCountInString(name) > maxKey || len(k.Keyspace) > maxKeyspace {
 		name = show.Text(k.Key)
 	}
 	if utf8.RuneCountInString(name) > maxKey || taken(name) {
@@ -139,21 +151,17 @@ func (t *teller) value(v string) string {
 	return t.Values[v]
 }
 
-// distinguish raises the precision of times until the two differ, at most to microseconds.
-func (t *teller) distinguish(a, b time.Duration) {
-	for a != b && t.digits < 6 && t.seconds(a) == t.seconds(b) {
-		t.digits++
-	}
-}
+func seconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
 
-func (t *teller) seconds(d time.Duration) string { return fmt.Sprintf("%.*f s", t.digits, d.Seconds()) }
-
-// at returns " at 4.34 s", or otherwise if the history has no times.
-func (t *teller) at(d time.Duration, otherwise string) string {
-	if t.r.Timeless {
-		return otherwise
+// ended says when an operation ended that precedes a read.
+func (t *teller) ended(op, read *history.Op) string {
+	switch {
+	case t.r.Timeless || record.Initial(op):
+		return "before"
+	case seconds(op.Stop) == seconds(read.Start):
+		return "just before"
 	}
-	return " at " + t.seconds(d)
+	return "at " + seconds(op.Stop)
 }
 
 // maxSiblings limits the values of a read that a story names.
@@ -191,7 +199,10 @@ func (t *teller) did(a *record.Act) string {
 		}
 		text = fmt.Sprintf("changed %s from %s to %s", t.key(a.Ref()), from, to)
 	}
-	return fmt.Sprintf("client %d %s%s", a.Op.Process, text, t.at(a.Op.Start, ""))
+	if !t.r.Timeless {
+		text += " at " + seconds(a.Op.Start)
+	}
+	return fmt.Sprintf("client %d %s", a.Op.Process, text)
 }
 
 // written describes a write that a read has missed, as in "x = 2".

@@ -1,0 +1,56 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/dialkv/dialkv/jepsen-lite/guarantee"
+	"github.com/dialkv/dialkv/store"
+)
+
+// checkSetting returns Unsupported if the load has a Setting that its entry cannot express.
+func (o Options) checkSetting() error {
+	if o.Load.Setting != nil && o.Entry.NeedsProtocols() {
+		return &store.Error{Code: store.Unsupported, Msg: fmt.Sprintf("--mode, --level and --w do not work with the entry %s", o.Entry), Try: "--entry client, or --entry at"}
+	}
+	return nil
+}
+
+// checkerOf returns the checker that verifies a guarantee of a setting.
+func checkerOf(s guarantee.Setting, c guarantee.Claim) string {
+	switch _, aboutStaleness := c.Bound(); {
+	case !aboutStaleness:
+		return string(c)
+	case s.Guarantees(guarantee.Linearizable):
+		return string(guarantee.Linearizable)
+	}
+	return "staleness"
+}
+
+// checkersOf returns the checkers for all guarantees of a setting.
+func checkersOf(s guarantee.Setting) []string {
+	checkers := []string{"levels", "convergence", "durability"}
+	if s.Level == store.Bounded {
+		return append(checkers, "staleness")
+	}
+	for _, name := range guarantee.Names() {
+		if c := guarantee.Claim(name); s.Guarantees(c) && !slices.Contains(checkers, checkerOf(s, c)) {
+			checkers = append(checkers, checkerOf(s, c))
+		}
+	}
+	return checkers
+}
+
+// settingFlags returns the flags of kvctl check run for the setting and the further claims.
+func (o Options) settingFlags() (flags []string) {
+	if s := o.Load.Setting; s != nil {
+		flags = []string{"--mode", s.Mode.String(), "--level", s.LevelName()}
+		if s.W != store.WDefault {
+			flags = append(flags, "--w", s.W.String())
+		}
+	}
+	for _, c := range o.Claims {
+		flags = append(flags, "--claim", string(c))
+	}
+	return flags
+}
