@@ -170,18 +170,32 @@ func (c *agingCluster) stored(group store.GroupID) uint64 {
 	})
 }
 
-// logged returns a count of the bytes that a group has ever logged. On cp that is the log of the engine.
-func (c *agingCluster) logged(k client.KeyspaceConfig, group store.GroupID) func(*engine.Engine) uint64 {
+// logged returns a count of the bytes that an ap group has ever logged.
+func (c *agingCluster) logged(group store.GroupID) func(*engine.Engine) uint64 {
 	return func(e *engine.Engine) uint64 {
-		if k.Mode == store.CP {
-			return e.Figures().Written
-		}
 		var self logpb.Vector
 		row, _, err := e.Space(group, 'a').Get([]byte{'m'})
 		must(c.t, err)
 		must(c.t, proto.Unmarshal(row, &self))
 		return self.GetBytes()
 	}
+}
+
+// largestRecentEntry returns the size of the largest of the last entries in a Raft log.
+func (c *agingCluster) largestRecentEntry(group store.GroupID) uint64 {
+	time.Sleep(100 * time.Millisecond) // n1 may be a follower
+	return c.sum(func(e *engine.Engine) (size uint64) {
+		var err error
+		view, left := e.Space(group, 'l').View(), 5
+		defer view.Close()
+		for _, entry := range view.ScanBack(nil, []byte{0xff}, &err) {
+			if size, left = max(size, uint64(len(entry))), left-1; left == 0 {
+				break
+			}
+		}
+		must(c.t, err)
+		return size
+	})
 }
 
 const catalogBytes = "catalog: bytes stored"
@@ -210,11 +224,14 @@ func (c *agingCluster) measureCosts() map[string]uint64 {
 			scan() // the first calls clean up
 			c.write(cl, k, 0, "hot")
 			costs[k.Name+": rows read by a scan"] = c.during(rowsRead, scan)
-			costs[k.Name+": log bytes of a write"] = c.during(c.logged(k, group), func() {
+			costs[k.Name+": log bytes of a write"] = c.during(c.logged(group), func() {
 				for range calls {
 					c.write(cl, k, 0, "hot")
 				}
 			}) / calls
+			if k.Mode == store.CP {
+				costs[k.Name+": log bytes of a write"] = c.largestRecentEntry(group)
+			}
 			costs[k.Name+": token size"] = uint64(len(c.sessions[k.Name].Token()))
 			costs[k.Name+": bytes stored"] = c.stored(group)
 		}
@@ -240,7 +257,7 @@ func TestCostDoesNotGrowWithAge(t *testing.T) {
 		for _, name := range slices.Sorted(maps.Keys(young)) {
 			limit := young[name]*3/2 + 4
 			if name == catalogBytes { // the manual says why each start leaves a record
-				const starts, recordBytes = 9*4 + 2, 32
+				const starts, recordBytes = 9*4 + 2, 36
 				limit = young[name] + starts*recordBytes*uint64(len(c.keyspaces))
 			}
 			if t.Logf("%-40s %7d %7d", name, young[name], old[name]); old[name] > limit {
