@@ -16,6 +16,9 @@ import (
 // pass. A served call is much shorter than a refused one, so even a few of them would dominate a share.
 const grace = 3 * time.Second
 
+// warmUp is the beginning of a run that the costs leave out, because the clients are still connecting.
+const warmUp = 3 * time.Second
+
 // Method says how the costs are measured.
 const Method = "Availability is that of clients that stay at one node, from 3 s into the partition. Latency is that of the healthy network."
 
@@ -85,7 +88,7 @@ func costsOf(run Run) (c Costs) {
 	partition := h.Faults[0]
 	first, _, _ := strings.Cut(partition.Detail, "|")
 	minority := strings.Split(first, ",")
-	healthy := func(op *history.Op) bool { return op.End < partition.Begin }
+	healthy := func(op *history.Op) bool { return op.Start > warmUp && op.End < partition.Begin }
 	// A call that may still be waiting at the heal could succeed because of it.
 	partitioned := func(op *history.Op) bool {
 		return op.Start > partition.Start+grace && op.Start+run.Timeout < partition.Stop && op.End <= partition.Until
