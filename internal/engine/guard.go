@@ -56,8 +56,13 @@ func (g guarded) Create(name string, category vfs.DiskWriteCategory) (f vfs.File
 	return small, nil
 }
 
-// ReuseForWrite is called only for logs.
+// ReuseForWrite is called only for logs. Pebble allows it to create a new file instead.
 func (g guarded) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if spare := &g.e.spare; spare.removed[from] || spare.shrinking.Load() {
+		delete(spare.removed, from)
+		_ = g.Remove(from) // if it stays, the next start removes it
+		return g.Create(to, category)
+	}
 	g.e.synced.forget(from)
 	return g.openLog(to, func() (vfs.File, error) {
 		f, err := g.FS.ReuseForWrite(from, to, category)
@@ -91,7 +96,7 @@ func (g guarded) openLog(path string, do func() (vfs.File, error)) (vfs.File, er
 	if g.e.Err() == nil {
 		f, err := do()
 		if err == nil {
-			return &guardedLog{File: f, e: g.e, path: path, release: g.e.WatchOpen(path)}, nil
+			return &guardedLog{File: f, e: g.e, path: path, release: g.e.WatchOpen(path), small: g.e.spare.shrinking.Load()}, nil
 		}
 		g.e.failed(err)
 	}
@@ -103,17 +108,32 @@ func nowhere() (vfs.File, error) {
 	return vfs.NewMem().Create("file", vfs.WriteCategoryUnspecified)
 }
 
-// guardedLog is a log as Pebble sees it. Preallocate is not guarded: it is only a hint, which some
-// disks do not support, and Pebble ignores its error.
+// guardedLog is a log as Pebble sees it.
 type guardedLog struct {
 	vfs.File
 	e       *Engine
 	path    string
 	written prefix // Pebble writes and syncs a log in one goroutine at a time
 	release func() // of WatchOpen
+
+	small    bool  // it is not preallocated before it has smallLogBytes
+	deferred int64 // the length to preallocate then
+}
+
+// Preallocate is not guarded: it is only a hint, which some disks do not support, and Pebble ignores its error.
+func (f *guardedLog) Preallocate(offset, length int64) error {
+	if f.small {
+		f.deferred = offset + length
+		return nil
+	}
+	return f.File.Preallocate(offset, length)
 }
 
 func (f *guardedLog) Write(b []byte) (int, error) {
+	if f.small && f.written.length >= smallLogBytes {
+		f.small = false
+		_ = f.Preallocate(0, f.deferred)
+	}
 	return len(b), f.unless(func() error {
 		f.written = f.written.extend(b) // first, because the disk may change b
 		_, err := f.File.Write(b)

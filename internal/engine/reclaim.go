@@ -34,11 +34,13 @@ const (
 // little. Pebble does both only when further writes make it flush and compact.
 type reclaimer struct {
 	e       *Engine
-	noted   chan struct{} // has room for one; filled when something was deleted or searched
+	noted   chan struct{} // has room for one; filled when something was deleted or searched, or much was written
 	views   atomic.Pointer[viewEpoch]
 	flushes atomic.Uint64
 	written atomic.Uint64 // bytes of all commits
 	running sync.WaitGroup
+
+	activity activity
 
 	mu     sync.Mutex
 	ranges map[string]*garbage // by their first key
@@ -75,6 +77,7 @@ func (r *reclaimer) note(deleted []garbage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, d := range deleted {
+		r.noteChange(d.bytes)
 		all := r.spaces
 		if d.bytes == 0 {
 			all = r.ranges
@@ -120,6 +123,9 @@ func (r *reclaimer) run(ctx context.Context) error {
 		}
 		for i := 0; i < len(due) && err == nil; i++ {
 			err = r.compact(ctx, due[i])
+		}
+		if err == nil {
+			err = r.shrinkIfIdle(ctx)
 		}
 		if err != nil {
 			return err
@@ -226,24 +232,31 @@ func (r *reclaimer) awaitViews(ctx context.Context) error {
 // must happen behind the gate, like a write. After that it only waits, so the gate is opened when Pebble
 // first asks for the context's channel.
 func (r *reclaimer) compact(ctx context.Context, g *garbage) error {
-	e := r.e
+	leave, err := r.e.enterGate(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	return r.e.db.Compact(onWait{ctx, leave}, g.lo, g.hi, true)
+}
+
+// enterGate takes the gate and waits until there is room for a new memtable. It returns an error if ctx ends or the
+// engine has failed. Otherwise the caller must call leave at least once.
+func (e *Engine) enterGate(ctx context.Context) (leave func(), err error) {
 	select {
 	case e.gate <- struct{}{}:
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
-	open := sync.OnceFunc(func() {
+	leave = sync.OnceFunc(func() {
 		e.stopWithoutRoom()
 		<-e.gate
 	})
-	defer open()
-	if err := e.waitForRoom(ctx.Done()); err != nil || ctx.Err() != nil {
-		return err
+	if err := cmp.Or(e.waitForRoom(ctx.Done()), ctx.Err(), e.Err()); err != nil {
+		leave()
+		return nil, err
 	}
-	if err := e.Err(); err != nil {
-		return err
-	}
-	return e.db.Compact(onWait{ctx, open}, g.lo, g.hi, true)
+	return leave, nil
 }
 
 // onWait is a context that calls a function when its user begins to wait.

@@ -95,16 +95,17 @@ func TestSpaceComesBackWhenAStaleViewIsClosed(t *testing.T) {
 
 func TestFewDeletesCauseNoCompaction(t *testing.T) {
 	linktest.Bubble(t, func(t *testing.T) {
-		s := loaded(t, vfs.NewMem(), LargeValue/2)
-		<-time.After(time.Second)
-		before, b := s.e.reclaim.flushes.Load(), s.Batch()
+		disk := vfs.NewMem()
+		s := loaded(t, disk, LargeValue/2)
+		<-time.After(untilShrunk)
+		before, b := tableBytes(t, disk), s.Batch()
 		for i := range loadedBytes / LargeValue / reclaimShare { // half of the share
 			b.DeleteSized(rowKey(i), LargeValue/2)
 		}
 		commit(t, b)
 		<-time.After(time.Hour)
-		if n := s.e.reclaim.flushes.Load() - before; n > 0 {
-			t.Errorf("there were %d flushes", n)
+		if after := tableBytes(t, disk); after < before {
+			t.Errorf("the tables were compacted from %d to %d bytes", before, after)
 		}
 	})
 }
@@ -132,6 +133,7 @@ func TestManyReadsEmptyLevel0(t *testing.T) {
 		linktest.Bubble(t, func(t *testing.T) {
 			const size = LargeValue / 2
 			s := loaded(t, vfs.NewMem(), size)
+			time.Sleep(2 * reclaimEvery) // reads do not count in a round with many writes
 			v := s.View()
 			for i := range reads {
 				if _, err := v.Decode(rowKey(i%(loadedBytes/size)), func([]byte) error { return nil }); err != nil {

@@ -25,6 +25,9 @@ const (
 	ballastTables = 3 // memtables
 )
 
+// allKeys covers the rows of all groups.
+var allKeys = keyRange{[]byte{0}, bytes.Repeat([]byte{0xff}, groupPrefixSize+1)}
+
 // DiskSpace returns the size and the free space of the engine's disk.
 func (e *Engine) DiskSpace() Disk {
 	usage, err := e.cfg.FS.GetDiskUsage(e.cfg.Dir)
@@ -42,8 +45,7 @@ func (e *Engine) Reserve() uint64 {
 	if e.closed {
 		return 0
 	}
-	last := bytes.Repeat([]byte{0xff}, groupPrefixSize+1)
-	tables, _ := e.db.EstimateDiskUsage([]byte{0}, last) // fails only for an empty range
+	tables, _ := e.db.EstimateDiskUsage(allKeys.lo, allKeys.hi) // fails only for an empty range
 	return maxTables*e.cfg.MemTable + max(min(tables, maxCompaction), tables/reserveShare)
 }
 
